@@ -59,10 +59,3 @@ void wire_end(struct buf *out, size_t start);
  * (another version). `frame->body` points into `in`. */
 MUST_CHECK enum err wire_next(struct bytes in, size_t frame_size_max, struct frame *frame,
                               size_t *consumed);
-
-/* Append a message as one frame. */
-void wire_put_message(struct buf *out, const struct message *message);
-/* Decode the message of a frame; arrays from `arena`, bytes from the frame. Return ERR_MALFORMED,
- * or ERR_UNSUPPORTED for a type that is no message. */
-MUST_CHECK enum err wire_get_message(const struct frame *frame, struct arena *arena,
-                                     struct message *message);

@@ -1,5 +1,5 @@
-/* node/peer/wire_message.c - bodies of data messages. See docs/internals/peer-protocol.md. */
-#include "node/peer/wire.h"
+/* node/peer/wire_message.c - encodes and decodes the bodies of data messages. */
+#include "node/peer/wire_message.h"
 
 #include "node/peer/wire_parts.h"
 #include "quorum/record/key.h"
@@ -7,7 +7,7 @@
 #include <stddef.h>
 #include <string.h>
 
-/* Keys of a body's map. Never reused for anything else. */
+/* The keys of a body's map. The numbers are on the wire. */
 enum field {
     FIELD_KEY = 1,
     FIELD_DOTS = 2,
@@ -36,7 +36,7 @@ enum field {
     FIELD_TARGET = 25,
     FIELD_JOINED = 26,
     FIELD_BLOB = 27,
-    FIELD_PIECE = 28,
+    FIELD_CHUNK = 28,
     FIELD_BESIDE = 29,
     FIELD_STAMP = 30,
 };
@@ -58,16 +58,16 @@ enum { FIELDS_MAX = 6 };
 /* The fields of each message type, in ascending order. */
 static const struct binding LAYOUTS[MESSAGE_END][FIELDS_MAX] = {
     [MESSAGE_READ] = {VALUE(FIELD_KEY, key),
-                     ARRAY(FIELD_DOTS, read.dots),
-                     VALUE(FIELD_PAYLOADS, read.want_payloads),
-                     VALUE(FIELD_COMPLETE, read.want_clock),
-                     VALUE(FIELD_POSITION, read.wall_ms)},
+                      ARRAY(FIELD_DOTS, read.dots),
+                      VALUE(FIELD_PAYLOADS, read.want_payloads),
+                      VALUE(FIELD_COMPLETE, read.want_clock),
+                      VALUE(FIELD_POSITION, read.wall_ms)},
     [MESSAGE_READ_RESPONSE] = {VALUE(FIELD_STATUSES, read_response.statuses),
-                        ARRAY(FIELD_VERSIONS, read_response.versions),
-                        VALUE(FIELD_CLOCKS, read_response.clock),
-                        VALUE(FIELD_COMPLETE, read_response.nothing_to_flush),
-                        VALUE(FIELD_TRUNCATED, read_response.may_lack),
-                        VALUE(FIELD_POSITION, read_response.wall_ms)},
+                               ARRAY(FIELD_VERSIONS, read_response.versions),
+                               VALUE(FIELD_CLOCKS, read_response.clock),
+                               VALUE(FIELD_COMPLETE, read_response.nothing_to_flush),
+                               VALUE(FIELD_TRUNCATED, read_response.may_lack),
+                               VALUE(FIELD_POSITION, read_response.wall_ms)},
     [MESSAGE_WRITE] = {VALUE(FIELD_KEY, key),
                        ARRAY(FIELD_DOTS, write.replaced),
                        ARRAY(FIELD_VERSIONS, write.versions),
@@ -85,11 +85,11 @@ static const struct binding LAYOUTS[MESSAGE_END][FIELDS_MAX] = {
                         VALUE(FIELD_DIGESTS, report.digests)},
     [MESSAGE_PULL] = {VALUE(FIELD_CLOCKS, pull.clock)},
     [MESSAGE_PULL_RESPONSE] = {VALUE(FIELD_PAYLOADS, pull_response.may_lack),
-                       VALUE(FIELD_CLOCKS, pull_response.clock),
-                       ARRAY(FIELD_LOGGED, pull_response.logged),
-                       ARRAY(FIELD_KEYS, pull_response.keys),
-                       VALUE(FIELD_COMPLETE, pull_response.complete),
-                       VALUE(FIELD_TRUNCATED, pull_response.log_truncated)},
+                               VALUE(FIELD_CLOCKS, pull_response.clock),
+                               ARRAY(FIELD_LOGGED, pull_response.logged),
+                               ARRAY(FIELD_KEYS, pull_response.keys),
+                               VALUE(FIELD_COMPLETE, pull_response.complete),
+                               VALUE(FIELD_TRUNCATED, pull_response.log_truncated)},
     [MESSAGE_FORWARD] = {VALUE(FIELD_KEY, key),
                          VALUE(FIELD_OP, forward.op),
                          VALUE(FIELD_POSITION, forward.sent_ms),
@@ -102,21 +102,21 @@ static const struct binding LAYOUTS[MESSAGE_END][FIELDS_MAX] = {
                       VALUE(FIELD_COUNT_MAX, scan.count_max),
                       VALUE(FIELD_DATABASE, scan.database)},
     [MESSAGE_SCAN_PAGE] = {VALUE(FIELD_KEY, scan_page.last),
-                        VALUE(FIELD_REASON, scan_page.reason),
-                        VALUE(FIELD_POSITION_END, scan_page.position_end),
-                        ARRAY(FIELD_LISTED, scan_page.listed)},
+                           VALUE(FIELD_REASON, scan_page.reason),
+                           VALUE(FIELD_POSITION_END, scan_page.position_end),
+                           ARRAY(FIELD_LISTED, scan_page.listed)},
     [MESSAGE_COUNT] = {VALUE(FIELD_PARTITIONS, count.partitions)},
     [MESSAGE_COUNT_RESPONSE] = {VALUE(FIELD_REASON, count_response.reason),
-                         VALUE(FIELD_COUNTS, count_response.counts)},
+                                VALUE(FIELD_COUNTS, count_response.counts)},
     [MESSAGE_STORE_EPOCHS] = {VALUE(FIELD_EPOCHS, store_epochs.entries)},
     [MESSAGE_CHUNK_REQUEST] = {VALUE(FIELD_KEY, chunk_request.after),
-                          VALUE(FIELD_COMPLETE, chunk_request.drained),
-                          VALUE(FIELD_TRUNCATED, chunk_request.rebuilding),
-                          VALUE(FIELD_STORE_EPOCH, chunk_request.store_epoch)},
+                               VALUE(FIELD_COMPLETE, chunk_request.drained),
+                               VALUE(FIELD_TRUNCATED, chunk_request.rebuilding),
+                               VALUE(FIELD_STORE_EPOCH, chunk_request.store_epoch)},
     [MESSAGE_CHUNK] = {VALUE(FIELD_KEY, chunk.last),
-                            VALUE(FIELD_CLOCKS, chunk.clock),
-                            ARRAY(FIELD_KEYS, chunk.keys),
-                            VALUE(FIELD_COMPLETE, chunk.complete)},
+                       VALUE(FIELD_CLOCKS, chunk.clock),
+                       ARRAY(FIELD_KEYS, chunk.keys),
+                       VALUE(FIELD_COMPLETE, chunk.complete)},
     [MESSAGE_HINT] = {VALUE(FIELD_KEY, key),
                       ARRAY(FIELD_DOTS, hint.replaced),
                       ARRAY(FIELD_VERSIONS, hint.versions),
@@ -126,21 +126,21 @@ static const struct binding LAYOUTS[MESSAGE_END][FIELDS_MAX] = {
                        VALUE(FIELD_TRUNCATED, scrub.no_majority),
                        VALUE(FIELD_POSITION_END, scrub.wall_ms)},
     [MESSAGE_SCRUB_RESPONSE] = {VALUE(FIELD_REASON, scrub_response.reason),
-                          VALUE(FIELD_CLOCKS, scrub_response.clock),
-                          VALUE(FIELD_POSITION, scrub_response.digest),
-                          VALUE(FIELD_POSITION_END, scrub_response.wall_ms),
-                          VALUE(FIELD_COUNTS, scrub_response.checksums)},
+                                VALUE(FIELD_CLOCKS, scrub_response.clock),
+                                VALUE(FIELD_POSITION, scrub_response.digest),
+                                VALUE(FIELD_POSITION_END, scrub_response.wall_ms),
+                                VALUE(FIELD_COUNTS, scrub_response.checksums)},
     [MESSAGE_BLOB_REQUEST] = {VALUE(FIELD_REASON, blob_request.reason),
-                          VALUE(FIELD_POSITION, blob_request.index),
-                          VALUE(FIELD_BLOB, blob_request.ref)},
+                              VALUE(FIELD_POSITION, blob_request.index),
+                              VALUE(FIELD_BLOB, blob_request.ref)},
     [MESSAGE_BLOB_CHUNK] = {VALUE(FIELD_POSITION, blob_chunk.index),
-                      VALUE(FIELD_BLOB, blob_chunk.ref),
-                      VALUE(FIELD_PIECE, blob_chunk.stored)},
+                            VALUE(FIELD_BLOB, blob_chunk.ref),
+                            VALUE(FIELD_CHUNK, blob_chunk.stored)},
     [MESSAGE_BLOB_OFFER] = {VALUE(FIELD_BLOB, blob_offer.ref)},
     [MESSAGE_BLOB_OFFER_RESPONSE] = {VALUE(FIELD_REASON, blob_offer_response.reason),
-                           VALUE(FIELD_BLOB, blob_offer_response.ref)},
+                                     VALUE(FIELD_BLOB, blob_offer_response.ref)},
     [MESSAGE_TIMESTAMP_RESPONSE] = {VALUE(FIELD_REASON, timestamp_response.reason),
-                         VALUE(FIELD_POSITION, timestamp_response.newest_epoch)},
+                                    VALUE(FIELD_POSITION, timestamp_response.newest_epoch)},
 };
 /* clang-format on */
 
@@ -194,12 +194,15 @@ static void put_listed(struct buf *out, const struct message_listed *listed, uin
 
 static const void *value_of(const struct message *message, const struct binding *binding)
 {
+    ASSERT(binding->field != 0);
+    ASSERT(binding->offset < sizeof(*message));
     return (const char *)message + binding->offset;
 }
 
 /* Return the length of an array. A single dot set counts as an array of one, or none if NULL. */
 static uint32_t count_of(const struct message *message, const struct binding *binding)
 {
+    ASSERT(binding->count_offset != 0 || binding->field == FIELD_CLOCKS);
     if (binding->count_offset == 0) {
         return *(const struct message_clock *const *)value_of(message, binding) != NULL;
     }
@@ -245,7 +248,7 @@ static bool is_present(const struct message *message, const struct binding *bind
     case FIELD_COUNTS:
     case FIELD_DIGESTS:
     case FIELD_BLOB:
-    case FIELD_PIECE:
+    case FIELD_CHUNK:
         return ((const struct bytes *)value)->size > 0;
     case FIELD_DOTS:
     case FIELD_JOINED:
@@ -274,7 +277,7 @@ static void put_field(struct buf *out, const struct message *message, const stru
     case FIELD_COUNTS:
     case FIELD_DIGESTS:
     case FIELD_BLOB:
-    case FIELD_PIECE:
+    case FIELD_CHUNK:
         pack_bin(out, *(const struct bytes *)value);
         return;
     case FIELD_PAYLOADS:
@@ -327,6 +330,8 @@ void wire_put_message(struct buf *out, const struct message *message)
         .hlc = message->hlc,
     };
 
+    ASSERT(message->type >= MESSAGE_READ);
+    ASSERT(message->type < MESSAGE_END);
     for (unsigned i = 0; i < FIELDS_MAX && bindings[i].field != 0; i++) {
         present |= (uint32_t)is_present(message, &bindings[i]) << i;
     }
@@ -445,6 +450,7 @@ static void get_array(struct unpack *in, struct arena *arena, enum field field, 
         *(const struct message_listed **)value = get_listed(in, arena, count);
         return;
     default:
+        ASSERT(field == FIELD_DOTS || field == FIELD_JOINED || field == FIELD_BESIDE);
         *(const struct dot **)value = wire_get_dots(in, arena, count);
         return;
     }
@@ -482,6 +488,7 @@ static void get_field(struct unpack *in, struct arena *arena, struct message *me
 {
     void *value = (char *)message + binding->offset;
 
+    ASSERT(binding->offset < sizeof(*message));
     if (binding->count_offset != 0) {
         get_array(in, arena, binding->field, value,
                   (void *)((char *)message + binding->count_offset));
@@ -497,7 +504,7 @@ static void get_field(struct unpack *in, struct arena *arena, struct message *me
     case FIELD_COUNTS:
     case FIELD_DIGESTS:
     case FIELD_BLOB:
-    case FIELD_PIECE:
+    case FIELD_CHUNK:
         *(struct bytes *)value = unpack_bin(in);
         return;
     case FIELD_EPOCHS:
@@ -530,6 +537,7 @@ static void get_field(struct unpack *in, struct arena *arena, struct message *me
 /* Return NULL if messages of this type have no such field. */
 static const struct binding *find_binding(enum message_type type, uint64_t field)
 {
+    ASSERT(type < MESSAGE_END);
     for (unsigned i = 0; i < FIELDS_MAX && LAYOUTS[type][i].field != 0; i++) {
         if (LAYOUTS[type][i].field == field) {
             return &LAYOUTS[type][i];

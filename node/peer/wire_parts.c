@@ -1,13 +1,13 @@
-/* node/peer/wire_parts.c - writing and reading stand side by side: who changes one changes both. */
+/* node/peer/wire_parts.c - the msgpack encoding of dots, versions, operations and results. */
 #include "node/peer/wire_parts.h"
 
 #include "quorum/record/blob_ref.h"
 #include "quorum/record/replicas.h"
 
 enum {
-    OP_LARGE = 0x80,        /* Beside the flags of a touch. */
-    OP_WAITED = 0x40,       /* As long as it may: for silent owners it waits no more. */
-    RESULT_SETTLED = 0x100, /* Beside the number of fallbacks, which has 8 bits. */
+    OP_LARGE = 0x80,        /* The OP flags share a field with enum touch. */
+    OP_WAITED = 0x40,       /* The wait for suspect replicas is used up. */
+    RESULT_SETTLED = 0x100, /* The RESULT flags share a field with the 8-bit fallback count. */
     RESULT_LARGE = 0x200,
     RESULT_HELD = 0x400,
     RESULT_PLAIN = 0x800,
@@ -18,12 +18,14 @@ uint32_t wire_get_groups(struct unpack *in, uint32_t width)
 {
     uint32_t items = unpack_array(in);
 
+    ASSERT(width > 0);
     in->failed = in->failed || items % width != 0;
     return in->failed ? 0 : items / width;
 }
 
 void wire_put_dots(struct buf *out, const struct dot *dots, uint32_t count)
 {
+    ASSERT(dots != NULL || count == 0);
     pack_array(out, count * 2);
     for (uint32_t i = 0; i < count; i++) {
         pack_u64(out, dots[i].actor);
@@ -52,11 +54,12 @@ const struct dot *wire_get_dots(struct unpack *in, struct arena *arena, uint32_t
 
 void wire_put_versions(struct buf *out, const struct version *versions, uint32_t count)
 {
+    ASSERT(versions != NULL || count == 0);
     pack_array(out, count);
     for (uint32_t i = 0; i < count; i++) {
         const struct version *version = &versions[i];
-        bool touched = (version->flags & VERSION_TTL_UPDATE) != 0;
-        pack_array(out, touched ? 12 : 9);
+        bool ttl_update = (version->flags & VERSION_TTL_UPDATE) != 0;
+        pack_array(out, ttl_update ? 12 : 9);
         pack_u64(out, version->dot.actor);
         pack_u64(out, version->dot.counter);
         pack_u64(out, version->timestamp);
@@ -66,7 +69,7 @@ void wire_put_versions(struct buf *out, const struct version *versions, uint32_t
         pack_bool(out, version->payload_absent);
         pack_u64(out, version->payload_size);
         pack_bin(out, version->payload);
-        if (touched) {
+        if (ttl_update) {
             pack_u64(out, version->origin.actor);
             pack_u64(out, version->origin.counter);
             pack_u64(out, version->touches);
@@ -93,8 +96,8 @@ const struct version *wire_get_versions(struct unpack *in, struct arena *arena, 
         version->payload = unpack_bin(in);
         bool fits = version->payload_absent ? version->payload.size == 0
                                             : version->payload.size == version->payload_size;
-        bool touched = (flags & VERSION_TTL_UPDATE) != 0;
-        if (touched) {
+        bool ttl_update = (flags & VERSION_TTL_UPDATE) != 0;
+        if (ttl_update) {
             version->origin = wire_get_dot(in);
             version->touches = unpack_u64(in);
             fits = fits && version->touches > 0;
@@ -103,7 +106,7 @@ const struct version *wire_get_versions(struct unpack *in, struct arena *arena, 
                      (flags & ~(uint64_t)VERSION_FLAGS) == 0;
         bool large = (flags & VERSION_LARGE) != 0 && kind == VERSION_STRING;
         fits = fits && (version->payload_absent || blob_ref_is_valid(large, version->payload));
-        in->failed = in->failed || items != (touched ? 12 : 9) || !known || !fits;
+        in->failed = in->failed || items != (ttl_update ? 12 : 9) || !known || !fits;
     }
     return versions;
 }
@@ -131,6 +134,8 @@ static const struct seen_dot *get_context(struct unpack *in, struct arena *arena
 
 void wire_put_op(struct buf *out, const struct op *op)
 {
+    ASSERT(op->kind != OP_RESOLVE_ORPHANS);
+    ASSERT((op->touch & (OP_LARGE | OP_WAITED)) == 0);
     pack_array(out, 13);
     pack_u64(out, op->kind);
     pack_bool(out, op->one_round);
@@ -192,13 +197,13 @@ void wire_put_result(struct buf *out, const struct op_result *result)
     put_context(out, result->context, result->context_count);
     pack_array(out, result->owners_count);
     for (uint32_t i = 0; i < result->owners_count; i++) {
-        const struct replica_view *owner = &result->owners[i];
+        const struct replica_view *replica = &result->owners[i];
         pack_array(out, 5);
-        pack_u64(out, owner->member);
-        pack_bool(out, owner->live);
-        pack_bool(out, owner->answered);
-        pack_bool(out, owner->unreadable);
-        wire_put_versions(out, owner->versions, owner->versions_count);
+        pack_u64(out, replica->member);
+        pack_bool(out, replica->live);
+        pack_bool(out, replica->answered);
+        pack_bool(out, replica->unreadable);
+        wire_put_versions(out, replica->versions, replica->versions_count);
     }
     pack_u64(out, result->fallbacks | (result->settled ? RESULT_SETTLED : 0U) |
                       (result->large ? RESULT_LARGE : 0U) | (result->held ? RESULT_HELD : 0U) |
@@ -206,22 +211,22 @@ void wire_put_result(struct buf *out, const struct op_result *result)
                       (result->valueless ? RESULT_VALUELESS : 0U));
 }
 
-static void get_owners(struct unpack *in, struct arena *arena, struct op_result *result)
+static void get_replica_views(struct unpack *in, struct arena *arena, struct op_result *result)
 {
     uint32_t count = unpack_array(in);
-    struct replica_view *owners = ARENA_ARRAY(arena, struct replica_view, count);
+    struct replica_view *replicas = ARENA_ARRAY(arena, struct replica_view, count);
 
     for (uint32_t i = 0; i < count && !in->failed; i++) {
         in->failed = unpack_array(in) != 5 || in->failed;
         uint64_t member = unpack_u64(in);
-        owners[i].member = (uint16_t)member;
-        owners[i].live = unpack_bool(in);
-        owners[i].answered = unpack_bool(in);
-        owners[i].unreadable = unpack_bool(in);
-        owners[i].versions = wire_get_versions(in, arena, &owners[i].versions_count);
+        replicas[i].member = (uint16_t)member;
+        replicas[i].live = unpack_bool(in);
+        replicas[i].answered = unpack_bool(in);
+        replicas[i].unreadable = unpack_bool(in);
+        replicas[i].versions = wire_get_versions(in, arena, &replicas[i].versions_count);
         in->failed = in->failed || member > UINT16_MAX;
     }
-    result->owners = owners;
+    result->owners = replicas;
     result->owners_count = count;
 }
 
@@ -242,7 +247,7 @@ void wire_get_result(struct unpack *in, struct arena *arena, struct op_result *r
     result->value = unpack_bin(in);
     result->siblings = wire_get_versions(in, arena, &result->siblings_count);
     result->context = get_context(in, arena, &result->context_count);
-    get_owners(in, arena, result);
+    get_replica_views(in, arena, result);
     uint64_t fallbacks = unpack_u64(in);
     result->fallbacks = (uint8_t)fallbacks;
     result->settled = (fallbacks & RESULT_SETTLED) != 0;

@@ -6,17 +6,18 @@
 #include "quorum/record/message.h"
 
 enum {
-    STRAIN_FEW = 16,
+    DELAYED_DIVISOR = 16, /* A delayed store admits this fraction of requests_max. */
 };
 
-static bool room_suffices(enum disk_space room, bool deletes)
+static bool space_suffices(enum disk_space space, bool deletes)
 {
-    return room == DISK_SPACE_OK || (deletes && room == DISK_SPACE_LOW);
+    return space == DISK_SPACE_OK || (deletes && space == DISK_SPACE_LOW);
 }
 
 bool disk_space_at(const struct env *env, uint16_t member, bool deletes)
 {
-    return room_suffices(env->members[member].disk_space, deletes);
+    ASSERT(member < env->options.members_count);
+    return space_suffices(env->members[member].disk_space, deletes);
 }
 
 bool disk_space_here(const struct env *env, bool deletes)
@@ -29,22 +30,23 @@ bool disk_space_refuses(const struct env *env, const struct message *message)
     if (message->type == MESSAGE_WRITE || message->type == MESSAGE_HINT) {
         uint32_t count;
         const struct version *written = message_versions(message, &count);
+        ASSERT(count > 0);
         return !disk_space_here(env, written->kind != VERSION_STRING);
     }
     return message->type == MESSAGE_REPAIR && !disk_space_here(env, true);
 }
 
-void write_stall_set(struct env *env, enum write_stall write_stall)
+void write_stall_set(struct env *env, enum write_stall stall)
 {
-    env->write_stall = write_stall;
+    env->write_stall = stall;
 }
 
 bool write_stall_refuses(const struct env *env)
 {
-    uint32_t few = env->options.requests_max / STRAIN_FEW;
+    uint32_t delayed_max = env->options.requests_max / DELAYED_DIVISOR;
 
     return env->write_stall == WRITE_STALL_STOPPED ||
-           (env->write_stall == WRITE_STALL_DELAYED && env->requests_in_flight > few);
+           (env->write_stall == WRITE_STALL_DELAYED && env->requests_in_flight > delayed_max);
 }
 
 void env_note_request(struct env *env)

@@ -7,14 +7,16 @@
 struct env;
 struct message;
 
-void write_stall_set(struct env *env, enum write_stall write_stall);
-/* A member has room for a value, or for a delete, as far as it has said. */
+/* Record the write stall state of the local storage engine. */
+void write_stall_set(struct env *env, enum write_stall stall);
+/* Return true if `member` last reported enough disk space for a value, or with `deletes` for a
+ * delete. */
 bool disk_space_at(const struct env *env, uint16_t member, bool deletes);
-/* This node has. */
+/* Return disk_space_at for this node. */
 bool disk_space_here(const struct env *env, bool deletes);
-/* No write is begun here for the time being: the store is behind. */
+/* Return true if a write stall forbids coordinating a new write now. */
 bool write_stall_refuses(const struct env *env);
-/* A message from a coordinator that this node's disk has no room for. */
+/* Return true if `message` is a write, hint or read repair for which this node lacks disk space. */
 bool disk_space_refuses(const struct env *env, const struct message *message);
 /* Record that a client or another coordinator has just sent a request. */
 void env_note_request(struct env *env);

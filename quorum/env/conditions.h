@@ -4,22 +4,23 @@
 
 #include "base/base.h"
 
+/* Whether a member can be reached. */
 enum reach {
-    REACH_DOWN,
-    REACH_SUSPECT, /* It is connected, and does not answer just now. */
-    REACH_LIVE,    /* Its connection is usable, its queue not full. */
+    REACH_DOWN,    /* There is no connection. */
+    REACH_SUSPECT, /* The member is connected but does not respond. */
+    REACH_LIVE,    /* The connection works and its send queue is not full. */
 };
 
-/* What a member's disk has room for. */
+/* The free disk space of a member. */
 enum disk_space {
     DISK_SPACE_OK,
-    DISK_SPACE_LOW, /* Deletes and repairs. */
+    DISK_SPACE_LOW, /* Only deletes and read repair are accepted. */
     DISK_SPACE_FULL,
 };
 
-/* How far this node's store has fallen behind its writes. */
+/* The write stall state of the local storage engine. */
 enum write_stall {
     WRITE_STALL_NONE,
-    WRITE_STALL_DELAYED, /* It slows writes down: few are admitted at a time. */
-    WRITE_STALL_STOPPED, /* It would block the next one: none are. */
+    WRITE_STALL_DELAYED, /* Only a few writes are admitted at a time. */
+    WRITE_STALL_STOPPED, /* A write would block, so none is admitted. */
 };

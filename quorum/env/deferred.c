@@ -4,32 +4,35 @@
 #include "quorum/env/env.h"
 #include "quorum/record/message.h"
 
-enum { PARKED_MAX = 1024, PARKED_BYTES_MAX = 16 * 1024 * 1024 };
+enum { DEFERRED_MAX = 1024, DEFERRED_BYTES_MAX = 16 * 1024 * 1024 };
 
-void deferred_init(struct deferred_queue *parking)
+void deferred_init(struct deferred_queue *queue)
 {
-    *parking = (struct deferred_queue){0};
-    list_init(&parking->all);
+    *queue = (struct deferred_queue){0};
+    list_init(&queue->all);
 }
 
-void deferred_drop(struct deferred_queue *parking, struct deferred_message *parked)
+void deferred_drop(struct deferred_queue *queue, struct deferred_message *deferred)
 {
-    list_remove(&parked->link);
-    parking->count--;
-    parking->bytes -= parked->size;
-    arena_release(&parked->arena);
-    mem_free(parked);
+    ASSERT(queue->count > 0);
+    ASSERT(queue->bytes >= deferred->size);
+    list_remove(&deferred->link);
+    queue->count--;
+    queue->bytes -= deferred->size;
+    arena_release(&deferred->arena);
+    mem_free(deferred);
 }
 
-static struct deferred_message *first_of(const struct list *parked)
+static struct deferred_message *first_of(const struct list *deferred)
 {
-    return CONTAINER_OF(parked->next, struct deferred_message, link);
+    ASSERT(!list_empty(deferred));
+    return CONTAINER_OF(deferred->next, struct deferred_message, link);
 }
 
-void deferred_release(struct deferred_queue *parking)
+void deferred_release(struct deferred_queue *queue)
 {
-    while (!list_empty(&parking->all)) {
-        deferred_drop(parking, first_of(&parking->all));
+    while (!list_empty(&queue->all)) {
+        deferred_drop(queue, first_of(&queue->all));
     }
 }
 
@@ -45,34 +48,35 @@ static size_t size_of(const struct message *message)
     return size + (message->type == MESSAGE_FORWARD ? message->forward.op.value.size : 0);
 }
 
-void deferred_add(struct deferred_queue *parking, uint16_t from, const struct message *message)
+void deferred_add(struct deferred_queue *queue, uint16_t from, const struct message *message)
 {
     size_t size = size_of(message);
 
-    while (!list_empty(&parking->all) &&
-           (parking->count >= PARKED_MAX || parking->bytes + size > PARKED_BYTES_MAX)) {
-        deferred_drop(parking, first_of(&parking->all));
+    while (!list_empty(&queue->all) &&
+           (queue->count >= DEFERRED_MAX || queue->bytes + size > DEFERRED_BYTES_MAX)) {
+        deferred_drop(queue, first_of(&queue->all));
     }
-    struct deferred_message *parked = mem_alloc_zero(1, sizeof(*parked));
-    arena_init(&parked->arena, 1024);
-    parked->message = message_copy(message, &parked->arena);
-    parked->from = from;
-    parked->size = size;
-    list_push_back(&parking->all, &parked->link);
-    parking->count++;
-    parking->bytes += size;
+    struct deferred_message *deferred = mem_alloc_zero(1, sizeof(*deferred));
+    arena_init(&deferred->arena, 1024);
+    deferred->message = message_copy(message, &deferred->arena);
+    deferred->from = from;
+    deferred->size = size;
+    list_push_back(&queue->all, &deferred->link);
+    queue->count++;
+    queue->bytes += size;
 }
 
-void deferred_dispatch(struct env *env, struct deferred_queue *parking, struct list *ready)
+void deferred_dispatch(struct env *env, struct deferred_queue *queue, struct list *ready)
 {
     while (!list_empty(ready)) {
-        struct deferred_message *parked = first_of(ready);
-        dispatch_again(env, parked->from, parked->message);
-        deferred_drop(parking, parked);
+        struct deferred_message *deferred = first_of(ready);
+        dispatch_again(env, deferred->from, deferred->message);
+        deferred_drop(queue, deferred);
     }
 }
 
 void dispatch_again(struct env *env, uint16_t from, const struct message *message)
 {
+    ASSERT(from < env->options.members_count);
     env->dispatcher.dispatch(env->dispatcher.context, from, message);
 }

@@ -1,8 +1,8 @@
-/* quorum/env/deferred.h - messages that wait here for something that is on its way: an epoch
- * (replica/epoch_fence.c) or the pieces of a large value (blob/fetch.c).
+/* quorum/env/deferred.h - messages that wait for a newer epoch (replica/epoch_fence.c) or for the
+ * chunks of a large value (blob/fetch.c).
  *
- * They are copied, and bounded: the oldest goes first, as if it had been lost on its way. Whoever
- * waits for an answer to it asks others, or gives up. */
+ * The queue owns copies of the messages and is bounded. On overflow the oldest message is dropped,
+ * which its sender handles like a loss in the network. */
 #pragma once
 
 #include "base/arena.h"
@@ -16,7 +16,7 @@ struct deferred_message {
     struct arena arena;
     const struct message *message;
     uint16_t from;
-    size_t size;
+    size_t size; /* The estimated memory use in bytes. */
 };
 
 struct deferred_queue {
@@ -25,12 +25,16 @@ struct deferred_queue {
     size_t bytes;
 };
 
-void deferred_init(struct deferred_queue *parking);
-void deferred_release(struct deferred_queue *parking);
-void deferred_add(struct deferred_queue *parking, uint16_t from, const struct message *message);
-/* Forget one, as if it had been lost. */
-void deferred_drop(struct deferred_queue *parking, struct deferred_message *parked);
-/* Hand on all those that a caller has moved from `parking->all` to `ready`, in that order. */
-void deferred_dispatch(struct env *env, struct deferred_queue *parking, struct list *ready);
+/* Initialize an empty queue. */
+void deferred_init(struct deferred_queue *queue);
+/* Drop all messages. */
+void deferred_release(struct deferred_queue *queue);
+/* Append a copy of `message`, after dropping old messages as the limits require. */
+void deferred_add(struct deferred_queue *queue, uint16_t from, const struct message *message);
+/* Remove and free one message without processing it. */
+void deferred_drop(struct deferred_queue *queue, struct deferred_message *deferred);
+/* Process and free, in order, the messages that the caller has moved from `queue->all` to
+ * `ready`. */
+void deferred_dispatch(struct env *env, struct deferred_queue *queue, struct list *ready);
 /* Process a message that had to wait, as if it had just arrived from `from`. */
 void dispatch_again(struct env *env, uint16_t from, const struct message *message);

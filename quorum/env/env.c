@@ -10,24 +10,26 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-/* Where the numbers of our requests begin. What we asked for in an earlier life may still be
- * answered or acknowledged, over a new connection: no number of ours may be among those. */
-static uint64_t first_request(uint64_t seed)
+/* Return a random first request id. Responses to an earlier process of this node may still arrive,
+ * and must not match a request of this one. */
+static uint64_t first_request_id(uint64_t seed)
 {
     struct prng prng;
 
     prng_init(&prng, seed ^ 0x6e756d6265727321U);
-    return prng_next(&prng) >> 3; /* The upper bits tell lists and full sync. */
+    return prng_next(&prng) >> 3; /* The top three bits mark the kind of request. */
 }
 
 void env_init(struct env *env, const struct quorum_options *options, struct dispatcher dispatcher)
 {
+    ASSERT(options->self < options->members_count);
+    ASSERT(options->partitions_count > 0);
     ASSERT(options->members_count <= CONFIGURATION_MEMBERS_MAX);
     *env = (struct env){
         .options = *options,
         .hlc = options->hlc,
         .drain_ns = UINT64_MAX,
-        .id_last = MUTANT(request_ids_restart) ? 0 : first_request(options->hash_seed),
+        .id_last = MUTANT(request_ids_restart) ? 0 : first_request_id(options->hash_seed),
         .dispatcher = dispatcher,
     };
     arena_init(&env->step, 64 * 1024);
@@ -52,6 +54,8 @@ void env_log(struct env *env, int level, const char *format, ...)
     char text[512];
     va_list arguments;
 
+    ASSERT(level >= 1);
+    ASSERT(level <= 3);
     va_start(arguments, format);
     (void)vsnprintf(text, sizeof(text), format, arguments);
     va_end(arguments);
@@ -100,5 +104,6 @@ void env_set_actor(struct env *env, uint64_t actor)
 
 uint64_t env_next_id(struct env *env)
 {
+    ASSERT(env->id_last < UINT64_MAX >> 2); /* The top bits mark hints and transfers. */
     return ++env->id_last;
 }

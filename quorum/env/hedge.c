@@ -1,8 +1,10 @@
+/* quorum/env/hedge.c - decides when a read request is also sent to another replica, and limits how
+ * often. */
 #include "quorum/env/hedge.h"
 
 #include "base/base.h"
 
-/* Octave and the two bits behind its first: times of one bucket differ by a quarter at most. */
+/* Return the bucket for a time: its highest set bit and the next two bits. */
 static unsigned bucket_of(uint64_t microseconds)
 {
     if (microseconds < 4) {
@@ -13,9 +15,10 @@ static unsigned bucket_of(uint64_t microseconds)
     return MIN(bucket, (unsigned)HEDGE_BUCKETS - 1);
 }
 
-/* The first microsecond that is in the next bucket. */
+/* Return the exclusive upper bound of a bucket, in microseconds. */
 static uint64_t bucket_end(unsigned bucket)
 {
+    ASSERT(bucket < HEDGE_BUCKETS);
     if (bucket < 4) {
         return bucket + 1U;
     }
@@ -67,6 +70,7 @@ void hedge_earn(struct hedge_budget *budget)
 
 bool hedge_take(struct hedge_budget *budget)
 {
+    ASSERT(budget->hundredths <= HEDGE_SAVED_MAX);
     if (budget->hundredths < HEDGE_COST) {
         return false;
     }

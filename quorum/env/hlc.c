@@ -5,11 +5,11 @@
 #include "quorum/env/env.h"
 #include "ring/configuration.h"
 
-/* Who has just started waits so long for others to say what time it is. */
-static const uint64_t HEAR_WALL_NS = 60000000000;
+/* A starting node waits this long for the cluster's time. */
+static const uint64_t WALL_WAIT_NS = 60000000000;
 
-/* Most wall clocks have been set ahead: so long they may still be set back. */
-static const uint64_t LEAP_NS = 600000000000;
+/* A forward jump of the cluster's time is ignored for this long. */
+static const uint64_t JUMP_DELAY_NS = 600000000000;
 
 void hlc_observe(struct env *env, uint64_t hlc)
 {
@@ -26,6 +26,7 @@ uint64_t hlc_next(struct env *env, uint64_t seen)
         return MAX(wall, 1U);
     }
     env->hlc = MAX(MAX(env->hlc + 1, wall), seen + 1);
+    ASSERT(env->hlc >= wall);
     return env->hlc;
 }
 
@@ -33,25 +34,27 @@ uint64_t hlc_next_unique(struct env *env)
 {
     uint64_t above = hlc_next(env, 0);
 
-    _Static_assert((CONFIGURATION_MEMBERS_MAX & (CONFIGURATION_MEMBERS_MAX - 1)) == 0, "digits");
+    _Static_assert((CONFIGURATION_MEMBERS_MAX & (CONFIGURATION_MEMBERS_MAX - 1)) == 0,
+                   "the member index fills the low bits");
     ASSERT(env->options.self < CONFIGURATION_MEMBERS_MAX);
     if (MUTANT(mset_timestamps_collide)) {
         return env->hlc = (above / CONFIGURATION_MEMBERS_MAX + 1) * CONFIGURATION_MEMBERS_MAX;
     }
     env->hlc =
         (above / CONFIGURATION_MEMBERS_MAX + 1) * CONFIGURATION_MEMBERS_MAX + env->options.self;
+    ASSERT(env->hlc > above);
     return env->hlc;
 }
 
 void wall_clock_observe(struct env *env, int64_t common_ms)
 {
-    int64_t told_ms = common_ms - (int64_t)(env->now.ns / 1000000);
-    bool leaps =
-        env->common_wall_ms != 0 && told_ms - env->common_wall_ms > env->options.max_clock_drift_ms;
+    int64_t offset_ms = common_ms - (int64_t)(env->now.ns / 1000000);
+    bool jumps = env->common_wall_ms != 0 &&
+                 offset_ms - env->common_wall_ms > env->options.max_clock_drift_ms;
 
-    env->wall_jump_ns = !leaps ? 0 : env->wall_jump_ns != 0 ? env->wall_jump_ns : env->now.ns;
-    if (!leaps || env->now.ns - env->wall_jump_ns >= LEAP_NS || MUTANT(clock_jump_trusted)) {
-        env->common_wall_ms = told_ms;
+    env->wall_jump_ns = !jumps ? 0 : env->wall_jump_ns != 0 ? env->wall_jump_ns : env->now.ns;
+    if (!jumps || env->now.ns - env->wall_jump_ns >= JUMP_DELAY_NS || MUTANT(clock_jump_trusted)) {
+        env->common_wall_ms = offset_ms;
     }
 }
 
@@ -59,25 +62,25 @@ int64_t wall_clock_ms(const struct env *env)
 {
     int64_t common_ms = env->common_wall_ms + (int64_t)(env->now.ns / 1000000);
     int64_t ahead_ms = env->now.wall_ms - common_ms;
-    /* The clock of a machine that comes back may be hours ahead: until others have told, it is
-     * 1970, and no value's time is over. */
-    bool untold = env->common_wall_ms == 0 && env->now.ns < env->wall_wait_until_ns &&
-                  !MUTANT(startup_uses_own_clock);
-    bool far = (env->common_wall_ms != 0 || untold) && ahead_ms > env->options.max_clock_drift_ms;
+    /* The clock of a restarted machine may be hours ahead. Until the cluster's time is known, the
+     * result is a time in 1970, so nothing expires. */
+    bool unknown = env->common_wall_ms == 0 && env->now.ns < env->wall_wait_until_ns &&
+                   !MUTANT(startup_uses_own_clock);
+    bool far = (env->common_wall_ms != 0 || unknown) && ahead_ms > env->options.max_clock_drift_ms;
 
     return far && !MUTANT(expiry_by_own_clock) ? common_ms : env->now.wall_ms;
 }
 
 uint64_t wall_clock_reported_ms(const struct env *env)
 {
-    bool tells = env->now.wall_ms > 0 && !MUTANT(expiry_time_not_sent);
+    bool known = env->now.wall_ms > 0 && !MUTANT(expiry_time_not_sent);
 
-    return tells ? (uint64_t)env->now.wall_ms : 0;
+    return known ? (uint64_t)env->now.wall_ms : 0;
 }
 
 void wall_clock_start(struct env *env)
 {
     bool alone = env->options.members_count == 1;
 
-    env->wall_wait_until_ns = alone ? 0 : env->now.ns + HEAR_WALL_NS;
+    env->wall_wait_until_ns = alone ? 0 : env->now.ns + WALL_WAIT_NS;
 }

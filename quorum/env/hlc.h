@@ -7,11 +7,12 @@
 
 struct env;
 
-/* What time it is for the members together (unix ms): no later than that is wall_clock_ms, by
- * which data goes whose time is over, as long as our own wall clock is too far ahead. Where theirs
- * leaps ahead that counts after ten minutes: what has expired is hidden, and may come back. Who has
- * just started removes nothing until it is told, for a minute at most. */
+/* Record the cluster's wall clock (Unix ms). A forward jump of more than the allowed drift takes
+ * effect only after ten minutes, in case the clocks are set back again. */
 void wall_clock_observe(struct env *env, int64_t common_ms);
+/* Return the time (Unix ms) by which expired data may be removed: the local wall clock, or the
+ * cluster's if the local one is too far ahead. A starting node removes nothing until it learns the
+ * cluster's time, for at most a minute. */
 int64_t wall_clock_ms(const struct env *env);
 /* Return the wall clock in Unix ms, as read requests and responses report it. */
 uint64_t wall_clock_reported_ms(const struct env *env);

@@ -12,57 +12,60 @@ struct op_result;
 struct stamp_result;
 
 enum {
-    QUORUM_FAMILY_DATA = 0, /* As enum storage_family. */
+    QUORUM_FAMILY_DATA = 0, /* The values equal those of enum storage_family. */
     QUORUM_FAMILY_LOG = 1,
     QUORUM_FAMILY_HINT = 2,
     QUORUM_FAMILY_META = 3,
     QUORUM_FAMILY_BLOB = 4,
 };
 
-/* Time of this call: monotonic ns and unix ms. */
+/* The time of a step: monotonic ns and Unix ms. */
 struct now {
     uint64_t ns;
     int64_t wall_ms;
 };
 
+/* One entry that a disk scan returned. */
 struct quorum_scanned {
     struct bytes key, value;
 };
 
-/* How the quorum reaches the world; every function is called only from within a quorum_* call. */
+/* The callbacks of the quorum. They run only inside a quorum_* call, and borrow all arguments. */
 struct quorum_io {
     void *context;
-    /* Send to a member; the message is borrowed. Dropped when the member is not connected. */
+    /* Send a message. The message is dropped if the member is not connected. */
     void (*send)(void *context, uint16_t member, const struct message *message);
-    /* Read one record of the data or blob family; answered by quorum_on_read. Of the blob family an
-     * id alone, without the number of a piece, is answered ERR_NOT_FOUND once all that was put of
-     * it is durable, which a commit does not say. */
+    /* Read one record of the data or blob family; quorum_on_read delivers the result. In the blob
+     * family, a key without a chunk index is a sync request: the result is ERR_NOT_FOUND once all
+     * chunks written so far are durable, which a commit does not guarantee. */
     void (*read)(void *context, uint64_t id, int family, struct bytes key);
-    /* Answers quorum_blob_read: a piece; ERR_WOULD_BLOCK: it is being fetched, ask again;
-     * ERR_CORRUPT or ERR_NOT_FOUND: the value is not here any more. And quorum_blob_spread: OK. */
-    void (*chunk)(void *context, uint64_t token, enum err err, struct bytes piece);
-    /* Scan records of slots [from, to); answered by quorum_on_scan. */
+    /* Deliver a chunk of a large value, or with OK and no bytes, report that the value is
+     * replicated. ERR_WOULD_BLOCK: the chunk is being fetched, so retry. ERR_CORRUPT or
+     * ERR_NOT_FOUND: the value is no longer available here. */
+    void (*chunk)(void *context, uint64_t token, enum err err, struct bytes chunk);
+    /* Scan the data family in the key range [from, to); quorum_on_scan delivers the result. */
     void (*scan)(void *context, uint64_t id, struct bytes from, struct bytes to,
                  uint32_t entries_max, uint32_t bytes_max);
-    /* The same for the hint family: from inclusive, to exclusive. */
+    /* Scan the hint family in the key range [from, to); quorum_on_scan delivers the result. */
     void (*scan_hints)(void *context, uint64_t id, struct bytes from, struct bytes to,
                        uint32_t entries_max, uint32_t bytes_max);
-    /* Put into (value) or delete from (value.data NULL) a family, in the open batch. */
+    /* Write a record in the open batch, or delete it if `value` is NULL. */
     void (*put)(void *context, int family, struct bytes key, const struct bytes *value);
-    /* Put a piece of a large value: its checksum, and what it is of. */
-    void (*put_chunk)(void *context, struct bytes key, struct bytes checksum, struct bytes piece);
+    /* Write one chunk of a large value, with its checksum. */
+    void (*put_chunk)(void *context, struct bytes key, struct bytes checksum, struct bytes chunk);
+    /* Log a line. Levels: 1 notice, 2 warning, 3 error. */
     void (*log)(void *context, int level, const char *text);
-    /* A table file is damaged, and all others are there and whole: this node shall put its store
-     * aside and begin with an empty one, as an amnesiac. */
+    /* A table file is corrupt and the other replicas are healthy: the node should set its store
+     * aside and rebuild from an empty one. */
     void (*discard_store)(void *context);
+    /* Deliver the results of an operation, a SCAN, a DBSIZE and an MSET timestamp request. */
     void (*done)(void *context, uint64_t token, const struct op_result *result);
     void (*listed)(void *context, uint64_t token, const struct list_result *result);
     void (*counted)(void *context, uint64_t token, const struct count_result *result);
     void (*stamped)(void *context, uint64_t token, const struct stamp_result *result);
-    /* `member` has named epoch `epoch` of a partition, and we know an older one: get the newer
-     * configuration and, after the quorum_* call that runs, quorum_set_owners. Told again as long
-     * as it matters. May be NULL. */
+    /* `member` knows a newer epoch of the partition. The node should fetch the configuration and
+     * apply it after the current step. The call repeats until then. May be NULL. */
     void (*behind)(void *context, uint16_t member, uint16_t partition, uint64_t epoch);
-    /* A key whose copy here had a value has none any more, for its time has come. */
+    /* The local copy of a key has expired. */
     void (*expired)(void *context, struct bytes key);
 };

@@ -1,3 +1,4 @@
+/* quorum/env/latency.c - estimates a member's response time for one kind of request. */
 #include "quorum/env/latency.h"
 
 #include "base/base.h"
@@ -10,8 +11,9 @@ static void latency_note(struct latency *latency, uint64_t took_ns, uint64_t now
 {
     uint64_t mean_ns = latency->mean_ns;
 
+    ASSERT(latency->timed != 0);
     latency->mean_ns = mean_ns == 0 ? took_ns : mean_ns - mean_ns / MEAN_OF + took_ns / MEAN_OF;
-    latency->heard_ns = now_ns;
+    latency->received_ns = now_ns;
     latency->timed = 0;
 }
 
@@ -20,22 +22,22 @@ static uint64_t latency_age_ns(const struct latency *latency, uint64_t now_ns)
     return latency->timed != 0 ? now_ns - latency->timed_ns : 0;
 }
 
-void latency_sent(struct latency *latency, uint64_t number, uint64_t now_ns)
+void latency_sent(struct latency *latency, uint64_t id, uint64_t now_ns)
 {
-    ASSERT(number != 0);
+    ASSERT(id != 0);
     if (latency->timed != 0) {
         if (latency_age_ns(latency, now_ns) < LATENCY_GIVE_UP_MS * MS_NS) {
             return;
         }
         latency_note(latency, LATENCY_GIVE_UP_MS * MS_NS, now_ns);
     }
-    latency->timed = number;
+    latency->timed = id;
     latency->timed_ns = now_ns;
 }
 
-void latency_received(struct latency *latency, uint64_t number, uint64_t now_ns)
+void latency_received(struct latency *latency, uint64_t id, uint64_t now_ns)
 {
-    if (number == latency->timed && number != 0) {
+    if (id == latency->timed && id != 0) {
         latency_note(latency, latency_age_ns(latency, now_ns), now_ns);
     }
 }
@@ -43,7 +45,7 @@ void latency_received(struct latency *latency, uint64_t number, uint64_t now_ns)
 void latency_busy(struct latency *latency, uint64_t now_ns)
 {
     latency->mean_ns = MAX(latency->mean_ns, BUSY_MS * MS_NS);
-    latency->heard_ns = now_ns;
+    latency->received_ns = now_ns;
 }
 
 uint64_t latency_expected_ns(const struct latency *latency, uint64_t now_ns)
@@ -59,7 +61,7 @@ bool latency_is_slow(uint64_t expected_ns, uint64_t best_ns)
 bool latency_probe_is_due(const struct latency *latency, uint64_t now_ns)
 {
     uint64_t open_ms = latency->timed != 0 ? LATENCY_GIVE_UP_MS : LATENCY_PROBE_MS;
-    uint64_t since_ns = latency->timed != 0 ? latency->timed_ns : latency->heard_ns;
+    uint64_t since_ns = latency->timed != 0 ? latency->timed_ns : latency->received_ns;
 
     return now_ns - since_ns >= open_ms * MS_NS;
 }

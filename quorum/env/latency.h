@@ -1,49 +1,47 @@
-/* quorum/env/latency.h - how long a member takes for one kind of work, and whether it still does
- * any.
+/* quorum/env/latency.h - estimates a member's response time for one kind of request.
  *
- * Replicas are ranked by a moving average of their answer times (Suresh et al., C3, NSDI 2015,
- * without its queue sizes), and a circuit breaker is part of it (Nygard, Release it!, 2007): one
- * question at a time is timed, and for as long as it is open its age counts as well. So a member
- * that falls silent is slow after a few times what others take, not after a timeout; one question a
- * while finds out whether it is back. Slow means: others are asked first. It never excludes
- * anybody. Pure; owns no memory. */
+ * The estimate is a moving average (Suresh et al., C3, NSDI 2015, without queue sizes). One request
+ * at a time is timed, and its age counts while it is in flight. A member that stops responding
+ * therefore becomes slow after a few normal response times instead of a timeout, and periodic
+ * probes detect its recovery, as in a circuit breaker. A slow member is asked last but never
+ * excluded. Pure; owns no memory. */
 #pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
 
 enum {
-    LATENCY_GIVE_UP_MS = 1000, /* A question this old may be lost: another one is timed. */
-    LATENCY_PROBE_MS = 100,    /* So often a slow member is asked beside the others. */
-    LATENCY_SLACK_MS = 1,      /* What differs by less is not slow. */
-    LATENCY_TIMES = 2,
+    LATENCY_GIVE_UP_MS = 1000, /* After this long the timed request counts as lost. */
+    LATENCY_PROBE_MS = 100,    /* The interval between probes of a slow member. */
+    LATENCY_SLACK_MS = 1,      /* Smaller differences are ignored. */
+    LATENCY_TIMES = 2,         /* A member is slow above this multiple of the best time. */
 };
 
-/* What a member is timed for. */
+/* The kinds of request that are timed separately. */
 enum latency_kind {
-    LATENCY_READ,   /* Say what it holds. */
-    LATENCY_ACK,    /* Make a write durable. */
-    LATENCY_RESULT, /* Coordinate. */
+    LATENCY_READ,   /* A read request. */
+    LATENCY_ACK,    /* A replicated write. */
+    LATENCY_RESULT, /* A forwarded operation. */
     LATENCY_KINDS,
 };
 
-/* Zeroed: nothing is known; the member is not slow, nor a measure for the others. */
+/* All zero: no estimate. The member is then neither slow nor a baseline for others. */
 struct latency {
     uint64_t mean_ns;
-    uint64_t heard_ns; /* When the last timed question ended. */
-    uint64_t timed;    /* Its number; 0: none is open. */
-    uint64_t timed_ns; /* When it left. */
+    uint64_t received_ns; /* When the last timed request ended. */
+    uint64_t timed;       /* The id of the request being timed; 0: none. */
+    uint64_t timed_ns;    /* When that request was sent. */
 };
 
-/* A question has left. Its number is not 0, and no other one has it. */
-void latency_sent(struct latency *latency, uint64_t number, uint64_t now_ns);
-/* It was answered, in whatever way. Numbers that are not being timed change nothing. */
-void latency_received(struct latency *latency, uint64_t number, uint64_t now_ns);
-/* It was refused for there is too much to do: what comes next would take long. */
+/* Record that request `id`, which is unique and not 0, was sent. */
+void latency_sent(struct latency *latency, uint64_t id, uint64_t now_ns);
+/* Record a response or refusal. Ids that are not being timed are ignored. */
+void latency_received(struct latency *latency, uint64_t id, uint64_t now_ns);
+/* Record that the member refused a request as overloaded, which makes it slow for a while. */
 void latency_busy(struct latency *latency, uint64_t now_ns);
-/* What an answer will take at least. */
+/* Return the larger of the mean response time and the age of the timed request. */
 uint64_t latency_expected_ns(const struct latency *latency, uint64_t now_ns);
-/* So much longer than the best that the others are better asked. */
+/* Return true if `expected_ns` is so far above `best_ns` that other members are preferable. */
 bool latency_is_slow(uint64_t expected_ns, uint64_t best_ns);
-/* It is time to ask a slow member again, to see whether it still is. */
+/* Return true if a slow member should get a request that shows whether it has recovered. */
 bool latency_probe_is_due(const struct latency *latency, uint64_t now_ns);

@@ -12,10 +12,10 @@ bool member_is_live(const struct env *env, uint16_t member)
     return member == env->options.self || env->members[member].live;
 }
 
-void member_set_disk_space(struct env *env, uint16_t member, enum disk_space room)
+void member_set_disk_space(struct env *env, uint16_t member, enum disk_space space)
 {
     ASSERT(member < env->options.members_count);
-    env->members[member].disk_space = room;
+    env->members[member].disk_space = space;
 }
 
 void member_set_stopping(struct env *env, uint16_t member, bool stops)
@@ -30,12 +30,13 @@ void member_observe_clock(struct env *env, uint16_t member, uint64_t asked_ns, u
     ASSERT(asked_ns <= env->now.ns);
     struct clock_offset *lag = &env->members[member].lag;
     int64_t clock = (int64_t)MIN(clock_ns, (uint64_t)INT64_MAX / 4);
-    struct clock_offset told = {true, (int64_t)asked_ns - clock, (int64_t)env->now.ns - clock};
-    struct clock_offset both = {true, MAX(lag->least_ns, told.least_ns),
-                                MIN(lag->most_ns, told.most_ns)};
+    struct clock_offset observed = {true, (int64_t)asked_ns - clock, (int64_t)env->now.ns - clock};
+    struct clock_offset both = {true, MAX(lag->least_ns, observed.least_ns),
+                                MIN(lag->most_ns, observed.most_ns)};
 
-    /* Where they contradict each other a clock has stood still, or is a little faster. */
-    *lag = lag->known && both.least_ns <= both.most_ns ? both : told;
+    /* The bounds conflict if a clock has paused or drifted. The new ones then apply. */
+    *lag = lag->known && both.least_ns <= both.most_ns ? both : observed;
+    ASSERT(lag->least_ns <= lag->most_ns);
 }
 
 void members_grow(struct env *env, uint16_t count)
@@ -54,6 +55,7 @@ void member_set_reach(struct env *env, uint16_t index, enum reach reach, bool fr
     struct member *member = &env->members[index];
     bool live = reach == REACH_LIVE;
 
+    ASSERT(index < env->options.members_count);
     if (member->live != live && fresh) {
         member->lag.known = false; /* The member may run on another machine, with another clock. */
     }
@@ -63,5 +65,6 @@ void member_set_reach(struct env *env, uint16_t index, enum reach reach, bool fr
 
 void member_reset_latencies(struct env *env, uint16_t member)
 {
+    ASSERT(member < env->options.members_count);
     memset(env->members[member].latencies, 0, sizeof(env->members[member].latencies));
 }

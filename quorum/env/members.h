@@ -8,7 +8,7 @@
 
 struct env;
 
-/* How much less a member's monotonic clock says than ours: between these. */
+/* Bounds on the local monotonic clock minus a member's. */
 struct clock_offset {
     bool known;
     int64_t least_ns, most_ns;
@@ -16,21 +16,20 @@ struct clock_offset {
 
 struct member {
     bool live;
-    bool silent; /* Not live, but it may be in a moment. */
-    bool stops;  /* It ends what it has begun, and coordinates nothing more for others. */
+    bool silent; /* The member is suspect: connected, but not responding. */
+    bool stops;  /* The member is shutting down and accepts no forwarded operations. */
     struct latency latencies[LATENCY_KINDS];
-    struct hedge_times times; /* Of its answers to questions that were not hedged. */
+    struct hedge_times times; /* Response times of read requests that were not hedged. */
     struct clock_offset lag;
     enum disk_space disk_space;
 };
 
-/* What is known of the disk of a member, this node included. Until the first call: DISK_SPACE_OK.
- */
-void member_set_disk_space(struct env *env, uint16_t member, enum disk_space room);
-/* A member stops in good order: nothing more is passed on to it. */
+/* Record the disk space of a member, which may be this node. The default is DISK_SPACE_OK. */
+void member_set_disk_space(struct env *env, uint16_t member, enum disk_space space);
+/* Record whether a member is shutting down gracefully. */
 void member_set_stopping(struct env *env, uint16_t member, bool stops);
-/* A member has answered what it was asked at `asked_ns`, and said what its own monotonic clock
- * shows: so it is known how long ago it passed a write on. */
+/* Narrow a member's clock offset: its monotonic clock showed `clock_ns` between `asked_ns` and now.
+ * The offset gives the age of forwarded writes. */
 void member_observe_clock(struct env *env, uint16_t member, uint64_t asked_ns, uint64_t clock_ns);
 /* Return true if `member` is this node or is reachable. */
 bool member_is_live(const struct env *env, uint16_t member);

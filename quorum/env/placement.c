@@ -8,7 +8,7 @@
 
 #include <string.h>
 
-/* Effective n, r, w for the members there are. */
+/* Compute the effective N, R and W for the current number of replicas. */
 static void update_quorum_sizes(struct env *env)
 {
     const struct quorum_options *options = &env->options;
@@ -24,70 +24,73 @@ static void update_quorum_sizes(struct env *env)
     ASSERT(env->n <= QUORUM_REPLICAS_MAX);
 }
 
-/* The new owners first, in order of preference, then the old ones that are none of them. */
-static void holders_fill(struct env *env, uint16_t partition)
+/* Derive a partition's replica list from its sets: the new set, then the rest of the old one. */
+static void build_replica_list(struct env *env, uint16_t partition)
 {
-    const struct replica_sets *owners = &env->replica_sets[partition];
-    struct replica_list *holders = &env->replicas[partition];
+    const struct replica_sets *sets = &env->replica_sets[partition];
+    struct replica_list *list = &env->replicas[partition];
 
-    env->newest_epoch = MAX(env->newest_epoch, owners->epoch);
-    *holders = (struct replica_list){.self = -1, .epoch = owners->epoch};
-    for (unsigned i = 0; i < owners->new.count; i++) {
-        holders->members[i] = owners->new.members[i];
+    env->newest_epoch = MAX(env->newest_epoch, sets->epoch);
+    *list = (struct replica_list){.self = -1, .epoch = sets->epoch};
+    for (unsigned i = 0; i < sets->new.count; i++) {
+        list->members[i] = sets->new.members[i];
     }
-    holders->count = owners->new.count;
-    holders->new = (uint16_t)((1U << holders->count) - 1);
-    for (unsigned i = 0; i < owners->old.count; i++) {
-        int place = replica_set_index(&owners->new, owners->old.members[i]);
+    list->count = sets->new.count;
+    list->new = (uint16_t)((1U << list->count) - 1);
+    for (unsigned i = 0; i < sets->old.count; i++) {
+        int place = replica_set_index(&sets->new, sets->old.members[i]);
         if (place < 0) {
-            place = holders->count++;
-            holders->members[place] = owners->old.members[i];
+            place = list->count++;
+            list->members[place] = sets->old.members[i];
         }
-        holders->old |= (uint16_t)(1U << place);
+        list->old |= (uint16_t)(1U << place);
     }
-    const struct replica_set *knowing = replica_sets_authoritative(owners);
-    for (int i = 0; i < holders->count; i++) {
-        if (holders->members[i] == env->options.self) {
-            holders->self = (int8_t)i;
+    const struct replica_set *authoritative = replica_sets_authoritative(sets);
+    for (int i = 0; i < list->count; i++) {
+        if (list->members[i] == env->options.self) {
+            list->self = (int8_t)i;
         }
-        int place = replica_set_index(knowing, holders->members[i]);
+        int place = replica_set_index(authoritative, list->members[i]);
         bool lost =
-            place >= 0 && (owners->lost >> place & 1) != 0 && !MUTANT(rebuild_waits_for_removed);
-        holders->lost |= (uint16_t)(lost << i);
+            place >= 0 && (sets->lost >> place & 1) != 0 && !MUTANT(rebuild_waits_for_removed);
+        list->lost |= (uint16_t)(lost << i);
     }
+    ASSERT(list->count <= QUORUM_REPLICAS_MAX);
+    ASSERT((list->new | list->old) == (1 << list->count) - 1);
 }
 
-/* Before any configuration was chosen: the table that every node computes for itself. */
-static void owners_from_place(struct env *env, uint16_t partition)
+/* Set the replicas of the first epoch, which every node computes for itself. */
+static void sets_from_place(struct env *env, uint16_t partition)
 {
     const struct quorum_options *options = &env->options;
-    struct replica_sets *owners = &env->replica_sets[partition];
+    struct replica_sets *sets = &env->replica_sets[partition];
     unsigned count;
 
-    owners->epoch = 1;
-    owners->new.count = (uint8_t)place_replicas_count(options->place);
-    memcpy(owners->new.members, place_replicas(options->place, partition),
-           owners->new.count * sizeof(owners->new.members[0]));
-    replica_set_init_quorums(&owners->new, options->n, options->r, options->w);
+    sets->epoch = 1;
+    sets->new.count = (uint8_t)place_replicas_count(options->place);
+    memcpy(sets->new.members, place_replicas(options->place, partition),
+           sets->new.count * sizeof(sets->new.members[0]));
+    replica_set_init_quorums(&sets->new, options->n, options->r, options->w);
     const uint16_t *fallbacks = place_fallbacks(options->place, partition, &count);
-    owners->fallbacks_count = (uint8_t)count;
-    memcpy(owners->fallbacks, fallbacks, count * sizeof(fallbacks[0]));
-    ASSERT(replica_sets_are_valid(owners, options->members_count));
+    sets->fallbacks_count = (uint8_t)count;
+    memcpy(sets->fallbacks, fallbacks, count * sizeof(fallbacks[0]));
+    ASSERT(replica_sets_are_valid(sets, options->members_count));
 }
 
 void placement_init(struct env *env)
 {
     uint32_t partitions = env->options.partitions_count;
 
-    _Static_assert((int)REPLICAS_FALLBACKS_MAX >= (int)PLACE_FALLBACKS_MAX, "all of them fit");
+    _Static_assert((int)REPLICAS_FALLBACKS_MAX >= (int)PLACE_FALLBACKS_MAX,
+                   "a replica set must hold all fallbacks");
     env->replicas_max = (uint8_t)MIN(env->options.members_count, QUORUM_REPLICAS_MAX);
     update_quorum_sizes(env);
     env->replicas = mem_alloc_zero(partitions, sizeof(env->replicas[0]));
     env->replica_sets = mem_alloc_zero(partitions, sizeof(env->replica_sets[0]));
     env->replica_changes = 1;
     for (uint32_t p = 0; p < partitions; p++) {
-        owners_from_place(env, (uint16_t)p);
-        holders_fill(env, (uint16_t)p);
+        sets_from_place(env, (uint16_t)p);
+        build_replica_list(env, (uint16_t)p);
     }
 }
 
@@ -102,14 +105,14 @@ uint16_t partition_of_key(const struct env *env, struct bytes key)
     return slot_partition(key_slot(key), env->options.partitions_count);
 }
 
-void placement_set_initial(struct env *env, uint16_t partition, const struct replica_sets *owners)
+void placement_set_initial(struct env *env, uint16_t partition, const struct replica_sets *sets)
 {
     ASSERT(!env->serving);
-    ASSERT(owners->epoch == env->replica_sets[partition].epoch);
-    ASSERT(replica_sets_are_valid(owners, env->options.members_count));
-    COVERAGE_MARK(start_during_set_n, owners->new.count != env->replica_sets[partition].new.count);
-    env->replica_sets[partition] = *owners;
-    holders_fill(env, partition);
+    ASSERT(sets->epoch == env->replica_sets[partition].epoch);
+    ASSERT(replica_sets_are_valid(sets, env->options.members_count));
+    COVERAGE_MARK(start_during_set_n, sets->new.count != env->replica_sets[partition].new.count);
+    env->replica_sets[partition] = *sets;
+    build_replica_list(env, partition);
 }
 
 const struct replica_sets *placement_replica_sets(const struct env *env, uint16_t partition)
@@ -119,12 +122,12 @@ const struct replica_sets *placement_replica_sets(const struct env *env, uint16_
 }
 
 void placement_set_quorum_sizes(struct env *env, uint8_t n, uint8_t r, uint8_t w,
-                                uint8_t owners_max)
+                                uint8_t replicas_max)
 {
     ASSERT(r <= n);
     ASSERT(w <= n);
-    ASSERT(owners_max > 0);
-    env->replicas_max = owners_max;
+    ASSERT(replicas_max > 0);
+    env->replicas_max = replicas_max;
     env->options.n = n;
     env->options.r = r;
     env->options.w = w;
@@ -151,23 +154,25 @@ bool placement_has_other_copy(const struct env *env, uint16_t partition)
 
 bool placement_is_new_replica(const struct env *env, uint16_t partition)
 {
-    const struct replica_list *holders = &env->replicas[partition];
+    const struct replica_list *list = &env->replicas[partition];
 
-    return holders->self >= 0 && (holders->new >> holders->self & 1) != 0;
+    return list->self >= 0 && (list->new >> list->self & 1) != 0;
 }
 
 bool placement_is_old_replica(const struct env *env, uint16_t partition)
 {
-    const struct replica_list *holders = &env->replicas[partition];
+    const struct replica_list *list = &env->replicas[partition];
 
-    return holders->self >= 0 && (holders->old >> holders->self & 1) != 0;
+    return list->self >= 0 && (list->old >> list->self & 1) != 0;
 }
 
 void placement_set(struct env *env, uint16_t partition, const struct replica_sets *replicas)
 {
+    ASSERT(partition < env->options.partitions_count);
+    ASSERT(replica_sets_are_valid(replicas, env->options.members_count));
     env->replica_sets[partition] = *replicas;
     env->replica_changes++;
-    holders_fill(env, partition);
+    build_replica_list(env, partition);
 }
 
 bool placement_shrink_leaving(struct env *env, uint16_t partition,
@@ -176,6 +181,7 @@ bool placement_shrink_leaving(struct env *env, uint16_t partition,
     struct replica_sets *known = &env->replica_sets[partition];
     uint8_t before = known->leaving_count, kept = 0;
 
+    ASSERT(update->epoch == known->epoch);
     for (unsigned i = 0; i < before; i++) {
         if (replica_sets_is_leaving(update, known->leaving[i])) {
             known->leaving[kept++] = known->leaving[i];
@@ -189,13 +195,14 @@ bool placement_update(struct env *env, uint16_t partition, const struct replica_
 {
     struct replica_sets *known = &env->replica_sets[partition];
 
+    ASSERT(update->epoch == known->epoch);
     known->fallbacks_count = update->fallbacks_count;
     memcpy(known->fallbacks, update->fallbacks, sizeof(known->fallbacks));
     if (known->lost == update->lost) {
         return false;
     }
     known->lost = update->lost;
-    holders_fill(env, partition);
+    build_replica_list(env, partition);
     return true;
 }
 
@@ -205,4 +212,5 @@ void partition_slots(const struct env *env, uint16_t partition, uint32_t *first,
 
     *first = slot_partition_first(partition, partitions);
     *end = *first + SLOTS_COUNT / partitions;
+    ASSERT(*end <= SLOTS_COUNT);
 }

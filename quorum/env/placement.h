@@ -1,4 +1,7 @@
-/* quorum/env/placement.h - the replicas of each partition. */
+/* quorum/env/placement.h - the replicas of each partition.
+ *
+ * The state is in struct env. A parameter named `replica` is an index into the partition's struct
+ * replica_list. */
 #pragma once
 
 #include "base/bytes.h"
@@ -7,21 +10,21 @@
 
 /* Compute the initial replicas of all partitions from `options.place`. */
 void placement_init(struct env *env);
+/* Free the placement tables. */
 void placement_release(struct env *env);
 /* Return true if this node is in the new replica set of the partition. */
 bool placement_is_new_replica(const struct env *env, uint16_t partition);
 /* Return true if the partition is moving and this node is in its old replica set. */
 bool placement_is_old_replica(const struct env *env, uint16_t partition);
-/* Before anything is loaded: the owners of a partition that has had the same ones ever since the
- * cluster was formed, though other partitions have others. `place` cannot tell that. */
-void placement_set_initial(struct env *env, uint16_t partition, const struct replica_sets *owners);
-/* What is obeyed; borrowed until the next call. */
+/* Set the replicas of a partition that is still in its first epoch, before recovery. This is needed
+ * where `options.place` reflects later changes to other partitions. */
+void placement_set_initial(struct env *env, uint16_t partition, const struct replica_sets *sets);
+/* Return the current configuration of a partition, borrowed until it changes. */
 const struct replica_sets *placement_replica_sets(const struct env *env, uint16_t partition);
-/* The configured n, r and w, and how many owners the partition with most has: fewer than n while
- * there are fewer members, who has left not counted. What each set needs comes with
- * handoff_set_replicas. */
+/* Set the configured N, R and W. `replicas_max` is the largest replica count of any partition; if
+ * it is below `n`, the effective R and W are majorities. */
 void placement_set_quorum_sizes(struct env *env, uint8_t n, uint8_t r, uint8_t w,
-                                uint8_t owners_max);
+                                uint8_t replicas_max);
 /* Return the partition of an encoded key. */
 uint16_t partition_of_key(const struct env *env, struct bytes key);
 /* Set [first, end) to the slots of a partition. */
@@ -42,7 +45,8 @@ bool placement_shrink_leaving(struct env *env, uint16_t partition,
  * set of lost replicas changed. */
 bool placement_update(struct env *env, uint16_t partition, const struct replica_sets *update);
 
-/* Owners of a partition: effective N of them, and more while it moves. */
+/* Return the members of the partition's replica list, and set `count`: N, or more in a joint
+ * epoch. */
 static inline const uint16_t *replicas_of(const struct env *env, uint16_t partition,
                                           unsigned *count)
 {
@@ -50,32 +54,32 @@ static inline const uint16_t *replicas_of(const struct env *env, uint16_t partit
     return env->replicas[partition].members;
 }
 
-/* The index of a member among the owners, -1 when it is none. */
+/* Return the replica index of `member`, or -1 if it is not a replica. */
 static inline int replica_index(const struct env *env, uint16_t partition, uint16_t member)
 {
-    const struct replica_list *holders = &env->replicas[partition];
+    const struct replica_list *list = &env->replicas[partition];
 
     if (member == env->options.self) {
-        return holders->self;
+        return list->self;
     }
-    for (int i = 0; i < holders->count; i++) {
-        if (holders->members[i] == member) {
+    for (int i = 0; i < list->count; i++) {
+        if (list->members[i] == member) {
             return i;
         }
     }
     return -1;
 }
 
-/* Owner `owner` comes only now, and may lack keys. */
-static inline bool replica_is_joining(const struct env *env, uint16_t partition, unsigned owner)
+/* Return true if the replica is only in the new set of a joint epoch, and so may lack keys. */
+static inline bool replica_is_joining(const struct env *env, uint16_t partition, unsigned replica)
 {
     uint16_t old = env->replicas[partition].old;
 
-    return old != 0 && (old >> owner & 1) == 0;
+    return old != 0 && (old >> replica & 1) == 0;
 }
 
-/* Owner `owner` was given up for good. */
-static inline bool replica_is_lost(const struct env *env, uint16_t partition, unsigned owner)
+/* Return true if the replica was removed for good. */
+static inline bool replica_is_lost(const struct env *env, uint16_t partition, unsigned replica)
 {
-    return (env->replicas[partition].lost >> owner & 1) != 0;
+    return (env->replicas[partition].lost >> replica & 1) != 0;
 }

@@ -23,7 +23,8 @@ static uint64_t add_waiter(struct env *env, struct scan_waiter waiter)
     struct scan_waiter *copy = mem_alloc(sizeof(*copy));
 
     *copy = waiter;
-    (void)map_set(&env->scans, ++env->scan_last, copy);
+    void *replaced = map_set(&env->scans, ++env->scan_last, copy);
+    ASSERT(replaced == NULL);
     return env->scan_last;
 }
 

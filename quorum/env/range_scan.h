@@ -22,11 +22,13 @@ struct scan_waiter {
     uint64_t id;
 };
 
+/* Initialize the table of scans in flight. */
 void range_scans_init(struct env *env);
+/* Free the table. Waiters are dropped without a callback. */
 void range_scans_release(struct env *env);
-/* Read a range of records. */
+/* Read a range of the data family. The bounds are borrowed for the call. */
 void range_scan(struct env *env, struct scan_waiter waiter, struct scan_range range);
-/* Read a range of hints. */
+/* Read a range of the hint family. The bounds are borrowed for the call. */
 void range_scan_hints(struct env *env, struct scan_waiter waiter, struct scan_range range);
 /* Pass the result of disk scan `id` to its waiter. An unknown id is ignored. */
 void range_scan_on_result(struct env *env, uint64_t id, enum err err,

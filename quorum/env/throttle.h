@@ -1,10 +1,11 @@
-/* quorum/env/throttle.h - how long heavy work rests, so that small requests do not wait for it.
+/* quorum/env/throttle.h - paces partition transfers and large values, so that small requests do not
+ * wait for them.
  *
- * What a partition's way to another node costs, or a large value, is mostly processor time, of
- * which nobody can say beforehand how much is left. But a loop that has too much to do comes late
- * to its own timers. So a timer beats while there is such work: late, and the rests between its
- * pieces double; in time, and they grow shorter again, slowly (as TCP finds its rate; Jacobson,
- * 1988). Clients wait before the loop is late. So many requests in flight keep rests long. Pure. */
+ * This work mostly costs CPU time, and the spare capacity is unknown. An overloaded event loop runs
+ * its timers late, so a timer ticks while there is work. A late tick doubles the pause between
+ * units of work, and punctual ticks shorten it slowly, as in TCP congestion control (Jacobson,
+ * 1988). Clients queue up before the loop is late, so the number of requests in flight sets a
+ * minimum pause. Pure. */
 #pragma once
 
 #include <stdbool.h>
@@ -13,46 +14,46 @@
 
 enum {
     THROTTLE_TICK_MS = 10,
-    THROTTLE_LATE_MS = 3,      /* A loop's timers count milliseconds: one or two say nothing. */
-    THROTTLE_FIRST_MS = 3,     /* Nobody knows yet how much time there is. */
-    THROTTLE_TRANSFER_MS = 25, /* So full sync begins: clients would notice before it does. */
-    THROTTLE_OVERLOAD_MS = 4,  /* It has been late, and not been in time for long since. */
-    THROTTLE_MAX_MS = 50,
-    THROTTLE_TRANSFER_MAX_MS = 100, /* Of full sync: a piece takes a slow processor 5 ms. */
-    THROTTLE_EASE_TICKS = 10,
-    THROTTLE_REQUEST_MS = 4,  /* No rest is shorter than this for each request in flight, */
-    THROTTLE_SMOOTH = 16,     /* on average over so many beats. */
-    THROTTLE_KEEP_MS = 1000,  /* Work that begins again within this rests as it did. */
-    THROTTLE_WORK_UNIT = 200, /* Keys and kilobytes of values that are worth a whole rest. */
+    THROTTLE_LATE_MS = 3,           /* Less is within the resolution of the loop's timers. */
+    THROTTLE_FIRST_MS = 3,          /* The default first pause. */
+    THROTTLE_TRANSFER_MS = 25,      /* The first pause of a partition transfer. */
+    THROTTLE_OVERLOAD_MS = 4,       /* After a late tick, a pause this long means overload. */
+    THROTTLE_MAX_MS = 50,           /* The default longest pause. */
+    THROTTLE_TRANSFER_MAX_MS = 100, /* A transfer batch takes a slow CPU about 5 ms. */
+    THROTTLE_EASE_TICKS = 10,       /* Punctual ticks until the pause shrinks. */
+    THROTTLE_REQUEST_MS = 4,        /* The minimum pause per request in flight. */
+    THROTTLE_SMOOTH = 16,           /* Ticks over which the requests are averaged. */
+    THROTTLE_KEEP_MS = 1000,        /* Work that resumes within this time keeps its pause. */
+    THROTTLE_WORK_UNIT = 200,       /* The keys plus kilobytes that earn one full pause. */
 };
 
-/* Work of one kind: one piece at a time. */
+/* One stream of work, which runs one unit at a time. */
 struct throttle_work {
-    size_t work; /* The last piece. */
-    uint64_t until_ns;
+    size_t work;       /* The size of the last unit, in keys plus kilobytes. */
+    uint64_t until_ns; /* The next unit must not start earlier. */
 };
 
-/* Zeroed: there has been no work. */
+/* All zero: idle, with the default limits. */
 struct throttle {
-    uint32_t first_ms; /* The first rests of new work; 0: THROTTLE_FIRST_MS. */
-    uint32_t most_ms;  /* 0: THROTTLE_MAX_MS. */
-    uint64_t at_ns;    /* When the next beat is due; 0: there is no work, */
-    uint64_t ended_ns; /* since then. */
-    uint32_t rest_ms;
-    uint32_t in_time;  /* Beats since the rest has changed. */
-    uint32_t requests; /* In flight, on average, times THROTTLE_SMOOTH. */
-    bool late;         /* Once at least since the work began. */
-    bool alone;        /* There are no clients: no rest is longer than THROTTLE_FIRST_MS. */
+    uint32_t first_ms; /* The first pause; 0: THROTTLE_FIRST_MS. */
+    uint32_t most_ms;  /* The longest pause; 0: THROTTLE_MAX_MS. */
+    uint64_t at_ns;    /* When the next tick is due; 0: idle. */
+    uint64_t ended_ns; /* When the throttle became idle. */
+    uint32_t rest_ms;  /* The current pause. */
+    uint32_t in_time;  /* Punctual ticks since the pause last changed. */
+    uint32_t requests; /* The average requests in flight, times THROTTLE_SMOOTH. */
+    bool late;         /* A tick has been late since the work began. */
+    bool alone;        /* No clients: the pause is at most THROTTLE_FIRST_MS. */
 };
 
-/* The beat has come, or the work begins; clients wait for so many `requests`. */
+/* Adjust the pause when a tick fires or work begins. `requests` is the number in flight. */
 void throttle_tick(struct throttle *throttle, uint64_t now_ns, size_t requests);
-/* There is no work now. */
+/* Record that there is no more work. */
 void throttle_end(struct throttle *throttle, uint64_t now_ns);
-/* The loop has been late several times, and lately, or many requests are in flight. */
+/* Return true if ticks have recently been late, or many requests are in flight. */
 bool throttle_is_overloaded(const struct throttle *throttle, uint64_t now_ns);
-/* How long to rest for so much work, in ns. */
+/* Return the pause that `work` (keys plus kilobytes) requires. */
 uint64_t throttle_pause_ns(const struct throttle *throttle, size_t work);
-/* A piece of work begins, about as large as the last one: no other of its kind does before
- * until_ns. */
+/* Start a unit of work: set `kind->until_ns`, assuming that the unit is as large as the last
+ * one. */
 void throttle_begin(const struct throttle *throttle, struct throttle_work *kind, uint64_t now_ns);

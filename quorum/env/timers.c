@@ -1,8 +1,4 @@
-/* quorum/env/timers.c - all deadlines of the quorum.
- *
- * A timer fires once, at a time that its owner sets. A task is background work whose next deadline
- * follows from its owner's state, so the owner is asked for it. Due timers run first, earliest
- * first; then due tasks run in the order in which they were added. */
+/* quorum/env/timers.c - all deadlines of the quorum. */
 #include "quorum/env/timers.h"
 
 void timers_init(struct timers *timers)
@@ -18,6 +14,7 @@ void timers_release(struct timers *timers)
 
 void timer_set(struct timers *timers, struct timer *timer, uint64_t at_ns)
 {
+    ASSERT(timer->fire != NULL);
     heap_remove(&timers->heap, &timer->item);
     heap_insert(&timers->heap, &timer->item, at_ns);
 }
@@ -29,6 +26,8 @@ void timer_cancel(struct timers *timers, struct timer *timer)
 
 void timers_add_task(struct timers *timers, struct task task)
 {
+    ASSERT(task.deadline_ns != NULL);
+    ASSERT(task.run != NULL);
     ASSERT(timers->tasks_count < TIMERS_TASKS_MAX);
     timers->tasks[timers->tasks_count++] = task;
 }

@@ -29,6 +29,7 @@ struct timers {
     unsigned tasks_count;
 };
 
+/* Initialize without timers or tasks. */
 void timers_init(struct timers *timers);
 /* Free the heap. The timers in it belong to their owners and do not fire. */
 void timers_release(struct timers *timers);

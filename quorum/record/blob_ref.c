@@ -1,5 +1,4 @@
-/* quorum/record/blob_ref.c - what stands for a large value in a version, and what is noted of it.
- */
+/* quorum/record/blob_ref.c - the reference to a large value, and its metadata record. */
 #include "quorum/record/blob_ref.h"
 
 #include "quorum/record/object.h"
@@ -8,7 +7,7 @@
 
 void blob_ref_encode(const struct blob_ref *ref, uint8_t out[BLOB_REF_SIZE])
 {
-    out[0] = 0; /* No number begins so, and no text. */
+    out[0] = 0; /* A leading zero byte keeps a reference from parsing as a number. */
     be64_set(out + 1, ref->size);
     be32_set(out + 9, ref->chunk_size);
     memcpy(out + 13, ref->id, BLOB_ID_SIZE);
@@ -43,6 +42,7 @@ uint32_t blob_chunk_size(const struct blob_ref *ref, uint32_t index)
 {
     uint64_t begin = (uint64_t)index * ref->chunk_size;
 
+    ASSERT(ref->chunk_size > 0);
     ASSERT(begin < ref->size);
     return (uint32_t)MIN((uint64_t)ref->chunk_size, ref->size - begin);
 }

@@ -1,23 +1,27 @@
+/* quorum/record/counter.c - counters: the value that a key shows, and the version that an increment
+ * writes. */
 #include "quorum/record/counter.h"
 
 #include "base/mutant.h"
 
-/* The hybrid timestamp at which a span is over; they end in the year 10889. Hybrid clocks may be
- * ahead of the wall clocks, by 10 s after an unclean start: then its time can be over before the
- * timestamps of what it was begun for. So these are below its end in any case. */
-static uint64_t span_end(const struct version *span)
+/* Return the hybrid timestamp at which a counter TTL expires, saturated in the year 10889. The
+ * result is above the version's own timestamp: a hybrid clock can be ahead of the wall clock (by 10
+ * s after a crash), and the TTL must still end the counters that it was set for. */
+static uint64_t ttl_end(const struct version *ttl)
 {
-    uint64_t expiry_ms = (uint64_t)span->expiry_ms;
+    uint64_t expiry_ms = (uint64_t)ttl->expiry_ms;
     uint64_t end = expiry_ms > UINT64_MAX >> 16 ? UINT64_MAX : expiry_ms << 16;
 
-    return MUTANT(counter_ttl_below_hlc) ? end : MAX(end, span->timestamp + 1);
+    ASSERT(ttl->kind == VERSION_COUNTER_TTL);
+    return MUTANT(counter_ttl_below_hlc) ? end : MAX(end, ttl->timestamp + 1);
 }
 
 bool counter_is_hidden(const struct object *object, const struct version *counter, int64_t wall_ms)
 {
-    bool has_value = false, has_span = false;
-    uint64_t end = 0; /* Of a span that is over. */
+    bool has_value = false, has_ttl = false;
+    uint64_t end = 0; /* The latest end of an expired counter TTL. */
 
+    ASSERT(counter->kind == VERSION_COUNTER);
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
         bool gone = version_is_gone(version, wall_ms);
@@ -25,26 +29,26 @@ bool counter_is_hidden(const struct object *object, const struct version *counte
             return true;
         }
         has_value = has_value || (version->kind == VERSION_STRING && !gone);
-        has_span = has_span || (version->kind == VERSION_COUNTER_TTL && !gone);
+        has_ttl = has_ttl || (version->kind == VERSION_COUNTER_TTL && !gone);
         if (version->kind == VERSION_COUNTER_TTL && gone) {
-            end = MAX(end, span_end(version));
+            end = MAX(end, ttl_end(version));
         }
     }
-    if (has_value || has_span) {
+    if (has_value || has_ttl) {
         return !has_value && end > counter->timestamp;
     }
-    /* Its value may have been forgotten here already: then its own word on expiry counts. */
+    /* The value may have been collected here already, so the counter's own expiry time applies. */
     return end > counter->timestamp || (counter->expiry_ms != 0 && counter->expiry_ms <= wall_ms);
 }
 
-/* A counter that is part of what the key shows. */
-static bool counter_counts(const struct object *object, const struct version *version,
-                           int64_t wall_ms)
+/* Return true if `version` is a counter that contributes to the key's value. */
+static bool is_visible_counter(const struct object *object, const struct version *version,
+                               int64_t wall_ms)
 {
     return version->kind == VERSION_COUNTER && !counter_is_hidden(object, version, wall_ms);
 }
 
-bool counter_ttl_has_expired(const struct object *object, const struct version *span,
+bool counter_ttl_has_expired(const struct object *object, const struct version *ttl,
                              int64_t wall_ms)
 {
     for (uint32_t i = 0; i < object->versions_count; i++) {
@@ -53,7 +57,7 @@ bool counter_ttl_has_expired(const struct object *object, const struct version *
             return false;
         }
     }
-    return span->kind == VERSION_COUNTER_TTL && version_is_gone(span, wall_ms);
+    return ttl->kind == VERSION_COUNTER_TTL && version_is_gone(ttl, wall_ms);
 }
 
 bool object_has_hidden(const struct object *object, int64_t wall_ms)
@@ -72,12 +76,13 @@ int64_t object_due(const struct object *object, int64_t wall_ms, int64_t drift_m
 {
     int64_t due_ms = INT64_MAX;
 
+    ASSERT(drift_ms >= 0);
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
         if (version->expiry_ms == 0 || version->expiry_ms >= INT64_MAX - drift_ms) {
             continue;
         }
-        /* A counter outlives its time: by then it is deleted, or has got another time. */
+        /* A counter that is past its expiry time is being deleted or has a new TTL. */
         int64_t at_ms = version->expiry_ms + drift_ms;
         if (version->kind <= VERSION_STRING || at_ms > wall_ms) {
             due_ms = MIN(due_ms, at_ms);
@@ -97,21 +102,23 @@ const struct version *object_winner(const struct object *object, int64_t wall_ms
             if (live && (winner == NULL || version_compare_rank(version, winner) > 0)) {
                 winner = version;
             }
-        } else if (counter_counts(object, version, wall_ms) &&
+        } else if (is_visible_counter(object, version, wall_ms) &&
                    (newest == NULL || version_compare_rank(version, newest) > 0)) {
             newest = version;
         }
     }
+    ASSERT(newest == NULL || newest->kind == VERSION_COUNTER);
     return winner != NULL ? winner : newest;
 }
 
 int64_t object_expiry(const struct object *object, const struct version *winner)
 {
+    ASSERT(!version_deletes(winner));
     for (uint32_t i = 0; i < object->versions_count && winner->kind == VERSION_COUNTER; i++) {
         const struct version *version = &object->versions[i];
-        /* One whose time is over says nothing of what has been counted since. */
+        /* An expired counter TTL does not apply to later increments. */
         if (version->kind == VERSION_COUNTER_TTL &&
-            (version->expiry_ms == 0 || span_end(version) > winner->timestamp)) {
+            (version->expiry_ms == 0 || ttl_end(version) > winner->timestamp)) {
             return version->expiry_ms;
         }
     }
@@ -134,8 +141,8 @@ const struct version *object_ttl_base(const struct object *object, int64_t wall_
             return version;
         }
         if (version->kind == VERSION_COUNTER_TTL) {
-            floor = MAX(floor, span_end(version));
-        } else if (counter_counts(object, version, wall_ms)) {
+            floor = MAX(floor, ttl_end(version));
+        } else if (is_visible_counter(object, version, wall_ms)) {
             timestamp = MAX(timestamp, version->timestamp);
         }
     }
@@ -162,11 +169,11 @@ bool object_visible_value(const struct object *object, int64_t wall_ms, struct a
     *out = *winner;
     out->expiry_ms = object_expiry(object, winner);
     for (uint32_t i = 0; i < object->versions_count; i++) {
-        if (!counter_counts(object, &object->versions[i], wall_ms)) {
+        if (!is_visible_counter(object, &object->versions[i], wall_ms)) {
             continue;
         }
         if (!begun && winner->kind != VERSION_COUNTER && !number_of(winner->payload, arena, &sum)) {
-            return true; /* Two SETs of one timestamp: the other one held a number. */
+            return true; /* The counter belongs to another SET with the same timestamp. */
         }
         begun = true;
         sum = number_add(sum, object->versions[i].payload, arena);
@@ -176,7 +183,8 @@ bool object_visible_value(const struct object *object, int64_t wall_ms, struct a
     return true;
 }
 
-/* The rank of a new counter: that of the value it is added to, or of the counters there are. */
+/* Return the timestamp for a new counter: that of the live value, or of the visible counters, or
+ * 0. */
 static uint64_t counter_timestamp(const struct object *object, int64_t wall_ms)
 {
     const struct version *top = object_top(object);
@@ -186,7 +194,7 @@ static uint64_t counter_timestamp(const struct object *object, int64_t wall_ms)
         return top->timestamp;
     }
     for (uint32_t i = 0; i < object->versions_count; i++) {
-        if (counter_counts(object, &object->versions[i], wall_ms)) {
+        if (is_visible_counter(object, &object->versions[i], wall_ms)) {
             timestamp = MAX(timestamp, object->versions[i].timestamp);
         }
     }
@@ -199,7 +207,7 @@ enum number_error object_increment(const struct object *object, const struct inc
     struct dot *own = ARENA_ARRAY(arena, struct dot, object->versions_count + 1);
     struct version shown = {.payload = bytes_of("0")};
     struct bytes sum = bytes_of("0"), before, value;
-    struct counter_update counted = {.own = own};
+    struct counter_update update = {.own = own};
 
     (void)object_visible_value(object, increment->wall_ms, arena, &shown);
     enum number_error error = (increment->is_float ? number_increment_float : number_increment)(
@@ -212,26 +220,28 @@ enum number_error object_increment(const struct object *object, const struct inc
         bool mine =
             version->dot.actor == increment->actor ||
             (MUTANT(counter_reuses_old_sum) && version->dot.actor >> 44 == increment->actor >> 44);
-        if (counter_counts(object, version, increment->wall_ms) &&
+        if (is_visible_counter(object, version, increment->wall_ms) &&
             (mine || MUTANT(counter_absorbs_others))) {
-            own[counted.own_count++] = version->dot;
-            counted.compacted = counted.compacted || (version->flags & VERSION_COMPACTED) != 0;
+            own[update.own_count++] = version->dot;
+            update.compacted = update.compacted || (version->flags & VERSION_COMPACTED) != 0;
             sum = number_add(sum, version->payload, arena);
-            counted.timestamp = MAX(counted.timestamp, version->timestamp);
+            update.timestamp = MAX(update.timestamp, version->timestamp);
         }
     }
     bool number = number_of(shown.payload, arena, &before);
     ASSERT(number);
-    counted.value = value;
-    counted.sum = number_add(sum, number_subtract(value, before, arena), arena);
-    counted.expiry_ms = shown.expiry_ms;
-    if (counted.timestamp == 0) {
-        counted.timestamp = counter_timestamp(object, increment->wall_ms);
+    update.value = value;
+    update.sum = number_add(sum, number_subtract(value, before, arena), arena);
+    update.expiry_ms = shown.expiry_ms;
+    if (update.timestamp == 0) {
+        update.timestamp = counter_timestamp(object, increment->wall_ms);
     }
     if (MUTANT(counter_new_timestamp)) {
-        counted.timestamp = 0;
+        update.timestamp = 0;
     }
-    *out = counted;
+    ASSERT(update.own_count <= object->versions_count);
+    ASSERT(update.sum.size > 0);
+    *out = update;
     return NUMBER_OK;
 }
 
@@ -244,7 +254,8 @@ bool object_compact_counters(const struct object *object, uint64_t actor, int64_
 
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
-        if (version->dot.actor >> 44 != actor >> 44 || !counter_counts(object, version, wall_ms)) {
+        if (version->dot.actor >> 44 != actor >> 44 ||
+            !is_visible_counter(object, version, wall_ms)) {
             continue;
         }
         compacted.timestamp = MAX(compacted.timestamp, version->timestamp);

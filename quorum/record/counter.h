@@ -1,48 +1,57 @@
-/* quorum/record/counter.h - keys that are counted: what they show, and what an increment writes.
+/* quorum/record/counter.h - counters: the value that a key shows, and the version that an increment
+ * writes.
  *
- * model/partition_model.py, increment, is the specification. A counter version holds the running
- * sum of one actor, as text. Its timestamp is not its own: it is that of the value it was added to,
- * so that a SET or DEL above that value ends it whether it had seen the last increment or not, and
- * no amount is ever counted again. On a key without value it is a new one. A key shows the number
- * in its winning version plus all counters; no one adds up what another actor counted, but a node
- * what it had counted before an unclean start (coordinator/counter_compact.c).
+ * The design is a PN-counter with one running sum per actor (Shapiro et al., Conflict-free
+ * replicated data types, 2011). `increment` in model/partition_model.py is the specification. A key
+ * shows the number in its winning value plus all counter versions. An actor replaces only its own
+ * sum, except that a node may compact the sums of its earlier actors
+ * (coordinator/counter_compact.c).
  *
- * A counter does not expire by itself: a replica that missed an EXPIRE or PERSIST would take away
- * what others count. Those of an expired value are hidden, and deleted by a quorum
- * (repair/sweep.c).
+ * A counter version takes the timestamp of the value that it was added to, or a new one if the key
+ * has no value. A later SET or DEL therefore ends the counter even if it has not seen the last
+ * increment, and no amount is counted twice.
  *
- * EXPIRE of a key that holds counters and no value writes a *span*: it ends no counter, is touched
- * as a value is, and when its time is over hides all that was counted before that moment. A value
- * that is there says itself when it expires, and the span counts for nothing. */
+ * A replica never expires a counter on its own, because it may have missed an EXPIRE or PERSIST.
+ * The counters of an expired value are hidden until a quorum deletes them (repair/sweep.c).
+ *
+ * EXPIRE on a key that has counters and no value writes a counter TTL (VERSION_COUNTER_TTL). Once
+ * that version expires, it hides everything that was counted before its expiry time. A counter TTL
+ * has no effect while the key has a live value.
+ *
+ * Pure. All times are Unix ms. Returned versions point into the object or the arena. */
 #pragma once
 
 #include "quorum/record/number.h"
 #include "quorum/record/object.h"
 
-/* The value that this counter was added to has expired or was deleted. */
+/* Return true if the value that `counter` was added to has expired or was deleted. */
 bool counter_is_hidden(const struct object *object, const struct version *counter, int64_t wall_ms);
-/* It is a span whose time is over, and that has ended something: beside a living value it counts
- * for nothing, and has the rank of counters that are shown. */
-bool counter_ttl_has_expired(const struct object *object, const struct version *span,
+/* Return true if `ttl` is an expired counter TTL and the key has no live value that overrides
+ * it. */
+bool counter_ttl_has_expired(const struct object *object, const struct version *ttl,
                              int64_t wall_ms);
-/* The object holds counters that are hidden, or a span that is over. */
+/* Return true if the object holds a hidden counter or an expired counter TTL. */
 bool object_has_hidden(const struct object *object, int64_t wall_ms);
-/* When the first of its versions is over as all clocks see it, which may be `drift_ms` apart, and
- * has to be looked at; INT64_MAX: none will be. */
+/* Return when the next version will have expired on all nodes, whose clocks may be `drift_ms`
+ * apart. Return INT64_MAX if no version will expire. */
 int64_t object_due(const struct object *object, int64_t wall_ms, int64_t drift_ms);
-/* The living version of highest tag that is no counter; else the newest counter that is not hidden;
- * else NULL. Its payload is what the key shows only where object_visible_value says so. */
+/* Return the live value of highest rank, or else the highest visible counter, or else NULL. The
+ * payload does not include the other counters: see object_visible_value. */
 const struct version *object_winner(const struct object *object, int64_t wall_ms);
-/* When the key expires, 0: never. The winner is not NULL. */
+/* Return the expiry time of the key, or 0 if it has none. `winner` comes from object_winner and
+ * must not be NULL. */
 int64_t object_expiry(const struct object *object, const struct version *winner);
-/* What EXPIRE and PERSIST go on from: the winning value; of a key without one its span, or, where
- * it has none yet, `fresh`, a new one without dot and expiry. NULL: nothing is there. */
+/* Return the version whose TTL EXPIRE and PERSIST update: the winning value, or the counter TTL of
+ * a key without a value. If that key has no counter TTL yet, fill in and return `fresh`, without a
+ * dot or an expiry time. Return NULL if the key does not exist. */
 const struct version *object_ttl_base(const struct object *object, int64_t wall_ms,
                                       struct arena *arena, struct version *fresh);
-/* Fill in the winner with the payload that the key shows. Return false when nothing is there. */
+/* Set `out` to the winner, with the payload and expiry time that clients see. Return false if the
+ * key does not exist. */
 bool object_visible_value(const struct object *object, int64_t wall_ms, struct arena *arena,
                           struct version *out);
 
+/* The arguments of INCRBY or INCRBYFLOAT. */
 struct increment {
     struct bytes amount;
     bool is_float; /* INCRBYFLOAT. */
@@ -50,20 +59,22 @@ struct increment {
     int64_t wall_ms;
 };
 
+/* The counter version that an increment or a compaction must write. */
 struct counter_update {
-    struct bytes value;    /* What the key shows afterwards. */
+    struct bytes value;    /* The value that the key shows afterwards. */
     struct bytes sum;      /* The payload of the actor's counter. */
-    uint64_t timestamp;    /* Of the counter; 0: a new one is due. */
-    int64_t expiry_ms;     /* What the key had: it stays. */
-    const struct dot *own; /* Counters of this actor, which the new one replaces. */
+    uint64_t timestamp;    /* 0: the caller must issue a new timestamp. */
+    int64_t expiry_ms;     /* The key's current expiry time, which is kept. */
+    const struct dot *own; /* The counter versions that the new one replaces. */
     uint32_t own_count;
-    bool compacted; /* Its sum has, or had before, those of earlier starts. */
+    bool compacted; /* The sum includes those of the node's earlier actors. */
 };
 
-/* The counters that the issuer of `actor` has left here, under all its actors, as one of the
- * highest rank. Return false where there are not several. `value` stays empty. */
+/* Add up the visible counters of all actors of the node that owns `actor`, at the highest of their
+ * timestamps. `out->value` stays empty. Return false if there are fewer than two. */
 bool object_compact_counters(const struct object *object, uint64_t actor, int64_t wall_ms,
                              struct arena *arena, struct counter_update *out);
-/* Add to what an object shows. `out` is untouched unless NUMBER_OK is returned. */
+/* Compute the result of an increment. The errors are those of number_increment and
+ * number_increment_float; `out` is set only with NUMBER_OK. */
 enum number_error object_increment(const struct object *object, const struct increment *increment,
                                    struct arena *arena, struct counter_update *out);

@@ -1,20 +1,22 @@
-/* quorum/record/dotset.h - a set of dots, as intervals per actor: a bitmapped version vector.
+/* quorum/record/dotset.h - a set of dots, stored as intervals per actor: a version vector that can
+ * have gaps.
  *
- * A vnode's clock holds the dots whose delta was applied there (Goncalves et al., DottedDB, 2017,
- * section 3: node-wide dot-based clock). Normally each actor is one interval 1..counter; a delta
- * that is still on its way leaves a gap. Pure; a clock owns its memory.
+ * A vnode's dot set contains the writes that the vnode has applied (Goncalves et al., DottedDB,
+ * SRDS 2017, section 3: node-wide dot-based clocks). Normally each actor has the single interval
+ * 1..counter. A write that is still in flight leaves a gap.
  *
- * A clock can be *closed* for all generations before one: it holds every dot of their actors, and
- * lists none of them. Actor 0, which is nobody, has the interval 1..generation then, so that such a
- * clock is told, stored and joined as any other set of dots. */
+ * Actor GC closes a set for all generations before g: the set then contains every dot of their
+ * actors without listing any. The reserved actor 0 records this as the interval 1..g, so a closed
+ * set is encoded and joined like any other.
+ *
+ * Pure. A dot set owns its memory. */
 #pragma once
 
 #include "base/arena.h"
 #include "base/bytes.h"
 
-/* The identity of one write, unique in its partition. Counters begin at 1, have no gaps and end at
- * DOT_COUNTER_MAX, so that one more than a counter is a number. What comes from outside is
- * checked where it is decoded. */
+/* The identity of one write, unique in its partition. Counters start at 1, have no gaps and end at
+ * DOT_COUNTER_MAX, so counter + 1 never overflows. Decoders enforce this range. */
 struct dot {
     uint64_t actor, counter;
 };
@@ -27,12 +29,12 @@ struct dotset_interval {
 };
 
 struct dotset {
-    struct dotset_interval *intervals; /* By actor, then first; disjoint and never adjacent. */
+    struct dotset_interval *intervals; /* Sorted; disjoint and never adjacent. */
     uint32_t count, capacity;
 };
 
-/* A dot's issuer as a number of a member, from 1: an actor is 20 bits of it, 12 of the generation
- * in which it began (ring/generation.h), and 32 random ones. */
+/* Return the member that issued a dot, numbered from 1. An actor consists of that number (20 bits),
+ * its generation (12 bits, ring/generation.h) and 32 random bits. */
 static inline uint64_t dot_issuer(struct dot dot)
 {
     return dot.actor >> 44;
@@ -40,17 +42,19 @@ static inline uint64_t dot_issuer(struct dot dot)
 
 enum { ACTOR_GENERATION_BITS = 12, ACTOR_GENERATION_MAX = (1 << ACTOR_GENERATION_BITS) - 1 };
 
+/* Return the generation in which an actor was created. */
 static inline unsigned actor_generation(uint64_t actor)
 {
     return (unsigned)(actor >> 32) & ACTOR_GENERATION_MAX;
 }
 
+/* Return true if both dots identify the same write. */
 static inline bool dot_equal(struct dot a, struct dot b)
 {
     return a.actor == b.actor && a.counter == b.counter;
 }
 
-/* By actor, then counter. Return <0, 0 or >0. */
+/* Order dots by actor, then by counter. Return <0, 0 or >0. */
 static inline int dot_compare(struct dot a, struct dot b)
 {
     if (a.actor != b.actor) {
@@ -59,39 +63,45 @@ static inline int dot_compare(struct dot a, struct dot b)
     return a.counter < b.counter ? -1 : a.counter > b.counter;
 }
 
-void dotset_init(struct dotset *clock);
-void dotset_release(struct dotset *clock);
+/* Initialize an empty set. A zeroed struct is empty too. */
+void dotset_init(struct dotset *set);
+/* Free the memory. The set is empty and usable afterwards. */
+void dotset_release(struct dotset *set);
+/* Replace the contents of `to`, which must be initialized. */
 void dotset_copy(struct dotset *to, const struct dotset *from);
-bool dotset_has(const struct dotset *clock, struct dot dot);
-/* Return false when the dot was there already. */
-bool dotset_add(struct dotset *clock, struct dot dot);
-void dotset_add_interval(struct dotset *clock, struct dotset_interval interval);
-/* Take out a dot; nothing happens where it is not there. */
-void dotset_remove(struct dotset *clock, struct dot dot);
-/* Hold every dot of the actors that began in an earlier generation. */
-void dotset_close(struct dotset *clock, unsigned generation);
-/* The highest generation for which that was done, 0: for none. */
-unsigned dotset_closed(const struct dotset *clock);
-/* Both have the same dots of earlier generations. */
+/* Return true if the set contains `dot`. */
+bool dotset_has(const struct dotset *set, struct dot dot);
+/* Add a dot. Return false if the set already contained it. */
+bool dotset_add(struct dotset *set, struct dot dot);
+/* Add all dots of a non-empty interval. */
+void dotset_add_interval(struct dotset *set, struct dotset_interval interval);
+/* Remove a dot if it is listed. A dot of a closed generation stays. */
+void dotset_remove(struct dotset *set, struct dot dot);
+/* Add every dot of all actors that are older than `generation`. */
+void dotset_close(struct dotset *set, unsigned generation);
+/* Return the highest generation that was passed to dotset_close, or 0. */
+unsigned dotset_closed(const struct dotset *set);
+/* Return true if both sets have the same dots of actors older than `generation`. */
 bool dotset_equal_before(const struct dotset *a, const struct dotset *b, unsigned generation);
-/* Take in every dot of `other`. */
-void dotset_join(struct dotset *clock, const struct dotset *other);
-/* Keep only what `other` holds too. */
-void dotset_intersect(struct dotset *clock, const struct dotset *other);
-/* True when `clock` holds every dot of `other`. */
-bool dotset_covers(const struct dotset *clock, const struct dotset *other);
+/* Add every dot of `other` (set union). */
+void dotset_join(struct dotset *set, const struct dotset *other);
+/* Keep only the dots that `other` contains too. */
+void dotset_intersect(struct dotset *set, const struct dotset *other);
+/* Return true if `set` contains every dot of `other`. */
+bool dotset_covers(const struct dotset *set, const struct dotset *other);
+/* Return true if both sets contain the same dots. */
 bool dotset_equal(const struct dotset *a, const struct dotset *b);
-/* How many dots `clock` holds that `other` does not. */
-uint64_t dotset_missing_count(const struct dotset *clock, const struct dotset *other);
-/* The highest counter of an actor, 0 when it has none. */
-uint64_t dotset_last(const struct dotset *clock, uint64_t actor);
-/* XXH3-64 of the canonical encoding: equal sets have equal digests. */
-uint64_t dotset_digest(const struct dotset *clock);
+/* Return the number of dots that `set` lists and `other` lacks. */
+uint64_t dotset_missing_count(const struct dotset *set, const struct dotset *other);
+/* Return the highest listed counter of an actor, or 0. */
+uint64_t dotset_last(const struct dotset *set, uint64_t actor);
+/* Return the XXH3-64 of the encoding. Equal sets have equal digests. */
+uint64_t dotset_digest(const struct dotset *set);
 
-/* Canonical: varint count of actors, then per actor its number (8 bytes), varint count of
- * intervals, then varint gap and varint length - 1 of each interval, counted from the end of the
- * one before. */
-void dotset_encode(const struct dotset *clock, struct buf *out);
-/* Replace the contents of an initialised clock. Return ERR_MALFORMED, leaving it empty, for
- * anything that is not canonical. `intervals_max` bounds the memory a peer can make us take. */
-MUST_CHECK enum err dotset_decode(struct dotset *clock, struct reader *in, uint32_t intervals_max);
+/* Append the canonical encoding: the number of actors (varint), then per actor its id (be64) and
+ * number of intervals (varint), then per interval the gap after the previous one and the length
+ * minus 1 (varints). */
+void dotset_encode(const struct dotset *set, struct buf *out);
+/* Replace the contents of an initialized set. Return ERR_MALFORMED, and leave the set empty, if the
+ * input is not canonical or has more than `intervals_max` intervals. */
+MUST_CHECK enum err dotset_decode(struct dotset *set, struct reader *in, uint32_t intervals_max);

@@ -1,3 +1,4 @@
+/* quorum/record/key.c - the encoding under which a key is stored and replicated. */
 #include "quorum/record/key.h"
 
 #include "base/hash.h"
@@ -35,6 +36,7 @@ struct bytes key_encode(struct arena *arena, uint8_t database, struct bytes user
 
 struct bytes key_encode_range_tombstone(struct arena *arena, uint8_t database, uint16_t slot)
 {
+    ASSERT(slot < SLOTS_COUNT);
     ASSERT(database <= KEY_DATABASE_ALL);
     uint8_t *data = arena_alloc_zero(arena, KEY_PREFIX_SIZE + 2);
 
@@ -64,11 +66,11 @@ enum err key_decode(struct bytes key, struct key_parts *out)
     parts.tag = reader_u8(&in);
     parts.subkey = reader_bytes(&in, reader_left(&in));
     bool string_with_subkey = parts.tag == KEY_TAG_STRING && parts.subkey.size > 0;
-    bool clear = key_is_range_tombstone(key) && parts.slot < SLOTS_COUNT && parts.hash == 0 &&
-                 parts.database <= KEY_DATABASE_ALL;
+    bool range_tombstone = key_is_range_tombstone(key) && parts.slot < SLOTS_COUNT &&
+                           parts.hash == 0 && parts.database <= KEY_DATABASE_ALL;
     bool placed = parts.slot == slot_of(parts.user) && parts.hash == key_hash(parts.user) &&
                   parts.tag != KEY_TAG_RANGE_TOMBSTONE;
-    if (in.failed || string_with_subkey || !(clear || placed)) {
+    if (in.failed || string_with_subkey || !(range_tombstone || placed)) {
         return ERR_MALFORMED;
     }
     *out = parts;

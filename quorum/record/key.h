@@ -1,12 +1,13 @@
-/* quorum/record/key.h - the name under which a key is stored and replicated.
+/* quorum/record/key.h - the encoding under which a key is stored and replicated.
  *
  *     slot u16 | database u8 | hash u32 | key length varint | key | tag u8 | subkey
  *
- * All big-endian, so that the order of stored keys is the order of slots: a partition is one range.
- * The first 7 bytes are the engine's prefix; slot and hash are the SCAN cursor. tag is 0 for a
- * string; elements of collections will be entries of their own under other tags with a subkey. Tag
- * 1 is the clear of a database (or of all: database 16) in the partition that begins with the slot;
- * its hash is 0 and its key empty. */
+ * Integers are big-endian, so keys sort by slot and a partition is one range. The first 7 bytes are
+ * the storage engine's prefix. Slot and hash form the SCAN cursor.
+ *
+ * Tag 0 is a string. Tag 1 is the range tombstone of a database in the partition that begins at the
+ * slot; its hash is 0 and its key is empty. Other tags, with a subkey, are reserved for elements of
+ * collections. Pure. */
 #pragma once
 
 #include "base/arena.h"
@@ -17,7 +18,7 @@ enum {
     KEY_PREFIX_SIZE = 7,
     KEY_TAG_STRING = 0,
     KEY_TAG_RANGE_TOMBSTONE = 1,
-    KEY_DATABASE_ALL = 16, /* Of a clear only. */
+    KEY_DATABASE_ALL = 16, /* The database of FLUSHALL's range tombstone. */
     KEY_USER_MAX = 60 * 1024
 };
 
@@ -25,26 +26,30 @@ struct key_parts {
     uint16_t slot;
     uint8_t database;
     uint32_t hash;
-    struct bytes user; /* What the client calls the key. */
+    struct bytes user; /* The key as the client sent it. */
     uint8_t tag;
     struct bytes subkey;
 };
 
-/* The stored name of a string key of `database`. Memory from `arena`. */
+/* Encode a string key of at most KEY_USER_MAX bytes. The result is allocated from `arena`. */
 struct bytes key_encode(struct arena *arena, uint8_t database, struct bytes user);
-/* The stored name of what FLUSHDB or FLUSHALL (KEY_DATABASE_ALL) writes; see
- * quorum/vnode/range_tombstone.c. */
+/* Encode the key that FLUSHDB or FLUSHALL (KEY_DATABASE_ALL) writes in the partition that begins at
+ * `slot`. The result is allocated from `arena`. */
 struct bytes key_encode_range_tombstone(struct arena *arena, uint8_t database, uint16_t slot);
+/* Return true if `key` is the key of a range tombstone. */
 bool key_is_range_tombstone(struct bytes key);
-/* Return ERR_MALFORMED for anything they would not have written: wrong slot or hash included,
- * so that a peer cannot place a key in a partition it does not belong to. */
+/* Split a key into parts that point into it. Return ERR_MALFORMED if the key is invalid. Slot and
+ * hash are verified, so a peer cannot place a key in the wrong partition. */
 MUST_CHECK enum err key_decode(struct bytes key, struct key_parts *out);
-/* Whether the key stands in a slot; if not, damage has left no more of it, and nobody asks for it.
- * What follows may be asked only about keys that do. */
+/* Return false if a corrupt key is too short or names no slot. The next three functions require a
+ * key that passes this check. */
 bool key_has_slot(struct bytes key);
+/* Return the slot of an encoded key. */
 uint16_t key_slot(struct bytes key);
+/* Return the database of an encoded key. */
 uint8_t key_database(struct bytes key);
-/* slot << 32 | hash: where the key stands in its database; never more than 46 bits. */
+/* Return slot << 32 | hash, the key's position in SCAN order. The result has at most 46 bits. */
 uint64_t key_position(struct bytes key);
-/* The smallest stored name at or after a position: slot and hash, any database. */
+/* Return a lower bound for the keys of `slot`, allocated from `arena`. SLOTS_COUNT gives an upper
+ * bound for all keys. */
 struct bytes key_at_slot(struct arena *arena, uint32_t slot);

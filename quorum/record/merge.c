@@ -1,3 +1,4 @@
+/* quorum/record/merge.c - merges the read responses for one key into the versions that count. */
 #include "quorum/record/merge.h"
 
 #include "base/mutant.h"
@@ -7,21 +8,21 @@ const struct version *merged_winner(const struct merged *merged, int64_t wall_ms
     return object_winner(&merged->object, wall_ms);
 }
 
-enum dot_status response_status(const struct response *answer, struct dot dot, bool *spoken)
+enum dot_status response_status(const struct response *response, struct dot dot, bool *reported)
 {
-    *spoken = true;
-    for (uint32_t i = 0; i < answer->versions_count; i++) {
-        if (dot_equal(answer->versions[i].dot, dot)) {
+    *reported = true;
+    for (uint32_t i = 0; i < response->versions_count; i++) {
+        if (dot_equal(response->versions[i].dot, dot)) {
             return DOT_HELD;
         }
     }
-    for (uint32_t i = 0; i < answer->asked_count; i++) {
-        if (dot_equal(answer->asked[i], dot)) {
-            return answer->statuses.size == 0 ? DOT_HELD
-                                              : (enum dot_status)answer->statuses.data[i];
+    for (uint32_t i = 0; i < response->asked_count; i++) {
+        if (dot_equal(response->asked[i], dot)) {
+            return response->statuses.size == 0 ? DOT_HELD
+                                                : (enum dot_status)response->statuses.data[i];
         }
     }
-    *spoken = false;
+    *reported = false;
     return DOT_UNKNOWN;
 }
 
@@ -37,40 +38,41 @@ static void held_add(struct merged *out, struct dot dot)
 
 static void candidate_add(struct object *object, const struct version *version)
 {
+    ASSERT(object->versions_count < object->versions_capacity);
     if (object_find(object, version->dot) == NULL) {
         object->versions[object->versions_count++] = *version;
     }
 }
 
-static void gather_answer(const struct response *answer, struct merged *out)
+static void gather_response(const struct response *response, struct merged *out)
 {
-    bool spoken = false;
+    bool reported = false;
 
-    for (uint32_t i = 0; i < answer->versions_count; i++) {
-        candidate_add(&out->object, &answer->versions[i]);
-        held_add(out, answer->versions[i].dot);
+    for (uint32_t i = 0; i < response->versions_count; i++) {
+        candidate_add(&out->object, &response->versions[i]);
+        held_add(out, response->versions[i].dot);
     }
-    for (uint32_t i = 0; i < answer->earlier_count; i++) {
-        if (response_status(answer, answer->earlier[i].dot, &spoken) == DOT_HELD) {
-            candidate_add(&out->object, &answer->earlier[i]);
+    for (uint32_t i = 0; i < response->earlier_count; i++) {
+        if (response_status(response, response->earlier[i].dot, &reported) == DOT_HELD) {
+            candidate_add(&out->object, &response->earlier[i]);
         }
     }
-    for (uint32_t i = 0; i < answer->asked_count; i++) {
-        if (response_status(answer, answer->asked[i], &spoken) == DOT_HELD) {
-            held_add(out, answer->asked[i]);
+    for (uint32_t i = 0; i < response->asked_count; i++) {
+        if (response_status(response, response->asked[i], &reported) == DOT_HELD) {
+            held_add(out, response->asked[i]);
         }
     }
 }
 
-/* All versions that anyone holds, and their dots. */
-static void gather(const struct object *own, const struct response *answers, unsigned count,
+/* Collect the versions and dots that any replica holds. */
+static void gather(const struct object *own, const struct response *responses, unsigned count,
                    struct arena *arena, struct merged *out)
 {
     uint32_t versions = own->versions_count, dots = own->versions_count;
 
     for (unsigned i = 0; i < count; i++) {
-        versions += answers[i].versions_count + answers[i].earlier_count;
-        dots += answers[i].versions_count + answers[i].asked_count;
+        versions += responses[i].versions_count + responses[i].earlier_count;
+        dots += responses[i].versions_count + responses[i].asked_count;
     }
     out->object.versions = ARENA_ARRAY(arena, struct version, versions + 1);
     out->object.versions_capacity = versions + 1;
@@ -81,72 +83,76 @@ static void gather(const struct object *own, const struct response *answers, uns
         held_add(out, own->versions[i].dot);
     }
     for (unsigned i = 0; i < count; i++) {
-        if (answers[i].answered) {
-            gather_answer(&answers[i], out);
+        if (responses[i].answered) {
+            gather_response(&responses[i], out);
         }
     }
+    ASSERT(out->held_count <= dots);
+    ASSERT(out->object.versions_count <= versions);
     for (uint32_t i = 0; i < out->object.versions_count; i++) {
         out->timestamp_max = MAX(out->timestamp_max, out->object.versions[i].timestamp);
     }
 }
 
-/* Is there someone who holds `dot`, and has applied all that the one has who denies it? */
-static bool is_covered(const struct merge_own *own, const struct response *answers, unsigned count,
-                       const struct dotset *denier, struct dot dot)
+/* Return true if a replica holds `dot` and has applied every write in `denier`. */
+static bool is_covered(const struct merge_own *own, const struct response *responses,
+                       unsigned count, const struct dotset *denier, struct dot dot)
 {
     bool covered = object_find(own->object, dot) != NULL && dotset_covers(own->applied, denier);
 
     for (unsigned i = 0; i < count && !covered; i++) {
-        const struct response *answer = &answers[i];
-        bool spoken = false;
-        covered = answer->answered && answer->clock != NULL &&
-                  response_status(answer, dot, &spoken) == DOT_HELD &&
-                  dotset_covers(answer->clock, denier);
+        const struct response *response = &responses[i];
+        bool reported = false;
+        covered = response->answered && response->clock != NULL &&
+                  response_status(response, dot, &reported) == DOT_HELD &&
+                  dotset_covers(response->clock, denier);
     }
     return covered;
 }
 
-/* An owner that does not hold a version which it has known. */
+/* A replica that covers a version's dot and does not hold the version. */
 struct denier {
     const struct dotset *clock;
     const struct object *held;
-    bool may_lack; /* Something has vanished from its disk. */
+    bool may_lack; /* The replica may have silently lost versions. */
 };
 
-/* Whether to believe it. */
 enum denial {
-    DENIAL_VOID,  /* Nothing has ended it: the owner's record has vanished from its disk. */
-    DENIAL_ALONE, /* It may have. */
-    DENIAL_COUNTS,
+    DENIAL_FALSE,       /* No write replaced the version: the replica has lost its record. */
+    DENIAL_UNCONFIRMED, /* The replica may have lost its record. */
+    DENIAL_TRUSTED,     /* The version is obsolete. */
 };
 
-/* What has ended a version is held, or was outranked or replaced by what is, or was a tombstone
- * that is collected: every owner has that in its clock, and none holds the version any more. So
- * where nothing is held that explains it, and a holder has applied all that `denier` has, the
- * record has vanished. model/silent_loss_model.py */
-static enum denial weigh(const struct merge_own *own, const struct response *answers,
-                         unsigned count, const struct denier *denier, const struct version *version)
+/* Decide whether to trust a replica that reports `version` as replaced. The replica should hold the
+ * replacing write or a successor, unless that was a tombstone and has been collected; in that case
+ * no replica that has applied the same writes still holds the version. So the record is lost if the
+ * denier holds nothing that explains the removal and a holder has applied all of the denier's
+ * writes. See model/silent_loss_model.py. */
+static enum denial weigh_denial(const struct merge_own *own, const struct response *responses,
+                                unsigned count, const struct denier *denier,
+                                const struct version *version)
 {
-    /* One sibling may have replaced another, or have come when that had vanished. */
+    /* A sibling explains nothing here: it may have arrived after the other one was lost. */
     bool unreliable = denier->may_lack && (version->flags & VERSION_CAUSAL) != 0;
 
+    ASSERT(object_find(denier->held, version->dot) == NULL);
     if (denier->clock == NULL || !dotset_has(denier->clock, version->dot) ||
         (object_explains(denier->held, version) && !unreliable) || MUTANT(silent_loss_as_delete)) {
-        return DENIAL_COUNTS;
+        return DENIAL_TRUSTED;
     }
-    return is_covered(own, answers, count, denier->clock, version->dot) ? DENIAL_VOID
-                                                                        : DENIAL_ALONE;
+    return is_covered(own, responses, count, denier->clock, version->dot) ? DENIAL_FALSE
+                                                                          : DENIAL_UNCONFIRMED;
 }
 
-/* Of all versions that anyone holds those that `answer` does. */
-static struct object held_of(const struct object *all, const struct response *answer,
+/* Return the versions of `all` that `response` holds. */
+static struct object held_of(const struct object *all, const struct response *response,
                              struct arena *arena)
 {
     struct object held = {.versions = ARENA_ARRAY(arena, struct version, all->versions_count)};
 
     for (uint32_t i = 0; i < all->versions_count; i++) {
-        bool spoken = false;
-        if (response_status(answer, all->versions[i].dot, &spoken) == DOT_HELD) {
+        bool reported = false;
+        if (response_status(response, all->versions[i].dot, &reported) == DOT_HELD) {
             held.versions[held.versions_count++] = all->versions[i];
         }
     }
@@ -159,138 +165,142 @@ bool version_is_persistent(const struct version *version)
            (version->kind == VERSION_STRING || version->kind == VERSION_COUNTER);
 }
 
-/* Is `version` gone, as someone knows? Notes whose word on it is in doubt. */
-static bool is_obsolete(const struct merge_own *own, const struct response *answers, unsigned count,
-                        const struct object *all, const struct version *version,
+/* Return true if a trusted denial makes `version` obsolete. Record untrusted denials in `out`. */
+static bool is_obsolete(const struct merge_own *own, const struct response *responses,
+                        unsigned count, const struct object *all, const struct version *version,
                         struct arena *arena, struct merged *out)
 {
     struct dot dot = version->dot;
-    unsigned alone = 0;
+    unsigned unconfirmed = 0;
     uint32_t unverified = 0;
     bool own_unverified = false;
 
     if (object_find(own->object, dot) == NULL && object_covers(own->object, own->clock, dot)) {
         const struct denier self = {own->applied, own->object, own->may_lack};
-        enum denial denial = weigh(own, answers, count, &self, version);
-        if (denial == DENIAL_COUNTS) {
+        enum denial denial = weigh_denial(own, responses, count, &self, version);
+        if (denial == DENIAL_TRUSTED) {
             return true;
         }
-        own_unverified = denial == DENIAL_ALONE;
+        own_unverified = denial == DENIAL_UNCONFIRMED;
         out->own_loss_detected =
-            out->own_loss_detected || (denial == DENIAL_VOID && version_is_persistent(version));
-        alone += own_unverified;
+            out->own_loss_detected || (denial == DENIAL_FALSE && version_is_persistent(version));
+        unconfirmed += own_unverified;
     }
     for (unsigned i = 0; i < count; i++) {
-        const struct response *answer = &answers[i];
-        bool spoken = false;
+        const struct response *response = &responses[i];
+        bool reported = false;
         enum dot_status status =
-            answer->answered ? response_status(answer, dot, &spoken) : DOT_HELD;
+            response->answered ? response_status(response, dot, &reported) : DOT_HELD;
         if (MUTANT(notfound_wins) && status == DOT_UNKNOWN) {
             return true;
         }
         if (status != DOT_OBSOLETE) {
             continue;
         }
-        const struct object held = held_of(all, answer, arena);
-        const struct denier denier = {answer->clock, &held, answer->may_lack};
-        enum denial denial = weigh(own, answers, count, &denier, version);
-        if (denial == DENIAL_COUNTS) {
+        const struct object held = held_of(all, response, arena);
+        const struct denier denier = {response->clock, &held, response->may_lack};
+        enum denial denial = weigh_denial(own, responses, count, &denier, version);
+        if (denial == DENIAL_TRUSTED) {
             return true;
         }
         out->loss_detected =
-            out->loss_detected || (denial == DENIAL_VOID && version_is_persistent(version));
-        alone += denial == DENIAL_ALONE;
-        unverified |= (uint32_t)(denial == DENIAL_ALONE && !answer->left_out) << i;
+            out->loss_detected || (denial == DENIAL_FALSE && version_is_persistent(version));
+        unconfirmed += denial == DENIAL_UNCONFIRMED;
+        unverified |= (uint32_t)(denial == DENIAL_UNCONFIRMED && !response->left_out) << i;
     }
-    if (alone > 1 || version_is_gone(version, own->wall_ms)) {
-        return alone > 0; /* Two say so; or it shows nothing. */
+    if (unconfirmed > 1 || version_is_gone(version, own->wall_ms)) {
+        /* Two denials confirm each other. One suffices for a version without a value. */
+        return unconfirmed > 0;
     }
     out->unverified |= unverified;
     out->own_unverified = out->own_unverified || own_unverified;
     return false;
 }
 
-/* Who has said nothing of a dot that would be shown? What it outranks needs no word of anyone. Nor
- * does a counter: who knows that it is over names what ended it, which outranks it here as well. A
- * key on which everybody counts would be asked about for ever. */
-static uint32_t who_is_silent(const struct response *answers, unsigned count,
+/* Return the mask of the responses that do not mention `version`. Counters are exempt: a replica
+ * that has ended a counter returns the version that ended it, and a busy counter would otherwise be
+ * queried forever. */
+static uint32_t unreported_by(const struct response *responses, unsigned count,
                               const struct version *version)
 {
     struct dot dot = version->dot;
-    uint32_t silent = 0;
+    uint32_t unreported = 0;
 
     if (version->kind == VERSION_COUNTER) {
         return 0;
     }
 
     for (unsigned i = 0; i < count; i++) {
-        bool spoken = true;
-        if (answers[i].answered && !answers[i].left_out && !MUTANT(pairwise)) {
-            (void)response_status(&answers[i], dot, &spoken);
+        bool reported = true;
+        if (responses[i].answered && !responses[i].left_out && !MUTANT(pairwise)) {
+            (void)response_status(&responses[i], dot, &reported);
         }
-        silent |= (uint32_t)!spoken << i;
+        unreported |= (uint32_t)!reported << i;
     }
-    return silent;
+    return unreported;
 }
 
-bool response_is_same(const struct object *own, const struct response *answer)
+bool response_is_same(const struct object *own, const struct response *response)
 {
-    if (answer->versions_count > 0 || answer->asked_count != own->versions_count) {
+    if (response->versions_count > 0 || response->asked_count != own->versions_count) {
         return false;
     }
-    for (uint32_t i = 0; i < answer->asked_count; i++) {
-        bool held = answer->statuses.size == 0 || answer->statuses.data[i] == DOT_HELD;
-        if (!held || !dot_equal(answer->asked[i], own->versions[i].dot)) {
+    for (uint32_t i = 0; i < response->asked_count; i++) {
+        bool held = response->statuses.size == 0 || response->statuses.data[i] == DOT_HELD;
+        if (!held || !dot_equal(response->asked[i], own->versions[i].dot)) {
             return false;
         }
     }
     return true;
 }
 
-/* Somebody who can tell has applied all that `clock` has: so nothing of it is lacking here. */
-static bool is_vouched_for(const struct merge_own *own, const struct response *answers,
+/* Return true if a replica without suspected losses has applied every write in `clock`. */
+static bool is_vouched_for(const struct merge_own *own, const struct response *responses,
                            unsigned count, const struct dotset *clock)
 {
     bool vouched = !own->may_lack && dotset_covers(own->applied, clock);
 
     for (unsigned i = 0; i < count && !vouched; i++) {
-        const struct response *answer = &answers[i];
-        vouched = answer->answered && !answer->may_lack && answer->clock != NULL &&
-                  dotset_covers(answer->clock, clock);
+        const struct response *response = &responses[i];
+        vouched = response->answered && !response->may_lack && response->clock != NULL &&
+                  dotset_covers(response->clock, clock);
     }
     return vouched;
 }
 
-/* Whose disk has lost something counts in no quorum with what it does not hold: that may be what it
- * has acknowledged. */
-static void who_is_unsure(const struct merge_own *own, const struct response *answers,
-                          unsigned count, struct merged *out)
+/* Mark the replicas that may have lost records. Such a replica must not count toward R, because it
+ * may lack a write that it acknowledged. */
+static void mark_unverified(const struct merge_own *own, const struct response *responses,
+                            unsigned count, struct merged *out)
 {
     out->own_unverified = own->may_lack;
     for (unsigned i = 0; i < count; i++) {
-        const struct response *answer = &answers[i];
-        if (answer->answered && answer->may_lack && !answer->left_out) {
+        const struct response *response = &responses[i];
+        if (response->answered && response->may_lack && !response->left_out) {
             bool vouched =
-                answer->clock != NULL && is_vouched_for(own, answers, count, answer->clock);
+                response->clock != NULL && is_vouched_for(own, responses, count, response->clock);
             out->vouched |= (uint32_t)vouched << i;
             out->unverified |= (uint32_t)!vouched << i;
         }
     }
+    ASSERT((out->vouched & out->unverified) == 0);
 }
 
-void merge_read_responses(const struct merge_own *own, const struct response *answers,
+void merge_read_responses(const struct merge_own *own, const struct response *responses,
                           unsigned count, struct arena *arena, struct merged *out)
 {
     const struct object *object = own->object;
 
+    ASSERT(count <= 32);
     *out = (struct merged){.same = true};
-    who_is_unsure(own, answers, count, out);
+    mark_unverified(own, responses, count, out);
     for (unsigned i = 0; i < count; i++) {
-        if (answers[i].answered && !answers[i].left_out && !response_is_same(object, &answers[i])) {
+        if (responses[i].answered && !responses[i].left_out &&
+            !response_is_same(object, &responses[i])) {
             out->same = false;
         }
     }
-    if (out->same) { /* The common case needs no set at all. */
+    if (out->same) { /* The common case: all replicas agree. */
         out->object = *object;
         out->object.residual = NULL;
         out->object.residual_count = out->object.residual_capacity = 0;
@@ -301,28 +311,30 @@ void merge_read_responses(const struct merge_own *own, const struct response *an
         }
         return;
     }
-    gather(object, answers, count, arena, out);
+    gather(object, responses, count, arena, out);
     const struct object all = object_clone(&out->object, arena);
-    uint32_t kept = 0, silent_of_any = 0, silent_of_shown = 0;
+    uint32_t kept = 0, unreported_any = 0, unreported_shown = 0;
     for (uint32_t i = 0; i < all.versions_count; i++) {
         const struct version *version = &all.versions[i];
-        if (is_obsolete(own, answers, count, &all, version, arena, out)) {
+        if (is_obsolete(own, responses, count, &all, version, arena, out)) {
             if ((version->flags & VERSION_IMPLIED) == 0) { /* See object_drop. */
                 out->lost[out->lost_count++] = version->dot;
             }
-            continue; /* One who knows is enough; nobody has to be asked again. */
+            continue; /* One trusted denial suffices, so no replica is asked again. */
         }
-        silent_of_any |= who_is_silent(answers, count, version);
+        unreported_any |= unreported_by(responses, count, version);
         out->object.versions[kept++] = *version;
     }
     out->object.versions_count = kept;
     object_rank(&out->object, arena);
     for (uint32_t i = 0; i < out->object.versions_count; i++) {
-        silent_of_shown |= who_is_silent(answers, count, &out->object.versions[i]);
+        unreported_shown |= unreported_by(responses, count, &out->object.versions[i]);
     }
-    /* Who is asked again is asked about everything, so that twice is enough. */
-    out->requery = silent_of_shown != 0 ? silent_of_any : 0;
+    /* The repeated request lists all dots, so a second round is enough. */
+    out->requery = unreported_shown != 0 ? unreported_any : 0;
     for (uint32_t i = 0; i < out->object.residual_count; i++) {
         out->lost[out->lost_count++] = out->object.residual[i];
     }
+    ASSERT(out->object.versions_count <= all.versions_count);
+    ASSERT(out->lost_count <= all.versions_count);
 }

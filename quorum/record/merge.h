@@ -1,67 +1,74 @@
-/* quorum/record/merge.h - what a round of answers about one key means: a pure decision.
+/* quorum/record/merge.h - merges the read responses for one key into the versions that count.
  *
- * model/quorum_model.py, decide(): a version is obsolete if ANY answer covers it and does not hold
- * it. An answer speaks of the dots it was asked about and of all that it holds besides; of any
- * other dot it says nothing, and its owner has to be asked again before the dot may be shown
- * (so it is not enough to compare answers with the coordinator's copy). */
+ * decide() in model/quorum_model.py is the specification: a version is obsolete if any replica
+ * covers its dot and does not hold it. A response reports on the requested dots and on the other
+ * versions that the replica holds. A dot outside both groups may be shown only after the replica
+ * has been asked again, so comparing each response with the coordinator's copy is not enough.
+ *
+ * A replica that has silently lost a record looks like one that has seen a delete. merge.c
+ * therefore checks each denial against the other responses (model/silent_loss_model.py). Pure. */
 #pragma once
 
 #include "quorum/record/counter.h"
 #include "quorum/record/message.h"
 
+/* One replica's read response, with the request that it belongs to. */
 struct response {
     bool answered;
-    uint16_t question;       /* Which question of the request; only its own answer counts. */
-    const struct dot *asked; /* The dots that the request carried, sorted. */
+    uint16_t question; /* The number of the latest read request; older responses are ignored. */
+    const struct dot *asked; /* The dots in the request, sorted. */
     uint32_t asked_count;
-    struct bytes statuses;          /* One enum dot_status per dot asked; empty: all held. */
-    const struct version *versions; /* Held there and not asked about. */
+    struct bytes statuses;          /* One enum dot_status per requested dot; empty: all held. */
+    const struct version *versions; /* The replica's versions that the request did not list. */
     uint32_t versions_count;
-    const struct version *earlier; /* What any answer has brought before. */
+    const struct version *earlier; /* The versions from all earlier responses. */
     uint32_t earlier_count;
-    const struct dotset *clock; /* What is applied there; NULL: it did not say. */
-    bool empty;                 /* Of a clear: nothing is there that it would delete. */
-    bool left_out;              /* Its word was in doubt: it counts where a second one says so. */
-    bool may_lack; /* What it does not hold may have vanished there: scrub/startup_check.c. */
+    const struct dotset *clock; /* The replica's dot set; NULL if it was not sent. */
+    bool empty;                 /* The replica has no key that the range tombstone would delete. */
+    bool left_out;              /* Not counted toward R, but its denial can confirm another one. */
+    bool may_lack;              /* The replica may have silently lost versions. */
 };
 
+/* The result of a merge. In the bit masks, bit i stands for response i. */
 struct merged {
-    struct object object; /* What counts, ranked. */
-    struct dot *held;     /* Every dot that anyone holds. */
+    struct object object; /* The surviving versions. */
+    struct dot *held;     /* The dots that at least one replica holds. */
     uint32_t held_count;
-    struct dot *lost; /* Dots that someone holds and that do not count any more. */
+    struct dot *lost; /* The held dots that are obsolete. */
     uint32_t lost_count;
-    uint64_t timestamp_max; /* Over every version that anyone holds. */
-    bool same;              /* All hold exactly what we hold. */
-    uint32_t requery;       /* Bit i: answer i has to be asked again. */
-    uint32_t unverified;    /* Bit i: answer i alone says that something is gone, and cannot show
-                            it. It may have lost it: ask another owner instead. */
-    bool own_unverified;    /* The same of our own record. */
-    bool own_loss_detected; /* Something has vanished from our own disk, for certain; */
-    bool loss_detected;     /* from that of an answer's owner. */
-    uint32_t vouched;       /* Bit i: answer i counts where no other can be had: its disk has lost
-                               something, but somebody else has applied all that it has. */
+    uint64_t timestamp_max; /* The highest timestamp of any held version. */
+    bool same;              /* Every replica holds exactly the coordinator's versions. */
+    uint32_t requery;       /* These replicas must be asked again, about all held dots. */
+    /* These replicas may have lost a version, so another replica should be asked instead. */
+    uint32_t unverified;
+    bool own_unverified;    /* The coordinator's record may have lost a version. */
+    bool own_loss_detected; /* The coordinator has certainly lost a version. */
+    bool loss_detected;     /* Another replica has certainly lost a version. */
+    /* These replicas may have lost records, but a healthy replica has applied all of their writes.
+     * Their responses count if no other replica is available. */
+    uint32_t vouched;
 };
 
-/* The coordinator's own side. */
+/* The coordinator's own copy. */
 struct merge_own {
     const struct object *object;
-    const struct dotset *clock;   /* All dots known here, with those that a clear has ended. */
-    const struct dotset *applied; /* The partition's. */
+    const struct dotset *clock;   /* `applied`, plus the dots that range tombstones delete. */
+    const struct dotset *applied; /* The vnode's dot set. */
     int64_t wall_ms;
-    bool may_lack; /* As that of an answer. */
+    bool may_lack; /* The coordinator may have silently lost versions. */
 };
 
-/* Merge the answers of `count` owners (unanswered ones are skipped) with our own object. */
-void merge_read_responses(const struct merge_own *own, const struct response *answers,
+/* Merge `count` responses with the coordinator's copy, skipping those not yet answered. `out`
+ * points into `arena` and into the inputs. */
+void merge_read_responses(const struct merge_own *own, const struct response *responses,
                           unsigned count, struct arena *arena, struct merged *out);
-/* As object_winner. Where causal siblings stand beside a tombstone, or
- * one has expired, the others are still there: the answer must not change when the tombstone is
- * forgotten. */
+/* Return object_winner of the merged versions. A tombstone or an expired sibling does not hide live
+ * siblings, because the result must not change when the tombstone is collected. */
 const struct version *merged_winner(const struct merged *merged, int64_t wall_ms);
-/* What `answer` says of a dot. */
-enum dot_status response_status(const struct response *answer, struct dot dot, bool *spoken);
-/* Only a write ends it. What expires may be gone where the clock is ahead. */
+/* Return the status of `dot` in a response. `reported` is set to false, and the result is
+ * DOT_UNKNOWN, if the response does not mention the dot. */
+enum dot_status response_status(const struct response *response, struct dot dot, bool *reported);
+/* Return true if `version` is a value or counter without a TTL, which only a write can remove. */
 bool version_is_persistent(const struct version *version);
-/* The answer holds exactly our versions. */
-bool response_is_same(const struct object *own, const struct response *answer);
+/* Return true if the replica holds exactly the versions of `own`. */
+bool response_is_same(const struct object *own, const struct response *response);

@@ -1,3 +1,4 @@
+/* quorum/record/message.c - accessors, deep copies and validation of messages. */
 #include "quorum/record/message.h"
 
 #include "quorum/record/blob_ref.h"
@@ -60,6 +61,7 @@ struct bytes message_blob_ref(const struct message *message)
 
 static const struct dot *copy_dots(const struct dot *from, uint32_t count, struct arena *arena)
 {
+    ASSERT(from != NULL || count == 0);
     return arena_copy(arena, from, count * sizeof(*from));
 }
 
@@ -68,7 +70,9 @@ static struct version *copy_versions(const struct version *from, uint32_t count,
 {
     struct version *to = arena_copy(arena, from, count * sizeof(*from));
 
+    ASSERT(from != NULL || count == 0);
     for (uint32_t i = 0; i < count; i++) {
+        ASSERT(!from[i].payload_absent || from[i].payload.size == 0);
         to[i].payload = arena_copy_bytes(arena, from[i].payload);
     }
     return to;
@@ -141,12 +145,13 @@ static void copy_result(struct op_result *result, struct arena *arena)
     result->siblings = copy_versions(result->siblings, result->siblings_count, arena);
     result->context =
         arena_copy(arena, result->context, result->context_count * sizeof(struct seen_dot));
-    struct replica_view *owners =
-        arena_copy(arena, result->owners, result->owners_count * sizeof(*owners));
+    struct replica_view *replicas =
+        arena_copy(arena, result->owners, result->owners_count * sizeof(*replicas));
     for (uint32_t i = 0; i < result->owners_count; i++) {
-        owners[i].versions = copy_versions(owners[i].versions, owners[i].versions_count, arena);
+        replicas[i].versions =
+            copy_versions(replicas[i].versions, replicas[i].versions_count, arena);
     }
-    result->owners = owners;
+    result->owners = replicas;
 }
 
 static void copy_request_body(struct message *copy, struct arena *arena)
@@ -270,6 +275,8 @@ struct message *message_copy(const struct message *message, struct arena *arena)
 {
     struct message *copy = arena_copy(arena, message, sizeof(*message));
 
+    ASSERT(message->type >= MESSAGE_READ);
+    ASSERT(message->type < MESSAGE_END);
     copy->key = arena_copy_bytes(arena, message->key);
     copy_request_body(copy, arena);
     copy_repair_body(copy, arena);
@@ -358,7 +365,7 @@ static bool keys_have_payloads(const struct message_key *keys, uint32_t count)
 }
 
 /* A TTL update may omit its payload, because the receiver may hold the value. */
-static bool write_is_whole(const struct message_write *write)
+static bool write_is_complete(const struct message_write *write)
 {
     bool ttl_updates = true;
 
@@ -379,7 +386,7 @@ bool message_is_complete(const struct message *message)
     case MESSAGE_RESULT:
         return keyed;
     case MESSAGE_WRITE:
-        return keyed && write_is_whole(&message->write);
+        return keyed && write_is_complete(&message->write);
     case MESSAGE_HINT:
         return keyed && message->hint.versions_count == 1 &&
                have_payloads(message->hint.versions, 1);

@@ -1,8 +1,8 @@
-/* quorum/record/message.h - what members of a cluster say to each other about data.
+/* quorum/record/message.h - the messages that members exchange about data.
  *
- * Typed here, encoded by node/peer/wire.c. Arrays and bytes are borrowed; message_copy makes them
- * live in an arena. Every message carries the sender's hybrid clock, so that no clock falls behind
- * what its node has heard of. */
+ * node/peer/wire_message.c encodes them. A message borrows its arrays and bytes; message_copy makes
+ * a deep copy. Every message carries the sender's hybrid clock, which the receiver merges into its
+ * own. */
 #pragma once
 
 #include "base/arena.h"
@@ -40,36 +40,37 @@ enum message_type {
     MESSAGE_END, /* One past the last type. */
 };
 
-/* What the answering replica says of one dot that the asker holds. */
+/* A replica's status for one dot that the coordinator holds. */
 enum dot_status {
-    DOT_UNKNOWN, /* Neither held nor covered. */
+    DOT_UNKNOWN, /* The replica has never seen the write. */
     DOT_HELD,
-    DOT_OBSOLETE, /* Covered and not held: gone. */
+    DOT_OBSOLETE, /* The replica has seen the write, and it was replaced. */
 };
 
 enum refuse_reason {
     REFUSE_NOT_REPLICA = 1,
-    REFUSE_UNREADABLE, /* The record is damaged or the disk failed; never "not found". */
+    REFUSE_UNREADABLE, /* The record is corrupt or the read failed; never "not found". */
     REFUSE_BUSY,
-    REFUSE_SYNCING, /* This vnode counts in no quorum at present; see quorum/transfer/catchup.c. */
-    REFUSE_DISK_FULL, /* A DELTA, REPAIR or HINT: the disk is nearly full. */
-    REFUSE_VALUE,     /* A DELTA without the payload that it refers to, which is not here. */
-    REFUSE_EPOCH,     /* The partition has newer owners than the message knows; see
-                         quorum/replica/epoch_fence.c. */
-    REFUSE_STAMP,     /* A FORWARD: what ranks above its stamp may have gone; see
-                         coordinator/write_at.c. */
+    REFUSE_SYNCING,   /* The vnode is catching up: transfer/catchup.c. */
+    REFUSE_DISK_FULL, /* The disk is too full for a write, repair or hint. */
+    REFUSE_VALUE,     /* The replica lacks the value that a TTL update refers to. */
+    REFUSE_EPOCH,     /* The sender's epoch is stale: replica/epoch_fence.c. */
+    REFUSE_STAMP,     /* The timestamp is below the GC watermark: coordinator/write_at.c. */
 };
 
+/* The dot set of one vnode. */
 struct message_clock {
     uint16_t partition;
-    struct dotset clock; /* Owned by an arena when decoded: never released, never grown. */
+    struct dotset clock; /* Borrowed or in an arena: never released or grown. */
 };
 
+/* One dot log entry. */
 struct message_logged {
     struct dot dot;
     struct bytes key;
 };
 
+/* A key with its versions and residual dots (object.h). */
 struct message_key {
     struct bytes key;
     const struct version *versions;
@@ -78,10 +79,11 @@ struct message_key {
     uint32_t residual_count;
 };
 
+/* One key in a SCAN page. */
 struct message_listed {
-    struct bytes user;
+    struct bytes user; /* The key as the client sent it. */
     uint64_t position;
-    bool live;
+    bool live; /* False if the replica has no live value for the key. */
 };
 
 /* The query phase: asks a replica what it holds of `key`. */
@@ -165,7 +167,7 @@ struct message_pull_response {
 
 /* Asks a replica to coordinate an operation on `key`. */
 struct message_forward {
-    struct op op;     /* Its own key is not sent. */
+    struct op op;     /* `op.key` is not sent; the header has the key. */
     uint64_t sent_ms; /* The sender's monotonic clock; 0: unknown. */
 };
 
@@ -325,11 +327,11 @@ const struct version *message_versions(const struct message *message, uint32_t *
 const struct message_key *message_keys(const struct message *message, uint32_t *count);
 /* Return the encoded reference in a message about a large value; empty for other types. */
 struct bytes message_blob_ref(const struct message *message);
-/* It has what every message of its type must have, so that nothing behind has to look. */
+/* Return true if the message has all fields that its type requires. Handlers rely on this check. */
 bool message_is_complete(const struct message *message);
 /* Return the highest hybrid timestamp in the header or the body of a message. */
 uint64_t message_timestamp_max(const struct message *message);
 /* Copy a message and all that it borrows into `arena`. */
 struct message *message_copy(const struct message *message, struct arena *arena);
-/* About how many bytes the keys that a message lists take, with their versions: for counters. */
+/* Estimate the size in bytes of the keys and versions that message_keys returns, for statistics. */
 uint64_t message_keys_bytes(const struct message *message);

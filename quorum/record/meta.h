@@ -1,8 +1,8 @@
-/* quorum/record/meta.h - names in the meta family that both the quorum and the node use. */
+/* quorum/record/meta.h - keys in the meta family that both the quorum and the node use. */
 #pragma once
 
 #include "base/base.h"
 
-/* In the meta family while an owner may lack a fold of this node's counters
- * (coordinator/counter_compact.c): the next process must not issue under the same actor. */
+/* This record exists while a replica may lack a compaction of this node's counters
+ * (coordinator/counter_compact.c). The next process must then take a new actor. */
 #define QUORUM_COMPACTION_RECORD "folding"

@@ -6,48 +6,49 @@
 #include "quorum/record/key.h"
 #include "quorum/record/op.h"
 
-/* A page of the keys of one database, in the order of slot and hash. */
+/* Requests one page of the keys of a database, in the order of slot and hash. */
 struct list_query {
     uint8_t database, r;
-    uint64_t position;     /* Where to begin: slot << 32 | hash. */
-    uint64_t position_end; /* Exclusive; 16384 << 32 for all. */
+    uint64_t position;     /* The start: slot << 32 | hash. */
+    uint64_t position_end; /* Exclusive; 16384 << 32 for all keys. */
     struct bytes after;    /* If not empty, skip the keys of `position` up to this stored key. */
-    uint32_t count_max;    /* Keys wanted; a few more may come. */
+    uint32_t count_max;    /* The page may have a few more keys than this. */
     uint32_t timeout_ms;
-    uint32_t enough_ms; /* Then it ends with what there is, if it has come anywhere; 0: when half of
-                           its time is over. */
+    uint32_t enough_ms; /* After this time, any progress is returned; 0: half of the timeout. */
 };
 
+/* One page of keys. Everything is borrowed for the duration of the callback. */
 struct list_result {
     enum outcome outcome;
-    uint8_t needed, got;
+    uint8_t needed, got; /* The replicas that were needed, and that responded. */
     uint16_t slot;
     uint32_t waited_ms;
-    const struct bytes *keys; /* Names as the client calls them. */
+    const struct bytes *keys; /* The keys as clients know them. */
     uint32_t keys_count;
-    uint64_t position_next; /* position_end: the range is done. */
+    uint64_t position_next; /* Equal to `position_end` when the range is complete. */
     /* Not empty if the first position has more keys than fit in a page (their hashes collide). The
      * result then has keys of that position only, and the next query passes this as `after`. */
     struct bytes after;
 };
 
+/* The result of DBSIZE, per database: all keys, and keys with a TTL. */
 struct count_result {
     enum outcome outcome;
     uint64_t keys[QUORUM_DATABASES], expires[QUORUM_DATABASES];
 };
 
-/* One timestamp for writes of several keys. */
+/* Requests one timestamp for all writes of an MSET. */
 struct stamp_query {
-    const struct bytes *keys; /* As key_encode makes them; borrowed until it is answered. */
+    const struct bytes *keys; /* Encoded keys; borrowed until the result arrives. */
     uint32_t count, timeout_ms;
-    uint32_t waited_ms; /* As of an operation. */
-    bool one_round;     /* The writes are, */
-    bool few;           /* and need fewer owners than a read. */
+    uint32_t waited_ms; /* As in struct op. */
+    bool one_round;     /* The writes skip the query phase. */
+    bool few;           /* The writes are sloppy, or W is less than R. */
 };
 
 struct stamp_result {
     uint64_t timestamp;
-    const uint16_t *unmet; /* Partitions of which too few owners answer: not for their keys. */
+    const uint16_t *unmet; /* Partitions without a quorum; their keys must not be written. */
     uint32_t unmet_count;
-    struct op_result why; /* Of the first of them; nothing is lent. */
+    struct op_result why; /* The failure of the first of those partitions. */
 };

@@ -1,3 +1,4 @@
+/* quorum/record/number.c - arithmetic on numbers in text form. */
 #include "quorum/record/number.h"
 
 #include <errno.h>
@@ -5,16 +6,16 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { FLOAT_TEXT_MAX = 5 * 1024 }; /* Longer text is no float for Redis. */
+enum { FLOAT_TEXT_MAX = 5 * 1024 }; /* Redis rejects floats of this length or more. */
 
-/* -- Exact decimals: sign, and digits around a point. */
+/* -- Exact decimals. */
 
 struct decimal {
     bool negative;
     struct bytes whole, fraction;
 };
 
-/* Return false unless it is a minus or nothing, digits, and perhaps a point and digits. */
+/* Return false unless `text` is an exact decimal as number.h defines it. */
 static bool decimal_parse(struct bytes text, struct decimal *out)
 {
     struct decimal decimal = {.negative = text.size > 0 && text.data[0] == '-'};
@@ -42,12 +43,15 @@ static bool decimal_parse(struct bytes text, struct decimal *out)
     return decimal.whole.size > 0 && at == text.size;
 }
 
-/* The digits of `decimal` with the point behind `whole` of them. */
+/* Return the digits of `decimal`, padded with zeros to `whole` places before the point and
+ * `fraction` places after it. */
 static uint8_t *decimal_digits(const struct decimal *decimal, size_t whole, size_t fraction,
                                struct arena *arena)
 {
     uint8_t *digits = arena_alloc_zero(arena, whole + fraction + 1);
 
+    ASSERT(decimal->whole.size <= whole);
+    ASSERT(decimal->fraction.size <= fraction);
     for (size_t i = 0; i < decimal->whole.size; i++) {
         digits[whole - decimal->whole.size + i] = decimal->whole.data[i] - '0';
     }
@@ -57,11 +61,12 @@ static uint8_t *decimal_digits(const struct decimal *decimal, size_t whole, size
     return digits;
 }
 
-/* a + sign * b in place, |a| >= |b| where the sign is negative. */
+/* Set a to a + sign * b. If the sign is negative, a must not be less than b. */
 static void digits_add(uint8_t *a, const uint8_t *b, size_t count, int sign)
 {
     int carry = 0;
 
+    ASSERT(sign == 1 || sign == -1);
     for (size_t i = count; i > 0; i--) {
         int digit = a[i - 1] + sign * (b[i - 1] + carry);
         carry = digit > 9 || digit < 0;
@@ -76,6 +81,7 @@ static struct bytes digits_text(const uint8_t *digits, size_t whole, size_t frac
     uint8_t *text = arena_alloc(arena, whole + fraction + 2);
     size_t first = 0, size = 0;
 
+    ASSERT(whole > 0);
     while (first + 1 < whole && digits[first] == 0) {
         first++;
     }
@@ -91,12 +97,13 @@ static struct bytes digits_text(const uint8_t *digits, size_t whole, size_t frac
         }
         text[size++] = '0' + digits[i];
     }
+    ASSERT(size <= whole + fraction + 2);
     return (struct bytes){text, size};
 }
 
 static struct bytes decimals_add(struct decimal a, struct decimal b, struct arena *arena)
 {
-    size_t whole = MAX(a.whole.size, b.whole.size) + 1; /* Room for a carry. */
+    size_t whole = MAX(a.whole.size, b.whole.size) + 1; /* One more digit for the carry. */
     size_t fraction = MAX(a.fraction.size, b.fraction.size);
     uint8_t *x = decimal_digits(&a, whole, fraction, arena);
     uint8_t *y = decimal_digits(&b, whole, fraction, arena);
@@ -122,7 +129,7 @@ static struct bytes number_sum(struct bytes a, struct bytes b, bool subtract, st
         !(subtract ? __builtin_sub_overflow(i, j, &sum) : __builtin_add_overflow(i, j, &sum))) {
         return bytes_of(arena_printf(arena, "%lld", (long long)sum));
     }
-    /* A peer or a record may say anything: that counts as 0. */
+    /* A peer or a record may hold invalid text, which counts as 0. */
     x = decimal_parse(a, &x) ? x : (struct decimal){0};
     y = decimal_parse(b, &y) ? y : (struct decimal){0};
     y.negative = y.negative != subtract;
@@ -141,7 +148,7 @@ struct bytes number_subtract(struct bytes a, struct bytes b, struct arena *arena
 
 /* -- Floats. */
 
-/* As string2ld of Redis. */
+/* Parse a float. Like Redis, reject leading white space, NaN, overflow and underflow to zero. */
 static bool float_parse(struct bytes text, struct arena *arena, long double *out)
 {
     char *end;
@@ -164,11 +171,12 @@ static bool float_parse(struct bytes text, struct arena *arena, long double *out
     return true;
 }
 
-/* As ld2string of Redis with LD_STR_HUMAN. */
+/* Print a float in the format of an INCRBYFLOAT reply. */
 static struct bytes float_text(long double value, struct arena *arena)
 {
     struct bytes text = bytes_of(arena_printf(arena, "%.17Lf", value));
 
+    ASSERT(isfinite(value));
     while (text.data[text.size - 1] == '0') {
         text.size--;
     }
@@ -192,7 +200,7 @@ bool number_of(struct bytes text, struct arena *arena, struct bytes *out)
     return true;
 }
 
-/* -- What commands make of them. */
+/* -- INCRBY and INCRBYFLOAT. */
 
 enum number_error number_increment(struct bytes value, struct bytes amount, struct arena *arena,
                                    struct bytes *out)

@@ -1,19 +1,20 @@
-/* quorum/record/number.h - numbers as text: exact decimal sums, and floats as Redis 7.0.15 writes
- * them.
+/* quorum/record/number.h - arithmetic on numbers in text form, compatible with Redis 7.0.
  *
- * A counter's parts are summed exactly, so that the sum does not depend on their order: a minus,
- * digits, and perhaps a point and digits. A float that Redis accepts and that is written otherwise
- * (5.0e3, inf) counts as what INCRBYFLOAT would write for it. Pure; results live in the arena. */
+ * The sums of a counter are added exactly, so the total does not depend on their order. An exact
+ * decimal is an optional minus sign, digits, and optionally a point and more digits. Pure; results
+ * are allocated from the arena or point into the input. */
 #pragma once
 
 #include "base/arena.h"
 #include "base/bytes.h"
 
-/* What a value counts as; false: it is no number. */
+/* Convert `text` to an exact decimal. Other float syntax (5.0e3) is converted as INCRBYFLOAT would
+ * print it. Return false if the text is not a finite number. */
 MUST_CHECK bool number_of(struct bytes text, struct arena *arena, struct bytes *out);
-/* The exact sum (difference) of two results of number_of, without superfluous zeros. Anything else
+/* Return the exact sum of two decimals, without leading or trailing zeros. An invalid operand
  * counts as 0. */
 struct bytes number_add(struct bytes a, struct bytes b, struct arena *arena);
+/* Return the exact difference a - b, in the format of number_add. */
 struct bytes number_subtract(struct bytes a, struct bytes b, struct arena *arena);
 
 enum number_error {
@@ -23,10 +24,11 @@ enum number_error {
     NUMBER_NOT_FLOAT,
     NUMBER_NOT_FINITE,
 };
-/* What INCRBY makes of a value: both must be integers of 64 bits, and so is the sum. */
+/* Compute INCRBY. Return NUMBER_NOT_INTEGER if an operand is not a 64-bit integer, and
+ * NUMBER_OVERFLOW if the sum is not. */
 enum number_error number_increment(struct bytes value, struct bytes amount, struct arena *arena,
                                    struct bytes *out);
-/* What INCRBYFLOAT makes of it, digit by digit as Redis does on this processor: a long double with
- * 17 digits behind the point, without trailing zeros and never with an exponent. */
+/* Compute INCRBYFLOAT with long double, and print it with up to 17 decimals and no exponent. Return
+ * NUMBER_NOT_FLOAT for an invalid operand, and NUMBER_NOT_FINITE for an infinite or NaN sum. */
 enum number_error number_increment_float(struct bytes value, struct bytes amount,
                                          struct arena *arena, struct bytes *out);

@@ -1,3 +1,4 @@
+/* quorum/record/object.c - one replica's state of one key: its versions and its residual dots. */
 #include "quorum/record/object.h"
 
 #include "base/hash.h"
@@ -42,12 +43,13 @@ bool version_is_gone(const struct version *version, int64_t wall_ms)
     return version_deletes(version) || (version->expiry_ms != 0 && version->expiry_ms <= wall_ms);
 }
 
-uint64_t counter_ttl_floor(const struct version *span)
+uint64_t counter_ttl_floor(const struct version *ttl)
 {
-    struct reader in = reader_of(span->payload);
+    struct reader in = reader_of(ttl->payload);
     uint64_t floor = reader_be64(&in);
 
-    return in.failed ? 0 : floor; /* An answer without payloads does not tell it. */
+    ASSERT(ttl->kind == VERSION_COUNTER_TTL);
+    return in.failed ? 0 : floor; /* A read response may omit the payload. */
 }
 
 void object_init(struct object *object)
@@ -59,7 +61,7 @@ struct object object_clone(const struct object *object, struct arena *arena)
 {
     struct object copy = *object;
 
-    copy.versions_capacity = object->versions_count + 2; /* Room for the write that follows. */
+    copy.versions_capacity = object->versions_count + 2; /* Spare capacity for the next write. */
     copy.residual_capacity = object->residual_count + 2;
     copy.versions = ARENA_ARRAY(arena, struct version, copy.versions_capacity);
     copy.residual = ARENA_ARRAY(arena, struct dot, copy.residual_capacity);
@@ -129,10 +131,11 @@ bool object_is_empty(const struct object *object)
     return object->versions_count == 0 && object->residual_count == 0;
 }
 
-/* Room for one more in an array of an arena: the old array is left to the arena. */
-static void *object_room(struct arena *arena, void *old, uint32_t count, uint32_t *capacity,
+/* Return an array with capacity for one more element. The old array stays in the arena. */
+static void *reserve_one(struct arena *arena, void *old, uint32_t count, uint32_t *capacity,
                          size_t size)
 {
+    ASSERT(count <= *capacity);
     if (count < *capacity) {
         return old;
     }
@@ -157,8 +160,9 @@ static void object_add_residual(struct object *object, struct dot dot, struct ar
     if (at < object->residual_count && dot_equal(object->residual[at], dot)) {
         return;
     }
-    object->residual = object_room(arena, object->residual, object->residual_count,
+    object->residual = reserve_one(arena, object->residual, object->residual_count,
                                    &object->residual_capacity, sizeof(struct dot));
+    ASSERT(object->residual_count < object->residual_capacity);
     memmove(&object->residual[at + 1], &object->residual[at],
             (object->residual_count - at) * sizeof(struct dot));
     object->residual[at] = dot;
@@ -177,8 +181,9 @@ void object_remove(struct object *object, struct dot dot)
     }
 }
 
-/* The dot of an implied tombstone is that of a clear, which only the clear itself may bring into a
- * clock: so no key remembers it as one of its own. Should it come back, it is outranked again. */
+/* An implied tombstone has the dot of its range tombstone, and only the range tombstone may bring
+ * that dot into a dot set. A key therefore never records it as residual. If the implied tombstone
+ * returns, it is outranked again. */
 static bool is_implied(const struct version *version)
 {
     return (version->flags & VERSION_IMPLIED) != 0;
@@ -195,51 +200,54 @@ void object_drop(struct object *object, struct dot dot, struct arena *arena)
     }
 }
 
-/* Its value is outranked, its actor has counted on, or a new time to live has begun behind it. */
-static bool counter_is_over(const struct object *object, const struct version *counter,
-                            const struct version *top)
+/* Return true if a later value, a later sum of the same actor or a counter TTL ends `counter`. */
+static bool counter_is_superseded(const struct object *object, const struct version *counter,
+                                  const struct version *top)
 {
-    bool over = top->timestamp > counter->timestamp && !MUTANT(counter_outlives_delete);
+    bool superseded = top->timestamp > counter->timestamp && !MUTANT(counter_outlives_delete);
 
-    for (uint32_t i = 0; i < object->versions_count && !over; i++) {
+    ASSERT(counter->kind == VERSION_COUNTER);
+    for (uint32_t i = 0; i < object->versions_count && !superseded; i++) {
         const struct version *other = &object->versions[i];
         if (other->kind == VERSION_COUNTER_TTL) {
-            over = counter_ttl_floor(other) > counter->timestamp;
+            superseded = counter_ttl_floor(other) > counter->timestamp;
         } else {
-            over = other->kind == VERSION_COUNTER && other->dot.actor == counter->dot.actor &&
-                   other->dot.counter > counter->dot.counter && !MUTANT(counter_adds_old_sums);
+            superseded = other->kind == VERSION_COUNTER && other->dot.actor == counter->dot.actor &&
+                         other->dot.counter > counter->dot.counter &&
+                         !MUTANT(counter_adds_old_sums);
         }
     }
-    return over;
+    return superseded;
 }
 
-/* By the whole rank, as a span yields to another: what ended the other one, and took its rank,
- * ends this one as well (reap_version). */
-static bool span_is_over(const struct object *object, const struct version *span,
-                         const struct version *top)
+/* Return true if `top` or another counter TTL outranks `ttl`. The full rank is compared, so a
+ * tombstone that took the rank of an expired counter TTL also ends all lower ones. */
+static bool counter_ttl_is_superseded(const struct object *object, const struct version *ttl,
+                                      const struct version *top)
 {
-    bool over = version_compare_rank(top, span) > 0;
+    bool superseded = version_compare_rank(top, ttl) > 0;
 
-    for (uint32_t i = 0; i < object->versions_count && !over; i++) {
+    ASSERT(ttl->kind == VERSION_COUNTER_TTL);
+    for (uint32_t i = 0; i < object->versions_count && !superseded; i++) {
         const struct version *other = &object->versions[i];
-        over = other->kind == VERSION_COUNTER_TTL && version_compare_rank(other, span) > 0;
+        superseded = other->kind == VERSION_COUNTER_TTL && version_compare_rank(other, ttl) > 0;
     }
-    return over;
+    return superseded;
 }
 
-/* The version has to go, beside what the object holds. */
-static bool version_is_over(const struct object *object, const struct version *version,
-                            const struct version *top)
+/* Return true if the object's other versions supersede `version`. `top` is from object_top. */
+static bool version_is_superseded(const struct object *object, const struct version *version,
+                                  const struct version *top)
 {
     if (version->kind == VERSION_COUNTER) {
-        return counter_is_over(object, version, top);
+        return counter_is_superseded(object, version, top);
     }
     if (version->kind == VERSION_COUNTER_TTL) {
-        return span_is_over(object, version, top);
+        return counter_ttl_is_superseded(object, version, top);
     }
-    bool yields = !(version->flags & VERSION_CAUSAL) || version->kind == VERSION_TOMBSTONE ||
-                  MUTANT(sibling_merge);
-    return yields && version_compare_rank(version, top) < 0;
+    bool droppable = !(version->flags & VERSION_CAUSAL) || version->kind == VERSION_TOMBSTONE ||
+                     MUTANT(sibling_merge);
+    return droppable && version_compare_rank(version, top) < 0;
 }
 
 void object_rank(struct object *object, struct arena *arena)
@@ -253,7 +261,7 @@ void object_rank(struct object *object, struct arena *arena)
     struct version highest = top != NULL ? *top : (struct version){.timestamp = 0};
     for (uint32_t i = 0; i < object->versions_count; i++) {
         struct version version = object->versions[i];
-        if (!version_is_over(object, &version, &highest)) {
+        if (!version_is_superseded(object, &version, &highest)) {
             object->versions[kept++] = version;
         } else if (!is_implied(&version)) {
             object_add_residual(object, version.dot, arena);
@@ -263,16 +271,17 @@ void object_rank(struct object *object, struct arena *arena)
     object->versions_count = kept;
 }
 
+/* Return true if `held` could have replaced `version`. */
 static bool explains(const struct version *held, const struct version *version)
 {
-    if (held->kind == VERSION_COUNTER) { /* Only its own node replaces a counter. */
+    if (held->kind == VERSION_COUNTER) { /* Only the issuing node replaces a counter. */
         bool compacted =
             (held->flags & VERSION_COMPACTED) != 0 || MUTANT(new_actor_hides_lost_counter);
         return version->kind == VERSION_COUNTER &&
                (held->dot.actor == version->dot.actor ||
                 (compacted && dot_issuer(held->dot) == dot_issuer(version->dot)));
     }
-    if (held->kind == VERSION_COUNTER_TTL) { /* It ends what the one before it has hidden. */
+    if (held->kind == VERSION_COUNTER_TTL) { /* It ends the counters that its predecessor hid. */
         bool ends = held->payload_absent || counter_ttl_floor(held) > version->timestamp ||
                     MUTANT(ttl_hides_lost_counter);
         return version->kind == VERSION_COUNTER_TTL ? version_compare_rank(held, version) > 0
@@ -301,8 +310,9 @@ bool object_fill_payload(const struct object *object, const struct dotset *clock
     struct dot origin = version_origin(version);
     const struct version *top = object_top(object);
     const struct version lowest = {.timestamp = 0};
-    bool yields = object_covers(object, clock, version->dot) || MUTANT(ttl_update_without_value) ||
-                  version_is_over(object, version, top != NULL ? top : &lowest);
+    bool droppable = object_covers(object, clock, version->dot) ||
+                     MUTANT(ttl_update_without_value) ||
+                     version_is_superseded(object, version, top != NULL ? top : &lowest);
 
     ASSERT(version->payload_absent);
     ASSERT(version->payload.size == 0);
@@ -315,9 +325,9 @@ bool object_fill_payload(const struct object *object, const struct dotset *clock
             return true;
         }
     }
-    version->payload_absent = !yields;
-    version->payload_size = yields ? 0 : version->payload_size;
-    return yields;
+    version->payload_absent = !droppable;
+    version->payload_size = droppable ? 0 : version->payload_size;
+    return droppable;
 }
 
 bool object_insert(struct object *object, const struct dotset *clock, const struct version *version,
@@ -335,8 +345,9 @@ bool object_insert(struct object *object, const struct dotset *clock, const stru
         return true;
     }
     ASSERT(!version->payload_absent);
-    object->versions = object_room(arena, object->versions, object->versions_count,
+    object->versions = reserve_one(arena, object->versions, object->versions_count,
                                    &object->versions_capacity, sizeof(struct version));
+    ASSERT(object->versions_count < object->versions_capacity);
     memmove(&object->versions[at + 1], &object->versions[at],
             (object->versions_count - at) * sizeof(struct version));
     object->versions[at] = *version;
@@ -375,6 +386,7 @@ unsigned object_expire(struct object *object, int64_t before_ms, struct arena *a
     if (expired > 0) {
         object_rank(object, arena);
     }
+    ASSERT(expired == 0 || object->versions_count > 0);
     return expired;
 }
 
@@ -402,7 +414,7 @@ void object_encode(const struct object *object, struct bytes key, struct buf *ou
     size_t start = out->size;
 
     buf_put_u8(out, OBJECT_FORMAT);
-    buf_put_be64(out, 0); /* The checksum's place. */
+    buf_put_be64(out, 0); /* The checksum is filled in below. */
     buf_put_varint(out, object->versions_count);
     for (uint32_t i = 0; i < object->versions_count; i++) {
         version_encode(&object->versions[i], out);
@@ -465,8 +477,7 @@ enum err object_decode(struct bytes record, struct bytes key, struct arena *aren
     if (in.failed || versions > reader_left(&in) / VERSION_SIZE_MIN) {
         return ERR_MALFORMED;
     }
-    object.versions_capacity =
-        (uint32_t)versions + 2; /* Room for the write that usually follows. */
+    object.versions_capacity = (uint32_t)versions + 2; /* Spare capacity for a write. */
     object.versions = ARENA_ARRAY(arena, struct version, object.versions_capacity);
     for (; object.versions_count < versions; object.versions_count++) {
         version_decode(&in, &object.versions[object.versions_count]);

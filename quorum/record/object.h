@@ -1,22 +1,22 @@
-/* quorum/record/object.h - what one replica holds of one key: its versions and its residual dots.
+/* quorum/record/object.h - one replica's state of one key: its versions and its residual dots.
  *
- * model/partition_model.py is the specification: insert, drop, rank, tidy. A version is named by
- * its dot and ranked by its tag (timestamp, dot). Plain versions and tombstones yield to rank;
- * causal versions go only when replaced, so concurrent ones are siblings. Counters go when the
- * value that they were added to is outranked, or when their actor has counted on
- * (quorum/record/counter.h).
+ * model/partition_model.py is the specification (insert, drop, rank, tidy). A dot identifies a
+ * version, and its rank orders it. A plain value or a tombstone is dropped when another version
+ * outranks it (last write wins). A causal value is dropped only when a write replaces it, so
+ * concurrent causal values become siblings. counter.h has the rules for counters.
  *
- * A *touched* version is what EXPIRE, PERSIST and GETEX leave: the value and the rank of the write
- * that it has the value from (its origin), under a dot and with an expiry of its own. So rank is
- * (timestamp, dot of the origin, touches since, dot): right above what it replaced, and below every
- * later or concurrent SET. A version's expiry never changes.
+ * EXPIRE, PERSIST and GETEX write a TTL update: a version with a new dot and expiry time, and with
+ * the value and timestamp of the original write, its origin. The rank is (timestamp, origin, number
+ * of TTL updates, dot). A TTL update therefore ranks just above the version that it replaces, and
+ * below every later or concurrent SET. The expiry time of a version never changes.
  *
- * Stored record: format u8 = 1, checksum u64 (XXH3-64 over stored key and all that follows), varint
- * count of versions, then by dot: actor u64, counter varint, timestamp u64, expiry i64, kind u8,
- * flags u8, where it was touched the origin (actor u64, counter varint) and touches varint, payload
- * length varint, payload; then varint count of residual dots: actor u64, varint.
+ *     record:  format u8 = 1 | checksum u64 | count varint | versions | count varint | residual
+ * dots version: dot | timestamp u64 | expiry i64 | kind u8 | flags u8 | TTL updates only: origin
+ * dot, touches varint | payload length varint | payload dot:     actor u64 | counter varint
  *
- * Pure. Arrays live in the arena given; payloads are borrowed from where they were decoded. */
+ * The checksum is XXH3-64 over the encoded key and the rest of the record.
+ *
+ * Pure. Arrays are allocated from the given arena; payloads are borrowed. */
 #pragma once
 
 #include "base/arena.h"
@@ -24,22 +24,20 @@
 #include "quorum/record/dotset.h"
 
 enum version_kind {
-    VERSION_TOMBSTONE = 0, /* No value: deleted, or expired. */
+    VERSION_TOMBSTONE = 0, /* The key was deleted or has expired. */
     VERSION_STRING = 1,
-    VERSION_COUNTER = 2,         /* One actor's running sum; see quorum/record/counter.h. */
-    VERSION_COUNTER_TTL = 3,     /* The time to live of a key that is only counted; the same. */
-    VERSION_RANGE_TOMBSTONE = 8, /* A delete of many keys, see quorum/vnode/range_tombstone.c. */
+    VERSION_COUNTER = 2,         /* One actor's running sum: counter.h. */
+    VERSION_COUNTER_TTL = 3,     /* The TTL of a key that has only counters: counter.h. */
+    VERSION_RANGE_TOMBSTONE = 8, /* FLUSHDB or FLUSHALL: vnode/range_tombstone.h. */
 };
 
-/* Flags. */
+/* The flags of a version. */
 enum {
     VERSION_CAUSAL = 1,     /* Written with a context. */
-    VERSION_TTL_UPDATE = 2, /* Has `origin` and `touches`. */
-    VERSION_LARGE = 4,      /* The payload is the reference of a large value: quorum/blob/blob.h. */
-    VERSION_COMPACTED = 8,  /* A counter that has those of earlier starts in its sum:
-                            coordinator/counter_compact.c. */
-    VERSION_IMPLIED =
-        0x80, /* A tombstone that a clear stands for; see quorum/vnode/range_tombstone.c. */
+    VERSION_TTL_UPDATE = 2, /* `origin` and `touches` are valid. */
+    VERSION_LARGE = 4,      /* The payload is a struct blob_ref. */
+    VERSION_COMPACTED = 8,  /* The sum includes those of the node's earlier actors. */
+    VERSION_IMPLIED = 0x80, /* A tombstone derived from a range tombstone. */
     VERSION_FLAGS =
         VERSION_CAUSAL | VERSION_TTL_UPDATE | VERSION_LARGE | VERSION_COMPACTED | VERSION_IMPLIED,
 };
@@ -49,76 +47,83 @@ struct version {
     uint64_t timestamp; /* Hybrid: unix ms << 16 | logical. */
     int64_t expiry_ms;  /* Unix ms; 0: never. */
     uint8_t kind, flags;
-    bool payload_absent; /* Only its size is known here (an answer without payloads), or it is that
-                            of the origin (the delta of a touch). */
-    uint64_t touches;
-    struct dot origin;
-    uint64_t payload_size;
+    /* The payload was omitted, in a read response or in a replicated TTL update. */
+    bool payload_absent;
+    uint64_t touches;      /* The number of TTL updates since the origin. */
+    struct dot origin;     /* The write that set the value. */
+    uint64_t payload_size; /* Valid even if the payload is absent. */
     struct bytes payload;
 };
 
 struct object {
-    struct version *versions; /* By dot. */
+    struct version *versions; /* Sorted by dot. */
     uint32_t versions_count, versions_capacity;
-    struct dot *residual; /* By dot: known gone, their own delta not here yet. */
+    struct dot *residual; /* Sorted. Replaced dots whose own write has not arrived yet. */
     uint32_t residual_count, residual_capacity;
 };
 
-/* Rank by (timestamp, origin, touches, dot). Return <0, 0 or >0. */
+/* Compare two versions by (timestamp, origin, touches, dot). Return <0, 0 or >0. */
 int version_compare_rank(const struct version *a, const struct version *b);
-/* The write that the value is from: the version's own dot, unless it was touched. */
+/* Return the dot of the write that set the value: the version's own, unless it is a TTL update. */
 struct dot version_origin(const struct version *version);
-/* A tombstone, or a clear. */
+/* Return true for a tombstone or a range tombstone. */
 bool version_deletes(const struct version *version);
-/* A tombstone, or expired by `wall_ms`. */
+/* Return true if the version is a delete or has expired at `wall_ms` (Unix ms). */
 bool version_is_gone(const struct version *version, int64_t wall_ms);
 
-/* Of a span: counters of lower timestamps ended with the span before it. */
-uint64_t counter_ttl_floor(const struct version *span);
+/* Return the timestamp below which an earlier counter TTL has ended all counters. Return 0 if there
+ * was none or the payload is absent. */
+uint64_t counter_ttl_floor(const struct version *ttl);
 
+/* Initialize an empty object. There is nothing to release. */
 void object_init(struct object *object);
-/* A copy that may be changed while the original stays readable; payloads are shared. */
+/* Return a copy that can be changed independently. The payloads are shared. */
 struct object object_clone(const struct object *object, struct arena *arena);
+/* Return the version with this dot, or NULL. */
 const struct version *object_find(const struct object *object, struct dot dot);
-/* The value or tombstone of highest tag, or NULL. */
+/* Return the value or tombstone of highest rank, or NULL. */
 const struct version *object_top(const struct object *object);
+/* Return true if `dot` is a residual dot of the object. */
 bool object_residual_has(const struct object *object, struct dot dot);
-/* The dot's write is known here: in `clock` or among the residual dots. */
+/* Return true if `dot` is in `clock`, the vnode's dot set, or is a residual dot. */
 bool object_covers(const struct object *object, const struct dotset *clock, struct dot dot);
-/* The same versions and residual dots, by name. */
+/* Return true if both objects have the same version dots and residual dots. */
 bool object_same(const struct object *a, const struct object *b);
-/* Nothing left to store. */
+/* Return true if the object has no versions and no residual dots, and so needs no record. */
 bool object_is_empty(const struct object *object);
 
-/* Find the payload of a touched version that came without: any version of its origin has it. Where
- * the object would drop the version at once it needs none. Return false where it would be shown and
- * its value is not here. */
+/* Give a TTL update without payload the payload of a held version with the same origin. An update
+ * that the object would drop at once gets an empty payload. Return false if the value is needed and
+ * is not here. */
 MUST_CHECK bool object_fill_payload(const struct object *object, const struct dotset *clock,
                                     struct version *version);
-/* Insert unless covered or held; then drop what yields to rank. Return true when it is held now. */
+/* Insert a version unless its dot is covered or held, then apply object_rank. Return true if the
+ * object holds the version afterwards. */
 bool object_insert(struct object *object, const struct dotset *clock, const struct version *version,
                    struct arena *arena);
-/* Drop the version, if held, and remember its dot as residual, unless it is an implied tombstone's.
- */
+/* Remove the version with this dot, if any, and record the dot as residual. The dot of an implied
+ * tombstone is not recorded. */
 void object_drop(struct object *object, struct dot dot, struct arena *arena);
-/* Drop plain versions and tombstones that any version outranks, and counters that are over. */
+/* Drop the plain values, tombstones and counters that other versions supersede. */
 void object_rank(struct object *object, struct arena *arena);
-/* Take a version out without remembering it (collected tombstones, joins). */
+/* Remove the version with this dot, if any, without recording a residual dot. */
 void object_remove(struct object *object, struct dot dot);
-/* Does what `object` holds explain that `version`, which its owner has known, is not there? A
- * causal version may have been replaced by any other. */
+/* Return true if the object holds a version that could have replaced `version`. Any value or
+ * tombstone could have replaced a causal version. */
 bool object_explains(const struct object *object, const struct version *version);
-/* Forget residual dots that `clock` covers by now. */
+/* Remove the residual dots that `clock` contains. */
 void object_prune_residual(struct object *object, const struct dotset *clock);
-/* Turn versions expired before `before_ms` into tombstones, but for counters. Return how many. */
+/* Turn values that expired at or before `before_ms` (Unix ms) into tombstones of the same rank.
+ * Return their number. Counters are not affected. */
 unsigned object_expire(struct object *object, int64_t before_ms, struct arena *arena);
 
-/* A version as records and hints have it, with its payload. */
+/* Append a version in the format above. Its payload must be present. */
 void version_encode(const struct version *version, struct buf *out);
+/* Read a version whose payload points into the input. Malformed input sets `in->failed`. */
 void version_decode(struct reader *in, struct version *version);
-/* Append the stored record. The object is not empty. */
+/* Append the record of a non-empty object. `key` enters the checksum. */
 void object_encode(const struct object *object, struct bytes key, struct buf *out);
-/* Return ERR_CORRUPT when the checksum does not match, ERR_UNSUPPORTED for another format,
- * ERR_MALFORMED otherwise. Arrays from `arena`, payloads point into `record`. */
+/* Decode a record. Arrays are allocated from `arena`; payloads point into `record`. Return
+ * ERR_CORRUPT for a wrong checksum, ERR_UNSUPPORTED for an unknown format, or ERR_MALFORMED. */
 MUST_CHECK enum err object_decode(struct bytes record, struct bytes key, struct arena *arena,
                                   struct object *out);

@@ -6,32 +6,31 @@
 #include "quorum/record/object.h"
 
 enum op_kind {
-    OP_GET,        /* The winning version, or nothing. */
-    OP_SET,        /* Plain write. */
-    OP_DEL,        /* Plain delete; says whether a live value was there. */
-    OP_CAUSAL_GET, /* All siblings and the context. */
-    OP_CAUSAL_SET, /* Replaces exactly what the context saw. */
+    OP_GET,        /* Returns the winning version, if any. */
+    OP_SET,        /* A plain (last write wins) write. */
+    OP_DEL,        /* A plain delete; reports whether a live value existed. */
+    OP_CAUSAL_GET, /* Returns all siblings and the context. */
+    OP_CAUSAL_SET, /* Replaces exactly the versions in the context. */
     OP_CAUSAL_DEL,
-    OP_EXPIRE,          /* Another expiry for the value there is: see enum touch. */
-    OP_INCREMENT,       /* INCR and its kin: `value` is the amount; see quorum/record/counter.h. */
-    OP_DELETE_EXPIRED,  /* Delete the counters of a value that has expired. */
-    OP_EXPLAIN,         /* What every owner holds; for people. */
-    OP_RESOLVE_ORPHANS, /* All owners get the same; see quorum/vnode/orphan_set.c. Never passed on.
-                         */
+    OP_EXPIRE,          /* Updates the TTL: see enum touch. */
+    OP_INCREMENT,       /* The INCR family; `value` is the amount. */
+    OP_DELETE_EXPIRED,  /* Deletes the counters of an expired value. */
+    OP_EXPLAIN,         /* Returns each replica's versions, for diagnosis. */
+    OP_RESOLVE_ORPHANS, /* See vnode/orphan_set.h. Never forwarded. */
 };
 
-/* Flags of OP_EXPIRE. It goes by what a quorum holds when it starts: of two at the same time both
- * may find their condition true, and one of them counts afterwards. */
+/* The flags of OP_EXPIRE. Conditions are evaluated on the result of the query phase, so two
+ * concurrent updates may both succeed; the higher rank then wins. */
 enum touch {
-    TOUCH_NX = 1,       /* Only where the value never expires. */
-    TOUCH_XX = 2,       /* Only where it does. */
-    TOUCH_GT = 4,       /* Only to a later time; never is later than all. */
+    TOUCH_NX = 1,       /* Only if the key has no TTL. */
+    TOUCH_XX = 2,       /* Only if the key has a TTL. */
+    TOUCH_GT = 4,       /* Only to a later time; no TTL counts as infinite. */
     TOUCH_LT = 8,       /* Only to an earlier time. */
-    TOUCH_PERSIST = 16, /* It shall never expire; only where it does. */
-    TOUCH_ENDS = 32,    /* The time has passed, by the clock that the client asked: delete. */
+    TOUCH_PERSIST = 16, /* Remove the TTL. */
+    TOUCH_ENDS = 32,    /* The time had passed on the client's node: delete the key. */
 };
 
-/* One (dot, timestamp) that a client has seen. */
+/* One entry of a causal context: a version that the client has seen. */
 struct seen_dot {
     struct dot dot;
     uint64_t timestamp;
@@ -40,73 +39,75 @@ struct seen_dot {
 /* One operation on one key. Borrowed during coordinator_start, which copies what it needs. */
 struct op {
     enum op_kind kind;
-    bool one_round;   /* consistency = quorum: no first round, no waiting for write-back. */
-    bool sloppy;      /* A write in one round may count hints on fallbacks. */
-    bool keep_expiry; /* SET ... KEEPTTL: take over the expiry of the version it replaces. */
+    bool one_round;   /* consistency=quorum: writes do not query, reads do not wait for repair. */
+    bool sloppy;      /* A one-round write may count hints on fallbacks toward W. */
+    bool keep_expiry; /* SET ... KEEPTTL: keep the expiry time of the replaced version. */
     bool want_old;    /* SET ... GET, GETEX: the result carries the old value. */
-    uint8_t touch;    /* TOUCH: enum touch. */
-    bool is_float;    /* INCREMENT: as INCRBYFLOAT. */
-    bool large;       /* SET, CAUSAL_SET: `value` is a reference. */
-    uint8_t r, w;     /* Before shrinking to the members there are; 0: the default. */
+    uint8_t touch;    /* OP_EXPIRE: flags of enum touch. */
+    bool is_float;    /* OP_INCREMENT: the command is INCRBYFLOAT. */
+    bool large;       /* `value` is an encoded struct blob_ref. */
+    uint8_t r, w;     /* 0: the default. Reduced if there are fewer replicas. */
     uint32_t timeout_ms;
-    uint32_t waited_ms; /* Before it began: silent owners are waited for so much less. */
-    uint64_t stamp;    /* SET: its rank, which others have too (quorum_stamp); 0: one of its own. */
-    int64_t expiry_ms; /* Unix ms; 0: never. TOUCH: in the past where it ENDS. */
-    struct bytes key;  /* As key_encode makes it. */
+    uint32_t waited_ms; /* Time already spent; shortens the wait for suspect replicas. */
+    uint64_t stamp;     /* OP_SET: the shared timestamp of an MSET; 0: issue a new one. */
+    int64_t expiry_ms;  /* Unix ms; 0: never. In the past with TOUCH_ENDS. */
+    struct bytes key;   /* Encoded by key_encode. */
     struct bytes value;
     const struct seen_dot *context;
     uint32_t context_count;
 };
 
+/* How an operation ended. Every outcome except DONE and UNCERTAIN means that nothing was
+ * applied. */
 enum outcome {
     OUTCOME_DONE,
-    OUTCOME_NO_QUORUM,         /* Refused; certainly nothing was applied. */
-    OUTCOME_UNCERTAIN,         /* It may have been applied, or may still be. */
-    OUTCOME_BUSY,              /* Refused: too much in flight; nothing was applied. */
-    OUTCOME_UNREADABLE,        /* Too few owners can read their copy; nothing was applied. */
-    OUTCOME_TOO_MANY_SIBLINGS, /* Refused; nothing was applied. */
-    OUTCOME_DISK_FULL,   /* Refused: the disk of the coordinator, or of too many owners, is nearly
-                          full;   nothing was applied. */
-    OUTCOME_SIBLINGS,    /* Refused: a touch of concurrent causal versions; nothing was applied. */
-    OUTCOME_NOT_INTEGER, /* INCREMENT: refused for the value that is there. */
+    OUTCOME_NO_QUORUM,         /* Too few replicas responded. */
+    OUTCOME_UNCERTAIN,         /* The write may have been applied, or may still be. */
+    OUTCOME_BUSY,              /* Too many requests are in flight. */
+    OUTCOME_UNREADABLE,        /* Too few replicas can read their copy. */
+    OUTCOME_TOO_MANY_SIBLINGS, /* The write would exceed the sibling limit. */
+    OUTCOME_DISK_FULL,         /* The coordinator or too many replicas lack disk space. */
+    OUTCOME_SIBLINGS,          /* A TTL update found concurrent siblings. */
+    OUTCOME_NOT_INTEGER,       /* This and the following: errors of OP_INCREMENT. */
     OUTCOME_OVERFLOW,
     OUTCOME_NOT_FLOAT,
     OUTCOME_NOT_FINITE,
 };
 
-struct replica_view { /* One owner of OP_EXPLAIN. */
+/* One replica in the result of OP_EXPLAIN. */
+struct replica_view {
     uint16_t member;
     bool live, answered, unreadable;
     const struct version *versions; /* Without payloads. */
     uint32_t versions_count;
 };
 
-/* Lent for the call of quorum_io.done. */
+/* The result of an operation. Everything is borrowed for the duration of the callback. */
 struct op_result {
     enum outcome outcome;
-    bool settled;   /* GET in one round: all owners hold what was found, or outlived it. */
-    bool held;      /* W owners have on disk all that was found, or what was written. */
-    bool stale;     /* NO_QUORUM: with a newer stamp it may be written. */
-    bool plain;     /* GET: it was written at once, and nobody has counted or touched it since. */
-    bool valueless; /* GET: counts alone. They end no older value, but are added to it. */
-    bool found;     /* GET, SET..GET: a live value; DEL: there was one to remove. */
-    bool large;     /* `value` is a reference. */
+    bool settled;   /* One-round GET: every replica has the result or something newer. */
+    bool held;      /* The result, or the write, is durable on W replicas. */
+    bool stale;     /* OUTCOME_NO_QUORUM: the write may succeed with a newer `stamp`. */
+    bool plain;     /* GET: the value comes from one SET, without increments or TTL updates. */
+    bool valueless; /* GET: the key has only counters, which add to an older value. */
+    bool found;     /* GET, SET ... GET, DEL: a live value existed. */
+    bool large;     /* `value` is an encoded struct blob_ref. */
     uint16_t slot;
     uint16_t partition;
-    uint64_t epoch;      /* Of the partition. */
-    uint8_t needed, got; /* How many owners (or fallbacks) were needed and answered. */
-    uint8_t fallbacks;   /* A write that is done: how many of `got` were hints on fallbacks. */
+    uint64_t epoch;      /* The partition's epoch. */
+    uint8_t needed, got; /* The replicas or fallbacks that were needed, and that responded. */
+    uint8_t fallbacks;   /* How many of `got` were hints on fallbacks. */
     uint32_t waited_ms;
-    uint32_t removed;               /* CAUSAL_DEL: versions removed; TOUCH: 1 if it took effect. */
-    int64_t expiry_ms;              /* Of the value found; 0: none. */
-    uint64_t timestamp;             /* Of what was found or hides it, or was written. */
-    struct dot dot;                 /* Of the value found, or of the version written. */
-    struct bytes value;             /* GET, SET..GET: what was there; INCREMENT: what is now. */
+    uint32_t removed;   /* CAUSAL_DEL: versions removed. EXPIRE: 1 if applied. */
+    int64_t expiry_ms;  /* The expiry time of the value found; 0: none. */
+    uint64_t timestamp; /* Of the value or tombstone found, or of the version written. */
+    struct dot dot;     /* Of the value found, or of the version written. */
+    struct bytes value; /* The value found; for INCREMENT, the new value. */
     const struct version *siblings; /* CAUSAL_GET: live versions, newest first. */
     uint32_t siblings_count;
     const struct seen_dot *context; /* CAUSAL_GET: every version held, tombstones included. */
     uint32_t context_count;
-    const struct replica_view *owners; /* EXPLAIN */
+    const struct replica_view *owners; /* EXPLAIN: one entry per replica. */
     uint32_t owners_count;
 };
 

@@ -1,16 +1,18 @@
+/* quorum/record/replicas.c - the replicas of one partition in one configuration. */
 #include "quorum/record/replicas.h"
 
 void replica_set_init_quorums(struct replica_set *set, unsigned n, unsigned r, unsigned w)
 {
+    ASSERT(set->count <= REPLICA_SET_MAX);
     ASSERT(set->count > 0);
     bool shrunk = set->count < n;
     set->r = (uint8_t)(shrunk ? set->count / 2U + 1U : r);
     set->w = (uint8_t)(shrunk ? set->count / 2U + 1U : w);
 }
 
-const struct replica_set *replica_sets_authoritative(const struct replica_sets *owners)
+const struct replica_set *replica_sets_authoritative(const struct replica_sets *sets)
 {
-    return owners->old.count > 0 ? &owners->old : &owners->new;
+    return sets->old.count > 0 ? &sets->old : &sets->new;
 }
 
 int replica_set_index(const struct replica_set *set, uint16_t member)
@@ -23,46 +25,46 @@ int replica_set_index(const struct replica_set *set, uint16_t member)
     return -1;
 }
 
-bool replica_sets_is_leaving(const struct replica_sets *owners, uint16_t member)
+bool replica_sets_is_leaving(const struct replica_sets *sets, uint16_t member)
 {
-    for (unsigned i = 0; i < owners->leaving_count; i++) {
-        if (owners->leaving[i] == member) {
+    for (unsigned i = 0; i < sets->leaving_count; i++) {
+        if (sets->leaving[i] == member) {
             return true;
         }
     }
     return false;
 }
 
-/* Distinct members that exist, and quorums that can be had. */
-static bool set_is_sound(const struct replica_set *set, unsigned members_count)
+/* Return true if the members exist and are distinct, and R and W are attainable. */
+static bool set_is_valid(const struct replica_set *set, unsigned members_count)
 {
-    bool sound = set->count <= REPLICA_SET_MAX;
+    bool valid = set->count <= REPLICA_SET_MAX;
 
-    for (int i = 0; sound && i < set->count; i++) {
-        sound = set->members[i] < members_count && replica_set_index(set, set->members[i]) == i;
+    for (int i = 0; valid && i < set->count; i++) {
+        valid = set->members[i] < members_count && replica_set_index(set, set->members[i]) == i;
     }
-    return sound && (set->count == 0 ||
+    return valid && (set->count == 0 ||
                      (set->r >= 1 && set->r <= set->count && set->w >= 1 && set->w <= set->count));
 }
 
-bool replica_sets_are_valid(const struct replica_sets *owners, unsigned members_count)
+bool replica_sets_are_valid(const struct replica_sets *sets, unsigned members_count)
 {
-    bool sound = owners->epoch > 0 && owners->new.count > 0 &&
-                 owners->lost >> replica_sets_authoritative(owners)->count == 0 &&
-                 owners->leaving_count <= REPLICAS_LEAVING_MAX &&
-                 owners->fallbacks_count <=
-                     REPLICAS_FALLBACKS_MAX &&set_is_sound(&owners->old, members_count) &&
-                 set_is_sound(&owners->new, members_count);
+    bool valid =
+        sets->epoch > 0 && sets->new.count > 0 &&
+        sets->lost >> replica_sets_authoritative(sets)->count == 0 &&
+        sets->leaving_count <= REPLICAS_LEAVING_MAX &&
+        sets->fallbacks_count <= REPLICAS_FALLBACKS_MAX &&set_is_valid(&sets->old, members_count) &&
+        set_is_valid(&sets->new, members_count);
 
-    for (unsigned i = 0; sound && i < owners->leaving_count; i++) {
-        uint16_t member = owners->leaving[i];
-        sound = member < members_count && replica_set_index(&owners->old, member) < 0 &&
-                replica_set_index(&owners->new, member) < 0;
+    for (unsigned i = 0; valid && i < sets->leaving_count; i++) {
+        uint16_t member = sets->leaving[i];
+        valid = member < members_count && replica_set_index(&sets->old, member) < 0 &&
+                replica_set_index(&sets->new, member) < 0;
     }
-    for (unsigned i = 0; sound && i < owners->fallbacks_count; i++) {
-        uint16_t member = owners->fallbacks[i];
-        sound = member < members_count && replica_set_index(&owners->old, member) < 0 &&
-                replica_set_index(&owners->new, member) < 0;
+    for (unsigned i = 0; valid && i < sets->fallbacks_count; i++) {
+        uint16_t member = sets->fallbacks[i];
+        valid = member < members_count && replica_set_index(&sets->old, member) < 0 &&
+                replica_set_index(&sets->new, member) < 0;
     }
-    return sound;
+    return valid;
 }

@@ -3,20 +3,21 @@
 
 #include "base/base.h"
 
-/* Why a vnode is SYNCING: it counts in no quorum, coordinates nothing and serves no read. */
+/* Why a vnode is in a partition transfer or cleanup. For the reasons before SYNC_JOINING, the vnode
+ * counts toward no quorum, coordinates nothing and serves no reads. */
 enum sync_reason {
-    SYNC_NONE,      /* READY. */
-    SYNC_TRUNCATED, /* What it lacks is in no live owner's log any more. */
-    SYNC_DATA_LOSS, /* The node cannot prove that it remembers what it acknowledged. */
-    SYNC_CORRUPT,   /* A record is unreadable, or not what the other owners agree on. */
-    SYNC_DROPPING,  /* No owner any more, and drained: its data is being deleted. */
-    /* These answer, acknowledge and count; see quorum/transfer/handoff.c. */
-    SYNC_JOINING,  /* A new owner, while the old ones still count as well. */
-    SYNC_DRAINING, /* An owner, which joins the state of one that has left. */
+    SYNC_NONE,      /* The vnode is ready. */
+    SYNC_TRUNCATED, /* No live replica's dot log still has the missed writes. */
+    SYNC_DATA_LOSS, /* The node has failed the durability check. */
+    SYNC_CORRUPT,   /* A record is unreadable or differs from the majority. */
+    SYNC_DROPPING,  /* The node is no longer a replica and is deleting the data. */
+    /* For these reasons the vnode still counts toward quorums: transfer/handoff.c. */
+    SYNC_JOINING,  /* A new replica merges the data of the old ones. */
+    SYNC_DRAINING, /* A replica merges the data of a former one. */
     SYNC_REASONS,
 };
 
-/* A vnode that is SYNCING for this reason counts in no quorum. */
+/* Return true if a vnode with this reason counts toward no quorum. */
 static inline bool sync_excludes_from_quorum(enum sync_reason reason)
 {
     return reason != SYNC_NONE && reason < SYNC_JOINING;

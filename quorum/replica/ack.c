@@ -8,14 +8,15 @@
 #include "quorum/vnode/status.h"
 #include "quorum/vnode/vnodes.h"
 
-/* What is SYNCING applies, and acknowledges nothing: it counts in no quorum. */
 void replica_ack(struct vnodes *vnodes, uint16_t to, const struct message *acked, uint64_t sequence)
 {
     struct env *env = vnodes->env;
     uint64_t request = acked->request;
 
+    ASSERT(sequence <= vnodes->commit->sequence);
+    ASSERT(to < env->options.members_count);
     if (request == 0) {
-        return; /* Nobody waits. */
+        return; /* The sender does not wait for a reply. */
     }
     if (vnode_is_syncing(vnodes, acked->partition) && !MUTANT(catch_up_acks_writes)) {
         env->stats.replica_rejected_syncing++;

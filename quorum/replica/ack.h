@@ -6,6 +6,7 @@
 struct message;
 struct vnodes;
 
-/* Acknowledge the message's request once `sequence` is durable. */
+/* Acknowledge the request of `acked` to member `to` once batch `sequence` is durable. A vnode that
+ * is catching up sends REFUSE_SYNCING instead. Request id 0 gets no reply. */
 void replica_ack(struct vnodes *vnodes, uint16_t to, const struct message *acked,
                  uint64_t sequence);

@@ -2,6 +2,7 @@
  * (scrub/actor_gc.c) is in progress. */
 #include "quorum/replica/actor_fence.h"
 
+#include "quorum/env/env.h"
 #include "quorum/env/send.h"
 #include "quorum/replica/epoch_fence.h"
 #include "quorum/vnode/vnodes.h"
@@ -9,12 +10,12 @@
 void actor_fence_set(struct fence *fence, unsigned generation)
 {
     fence->promised = generation;
-    fence->regrets = false;
+    fence->hit = false;
 }
 
 bool actor_fence_was_hit(const struct fence *fence)
 {
-    return fence->regrets;
+    return fence->hit;
 }
 
 static bool is_unknown(const struct fence *fence, const struct dotset *clock, struct dot dot)
@@ -30,6 +31,7 @@ static bool brings_unknown(const struct fence *fence, const struct message *mess
                   message->type == MESSAGE_HINT || message->type == MESSAGE_PULL_RESPONSE;
     bool unknown = false;
 
+    ASSERT(fence->promised > 0);
     if (!brings || partition->sync != NULL) {
         return false;
     }
@@ -59,11 +61,12 @@ bool actor_fence_admits(struct fence *fence, uint16_t index, const struct object
 {
     bool unknown = false;
 
+    ASSERT(index < fence->env->options.partitions_count);
     for (uint32_t i = 0; i < object->versions_count; i++) {
         unknown = unknown || is_unknown(fence, &fence->vnodes->partitions[index].clock,
                                         object->versions[i].dot);
     }
-    fence->regrets = fence->regrets || unknown;
+    fence->hit = fence->hit || unknown;
     return !unknown;
 }
 
@@ -72,7 +75,7 @@ bool actor_fence_passes(struct fence *fence, uint16_t from, const struct message
     if (fence->promised == 0 || !brings_unknown(fence, message)) {
         return true;
     }
-    fence->regrets = true;
+    fence->hit = true;
     if (message->type != MESSAGE_PULL_RESPONSE) {
         send_refusal(fence->env, from, message, REFUSE_BUSY);
     }

@@ -8,12 +8,12 @@ struct fence;
 struct message;
 struct object;
 
-/* Take in nothing more of them, until this is called again. 0: take in all. */
+/* Promise to refuse unknown dots of actors older than `generation`; 0 withdraws the promise. */
 void actor_fence_set(struct fence *fence, unsigned generation);
-/* Something of them has come since. */
+/* Return true if such a dot has arrived since the promise, which should then be withdrawn. */
 bool actor_fence_was_hit(const struct fence *fence);
-/* Nothing of the object is what this member has promised not to take in. Else the promise is to be
- * taken back as soon as may be. */
+/* Return true if `object` has no dot that the promise excludes from partition `index`. */
 bool actor_fence_admits(struct fence *fence, uint16_t index, const struct object *object);
-/* The same of all that the message brings. Else it is refused. */
+/* Return true if `message` has no dot that the promise excludes. Otherwise refuse it with
+ * REFUSE_BUSY, or drop it if it is an anti-entropy response. */
 bool actor_fence_passes(struct fence *fence, uint16_t from, const struct message *message);

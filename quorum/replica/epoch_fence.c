@@ -1,8 +1,5 @@
-/* quorum/replica/epoch_fence.c - every message about data carries its partition's epoch.
- *
- * A replica refuses an older one: its sender counts owners that count no more. A newer one waits
- * here until this node has learnt of that epoch; whatever is answered was seen by a replica that
- * obeys it. What is sent from time to time anyway is dropped in both cases. */
+/* quorum/replica/epoch_fence.c - refuses messages of older epochs, and defers those of newer
+ * ones. */
 #include "quorum/replica/epoch_fence.h"
 
 #include "base/mutant.h"
@@ -26,10 +23,11 @@ void fence_open(struct fence *fence, uint16_t partition)
     uint64_t epoch = fence->env->replicas[partition].epoch;
     struct list ready;
 
+    ASSERT(partition < fence->env->options.partitions_count);
     list_init(&ready);
     LIST_FOR_SAFE (link, after, &fence->deferred.all) {
-        struct deferred_message *parked = CONTAINER_OF(link, struct deferred_message, link);
-        if (parked->message->partition == partition && parked->message->epoch <= epoch) {
+        struct deferred_message *deferred = CONTAINER_OF(link, struct deferred_message, link);
+        if (deferred->message->partition == partition && deferred->message->epoch <= epoch) {
             list_remove(link);
             list_push_back(&ready, link);
         }
@@ -37,14 +35,13 @@ void fence_open(struct fence *fence, uint16_t partition)
     deferred_dispatch(fence->env, &fence->deferred, &ready);
 }
 
-/* Somebody waits for an answer to it. */
-static bool is_asked(enum message_type type)
+static bool expects_reply(enum message_type type)
 {
     return type == MESSAGE_READ || type == MESSAGE_WRITE || type == MESSAGE_REPAIR ||
            type == MESSAGE_FORWARD || type == MESSAGE_HINT || type == MESSAGE_CHUNK_REQUEST;
 }
 
-static bool is_told(enum message_type type)
+static bool is_periodic(enum message_type type)
 {
     return type == MESSAGE_PULL || type == MESSAGE_PULL_RESPONSE || type == MESSAGE_SCRUB ||
            type == MESSAGE_SCRUB_RESPONSE;
@@ -54,17 +51,18 @@ bool fence_passes(struct fence *fence, uint16_t from, const struct message *mess
 {
     struct env *env = fence->env;
     uint64_t epoch = env->replicas[message->partition].epoch;
-    bool asked = is_asked(message->type);
+    bool awaited = expects_reply(message->type);
 
-    if (!asked && !is_told(message->type) && message->type != MESSAGE_REFUSE) {
-        return true; /* It belongs to a question that has a number, or to no partition. */
+    ASSERT(message->epoch != epoch);
+    if (!awaited && !is_periodic(message->type) && message->type != MESSAGE_REFUSE) {
+        return true; /* A response is matched by its id, and other types have no partition. */
     }
     if (message->epoch > epoch) {
         report_newer_epoch(env, from, message->partition, message->epoch);
         if (message->type == MESSAGE_CHUNK_REQUEST && MUTANT(handoff_unfenced)) {
             return true;
         }
-        if (asked) {
+        if (awaited) {
             deferred_add(&fence->deferred, from, message);
         }
         return message->type == MESSAGE_REFUSE;
@@ -72,8 +70,8 @@ bool fence_passes(struct fence *fence, uint16_t from, const struct message *mess
     if (message->type == MESSAGE_REFUSE || MUTANT(no_fence)) {
         return true;
     }
-    env->stats.older_epoch_requests += asked;
-    if (asked) {
+    env->stats.older_epoch_requests += awaited;
+    if (awaited) {
         send_refusal(env, from, message, REFUSE_EPOCH);
     }
     return false;

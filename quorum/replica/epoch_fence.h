@@ -1,5 +1,8 @@
 /* quorum/replica/epoch_fence.h - refuses messages of older epochs, and defers those of newer ones.
- */
+ *
+ * Every message about data carries its partition's epoch. A request of an older epoch is refused,
+ * because its sender counts replicas that no longer count. A request of a newer epoch waits until
+ * this node has that configuration. Periodic messages are dropped in both cases. */
 #pragma once
 
 #include "quorum/env/deferred.h"
@@ -16,12 +19,15 @@ struct fence {
 
     struct deferred_queue deferred; /* Messages of epochs that this node does not know yet. */
     unsigned promised; /* Dots of actors older than this generation are refused; 0: none are. */
-    bool regrets;      /* Such a dot has arrived since the promise. */
+    bool hit;          /* Such a dot has arrived since the promise. */
 };
 
+/* Initialize the fence without deferred messages or a promise. */
 void fence_init(struct fence *fence, struct vnode_layer *layer);
+/* Drop the deferred messages. */
 void fence_release(struct fence *fence);
-/* The message may be handled now. Only to be asked where its epoch is not that of its partition. */
+/* Check a message whose epoch differs from its partition's. Return true if it may be handled now;
+ * otherwise it has been refused, deferred or dropped. */
 bool fence_passes(struct fence *fence, uint16_t from, const struct message *message);
-/* Handle what has waited for the partition's epoch. */
+/* Process the deferred messages that the partition's current epoch admits. */
 void fence_open(struct fence *fence, uint16_t partition);

@@ -1,9 +1,5 @@
-/* quorum/replica/hint_replay.c - hints to their targets once these are back, at a rate of their
- * own.
- *
- * Per target a window of records is read in the order of their sequence and sent as deltas; when
- * each of them has been acknowledged as durable, or refused, the next window is read. What was
- * refused, or got no answer in time, stays where it is and is sent again later. */
+/* quorum/replica/hint_replay.c - hinted handoff: delivers stored hints once their target is
+ * reachable. */
 #include "quorum/replica/hint_replay.h"
 
 #include "base/mutant.h"
@@ -18,14 +14,14 @@
 enum {
     WINDOW_BYTES = 256 * 1024,
     WINDOW_TIMEOUT_MS = 5000,
-    RETRY_MS = 1000, /* After a refusal, or an error of the disk. */
+    RETRY_MS = 1000, /* The delay after a refusal or a read error. */
     DAY_MS = 86400000,
-    WRITTEN_MS = 1, /* Until the open batch has been written. */
+    WRITTEN_MS = 1, /* The delay until the open batch has been written. */
 };
 
 static const uint64_t MILLI = 1000000;
 
-/* -- Tokens: bytes. */
+/* -- The rate limit: a token bucket of bytes. */
 
 static void tokens_fill(struct hints *hints)
 {
@@ -42,6 +38,7 @@ static uint64_t tokens_at_ns(const struct hints *hints)
 {
     uint64_t rate = hints->env->options.hint_bytes_per_second;
 
+    ASSERT(rate > 0);
     if (hints->tokens > 0) {
         return 0;
     }
@@ -50,21 +47,20 @@ static uint64_t tokens_at_ns(const struct hints *hints)
 
 /* -- Reading. */
 
-/* Who was removed owns nothing any more and does not come back: what is kept for it goes to others.
- */
-static bool is_gone(const struct hints *hints, uint16_t index)
+/* Return true if the member replicates no partition. Its hints then go to the current replicas. */
+static bool is_removed(const struct hints *hints, uint16_t index)
 {
     const struct env *env = hints->env;
     struct hint_target *target = &hints->targets[index];
 
-    if (target->looked_at != env->replica_changes) {
-        target->looked_at = env->replica_changes;
-        target->owns = false;
-        for (uint32_t p = 0; p < env->options.partitions_count && !target->owns; p++) {
-            target->owns = replica_index(env, (uint16_t)p, index) >= 0;
+    if (target->checked_at != env->replica_changes) {
+        target->checked_at = env->replica_changes;
+        target->is_replica = false;
+        for (uint32_t p = 0; p < env->options.partitions_count && !target->is_replica; p++) {
+            target->is_replica = replica_index(env, (uint16_t)p, index) >= 0;
         }
     }
-    return !target->owns;
+    return !target->is_replica;
 }
 
 static bool deliverable(const struct hints *hints, uint16_t index)
@@ -72,26 +68,27 @@ static bool deliverable(const struct hints *hints, uint16_t index)
     const struct hint_target *target = &hints->targets[index];
 
     return hints->env->serving && target->count > 0 && target->scan_id == 0 &&
-           (hints->env->members[index].live || is_gone(hints, index)) &&
+           (hints->env->members[index].live || is_removed(hints, index)) &&
            !MUTANT(hint_never_delivered);
 }
 
 /* -- Sending. */
 
-/* Where a hint goes: to its target, or by its key where that is no owner any more. */
+/* Return the hint's target if that is still a replica of the key, or else another live replica, or
+ * else QUORUM_MEMBER_NONE. */
 static uint16_t destination(const struct hints *hints, const struct hint *hint)
 {
     const struct env *env = hints->env;
     uint16_t partition = partition_of_key(env, hint->key);
     unsigned count;
-    const uint16_t *owners = replicas_of(env, partition, &count);
+    const uint16_t *replicas = replicas_of(env, partition, &count);
 
     if (replica_index(env, partition, hint->target) >= 0 || MUTANT(hint_for_removed_node)) {
         return hint->target;
     }
     for (unsigned i = 0; i < count; i++) {
-        if (owners[i] != env->options.self && member_is_live(env, owners[i])) {
-            return owners[i];
+        if (replicas[i] != env->options.self && member_is_live(env, replicas[i])) {
+            return replicas[i];
         }
     }
     return QUORUM_MEMBER_NONE;
@@ -102,7 +99,7 @@ static bool hint_send(struct hints *hints, const struct hint *hint, uint64_t siz
     struct env *env = hints->env;
     struct hint_target *target = &hints->targets[hint->target];
     uint16_t to = destination(hints, hint);
-    struct message delta = {
+    struct message write = {
         .type = MESSAGE_WRITE,
         .partition = partition_of_key(env, hint->key),
         .request = hints->ids | (uint32_t)hint->sequence,
@@ -123,17 +120,18 @@ static bool hint_send(struct hints *hints, const struct hint *hint, uint64_t siz
     hints->tokens -= (int64_t)size;
     ASSERT(target->sent_count < HINT_WINDOW);
     target->window[target->sent_count++] =
-        (struct hint_sent){delta.request, to, hint->sequence, size};
+        (struct hint_sent){write.request, to, hint->sequence, size};
     target->window_end_ns = env->now.ns + WINDOW_TIMEOUT_MS * MILLI;
-    send_message(env, to, &delta);
+    send_message(env, to, &write);
     if (MUTANT(hint_dropped_before_ack)) {
-        hint_on_ack(hints, to, delta.request);
+        hint_on_ack(hints, to, write.request);
     }
     return true;
 }
 
 static struct hint_target *target_of_scan(struct hints *hints, uint64_t id)
 {
+    ASSERT(id != 0);
     for (uint16_t i = 0; i < hints->env->options.members_count; i++) {
         if (hints->targets[i].scan_id == id) {
             return &hints->targets[i];
@@ -151,11 +149,11 @@ static void hint_on_scan(void *context, uint64_t id, enum err err,
 
     (void)more;
     if (target == NULL) {
-        return; /* The target went meanwhile. */
+        return; /* The scan was cancelled. */
     }
     target->scan_id = 0;
     if (err != OK) {
-        env_log(env, 2, "hints cannot be read: %s; tried again", err_text(err));
+        env_log(env, 2, "cannot read hints: %s; retrying", err_text(err));
     }
     if (err != OK || count == 0) {
         target->cursor = 0;
@@ -170,7 +168,7 @@ static void hint_on_scan(void *context, uint64_t id, enum err err,
         struct hint hint;
         err = hint_decode(entries[i].key, entries[i].value, &env->step, &hint);
         if (err != OK) {
-            env_log(env, 3, "a hint cannot be read and is dropped: %s; repair takes over",
+            env_log(env, 3, "dropped an unreadable hint: %s; anti-entropy will deliver the write",
                     err_text(err));
             hint_drop(hints, (uint16_t)(target - hints->targets), be64_at(entries[i].key.data + 2),
                       size, HINT_CORRUPT);
@@ -191,6 +189,9 @@ static void window_read(struct hints *hints, uint16_t index)
     uint64_t bytes = MAX(env->options.hint_bytes_per_second / 4, (uint64_t)4096);
     uint8_t from[HINT_KEY_SIZE], to[HINT_KEY_SIZE];
 
+    ASSERT(target->scan_id == 0);
+    ASSERT(target->sent_count == 0);
+    ASSERT(!hints->commit->batch_open);
     target->scan_id = ++hints->scan_next;
     hint_key(index, target->cursor, from);
     hint_key(index, UINT64_MAX, to);
@@ -212,13 +213,14 @@ void hint_on_timer(void *context)
     for (uint16_t i = 0; i < env->options.members_count; i++) {
         struct hint_target *target = &hints->targets[i];
         if (target->sent_count > 0 && target->window_end_ns <= env->now.ns) {
-            target->sent_count = 0; /* From the first one on again. */
+            target->sent_count = 0; /* The window has timed out: start again with the first hint. */
             target->cursor = 0;
         }
         bool due = deliverable(hints, i) && target->sent_count == 0 &&
                    target->retry_at_ns <= env->now.ns && hints->tokens > 0;
         if (due && hints->commit->batch_open) {
-            /* A scan might yet find what this batch deletes, and it would be dropped twice. */
+            /* A scan could still find hints that the open batch deletes, and they would be dropped
+             * twice. */
             target->retry_at_ns = env->now.ns + WRITTEN_MS * MILLI;
         } else if (due) {
             window_read(hints, i);
@@ -245,14 +247,15 @@ uint64_t hint_deadline_ns(const void *context)
     return deadline;
 }
 
-/* -- What became of it. */
+/* -- Responses. */
 
-/* Take it out of the window. Return false for what is not on its way there. */
+/* Remove a hint from its window. Return false if no such hint is in flight to `from`. */
 static bool window_take(struct hints *hints, uint16_t from, uint64_t id, uint16_t *index,
                         struct hint_sent *out)
 {
     for (uint16_t i = 0; i < hints->env->options.members_count; i++) {
         struct hint_target *target = &hints->targets[i];
+        ASSERT(target->sent_count <= HINT_WINDOW);
         for (unsigned k = 0; k < target->sent_count; k++) {
             if (target->window[k].id == id && target->window[k].to == from) {
                 *index = i;
@@ -270,6 +273,7 @@ void hint_on_ack(struct hints *hints, uint16_t from, uint64_t id)
     struct hint_sent sent;
     uint16_t index;
 
+    ASSERT(id >> 63 != 0);
     if (window_take(hints, from, id, &index, &sent)) {
         hint_drop(hints, index, sent.sequence, sent.size, HINT_DELIVERED);
         hint_on_timer(hints);
@@ -281,6 +285,7 @@ void hint_on_refuse(struct hints *hints, uint16_t from, uint64_t id)
     struct hint_sent sent;
     uint16_t index;
 
+    ASSERT(id >> 63 != 0);
     if (window_take(hints, from, id, &index, &sent)) {
         hints->targets[index].retry_at_ns = hints->env->now.ns + RETRY_MS * MILLI;
     }
@@ -290,17 +295,17 @@ void hint_on_member(struct hints *hints, uint16_t member, bool live, bool fresh)
 {
     struct hint_target *target = &hints->targets[member];
 
-    /* While it is down, or its queue is full, acks of what was sent still come, and count. Over
-     * another connection it is sent everything once more, under the same ids: whichever ack comes
-     * first counts. Over the same one nothing is lost but what did not fit, and a window that fills
-     * the queue would otherwise be sent again and again. What a scan finds meanwhile may yet be
-     * joined to a later hint, and is not sent. */
+    ASSERT(member < hints->env->options.members_count);
+    /* Acknowledgements of hints in flight still count while the member is not live. After a
+     * reconnect, all hints are sent again under the same ids. On the same connection the window is
+     * kept, because a window that fills the send queue would otherwise be repeated forever. A
+     * running scan is cancelled, because its hints may yet be merged into later ones. */
     target->scan_id = 0;
     if (live) {
         target->sent_count = fresh ? 0 : target->sent_count;
         target->cursor = fresh ? 0 : target->cursor;
         target->retry_at_ns = 0;
-        hint_forget_notes(hints, member); /* From now on records may be on their way. */
+        hint_forget_notes(hints, member); /* Hints in flight must not be merged. */
         hint_on_timer(hints);
     }
 }

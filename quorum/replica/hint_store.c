@@ -1,5 +1,4 @@
-/* quorum/replica/hint_store.c - the fallback's side: hints on disk, within a budget of their own.
- */
+/* quorum/replica/hint_store.c - the hints that a fallback stores for replicas that are down. */
 #include "quorum/replica/hint_store.h"
 
 #include "base/hash.h"
@@ -16,6 +15,7 @@
 
 enum { HINT_FORMAT = 1 };
 
+/* What is needed to merge a stored hint into a later one without reading it. */
 struct hint_note {
     struct list link;
     uint16_t target, partition;
@@ -49,7 +49,7 @@ void hint_encode(const struct hint *hint, struct buf *out)
 
     hint_key(hint->target, hint->sequence, key);
     buf_put_u8(out, HINT_FORMAT);
-    buf_put_be64(out, 0); /* The checksum's place. */
+    buf_put_be64(out, 0); /* The checksum is filled in below. */
     buf_put_be64(out, (uint64_t)hint->stored_ms);
     buf_put_varint(out, hint->key.size);
     buf_put_bytes(out, hint->key);
@@ -135,6 +135,7 @@ static struct hint_note *note_find(const struct hints *hints, uint16_t target, u
 
 static void note_remove(struct hints *hints, struct hint_note *note)
 {
+    ASSERT(hints->notes_count > 0);
     (void)map_remove(&hints->notes, note_name(note->target, note->partition, note->dot));
     list_remove(&note->link);
     hints->notes_count--;
@@ -158,7 +159,7 @@ static void note_add(struct hints *hints, const struct hint *hint, uint64_t size
 
     if (hints->env->members[hint->target].live || hints->notes_count == HINT_NOTES_MAX ||
         dots >= HINT_JOINED_MAX || map_get(&hints->notes, name) != NULL) {
-        return; /* It will be delivered by itself. */
+        return; /* The hint will be delivered without being merged. */
     }
     struct hint_note *note = mem_alloc(sizeof(*note) + dots * sizeof(struct dot));
     *note = (struct hint_note){
@@ -177,9 +178,10 @@ static void note_add(struct hints *hints, const struct hint *hint, uint64_t size
     list_push_back(&hints->targets[hint->target].notes, &note->link);
     (void)map_set(&hints->notes, name, note);
     hints->notes_count++;
+    ASSERT(hints->notes_count == hints->notes.count);
 }
 
-/* -- Life. */
+/* -- Life cycle. */
 
 void hints_init(struct hints *hints, struct vnode_layer *layer)
 {
@@ -195,8 +197,8 @@ void hints_init(struct hints *hints, struct vnode_layer *layer)
         list_init(&hints->targets[i].notes);
     }
     map_init(&hints->notes);
-    buf_init(&hints->damaged, SIZE_MAX);
-    /* An ack for an earlier process of this node must not meet a delivery of this one. */
+    buf_init(&hints->corrupt, SIZE_MAX);
+    /* A late acknowledgement for an earlier process must not match a delivery of this one. */
     struct prng prng;
     prng_init(&prng, hints->env->options.hash_seed ^ 0x68696e7473303031U);
     hints->ids = 1ULL << 63 | prng_next(&prng) >> 33 << 32;
@@ -206,6 +208,7 @@ void hints_set_members(struct hints *hints, uint16_t count)
 {
     struct hint_target *grown = mem_alloc_zero(count, sizeof(grown[0]));
 
+    ASSERT(count >= hints->env->options.members_count);
     for (uint16_t i = 0; i < count; i++) {
         struct list *notes = &grown[i].notes;
         if (i < hints->env->options.members_count) {
@@ -227,17 +230,19 @@ void hints_release(struct hints *hints)
     for (uint16_t i = 0; i < hints->env->options.members_count; i++) {
         hint_forget_notes(hints, i);
     }
+    ASSERT(hints->notes_count == 0);
     map_release(&hints->notes);
-    buf_release(&hints->damaged);
+    buf_release(&hints->corrupt);
     mem_free(hints->targets);
 }
 
-/* -- What is pending. */
+/* -- Pending hints. */
 
 static void hint_count(struct hints *hints, const struct hint *hint, uint64_t size)
 {
     struct hint_target *target = &hints->targets[hint->target];
 
+    ASSERT(hint->target < hints->env->options.members_count);
     target->oldest_ms =
         target->count == 0 ? hint->stored_ms : MIN(target->oldest_ms, hint->stored_ms);
     target->count++;
@@ -256,6 +261,7 @@ void hint_drop(struct hints *hints, uint16_t index, uint64_t sequence, uint64_t 
 
     ASSERT(target->count > 0);
     ASSERT(target->bytes >= size);
+    ASSERT(hints->count >= target->count);
     target->count--;
     target->bytes -= size;
     hints->count--;
@@ -278,13 +284,13 @@ void hint_recover(struct hints *hints, struct bytes key, struct bytes value)
     }
     enum err err = hint_decode(key, value, &env->step, &hint);
     if (err != OK || hint.target >= env->options.members_count) {
-        struct buf *damaged = &hints->damaged; /* No batch is open before who we are is. */
+        struct buf *corrupt = &hints->corrupt; /* Recovery must not write yet. */
         env->stats.hints_corrupt++;
         env->stats.hints_recovered++;
-        env_log(env, 3, "a hint cannot be read and is dropped: %s; repair takes over",
+        env_log(env, 3, "dropped an unreadable hint: %s; anti-entropy will deliver the write",
                 err_text(err == OK ? ERR_MALFORMED : err));
-        buf_put_be32(damaged, (uint32_t)key.size);
-        buf_put_bytes(damaged, key);
+        buf_put_be32(corrupt, (uint32_t)key.size);
+        buf_put_bytes(corrupt, key);
         return;
     }
     env->stats.hints_recovered++;
@@ -294,15 +300,15 @@ void hint_recover(struct hints *hints, struct bytes key, struct bytes value)
 
 void hints_drop_corrupt(struct hints *hints)
 {
-    struct buf *damaged = &hints->damaged;
+    struct buf *corrupt = &hints->corrupt;
 
-    for (size_t at = 0; at < damaged->size;) {
-        struct bytes key = {damaged->data + at + 4, be32_at(damaged->data + at)};
+    for (size_t at = 0; at < corrupt->size;) {
+        struct bytes key = {corrupt->data + at + 4, be32_at(corrupt->data + at)};
         commit_put(hints->commit, QUORUM_FAMILY_HINT, key, NULL);
         at += 4 + key.size;
     }
-    buf_release(damaged);
-    buf_init(damaged, SIZE_MAX);
+    buf_release(corrupt);
+    buf_init(corrupt, SIZE_MAX);
 }
 
 void hints_stats(const struct hints *hints, struct quorum_stats *out)
@@ -319,7 +325,7 @@ void hints_stats(const struct hints *hints, struct quorum_stats *out)
     }
 }
 
-/* -- A new one. */
+/* -- Storing a hint. */
 
 static bool dots_have(const struct dot *dots, uint32_t count, struct dot dot)
 {
@@ -331,8 +337,8 @@ static bool dots_have(const struct dot *dots, uint32_t count, struct dot dot)
     return false;
 }
 
-/* Join to `hint` the earlier one that its write replaced. Return that one's note, or NULL. */
-static struct hint_note *hint_join(struct hints *hints, struct hint *hint, uint16_t partition)
+/* Merge into `hint` the earlier hint whose write it replaces. Return that hint's note, or NULL. */
+static struct hint_note *hint_merge(struct hints *hints, struct hint *hint, uint16_t partition)
 {
     struct hint_note *note = NULL;
 
@@ -343,9 +349,9 @@ static struct hint_note *hint_join(struct hints *hints, struct hint *hint, uint1
         return NULL;
     }
     uint32_t joined_count = 0, replaced_count = 0;
-    uint32_t room = hint->replaced_count + note->replaced_count + note->joined_count + 1;
-    struct dot *joined = ARENA_ARRAY(&hints->env->step, struct dot, room);
-    struct dot *replaced = ARENA_ARRAY(&hints->env->step, struct dot, room);
+    uint32_t capacity = hint->replaced_count + note->replaced_count + note->joined_count + 1;
+    struct dot *joined = ARENA_ARRAY(&hints->env->step, struct dot, capacity);
+    struct dot *replaced = ARENA_ARRAY(&hints->env->step, struct dot, capacity);
     if (!MUTANT(hint_merge_loses_dot)) {
         joined[joined_count++] = note->dot;
         for (uint32_t i = 0; i < note->joined_count; i++) {
@@ -359,6 +365,8 @@ static struct hint_note *hint_join(struct hints *hints, struct hint *hint, uint1
             replaced[replaced_count++] = dot;
         }
     }
+    ASSERT(joined_count <= capacity);
+    ASSERT(replaced_count <= capacity);
     hint->joined = joined;
     hint->joined_count = joined_count;
     hint->replaced = replaced;
@@ -366,7 +374,7 @@ static struct hint_note *hint_join(struct hints *hints, struct hint *hint, uint1
     return note;
 }
 
-/* The record must fit into what is left of the budget. */
+/* Return true if `size` more bytes fit into hint-bytes-max. Log the first failure. */
 static bool hint_fits(struct hints *hints, uint64_t size)
 {
     struct env *env = hints->env;
@@ -378,8 +386,8 @@ static bool hint_fits(struct hints *hints, uint64_t size)
     if (!hints->full) {
         hints->full = true;
         env_log(env, 2,
-                "hints are full: %llu bytes of hint-bytes-max %llu; writes that need this node "
-                "as a fallback are not counted, repair will bring the owners what they miss",
+                "hint storage is full (%llu bytes, hint-bytes-max is %llu): this node refuses new "
+                "hints, and anti-entropy will deliver the missed writes",
                 (unsigned long long)hints->bytes, (unsigned long long)env->options.hint_bytes_max);
     }
     return false;
@@ -389,10 +397,11 @@ static bool hint_store(struct hints *hints, struct hint *hint)
 {
     struct env *env = hints->env;
     uint16_t partition = partition_of_key(env, hint->key);
-    struct hint_note *note = hint_join(hints, hint, partition);
+    struct hint_note *note = hint_merge(hints, hint, partition);
     uint8_t key[HINT_KEY_SIZE];
     struct buf value;
 
+    ASSERT(hint->sequence == hints->next);
     buf_init(&value, SIZE_MAX);
     hint_encode(hint, &value);
     uint64_t size = sizeof(key) + value.size, freed = note != NULL ? note->size : 0;
@@ -428,8 +437,11 @@ void hint_on_message(struct hints *hints, uint16_t from, const struct message *m
         .beside_count = message->hint.beside_count,
     };
 
+    ASSERT(message->type == MESSAGE_HINT);
+    ASSERT(message->hint.versions_count == 1);
     if ((hint.version.flags & VERSION_LARGE) != 0) {
-        send_refusal(env, from, message, REFUSE_BUSY); /* Its pieces would need keeping. */
+        /* Hints do not store the chunks of large values. */
+        send_refusal(env, from, message, REFUSE_BUSY);
         return;
     }
     if (replica_index(env, message->partition, env->options.self) >= 0 ||
@@ -437,7 +449,7 @@ void hint_on_message(struct hints *hints, uint16_t from, const struct message *m
         send_refusal(env, from, message, REFUSE_NOT_REPLICA);
         return;
     }
-    /* Sent again, perhaps while the batch that holds it is open. */
+    /* The hint may be a retransmission, whose batch may still be open. */
     bool kept = note_find(hints, hint.target, message->partition, hint.version.dot) != NULL;
     if (!kept && disk_space_refuses(env, message)) {
         send_refusal(env, from, message, REFUSE_DISK_FULL);
@@ -450,6 +462,6 @@ void hint_on_message(struct hints *hints, uint16_t from, const struct message *m
     uint64_t sequence = commit_newest(hints->commit);
     replica_ack(hints->vnodes, from, message, MUTANT(hint_acked_unsynced) ? 0 : sequence);
     if (env->members[hint.target].live) {
-        hint_on_timer(hints); /* Its coordinator sees it down, we do not. */
+        hint_on_timer(hints); /* The target is down only for the coordinator. */
     }
 }

@@ -1,25 +1,21 @@
-/* quorum/replica/hint_store.h - deltas kept for owners that are down, and their delivery (sloppy
- * quorum).
+/* quorum/replica/hint_store.h - the hints that a fallback stores for replicas that are down.
  *
- * DeCandia et al., Dynamo (SOSP 2007), section 4.6, hinted handoff; model/hint_model.py is the
- * specification. A node that is no owner keeps the delta until the owner that it is meant for (its
- * target) has it durably. A hint is delivered as a delta: dots decide, nothing is overwritten.
+ * DeCandia et al., Dynamo (SOSP 2007), section 4.6; model/hint_model.py is the specification. A
+ * fallback keeps a write until its target holds it durably. A hint is delivered as an ordinary
+ * replicated write, so it never overwrites newer data.
  *
- * Where a later hint for the same target replaces the write of an earlier one, the two are joined:
- * one record with the later version, what both replaced, and the earlier write's dot as one that
- * the later write stands for (delta groups: Almeida, Shoker, Baquero, 2018). No dot is lost for the
- * target's clock. Hints are joined only while their target is down, so a record on its way never
- * changes.
+ * If a write replaces the write of an earlier hint for the same target, the two hints are merged
+ * (delta groups: Almeida, Shoker, Baquero, 2018). The result has the later version, the dots that
+ * both replaced, and the earlier dot in `joined`, so the target's dot set gets no gap. Hints are
+ * merged only while their target is down, so a hint in flight never changes.
  *
- * Stored under target u16, sequence u64 (big-endian): format u8 = 1, checksum u64 (XXH3-64 over
- * storage key and all that follows), unix ms i64 when it was first stored, key length varint, key,
- * actor u64, counter varint, timestamp u64, expiry i64, kind u8, flags u8, origin and touches as in
- * a record (record/object.h), payload length varint, payload, varint count of replaced dots: actor
- * u64, counter varint; the same for the dots that the write stands for, and for those beside it, if
- * any.
+ *     key:   target u16 | sequence u64
+ *     value: format u8 = 1 | checksum u64 | time stored, Unix ms i64 | key length varint | key
+ *            | version (record/object.h) | replaced dots | joined dots | beside dots, if any
+ *     dots:  count varint | (actor u64 | counter varint)...
  *
- * Every stored hint is pending until it is delivered or joined to a later one; one whose record is
- * damaged is dropped with words. So recovered + stored = delivered + joined + damaged + pending. */
+ * The checksum is XXH3-64 over the key and the rest of the value. A hint is pending until it is
+ * delivered, merged or found corrupt. */
 #pragma once
 
 #include "base/bytes.h"
@@ -38,6 +34,7 @@ struct vnodes;
 
 enum { HINT_KEY_SIZE = 10, HINT_JOINED_MAX = 64 };
 
+/* A decoded hint. */
 struct hint {
     uint16_t target;
     uint64_t sequence;
@@ -46,33 +43,35 @@ struct hint {
     struct version version;
     const struct dot *replaced;
     uint32_t replaced_count;
-    const struct dot *joined; /* Earlier writes that this one replaced and stands for. */
+    const struct dot *joined; /* The writes of earlier hints that were merged into this one. */
     uint32_t joined_count;
-    const struct dot *beside; /* As in its message. */
+    const struct dot *beside; /* As in struct message_write. */
     uint32_t beside_count;
 };
 
+/* Why a hint is deleted. */
 enum hint_end { HINT_DELIVERED, HINT_JOINED, HINT_CORRUPT };
 
 enum { HINT_WINDOW = 64, HINT_NOTES_MAX = 16384 };
 
-/* A hint on its way to its target. */
+/* A hint in flight. */
 struct hint_sent {
     uint64_t id;
     uint16_t to;
     uint64_t sequence, size;
 };
 
+/* The pending hints for one member. */
 struct hint_target {
     uint64_t count, bytes;
     int64_t oldest_ms; /* No pending hint is older. */
-    struct list notes; /* Those that a later hint may be joined to; empty while it is live. */
-    uint64_t scan_id;  /* Of the scan under way; 0: none. */
-    uint64_t cursor;   /* Sequences below have been sent, or refused. */
+    struct list notes; /* The hints that can be merged; empty while the target is live. */
+    uint64_t scan_id;  /* The scan in flight; 0: none. */
+    uint64_t cursor;   /* Hints below this sequence have been sent. */
     uint64_t retry_at_ns;
-    uint64_t window_end_ns; /* When what is on its way counts as lost. */
-    uint64_t looked_at;     /* quorum->owners_changes, when `owns` was found. */
-    bool owns;              /* Some partition is its. */
+    uint64_t window_end_ns; /* When the hints in flight time out. */
+    uint64_t checked_at;    /* env->replica_changes when `is_replica` was computed. */
+    bool is_replica;        /* The member replicates at least one partition. */
     struct hint_sent window[HINT_WINDOW];
     unsigned sent_count;
 };
@@ -83,40 +82,46 @@ struct hints {
     struct commit *commit;
     struct vnodes *vnodes;
 
-    uint64_t next; /* Sequence. */
+    uint64_t next; /* The sequence of the next hint. */
     uint64_t bytes, count;
     struct hint_target *targets; /* By member. */
-    struct map notes;            /* By hash of target, partition and dot. */
+    struct map notes;            /* The hints that can be merged, by target, partition and dot. */
     unsigned notes_count;
-    int64_t tokens; /* Bytes that may be sent now; below 0: owed. */
+    int64_t tokens; /* The bytes that may be sent now; negative after a burst. */
     uint64_t tokens_at_ns;
-    uint64_t ids;       /* Of deliveries: top bit, 31 random bits, those of a sequence. */
-    bool full;          /* The log has said so. */
-    struct buf damaged; /* Keys met while loading: length u32, key. */
+    uint64_t ids;       /* The upper half of delivery ids: a set bit and 31 random bits. */
+    bool full;          /* The size limit has been logged. */
+    struct buf corrupt; /* Corrupt hints found in recovery: length u32 and key each. */
     uint64_t scan_next;
 };
 
+/* Initialize without hints. */
 void hints_init(struct hints *hints, struct vnode_layer *layer);
+/* Free the memory. Stored hints stay on the disk. */
 void hints_release(struct hints *hints);
-/* Fill in the storage key. */
+/* Encode the storage key of a hint. */
 void hint_key(uint16_t target, uint64_t sequence, uint8_t out[HINT_KEY_SIZE]);
-/* Append the stored value. */
+/* Append the stored value of a hint. */
 void hint_encode(const struct hint *hint, struct buf *out);
-/* Arrays from `arena`; key and payload point into `value`. Return ERR_CORRUPT where the checksum
- * does not match, ERR_UNSUPPORTED for another format, else ERR_MALFORMED. */
+/* Decode a hint. Arrays are allocated from `arena`; the key and payload point into `value`. Return
+ * ERR_CORRUPT for a wrong checksum, ERR_UNSUPPORTED for an unknown format, or ERR_MALFORMED. */
 MUST_CHECK enum err hint_decode(struct bytes key, struct bytes value, struct arena *arena,
                                 struct hint *out);
-/* There are `count` members now, more than before. */
+/* Grow the table of targets to `count` members. The call must precede members_grow. */
 void hints_set_members(struct hints *hints, uint16_t count);
-/* MESSAGE_HINT: keep it, and acknowledge it when it is durable; or refuse it. */
+/* Store the write of a MESSAGE_HINT, and acknowledge it once it is durable. Refuse it if this node
+ * is a replica or the target is not (REFUSE_NOT_REPLICA), the disk is full (REFUSE_DISK_FULL), or
+ * the value is large or exceeds hint-bytes-max (REFUSE_BUSY). */
 void hint_on_message(struct hints *hints, uint16_t from, const struct message *message);
-/* Delete one hint of `size` bytes, key and value. */
+/* Delete a hint for member `index` in the open batch. `size` is that of its key and value. */
 void hint_drop(struct hints *hints, uint16_t index, uint64_t sequence, uint64_t size,
                enum hint_end end);
-/* Recovery is over: delete what could not be read. */
+/* Delete the corrupt hints that recovery has found. */
 void hints_drop_corrupt(struct hints *hints);
+/* Fill in the number, size and age of the pending hints. */
 void hints_stats(const struct hints *hints, struct quorum_stats *out);
-/* The target is back: records may be on their way from now on and stay as they are. */
+/* Stop merging the hints for `target`, because they may be in flight from now on. */
 void hint_forget_notes(struct hints *hints, uint16_t target);
-/* One entry of the hint family. What is damaged is dropped with words: repair takes over. */
+/* Count one stored hint during recovery. A corrupt hint is logged and kept for
+ * hints_drop_corrupt. */
 void hint_recover(struct hints *hints, struct bytes key, struct bytes value);

@@ -13,15 +13,17 @@
 
 #include <string.h>
 
-/* Not where it has just been healed: what it holds is known once it has been read to its end. */
-static bool disk_tells(const struct health *health, uint16_t partition)
+/* Return true if the scrub could confirm a loss. After a rebuild, the checksums are unreliable
+ * until the partition has been read once. */
+static bool checksums_can_confirm(const struct health *health, uint16_t partition)
 {
     uint32_t slots = SLOTS_COUNT / health->env->options.partitions_count;
 
+    ASSERT(partition < health->env->options.partitions_count);
     return memchr(health->summary->unreliable + partition * slots, true, slots) == NULL;
 }
 
-/* Was there something, as far as our clock knows, where nothing is now? */
+/* Return true if the record is empty although the dot set says that `dot` was applied. */
 static bool was_here(const struct health *health, uint16_t partition, const struct object *object,
                      struct dot dot)
 {
@@ -29,31 +31,33 @@ static bool was_here(const struct health *health, uint16_t partition, const stru
            dotset_has(&health->vnodes->partitions[partition].clock, dot);
 }
 
-/* Has `member` applied all that is here? It has told what it had, and has that still. */
+/* Return true if the report of `member` covers the local dot set. */
 static bool has_all_of_ours(const struct health *health, uint16_t index, uint16_t member)
 {
     const struct vnode *partition = &health->vnodes->partitions[index];
-    int owner = replica_index(health->env, index, member);
+    int replica = replica_index(health->env, index, member);
 
-    return owner >= 0 && partition->report_valid[owner] &&
-           dotset_covers(&partition->reports[owner], &partition->clock);
+    return replica >= 0 && partition->report_valid[replica] &&
+           dotset_covers(&partition->reports[replica], &partition->clock);
 }
 
-void lost_record_on_write(struct health *health, uint16_t from, const struct message *delta,
+void lost_record_on_write(struct health *health, uint16_t from, const struct message *write,
                           const struct object *object)
 {
-    const struct vnode *partition = &health->vnodes->partitions[delta->partition];
-    /* Who lacks a write may hold what it has replaced, and that write be gone here. Reading the
-     * disk tells; but not where something has vanished that this process has never seen. */
-    bool sure = !dotset_has(&partition->clock, delta->write.versions[0].dot) &&
+    const struct vnode *partition = &health->vnodes->partitions[write->partition];
+    /* A coordinator that lacks a write may still hold the sibling that the write replaced. The
+     * scrub can tell the cases apart, unless the record was lost before this process read it. */
+    bool sure = !dotset_has(&partition->clock, write->write.versions[0].dot) &&
                 partition->range_tombstones_held == 0 &&
-                (delta->write.beside_lasting || !disk_tells(health, delta->partition)) &&
-                (health_is_unverified(health, delta->partition) ||
-                 has_all_of_ours(health, delta->partition, from));
+                (write->write.beside_lasting || !checksums_can_confirm(health, write->partition)) &&
+                (health_is_unverified(health, write->partition) ||
+                 has_all_of_ours(health, write->partition, from));
 
-    for (uint32_t i = 0; i < delta->write.beside_count; i++) {
-        if (was_here(health, delta->partition, object, delta->write.beside[i])) {
-            health_suspect_loss(health, delta->partition, sure);
+    ASSERT(write->type == MESSAGE_WRITE);
+    ASSERT(write->write.versions_count > 0);
+    for (uint32_t i = 0; i < write->write.beside_count; i++) {
+        if (was_here(health, write->partition, object, write->write.beside[i])) {
+            health_suspect_loss(health, write->partition, sure);
         }
     }
 }
@@ -87,6 +91,7 @@ void lost_record_on_repair(struct health *health, const struct message *repair,
 {
     const struct dotset *clock = &health->vnodes->partitions[repair->partition].clock;
 
+    ASSERT(repair->type == MESSAGE_REPAIR);
     for (uint32_t i = 0; i < repair->repair.versions_count && repair->repair.loss_detected; i++) {
         const struct version *version = &repair->repair.versions[i];
         if (version_is_persistent(version) && object_find(object, version->dot) == NULL &&

@@ -15,18 +15,18 @@ struct version;
  * record, is empty. `sure` means that the other replica has applied all of our writes. */
 void lost_record_check(struct health *health, uint16_t partition, const struct object *object,
                        const struct version *versions, uint32_t count, bool sure);
-/* A record has vanished from this disk, and others may have. */
+/* Record that the partition has certainly lost a record, unless it is already unverified. */
 void lost_record_confirm(struct health *health, uint16_t partition);
-/* The same, if `object` lacks what its coordinator says must be here. */
+/* Confirm a loss if the coordinator has detected one and `object`, the local record, lacks a
+ * version of `repair` that it must hold. */
 void lost_record_on_repair(struct health *health, const struct message *repair,
                            const struct object *object);
-/* A write comes, and says what stands beside it. Where `object`, all that is here of the key, is
- * empty and our clock has one of these dots, something has vanished, if `from` has applied all that
- * we have: it would hold nothing that a write has ended which is gone itself. But what expires may
- * be gone where the clock is ahead. */
-void lost_record_on_write(struct health *health, uint16_t from, const struct message *delta,
+/* Suspect a loss if `object`, the local record, is empty although the dot set contains a sibling
+ * that `write` leaves in place. The loss is certain if the sibling has no TTL and `from` has
+ * applied all local writes, because `from` would otherwise have seen the sibling's removal. */
+void lost_record_on_write(struct health *health, uint16_t from, const struct message *write,
                           const struct object *object);
-/* Somebody else holds these versions: the same, if they are no older than what our clock knows. So
- * our own disk has to tell. To be called before anything new is stored there. */
+/* Call lost_record_check without certainty, so that the scrub decides. The call must precede any
+ * change to `object`. */
 void lost_record_on_versions(struct health *health, uint16_t partition, const struct object *object,
                              const struct version *versions, uint32_t count);

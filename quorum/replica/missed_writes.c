@@ -1,5 +1,5 @@
-/* quorum/replica/missed_writes.c - writes that another owner has missed: those keys of the log that
- * it lacks, each once, as they are now. */
+/* quorum/replica/missed_writes.c - answers an anti-entropy request with the keys whose writes the
+ * sender has missed. */
 #include "quorum/replica/missed_writes.h"
 
 #include "base/hash.h"
@@ -15,32 +15,33 @@
 #include "quorum/vnode/vnodes.h"
 
 enum {
-    STATE_KEYS_MAX = 512,
-    STATE_BYTES_MAX = 256 * 1024,
-    KEY_TABLE = 2 * STATE_KEYS_MAX,
+    RESPONSE_KEYS_MAX = 512,
+    RESPONSE_BYTES_MAX = 256 * 1024,
+    KEY_TABLE = 2 * RESPONSE_KEYS_MAX,
 };
 
-_Static_assert((KEY_TABLE & (KEY_TABLE - 1)) == 0, "a mask finds a place in the table");
+_Static_assert((KEY_TABLE & (KEY_TABLE - 1)) == 0, "the table is indexed with a mask");
 
-/* The keys of one answer, found by hash. */
+/* The keys of one response, with a hash index. */
 struct key_set {
     struct message_key *keys;
     uint32_t count;
     uint16_t table[KEY_TABLE]; /* Index + 1; 0: free. */
 };
 
-/* The place of a key in the table, or where it would stand. */
+/* Return the table position of `key`, or the free position where it belongs. */
 static uint32_t key_place(const struct store *store, const struct key_set *set, struct bytes key)
 {
     uint32_t at = (uint32_t)hash_seeded(key, store->env->options.hash_seed) & (KEY_TABLE - 1);
 
+    ASSERT(set->count <= RESPONSE_KEYS_MAX);
     while (set->table[at] != 0 && !bytes_equal(set->keys[set->table[at] - 1].key, key)) {
         at = (at + 1) & (KEY_TABLE - 1);
     }
     return at;
 }
 
-/* Choose the first keys of the log that the asker lacks. Return how many log entries it lacks. */
+/* Select the first logged keys whose dots `theirs` lacks. Return the number of such log entries. */
 static uint64_t choose_keys(struct store *store, const struct vnode *partition,
                             const struct dotset *theirs, struct key_set *set, bool *complete)
 {
@@ -55,19 +56,20 @@ static uint64_t choose_keys(struct store *store, const struct vnode *partition,
         }
         lacking++;
         if (store_is_unreadable(store, entry.key)) {
-            continue; /* It must not hold up the others: another owner may have it. */
+            continue; /* Another replica may be able to send this key. */
         }
         uint32_t place = key_place(store, set, entry.key);
         if (set->table[place] != 0) {
             continue;
         }
-        if (set->count == STATE_KEYS_MAX) {
+        if (set->count == RESPONSE_KEYS_MAX) {
             *complete = false;
             continue;
         }
         set->keys[set->count++] = (struct message_key){.key = entry.key};
         set->table[place] = (uint16_t)set->count;
     }
+    ASSERT(set->count <= lacking);
     return lacking;
 }
 
@@ -83,20 +85,21 @@ static void on_load(void *context, const struct load_waiter *waiter, struct byte
     }
 }
 
-/* Fill in what we hold of each key. Return false when one has to be read first. */
-static bool fill_keys(struct store *store, uint16_t from, const struct message *missing,
+/* Fill in the state of the keys, and reduce `count` to those that are cached and fit. Return false
+ * if the first key must be read from the disk. */
+static bool fill_keys(struct store *store, uint16_t from, const struct message *pull,
                       struct message_key *keys, uint32_t *count, bool *complete)
 {
     const struct load_waiter waiter = {
-        .on_load = on_load, .context = store, .from = from, .message = missing};
+        .on_load = on_load, .context = store, .from = from, .message = pull};
     size_t bytes = 0;
 
     for (uint32_t i = 0; i < *count; i++) {
         struct object object;
         uint64_t sequence;
         if (i > 0 && !store_peek(store, keys[i].key, &object, &sequence)) {
-            /* Read it for the next question, and answer with what there is: waiting for each key in
-             * turn could push the first ones out again. */
+            /* Prefetch the rest for the next request and respond now. Waiting for each key in turn
+             * could evict the first ones. */
             store_prefetch_keys(store, keys + i, *count - i);
             *count = i;
             *complete = false;
@@ -108,7 +111,7 @@ static bool fill_keys(struct store *store, uint16_t from, const struct message *
         for (uint32_t j = 0; j < object.versions_count; j++) {
             bytes += 64 + object.versions[j].payload.size;
         }
-        if (i > 0 && bytes > STATE_BYTES_MAX) {
+        if (i > 0 && bytes > RESPONSE_BYTES_MAX) {
             *count = i;
             *complete = false;
             return true;
@@ -121,7 +124,7 @@ static bool fill_keys(struct store *store, uint16_t from, const struct message *
     return true;
 }
 
-/* The dot of a version that is listed names itself. */
+/* Return true if `dot` is the dot of a listed version, and so needs no log entry. */
 static bool key_holds(const struct message_key *key, struct dot dot)
 {
     for (uint32_t i = 0; i < key->versions_count; i++) {
@@ -132,37 +135,38 @@ static bool key_holds(const struct message_key *key, struct dot dot)
     return false;
 }
 
-void missed_writes_on_request(struct store *store, uint16_t from, const struct message *missing)
+void missed_writes_on_request(struct store *store, uint16_t from, const struct message *pull)
 {
     struct env *env = store->env;
-    struct vnode *partition = &store->vnodes->partitions[missing->partition];
+    struct vnode *partition = &store->vnodes->partitions[pull->partition];
     struct key_set *set = arena_alloc_zero(&env->step, sizeof(*set));
-    struct message_clock clock = {.partition = missing->partition, .clock = partition->clock};
-    struct message state = {
+    struct message_clock clock = {.partition = pull->partition, .clock = partition->clock};
+    struct message response = {
         .type = MESSAGE_PULL_RESPONSE,
-        .partition = missing->partition,
+        .partition = pull->partition,
         .pull_response.clock = &clock,
-        .pull_response.may_lack = health_may_lack_siblings(store->health, missing->partition),
+        .pull_response.may_lack = health_may_lack_siblings(store->health, pull->partition),
     };
 
-    if (missing->pull.clock == NULL || /* An amnesiac's word is worth nothing. */
-        vnode_is_untrusted(store->vnodes, missing->partition) ||
-        replica_index(env, missing->partition, env->options.self) < 0 ||
-        replica_index(env, missing->partition, from) < 0) {
+    ASSERT(pull->type == MESSAGE_PULL);
+    if (pull->pull.clock == NULL || vnode_is_untrusted(store->vnodes, pull->partition) ||
+        replica_index(env, pull->partition, env->options.self) < 0 ||
+        replica_index(env, pull->partition, from) < 0) {
         return;
     }
-    const struct dotset *theirs = &missing->pull.clock->clock;
-    set->keys = ARENA_ARRAY(&env->step, struct message_key, STATE_KEYS_MAX);
-    uint64_t lacking = choose_keys(store, partition, theirs, set, &state.pull_response.complete);
+    const struct dotset *theirs = &pull->pull.clock->clock;
+    set->keys = ARENA_ARRAY(&env->step, struct message_key, RESPONSE_KEYS_MAX);
+    uint64_t lacking = choose_keys(store, partition, theirs, set, &response.pull_response.complete);
     if (lacking > 0 && set->count == 0) {
-        return; /* Nothing of it can be read: an empty answer would be asked for again at once. */
+        return; /* An empty response would make the peer repeat the request at once. */
     }
-    state.pull_response.keys = set->keys;
-    state.pull_response.keys_count = set->count;
-    state.pull_response.log_truncated = lacking < dotset_missing_count(&partition->clock, theirs);
-    /* What the log still has is sent all the same: only the dots it names are joined. */
-    if (!fill_keys(store, from, missing, set->keys, &state.pull_response.keys_count,
-                   &state.pull_response.complete)) {
+    response.pull_response.keys = set->keys;
+    response.pull_response.keys_count = set->count;
+    response.pull_response.log_truncated =
+        lacking < dotset_missing_count(&partition->clock, theirs);
+    /* A truncated log is still useful: the receiver adds only the listed dots. */
+    if (!fill_keys(store, from, pull, set->keys, &response.pull_response.keys_count,
+                   &response.pull_response.complete)) {
         return;
     }
     struct message_logged *logged =
@@ -171,15 +175,16 @@ void missed_writes_on_request(struct store *store, uint16_t from, const struct m
     size_t at = 0;
     while (dotlog_next(&partition->log, &at, &entry)) {
         uint16_t index = set->table[key_place(store, set, entry.key)];
-        if (index != 0 && index <= state.pull_response.keys_count &&
+        if (index != 0 && index <= response.pull_response.keys_count &&
             !dotset_has(theirs, entry.dot) && !key_holds(&set->keys[index - 1], entry.dot)) {
-            logged[state.pull_response.logged_count++] =
+            logged[response.pull_response.logged_count++] =
                 (struct message_logged){entry.dot, entry.key};
         }
     }
-    state.pull_response.logged = logged;
+    ASSERT(response.pull_response.logged_count <= lacking);
+    response.pull_response.logged = logged;
     env->stats.anti_entropy_responses_sent++;
-    env->stats.anti_entropy_keys_sent += state.pull_response.keys_count;
-    env->stats.anti_entropy_bytes_sent += message_keys_bytes(&state);
-    send_when_durable(store->commit, from, &state, commit_newest(store->commit));
+    env->stats.anti_entropy_keys_sent += response.pull_response.keys_count;
+    env->stats.anti_entropy_bytes_sent += message_keys_bytes(&response);
+    send_when_durable(store->commit, from, &response, commit_newest(store->commit));
 }

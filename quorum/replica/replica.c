@@ -1,4 +1,4 @@
-/* quorum/replica/replica.c - the replica's side: answer what is held, apply deltas, take read
+/* quorum/replica/replica.c - the replica's side of a request: reads, replicated writes and read
  * repair. */
 #include "quorum/replica/replica.h"
 
@@ -33,126 +33,132 @@ void replica_init(struct replica *replica, struct vnode_layer *layer)
     };
 }
 
-/* One status per dot asked; empty when all are held. */
-static struct bytes statuses_of(struct replica *replica, const struct message *ask,
+/* Return one enum dot_status per requested dot, or no bytes if all are held. */
+static struct bytes statuses_of(struct replica *replica, const struct message *read,
                                 const struct object *object, const struct dotset *clock)
 {
-    uint8_t *statuses = arena_alloc(&replica->env->step, ask->read.dots_count);
+    uint8_t *statuses = arena_alloc(&replica->env->step, read->read.dots_count);
     bool all_held = true;
 
-    for (uint32_t i = 0; i < ask->read.dots_count; i++) {
+    for (uint32_t i = 0; i < read->read.dots_count; i++) {
         enum dot_status status = DOT_UNKNOWN;
-        if (object_find(object, ask->read.dots[i]) != NULL) {
+        if (object_find(object, read->read.dots[i]) != NULL) {
             status = DOT_HELD;
-        } else if (object_covers(object, clock, ask->read.dots[i])) {
+        } else if (object_covers(object, clock, read->read.dots[i])) {
             status = DOT_OBSOLETE;
         }
         statuses[i] = (uint8_t)status;
         all_held = all_held && status == DOT_HELD;
     }
-    return all_held ? (struct bytes){NULL, 0} : (struct bytes){statuses, ask->read.dots_count};
+    return all_held ? (struct bytes){NULL, 0} : (struct bytes){statuses, read->read.dots_count};
 }
 
-static void on_ask(struct replica *replica, uint16_t from, const struct message *ask,
-                   const struct object *object, uint64_t sequence)
+static void on_read(struct replica *replica, uint16_t from, const struct message *read,
+                    const struct object *object, uint64_t sequence)
 {
     struct env *env = replica->env;
-    struct dotset room;
-    const struct dotset *clock = range_tombstone_dots(replica->vnodes, ask->key, &room);
-    struct message answer = {
+    struct dotset scratch;
+    const struct dotset *clock = range_tombstone_dots(replica->vnodes, read->key, &scratch);
+    struct message response = {
         .type = MESSAGE_READ_RESPONSE,
-        .partition = ask->partition,
-        .request = ask->request,
-        .question = ask->question,
+        .partition = read->partition,
+        .request = read->request,
+        .question = read->question,
         .read_response.wall_ms = wall_clock_reported_ms(env),
-        .read_response.statuses = statuses_of(replica, ask, object, clock),
-        .read_response.may_lack = health_may_lack(replica->health, ask->partition, object),
+        .read_response.statuses = statuses_of(replica, read, object, clock),
+        .read_response.may_lack = health_may_lack(replica->health, read->partition, object),
     };
     struct version *versions = ARENA_ARRAY(&env->step, struct version, object->versions_count);
-    struct message_clock known = {.partition = ask->partition,
-                                  .clock = replica->vnodes->partitions[ask->partition].clock};
+    struct message_clock known = {.partition = read->partition,
+                                  .clock = replica->vnodes->partitions[read->partition].clock};
 
-    dotset_release(&room);
+    ASSERT(read->type == MESSAGE_READ);
+    ASSERT(sequence <= replica->commit->sequence);
+    dotset_release(&scratch);
     for (uint32_t i = 0; i < object->versions_count; i++) {
-        bool asked = false;
-        for (uint32_t j = 0; j < ask->read.dots_count && !asked; j++) {
-            asked = dot_equal(object->versions[i].dot, ask->read.dots[j]);
+        bool listed = false;
+        for (uint32_t j = 0; j < read->read.dots_count && !listed; j++) {
+            listed = dot_equal(object->versions[i].dot, read->read.dots[j]);
         }
-        if (!asked) {
-            struct version *version = &versions[answer.read_response.versions_count++];
+        if (!listed) {
+            struct version *version = &versions[response.read_response.versions_count++];
             *version = object->versions[i];
-            if (!ask->read.want_payloads) {
+            if (!read->read.want_payloads) {
                 version->payload_absent = true;
                 version->payload = (struct bytes){NULL, 0};
             }
         }
     }
-    answer.read_response.versions = versions;
-    if (key_is_range_tombstone(
-            ask->key)) { /* Its coordinator wants to know what there is to delete. */
-        answer.read_response.clock = &known;
-        answer.read_response.nothing_to_flush =
-            summary_is_empty(replica->summary, ask->partition, key_database(ask->key));
+    ASSERT(response.read_response.versions_count <= object->versions_count);
+    response.read_response.versions = versions;
+    /* The coordinator needs the dots that the range tombstone will delete. */
+    if (key_is_range_tombstone(read->key)) {
+        response.read_response.clock = &known;
+        response.read_response.nothing_to_flush =
+            summary_is_empty(replica->summary, read->partition, key_database(read->key));
         sequence = commit_newest(replica->commit);
-    } else if (ask->read.want_clock || answer.read_response.may_lack ||
-               answer.read_response.versions_count > 0 || answer.read_response.statuses.size > 0) {
-        /* It wants to know whether a dot is in any clock; or who has forgotten what:
-         * record/merge.c. */
-        answer.read_response.clock = &known;
+    } else if (read->read.want_clock || response.read_response.may_lack ||
+               response.read_response.versions_count > 0 ||
+               response.read_response.statuses.size > 0) {
+        /* The coordinator needs the dot set to resolve orphans or to detect a lost record
+         * (record/merge.c). */
+        response.read_response.clock = &known;
     }
     env->stats.replica_reads++;
     env->stats.replica_reads_matching +=
-        answer.read_response.statuses.size == 0 && answer.read_response.versions_count == 0;
-    send_when_durable(replica->commit, from, &answer, sequence);
+        response.read_response.statuses.size == 0 && response.read_response.versions_count == 0;
+    send_when_durable(replica->commit, from, &response, sequence);
 }
 
-/* Several writes in one: the last, and those that it replaced on the way and stands for
- * (quorum/replica/hint_store.h). Joined as a state of one key is. Return false when all of it was
- * known. */
-static bool apply_joined(struct replica *replica, const struct message *delta,
+/* Apply a write that has absorbed earlier hints (hint_store.h), by merging it like another
+ * replica's state. Return false if all of its dots were known. */
+static bool apply_joined(struct replica *replica, const struct message *write,
                          const struct version *version, struct object *object)
 {
-    struct vnode *partition = &replica->vnodes->partitions[delta->partition];
+    struct vnode *partition = &replica->vnodes->partitions[write->partition];
     struct dotset theirs;
     bool fresh = false;
 
+    ASSERT(write->write.joined_count > 0);
     dotset_init(&theirs);
     (void)dotset_add(&theirs, version->dot);
-    for (uint32_t i = 0; i < delta->write.joined_count; i++) {
-        (void)dotset_add(&theirs, delta->write.joined[i]);
+    for (uint32_t i = 0; i < write->write.joined_count; i++) {
+        (void)dotset_add(&theirs, write->write.joined[i]);
     }
-    vnode_join_key(partition, object, &theirs, version, 1, delta->write.replaced,
-                   delta->write.replaced_count, &replica->env->step);
+    vnode_join_key(partition, object, &theirs, version, 1, write->write.replaced,
+                   write->write.replaced_count, &replica->env->step);
     dotset_release(&theirs);
-    for (uint32_t i = 0; i <= delta->write.joined_count; i++) {
-        struct dot dot = i < delta->write.joined_count ? delta->write.joined[i] : version->dot;
-        fresh = vnode_add_dot(replica->vnodes, delta->partition, dot, delta->key) || fresh;
+    for (uint32_t i = 0; i <= write->write.joined_count; i++) {
+        struct dot dot = i < write->write.joined_count ? write->write.joined[i] : version->dot;
+        fresh = vnode_add_dot(replica->vnodes, write->partition, dot, write->key) || fresh;
     }
     object_prune_residual(object, &partition->clock);
     return fresh;
 }
 
-/* Apply one delta to the object, and log it. Return false when it was known. */
-static bool apply_delta(struct replica *replica, const struct message *delta,
+/* Apply a replicated write to the object and log its dot. Return false if it is a duplicate. */
+static bool apply_write(struct replica *replica, const struct message *write,
                         const struct version *version, struct object *object)
 {
-    struct vnode *partition = &replica->vnodes->partitions[delta->partition];
+    struct vnode *partition = &replica->vnodes->partitions[write->partition];
 
-    if (MUTANT(hint_overwrites) && delta->request >> 63 != 0) {
+    ASSERT(!version->payload_absent);
+    if (MUTANT(hint_overwrites) && write->request >> 63 != 0) {
         object->versions_count = 0;
     }
-    if (delta->write.joined_count > 0) {
-        return apply_joined(replica, delta, version, object);
+    if (write->write.joined_count > 0) {
+        return apply_joined(replica, write, version, object);
     }
-    if (!vnode_apply(partition, object, version, delta->write.replaced, delta->write.replaced_count,
+    if (!vnode_apply(partition, object, version, write->write.replaced, write->write.replaced_count,
                      &replica->env->step)) {
         return false;
     }
-    vnode_log(replica->vnodes, delta->partition, version->dot, delta->key);
+    vnode_log(replica->vnodes, write->partition, version->dot, write->key);
     return true;
 }
 
-/* Versions of unknown ancestry, which do not bring their dots into the clock. */
+/* Apply versions as read repair, without adding their dots to the dot set. Return true if the
+ * object changed. */
 static bool apply_repair(struct replica *replica, const struct message *message,
                          const struct message_repair *repair, struct object *object)
 {
@@ -172,48 +178,50 @@ static bool apply_repair(struct replica *replica, const struct message *message,
                         repair->obsolete, repair->obsolete_count, &env->step);
 }
 
-static void on_delta(struct replica *replica, uint16_t from, const struct message *delta,
+static void on_write(struct replica *replica, uint16_t from, const struct message *write,
                      const struct object *before)
 {
     struct env *env = replica->env;
-    struct version local = delta->write.versions[0];
+    struct version local = write->write.versions[0];
     const struct version *version = &local;
-    /* What the coordinator has read beside the new version. */
-    const struct message_repair seen = {.versions = delta->write.versions + 1,
-                                        .versions_count = delta->write.versions_count - 1,
-                                        .obsolete = delta->write.replaced,
-                                        .obsolete_count = delta->write.replaced_count};
+    /* The versions that the coordinator has read besides the new one. */
+    const struct message_repair seen = {.versions = write->write.versions + 1,
+                                        .versions_count = write->write.versions_count - 1,
+                                        .obsolete = write->write.replaced,
+                                        .obsolete_count = write->write.replaced_count};
     struct object object = object_clone(before, &env->step);
 
+    ASSERT(write->write.versions_count > 0);
     if (local.payload_absent &&
-        !object_fill_payload(before, &replica->vnodes->partitions[delta->partition].clock,
+        !object_fill_payload(before, &replica->vnodes->partitions[write->partition].clock,
                              &local)) {
-        send_refusal(env, from, delta, REFUSE_VALUE);
+        send_refusal(env, from, write, REFUSE_VALUE);
         return;
     }
     if (MUTANT(expiry_local) && local.expiry_ms != 0) {
         local.expiry_ms += env->now.wall_ms - (int64_t)(local.timestamp >> 16);
     }
     hlc_observe(env, version->timestamp);
-    lost_record_on_write(replica->health, from, delta, before);
-    if (vnode_transfer_covers(replica->vnodes, delta->partition, delta->key, version->dot) ||
-        !apply_delta(replica, delta, version, &object)) {
+    lost_record_on_write(replica->health, from, write, before);
+    if (vnode_transfer_covers(replica->vnodes, write->partition, write->key, version->dot) ||
+        !apply_write(replica, write, version, &object)) {
         env->stats.replica_writes_duplicate++;
-        /* Its dot may have been adopted, which says nothing of what it replaced. */
-        if (apply_repair(replica, delta, &seen, &object)) {
-            store_save(replica->store, delta->key, &object, before);
+        /* Orphan resolution may have added the dot without dropping the versions that it
+         * replaced. */
+        if (apply_repair(replica, write, &seen, &object)) {
+            store_save(replica->store, write->key, &object, before);
         }
-        /* It may have been applied in the batch that is still open. */
-        replica_ack(replica->vnodes, from, delta, commit_newest(replica->commit));
+        /* The first copy may be in a batch that is not durable yet. */
+        replica_ack(replica->vnodes, from, write, commit_newest(replica->commit));
         return;
     }
     env->stats.replica_writes_applied++;
-    if (delta->write.versions_count >
-        1) { /* What its coordinator has seen: quorum/coordinator/increment.c. */
-        (void)apply_repair(replica, delta, &seen, &object);
+    if (write->write.versions_count > 1) {
+        (void)apply_repair(replica, write, &seen, &object);
     }
-    store_save(replica->store, delta->key, &object, before);
-    replica_ack(replica->vnodes, from, delta, replica->commit->sequence);
+    store_save(replica->store, write->key, &object, before);
+    ASSERT(commit_is_open(replica->commit));
+    replica_ack(replica->vnodes, from, write, replica->commit->sequence);
 }
 
 static void on_repair(struct replica *replica, uint16_t from, const struct message *repair,
@@ -235,7 +243,8 @@ static void on_repair(struct replica *replica, uint16_t from, const struct messa
         replica->env->stats.read_repair_applied++;
         changed = true;
     }
-    /* What somebody's clock has comes by log as well, and says there what it has replaced. */
+    /* A repair must not claim orphans: the dot may yet arrive by anti-entropy, together with the
+     * dots that it replaced. */
     changed =
         (MUTANT(read_repair_takes_orphans) &&
          !vnode_is_syncing(replica->vnodes, repair->partition) &&
@@ -248,16 +257,16 @@ static void on_repair(struct replica *replica, uint16_t from, const struct messa
     replica_ack(replica->vnodes, from, repair, sequence);
 }
 
-/* A message from a coordinator that this node is too busy for. */
-static bool strain_refuses(const struct replica *replica, const struct message *message)
+/* Return true if this node is too busy for the message. */
+static bool is_overloaded(const struct replica *replica, const struct message *message)
 {
-    uint32_t most = replica->env->options.requests_max;
+    uint32_t limit = replica->env->options.requests_max;
 
     if (replica->env->write_stall == WRITE_STALL_STOPPED && message->type != MESSAGE_READ) {
-        return true; /* The loop would wait with the store. */
+        return true; /* A write would block the event loop. */
     }
-    return replica->store->loads_count >= most ||
-           replica->commit->waiters_count >= 2 * (size_t)most;
+    return replica->store->loads_count >= limit ||
+           replica->commit->waiters_count >= 2 * (size_t)limit;
 }
 
 static void on_load(void *context, const struct load_waiter *waiter, struct bytes key, enum err err)
@@ -265,6 +274,7 @@ static void on_load(void *context, const struct load_waiter *waiter, struct byte
     struct replica *replica = context;
     struct env *env = replica->env;
 
+    ASSERT(waiter->message != NULL);
     (void)key;
     if (err == OK) {
         dispatch_again(env, waiter->from, waiter->message);
@@ -282,8 +292,9 @@ void replica_on_message(struct replica *replica, uint16_t from, const struct mes
     const struct load_waiter waiter = {
         .on_load = on_load, .context = replica, .from = from, .message = message};
 
+    ASSERT(message->partition < env->options.partitions_count);
     env_note_request(env);
-    if (strain_refuses(replica, message)) {
+    if (is_overloaded(replica, message)) {
         env->stats.replica_rejected_busy++;
         send_refusal(env, from, message, REFUSE_BUSY);
         return;
@@ -311,9 +322,9 @@ void replica_on_message(struct replica *replica, uint16_t from, const struct mes
         return;
     }
     if (message->type == MESSAGE_READ) {
-        on_ask(replica, from, message, &object, sequence);
+        on_read(replica, from, message, &object, sequence);
     } else if (message->type == MESSAGE_WRITE) {
-        on_delta(replica, from, message, &object);
+        on_write(replica, from, message, &object);
     } else {
         ASSERT(message->type == MESSAGE_REPAIR);
         on_repair(replica, from, message, &object, sequence);

@@ -1,5 +1,9 @@
 /* quorum/replica/replica.h - the replica's side of a request: reads, replicated writes and read
- * repair. */
+ * repair.
+ *
+ * A read is answered with the difference between the local record and the coordinator's
+ * (record/merge.h). No response or acknowledgement leaves before the state that it reveals is
+ * durable. */
 #pragma once
 
 #include "base/base.h"
@@ -25,6 +29,7 @@ struct replica {
 
 /* Initialize the replica. There is nothing to release. */
 void replica_init(struct replica *replica, struct vnode_layer *layer);
-/* Handle a read request, a replicated write or a read repair from coordinator `from`. The reply is
- * sent now or in a later step. The message is borrowed. */
+/* Handle a read request, a replicated write or a read repair from coordinator `from`. The message
+ * is borrowed. The reply is sent now or in a later step, and may be a refusal: REFUSE_BUSY,
+ * REFUSE_DISK_FULL, REFUSE_NOT_REPLICA, REFUSE_SYNCING, REFUSE_UNREADABLE or REFUSE_VALUE. */
 void replica_on_message(struct replica *replica, uint16_t from, const struct message *message);

@@ -1,19 +1,20 @@
+/* quorum/vnode/cache.c - a size-bounded, write-through cache of records. */
 #include "quorum/vnode/cache.h"
 
 #include "base/hash.h"
 
 #include <string.h>
 
-/* The hand jumps: going slot by slot it would empty the table behind it and leave it overfull
- * ahead, where linear probing degrades. Odd, so that it comes to every slot of a power of two. */
+/* The hand moves by a large stride. Moving slot by slot would leave the table empty behind the hand
+ * and crowded ahead of it, where linear probing degrades. An odd stride visits every slot. */
 enum { CACHE_SLOTS_MIN = 1024, CACHE_EVICT_STEPS = 64, CACHE_ROUND = 32, CACHE_STRIDE = 0x9e3779b };
-/* Steps of the hand that a put of so many bytes pays for. An entry has at least 80 bytes and the
- * table at most 8/3 slots per entry, so a bound of B bytes has at most B/30 slots; walking two
- * rounds of them frees B bytes, or all that can be freed: 15 bytes a step. */
+/* A put earns one step of the hand per this many bytes. An entry has at least 80 bytes and the
+ * table at most 8/3 slots per entry, so B bytes occupy at most B/30 slots. Two rounds over them
+ * free all that can be freed, which is 15 bytes per step. */
 enum { CACHE_BYTES_PER_STEP = 8 };
 enum {
-    CACHE_AHEAD_SLOTS_SIZE = 128, /* A probe that begins in one cache line may end in the next. */
-    CACHE_AHEAD_ENTRY_SIZE = 256, /* The head, a short key and the head of its record. */
+    PREFETCH_SLOTS_SIZE = 128, /* A probe may cross into the next cache line. */
+    PREFETCH_ENTRY_SIZE = 256, /* The header, a short key and the start of the record. */
 };
 
 void cache_init(struct cache *cache, uint64_t bytes_max, uint64_t seed)
@@ -32,14 +33,16 @@ void cache_release(struct cache *cache)
 
 struct bytes cache_record(const struct cache_entry *entry)
 {
+    ASSERT(entry->key_size + entry->record_size <= entry->capacity);
     return (struct bytes){entry->data + entry->key_size, entry->record_size};
 }
 
-/* The slot of `key`, or the free slot where it would go. The table is never full. */
+/* Return the slot of `key`, or the free slot where it belongs. The table is never full. */
 static struct cache_slot *cache_slot(const struct cache *cache, uint64_t hash, struct bytes key)
 {
     size_t at = (size_t)hash & (cache->capacity - 1);
 
+    ASSERT(cache->count < cache->capacity);
     while (cache->slots[at].entry != NULL) {
         const struct cache_entry *entry = cache->slots[at].entry;
         if (cache->slots[at].hash == hash && entry->key_size == key.size &&
@@ -75,7 +78,7 @@ uint64_t cache_hash(const struct cache *cache, struct bytes key)
 void cache_prefetch_slot(const struct cache *cache, uint64_t hash)
 {
     if (cache->count > 0) {
-        mem_prefetch(&cache->slots[(size_t)hash & (cache->capacity - 1)], CACHE_AHEAD_SLOTS_SIZE);
+        mem_prefetch(&cache->slots[(size_t)hash & (cache->capacity - 1)], PREFETCH_SLOTS_SIZE);
     }
 }
 
@@ -87,7 +90,7 @@ void cache_prefetch_entry(const struct cache *cache, uint64_t hash)
     size_t at = (size_t)hash & (cache->capacity - 1);
     while (cache->slots[at].entry != NULL) {
         if (cache->slots[at].hash == hash) {
-            mem_prefetch(cache->slots[at].entry, CACHE_AHEAD_ENTRY_SIZE);
+            mem_prefetch(cache->slots[at].entry, PREFETCH_ENTRY_SIZE);
             return;
         }
         at = (at + 1) & (cache->capacity - 1);
@@ -104,7 +107,7 @@ static void cache_grow(struct cache *cache)
     }
     cache->capacity = MAX((size_t)CACHE_SLOTS_MIN, old_capacity * 2);
     cache->slots = mem_alloc_zero(cache->capacity, sizeof(cache->slots[0]));
-    cache->steps = 2 * cache->capacity; /* Moving the entries has cost as much. */
+    cache->steps = 2 * cache->capacity; /* Rehashing has already cost as much as two rounds. */
     for (size_t i = 0; i < old_capacity; i++) {
         if (old[i].entry != NULL) {
             size_t at = (size_t)old[i].hash & (cache->capacity - 1);
@@ -115,6 +118,7 @@ static void cache_grow(struct cache *cache)
         }
     }
     mem_free(old);
+    ASSERT((cache->capacity & (cache->capacity - 1)) == 0);
 }
 
 static size_t cache_entry_size(const struct cache_entry *entry)
@@ -122,12 +126,14 @@ static size_t cache_entry_size(const struct cache_entry *entry)
     return sizeof(*entry) + entry->capacity + sizeof(struct cache_slot);
 }
 
-/* Take the entry at `hole` out, moving back what linear probing had pushed behind it (Knuth, vol.
- * 3, 6.4, algorithm R). */
+/* Remove the entry at `hole` and close the gap in its probe sequence (Knuth, volume 3, 6.4,
+ * algorithm R). */
 static void cache_remove_at(struct cache *cache, size_t hole)
 {
     size_t mask = cache->capacity - 1;
 
+    ASSERT(cache->count > 0);
+    ASSERT(cache->bytes >= cache_entry_size(cache->slots[hole].entry));
     cache->bytes -= cache_entry_size(cache->slots[hole].entry);
     mem_free(cache->slots[hole].entry);
     cache->slots[hole].entry = NULL;
@@ -143,9 +149,9 @@ static void cache_remove_at(struct cache *cache, size_t hole)
     }
 }
 
-/* Move the hand until the bound is kept. Every put earns steps, which are saved up for two rounds
- * of the table: so few large records can push many small ones out at once, and a cache full of what
- * is not durable yet is not walked again and again. `keep` is not evicted. */
+/* Evict entries other than `keep` until the cache fits its limit. Each put earns steps, which
+ * accumulate up to two rounds of the table. A few large records can thus evict many small ones at
+ * once, while a cache full of non-durable entries is not scanned by every put. */
 static void cache_evict(struct cache *cache, const struct cache_entry *keep, uint64_t durable)
 {
     size_t earned = CACHE_EVICT_STEPS + keep->capacity / CACHE_BYTES_PER_STEP;
@@ -154,7 +160,7 @@ static void cache_evict(struct cache *cache, const struct cache_entry *keep, uin
     for (; cache->steps > 0 && cache->bytes > cache->bytes_max; cache->steps--) {
         cache->hand &= cache->capacity - 1;
         struct cache_entry *entry = cache->slots[cache->hand].entry;
-        /* Were all entries read once a round, second chances would let the cache grow for ever. */
+        /* Second chances end at 1/8 over the limit, or a hot cache would grow without bound. */
         bool spared = cache->bytes - cache->bytes_max <= cache->bytes_max / 8;
         if (entry == NULL || entry == keep || entry->sequence > durable) {
             cache->hand += CACHE_STRIDE;
@@ -206,6 +212,7 @@ struct cache_entry *cache_put(struct cache *cache, struct bytes key, struct byte
         entry = fresh;
         cache->bytes += cache_entry_size(entry);
     }
+    ASSERT(needed <= entry->capacity);
     if (record.size > 0) {
         memmove(entry->data + key.size, record.data, record.size);
     }

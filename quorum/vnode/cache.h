@@ -1,25 +1,22 @@
-/* quorum/vnode/cache.h - recent keys' records, byte-bounded, written through: reads before writes
- * end here.
+/* quorum/vnode/cache.h - a size-bounded, write-through cache of records.
  *
- * The authority on a key while it holds an entry: writes go through it, and an entry whose last
- * write is not durable yet is never evicted, so that whoever finds it knows what must be waited
- * for. CLOCK (second chance) eviction over an open-addressing table; keys are hashed with a secret
- * seed. */
+ * A cached entry is authoritative for its key. An entry whose last write is not durable is never
+ * evicted, so every reader learns which batch it must wait for. The table uses open addressing, a
+ * secret hash seed and CLOCK (second chance) eviction. The cache owns its entries. */
 #pragma once
 
 #include "base/bytes.h"
 
 struct cache_entry {
-    uint64_t sequence; /* Of the last write; the record may be revealed once it is durable. */
+    uint64_t sequence; /* The batch of the last write; 0 if the record came from the disk. */
     uint32_t key_size;
-    uint32_t capacity;  /* Room for key and record. */
+    uint32_t capacity;  /* The size of `data`. */
     size_t record_size; /* 0: the key is known to be absent. */
-    bool referenced;
-    uint8_t data[]; /* Key, then record. */
+    bool referenced;    /* Used since the hand last passed. */
+    uint8_t data[];     /* Key, then record. */
 };
 
-/* The hash stands beside the pointer, so that a probe touches the entry it looks for and no other.
- */
+/* The slot holds the hash, so that a probe does not touch other entries. */
 struct cache_slot {
     uint64_t hash;
     struct cache_entry *entry; /* NULL: free. */
@@ -30,22 +27,26 @@ struct cache {
     size_t count, capacity;
     uint64_t bytes, bytes_max;
     uint64_t seed;
-    size_t hand, steps; /* Steps: how many more the hand may take, see cache_evict. */
+    size_t hand, steps; /* The CLOCK hand, and its remaining budget: see cache_evict. */
     uint64_t hits, misses;
 };
 
+/* Initialize an empty cache that aims to use at most `bytes_max` bytes. */
 void cache_init(struct cache *cache, uint64_t bytes_max, uint64_t seed);
+/* Free all entries. */
 void cache_release(struct cache *cache);
-/* Return the entry, or NULL. Valid until the next cache_put. */
+/* Return the entry for `key`, or NULL. The entry is valid until the next cache_put. */
 struct cache_entry *cache_find(struct cache *cache, struct bytes key);
-/* Insert or replace. Evicts others whose sequence is at most `durable` until the bound is kept, or
- * nothing else can go; a call does at most the work of two walks over the table, and on average
- * that of 64 slots and of copying the record. Return the entry. */
+/* Insert or replace a copy of `record`, and return its entry. Evict entries whose sequence is at
+ * most `durable` until the cache fits its limit, if possible. A call visits at most twice the
+ * table, and on average 64 slots plus work proportional to the record's size. */
 struct cache_entry *cache_put(struct cache *cache, struct bytes key, struct bytes record,
                               uint64_t sequence, uint64_t durable);
-/* Bring what cache_find(key) will touch into the processor's caches: the slot first; the entry once
- * the slot is there. `hash` is cache_hash's. Nothing of the cache changes. */
+/* Return the hash of `key`, for the two prefetch functions. */
 uint64_t cache_hash(const struct cache *cache, struct bytes key);
+/* Prefetch the slot for `hash` into the CPU cache. */
 void cache_prefetch_slot(const struct cache *cache, uint64_t hash);
+/* Prefetch the entry for `hash`, if there is one. The slot should have been prefetched first. */
 void cache_prefetch_entry(const struct cache *cache, uint64_t hash);
+/* Return the record in an entry, borrowed from it. Empty means that the key is absent. */
 struct bytes cache_record(const struct cache_entry *entry);

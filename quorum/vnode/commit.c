@@ -6,7 +6,7 @@
 #include "quorum/env/env.h"
 #include "quorum/env/send.h"
 
-/* Acks of one durable event to one member share one message. */
+/* The acknowledgements that one sync releases for one member. */
 struct ack_list {
     struct buf ids;
 };
@@ -37,6 +37,7 @@ void commit_release(struct commit *commit)
     buf_release(&commit->segment);
 }
 
+/* Return the waiters of a batch that is not durable yet, after growing the ring if necessary. */
 static struct durable_batch *batch_of(struct commit *commit, uint64_t sequence)
 {
     ASSERT(sequence > commit->durable);
@@ -68,6 +69,7 @@ void commit_wait(struct commit *commit, uint64_t sequence, struct durable_waiter
 {
     struct durable_batch *batch = batch_of(commit, sequence);
 
+    ASSERT(waiter.on_durable != NULL || waiter.message == NULL);
     if (batch->count == batch->capacity) {
         batch->capacity = MAX((size_t)16, batch->capacity * 2);
         batch->waiters = mem_resize(batch->waiters, batch->capacity * sizeof(waiter));
@@ -112,6 +114,7 @@ static void batch_fire(struct commit *commit, struct durable_batch *batch, struc
 {
     for (size_t i = 0; i < batch->count; i++) {
         struct durable_waiter *waiter = &batch->waiters[i];
+        ASSERT(commit->waiters_count > 0);
         commit->waiters_count--;
         if (waiter->on_durable == NULL) {
             buf_put_be64(&acks[waiter->member].ids, waiter->id);
@@ -136,7 +139,7 @@ void commit_on_durable(struct commit *commit, uint64_t sequence)
         commit->durable++;
         struct durable_batch fired = {0};
         if (commit->batches_capacity > 0) {
-            /* What fires may wait again, for a later sequence, and so move the ring. */
+            /* A callback may wait for a later batch, which can reallocate the ring. */
             struct durable_batch *batch =
                 &commit->batches[commit->durable % commit->batches_capacity];
             fired = *batch;
@@ -158,6 +161,8 @@ uint64_t commit_close(struct commit *commit)
 {
     uint8_t key[8];
 
+    ASSERT(commit->batch_open || commit->segment.size == 0);
+    ASSERT(commit->durable < commit->sequence);
     if (!commit->batch_open) {
         return 0;
     }
@@ -188,6 +193,7 @@ uint64_t commit_newest(const struct commit *commit)
 
 void commit_recover_sequence(struct commit *commit, uint64_t last)
 {
+    ASSERT(commit->waiters_count == 0);
     commit->sequence = MAX(commit->sequence, last + 1);
     commit->durable = commit->sequence - 1;
 }
@@ -201,6 +207,8 @@ void commit_put(struct commit *commit, int family, struct bytes key, const struc
 {
     const struct quorum_io *io = &commit->env->options.io;
 
+    ASSERT(family >= QUORUM_FAMILY_DATA);
+    ASSERT(family <= QUORUM_FAMILY_BLOB);
     commit->batch_open = true;
     io->put(io->context, family, key, value);
 }
@@ -209,6 +217,8 @@ void commit_log(struct commit *commit, uint16_t partition, struct dot dot, struc
 {
     struct buf *segment = &commit->segment;
 
+    ASSERT(partition < commit->env->options.partitions_count);
+    ASSERT(dot.counter > 0);
     buf_put_be16(segment, partition);
     buf_put_be64(segment, dot.actor);
     buf_put_varint(segment, dot.counter);
@@ -225,6 +235,7 @@ void commit_discard_log(struct commit *commit)
 void commit_wait_with_message(struct commit *commit, uint64_t sequence,
                               struct durable_waiter waiter, const struct message *message)
 {
+    ASSERT(waiter.message == NULL);
     arena_init(&waiter.arena, 512);
     waiter.message = message_copy(message, &waiter.arena);
     commit_wait(commit, sequence, waiter);
@@ -232,11 +243,14 @@ void commit_wait_with_message(struct commit *commit, uint64_t sequence,
 
 void commit_ack_when_durable(struct commit *commit, uint64_t sequence, uint16_t member, uint64_t id)
 {
+    ASSERT(member < commit->env->options.members_count);
+    ASSERT(id != 0);
     /* A waiter without a callback is an acknowledgement: see batch_fire. */
     commit_wait(commit, sequence, (struct durable_waiter){.member = member, .id = id});
 }
 
 bool commit_may_reveal(const struct commit *commit, uint64_t sequence)
 {
+    ASSERT(sequence <= commit->sequence);
     return sequence <= commit->durable || MUTANT(unsynced_reads);
 }

@@ -12,6 +12,7 @@
 struct env;
 struct message;
 
+/* The waiters of one batch. */
 struct durable_batch {
     struct durable_waiter *waiters;
     size_t count, capacity;
@@ -40,6 +41,7 @@ struct commit {
     size_t waiters_count;
 };
 
+/* Initialize with sequence 1 as the open, empty batch. */
 void commit_init(struct commit *commit, struct env *env);
 /* Free all memory. Waiters are dropped without a callback. */
 void commit_release(struct commit *commit);
@@ -48,11 +50,11 @@ void commit_wait(struct commit *commit, uint64_t sequence, struct durable_waiter
 /* Send `message` now if `sequence` is durable; otherwise copy it and send it then. */
 void send_when_durable(struct commit *commit, uint16_t member, const struct message *message,
                        uint64_t sequence);
-/* The number of the last commit that was recovered: sequences go on behind it. */
+/* Continue the numbering after `last`, a batch found during recovery, and treat it as durable. */
 void commit_recover_sequence(struct commit *commit, uint64_t last);
-/* Put (value) or delete (NULL) a name of the meta family in the open batch. */
+/* Write a record of the meta family in the open batch; NULL deletes it. */
 void commit_put_meta(struct commit *commit, struct bytes name, const struct bytes *value);
-/* Something was put since the last commit_close. */
+/* Return true if something was written since the last commit_close. */
 bool commit_is_open(const struct commit *commit);
 /* Close the open batch and write its dot log segment. Return its sequence, or 0 if it is empty. */
 uint64_t commit_close(struct commit *commit);

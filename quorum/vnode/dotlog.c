@@ -1,8 +1,9 @@
+/* quorum/vnode/dotlog.c - the dot log and the reference counts of its segments. */
 #include "quorum/vnode/dotlog.h"
 
 #include <string.h>
 
-enum { ENTRY_HEAD = 8 + 8 + 8 + 4 };
+enum { ENTRY_HEAD = 8 + 8 + 8 + 4 }; /* Actor, counter, segment and key length. */
 
 void dotlog_init(struct dotlog *log)
 {
@@ -26,8 +27,8 @@ void segments_release(struct segments *segments)
     segments_init(segments);
 }
 
-/* Make room at the end, moving the live part to the front of the array when half of it is spent. */
-static void segments_room(struct segments *segments, size_t index)
+/* Make `index` addressable. The counts move to the front once half of the array is unused. */
+static void segments_reserve(struct segments *segments, size_t index)
 {
     if (segments->head > 0 && segments->head >= segments->count) {
         memmove(segments->live, segments->live + segments->head,
@@ -39,6 +40,7 @@ static void segments_room(struct segments *segments, size_t index)
         segments->live = mem_resize(segments->live, capacity * sizeof(segments->live[0]));
         segments->capacity = capacity;
     }
+    ASSERT(segments->head + index < segments->capacity);
 }
 
 static void segments_add(struct segments *segments, uint64_t segment)
@@ -51,7 +53,7 @@ static void segments_add(struct segments *segments, uint64_t segment)
     }
     ASSERT(segment >= segments->first);
     size_t index = (size_t)(segment - segments->first);
-    segments_room(segments, index);
+    segments_reserve(segments, index);
     while (segments->count < index) { /* Batches that logged nothing have no segment on disk. */
         segments->live[segments->head + segments->count++] = SEGMENT_DELETED;
     }
@@ -75,7 +77,7 @@ static void segments_drop(struct segments *segments, uint64_t segment)
     segments->dead += *live == 0;
 }
 
-/* Let go of what is deleted at the front. */
+/* Remove deleted segments from the front. */
 static void segments_shift(struct segments *segments)
 {
     while (segments->count > 0 && segments->live[segments->head] == SEGMENT_DELETED) {
@@ -110,6 +112,7 @@ uint64_t segments_take_dead(struct segments *segments, uint64_t before, size_t *
 void dotlog_append(struct dotlog *log, struct segments *segments, struct dot dot, uint64_t segment,
                    struct bytes key)
 {
+    ASSERT(dot.counter > 0);
     buf_put_be64(&log->entries, dot.actor);
     buf_put_be64(&log->entries, dot.counter);
     buf_put_be64(&log->entries, segment);
@@ -134,8 +137,8 @@ bool dotlog_next(const struct dotlog *log, size_t *at, struct dotlog_entry *entr
     return true;
 }
 
-/* True when every clock has the dot; else note which one has not. The one that kept the entry
- * before is asked first: as a rule it is the owner that is away, and keeps this one as well. */
+/* Return true if all `clocks` contain `dot`; otherwise record one that does not. The search starts
+ * with the dot set that lacked the previous entry, which usually belongs to an absent replica. */
 static bool dotlog_covered(struct dotlog *log, const struct dotset *const *clocks,
                            unsigned clocks_count, struct dot dot)
 {
@@ -150,8 +153,7 @@ static bool dotlog_covered(struct dotlog *log, const struct dotset *const *clock
     return true;
 }
 
-/* Drop the entries from byte `from` on that every one of `clocks` has, as far as they are synced.
- */
+/* Drop the synced entries from offset `from` on that all `clocks` contain. */
 static uint32_t dotlog_drop_covered(struct dotlog *log, struct segments *segments,
                                     const struct dotset *const *clocks, unsigned clocks_count,
                                     size_t from)
@@ -183,6 +185,7 @@ static uint32_t dotlog_drop_covered(struct dotlog *log, struct segments *segment
     }
     log->entries.size = kept + size - at;
     log->scanned = log->synced = kept;
+    ASSERT(dropped <= log->count);
     log->count -= dropped;
     return dropped;
 }
@@ -240,6 +243,7 @@ size_t dotlog_unsynced(struct dotlog *log, uint64_t unsynced)
     size_t at = log->synced;
     struct dotlog_entry entry;
 
+    ASSERT(log->synced <= log->entries.size);
     while (dotlog_next(log, &at, &entry) && entry.segment < unsynced) {
         log->synced = at;
     }
@@ -252,11 +256,12 @@ uint32_t dotlog_collect(struct dotlog *log, struct segments *segments,
 {
     bool again = (log->keepers & changed) != 0 || clocks_count == 0;
 
+    ASSERT(clocks_count <= 32);
     ASSERT(log->scanned <= log->entries.size);
     if (again) {
         dotlog_rescan(log);
     }
-    /* What nobody needs goes first: it must not cost an entry that somebody does. */
+    /* Covered entries go first, so that they do not push out entries that a replica needs. */
     uint32_t dropped = 0;
     if (log->scanned < log->entries.size) {
         dropped = dotlog_drop_covered(log, segments, clocks, clocks_count, log->scanned);

@@ -1,14 +1,18 @@
-/* quorum/vnode/dotlog.h - dot -> key for every dot that some owner may still lack: the hint store.
+/* quorum/vnode/dotlog.h - the dot log: the key of every write that another replica may still lack.
  *
- * In memory each vnode's log is a queue of entries. On disk all writes of one loop turn share one
- * *segment* of the log family: key = sequence u64, value = entries (partition u16, actor u64,
- * counter varint, stored key length varint, stored key). One put per turn instead of one per write:
- * the memtable insert is what a log entry would cost. A segment is deleted once none of its entries
- * is needed; before that the clocks of their partitions are checkpointed.
+ * Anti-entropy uses the log to find the keys that a replica has missed. In memory, each vnode has a
+ * queue of entries. On disk, all entries of one batch share a segment in the log family, which
+ * costs one memtable insert per batch instead of one per write:
  *
- * After a power failure a segment may be gone, with what its batch wrote, although later batches
- * are there (storage/storage.h). So nothing on the disk may claim a dot whose segment is not
- * synced: it stays in the log, and out of the checkpoint, until it is. */
+ *     key:   sequence u64
+ *     value: (partition u16 | actor u64 | counter varint | key length varint | key)...
+ *
+ * A segment is deleted once none of its entries is needed, after the dot sets of their partitions
+ * have been checkpointed.
+ *
+ * A power failure can lose a batch and keep later ones (storage/storage.h). Nothing on disk may
+ * therefore claim a dot whose segment is not synced: such a dot stays in the log and out of the
+ * checkpoint. */
 #pragma once
 
 #include "base/bytes.h"
@@ -16,62 +20,66 @@
 
 struct dotlog_entry {
     struct dot dot;
-    uint64_t segment;
+    uint64_t segment; /* The sequence of the batch that wrote the entry. */
     struct bytes key; /* Borrowed from the log; valid until it changes. */
 };
 
 struct dotlog {
-    struct buf entries; /* Encoded one after the other, oldest first. */
+    struct buf entries; /* Encoded entries, oldest first. */
     uint32_t count;
-    uint64_t truncated; /* Entries dropped for the byte limit, since the start. */
-    uint64_t walked;    /* Bytes that collections have looked at, since the start. */
-    /* Each of the first `scanned` bytes of entries is kept by one of the clocks in `keepers`, which
-     * are bits, as it was at the last collection; `keeper` is tried first. */
+    uint64_t truncated; /* Entries dropped for the size limit since the start. */
+    uint64_t walked;    /* Bytes that collections have scanned since the start. */
+    /* At the last collection, every entry in the first `scanned` bytes was missing from one of the
+     * reports in the bit mask `keepers`. Report number `keeper` is checked first. */
     size_t scanned;
-    size_t synced; /* The segments of so many bytes were on the disk when it was last looked. */
+    size_t synced; /* The entries in this many bytes are known to be synced. */
     uint32_t keepers;
     unsigned keeper;
 };
 
-/* How many entries of each segment are still in some log. Segments are numbered without gaps from
- * `first` on; those that are deleted already are marked SEGMENT_DELETED until they reach the front.
- */
+/* Marks a segment that was deleted or never written. */
 enum { SEGMENT_DELETED = -1 };
 
+/* A reference count per segment, for the consecutive sequences from `first`. */
 struct segments {
     uint64_t first;
-    int32_t *live; /* live[head] is that of `first`. */
+    int32_t *live; /* live[head] is the count of segment `first`. */
     size_t head, count, capacity;
-    size_t cursor;     /* Where segments_take_dead goes on, counted from `first`. */
-    size_t dead;       /* Without a live entry, and not taken yet. */
-    uint64_t unsynced; /* Entries from this segment on stay; UINT64_MAX: all may go. */
+    size_t cursor;     /* Where segments_take_dead resumes, relative to `first`. */
+    size_t dead;       /* Segments with a count of 0 that are not deleted yet. */
+    uint64_t unsynced; /* Entries from this segment on must stay; UINT64_MAX: none. */
 };
 
+/* Initialize an empty log. */
 void dotlog_init(struct dotlog *log);
+/* Free the log without updating the segment counts. */
 void dotlog_release(struct dotlog *log);
+/* Append an entry with a copy of `key`, and count it in `segment`. */
 void dotlog_append(struct dotlog *log, struct segments *segments, struct dot dot, uint64_t segment,
                    struct bytes key);
-/* Walk the log: *at starts as 0. Return false at the end. */
+/* Read the entry at offset `*at`, which starts at 0, and advance. Return false at the end. */
 bool dotlog_next(const struct dotlog *log, size_t *at, struct dotlog_entry *entry);
-/* Drop entries whose dot is in every one of `clocks`; of the others, from the oldest on, what
- * passes `bytes_max`. Bit i of `changed`: clocks[i] may hold more than at the last call. Only what
- * that, or having been appended since, makes worth a look is looked at: with one owner away a log
- * is long and all that is in it stays for that owner. Return how many were dropped. */
+/* Drop the synced entries that all `clocks` contain, then truncate the log to `bytes_max`. Bit i of
+ * `changed` means that clocks[i] may have grown since the last call. Entries are scanned again only
+ * if a dot set that lacked them has changed, so the long log of an absent replica costs nothing.
+ * Return the number of dropped entries. */
 uint32_t dotlog_collect(struct dotlog *log, struct segments *segments,
                         const struct dotset *const *clocks, unsigned clocks_count, size_t bytes_max,
                         uint32_t changed);
 /* Drop all entries. */
 void dotlog_clear(struct dotlog *log, struct segments *segments);
-/* Walk on from here, with dotlog_next, to see the entries of segments from `unsynced` on. */
+/* Return the offset of the first entry whose segment is `unsynced` or later. */
 size_t dotlog_unsynced(struct dotlog *log, uint64_t unsynced);
-/* The next dotlog_collect has other clocks: it looks at everything. */
+/* Make the next dotlog_collect scan all entries, because it will get different dot sets. */
 void dotlog_rescan(struct dotlog *log);
-/* Only what passes `bytes_max`, the oldest first. Return how many were dropped. */
+/* Drop the oldest synced entries until at most `bytes_max` bytes remain. Return their number. */
 uint32_t dotlog_truncate(struct dotlog *log, struct segments *segments, size_t bytes_max);
 
+/* Initialize without segments. */
 void segments_init(struct segments *segments);
+/* Free the counts. */
 void segments_release(struct segments *segments);
-/* A segment numbered below `before` without live entries, which the caller now deletes. 0 at the
- * end of one pass over all of them, when there is none, or when `steps`, which counts down with
- * each segment looked at, is spent; the next call goes on there. */
+/* Return an unreferenced segment below `before`, which the caller must delete. Each segment
+ * examined decrements `*steps`. Return 0 if there is none, a pass has ended or the steps are used
+ * up; the next call resumes the pass. */
 uint64_t segments_take_dead(struct segments *segments, uint64_t before, size_t *steps);

@@ -10,11 +10,12 @@
 #include "quorum/vnode/vnodes.h"
 
 enum {
-    MOVE_FORMAT = 1,
+    HANDOFF_FORMAT = 1,
 };
 
 static void put_members(struct buf *out, const uint16_t *members, unsigned count)
 {
+    ASSERT(count <= REPLICAS_LEAVING_MAX);
     buf_put_u8(out, (uint8_t)count);
     for (unsigned i = 0; i < count; i++) {
         buf_put_be16(out, members[i]);
@@ -28,26 +29,30 @@ static void put_set(struct buf *out, const struct replica_set *set)
     put_members(out, set->members, set->count);
 }
 
-/* format u8, epoch u64, both sets (r u8, w u8, count u8, members u16), leaving, joined epoch u64,
- * drained, keeps u8, log floor u64, actor and counter of the last dot issued before. */
+/* The key is "o" and the partition (be16). The value is: format u8, epoch u64, the old and the new
+ * set (r u8, w u8, members), leaving members, joined epoch u64, drained members, keeps u8, log
+ * floor u64, and the last issued dot (u64, u64). A list of members is a count u8 and u16
+ * indexes. */
 void handoff_state_save(struct vnodes *vnodes, uint16_t partition)
 {
-    const struct replica_sets *owners = &vnodes->env->replica_sets[partition];
-    const struct handoff_state *move = &vnodes->handoffs[partition];
+    const struct replica_sets *sets = &vnodes->env->replica_sets[partition];
+    const struct handoff_state *state = &vnodes->handoffs[partition];
     uint8_t name[3] = {'o'};
     struct buf value;
 
+    ASSERT(partition < vnodes->env->options.partitions_count);
+    ASSERT(state->drained_count <= REPLICAS_LEAVING_MAX);
     be16_set(name + 1, partition);
     buf_init(&value, SIZE_MAX);
-    buf_put_u8(&value, MOVE_FORMAT);
-    buf_put_be64(&value, owners->epoch);
-    put_set(&value, &owners->old);
-    put_set(&value, &owners->new);
-    put_members(&value, owners->leaving, owners->leaving_count);
-    buf_put_be64(&value, move->joined_epoch);
-    put_members(&value, move->drained, move->drained_count);
-    buf_put_u8(&value, move->keeps);
-    buf_put_be64(&value, move->log_floor);
+    buf_put_u8(&value, HANDOFF_FORMAT);
+    buf_put_be64(&value, sets->epoch);
+    put_set(&value, &sets->old);
+    put_set(&value, &sets->new);
+    put_members(&value, sets->leaving, sets->leaving_count);
+    buf_put_be64(&value, state->joined_epoch);
+    put_members(&value, state->drained, state->drained_count);
+    buf_put_u8(&value, state->keeps);
+    buf_put_be64(&value, state->log_floor);
     buf_put_be64(&value, vnodes->partitions[partition].issued.actor);
     buf_put_be64(&value, vnodes->partitions[partition].issued.counter);
     commit_set_meta(vnodes->commit, (struct bytes){name, sizeof(name)}, buf_bytes(&value));
@@ -76,37 +81,37 @@ enum err handoff_state_recover(struct vnodes *vnodes, uint16_t index, struct byt
 {
     struct env *env = vnodes->env;
     struct reader in = reader_of(value);
-    struct replica_sets owners = {0};
-    struct handoff_state move = {0};
+    struct replica_sets sets = {0};
+    struct handoff_state state = {0};
 
     if (index >= env->options.partitions_count) {
         return ERR_MALFORMED;
     }
-    if (reader_u8(&in) != MOVE_FORMAT) {
+    if (reader_u8(&in) != HANDOFF_FORMAT) {
         return ERR_UNSUPPORTED;
     }
-    owners.epoch = reader_be64(&in);
-    get_set(&in, &owners.old);
-    get_set(&in, &owners.new);
-    owners.leaving_count = get_members(&in, owners.leaving, REPLICAS_LEAVING_MAX);
-    move.joined_epoch = reader_be64(&in);
-    move.drained_count = get_members(&in, move.drained, REPLICAS_LEAVING_MAX);
-    move.keeps = reader_u8(&in) != 0;
-    move.log_floor = reader_be64(&in);
+    sets.epoch = reader_be64(&in);
+    get_set(&in, &sets.old);
+    get_set(&in, &sets.new);
+    sets.leaving_count = get_members(&in, sets.leaving, REPLICAS_LEAVING_MAX);
+    state.joined_epoch = reader_be64(&in);
+    state.drained_count = get_members(&in, state.drained, REPLICAS_LEAVING_MAX);
+    state.keeps = reader_u8(&in) != 0;
+    state.log_floor = reader_be64(&in);
     struct dot issued = {reader_be64(&in), 0};
     issued.counter = reader_be64(&in);
-    if (!reader_done(&in) || !replica_sets_are_valid(&owners, env->options.members_count)) {
+    if (!reader_done(&in) || !replica_sets_are_valid(&sets, env->options.members_count)) {
         return ERR_MALFORMED;
     }
-    placement_set(env, index, &owners); /* Its fallbacks are told anew. */
-    vnodes->handoffs[index] = move;
+    placement_set(env, index, &sets); /* The node supplies the fallbacks later. */
+    vnodes->handoffs[index] = state;
     vnodes->partitions[index].issued = issued;
     return OK;
 }
 
-/* Every write quorum of the old owners met one of so many, and every read quorum that can still be
- * filled: so no read of before goes on beside writes of the new owners. Who is one of them joins
- * nobody, unless the sets differ in size, R or W: then it has seen too little as well. */
+/* The joined replicas must intersect every write quorum of the old set, and every read quorum that
+ * is still attainable, so that no read of the old epoch can run beside writes of the new one. A
+ * member of both sets joins no other replica, unless the sets differ in size, R or W. */
 unsigned handoff_joins_needed(const struct vnodes *vnodes, uint16_t partition)
 {
     const struct env *env = vnodes->env;
@@ -120,8 +125,9 @@ unsigned handoff_joins_needed(const struct vnodes *vnodes, uint16_t partition)
     }
     int lost = __builtin_popcount(env->replica_sets[partition].lost);
     int unread = old->count - old->r - lost;
-    unsigned most = (unsigned)MAX(old->count - old->w, unread) + 1;
-    return MUTANT(handoff_from_one_replica) ? 1 : most - placement_is_old_replica(env, partition);
+    unsigned needed = (unsigned)MAX(old->count - old->w, unread) + 1;
+    ASSERT(needed <= old->count);
+    return MUTANT(handoff_from_one_replica) ? 1 : needed - placement_is_old_replica(env, partition);
 }
 
 bool handoff_must_join(const struct vnodes *vnodes, uint16_t partition)
@@ -146,10 +152,10 @@ bool handoff_is_joined(const struct vnodes *vnodes, uint16_t partition)
 
 bool handoff_has_drained(const struct vnodes *vnodes, uint16_t partition, uint16_t leaver)
 {
-    const struct handoff_state *move = &vnodes->handoffs[partition];
+    const struct handoff_state *state = &vnodes->handoffs[partition];
 
-    for (unsigned i = 0; i < move->drained_count; i++) {
-        if (move->drained[i] == leaver) {
+    for (unsigned i = 0; i < state->drained_count; i++) {
+        if (state->drained[i] == leaver) {
             return true;
         }
     }
@@ -158,10 +164,10 @@ bool handoff_has_drained(const struct vnodes *vnodes, uint16_t partition, uint16
 
 bool handoff_must_drain(const struct vnodes *vnodes, uint16_t partition)
 {
-    const struct replica_sets *owners = &vnodes->env->replica_sets[partition];
+    const struct replica_sets *sets = &vnodes->env->replica_sets[partition];
 
-    for (unsigned i = 0; i < owners->leaving_count; i++) {
-        if (!handoff_has_drained(vnodes, partition, owners->leaving[i])) {
+    for (unsigned i = 0; i < sets->leaving_count; i++) {
+        if (!handoff_has_drained(vnodes, partition, sets->leaving[i])) {
             return true;
         }
     }
@@ -175,27 +181,28 @@ bool handoff_keeps_tombstones(const struct vnodes *vnodes, uint16_t partition)
 
 bool handoff_is_released(const struct vnodes *vnodes, uint16_t partition)
 {
-    const struct handoff_state *move = &vnodes->handoffs[partition];
+    const struct handoff_state *state = &vnodes->handoffs[partition];
 
-    return vnodes->env->replicas[partition].self < 0 && !move->keeps &&
-           move->dropped_sequence <= vnodes->commit->durable;
+    return vnodes->env->replicas[partition].self < 0 && !state->keeps &&
+           state->dropped_sequence <= vnodes->commit->durable;
 }
 
 void handoff_state_reset(struct vnodes *vnodes, uint16_t partition, bool had_data)
 {
-    struct handoff_state *move = &vnodes->handoffs[partition];
+    struct handoff_state *state = &vnodes->handoffs[partition];
 
-    move->drained_count = 0;
-    move->holders = 0;
-    move->keeps = vnodes->env->replicas[partition].self < 0 && (had_data || move->keeps);
+    state->drained_count = 0;
+    state->holders = 0;
+    state->keeps = vnodes->env->replicas[partition].self < 0 && (had_data || state->keeps);
+    ASSERT(!state->keeps || !placement_is_new_replica(vnodes->env, partition));
 }
 
 void handoff_state_set_joined(struct vnodes *vnodes, uint16_t partition)
 {
-    struct handoff_state *move = &vnodes->handoffs[partition];
+    struct handoff_state *state = &vnodes->handoffs[partition];
 
-    move->joined_epoch = vnodes->env->replica_sets[partition].epoch;
-    move->joined_sequence = vnodes->commit->sequence;
+    state->joined_epoch = vnodes->env->replica_sets[partition].epoch;
+    state->joined_sequence = vnodes->commit->sequence;
     handoff_state_save(vnodes, partition);
 }
 
@@ -206,20 +213,23 @@ void handoff_state_clear_joined(struct vnodes *vnodes, uint16_t partition)
 
 void handoff_state_add_drained(struct vnodes *vnodes, uint16_t partition, uint16_t leaver)
 {
-    struct handoff_state *move = &vnodes->handoffs[partition];
+    struct handoff_state *state = &vnodes->handoffs[partition];
 
-    ASSERT(move->drained_count < REPLICAS_LEAVING_MAX);
-    move->drained[move->drained_count++] = leaver;
+    ASSERT(leaver < vnodes->env->options.members_count);
+    ASSERT(state->drained_count < REPLICAS_LEAVING_MAX);
+    state->drained[state->drained_count++] = leaver;
     handoff_state_save(vnodes, partition);
 }
 
 bool handoff_state_confirm(struct vnodes *vnodes, uint16_t partition, unsigned replica)
 {
     const struct replica_list *replicas = &vnodes->env->replicas[partition];
-    struct handoff_state *move = &vnodes->handoffs[partition];
+    struct handoff_state *state = &vnodes->handoffs[partition];
 
-    move->holders |= (uint16_t)(1U << replica);
-    return move->holders == (replicas->new | replicas->old);
+    ASSERT(replica < replicas->count);
+    ASSERT(state->keeps);
+    state->holders |= (uint16_t)(1U << replica);
+    return state->holders == (replicas->new | replicas->old);
 }
 
 void handoff_state_set_dropped(struct vnodes *vnodes, uint16_t partition)
@@ -234,10 +244,12 @@ void handoff_state_keep_last_dot(struct vnodes *vnodes, uint16_t index)
     uint64_t actor = vnodes->env->options.actor;
 
     partition->issued = (struct dot){actor, vnode_next_dot(partition, actor).counter - 1};
+    ASSERT(partition->issued.counter >= dotset_last(&partition->clock, actor));
 }
 
 void handoff_state_void_log(struct vnodes *vnodes, uint16_t partition)
 {
+
     vnodes->handoffs[partition].log_floor = vnodes->commit->sequence;
     handoff_state_save(vnodes, partition);
 }

@@ -1,5 +1,9 @@
 /* quorum/vnode/handoff_state.h - the durable record of what this node has done for a partition
- * whose replicas changed. */
+ * whose replicas changed.
+ *
+ * record/replicas.h describes the two epochs of a handoff, and transfer/handoff.c drives it. A new
+ * replica joins (merges) the data of the old ones, and every replica drains (merges) the data of
+ * leaving members. */
 #pragma once
 
 #include "base/bytes.h"
@@ -8,38 +12,41 @@
 
 struct vnodes;
 
-/* What this node has done for a partition whose owners changed. Durable: see handoff_state_save. */
+/* This node's progress in the handoff of one partition. */
 struct handoff_state {
-    uint64_t joined_epoch; /* The joint epoch whose old owners have been joined here. */
-    uint64_t joined_sequence;
-    uint16_t drained[REPLICAS_LEAVING_MAX]; /* In this epoch: leavers whose full state is here. */
+    uint64_t joined_epoch;    /* The last joint epoch in which the old replicas were joined. */
+    uint64_t joined_sequence; /* The batch that makes `joined_epoch` durable. */
+    uint16_t drained[REPLICAS_LEAVING_MAX]; /* The leaving members drained in this epoch. */
     uint8_t drained_count;
-    bool keeps; /* We own it no more and have all that we had. */
-    uint64_t dropped_sequence;
-    uint64_t log_floor; /* Segments up to this one say nothing of the partition. */
-    /* Not durable. */
-    uint16_t holders; /* Bit i: owner i holds durably what we keep. */
+    bool keeps;                /* This node is a former replica and still has the data. */
+    uint64_t dropped_sequence; /* The batch that makes `keeps = false` durable. */
+    uint64_t log_floor;        /* Recovery ignores the partition's entries up to this segment. */
+    uint16_t holders;          /* Bit i: replica i durably holds our data. Not stored. */
 };
 
 /* Return true if this node has yet to merge the old replicas' data in the current epoch. */
 bool handoff_must_join(const struct vnodes *vnodes, uint16_t partition);
 /* Return true if this node has yet to merge the data of a former replica. */
 bool handoff_must_drain(const struct vnodes *vnodes, uint16_t partition);
-/* The same under "o" and a partition: before any segment of the log. */
+/* Restore a partition's handoff state and replicas from its meta record, before any log segment.
+ * Return ERR_UNSUPPORTED for an unknown format, or ERR_MALFORMED. */
 MUST_CHECK enum err handoff_state_recover(struct vnodes *vnodes, uint16_t index,
                                           struct bytes value);
-/* In a joint epoch, at one of its new owners: what it had to join is durable here. */
+/* Return true if this node is a new replica and durably holds all data that it had to join. */
 bool handoff_is_joined(const struct vnodes *vnodes, uint16_t partition);
-/* At a member in `leaving`: all owners hold durably what it has applied. It drops its data then. */
+/* Return true if this node is not a replica and has durably given up the data, which it does once
+ * all replicas hold its writes. */
 bool handoff_is_released(const struct vnodes *vnodes, uint16_t partition);
-/* Put what must survive a crash into the open batch. */
+/* Write the partition's handoff state and replicas into the open batch. */
 void handoff_state_save(struct vnodes *vnodes, uint16_t partition);
-/* A new owner that was none before and has not joined the old ones yet: it coordinates nothing. */
+/* Return true if this node is only a new replica and has not joined yet. It must not coordinate. */
 bool handoff_is_joining(const struct vnodes *vnodes, uint16_t partition);
-/* How many others a new owner has to join, in a joint epoch. */
+/* Return the number of other old replicas whose data this node must join in the current epoch. */
 unsigned handoff_joins_needed(const struct vnodes *vnodes, uint16_t partition);
+/* Return true if the data of the leaving member `leaver` has been merged in the current epoch. */
 bool handoff_has_drained(const struct vnodes *vnodes, uint16_t partition, uint16_t leaver);
-/* A tombstone must stay: somebody may still bring what it dominates. */
+/* Return true if tombstone GC must wait, because a leaving member may still send deleted
+ * versions. */
 bool handoff_keeps_tombstones(const struct vnodes *vnodes, uint16_t partition);
 /* Begin a new epoch. `had_data` means that this node held the partition in the previous one. */
 void handoff_state_reset(struct vnodes *vnodes, uint16_t partition, bool had_data);

@@ -15,8 +15,8 @@
 #include <string.h>
 
 enum {
-    RETRY_HEAL_MS = 4000, /* Doubled each time, up to half a minute: something may not be mended. */
-    RETRY_DOUBLED_MAX = 3,
+    REBUILD_BACKOFF_MS = 4000, /* Doubles with each rebuild that does not fix the partition. */
+    BACKOFF_DOUBLINGS_MAX = 3,
 };
 
 void health_init(struct health *health, struct quarantine *quarantine, struct orphan_set *orphans)
@@ -42,18 +42,20 @@ void health_release(struct health *health)
 void health_mark_corrupt(struct health *health, uint16_t partition, const char *what)
 {
     struct env *env = health->env;
-    struct partition_health *suspect = &health->partitions[partition];
+    struct partition_health *state = &health->partitions[partition];
 
-    if (suspect->corrupt || !placement_has_other_copy(env, partition) ||
+    ASSERT(partition < env->options.partitions_count);
+    if (state->corrupt || !placement_has_other_copy(env, partition) ||
         vnode_sync_reason(health->vnodes, partition) == SYNC_CORRUPT ||
         replica_index(env, partition, env->options.self) < 0) {
         return;
     }
-    suspect->corrupt = true;
+    state->corrupt = true;
     health->corrupt_count++;
+    ASSERT(health->corrupt_count <= env->options.partitions_count);
     health_recheck(health);
     env->stats.scrub_corrupt_vnodes++;
-    env_log(env, 2, "partition %u is damaged here and will be healed from its other owners: %s",
+    env_log(env, 2, "partition %u is corrupt and will be rebuilt from other replicas: %s",
             partition, what);
 }
 
@@ -65,7 +67,8 @@ void health_on_unreadable(struct health *health, struct bytes key)
     uint16_t partition = partition_of_key(health->env, key);
     if (vnode_sync_reason(health->vnodes, partition) == SYNC_DROPPING ||
         (health->env->replicas[partition].self < 0 && !health->vnodes->handoffs[partition].keeps)) {
-        /* It is being deleted, or was: nobody would ever give it up. The first pass misses it. */
+        /* The partition is being deleted, so nothing would ever release the key from quarantine.
+         * The first pass cannot count the record. */
         if (!summary_is_complete(health->summary)) {
             summary_forget_total(health->summary);
         }
@@ -91,28 +94,29 @@ static struct bytes record_name(struct health *health, uint16_t partition)
     return (struct bytes){name, 3};
 }
 
-/* The partition has been read, or is healed: what is there is all there was. */
+/* Clear the loss state of a partition that has been verified or is being rebuilt. */
 static void health_clear_loss(struct health *health, uint16_t partition)
 {
-    struct partition_health *suspect = &health->partitions[partition];
+    struct partition_health *state = &health->partitions[partition];
 
-    if (suspect->loss != LOSS_NONE) {
-        suspect->loss = LOSS_NONE;
+    if (state->loss != LOSS_NONE) {
+        state->loss = LOSS_NONE;
         commit_put_meta(health->commit, record_name(health, partition), NULL);
     }
 }
 
 void health_on_intact(struct health *health, uint16_t partition)
 {
-    struct partition_health *suspect = &health->partitions[partition];
+    struct partition_health *state = &health->partitions[partition];
 
-    suspect->tries = 0;
-    suspect->not_before_ns = 0;
-    if (!suspect->corrupt) {
+    state->tries = 0;
+    state->not_before_ns = 0;
+    if (!state->corrupt) {
         health_clear_loss(health, partition);
     }
-    if (suspect->corrupt && !placement_has_other_copy(health->env, partition)) {
-        suspect->corrupt = false; /* What could not be read was replaced, or given up. */
+    if (state->corrupt && !placement_has_other_copy(health->env, partition)) {
+        state->corrupt = false; /* The unreadable records were overwritten or discarded. */
+        ASSERT(health->corrupt_count > 0);
         health->corrupt_count--;
     }
 }
@@ -120,62 +124,67 @@ void health_on_intact(struct health *health, uint16_t partition)
 void health_on_replicas(struct health *health, uint16_t partition)
 {
     struct env *env = health->env;
-    struct partition_health *suspect = &health->partitions[partition];
+    struct partition_health *state = &health->partitions[partition];
 
-    suspect->since_ns = 0;
-    bool owner = env->replicas[partition].self >= 0;
-    if (!owner) {
+    state->since_ns = 0;
+    bool is_replica = env->replicas[partition].self >= 0;
+    if (!is_replica) {
         health_clear_loss(health, partition);
     }
-    if (suspect->corrupt && !owner) {
-        suspect->corrupt = false;
+    if (state->corrupt && !is_replica) {
+        state->corrupt = false;
+        ASSERT(health->corrupt_count > 0);
         health->corrupt_count--;
     }
-    if ((!owner && !health->vnodes->handoffs[partition].keeps) ||
+    if ((!is_replica && !health->vnodes->handoffs[partition].keeps) ||
         !placement_has_other_copy(env, partition)) {
-        health_set_verified(health, partition); /* There is nobody left to ask, or who asks. */
+        health_set_verified(health, partition); /* No comparison is possible or needed any more. */
     }
-    if (suspect->discarded && (!owner || placement_has_other_copy(env, partition))) {
-        suspect->discarded = false;
-        health_mark_corrupt(health, partition, "others have what was given up");
+    if (state->discarded && (!is_replica || placement_has_other_copy(env, partition))) {
+        state->discarded = false;
+        health_mark_corrupt(health, partition,
+                            "new replicas may have records that were discarded here");
     }
 }
 
 void health_on_rebuild(struct health *health, uint16_t partition)
 {
-    struct partition_health *suspect = &health->partitions[partition];
-    uint64_t wait_ms = (uint64_t)RETRY_HEAL_MS << suspect->tries;
+    struct partition_health *state = &health->partitions[partition];
+    uint64_t wait_ms = (uint64_t)REBUILD_BACKOFF_MS << state->tries;
 
-    /* The cache may hold what is on the disk no more: the sums would not follow what is saved. */
+    ASSERT(state->tries <= BACKOFF_DOUBLINGS_MAX);
+    /* The cache may hold records that the disk has lost, so saves would distort the checksums. */
     summary_invalidate(health->summary, partition);
 
     health_set_verified(health, partition);
     health_clear_loss(health, partition);
-    if (suspect->corrupt) { /* Not when it begins anew. */
-        suspect->tries = (uint8_t)MIN(suspect->tries + 1, (int)RETRY_DOUBLED_MAX);
-        suspect->not_before_ns = health->env->now.ns + wait_ms * 1000000;
-        suspect->corrupt = false;
-        suspect->since_ns = 0;
+    if (state->corrupt) { /* A rebuild that merely restarts does not extend the backoff. */
+        state->tries = (uint8_t)MIN(state->tries + 1, (int)BACKOFF_DOUBLINGS_MAX);
+        state->not_before_ns = health->env->now.ns + wait_ms * 1000000;
+        state->corrupt = false;
+        state->since_ns = 0;
+        ASSERT(health->corrupt_count > 0);
         health->corrupt_count--;
     }
 }
 
 void health_suspect_loss(struct health *health, uint16_t partition, bool sure)
 {
-    struct partition_health *suspect = &health->partitions[partition];
-    enum loss lacks = sure ? LOSS_CERTAIN : LOSS_SUSPECTED;
+    struct partition_health *state = &health->partitions[partition];
+    enum loss loss = sure ? LOSS_CERTAIN : LOSS_SUSPECTED;
 
+    ASSERT(partition < health->env->options.partitions_count);
     if (!placement_has_other_copy(health->env, partition)) {
         return;
     }
-    if (lacks > suspect->loss) {
-        suspect->loss = lacks;
+    if (loss > state->loss) {
+        state->loss = loss;
         commit_set_meta(health->commit, record_name(health, partition),
                         sure ? BYTES_LITERAL("2") : BYTES_LITERAL("1"));
         vnodes_notify_suspect(health->vnodes, partition);
     }
     if (sure) {
-        health_mark_corrupt(health, partition, "a record has vanished from the disk");
+        health_mark_corrupt(health, partition, "a record is missing from the disk");
     }
 }
 
@@ -190,12 +199,11 @@ enum err health_recover(struct health *health, uint16_t partition, struct bytes 
 
 void health_on_start(struct health *health, uint16_t partition)
 {
-    enum loss lacks = health->partitions[partition].loss;
+    enum loss loss = health->partitions[partition].loss;
 
-    if (lacks == LOSS_CERTAIN) {
+    if (loss == LOSS_CERTAIN) {
         health_suspect_loss(health, partition, true);
-    } else if (lacks ==
-               LOSS_SUSPECTED) { /* The sum of all contents tells: scrub/startup_check.c. */
+    } else if (loss == LOSS_SUSPECTED) { /* The startup check decides: scrub/startup_check.c. */
         vnodes_notify_suspect(health->vnodes, partition);
     }
 }
@@ -232,11 +240,12 @@ bool health_may_lack_siblings(const struct health *health, uint16_t partition)
            health->partitions[partition].loss != LOSS_NONE;
 }
 
-/* A plain value or tombstone alone was written after all that may be lacking, and replaced it. */
+/* A single plain value or tombstone has replaced all earlier versions, so it lacks nothing. */
 bool health_may_lack(const struct health *health, uint16_t partition, const struct object *object)
 {
     const struct version *only = object->versions;
 
+    ASSERT(partition < health->env->options.partitions_count);
     for (uint32_t i = 0; i < object->versions_count; i++) {
         if ((object->versions[i].flags & VERSION_CAUSAL) != 0) {
             return health_may_lack_siblings(health, partition);
@@ -248,10 +257,11 @@ bool health_may_lack(const struct health *health, uint16_t partition, const stru
 
 void health_set_verified(struct health *health, uint16_t partition)
 {
-    struct partition_health *suspect = &health->partitions[partition];
+    struct partition_health *state = &health->partitions[partition];
 
-    if (suspect->unverified) {
-        suspect->unverified = false;
+    if (state->unverified) {
+        state->unverified = false;
+        ASSERT(health->unverified_count > 0);
         health->unverified_count--;
         health_update_total(health);
     }
@@ -268,10 +278,11 @@ static int peer_replica_index(const struct health *health, uint16_t partition, u
 
 void health_note_peer_syncing(struct health *health, uint16_t partition, uint16_t member, bool on)
 {
-    int owner = peer_replica_index(health, partition, member);
+    int replica = peer_replica_index(health, partition, member);
 
-    if (owner >= 0 &&
-        vnode_set_peer_syncing(&health->vnodes->partitions[partition], (unsigned)owner, on)) {
+    ASSERT(member < health->env->options.members_count);
+    if (replica >= 0 &&
+        vnode_set_peer_syncing(&health->vnodes->partitions[partition], (unsigned)replica, on)) {
         orphan_set_retry(health->orphans);
         health_recheck(health);
     }
@@ -279,10 +290,10 @@ void health_note_peer_syncing(struct health *health, uint16_t partition, uint16_
 
 void health_note_peer_rebuilding(struct health *health, uint16_t partition, uint16_t member)
 {
-    int owner = peer_replica_index(health, partition, member);
+    int replica = peer_replica_index(health, partition, member);
 
-    if (owner >= 0) {
-        vnode_set_peers_rebuilding(&health->vnodes->partitions[partition], 1U << owner, true);
+    if (replica >= 0) {
+        vnode_set_peers_rebuilding(&health->vnodes->partitions[partition], 1U << replica, true);
     }
 }
 
@@ -290,10 +301,12 @@ void health_set_unverified(struct health *health, uint16_t partition)
 {
     health->unverified_count += !health->partitions[partition].unverified;
     health->partitions[partition].unverified = true;
+    ASSERT(health->unverified_count <= health->env->options.partitions_count);
 }
 
 void health_set_outlier(struct health *health, uint16_t partition, uint64_t since_ns)
 {
+    ASSERT(since_ns <= health->env->now.ns);
     health->partitions[partition].since_ns = since_ns;
 }
 
@@ -314,6 +327,7 @@ void health_reset_backoff(struct health *health, uint16_t partition)
 
 void health_set_mismatch(struct health *health, uint32_t partition)
 {
+    ASSERT(partition == UINT32_MAX || partition < health->env->options.partitions_count);
     health->mismatch = partition;
 }
 

@@ -15,17 +15,18 @@ struct quarantine;
 struct summary;
 struct vnodes;
 
+/* Whether a partition has silently lost a record since it was last verified. */
 enum loss { LOSS_NONE, LOSS_SUSPECTED, LOSS_CERTAIN };
 
-/* What is thought of a partition's records here. */
+/* The integrity of one local partition. */
 struct partition_health {
-    uint64_t since_ns;      /* It is the odd one out since then; 0: it is not. */
-    uint64_t not_before_ns; /* Not healed again before. */
-    uint8_t tries;
-    bool corrupt;    /* To be healed when all owners are there and say yes. */
-    bool unverified; /* What it lacks may have vanished: see quorum/scrub/startup_check.c. */
-    bool discarded;  /* Of what could not be read here its new owners may have something. */
-    enum loss loss;  /* The same of siblings: see quorum/coordinator/notfound.c. */
+    uint64_t since_ns; /* Since when the copy has differed from the majority; 0: it does not. */
+    uint64_t not_before_ns; /* No further rebuild starts before this time. */
+    uint8_t tries;          /* The exponent of the rebuild backoff. */
+    bool corrupt;           /* Marked for rebuild, which starts once all replicas permit it. */
+    bool unverified;        /* The startup check failed: scrub/startup_check.c. */
+    bool discarded;         /* New replicas may have records that were discarded here. */
+    enum loss loss;         /* Stored durably: coordinator/notfound.c explains why. */
 };
 
 /* What is known or suspected about the integrity of each local partition. */
@@ -39,49 +40,54 @@ struct health {
 
     struct partition_health *partitions; /* By partition. */
     uint32_t corrupt_count, unverified_count;
-    uint32_t
-        mismatch; /* The partition in which the running scrub found a mismatch; UINT32_MAX: none. */
+    uint32_t mismatch; /* The partition with a mismatch in the running scrub, or UINT32_MAX. */
     bool file_corrupt; /* A table file cannot be read. */
 };
 
+/* Initialize all partitions as healthy. */
 void health_init(struct health *health, struct quarantine *quarantine, struct orphan_set *orphans);
+/* Free the state of all partitions. */
 void health_release(struct health *health);
 /* Record durably that the partition may have lost a record; `sure` means that it has. A suspicion
  * makes the scrub read the partition, and a certainty marks it for rebuild. */
 void health_suspect_loss(struct health *health, uint16_t partition, bool sure);
 /* Return false while a record is quarantined or a rebuild may have distorted the checksums. */
 bool health_checksums_reliable(const struct health *health);
-/* The same under "l" and a partition. */
+/* Restore the loss state of a partition from its meta record. Return ERR_MALFORMED for an unknown
+ * partition or an invalid value. */
 MUST_CHECK enum err health_recover(struct health *health, uint16_t partition, struct bytes value);
 /* Record whether `member` is catching up. The call has no effect unless both `member` and this node
  * are replicas of the partition. */
 void health_note_peer_syncing(struct health *health, uint16_t partition, uint16_t member, bool on);
-/* And that it is, or will be, filled anew from others. */
+/* Record that `member` is rebuilding the partition, or is about to. The call has no effect unless
+ * both `member` and this node are replicas. */
 void health_note_peer_rebuilding(struct health *health, uint16_t partition, uint16_t member);
-/* The owners of a partition have changed. */
+/* Update the findings after the replicas of a partition have changed. */
 void health_on_replicas(struct health *health, uint16_t partition);
-/* A partition holds something here that is not what it was. */
+/* Mark a partition for rebuild and log `what` as the reason. The call has no effect if this node is
+ * not a replica or the only one, or if a rebuild is already pending or running. */
 void health_mark_corrupt(struct health *health, uint16_t partition, const char *what);
-/* What was damaged is being given up, and fetched from others. */
+/* Record that a rebuild begins: clear the findings, and extend the backoff. */
 void health_on_rebuild(struct health *health, uint16_t partition);
 /* Wake the scrub if a partition waits for a comparison or a rebuild. */
 void health_recheck(struct health *health);
-/* All records of the partition can be read, and are what was written. */
+/* Record that the scrub has read all records of the partition and their checksums match. */
 void health_on_intact(struct health *health, uint16_t partition);
-/* A pass over the disk found a damaged record, which no count or sum has in it. */
+/* Quarantine a record that a scan could not decode, and mark its partition for rebuild. */
 void health_on_unreadable(struct health *health, struct bytes key);
+/* Clear the checksums and the unverified mark of a partition whose keys have all been deleted. */
 void health_on_emptied(struct health *health, uint16_t partition);
-/* Absence here proves nothing. */
+/* Return true if any record of the partition may be missing, so that absence proves nothing. */
 bool health_is_unverified(const struct health *health, uint16_t partition);
-/* The same of siblings. */
+/* Return true if a record of the partition may lack a sibling that was silently lost. */
 bool health_may_lack_siblings(const struct health *health, uint16_t partition);
-/* Nor does what this record does not hold. */
+/* Return true if `object`, a local record, may lack versions that were silently lost. */
 bool health_may_lack(const struct health *health, uint16_t partition, const struct object *object);
-/* The partition is what the other owners have, or is made so. */
+/* Clear the unverified mark, because the partition matches other replicas or is being rebuilt. */
 void health_set_verified(struct health *health, uint16_t partition);
-/* Where nothing is known to be wrong the sums are what is stored. */
+/* Accept the current checksums as the expected total, unless a finding is open. */
 void health_update_total(struct health *health);
-/* The process before knew that something had vanished. */
+/* Act on a loss that the previous process had recorded for the partition. */
 void health_on_start(struct health *health, uint16_t partition);
 /* Mark a partition as possibly lacking records, until it has been compared with another replica. */
 void health_set_unverified(struct health *health, uint16_t partition);

@@ -32,4 +32,5 @@ struct vnode_layer {
 
 /* Initialize all modules, empty. `env` must outlive the layer. */
 void vnode_layer_init(struct vnode_layer *layer, struct env *env);
+/* Free all modules. Waiters are dropped without a callback. */
 void vnode_layer_release(struct vnode_layer *layer);

@@ -1,6 +1,7 @@
 /* quorum/vnode/observer.c - events that the vnode layer publishes to the layers above it. */
 #include "quorum/vnode/observer.h"
 
+#include "quorum/env/env.h"
 #include "quorum/vnode/vnodes.h"
 
 void vnodes_observe(struct vnodes *vnodes, struct vnode_observer observer)
@@ -12,6 +13,8 @@ void vnodes_observe(struct vnodes *vnodes, struct vnode_observer observer)
 void vnodes_notify_change(const struct vnodes *vnodes, struct bytes key,
                           const struct object *before, const struct object *after)
 {
+    ASSERT(key_has_slot(key));
+
     for (unsigned i = 0; i < vnodes->observers_count; i++) {
         const struct vnode_observer *observer = &vnodes->observers[i];
         if (observer->on_change != NULL) {
@@ -43,6 +46,7 @@ void vnodes_notify_discard(const struct vnodes *vnodes, struct bytes key,
 
 void vnodes_notify_replicas(const struct vnodes *vnodes, uint16_t partition)
 {
+    ASSERT(partition < vnodes->env->options.partitions_count);
     for (unsigned i = 0; i < vnodes->observers_count; i++) {
         const struct vnode_observer *observer = &vnodes->observers[i];
         if (observer->on_replicas != NULL) {
@@ -53,6 +57,7 @@ void vnodes_notify_replicas(const struct vnodes *vnodes, uint16_t partition)
 
 void vnodes_notify_replica_reset(const struct vnodes *vnodes, uint16_t partition, unsigned replica)
 {
+    ASSERT(replica < vnodes->env->replicas[partition].count);
     for (unsigned i = 0; i < vnodes->observers_count; i++) {
         const struct vnode_observer *observer = &vnodes->observers[i];
         if (observer->on_replica_reset != NULL) {
@@ -63,6 +68,7 @@ void vnodes_notify_replica_reset(const struct vnodes *vnodes, uint16_t partition
 
 void vnodes_notify_caught_up(const struct vnodes *vnodes, uint16_t partition)
 {
+    ASSERT(partition < vnodes->env->options.partitions_count);
     for (unsigned i = 0; i < vnodes->observers_count; i++) {
         const struct vnode_observer *observer = &vnodes->observers[i];
         if (observer->on_caught_up != NULL) {
@@ -83,6 +89,7 @@ void vnodes_notify_rebuild(const struct vnodes *vnodes)
 
 void vnodes_notify_suspect(const struct vnodes *vnodes, uint16_t partition)
 {
+    ASSERT(partition < vnodes->env->options.partitions_count);
     for (unsigned i = 0; i < vnodes->observers_count; i++) {
         const struct vnode_observer *observer = &vnodes->observers[i];
         if (observer->on_suspect != NULL) {
@@ -93,6 +100,7 @@ void vnodes_notify_suspect(const struct vnodes *vnodes, uint16_t partition)
 
 void vnodes_notify_scan_failed(const struct vnodes *vnodes, enum err err)
 {
+    ASSERT(err != OK);
     for (unsigned i = 0; i < vnodes->observers_count; i++) {
         const struct vnode_observer *observer = &vnodes->observers[i];
         if (observer->on_scan_failed != NULL) {

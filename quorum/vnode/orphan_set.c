@@ -1,19 +1,4 @@
-/* quorum/vnode/orphan_set.c - dots that a key's record names and no clock has.
- *
- * A dot enters clocks with its write's own delta. When its coordinator dies, or its disk forgets,
- * after read repair had spread the version, the version is an orphan: it is stored here and there,
- * no log would ever send it, and as a tombstone it could never vanish. The same is true of a dot
- * that is only known to have been replaced (residual).
- *
- * So whoever stores such a dot notes it. What is in no clock after a few seconds is settled
- * (model/partition_model.py, settle): all owners that are there are asked what they hold of the
- * key, and for their clocks. First they all get the same, as by a read. Where they hold the same,
- * every owner has answered, and the dot is in nobody's clock, it enters ours and our log, which
- * brings it to the others as it brings a missed write. What it had replaced is gone by then as far
- * as anybody knows; what its delta alone would have said may come back beside it, and was never
- * acknowledged.
- *
- * While its issuer is an owner and down, nothing enters a clock: it may come back and know. */
+/* quorum/vnode/orphan_set.c - dots that a stored record names and no dot set contains. */
 #include "quorum/vnode/orphan_set.h"
 
 #include "base/hash.h"
@@ -28,11 +13,11 @@
 enum {
     NOTES_MAX = 4096,
     NOTES_BYTES_MAX = 1024 * 1024,
-    AFTER_MS = 4000, /* Its delta, or a log, has brought a dot into the clock by then. */
-    TURN_MS = 1000,  /* Between owners, so that one of them does it. */
+    AFTER_MS = 4000, /* A normal write reaches the dot set within this time. */
+    TURN_MS = 1000,  /* The delay between replicas, so that only one resolves a dot. */
     RETRY_MS = 2000, /* Doubled each time. */
     RETRY_DOUBLED_MAX = 5,
-    OPEN_MAX = 16, /* Begun in one exchange of clocks. */
+    OPEN_MAX = 16, /* Resolutions started per anti-entropy round. */
 };
 
 struct note {
@@ -41,8 +26,7 @@ struct note {
     struct dot dot;
     uint16_t partition;
     uint8_t tries;
-    bool folds; /* A clock has it: it is a counter that quorum/coordinator/counter_compact.c wants
-                   to be rid of. */
+    bool compacts; /* Not an orphan: a counter for coordinator/counter_compact.c. */
     size_t key_size;
     uint8_t key[];
 };
@@ -54,11 +38,11 @@ void orphan_set_init(struct orphan_set *orphans, struct vnodes *vnodes)
     map_init(&orphans->by_dot);
 }
 
-/* Each partition counts its own dots. */
+/* The hash includes the partition, because dots are unique only within one. */
 static uint64_t dot_hash(const struct orphan_set *orphans, uint16_t partition, struct dot dot,
-                         bool folds)
+                         bool compacts)
 {
-    uint64_t parts[4] = {partition, dot.actor, dot.counter, folds};
+    uint64_t parts[4] = {partition, dot.actor, dot.counter, compacts};
 
     return hash_seeded((struct bytes){(const uint8_t *)parts, sizeof(parts)},
                        orphans->env->options.hash_seed);
@@ -66,8 +50,10 @@ static uint64_t dot_hash(const struct orphan_set *orphans, uint16_t partition, s
 
 static void note_free(struct orphan_set *orphans, struct note *note)
 {
+    ASSERT(orphans->bytes >= note->key_size);
     list_remove(&note->link);
-    (void)map_remove(&orphans->by_dot, dot_hash(orphans, note->partition, note->dot, note->folds));
+    (void)map_remove(&orphans->by_dot,
+                     dot_hash(orphans, note->partition, note->dot, note->compacts));
     orphans->bytes -= note->key_size;
     orphans->env->stats.orphan_writes_pending--;
     mem_free(note);
@@ -78,10 +64,11 @@ void orphan_set_release(struct orphan_set *orphans)
     LIST_FOR_SAFE (link, after, &orphans->notes) {
         note_free(orphans, CONTAINER_OF(link, struct note, link));
     }
+    ASSERT(orphans->bytes == 0);
     map_release(&orphans->by_dot);
 }
 
-/* Owners take turns, the first one first. */
+/* Return when to resolve a new orphan. Replicas try in the order of their index. */
 static uint64_t due_ns(const struct orphan_set *orphans, uint16_t partition)
 {
     const struct env *env = orphans->env;
@@ -90,35 +77,37 @@ static uint64_t due_ns(const struct orphan_set *orphans, uint16_t partition)
     return env->now.ns + (AFTER_MS + turn * TURN_MS) * 1000000;
 }
 
-/* -- Noting. */
+/* -- Recording. */
 
 static void note_dot(struct orphan_set *orphans, uint16_t partition, struct bytes key,
-                     struct dot dot, bool folds)
+                     struct dot dot, bool compacts)
 {
-    uint64_t hash = dot_hash(orphans, partition, dot, folds);
+    uint64_t hash = dot_hash(orphans, partition, dot, compacts);
 
     if (map_get(&orphans->by_dot, hash) != NULL) {
         return;
     }
     if (orphans->by_dot.count >= NOTES_MAX || orphans->bytes + key.size > NOTES_BYTES_MAX) {
-        return; /* Found again with its tombstone, when contents are compared, or by a start. */
+        return; /* Tombstone GC, a replica comparison or a restart finds the dot again. */
     }
     struct note *note = mem_alloc_zero(1, sizeof(*note) + key.size);
     *note = (struct note){.due_ns = due_ns(orphans, partition),
                           .dot = dot,
                           .partition = partition,
-                          .folds = folds,
+                          .compacts = compacts,
                           .key_size = key.size};
     memcpy(note->key, key.data, key.size);
     list_push_back(&orphans->notes, &note->link);
     (void)map_set(&orphans->by_dot, hash, note);
     orphans->bytes += key.size;
     orphans->env->stats.orphan_writes_pending++;
+    ASSERT(orphans->by_dot.count <= NOTES_MAX);
 }
 
-/* This node counts on under a new actor what it had counted as `earlier`. */
-static bool fold_wanted(const struct orphan_set *orphans, const struct object *object,
-                        struct dot *earlier)
+/* Return true if the object has counters of both the current and an earlier actor of this node. Set
+ * `earlier` to the dot of the latter. */
+static bool needs_compaction(const struct orphan_set *orphans, const struct object *object,
+                             struct dot *earlier)
 {
     uint64_t actor = orphans->env->options.actor;
     bool counts = false, counted = false;
@@ -143,7 +132,7 @@ void orphan_set_note(struct orphan_set *orphans, struct bytes key, const struct 
     const struct dotset *clock = &orphans->vnodes->partitions[index].clock;
 
     if (theirs == NULL && orphans->vnodes->partitions[index].sync != NULL) {
-        return; /* Its clock says little: what is joined is noted with that of its sender. */
+        return; /* The dot set is incomplete. The transfer records orphans itself. */
     }
     for (uint32_t i = 0; i < object->versions_count; i++) {
         struct dot dot = object->versions[i].dot;
@@ -159,7 +148,7 @@ void orphan_set_note(struct orphan_set *orphans, struct bytes key, const struct 
         }
     }
     struct dot earlier;
-    if (fold_wanted(orphans, object, &earlier)) {
+    if (needs_compaction(orphans, object, &earlier)) {
         note_dot(orphans, index, key, earlier, true);
     }
 }
@@ -168,7 +157,7 @@ bool orphan_set_has_any(const struct orphan_set *orphans)
 {
     LIST_FOR (link, &orphans->notes) {
         const struct note *note = CONTAINER_OF(link, struct note, link);
-        if (!note->folds &&
+        if (!note->compacts &&
             !dotset_has(&orphans->vnodes->partitions[note->partition].clock, note->dot)) {
             return true;
         }
@@ -187,15 +176,15 @@ void orphan_set_retry(struct orphan_set *orphans)
     LIST_FOR (link, &orphans->notes) {
         struct note *note = CONTAINER_OF(link, struct note, link);
         uint64_t due = due_ns(orphans, note->partition);
-        /* Members may come and go all the time, and only a fold has to wait for what they sent. */
-        note->due_ns = note->folds ? due : MIN(note->due_ns, due);
+        /* Only a compaction is postponed, so that a flapping member cannot starve resolution. */
+        note->due_ns = note->compacts ? due : MIN(note->due_ns, due);
         note->tries = 0;
     }
 }
 
-/* -- Settling. */
+/* -- Resolution. */
 
-/* An owner that is there has the dot, as it said: its log brings it. */
+/* Return true if a ready replica has reported the dot, so that anti-entropy will deliver it. */
 static bool is_known(const struct orphan_set *orphans, const struct note *note)
 {
     const struct vnode *partition = &orphans->vnodes->partitions[note->partition];
@@ -223,13 +212,14 @@ void orphan_set_resolve_due(struct orphan_set *orphans, struct orphan_resolver r
     }
     LIST_FOR_SAFE (link, after, &orphans->notes) {
         struct note *note = CONTAINER_OF(link, struct note, link);
-        bool owner = replica_index(env, note->partition, env->options.self) >= 0;
+        bool is_replica = replica_index(env, note->partition, env->options.self) >= 0;
         bool known = dotset_has(&orphans->vnodes->partitions[note->partition].clock, note->dot);
-        if (!owner || (known && !note->folds)) {
+        if (!is_replica || (known && !note->compacts)) {
             note_free(orphans, note);
         } else if (note->due_ns <= env->now.ns && begun < OPEN_MAX &&
                    !vnode_is_syncing(orphans->vnodes, note->partition) &&
-                   (note->folds || !is_known(orphans, note))) {
+                   (note->compacts || !is_known(orphans, note))) {
+            ASSERT(note->tries <= RETRY_DOUBLED_MAX);
             uint64_t wait_ms = (uint64_t)RETRY_MS << note->tries;
             note->due_ns = env->now.ns + wait_ms * 1000000;
             note->tries = (uint8_t)MIN(note->tries + 1, (int)RETRY_DOUBLED_MAX);
@@ -238,7 +228,8 @@ void orphan_set_resolve_due(struct orphan_set *orphans, struct orphan_resolver r
             begun++;
         }
     }
-    while (!list_empty(&due)) { /* Starting may end at once, and free the note. */
+    ASSERT(begun <= OPEN_MAX);
+    while (!list_empty(&due)) { /* A resolution may finish at once and free its note. */
         struct list *link = due.next;
         struct note *note = CONTAINER_OF(link, struct note, link);
         struct bytes key = arena_copy_bytes(&env->step, (struct bytes){note->key, note->key_size});

@@ -1,4 +1,18 @@
-/* quorum/vnode/orphan_set.h - dots that wait for orphan resolution. */
+/* quorum/vnode/orphan_set.h - dots that a stored record names and no dot set contains.
+ *
+ * A dot enters dot sets only with its own replicated write. If the coordinator fails or loses data
+ * after read repair has spread the version, the version is an orphan: no dot log will ever send it,
+ * and as a tombstone it could never be collected. A residual dot can be orphaned in the same way.
+ *
+ * A replica records each such dot when it stores it, and resolves those that are still in no dot
+ * set after a few seconds (`settle` in model/partition_model.py). Resolution first repairs all
+ * replicas, like a read. If all replicas have responded with the same versions and no dot set
+ * contains the dot, the resolver adds it to its own dot set and log, and anti-entropy spreads it.
+ * Versions that only the lost write would have replaced may reappear, which is safe because that
+ * write was never acknowledged.
+ *
+ * No dot is resolved while its issuer is a replica and is down, because the issuer may return with
+ * the write. The set is bounded and is not stored. */
 #pragma once
 
 #include "base/bytes.h"
@@ -29,17 +43,21 @@ struct orphan_set {
 
 /* Remove the orphans of `key` that `object`, its current record, no longer names. */
 void orphan_set_prune(struct orphan_set *orphans, struct bytes key, const struct object *object);
+/* Initialize an empty set. */
 void orphan_set_init(struct orphan_set *orphans, struct vnodes *vnodes);
+/* Free all entries. */
 void orphan_set_release(struct orphan_set *orphans);
-/* Note what the object names and neither our clock nor `theirs` has. NULL: the vnode is READY, or
- * nothing is noted. */
+/* Record the dots of `object` that neither the vnode's dot set nor `theirs` contains, and counters
+ * that need compaction. If `theirs` is NULL, nothing is recorded during a partition transfer. */
 void orphan_set_note(struct orphan_set *orphans, struct bytes key, const struct object *object,
                      const struct dotset *theirs);
-/* Other owners are there, or READY, than before: what could not be settled may be now. */
+/* Reset the backoff of all entries, because the available replicas have changed. */
 void orphan_set_retry(struct orphan_set *orphans);
-/* Something is stored here that is in no clock, as far as is known. */
+/* Return true if a recorded dot is still missing from its vnode's dot set, or if the set is
+ * full. */
 bool orphan_set_has_any(const struct orphan_set *orphans);
-/* Some seconds have passed since: what an earlier life had sent has arrived, or is lost. */
+/* Return true if the last orphan_set_retry was long enough ago that messages from a member's
+ * earlier process have arrived or are lost. */
 bool orphan_set_is_quiet(const struct orphan_set *orphans);
 /* Call `resolver` for a bounded number of keys whose orphans are due. */
 void orphan_set_resolve_due(struct orphan_set *orphans, struct orphan_resolver resolver);

@@ -1,9 +1,4 @@
-/* quorum/vnode/quarantine.c - records that a pass over the disk could not read, until they are
- * given up.
- *
- * Giving one up makes it absent, and that is a claim: a clock that covers what the record held
- * would tell everybody that it is gone. So it is done in the very batch in which the vnode's clock
- * is laid aside, and full sync brings back what the others hold. */
+/* quorum/vnode/quarantine.c - the set of records that cannot be read. */
 #include "quorum/vnode/quarantine.h"
 
 #include "base/hash.h"
@@ -20,17 +15,17 @@
 
 enum { UNREADABLE_MAX = 65536 };
 
-/* What those who leave hold of a key that its only owner cannot read: joined as their states are,
- * and not with our clock, which claims what is lost. */
+/* The merged copies that leaving members hold of a quarantined key. The merge ignores the local dot
+ * set, which still covers the lost versions. */
 struct gathered {
     struct buf record;
     struct dotset clock;
-    uint16_t heard[REPLICAS_LEAVING_MAX];
-    uint8_t heard_count;
+    uint16_t senders[REPLICAS_LEAVING_MAX];
+    uint8_t senders_count;
 };
 
 struct unreadable {
-    struct gathered *gathered; /* NULL: nothing. */
+    struct gathered *gathered; /* NULL until the first copy arrives. */
     size_t size;
     uint8_t key[];
 };
@@ -45,26 +40,26 @@ void quarantine_init(struct quarantine *quarantine, struct summary *summary)
     map_init(&quarantine->records);
 }
 
-static struct bytes key_of(const struct unreadable *one)
+static struct bytes key_of(const struct unreadable *entry)
 {
-    return (struct bytes){one->key, one->size};
+    return (struct bytes){entry->key, entry->size};
 }
 
-static void gathered_free(struct unreadable *one)
+static void gathered_free(struct unreadable *entry)
 {
-    if (one->gathered != NULL) {
-        buf_release(&one->gathered->record);
-        dotset_release(&one->gathered->clock);
-        mem_free(one->gathered);
-        one->gathered = NULL;
+    if (entry->gathered != NULL) {
+        buf_release(&entry->gathered->record);
+        dotset_release(&entry->gathered->clock);
+        mem_free(entry->gathered);
+        entry->gathered = NULL;
     }
 }
 
-static void unreadable_free(struct unreadable *one)
+static void unreadable_free(struct unreadable *entry)
 {
-    if (one != NULL) {
-        gathered_free(one);
-        mem_free(one);
+    if (entry != NULL) {
+        gathered_free(entry);
+        mem_free(entry);
     }
 }
 
@@ -78,29 +73,32 @@ void quarantine_release(struct quarantine *quarantine)
 
 void quarantine_add(struct quarantine *quarantine, struct bytes key)
 {
+    ASSERT(key_has_slot(key));
+    ASSERT(quarantine->records.count <= UNREADABLE_MAX);
     if (quarantine->records.count == UNREADABLE_MAX || quarantine_has(quarantine, key)) {
-        return; /* The next pass finds it again. */
+        return; /* If the set is full, the next scrub finds the key again. */
     }
-    struct unreadable *one = mem_alloc(sizeof(*one) + key.size);
-    one->gathered = NULL;
-    one->size = key.size;
-    memcpy(one->key, key.data, key.size);
+    struct unreadable *entry = mem_alloc(sizeof(*entry) + key.size);
+    entry->gathered = NULL;
+    entry->size = key.size;
+    memcpy(entry->key, key.data, key.size);
     unreadable_free(
-        map_set(&quarantine->records, hash_seeded(key, quarantine->env->options.hash_seed), one));
+        map_set(&quarantine->records, hash_seeded(key, quarantine->env->options.hash_seed), entry));
 }
 
 bool quarantine_has(const struct quarantine *quarantine, struct bytes key)
 {
-    const struct unreadable *one =
+    const struct unreadable *entry =
         map_get(&quarantine->records, hash_seeded(key, quarantine->env->options.hash_seed));
 
-    return one != NULL && bytes_equal(key_of(one), key);
+    return entry != NULL && bytes_equal(key_of(entry), key);
 }
 
 void quarantine_on_saved(struct quarantine *quarantine, struct bytes key)
 {
     if (quarantine->records.count > 0 && quarantine_has(quarantine, key)) {
-        summary_on_lost(quarantine->summary, key); /* What was read of the slot did not have it. */
+        /* The slot's checksum did not include the old record. */
+        summary_on_lost(quarantine->summary, key);
         vnodes_notify_suspect(quarantine->vnodes, partition_of_key(quarantine->env, key));
         quarantine_remove(quarantine, key);
     }
@@ -111,33 +109,34 @@ void quarantine_on_saved(struct quarantine *quarantine, struct bytes key)
 void quarantine_on_replicas(struct quarantine *quarantine, uint16_t partition)
 {
     MAP_FOR (i, &quarantine->records) {
-        struct unreadable *one = quarantine->records.slots[i].value;
-        if (partition_of_key(quarantine->env, key_of(one)) == partition) {
-            gathered_free(one);
+        struct unreadable *entry = quarantine->records.slots[i].value;
+        if (partition_of_key(quarantine->env, key_of(entry)) == partition) {
+            gathered_free(entry);
         }
     }
 }
 
-static bool has_heard(const struct gathered *gathered, uint16_t member)
+static bool has_sender(const struct gathered *gathered, uint16_t member)
 {
-    for (unsigned i = 0; i < gathered->heard_count; i++) {
-        if (gathered->heard[i] == member) {
+    ASSERT(gathered->senders_count <= REPLICAS_LEAVING_MAX);
+    for (unsigned i = 0; i < gathered->senders_count; i++) {
+        if (gathered->senders[i] == member) {
             return true;
         }
     }
     return false;
 }
 
-/* Nobody is left who could know better. */
-static bool has_heard_all(const struct quarantine *quarantine, uint16_t partition,
-                          const struct gathered *gathered)
+/* Return true if every leaving member has sent its copy or has been drained. */
+static bool has_all_senders(const struct quarantine *quarantine, uint16_t partition,
+                            const struct gathered *gathered)
 {
-    const struct replica_sets *owners = &quarantine->env->replica_sets[partition];
+    const struct replica_sets *sets = &quarantine->env->replica_sets[partition];
 
-    for (unsigned i = 0; i < owners->leaving_count; i++) {
+    for (unsigned i = 0; i < sets->leaving_count; i++) {
         if (!MUTANT(repair_from_first_leaver) &&
-            !handoff_has_drained(quarantine->vnodes, partition, owners->leaving[i]) &&
-            !has_heard(gathered, owners->leaving[i])) {
+            !handoff_has_drained(quarantine->vnodes, partition, sets->leaving[i]) &&
+            !has_sender(gathered, sets->leaving[i])) {
             return false;
         }
     }
@@ -149,18 +148,19 @@ bool quarantine_gather(struct quarantine *quarantine, uint16_t leaver,
                        struct object *together)
 {
     struct env *env = quarantine->env;
-    struct unreadable *one =
+    struct unreadable *entry =
         map_get(&quarantine->records, hash_seeded(theirs->key, env->options.hash_seed));
     struct vnode blank;
     struct object before;
 
-    ASSERT(one != NULL);
-    if (one->gathered == NULL) {
-        one->gathered = mem_alloc_zero(1, sizeof(*one->gathered));
-        buf_init(&one->gathered->record, SIZE_MAX);
-        dotset_init(&one->gathered->clock);
+    ASSERT(entry != NULL);
+    ASSERT(leaver < env->options.members_count);
+    if (entry->gathered == NULL) {
+        entry->gathered = mem_alloc_zero(1, sizeof(*entry->gathered));
+        buf_init(&entry->gathered->record, SIZE_MAX);
+        dotset_init(&entry->gathered->clock);
     }
-    struct gathered *gathered = one->gathered;
+    struct gathered *gathered = entry->gathered;
     struct bytes record = arena_copy_bytes(&env->step, buf_bytes(&gathered->record));
     object_init(&before);
     if (record.size > 0) {
@@ -179,10 +179,10 @@ bool quarantine_gather(struct quarantine *quarantine, uint16_t leaver,
     if (!object_is_empty(together)) {
         object_encode(together, theirs->key, &gathered->record);
     }
-    if (!has_heard(gathered, leaver) && gathered->heard_count < REPLICAS_LEAVING_MAX) {
-        gathered->heard[gathered->heard_count++] = leaver;
+    if (!has_sender(gathered, leaver) && gathered->senders_count < REPLICAS_LEAVING_MAX) {
+        gathered->senders[gathered->senders_count++] = leaver;
     }
-    return has_heard_all(quarantine, partition_of_key(env, theirs->key), gathered);
+    return has_all_senders(quarantine, partition_of_key(env, theirs->key), gathered);
 }
 
 void quarantine_remove(struct quarantine *quarantine, struct bytes key)
@@ -203,5 +203,6 @@ struct bytes *quarantine_keys(struct quarantine *quarantine, uint16_t partition,
             keys[(*count)++] = key;
         }
     }
+    ASSERT(*count <= quarantine->records.count);
     return keys;
 }

@@ -1,4 +1,9 @@
-/* quorum/vnode/quarantine.h - the set of records that cannot be read. */
+/* quorum/vnode/quarantine.h - the set of records that cannot be read.
+ *
+ * Discarding such a record makes the key absent, and a dot set that covers the record's versions
+ * would then tell other replicas that they were deleted. Records are therefore discarded in the
+ * same batch that resets the vnode's dot set, and a partition transfer restores them. The set is
+ * bounded and is not stored. */
 #pragma once
 
 #include "base/bytes.h"
@@ -20,18 +25,23 @@ struct quarantine {
     struct map records; /* By the hash of the key. */
 };
 
+/* Initialize an empty set. */
 void quarantine_init(struct quarantine *quarantine, struct summary *summary);
+/* Free all entries. */
 void quarantine_release(struct quarantine *quarantine);
-/* A pass over the disk could not read this record. What fails once may be fine the next time. */
+/* Add a copy of `key`, whose record a scan could not read. A full set ignores the key. */
 void quarantine_add(struct quarantine *quarantine, struct bytes key);
+/* Return true if `key` is in the set. */
 bool quarantine_has(const struct quarantine *quarantine, struct bytes key);
-/* The record is written anew, and can be read from now on. */
+/* Release `key` from the set, if it is there, because its record has been rewritten. */
 void quarantine_on_saved(struct quarantine *quarantine, struct bytes key);
-/* At its only owner: join what one who leaves holds of it with what the others have told. Return
- * true when all have: then `together` is the best there is, and empty where nobody has it. */
+/* At the only replica of a quarantined key, merge the copy of the leaving member `leaver`
+ * (`theirs`, with dot set `clock`) with the copies received so far. `together` gets the result, in
+ * the step's arena. Return true once all leaving members have contributed. */
 bool quarantine_gather(struct quarantine *quarantine, uint16_t leaver,
                        const struct message_key *theirs, const struct dotset *clock,
                        struct object *together);
+/* Discard the copies gathered for a partition, because its replicas have changed. */
 void quarantine_on_replicas(struct quarantine *quarantine, uint16_t partition);
 /* Take `key` out of the set. A key from quarantine_keys is invalid afterwards. */
 void quarantine_remove(struct quarantine *quarantine, struct bytes key);

@@ -1,99 +1,90 @@
-/* quorum/vnode/range_tombstone.c - FLUSHDB and FLUSHALL: a delete of all keys of a partition as one
- * version.
- *
- * model/range_tombstone_model.py is the specification. A *clear* is a version of a key of its own,
- * one per partition and database (or for all of them): asked for, replicated, logged and forgotten
- * like any other. Its payload names the dots that a read quorum knew. While it is held here, every
- * key of its database is looked at through it (range_tombstone_apply): versions with these dots are
- * gone, and a tombstone with the clear's own dot and tag stands in the key, *implied*, so that an
- * older write that no quorum knew stays outranked as it is by a DEL. So it counts at once, also for
- * keys that only an owner holds that is down. The sweep stores the keys anew as they are seen;
- * after that, and when a tombstone could go, the clear goes.
- *
- * An implied tombstone is stored only where the clear itself is not yet: brought by read repair. It
- * has a flag, since its dot stands for more than the key: no clock ever takes it from there. */
+/* quorum/vnode/range_tombstone.c - FLUSHDB and FLUSHALL: one version that deletes all keys of a
+ * database in a partition. */
 #include "quorum/vnode/range_tombstone.h"
 
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
+#include "quorum/vnode/commit.h"
 #include "quorum/vnode/vnodes.h"
 
-/* ---- Looking through clears ---- */
+/* -- Applying range tombstones. */
 
-static bool applies(const struct range_tombstone *clear, struct bytes key)
+static bool applies(const struct range_tombstone *range, struct bytes key)
 {
-    return clear->database == KEY_DATABASE_ALL || clear->database == key_database(key);
+    return range->database == KEY_DATABASE_ALL || range->database == key_database(key);
 }
 
-/* False, in a moment, where nothing is being cleared. */
-static bool is_concerned(const struct vnodes *vnodes, struct bytes key)
+/* Return false if no range tombstone can apply to `key`. This is the fast path. */
+static bool may_apply(const struct vnodes *vnodes, struct bytes key)
 {
     return vnodes->range_tombstones_count > 0 && !key_is_range_tombstone(key) &&
            vnodes->partitions[partition_of_key(vnodes->env, key)].range_tombstones_held > 0;
 }
 
-static void see_one(const struct vnode *partition, const struct range_tombstone *clear,
-                    struct object *object, struct arena *arena)
+static void apply_one(const struct vnode *vnode, const struct range_tombstone *range,
+                      struct object *object, struct arena *arena)
 {
     const struct dotset none = {0};
     const struct version tombstone = {
-        .dot = clear->dot,
-        .timestamp = clear->timestamp,
+        .dot = range->dot,
+        .timestamp = range->timestamp,
         .kind = VERSION_TOMBSTONE,
         .flags = VERSION_IMPLIED,
     };
 
+    ASSERT(range->dot.counter > 0);
     for (uint32_t i = object->versions_count; i > 0; i--) {
         struct dot dot = object->versions[i - 1].dot;
-        if (dotset_has(&clear->gone, dot)) {
+        if (dotset_has(&range->gone, dot)) {
             object_drop(object, dot, arena);
         }
     }
-    object_prune_residual(object, &partition->clock);
+    object_prune_residual(object, &vnode->clock);
     (void)object_insert(object, &none, &tombstone, arena);
 }
 
 void range_tombstone_apply(struct vnodes *vnodes, struct bytes key, struct object *object,
                            bool implied)
 {
-    if (!is_concerned(vnodes, key)) {
+    if (!may_apply(vnodes, key)) {
         return;
     }
-    const struct vnode *partition = &vnodes->partitions[partition_of_key(vnodes->env, key)];
-    for (uint32_t i = 0; i < partition->range_tombstones_held; i++) {
-        if (applies(&partition->range_tombstones[i], key)) {
-            see_one(partition, &partition->range_tombstones[i], object, &vnodes->env->step);
+    const struct vnode *vnode = &vnodes->partitions[partition_of_key(vnodes->env, key)];
+    ASSERT(vnode->range_tombstones_held <= vnodes->range_tombstones_count);
+    for (uint32_t i = 0; i < vnode->range_tombstones_held; i++) {
+        if (applies(&vnode->range_tombstones[i], key)) {
+            apply_one(vnode, &vnode->range_tombstones[i], object, &vnodes->env->step);
         }
     }
-    for (uint32_t i = 0; i < partition->range_tombstones_held && !implied; i++) {
-        if (applies(&partition->range_tombstones[i], key)) {
-            object_remove(object, partition->range_tombstones[i].dot);
+    for (uint32_t i = 0; i < vnode->range_tombstones_held && !implied; i++) {
+        if (applies(&vnode->range_tombstones[i], key)) {
+            object_remove(object, vnode->range_tombstones[i].dot);
         }
     }
-    object_prune_residual(object, &partition->clock);
+    object_prune_residual(object, &vnode->clock);
 }
 
 const struct dotset *range_tombstone_dots(const struct vnodes *vnodes, struct bytes key,
-                                          struct dotset *room)
+                                          struct dotset *scratch)
 {
-    const struct vnode *partition = &vnodes->partitions[partition_of_key(vnodes->env, key)];
+    const struct vnode *vnode = &vnodes->partitions[partition_of_key(vnodes->env, key)];
 
-    dotset_init(room);
-    if (!is_concerned(vnodes, key)) {
-        return &partition->clock;
+    dotset_init(scratch);
+    if (!may_apply(vnodes, key)) {
+        return &vnode->clock;
     }
-    dotset_copy(room, &partition->clock);
-    for (uint32_t i = 0; i < partition->range_tombstones_held; i++) {
-        if (applies(&partition->range_tombstones[i], key)) {
-            dotset_join(room, &partition->range_tombstones[i].gone);
+    dotset_copy(scratch, &vnode->clock);
+    for (uint32_t i = 0; i < vnode->range_tombstones_held; i++) {
+        if (applies(&vnode->range_tombstones[i], key)) {
+            dotset_join(scratch, &vnode->range_tombstones[i].gone);
         }
     }
-    return room;
+    return scratch;
 }
 
 uint64_t range_tombstone_sequence(const struct vnodes *vnodes, struct bytes key)
 {
-    return is_concerned(vnodes, key)
+    return may_apply(vnodes, key)
                ? vnodes->partitions[partition_of_key(vnodes->env, key)].range_tombstones_sequence
                : 0;
 }
@@ -104,23 +95,22 @@ bool range_tombstone_changed(const struct vnodes *vnodes, struct bytes key, uint
            sequence;
 }
 
-bool range_tombstone_covers(const struct vnodes *vnodes, struct bytes key, uint64_t *came)
+bool range_tombstone_covers(const struct vnodes *vnodes, struct bytes key, uint64_t *arrived)
 {
-    const struct vnode *partition = &vnodes->partitions[partition_of_key(vnodes->env, key)];
-    bool concerns = false;
+    const struct vnode *vnode = &vnodes->partitions[partition_of_key(vnodes->env, key)];
+    bool covered = false;
 
-    *came = 0;
-    for (uint32_t i = 0; i < partition->range_tombstones_held && !key_is_range_tombstone(key);
-         i++) {
-        if (applies(&partition->range_tombstones[i], key)) {
-            concerns = true;
-            *came = MAX(*came, partition->range_tombstones[i].sequence);
+    *arrived = 0;
+    for (uint32_t i = 0; i < vnode->range_tombstones_held && !key_is_range_tombstone(key); i++) {
+        if (applies(&vnode->range_tombstones[i], key)) {
+            covered = true;
+            *arrived = MAX(*arrived, vnode->range_tombstones[i].sequence);
         }
     }
-    return concerns;
+    return covered;
 }
 
-/* ---- Which there are ---- */
+/* -- The range tombstones of a vnode. */
 
 struct bytes range_tombstone_encode(const struct dotset *gone, struct arena *arena)
 {
@@ -152,23 +142,26 @@ bool range_tombstone_decode(const struct version *version, uint8_t database,
     *out = (struct range_tombstone){
         .dot = version->dot, .timestamp = version->timestamp, .database = database};
     dotset_init(&out->gone);
-    bool good = version->kind == VERSION_RANGE_TOMBSTONE &&
-                dotset_decode(&out->gone, &in, UINT32_MAX) == OK && reader_done(&in);
-    if (!good) {
+    bool valid = version->kind == VERSION_RANGE_TOMBSTONE &&
+                 dotset_decode(&out->gone, &in, UINT32_MAX) == OK && reader_done(&in);
+    if (!valid) {
         dotset_release(&out->gone);
     }
-    return good;
+    return valid;
 }
 
 bool range_tombstones_replace(struct vnodes *vnodes, struct bytes key, const struct object *object,
                               uint64_t sequence)
 {
-    struct vnode *partition = &vnodes->partitions[partition_of_key(vnodes->env, key)];
-    struct range_tombstone *old = partition->range_tombstones;
-    uint32_t old_count = partition->range_tombstones_held;
+    struct vnode *vnode = &vnodes->partitions[partition_of_key(vnodes->env, key)];
+    struct range_tombstone *old = vnode->range_tombstones;
+    uint32_t old_count = vnode->range_tombstones_held;
     uint32_t count = 0;
     bool fresh = false;
 
+    ASSERT(key_is_range_tombstone(key));
+    ASSERT(old_count <= vnodes->range_tombstones_count);
+    ASSERT(sequence <= vnodes->commit->sequence);
     struct range_tombstone *range_tombstones =
         mem_alloc((old_count + object->versions_count + 1) * sizeof(*range_tombstones));
     for (uint32_t i = 0; i < object->versions_count; i++) {
@@ -190,8 +183,8 @@ bool range_tombstones_replace(struct vnodes *vnodes, struct bytes key, const str
     mem_free(old);
     vnodes->range_tombstones_count += count;
     vnodes->range_tombstones_count -= old_count;
-    partition->range_tombstones = range_tombstones;
-    partition->range_tombstones_sequence = MAX(partition->range_tombstones_sequence, sequence);
-    partition->range_tombstones_held = count;
+    vnode->range_tombstones = range_tombstones;
+    vnode->range_tombstones_sequence = MAX(vnode->range_tombstones_sequence, sequence);
+    vnode->range_tombstones_held = count;
     return fresh;
 }

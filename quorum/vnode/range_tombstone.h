@@ -1,8 +1,18 @@
-/* quorum/vnode/range_tombstone.h - FLUSHDB and FLUSHALL: one write for each partition, which hides
- * all its keys at once (vnode/range_tombstone.c).
+/* quorum/vnode/range_tombstone.h - FLUSHDB and FLUSHALL: one version that deletes all keys of a
+ * database in a partition.
  *
- * Whoever decodes a record looks at it with range_tombstone_apply before believing it;
- * quorum/vnode/store.c does so for what comes from the cache. */
+ * model/range_tombstone_model.py is the specification. A range tombstone is a version of a special
+ * key, and is read, replicated, logged and collected like any other. Its payload is the dot set
+ * that a read quorum had applied.
+ *
+ * While a vnode holds a range tombstone, every record of the database must pass through
+ * range_tombstone_apply before use; store.c does this for cached records. Versions with the listed
+ * dots are removed, and an implied tombstone with the range tombstone's dot and rank is added. Like
+ * a DEL, the implied tombstone outranks older writes that the quorum had not seen. The sweep
+ * rewrites the affected records, and the range tombstone can be collected afterwards.
+ *
+ * An implied tombstone is stored only if read repair brings it before the range tombstone arrives.
+ * Its flag keeps its dot out of the dot set, because that dot stands for more than one key. */
 #pragma once
 
 #include "base/bytes.h"
@@ -24,19 +34,20 @@ bool range_tombstone_decode(const struct version *version, uint8_t database,
  * `sequence` (0: before the start). Return true if one of them is new. */
 bool range_tombstones_replace(struct vnodes *vnodes, struct bytes key, const struct object *object,
                               uint64_t sequence);
-/* Change an object to what the clears that are held here leave of it. `implied`: with the
- * tombstones that they stand for; without, as it is to be stored. */
+/* Apply the vnode's range tombstones to `object`. With `implied`, add their implied tombstones;
+ * without, produce the form that is stored. */
 void range_tombstone_apply(struct vnodes *vnodes, struct bytes key, struct object *object,
                            bool implied);
-/* The clock that says what is known to be gone of a key: the partition's, with the dots of clears.
- * `room` is initialised in any case; the caller releases it. */
+/* Return the vnode's dot set plus the dots that range tombstones delete for `key`. The result may
+ * point to `scratch`, which is always initialized and which the caller releases. */
 const struct dotset *range_tombstone_dots(const struct vnodes *vnodes, struct bytes key,
-                                          struct dotset *room);
-/* What must be durable before a key may be shown as clears leave it. */
+                                          struct dotset *scratch);
+/* Return the batch that must be durable before the effect of range tombstones on `key` is
+ * revealed. */
 uint64_t range_tombstone_sequence(const struct vnodes *vnodes, struct bytes key);
-/* Since that batch a clear of the key's partition has come or gone. What a scan that began with it
- * shows may have been deleted by one that is not there any more. */
+/* Return true if the range tombstones of the key's partition changed in batch `sequence` or later.
+ * A scan that began then may return keys that a since collected range tombstone had deleted. */
 bool range_tombstone_changed(const struct vnodes *vnodes, struct bytes key, uint64_t sequence);
-/* A clear deletes the key. `came`: the batch in which the last one came, 0: none since the start.
- */
-bool range_tombstone_covers(const struct vnodes *vnodes, struct bytes key, uint64_t *came);
+/* Return true if a range tombstone applies to `key`. Set `arrived` to the batch of the newest one,
+ * or to 0 if all are from before the start. */
+bool range_tombstone_covers(const struct vnodes *vnodes, struct bytes key, uint64_t *arrived);

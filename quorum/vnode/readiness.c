@@ -37,11 +37,12 @@ void readiness_release(struct readiness *readiness)
 void readiness_reset(struct readiness *readiness, uint16_t partition, bool wait)
 {
     struct env *env = readiness->env;
-    const struct replica_list *holders = &env->replicas[partition];
+    const struct replica_list *list = &env->replicas[partition];
     uint64_t wait_ms = wait ? env->options.clock_exchange_ms + REPORT_MARGIN_MS : 0;
 
+    ASSERT(partition < env->options.partitions_count);
     readiness->by_partition[partition] = (struct vnode_readiness){
-        .behind = holders->self >= 0 && holders->count > 1,
+        .behind = list->self >= 0 && list->count > 1,
         .not_before_ns = env->now.ns + wait_ms * 1000000,
     };
 }
@@ -51,18 +52,20 @@ void readiness_update(struct readiness *readiness, uint16_t index)
     struct env *env = readiness->env;
     const struct vnode *partition = &readiness->vnodes->partitions[index];
     struct vnode_readiness *state = &readiness->by_partition[index];
-    const struct replica_list *holders = &env->replicas[index];
+    const struct replica_list *list = &env->replicas[index];
     bool covers_all = true;
 
+    ASSERT(index < env->options.partitions_count);
+    ASSERT(list->count <= VNODE_REPLICAS_MAX);
     if (!state->behind || env->now.ns < state->not_before_ns) {
         return;
     }
-    if (holders->self < 0 || replica_is_joining(env, index, (unsigned)holders->self)) {
+    if (list->self < 0 || replica_is_joining(env, index, (unsigned)list->self)) {
         state->behind = false; /* The old replicas serve until the handoff has finished. */
         return;
     }
-    for (unsigned i = 0; i < holders->count; i++) {
-        if ((int)i == holders->self || !replica_is_ready(readiness->vnodes, index, i)) {
+    for (unsigned i = 0; i < list->count; i++) {
+        if ((int)i == list->self || !replica_is_ready(readiness->vnodes, index, i)) {
             continue;
         }
         if (partition->report_valid[i] &&
@@ -78,15 +81,16 @@ void readiness_on_live(struct readiness *readiness, uint16_t member)
 {
     struct env *env = readiness->env;
 
+    ASSERT(member < env->options.members_count);
     for (uint32_t p = 0; p < env->options.partitions_count; p++) {
-        const struct replica_list *holders = &env->replicas[p];
+        const struct replica_list *list = &env->replicas[p];
         int returned = replica_index(env, (uint16_t)p, member);
         unsigned live_before = 0;
-        for (int i = 0; i < holders->count; i++) {
+        for (int i = 0; i < list->count; i++) {
             live_before +=
-                i == holders->self || (i != returned && member_is_live(env, holders->members[i]));
+                i == list->self || (i != returned && member_is_live(env, list->members[i]));
         }
-        if (returned >= 0 && 2 * live_before <= holders->count) {
+        if (returned >= 0 && 2 * live_before <= list->count) {
             readiness_reset(readiness, (uint16_t)p,
                             readiness->vnodes->partitions[p].report_valid[returned]);
         }

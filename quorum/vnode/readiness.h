@@ -31,9 +31,9 @@ struct readiness {
 
 /* Initialize all vnodes as caught up. */
 void readiness_init(struct readiness *readiness, struct vnodes *vnodes);
+/* Free the state of all vnodes. */
 void readiness_release(struct readiness *readiness);
-/* True if this node is a replica of the partition and has not caught up: see
- * quorum/vnode/readiness.h. */
+/* Return true if this node is a replica of the partition and has not caught up. */
 bool readiness_is_behind(struct readiness *readiness, uint16_t partition);
 /* Mark the vnode as behind, unless this node is no replica of the partition or the only one. With
  * `wait`, the comparison starts after the next exchange of clocks in both directions. */

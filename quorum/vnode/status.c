@@ -13,18 +13,18 @@ enum sync_reason vnode_sync_reason(const struct vnodes *vnodes, uint16_t partiti
     return sync != NULL ? sync->reason : SYNC_NONE;
 }
 
-bool replica_is_ready(const struct vnodes *vnodes, uint16_t partition, unsigned owner)
+bool replica_is_ready(const struct vnodes *vnodes, uint16_t partition, unsigned replica)
 {
     const struct env *env = vnodes->env;
     unsigned count;
-    uint16_t member = replicas_of(env, partition, &count)[owner];
+    uint16_t member = replicas_of(env, partition, &count)[replica];
 
-    ASSERT(owner < count);
+    ASSERT(replica < count);
     if (member == env->options.self) {
         return !vnode_is_syncing(vnodes, partition);
     }
     return member_is_live(env, member) &&
-           (vnodes->partitions[partition].peers_syncing >> owner & 1) == 0;
+           (vnodes->partitions[partition].peers_syncing >> replica & 1) == 0;
 }
 
 bool vnode_is_untrusted(const struct vnodes *vnodes, uint16_t partition)
@@ -51,22 +51,25 @@ bool vnodes_lost_data(const struct vnodes *vnodes)
 
 bool vnode_has_quorum(const struct vnodes *vnodes, uint16_t partition)
 {
-    const struct replica_sets *owners = &vnodes->env->replica_sets[partition];
-    const struct replica_list *holders = &vnodes->env->replicas[partition];
+    const struct replica_sets *sets = &vnodes->env->replica_sets[partition];
+    const struct replica_list *list = &vnodes->env->replicas[partition];
     unsigned live = 0, live_old = 0;
 
-    for (unsigned i = 0; i < holders->count; i++) {
+    ASSERT(sets->new.count > 0);
+    for (unsigned i = 0; i < list->count; i++) {
         bool ready = replica_is_ready(vnodes, partition, i);
-        live += ready && (holders->new >> i & 1) != 0;
-        live_old += ready && (holders->old >> i & 1) != 0;
+        live += ready && (list->new >> i & 1) != 0;
+        live_old += ready && (list->old >> i & 1) != 0;
     }
-    return live >= MAX(owners->new.r, owners->new.w) &&
-           live_old >= MAX(owners->old.r, owners->old.w);
+    return live >= MAX(sets->new.r, sets->new.w) && live_old >= MAX(sets->old.r, sets->old.w);
 }
 
 void vnode_set_sync(struct vnodes *vnodes, uint16_t partition, const struct sync_progress *sync)
 {
+    ASSERT(sync == NULL || sync->reason != SYNC_NONE);
+    ASSERT(vnodes->lost_data_count > 0 || vnode_sync_reason(vnodes, partition) != SYNC_DATA_LOSS);
     vnodes->lost_data_count -= vnode_sync_reason(vnodes, partition) == SYNC_DATA_LOSS;
     vnodes->partitions[partition].sync = sync;
     vnodes->lost_data_count += vnode_sync_reason(vnodes, partition) == SYNC_DATA_LOSS;
+    ASSERT(vnodes->lost_data_count <= vnodes->env->options.partitions_count);
 }

@@ -11,20 +11,22 @@
 bool vnodes_lost_data(const struct vnodes *vnodes);
 /* Return why the vnode is catching up, or SYNC_NONE. */
 enum sync_reason vnode_sync_reason(const struct vnodes *vnodes, uint16_t partition);
-/* True when enough owners of the partition are live for default reads and writes. */
+/* Return true if enough replicas are ready for reads and writes with the default R and W. */
 bool vnode_has_quorum(const struct vnodes *vnodes, uint16_t partition);
-/* Owner `owner` of the partition counts: it is live, and not SYNCING as far as we know. */
-bool replica_is_ready(const struct vnodes *vnodes, uint16_t partition, unsigned owner);
-/* What this vnode holds is not to be believed: it joins others and answers nobody. */
+/* Return true if the replica with this index is live and not known to be catching up. */
+bool replica_is_ready(const struct vnodes *vnodes, uint16_t partition, unsigned replica);
+/* Return true if the vnode is being rebuilt or deleted, so that its data must not be sent to
+ * others. */
 bool vnode_is_untrusted(const struct vnodes *vnodes, uint16_t partition);
-/* A delta's or repair's dot is part of what full sync has judged here already. */
+/* Return true if the running partition transfer has already merged `key` from replicas that had
+ * applied `dot`. A late write or repair with that dot must be ignored. */
 bool vnode_transfer_covers(const struct vnodes *vnodes, uint16_t partition, struct bytes key,
                            struct dot dot);
 /* Publish the progress of the transfer into a vnode; NULL means that it has ended. `sync` must stay
  * valid, with the same reason, until it is replaced. */
 void vnode_set_sync(struct vnodes *vnodes, uint16_t partition, const struct sync_progress *sync);
 
-/* This vnode is SYNCING, and counts in no quorum. */
+/* Return true if the vnode is catching up and counts toward no quorum. */
 static inline bool vnode_is_syncing(const struct vnodes *vnodes, uint16_t partition)
 {
     const struct sync_progress *sync = vnodes->partitions[partition].sync;

@@ -1,4 +1,4 @@
-/* quorum/vnode/store.c - keys to objects: cache, disk reads, and the writes of the open batch. */
+/* quorum/vnode/store.c - loads and saves the object of a key, through the cache. */
 #include "quorum/vnode/store.h"
 
 #include "base/hash.h"
@@ -20,18 +20,19 @@
 
 #include <string.h>
 
-/* Others' reads must not wait for long behind those that are only needed in a moment. */
+/* Limits on the disk reads in flight up to which prefetches start, so that requests do not queue
+ * behind them. */
 enum {
-    LOADS_AHEAD_MAX = 64,
-    LOADS_AHEAD_BUSY = 8, /* While clients' requests are in flight, */
-    BUSY = 64,            /* so many of them. */
+    PREFETCH_MAX = 64,
+    PREFETCH_BUSY_MAX = 8, /* The limit while the node is busy. */
+    BUSY_REQUESTS = 64,    /* The node is busy with this many requests in flight. */
 };
 
-/* One disk read of one key, and all who wait for it. */
+/* One disk read in flight, with its waiters. */
 struct load {
     uint64_t id;
     uint64_t key_hash;
-    struct load *hash_next; /* Same hash, other key. */
+    struct load *hash_next; /* The next load with the same hash. */
     struct load_waiter *first, **last;
     size_t key_size;
     uint8_t key[];
@@ -90,7 +91,7 @@ bool store_is_loading(struct store *store, struct bytes key)
     return load_find(store, key, hash_seeded(key, store->env->options.hash_seed)) != NULL;
 }
 
-/* NULL: nobody waits. */
+/* Append a copy of `template`, unless it is NULL. */
 static void load_add_waiter(struct load *load, const struct load_waiter *template)
 {
     if (template == NULL) {
@@ -101,7 +102,7 @@ static void load_add_waiter(struct load *load, const struct load_waiter *templat
     *waiter = *template;
     waiter->next = NULL;
     if (waiter->message != NULL) {
-        /* The message is borrowed from a frame that will be gone when the disk answers. */
+        /* The message is borrowed from a frame that does not outlive this step. */
         arena_init(&waiter->arena, 1024);
         waiter->message = message_copy(waiter->message, &waiter->arena);
     }
@@ -109,6 +110,7 @@ static void load_add_waiter(struct load *load, const struct load_waiter *templat
         mem_free(waiter);
         return;
     }
+    ASSERT(*load->last == NULL);
     *load->last = waiter;
     load->last = &waiter->next;
 }
@@ -142,6 +144,8 @@ static void load_unlink(struct store *store, struct load *load)
 {
     struct load *head = map_remove(&store->loads_by_key, load->key_hash);
 
+    ASSERT(head != NULL);
+    ASSERT(store->loads_count > 0);
     if (head == load) {
         head = load->hash_next;
     } else {
@@ -156,12 +160,14 @@ static void load_unlink(struct store *store, struct load *load)
     }
     (void)map_remove(&store->loads_by_id, load->id);
     store->loads_count--;
+    ASSERT(store->loads_count == store->loads_by_id.count);
 }
 
-/* Decode what the cache holds; the record was checked when it entered the cache. */
+/* Decode a cached record, which was validated when it entered the cache. */
 static void decode_entry(struct store *store, const struct cache_entry *entry, struct bytes key,
                          struct object *object)
 {
+    ASSERT(entry->key_size == key.size);
     object_init(object);
     if (entry->record_size > 0) {
         enum err err = object_decode(cache_record(entry), key, &store->env->step, object);
@@ -179,6 +185,7 @@ bool store_peek(struct store *store, struct bytes key, struct object *object, ui
     decode_entry(store, entry, key, object);
     range_tombstone_apply(store->vnodes, key, object, true);
     *sequence = MAX(entry->sequence, range_tombstone_sequence(store->vnodes, key));
+    ASSERT(*sequence <= store->commit->sequence);
     return true;
 }
 
@@ -198,14 +205,15 @@ bool store_is_stale(struct store *store, struct bytes key)
         return false;
     }
     decode_entry(store, entry, key, &stored);
-    struct object seen = object_clone(&stored, &store->env->step);
-    range_tombstone_apply(store->vnodes, key, &seen, false);
-    return !object_same(&stored, &seen);
+    struct object visible = object_clone(&stored, &store->env->step);
+    range_tombstone_apply(store->vnodes, key, &visible, false);
+    return !object_same(&stored, &visible);
 }
 
 enum load_result store_load(struct store *store, struct bytes key, struct load_waiter waiter,
                             struct object *object, uint64_t *sequence)
 {
+    ASSERT(waiter.on_load != NULL);
     if (store_peek(store, key, object, sequence)) {
         return LOAD_READY;
     }
@@ -213,28 +221,29 @@ enum load_result store_load(struct store *store, struct bytes key, struct load_w
     return LOAD_WAITING;
 }
 
-/* It will be needed in a moment: read it, unless many reads are under way or it is in the cache. */
-static void store_ahead(struct store *store, struct bytes key)
+/* Start reading `key` unless it is cached or too many reads are in flight. */
+static void prefetch_key(struct store *store, struct bytes key)
 {
-    size_t most = store->env->requests_in_flight >= BUSY ? LOADS_AHEAD_BUSY : LOADS_AHEAD_MAX;
-    /* Full of what is not synced yet: it would be gone again before it is needed. */
+    size_t limit =
+        store->env->requests_in_flight >= BUSY_REQUESTS ? PREFETCH_BUSY_MAX : PREFETCH_MAX;
+    /* A cache full of non-durable entries would evict the record before its use. */
     bool full = store->cache.bytes > store->cache.bytes_max;
 
-    if (store->loads_count < most && !full && cache_find(&store->cache, key) == NULL) {
+    if (store->loads_count < limit && !full && cache_find(&store->cache, key) == NULL) {
         load_start(store, key, NULL);
     }
 }
 
-/* Where something is being cleared, counts follow what is stored, and implied tombstones are not.
- */
-static void change_seen(struct store *store, struct bytes key, struct object *object,
-                        const struct object *before)
+/* Update the summary while range tombstones exist. The summary describes the stored form of a
+ * record, which has no implied tombstones. */
+static void count_change_under_range_tombstone(struct store *store, struct bytes key,
+                                               struct object *object, const struct object *before)
 {
     struct object stored = store_stored_object(store, key, before);
-    struct object seen = object_clone(&stored, &store->env->step);
+    struct object visible = object_clone(&stored, &store->env->step);
 
-    range_tombstone_apply(store->vnodes, key, &seen, false);
-    summary_unhide(store->summary, key, &stored, &seen);
+    range_tombstone_apply(store->vnodes, key, &visible, false);
+    summary_unhide(store->summary, key, &stored, &visible);
     range_tombstone_apply(store->vnodes, key, object, false);
     summary_on_change(store->summary, key, &stored, object);
 }
@@ -244,8 +253,10 @@ void store_save(struct store *store, struct bytes key, struct object *object,
 {
     struct bytes record = {NULL, 0};
 
+    ASSERT(key_has_slot(key));
+    ASSERT(object != before || object_is_empty(object));
     if (store->vnodes->range_tombstones_count > 0 && !key_is_range_tombstone(key)) {
-        change_seen(store, key, object, before);
+        count_change_under_range_tombstone(store, key, object, before);
     } else {
         summary_on_change(store->summary, key, before, object);
     }
@@ -259,7 +270,7 @@ void store_save(struct store *store, struct bytes key, struct object *object,
         object_encode(object, key, &store->scratch);
         record = buf_bytes(&store->scratch);
     }
-    if (key_is_range_tombstone(key)) { /* Its payloads may lie in the entry that goes now. */
+    if (key_is_range_tombstone(key)) { /* Before cache_put, which may free the payloads. */
         store_save_range_tombstone(store, key, object, record);
     }
     (void)cache_put(&store->cache, key, record, store->commit->sequence, store->commit->durable);
@@ -309,7 +320,7 @@ void store_on_read(struct store *store, uint64_t id, enum err err, struct bytes 
 void store_prefetch_keys(struct store *store, const struct message_key *keys, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
-        store_ahead(store, keys[i].key);
+        prefetch_key(store, keys[i].key);
     }
 }
 
@@ -318,6 +329,7 @@ enum load_result store_load_first(struct store *store, const struct message_key 
 {
     uint64_t sequence;
 
+    ASSERT(count > 0);
     if (store_peek(store, keys->key, object, &sequence)) {
         return LOAD_READY;
     }

@@ -1,8 +1,9 @@
-/* quorum/vnode/store.h - keys to objects: what is in the cache, what has to be read first, and who
- * waits for it; what is written.
+/* quorum/vnode/store.h - loads and saves the object of a key, through the cache.
  *
- * An object is only read or changed while its record is in the cache. So whoever needs one
- * registers a waiter when it is not, and begins again when it is. */
+ * An object is read or changed only while its record is in the cache. After a miss, the caller's
+ * waiter runs once the record has been read, and the caller starts again. Concurrent loads of one
+ * key share one disk read. Loaded objects live in the step's arena, and their payloads point into
+ * the cache, so they are valid until the next save or disk read. */
 #pragma once
 
 #include "base/arena.h"
@@ -61,31 +62,36 @@ struct store {
 
 /* Free all memory. Waiters are dropped without a callback. */
 void store_release(struct store *store);
+/* Initialize the store with an empty cache, on the modules that `health` uses. */
 void store_init(struct store *store, struct health *health);
 /* Handle the result of disk read `id`: cache the record and call its waiters in order. An unknown
  * id is ignored. */
 void store_on_read(struct store *store, uint64_t id, enum err err, struct bytes record);
-/* A record was read from the disk: whatever is written from now on ranks above it. The bound of the
- * hybrid clock says that as well, but a power failure can take it and leave later commits. */
+/* Advance the hybrid clock past the versions of an object that was read from the disk. The stored
+ * bound on the clock is not enough, because a power failure can lose it and keep later batches. */
 void store_observe_timestamps(struct store *store, const struct object *object);
-/* Decode the object of `key` when its record is in the cache; else register the waiter and read it.
- * `sequence` receives the sequence that must be durable before the object may be revealed. */
+/* Decode the object of `key`, with range tombstones applied, if its record is cached. Otherwise
+ * start a disk read and register `waiter`. With LOAD_READY, `sequence` is the batch that must be
+ * durable before the object is revealed. */
 enum load_result store_load(struct store *store, struct bytes key, struct load_waiter waiter,
                             struct object *object, uint64_t *sequence);
-/* Have those read that are not in memory. */
+/* Start reading the keys that are not cached, as far as the limits on disk reads allow. */
 void store_prefetch_keys(struct store *store, const struct message_key *keys, uint32_t count);
-/* As store_load, of the first key. It is read last, so that the others are there when it is. */
+/* Load the first of `count` keys like store_load. On a miss, prefetch the other keys first, so that
+ * they are probably cached when the waiter runs. */
 enum load_result store_load_first(struct store *store, const struct message_key *keys,
                                   uint32_t count, struct load_waiter waiter, struct object *object);
-/* Only if it is in the cache. */
+/* Load a cached record like store_load. Return false on a miss, without reading the disk. */
 bool store_peek(struct store *store, struct bytes key, struct object *object, uint64_t *sequence);
-/* What is stored of it is not what is seen of it: something has been cleared since. */
+/* Return true if a range tombstone has changed the cached record, so that it should be
+ * rewritten. */
 bool store_is_stale(struct store *store, struct bytes key);
-/* A read of it is on its way: whoever changes the key must wait for it, or it brings back the old.
- */
+/* Return true if a disk read of `key` is in flight. The key must not be changed until then, because
+ * the read would restore the old record. */
 bool store_is_loading(struct store *store, struct bytes key);
-/* Put the changed object into cache and open batch; an empty one is deleted. Its sequence is that
- * of the open batch. */
+/* Write `object` to the cache and the open batch; an empty object deletes the record. `before` is
+ * the object as it was loaded. The call updates checksums and counts, notifies observers, and may
+ * remove implied tombstones from `object`. */
 void store_save(struct store *store, struct bytes key, struct object *object,
                 const struct object *before);
 /* Return the object of `key` as it is stored, without range tombstones applied, or `fallback` if

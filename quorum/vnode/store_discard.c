@@ -1,5 +1,5 @@
-/* quorum/vnode/store_discard.c - gives up quarantined records, so that they can be written again.
- */
+/* quorum/vnode/store_discard.c - discards quarantined records, so that their keys can be written
+ * again. */
 #include "quorum/vnode/store_discard.h"
 
 #include "quorum/env/env.h"
@@ -23,13 +23,14 @@ bool store_is_unrecoverable(struct store *store, struct bytes key)
            !placement_has_other_copy(store->env, partition_of_key(store->env, key));
 }
 
-/* What the cache still holds of it is as good as ever: it is written anew. */
-static void give_up(struct store *store, struct bytes key)
+/* Rewrite the record from the cache, whose copy is still valid, or else delete it. */
+static void rewrite_or_delete(struct store *store, struct bytes key)
 {
     struct env *env = store->env;
     struct cache_entry *entry = cache_find(&store->cache, key);
     struct bytes record = {NULL, 0};
 
+    ASSERT(key_has_slot(key));
     if (entry != NULL) {
         record = arena_copy_bytes(&env->step, cache_record(entry));
         struct object cached;
@@ -43,8 +44,8 @@ static void give_up(struct store *store, struct bytes key)
         vnodes_notify_discard(store->vnodes, key, NULL);
         summary_on_lost(store->summary, key);
         watermark_raise(store->vnodes, partition_of_key(env, key));
-        vnodes_notify_suspect(store->vnodes,
-                              partition_of_key(env, key)); /* Then that is known again. */
+        /* The scrub recomputes the checksum. */
+        vnodes_notify_suspect(store->vnodes, partition_of_key(env, key));
     }
     (void)cache_put(&store->cache, key, record, store->commit->sequence, store->commit->durable);
     commit_put(store->commit, QUORUM_FAMILY_DATA, key, record.size > 0 ? &record : NULL);
@@ -53,7 +54,7 @@ static void give_up(struct store *store, struct bytes key)
 
 void store_discard(struct store *store, struct bytes key)
 {
-    give_up(store, key);
+    rewrite_or_delete(store, key);
     quarantine_remove(store->quarantine, key);
 }
 
@@ -62,6 +63,7 @@ size_t store_discard_partition(struct store *store, uint16_t partition)
     size_t count, discarded = 0;
     const struct bytes *keys = quarantine_keys(store->quarantine, partition, &count);
 
+    ASSERT(partition < store->env->options.partitions_count);
     for (size_t i = 0; i < count; i++) {
         if (!store_is_loading(store, keys[i])) {
             store_discard(store, keys[i]);

@@ -1,17 +1,17 @@
-/* quorum/vnode/store_discard.h - gives up quarantined records, so that they can be written again.
- */
+/* quorum/vnode/store_discard.h - discards quarantined records, so that their keys can be written
+ * again. */
 #pragma once
 
 #include "base/bytes.h"
 
 struct store;
 
-/* Nor is it in the cache: nobody can be told what it holds. */
+/* Return true if `key` is quarantined and not cached, so that its contents are unknown. */
 bool store_is_unreadable(struct store *store, struct bytes key);
-/* And nobody else can have it: who writes or deletes the key replaces what nobody can read. */
+/* Return true if `key` is unreadable and no other replica exists. A write may then replace it. */
 bool store_is_unrecoverable(struct store *store, struct bytes key);
-/* Make those of the partition absent; its clock has just been laid aside, or there is no other copy
- * and an operator wants it so. Return how many they were. */
+/* Discard the quarantined records of a partition, except those being read, and return their number.
+ * The caller has just reset the dot set, or an operator has accepted the loss of the only copy. */
 size_t store_discard_partition(struct store *store, uint16_t partition);
-/* The same of one key, which is unreadable: what is stored of it is absent from now on. */
+/* Rewrite a quarantined record from the cache, or else delete it, in the open batch. */
 void store_discard(struct store *store, struct bytes key);

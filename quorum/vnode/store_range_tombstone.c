@@ -17,6 +17,8 @@ void store_save_range_tombstone(struct store *store, struct bytes key, const str
     uint16_t index = partition_of_key(store->env, key);
     uint8_t name[4] = {'f', 0, 0, key_database(key)};
 
+    ASSERT(key_is_range_tombstone(key));
+    ASSERT(object_is_empty(object) == (record.size == 0));
     be16_set(name + 1, index);
     commit_put(store->commit, QUORUM_FAMILY_META, (struct bytes){name, sizeof(name)},
                record.size > 0 ? &record : NULL);
@@ -31,6 +33,7 @@ void store_drop_range_tombstones(struct store *store, uint16_t index)
     uint16_t slot = (uint16_t)slot_partition_first(index, store->env->options.partitions_count);
     struct object none;
 
+    ASSERT(index < store->env->options.partitions_count);
     object_init(&none);
     while (partition->range_tombstones_held > 0) {
         uint8_t database = partition->range_tombstones[0].database;
@@ -51,12 +54,12 @@ bool store_restore_range_tombstone(struct store *store, struct bytes key)
         .versions = ARENA_ARRAY(&env->step, struct version, partition->range_tombstones_held)};
 
     for (uint32_t i = 0; i < partition->range_tombstones_held; i++) {
-        const struct range_tombstone *clear = &partition->range_tombstones[i];
-        if (clear->database == key_database(key)) {
-            struct bytes gone = range_tombstone_encode(&clear->gone, &env->step);
+        const struct range_tombstone *range = &partition->range_tombstones[i];
+        if (range->database == key_database(key)) {
+            struct bytes gone = range_tombstone_encode(&range->gone, &env->step);
             object.versions[object.versions_count++] = (struct version){
-                .dot = clear->dot,
-                .timestamp = clear->timestamp,
+                .dot = range->dot,
+                .timestamp = range->timestamp,
                 .kind = VERSION_RANGE_TOMBSTONE,
                 .flags = VERSION_CAUSAL,
                 .payload = gone,

@@ -8,16 +8,17 @@
 struct object;
 struct store;
 
-/* The key of a clear has changed; `record` is what is stored of it, empty: nothing. */
+/* Update the vnode and the meta family after the key of a range tombstone has changed to `object`.
+ * `record` is its encoding, or empty if it was deleted. Called by store_save. */
 void store_save_range_tombstone(struct store *store, struct bytes key, const struct object *object,
                                 struct bytes record);
-/* No key of the partition is here any more: nothing is left to be looked through a clear, also
- * where its own record was lost. */
+/* Delete the range tombstones of a partition that has no keys left, even if their records are
+ * lost. */
 void store_drop_range_tombstones(struct store *store, uint16_t index);
-/* The record of a clear is damaged, or gone: store what it said once more, which is known. Else the
- * clear would stay for good, as nothing could end it. Return false where the key is no clear's, or
- * none is held. */
+/* Rewrite the corrupt or missing record of a range tombstone from memory; without a record it could
+ * never be collected. Return false if the vnode holds no range tombstone under `key`. */
 bool store_restore_range_tombstone(struct store *store, struct bytes key);
-/* What the meta family holds under "f", a partition (be16) and a database. */
+/* Restore range tombstones from their meta record, whose key is "f", the partition (be16) and the
+ * database. Return ERR_MALFORMED for an invalid key, or an error of object_decode. */
 MUST_CHECK enum err store_recover_range_tombstone(struct store *store, uint16_t partition,
                                                   uint8_t database, struct bytes record);

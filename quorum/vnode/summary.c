@@ -14,20 +14,22 @@
 #include <string.h>
 
 enum {
-    COUNTS_NS = 100000000, /* The pass over the disk rests for less than this. */
+    PASS_PAUSE_MAX_NS = 100000000, /* A healthy first pass pauses for less than this. */
 };
 
 enum {
-    SWEEP_BEGUN_MS = 900, /* So long a count of all keys waits for the first ones. */
+    DBSIZE_WAIT_MS = 900, /* DBSIZE waits this long for the first pass. */
 };
 
+/* A record's contribution to the summary. */
 struct key_state {
     bool live;
-    uint64_t end_ms; /* 0: it never expires. */
+    uint64_t end_ms; /* The expiry time; 0: none. */
     struct content content;
 };
 
-/* The scan may have seen this key before or after its change: its state now is what counts. */
+/* A key that changed during a scan of the first pass. The scan may have seen either version, so the
+ * latest state is counted instead. */
 struct changed {
     struct bytes key;
     struct key_state state;
@@ -65,8 +67,8 @@ void summary_release(struct summary *summary)
     arena_release(&summary->arena);
 }
 
-/* An expiry as it enters that sum: by the year 2248, so that a million fit. */
-static uint64_t end_counted(int64_t expiry_ms)
+/* Cap an expiry time at the year 2248, so that a million of them fit into the sum. */
+static uint64_t capped_expiry(int64_t expiry_ms)
 {
     return expiry_ms == 0 ? 0 : (uint64_t)MIN(MAX(expiry_ms, 1), 1LL << 43);
 }
@@ -100,10 +102,12 @@ static void add_checksum(struct summary *summary, struct bytes key, struct conte
                          int sign)
 {
     struct content *sum = &summary->sums[key_slot(key)];
-    uint64_t more = sign > 0 ? content.all : 0 - content.all;
+    uint64_t delta = sign > 0 ? content.all : 0 - content.all;
 
-    sum->all += more;
-    summary->sums_all += more;
+    ASSERT(sign == 1 || sign == -1);
+    ASSERT(key_slot(key) < SLOTS_COUNT);
+    sum->all += delta;
+    summary->sums_all += delta;
     sum->lasting += sign > 0 ? content.lasting : 0 - content.lasting;
 }
 
@@ -129,7 +133,7 @@ static struct key_state state_of(struct bytes key, const struct object *object)
         const struct version *version = &object->versions[i];
         state.live =
             state.live || version->kind == VERSION_STRING || version->kind == VERSION_COUNTER;
-        state.end_ms = MAX(state.end_ms, end_counted(version->expiry_ms));
+        state.end_ms = MAX(state.end_ms, capped_expiry(version->expiry_ms));
     }
     return state;
 }
@@ -158,6 +162,7 @@ void key_counts_add(struct key_counts *counts, struct bytes key, const struct ob
 void summary_set_counts(struct summary *summary, uint16_t partition,
                         const struct key_counts *counts)
 {
+    ASSERT(partition < summary->env->options.partitions_count);
     summary->counts[partition] = *counts;
 }
 
@@ -175,10 +180,10 @@ bool summary_is_usable(const struct summary *summary)
 {
     return summary_is_complete(summary) ||
            (summary->began_ns != 0 &&
-            summary->env->now.ns - summary->began_ns >= (uint64_t)SWEEP_BEGUN_MS * 1000000);
+            summary->env->now.ns - summary->began_ns >= (uint64_t)DBSIZE_WAIT_MS * 1000000);
 }
 
-/* The first pass has been here. */
+/* Return true if the first pass has already counted `key`. */
 static bool is_counted(const struct summary *summary, struct bytes key)
 {
     if (summary->next_key.size > 0 && summary->first_pass < SLOTS_COUNT) {
@@ -192,6 +197,7 @@ static void note_changed(struct summary *summary, struct bytes key, struct key_s
     uint64_t hash = hash_seeded(key, summary->env->options.hash_seed);
     struct changed *changed = map_get(&summary->changed, hash);
 
+    ASSERT(!summary_is_complete(summary));
     if (changed == NULL) {
         changed = arena_alloc(&summary->arena, sizeof(*changed));
         changed->key = arena_copy_bytes(&summary->arena, key);
@@ -207,12 +213,12 @@ static uint64_t *hidden_of(const struct summary *summary, struct bytes key)
 }
 
 void summary_unhide(struct summary *summary, struct bytes key, const struct object *stored,
-                    const struct object *seen)
+                    const struct object *visible)
 {
     uint64_t *hidden = hidden_of(summary, key);
     bool counted = is_counted(summary, key);
 
-    if (counted && state_of(key, stored).live && !state_of(key, seen).live && *hidden > 0) {
+    if (counted && state_of(key, stored).live && !state_of(key, visible).live && *hidden > 0) {
         (*hidden)--;
     }
 }
@@ -230,7 +236,7 @@ void summary_on_change(struct summary *summary, struct bytes key, const struct o
         }
     } else if (summary->schedule->next_ns == UINT64_MAX) {
         note_changed(summary, key, is);
-    } /* Else the first pass will find the key as it is by then. */
+    } /* Otherwise the first pass will read the new state. */
     sweep_schedule_expiry(summary->schedule, key, after);
     sweep_schedule_tombstone(summary->schedule, key, after, true);
 }
@@ -239,6 +245,8 @@ void summary_on_range_tombstone(struct summary *summary, uint16_t partition, uin
 {
     struct key_counts *counts = &summary->counts[partition];
 
+    ASSERT(partition < summary->env->options.partitions_count);
+    ASSERT(database <= KEY_DATABASE_ALL);
     sweep_schedule_on_range_tombstone(summary->schedule, partition);
     for (unsigned i = 0; i < QUORUM_DATABASES; i++) {
         if (database == KEY_DATABASE_ALL || database == i) {
@@ -253,6 +261,7 @@ bool summary_is_empty(const struct summary *summary, uint16_t partition, uint8_t
     uint32_t slot, end;
     uint64_t keys = 0;
 
+    ASSERT(partition < summary->env->options.partitions_count);
     partition_slots(summary->env, partition, &slot, &end);
     for (unsigned i = 0; i < QUORUM_DATABASES; i++) {
         keys += database == KEY_DATABASE_ALL || database == i ? counts->keys[i] : 0;
@@ -267,17 +276,18 @@ void summary_on_swept(struct summary *summary, uint32_t slot, uint32_t end)
     while (slot < end) {
         uint16_t index = (uint16_t)(slot / slots);
         uint32_t part_end = MIN(end, (index + 1U) * slots);
+        ASSERT(part_end > slot);
         bool any = sweep_schedule_finish(summary->schedule, slot, part_end);
         slot = part_end;
-        if (any && sweep_schedule_is_swept(summary->schedule,
-                                           index)) { /* The clears themselves may go now. */
+        if (any && sweep_schedule_is_swept(summary->schedule, index)) {
+            /* All records are rewritten, so the range tombstones can be collected. */
             memset(summary->hidden[index], 0, sizeof(summary->hidden[index]));
             vnode_recheck_tombstones(&summary->vnodes->partitions[index]);
         }
     }
 }
 
-/* Count the keys that changed during the scan, as far as it reached. */
+/* Count the keys that changed during the scan, up to `covered`; empty means all of them. */
 static void count_changed(struct summary *summary, struct bytes covered)
 {
     MAP_FOR (i, &summary->changed) {
@@ -316,6 +326,7 @@ static uint64_t sum_of(const struct summary *summary, uint32_t first, uint32_t s
 {
     uint64_t sum = 0;
 
+    ASSERT(first + slots <= SLOTS_COUNT);
     for (uint32_t slot = first; slot < first + slots; slot++) {
         sum += summary->sums[slot].all;
     }
@@ -324,14 +335,15 @@ static uint64_t sum_of(const struct summary *summary, uint32_t first, uint32_t s
 
 void summary_on_lost(struct summary *summary, struct bytes key)
 {
+    ASSERT(key_has_slot(key));
     summary->content_known = false;
     summary->unreliable[key_slot(key)] = true;
 }
 
 bool summary_check_pending(const struct summary *summary)
 {
-    uint64_t scan_ns = summary->schedule->next_ns; /* Put off where the disk cannot be read. */
-    bool counts = scan_ns == UINT64_MAX || scan_ns <= summary->env->now.ns + COUNTS_NS;
+    uint64_t scan_ns = summary->schedule->next_ns; /* Postponed after a read error. */
+    bool counts = scan_ns == UINT64_MAX || scan_ns <= summary->env->now.ns + PASS_PAUSE_MAX_NS;
 
     return summary->content_known && !summary_is_complete(summary) && counts &&
            !MUTANT(startup_checksum_ignored);
@@ -339,6 +351,7 @@ bool summary_check_pending(const struct summary *summary)
 
 void summary_note_written(struct summary *summary, struct bytes key)
 {
+    ASSERT(summary->written[key_slot(key)] <= summary->commit->sequence);
     summary->written[key_slot(key)] = summary->commit->sequence;
 }
 
@@ -357,6 +370,7 @@ void summary_begin_pass(struct summary *summary)
 bool summary_count_scanned(struct summary *summary, struct bytes key, const struct object *object,
                            bool hidden)
 {
+    ASSERT(!summary_is_complete(summary));
     if (map_get(&summary->changed, hash_seeded(key, summary->env->options.hash_seed)) != NULL) {
         return false;
     }
@@ -367,6 +381,7 @@ bool summary_count_scanned(struct summary *summary, struct bytes key, const stru
 
 void summary_advance(struct summary *summary, struct bytes last)
 {
+    ASSERT(!summary_is_complete(summary));
     count_changed(summary, last);
     buf_clear(&summary->next_key);
     summary->first_pass = last.size > 0 ? key_slot(last) : SLOTS_COUNT;
@@ -386,6 +401,7 @@ bool summary_verify_total(struct summary *summary, bool unsynced)
 {
     bool same = !summary->content_known || summary->content == summary->sums_all;
 
+    ASSERT(summary_is_complete(summary));
     ASSERT(summary->sums_all == sum_of(summary, 0, SLOTS_COUNT));
     summary->verified = same && (summary->content_known || summary->sums_all == 0) && !unsynced;
     return same;
@@ -393,6 +409,7 @@ bool summary_verify_total(struct summary *summary, bool unsynced)
 
 void summary_accept_total(struct summary *summary)
 {
+    ASSERT(summary_is_complete(summary));
     summary->content = summary->sums_all;
     summary->content_known = true;
 }
@@ -404,6 +421,7 @@ void summary_forget_total(struct summary *summary)
 
 void summary_set_slot(struct summary *summary, uint32_t slot, struct content content)
 {
+    ASSERT(slot < SLOTS_COUNT);
     summary->sums_all += content.all - summary->sums[slot].all;
     summary->sums[slot] = content;
     summary->unreliable[slot] = false;
@@ -413,6 +431,7 @@ void summary_invalidate(struct summary *summary, uint16_t partition)
 {
     uint32_t first, end;
 
+    ASSERT(partition < summary->env->options.partitions_count);
     partition_slots(summary->env, partition, &first, &end);
     memset(summary->unreliable + first, true, end - first);
 }
@@ -421,6 +440,7 @@ void summary_on_emptied(struct summary *summary, uint16_t partition)
 {
     uint32_t slot, end;
 
+    ASSERT(partition < summary->env->options.partitions_count);
     partition_slots(summary->env, partition, &slot, &end);
     for (; slot < end; slot++) {
         summary_set_slot(summary, slot, (struct content){0});

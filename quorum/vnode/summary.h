@@ -16,8 +16,8 @@ struct object;
 struct sweep_schedule;
 struct vnodes;
 
-/* Sums over keys of a hash of what is alive. By clocks that are apart owners differ about what has
- * a time to live, and not about the rest. */
+/* An order-independent checksum: the sum of the hashes of values and counters. `lasting` omits the
+ * versions with a TTL, on which replicas with different wall clocks may disagree. */
 struct content {
     uint64_t all, lasting;
 };
@@ -25,7 +25,7 @@ struct content {
 /* Live keys of one partition. */
 struct key_counts {
     uint64_t keys[QUORUM_DATABASES], expires[QUORUM_DATABASES];
-    uint64_t ends_ms[QUORUM_DATABASES]; /* When those that expire do: the sum of their times. */
+    uint64_t ends_ms[QUORUM_DATABASES]; /* The sum of the expiry times, for the mean TTL. */
 };
 
 /* Checksums and key counts of the stored records. */
@@ -57,46 +57,51 @@ struct summary {
     struct arena arena;  /* The memory of `changed`. */
 };
 
+/* Initialize with no slot counted. */
 void summary_init(struct summary *summary, struct sweep_schedule *schedule);
+/* Free all memory. */
 void summary_release(struct summary *summary);
-/* What summary_total said at the last commit. */
+/* Restore the total checksum that the last commit stored. */
 void summary_recover_total(struct summary *summary, uint64_t content);
-/* A sum over the contents of all that is stored, which goes into the store with every commit: at
- * the next start it tells whether something has vanished. Return false where it is not known. */
+/* Get the checksum of all records. Each commit stores it, so that the next start can detect lost
+ * records. Return false if it is unknown. */
 bool summary_total(const struct summary *summary, uint64_t *content);
-/* An object changed: keep counts, remember when its slot needs a look. */
+/* Update the checksums, the counts and the sweep schedule for a changed record. */
 void summary_on_change(struct summary *summary, struct bytes key, const struct object *before,
                        const struct object *after);
+/* Get the key counts of a partition, without the keys that range tombstones have deleted. */
 void summary_counts(const struct summary *summary, uint16_t partition, struct key_counts *out);
-/* The first pass after a start has counted the keys of all slots below this one. */
+/* Return the number of slots, from slot 0, that the first pass has counted. */
 uint32_t summary_counted_slots(const struct summary *summary);
 /* Return true if the first pass has ended, or has run so long that DBSIZE should not wait for it.
  */
 bool summary_is_usable(const struct summary *summary);
-/* A clear of this database (KEY_DATABASE_ALL: of all) has come to be held: store every key of the
- * partition anew as it is seen now. */
+/* Hide the counted keys of `database` (or KEY_DATABASE_ALL) after a new range tombstone, and
+ * schedule the partition for the sweep. */
 void summary_on_range_tombstone(struct summary *summary, uint16_t partition, uint8_t database);
-/* What is stored of a key is replaced by what clears have left of it: it is counted no more. */
+/* Stop counting a key as hidden, because its `stored` form is being replaced. `visible` is that
+ * form with the range tombstones applied. */
 void summary_unhide(struct summary *summary, struct bytes key, const struct object *stored,
-                    const struct object *seen);
+                    const struct object *visible);
 /* Return true if the partition certainly has no key of the database. */
 bool summary_is_empty(const struct summary *summary, uint16_t partition, uint8_t database);
 /* Record that the sweep has read the slots [slot, end) completely. */
 void summary_on_swept(struct summary *summary, uint32_t slot, uint32_t end);
-/* What one key adds to the sums of its slot; 0 when nothing of it is alive. */
+/* Return a record's contribution to the checksum of its slot. Tombstones contribute nothing. */
 struct content summary_checksum(struct bytes key, const struct object *object);
-/* Fetch into the processor's caches what add_checksum will touch. The key was not checked yet. */
+/* Prefetch the checksum of the key's slot into the CPU cache. The key need not be valid. */
 void summary_prefetch(const struct summary *summary, struct bytes key);
-/* Nothing is stored in the slot of this key, and nothing has vanished from it. */
+/* Return true if the key's slot has no values and is known not to have lost any. */
 bool summary_slot_is_empty(const struct summary *summary, struct bytes key);
-/* The first pass after a start has ended. */
+/* Return true if the first pass after the start has ended. */
 bool summary_is_complete(const struct summary *summary);
-/* Add what an object counts for. */
+/* Add one record to `counts`. */
 void key_counts_add(struct key_counts *counts, struct bytes key, const struct object *object);
+/* Replace the counts of a partition with ones that were computed from the disk. */
 void summary_set_counts(struct summary *summary, uint16_t partition,
                         const struct key_counts *counts);
-/* A record is deleted that cannot be read: nobody knows what it counted for, until its partition is
- * empty. */
+/* Record that an unreadable record was replaced, which makes its slot's checksum unreliable and the
+ * total unknown. */
 void summary_on_lost(struct summary *summary, struct bytes key);
 /* Return true while the first pass is making progress and will verify the stored total. */
 bool summary_check_pending(const struct summary *summary);

@@ -12,9 +12,9 @@
 #include <string.h>
 
 enum {
-    TOMBSTONES_NOTED_MAX = 64 * 1024, /* Bytes per partition; beyond, the sweep finds them. */
+    TOMBSTONES_NOTED_MAX = 64 * 1024, /* Bytes per vnode; the sweep finds the rest. */
     RETRY_MS = 5000,
-    CLEARED_MS = 250, /* Where a clear had left something all slots are looked at again at once. */
+    UNSWEPT_RETRY_MS = 250, /* Retries are aligned to this interval, so that they share a scan. */
 };
 
 void sweep_schedule_init(struct sweep_schedule *schedule, struct vnodes *vnodes)
@@ -37,9 +37,10 @@ void sweep_schedule_release(struct sweep_schedule *schedule)
 void sweep_schedule_slot(struct sweep_schedule *schedule, uint32_t slot, int64_t due_ms)
 {
     ASSERT(slot < SLOTS_COUNT);
-    if (due_ms != INT64_MAX) { /* Most keys never expire: their slot is not touched. */
+    if (due_ms != INT64_MAX) { /* Most keys never expire, so this avoids a cache miss. */
         schedule->due_ms[slot] = MIN(schedule->due_ms[slot], due_ms);
         schedule->earliest_ms = MIN(schedule->earliest_ms, due_ms);
+        ASSERT(schedule->earliest_ms <= schedule->due_ms[slot]);
     }
 }
 
@@ -86,7 +87,8 @@ void sweep_schedule_on_clock_set_back(struct sweep_schedule *schedule)
     }
 }
 
-/* It must be looked at now. What a clear has left is not put off by a wall clock set back. */
+/* Return true if the slot is due. A wall clock that was set back does not postpone a slot with a
+ * pending range tombstone. */
 static bool is_due(const struct sweep_schedule *schedule, uint32_t slot, int64_t wall_ms)
 {
     int64_t left_ms = schedule->due_ms[slot] - wall_ms;
@@ -99,6 +101,7 @@ uint32_t sweep_schedule_take(struct sweep_schedule *schedule, uint32_t slot, uin
     int64_t wall_ms = wall_clock_ms(schedule->env);
     uint32_t end = slot;
 
+    ASSERT(slot < SLOTS_COUNT);
     for (; slot < SLOTS_COUNT && slot <= end + gap; slot++) {
         if (is_due(schedule, slot, wall_ms)) {
             schedule->due_ms[slot] = INT64_MAX;
@@ -110,9 +113,10 @@ uint32_t sweep_schedule_take(struct sweep_schedule *schedule, uint32_t slot, uin
 
 void sweep_schedule_unswept(struct sweep_schedule *schedule, uint16_t slot)
 {
+    ASSERT(slot < SLOTS_COUNT);
     schedule->swept[slot] = UNSWEPT;
     sweep_schedule_slot(schedule, slot,
-                        (wall_clock_ms(schedule->env) / CLEARED_MS + 2) * CLEARED_MS);
+                        (wall_clock_ms(schedule->env) / UNSWEPT_RETRY_MS + 2) * UNSWEPT_RETRY_MS);
 }
 
 void sweep_schedule_retry(struct sweep_schedule *schedule, uint32_t slot, uint32_t slot_end)
@@ -138,8 +142,9 @@ bool sweep_schedule_is_swept(const struct sweep_schedule *schedule, uint16_t par
 {
     uint32_t slot, end;
 
+    ASSERT(partition < schedule->env->options.partitions_count);
     partition_slots(schedule->env, partition, &slot, &end);
-    /* The first is, and each is as the one before it. */
+    /* All slots are swept if the first one is and each equals its predecessor. */
     const uint8_t *swept = schedule->swept;
     return swept[slot] == SWEPT && memcmp(swept + slot, swept + slot + 1, end - slot - 1) == 0;
 }
@@ -168,6 +173,7 @@ void sweep_schedule_on_range_tombstone(struct sweep_schedule *schedule, uint16_t
 {
     uint32_t slot, end;
 
+    ASSERT(partition < schedule->env->options.partitions_count);
     partition_slots(schedule->env, partition, &slot, &end);
     for (; slot < end; slot++) {
         schedule->swept[slot] = UNSWEPT;
@@ -177,6 +183,8 @@ void sweep_schedule_on_range_tombstone(struct sweep_schedule *schedule, uint16_t
 
 void sweep_schedule_begin(struct sweep_schedule *schedule, uint32_t slot, uint32_t end)
 {
+    ASSERT(slot <= end);
+    ASSERT(end <= SLOTS_COUNT);
     for (; slot < end; slot++) {
         schedule->swept[slot] = schedule->swept[slot] == SWEPT ? SWEPT : SWEEPING;
     }
@@ -186,6 +194,8 @@ bool sweep_schedule_finish(struct sweep_schedule *schedule, uint32_t slot, uint3
 {
     bool any = false;
 
+    ASSERT(slot <= end);
+    ASSERT(end <= SLOTS_COUNT);
     for (; slot < end; slot++) {
         if (schedule->swept[slot] == SWEEPING) {
             schedule->swept[slot] = SWEPT;

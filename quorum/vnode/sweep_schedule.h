@@ -9,7 +9,7 @@ struct env;
 struct object;
 struct vnodes;
 
-/* Of a slot: are all its keys stored as clears leave them? */
+/* Whether all range tombstones have been applied to the stored records of a slot. */
 enum swept { SWEPT, UNSWEPT, SWEEPING };
 
 /* All replicas have turned an expired value into a tombstone after this long. */
@@ -26,14 +26,17 @@ struct sweep_schedule {
     uint64_t next_ns;    /* When the sweep runs next; UINT64_MAX while its scan is in flight. */
 };
 
+/* Initialize with no slot due. */
 void sweep_schedule_init(struct sweep_schedule *schedule, struct vnodes *vnodes);
+/* Free the schedule. */
 void sweep_schedule_release(struct sweep_schedule *schedule);
-/* Look at a partition's slots again soon: something in them has to be tidied. */
+/* Make all slots of a partition due now. */
 void sweep_schedule_partition(struct sweep_schedule *schedule, uint16_t partition);
-/* Look at the object's slot when something of it ends. */
+/* Make the key's slot due when the next version of `object` expires. */
 void sweep_schedule_expiry(struct sweep_schedule *schedule, struct bytes key,
                            const struct object *object);
-/* If the object holds a tombstone, look at it again when it may go. */
+/* If the object holds a tombstone, queue the key for tombstone GC, or schedule its slot if the
+ * queue is full. `fresh` is as in vnode_note_tombstone. */
 void sweep_schedule_tombstone(struct sweep_schedule *schedule, struct bytes key,
                               const struct object *object, bool fresh);
 /* Return true if all range tombstones of the partition have been applied to its stored keys. */

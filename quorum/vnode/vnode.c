@@ -1,72 +1,75 @@
+/* quorum/vnode/vnode.c - one vnode: its dot set, its dot log and the reports of the other
+ * replicas. */
 #include "quorum/vnode/vnode.h"
 
 #include "base/mutant.h"
 
 #include <string.h>
 
-void vnode_init(struct vnode *partition)
+void vnode_init(struct vnode *vnode)
 {
-    *partition = (struct vnode){0};
-    dotset_init(&partition->clock);
-    dotlog_init(&partition->log);
-    buf_init(&partition->tombstones, SIZE_MAX);
-    partition->clock_version = 1;
+    *vnode = (struct vnode){0};
+    dotset_init(&vnode->clock);
+    dotlog_init(&vnode->log);
+    buf_init(&vnode->tombstones, SIZE_MAX);
+    vnode->clock_version = 1;
 }
 
-void vnode_release(struct vnode *partition)
+void vnode_release(struct vnode *vnode)
 {
-    dotset_release(&partition->clock);
-    dotlog_release(&partition->log);
+    dotset_release(&vnode->clock);
+    dotlog_release(&vnode->log);
     for (unsigned i = 0; i < VNODE_REPLICAS_MAX; i++) {
-        dotset_release(&partition->reports[i]);
+        dotset_release(&vnode->reports[i]);
     }
-    buf_release(&partition->tombstones);
-    for (uint32_t i = 0; i < partition->range_tombstones_held; i++) {
-        dotset_release(&partition->range_tombstones[i].gone);
+    buf_release(&vnode->tombstones);
+    for (uint32_t i = 0; i < vnode->range_tombstones_held; i++) {
+        dotset_release(&vnode->range_tombstones[i].gone);
     }
-    mem_free(partition->range_tombstones);
+    mem_free(vnode->range_tombstones);
 }
 
-struct dot vnode_next_dot(const struct vnode *partition, uint64_t actor)
+struct dot vnode_next_dot(const struct vnode *vnode, uint64_t actor)
 {
-    uint64_t last = dotset_last(&partition->clock, actor);
+    uint64_t last = dotset_last(&vnode->clock, actor);
 
-    if (partition->issued.actor == actor && !MUTANT(return_reuses_dots)) {
-        last = MAX(last, partition->issued.counter);
+    if (vnode->issued.actor == actor && !MUTANT(return_reuses_dots)) {
+        last = MAX(last, vnode->issued.counter);
     }
     return (struct dot){actor, last + 1};
 }
 
-bool vnode_apply(struct vnode *partition, struct object *object, const struct version *version,
+bool vnode_apply(struct vnode *vnode, struct object *object, const struct version *version,
                  const struct dot *replaced, uint32_t replaced_count, struct arena *arena)
 {
-    bool known = dotset_has(&partition->clock, version->dot);
+    bool known = dotset_has(&vnode->clock, version->dot);
     bool tombstone = version->kind == VERSION_TOMBSTONE;
 
-    /* A delta that comes twice changes nothing: its dot is covered, and so are those it replaced or
-     * they are residual already. Answering early saves the write. */
+    /* A duplicate changes nothing: the dots that it replaced are covered or residual already. */
     if (known) {
         return false;
     }
     if (!(tombstone && MUTANT(no_tombstone))) {
-        (void)object_insert(object, &partition->clock, version, arena);
+        (void)object_insert(object, &vnode->clock, version, arena);
     }
     for (uint32_t i = 0; i < replaced_count; i++) {
         object_drop(object, replaced[i], arena);
         if (MUTANT(replaced_dots_added)) {
-            (void)dotset_add(&partition->clock, replaced[i]);
+            (void)dotset_add(&vnode->clock, replaced[i]);
         }
     }
-    (void)dotset_add(&partition->clock, version->dot);
-    partition->clock_version++;
-    partition->tombstones_due = true; /* Our clock may cover the reports now. */
-    object_prune_residual(object, &partition->clock);
+    ASSERT(object->versions_count <= object->versions_capacity);
+    (void)dotset_add(&vnode->clock, version->dot);
+    vnode->clock_version++;
+    vnode->tombstones_due = true; /* The dot set may cover the reports now. */
+    object_prune_residual(object, &vnode->clock);
+
     return true;
 }
 
-bool vnode_repair(const struct vnode *partition, struct object *object,
-                  const struct version *versions, uint32_t versions_count,
-                  const struct dot *obsolete, uint32_t obsolete_count, struct arena *arena)
+bool vnode_repair(const struct vnode *vnode, struct object *object, const struct version *versions,
+                  uint32_t versions_count, const struct dot *obsolete, uint32_t obsolete_count,
+                  struct arena *arena)
 {
     bool changed = false;
 
@@ -75,32 +78,32 @@ bool vnode_repair(const struct vnode *partition, struct object *object,
     }
     for (uint32_t i = 0; i < obsolete_count; i++) {
         const struct version *held = object_find(object, obsolete[i]);
-        /* Whoever says that of a tombstone has collected it: by its clock, not by ours. Here it may
-         * still have to outrank a write whose delta is late (partition_model.py, repair), or what a
-         * clear has deleted be there still (range_tombstone_model.py). */
+        /* A replica that reports a tombstone as obsolete has collected it, based on its own dot
+         * set. Here the tombstone may still have to outrank a late write (partition_model.py,
+         * repair) or hide records that are not rewritten yet (range_tombstone_model.py). */
         if (held != NULL && version_deletes(held) && !MUTANT(repair_drops_tombstone)) {
             continue;
         }
-        if (held != NULL || !object_covers(object, &partition->clock, obsolete[i])) {
+        if (held != NULL || !object_covers(object, &vnode->clock, obsolete[i])) {
             object_drop(object, obsolete[i], arena);
             changed = true;
         }
     }
     for (uint32_t i = 0; i < versions_count; i++) {
         if (object_find(object, versions[i].dot) == NULL &&
-            !object_covers(object, &partition->clock, versions[i].dot)) {
-            (void)object_insert(object, &partition->clock, &versions[i], arena);
+            !object_covers(object, &vnode->clock, versions[i].dot)) {
+            (void)object_insert(object, &vnode->clock, &versions[i], arena);
             changed = true;
         }
     }
     if (changed) {
-        object_prune_residual(object, &partition->clock);
+        object_prune_residual(object, &vnode->clock);
     }
     return changed;
 }
 
-uint32_t vnode_claim_orphans(struct vnode *partition, const struct object *object, uint64_t actor,
-                             const struct dotset *theirs, uint32_t *adopted)
+uint32_t vnode_claim_orphans(struct vnode *vnode, const struct object *object, uint64_t actor,
+                             const struct dotset *theirs, uint32_t *claimed)
 {
     uint64_t issuer = dot_issuer((struct dot){actor, 1});
     uint32_t count = 0;
@@ -108,20 +111,20 @@ uint32_t vnode_claim_orphans(struct vnode *partition, const struct object *objec
     for (uint32_t i = 0; i < object->versions_count && !MUTANT(orphans_not_recorded); i++) {
         struct dot dot = object->versions[i].dot;
         bool implied = (object->versions[i].flags & VERSION_IMPLIED) != 0;
-        /* Of the actor of today only what it issued before the clock was given up. */
+        /* Of the current actor, only dots from before the dot set was reset qualify. */
         bool past = dot.actor != actor ||
-                    (partition->issued.actor == actor && dot.counter <= partition->issued.counter);
+                    (vnode->issued.actor == actor && dot.counter <= vnode->issued.counter);
         if (dot_issuer(dot) == issuer && past && !implied &&
-            (theirs == NULL || !dotset_has(theirs, dot)) && dotset_add(&partition->clock, dot)) {
-            adopted[count++] = i;
+            (theirs == NULL || !dotset_has(theirs, dot)) && dotset_add(&vnode->clock, dot)) {
+            claimed[count++] = i;
         }
     }
-    partition->clock_version += count > 0;
-    partition->tombstones_due = partition->tombstones_due || count > 0;
+    vnode->clock_version += count > 0;
+    vnode->tombstones_due = vnode->tombstones_due || count > 0;
+    ASSERT(count <= object->versions_count);
     return count;
 }
 
-/* `dot` is named in a list of dots. */
 static bool dots_have(const struct dot *dots, uint32_t count, struct dot dot)
 {
     for (uint32_t i = 0; i < count; i++) {
@@ -142,145 +145,148 @@ static bool versions_have(const struct version *versions, uint32_t count, struct
     return false;
 }
 
-void vnode_join_key(const struct vnode *partition, struct object *object,
-                    const struct dotset *theirs, const struct version *versions,
-                    uint32_t versions_count, const struct dot *residual, uint32_t residual_count,
-                    struct arena *arena)
+void vnode_join_key(const struct vnode *vnode, struct object *object, const struct dotset *theirs,
+                    const struct version *versions, uint32_t versions_count,
+                    const struct dot *residual, uint32_t residual_count, struct arena *arena)
 {
     for (uint32_t i = object->versions_count; i > 0; i--) {
         struct dot dot = object->versions[i - 1].dot;
         bool covered = dotset_has(theirs, dot) || dots_have(residual, residual_count, dot);
         if (covered && !versions_have(versions, versions_count, dot) &&
             !MUTANT(merge_keeps_obsolete)) {
-            /* Residual until the clock is joined, so that a late repair cannot bring it back. */
+            /* The dot stays residual until the dot sets are joined, so a late repair cannot restore
+             * it. */
             object_drop(object, dot, arena);
         }
     }
     for (uint32_t i = 0; i < versions_count; i++) {
-        (void)object_insert(object, &partition->clock, &versions[i], arena);
+        (void)object_insert(object, &vnode->clock, &versions[i], arena);
     }
     for (uint32_t i = 0; i < residual_count; i++) {
-        if (!dotset_has(&partition->clock, residual[i])) {
+        if (!dotset_has(&vnode->clock, residual[i])) {
             object_drop(object, residual[i], arena);
         }
     }
-    object_prune_residual(object, &partition->clock);
+    object_prune_residual(object, &vnode->clock);
 }
 
-void vnode_join_clock(struct vnode *partition, const struct dotset *theirs)
+void vnode_join_clock(struct vnode *vnode, const struct dotset *theirs)
 {
-    dotset_join(&partition->clock, theirs);
-    partition->clock_version++;
-    partition->checkpoint_due = true;
-    partition->tombstones_due = true;
+    ASSERT(theirs != &vnode->clock);
+    dotset_join(&vnode->clock, theirs);
+    vnode->clock_version++;
+    vnode->checkpoint_due = true;
+    vnode->tombstones_due = true;
 }
 
-void vnode_set_report(struct vnode *partition, unsigned owner, const struct dotset *clock)
+void vnode_set_report(struct vnode *vnode, unsigned replica, const struct dotset *clock)
 {
-    ASSERT(owner < VNODE_REPLICAS_MAX);
-    if (partition->report_valid[owner] && dotset_equal(&partition->reports[owner], clock)) {
-        return; /* Told again after a new connection. */
+    ASSERT(replica < VNODE_REPLICAS_MAX);
+    if (vnode->report_valid[replica] && dotset_equal(&vnode->reports[replica], clock)) {
+        return; /* Reports are repeated after a reconnect. */
     }
-    dotset_copy(&partition->reports[owner], clock);
-    partition->report_valid[owner] = true;
-    partition->reports_changed |= 1U << owner;
-    partition->tombstones_due = true;
+    dotset_copy(&vnode->reports[replica], clock);
+    vnode->report_valid[replica] = true;
+    vnode->reports_changed |= 1U << replica;
+    vnode->tombstones_due = true;
 }
 
-void vnode_discard_report(struct vnode *partition, unsigned owner)
+void vnode_discard_report(struct vnode *vnode, unsigned replica)
 {
-    ASSERT(owner < VNODE_REPLICAS_MAX);
-    partition->report_valid[owner] = false;
-    partition->sent_version[owner] = 0;
+    ASSERT(replica < VNODE_REPLICAS_MAX);
+    vnode->report_valid[replica] = false;
+    vnode->sent_version[replica] = 0;
 }
 
 /* Collect the reports of all other owners. Return false while one is missing. */
-static bool partition_reports(const struct vnode *partition, unsigned owners_count, unsigned self,
-                              const struct dotset **reports, unsigned *count)
+static bool other_reports(const struct vnode *vnode, unsigned replicas_count, unsigned self,
+                          const struct dotset **reports, unsigned *count)
 {
+    ASSERT(replicas_count <= VNODE_REPLICAS_MAX);
+    ASSERT(self < replicas_count);
     *count = 0;
-    for (unsigned i = 0; i < owners_count; i++) {
+    for (unsigned i = 0; i < replicas_count; i++) {
         if (i == self) {
             continue;
         }
-        if (!partition->report_valid[i]) {
+        if (!vnode->report_valid[i]) {
             if (MUTANT(gc_without_all_reports)) {
                 continue;
             }
             return false;
         }
-        reports[(*count)++] = &partition->reports[i];
+        reports[(*count)++] = &vnode->reports[i];
     }
     return true;
 }
 
-/* Which of the reports, numbered as partition_reports does, have changed. */
-static uint32_t partition_changed(struct vnode *partition, unsigned owners_count, unsigned self)
+/* Return and clear the mask of changed reports, numbered as other_reports numbers them. */
+static uint32_t take_changed_reports(struct vnode *vnode, unsigned replicas_count, unsigned self)
 {
     uint32_t changed = 0;
     unsigned count = 0;
 
-    for (unsigned i = 0; i < owners_count; i++) {
+    for (unsigned i = 0; i < replicas_count; i++) {
         if (i != self) {
-            changed |= (partition->reports_changed >> i & 1) << count++;
+            changed |= (vnode->reports_changed >> i & 1) << count++;
         }
     }
-    partition->reports_changed = 0;
+    vnode->reports_changed = 0;
     return MUTANT(reports_ignored) ? 0 : changed;
 }
 
-uint32_t vnode_collect_log(struct vnode *partition, struct segments *segments,
-                           unsigned owners_count, unsigned self, size_t bytes_max)
+uint32_t vnode_collect_log(struct vnode *vnode, struct segments *segments, unsigned replicas_count,
+                           unsigned self, size_t bytes_max)
 {
     const struct dotset *reports[VNODE_REPLICAS_MAX];
     unsigned count = 0;
     uint32_t dropped;
 
-    if (partition->log.count == 0) {
+    if (vnode->log.count == 0) {
         return 0;
     }
-    if (partition_reports(partition, owners_count, self, reports, &count)) {
-        uint32_t changed = partition_changed(partition, owners_count, self);
-        dropped = dotlog_collect(&partition->log, segments, reports, count, bytes_max, changed);
+    if (other_reports(vnode, replicas_count, self, reports, &count)) {
+        uint32_t changed = take_changed_reports(vnode, replicas_count, self);
+        dropped = dotlog_collect(&vnode->log, segments, reports, count, bytes_max, changed);
     } else if (MUTANT(log_delete_early)) {
-        dropped = dotlog_collect(&partition->log, segments, NULL, 0, bytes_max, 0);
+        dropped = dotlog_collect(&vnode->log, segments, NULL, 0, bytes_max, 0);
     } else {
-        dropped = dotlog_truncate(&partition->log, segments, bytes_max);
+        dropped = dotlog_truncate(&vnode->log, segments, bytes_max);
     }
-    partition->checkpoint_due = partition->checkpoint_due || dropped > 0;
+    ASSERT((vnode->log.count == 0) == (vnode->log.entries.size == 0));
+    vnode->checkpoint_due = vnode->checkpoint_due || dropped > 0;
     return dropped;
 }
 
-bool vnode_is_replicated(const struct vnode *partition, struct dot dot, unsigned owners_count,
+bool vnode_is_replicated(const struct vnode *vnode, struct dot dot, unsigned replicas_count,
                          unsigned self)
 {
-    for (unsigned i = 0; i < owners_count; i++) {
-        if (i != self &&
-            (!partition->report_valid[i] || !dotset_has(&partition->reports[i], dot))) {
+    ASSERT(replicas_count <= VNODE_REPLICAS_MAX);
+    for (unsigned i = 0; i < replicas_count; i++) {
+        if (i != self && (!vnode->report_valid[i] || !dotset_has(&vnode->reports[i], dot))) {
             return false;
         }
     }
-    return dotset_has(&partition->clock, dot);
+    return dotset_has(&vnode->clock, dot);
 }
 
-bool vnode_may_collect_tombstones(const struct vnode *partition, unsigned owners_count,
-                                  unsigned self)
+bool vnode_may_collect_tombstones(const struct vnode *vnode, unsigned replicas_count, unsigned self)
 {
     const struct dotset *reports[VNODE_REPLICAS_MAX];
     unsigned count = 0;
 
-    if (!partition_reports(partition, owners_count, self, reports, &count)) {
+    if (!other_reports(vnode, replicas_count, self, reports, &count)) {
         return false;
     }
     for (unsigned i = 0; i < count; i++) {
-        if (!dotset_covers(&partition->clock, reports[i]) && !MUTANT(gc_before_covered)) {
+        if (!dotset_covers(&vnode->clock, reports[i]) && !MUTANT(gc_before_covered)) {
             return false;
         }
     }
     return true;
 }
 
-/* Counters of an expired value stay hidden until a quorum has deleted them. */
+/* Return true if `tombstone` hides counters. It must then stay until a quorum has deleted them. */
 static bool hides_counters(const struct object *object, const struct version *tombstone)
 {
     for (uint32_t i = 0; i < object->versions_count; i++) {
@@ -292,117 +298,125 @@ static bool hides_counters(const struct object *object, const struct version *to
     return false;
 }
 
-bool vnode_collect_tombstones(const struct vnode *partition, struct object *object,
-                              unsigned owners_count, unsigned self)
+bool vnode_collect_tombstones(const struct vnode *vnode, struct object *object,
+                              unsigned replicas_count, unsigned self)
 {
     const struct dotset *reports[VNODE_REPLICAS_MAX];
     unsigned count = 0;
-    bool forgot = false;
+    bool removed = false;
 
-    if (!partition_reports(partition, owners_count, self, reports, &count)) {
+    if (!other_reports(vnode, replicas_count, self, reports, &count)) {
         return false;
     }
     for (uint32_t i = object->versions_count; i > 0; i--) {
         const struct version *version = &object->versions[i - 1];
         bool deletes = version_deletes(version);
-        bool covered = deletes && !hides_counters(object, version) &&
-                       dotset_has(&partition->clock, version->dot);
+        bool covered =
+            deletes && !hides_counters(object, version) && dotset_has(&vnode->clock, version->dot);
         for (unsigned j = 0; j < count && covered; j++) {
             covered = dotset_has(reports[j], version->dot);
         }
         if (covered) {
             object_remove(object, version->dot);
-            forgot = true;
+            removed = true;
         }
     }
-    return forgot;
+    return removed;
 }
 
-void vnode_note_tombstone(struct vnode *partition, struct bytes key, bool fresh)
+void vnode_note_tombstone(struct vnode *vnode, struct bytes key, bool fresh)
 {
-    buf_put_be32(&partition->tombstones, (uint32_t)key.size);
-    buf_put_bytes(&partition->tombstones, key);
-    partition->tombstones_count++;
-    partition->tombstones_due = partition->tombstones_due || fresh;
+    buf_put_be32(&vnode->tombstones, (uint32_t)key.size);
+    buf_put_bytes(&vnode->tombstones, key);
+    vnode->tombstones_count++;
+    vnode->tombstones_due = vnode->tombstones_due || fresh;
 }
 
-void vnode_mark_changed(struct vnode *partition)
+void vnode_mark_changed(struct vnode *vnode)
 {
-    partition->clock_version++;
+    vnode->clock_version++;
 }
 
-void vnode_claim(struct vnode *partition, const struct dotset *dots)
+void vnode_claim(struct vnode *vnode, const struct dotset *dots)
 {
-    dotset_join(&partition->clock, dots);
+    ASSERT(dots != &vnode->clock);
+    dotset_join(&vnode->clock, dots);
 }
 
-void vnode_note_reported(struct vnode *partition, unsigned replica, uint32_t round)
+void vnode_note_reported(struct vnode *vnode, unsigned replica, uint32_t round)
 {
-    partition->sent_version[replica] = partition->clock_version;
-    partition->sent_round[replica] = round;
+    ASSERT(replica < VNODE_REPLICAS_MAX);
+    ASSERT(vnode->sent_version[replica] <= vnode->clock_version);
+    vnode->sent_version[replica] = vnode->clock_version;
+    vnode->sent_round[replica] = round;
 }
 
-void vnode_report_again(struct vnode *partition, unsigned replica)
+void vnode_report_again(struct vnode *vnode, unsigned replica)
 {
-    partition->sent_version[replica] = 0;
+    ASSERT(replica < VNODE_REPLICAS_MAX);
+    vnode->sent_version[replica] = 0;
 }
 
-bool vnode_set_peer_syncing(struct vnode *partition, unsigned replica, bool syncing)
+bool vnode_set_peer_syncing(struct vnode *vnode, unsigned replica, bool syncing)
 {
-    uint32_t bit = 1U << replica, before = partition->peers_syncing;
+    uint32_t bit = 1U << replica, before = vnode->peers_syncing;
 
-    partition->peers_syncing = syncing ? before | bit : before & ~bit;
-    partition->peers_rebuilding &= partition->peers_syncing;
+    ASSERT(replica < VNODE_REPLICAS_MAX);
+    vnode->peers_syncing = syncing ? before | bit : before & ~bit;
+    vnode->peers_rebuilding &= vnode->peers_syncing;
     return !syncing && (before & bit) != 0;
 }
 
-void vnode_set_peers_rebuilding(struct vnode *partition, uint32_t replicas, bool rebuilding)
+void vnode_set_peers_rebuilding(struct vnode *vnode, uint32_t replicas, bool rebuilding)
 {
-    uint32_t before = partition->peers_rebuilding;
+    uint32_t before = vnode->peers_rebuilding;
 
-    partition->peers_rebuilding = rebuilding ? before | replicas : before & ~replicas;
+    ASSERT(replicas >> VNODE_REPLICAS_MAX == 0);
+    vnode->peers_rebuilding = rebuilding ? before | replicas : before & ~replicas;
 }
 
-void vnode_reset_peer_status(struct vnode *partition)
+void vnode_reset_peer_status(struct vnode *vnode)
 {
-    partition->peers_syncing = partition->peers_rebuilding = 0;
+    vnode->peers_syncing = vnode->peers_rebuilding = 0;
 }
 
-void vnode_on_replicas(struct vnode *partition)
+void vnode_on_replicas(struct vnode *vnode)
 {
     for (unsigned i = 0; i < VNODE_REPLICAS_MAX; i++) {
-        vnode_discard_report(partition, i);
+        vnode_discard_report(vnode, i);
     }
-    vnode_reset_peer_status(partition);
-    partition->reports_changed = 0;
-    partition->tombstones_due = true;
-    dotlog_rescan(&partition->log);
+    vnode_reset_peer_status(vnode);
+    vnode->reports_changed = 0;
+    vnode->tombstones_due = true;
+    dotlog_rescan(&vnode->log);
 }
 
-void vnode_recheck_tombstones(struct vnode *partition)
+void vnode_recheck_tombstones(struct vnode *vnode)
 {
-    partition->tombstones_due = true;
+    vnode->tombstones_due = true;
 }
 
-struct bytes vnode_take_tombstones(struct vnode *partition, uint32_t budget, struct arena *arena,
+struct bytes vnode_take_tombstones(struct vnode *vnode, uint32_t budget, struct arena *arena,
                                    uint32_t *count)
 {
-    struct bytes queued = buf_bytes(&partition->tombstones);
+    struct bytes queued = buf_bytes(&vnode->tombstones);
     size_t size = 0;
 
-    *count = MIN(partition->tombstones_count, budget);
+    *count = MIN(vnode->tombstones_count, budget);
     for (uint32_t i = 0; i < *count; i++) {
         size += 4 + be32_at(queued.data + size);
     }
+    ASSERT(size <= queued.size);
     struct bytes taken = arena_copy_bytes(arena, (struct bytes){queued.data, size});
-    buf_consume(&partition->tombstones, size);
-    partition->tombstones_count -= *count;
-    partition->tombstones_due = partition->tombstones_count > 0;
+    buf_consume(&vnode->tombstones, size);
+    vnode->tombstones_count -= *count;
+    vnode->tombstones_due = vnode->tombstones_count > 0;
+    ASSERT((vnode->tombstones_count == 0) == (vnode->tombstones.size == 0));
     return taken;
 }
 
-void vnode_clear_tombstones(struct vnode *partition, size_t keep_size)
+void vnode_clear_tombstones(struct vnode *vnode, size_t keep_size)
 {
-    buf_clear_shrink(&partition->tombstones, keep_size);
-    partition->tombstones_count = 0;
+    buf_clear_shrink(&vnode->tombstones, keep_size);
+    vnode->tombstones_count = 0;
 }

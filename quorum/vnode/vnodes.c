@@ -14,6 +14,7 @@ void vnodes_init(struct vnodes *vnodes, struct commit *commit)
 {
     uint32_t count = commit->env->options.partitions_count;
 
+    ASSERT(count <= UINT16_MAX + 1U);
     *vnodes = (struct vnodes){.env = commit->env, .commit = commit};
     vnodes->partitions = mem_alloc_zero(count, sizeof(struct vnode));
     vnodes->handoffs = mem_alloc_zero(count, sizeof(struct handoff_state));
@@ -67,7 +68,7 @@ enum err vnodes_recover_segment(struct vnodes *vnodes, struct bytes key, struct 
             return ERR_MALFORMED;
         }
         if (segment <= vnodes->handoffs[partition].log_floor && !MUTANT(dropped_log_returns)) {
-            continue; /* What it says was dropped since. */
+            continue; /* The vnode was reset after this segment. */
         }
         (void)dotset_add(&vnodes->partitions[partition].clock, dot);
         if (!MUTANT(no_log_after_restart)) {
@@ -78,7 +79,7 @@ enum err vnodes_recover_segment(struct vnodes *vnodes, struct bytes key, struct 
     if (in.failed) {
         return ERR_MALFORMED;
     }
-    /* Segments are numbered on over restarts, so that a new one never takes an old one's place. */
+    /* Sequences continue across restarts, so that a new segment never overwrites an old one. */
     commit_recover_sequence(vnodes->commit, segment);
     return OK;
 }
@@ -103,12 +104,14 @@ void vnodes_set_identity(struct vnodes *vnodes, uint64_t actor, uint64_t hlc)
 
 void vnode_log(struct vnodes *vnodes, uint16_t partition, struct dot dot, struct bytes key)
 {
+    ASSERT(partition < vnodes->env->options.partitions_count);
     commit_log(vnodes->commit, partition, dot, key);
     dotlog_append(&vnodes->partitions[partition].log, &vnodes->segments, dot,
                   vnodes->commit->sequence, key);
 }
 
-/* Without dots whose segments are not synced. Return true when it has none of these. */
+/* Initialize `synced` as the dot set without the dots of unsynced segments. Return true if there
+ * are no such dots. */
 static bool synced_clock(struct vnodes *vnodes, struct vnode *partition, struct dotset *synced)
 {
     size_t at = dotlog_unsynced(&partition->log, vnodes->commit->durable + 1);
@@ -130,6 +133,8 @@ void vnode_checkpoint(struct vnodes *vnodes, uint16_t index)
     struct dotset synced;
     char name[32];
 
+    ASSERT(index < vnodes->env->options.partitions_count);
+    ASSERT(vnodes->checkpointed <= vnodes->commit->sequence);
     struct arena *arena = &vnodes->env->step;
     buf_init(&value, SIZE_MAX);
     bool all = synced_clock(vnodes, partition, &synced);
@@ -137,7 +142,7 @@ void vnode_checkpoint(struct vnodes *vnodes, uint16_t index)
     dotset_release(&synced);
     struct bytes copy = arena_copy_bytes(arena, buf_bytes(&value));
     buf_release(&value);
-    name[0] = 'c'; /* "c" and the partition's number, see quorum_recover_clock. */
+    name[0] = 'c'; /* The key is "c" and the partition (be16). */
     be16_set((uint8_t *)name + 1, index);
     commit_set_meta(vnodes->commit, (struct bytes){(const uint8_t *)name, 3}, copy);
     partition->checkpoint_due = !all;
@@ -151,6 +156,7 @@ void vnodes_delete_segments(struct vnodes *vnodes, size_t steps)
          segment != 0;
          segment = segments_take_dead(&vnodes->segments, vnodes->commit->sequence, &steps)) {
         uint8_t key[8];
+        ASSERT(segment < vnodes->commit->sequence);
         be64_set(key, segment);
         commit_put(vnodes->commit, QUORUM_FAMILY_LOG, (struct bytes){key, sizeof(key)}, NULL);
     }
@@ -166,6 +172,7 @@ bool vnode_resolve_orphans(struct vnodes *vnodes, uint16_t index, const struct d
 
     for (uint32_t i = 0; i < count; i++) {
         const struct version *version = &object->versions[places[i]];
+        ASSERT(dotset_has(&partition->clock, version->dot));
         hlc_observe(env, version->timestamp);
         vnode_log(vnodes, index, version->dot, key);
         if (version->kind == VERSION_TOMBSTONE) {
@@ -183,15 +190,16 @@ void vnode_close_generation(struct vnodes *vnodes, uint16_t index, unsigned gene
 {
     struct vnode *partition = &vnodes->partitions[index];
 
+    ASSERT(index < vnodes->env->options.partitions_count);
     if (vnodes->env->replicas[index].self < 0 ||
         (partition->sync != NULL && !MUTANT(actor_gc_during_transfer)) ||
         generation <= dotset_closed(&partition->clock)) {
-        return; /* It learns it from those whose states it joins. */
+        return; /* A transfer brings the closed generation with the sender's dot set. */
     }
     dotset_close(&partition->clock, generation);
     partition->clock_version++;
     partition->tombstones_due = true;
-    vnode_checkpoint(vnodes, index); /* In the batch that says whose epoch it is. */
+    vnode_checkpoint(vnodes, index); /* In the same batch as the partition's new epoch. */
     vnodes->env->stats.actors_closed++;
 }
 
@@ -225,6 +233,7 @@ bool vnode_add_dot(struct vnodes *vnodes, uint16_t index, struct dot dot, struct
 {
     struct vnode *partition = &vnodes->partitions[index];
 
+    ASSERT(index < vnodes->env->options.partitions_count);
     if (!dotset_add(&partition->clock, dot)) {
         return false;
     }
@@ -239,6 +248,7 @@ void vnode_reset(struct vnodes *vnodes, uint16_t index)
 
     dotset_release(&partition->clock);
     dotlog_clear(&partition->log, &vnodes->segments);
+    ASSERT(partition->log.count == 0);
     for (unsigned i = 0; i < VNODE_REPLICAS_MAX; i++) {
         vnode_discard_report(partition, i);
     }

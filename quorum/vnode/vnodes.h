@@ -28,32 +28,37 @@ struct vnodes {
     unsigned observers_count;
 };
 
+/* Initialize an empty vnode for every partition. */
 void vnodes_init(struct vnodes *vnodes, struct commit *commit);
+/* Free all vnodes. */
 void vnodes_release(struct vnodes *vnodes);
-/* Recovery, before anything else: checkpoints of clocks (meta family), then segments of the log. */
+/* Restore a dot set from its checkpoint, before any log segment. Return ERR_MALFORMED for an
+ * unknown partition or an invalid value. */
 MUST_CHECK enum err vnode_recover_checkpoint(struct vnodes *vnodes, uint16_t partition,
                                              struct bytes value);
+/* Add the entries of a stored log segment to the dot sets and logs. Segments must come in ascending
+ * order. Return ERR_MALFORMED for an invalid key or value. */
 MUST_CHECK enum err vnodes_recover_segment(struct vnodes *vnodes, struct bytes key,
                                            struct bytes value);
-/* Who issues dots from now on, and a hybrid timestamp at or above all that went before. The actor
- * must be durable before the first operation. */
+/* Set the actor that issues dots, and advance the hybrid clock to `hlc`. The actor must be durable
+ * before the first write. */
 void vnodes_set_identity(struct vnodes *vnodes, uint64_t actor, uint64_t hlc);
-/* Actors in the clock of the partition that has most. */
+/* Return the highest number of actors in any dot set. */
 unsigned vnodes_actors_max(const struct vnodes *vnodes);
-/* The latest generation before which a clock here is closed. */
+/* Return the highest generation before which any dot set is closed. */
 unsigned vnodes_closed_generation(const struct vnodes *vnodes);
-/* All members have promised, and this one may still say so: every dot of earlier generations counts
- * as known in this partition. Before its next owners are set. */
+/* Finish actor GC for one partition: close its dot set before `generation`, and checkpoint it. All
+ * members must have promised to refuse older dots, and the partition's next replicas must not be
+ * set yet. A vnode in a partition transfer is skipped. */
 void vnode_close_generation(struct vnodes *vnodes, uint16_t index, unsigned generation);
-/* Delete the segments none of whose entries is needed: one pass over all of them, or `steps`. */
+/* Delete unreferenced log segments in the open batch. Stop after one pass or `steps` segments. */
 void vnodes_delete_segments(struct vnodes *vnodes, size_t steps);
-/* Put into clock and log what the key holds of our own earlier actors and neither our clock nor
- * `theirs` (NULL: nobody else's) has. The vnode is READY, or `theirs` is that of the last owner
- * that an amnesiac has to join. Return true when there was such a version; the caller saves the
- * object, unless it only tells what is stored. */
+/* Apply vnode_claim_orphans to one key and log the claimed dots. Either the vnode is ready, or
+ * `theirs` is the dot set of the last replica that a rebuild merges. Return true if a dot was
+ * claimed; `object` may then have lost residual dots. */
 bool vnode_resolve_orphans(struct vnodes *vnodes, uint16_t index, const struct dotset *theirs,
                            struct bytes key, struct object *object);
-/* Log a dot that was just applied. */
+/* Append a dot that was just applied to the vnode's log and to the open batch. */
 void vnode_log(struct vnodes *vnodes, uint16_t partition, struct dot dot, struct bytes key);
 /* Write the dot set into the open batch, without the dots whose log entries are not durable yet. */
 void vnode_checkpoint(struct vnodes *vnodes, uint16_t index);

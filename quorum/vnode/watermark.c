@@ -41,5 +41,6 @@ void watermark_on_change(struct vnodes *vnodes, struct bytes key, const struct o
 
 void watermark_raise(struct vnodes *vnodes, uint16_t partition)
 {
+    ASSERT(partition < vnodes->env->options.partitions_count);
     vnodes->partitions[partition].watermark = vnodes->env->hlc;
 }

@@ -10,10 +10,12 @@ struct object;
 struct version;
 struct vnodes;
 
-/* The record of a key has changed: something that outranked what is left may have gone. */
+/* Raise the watermark if the change from `before` to `now` removed the version that hid the
+ * most. */
 void watermark_on_change(struct vnodes *vnodes, struct bytes key, const struct object *before,
                          const struct object *now);
-/* Nobody can tell what has gone from a partition: it had others to join, or a record was lost. */
+/* Raise the watermark to the hybrid clock, because it is unknown what the vnode has removed: it is
+ * a new replica, or has lost a record. */
 void watermark_raise(struct vnodes *vnodes, uint16_t partition);
 /* Return true if `version` has a timestamp of at least `stamp` and hides older versions. Siblings
  * and counters hide nothing. */

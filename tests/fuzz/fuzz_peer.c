@@ -20,6 +20,7 @@
 #include "base/pack.h"
 #include "node/config/secret.h"
 #include "node/peer/wire.h"
+#include "node/peer/wire_message.h"
 #include "quorum/record/timestamp.h"
 #include "ring/slot.h"
 #include "storage/memory.h"

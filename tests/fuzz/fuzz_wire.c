@@ -10,6 +10,7 @@
  */
 #include "base/pack.h"
 #include "node/peer/wire.h"
+#include "node/peer/wire_message.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/fuzz_object.h"
 

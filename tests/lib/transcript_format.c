@@ -1,5 +1,6 @@
 /* tests/lib/transcript_format.c - formats peer messages for transcripts. */
 #include "node/peer/wire.h"
+#include "node/peer/wire_message.h"
 #include "quorum/record/key.h"
 #include "tests/lib/transcript_world.h"
 

@@ -1,5 +1,6 @@
 /* tests/lib/transcript_net.c - transcript network: ordered connections with fixed delays. */
 #include "node/peer/wire.h"
+#include "node/peer/wire_message.h"
 #include "tests/lib/transcript_world.h"
 
 static const uint64_t DIAL_TIMEOUT_NS = 1000000000;

@@ -167,7 +167,7 @@ def a_full_fallback_refuses(cluster):
         told = hints(holder)
         check_equal(told["hints_pending"], fit, f"hints within {limit} bytes")
         check_equal(told["hints_rejected"], 3 - fit, f"hints refused at {limit} bytes")
-        check("hints are full" in read_text(holder.log), "the log says so")
+        check("hint storage is full" in read_text(holder.log), "the log says so")
         bring_back(cluster, down)
         wait_drained(cluster)
     with cluster[2].connect() as connection:  # What was refused comes by the owners' logs.

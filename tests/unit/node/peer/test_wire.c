@@ -3,6 +3,7 @@
  *
  * What is in messages, and what damage does to them: test_wire_message.c. */
 #include "node/peer/wire.h"
+#include "node/peer/wire_message.h"
 
 #include "base/pack.h"
 #include "quorum/record/key.h"

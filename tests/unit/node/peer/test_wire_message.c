@@ -1,6 +1,7 @@
 /* tests/unit/node/peer/test_wire_message.c - every field of every message comes back; damage is
  * refused. */
 #include "node/peer/wire.h"
+#include "node/peer/wire_message.h"
 
 #include "tests/lib/unit.h"
 #include "tests/lib/wire_fake.h"

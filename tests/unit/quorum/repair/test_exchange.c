@@ -1,6 +1,7 @@
 /* tests/unit/quorum/repair/test_exchange.c - clocks that have grown over years are still told, in
  * more messages: a frame that is too large would end the connection, again and again. */
 #include "node/peer/wire.h"
+#include "node/peer/wire_message.h"
 #include "quorum/membership.h"
 #include "quorum/quorum.h"
 #include "quorum/recovery.h"
