@@ -1,5 +1,6 @@
 #include "node/frames.h"
 
+#include "node/peer/wire_message.h"
 #include "node/wiring.h"
 #include "quorum/dispatch.h"
 #include "quorum/membership.h"

@@ -1,5 +1,6 @@
 #include "node/peer/link.h"
 
+#include "node/peer/wire_message.h"
 #include "quorum/membership.h"
 
 #include <string.h>
