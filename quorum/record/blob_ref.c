@@ -50,6 +50,8 @@ uint32_t blob_chunk_size(const struct blob_ref *ref, uint32_t index)
 void blob_head_encode(const struct blob_ref *ref, uint16_t partition, bool whole, uint64_t key,
                       uint8_t name[BLOB_NAME_SIZE], uint8_t head[BLOB_HEAD_SIZE])
 {
+    ASSERT(ref->size > 0);
+    ASSERT(ref->chunk_size <= BLOB_CHUNK_MAX);
     name[0] = 'b';
     memcpy(name + 1, ref->id, BLOB_ID_SIZE);
     be64_set(head, ref->size);

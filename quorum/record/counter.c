@@ -265,6 +265,7 @@ bool object_compact_counters(const struct object *object, uint64_t actor, int64_
     if (compacted.own_count < 2 || !object_visible_value(object, wall_ms, arena, &shown)) {
         return false;
     }
+    ASSERT(compacted.own_count <= object->versions_count);
     compacted.expiry_ms = shown.expiry_ms;
     *out = compacted;
     return true;

@@ -82,6 +82,7 @@ static void dotset_splice(struct dotset *set, uint32_t from, uint32_t to,
     ASSERT(from <= to);
     ASSERT(to <= set->count);
     dotset_grow(set, set->count + 1);
+    ASSERT(set->count < set->capacity);
     memmove(&set->intervals[from + 1], &set->intervals[to],
             (set->count - to) * sizeof(set->intervals[0]));
     set->intervals[from] = one;
@@ -129,6 +130,8 @@ void dotset_add_interval(struct dotset *set, struct dotset_interval interval)
         interval.last = MAX(interval.last, set->intervals[to].last);
         to++;
     }
+    ASSERT(from == 0 || set->intervals[from - 1].actor != interval.actor ||
+           set->intervals[from - 1].last + 1 < interval.first);
     dotset_splice(set, from, to, interval);
 }
 
@@ -216,6 +219,7 @@ void dotset_intersect(struct dotset *set, const struct dotset *other)
         i += first_ends;
         j += !first_ends;
     }
+    ASSERT(dotset_closed(&both) == MIN(dotset_closed(set), dotset_closed(other)));
     dotset_release(set);
     *set = both;
 }

@@ -31,6 +31,7 @@ struct bytes key_encode(struct arena *arena, uint8_t database, struct bytes user
     }
     size += user.size;
     data[size++] = KEY_TAG_STRING;
+    ASSERT(size <= KEY_PREFIX_SIZE + 10 + user.size + 1);
     return (struct bytes){data, size};
 }
 

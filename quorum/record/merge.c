@@ -2,6 +2,7 @@
 #include "quorum/record/merge.h"
 
 #include "base/mutant.h"
+#include "quorum/record/replicas.h"
 
 const struct version *merged_winner(const struct merged *merged, int64_t wall_ms)
 {
@@ -212,6 +213,7 @@ static bool is_obsolete(const struct merge_own *own, const struct response *resp
         /* Two denials confirm each other. One suffices for a version without a value. */
         return unconfirmed > 0;
     }
+    ASSERT(replica_count(unverified) + own_unverified <= 1);
     out->unverified |= unverified;
     out->own_unverified = out->own_unverified || own_unverified;
     return false;

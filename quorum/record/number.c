@@ -181,6 +181,7 @@ static struct bytes float_text(long double value, struct arena *arena)
         text.size--;
     }
     text.size -= text.data[text.size - 1] == '.';
+    ASSERT(text.size > 0);
     return bytes_equal(text, bytes_of("-0")) ? bytes_of("0") : text;
 }
 

@@ -316,6 +316,7 @@ bool object_fill_payload(const struct object *object, const struct dotset *clock
 
     ASSERT(version->payload_absent);
     ASSERT(version->payload.size == 0);
+    ASSERT((version->flags & VERSION_TTL_UPDATE) != 0);
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *held = &object->versions[i];
         if (held->kind == version->kind && dot_equal(version_origin(held), origin)) {
@@ -393,6 +394,7 @@ unsigned object_expire(struct object *object, int64_t before_ms, struct arena *a
 void version_encode(const struct version *version, struct buf *out)
 {
     ASSERT(!version->payload_absent);
+    ASSERT(version->dot.counter > 0);
     buf_put_be64(out, version->dot.actor);
     buf_put_varint(out, version->dot.counter);
     buf_put_be64(out, version->timestamp);
@@ -400,6 +402,7 @@ void version_encode(const struct version *version, struct buf *out)
     buf_put_u8(out, version->kind);
     buf_put_u8(out, version->flags);
     if (version->flags & VERSION_TTL_UPDATE) {
+        ASSERT(version->touches > 0);
         buf_put_be64(out, version->origin.actor);
         buf_put_varint(out, version->origin.counter);
         buf_put_varint(out, version->touches);

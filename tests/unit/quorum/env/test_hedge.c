@@ -1,5 +1,5 @@
-/* tests/unit/quorum/env/test_hedge.c - answer times against a sorted array, and the budget against
- * a count. */
+/* tests/unit/quorum/env/test_hedge.c - the percentile estimate against a sorted array, and the
+ * hedge budget. */
 #include "quorum/env/hedge.h"
 
 #include "base/prng.h"
@@ -35,7 +35,7 @@ TEST(ninety_five_percent_are_within_the_estimate_and_it_is_close)
     }
 }
 
-TEST(too_few_answers_say_nothing)
+TEST(too_few_samples_give_no_estimate)
 {
     struct hedge_times noted = {.total = 0};
 
@@ -47,7 +47,7 @@ TEST(too_few_answers_say_nothing)
     hedge_note(&noted, UINT64_MAX);
 }
 
-TEST(what_was_long_ago_is_forgotten)
+TEST(old_samples_decay)
 {
     struct hedge_times noted = {.total = 0};
 
@@ -65,7 +65,7 @@ TEST(what_was_long_ago_is_forgotten)
     ck_assert_uint_lt(hedge_p95_ns(&noted), 2000000);
 }
 
-TEST(at_most_five_of_a_hundred_and_ten_at_once)
+TEST(the_budget_allows_five_percent_in_bursts_of_ten)
 {
     struct hedge_budget budget;
     unsigned taken = 0;
@@ -83,12 +83,13 @@ TEST(at_most_five_of_a_hundred_and_ten_at_once)
     }
     ck_assert_uint_eq(taken, 500);
     for (int i = 0; i < 10000; i++) {
-        hedge_earn(&budget); /* Not used: not saved for ever. */
+        hedge_earn(&budget); /* An unused budget does not grow without bound. */
     }
     for (taken = 0; hedge_take(&budget); taken++) {
     }
     ck_assert_uint_eq(taken, 10);
 }
 
-UNIT_MAIN(ninety_five_percent_are_within_the_estimate_and_it_is_close, too_few_answers_say_nothing,
-          what_was_long_ago_is_forgotten, at_most_five_of_a_hundred_and_ten_at_once)
+UNIT_MAIN(ninety_five_percent_are_within_the_estimate_and_it_is_close,
+          too_few_samples_give_no_estimate, old_samples_decay,
+          the_budget_allows_five_percent_in_bursts_of_ten)

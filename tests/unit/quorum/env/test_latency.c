@@ -1,12 +1,12 @@
-/* tests/unit/quorum/env/test_latency.c - who is slow: by what it took, and by what it has not
- * answered yet. */
+/* tests/unit/quorum/env/test_latency.c - a member is slow because of past responses or a pending
+ * request. */
 #include "quorum/env/latency.h"
 
 #include "tests/lib/unit.h"
 
 static const uint64_t MS = 1000000;
 
-/* A question that is answered after so long. Return when. */
+/* Time a request that is answered after the given delay. Return the time of the response. */
 static uint64_t asked(struct latency *latency, uint64_t number, uint64_t now_ns, uint64_t took_ns)
 {
     latency_sent(latency, number, now_ns);
@@ -19,20 +19,20 @@ static bool slow(const struct latency *latency, uint64_t best_ns, uint64_t now_n
     return latency_is_slow(latency_expected_ns(latency, now_ns), best_ns);
 }
 
-TEST(who_falls_silent_is_slow_within_a_few_answer_times)
+TEST(an_unresponsive_member_is_slow_within_a_few_response_times)
 {
     struct latency latency = {0};
     uint64_t now = asked(&latency, 1, MS, MS);
 
     latency_sent(&latency, 2, now);
-    latency_sent(&latency, 3, now + 2 * MS); /* Others do not hide how long the first has waited. */
+    latency_sent(&latency, 3, now + 2 * MS); /* Later requests do not hide the age of the first. */
     ck_assert(!slow(&latency, MS, now + 3 * MS));
     ck_assert(slow(&latency, MS, now + 3 * MS + 1));
     latency_received(&latency, 3, now + 4 * MS);
     ck_assert(slow(&latency, MS, now + 4 * MS));
 }
 
-TEST(who_was_slow_is_fast_again_after_a_dozen_fast_answers)
+TEST(a_slow_member_recovers_after_a_dozen_fast_responses)
 {
     struct latency latency = {0};
     uint64_t now = asked(&latency, 1, MS, 50 * MS), number = 2;
@@ -47,7 +47,7 @@ TEST(who_was_slow_is_fast_again_after_a_dozen_fast_answers)
     ck_assert_uint_le(number, 14);
 }
 
-TEST(one_long_answer_among_short_ones_is_forgiven)
+TEST(one_slow_response_among_fast_ones_is_tolerated)
 {
     struct latency latency = {0};
     uint64_t now = MS;
@@ -59,7 +59,7 @@ TEST(one_long_answer_among_short_ones_is_forgiven)
     ck_assert(!slow(&latency, MS, now));
 }
 
-TEST(a_lost_question_is_given_up)
+TEST(a_lost_request_is_no_longer_timed)
 {
     struct latency latency = {0};
     uint64_t give_up = LATENCY_GIVE_UP_MS * MS;
@@ -72,7 +72,7 @@ TEST(a_lost_question_is_given_up)
     ck_assert(slow(&latency, MS, now));
 }
 
-TEST(who_has_too_much_to_do_is_left_alone_for_a_while)
+TEST(a_busy_member_is_avoided_for_a_while)
 {
     struct latency latency = {0};
     uint64_t now = asked(&latency, 1, MS, MS);
@@ -82,7 +82,7 @@ TEST(who_has_too_much_to_do_is_left_alone_for_a_while)
     ck_assert(!latency_probe_is_due(&latency, now));
 }
 
-UNIT_MAIN(who_falls_silent_is_slow_within_a_few_answer_times,
-          who_was_slow_is_fast_again_after_a_dozen_fast_answers,
-          one_long_answer_among_short_ones_is_forgiven, a_lost_question_is_given_up,
-          who_has_too_much_to_do_is_left_alone_for_a_while)
+UNIT_MAIN(an_unresponsive_member_is_slow_within_a_few_response_times,
+          a_slow_member_recovers_after_a_dozen_fast_responses,
+          one_slow_response_among_fast_ones_is_tolerated, a_lost_request_is_no_longer_timed,
+          a_busy_member_is_avoided_for_a_while)

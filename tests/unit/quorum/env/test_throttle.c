@@ -1,35 +1,34 @@
-/* tests/unit/quorum/env/test_throttle.c - background work rests longer where its timer comes late.
- */
+/* tests/unit/quorum/env/test_throttle.c - background work pauses longer when its timer is late. */
 #include "quorum/env/throttle.h"
 
 #include "tests/lib/unit.h"
 
 static const uint64_t MS = 1000000;
 
-/* Beat so often, each so late. */
-static void beat(struct throttle *throttle, unsigned times, uint64_t late_ms)
+/* Run a number of ticks, each with the given delay. */
+static void tick(struct throttle *throttle, unsigned times, uint64_t late_ms)
 {
     for (unsigned i = 0; i < times; i++) {
         throttle_tick(throttle, throttle->at_ns + late_ms * MS, 0);
     }
 }
 
-TEST(where_there_is_time_it_soon_rests_no_more)
+TEST(punctual_ticks_reduce_the_pause_to_zero)
 {
     struct throttle throttle = {0};
 
     throttle_tick(&throttle, 2000 * MS, 0);
     ck_assert_uint_eq(throttle.rest_ms, THROTTLE_FIRST_MS);
-    beat(&throttle, 100, THROTTLE_LATE_MS);
+    tick(&throttle, 100, THROTTLE_LATE_MS);
     ck_assert_uint_eq(throttle.rest_ms, 0);
 }
 
-TEST(what_begins_again_soon_rests_as_it_did)
+TEST(work_that_resumes_soon_keeps_its_pause)
 {
     struct throttle throttle = {0};
 
     throttle_tick(&throttle, 2000 * MS, 0);
-    beat(&throttle, 6, THROTTLE_LATE_MS + 1);
+    tick(&throttle, 6, THROTTLE_LATE_MS + 1);
     uint64_t now_ns = throttle.at_ns;
     throttle_end(&throttle, now_ns);
     now_ns += THROTTLE_KEEP_MS * MS;
@@ -42,34 +41,34 @@ TEST(what_begins_again_soon_rests_as_it_did)
     ck_assert_uint_eq(later.rest_ms, THROTTLE_FIRST_MS);
 }
 
-TEST(a_loop_that_is_late_gets_longer_rests_at_once_and_shorter_ones_slowly)
+TEST(the_pause_grows_quickly_and_shrinks_slowly)
 {
     struct throttle throttle = {0};
 
     throttle_tick(&throttle, MS, 0);
     ck_assert(!throttle_is_overloaded(&throttle, MS));
-    beat(&throttle, 6, THROTTLE_LATE_MS + 1);
+    tick(&throttle, 6, THROTTLE_LATE_MS + 1);
     ck_assert(throttle_is_overloaded(&throttle, throttle.at_ns));
     ck_assert_uint_eq(throttle.rest_ms, THROTTLE_MAX_MS);
     struct throttle_work kind = {.work = THROTTLE_WORK_UNIT / 10};
     throttle_begin(&throttle, &kind, MS);
     ck_assert_uint_eq(kind.until_ns, MS + THROTTLE_MAX_MS * MS / 10);
-    beat(&throttle, 100, 0);
+    tick(&throttle, 100, 0);
     ck_assert_uint_gt(throttle.rest_ms, THROTTLE_MAX_MS / 3);
-    beat(&throttle, 1000, 0);
+    tick(&throttle, 1000, 0);
     ck_assert_uint_eq(throttle.rest_ms, 0);
-    beat(&throttle, 1, THROTTLE_LATE_MS + 1);
+    tick(&throttle, 1, THROTTLE_LATE_MS + 1);
     ck_assert_uint_eq(throttle.rest_ms, 1);
 }
 
-TEST(who_begins_with_long_rests_is_not_late_for_that)
+TEST(a_long_first_pause_is_not_overload)
 {
     struct throttle throttle = {.first_ms = 5 * THROTTLE_OVERLOAD_MS};
 
     throttle_tick(&throttle, 2000 * MS, 0);
     ck_assert_uint_eq(throttle.rest_ms, 5 * THROTTLE_OVERLOAD_MS);
     ck_assert(!throttle_is_overloaded(&throttle, throttle.at_ns));
-    beat(&throttle, 1, THROTTLE_LATE_MS + 1);
+    tick(&throttle, 1, THROTTLE_LATE_MS + 1);
     ck_assert(throttle_is_overloaded(&throttle, throttle.at_ns));
     throttle_end(&throttle, throttle.at_ns);
     throttle_tick(&throttle, throttle.at_ns + 5000 * MS, 0);
@@ -77,7 +76,7 @@ TEST(who_begins_with_long_rests_is_not_late_for_that)
     ck_assert(!throttle_is_overloaded(&throttle, throttle.at_ns));
 }
 
-TEST(while_many_requests_are_in_flight_rests_stay_long)
+TEST(many_requests_in_flight_keep_the_pause_long)
 {
     struct throttle throttle = {.most_ms = 2 * THROTTLE_MAX_MS};
 
@@ -87,7 +86,7 @@ TEST(while_many_requests_are_in_flight_rests_stay_long)
     ck_assert_uint_ge(throttle.rest_ms, 9 * THROTTLE_REQUEST_MS);
     ck_assert_uint_le(throttle.rest_ms, 11 * THROTTLE_REQUEST_MS);
     ck_assert(throttle_is_overloaded(&throttle, throttle.at_ns));
-    beat(&throttle, 1000, 0);
+    tick(&throttle, 1000, 0);
     ck_assert_uint_eq(throttle.rest_ms, 0);
     ck_assert(!throttle_is_overloaded(&throttle, throttle.at_ns));
     throttle_tick(&throttle, throttle.at_ns, 100000);
@@ -95,7 +94,6 @@ TEST(while_many_requests_are_in_flight_rests_stay_long)
     ck_assert_uint_eq(throttle.rest_ms, 2 * THROTTLE_MAX_MS);
 }
 
-UNIT_MAIN(where_there_is_time_it_soon_rests_no_more, what_begins_again_soon_rests_as_it_did,
-          who_begins_with_long_rests_is_not_late_for_that,
-          while_many_requests_are_in_flight_rests_stay_long,
-          a_loop_that_is_late_gets_longer_rests_at_once_and_shorter_ones_slowly)
+UNIT_MAIN(punctual_ticks_reduce_the_pause_to_zero, work_that_resumes_soon_keeps_its_pause,
+          a_long_first_pause_is_not_overload, many_requests_in_flight_keep_the_pause_long,
+          the_pause_grows_quickly_and_shrinks_slowly)

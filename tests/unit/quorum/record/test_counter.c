@@ -1,8 +1,7 @@
-/* tests/unit/quorum/record/test_counter.c - numbers as Redis writes them, and what keys that are
- * counted show.
+/* tests/unit/quorum/record/test_counter.c - number formats, and the value that a key with counters
+ * shows.
  *
- * The rules against other versions are held against model/partition_model.py in
- * test_model_replay.c. */
+ * test_model_replay.c checks the interaction with other versions against the model. */
 #include "quorum/record/counter.h"
 
 #include "base/prng.h"
@@ -24,7 +23,7 @@ static struct version version_at(uint64_t actor, uint64_t counter, uint8_t kind,
                             .payload_size = text.size};
 }
 
-/* What the key shows, or NULL. */
+/* Return the value that the key shows, or NULL. */
 static const char *shown(const struct version *versions, uint32_t count, struct arena *arena)
 {
     struct object object;
@@ -44,7 +43,7 @@ static const char *shown(const struct version *versions, uint32_t count, struct 
 
 TEST(a_value_is_incremented_as_redis_does)
 {
-    /* The last column is the answer of redis-server 7.0.15. */
+    /* The last column is the reply of redis-server 7.0.15. */
     static const struct {
         const char *value, *amount;
         enum number_error error;
@@ -94,7 +93,7 @@ TEST(a_value_is_incremented_as_redis_does)
 }
 END_TEST
 
-/* A number with three digits behind the point, written without superfluous zeros. */
+/* Return `number` / 1000 as text, without trailing zeros. */
 static struct bytes thousandths(long long number, struct arena *arena)
 {
     long long size = llabs(number);
@@ -133,7 +132,7 @@ TEST(sums_are_exact_in_any_order)
 }
 END_TEST
 
-TEST(a_key_shows_its_number_and_what_all_have_counted)
+TEST(a_key_shows_its_value_plus_all_counters)
 {
     struct arena arena;
     struct version set = version_at(1, 1, VERSION_STRING, 50, "10");
@@ -154,7 +153,7 @@ TEST(a_key_shows_its_number_and_what_all_have_counted)
 }
 END_TEST
 
-TEST(what_was_counted_ends_with_its_value)
+TEST(counters_end_with_their_value)
 {
     struct arena arena;
     struct version set = version_at(1, 1, VERSION_STRING, 50, "10");
@@ -169,15 +168,17 @@ TEST(what_was_counted_ends_with_its_value)
     ck_assert_ptr_nonnull(object_winner(&object, NOW_MS - 1));
     ck_assert_ptr_null(object_winner(&object, NOW_MS));
     ck_assert(object_has_hidden(&object, NOW_MS));
-    ck_assert_uint_eq(object_expire(&object, NOW_MS, &arena), 1); /* Only the value itself. */
+    /* Only the value expires, not its counters. */
+    ck_assert_uint_eq(object_expire(&object, NOW_MS, &arena), 1);
     ck_assert_ptr_null(object_winner(&object, NOW_MS));
     ck_assert_str_eq(shown((struct version[]){set, counter, fresh}, 3, &arena), "1");
-    ck_assert_ptr_null(shown((struct version[]){counter}, 1, &arena)); /* Its value is forgotten. */
+    /* The counter's value has been collected. */
+    ck_assert_ptr_null(shown((struct version[]){counter}, 1, &arena));
     arena_release(&arena);
 }
 END_TEST
 
-TEST(an_increment_goes_on_from_its_own_sum)
+TEST(an_increment_adds_to_the_sum_of_its_own_actor)
 {
     struct arena arena;
     struct version versions[] = {
@@ -196,7 +197,7 @@ TEST(an_increment_goes_on_from_its_own_sum)
     ck_assert_uint_eq(counted.timestamp, 50);
     ck_assert_uint_eq(counted.own_count, 1);
     ck_assert_uint_eq(counted.own[0].counter, 7);
-    increment.actor = 9; /* The same node after a crash: it begins anew. */
+    increment.actor = 9; /* After a crash the node has a new actor, whose sum starts at 0. */
     increment.is_float = true;
     increment.amount = bytes_of("0.5");
     ck_assert_int_eq(object_increment(&object, &increment, &arena, &counted), NUMBER_OK);
@@ -209,7 +210,7 @@ TEST(an_increment_goes_on_from_its_own_sum)
 }
 END_TEST
 
-TEST(the_span_of_a_key_ends_all_that_was_counted_before)
+TEST(an_expired_counter_ttl_ends_all_earlier_counters)
 {
     struct arena arena;
     struct version a = version_at(2, 1, VERSION_COUNTER, 50, "3");
@@ -217,14 +218,14 @@ TEST(the_span_of_a_key_ends_all_that_was_counted_before)
     struct version after = version_at(4, 1, VERSION_COUNTER, (uint64_t)NOW_MS << 16, "7");
     struct version set = version_at(5, 1, VERSION_STRING, 60, "20");
     struct object object = {.versions = &a, .versions_count = 1};
-    struct version span, next;
+    struct version ttl, next;
 
     arena_init(&arena, 4096);
-    ck_assert_ptr_eq(object_ttl_base(&object, NOW_MS - 1, &arena, &span), &span);
-    ck_assert_uint_eq(span.timestamp, 50);
-    span.dot = (struct dot){1, 1};
-    span.expiry_ms = NOW_MS;
-    struct version held[] = {span, a, unseen};
+    ck_assert_ptr_eq(object_ttl_base(&object, NOW_MS - 1, &arena, &ttl), &ttl);
+    ck_assert_uint_eq(ttl.timestamp, 50);
+    ttl.dot = (struct dot){1, 1};
+    ttl.expiry_ms = NOW_MS;
+    struct version held[] = {ttl, a, unseen};
     object = (struct object){.versions = held, .versions_count = 3};
     ck_assert_int_eq(object_expiry(&object, object_winner(&object, NOW_MS - 1)), NOW_MS);
     ck_assert_ptr_eq(object_ttl_base(&object, NOW_MS - 1, &arena, &next), &held[0]);
@@ -233,25 +234,27 @@ TEST(the_span_of_a_key_ends_all_that_was_counted_before)
     held[0].expiry_ms = NOW_MS;
     ck_assert_ptr_null(object_winner(&object, NOW_MS));
     ck_assert(object_has_hidden(&object, NOW_MS));
-    ck_assert_str_eq(shown((struct version[]){span, a, unseen, after}, 4, &arena), "7");
-    /* A value that is there has an expiry of its own. */
-    ck_assert_str_eq(shown((struct version[]){span, set, unseen}, 3, &arena), "21");
-    struct version beside[] = {span, set, unseen};
+    ck_assert_str_eq(shown((struct version[]){ttl, a, unseen, after}, 4, &arena), "7");
+    /* A live value overrides the counter TTL. */
+    ck_assert_str_eq(shown((struct version[]){ttl, set, unseen}, 3, &arena), "21");
+    struct version beside[] = {ttl, set, unseen};
     object = (struct object){.versions = beside, .versions_count = 3};
-    ck_assert(!object_has_hidden(&object, NOW_MS)); /* A delete of its rank would end the value. */
+    /* Deleting the counter TTL would also delete the value. */
+    ck_assert(!object_has_hidden(&object, NOW_MS));
 
-    struct version again[] = {span, after};
+    struct version again[] = {ttl, after};
     object = (struct object){.versions = again, .versions_count = 2};
     ck_assert_int_eq(object_expiry(&object, object_winner(&object, NOW_MS)), 0);
     ck_assert_ptr_eq(object_ttl_base(&object, NOW_MS, &arena, &next), &next);
     next.dot = (struct dot){1, 2};
     next.expiry_ms = 2 * NOW_MS;
-    /* The next span takes the place of the first, and what that ended does not come back. */
-    ck_assert_str_eq(shown((struct version[]){span, a, after, next, unseen}, 5, &arena), "7");
+    /* A second counter TTL replaces the first, and the expired counters stay deleted. */
+    ck_assert_str_eq(shown((struct version[]){ttl, a, after, next, unseen}, 5, &arena), "7");
     arena_release(&arena);
 }
 END_TEST
 
 UNIT_MAIN(a_value_is_incremented_as_redis_does, sums_are_exact_in_any_order,
-          a_key_shows_its_number_and_what_all_have_counted, what_was_counted_ends_with_its_value,
-          an_increment_goes_on_from_its_own_sum, the_span_of_a_key_ends_all_that_was_counted_before)
+          a_key_shows_its_value_plus_all_counters, counters_end_with_their_value,
+          an_increment_adds_to_the_sum_of_its_own_actor,
+          an_expired_counter_ttl_ends_all_earlier_counters)

@@ -1,5 +1,4 @@
-/* tests/unit/quorum/record/test_dotset.c - clocks are sets of dots: every operation agrees with a
- * bitmap. */
+/* tests/unit/quorum/record/test_dotset.c - every operation on a dot set agrees with a bitmap. */
 #include "quorum/record/dotset.h"
 
 #include "base/prng.h"
@@ -7,8 +6,7 @@
 
 #include <string.h>
 
-/* A small world: bit actor * counters + counter - 1 stands for the dot (10 * (actor + 1), counter).
- */
+/* A small universe: bit actor * counters + counter - 1 is the dot (10 * (actor + 1), counter). */
 struct world {
     unsigned actors, counters;
 };
@@ -30,7 +28,7 @@ static struct dot dot_of(struct world world, unsigned bit)
     return (struct dot){10 * (bit / world.counters + 1), bit % world.counters + 1};
 }
 
-static struct dotset clock_of(struct world world, uint64_t bits)
+static struct dotset dotset_of(struct world world, uint64_t bits)
 {
     struct dotset clock;
 
@@ -53,7 +51,7 @@ static uint64_t bits_of(struct world world, const struct dotset *clock)
     return bits;
 }
 
-/* Sorted, disjoint, never adjacent: the one way to write a set. */
+/* Return true if the intervals are sorted, disjoint and not adjacent. */
 static bool is_canonical(const struct dotset *clock)
 {
     bool good = true;
@@ -70,10 +68,10 @@ static bool is_canonical(const struct dotset *clock)
     return good;
 }
 
-/* Compare all that can be asked of a clock with its bitmap. A ck_assert a time is slow. */
+/* Compare all queries with the bitmap, in one ck_assert for speed. */
 static void must_be(struct world world, const struct dotset *clock, uint64_t bits)
 {
-    struct dotset same = clock_of(world, bits);
+    struct dotset same = dotset_of(world, bits);
     bool good = is_canonical(clock) && bits_of(world, clock) == bits && dotset_equal(clock, &same);
 
     for (unsigned actor = 0; actor < world.actors; actor++) {
@@ -97,7 +95,7 @@ TEST(adding_dots_agrees_with_a_bitmap_whatever_the_order)
     /* Every set, and every dot added to it. */
     for (uint64_t bits = 0; bits < sets_count(middle); bits++) {
         for (unsigned bit = 0; bit < bits_count(middle); bit++) {
-            struct dotset clock = clock_of(middle, bits);
+            struct dotset clock = dotset_of(middle, bits);
             bool fresh = dotset_add(&clock, dot_of(middle, bit));
             if (fresh == (bits >> bit & 1)) {
                 ck_abort_msg("bit %u of %llx", bit, (unsigned long long)bits);
@@ -106,7 +104,7 @@ TEST(adding_dots_agrees_with_a_bitmap_whatever_the_order)
             dotset_release(&clock);
         }
     }
-    /* Every order of six dots, written as a number with falling bases. */
+    /* Enumerate the permutations of six dots in the factorial number system. */
     for (unsigned order = 0; order < 720; order++) {
         unsigned left[6] = {0, 1, 2, 3, 4, 5}, digits = order;
         uint64_t bits = 0;
@@ -131,7 +129,7 @@ TEST(adding_an_interval_adds_each_of_its_dots)
     for (uint64_t bits = 0; bits < sets_count(one); bits++) {
         for (unsigned first = 1; first <= one.counters; first++) {
             for (unsigned last = first; last <= one.counters; last++) {
-                struct dotset clock = clock_of(one, bits);
+                struct dotset clock = dotset_of(one, bits);
                 uint64_t added = (((uint64_t)1 << last) - 1) & ~(((uint64_t)1 << (first - 1)) - 1);
                 dotset_add_interval(&clock, (struct dotset_interval){10, first, last});
                 must_be(one, &clock, bits | added);
@@ -141,11 +139,11 @@ TEST(adding_an_interval_adds_each_of_its_dots)
     }
 }
 
-TEST(a_dot_that_is_removed_is_gone_and_no_other)
+TEST(removing_a_dot_keeps_all_others)
 {
     for (uint64_t bits = 0; bits < sets_count(middle); bits++) {
         for (unsigned bit = 0; bit < bits_count(middle); bit++) {
-            struct dotset clock = clock_of(middle, bits);
+            struct dotset clock = dotset_of(middle, bits);
             dotset_remove(&clock, dot_of(middle, bit));
             must_be(middle, &clock, bits & ~((uint64_t)1 << bit));
             dotset_release(&clock);
@@ -156,9 +154,9 @@ TEST(a_dot_that_is_removed_is_gone_and_no_other)
 TEST(join_covers_and_missing_are_those_of_sets)
 {
     for (uint64_t a = 0; a < sets_count(middle); a += 3) {
-        struct dotset clock_a = clock_of(middle, a);
+        struct dotset clock_a = dotset_of(middle, a);
         for (uint64_t b = 0; b < sets_count(middle); b += 5) {
-            struct dotset clock_b = clock_of(middle, b), joined;
+            struct dotset clock_b = dotset_of(middle, b), joined;
             dotset_init(&joined);
             dotset_copy(&joined, &clock_a);
             dotset_join(&joined, &clock_b);
@@ -193,7 +191,7 @@ TEST(join_is_idempotent_commutative_and_associative)
     int triples = 0;
 
     for (unsigned i = 0; i < 64; i++) {
-        sets[i] = clock_of(small, i);
+        sets[i] = dotset_of(small, i);
     }
     for (unsigned a = 0; a < 64; a++) {
         struct dotset twice = join_of(&sets[a], &sets[a]);
@@ -228,13 +226,13 @@ TEST(random_histories_agree_with_a_bitmap)
 
     prng_init(&prng, 7);
     for (int history = 0; history < HISTORIES; history++) {
-        struct dotset clock = clock_of(large, 0);
+        struct dotset clock = dotset_of(large, 0);
         uint64_t bits = 0;
         for (int step = 0; step < STEPS; step++) {
             unsigned bit = (unsigned)prng_below(&prng, bits_count(large));
             if (prng_chance(&prng, 8)) {
                 uint64_t more = prng_next(&prng) & prng_next(&prng) & (sets_count(large) - 1);
-                struct dotset other = clock_of(large, more);
+                struct dotset other = dotset_of(large, more);
                 dotset_join(&clock, &other);
                 dotset_release(&other);
                 bits |= more;
@@ -246,7 +244,7 @@ TEST(random_histories_agree_with_a_bitmap)
             if (prng_chance(&prng, 20)) {
                 bits &= prng_next(&prng);
                 dotset_release(&clock);
-                clock = clock_of(large, bits);
+                clock = dotset_of(large, bits);
             }
         }
         dotset_release(&clock);
@@ -269,7 +267,7 @@ TEST(equal_sets_and_only_those_have_equal_encodings_and_digests)
     uint64_t *digests = mem_alloc(count * sizeof(digests[0]));
 
     for (uint64_t bits = 0; bits < count; bits++) {
-        struct dotset clock = clock_of(middle, bits), back;
+        struct dotset clock = dotset_of(middle, bits), back;
         struct buf buf = encoded(&clock);
         struct reader in = reader_of(buf_bytes(&buf));
         dotset_init(&back);
@@ -293,7 +291,7 @@ TEST(equal_sets_and_only_those_have_equal_encodings_and_digests)
 TEST(every_truncation_of_an_encoding_is_refused)
 {
     for (uint64_t bits = 0; bits < sets_count(middle); bits++) {
-        struct dotset clock = clock_of(middle, bits), back = clock_of(middle, 5);
+        struct dotset clock = dotset_of(middle, bits), back = dotset_of(middle, 5);
         struct buf buf = encoded(&clock);
         for (size_t size = 0; size < buf.size; size++) {
             struct reader in = reader_of((struct bytes){buf.data, size});
@@ -307,7 +305,7 @@ TEST(every_truncation_of_an_encoding_is_refused)
     }
 }
 
-/* What is accepted is canonical, and encodes to the bytes that were read. */
+/* Return true unless `bytes` decodes to a set that is not canonical or encodes differently. */
 static bool decodes_to_itself(struct bytes bytes)
 {
     struct reader in = reader_of(bytes);
@@ -327,12 +325,12 @@ static bool decodes_to_itself(struct bytes bytes)
     return good;
 }
 
-TEST(every_change_of_one_byte_is_refused_or_another_clock)
+TEST(every_changed_byte_is_refused_or_gives_another_set)
 {
     int changes = 0;
 
     for (uint64_t bits = 0; bits < sets_count(middle); bits += 7) {
-        struct dotset clock = clock_of(middle, bits);
+        struct dotset clock = dotset_of(middle, bits);
         struct buf buf = encoded(&clock);
         for (size_t at = 0; at < buf.size; at++) {
             uint8_t was = buf.data[at];
@@ -359,7 +357,8 @@ TEST(random_bytes_are_refused_or_canonical)
     prng_init(&prng, 11);
     for (int run = 0; run < RUNS; run++) {
         size_t size = prng_below(&prng, sizeof(data) + 1);
-        for (size_t i = 0; i < size; i++) { /* Many small numbers, or nothing would get far. */
+        /* Small numbers let the decoder get past the first fields. */
+        for (size_t i = 0; i < size; i++) {
             data[i] =
                 prng_chance(&prng, 3) ? (uint8_t)prng_next(&prng) : (uint8_t)prng_below(&prng, 3);
         }
@@ -371,7 +370,7 @@ TEST(random_bytes_are_refused_or_canonical)
 
 TEST(no_more_intervals_than_the_limit_are_decoded)
 {
-    struct dotset clock = clock_of(one, 0x55), back; /* Four intervals. */
+    struct dotset clock = dotset_of(one, 0x55), back; /* Four intervals. */
     struct buf buf = encoded(&clock);
 
     dotset_init(&back);
@@ -385,7 +384,7 @@ TEST(no_more_intervals_than_the_limit_are_decoded)
     buf_release(&buf);
 }
 
-/* One actor with one interval, as a stranger might write it. */
+/* Decode a hand-written encoding of one actor with one interval. */
 static enum err decode_one(struct dotset *clock, uint64_t first, uint64_t length)
 {
     struct buf buf;
@@ -402,7 +401,7 @@ static enum err decode_one(struct dotset *clock, uint64_t first, uint64_t length
     return err;
 }
 
-TEST(no_interval_reaches_the_last_number_there_is)
+TEST(an_interval_beyond_the_maximum_counter_is_refused)
 {
     struct dotset clock, other;
 
@@ -427,8 +426,8 @@ TEST(no_interval_reaches_the_last_number_there_is)
     dotset_release(&other);
 }
 
-/* -- Closed ones: actors of three generations with two dots each, and a third far away that only a
- * closed clock can have. */
+/* -- Closed sets: three generations of actors with two dots each, and a distant third dot that only
+ * a closed set contains. */
 
 enum { GENERATIONS = 3, CLOSED_DOTS = 3 * GENERATIONS, CLOSED_SETS = 4 << 2 * GENERATIONS };
 
@@ -464,7 +463,7 @@ static unsigned closed_bits(const struct dotset *clock)
     return bits;
 }
 
-TEST(a_closed_clock_is_a_set_of_dots_as_any_other)
+TEST(a_closed_set_obeys_the_set_operations)
 {
     const unsigned dots = (1U << CLOSED_DOTS) - 1;
 
@@ -494,7 +493,7 @@ TEST(a_closed_clock_is_a_set_of_dots_as_any_other)
     }
 }
 
-TEST(a_closed_clock_is_written_and_read)
+TEST(a_closed_set_survives_encoding)
 {
     for (unsigned set = 0; set < CLOSED_SETS; set++) {
         struct dotset clock = closed_clock(set), read;
@@ -515,13 +514,13 @@ TEST(a_closed_clock_is_written_and_read)
     }
 }
 
-UNIT_MAIN(a_closed_clock_is_a_set_of_dots_as_any_other, a_closed_clock_is_written_and_read,
+UNIT_MAIN(a_closed_set_obeys_the_set_operations, a_closed_set_survives_encoding,
           adding_dots_agrees_with_a_bitmap_whatever_the_order,
-          adding_an_interval_adds_each_of_its_dots, a_dot_that_is_removed_is_gone_and_no_other,
+          adding_an_interval_adds_each_of_its_dots, removing_a_dot_keeps_all_others,
           join_covers_and_missing_are_those_of_sets, join_is_idempotent_commutative_and_associative,
           random_histories_agree_with_a_bitmap,
           equal_sets_and_only_those_have_equal_encodings_and_digests,
           every_truncation_of_an_encoding_is_refused,
-          every_change_of_one_byte_is_refused_or_another_clock,
-          random_bytes_are_refused_or_canonical, no_more_intervals_than_the_limit_are_decoded,
-          no_interval_reaches_the_last_number_there_is)
+          every_changed_byte_is_refused_or_gives_another_set, random_bytes_are_refused_or_canonical,
+          no_more_intervals_than_the_limit_are_decoded,
+          an_interval_beyond_the_maximum_counter_is_refused)

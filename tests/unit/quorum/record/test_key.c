@@ -1,12 +1,12 @@
-/* tests/unit/quorum/record/test_key.c - stored names: what a client calls a key, found again, in
- * the order of slots. */
+/* tests/unit/quorum/record/test_key.c - encoded keys decode to their parts and sort by slot. */
 #include "quorum/record/key.h"
 
 #include "base/prng.h"
 #include "ring/slot.h"
 #include "tests/lib/unit.h"
 
-/* A key of `size` bytes, of few different values so that hash tags and equal prefixes come up. */
+/* Return a key of `size` bytes from a small alphabet, so that hash tags and equal prefixes
+ * occur. */
 static struct bytes random_user(struct prng *prng, size_t size, struct arena *arena)
 {
     static const uint8_t letters[] = {'a', 'b', '{', '}', 0, 0xff};
@@ -18,7 +18,7 @@ static struct bytes random_user(struct prng *prng, size_t size, struct arena *ar
     return (struct bytes){data, size};
 }
 
-TEST(what_is_encoded_is_decoded)
+TEST(a_key_survives_encoding)
 {
     enum { KEYS = 20000 };
     struct arena arena;
@@ -48,7 +48,7 @@ TEST(what_is_encoded_is_decoded)
     printf("COUNT key_round_trips %d\n", KEYS);
 }
 
-TEST(keys_of_every_length_around_the_limits_of_the_length_prefix_come_back)
+TEST(keys_at_the_limits_of_the_length_prefix_survive_encoding)
 {
     static const size_t sizes[] = {0,           1, 127, 128, 129, 16383, 16384, KEY_USER_MAX - 1,
                                    KEY_USER_MAX};
@@ -66,7 +66,7 @@ TEST(keys_of_every_length_around_the_limits_of_the_length_prefix_come_back)
     arena_release(&arena);
 }
 
-TEST(a_clear_has_a_key_in_any_slot_and_none_of_a_client)
+TEST(a_range_tombstone_key_is_valid_in_any_slot_and_is_no_client_key)
 {
     struct arena arena;
     struct key_parts parts;
@@ -85,7 +85,7 @@ TEST(a_clear_has_a_key_in_any_slot_and_none_of_a_client)
     arena_release(&arena);
 }
 
-TEST(what_damage_leaves_of_a_key_may_stand_in_no_slot)
+TEST(a_corrupt_key_may_have_no_slot)
 {
     const uint8_t last[KEY_PREFIX_SIZE + 1] = {(SLOTS_COUNT - 1) >> 8, (SLOTS_COUNT - 1) & 0xff};
     const uint8_t behind[KEY_PREFIX_SIZE + 1] = {SLOTS_COUNT >> 8, SLOTS_COUNT & 0xff};
@@ -120,7 +120,7 @@ TEST(a_key_longer_than_the_limit_is_refused)
     user.size = KEY_USER_MAX;
     struct bytes longest = key_encode(&arena, 0, user);
     uint32_t hash = be32_at(longest.data + 3);
-    user.size = KEY_USER_MAX + 2; /* One more, and a tag. */
+    user.size = KEY_USER_MAX + 2; /* One byte too many, plus the tag. */
     struct buf key = joined(slot_of(user), hash, KEY_USER_MAX + 1, user);
     ck_assert_int_eq(key_decode(buf_bytes(&key), &parts), ERR_MALFORMED);
     buf_release(&key);
@@ -131,7 +131,7 @@ TEST(a_key_longer_than_the_limit_is_refused)
 }
 
 /* A peer must not be able to place a key where it does not belong. */
-TEST(a_changed_or_shortened_name_is_refused_but_for_the_database_and_the_tag)
+TEST(any_change_except_to_database_or_tag_is_refused)
 {
     struct arena arena;
     struct prng prng;
@@ -148,9 +148,10 @@ TEST(a_changed_or_shortened_name_is_refused_but_for_the_database_and_the_tag)
             for (unsigned value = 0; value < 256; value++, changes++) {
                 data[at] = (uint8_t)value;
                 enum err err = key_decode((struct bytes){data, key.size}, &parts);
-                bool clear =
-                    at == key.size - 1 && value == KEY_TAG_RANGE_TOMBSTONE; /* It has no hash. */
-                if (err != ((free && !clear) || value == key.data[at] ? OK : ERR_MALFORMED)) {
+                /* A range tombstone has no hash. */
+                bool range_tombstone = at == key.size - 1 && value == KEY_TAG_RANGE_TOMBSTONE;
+                if (err !=
+                    ((free && !range_tombstone) || value == key.data[at] ? OK : ERR_MALFORMED)) {
                     ck_abort_msg("byte %zu of a key of %zu as %u", at, size, value);
                 }
             }
@@ -163,7 +164,7 @@ TEST(a_changed_or_shortened_name_is_refused_but_for_the_database_and_the_tag)
         for (size_t i = 0; i < key.size; i++) {
             data[i] = key.data[i];
         }
-        data[key.size] = 'x'; /* A string has no subkey; what has one is for collections. */
+        data[key.size] = 'x'; /* Only collections have subkeys. */
         struct bytes longer = {data, key.size + 1};
         ck_assert_int_eq(key_decode(longer, &parts), ERR_MALFORMED);
         data[key.size - 1] = 2;
@@ -175,7 +176,7 @@ TEST(a_changed_or_shortened_name_is_refused_but_for_the_database_and_the_tag)
     printf("COUNT key_changes %d\n", changes);
 }
 
-TEST(stored_names_are_in_the_order_of_slots_and_every_slot_begins_at_its_first_name)
+TEST(encoded_keys_sort_by_slot)
 {
     struct arena arena;
     struct prng prng;
@@ -194,14 +195,12 @@ TEST(stored_names_are_in_the_order_of_slots_and_every_slot_begins_at_its_first_n
         ck_assert_int_gt(bytes_compare(key_at_slot(&arena, key_slot(a) + 1U), a), 0);
         arena_reset(&arena);
     }
-    /* Behind the last slot there is nothing. */
+    /* SLOTS_COUNT gives a bound above all keys. */
     ck_assert_uint_eq(be16_at(key_at_slot(&arena, SLOTS_COUNT).data), SLOTS_COUNT);
     arena_release(&arena);
 }
 
-UNIT_MAIN(what_is_encoded_is_decoded,
-          keys_of_every_length_around_the_limits_of_the_length_prefix_come_back,
-          a_clear_has_a_key_in_any_slot_and_none_of_a_client,
-          what_damage_leaves_of_a_key_may_stand_in_no_slot, a_key_longer_than_the_limit_is_refused,
-          a_changed_or_shortened_name_is_refused_but_for_the_database_and_the_tag,
-          stored_names_are_in_the_order_of_slots_and_every_slot_begins_at_its_first_name)
+UNIT_MAIN(a_key_survives_encoding, keys_at_the_limits_of_the_length_prefix_survive_encoding,
+          a_range_tombstone_key_is_valid_in_any_slot_and_is_no_client_key,
+          a_corrupt_key_may_have_no_slot, a_key_longer_than_the_limit_is_refused,
+          any_change_except_to_database_or_tag_is_refused, encoded_keys_sort_by_slot)

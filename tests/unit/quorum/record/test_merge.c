@@ -1,9 +1,9 @@
-/* tests/unit/quorum/record/test_merge.c - what a round of answers means, against decide() of
+/* tests/unit/quorum/record/test_merge.c - the merge of read responses agrees with decide() in
  * model/quorum_model.py.
  *
- * Here every owner says at once what it holds and what it covers, as in the model. Production
- * answers speak of the dots asked about and of what is held besides; who has said nothing of a dot
- * is asked again. Both must come to the same. */
+ * In the model, each replica reports everything that it holds and covers. A real response reports
+ * only on the requested dots and its other versions, and a replica may be asked again. Both must
+ * give the same result. */
 #include "quorum/record/merge.h"
 
 #include "base/prng.h"
@@ -11,17 +11,17 @@
 
 #include <string.h>
 
-enum { DOTS = 5, OWNERS = 5 };
+enum { DOTS = 5, REPLICAS = 5 };
 
-/* What an owner knows of a dot. */
+/* A replica's knowledge of one dot. */
 enum known { UNKNOWN, HELD, GONE, KNOWN };
 
-/* One key on the coordinator, 0, and those that it asks. */
+/* The state of one key on the coordinator (replica 0) and the other replicas. */
 struct config {
-    unsigned dots, owners;
+    unsigned dots, replicas;
     struct version versions[DOTS];
-    enum known known[OWNERS][DOTS];
-    bool silent[OWNERS]; /* Does not answer. */
+    enum known known[REPLICAS][DOTS];
+    bool silent[REPLICAS]; /* The replica does not respond. */
 };
 
 static struct version version_of(uint64_t actor, uint64_t timestamp, unsigned kind)
@@ -34,24 +34,24 @@ static struct version version_of(uint64_t actor, uint64_t timestamp, unsigned ki
     };
 }
 
-/* -- The dumb one: sets of dots as bits. */
+/* -- The reference implementation, with sets of dots as bits. */
 
 struct decision {
     unsigned counts, held, lost, same;
     uint64_t timestamp_max;
 };
 
-static unsigned bits_of(const struct config *config, unsigned owner, enum known known)
+static unsigned bits_of(const struct config *config, unsigned replica, enum known known)
 {
     unsigned bits = 0;
 
     for (unsigned dot = 0; dot < config->dots; dot++) {
-        bits |= (unsigned)(config->known[owner][dot] == known) << dot;
+        bits |= (unsigned)(config->known[replica][dot] == known) << dot;
     }
     return bits;
 }
 
-/* Drop what yields to rank: all but causal values and the highest tag. */
+/* Keep only the causal values and the version of highest rank. */
 static unsigned ranked(const struct config *config, unsigned bits)
 {
     unsigned stays = 0;
@@ -75,12 +75,12 @@ static struct decision decide(const struct config *config)
     struct decision decision = {.same = true};
     unsigned gone = 0;
 
-    for (unsigned owner = 0; owner < config->owners; owner++) {
-        if (!config->silent[owner]) {
-            decision.held |= bits_of(config, owner, HELD);
-            gone |= bits_of(config, owner, GONE);
+    for (unsigned replica = 0; replica < config->replicas; replica++) {
+        if (!config->silent[replica]) {
+            decision.held |= bits_of(config, replica, HELD);
+            gone |= bits_of(config, replica, GONE);
             decision.same =
-                decision.same && bits_of(config, owner, HELD) == bits_of(config, 0, HELD);
+                decision.same && bits_of(config, replica, HELD) == bits_of(config, 0, HELD);
         }
     }
     decision.counts = ranked(config, decision.held & ~gone);
@@ -93,19 +93,20 @@ static struct decision decide(const struct config *config)
     return decision;
 }
 
-/* -- The answers as they would come. */
+/* -- Real responses. */
 
-/* What `owner` answers when asked about `asked`, as quorum/replica/replica.c does. */
-static struct response answer_of(const struct config *config, unsigned owner, struct dot *asked,
-                                 uint32_t asked_count, struct arena *arena)
+/* Return the response of `replica` to a request for `asked`, as quorum/replica/replica.c builds
+ * it. */
+static struct response response_of(const struct config *config, unsigned replica, struct dot *asked,
+                                   uint32_t asked_count, struct arena *arena)
 {
-    struct response answer = {.answered = true, .asked = asked, .asked_count = asked_count};
+    struct response response = {.answered = true, .asked = asked, .asked_count = asked_count};
     struct version *versions = ARENA_ARRAY(arena, struct version, DOTS);
     uint8_t *statuses = arena_alloc_zero(arena, asked_count);
     bool all_held = true;
 
     for (unsigned dot = 0; dot < config->dots; dot++) {
-        enum known known = config->known[owner][dot];
+        enum known known = config->known[replica][dot];
         bool named = false;
         for (uint32_t i = 0; i < asked_count; i++) {
             if (dot_equal(asked[i], config->versions[dot].dot)) {
@@ -115,33 +116,34 @@ static struct response answer_of(const struct config *config, unsigned owner, st
             }
         }
         if (!named && known == HELD) {
-            versions[answer.versions_count++] = config->versions[dot];
+            versions[response.versions_count++] = config->versions[dot];
         }
     }
-    answer.versions = versions;
-    answer.statuses = all_held ? (struct bytes){NULL, 0} : (struct bytes){statuses, asked_count};
-    return answer;
+    response.versions = versions;
+    response.statuses = all_held ? (struct bytes){NULL, 0} : (struct bytes){statuses, asked_count};
+    return response;
 }
 
-/* Ask again, about all that anyone holds; what came before is kept (quorum/coordinator/query.c). */
-static void ask_again(const struct config *config, unsigned owner, struct response *answer,
+/* Repeat the request for all held dots, and keep the earlier versions, as the coordinator does. */
+static void ask_again(const struct config *config, unsigned replica, struct response *response,
                       struct dot *asked, uint32_t asked_count, struct arena *arena)
 {
     struct version *earlier = ARENA_ARRAY(arena, struct version, DOTS);
     uint32_t count = 0;
 
-    for (uint32_t i = 0; i < answer->versions_count; i++) {
-        earlier[count++] = answer->versions[i];
+    for (uint32_t i = 0; i < response->versions_count; i++) {
+        earlier[count++] = response->versions[i];
     }
-    for (uint32_t i = 0; i < answer->earlier_count; i++) {
-        earlier[count++] = answer->earlier[i];
+    for (uint32_t i = 0; i < response->earlier_count; i++) {
+        earlier[count++] = response->earlier[i];
     }
-    *answer = answer_of(config, owner, asked, asked_count, arena);
-    answer->earlier = earlier;
-    answer->earlier_count = count;
+    *response = response_of(config, replica, asked, asked_count, arena);
+    response->earlier = earlier;
+    response->earlier_count = count;
 }
 
-/* The coordinator's own object; what it covers is in the clock or residual, by turns. */
+/* Build the coordinator's object. Covered dots alternate between the dot set and the residual
+ * dots. */
 static void own_of(const struct config *config, struct object *own, struct dotset *clock,
                    struct arena *arena)
 {
@@ -154,7 +156,7 @@ static void own_of(const struct config *config, struct object *own, struct dotse
     for (unsigned dot = 0; dot < config->dots; dot++) {
         const struct version *version = &config->versions[dot];
         if (config->known[0][dot] == HELD) {
-            own->versions[own->versions_count++] = *version; /* Not ranked yet, perhaps. */
+            own->versions[own->versions_count++] = *version; /* The object may not be ranked. */
         } else if (config->known[0][dot] == GONE && dot % 2 == 0) {
             (void)dotset_add(clock, version->dot);
         } else if (config->known[0][dot] == GONE) {
@@ -164,39 +166,40 @@ static void own_of(const struct config *config, struct object *own, struct dotse
     }
 }
 
-/* Ask and merge; asked a second time about all there is, everybody has spoken of everything. Return
- * how often was asked. */
+/* Query and merge, repeating the query once if necessary. Return the number of rounds. */
 static int merge(const struct config *config, const struct object *own, const struct dotset *clock,
                  struct arena *arena, struct merged *merged)
 {
-    static const struct dotset nothing; /* So that no word is in doubt: that has its own test. */
-    struct response answers[OWNERS] = {{0}};
+    /* An empty dot set makes every denial trusted; lost records have their own test. */
+    static const struct dotset nothing;
+    struct response responses[REPLICAS] = {{0}};
     struct dot *asked = ARENA_ARRAY(arena, struct dot, DOTS);
     int rounds = 1;
 
     for (uint32_t i = 0; i < own->versions_count; i++) {
         asked[i] = own->versions[i].dot;
     }
-    for (unsigned owner = 1; owner < config->owners; owner++) {
-        if (!config->silent[owner]) {
-            answers[owner] = answer_of(config, owner, asked, own->versions_count, arena);
+    for (unsigned replica = 1; replica < config->replicas; replica++) {
+        if (!config->silent[replica]) {
+            responses[replica] = response_of(config, replica, asked, own->versions_count, arena);
         }
     }
     for (;; rounds++) {
         const struct merge_own side = {.object = own, .clock = clock, .applied = &nothing};
-        merge_read_responses(&side, answers, config->owners, arena, merged);
+        merge_read_responses(&side, responses, config->replicas, arena, merged);
         if (merged->requery == 0 || rounds == 2) {
             return rounds;
         }
-        for (unsigned owner = 1; owner < config->owners; owner++) {
-            if (merged->requery >> owner & 1) {
-                ask_again(config, owner, &answers[owner], merged->held, merged->held_count, arena);
+        for (unsigned replica = 1; replica < config->replicas; replica++) {
+            if (merged->requery >> replica & 1) {
+                ask_again(config, replica, &responses[replica], merged->held, merged->held_count,
+                          arena);
             }
         }
     }
 }
 
-/* -- Both. */
+/* -- The comparison. */
 
 static unsigned bit_of(const struct config *config, struct dot dot)
 {
@@ -246,9 +249,9 @@ static void must_agree(const struct config *config, struct arena *arena, int *ag
     if (!agrees(config, &merged)) {
         struct buf text;
         buf_init(&text, 1000);
-        for (unsigned owner = 0; owner < config->owners; owner++) {
-            buf_printf(&text, " %s%x/%x", config->silent[owner] ? "silent " : "",
-                       bits_of(config, owner, HELD), bits_of(config, owner, GONE));
+        for (unsigned replica = 0; replica < config->replicas; replica++) {
+            buf_printf(&text, " %s%x/%x", config->silent[replica] ? "silent " : "",
+                       bits_of(config, replica, HELD), bits_of(config, replica, GONE));
         }
         for (unsigned dot = 0; dot < config->dots; dot++) {
             buf_printf(&text, " %u@%u",
@@ -261,36 +264,36 @@ static void must_agree(const struct config *config, struct arena *arena, int *ag
     arena_reset(arena);
 }
 
-/* What every owner knows of every dot, as a number to the base of three. */
+/* Set each replica's knowledge of each dot from the base-3 digits of `number`. */
 static void set_known(struct config *config, unsigned number)
 {
-    for (unsigned owner = 0; owner < config->owners; owner++) {
+    for (unsigned replica = 0; replica < config->replicas; replica++) {
         for (unsigned dot = 0; dot < config->dots; dot++, number /= KNOWN) {
-            config->known[owner][dot] = (enum known)(number % KNOWN);
+            config->known[replica][dot] = (enum known)(number % KNOWN);
         }
     }
 }
 
-/* An owner's object is always ranked: no plain version beside a higher one. */
+/* Return true if no replica holds a plain version beside a higher one, as in real records. */
 static bool is_ranked(const struct config *config)
 {
     bool good = true;
 
-    for (unsigned owner = 0; owner < config->owners; owner++) {
-        unsigned held = bits_of(config, owner, HELD);
+    for (unsigned replica = 0; replica < config->replicas; replica++) {
+        unsigned held = bits_of(config, replica, HELD);
         good = good && ranked(config, held) == held;
     }
     return good;
 }
 
-static int all_configs(unsigned owners, unsigned dots, int *again)
+static int all_configs(unsigned replicas, unsigned dots, int *again)
 {
-    struct config config = {.owners = owners, .dots = dots};
+    struct config config = {.replicas = replicas, .dots = dots};
     unsigned numbers = 1, kinds_count = 1U << (2 * dots);
     struct arena arena;
     int count = 0;
 
-    for (unsigned i = 0; i < owners * dots; i++) {
+    for (unsigned i = 0; i < replicas * dots; i++) {
         numbers *= KNOWN;
     }
     arena_init(&arena, 1 << 14);
@@ -310,7 +313,7 @@ static int all_configs(unsigned owners, unsigned dots, int *again)
     return count;
 }
 
-TEST(two_and_three_owners_decide_as_the_model_does_in_every_small_case)
+TEST(two_and_three_replicas_match_the_model_in_every_small_case)
 {
     int again = 0;
     int two = all_configs(2, 3, &again), three = all_configs(3, 2, &again);
@@ -321,7 +324,7 @@ TEST(two_and_three_owners_decide_as_the_model_does_in_every_small_case)
            two, three, again);
 }
 
-TEST(up_to_five_owners_decide_as_the_model_does_whoever_is_silent)
+TEST(up_to_five_replicas_match_the_model_with_any_missing_responses)
 {
     enum { RUNS = 60000 };
     struct arena arena;
@@ -331,22 +334,23 @@ TEST(up_to_five_owners_decide_as_the_model_does_whoever_is_silent)
     arena_init(&arena, 1 << 14);
     prng_init(&prng, 1);
     for (int run = 0; run < RUNS; run++) {
-        struct config config = {.owners = 1 + (unsigned)prng_below(&prng, OWNERS), .dots = DOTS};
+        struct config config = {.replicas = 1 + (unsigned)prng_below(&prng, REPLICAS),
+                                .dots = DOTS};
         for (unsigned dot = 0; dot < DOTS; dot++) {
             config.versions[dot] =
                 version_of(dot + 1, 10 + prng_below(&prng, 3), (unsigned)prng_below(&prng, 4));
         }
-        for (unsigned owner = 0; owner < config.owners; owner++) {
-            config.silent[owner] = owner > 0 && prng_chance(&prng, 4);
+        for (unsigned replica = 0; replica < config.replicas; replica++) {
+            config.silent[replica] = replica > 0 && prng_chance(&prng, 4);
             for (unsigned dot = 0; dot < DOTS; dot++) {
-                config.known[owner][dot] = (enum known)prng_below(&prng, KNOWN);
+                config.known[replica][dot] = (enum known)prng_below(&prng, KNOWN);
             }
         }
-        for (unsigned owner = 0; owner < config.owners; owner++) {
-            unsigned stays = ranked(&config, bits_of(&config, owner, HELD));
+        for (unsigned replica = 0; replica < config.replicas; replica++) {
+            unsigned stays = ranked(&config, bits_of(&config, replica, HELD));
             for (unsigned dot = 0; dot < DOTS; dot++) {
-                if (config.known[owner][dot] == HELD && !(stays >> dot & 1)) {
-                    config.known[owner][dot] = GONE;
+                if (config.known[replica][dot] == HELD && !(stays >> dot & 1)) {
+                    config.known[replica][dot] = GONE;
                 }
             }
         }
@@ -356,14 +360,12 @@ TEST(up_to_five_owners_decide_as_the_model_does_whoever_is_silent)
     printf("COUNT merge_random %d\n", RUNS);
 }
 
-/* One owner of a key holds `v`; another, or two, have it in their clocks and hold `beside`, or
- * nothing.
- */
+/* One replica holds a version. One or two others cover it and hold `beside`, or nothing. */
 struct denial_case {
     struct version beside;
     unsigned deniers;
-    bool ahead;    /* The denier has applied something that who holds it has not. */
-    bool left_out; /* Its word was in doubt before. */
+    bool ahead;    /* The denier has applied a write that the holder lacks. */
+    bool left_out; /* The denier was already excluded as unverified. */
     bool gone, unverified;
 };
 
@@ -371,7 +373,7 @@ static void must_judge(const struct denial_case *it, struct arena *arena)
 {
     const struct version held = version_of(1, 10, 0);
     uint8_t gone = DOT_OBSOLETE;
-    struct response answers[2] = {{0}};
+    struct response responses[2] = {{0}};
     struct object own = {.versions = (struct version[]){held}, .versions_count = 1};
     struct dotset ours, theirs;
     struct merged merged;
@@ -382,7 +384,7 @@ static void must_judge(const struct denial_case *it, struct arena *arena)
     (void)dotset_add(&theirs, held.dot);
     (void)dotset_add(it->ahead ? &theirs : &ours, (struct dot){9, 1});
     for (unsigned i = 0; i < it->deniers; i++) {
-        answers[i] = (struct response){
+        responses[i] = (struct response){
             .answered = true,
             .asked = &held.dot,
             .asked_count = 1,
@@ -394,7 +396,7 @@ static void must_judge(const struct denial_case *it, struct arena *arena)
         };
     }
     const struct merge_own side = {.object = &own, .clock = &ours, .applied = &ours};
-    merge_read_responses(&side, answers, it->deniers, arena, &merged);
+    merge_read_responses(&side, responses, it->deniers, arena, &merged);
     ck_assert_int_eq(object_find(&merged.object, held.dot) == NULL, it->gone);
     ck_assert_uint_eq(merged.unverified, it->unverified);
     ck_assert(!merged.own_unverified);
@@ -402,7 +404,7 @@ static void must_judge(const struct denial_case *it, struct arena *arena)
     dotset_release(&theirs);
 }
 
-TEST(who_has_lost_a_record_is_not_believed)
+TEST(a_replica_that_has_lost_a_record_is_not_trusted)
 {
     struct version counter = version_of(2, 10, 0);
     counter.kind = VERSION_COUNTER;
@@ -425,6 +427,6 @@ TEST(who_has_lost_a_record_is_not_believed)
     arena_release(&arena);
 }
 
-UNIT_MAIN(two_and_three_owners_decide_as_the_model_does_in_every_small_case,
-          up_to_five_owners_decide_as_the_model_does_whoever_is_silent,
-          who_has_lost_a_record_is_not_believed)
+UNIT_MAIN(two_and_three_replicas_match_the_model_in_every_small_case,
+          up_to_five_replicas_match_the_model_with_any_missing_responses,
+          a_replica_that_has_lost_a_record_is_not_trusted)

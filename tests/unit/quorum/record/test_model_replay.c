@@ -1,15 +1,14 @@
-/* tests/unit/quorum/record/test_model_replay.c - the C code does what model/partition_model.py
- * does, step by step.
+/* tests/unit/quorum/record/test_model_replay.c - the C code matches model/partition_model.py step
+ * by step.
  *
- * The model writes a line for every step of its random schedules: what was done to which replica,
- * and what that replica holds afterwards. Here the same is done with quorum/vnode/vnode.c, object.c
- * and dotlog.c, and compared. Residual dots that the clock covers by now say nothing; either side
- * may have tidied them away, so they are left out. */
+ * The model prints each step of its random schedules, with the resulting state of the replica. The
+ * test applies the same step with vnode.c, object.c and dotlog.c and compares the states. Residual
+ * dots that the dot set covers are ignored, because either side may have pruned them. */
 #include "tests/lib/json_replay.h"
 
 enum { SCHEDULES = 100 };
 
-/* -- Comparison with what the model holds. */
+/* -- Comparison with the model's state. */
 
 static bool log_is(const struct replica *replica, const json_t *log)
 {
@@ -21,7 +20,7 @@ static bool log_is(const struct replica *replica, const json_t *log)
     return same;
 }
 
-/* The entry [key, ...] of a list, NULL when the key has none. */
+/* Return the entry [key, ...] of a list, or NULL. */
 static const json_t *of_key(const json_t *list, unsigned key)
 {
     for (size_t i = 0; i < json_array_size(list); i++) {
@@ -65,7 +64,7 @@ static bool residual_is(const struct replica *replica, struct object *object, co
     return same && object->residual_count == count;
 }
 
-/* Return what differs, or NULL. */
+/* Return a description of the first difference, or NULL. */
 static const char *differs(struct replay *replay, const struct replica *replica, const json_t *line)
 {
     struct dotset clock;
@@ -98,12 +97,12 @@ static void replay_reset(struct replay *replay)
     arena_init(&replay->arena, 1 << 16);
 }
 
-/* What one run of the model came to. */
+/* The results of one run of the model. */
 struct outcome_counts {
     int steps, schedules, alarms;
 };
 
-/* Do one line; a schedule that has differed once is left alone from then on. */
+/* Replay one step, unless its schedule has already diverged. */
 static void replay_line(struct replay *replay, const json_t *line, bool tell,
                         struct outcome_counts *counts)
 {
@@ -131,8 +130,8 @@ static void replay_line(struct replay *replay, const json_t *line, bool tell,
     }
 }
 
-/* Run the model with `bug` and replay all that it does. It exits with 1 when its own checks see the
- * bug, which is no concern of ours. */
+/* Run the model with `bug` and replay its steps. The model may exit with 1 if its own checks find
+ * the bug. */
 static struct outcome_counts replay_model(int schedules, const char *bug)
 {
     struct outcome_counts counts = {0};
@@ -172,7 +171,7 @@ TEST(every_step_of_the_model_has_the_same_effect_here)
     printf("COUNT model_steps %d\nCOUNT model_schedules %d\n", counts.steps, counts.schedules);
 }
 
-/* Proof that the comparison sees: a model with a bug must not look like our code. */
+/* The comparison must be able to fail. */
 TEST(a_model_with_a_bug_is_noticed)
 {
     static const struct {

@@ -1,6 +1,4 @@
-/* tests/unit/quorum/record/test_object.c - versions of one key: what yields, what stays, and the
- * stored record.
- */
+/* tests/unit/quorum/record/test_object.c - the ranking of versions, and the stored record. */
 #include "quorum/record/object.h"
 
 #include "base/hash.h"
@@ -77,7 +75,7 @@ static void world_of(unsigned kinds, unsigned times, struct version versions[WOR
     }
 }
 
-/* What must remain of `versions`, in two lines: causal values, and the highest tag of all. */
+/* The reference rule: causal values and the version of highest rank remain. */
 static bool must_stay(const struct version versions[WORLD], unsigned index)
 {
     bool top = true;
@@ -101,9 +99,8 @@ static void order_of(unsigned number, unsigned count, unsigned order[])
     }
 }
 
-/* The fifth thing that happens is a write that saw the last version: it replaces and outranks it.
- */
-TEST(the_order_of_inserts_and_of_a_replacing_write_leaves_no_trace)
+/* The fifth event is a write that replaces and outranks the last version. */
+TEST(the_order_of_inserts_and_replacements_does_not_matter)
 {
     const struct version writes = version_of(CAUSAL, 3, 1, 9);
     struct dotset clock;
@@ -146,7 +143,7 @@ TEST(the_order_of_inserts_and_of_a_replacing_write_leaves_no_trace)
     printf("COUNT object_orders %d\n", orders);
 }
 
-TEST(only_causal_values_and_the_highest_tag_stay)
+TEST(only_causal_values_and_the_highest_rank_stay)
 {
     struct dotset clock;
     struct arena arena;
@@ -210,7 +207,7 @@ TEST(a_version_that_is_known_is_not_inserted_again)
     arena_release(&arena);
 }
 
-TEST(forgetting_leaves_no_residual_and_tidying_only_what_is_not_covered)
+TEST(removal_leaves_no_residual_and_pruning_keeps_uncovered_dots)
 {
     struct dotset clock;
     struct arena arena;
@@ -246,7 +243,7 @@ TEST(forgetting_leaves_no_residual_and_tidying_only_what_is_not_covered)
     arena_release(&arena);
 }
 
-/* Its dot is that of a clear, which only the clear itself may bring into a clock. */
+/* Only the range tombstone itself may bring its dot into a dot set. */
 TEST(an_implied_tombstone_leaves_no_residual)
 {
     struct version tombstone = version_of(DELETED, 1, 1, 10), write = version_of(PLAIN, 2, 1, 20);
@@ -261,7 +258,8 @@ TEST(an_implied_tombstone_leaves_no_residual)
     ck_assert(object_insert(&object, &none, &write, &arena));
     ck_assert_uint_eq(object.versions_count, 1);
     ck_assert_uint_eq(object.residual_count, 0);
-    ck_assert(!object_insert(&object, &none, &tombstone, &arena)); /* Brought back, outranked. */
+    /* The tombstone returns and is outranked again. */
+    ck_assert(!object_insert(&object, &none, &tombstone, &arena));
     ck_assert_uint_eq(object.residual_count, 0);
 
     object_init(&object);
@@ -284,16 +282,16 @@ TEST(an_expired_version_is_a_tombstone_with_the_same_rank)
     version.expiry_ms = 1000;
     ck_assert(!version_is_gone(&version, 999));
     ck_assert(version_is_gone(&version, 1000));
-    ck_assert(!version_is_gone(&other, INT64_MAX)); /* 0 is never. */
+    ck_assert(!version_is_gone(&other, INT64_MAX)); /* An expiry time of 0 means no TTL. */
     ck_assert(object_insert(&object, &clock, &version, &arena));
     ck_assert_uint_eq(object_expire(&object, 999, &arena), 0);
     struct object alone = object_clone(&object, &arena);
     ck_assert_uint_eq(object_expire(&alone, 1000, &arena), 1);
     ck_assert_uint_eq(object_expire(&alone, 1000, &arena), 0);
-    ck_assert_int_eq(object.versions[0].kind, VERSION_STRING); /* The original is as it was. */
+    ck_assert_int_eq(object.versions[0].kind, VERSION_STRING); /* The original is unchanged. */
     struct version tombstone = version_of(CAUSAL | DELETED, 1, 1, 5);
     ck_assert(version_equal(&alone.versions[0], &tombstone));
-    /* Beside a sibling of higher tag it yields. */
+    /* A sibling of higher rank supersedes the tombstone. */
     ck_assert(object_insert(&object, &clock, &other, &arena));
     ck_assert_uint_eq(object.versions_count, 2);
     ck_assert_uint_eq(object_expire(&object, 1000, &arena), 1);
@@ -302,28 +300,28 @@ TEST(an_expired_version_is_a_tombstone_with_the_same_rank)
     arena_release(&arena);
 }
 
-/* What EXPIRE leaves of a write, as the delta brings it: without the payload. */
-static struct version touch_of(const struct version *version, struct dot dot)
+/* Return a TTL update of `version` as it is replicated, without the payload. */
+static struct version ttl_update_of(const struct version *version, struct dot dot)
 {
-    struct version touch = *version;
+    struct version update = *version;
 
-    touch.dot = dot;
-    touch.origin = version_origin(version);
-    touch.touches++;
-    touch.flags |= VERSION_TTL_UPDATE;
-    touch.payload = (struct bytes){NULL, 0};
-    touch.payload_absent = true;
-    return touch;
+    update.dot = dot;
+    update.origin = version_origin(version);
+    update.touches++;
+    update.flags |= VERSION_TTL_UPDATE;
+    update.payload = (struct bytes){NULL, 0};
+    update.payload_absent = true;
+    return update;
 }
 
-TEST(a_touch_ranks_between_its_write_and_every_other)
+TEST(a_ttl_update_ranks_just_above_its_origin)
 {
-    /* Equal timestamps, and dots that would have it otherwise. */
+    /* The timestamps are equal, and the dots alone would give another order. */
     struct version write = version_of(PLAIN, 5, 9, 7), other = version_of(PLAIN, 6, 1, 7);
-    struct version touch = touch_of(&write, (struct dot){9, 1});
-    struct version again = touch_of(&touch, (struct dot){1, 1});
-    struct version rival = touch_of(&touch, (struct dot){1, 2});
-    const struct version *order[] = {&write, &touch, &again, &rival, &other};
+    struct version update = ttl_update_of(&write, (struct dot){9, 1});
+    struct version again = ttl_update_of(&update, (struct dot){1, 1});
+    struct version rival = ttl_update_of(&update, (struct dot){1, 2});
+    const struct version *order[] = {&write, &update, &again, &rival, &other};
 
     for (unsigned i = 0; i < ARRAY_COUNT(order); i++) {
         for (unsigned j = 0; j < ARRAY_COUNT(order); j++) {
@@ -333,11 +331,11 @@ TEST(a_touch_ranks_between_its_write_and_every_other)
     }
 }
 
-TEST(a_touch_without_its_value_is_taken_only_where_that_is_known_or_not_needed)
+TEST(a_ttl_update_without_payload_needs_its_value_unless_it_is_superseded)
 {
     struct version write = version_of(PLAIN, 5, 9, 7), later = version_of(PLAIN, 1, 1, 8);
-    const struct version touch = touch_of(&write, (struct dot){9, 1});
-    struct version recalled = touch;
+    const struct version update = ttl_update_of(&write, (struct dot){9, 1});
+    struct version recalled = update;
     struct dotset clock;
     struct arena arena;
     struct object object;
@@ -350,23 +348,23 @@ TEST(a_touch_without_its_value_is_taken_only_where_that_is_known_or_not_needed)
     ck_assert(object_fill_payload(&object, &clock, &recalled));
     ck_assert(bytes_equal(recalled.payload, write.payload));
     ck_assert(!recalled.payload_absent);
-    /* The write has expired here: it is a tombstone, and its value is gone. */
+    /* The original write has expired here, so its value is gone. */
     struct object expired = object_clone(&object, &arena);
     expired.versions[0].expiry_ms = 1;
     ck_assert_uint_eq(object_expire(&expired, 1, &arena), 1);
-    recalled = touch;
+    recalled = update;
     ck_assert(!object_fill_payload(&expired, &clock, &recalled));
     ck_assert(recalled.payload_absent);
-    /* A later write is here: the touch will not be shown. */
+    /* A later write supersedes the update, so no payload is needed. */
     ck_assert(object_insert(&expired, &clock, &later, &arena));
     ck_assert(object_fill_payload(&expired, &clock, &recalled));
     ck_assert(!object_insert(&expired, &clock, &recalled, &arena));
     arena_release(&arena);
 }
 
-TEST(a_touched_span_above_what_ended_an_earlier_one_is_not_ended)
+TEST(an_updated_counter_ttl_above_a_tombstone_needs_its_payload)
 {
-    struct version span = version_of(PLAIN, 3, 1, 7), end = version_of(DELETED, 2, 1, 7);
+    struct version ttl = version_of(PLAIN, 3, 1, 7), end = version_of(DELETED, 2, 1, 7);
     struct version later = version_of(DELETED, 2, 2, 8);
     struct dotset clock;
     struct arena arena;
@@ -375,20 +373,20 @@ TEST(a_touched_span_above_what_ended_an_earlier_one_is_not_ended)
     dotset_init(&clock);
     arena_init(&arena, 4096);
     object_init(&object);
-    span.kind = VERSION_COUNTER_TTL;
-    struct version touch = touch_of(&span, (struct dot){3, 2});
+    ttl.kind = VERSION_COUNTER_TTL;
+    struct version update = ttl_update_of(&ttl, (struct dot){3, 2});
     ck_assert(object_insert(&object, &clock, &end, &arena));
-    /* It would be kept, without the moment when the one before it ended. */
-    ck_assert(!object_fill_payload(&object, &clock, &touch));
+    /* The update would survive, so it needs the floor in its payload. */
+    ck_assert(!object_fill_payload(&object, &clock, &update));
     ck_assert(object_insert(&object, &clock, &later, &arena));
-    ck_assert(object_fill_payload(&object, &clock, &touch));
-    ck_assert(!object_insert(&object, &clock, &touch, &arena));
+    ck_assert(object_fill_payload(&object, &clock, &update));
+    ck_assert(!object_insert(&object, &clock, &update, &arena));
     arena_release(&arena);
 }
 
-/* Two times to live were set at the same moment, and the one that counts has ended: the tombstone
- * ranks right above it. The other one comes before or after, and is over either way. */
-TEST(of_two_spans_the_lower_one_ends_with_the_higher_in_any_order)
+/* Two counter TTLs were set concurrently, and the higher one has expired and become a tombstone.
+ * The lower one must end whether it arrives before or after the tombstone. */
+TEST(the_lower_counter_ttl_ends_with_the_higher_in_any_order)
 {
     struct version lower = version_of(PLAIN, 1, 1, 7), higher = version_of(PLAIN, 2, 1, 7);
     struct dotset clock;
@@ -397,7 +395,7 @@ TEST(of_two_spans_the_lower_one_ends_with_the_higher_in_any_order)
     dotset_init(&clock);
     arena_init(&arena, 4096);
     lower.kind = higher.kind = VERSION_COUNTER_TTL;
-    struct version end = touch_of(&higher, (struct dot){1, 2});
+    struct version end = ttl_update_of(&higher, (struct dot){1, 2});
     end.kind = VERSION_TOMBSTONE;
     end.payload_absent = false;
     end.payload_size = 0;
@@ -419,7 +417,7 @@ TEST(of_two_spans_the_lower_one_ends_with_the_higher_in_any_order)
     arena_release(&arena);
 }
 
-/* An object with `versions` siblings and `residual` dots, and payloads of every size around. */
+/* Return an object with `versions` siblings, `residual` dots and payloads of various sizes. */
 static struct object some_object(struct prng *prng, unsigned versions, unsigned residual,
                                  struct arena *arena)
 {
@@ -448,7 +446,7 @@ static struct object some_object(struct prng *prng, unsigned versions, unsigned 
     return object;
 }
 
-TEST(what_is_encoded_is_decoded_and_every_flipped_bit_is_refused)
+TEST(a_record_survives_encoding_and_every_flipped_bit_is_refused)
 {
     struct arena arena;
     struct prng prng;
@@ -484,9 +482,8 @@ TEST(what_is_encoded_is_decoded_and_every_flipped_bit_is_refused)
     printf("COUNT object_flips %ld\n", flips);
 }
 
-/* A record that is wrong and has the right checksum must be refused or be readable, whatever it
- * says. */
-TEST(a_wrong_record_with_a_right_checksum_does_no_harm)
+/* A malformed record with a valid checksum must be refused or be safe to read. */
+TEST(a_malformed_record_with_a_valid_checksum_is_safe)
 {
     enum { RUNS = 20000 };
     struct arena arena;
@@ -507,7 +504,8 @@ TEST(a_wrong_record_with_a_right_checksum_does_no_harm)
         ck_assert(err == OK || err == ERR_MALFORMED);
         for (uint32_t i = 0; err == OK && i < back.versions_count; i++) {
             ck_assert_uint_eq(back.versions[i].payload.size, back.versions[i].payload_size);
-            (void)hash_xxh3(back.versions[i].payload); /* The sanitizer sees where it points. */
+            /* The sanitizer checks the payload's bounds. */
+            (void)hash_xxh3(back.versions[i].payload);
         }
         buf_release(&record);
         arena_reset(&arena);
@@ -531,15 +529,15 @@ TEST(a_record_with_a_timestamp_beyond_the_maximum_is_malformed)
 }
 
 UNIT_MAIN(a_record_with_a_timestamp_beyond_the_maximum_is_malformed,
-          the_order_of_inserts_and_of_a_replacing_write_leaves_no_trace,
-          only_causal_values_and_the_highest_tag_stay,
+          the_order_of_inserts_and_replacements_does_not_matter,
+          only_causal_values_and_the_highest_rank_stay,
           a_version_that_is_known_is_not_inserted_again,
-          forgetting_leaves_no_residual_and_tidying_only_what_is_not_covered,
+          removal_leaves_no_residual_and_pruning_keeps_uncovered_dots,
           an_implied_tombstone_leaves_no_residual,
           an_expired_version_is_a_tombstone_with_the_same_rank,
-          a_touch_ranks_between_its_write_and_every_other,
-          a_touch_without_its_value_is_taken_only_where_that_is_known_or_not_needed,
-          a_touched_span_above_what_ended_an_earlier_one_is_not_ended,
-          of_two_spans_the_lower_one_ends_with_the_higher_in_any_order,
-          what_is_encoded_is_decoded_and_every_flipped_bit_is_refused,
-          a_wrong_record_with_a_right_checksum_does_no_harm)
+          a_ttl_update_ranks_just_above_its_origin,
+          a_ttl_update_without_payload_needs_its_value_unless_it_is_superseded,
+          an_updated_counter_ttl_above_a_tombstone_needs_its_payload,
+          the_lower_counter_ttl_ends_with_the_higher_in_any_order,
+          a_record_survives_encoding_and_every_flipped_bit_is_refused,
+          a_malformed_record_with_a_valid_checksum_is_safe)

@@ -1,4 +1,4 @@
-/* tests/unit/quorum/replica/test_hint_store.c - the record of a hint: whole, or refused. */
+/* tests/unit/quorum/replica/test_hint_store.c - the stored form of a hint. */
 #include "quorum/replica/hint_store.h"
 
 #include "quorum/record/timestamp.h"
@@ -42,7 +42,7 @@ static bool dots_same(const struct dot *a, uint32_t a_count, const struct dot *b
     return same;
 }
 
-TEST(what_is_read_is_what_was_kept)
+TEST(a_hint_survives_encoding)
 {
     struct maker maker = {.arena = &arena};
 
@@ -77,8 +77,8 @@ TEST(what_is_read_is_what_was_kept)
 }
 END_TEST
 
-/* Every flipped bit and every cut is noticed, and so is a record under another one's key. */
-TEST(a_damaged_record_is_never_delivered)
+/* The decoder detects every flipped bit, every truncation and a record under the wrong key. */
+TEST(a_corrupt_hint_is_refused)
 {
     struct maker maker = {.arena = &arena};
     struct buf value;
@@ -107,4 +107,4 @@ TEST(a_damaged_record_is_never_delivered)
 }
 END_TEST
 
-UNIT_MAIN(what_is_read_is_what_was_kept, a_damaged_record_is_never_delivered)
+UNIT_MAIN(a_hint_survives_encoding, a_corrupt_hint_is_refused)

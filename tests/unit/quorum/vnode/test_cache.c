@@ -1,5 +1,5 @@
-/* tests/unit/quorum/vnode/test_cache.c - the cache never lies: what it has is the newest, what it
- * lost was durable. */
+/* tests/unit/quorum/vnode/test_cache.c - the cache returns the newest record, and evicts only
+ * durable ones. */
 #include "quorum/vnode/cache.h"
 
 #include "base/prng.h"
@@ -9,7 +9,7 @@
 
 enum { KEYS = 4000, RECORD_MAX = 600 };
 
-/* A dumb list beside the cache: key i was last put with these. */
+/* The reference: the last put of each key. */
 struct item {
     uint64_t sequence;
     uint32_t record_seed;
@@ -65,14 +65,14 @@ static void find(struct world *world, unsigned index)
     struct bytes key = key_of(text, index);
     struct cache before = world->cache;
 
-    /* Fetching ahead is no use of the entry, and changes nothing. */
+    /* A prefetch does not count as a use of the entry. */
     uint64_t hash = cache_hash(&world->cache, key);
     cache_prefetch_slot(&world->cache, hash);
     cache_prefetch_entry(&world->cache, hash);
     ck_assert_mem_eq(&before, &world->cache, sizeof(before));
     struct cache_entry *entry = cache_find(&world->cache, key);
 
-    if (entry == NULL) { /* What was lost can be read again, and may be revealed. */
+    if (entry == NULL) { /* An evicted record must be durable. */
         ck_assert_uint_le(item->sequence, world->durable);
         world->lost += item->put;
         item->sequence = 0;
@@ -85,7 +85,7 @@ static void find(struct world *world, unsigned index)
     world->found++;
 }
 
-/* Count what is really there. */
+/* Check the counters against the table. */
 static void must_be_counted(const struct cache *cache)
 {
     size_t count = 0;
@@ -111,7 +111,7 @@ static void world_init(struct world *world, uint64_t bytes_max, uint64_t seed)
     cache_init(&world->cache, bytes_max, prng_next(&world->prng));
 }
 
-TEST(a_dumb_list_never_knows_better)
+TEST(the_cache_agrees_with_a_reference_list)
 {
     enum { RUNS = 20, STEPS = 10000 };
     struct world *world = mem_alloc(sizeof(*world));
@@ -157,7 +157,7 @@ TEST(nothing_that_is_not_durable_is_evicted_however_small_the_bound)
         put(world, index, index % RECORD_MAX, 1 + index);
     }
     ck_assert_uint_eq(world->cache.count, KEYS);
-    /* Half of it is durable now; further writes make the hand go round. */
+    /* Half of the entries are durable now, and further puts move the hand. */
     world->durable = KEYS / 2;
     for (unsigned round = 0; round < 40; round++) {
         for (unsigned index = KEYS - 100; index < KEYS; index++) {
@@ -213,7 +213,7 @@ static uint64_t excess_of_large_records(struct cache *cache, size_t record_size,
     return excess;
 }
 
-TEST(few_large_records_push_as_many_small_ones_out_as_they_need)
+TEST(large_records_evict_enough_small_ones)
 {
     uint64_t bound = 512 * 1024;
 
@@ -224,8 +224,7 @@ TEST(few_large_records_push_as_many_small_ones_out_as_they_need)
             for (unsigned i = 0; i < KEYS; i++) {
                 put(world, i, 50, 0);
             }
-            /* Where all is read again and again, second chances are given up to an eighth more, and
-             * somewhat later. */
+            /* If every entry is hot, second chances allow an excess of about one eighth. */
             ck_assert_uint_le(excess_of_large_records(&world->cache, size, read_all != 0),
                               read_all != 0 ? bound / 6 : 0);
             must_be_counted(&world->cache);
@@ -235,7 +234,7 @@ TEST(few_large_records_push_as_many_small_ones_out_as_they_need)
     }
 }
 
-TEST(a_cache_of_what_is_not_durable_is_not_walked_by_every_put)
+TEST(a_cache_of_non_durable_entries_is_not_scanned_by_every_put)
 {
     struct world *world = mem_alloc(sizeof(*world));
     uint64_t steps = 0;
@@ -246,14 +245,14 @@ TEST(a_cache_of_what_is_not_durable_is_not_walked_by_every_put)
         put(world, i % KEYS, 10, 1);
         steps += i >= KEYS ? before + 64 + 128 - world->cache.steps : 0;
     }
-    /* Two rounds that were saved, then what each put earns. */
+    /* The two saved rounds, plus the steps that each put earns. */
     ck_assert_uint_le(steps, 2 * world->cache.capacity + 9 * KEYS * (64 + 128));
     ck_assert_uint_eq(world->cache.count, KEYS);
     cache_release(&world->cache);
     mem_free(world);
 }
 
-TEST(an_absent_key_can_be_known_to_be_absent)
+TEST(the_absence_of_a_key_can_be_cached)
 {
     struct cache cache;
     struct bytes key = BYTES_LITERAL("key"), none = {NULL, 0};
@@ -288,10 +287,8 @@ TEST(a_key_used_again_and_again_outlives_those_used_once)
     mem_free(world);
 }
 
-UNIT_MAIN(a_dumb_list_never_knows_better,
+UNIT_MAIN(the_cache_agrees_with_a_reference_list,
           nothing_that_is_not_durable_is_evicted_however_small_the_bound,
-          small_records_stay_within_the_bound,
-          few_large_records_push_as_many_small_ones_out_as_they_need,
-          a_cache_of_what_is_not_durable_is_not_walked_by_every_put,
-          an_absent_key_can_be_known_to_be_absent,
-          a_key_used_again_and_again_outlives_those_used_once)
+          small_records_stay_within_the_bound, large_records_evict_enough_small_ones,
+          a_cache_of_non_durable_entries_is_not_scanned_by_every_put,
+          the_absence_of_a_key_can_be_cached, a_key_used_again_and_again_outlives_those_used_once)

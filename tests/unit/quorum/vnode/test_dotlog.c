@@ -1,6 +1,5 @@
-/* tests/unit/quorum/vnode/test_dotlog.c - the log of dots and the segments it occupies, against a
- * plain array.
- */
+/* tests/unit/quorum/vnode/test_dotlog.c - the dot log and its segment counts agree with a plain
+ * array. */
 #include "quorum/vnode/dotlog.h"
 
 #include "base/prng.h"
@@ -10,7 +9,7 @@
 
 enum { LOGS = 3, ENTRIES_MAX = 400, SEGMENTS_MAX = 500 };
 
-/* One entry as a plain array remembers it. */
+/* One entry of the reference array. */
 struct entry {
     struct dot dot;
     uint64_t segment;
@@ -24,7 +23,7 @@ struct plain_log {
 
 static const uint8_t letters[64] = "abcdefghijklmnopqrstuvwxyzabcdefghijklmnopqrstuvwxyz";
 
-/* The size that an entry has in the log: two words of a dot, its segment, a length, the key. */
+/* Return the encoded size of an entry: dot, segment, key length and key. */
 static size_t entry_size(const struct entry *entry)
 {
     return 28 + entry->key_size;
@@ -74,7 +73,7 @@ static void drop(struct plain_log *log, uint32_t index)
     log->count--;
 }
 
-TEST(what_is_appended_is_found_in_order)
+TEST(entries_are_returned_in_order)
 {
     struct dotlog log;
     struct segments segments;
@@ -91,14 +90,14 @@ TEST(what_is_appended_is_found_in_order)
     segments_release(&segments);
 }
 
-TEST(an_entry_goes_once_every_owner_has_its_dot)
+TEST(an_entry_is_dropped_once_every_replica_has_its_dot)
 {
     struct dotlog log;
     struct segments segments;
     struct dotset clocks[2];
 
     segments_init(&segments);
-    /* Six dots; bit i of `a` and `b`: the first and the second owner have dot i. */
+    /* Bit i of `a` and `b`: the first and the second replica have dot i. */
     for (unsigned a = 0; a < 64; a++) {
         for (unsigned b = 0; b < 64; b++) {
             const struct dotset *reports[2] = {&clocks[0], &clocks[1]};
@@ -125,7 +124,8 @@ TEST(an_entry_goes_once_every_owner_has_its_dot)
             ck_assert_uint_eq(dropped, (unsigned)__builtin_popcount(a & b));
             ck_assert(log_is(&log, &plain));
             ck_assert_uint_eq(log.truncated, 0);
-            (void)dotlog_collect(&log, &segments, reports, 0, SIZE_MAX, 0); /* No other owner. */
+            /* There is no other replica. */
+            (void)dotlog_collect(&log, &segments, reports, 0, SIZE_MAX, 0);
             ck_assert_uint_eq(log.count, 0);
             dotset_release(&clocks[0]);
             dotset_release(&clocks[1]);
@@ -200,9 +200,9 @@ TEST(past_the_byte_limit_the_oldest_entries_go_and_are_counted)
     }
 }
 
-TEST(what_every_owner_has_never_costs_an_entry_that_one_lacks)
+TEST(covered_entries_are_dropped_before_truncation)
 {
-    /* Bit i of `covered`: all owners have entry i; then every limit from outside. */
+    /* Bit i of `covered`: all replicas have entry i. Every size limit is tried. */
     for (unsigned covered = 0; covered < 64; covered++) {
         for (size_t limit = 0; limit <= 6 * 32; limit++) {
             struct dotlog log;
@@ -239,7 +239,7 @@ TEST(what_every_owner_has_never_costs_an_entry_that_one_lacks)
     }
 }
 
-TEST(only_what_may_have_become_droppable_is_looked_at)
+TEST(only_entries_that_may_have_become_droppable_are_scanned)
 {
     struct dotlog log;
     struct segments segments;
@@ -252,12 +252,12 @@ TEST(only_what_may_have_become_droppable_is_looked_at)
     segments_init(&segments);
     dotset_init(&clocks[0]);
     dotset_init(&clocks[1]);
-    /* Owner 1 is away; owner 0 reports each turn what it got in the turn before. */
+    /* Replica 1 is down. Replica 0 reports the previous round's write in each round. */
     for (uint64_t i = 1; i <= 100; i++) {
         append(&log, &plain, &segments, (struct entry){{1, i}, i, 4});
         uint64_t before = log.walked;
         ck_assert_uint_eq(dotlog_collect(&log, &segments, reports, 2, SIZE_MAX, 1), 0);
-        /* Once it is known that they stay for owner 1 they are left alone. */
+        /* Entries that are kept for replica 1 are not scanned again. */
         ck_assert_uint_le(log.walked - before, 2 * size);
         (void)dotset_add(&clocks[0], (struct dot){1, i});
     }
@@ -265,10 +265,10 @@ TEST(only_what_may_have_become_droppable_is_looked_at)
     ck_assert_uint_eq(dotlog_collect(&log, &segments, reports, 2, SIZE_MAX, 0), 0);
     ck_assert_uint_eq(dotlog_collect(&log, &segments, reports, 2, 100 * size, 1), 0);
     ck_assert_uint_eq(log.walked, walked);
-    /* The byte limit looks at what it drops. */
+    /* Truncation scans only the entries that it drops. */
     ck_assert_uint_eq(dotlog_collect(&log, &segments, reports, 2, 90 * size, 0), 10);
     ck_assert_uint_eq(log.walked, walked + 10 * size);
-    /* It is back, and has every second one. */
+    /* Replica 1 returns with every second dot. */
     for (uint64_t i = 2; i <= 100; i += 2) {
         (void)dotset_add(&clocks[1], (struct dot){1, i});
     }
@@ -317,7 +317,7 @@ TEST(dead_segments_behind_many_live_ones_are_found_without_walking_those_each_ti
     segments_release(&segments);
 }
 
-/* Logs that share segments, and what a plain array says of each segment. */
+/* Logs that share segments, with a reference count per segment. */
 struct world {
     struct dotlog logs[LOGS];
     struct plain_log plain[LOGS];
@@ -350,7 +350,7 @@ static void world_append(struct world *world, struct prng *prng)
     }
 }
 
-/* Drop a random part of one log, as clocks that cover just that would. */
+/* Drop a random subset of one log, with dot sets that cover exactly that subset. */
 static void world_collect(struct world *world, struct prng *prng)
 {
     unsigned l = (unsigned)prng_below(prng, LOGS);
@@ -371,8 +371,8 @@ static void world_collect(struct world *world, struct prng *prng)
     dotset_release(&clock);
 }
 
-/* A pass may begin in the middle and end when its steps are spent: twice as many passes as that
- * takes find each dead segment below `before` once, and nothing else. */
+/* A pass may start in the middle and run out of steps. Twice the necessary calls must return
+ * exactly the dead segments below `before`, each once. */
 static void world_take(struct world *world, uint64_t before, size_t steps_each)
 {
     size_t passes = 2 + 2 * (world->segments.count + 1) / steps_each;
@@ -440,14 +440,14 @@ TEST(a_segment_is_dead_exactly_when_no_log_holds_an_entry_of_it)
         segments_release(&world->segments);
     }
     mem_free(world);
-    ck_assert_uint_gt(middle, 0); /* Dead ones behind a live one have been there. */
+    ck_assert_uint_gt(middle, 0); /* The run must have included dead segments behind a live one. */
     printf("COUNT dotlog_runs %d\nCOUNT dotlog_dead_in_the_middle %u\n", RUNS, middle);
 }
 
-UNIT_MAIN(what_is_appended_is_found_in_order, an_entry_goes_once_every_owner_has_its_dot,
+UNIT_MAIN(entries_are_returned_in_order, an_entry_is_dropped_once_every_replica_has_its_dot,
           an_entry_that_is_not_synced_stays,
           past_the_byte_limit_the_oldest_entries_go_and_are_counted,
-          what_every_owner_has_never_costs_an_entry_that_one_lacks,
-          only_what_may_have_become_droppable_is_looked_at,
+          covered_entries_are_dropped_before_truncation,
+          only_entries_that_may_have_become_droppable_are_scanned,
           dead_segments_behind_many_live_ones_are_found_without_walking_those_each_time,
           a_segment_is_dead_exactly_when_no_log_holds_an_entry_of_it)

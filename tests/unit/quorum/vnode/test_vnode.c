@@ -1,8 +1,7 @@
-/* tests/unit/quorum/vnode/test_vnode.c - two replicas end alike, whatever the order; and what may
- * be forgotten.
+/* tests/unit/quorum/vnode/test_vnode.c - replicas converge in any order, and garbage collection is
+ * safe.
  *
- * Longer histories with crashes and more replicas are replayed from the model
- * (test_model_replay.c). */
+ * test_model_replay.c replays longer histories, with crashes and more replicas. */
 #include "quorum/vnode/vnode.h"
 
 #include "tests/lib/unit.h"
@@ -35,7 +34,7 @@ struct schedule {
     struct replica replicas[2];
     struct delta deltas[WRITES];
     struct arena *arena;
-    unsigned kinds[WRITES], nodes[WRITES]; /* What is written, and where. */
+    unsigned kinds[WRITES], nodes[WRITES]; /* The kind and the coordinator of each write. */
     int events[EVENTS]; /* i: write i is made; ~i: it reaches the other replica. */
 };
 
@@ -91,7 +90,7 @@ static void make_write(struct schedule *schedule, int index)
     ck_assert(apply(replica, delta, schedule->arena));
 }
 
-/* All that `from` holds of the key is joined, and its clock. */
+/* Merge the key and the dot set of `from`. */
 static void join(struct replica *to, const struct replica *from, struct arena *arena)
 {
     struct object theirs = object_clone(&from->object, arena);
@@ -129,7 +128,7 @@ static void repair(struct schedule *schedule)
                        schedule->arena);
 }
 
-/* Both tell their clocks, and forget the tombstones that they may. */
+/* Both replicas exchange reports and collect tombstones. */
 static void collect(struct schedule *schedule)
 {
     for (unsigned self = 0; self < 2; self++) {
@@ -168,8 +167,8 @@ static void do_extra(struct schedule *schedule, enum extra extra)
     }
 }
 
-/* History says: a value that nothing replaced, and that is causal or outranks all that was written.
- */
+/* Return true if write `i` must survive: no write replaced it, and it is causal or has the highest
+ * rank. */
 static bool must_live(const struct schedule *schedule, int index)
 {
     const struct version *version = &schedule->deltas[index].version;
@@ -192,7 +191,7 @@ static bool ends_alike(struct schedule *schedule)
     bool good = dotset_equal(&a->partition.clock, &b->partition.clock);
     uint32_t live = 0;
 
-    for (int i = 0; i < WRITES; i++) { /* All of it once more: nothing may change. */
+    for (int i = 0; i < WRITES; i++) { /* Delivering everything again must change nothing. */
         good = good && !apply(a, &schedule->deltas[i], schedule->arena);
         good = good && !apply(b, &schedule->deltas[i], schedule->arena);
     }
@@ -233,7 +232,7 @@ static bool run(struct schedule *schedule, enum extra extra, int before)
     return good;
 }
 
-TEST(three_writes_on_two_replicas_end_alike_in_every_order)
+TEST(three_writes_on_two_replicas_converge_in_every_order)
 {
     int orders[ORDERS][EVENTS], runs = 0;
     struct schedule schedule;
@@ -262,7 +261,7 @@ TEST(three_writes_on_two_replicas_end_alike_in_every_order)
     printf("COUNT partition_interleavings %d\n", runs);
 }
 
-/* -- What may be collected. */
+/* -- Garbage collection. */
 
 static struct version version_at(uint64_t actor, uint64_t counter, enum version_kind kind)
 {
@@ -287,7 +286,7 @@ TEST(counters_of_an_actor_have_no_gaps)
     vnode_release(&partition);
 }
 
-TEST(read_repair_leaves_the_clock_alone_and_says_whether_it_changed_anything)
+TEST(read_repair_keeps_the_dot_set_and_reports_changes)
 {
     struct version one = version_at(1, 1, VERSION_STRING), two = version_at(2, 1, VERSION_STRING);
     struct version both[2] = {one, two};
@@ -309,13 +308,13 @@ TEST(read_repair_leaves_the_clock_alone_and_says_whether_it_changed_anything)
     ck_assert(!dotset_has(&partition.clock, two.dot));
     ck_assert(vnode_repair(&partition, &object, NULL, 0, &one.dot, 1, &arena));
     ck_assert_ptr_null(object_find(&object, one.dot));
-    ck_assert(!object_residual_has(&object, one.dot)); /* The clock has it. */
+    ck_assert(!object_residual_has(&object, one.dot)); /* The dot set contains the dot. */
     vnode_release(&partition);
     arena_release(&arena);
 }
 
-/* Who says that it has none has forgotten it; here something may still be there that it deletes. */
-TEST(read_repair_takes_no_delete)
+/* The sender has collected the tombstone, but it may still hide versions here. */
+TEST(read_repair_never_drops_a_tombstone)
 {
     static const enum version_kind KINDS[] = {VERSION_TOMBSTONE, VERSION_RANGE_TOMBSTONE,
                                               VERSION_STRING};
@@ -337,9 +336,10 @@ TEST(read_repair_takes_no_delete)
     }
 }
 
-/* Owners 0, 1 and 2, of which we are 1. Bits of `told`: who has reported; of `has`: whose report
- * has the tombstone; of `more`: whose report has a dot that we lack. */
-static void must_forget(unsigned told, unsigned has, unsigned more)
+/* This node is replica 1 of three. The bit masks are: the replicas that have reported, those whose
+ * report has the tombstone (`has`), and those whose report has a dot that this node lacks
+ * (`more`). */
+static void check_tombstone_gc(unsigned reported, unsigned has, unsigned more)
 {
     struct version gone = version_at(3, 1, VERSION_TOMBSTONE);
     struct version kept = version_at(2, 1, VERSION_STRING);
@@ -352,23 +352,23 @@ static void must_forget(unsigned told, unsigned has, unsigned more)
     arena_init(&arena, 4096);
     ck_assert(vnode_apply(&partition, &object, &gone, NULL, 0, &arena));
     ck_assert(vnode_apply(&partition, &object, &kept, NULL, 0, &arena));
-    for (unsigned owner = 0; owner < 3; owner += 2) {
+    for (unsigned peer = 0; peer < 3; peer += 2) {
         struct dotset clock;
         dotset_init(&clock);
         (void)dotset_add(&clock, kept.dot);
-        if (has >> owner & 1) {
+        if (has >> peer & 1) {
             (void)dotset_add(&clock, gone.dot);
         }
-        if (more >> owner & 1) {
+        if (more >> peer & 1) {
             (void)dotset_add(&clock, (struct dot){9, 1});
         }
-        vnode_set_report(&partition, owner, &clock);
-        if (!(told >> owner & 1)) {
-            vnode_discard_report(&partition, owner);
+        vnode_set_report(&partition, peer, &clock);
+        if (!(reported >> peer & 1)) {
+            vnode_discard_report(&partition, peer);
         }
         dotset_release(&clock);
     }
-    bool may = vnode_may_collect_tombstones(&partition, 3, 1), all = (told & 5) == 5;
+    bool may = vnode_may_collect_tombstones(&partition, 3, 1), all = (reported & 5) == 5;
     ck_assert(may == (all && (more & 5) == 0));
     ck_assert(vnode_collect_tombstones(&partition, &object, 3, 1) == (all && (has & 5) == 5));
     ck_assert((object_find(&object, gone.dot) == NULL) == (all && (has & 5) == 5));
@@ -378,18 +378,18 @@ static void must_forget(unsigned told, unsigned has, unsigned more)
     arena_release(&arena);
 }
 
-TEST(a_tombstone_goes_when_all_owners_have_it_and_we_have_all_of_theirs)
+TEST(a_tombstone_is_collected_when_all_have_it_and_all_reports_are_covered)
 {
-    for (unsigned told = 0; told < 8; told++) {
+    for (unsigned reported = 0; reported < 8; reported++) {
         for (unsigned has = 0; has < 8; has++) {
             for (unsigned more = 0; more < 8; more++) {
-                must_forget(told, has, more);
+                check_tombstone_gc(reported, has, more);
             }
         }
     }
 }
 
-TEST(log_entries_stay_while_an_owner_has_not_reported_unless_there_are_too_many)
+TEST(a_missing_report_keeps_log_entries_up_to_the_size_limit)
 {
     struct vnode partition;
     struct segments segments;
@@ -407,7 +407,8 @@ TEST(log_entries_stay_while_an_owner_has_not_reported_unless_there_are_too_many)
     ck_assert(!partition.checkpoint_due);
     ck_assert_uint_eq(vnode_collect_log(&partition, &segments, 3, 1, size - 1), 1);
     ck_assert_uint_eq(partition.log.truncated, 1);
-    ck_assert(partition.checkpoint_due); /* Before the segment goes, the clock is put. */
+    /* A checkpoint must precede the deletion of the segment. */
+    ck_assert(partition.checkpoint_due);
     vnode_set_report(&partition, 2, &partition.clock);
     ck_assert_uint_eq(vnode_collect_log(&partition, &segments, 3, 1, SIZE_MAX), 9);
     ck_assert_uint_eq(partition.log.truncated, 1);
@@ -416,8 +417,7 @@ TEST(log_entries_stay_while_an_owner_has_not_reported_unless_there_are_too_many)
     segments_release(&segments);
 }
 
-UNIT_MAIN(three_writes_on_two_replicas_end_alike_in_every_order, counters_of_an_actor_have_no_gaps,
-          read_repair_leaves_the_clock_alone_and_says_whether_it_changed_anything,
-          read_repair_takes_no_delete,
-          a_tombstone_goes_when_all_owners_have_it_and_we_have_all_of_theirs,
-          log_entries_stay_while_an_owner_has_not_reported_unless_there_are_too_many)
+UNIT_MAIN(three_writes_on_two_replicas_converge_in_every_order, counters_of_an_actor_have_no_gaps,
+          read_repair_keeps_the_dot_set_and_reports_changes, read_repair_never_drops_a_tombstone,
+          a_tombstone_is_collected_when_all_have_it_and_all_reports_are_covered,
+          a_missing_report_keeps_log_entries_up_to_the_size_limit)

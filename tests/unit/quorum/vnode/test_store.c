@@ -1,0 +1,214 @@
+/* tests/unit/quorum/vnode/test_store.c - the store, built from its own layer and those below it. */
+#include "quorum/vnode/store.h"
+
+#include "quorum/vnode/range_tombstone.h"
+#include "quorum/vnode/store_discard.h"
+
+#include "tests/unit/quorum/vnode/fixture.h"
+
+static struct fixture fixture;
+static struct store *const store = &fixture.layer.store;
+
+/* The waiters that have been called, in order. */
+static struct {
+    uint64_t id;
+    enum err err;
+} calls[4];
+static unsigned calls_count;
+
+static void on_load(void *context, const struct load_waiter *waiter, struct bytes key, enum err err)
+{
+    (void)context, (void)key;
+    ck_assert_uint_lt(calls_count, ARRAY_COUNT(calls));
+    calls[calls_count].id = waiter->id;
+    calls[calls_count++].err = err;
+}
+
+static void begin(void)
+{
+    calls_count = 0;
+    fixture_init(&fixture, (struct dispatcher){0});
+}
+
+static enum load_result load(uint64_t id)
+{
+    struct object object;
+    uint64_t sequence;
+
+    return store_load(store, fixture.key, (struct load_waiter){.on_load = on_load, .id = id},
+                      &object, &sequence);
+}
+
+static struct object object_of(struct version version)
+{
+    struct object object = {0};
+
+    ck_assert(object_insert(&object, &(struct dotset){0}, &version, &fixture.arena));
+    return object;
+}
+
+static struct bytes record_of(struct version version)
+{
+    struct object object = object_of(version);
+    struct buf buf;
+
+    buf_init(&buf, SIZE_MAX);
+    object_encode(&object, fixture.key, &buf);
+    struct bytes record = arena_copy_bytes(&fixture.arena, buf_bytes(&buf));
+    buf_release(&buf);
+    return record;
+}
+
+/* Save the first version of `key`. */
+static void save(struct bytes key, struct version version)
+{
+    struct object object = object_of(version);
+
+    store_save(store, key, &object, &(struct object){0});
+}
+
+static struct object cached(struct bytes key, uint64_t *sequence)
+{
+    struct object object;
+
+    ck_assert(store_peek(store, key, &object, sequence));
+    return object;
+}
+
+TEST(concurrent_loads_share_one_disk_read_and_finish_in_order)
+{
+    uint64_t sequence;
+
+    begin();
+    ck_assert_int_eq(load(1), LOAD_WAITING);
+    ck_assert_int_eq(load(2), LOAD_WAITING);
+    ck_assert(store_is_loading(store, fixture.key));
+    store_on_read(store, fixture.read_id, OK, record_of(peer_write(7, "value")));
+    ck_assert_uint_eq(calls_count, 2);
+    ck_assert(calls[0].id == 1 && calls[0].err == OK && calls[1].id == 2 && calls[1].err == OK);
+    ck_assert(!store_is_loading(store, fixture.key));
+    ck_assert(bytes_equal(cached(fixture.key, &sequence).versions->payload, bytes_of("value")));
+    ck_assert_uint_eq(sequence, 0);
+    ck_assert_uint_eq(fixture.reads_count, 1);
+    ck_assert_uint_eq(fixture.env.hlc, peer_write(7, "value").timestamp);
+    fixture_release(&fixture);
+}
+
+TEST(the_absence_of_a_key_is_cached)
+{
+    begin();
+    ck_assert_int_eq(load(1), LOAD_WAITING);
+    fixture_fail_read(&fixture, ERR_NOT_FOUND);
+    ck_assert_int_eq(calls[0].err, OK);
+    ck_assert_int_eq(load(2), LOAD_READY);
+    ck_assert_uint_eq(fixture.reads_count, 1);
+    fixture_release(&fixture);
+}
+
+TEST(a_corrupt_record_is_an_error_and_not_an_absent_key)
+{
+    begin();
+    struct bytes record = record_of(peer_write(1, "value"));
+    record.size--;
+    ck_assert_int_eq(load(1), LOAD_WAITING);
+    store_on_read(store, fixture.read_id, OK, record);
+    ck_assert_int_eq(calls[0].err, ERR_CORRUPT);
+    ck_assert_uint_eq(fixture.errors_count, 1);
+    ck_assert_int_eq(load(2), LOAD_WAITING);
+    ck_assert_uint_eq(fixture.reads_count, 2);
+    fixture_release(&fixture);
+}
+
+TEST(a_saved_object_may_be_revealed_only_after_the_sync)
+{
+    uint64_t sequence;
+
+    begin();
+    save(fixture.key, peer_write(1, "value"));
+    ck_assert(bytes_equal(fixture.record, record_of(peer_write(1, "value"))));
+    ck_assert_uint_eq(cached(fixture.key, &sequence).versions_count, 1);
+    ck_assert(!commit_may_reveal(store->commit, sequence));
+    fixture_sync(&fixture);
+    ck_assert(commit_may_reveal(store->commit, sequence));
+    fixture_release(&fixture);
+}
+
+TEST(saving_an_empty_object_deletes_the_record_and_raises_the_watermark)
+{
+    struct key_counts counts;
+    uint64_t sequence;
+
+    begin();
+    summary_advance(store->summary, (struct bytes){NULL, 0}); /* The disk is empty. */
+    save(fixture.key, peer_write(3, "value"));
+    summary_counts(store->summary, fixture.partition, &counts);
+    ck_assert_uint_eq(counts.keys[0], 1);
+
+    struct object before = cached(fixture.key, &sequence);
+    store_save(store, fixture.key, &(struct object){0}, &before);
+    summary_counts(store->summary, fixture.partition, &counts);
+    ck_assert_uint_eq(counts.keys[0], 0);
+    ck_assert_uint_eq(store->summary->sums_all, 0);
+    ck_assert_uint_eq(fixture.puts_count, 2);
+    ck_assert_uint_eq(fixture.record.size, 0);
+    ck_assert_uint_eq(store->vnodes->partitions[fixture.partition].watermark,
+                      peer_write(3, "value").timestamp);
+    fixture_release(&fixture);
+}
+
+TEST(a_range_tombstone_hides_the_keys_of_its_database_only)
+{
+    struct version flush = peer_write(3, "");
+    struct dotset gone = {0};
+    uint32_t slot, end;
+    uint64_t sequence;
+
+    begin();
+    struct bytes other = key_encode(&fixture.arena, 1, bytes_of("key"));
+    save(fixture.key, peer_write(1, "value"));
+    save(other, peer_write(2, "value"));
+    fixture_sync(&fixture);
+
+    dotset_add_interval(&gone, (struct dotset_interval){PEER_ACTOR, 1, 2});
+    flush.kind = VERSION_RANGE_TOMBSTONE;
+    flush.payload = range_tombstone_encode(&gone, &fixture.arena);
+    flush.payload_size = flush.payload.size;
+    dotset_release(&gone);
+    partition_slots(&fixture.env, fixture.partition, &slot, &end);
+    save(key_encode_range_tombstone(&fixture.arena, 0, (uint16_t)slot), flush);
+
+    struct object hidden = cached(fixture.key, &sequence);
+    ck_assert_uint_eq(hidden.versions_count, 1);
+    ck_assert_uint_eq(hidden.versions->flags, VERSION_IMPLIED);
+    ck_assert(!commit_may_reveal(store->commit, sequence));
+    ck_assert(store_is_stale(store, fixture.key));
+    ck_assert_uint_eq(cached(other, &sequence).versions->kind, VERSION_STRING);
+    ck_assert(!store_is_stale(store, other));
+    fixture_release(&fixture);
+}
+
+TEST(discarding_a_quarantined_record_restores_the_cached_copy_or_deletes_it)
+{
+    begin();
+    quarantine_add(store->quarantine, fixture.key);
+    ck_assert(store_is_unreadable(store, fixture.key));
+    ck_assert(!store_is_unrecoverable(store, fixture.key)); /* The peer has a copy. */
+    ck_assert_uint_eq(store_discard_partition(store, fixture.partition), 1);
+    ck_assert(fixture.puts_count == 1 && fixture.record.size == 0);
+
+    save(fixture.key, peer_write(1, "value"));
+    quarantine_add(store->quarantine, fixture.key);
+    ck_assert(!store_is_unreadable(store, fixture.key));
+    store_discard(store, fixture.key);
+    ck_assert_uint_eq(fixture.puts_count, 3);
+    ck_assert(bytes_equal(fixture.record, record_of(peer_write(1, "value"))));
+    ck_assert(!quarantine_has(store->quarantine, fixture.key));
+    fixture_release(&fixture);
+}
+
+UNIT_MAIN(concurrent_loads_share_one_disk_read_and_finish_in_order, the_absence_of_a_key_is_cached,
+          a_corrupt_record_is_an_error_and_not_an_absent_key,
+          a_saved_object_may_be_revealed_only_after_the_sync,
+          saving_an_empty_object_deletes_the_record_and_raises_the_watermark,
+          a_range_tombstone_hides_the_keys_of_its_database_only,
+          discarding_a_quarantined_record_restores_the_cached_copy_or_deletes_it)
