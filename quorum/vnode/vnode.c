@@ -198,7 +198,7 @@ void vnode_discard_report(struct vnode *vnode, unsigned replica)
     vnode->sent_version[replica] = 0;
 }
 
-/* Collect the reports of all other owners. Return false while one is missing. */
+/* Collect the reports of all other replicas. Return false while one is missing. */
 static bool other_reports(const struct vnode *vnode, unsigned replicas_count, unsigned self,
                           const struct dotset **reports, unsigned *count)
 {
