@@ -308,7 +308,7 @@ void replica_on_message(struct replica *replica, uint16_t from, const struct mes
         return;
     }
     if (vnode_sync_reason(replica->vnodes, message->partition) == SYNC_DROPPING) {
-        send_refusal(env, from, message, REFUSE_SYNCING); /* It would be deleted as well. */
+        send_refusal(env, from, message, REFUSE_SYNCING); /* Cleanup would delete a write. */
         return;
     }
     if (message->type == MESSAGE_READ && vnode_is_syncing(replica->vnodes, message->partition) &&
