@@ -7,6 +7,7 @@
 #include "node/command/admin/slowlog.h"
 #include "node/command/data/access_time.h"
 #include "node/command/multi.h"
+#include "node/command/transact.h"
 #include "node/command/unsupported.h"
 #include "node/info/command_stats.h"
 #include "node/session/admission.h"
@@ -19,6 +20,7 @@
 #include "node/session/login.h"
 #include "node/session/pubsub.h"
 #include "node/session/routing.h"
+#include "node/session/transaction.h"
 #include "ring/slot.h"
 
 #include <string.h>
@@ -117,7 +119,8 @@ static bool check_keys(struct invocation *in)
     if (in->keyed) {
         in->key = key_encode(&in->clients->arena, in->session->database, in->argv[first]);
     }
-    in->exclusive = has_trait(in, COMMAND_EXCLUSIVE) || count > 1;
+    in->exclusive = has_trait(in, COMMAND_EXCLUSIVE | COMMAND_SCRIPT | COMMAND_OTHER_DATABASE) ||
+                    count > 1 || in->consistency.token.size > 0;
     return true;
 }
 
@@ -236,6 +239,7 @@ static bool unwrap_with(struct invocation *in)
         reply_error(&in->reply, "ERR RF.WITH needs a command after its options");
         return false;
     }
+    in->has_options = true;
     in->argv += at;
     in->argc -= at;
     if (!check_command(in)) {
@@ -243,6 +247,13 @@ static bool unwrap_with(struct invocation *in)
     }
     if (!has_trait(in, COMMAND_TUNABLE)) {
         reply_error_printf(&in->reply, "ERR RF.WITH does not take the command '%s'",
+                           in->command->name);
+        return false;
+    }
+    if (in->consistency.token.size > 0 && in->command->apply == NULL &&
+        in->command->run != run_exec) {
+        reply_error_printf(&in->reply,
+                           "ERR RF.WITH TOKEN needs a transaction, which '%s' cannot be",
                            in->command->name);
         return false;
     }
@@ -256,8 +267,7 @@ bool dispatch_check(struct invocation *in)
 
 /* ---- Waiting ---- */
 
-/* Return what a checked request must wait for, and register the session there. */
-static enum session_block wait_reason(struct invocation *in)
+enum session_block dispatch_wait_reason(struct invocation *in)
 {
     struct session *session = in->session;
     bool has_password = has_trait(in, COMMAND_PASSWORD) ||
@@ -290,14 +300,14 @@ static enum session_block wait_reason(struct invocation *in)
 static void defer(struct invocation *in, const struct bytes *argv, uint32_t argc)
 {
     uint64_t position = key_position(in->key);
-    bool has_options = argv != in->argv;
+    enum coalesce_kind kind = in->has_options          ? COALESCE_NONE
+                              : transact_is_needed(in) ? COALESCE_TXN
+                                                       : command_coalesce_kind(in->command, argc);
 
     if (key_order_reserve(in->session, position)) {
         struct call *call = call_new(in->session, in->command);
         key_order_hold(call, position);
-        key_order_defer(call,
-                        has_options ? COALESCE_NONE : command_coalesce_kind(in->command, argc),
-                        argv, argc);
+        key_order_defer(call, kind, argv, argc);
     }
 }
 
@@ -349,19 +359,25 @@ static bool resolve_consistency(struct invocation *in)
     return true;
 }
 
+void dispatch_announce(struct invocation *in)
+{
+    if (sessions_monitors_count(in->clients) > 0 && !has_trait(in, COMMAND_MONITOR_AFTER)) {
+        monitor_feed(in);
+    }
+    slowlog_capture(in);
+    in->clients->stats.commands++;
+    in->call->writes = has_trait(in, COMMAND_WRITE);
+}
+
 static void run_handler(struct invocation *in)
 {
     struct call *call = in->call;
     bool is_monitored = sessions_monitors_count(in->clients) > 0;
 
-    if (is_monitored && !has_trait(in, COMMAND_MONITOR_AFTER)) {
-        monitor_feed(in);
-    }
-    slowlog_capture(in);
-    in->clients->stats.commands++;
-    call->writes = has_trait(in, COMMAND_WRITE);
+    dispatch_announce(in);
     in->reply = call_reply(call);
-    if (!resolve_consistency(in) || in->command->run(in) == RUN_REPLIED) {
+    if (!resolve_consistency(in) ||
+        (transact_is_needed(in) ? run_transaction(in) : in->command->run(in)) == RUN_REPLIED) {
         call_finish(call);
     }
     if (is_monitored && has_trait(in, COMMAND_MONITOR_AFTER)) {
@@ -403,6 +419,33 @@ static bool close_if_http(struct session *session, struct bytes name)
     return true;
 }
 
+/* Return true if a request must wait for an earlier call on its key. */
+static bool is_behind_key(const struct invocation *in)
+{
+    uint64_t position = in->keyed ? key_position(in->key) : 0;
+
+    if (!in->keyed || !key_order_is_held(in->session, position)) {
+        return false;
+    }
+    /* A large value is stored before its transaction starts, and a session with guarantees may have
+     * to read first. Later calls must wait for both, which key_order_is_shared ensures. */
+    return !key_order_is_shared(in->session, position) || !transact_is_needed(in);
+}
+
+/* Run, defer or block a request. `argv` is the whole request, including any RF.WITH. */
+static void execute_checked(struct invocation *in, const struct bytes *argv, uint32_t argc)
+{
+    in->session->block = dispatch_wait_reason(in);
+    if (in->session->block != BLOCK_NONE) {
+        return;
+    }
+    if (is_behind_key(in)) {
+        defer(in, argv, argc);
+    } else {
+        start_call(in);
+    }
+}
+
 void dispatch_execute(struct session *session, const struct bytes *argv, uint32_t argc)
 {
     struct invocation in = invocation_of(session, argv, argc);
@@ -411,21 +454,30 @@ void dispatch_execute(struct session *session, const struct bytes *argv, uint32_
         session->block = BLOCK_IDLE;
         return;
     }
-    if (close_if_http(session, argv[0]) || multi_exec(&in)) {
+    if (transaction_is_running(session->transaction)) {
+        multi_continue(&in);
         return;
     }
-    if (multi_intercept(&in) || !dispatch_check(&in)) {
+    if (close_if_http(session, argv[0])) {
+        return;
+    }
+    bool accepted = dispatch_check(&in);
+    enum multi_action action = multi_intercept(&in, accepted);
+    if (action == MULTI_PASS && accepted) {
+        execute_checked(&in, argv, argc);
+    } else if (action != MULTI_HANDLED) {
         reply_early(&in, call_new(session, NULL));
-        return;
     }
-    session->block = wait_reason(&in);
-    if (session->block != BLOCK_NONE) {
-        return;
-    }
-    if (in.keyed && key_order_is_held(session, key_position(in.key))) {
-        defer(&in, argv, argc);
+}
+
+void dispatch_execute_queued(struct session *session, const struct bytes *argv, uint32_t argc)
+{
+    struct invocation in = invocation_of(session, argv, argc);
+
+    if (dispatch_check(&in)) {
+        execute_checked(&in, argv, argc);
     } else {
-        start_call(&in);
+        reply_early(&in, call_new(session, NULL));
     }
 }
 
@@ -462,6 +514,7 @@ void dispatch_on_done(struct call *call)
     struct clients *clients = call->clients;
     uint64_t us = (clients_read_clock(clients) - call->clock_ns) / 1000;
 
+    multi_on_done(call);
     command_stats_add(clients, call->command, us, call->failed);
     latency_monitor_add(clients, call->command, us);
     slowlog_add(call, us);

@@ -1,27 +1,36 @@
-/* node/command/multi.h - MULTI, EXEC and DISCARD, without atomicity across keys.
+/* node/command/multi.h - MULTI, EXEC, DISCARD and UNWATCH.
  *
- * Ringfort cannot change two keys atomically, but many libraries wrap a single command, or a write
- * and a PUBLISH, in MULTI and EXEC. A transaction may therefore have one command with keys and any
- * number of PUBLISH commands. EXEC runs them one after another and sends all replies together.
+ * EXEC checks the queued commands again, and runs those that access data or publish as one
+ * transaction (transact.h). It then goes through the queue once more to collect the replies. The
+ * other commands, such as SELECT, INFO and CLIENT, run on this node at that point, so they have no
+ * effect unless the transaction has committed. The session stays blocked on its EXEC request until
+ * the last reply is there.
  *
- * The transaction must be pipelined. A client that waits for each reply is rejected from the first
- * command on, because phpredis hangs if a command is rejected after another was queued.
- *
- * Any other transaction fails as a whole: MULTI succeeds, the unsupported command is rejected, and
- * EXEC replies -EXECABORT. Rejecting MULTI itself would let the pipelined writes run. A client may
- * give up without EXEC or DISCARD, so a failed transaction still lets harmless commands run. Pure.
- */
+ * A queue with one data command and no watched keys needs no transaction to be atomic. This makes
+ * it the only form that works in a database with consistency = quorum, or with a command such as
+ * KEYS or FLUSHDB. Pure. */
 #pragma once
 
-#include "base/base.h"
+#include "node/session/env.h"
 
-struct invocation;
+enum multi_action {
+    MULTI_PASS,    /* The request is to be run, or rejected, as outside a transaction. */
+    MULTI_REPLY,   /* The reply is in in->reply. */
+    MULTI_HANDLED, /* The request has been answered, or the session is blocked. */
+};
 
-/* Handle MULTI, DISCARD, an EXEC that cannot run, and any command that is queued or rejected inside
- * a transaction. Return true with the reply in in->reply, or false if the request should run
- * normally. */
-bool multi_intercept(struct invocation *in);
-/* Return false unless the request is the EXEC of a valid transaction. Otherwise run the queued
- * commands and return true. EXEC is then either answered, or the session is blocked and EXEC
- * continues when it is parsed again. */
-bool multi_exec(struct invocation *in);
+/* Queue a request, or begin its EXEC. `accepted` is the result of dispatch_check. */
+enum multi_action multi_intercept(struct invocation *in, bool accepted);
+/* Continue the session's EXEC, whose request `in` has been parsed again. */
+void multi_continue(struct invocation *in);
+/* Note a finished call: after a failed WATCH, the next EXEC must abort. */
+void multi_on_done(struct call *call);
+
+/* MULTI: begin to queue commands. Nesting is an error. */
+enum run run_multi(struct invocation *in);
+/* EXEC outside MULTI, which is an error. */
+enum run run_exec(struct invocation *in);
+/* DISCARD: drop the queue and the watched keys. Outside MULTI it is an error. */
+enum run run_discard(struct invocation *in);
+/* UNWATCH: forget the watched keys. */
+enum run run_unwatch(struct invocation *in);

@@ -12,10 +12,7 @@
 static const struct {
     const char *subject, *names;
 } UNSUPPORTED[] = {
-    {"atomic read-modify-write commands are",
-     " append bitfield getdel getset setbit setnx setrange "},
-    {"atomic multi-key commands are", " bitop copy move msetnx rename renamenx swapdb "},
-    {"transactions are", " discard exec multi unwatch watch "},
+    {"exchanges of whole databases are", " swapdb "},
     {"scripts are", " eval eval_ro evalsha evalsha_ro fcall fcall_ro function script "},
     {"lists are",
      " blmove blmpop blpop brpop brpoplpush lindex linsert llen lmove lmpop lpop lpos lpush lpushx "
@@ -37,7 +34,6 @@ static const struct {
     {"geo commands are", " geoadd geodist geohash geopos georadius georadius_ro georadiusbymember "
                          "georadiusbymember_ro geosearch geosearchstore "},
     {"HyperLogLogs are", " pfadd pfcount pfdebug pfmerge pfselftest "},
-    {"bit fields are", " bitfield_ro "},
     {"the lists, sets and sorted sets that SORT needs are", " sort sort_ro "},
 };
 

@@ -151,6 +151,11 @@ void reply_null(struct reply *reply)
     }
 }
 
+void reply_null_array(struct reply *reply)
+{
+    buf_put_bytes(reply->buf, bytes_of(reply->resp == 3 ? "_\r\n" : "*-1\r\n"));
+}
+
 void reply_bool(struct reply *reply, bool value)
 {
     if (reply->resp >= 3) {

@@ -174,6 +174,26 @@ void guarantees_record(struct guarantees *guarantees, const struct observation *
     guarantees->keys[guarantees->count++] = key;
 }
 
+void guarantees_record_transaction(struct guarantees *guarantees, uint64_t key)
+{
+    uint32_t at = find(guarantees, key);
+    uint64_t timestamp = at < guarantees->count ? guarantees->keys[at].timestamp : 1;
+
+    guarantees_record(guarantees, &(struct observation){.version = {.key = key,
+                                                                    .timestamp = timestamp,
+                                                                    .flags = OBSERVED_MAJORITY}});
+}
+
+void guarantees_record_unknown_keys(struct guarantees *guarantees)
+{
+    for (uint32_t i = 0; i < guarantees->count; i++) {
+        guarantees->keys[i].digest = 0;
+        guarantees->keys[i].flags &= OBSERVED_WEAK | OBSERVED_MAJORITY;
+    }
+    guarantees->floor = MAX(guarantees->floor, (uint64_t)1);
+    guarantees->evicted_modified = true;
+}
+
 void guarantees_record_range_delete(struct guarantees *guarantees, struct bytes range,
                                     uint32_t partitions_count, uint64_t timestamp)
 {

@@ -24,7 +24,7 @@ struct inflight_entry {
         struct {
             void (*on_listed)(struct call *, const struct list_result *);
             void (*on_counted)(struct call *, const struct count_result *);
-            void (*on_stamped)(struct call *, const struct stamp_result *);
+            void (*on_txn)(struct call *, const struct txn_result *);
             void (*on_subscribers)(struct call *, const uint64_t *counts);
         } query;
     };

@@ -13,14 +13,33 @@ void key_order_attach(struct session *session)
 
 /* ---- Held keys ---- */
 
-bool key_order_is_held(const struct session *session, uint64_t position)
+static const struct call *newest_holder(const struct session *session, uint64_t position)
 {
     const struct call *call = session->keys.buckets[position % KEY_ORDER_BUCKETS];
 
     while (call != NULL && call->key.position != position) {
         call = call->key.next;
     }
-    return call != NULL;
+    return call;
+}
+
+bool key_order_is_held(const struct session *session, uint64_t position)
+{
+    return newest_holder(session, position) != NULL;
+}
+
+/* A call starts only after all older calls on its key have, so the newest holder decides. */
+bool key_order_is_shared(const struct session *session, uint64_t position)
+{
+    const struct call *call = newest_holder(session, position);
+
+    return call != NULL && call->key.shared;
+}
+
+void key_order_share(struct call *call)
+{
+    ASSERT(call->key.held);
+    call->key.shared = true;
 }
 
 void key_order_hold(struct call *call, uint64_t position)

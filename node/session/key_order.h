@@ -29,6 +29,7 @@ struct call_key {
     bool held;         /* The call is in the session's hash table. */
     bool deferred;     /* The call has not run yet; call->args holds its request. */
     bool coalesced;    /* The call shares an operation with the runnable call before it. */
+    bool shared;       /* The call is a running transaction, which later ones need not wait for. */
     enum coalesce_kind kind;
     struct call *next, **previous_next; /* The chain of its bucket. */
     struct list runnable_link;
@@ -39,6 +40,10 @@ void key_order_attach(struct session *session);
 
 /* Return true if a call of the session holds the key at `position`. */
 bool key_order_is_held(const struct session *session, uint64_t position);
+/* Return true if the key at `position` is held, and all its holders have called key_order_share. */
+bool key_order_is_shared(const struct session *session, uint64_t position);
+/* Let later transactions on the call's key start at once. The scheduler keeps their order. */
+void key_order_share(struct call *call);
 /* Make later commands on the key at `position` wait for `call`, which must hold no key yet. */
 void key_order_hold(struct call *call, uint64_t position);
 /* Release the key of a finished call, if it holds one. If deferred calls become runnable, make the

@@ -86,7 +86,7 @@ static void value_free(struct clients *clients, struct large_value *value)
     bool is_written = value->state == LARGE_REPLICATING;
 
     for (uint32_t i = 0; i < value->pinned_count; i++) {
-        quorum_blob_leave(clients_quorum(clients), clients->now, &value->pinned[i], is_written);
+        quorum_blob_close(clients_quorum(clients), clients->now, &value->pinned[i], is_written);
     }
     clients->large_values->memory -= value->memory;
     arena_release(&value->arena);
@@ -128,7 +128,7 @@ static void pin(struct clients *clients, struct large_value *value, const struct
     }
     pinned[value->pinned_count++] = *ref;
     value->pinned = pinned;
-    quorum_blob_use(clients_quorum(clients), clients->now, ref);
+    quorum_blob_open(clients_quorum(clients), clients->now, ref);
 }
 
 uint64_t large_value_memory(const struct clients *clients)
@@ -168,7 +168,12 @@ static void submit_reference(struct clients *clients, struct large_value *value)
     op.value = (struct bytes){ref, sizeof(ref)};
     op.large = true;
     op.sloppy = false; /* Fallback nodes do not store large values. */
-    operation_submit(value_detach(value), value->part, &op);
+    struct call *call = value_detach(value);
+    if (call->on_stored != NULL) {
+        call->on_stored(call, op.value);
+    } else {
+        operation_submit(call, value->part, &op);
+    }
     value_free(clients, value);
 }
 
@@ -176,8 +181,8 @@ static void replicate(struct clients *clients, struct large_value *value)
 {
     value->state = LARGE_REPLICATING;
     value->next_chunk_ns = UINT64_MAX;
-    quorum_blob_spread(clients_quorum(clients), clients->now, &value->ref, value->op.w,
-                       value->token);
+    quorum_blob_replicate(clients_quorum(clients), clients->now, &value->ref, value->op.w,
+                          value->token);
 }
 
 static void fail_write(struct call *call, uint32_t part, const struct op *op, enum outcome outcome)
@@ -191,7 +196,7 @@ static void store_chunks(struct clients *clients, struct large_value *value)
 {
     uint64_t end = 0;
 
-    if (!quorum_blob_has_room(clients_quorum(clients))) {
+    if (!quorum_blob_has_disk_space(clients_quorum(clients))) {
         fail_write(value_detach(value), value->part, &value->op, OUTCOME_DISK_FULL);
         value_free(clients, value);
         return;
@@ -201,7 +206,7 @@ static void store_chunks(struct clients *clients, struct large_value *value)
         end = MIN(begin + value->ref.chunk_size, value->ref.size);
         struct bytes chunk = {value->op.value.data + begin, (size_t)(end - begin)};
         value->next_chunk_ns =
-            quorum_blob_put(clients_quorum(clients), clients->now, &value->ref, chunk);
+            quorum_blob_append(clients_quorum(clients), clients->now, &value->ref, chunk);
     }
     if (end == value->ref.size) {
         replicate(clients, value);
@@ -230,10 +235,11 @@ bool large_value_takes_op(struct call *call, uint32_t part, const struct op *op)
     }
     struct large_value *value = value_new(call, part, LARGE_STORING);
     bool fits = reserve_memory(clients, value, op->value.size);
-    if (!fits || !quorum_blob_new(quorum, clients->now, op->value.size,
-                                  large_argument_chunk_size(clients, op->value.size), op->key,
-                                  &value->ref)) {
-        bool is_full = fits && !quorum_blob_has_room(quorum); /* Otherwise the store is busy. */
+    if (!fits || !quorum_blob_create(quorum, clients->now, op->value.size,
+                                     large_argument_chunk_size(clients, op->value.size), op->key,
+                                     &value->ref)) {
+        bool is_full =
+            fits && !quorum_blob_has_disk_space(quorum); /* Otherwise the store is busy. */
         (void)value_detach(value);
         value_free(clients, value);
         fail_write(call, part, op, is_full ? OUTCOME_DISK_FULL : OUTCOME_BUSY);
@@ -241,7 +247,7 @@ bool large_value_takes_op(struct call *call, uint32_t part, const struct op *op)
     }
     copy_op(value, op);
     pin(clients, value, &value->ref);
-    quorum_blob_leave(quorum, clients->now, &value->ref,
+    quorum_blob_close(quorum, clients->now, &value->ref,
                       false); /* The pin above replaces this one. */
     return true;
 }
@@ -300,7 +306,7 @@ static void select_chunks(struct large_value *value)
     value->next_chunk = 0;
     value->end = value->ref.size;
     if (call->value_use == VALUE_RANGE) {
-        bool is_nonempty = invocation_clamp_range(&first, &last, (int64_t)value->ref.size);
+        bool is_nonempty = data_clamp_range(&first, &last, (int64_t)value->ref.size);
         value->next_chunk = is_nonempty ? (uint32_t)((uint64_t)first / value->ref.chunk_size) : 0;
         value->end = is_nonempty ? (uint64_t)last + 1 : 1;
     }

@@ -51,6 +51,7 @@ void lifecycle_reset(struct session *session)
     session->mode = (struct session_mode){0};
     transaction_free(session->transaction);
     session->transaction = NULL;
+    buf_release(&session->watches);
     mem_free(session->guarantees);
     session->guarantees = NULL;
     login_reset(session);

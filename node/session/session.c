@@ -96,6 +96,7 @@ struct session *session_new(struct clients *clients, uint64_t id, enum listener_
     session->calls.typical_bytes = sessions_output_limit(clients) / INITIAL_CALLS;
     resp_parser_init(&session->input.parser);
     buf_init(&session->input.buf, (size_t)clients->options->max_request_bytes + INPUT_SLACK_BYTES);
+    buf_init(&session->watches, CLIENTS_BUF_SIZE_MAX);
 
     list_push_back(&sessions->open, &session->link);
     map_set(&sessions->by_id, id, session);
@@ -128,6 +129,7 @@ void sessions_free_closed(struct clients *clients)
         list_remove(&session->link);
         buf_release(&session->input.buf);
         transaction_free(session->transaction);
+        buf_release(&session->watches);
         mem_free(session->guarantees);
         mem_free(session);
     }
@@ -188,7 +190,7 @@ void session_update_memory(struct session *session)
     struct sessions *sessions = session->clients->sessions;
     uint64_t size = session->input.buf.capacity + session->keys.deferred_bytes +
                     session->calls.held_bytes + session->output.unread_bytes +
-                    transaction_memory(session->transaction);
+                    transaction_memory(session->transaction) + session->watches.capacity;
 
     ASSERT(sessions->buffer_bytes >= session->buffer_bytes);
     sessions->buffer_bytes -= session->buffer_bytes;

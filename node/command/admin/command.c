@@ -65,17 +65,12 @@ static void reply_words(struct reply *reply, const char *words, const char *pref
     }
 }
 
-static void reply_key_spec(struct reply *reply, const struct command *command)
+static void reply_key_range(struct reply *reply, const char *flags, int first, int last, int step)
 {
-    if (command->key_flags == NULL) {
-        reply_set(reply, 0);
-        return;
-    }
-    reply_set(reply, 1);
     reply_map(reply, 3);
     reply_bulk_text(reply, "flags");
-    reply_set(reply, count_words(command->key_flags));
-    reply_words(reply, command->key_flags, "", false);
+    reply_set(reply, count_words(flags));
+    reply_words(reply, flags, "", false);
     reply_bulk_text(reply, "begin_search");
     reply_map(reply, 2);
     reply_bulk_text(reply, "type");
@@ -83,7 +78,7 @@ static void reply_key_spec(struct reply *reply, const struct command *command)
     reply_bulk_text(reply, "spec");
     reply_map(reply, 1);
     reply_bulk_text(reply, "index");
-    reply_integer(reply, command->first);
+    reply_integer(reply, first);
     reply_bulk_text(reply, "find_keys");
     reply_map(reply, 2);
     reply_bulk_text(reply, "type");
@@ -91,11 +86,25 @@ static void reply_key_spec(struct reply *reply, const struct command *command)
     reply_bulk_text(reply, "spec");
     reply_map(reply, 3);
     reply_bulk_text(reply, "lastkey");
-    reply_integer(reply, command->last < 0 ? command->last : command->last - command->first);
+    reply_integer(reply, last < 0 ? last : last - first);
     reply_bulk_text(reply, "keystep");
-    reply_integer(reply, command->step);
+    reply_integer(reply, step);
     reply_bulk_text(reply, "limit");
     reply_integer(reply, 0);
+}
+
+static void reply_key_spec(struct reply *reply, const struct command *command)
+{
+    if (command->key_flags == NULL) {
+        reply_set(reply, 0);
+    } else if (command->other_key_flags == NULL) {
+        reply_set(reply, 1);
+        reply_key_range(reply, command->key_flags, command->first, command->last, command->step);
+    } else {
+        reply_set(reply, 2);
+        reply_key_range(reply, command->key_flags, command->first, command->first, 1);
+        reply_key_range(reply, command->other_key_flags, command->first + 1, command->last, 1);
+    }
 }
 
 static void reply_command(const struct command_table *commands, struct reply *reply,
@@ -273,7 +282,7 @@ enum run run_command_getkeys(struct invocation *in)
     reply_array(&in->reply, count);
     for (uint32_t i = 0; i < count; i++) {
         if (with_flags) {
-            const char *flags = command_key_flags(command, inner.argv, inner.argc);
+            const char *flags = command_key_flags(command, inner.argv, inner.argc, i);
             reply_array(&in->reply, 2);
             reply_bulk(&in->reply, inner.argv[first + i * step]);
             reply_set(&in->reply, count_words(flags));

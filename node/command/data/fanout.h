@@ -2,8 +2,7 @@
  *
  * MGET, MSET, DEL, EXISTS and FLUSHALL have one part per key or partition. A bounded number of
  * parts is in flight, and the reply is written after the last one. The parts are not a transaction:
- * a failure does not undo the parts that succeeded. MSET first obtains one timestamp for all its
- * writes. */
+ * a failure does not undo the parts that succeeded. */
 #pragma once
 
 #include "node/session/env.h"
@@ -13,7 +12,6 @@ enum {
     FANOUT_CONCURRENCY_MAX = 256, /* The limit on an otherwise idle node. */
     FANOUT_STALLED_MAX = 4096,    /* Extra parts that only wait for unresponsive replicas. */
     FANOUT_SLICE = 1024,          /* Parts started before the call yields to the event loop. */
-    FANOUT_TIMESTAMPS_MAX = 4,    /* Timestamps that one MSET may try. */
     FANOUT_TIMEOUTS_MAX = 5 * FANOUT_CONCURRENCY /* After this many, no more parts start. */
 };
 
@@ -32,9 +30,6 @@ struct fanout {
     struct fanout_part *parts;
     uint32_t parts_count, in_flight;
     uint32_t next;                  /* The index of the next part to start. */
-    uint64_t stamp;                 /* The timestamp of all writes; 0: each write gets its own. */
-    uint32_t timestamps_count;      /* The number of timestamps requested. */
-    bool stale;                     /* A replica rejected `stamp` as too old. */
     uint32_t timeouts;              /* The number of parts that timed out. */
     enum op_kind kind;              /* The operation of every part. */
     bool pumping;                   /* fanout_pump is running. */
@@ -52,8 +47,6 @@ void fanout_set_key(struct call *call, struct fanout_part *part, struct bytes us
 /* Start parts up to the concurrency limit. After the last part, call on_end, which may happen
  * before this function returns and may free the call. */
 void fanout_pump(struct call *call);
-/* Obtain one timestamp for all the writes, then proceed as fanout_pump does. */
-void fanout_pump_with_timestamp(struct call *call);
 /* Reply with an error and return true if any read failed or the values exceeded a limit. */
 bool fanout_read_failed(struct call *call, struct reply *reply);
 /* Mark the call as failed. The first failure is kept for the reply. */

@@ -4,10 +4,11 @@
 #include "base/map.h"
 #include "base/mutant.h"
 #include "node/command/data/fanout.h"
-#include "node/command/data/string.h"
+#include "node/command/data/read.h"
 #include "node/session/invocation.h"
 #include "node/session/operation.h"
 #include "node/session/outcome.h"
+#include "node/types/data.h"
 
 /* ---- One key ---- */
 
@@ -21,71 +22,6 @@ static void on_del(struct call *call, uint32_t part, const struct op_result *res
         reply_integer(&reply, result->found ? 1 : 0);
     }
     call_finish(call);
-}
-
-static void on_exists(struct call *call, uint32_t part, const struct op_result *result)
-{
-    struct reply reply = call_reply(call);
-
-    ASSERT(part == 0);
-    if (outcome_check(&reply, result, false)) {
-        reply_integer(&reply, result->found ? 1 : 0);
-    }
-    call_finish(call);
-}
-
-static void on_type(struct call *call, uint32_t part, const struct op_result *result)
-{
-    struct reply reply = call_reply(call);
-
-    ASSERT(part == 0);
-    if (outcome_check(&reply, result, false)) {
-        reply_simple(&reply, result->found ? "string" : "none");
-    }
-    call_finish(call);
-}
-
-static void on_ttl(struct call *call, uint32_t part, const struct op_result *result)
-{
-    struct reply reply = call_reply(call);
-
-    ASSERT(part == 0);
-    if (outcome_check(&reply, result, false)) {
-        int64_t left_ms = MAX(result->expiry_ms - call->clients->now.wall_ms, (int64_t)0);
-        bool in_ms = (call->command->variant & TTL_MS) != 0;
-        if ((call->command->variant & TTL_AT) != 0) {
-            left_ms = result->expiry_ms;
-        }
-        if (!result->found) {
-            reply_integer(&reply, -2);
-        } else if (result->expiry_ms == 0) {
-            reply_integer(&reply, -1);
-        } else {
-            reply_integer(&reply, in_ms ? left_ms : left_ms / 1000 + (left_ms % 1000 >= 500));
-        }
-    }
-    call_finish(call);
-}
-
-static enum run start_one(struct invocation *in, enum op_kind kind,
-                          void (*on_op)(struct call *, uint32_t, const struct op_result *))
-{
-    struct op op = operation_for_request(in, kind);
-
-    in->call->on_op = on_op;
-    in->call->value_use = VALUE_UNUSED;
-    operation_start(in->call, 0, &op);
-    return RUN_STARTED;
-}
-
-enum run run_type(struct invocation *in)
-{
-    return start_one(in, OP_GET, on_type);
-}
-
-enum run run_ttl(struct invocation *in)
-{
-    return start_one(in, OP_GET, on_ttl);
 }
 
 /* ---- Several keys ---- */
@@ -124,7 +60,7 @@ static void on_end_exists(struct call *call)
 enum run run_exists(struct invocation *in)
 {
     if (in->argc == 2) {
-        return start_one(in, OP_GET, on_exists);
+        return run_read_metadata(in);
     }
     fanout_of_keys(in, 1, OP_GET)->on_end = on_end_exists;
     fanout_pump(in->call);
@@ -276,7 +212,11 @@ static void on_end_del(struct call *call)
 enum run run_del(struct invocation *in)
 {
     if (in->argc == 2) {
-        return start_one(in, OP_DEL, on_del);
+        struct op op = operation_for_request(in, OP_DEL);
+        in->call->on_op = on_del;
+        in->call->value_use = VALUE_UNUSED;
+        operation_start(in->call, 0, &op);
+        return RUN_STARTED;
     }
     struct fanout *fanout = fanout_of_keys(in, 1, OP_DEL);
     drop_duplicates(in->clients, fanout);
@@ -302,13 +242,13 @@ enum run run_mset(struct invocation *in)
         return RUN_REPLIED;
     }
     for (uint32_t i = 2; i < in->argc; i += 2) {
-        if (!string_check_size(in, in->argv[i])) {
+        if (!data_check_size(&in->reply, in->clients->options, in->argv[i].size)) {
             return RUN_REPLIED;
         }
     }
     struct fanout *fanout = fanout_of_keys(in, 2, OP_SET);
     drop_duplicates(in->clients, fanout);
     fanout->on_end = on_end_mset;
-    fanout_pump_with_timestamp(in->call);
+    fanout_pump(in->call);
     return RUN_STARTED;
 }
