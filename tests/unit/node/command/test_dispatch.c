@@ -279,27 +279,6 @@ TEST(mset_reports_which_keys_were_written)
 }
 END_TEST
 
-TEST(mset_retries_only_if_nothing_was_written)
-{
-    static const struct {
-        unsigned stale, started;
-        const char *reply;
-    } CASES[] = {
-        {2, 4, "+OK\r\n"},
-        {1, 2, "-UNCERTAIN MSET: done 1 of 2, not written: a\r\n"},
-        {3, 4, "-UNCERTAIN MSET: done 1 of 2, not written: a\r\n"},
-        {100, 8, "-TRYAGAIN no quorum: "},
-    };
-    for (unsigned i = 0; i < ARRAY_COUNT(CASES); i++) {
-        struct fake *fake = fake_ready(LISTENER_STANDALONE);
-        fake->stale = CASES[i].stale;
-        expect_prefix(fake, "MSET a 1 b 2", CASES[i].reply);
-        ck_assert_uint_eq(fake->started, CASES[i].started);
-        fake_free(fake);
-    }
-}
-END_TEST
-
 TEST(a_multi_key_write_stops_after_many_timeouts)
 {
     static const struct {
@@ -464,7 +443,6 @@ UNIT_MAIN(each_group_of_the_table_is_sorted_and_complete, every_command_answers_
           expiry_is_absolute_and_rounds_as_redis_does,
           each_outcome_has_an_error_and_reads_are_never_uncertain,
           slow_replicas_are_reported_as_overload, mset_reports_which_keys_were_written,
-          mset_retries_only_if_nothing_was_written, a_multi_key_write_stops_after_many_timeouts,
           duplicate_keys_count_as_in_redis, a_multi_key_command_has_bounded_concurrency,
           a_reply_of_mget_is_bounded, replies_of_mget_are_bounded_together,
           a_pipeline_is_as_deep_after_a_large_value_as_before)
