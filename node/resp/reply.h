@@ -50,6 +50,8 @@ void reply_bulk_text(struct reply *reply, const char *text);
 void reply_bulk_u64(struct reply *reply, uint64_t value);
 /* Append a null, which is a null bulk string in RESP2. */
 void reply_null(struct reply *reply);
+/* Append a null, which is a null array in RESP2. */
+void reply_null_array(struct reply *reply);
 /* Append a boolean, which is the integer 1 or 0 in RESP2. */
 void reply_bool(struct reply *reply, bool value);
 /* Append a double with 17 significant digits, which is a bulk string in RESP2. */

@@ -55,6 +55,8 @@ enum command_trait {
     /* EVAL, FCALL and their kin: may use undeclared keys, and checks the user's permissions for
      * each command that it calls. Such a command also has COMMAND_READ or COMMAND_WRITE. */
     COMMAND_SCRIPT = 1 << 26,
+    COMMAND_OTHER_DATABASE = 1 << 27, /* MOVE: also uses its key in another database. */
+    COMMAND_NO_SLOWLOG = 1 << 28,     /* EXEC: SLOWLOG shows the queued commands instead. */
 };
 
 enum {
@@ -70,7 +72,9 @@ enum run {
     RUN_STARTED, /* A callback finishes the call, and may have done so already. */
 };
 
-enum coalesce_kind { COALESCE_NONE, COALESCE_SET, COALESCE_GET, COALESCE_INCR };
+/* Calls of the kind COALESCE_TXN are not merged here: each is a transaction, and the scheduler
+ * batches them. */
+enum coalesce_kind { COALESCE_NONE, COALESCE_SET, COALESCE_GET, COALESCE_INCR, COALESCE_TXN };
 
 /* The result of a data command (node/types/data.h). */
 enum data_status {
@@ -98,6 +102,7 @@ struct command {
     uint8_t variant; /* Distinguishes commands that share a handler. */
     /* Run the command inside a transaction. NULL if it cannot be part of one. */
     enum data_status (*apply)(struct data_call *);
+    const char *other_key_flags; /* If not NULL: the flags of all keys but the first. */
 };
 
 struct command_table {
@@ -142,10 +147,10 @@ bool command_accesses_data(const struct command *command);
  * `*first + i * *step`. With COMMAND_NUMKEYS, an invalid number counts as 0. */
 uint32_t command_keys(const struct command *command, const struct bytes *argv, uint32_t argc,
                       uint32_t *first, uint32_t *step);
-/* Return the key flags of a request, as COMMAND GETKEYSANDFLAGS reports them. The flags of SET
- * depend on its GET option. The command must have keys. */
+/* Return the flags of key number `key` of a request, as COMMAND GETKEYSANDFLAGS reports them. The
+ * flags of SET and BITFIELD depend on their options. The command must have keys. */
 const char *command_key_flags(const struct command *command, const struct bytes *argv,
-                              uint32_t argc);
+                              uint32_t argc, uint32_t key);
 /* Return the index of the argument that may be stored in chunks, or 0 if there is none. */
 uint32_t command_large_value_index(const struct command *command);
 /* Return the kind of operation that a request of `argc` arguments can share with others. */

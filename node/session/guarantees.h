@@ -92,6 +92,11 @@ enum query_scope guarantees_query_scope(const struct guarantees *guarantees, uin
                                         bool weak, uint64_t epoch);
 /* Record a result that is returned to the session. */
 void guarantees_record(struct guarantees *guarantees, const struct observation *observation);
+/* Record that a transaction has used the key with this hash. A majority holds the key's version,
+ * which is unknown, so the next weak read must query half of the replicas. */
+void guarantees_record_transaction(struct guarantees *guarantees, uint64_t key);
+/* Record that a transaction may have used any key. */
+void guarantees_record_unknown_keys(struct guarantees *guarantees);
 /* Record a range tombstone written at `timestamp`. `range` is its encoded key. */
 void guarantees_record_range_delete(struct guarantees *guarantees, struct bytes range,
                                     uint32_t partitions_count, uint64_t timestamp);

@@ -7,6 +7,7 @@
 
 #include "node/session/call.h"
 #include "node/session/session.h"
+#include "node/types/data.h"
 
 /* One request while it is checked and its handler runs. Lives on the stack. */
 struct invocation {
@@ -20,6 +21,7 @@ struct invocation {
     bool exclusive;   /* The request needs the session to itself. */
     bool keyed;       /* The request has exactly one key. */
     struct bytes key; /* That key, encoded with its database, in clients->arena. */
+    bool has_options; /* The request began with RF.WITH. */
     struct consistency_request consistency; /* The options of RF.WITH. */
     struct reply reply;
 };
@@ -31,9 +33,10 @@ bool invocation_parse_i64(struct invocation *in, struct bytes text, int64_t *out
 /* Parse a timeout in ms. If `text` is negative or no integer, write Redis's error to in->reply and
  * return false. */
 bool invocation_parse_timeout(struct invocation *in, struct bytes text, int64_t *ms);
-/* Resolve the inclusive range `*first` to `*last` against a value of `size` elements, as GETRANGE
- * does: negative indexes count from the end. Return false if the range is empty. */
-bool invocation_clamp_range(int64_t *first, int64_t *last, int64_t size);
+/* Copy the arguments to in->call->args, for a callback. */
+void invocation_keep_args(struct invocation *in);
+/* Return the request without a context, for the parsers of node/types/. */
+struct data_call invocation_as_data_call(struct invocation *in);
 
 /* Reply with "-ERR syntax error" and return RUN_REPLIED. */
 enum run invocation_syntax_error(struct invocation *in);

@@ -177,19 +177,20 @@ void operation_count(struct call *call, uint32_t timeout_ms,
     io->count(io->context, timeout_ms, token);
 }
 
-void operation_stamp(struct call *call, const struct stamp_query *query,
-                     void (*on_stamped)(struct call *, const struct stamp_result *))
+void operation_transact(struct call *call, const struct txn_request *request,
+                        void (*on_txn)(struct call *, const struct txn_result *))
 {
     const struct clients_io *io = &call->clients->io;
     uint64_t token;
-    struct inflight_entry *entry = add_query(call, &token);
+    struct inflight_entry *entry = inflight_add(call, 0, request->program.size, &token);
 
     if (entry == NULL) {
-        on_stamped(call, NULL);
+        on_txn(call, &(struct txn_result){.status = TXN_STATUS_BUSY});
         return;
     }
-    entry->query.on_stamped = on_stamped;
-    io->stamp(io->context, query, token);
+    entry->is_query = true;
+    entry->query.on_txn = on_txn;
+    io->txn_start(io->context, request, token);
 }
 
 void operation_count_subscribers(struct call *call, const struct subscribers_query *query,

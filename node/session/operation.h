@@ -36,9 +36,9 @@ void operation_list(struct call *call, const struct list_query *query,
 /* Request the number of keys in each database of the cluster. */
 void operation_count(struct call *call, uint32_t timeout_ms,
                      void (*on_counted)(struct call *, const struct count_result *));
-/* Request one timestamp for several writes. The result is NULL if the table is full. */
-void operation_stamp(struct call *call, const struct stamp_query *query,
-                     void (*on_stamped)(struct call *, const struct stamp_result *));
+/* Start a transaction. If the table is full, the status is TXN_STATUS_BUSY. */
+void operation_transact(struct call *call, const struct txn_request *request,
+                        void (*on_txn)(struct call *, const struct txn_result *));
 /* Request the number of subscribers of each channel on the other nodes. The result is NULL if the
  * table is full. */
 void operation_count_subscribers(struct call *call, const struct subscribers_query *query,

@@ -7,7 +7,8 @@ struct transaction *transaction_new(size_t size_max)
     struct transaction *transaction = mem_alloc_zero(1, sizeof(*transaction));
 
     buf_init(&transaction->commands, size_max);
-    buf_init(&transaction->replies, SIZE_MAX / 2); /* Only one command returns data. */
+    buf_init(&transaction->replies, SIZE_MAX / 2); /* EXEC bounds the size. */
+    buf_init(&transaction->results, SIZE_MAX / 2);
     return transaction;
 }
 
@@ -16,12 +17,12 @@ void transaction_free(struct transaction *transaction)
     if (transaction != NULL) {
         buf_release(&transaction->commands);
         buf_release(&transaction->replies);
+        buf_release(&transaction->results);
         mem_free(transaction);
     }
 }
 
-bool transaction_add(struct transaction *transaction, uint32_t count_max, const struct bytes *argv,
-                     uint32_t argc)
+bool transaction_add(struct transaction *transaction, const struct bytes *argv, uint32_t argc)
 {
     struct buf *commands = &transaction->commands;
     uint64_t size = 0;
@@ -29,8 +30,7 @@ bool transaction_add(struct transaction *transaction, uint32_t count_max, const 
     for (uint32_t i = 0; i < argc; i++) {
         size += sizeof(uint32_t) + argv[i].size;
     }
-    if (transaction->count >= count_max ||
-        commands->size + sizeof(uint32_t) + size > commands->size_max) {
+    if (commands->size + sizeof(uint32_t) + size > commands->size_max) {
         return false;
     }
     buf_put_be32(commands, (uint32_t)size);
@@ -59,7 +59,9 @@ bool transaction_is_running(const struct transaction *transaction)
 
 size_t transaction_memory(const struct transaction *transaction)
 {
-    return transaction == NULL ? 0 : transaction->commands.capacity + transaction->replies.capacity;
+    return transaction == NULL ? 0
+                               : transaction->commands.capacity + transaction->replies.capacity +
+                                     transaction->results.capacity;
 }
 
 int transaction_count(const struct transaction *transaction)

@@ -7,27 +7,33 @@
 #include "base/arena.h"
 #include "base/bytes.h"
 
+struct command;
+
 struct transaction {
-    bool pipelined;   /* More input arrived together with MULTI. */
-    bool failed;      /* A command was rejected, so EXEC will abort. */
-    bool unsupported; /* The cause was a command that transactions do not support. */
-    bool has_keys;    /* A queued command has keys. */
-    bool running;     /* EXEC is executing the queued commands. */
-    bool redirected;  /* EXEC has been answered with a redirection. */
+    bool failed; /* A command was rejected, so EXEC will abort; or EXEC's reply is an error. */
     uint32_t count;
     struct buf commands; /* For each command: a big-endian u32 size, then its packed arguments. */
-    size_t next;         /* Offset in `commands` of the first command that has not run. */
-    struct buf replies;  /* Replies of the commands that have run. */
+
+    /* The progress of EXEC. */
+    bool running;   /* EXEC has begun, and all replies go to `replies`. */
+    bool is_atomic; /* The data commands run as one transaction. */
+    bool aborted;   /* No command runs, and `replies` is the whole reply of EXEC. */
+    const struct command *exec;
+    uint64_t clock_ns;  /* clients_read_clock when EXEC began. */
+    size_t next;        /* Offset in `commands` of the first command without a reply. */
+    struct buf results; /* The results of the committed transaction. */
+    size_t next_result; /* Offset in `results` of the first result that has not been used. */
+    struct buf replies;
 };
 
 /* Return an empty transaction that can queue up to `size_max` bytes. */
 struct transaction *transaction_new(size_t size_max);
 /* Free a transaction, which may be NULL. */
 void transaction_free(struct transaction *transaction);
-/* Queue a copy of a command. Return false, and change nothing, if the transaction already has
- * `count_max` commands or would exceed its size. */
-MUST_CHECK bool transaction_add(struct transaction *transaction, uint32_t count_max,
-                                const struct bytes *argv, uint32_t argc);
+/* Queue a copy of a command. Return false, and change nothing, if the transaction would exceed its
+ * size. */
+MUST_CHECK bool transaction_add(struct transaction *transaction, const struct bytes *argv,
+                                uint32_t argc);
 /* Return the arguments of the command at `*offset`, and advance `*offset` to the next command. The
  * array is allocated in `arena` and points into the transaction. */
 const struct bytes *transaction_read(const struct transaction *transaction, size_t *offset,

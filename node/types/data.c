@@ -62,7 +62,7 @@ static bool check_permissions(struct data_call *call)
             denial == ACL_DENIED_COMMAND ? bytes_of(call->command->name) : call->argv[at];
         effects_add(
             context->effects,
-            &(struct effect){.kind = EFFECT_DENIED, .tag = (uint8_t)denial, .first = object});
+            &(struct side_effect){.kind = EFFECT_DENIED, .tag = (uint8_t)denial, .first = object});
     }
     reply_error_printf(call->reply, "ERR The user executing the script %s", REASONS[denial]);
     return false;
@@ -115,11 +115,11 @@ static void record_call(const struct data_call *call, enum effect_call outcome, 
     if (context->monitored && outcome != EFFECT_CALL_REJECTED) {
         command_args_pack(&args, call->argv, call->argc);
     }
-    effects_add(context->effects, &(struct effect){.kind = EFFECT_CALL,
-                                                   .tag = (uint8_t)outcome,
-                                                   .number = database,
-                                                   .first = bytes_of(call->command->name),
-                                                   .second = buf_bytes(&args)});
+    effects_add(context->effects, &(struct side_effect){.kind = EFFECT_CALL,
+                                                        .tag = (uint8_t)outcome,
+                                                        .number = database,
+                                                        .first = bytes_of(call->command->name),
+                                                        .second = buf_bytes(&args)});
     buf_release(&args);
 }
 
@@ -258,11 +258,11 @@ void data_notify(struct data_call *call, enum notify_class class, const char *ev
                  const struct data_key *key)
 {
     if ((call->context->notify_events & class) != 0) {
-        effects_add(call->context->effects, &(struct effect){.kind = EFFECT_EVENT,
-                                                             .tag = key->database,
-                                                             .number = class,
-                                                             .first = bytes_of(event),
-                                                             .second = key->name});
+        effects_add(call->context->effects, &(struct side_effect){.kind = EFFECT_EVENT,
+                                                                  .tag = key->database,
+                                                                  .number = class,
+                                                                  .first = bytes_of(event),
+                                                                  .second = key->name});
     }
 }
 
@@ -285,9 +285,10 @@ enum data_status data_reply_value(struct data_call *call, const struct data_key 
     } else if (key->value.large && call->from_script) {
         return abort_at_large_value(call);
     } else if (key->value.large) {
-        effects_add(context->effects, &(struct effect){.kind = EFFECT_LARGE_VALUE,
-                                                       .number = out->size,
-                                                       .first = key->value.bytes});
+        effects_add(context->effects,
+                    &(struct side_effect){.kind = EFFECT_LARGE_VALUE,
+                                          .number = out->size - context->reply_start,
+                                          .first = key->value.bytes});
         buf_put_bytes(out, BYTES_LITERAL(EFFECT_PLACEHOLDER));
     } else if (context->view != NULL &&
                out->size + key->value.bytes.size > context->host.options->client_output_max_bytes) {
@@ -340,15 +341,18 @@ bool data_has_transactions(const struct options *options, unsigned database)
     ASSERT(database < QUORUM_DATABASES);
     const struct options_database *own = &options->databases[database];
 
-    return (own->consistency_set ? own->consistency : options->consistency) ==
-           CONSISTENCY_LINEARIZABLE;
+    enum consistency mode = own->consistency_set ? own->consistency : options->consistency;
+
+    /* Transactions use the node's R and W, which must overlap the quorums of plain commands. */
+    return mode == CONSISTENCY_LINEARIZABLE && options->r + options->w > options->n &&
+           (own->r == 0 || own->r >= options->r) && (own->w == 0 || own->w >= options->w);
 }
 
 void data_reply_no_transactions(struct reply *reply, const char *prefix, const char *what,
                                 unsigned database)
 {
     reply_error_printf(reply,
-                       "%s '%s' needs a transaction, but database %u has consistency = quorum; use "
-                       "a database with consistency = linearizable; nothing was applied",
+                       "%s '%s' needs a transaction, which database %u does not offer: that takes "
+                       "consistency = linearizable, with the node's r and w; nothing was applied",
                        prefix, what, database);
 }

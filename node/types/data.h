@@ -42,6 +42,7 @@ struct data_context {
     uint32_t notify_events;   /* The enum notify_class bits that are published. */
     uint64_t hits, misses;    /* Key lookups of the running command, for INFO. */
     struct buf *effects;      /* Side effects of the running command; NULL discards them. */
+    size_t reply_start;       /* The offset of the running command's reply in its buffer. */
     struct bytes abort_error; /* Set by data_abort. */
     /* A command that returns DATA_YIELD keeps its state here, and clears the field before it
      * returns anything else. `release` is called if the execution is abandoned. */
@@ -127,7 +128,8 @@ bool data_check_size(struct reply *reply, const struct options *options, uint64_
 /* Resolve the inclusive range `*first` to `*last` against a value of `size` elements, as GETRANGE
  * does: negative indexes count from the end. Return false if the range is empty. */
 bool data_clamp_range(int64_t *first, int64_t *last, int64_t size);
-/* Return true if `database` has consistency = linearizable, and therefore has transactions. */
+/* Return true if `database` offers transactions: it has consistency = linearizable, and its R and W
+ * are at least those of the node, which overlap. */
 bool data_has_transactions(const struct options *options, unsigned database);
 /* Reply that `what` needs a transaction, which `database` does not offer. */
 void data_reply_no_transactions(struct reply *reply, const char *prefix, const char *what,

@@ -8,9 +8,10 @@
 #include "base/bytes.h"
 
 /* The numbers are on the wire. */
-enum effect_kind {
+enum side_effect_kind {
     EFFECT_EVENT,   /* tag: database; number: enum notify_class; first: event; second: key. */
-    EFFECT_PUBLISH, /* tag: 1 for a shard channel; first: channel; second: message. */
+    EFFECT_PUBLISH, /* tag: 1 for a shard channel; first: channel; second: message; number: 1 if the
+                       reply is to be the number of receivers. */
     EFFECT_HITS,    /* number: keyspace hits. */
     EFFECT_MISSES,  /* number: keyspace misses. */
     /* A script has called a command. tag: enum effect_call; number: database; first: the command's
@@ -27,18 +28,18 @@ enum effect_call { EFFECT_CALL_OK, EFFECT_CALL_FAILED, EFFECT_CALL_REJECTED };
 
 #define EFFECT_PLACEHOLDER "$0\r\n\r\n"
 
-struct effect {
-    enum effect_kind kind;
+struct side_effect {
+    enum side_effect_kind kind;
     uint8_t tag;
     uint64_t number;
     struct bytes first, second;
 };
 
 /* Append an effect to `effects`. Do nothing if `effects` is NULL. */
-void effects_add(struct buf *effects, const struct effect *effect);
+void effects_add(struct buf *effects, const struct side_effect *effect);
 /* Read the next effect, whose strings point into the input. Return false at the end of the input,
  * or with in->failed set if the effect is malformed or a field is out of range. */
-bool effects_next(struct reader *in, struct effect *effect);
+bool effects_next(struct reader *in, struct side_effect *effect);
 /* Append a varint size and the bytes. */
 void effects_put_string(struct buf *out, struct bytes text);
 /* Read what effects_put_string wrote. `in->failed` is set if the input is too short. */

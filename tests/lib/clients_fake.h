@@ -10,6 +10,7 @@
 #include "base/refbuf.h"
 #include "node/command/clients.h"
 #include "quorum/record/key.h"
+#include "quorum/txn/view.h"
 #include "ring/place.h"
 #include "ring/slot.h"
 #include "tests/lib/unit.h"
@@ -42,9 +43,10 @@ struct fake_value {
 /* An operation, list or count that has not been answered. */
 struct fake_pending {
     uint64_t token;
-    int what; /* 0: operation, 1: list, 2: count. */
+    int what; /* 0: operation, 1: list, 2: count, 3: transaction. */
     struct op op;
     struct list_query query;
+    uint64_t stream; /* Of a transaction, whose program is op.value and whose token is op.key. */
 };
 
 struct fake {
@@ -77,7 +79,10 @@ struct fake {
     /* The outcome of operations on `outcome_key`, or of all operations if that is NULL. */
     enum outcome outcome;
     const char *outcome_key;
-    unsigned stale; /* The number of MSET writes that will fail with a stale timestamp. */
+    unsigned transactions;          /* The number of transactions among `started`. */
+    struct txn_request last_txn;    /* The last transaction. Its borrowed fields are invalid. */
+    enum txn_status txn_status;     /* If set: the status of every transaction. */
+    struct buf token, token_output; /* The last idempotency token, and its output. */
     uint8_t needed, got;
     struct version siblings[8];
     uint32_t siblings_count;
@@ -228,13 +233,9 @@ static inline bool fake_fails(const struct fake *fake, const struct op *op)
 static inline void fake_do(struct fake *fake, const struct op *op, uint64_t token)
 {
     struct fake_value *value = fake_find(fake, op->key);
-    bool stale = fake->stale > 0 && op->stamp != 0, fails = stale || fake_fails(fake, op);
-    fake->stale -= stale;
+    bool fails = fake_fails(fake, op);
     struct op_result result = {
-        .outcome = stale   ? OUTCOME_NO_QUORUM
-                   : fails ? fake->outcome
-                           : OUTCOME_DONE,
-        .stale = stale,
+        .outcome = fails ? fake->outcome : OUTCOME_DONE,
         .plain = !fake->counted,
         .slot = key_slot(op->key),
         .needed = fake->needed,
@@ -412,13 +413,113 @@ static inline void fake_io_count(void *context, uint32_t timeout_ms, uint64_t to
     }
 }
 
-static inline void fake_io_stamp(void *context, const struct stamp_query *query, uint64_t token)
+/* The state of one execution of a transaction. */
+struct fake_txn {
+    struct fake *fake;
+    struct txn_view *view;
+};
+
+static inline void fake_load(void *context, uint32_t index, struct bytes key)
 {
-    const struct stamp_result result = {.timestamp = 1};
+    struct fake_txn *txn = context;
+    const struct fake_value *value = fake_find(txn->fake, key);
+    struct txn_record record = {.key = key, .live = fake_live(txn->fake, value)};
+
+    MAYBE(index == 0);
+    if (record.live) {
+        record.value = (struct bytes){value->value, value->value_size};
+        record.expiry_ms = value->expiry_ms;
+        record.stamp.timestamp = value->timestamp;
+    }
+    txn_view_supply(txn->view, &record);
+}
+
+/* Return the status that fake->txn_status or fake->outcome gives to a transaction. */
+static inline enum txn_status fake_txn_status(const struct fake *fake, const struct txn_view *view)
+{
+    static const enum txn_status STATUSES[OUTCOME_NOT_FINITE + 1] = {
+        [OUTCOME_NO_QUORUM] = TXN_STATUS_NO_QUORUM,
+        [OUTCOME_UNCERTAIN] = TXN_STATUS_UNCERTAIN,
+        [OUTCOME_BUSY] = TXN_STATUS_BUSY,
+        [OUTCOME_DISK_FULL] = TXN_STATUS_NO_ROOM,
+        [OUTCOME_UNREADABLE] = TXN_STATUS_UNREADABLE,
+        [OUTCOME_SIBLINGS] = TXN_STATUS_SIBLINGS,
+    };
+
+    for (uint32_t i = 0; i < txn_view_count(view); i++) {
+        if (fake_fails(fake, &(struct op){.key = txn_view_entry(view, i)->base.key})) {
+            return STATUSES[fake->outcome];
+        }
+    }
+    return fake->txn_status != TXN_STATUS_DONE ? fake->txn_status : txn_view_status(view);
+}
+
+static inline enum txn_status fake_execute(struct fake *fake, struct bytes program,
+                                           struct buf *output)
+{
+    struct fake_txn txn = {.fake = fake};
+    enum txn_execution end;
+
+    txn.view = txn_view_new(&(struct txn_view_options){
+        .now_ms = fake->now.wall_ms, .load = fake_load, .context = &txn});
+    do {
+        end = clients_txn_execute(fake->clients, fake->now, program, txn.view, output);
+    } while (end == TXN_EXECUTION_YIELD);
+    ck_assert(end != TXN_EXECUTION_NEEDS_RECORDS);
+    enum txn_status status = fake_txn_status(fake, txn.view);
+    for (uint32_t i = 0; i < txn_view_count(txn.view); i++) {
+        const struct txn_view_entry *entry = txn_view_entry(txn.view, i);
+        if (entry->written && status == TXN_STATUS_DONE && end == TXN_EXECUTION_DONE) {
+            struct op op = {.kind = entry->live ? OP_SET : OP_DEL,
+                            .key = entry->base.key,
+                            .value = entry->value.bytes,
+                            .expiry_ms = entry->value.expiry_ms};
+            fake_write(fake, &op, fake_find(fake, op.key));
+        }
+    }
+    txn_view_free(txn.view);
+    return status;
+}
+
+static inline void fake_transact(struct fake *fake, struct bytes program, struct bytes id,
+                                 uint64_t token)
+{
+    struct txn_result result = {.replayed =
+                                    id.size > 0 && bytes_equal(id, buf_bytes(&fake->token))};
+    struct buf output;
+
+    buf_init(&output, (size_t)1 << 31);
+    if (result.replayed) {
+        buf_put_bytes(&output, buf_bytes(&fake->token_output));
+    } else {
+        result.status = fake_execute(fake, program, &output);
+    }
+    if (id.size > 0 && result.status == TXN_STATUS_DONE) {
+        buf_clear(&fake->token);
+        buf_clear(&fake->token_output);
+        buf_put_bytes(&fake->token, id);
+        buf_put_bytes(&fake->token_output, buf_bytes(&output));
+    }
+    result.output = buf_bytes(&output);
+    clients_on_txn(fake->clients, fake->now, token, &result);
+    buf_release(&output);
+}
+
+static inline void fake_io_txn_start(void *context, const struct txn_request *request,
+                                     uint64_t token)
+{
     struct fake *fake = context;
-    ck_assert(query->timeout_ms > 0);
-    ck_assert_uint_gt(query->count, 1);
-    clients_on_stamped(fake->clients, fake->now, token, &result);
+    fake->started++;
+    fake->transactions++;
+    fake->last_txn = *request;
+    if (!fake->later) {
+        fake_transact(fake, request->program, request->token, token);
+        return;
+    }
+    struct fake_pending *pending = fake_pend(fake, token, 3);
+    pending->stream = request->stream;
+    pending->op.key = fake_copy(request->token);
+    pending->op.value = fake_copy(request->program);
 }
 
 /* Report fake->elsewhere remote subscribers for each channel. */
@@ -471,10 +572,14 @@ static inline void fake_io_stop(void *context)
     ((struct fake *)context)->stopped = true;
 }
 
-/* Answer the index-th pending operation. */
+/* Answer the index-th pending operation, or the oldest transaction of its stream. */
 static inline void fake_answer(struct fake *fake, unsigned index)
 {
     ck_assert(index < fake->pending_count);
+    for (unsigned i = 0; i < index; i++) {
+        uint64_t stream = fake->pending[index].stream;
+        index = stream != 0 && fake->pending[i].stream == stream ? i : index;
+    }
     struct fake_pending pending = fake->pending[index];
     memmove(fake->pending + index, fake->pending + index + 1,
             sizeof(pending) * (fake->pending_count - index - 1));
@@ -482,15 +587,18 @@ static inline void fake_answer(struct fake *fake, unsigned index)
     switch (pending.what) {
     case 0:
         fake_do(fake, &pending.op, pending.token);
-        mem_free((void *)(uintptr_t)pending.op.key.data);
-        mem_free((void *)(uintptr_t)pending.op.value.data);
         break;
     case 1:
         fake_list(fake, &pending.query, pending.token);
         break;
-    default:
+    case 2:
         fake_count(fake, pending.token);
+        break;
+    default:
+        fake_transact(fake, pending.op.value, pending.op.key, pending.token);
     }
+    mem_free((void *)(uintptr_t)pending.op.key.data);
+    mem_free((void *)(uintptr_t)pending.op.value.data);
 }
 
 /* Answer all pending operations, including new ones, in random order. */
@@ -565,6 +673,8 @@ static inline struct fake *fake_new(uint64_t seed)
     prng_init(&fake->prng, seed);
     arena_init(&fake->kept, 4096);
     buf_init(&fake->other_nodes, 1 << 20);
+    buf_init(&fake->token, 1 << 20);
+    buf_init(&fake->token_output, 1 << 20);
     fake->now = (struct now){.ns = 1000000000, .wall_ms = 1700000000123};
     fake->needed = 2;
     fake->got = 1;
@@ -591,7 +701,7 @@ static inline void fake_start(struct fake *fake)
         .start = fake_io_start,
         .list = fake_io_list,
         .count = fake_io_count,
-        .stamp = fake_io_stamp,
+        .txn_start = fake_io_txn_start,
         .count_subscribers = fake_io_listeners,
         .view = fake_io_view,
         .verify = fake_io_verify,
@@ -628,6 +738,8 @@ static inline void fake_free(struct fake *fake)
     configuration_release(&fake->agreed);
     arena_release(&fake->kept);
     buf_release(&fake->other_nodes);
+    buf_release(&fake->token);
+    buf_release(&fake->token_output);
     mem_free(fake);
 }
 
@@ -675,6 +787,14 @@ static inline struct fake *fake_ready(enum listener_mode listener_mode)
     struct fake *fake = fake_new(1);
     fake_start(fake);
     fake_open(fake, 1, listener_mode);
+    return fake;
+}
+
+/* Return a fake like fake_ready, whose databases have consistency = quorum. */
+static inline struct fake *fake_ready_quorum(enum listener_mode listener_mode)
+{
+    struct fake *fake = fake_ready(listener_mode);
+    fake->options.consistency = CONSISTENCY_QUORUM;
     return fake;
 }
 

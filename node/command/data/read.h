@@ -1,0 +1,16 @@
+/* node/command/data/read.h - a lone read of one key: a quorum read, then the command's pure
+ * function.
+ *
+ * The handlers differ in how much of a large value they fetch. */
+#pragma once
+
+#include "node/session/env.h"
+
+/* Run a command that needs the whole value. */
+enum run run_read(struct invocation *in);
+/* Run a command that needs no bytes of a large value, such as TTL or STRLEN. */
+enum run run_read_metadata(struct invocation *in);
+/* Run GETRANGE, which needs only its range. */
+enum run run_getrange(struct invocation *in);
+/* Run GETBIT, which needs only one byte. */
+enum run run_getbit(struct invocation *in);

@@ -1,0 +1,38 @@
+/* node/command/transact.h - runs a client's commands as a transaction.
+ *
+ *     build the program -> [store a large value] -> [repair the session's weak writes]
+ *         -> clients_io.txn_start -> validate the output -> publish -> reply
+ *
+ * A lone command is a program of one command, and EXEC (multi.h) builds longer ones. Pure. */
+#pragma once
+
+#include "node/session/env.h"
+#include "node/types/program.h"
+
+struct transact;
+
+/* Return true if a checked request runs as a transaction instead of through its handler. For a read
+ * of several keys, in->call must have its consistency options. */
+bool transact_is_needed(const struct invocation *in);
+/* Run the request's `apply` function as a transaction of its own, and reply with its result. A
+ * database without transactions, and an R or W above the cluster's, are errors. */
+enum run run_transaction(struct invocation *in);
+
+/* Return true unless the request's RF.WITH asks for more replicas than transactions use. In that
+ * case write an error to in->reply. */
+bool transact_check_options(struct invocation *in);
+/* Begin the transaction of in->call, which owns the result. `watches` (program_add_watch) and the
+ * request's token are copied. */
+struct transact *transact_new(const struct invocation *in, struct bytes watches);
+/* Append the checked request `in`, to run in `database`. */
+void transact_add(struct transact *transact, const struct invocation *in, uint8_t database);
+/* Start the transaction. `on_end` is called once, possibly before this function returns, and must
+ * finish the call. Its `results` have one struct program_result for each command, and are borrowed.
+ * If `results` is NULL, no command took effect for certain, and the call's reply has been written:
+ * an error, or the null array for a changed watch. Messages and events have been published. */
+void transact_start(struct transact *transact,
+                    void (*on_end)(struct call *call, const struct bytes *results));
+
+/* Execute a program for any node; see clients_txn_execute. */
+enum txn_execution transact_execute(struct clients *clients, struct bytes program,
+                                    struct txn_view *view, struct buf *output);
