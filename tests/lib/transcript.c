@@ -498,6 +498,10 @@ static bool do_show(struct world *world, const struct line *line, bool on)
         world->show_hello = on;
         return true;
     }
+    if (bytes_equal(line->words[1], bytes_of("replication"))) {
+        world->hide_replication = !on;
+        return true;
+    }
     return false;
 }
 

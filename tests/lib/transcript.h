@@ -51,6 +51,7 @@
  *     deaf n3 | learn n3        withhold replica set changes from n3, or deliver the latest
  *
  *     show clocks | hide clocks print version vector exchanges or not; also `hello`
+ *     hide replication          print no syncs, and no messages but those of the scheduler
  *     disk                      print the contents of every disk
  *     reads                     print the number of disk reads since the last `reads`
  *

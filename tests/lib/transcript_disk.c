@@ -35,7 +35,7 @@ void world_disk_synced(struct world *world, unsigned index)
         node->written.size > 0 ? memchr(node->written.data, '|', node->written.size) : NULL;
     if (end != NULL) {
         size_t size = (size_t)(end - node->written.data);
-        if (size > 0) {
+        if (size > 0 && !world->hide_replication) {
             print_line(world, "%s synced:%.*s", node->name, (int)size, (char *)node->written.data);
         }
         buf_consume(&node->written, size + 1);

@@ -430,6 +430,7 @@ void print_frames(struct world *world, unsigned from, unsigned to, struct bytes 
         if (plain != NULL) {
             buf_printf(&text, "%s", plain);
         } else if (wire_get_message(&frame, &world->step, &message) == OK &&
+                   (!world->hide_replication || message.type >= MESSAGE_TXN_FORWARD) &&
                    (message.type != MESSAGE_REPORT ||
                     (world->show_clocks && message.report.clocks_count > 0))) {
             format_message(world, &text, &message);

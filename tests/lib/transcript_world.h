@@ -92,7 +92,7 @@ struct world {
     struct world_link *links;
     uint64_t delay_ns[WORLD_NODES_MAX][WORLD_NODES_MAX];
     bool cut[WORLD_NODES_MAX][WORLD_NODES_MAX];
-    bool quiet, show_clocks, show_hello;
+    bool quiet, show_clocks, show_hello, hide_replication;
     uint64_t actors[WORLD_ACTORS_MAX]; /* In order of first appearance. */
     unsigned actors_count;
     struct {
