@@ -1,0 +1,355 @@
+/* tests/unit/quorum/txn/test_txn_scenarios.c - the rare schedules of the commit protocol.
+ *
+ * Each scenario returns true if the protocol behaved correctly. It must do so as it is, and must
+ * not with the mutant whose guard the scenario needs. N = 3 and R = W = 2. */
+#include "base/mutant.h"
+#include "quorum/env/placement.h"
+#include "quorum/recovery.h"
+#include "quorum/vnode/gc_watermark.h"
+
+#include "tests/lib/txn_cluster.h"
+#include "tests/lib/unit.h"
+#include "tests/unit/quorum/txn/steps.h"
+
+enum mutant mutant_on;
+
+#define FILTER(name, condition, then)                                                              \
+    static enum fate name(const struct txn_cluster *cluster, const struct envelope *e)             \
+    {                                                                                              \
+        (void)cluster, (void)e;                                                                    \
+        return (condition) ? (then) : FATE_DELIVER;                                                \
+    }
+
+static bool is_about(const struct envelope *envelope, const char *name)
+{
+    struct key_parts parts;
+
+    return key_decode(envelope->message->key, &parts) == OK &&
+           bytes_equal(parts.user, bytes_of(name));
+}
+
+FILTER(park_all, true, FATE_PARK)
+FILTER(park_x, is_about(e, "x"), FATE_PARK)
+FILTER(isolate_a, e->from == A || e->to == A, FATE_DROP)
+FILTER(deafen_a, e->to == A, FATE_DROP)
+FILTER(drop_writes, e->message->type == MESSAGE_WRITE, FATE_DROP)
+FILTER(only_a_collects, e->message->type == MESSAGE_REPORT && e->to != A, FATE_DROP)
+FILTER(c_never_collects, e->message->type == MESSAGE_REPORT && e->to == C, FATE_DROP)
+FILTER(c_misses_resolutions,
+       e->to == C && (is_resolution(e) || e->message->type == MESSAGE_PULL_RESPONSE), FATE_DROP)
+FILTER(c_misses_the_set, (e->to == C && is_about(e, "x")) || is_about_decision(e),
+       is_about_decision(e) ? FATE_PARK : FATE_DROP)
+FILTER(a_is_stuck_on_y, is_about(e, "y") || (e->to == A && e->message->type == MESSAGE_TXN_CALL),
+       FATE_DROP)
+
+static struct txn_protocol *protocol_of(struct txn_cluster *cluster, uint16_t node)
+{
+    return &cluster->nodes[node].quorum->txn;
+}
+
+static struct rank watermark_of(struct txn_cluster *cluster, uint16_t node, const char *name)
+{
+    struct quorum *quorum = cluster->nodes[node].quorum;
+
+    return gc_watermark_of(&quorum->vnode.vnodes,
+                           partition_of_key(&quorum->env, txn_cluster_key(cluster, name)));
+}
+
+/* Keep a node from recovering its intents before `until_ns`. */
+static void postpone_intents(struct txn_cluster *cluster, uint16_t node, uint64_t until_ns)
+{
+    LIST_FOR (link, &cluster->nodes[node].quorum->vnode.intents.intents) {
+        intent_index_postpone(CONTAINER_OF(link, struct intent_entry, link), until_ns);
+    }
+}
+
+/* -- Rules 1 to 3: tombstones and the watermark. */
+
+static bool a_tombstone_stays_beside_an_intent(struct txn_cluster *cluster)
+{
+    txn_cluster_filter(cluster, park_decisions);
+    (void)update(cluster, A, "x", "1");
+    (void)set(cluster, B, "x", "2");
+    (void)txn_cluster_start(
+        cluster, B,
+        (struct op){.kind = OP_DEL, .one_round = true, .key = txn_cluster_key(cluster, "x")});
+    for (uint16_t node = A; node <= C; node++) {
+        postpone_intents(cluster, node, UINT64_MAX);
+    }
+    txn_cluster_run(cluster, 4000);
+    txn_cluster_filter(cluster, NULL);
+    return shows(get(cluster, B, "x"), NULL);
+}
+
+static bool a_join_keeps_a_tombstone(struct txn_cluster *cluster)
+{
+    const struct version tombstone = {.dot = {9, 1}, .timestamp = 9, .kind = VERSION_TOMBSTONE};
+    struct vnode *vnode = &cluster->nodes[A].quorum->vnode.vnodes.partitions[0];
+    struct object object = {0};
+
+    (void)vnode_apply(vnode, &object, &tombstone, NULL, 0, &cluster->arena);
+    vnode_join_key(vnode, &object, &vnode->clock, NULL, 0, NULL, 0, &cluster->arena);
+    return object.versions_count == 1;
+}
+
+/* Leave a tombstone of `name` on B and C, which A has collected. */
+static void collect_on_a(struct txn_cluster *cluster, const char *name)
+{
+    txn_cluster_filter(cluster, only_a_collects);
+    (void)set(cluster, A, name, "old");
+    (void)set(cluster, A, name, NULL);
+    txn_cluster_run(cluster, 2000);
+    ck_assert_uint_eq(cluster->nodes[A].records_count, 0);
+    ck_assert_uint_eq(cluster->nodes[B].records_count, 1);
+}
+
+static bool a_key_is_created_above_collected_tombstones(struct txn_cluster *cluster)
+{
+    collect_on_a(cluster, "x");
+    return update(cluster, A, "x", "new")->ok && shows(peek(cluster, B, "x"), "new");
+}
+
+static bool a_rebuild_brings_the_watermark(struct txn_cluster *cluster)
+{
+    txn_cluster_filter(cluster, c_never_collects);
+    (void)set(cluster, A, "x", "old");
+    (void)set(cluster, A, "x", NULL);
+    txn_cluster_run(cluster, 2000);
+    quorum_on_data_loss(cluster->nodes[C].quorum, txn_cluster_now(cluster), 1);
+    txn_cluster_run(cluster, 5000);
+    ck_assert(!quorum_has_lost_data(cluster->nodes[C].quorum));
+    return rank_compare(watermark_of(cluster, C, "x"), watermark_of(cluster, A, "x")) == 0;
+}
+
+/* -- Rules 4 to 6: plain reads and writes. */
+
+static bool a_set_waits_for_the_intents_below_it(struct txn_cluster *cluster)
+{
+    txn_cluster_filter(cluster, park_decisions);
+    const struct outcome_of *txn =
+        commit_two(cluster, A, writes(cluster, A, "x", "1"), writes(cluster, A, "y", "1"));
+    const struct outcome_of *later = set(cluster, B, "x", "2");
+    bool waited = !later->done;
+
+    txn_cluster_filter(cluster, NULL);
+    return waited && txn->ok && later->ok && shows(get(cluster, C, "x"), "2");
+}
+
+static bool a_commit_survives_its_coordinator(struct txn_cluster *cluster)
+{
+    txn_cluster_filter(cluster, drop_resolutions);
+    ck_assert(update(cluster, A, "x", "1")->ok);
+    txn_cluster_kill(cluster, A, false);
+    txn_cluster_filter(cluster, NULL);
+    const struct outcome_of *read = get(cluster, B, "x");
+    txn_cluster_run(cluster, 1000);
+    return shows(read, "1");
+}
+
+/* -- Rules 7 to 10: preparation and validation. */
+
+static bool two_intents_do_not_both_commit(struct txn_cluster *cluster)
+{
+    txn_cluster_filter(cluster, park_all);
+    const struct outcome_of *first = update(cluster, A, "x", "a");
+    const struct outcome_of *second = update(cluster, B, "x", "b");
+    txn_cluster_filter(cluster, NULL);
+    return first->done && second->done && !(first->ok && second->ok);
+}
+
+static bool a_stale_read_conflicts(struct txn_cluster *cluster)
+{
+    txn_cluster_filter(cluster, isolate_a);
+    const struct outcome_of *write = set(cluster, B, "x", "1");
+    txn_cluster_run(cluster, 100);
+    ck_assert(write->ok);
+    txn_cluster_filter(cluster, NULL);
+    return update(cluster, A, "x", "2")->outcome == TXN_CONFLICT &&
+           update(cluster, A, "x", "2")->ok;
+}
+
+static bool a_value_below_the_watermark_conflicts(struct txn_cluster *cluster)
+{
+    collect_on_a(cluster, "{x}y");
+    txn_cluster_filter(cluster, isolate_a);
+    ck_assert(update(cluster, B, "x", "b")->ok);
+    txn_cluster_filter(cluster, only_a_collects);
+    return update(cluster, A, "x", "a")->outcome == TXN_CONFLICT;
+}
+
+static bool a_read_is_written_back(struct txn_cluster *cluster)
+{
+    txn_cluster_filter(cluster, drop_writes);
+    (void)set(cluster, A, "x", "1");
+    const struct txn_access access = reads(cluster, A, "x");
+    ck_assert(access.read.live && txn_cluster_commit(cluster, A, &access, 1)->ok);
+    txn_cluster_kill(cluster, A, true);
+    return shows(get(cluster, B, "x"), "1");
+}
+
+static bool a_key_that_came_and_went_conflicts(struct txn_cluster *cluster)
+{
+    txn_cluster_filter(cluster, park_x);
+    const struct outcome_of *txn =
+        commit_two(cluster, A, writes(cluster, A, "x", "1"), reads(cluster, A, "y"));
+    ck_assert(set(cluster, B, "y", "1")->ok && set(cluster, B, "y", NULL)->ok);
+    txn_cluster_run(cluster, 2000);
+    txn_cluster_filter(cluster, NULL);
+    return txn->outcome == TXN_CONFLICT;
+}
+
+/* -- Rules 11 to 13: the decision. */
+
+static bool a_higher_promise_defeats_ballot_0(struct txn_cluster *cluster)
+{
+    txn_cluster_kill(cluster, B, true);
+    txn_cluster_filter(cluster, park_decisions);
+    const struct outcome_of *txn = update(cluster, A, "x", "1");
+    const struct message *proposal = cluster->parked[0].message;
+    const struct version promise = {.dot = {2ULL << 44 | 7, 1000},
+                                    .timestamp = proposal->write.versions[0].timestamp + 1,
+                                    .kind = VERSION_PROMISE};
+    const struct message repair = {.type = MESSAGE_REPAIR,
+                                   .partition = proposal->partition,
+                                   .epoch = proposal->epoch,
+                                   .key = proposal->key,
+                                   .repair = {.versions = &promise, .versions_count = 1}};
+    cluster->parked[cluster->parked_count++] = cluster->parked[1];
+    cluster->parked[1] = cluster->parked[0];
+    cluster->parked[0] = (struct envelope){B, C, &repair};
+    txn_cluster_filter(cluster, NULL);
+    txn_cluster_run(cluster, 200);
+
+    /* The coordinator must have adopted its own value under a higher ballot. */
+    struct object record;
+    uint64_t sequence;
+    ck_assert(
+        store_peek(&cluster->nodes[A].quorum->vnode.store, proposal->key, &record, &sequence));
+    return txn->ok && object_top(&record)->timestamp > promise.timestamp;
+}
+
+static bool a_recovered_transaction_cannot_commit_later(struct txn_cluster *cluster)
+{
+    txn_cluster_filter(cluster, a_is_stuck_on_y);
+    const struct outcome_of *txn =
+        commit_two(cluster, A, writes(cluster, A, "x", "1"), reads(cluster, A, "y"));
+    txn_cluster_run(cluster, 10000);
+    ck_assert_uint_eq(txn_cluster_leftovers(cluster), 0);
+    txn_cluster_filter(cluster, NULL);
+    txn_cluster_run(cluster, 2000);
+    return txn->outcome == TXN_CONFLICT && shows(get(cluster, B, "x"), NULL);
+}
+
+static bool a_deleted_decision_is_uncertain(struct txn_cluster *cluster)
+{
+    txn_cluster_filter(cluster, park_decisions);
+    const struct outcome_of *txn = update(cluster, A, "x", "1");
+    txn_cluster_filter(cluster, deafen_a);
+    txn_cluster_run(cluster, 10000);
+    ck_assert(shows(peek(cluster, B, "x"), "1"));
+    txn_cluster_filter(cluster, NULL);
+    txn_cluster_run(cluster, 2000);
+    return txn->outcome == TXN_UNCERTAIN;
+}
+
+/* -- Rules 14 to 16: resolution and cleanup. */
+
+static bool a_resolution_carries_the_highest_version(struct txn_cluster *cluster)
+{
+    txn_cluster_filter(cluster, park_decisions);
+    const struct outcome_of *txn = update(cluster, A, "x", "1");
+    txn_cluster_filter(cluster, c_misses_the_set);
+    const struct outcome_of *later = set(cluster, B, "x", "2");
+    txn_cluster_run(cluster, 100);
+    txn_cluster_filter(cluster, NULL);
+    return txn->ok && later->ok && shows(peek(cluster, C, "x"), "2");
+}
+
+static bool a_deleted_decision_does_not_abort(struct txn_cluster *cluster)
+{
+    txn_cluster_filter(cluster, c_misses_resolutions);
+    ck_assert(update(cluster, A, "x", "1")->ok);
+    postpone_intents(cluster, C, cluster->now_ns + 1500000000);
+    txn_cluster_run(cluster, 2000);
+    ck_assert_uint_eq(txn_protocol_stats(protocol_of(cluster, C)).intents, 0);
+    return shows(peek(cluster, C, "x"), "1");
+}
+
+static bool a_decision_outlives_its_intents(struct txn_cluster *cluster)
+{
+    txn_cluster_filter(cluster, drop_resolutions);
+    ck_assert(update(cluster, A, "x", "1")->ok);
+    txn_cluster_kill(cluster, A, true);
+    postpone_intents(cluster, B, cluster->now_ns + 8000000000);
+    postpone_intents(cluster, C, cluster->now_ns + 8000000000);
+    txn_cluster_filter(cluster, NULL);
+    txn_cluster_run(cluster, 9000);
+    return shows(get(cluster, B, "x"), "1");
+}
+
+static const struct {
+    enum mutant mutant;
+    bool (*run)(struct txn_cluster *cluster);
+    const char *name;
+} SCENARIOS[] = {
+#define ROW(mutant, scenario)                                                                      \
+    {                                                                                              \
+        MUTANT_##mutant, scenario, #scenario " / " #mutant                                         \
+    }
+    ROW(txn_no_pin, a_tombstone_stays_beside_an_intent),
+    ROW(txn_join_drops_tombstone, a_join_keeps_a_tombstone),
+    ROW(txn_no_watermark, a_key_is_created_above_collected_tombstones),
+    ROW(txn_watermark_not_sent, a_rebuild_brings_the_watermark),
+    ROW(txn_set_replaces_intent, a_set_waits_for_the_intents_below_it),
+    ROW(txn_write_no_wait, a_set_waits_for_the_intents_below_it),
+    ROW(txn_read_no_wait, a_commit_survives_its_coordinator),
+    ROW(txn_accepted_ignored, a_commit_survives_its_coordinator),
+    ROW(txn_rivals_ignored, two_intents_do_not_both_commit),
+    ROW(txn_versions_ignored, a_stale_read_conflicts),
+    ROW(txn_intent_min_quorum, a_stale_read_conflicts),
+    ROW(txn_value_below_watermark, a_value_below_the_watermark_conflicts),
+    ROW(txn_no_write_back, a_read_is_written_back),
+    ROW(txn_no_validation, a_key_that_came_and_went_conflicts),
+    ROW(txn_watch_ignored, a_key_that_came_and_went_conflicts),
+    ROW(txn_promise_ignored, a_higher_promise_defeats_ballot_0),
+    ROW(txn_late_commit, a_recovered_transaction_cannot_commit_later),
+    ROW(txn_abort_trusted, a_deleted_decision_is_uncertain),
+    ROW(txn_resolve_dominated, a_resolution_carries_the_highest_version),
+    ROW(txn_no_reread, a_deleted_decision_does_not_abort),
+    ROW(txn_delete_early, a_decision_outlives_its_intents),
+#undef ROW
+};
+
+#define X(name, guard) +1
+_Static_assert(ARRAY_COUNT(SCENARIOS) == 0 MUTANT_TXN_LIST(X), "every mutant needs a scenario");
+#undef X
+
+/* Return the number of scenarios whose result is not `expected`. */
+static unsigned run_all(bool with_mutants, bool expected)
+{
+    unsigned wrong = 0;
+
+    for (size_t i = 0; i < ARRAY_COUNT(SCENARIOS); i++) {
+        struct txn_cluster *cluster = txn_cluster_new(3, 3, 2, 2);
+        mutant_on = with_mutants ? SCENARIOS[i].mutant : MUTANT_none;
+        if (SCENARIOS[i].run(cluster) != expected) {
+            (void)fprintf(stderr, "%s: %s\n", expected ? "failed" : "survived", SCENARIOS[i].name);
+            wrong++;
+        }
+        mutant_on = MUTANT_none;
+        txn_cluster_free(cluster);
+    }
+    return wrong;
+}
+
+TEST(the_protocol_passes_every_scenario)
+{
+    ck_assert_uint_eq(run_all(false, true), 0);
+}
+
+TEST(every_mutant_fails_its_scenario)
+{
+    ck_assert_uint_eq(run_all(true, false), 0);
+}
+
+UNIT_MAIN(the_protocol_passes_every_scenario, every_mutant_fails_its_scenario)
