@@ -29,6 +29,7 @@ void key_scans_init(struct key_scans *scans, struct vnode_layer *layer,
         .commit = &layer->commit,
         .vnodes = &layer->vnodes,
         .summary = &layer->summary,
+        .intents = &layer->intents,
         .coordinator = coordinator,
     };
     map_init(&scans->requests);

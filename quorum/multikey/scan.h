@@ -20,6 +20,7 @@ struct coordinator;
 struct env;
 struct list_query;
 struct message;
+struct intent_index;
 struct summary;
 struct vnode_layer;
 struct vnodes;
@@ -30,6 +31,7 @@ struct key_scans {
     struct commit *commit;
     struct vnodes *vnodes;
     struct summary *summary;
+    struct intent_index *intents;
     struct coordinator *coordinator;
 
     struct map requests;    /* Each struct scan_request, by id. Owned. */

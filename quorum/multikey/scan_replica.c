@@ -11,6 +11,7 @@
 #include "quorum/multikey/scan.h"
 #include "quorum/record/counter.h"
 #include "quorum/vnode/commit.h"
+#include "quorum/vnode/intent_index.h"
 #include "quorum/vnode/range_tombstone.h"
 #include "quorum/vnode/status.h"
 #include "quorum/vnode/summary.h"
@@ -73,6 +74,39 @@ static uint64_t partition_end(const struct key_scans *scans, uint64_t position)
     return (uint64_t)(partition + 1) * (SLOTS_COUNT / partitions) << 32;
 }
 
+/* Return true if the database has an intent in the partition of `position`. */
+static bool has_intents(const struct key_scans *scans, const struct local_scan *scan,
+                        uint64_t position)
+{
+    return scans->intents->intents_count > 0 &&
+           intent_index_pins(scans->intents,
+                             key_encode_range_tombstone(&scans->env->step, scan->database,
+                                                        (uint16_t)(position >> 32)),
+                             RANK_TOP);
+}
+
+/* Append the listing of a record to `items`, and return its number of entries. A corrupt record is
+ * listed as live. A record with an intent is listed as both live and deleted, so that a quorum
+ * read decides. */
+static uint32_t list_record(struct key_scans *scans, const struct quorum_scanned *entry,
+                            struct bytes user, struct message_listed *items)
+{
+    struct env *env = scans->env;
+    struct object object;
+
+    items[0] = items[1] = (struct message_listed){user, key_position(entry->key), true};
+    if (object_decode(entry->value, entry->key, &env->step, &object) != OK) {
+        return 1;
+    }
+    if (intent_is_present(&object)) {
+        items[1].live = false;
+        return 2;
+    }
+    range_tombstone_apply(scans->vnodes, entry->key, &object, false);
+    items[0].live = object_winner(&object, env->now.wall_ms) != NULL;
+    return 1;
+}
+
 /* Return the first position at or after `position` whose partition may hold a key, or the end. */
 static uint64_t skip_empty(const struct key_scans *scans, const struct local_scan *scan,
                            uint64_t position)
@@ -81,7 +115,8 @@ static uint64_t skip_empty(const struct key_scans *scans, const struct local_sca
 
     while (position < scan->position_end &&
            summary_is_empty(scans->summary, slot_partition((uint16_t)(position >> 32), partitions),
-                            scan->database)) {
+                            scan->database) &&
+           !has_intents(scans, scan, position)) {
         position = partition_end(scans, position);
     }
     return MIN(position, scan->position_end);
@@ -182,26 +217,19 @@ static void on_scanned(void *context, uint64_t id, enum err err,
     }
     (void)map_remove(&scans->local_scans, id);
     response.request = scan->request;
-    struct message_listed *items = ARENA_ARRAY(&env->step, struct message_listed, count);
+    struct message_listed *items = ARENA_ARRAY(&env->step, struct message_listed, 2 * count);
     if (err == OK) {
         response.scan_page.position_end =
             count == 0 ? scan->position_end : covered_until(scan, entries[count - 1].key, more);
         response.scan_page.last = colliding ? entries[count - 1].key : response.scan_page.last;
         for (size_t i = 0; i < count; i++) {
-            struct object object;
             if (key_decode(entries[i].key, &parts) != OK || parts.database != scan->database ||
                 parts.tag != KEY_TAG_STRING ||
                 key_position(entries[i].key) >= response.scan_page.position_end + colliding) {
                 continue;
             }
-            /* A corrupt record is listed as live, and a quorum read decides. */
-            bool live = object_decode(entries[i].value, entries[i].key, &env->step, &object) != OK;
-            if (!live) {
-                range_tombstone_apply(scans->vnodes, entries[i].key, &object, false);
-                live = object_winner(&object, env->now.wall_ms) != NULL;
-            }
-            items[response.scan_page.listed_count++] =
-                (struct message_listed){parts.user, key_position(entries[i].key), live};
+            response.scan_page.listed_count += list_record(scans, &entries[i], parts.user,
+                                                           &items[response.scan_page.listed_count]);
         }
     } else {
         response.scan_page.reason = REFUSE_UNREADABLE;
