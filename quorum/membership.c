@@ -39,12 +39,12 @@ static void member_changed(struct quorum *quorum, uint16_t member, bool live, bo
 void quorum_on_member(struct quorum *quorum, struct now now, uint16_t member, enum reach reach,
                       bool fresh)
 {
-    const struct member *it = &quorum->env.members[member];
-    bool live = reach == REACH_LIVE, changed = it->live != live;
+    const struct member *state = &quorum->env.members[member];
+    bool live = reach == REACH_LIVE, changed = state->live != live;
 
     env_set_now(&quorum->env, now);
     ASSERT(member < quorum->env.options.members_count);
-    if (!changed && it->silent == (reach == REACH_SUSPECT)) {
+    if (!changed && state->silent == (reach == REACH_SUSPECT)) {
         return;
     }
     env_enter(&quorum->env, now);

@@ -13,7 +13,7 @@ enum {
 
 /* Return true if truncation is worth the checkpoint that it requires. With a large dot set,
  * truncation waits until the log is as large, or for DELAY_ROUNDS_MAX rounds. */
-static bool is_worth_it(const struct vnodes *vnodes, const struct vnode *partition)
+static bool is_worth_truncating(const struct vnodes *vnodes, const struct vnode *partition)
 {
     size_t log_bytes_max = (size_t)vnodes->env->options.log_partition_max_bytes;
     size_t clock_bytes = (size_t)partition->clock.count * CLOCK_ENTRY_BYTES;
@@ -32,7 +32,7 @@ size_t log_gc(struct vnodes *vnodes, uint16_t index)
     int self = replica_index(env, index, env->options.self);
 
     (void)replicas_of(env, index, &replicas_count);
-    if (self >= 0 && is_worth_it(vnodes, partition)) {
+    if (self >= 0 && is_worth_truncating(vnodes, partition)) {
         (void)vnode_collect_log(partition, &vnodes->segments, replicas_count, (unsigned)self,
                                 env->options.log_partition_max_bytes);
     }

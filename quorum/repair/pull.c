@@ -51,10 +51,10 @@ static void begin_transfer_if_needed(struct anti_entropy *anti_entropy, uint16_t
         return;
     }
     for (unsigned i = 0; i < count; i++) {
-        bool knows = replicas[i] != env->options.self && partition->report_valid[i] &&
-                     member_is_live(env, replicas[i]) &&
-                     !dotset_covers(&partition->clock, &partition->reports[i]);
-        if (knows && (unable >> i & 1) == 0) {
+        bool has_missing = replicas[i] != env->options.self && partition->report_valid[i] &&
+                           member_is_live(env, replicas[i]) &&
+                           !dotset_covers(&partition->clock, &partition->reports[i]);
+        if (has_missing && (unable >> i & 1) == 0) {
             return;
         }
     }
@@ -157,14 +157,14 @@ void pull_request(struct anti_entropy *anti_entropy)
     }
     uint32_t partitions = env->options.partitions_count;
     bool busy = env->requests_in_flight >= BUSY_REQUESTS;
-    uint32_t most = busy ? PULLS_OPEN_BUSY_MAX : PULLS_OPEN_MAX;
+    uint32_t open_max = busy ? PULLS_OPEN_BUSY_MAX : PULLS_OPEN_MAX;
 
     /* Lost pulls may occupy all slots, so close those that have timed out. */
-    bool full = anti_entropy->pulls_open >= most && !MUTANT(lost_exchange_not_retried);
+    bool full = anti_entropy->pulls_open >= open_max && !MUTANT(lost_exchange_not_retried);
     for (uint32_t p = 0; p < partitions && full; p++) {
         (void)is_open(anti_entropy, &anti_entropy->pulls[p]);
     }
-    for (uint32_t i = 0; i < partitions && anti_entropy->pulls_open < most; i++) {
+    for (uint32_t i = 0; i < partitions && anti_entropy->pulls_open < open_max; i++) {
         uint32_t p = anti_entropy->pull_cursor;
         anti_entropy->pull_cursor = (p + 1) % partitions;
         if (!is_open(anti_entropy, &anti_entropy->pulls[p])) {

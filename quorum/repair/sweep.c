@@ -189,18 +189,18 @@ static void sweep_corrupt(struct sweep *sweep, struct bytes key)
     if (!key_has_slot(key) || store_restore_range_tombstone(sweep->store, key)) {
         return;
     }
-    uint64_t cleared_at;
-    bool cleared =
-        range_tombstone_covers(sweep->vnodes, key, &cleared_at) || key_is_range_tombstone(key);
+    uint64_t deleted_at;
+    bool deleted =
+        range_tombstone_covers(sweep->vnodes, key, &deleted_at) || key_is_range_tombstone(key);
     blob_on_found(sweep->blobs, key, NULL);
     bool cached = store_peek(sweep->store, key, &object, &sequence);
-    if (sweep->counting || (cleared && !cached)) {
+    if (sweep->counting || (deleted && !cached)) {
         health_on_unreadable(sweep->health, key);
     }
-    if (!cleared || MUTANT(flush_skips_corrupt)) {
+    if (!deleted || MUTANT(flush_skips_corrupt)) {
         return;
     }
-    if (cleared_at > 0 && sweep->summary->written[key_slot(key)] <= cleared_at &&
+    if (deleted_at > 0 && sweep->summary->written[key_slot(key)] <= deleted_at &&
         store_is_unrecoverable(sweep->store, key)) {
         store_discard(sweep->store, key); /* The record predates the range tombstone. */
         return;
@@ -234,12 +234,12 @@ static void sweep_entry(struct sweep *sweep, const struct quorum_scanned *entry)
     if (stale) {
         sweep_schedule_unswept(sweep->schedule, key_slot(entry->key));
     }
-    bool over = due <= wall_clock_ms(env);
-    if (!over) { /* Schedule the expiry even if the key is also cleaned now. */
+    bool expired_now = due <= wall_clock_ms(env);
+    if (!expired_now) { /* Schedule the expiry even if the key is also cleaned now. */
         COVERAGE_MARK(residual_ttl, sweep->counting && due < INT64_MAX && object.residual_count);
         sweep_schedule_slot(sweep->schedule, key_slot(entry->key), due);
     }
-    if (stale || over || object_has_tombstone(&object) || object.residual_count > 0 ||
+    if (stale || expired_now || object_has_tombstone(&object) || object.residual_count > 0 ||
         object_has_hidden(&object, wall_clock_ms(env))) {
         sweep_key(sweep, entry->key);
     }
@@ -317,8 +317,8 @@ static void sweep_on_scan(void *context, uint64_t id, enum err err,
         /* Continuing at slot_end would starve the slots that the scan did not reach. */
         sweep->cursor = next;
     }
-    uint64_t near = (uint64_t)GAP_ENTRIES * (next - sweep->slot) / (entries_count + 1);
-    sweep->gap = (uint32_t)MIN(near, (uint64_t)GAP_MAX);
+    uint64_t gap = (uint64_t)GAP_ENTRIES * (next - sweep->slot) / (entries_count + 1);
+    sweep->gap = (uint32_t)MIN(gap, (uint64_t)GAP_MAX);
     bool again = !sweep->counting && sweep->from_key.size > 0;
     sweep->scan_id = 0;
     if (again) { /* Finish a large slot immediately, and reschedule the slots after it. */
@@ -335,10 +335,10 @@ static void sweep_on_scan(void *context, uint64_t id, enum err err,
  * behind. */
 static uint32_t keys_due_when_busy(const struct sweep *sweep)
 {
-    uint64_t times = (sweep->env->now.ns - sweep->idle_ns) / (DOUBLE_MS * 1000000ULL);
+    uint64_t doublings = (sweep->env->now.ns - sweep->idle_ns) / (DOUBLE_MS * 1000000ULL);
 
     ASSERT(sweep->idle_ns <= sweep->env->now.ns);
-    return (uint32_t)KEYS_DUE_BUSY << MIN(times, (uint64_t)DOUBLE_MAX);
+    return (uint32_t)KEYS_DUE_BUSY << MIN(doublings, (uint64_t)DOUBLE_MAX);
 }
 
 /* Return how many keys one scan may read. Each of them may need a write. */
@@ -380,9 +380,9 @@ static void scan_start(struct sweep *sweep, uint32_t slot, uint32_t slot_end, bo
     sweep->scan_id = ++sweep->scan_next;
     sweep_schedule_set_next(sweep->schedule, UINT64_MAX);
     sweep->retries = 0;
-    uint32_t most = scan_keys_max(sweep, counting);
+    uint32_t keys_max = scan_keys_max(sweep, counting);
     range_scan(env, (struct scan_waiter){sweep_on_scan, sweep, sweep->scan_id},
-               (struct scan_range){from, to, most, SWEEP_BYTES_MAX});
+               (struct scan_range){from, to, keys_max, SWEEP_BYTES_MAX});
 }
 
 uint64_t sweep_deadline_ns(const void *context)

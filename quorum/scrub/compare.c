@@ -57,7 +57,7 @@ static void on_replicas(void *context, uint16_t partition)
 
     *comparison = (struct comparison){.confirmed_ns = comparison->confirmed_ns};
     if (scrub->partition == partition) {
-        scrub->request = 0; /* Its responses come from the previous replicas. */
+        scrub->request = 0; /* The responses would come from the previous replicas. */
     }
     if (scrub->turn.partition == partition) {
         scrub->turn.request = 0;
@@ -287,7 +287,7 @@ static bool compare_slots(struct scrub *scrub, unsigned count, struct verdicts *
 {
     uint32_t slots = SLOTS_COUNT / scrub->env->options.partitions_count;
     uint32_t first = slot_partition_first(scrub->partition, scrub->env->options.partitions_count);
-    bool identical = true, lasting = true, differs = false;
+    bool identical = true, persistent = true, differs = false;
 
     ASSERT((unsigned)__builtin_popcount(scrub->responded_mask) == count);
     verdicts_init(verdicts, scrub->checksums, count);
@@ -295,11 +295,11 @@ static bool compare_slots(struct scrub *scrub, unsigned count, struct verdicts *
         enum verdict verdict = verdicts_judge_slot(verdicts, slot);
         scrub->verdicts[first + slot] = (uint8_t)verdict;
         identical = identical && verdict == VERDICT_SAME;
-        lasting = lasting && (verdict == VERDICT_SAME || verdict == VERDICT_PERSISTENT_SAME);
+        persistent = persistent && (verdict == VERDICT_SAME || verdict == VERDICT_PERSISTENT_SAME);
         differs = differs || verdict == VERDICT_DIFFERS;
     }
     scrub->comparisons[scrub->partition].identical = identical;
-    scrub->comparisons[scrub->partition].persistent_identical = lasting;
+    scrub->comparisons[scrub->partition].persistent_identical = persistent;
     return differs;
 }
 

@@ -19,20 +19,20 @@
 void catchup_begin_push(struct transfers *transfers, uint16_t partition)
 {
     struct vnode *p = &transfers->vnodes->partitions[partition];
-    struct dotset lacking;
+    struct dotset missing;
 
-    dotset_init(&lacking);
+    dotset_init(&missing);
     if (transfers->by_partition[partition] != NULL) {
         /* Remember the goal, in case the push is cancelled. */
-        dotset_copy(&lacking, &transfers->by_partition[partition]->goal);
+        dotset_copy(&missing, &transfers->by_partition[partition]->goal);
         transfer_free(transfers, transfers->by_partition[partition]);
     }
     struct transfer *transfer = transfer_new(transfers, partition, SYNC_CORRUPT);
     transfer->progress.sending_writes = true;
     transfer->requested_ns = transfers->env->now.ns;
     dotset_copy(&transfer->goal, &p->clock);
-    dotset_copy(&transfer->progress.clock, &lacking);
-    dotset_release(&lacking);
+    dotset_copy(&transfer->progress.clock, &missing);
+    dotset_release(&missing);
     vnode_mark_changed(p);
     transfers->at_ns = 0;
 }
@@ -41,20 +41,20 @@ void catchup_begin_push(struct transfers *transfers, uint16_t partition)
 static void stop_push(struct transfers *transfers, uint16_t partition)
 {
     struct vnode *p = &transfers->vnodes->partitions[partition];
-    struct dotset lacking;
+    struct dotset missing;
 
     ASSERT(transfers->by_partition[partition]->progress.reason == SYNC_CORRUPT);
-    dotset_init(&lacking);
-    dotset_copy(&lacking, &transfers->by_partition[partition]->progress.clock);
+    dotset_init(&missing);
+    dotset_copy(&missing, &transfers->by_partition[partition]->progress.clock);
     transfer_free(transfers, transfers->by_partition[partition]);
     vnode_mark_changed(p);
     transfers->env->stats.scrub_rebuilds_cancelled++;
-    if (lacking.count > 0) {
+    if (missing.count > 0) {
         transfer_begin(transfers, partition, SYNC_TRUNCATED);
-        dotset_join(&transfers->by_partition[partition]->goal, &lacking);
+        dotset_join(&transfers->by_partition[partition]->goal, &missing);
         transfer_save(transfers, transfers->by_partition[partition]);
     }
-    dotset_release(&lacking);
+    dotset_release(&missing);
 }
 
 void catchup_cancel_push(struct transfers *transfers, uint16_t partition)

@@ -168,9 +168,9 @@ static void fill_tokens(struct transfers *transfers)
     rate /= MIN(1 + env->requests_in_flight / SLOWDOWN_REQUESTS, (size_t)SLOWDOWN_MAX);
     elapsed_ns = MIN(elapsed_ns, 100000000U);
     transfers->sender.filled_ns = env->now.ns;
-    int64_t most = (int64_t)MAX(rate / 10, (uint64_t)TRANSFER_CHUNK_BYTES);
-    transfers->sender.tokens =
-        MIN(transfers->sender.tokens + (int64_t)(rate / 1000 * (elapsed_ns / 1000) / 1000), most);
+    int64_t tokens_max = (int64_t)MAX(rate / 10, (uint64_t)TRANSFER_CHUNK_BYTES);
+    transfers->sender.tokens = MIN(
+        transfers->sender.tokens + (int64_t)(rate / 1000 * (elapsed_ns / 1000) / 1000), tokens_max);
 }
 
 uint64_t transfer_send_at_ns(const struct transfers *transfers)

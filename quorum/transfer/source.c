@@ -17,7 +17,7 @@ unsigned transfer_sources_needed(const struct transfers *transfers, const struct
     const struct env *env = transfers->env;
     const struct replica_set *set = placement_authoritative_set(env, transfer->partition);
     unsigned self = replica_set_index(set, env->options.self) >= 0, others = set->count - self;
-    unsigned most = MAX(set->count - set->w, set->count - set->r) + 1U;
+    unsigned intersecting = MAX(set->count - set->w, set->count - set->r) + 1U;
 
     ASSERT(transfer->progress.reason != SYNC_DROPPING);
     if (transfer->progress.reason == SYNC_JOINING) {
@@ -30,7 +30,7 @@ unsigned transfer_sources_needed(const struct transfers *transfers, const struct
     if (transfer->progress.reason == SYNC_CORRUPT) {
         others = placement_other_copies(env, transfer->partition);
     }
-    return MUTANT(rebuild_from_one_replica) ? 1 : MIN(others, most);
+    return MUTANT(rebuild_from_one_replica) ? 1 : MIN(others, intersecting);
 }
 
 const uint16_t *transfer_sources(const struct transfers *transfers, const struct transfer *transfer,
