@@ -6,6 +6,7 @@ enum {
     RDB_VERSION = 10, /* The version that Redis 7.0 writes. */
     RDB_TYPE_STRING = 0,
     RDB_TYPE_LAST = 21,
+    RDB_OPCODE_LIBRARY = 0xf5,
     FOOTER_SIZE = 2 + 8,
     /* The top two bits of the first byte select the length encoding; 3 marks an integer or LZF. */
     LENGTH_6 = 0,
@@ -97,14 +98,30 @@ static void put_string(struct buf *out, struct bytes value)
     }
 }
 
+static void put_footer(struct buf *out, size_t start)
+{
+    put_le(out, RDB_VERSION, 2);
+    put_le(out, crc64((struct bytes){out->data + start, out->size - start}), 8);
+}
+
+void rdb_put_library(struct buf *out, struct bytes code)
+{
+    buf_put_u8(out, RDB_OPCODE_LIBRARY);
+    put_string(out, code);
+}
+
+void rdb_put_footer(struct buf *out)
+{
+    put_footer(out, 0);
+}
+
 void rdb_encode(struct bytes value, struct buf *out)
 {
     size_t start = out->size;
 
     buf_put_u8(out, RDB_TYPE_STRING);
     put_string(out, value);
-    put_le(out, RDB_VERSION, 2);
-    put_le(out, crc64((struct bytes){out->data + start, out->size - start}), 8);
+    put_footer(out, start);
 }
 
 /* ---- Reading ---- */
@@ -208,19 +225,33 @@ static enum rdb_result read_string(struct reader *in, size_t size_max, struct bu
     return RDB_OK;
 }
 
+bool rdb_open(struct bytes dump, struct reader *in)
+{
+    if (dump.size < FOOTER_SIZE) {
+        return false;
+    }
+    struct reader checksum = reader_of((struct bytes){dump.data + dump.size - 8, 8});
+    *in = reader_of((struct bytes){dump.data, dump.size - FOOTER_SIZE});
+    return read_le(&checksum, 8) == crc64((struct bytes){dump.data, dump.size - 8});
+}
+
+enum rdb_result rdb_read_library(struct reader *in, size_t size_max, struct buf *text,
+                                 struct bytes *code)
+{
+    return reader_u8(in) == RDB_OPCODE_LIBRARY ? read_string(in, size_max, text, code)
+                                               : RDB_UNSUPPORTED_TYPE;
+}
+
 enum rdb_result rdb_decode(struct bytes dump, size_t size_max, struct buf *text,
                            struct bytes *value)
 {
-    if (dump.size < FOOTER_SIZE) {
+    struct reader in;
+
+    if (!rdb_open(dump, &in)) {
         return RDB_BAD_CHECKSUM;
     }
-    struct reader footer =
-        reader_of((struct bytes){dump.data + dump.size - FOOTER_SIZE, FOOTER_SIZE});
+    struct reader footer = reader_of((struct bytes){in.end, FOOTER_SIZE});
     uint64_t version = read_le(&footer, 2);
-    if (read_le(&footer, 8) != crc64((struct bytes){dump.data, dump.size - 8})) {
-        return RDB_BAD_CHECKSUM;
-    }
-    struct reader in = reader_of((struct bytes){dump.data, dump.size - FOOTER_SIZE});
     uint8_t type = reader_u8(&in);
     if (in.failed || (type > RDB_TYPE_LAST && version <= RDB_VERSION)) {
         return RDB_MALFORMED;

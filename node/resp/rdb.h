@@ -29,3 +29,15 @@ void rdb_encode(struct bytes value, struct buf *out);
  * unchanged. */
 enum rdb_result rdb_decode(struct bytes dump, size_t size_max, struct buf *text,
                            struct bytes *value);
+
+/* -- The payload of FUNCTION DUMP: for each library an opcode and its code, then the same footer. */
+
+/* Append one library to `out`. */
+void rdb_put_library(struct buf *out, struct bytes code);
+/* Append the footer to `out`, which holds only the libraries. */
+void rdb_put_footer(struct buf *out);
+/* Set `*in` to the part of a payload before its footer. Return false if the checksum is wrong. */
+bool rdb_open(struct bytes dump, struct reader *in);
+/* Read the next library. The arguments and results are those of rdb_decode. */
+enum rdb_result rdb_read_library(struct reader *in, size_t size_max, struct buf *text,
+                                 struct bytes *code);

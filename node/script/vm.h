@@ -1,0 +1,91 @@
+/* node/script/vm.h - one Lua interpreter that can be suspended or aborted at any point.
+ *
+ * Lua 5.1 cannot yield across pcall, a metamethod or a C function, so the interpreter runs on a
+ * fiber. Its instructions, its allocations and the loops of its libraries are charged as work. When
+ * a time slice is used up, the fiber is suspended. When a limit is exceeded, the fiber is never
+ * resumed and the interpreter is freed. No Lua error is raised, so a script cannot catch the abort.
+ *
+ * Code on the fiber can be dropped inside any Lua API call and any vm_charge, so it must not hold
+ * memory that only its own stack refers to. */
+#pragma once
+
+#include "base/bytes.h"
+#include "base/prng.h"
+
+struct lua_State;
+struct vm;
+
+enum { VM_SLICE_NS = 2 * 1000 * 1000 };
+
+enum vm_status {
+    VM_FINISHED,      /* The task has returned. The interpreter can run another task. */
+    VM_PREEMPTED,     /* The time slice is used up. */
+    VM_WAITING,       /* The task has called vm_wait. */
+    VM_OUT_OF_TIME,   /* After this and the following values, only vm_free is allowed. */
+    VM_OUT_OF_MEMORY, /* The heap or a buffer would exceed the limit. */
+    VM_FAILED,        /* The task has called vm_fail, or has raised an unprotected Lua error. */
+};
+
+struct vm_task {
+    int (*main)(struct lua_State *lua); /* Runs on the fiber, with an empty Lua stack. */
+    void *context;                      /* For vm_context. */
+    uint64_t time_max_ms;
+    size_t memory_max; /* Bytes by which the heap may grow, including uncollected garbage. */
+    uint64_t seed;     /* For vm_prng. */
+};
+
+/* -- For the owner. */
+
+/* Create an interpreter without any library. If `clock_ns` is NULL, a unit of work is 10 ns. */
+struct vm *vm_new(uint64_t (*clock_ns)(void));
+/* Free the interpreter, in any state. Not from its own fiber. */
+void vm_free(struct vm *vm);
+/* Give a task to a new or finished interpreter. The task starts in vm_resume. */
+void vm_start(struct vm *vm, const struct vm_task *task);
+/* Run the task for at most about VM_SLICE_NS. */
+enum vm_status vm_resume(struct vm *vm);
+/* Return true if the last task has finished and has left nothing that could affect the next. */
+bool vm_is_reusable(const struct vm *vm);
+/* Return the time in ns that the current or last task has run. */
+uint64_t vm_used_ns(const struct vm *vm);
+/* Return the bytes in the Lua heap. */
+size_t vm_heap_size(const struct vm *vm);
+/* Return the number of entries that vm_cache_put has added. */
+uint32_t vm_cache_count(const struct vm *vm);
+
+/* -- For code on the fiber. `lua` is any thread of the interpreter. */
+
+/* Return the context of the running task. */
+void *vm_context(struct lua_State *lua);
+/* Return the task's random number generator. */
+struct prng *vm_prng(struct lua_State *lua);
+/* Account for `work` units, each about one Lua instruction. The call may suspend or abort. */
+void vm_charge(struct lua_State *lua, size_t work);
+/* Suspend the task with VM_WAITING. */
+void vm_wait(struct lua_State *lua);
+/* Abort the task with VM_FAILED. */
+NORETURN void vm_fail(struct lua_State *lua);
+/* Abort the task with VM_OUT_OF_MEMORY if a buffer of `size` bytes exceeds the memory limit. */
+void vm_check_size(struct lua_State *lua, size_t size);
+/* Lower the time limit to `time_ms` from now, or with 0 restore the limit of the task. */
+void vm_restrict_time(struct lua_State *lua, uint64_t time_ms);
+/* Note that the task has changed a setting of the interpreter, which must not be reused. */
+void vm_taint(struct lua_State *lua);
+/* Like lua_pcall without a handler, but postpone suspension and abort until the call has ended.
+ * This is for C functions that hold memory of their own. The caller must bound their work. */
+int vm_pcall_uninterrupted(struct lua_State *lua, int arguments_count, int results_count);
+/* Return an empty buffer that the interpreter owns. It is valid until Lua code runs again. */
+struct buf *vm_scratch(struct lua_State *lua);
+/* Extend the scratch buffer by `size` bytes and return their address. Abort at the memory limit. */
+uint8_t *vm_scratch_reserve(struct lua_State *lua, size_t size);
+/* Compile source text like luaL_loadbuffer: push a function and return true, or push a message and
+ * return false. Bytecode is refused, because Lua 5.1 cannot verify it. */
+bool vm_compile(struct lua_State *lua, struct bytes source, const char *name);
+/* Push the cached value of `key` and return true, or push nothing and return false. */
+bool vm_cache_get(struct lua_State *lua, const char *key);
+/* Cache the value on top of the stack under `key`, and leave the value there. */
+void vm_cache_put(struct lua_State *lua, const char *key);
+/* Push a copy of `bytes` as a Lua string. */
+void vm_push_bytes(struct lua_State *lua, struct bytes bytes);
+/* Return the string or number at `index` like luaL_checklstring. A NUL follows the bytes. */
+struct bytes vm_check_bytes(struct lua_State *lua, int index);
