@@ -1,7 +1,7 @@
 /* base/pack.h - MessagePack encoding and decoding for the bodies of peer messages.
  *
  * A body is a map with small unsigned integer keys. Readers skip unknown keys, so adjacent protocol
- * versions interoperate. pack.c is the only file that includes msgpack-c. */
+ * versions interoperate. */
 #pragma once
 
 #include "base/arena.h"

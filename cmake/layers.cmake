@@ -57,7 +57,8 @@ endforeach()
 file(GLOB files CONFIGURE_DEPENDS quorum/*.c)
 folder_library(rf_quorum FILES ${files} LINK ${below})
 
-folder_library(rf_node_pure FILES ${NODE_PURE_FILES} LINK rf_quorum rf_gossip rf_ring rf_base m)
+folder_library(rf_node_pure FILES ${NODE_PURE_FILES}
+  LINK rf_quorum rf_gossip rf_ring rf_base PkgConfig::LUA m)
 folder_library(rf_node FILES ${NODE_SHELL_FILES}
   LINK rf_node_pure rf_storage_rocks PkgConfig::UV PkgConfig::INIH PkgConfig::HIREDIS
        PkgConfig::MICROHTTPD)

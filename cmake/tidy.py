@@ -31,7 +31,8 @@ CYCLE_FILES_MAX = 6
 
 # Libraries, and the only files that may include them.
 LIBRARIES = (
-    (r"msgpack(\.h|/)", ("base/pack.c",)),
+    (r"msgpack(\.h|/)", ("base/pack.c", "node/script/lib_msgpack.c")),
+    (r"lua[a-z-]*\.h|lauxlib\.h", ("node/script/",)),
     (r"rocksdb/", ("storage/rocks.c", "storage/rocks_")),
     (r"xxhash\.h|openssl/", ("base/hash.c",)),
     (r"(uv|ini|hiredis|microhttpd)(\.h|/)", ("node/io/", "node/cli/")),

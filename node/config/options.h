@@ -128,6 +128,8 @@ struct options {
     uint64_t clients_max_bytes; /* The option `maxmemory-clients`. */
     uint64_t client_pause_bytes;
     uint64_t pubsub_max_bytes;
+    uint32_t script_max_time_ms;
+    uint64_t script_max_memory_bytes;
     uint64_t pubsub_output_max_bytes, pubsub_output_soft_bytes;
     uint32_t pubsub_output_soft_ms;
     uint32_t requests_max;

@@ -223,6 +223,10 @@ static const struct option OPTIONS[] = {
     {"admitted-requests-max", KIND_NUMBER, FIELD(admitted_requests_max), 1, 10000000, "1024", NULL,
      "Admission control: maximum number of client operations that run at once. Further operations "
      "wait, and connections are served round-robin."},
+    {"script-max-time-ms", KIND_NUMBER, FIELD(script_max_time_ms), 1, 3600000, "5000", NULL,
+     "A Lua script or function that executes for longer is aborted, and writes nothing."},
+    {"script-max-memory-bytes", KIND_SIZE, FIELD(script_max_memory_bytes), MB, GB, "64mb", NULL,
+     "A Lua script or function that needs more memory is aborted, and writes nothing."},
     {"peer-queue-max-bytes", KIND_SIZE, FIELD(peer_queue_max_bytes), MB, 16 * GB, "64mb", NULL,
      "Maximum size of the send queue of a peer. Above it, replicated writes are dropped and later "
      "repaired by anti-entropy."},

@@ -175,7 +175,6 @@ static int redis_sha1hex(lua_State *lua)
 
 static int redis_log(lua_State *lua)
 {
-    static const enum log_level LEVELS[] = {LOG_DEBUG, LOG_DEBUG, LOG_INFO, LOG_WARN};
     char message[LOG_MESSAGE_SIZE] = "script:";
     size_t size = strlen(message);
 
@@ -186,7 +185,7 @@ static int redis_log(lua_State *lua)
         return lib_redis_raise(lua, "ERR First argument must be a number (log level).");
     }
     lua_Integer level = lua_tointeger(lua, 1);
-    if (level < 0 || level >= (lua_Integer)ARRAY_COUNT(LEVELS)) {
+    if (level < SCRIPT_DEBUG || level > SCRIPT_WARNING) {
         return lib_redis_raise(lua, "ERR Invalid debug level.");
     }
     for (int i = 2; i <= lua_gettop(lua) && size < sizeof(message) - 1; i++) {
@@ -196,7 +195,7 @@ static int redis_log(lua_State *lua)
             message[size++] = (uint8_t)*text < ' ' ? ' ' : *text;
         }
     }
-    script_log(lua, LEVELS[level], message);
+    script_log(lua, (enum script_log_level)level, message);
     return 0;
 }
 
@@ -241,10 +240,10 @@ static void set_constants(lua_State *lua, const struct constant *constants)
 
 void lib_redis_open_basic(lua_State *lua)
 {
-    static const struct constant CONSTANTS[] = {{"LOG_DEBUG", 0},
-                                                {"LOG_VERBOSE", 1},
-                                                {"LOG_NOTICE", 2},
-                                                {"LOG_WARNING", 3},
+    static const struct constant CONSTANTS[] = {{"LOG_DEBUG", SCRIPT_DEBUG},
+                                                {"LOG_VERBOSE", SCRIPT_VERBOSE},
+                                                {"LOG_NOTICE", SCRIPT_NOTICE},
+                                                {"LOG_WARNING", SCRIPT_WARNING},
                                                 {"REDIS_VERSION_NUM", VERSION_NUMBER},
                                                 {NULL, 0}};
 

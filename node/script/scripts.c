@@ -12,7 +12,7 @@ enum {
     IDLE_MAX = 4,
 };
 
-struct run {
+struct execution {
     struct script_run shared;
     struct scripts *scripts; /* NULL after scripts_free. */
     struct vm *vm;           /* NULL until the command has started. */
@@ -24,7 +24,7 @@ struct run {
 struct scripts {
     struct scripts_io io;
     struct prng prng;
-    struct run *active[ACTIVE_MAX]; /* Oldest first. */
+    struct execution *active[ACTIVE_MAX]; /* Oldest first. */
     struct vm *idle[IDLE_MAX];
     unsigned active_count, idle_count;
     /* The execution time since the last DATA_YIELD. Many short scripts in one batch or one MULTI
@@ -68,7 +68,7 @@ struct scripts_stats scripts_stats(const struct scripts *scripts)
 
 /* ---- Running a command ---- */
 
-static void release_vm(struct run *run)
+static void release_vm(struct execution *run)
 {
     struct scripts *scripts = run->scripts;
 
@@ -90,7 +90,7 @@ static void release_vm(struct run *run)
 
 static void run_free(void *state)
 {
-    struct run *run = state;
+    struct execution *run = state;
 
     if (run->vm != NULL) {
         release_vm(run);
@@ -101,9 +101,9 @@ static void run_free(void *state)
     mem_free(run);
 }
 
-static struct run *run_new(const struct data_call *call)
+static struct execution *run_new(const struct data_call *call)
 {
-    struct run *run = mem_alloc_zero(1, sizeof(*run));
+    struct execution *run = mem_alloc_zero(1, sizeof(*run));
 
     run->shared.context = call->context;
     run->shared.reply = (struct reply){.buf = &run->output, .resp = call->reply->resp};
@@ -117,7 +117,7 @@ static struct run *run_new(const struct data_call *call)
 }
 
 /* Give the command an interpreter. Return false if it must wait for a later turn. */
-static bool run_start(struct run *run, const struct data_call *call,
+static bool run_start(struct execution *run, const struct data_call *call,
                       int (*task)(struct lua_State *))
 {
     struct scripts *scripts = call->context->host.scripts;
@@ -140,7 +140,7 @@ static bool run_start(struct run *run, const struct data_call *call,
     return true;
 }
 
-static const char *abort_reason(struct run *run, enum vm_status status)
+static const char *abort_reason(struct execution *run, enum vm_status status)
 {
     const struct options *options = run->shared.context->host.options;
 
@@ -166,7 +166,7 @@ static const char *abort_reason(struct run *run, enum vm_status status)
     return "ERR the Lua interpreter has failed; nothing was applied";
 }
 
-static enum data_status run_finish(struct run *run, struct data_call *call, enum vm_status status)
+static enum data_status run_finish(struct execution *run, struct data_call *call, enum vm_status status)
 {
     struct data_context *context = call->context;
     struct bytes output = buf_bytes(&run->output);
@@ -191,7 +191,7 @@ enum data_status scripts_run(struct data_call *call, int (*task)(struct lua_Stat
 {
     struct data_context *context = call->context;
     struct scripts *scripts = context->host.scripts;
-    struct run *run = context->suspended.state != NULL ? context->suspended.state : run_new(call);
+    struct execution *run = context->suspended.state != NULL ? context->suspended.state : run_new(call);
     enum vm_status status = run->killed ? VM_FAILED : VM_WAITING;
 
     if (!run->killed && (run->vm != NULL || run_start(run, call, task))) {
@@ -212,7 +212,7 @@ enum data_status scripts_run(struct data_call *call, int (*task)(struct lua_Stat
 
 /* ---- Busy scripts ---- */
 
-static bool is_busy(const struct run *run, bool is_function)
+static bool is_busy(const struct execution *run, bool is_function)
 {
     return run->killable && run->shared.is_function == is_function &&
            vm_used_ns(run->vm) >= VM_SLICE_NS;
@@ -250,21 +250,21 @@ void scripts_kill(struct scripts *scripts, bool is_function, struct reply *reply
 
 struct script_run *script_run_of(struct lua_State *lua)
 {
-    struct run *run = vm_context(lua);
+    struct execution *run = vm_context(lua);
 
     return &run->shared;
 }
 
 void script_set_killable(struct lua_State *lua)
 {
-    struct run *run = vm_context(lua);
+    struct execution *run = vm_context(lua);
 
     run->killable = true;
 }
 
-void script_log(struct lua_State *lua, enum log_level level, const char *text)
+void script_log(struct lua_State *lua, enum script_log_level level, const char *text)
 {
-    const struct run *run = vm_context(lua);
+    const struct execution *run = vm_context(lua);
 
     run->scripts->io.log(run->scripts->io.context, level, text);
     vm_charge(lua, 1000);

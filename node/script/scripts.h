@@ -9,10 +9,11 @@
  * An interpreter caches their compiled code by SHA-1. Pure. */
 #pragma once
 
-#include "node/env/view.h"
 #include "node/types/data.h"
 
 enum { SCRIPT_SHA_SIZE = 40 }; /* Hexadecimal digits. */
+
+enum script_log_level { SCRIPT_DEBUG, SCRIPT_VERBOSE, SCRIPT_NOTICE, SCRIPT_WARNING };
 
 struct library;
 struct lua_State;
@@ -20,7 +21,7 @@ struct scripts;
 
 struct scripts_io {
     uint64_t (*clock_ns)(void); /* Monotonic. If NULL, time is derived from the work done. */
-    void (*log)(void *context, enum log_level level, const char *text);
+    void (*log)(void *context, enum script_log_level level, const char *text);
     void *context;
 };
 
@@ -66,7 +67,7 @@ struct script_run *script_run_of(struct lua_State *lua);
 /* Note that the command has begun to execute a script or a function, so it can be killed. */
 void script_set_killable(struct lua_State *lua);
 /* Write a message to the node's log. */
-void script_log(struct lua_State *lua, enum log_level level, const char *text);
+void script_log(struct lua_State *lua, enum script_log_level level, const char *text);
 /* Write the SHA-1 of `text` to `sha` as a C string of lower-case digits. */
 void script_sha(struct lua_State *lua, struct bytes text, char sha[SCRIPT_SHA_SIZE + 1]);
 /* Read the record `kind`:`name`. Return false if it is absent. The view owns `*value`. */

@@ -63,6 +63,8 @@ fuzzer(disk fuzz_node)
 fuzzer(session fuzz_node)
 fuzzer(peer fuzz_node)
 fuzzer(signed fuzz_node)
+set(MUTATIONS 3000) # Each input gets a new Lua interpreter.
+fuzzer(script rf_node_pure)
 set(MUTATIONS 20000)
 
 # A parser that loses its place at one kind of cut: the alarm must ring.

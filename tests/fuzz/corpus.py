@@ -576,6 +576,17 @@ def seeds_gossip():
             seed("gossip", 2, 57, 5, 1, rumor(state, 1, incarnation, 2, 3), 57, 21, 1, rumor(state, 4, incarnation, 2, 3))
 
 
+def seeds_script():
+    for packed in (b"\x93\x01\xa1a\xc0", b"\x82\xa1k\xcb" + bytes(8) + b"\x01\xd3" + b"\xff" * 8, b"\x91" * 1200,
+                   b"\xdc\x00\x02\xc3\xc4\x01x", b"\xdf\xff\xff\xff\xff", b"\xca\x3f\xc0\x00\x00\xda\x00\x01z"):
+        seed("script", 0, packed)
+    for layout in (b">bHi3", b"!4 b d x", b"<Bc0s", b"I16 c2 f", b"c2147483647"):
+        seed("script", 1, layout, 0, b"\x02abc\x00" + bytes(range(32)))
+    for pattern in (b"(a*)(.-)%1", b"^%s*(%w+)$", b"%b()", b"%f[%w]%w+", b"[^]%-a-c]?()", b"((a)|[", b"%"):
+        seed("script", 2, pattern, 0, b" aab (c(d)e) aa]")
+    seed("script", 3, b'{"a":[1,2.5,"\\u00e9\\"",null,true],"b":{}}')
+
+
 def main():
     for name, write in sorted(globals().items()):
         if name.startswith("seeds_"):

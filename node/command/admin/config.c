@@ -34,6 +34,8 @@ static const char *const CHANGEABLE[] = {
     "slowlog-log-slower-than",
     "slowlog-max-len",
     "pubsub-max-bytes",
+    "script-max-time-ms",
+    "script-max-memory-bytes",
     "maxmemory-clients",
     "notify-keyspace-events",
     "latency-monitor-threshold",

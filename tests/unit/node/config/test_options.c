@@ -99,6 +99,8 @@ static const struct limits SIZES[] = {
     {"disk-reserve", "2gb", 0, 1ULL << 40},
     {"maxmemory-clients", "1gb", 0, 1ULL << 40},
     {"pubsub-max-bytes", "256mb", 0, 64ULL << 30},
+    {"script-max-time-ms", "5000", 1, 3600000},
+    {"script-max-memory-bytes", "64mb", 1 << 20, 1 << 30},
     {"pubsub-output-max-bytes", "32mb", 4 << 10, 16ULL << 30},
     {"pubsub-output-soft-bytes", "8mb", 4 << 10, 16ULL << 30},
     {"hint-bytes-max", "256mb", 1 << 10, 1ULL << 40},

@@ -1,0 +1,429 @@
+/* The scripting commands over a view that is a plain map. No clock is used, so the limits and the
+ * time slices depend only on the work done. */
+#include "node/script/scripts.h"
+
+#include "node/command/table.h"
+#include "node/script/eval.h"
+#include "tests/lib/unit.h"
+
+
+struct fixture {
+    struct options options;
+    struct command_index index;
+    struct arena arena;
+    struct data_context context;
+    struct buf output;
+    uint8_t resp;
+    struct bytes wanted; /* The key that the view has asked for, if records are loaded on demand. */
+    unsigned yields_count;
+    char log[64];
+};
+
+static void on_log(void *context, enum script_log_level level, const char *text)
+{
+    struct fixture *f = context;
+
+    snprintf(f->log, sizeof(f->log), "%d %s", (int)level, text);
+}
+
+static void on_load(void *context, uint32_t index, struct bytes key)
+{
+    struct fixture *f = context;
+
+    (void)index;
+    f->wanted = arena_copy_bytes(&f->arena, key);
+}
+
+static struct fixture *fixture_new(bool loads_on_demand)
+{
+    struct fixture *f = mem_alloc_zero(1, sizeof(*f));
+
+    options_init(&f->options);
+    f->options.script_max_time_ms = 20;
+    f->options.script_max_memory_bytes = 8 << 20;
+    f->resp = 2;
+    command_index_init(&f->index, &COMMAND_TABLE);
+    arena_init(&f->arena, 4096);
+    buf_init(&f->output, SIZE_MAX / 2);
+    f->context = (struct data_context){
+        .host = {.options = &f->options,
+                 .index = &f->index,
+                 .scripts = scripts_new(&(struct scripts_io){.log = on_log, .context = f}, 1)},
+        .view = txn_view_new(&(struct txn_view_options){
+            .now_ms = 1000, .load = loads_on_demand ? on_load : NULL, .context = f}),
+        .arena = &f->arena,
+        .now_ms = 1000};
+    return f;
+}
+
+static void fixture_free(struct fixture *f)
+{
+    scripts_free(f->context.host.scripts);
+    txn_view_free(f->context.view);
+    arena_release(&f->arena);
+    buf_release(&f->output);
+    mem_free(f);
+}
+
+static enum data_status step(struct fixture *f, const struct bytes *argv, uint32_t argc)
+{
+    struct reply reply = {.buf = &f->output, .resp = f->resp};
+
+    return data_execute(
+        &(struct data_call){.context = &f->context, .argv = argv, .argc = argc, .reply = &reply});
+}
+
+/* Run a command to its end. Return its reply with spaces for line ends, or "abort" and the error. A
+ * record that is loaded on demand is absent. */
+static const char *run_bytes(struct fixture *f, const struct bytes *argv, uint32_t argc)
+{
+    struct txn_savepoint start = txn_view_begin(f->context.view);
+    enum data_status status;
+
+    buf_clear(&f->output);
+    f->context.abort_error = (struct bytes){0};
+    for (f->yields_count = 0; (status = step(f, argv, argc)) == DATA_YIELD; f->yields_count++) {
+        if (f->wanted.size > 0) {
+            txn_view_supply(f->context.view, &(struct txn_record){.key = f->wanted});
+            f->wanted.size = 0;
+        }
+    }
+    if (status == DATA_ABORT) {
+        txn_view_rollback(f->context.view, start, false);
+        return arena_printf(&f->arena, "abort %.*s", (int)f->context.abort_error.size,
+                            (const char *)f->context.abort_error.data);
+    }
+    char *text = arena_alloc_zero(&f->arena, f->output.size), *to = text;
+    for (size_t i = 0; i + 2 < f->output.size; i++) {
+        if (f->output.data[i] != '\r') {
+            *to++ = f->output.data[i] == '\n' ? ' ' : (char)f->output.data[i];
+        }
+    }
+    return text;
+}
+
+static const char *run_words(struct fixture *f, const char *const *words)
+{
+    struct bytes argv[8];
+    uint32_t argc = 0;
+
+    for (; words[argc] != NULL; argc++) {
+        argv[argc] = bytes_of(words[argc]);
+    }
+    return run_bytes(f, argv, argc);
+}
+
+#define RUN(f, ...) run_words((f), (const char *const[]){__VA_ARGS__, NULL})
+#define EVAL(f, source) RUN((f), "EVAL", (source), "0")
+
+static void expect_part(const char *source, const char *reply, const char *part)
+{
+    ck_assert_msg(strstr(reply, part) != NULL, "%s: \"%s\" lacks \"%s\"", source, reply, part);
+}
+
+/* Each row is a script and its whole reply, or after '~' a part of the reply. */
+static void expect_rows(struct fixture *f, const char *const (*rows)[2], size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        const char *reply = EVAL(f, rows[i][0]);
+        if (rows[i][1][0] == '~') {
+            expect_part(rows[i][0], reply, rows[i][1] + 1);
+        } else {
+            ck_assert_msg(strcmp(reply, rows[i][1]) == 0, "%s: %s", rows[i][0], reply);
+        }
+    }
+}
+
+TEST(values_and_errors_are_converted_as_in_redis)
+{
+    static const char *const RESP2[][2] = {
+        {"return {1, -2.7, 'x', true, false, {ok='a\\nb'}, nil, 8}",
+         "*6 :1 :-2 $1 x :1 $-1 +a b"},
+        {"return {{map={k=1}}, {set={m=1}}, {double=1.5}, {big_number='7'}}",
+         "*4 *2 $1 k :1 *1 $1 m $3 1.5 $1 7"},
+        {"return {redis.call('set', 'k', 2^53), redis.call('mget', 'k', 'none')}",
+         "*2 +OK *2 $16 9007199254740992 $-1"},
+        {"return redis.pcall('nothing')", "-ERR Unknown Redis command called from script"},
+        {"return redis.call('multi')", "~-ERR This Redis command is not allowed from script script"},
+        {"return redis.call('eval', 'return 1', 0)", "~not allowed from script"},
+        {"return {pcall(redis.call, 'incrby', 'k', 'x')}",
+         "*2 $-1 $43 ERR value is not an integer or out of range"},
+        {"\nerror('x')", "~-ERR user_script:2: x script: "},
+        {"\n\nredis.call()", "~, on @user_script:3."},
+        {"error({})", "~-ERR unknown error script: "},
+        {"return redis.error_reply('oops')", "-ERR oops"},
+        {"return (", "~-ERR Error compiling script (new function): user_script:1:"},
+        {"local t = {} t[1] = t return t", "~*1 -ERR reached lua stack limit"},
+        {"#!lua flags=no-writes\nredis.call('del', 'k')", "~not allowed from read-only scripts"},
+        {"redis.log(redis.LOG_WARNING, 'a\\nb', 1)", "$-1"},
+    };
+    static const char *const RESP3[][2] = {
+        {"return {true, false, {map={k=1}}, {set={m=1}}, {double=1.5}, {big_number='7'}}",
+         "*6 :1 _ %1 $1 k :1 ~1 $1 m ,1.5 (7"},
+        {"return {verbatim_string={format='txt', string='a'}}", "=5 txt:a"},
+        {"redis.setresp(3) return {redis.call('get', 'none') == nil, false}", "*2 #t #f"},
+    };
+    struct fixture *f = fixture_new(false);
+
+    expect_rows(f, RESP2, ARRAY_COUNT(RESP2));
+    ck_assert_str_eq(f->log, "3 script: a b 1");
+    ck_assert_str_eq(RUN(f, "EVAL", "return {KEYS, ARGV}", "1", "k", "a"), "*2 *1 $1 k *1 $1 a");
+    f->resp = 3;
+    expect_rows(f, RESP3, ARRAY_COUNT(RESP3));
+    fixture_free(f);
+}
+
+TEST(libraries_have_their_documented_behaviour)
+{
+    static const char *const ROWS[][2] = {
+        {"return cjson.encode(cjson.decode('[1,{\"a\":null}]'))", "$14 [1,{\"a\":null}]"},
+        {"return cjson.decode('{')", "~user_script:1: Expected object key string"},
+        {"return {bit.tohex(255, -2), bit.bxor(5, 1), bit.tohex(1, -2^31)}",
+         "*3 $2 FF :4 $8 00000001"},
+        {"return cmsgpack.pack({1, -33, 'a'}, {[2]=true}, 1.5, 2^32) == "
+         "'\\147\\1\\208\\223\\161a\\129\\2\\195\\202\\63\\192\\0\\0\\207\\0\\0\\0\\1\\0\\0\\0\\0'",
+         ":1"},
+        {"return {cmsgpack.unpack_limit(cmsgpack.pack(-70000, {'x'}, 3), 2)}",
+         "*3 :8 :-70000 *1 $1 x"},
+        {"return cmsgpack.unpack('\\221\\255\\255\\255\\255')", "~Missing bytes in input."},
+        {"return cmsgpack.unpack(('\\145'):rep(5000))", "~nested too deeply"},
+        {"return struct.pack('>H<i3sc2', 258, -2, 'a', 'bcd') == '\\1\\2\\254\\255\\255a\\0bc'",
+         ":1"},
+        {"return {struct.unpack('bBc0d', '\\255\\2ab' .. struct.pack('d', 7))}",
+         "*4 :-1 $2 ab :7 :13"},
+        {"return {struct.size('!bd'), struct.size('bd')}", "*2 :16 :9"},
+        {"return struct.unpack('i', 'abcd', 2)", "~data string too short"},
+        {"local t = {3, 1} table.insert(t, 2) table.insert(t, 1, 9) table.sort(t) "
+         "return {table.remove(t, 1), table.remove(t), t}",
+         "*3 :1 :9 *2 :2 :3"},
+        {"return ('ab'):rep(3) .. (''):rep(2^40) .. ('x'):rep(-1)", "$6 ababab"},
+        {"local parts = {'return ', '4'} return load(function() return table.remove(parts, 1) end)()",
+         ":4"},
+        {"math.randomseed(5) local a = math.random(1e9) math.randomseed(5) "
+         "return a == math.random(1e9) and a ~= math.random(1e9)",
+         ":1"},
+        {"local n = 0 for _ in pairs(struct) do n = n + 1 end return n", ":3"},
+    };
+    struct fixture *f = fixture_new(false);
+
+    expect_rows(f, ROWS, ARRAY_COUNT(ROWS));
+    fixture_free(f);
+}
+
+TEST(a_script_cannot_leave_the_sandbox_or_affect_the_next_script)
+{
+    static const char *const MISSING[] = {"os",      "io",      "package",  "debug",
+                                          "require", "dofile",  "loadfile", "print",
+                                          "getfenv", "setfenv", "newproxy", "module"};
+    static const char *const WRITES[] = {"x = 1",
+                                         "_G.redis = 1",
+                                         "redis.call = 1",
+                                         "rawset(_G, 'x', 1)",
+                                         "rawset(string, 'len', 1)",
+                                         "table.insert(math, 1)",
+                                         "setmetatable(_G, nil)",
+                                         "getmetatable(_G).__index = 1",
+                                         "getmetatable('').__index = 1",
+                                         "getmetatable('').__index.len = 1",
+                                         "select(2, pairs(cjson)).encode = 1",
+                                         "rawget(_G, 'bit').band = 1",
+                                         "loadstring('x = 1')()",
+                                         "coroutine.wrap(function() x = 1 end)()"};
+    static const char *const ROWS[][2] = {
+        {"return {loadstring(string.dump(function() end))}", "*0"},
+        {"local code = string.dump(function() end) "
+         "return select(2, load(function() local c = code code = nil return c end))",
+         "~binary chunks are not allowed"},
+        {"\033Lua", "~binary chunks are not allowed"},
+        {"cjson.encode_max_depth(1) return cjson.encode({{}})", "~excessive nesting"},
+        {"return cjson.encode({{}})", "$4 [{}]"},
+        {"cjson.decode_max_depth(1e9)", "~expected integer between 1 and 1000"},
+        {"return unpack({}, -2^31, 2^31 - 1)", "~too many results"},
+        {"local t = {1} t[-2^31] = 2 return t[-2^31]", ":2"},
+        {"local function f() return (('a'):gsub('a', f)) end return f()", "~C stack overflow"},
+        {"return ('a'):rep(3000):find(('a?'):rep(3000))", "~pattern too complex"},
+    };
+    struct fixture *f = fixture_new(false);
+
+    for (size_t i = 0; i < ARRAY_COUNT(MISSING); i++) {
+        expect_part(MISSING[i], EVAL(f, arena_printf(&f->arena, "return %s", MISSING[i])),
+                    "nonexistent global variable");
+    }
+    for (size_t i = 0; i < ARRAY_COUNT(WRITES); i++) {
+        expect_part(WRITES[i], EVAL(f, WRITES[i]), "Attempt to modify a readonly table");
+    }
+    expect_rows(f, ROWS, ARRAY_COUNT(ROWS));
+    fixture_free(f);
+}
+
+#define SHARED_TABLES "local t = {} for i = 1, 15 do t = {t, t, t, t, t, t} end "
+
+TEST(long_work_is_sliced_and_then_aborted_despite_pcall)
+{
+    static const char *const ENDLESS[] = {
+        "while true do end",
+        "while true do pcall(function() while true do end end) end",
+        "xpcall(error, function() while true do end end)",
+        "coroutine.wrap(function() while true do end end)()",
+        "table.sort({1, 2}, function() while true do end end)",
+        "while true do redis.call('get', 'k') end",
+        "pcall(string.find, ('a'):rep(60), ('a*'):rep(30) .. 'b')",
+        "string.gsub(('('):rep(1e5), '%b()', '')",
+        "table.insert({}, -2^31, nil)",
+        "load(math.random)",
+        SHARED_TABLES "return t",
+        SHARED_TABLES "cmsgpack.pack(t)",
+    };
+    struct fixture *f = fixture_new(false);
+
+    for (size_t i = 0; i < ARRAY_COUNT(ENDLESS); i++) {
+        const char *source = arena_printf(&f->arena, "redis.call('set', 'k', 1) %s", ENDLESS[i]);
+        expect_part(source, EVAL(f, source), "abort ERR the script ran for longer than script-max");
+        ck_assert_uint_ge(f->yields_count, 8);
+        ck_assert_str_eq(RUN(f, "GET", "k"), "$-1");
+    }
+    fixture_free(f);
+}
+
+TEST(the_memory_limit_aborts_despite_pcall_and_frees_everything)
+{
+    static const char *const GREEDY[] = {
+        "pcall(string.rep, 'x', 2^50)",
+        "local s = 'x' while true do pcall(function() s = s .. s end) end",
+        "local t = {} while true do t[#t + 1] = {} end",
+        "pcall(struct.pack, '!1073741824 c0c0', ('x'):rep(5e6), ('x'):rep(5e6))",
+        "pcall(cjson.decode, '[' .. ('{},'):rep(2e5) .. '1]')",
+        "local s, t = ('x'):rep(1e6), {} for i = 1, 100 do t[i] = s end return t",
+    };
+    size_t before = mem_used();
+    struct fixture *f = fixture_new(false);
+
+    f->options.script_max_time_ms = 1000;
+    for (size_t i = 0; i < ARRAY_COUNT(GREEDY); i++) {
+        expect_part(GREEDY[i], EVAL(f, GREEDY[i]), "abort ERR the script needs more than script-");
+    }
+    expect_part("cjson", EVAL(f, SHARED_TABLES "cjson.encode(t)"), "at most 500000 values");
+    fixture_free(f);
+    ck_assert_uint_eq(mem_used(), before);
+}
+
+TEST(a_script_is_suspended_inside_pcall_until_its_record_arrives)
+{
+    struct fixture *f = fixture_new(true);
+
+    ck_assert_str_eq(RUN(f, "EVAL",
+                         "local n = redis.call('incr', 'a') "
+                         "return {n, pcall(string.gsub, 'bc', '.', function(key) "
+                         "return redis.call('incr', key) + redis.call('incr', 'a') end)}",
+                         "0"),
+                     "*4 :1 :1 $2 34 :2");
+    ck_assert_uint_eq(f->yields_count, 2 /* the script and its index */ + 3);
+    fixture_free(f);
+}
+
+TEST(other_scripts_run_beside_a_busy_script_until_it_is_killed)
+{
+    const struct bytes argv[] = {BYTES_LITERAL("EVAL"), BYTES_LITERAL("while true do end"),
+                                 BYTES_LITERAL("0")};
+    struct fixture *f = fixture_new(false);
+
+    expect_part("idle", RUN(f, "SCRIPT", "KILL"), "-NOTBUSY");
+    ck_assert_int_eq(step(f, argv, 3), DATA_YIELD);
+    struct txn_continuation busy = f->context.suspended;
+    f->context.suspended = (struct txn_continuation){0};
+    ck_assert_str_eq(EVAL(f, "return 1"), ":1");
+    expect_part("function", RUN(f, "FUNCTION", "KILL"), "-NOTBUSY");
+    ck_assert_str_eq(RUN(f, "SCRIPT", "KILL"), "+OK");
+    f->context.suspended = busy;
+    ck_assert_str_eq(run_bytes(f, argv, 3), "abort ERR Script killed by user with SCRIPT KILL...");
+
+    /* A suspended script may outlive the pool. */
+    ck_assert_int_eq(step(f, argv, 3), DATA_YIELD);
+    busy = f->context.suspended;
+    fixture_free(f);
+    busy.release(busy.state);
+}
+
+TEST(many_short_scripts_yield_too)
+{
+    struct fixture *f = fixture_new(false);
+    unsigned yields_count = 0;
+
+    for (unsigned i = 0; i < 100; i++) {
+        EVAL(f, "for i = 1, 20000 do end");
+        yields_count += f->yields_count;
+    }
+    ck_assert_uint_ge(yields_count, 8);
+    fixture_free(f);
+}
+
+TEST(stored_scripts_are_bounded_and_loaded_ones_are_evicted_last)
+{
+    struct fixture *f = fixture_new(false);
+    const char *loaded = RUN(f, "SCRIPT", "LOAD", "return 'kept'") + strlen("$40 ");
+    const char *evaluated = EVAL(f, "return redis.sha1hex('return 0')") + strlen("$40 ");
+
+    EVAL(f, "return 0");
+    ck_assert_str_eq(RUN(f, "EVALSHA", evaluated, "0"), ":0");
+    for (unsigned i = 1; i < 4 * 16 * EVAL_INDEX_IMPLICIT_MAX; i++) {
+        EVAL(f, arena_printf(&f->arena, "return %u", i));
+    }
+    ck_assert_uint_le(scripts_stats(f->context.host.scripts).cached_count, 1024);
+    ck_assert_str_eq(RUN(f, "SCRIPT", "EXISTS", loaded, evaluated, "x"), "*3 :1 :0 :0");
+    ck_assert_str_eq(RUN(f, "EVALSHA_RO", loaded, "0"), "$4 kept");
+    ck_assert_str_eq(RUN(f, "SCRIPT", "FLUSH"), "+OK");
+    expect_part("flushed", RUN(f, "EVALSHA", loaded, "0"), "-NOSCRIPT");
+    for (uint32_t i = 0; i < txn_view_count(f->context.view); i++) {
+        ck_assert(!txn_view_entry(f->context.view, i)->live);
+    }
+    fixture_free(f);
+}
+
+#define LIBRARY(name, function, result)                                                            \
+    "#!lua name=" name "\nredis.register_function('" function "', function(keys, args) "           \
+    "return " result " end)"
+
+TEST(functions_are_loaded_replaced_dumped_and_restored_as_a_whole)
+{
+    struct fixture *f = fixture_new(false);
+
+    ck_assert_str_eq(RUN(f, "FUNCTION", "LOAD", LIBRARY("a", "f", "keys[1] .. args[1]")), "$1 a");
+    ck_assert_str_eq(RUN(f, "FCALL", "F", "1", "x", "y"), "$2 xy");
+    expect_part("ro", RUN(f, "FCALL_RO", "f", "0"), "with write flag");
+    ck_assert_str_eq(RUN(f, "FUNCTION", "LOAD", LIBRARY("a", "g", "1")),
+                     "-ERR Library 'a' already exists");
+    ck_assert_str_eq(RUN(f, "FUNCTION", "LOAD", LIBRARY("b", "f", "1")),
+                     "-ERR Function f already exists");
+    expect_part("load", RUN(f, "FUNCTION", "LOAD", "#!lua name=c\nredis.call('ping')"), "'call'");
+    expect_part("loop", RUN(f, "FUNCTION", "LOAD", "#!lua name=c\nwhile 1 do end"), "LOAD timeout");
+    RUN(f, "FUNCTION", "LOAD", "REPLACE", LIBRARY("a", "f", "math.abs(-2)"));
+    ck_assert_str_eq(RUN(f, "FCALL", "f", "0"), ":2");
+
+    RUN(f, "FUNCTION", "DUMP");
+    const uint8_t *start = (const uint8_t *)memchr(f->output.data, '\n', f->output.size) + 1;
+    struct bytes payload = {start, f->output.size - (size_t)(start - f->output.data) - 2};
+    const struct bytes restore[] = {BYTES_LITERAL("FUNCTION"), BYTES_LITERAL("RESTORE"),
+                                    arena_copy_bytes(&f->arena, payload), BYTES_LITERAL("FLUSH")};
+    ck_assert_str_eq(RUN(f, "FUNCTION", "DELETE", "a"), "+OK");
+    RUN(f, "FUNCTION", "LOAD", LIBRARY("b", "f", "3"));
+    ck_assert_str_eq(run_bytes(f, restore, 3), "-ERR Function f already exists");
+    ck_assert_str_eq(RUN(f, "FCALL", "f", "0"), ":3");
+    ck_assert_str_eq(run_bytes(f, restore, 4), "+OK");
+    ck_assert_str_eq(RUN(f, "FUNCTION", "LIST"),
+                     "*1 *6 $12 library_name $1 a $6 engine $3 LUA $9 functions *1 *6 $4 name $1 f "
+                     "$11 description $-1 $5 flags *0");
+    ck_assert_str_eq(RUN(f, "FUNCTION", "FLUSH"), "+OK");
+    for (uint32_t i = 0; i < txn_view_count(f->context.view); i++) {
+        ck_assert(!txn_view_entry(f->context.view, i)->live);
+    }
+    fixture_free(f);
+}
+
+UNIT_MAIN(values_and_errors_are_converted_as_in_redis, libraries_have_their_documented_behaviour,
+          a_script_cannot_leave_the_sandbox_or_affect_the_next_script,
+          long_work_is_sliced_and_then_aborted_despite_pcall,
+          the_memory_limit_aborts_despite_pcall_and_frees_everything,
+          a_script_is_suspended_inside_pcall_until_its_record_arrives,
+          other_scripts_run_beside_a_busy_script_until_it_is_killed, many_short_scripts_yield_too,
+          stored_scripts_are_bounded_and_loaded_ones_are_evicted_last,
+          functions_are_loaded_replaced_dumped_and_restored_as_a_whole)
