@@ -284,3 +284,9 @@ enum data_status apply_script_flush(struct data_call *call)
     }
     return scripts_run(call, script_flush);
 }
+
+enum data_status apply_script_kill(struct data_call *call)
+{
+    scripts_kill(call->context->host.scripts, call->command->variant == 1, call->reply);
+    return DATA_DONE;
+}

@@ -22,3 +22,5 @@ enum data_status apply_script_load(struct data_call *call);
 enum data_status apply_script_exists(struct data_call *call);
 /* SCRIPT FLUSH [ASYNC|SYNC]: delete all scripts. */
 enum data_status apply_script_flush(struct data_call *call);
+/* SCRIPT KILL, and with variant 1 FUNCTION KILL, inside MULTI: see scripts_kill. */
+enum data_status apply_script_kill(struct data_call *call);

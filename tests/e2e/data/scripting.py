@@ -1,0 +1,94 @@
+#!/usr/bin/python3 -B
+"""Lua scripts and functions on three nodes: atomicity, replication of code, limits and ACLs."""
+
+import os
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from cluster import Cluster, arguments, check, check_equal, encode, main, run_claims, wait_until
+
+ROUNDS = 50
+# The script computes the name of its second key.
+TICKET = "local n = redis.call('incr', KEYS[1]) redis.call('set', 'ticket:' .. n, ARGV[1], 'nx') return n"
+LIBRARY = """#!lua name=bank
+redis.register_function('transfer', function(keys, args)
+    return {redis.call('decrby', keys[1], args[1]), redis.call('incrby', keys[2], args[1])}
+end)"""
+ENDLESS = "redis.call('set', 'never', 1) while true do pcall(string.find, ('a'):rep(99), ('a*'):rep(50) .. 'b') end"
+
+
+def contending_scripts_are_atomic(cluster):
+    nodes = [node.connect(60) for node in cluster]
+    sha = nodes[0].call("SCRIPT", "LOAD", TICKET)
+    for number, node in enumerate(nodes):
+        node.send(encode("EVALSHA", sha, 1, "tickets", number) * ROUNDS)
+    owners = {node.read(): b"%d" % number for number, node in enumerate(nodes) for _ in range(ROUNDS)}
+    check_equal(sorted(owners, key=str), sorted(range(1, 3 * ROUNDS + 1), key=str), "the tickets")
+    check_equal(nodes[1].call("MGET", *[f"ticket:{n}" for n in owners]), list(owners.values()), "their owners")
+
+
+def a_script_runs_inside_multi(cluster):
+    replies = cluster[1].connect(60).pipeline([
+        ("MULTI",), ("SET", "a", "1"), ("EVAL", "return redis.call('incr', 'a')", 0), ("GET", "a"), ("EXEC",)])
+    check_equal(replies[-1][1:], [2, b"2"], "EXEC")
+
+
+def an_endless_script_blocks_nobody_and_writes_nothing(cluster):
+    busy, other = cluster[0].connect(60), cluster[0].connect(60)
+    busy.send(encode("EVAL", ENDLESS, 0))
+    wait_until(lambda: other.call("SET", "beside", "1") == "OK" and other.call("SCRIPT", "KILL") == "OK",
+               "the script is killed")
+    check("killed by user" in busy.read(), "the error of the killed script")
+    other.call("CONFIG", "SET", "script-max-time-ms", 50)
+    check("script-max-time-ms" in busy.call("EVAL", ENDLESS, 0), "the error names the limit")
+    other.call("CONFIG", "SET", "script-max-time-ms", 5000)
+    replies = busy.pipeline([("MULTI",), ("SET", "never", 1), ("EVAL", "pcall(string.rep, 'x', 2^40)", 0), ("EXEC",)])
+    check("script-max-memory-bytes" in replies[-1], f"the reply of EXEC names the limit: {replies[-1]}")
+    check_equal(other.call("EXISTS", "never"), 0, "keys of aborted scripts")
+
+
+def acls_apply_inside_scripts(cluster):
+    for node in cluster:
+        node.connect(60).call("ACL", "SETUSER", "app", "on", ">secret", "+@all", "-del", "~app:*")
+    for node in cluster:
+        client = node.connect(60)
+        client.call("AUTH", "app", "secret")
+        check_equal(client.call("EVAL", "return redis.call('set', KEYS[1], 1)", 1, "app:1"), "OK", "an allowed key")
+        check("can't access" in client.call("EVAL", "redis.call('get', 'a')", 1, "app:1"), "an undeclared key")
+        check("can't run" in client.call("EVAL", "redis.call('del', KEYS[1])", 1, "app:1"), "a denied command")
+
+
+def code_works_on_all_nodes_after_a_restart(cluster):
+    first = cluster[0].connect(60)
+    sha = first.call("SCRIPT", "LOAD", "return 7")
+    check_equal(first.call("FUNCTION", "LOAD", LIBRARY), b"bank", "FUNCTION LOAD")
+    check_equal([first.call("FLUSHALL"), first.call("DBSIZE")], ["OK", 0], "the keyspace")
+    for node in cluster:
+        node.kill()
+    for node in cluster:
+        node.start()
+    for node in cluster:
+        node.wait_serving()
+    cluster.wait_all_live()
+    nodes = [node.connect(60) for node in cluster]
+    check_equal([node.call("EVALSHA", sha, 0) for node in nodes], [7] * 3, "EVALSHA")
+    check_equal([node.call("FCALL", "transfer", 2, "from", "to", 5) for node in nodes],
+                [[-5, 5], [-10, 10], [-15, 15]], "FCALL")
+    check_equal([nodes[1].call("SCRIPT", "FLUSH"), nodes[1].call("FUNCTION", "DELETE", "bank")], ["OK"] * 2, "removal")
+    check(nodes[2].call("EVALSHA", sha, 0).startswith("NOSCRIPT"), "EVALSHA after SCRIPT FLUSH")
+    check_equal(nodes[2].call("FCALL", "transfer", 0), "ERR Function not found", "FCALL after FUNCTION DELETE")
+
+
+def body():
+    with Cluster(arguments().ringfort, options={"txn-max-time-ms": 60000}) as cluster:
+        cluster.wait_all_live()
+        run_claims([
+            contending_scripts_are_atomic,
+            a_script_runs_inside_multi,
+            an_endless_script_blocks_nobody_and_writes_nothing,
+            acls_apply_inside_scripts,
+            code_works_on_all_nodes_after_a_restart,
+        ], cluster)
+
+
+main(body)
