@@ -332,11 +332,6 @@ static void io_counted(void *context, uint64_t token, const struct count_result 
     clients_on_counted(node_of(context)->clients, env_of(context)->now, token, result);
 }
 
-static void io_stamped(void *context, uint64_t token, const struct stamp_result *result)
-{
-    clients_on_stamped(node_of(context)->clients, env_of(context)->now, token, result);
-}
-
 static void io_expired(void *context, struct bytes key)
 {
     clients_on_expired(node_of(context)->clients, env_of(context)->now, key);
@@ -361,7 +356,6 @@ static struct quorum_io quorum_io_of(struct node *node)
         .behind = io_newer_epoch,
         .listed = io_listed,
         .counted = io_counted,
-        .stamped = io_stamped,
         .expired = io_expired,
     };
 }
@@ -391,6 +385,10 @@ void wiring_create_quorum(struct node *node, uint64_t hash_seed)
         .hedge_ms = options->hedge_ms,
         .requests_max = options->requests_max,
         .siblings_max = options->siblings_max,
+        .txn_keys_max = options->txn.keys_max,
+        .txn_bytes_max = options->txn.bytes_max,
+        .txn_time_max_ms = options->txn.time_max_ms,
+        .txn_token_ttl_s = options->txn.token_ttl_s,
         .clock_exchange_ms = options->anti_entropy_interval_ms,
         .place = &node->topology.place,
         .io = quorum_io_of(node),
@@ -481,11 +479,6 @@ static void client_count(void *context, uint32_t timeout_ms, uint64_t token)
     quorum_count_keys(client_quorum(context), env_of(context)->now, timeout_ms, token);
 }
 
-static void client_stamp(void *context, const struct stamp_query *query, uint64_t token)
-{
-    quorum_get_timestamp(client_quorum(context), env_of(context)->now, query, token);
-}
-
 static void client_verify(void *context, uint32_t first, uint32_t last, struct verify_result *out)
 {
     quorum_verify(client_quorum(context), env_of(context)->now, first, last, out);
@@ -565,7 +558,6 @@ void wiring_create_clients(struct node *node, uint64_t seed)
         .quorum = client_quorum,
         .list = client_list,
         .count = client_count,
-        .stamp = client_stamp,
         .change = client_change,
         .plan = client_plan,
         .recover = client_recover,

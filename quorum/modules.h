@@ -21,6 +21,8 @@
 #include "quorum/scrub/disk_scan.h"
 #include "quorum/transfer/store_epoch.h"
 #include "quorum/transfer/transfer.h"
+#include "quorum/txn/protocol.h"
+#include "quorum/txn/scheduler.h"
 #include "quorum/vnode/layer.h"
 
 struct quorum {
@@ -31,6 +33,8 @@ struct quorum {
     struct replica replica;
     struct hints hints;
     struct coordinator coordinator;
+    struct txn_protocol txn;
+    struct txn_scheduler scheduler;
     struct key_scans key_scans;
     struct dbsize dbsize;
     struct timestamps timestamps;

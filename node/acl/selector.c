@@ -499,10 +499,10 @@ enum acl_denial acl_selector_check(const struct acl_selector *selector,
         }
     }
     uint32_t count = selector->any_key ? 0 : command_keys(command, argv, argc, &first, &step);
-    const char *flags = count == 0 ? "not_key" : command_key_flags(command, argv, argc);
-    for (uint32_t i = 0; i < count && strcmp(flags, "not_key") != 0; i++) {
+    for (uint32_t i = 0; i < count && strcmp(command->key_flags, "not_key") != 0; i++) {
         *at = first + i * step;
-        if (!allows_key(selector, argv[*at], access_of(flags), budget)) {
+        if (!allows_key(selector, argv[*at], access_of(command_key_flags(command, argv, argc, i)),
+                        budget)) {
             return ACL_DENIED_KEY;
         }
     }

@@ -8,6 +8,7 @@
 #include "node/command/data/access_time.h"
 #include "node/command/dispatch.h"
 #include "node/command/table.h"
+#include "node/command/transact.h"
 #include "node/info/command_stats.h"
 #include "node/info/metrics.h"
 #include "node/session/admission.h"
@@ -266,29 +267,23 @@ void clients_on_counted(struct clients *clients, struct now now, uint64_t token,
     }
 }
 
-void clients_on_stamped(struct clients *clients, struct now now, uint64_t token,
-                        const struct stamp_result *result)
+void clients_on_txn(struct clients *clients, struct now now, uint64_t token,
+                    const struct txn_result *result)
 {
     struct inflight_entry ended;
 
     if (enter_query(clients, now, token, &ended)) {
-        ended.query.on_stamped(ended.call, result);
+        ended.query.on_txn(ended.call, result);
         leave(clients);
     }
-}
-
-void clients_on_txn(struct clients *clients, struct now now, uint64_t token,
-                    const struct txn_result *result)
-{
-    (void)clients, (void)now, (void)token, (void)result;
 }
 
 enum txn_execution clients_txn_execute(struct clients *clients, struct now now,
                                        struct bytes program, struct txn_view *view,
                                        struct buf *output)
 {
-    (void)clients, (void)now, (void)program, (void)view, (void)output;
-    return TXN_EXECUTION_ABORT;
+    (void)now; /* A program takes its time from the view. */
+    return transact_execute(clients, program, view, output);
 }
 
 void clients_on_subscriber_counts(struct clients *clients, struct now now, uint64_t token,

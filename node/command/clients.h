@@ -74,9 +74,6 @@ void clients_on_listed(struct clients *clients, struct now now, uint64_t token,
 /* Deliver the result of clients_io.count. */
 void clients_on_counted(struct clients *clients, struct now now, uint64_t token,
                         const struct count_result *result);
-/* Deliver the result of clients_io.stamp. */
-void clients_on_stamped(struct clients *clients, struct now now, uint64_t token,
-                        const struct stamp_result *result);
 /* Deliver the subscriber counts of the other nodes, one for each channel of the query. */
 void clients_on_subscriber_counts(struct clients *clients, struct now now, uint64_t token,
                                   const uint64_t *counts);

@@ -101,8 +101,9 @@
      "Reports whether all replicas of a slot range hold the same data.",
      "[first-slot:integer] [last-slot:integer]", run_rf_verify, 0},
     {"rf.with", -2, COMMAND_WITH, "movablekeys", "slow", 0, 0, 0, NULL, "", "0.1.0", "module",
-     "Runs one command with its own R, W, consistency level or timeout.",
+     "Runs one command with its own R, W, consistency level, timeout or idempotency token.",
      "[R=r:integer] [W=w:integer] [CONSISTENCY=consistency<=linearizable:LINEARIZABLE|"
      "=quorum:QUORUM>] [SLOPPY=sloppy<=yes:YES|=no:NO>] [TIMEOUT=milliseconds:integer] "
+     "[TOKEN=id:string] "
      "command:string arg:string...", NULL, 0},
     /* clang-format on */

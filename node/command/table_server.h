@@ -260,5 +260,5 @@
     {"time", 1, 0, "loading stale fast", "fast", 0, 0, 0, NULL, "nondeterministic_output", "2.6.0",
      "server",
      "Returns the Unix time as seconds and microseconds.",
-     "", run_time, 0},
+     "", run_time, 0, apply_time},
     /* clang-format on */

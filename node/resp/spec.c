@@ -165,14 +165,30 @@ uint32_t command_keys(const struct command *command, const struct bytes *argv, u
     return last < *first ? 0 : (last - *first) / *step + 1;
 }
 
+/* Return true if a BITFIELD request has only GET and OVERFLOW. */
+static bool only_gets_fields(const struct bytes *argv, uint32_t argc)
+{
+    uint32_t at = 2;
+
+    while (at < argc &&
+           (bytes_match_option(argv[at], "GET") || bytes_match_option(argv[at], "OVERFLOW"))) {
+        at += bytes_match_option(argv[at], "GET") ? 3 : 2;
+    }
+    return at == argc;
+}
+
 const char *command_key_flags(const struct command *command, const struct bytes *argv,
-                              uint32_t argc)
+                              uint32_t argc, uint32_t key)
 {
     if (strstr(command->key_flags, "variable_flags") == NULL) {
-        return command->key_flags;
+        return key > 0 && command->other_key_flags != NULL ? command->other_key_flags
+                                                           : command->key_flags;
+    }
+    if ((command->traits & COMMAND_COALESCE_SET) == 0) {
+        return only_gets_fields(argv, argc) ? "RO access" : "RW access update";
     }
     for (uint32_t i = 3; i < argc; i++) {
-        if (bytes_match_option(argv[i], "GET")) {
+        if (bytes_match_option(argv[i], "GET") || bytes_match_option(argv[i], "IFEQ")) {
             return "RW access update";
         }
     }

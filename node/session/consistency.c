@@ -124,7 +124,7 @@ static bool parse_mode(struct bytes text, bool for_session, struct consistency_r
         request->mode = REQUESTED_QUORUM;
         request->sloppy = SLOPPY_YES;
     } else if (bytes_equal_nocase(text, "default")) {
-        *request = (struct consistency_request){0};
+        *request = (struct consistency_request){.token = request->token};
     } else {
         return false;
     }
@@ -147,6 +147,16 @@ bool consistency_parse(struct invocation *in, uint32_t *at, bool for_session,
 
         if (for_session && !is_sloppy && parse_mode(name, true, request)) {
             *at += 1;
+            continue;
+        }
+        if (!for_session && bytes_equal_nocase(name, "TOKEN")) {
+            if (value.size == 0 || value.size > TXN_TOKEN_SIZE_MAX) {
+                reply_error_printf(&in->reply, "ERR TOKEN must have 1 to %d bytes",
+                                   TXN_TOKEN_SIZE_MAX);
+                return false;
+            }
+            request->token = value;
+            *at += 2;
             continue;
         }
         if (!is_r && !is_w && !is_timeout && !is_mode && !is_sloppy) {

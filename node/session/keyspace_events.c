@@ -31,9 +31,15 @@ static void publish_message(struct clients *clients, struct bytes channel, struc
         &(struct publication){.kind = CHANNEL_NAME, .channel = channel, .message = message});
 }
 
-/* Publish `name` on __keyspace@<db>__:<key>, and the key on __keyevent@<db>__:<name>. */
-static void publish(struct clients *clients, enum notify_class class, const char *name,
-                    uint8_t database, struct bytes key)
+uint32_t keyspace_events_enabled(const struct clients *clients)
+{
+    uint32_t enabled = enabled_classes(clients);
+
+    return (enabled & (NOTIFY_KEYSPACE | NOTIFY_KEYEVENT)) == 0 ? 0 : enabled;
+}
+
+void keyspace_events_publish(struct clients *clients, uint32_t class, struct bytes name,
+                             uint8_t database, struct bytes key)
 {
     uint32_t enabled = enabled_classes(clients);
     struct buf channel;
@@ -45,14 +51,21 @@ static void publish(struct clients *clients, enum notify_class class, const char
     if ((enabled & NOTIFY_KEYSPACE) != 0) {
         buf_printf(&channel, "__keyspace@%u__:", database);
         buf_put_bytes(&channel, key);
-        publish_message(clients, buf_bytes(&channel), bytes_of(name));
+        publish_message(clients, buf_bytes(&channel), name);
         buf_clear(&channel);
     }
     if ((enabled & NOTIFY_KEYEVENT) != 0) {
-        buf_printf(&channel, "__keyevent@%u__:%s", database, name);
+        buf_printf(&channel, "__keyevent@%u__:", database);
+        buf_put_bytes(&channel, name);
         publish_message(clients, buf_bytes(&channel), key);
     }
     buf_release(&channel);
+}
+
+static void publish(struct clients *clients, enum notify_class class, const char *name,
+                    uint8_t database, struct bytes key)
+{
+    keyspace_events_publish(clients, class, bytes_of(name), database, key);
 }
 
 /* A command without key arguments, such as FLUSHALL, publishes nothing. */

@@ -204,7 +204,7 @@ static void resume_group(struct session *session, struct call *call)
     struct clients *clients = session->clients;
 
     key_order_take(call);
-    bool is_group = next_coalesced(session) != NULL;
+    bool is_group = next_coalesced(session) != NULL && call->key.kind != COALESCE_TXN;
     if (is_group) {
         coalesce_open(clients, call->key.kind, 1 + session->keys.deferred_count);
     }

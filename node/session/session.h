@@ -91,7 +91,7 @@ struct session_mode {
     bool readonly;              /* READONLY. Only CLIENT LIST uses it. */
     bool monitor;               /* MONITOR. Set by session_set_monitor. */
     bool reply_off, reply_skip; /* CLIENT REPLY OFF, CLIENT REPLY SKIP */
-    bool watch_refused;         /* WATCH was rejected, so the next transaction must fail. */
+    bool watch_refused;         /* A WATCH has failed, so the next transaction must fail. */
 };
 
 struct session {
@@ -122,8 +122,9 @@ struct session {
     struct session_routing routing;
     struct consistency_request consistency; /* RF.CONSISTENCY SET */
     struct transaction *transaction;        /* NULL outside MULTI. */
-    struct guarantees *guarantees;          /* NULL without RF.SESSION. */
-    struct large_argument *large_argument;  /* NULL unless the current request has one. */
+    struct buf watches;            /* The watched keys, as program_add_watch encodes them. */
+    struct guarantees *guarantees; /* NULL without RF.SESSION. */
+    struct large_argument *large_argument; /* NULL unless the current request has one. */
 
     char address[64]; /* The client's host:port. */
     char name[SESSION_NAME_MAX], lib_name[SESSION_NAME_MAX], lib_version[SESSION_NAME_MAX];

@@ -7,7 +7,6 @@
 #include "node/session/operation.h"
 #include "node/session/outcome.h"
 #include "node/session/session.h"
-#include "ring/slot.h"
 
 #include <string.h>
 
@@ -68,39 +67,10 @@ static void start_part(struct call *call, uint32_t index)
 
     if (fanout->kind == OP_SET) {
         op.value = part->value;
-        op.stamp = fanout->stamp;
     }
     fanout->in_flight++;
     call->value_use = fanout->keep_values ? VALUE_WHOLE : VALUE_UNUSED;
     operation_start(call, index, &op);
-}
-
-static void request_timestamp(struct call *call);
-
-/* Restart the call with a newer timestamp if a replica rejected the current one as stale. This is
- * safe only if no key can have been written. Return true if the call restarted. */
-static bool retry_with_new_timestamp(struct call *call)
-{
-    struct fanout *fanout = call->fanout;
-    uint64_t until_ns = call->started_ns + (uint64_t)call->consistency.timeout_ms * 1000000;
-
-    if (!fanout->stale || fanout->timestamps_count == FANOUT_TIMESTAMPS_MAX ||
-        call->session == NULL || call->clients->now.ns >= until_ns) {
-        return false;
-    }
-    for (uint32_t i = 0; i < fanout->parts_count; i++) {
-        enum outcome outcome = fanout->parts[i].outcome;
-        if (outcome == OUTCOME_DONE || outcome == OUTCOME_UNCERTAIN) {
-            return false;
-        }
-    }
-    for (uint32_t i = 0; i < fanout->parts_count; i++) {
-        fanout->parts[i].outcome = OUTCOME_DONE;
-    }
-    fanout->next = fanout->timeouts = 0;
-    fanout->failed = fanout->stale = false;
-    request_timestamp(call);
-    return true;
 }
 
 /* Return true if another part may start. An otherwise idle node allows more parts, because they
@@ -132,37 +102,15 @@ void fanout_pump(struct call *call)
             }
             return;
         }
-        uint32_t index = fanout->next++;
-        if (fanout->parts[index].outcome ==
-            OUTCOME_DONE) { /* Skip parts that were already refused. */
-            start_part(call, index);
-        }
+        start_part(call, fanout->next++);
     }
     fanout->pumping = false;
-    if (fanout->in_flight == 0 && !retry_with_new_timestamp(call)) {
+    if (fanout->in_flight == 0) {
         fanout->on_end(call);
     }
 }
 
-/* ---- One timestamp for all writes ---- */
-
-static uint16_t partition_of(const struct call *call, const struct fanout_part *part)
-{
-    const struct place *place = clients_view(call->clients)->place;
-
-    return slot_partition(key_slot(part->key), place->partitions_count);
-}
-
-/* Fail all remaining parts with OUTCOME_BUSY. */
-static void refuse_all(struct fanout *fanout)
-{
-    for (; fanout->next < fanout->parts_count; fanout->next++) {
-        fanout->parts[fanout->next].outcome = OUTCOME_BUSY;
-    }
-    fanout->failed = true;
-    fanout->first_failure =
-        (struct op_result){.outcome = OUTCOME_BUSY, .slot = key_slot(fanout->parts[0].key)};
-}
+/* ---- Results ---- */
 
 void fanout_fail(struct fanout *fanout, enum outcome outcome, const struct op_result *result)
 {
@@ -177,67 +125,6 @@ void fanout_fail(struct fanout *fanout, enum outcome outcome, const struct op_re
         };
     }
 }
-
-/* Start the writes, except in partitions where too few replicas reported their clocks. */
-static void on_timestamp(struct call *call, const struct stamp_result *result)
-{
-    struct fanout *fanout = call->fanout;
-
-    if (result == NULL) {
-        refuse_all(fanout);
-        fanout_pump(call);
-        return;
-    }
-    fanout->stamp = result->timestamp;
-    if (result->unmet_count > 0) {
-        const struct place *place = clients_view(call->clients)->place;
-        bool *unmet = arena_alloc_zero(&fanout->arena, place->partitions_count);
-        for (uint32_t i = 0; i < result->unmet_count; i++) {
-            unmet[result->unmet[i]] = true;
-        }
-        for (uint32_t i = 0; i < fanout->parts_count; i++) {
-            struct fanout_part *part = &fanout->parts[i];
-            part->outcome = unmet[partition_of(call, part)] ? result->why.outcome : part->outcome;
-        }
-        fanout_fail(fanout, result->why.outcome, &result->why);
-    }
-    fanout_pump(call);
-}
-
-static void request_timestamp(struct call *call)
-{
-    struct fanout *fanout = call->fanout;
-    struct bytes *keys = ARENA_ARRAY(&fanout->arena, struct bytes, fanout->parts_count);
-
-    for (uint32_t i = 0; i < fanout->parts_count; i++) {
-        keys[i] = fanout->parts[i].key;
-    }
-    const struct view *view = clients_view(call->clients);
-    const struct consistency_options *consistency = &call->consistency;
-    unsigned w = consistency->w != 0 ? consistency->w : view->w;
-    fanout->timestamps_count++;
-    operation_stamp(call,
-                    &(struct stamp_query){
-                        .keys = keys,
-                        .count = fanout->parts_count,
-                        .timeout_ms = call->consistency.timeout_ms,
-                        .waited_ms = call->consistency.waited_ms,
-                        .one_round = consistency->one_round,
-                        .few = consistency->sloppy || w < view->r,
-                    },
-                    on_timestamp);
-}
-
-void fanout_pump_with_timestamp(struct call *call)
-{
-    if (call->fanout->parts_count == 1 || clients_view(call->clients)->place == NULL) {
-        fanout_pump(call);
-    } else {
-        request_timestamp(call);
-    }
-}
-
-/* ---- Results ---- */
 
 /* Keep a value for the reply. The reply must fit client-output-max-bytes, and the values of all
  * calls must fit half of maxmemory-clients, because a reply is copied while it is sent. A call that
@@ -296,7 +183,6 @@ static void on_part(struct call *call, uint32_t index, const struct op_result *r
     if (result->outcome == OUTCOME_DONE && fanout->keep_values && result->found) {
         keep_value(call, part, result);
     }
-    fanout->stale = fanout->stale || result->stale;
     if (part->outcome != OUTCOME_DONE) {
         fanout_fail(fanout, part->outcome, result);
     }

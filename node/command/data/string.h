@@ -1,17 +1,10 @@
-/* node/command/data/string.h - GET, SET and their variants. Each is one operation on one key. */
+/* node/command/data/string.h - GET and SET as quorum operations, without a transaction. */
 #pragma once
 
 #include "node/session/env.h"
 
-/* GET key: reply with the value, or with null. */
+/* GET key: reply with the value or null. A large value is streamed. */
 enum run run_get(struct invocation *in);
-/* STRLEN key: reply with the value's size in bytes, or with 0. */
-enum run run_strlen(struct invocation *in);
-/* Return true if the value is within max-value-bytes. Otherwise reply with an error. */
-bool string_check_size(struct invocation *in, struct bytes value);
-/* SET key value [GET] [EX|PX|EXAT|PXAT time | KEEPTTL]: write a value. Reply with OK, or with the
- * old value for GET. NX, XX, an invalid time and a value over max-value-bytes are errors. */
+/* SET without a condition, SETEX and PSETEX. The options GET and KEEPTTL arrive here only in a
+ * database without transactions. An invalid time, or a value above max-value-bytes, is an error. */
 enum run run_set(struct invocation *in);
-/* SETEX key seconds value (variant 0) and PSETEX key ms value (1): write a value with a TTL. An
- * invalid time or a value over max-value-bytes is an error. */
-enum run run_setex(struct invocation *in);

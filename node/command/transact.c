@@ -1,0 +1,489 @@
+#include "node/command/transact.h"
+
+#include "base/hash.h"
+#include "base/mutant.h"
+#include "node/acl/acl.h"
+#include "node/command/data/access_time.h"
+#include "node/command/result.h"
+#include "node/session/admission.h"
+#include "node/session/guarantees.h"
+#include "node/session/invocation.h"
+#include "node/session/keyspace_events.h"
+#include "node/session/large_argument.h"
+#include "node/session/large_value.h"
+#include "node/session/operation.h"
+#include "node/session/outcome.h"
+#include "node/types/dump.h"
+#include "node/types/string.h"
+
+struct transact {
+    struct call *call;
+    struct arena arena; /* The keys and the token. */
+    struct buf program;
+    struct buf keys;    /* The declared keys, encoded: an array of struct bytes. */
+    struct buf results; /* The results after publishing. */
+    struct bytes token;
+    uint64_t fingerprint; /* A hash of the user and the commands; 0 without a token. */
+    uint64_t stream;
+    uint32_t commands_count;
+    uint32_t checked_count; /* The keys that have been checked for weak writes of the session. */
+    size_t large_offset;    /* The place of a large value's reference in the program. */
+    bool writes, has_script;
+    bool is_restricted; /* The user has ACL rules, which only this node knows. */
+    void (*on_end)(struct call *, const struct bytes *);
+};
+
+static uint32_t keys_count(const struct transact *transact)
+{
+    return (uint32_t)(transact->keys.size / sizeof(struct bytes));
+}
+
+static const struct bytes *keys_of(const struct transact *transact)
+{
+    return (const void *)transact->keys.data;
+}
+
+/* ---- Building the program ---- */
+
+static void free_state(struct call *call)
+{
+    struct transact *transact = call->state;
+
+    arena_release(&transact->arena);
+    buf_release(&transact->program);
+    buf_release(&transact->keys);
+    buf_release(&transact->results);
+    mem_free(transact);
+}
+
+static void add_key(struct transact *transact, uint8_t database, struct bytes name)
+{
+    struct bytes key = key_encode(&transact->arena, database, name);
+
+    buf_put(&transact->keys, &key, sizeof(key));
+}
+
+bool transact_check_options(struct invocation *in)
+{
+    const struct options *options = in->clients->options;
+
+    if (in->consistency.r > options->r || in->consistency.w > options->w) {
+        reply_error_printf(&in->reply,
+                           "ERR this command is a transaction, which uses R %u and W %u; RF.WITH "
+                           "cannot raise them",
+                           options->r, options->w);
+        return false;
+    }
+    return true;
+}
+
+struct transact *transact_new(const struct invocation *in, struct bytes watches)
+{
+    const struct session *session = in->session;
+    struct transact *transact = mem_alloc_zero(1, sizeof(*transact));
+    struct reader watched = reader_of(watches);
+    struct program_watch watch;
+
+    ASSERT(in->call->on_free == NULL);
+    in->call->state = transact;
+    in->call->on_free = free_state;
+    transact->call = in->call;
+    arena_init(&transact->arena, 256);
+    buf_init(&transact->program, CLIENTS_BUF_SIZE_MAX);
+    buf_init(&transact->keys, CLIENTS_BUF_SIZE_MAX);
+    buf_init(&transact->results, CLIENTS_BUF_SIZE_MAX);
+    transact->is_restricted = !session->user->unrestricted;
+    if (in->consistency.token.size > 0) {
+        transact->token = arena_copy_bytes(&transact->arena, in->consistency.token);
+        transact->fingerprint = hash_seeded(session->user->name, session->resp);
+    }
+    program_begin(&transact->program,
+                  &(struct program_header){
+                      .resp = session->resp,
+                      .cluster_mode = session->listener_mode == LISTENER_CLUSTER,
+                      .monitored = sessions_monitors_count(in->clients) > 0,
+                      .notify_events = keyspace_events_enabled(in->clients),
+                      .user = transact->is_restricted ? session->user->name : BYTES_LITERAL(""),
+                      .watches = watches,
+                  });
+    while (program_next_watch(&watched, &watch)) {
+        add_key(transact, watch.database, watch.key);
+    }
+    return transact;
+}
+
+static void add_command(struct transact *transact, const struct invocation *in, uint8_t database,
+                        uint32_t large_index)
+{
+    unsigned traits = in->command->traits;
+    uint32_t first = 0, step = 0;
+    uint32_t count = command_accesses_data(in->command)
+                         ? command_keys(in->command, in->argv, in->argc, &first, &step)
+                         : 0;
+
+    transact->large_offset =
+        program_add(&transact->program, database, in->argv, in->argc, large_index);
+    transact->commands_count++;
+    transact->writes = transact->writes || (traits & COMMAND_WRITE) != 0;
+    transact->has_script = transact->has_script || (traits & COMMAND_SCRIPT) != 0;
+    for (uint32_t i = 0; i < count; i++) {
+        add_key(transact, database, in->argv[first + i * step]);
+        if ((traits & COMMAND_RESETS_IDLE) != 0 && !in->session->mode.no_touch) {
+            access_time_record(in->clients, database,
+                               key_position(keys_of(transact)[keys_count(transact) - 1]));
+        }
+    }
+    for (uint32_t i = 0; i < in->argc && transact->token.size > 0; i++) {
+        struct bytes word = i == 0 ? bytes_of(in->command->name) : in->argv[i];
+        transact->fingerprint = hash_seeded(word, transact->fingerprint + database);
+    }
+}
+
+void transact_add(struct transact *transact, const struct invocation *in, uint8_t database)
+{
+    add_command(transact, in, database, 0);
+}
+
+/* ---- The result ---- */
+
+static void reply_failure(struct reply *reply, const struct txn_result *result)
+{
+    static const char *const TEXTS[TXN_STATUS_END] = {
+        [TXN_STATUS_BUSY] = "BUSY too many operations in flight; nothing was applied",
+        [TXN_STATUS_SIBLINGS] = "ERR this key holds several concurrent versions; read them with "
+                                "RF.GET and write one with that context first; nothing was written",
+        [TXN_STATUS_KEYS_LIMIT] =
+            "ERR the transaction uses more keys than txn-max-keys; nothing was applied",
+        [TXN_STATUS_SIZE_LIMIT] =
+            "ERR the transaction uses more bytes than txn-max-bytes; nothing was applied",
+        [TXN_STATUS_TIME_LIMIT] =
+            "TRYAGAIN the transaction did not commit within txn-max-time-ms; nothing was applied",
+    };
+    enum txn_status status = result->status;
+
+    if (status == TXN_STATUS_NO_QUORUM ||
+        (status == TXN_STATUS_UNCERTAIN && MUTANT(timeout_means_failed))) {
+        reply_error_printf(reply,
+                           "TRYAGAIN no quorum: too few replicas of partition %u answered; nothing "
+                           "was applied",
+                           result->partition);
+    } else if (status == TXN_STATUS_UNREADABLE) {
+        reply_error_printf(reply,
+                           "TRYAGAIN unreadable: too few replicas of partition %u can read the key",
+                           result->partition);
+    } else if (status == TXN_STATUS_NO_ROOM) {
+        reply_error_printf(reply,
+                           "MISCONF writes are refused: too few replicas of partition %u have free "
+                           "space above disk-reserve; nothing was applied",
+                           result->partition);
+    } else if (status < TXN_STATUS_END && TEXTS[status] != NULL) {
+        reply_error(reply, TEXTS[status]);
+    } else {
+        reply_error_printf(reply,
+                           "UNCERTAIN too few replicas of partition %u confirmed the outcome; the "
+                           "transaction may still take effect, as a whole",
+                           result->partition);
+    }
+}
+
+/* Return true if every command has a result. Otherwise write the call's reply. */
+static bool check_result(const struct transact *transact, const struct txn_result *result,
+                         struct program_output *output)
+{
+    bool is_done = result->status == TXN_STATUS_DONE;
+    bool is_valid = is_done && program_output_parse(result->output, output);
+    bool is_own = is_valid && output->fingerprint == transact->fingerprint;
+
+    if (is_own && output->outcome == PROGRAM_RAN &&
+        output->results_count == transact->commands_count) {
+        return true;
+    }
+    struct reply reply = call_reply(transact->call);
+    if (!is_done) {
+        reply_failure(&reply, result);
+    } else if (is_valid && !is_own && result->replayed) {
+        reply_error(&reply, "ERR this token has been used for another request, by another user or "
+                            "with another protocol version; nothing was applied");
+    } else if (!is_own || output->outcome == PROGRAM_RAN) {
+        reply_error(&reply, "UNCERTAIN the coordinating node returned a malformed result");
+    } else if (output->outcome == PROGRAM_ABORTED) {
+        reply_error_bytes(&reply, output->body);
+    } else {
+        reply_null_array(&reply);
+    }
+    return false;
+}
+
+/* Keep read-your-writes and monotonic reads for the session's later reads with a low R. */
+static void update_guarantees(const struct transact *transact)
+{
+    const struct session *session = transact->call->session;
+
+    if (session == NULL || session->guarantees == NULL) {
+        return;
+    }
+    for (uint32_t i = 0; i < keys_count(transact); i++) {
+        guarantees_record_transaction(session->guarantees,
+                                      guarantees_key_hash(keys_of(transact)[i]));
+    }
+    if (transact->has_script) {
+        guarantees_record_unknown_keys(session->guarantees);
+    }
+}
+
+static void on_result(struct call *call, const struct txn_result *result)
+{
+    struct transact *transact = call->state;
+    struct clients *clients = call->clients;
+    uint32_t elapsed_ms = (uint32_t)((clients->now.ns - call->started_ns) / 1000000);
+    struct program_output output;
+    bool has_results = check_result(transact, result, &output);
+
+    admission_on_result(clients, elapsed_ms);
+    call->timed_out =
+        (result->status == TXN_STATUS_NO_QUORUM || result->status == TXN_STATUS_TIME_LIMIT) &&
+        call->consistency.waited_ms + elapsed_ms >= call->consistency.timeout_ms;
+    if (transact->writes) {
+        call->consistency.w = 0; /* A transaction uses the cluster's W. */
+        outcome_record_write(
+            call, &(struct op_result){.outcome = has_results ? OUTCOME_DONE : OUTCOME_NO_QUORUM});
+    }
+    if (!has_results) {
+        transact->on_end(call, NULL);
+        return;
+    }
+    update_guarantees(transact);
+    struct bytes results =
+        result->replayed ? output.body : result_publish(call, output.body, &transact->results);
+    transact->on_end(call, &results);
+}
+
+/* ---- Starting ---- */
+
+static void submit(struct transact *transact)
+{
+    struct call *call = transact->call;
+
+    program_set_fingerprint(&transact->program, transact->fingerprint);
+    if (transact->stream != 0 && call->session != NULL) {
+        key_order_share(call);
+    }
+    operation_transact(call,
+                       &(struct txn_request){
+                           .program = buf_bytes(&transact->program),
+                           .keys = keys_of(transact),
+                           .keys_count = keys_count(transact),
+                           .token = transact->token,
+                           .stream = transact->stream,
+                           .timeout_ms = call->consistency.timeout_ms,
+                           .read_only = !transact->writes && transact->token.size == 0,
+                           .local = transact->large_offset != 0 ||
+                                    (transact->has_script && transact->is_restricted),
+                       },
+                       on_result);
+}
+
+/* A write of this session with a low W may be missing from the replicas that the transaction reads.
+ * A linearizable read under the session's guarantees finds such a write and repairs them. */
+static void repair_next_key(struct transact *transact)
+{
+    struct call *call = transact->call;
+    const struct guarantees *guarantees = call->session == NULL ? NULL : call->session->guarantees;
+
+    while (guarantees != NULL && transact->checked_count < keys_count(transact)) {
+        struct bytes key = keys_of(transact)[transact->checked_count++];
+        const struct view *view = clients_view(call->clients);
+        if (guarantees_query_scope(guarantees, guarantees_key_hash(key), false,
+                                   view->newest_epoch) != QUERY_DEFAULT) {
+            call->value_use = VALUE_UNUSED;
+            operation_start(call, 0,
+                            &(struct op){.kind = OP_GET,
+                                         .key = key,
+                                         .r = (uint8_t)view->r,
+                                         .w = (uint8_t)view->w,
+                                         .timeout_ms = call->consistency.timeout_ms});
+            return;
+        }
+    }
+    submit(transact);
+}
+
+/* A read may complete inside operation_start, so the next one starts from the timer. */
+static void on_wake(struct call *call)
+{
+    repair_next_key(call->state);
+}
+
+/* Handle the result of a repairing read, or the failure to store a large value. */
+static void on_op(struct call *call, uint32_t part, const struct op_result *result)
+{
+    struct transact *transact = call->state;
+
+    ASSERT(part == 0);
+    if (result->outcome == OUTCOME_DONE) {
+        call_sleep(call, call->clients->now.ns, on_wake);
+        return;
+    }
+    struct reply reply = call_reply(call);
+    (void)outcome_check(&reply, result, false);
+    transact->on_end(call, NULL);
+}
+
+void transact_start(struct transact *transact,
+                    void (*on_end)(struct call *call, const struct bytes *results))
+{
+    transact->on_end = on_end;
+    transact->call->on_op = on_op;
+    repair_next_key(transact);
+}
+
+/* ---- A lone command ---- */
+
+bool transact_is_needed(const struct invocation *in)
+{
+    const struct command *command = in->command;
+    struct set_request set;
+
+    if (command->apply == NULL || !command_accesses_data(command)) {
+        return false;
+    }
+    if (command->run == run_transaction || in->consistency.token.size > 0) {
+        return true;
+    }
+    bool is_offered = data_has_transactions(in->clients->options, in->session->database);
+    if (command->apply == apply_set) {
+        return in->argc > 3 && string_parse_set(command, in->argv, in->argc, &set) &&
+               (set.condition != SET_ALWAYS || (is_offered && (set.get || set.keep_expiry)));
+    }
+    if (command->apply == apply_restore) {
+        return !dump_restore_replaces(in->argv, in->argc);
+    }
+    return is_offered && ((command->traits & COMMAND_WRITE) != 0 ||
+                          (!in->keyed && !in->call->consistency.one_round));
+}
+
+/* Add the stamps in the reply of apply_watch to the session's watches. */
+static void reply_to_watch(struct call *call, struct bytes stamps)
+{
+    const struct transact *transact = call->state;
+    struct session *session = call->session;
+    struct reply reply = call_reply(call);
+    size_t size = (size_t)keys_count(transact) * TXN_STAMP_SIZE + 2; /* With the final CRLF. */
+
+    if (session == NULL || stamps.size < size ||
+        session->watches.size + transact->program.size + size >
+            call->clients->options->max_request_bytes) {
+        reply_error(&reply, "ERR the watched keys are larger than max-request-bytes");
+        return;
+    }
+    struct reader in = reader_of((struct bytes){stamps.data + stamps.size - size, size});
+    for (uint32_t i = 0; i < keys_count(transact); i++) {
+        struct key_parts parts;
+        enum err err = key_decode(keys_of(transact)[i], &parts);
+        ASSERT(err == OK);
+        program_add_watch(&session->watches,
+                          &(struct program_watch){.database = parts.database,
+                                                  .key = parts.user,
+                                                  .stamp = txn_stamp_decode(&in)});
+    }
+    reply_ok(&reply);
+}
+
+static void on_lone_end(struct call *call, const struct bytes *results)
+{
+    struct reader in = reader_of(results == NULL ? BYTES_LITERAL("") : *results);
+    struct program_result result;
+    bool has_result = program_next_result(&in, &result);
+
+    if (has_result && call->command->apply != apply_watch) {
+        result_reply(call, &result);
+        return;
+    }
+    if (has_result) {
+        reply_to_watch(call, result.reply);
+    }
+    call_finish(call);
+}
+
+static void on_stored(struct call *call, struct bytes reference)
+{
+    struct transact *transact = call->state;
+
+    ASSERT(reference.size == BLOB_REF_SIZE);
+    memcpy(transact->program.data + transact->large_offset, reference.data, reference.size);
+    transact_start(transact, on_lone_end);
+}
+
+/* Return the index of the argument that must be stored in chunks first, or 0. */
+static uint32_t large_index_of(const struct invocation *in)
+{
+    uint32_t index = command_large_value_index(in->command);
+
+    if (index == 0 || clients_quorum(in->clients) == NULL) {
+        return 0;
+    }
+    size_t size = in->argv[index].size;
+    const struct options *options = in->clients->options;
+    return large_argument_is_reference(in->session, index) ||
+                   (size >= options->large_value_bytes && size <= options->max_value_bytes)
+               ? index
+               : 0;
+}
+
+enum run run_transaction(struct invocation *in)
+{
+    struct call *call = in->call;
+    uint32_t first, step;
+    /* A command without keys, such as SCRIPT LOAD, works in any database. */
+    bool has_keys = command_keys(in->command, in->argv, in->argc, &first, &step) > 0;
+
+    if (has_keys && !data_has_transactions(in->clients->options, call->database)) {
+        data_reply_no_transactions(&in->reply, "ERR", in->command->name, call->database);
+        return RUN_REPLIED;
+    }
+    if (!transact_check_options(in)) {
+        return RUN_REPLIED;
+    }
+    struct transact *transact = transact_new(in, BYTES_LITERAL(""));
+    uint32_t large_index = large_index_of(in);
+    add_command(transact, in, call->database, large_index);
+    transact->stream = in->keyed && !in->exclusive ? in->session->number : 0;
+    if (large_index == 0) {
+        transact_start(transact, on_lone_end);
+        return RUN_STARTED;
+    }
+    struct op op = {.kind = OP_SET,
+                    .key = in->key,
+                    .value = in->argv[large_index],
+                    .large = large_argument_is_reference(in->session, large_index),
+                    .w = (uint8_t)clients_view(in->clients)->w};
+    transact->on_end = on_lone_end;
+    call->on_op = on_op;
+    call->on_stored = on_stored;
+    bool is_taken = large_value_takes_op(call, 0, &op);
+    ASSERT(is_taken);
+    return RUN_STARTED;
+}
+
+/* ---- Executing ---- */
+
+static uint64_t subscribers_count(const void *context, bool is_shard, struct bytes channel)
+{
+    const struct clients *clients = context;
+
+    return pubsub_count(clients->pubsub, is_shard ? CHANNEL_SHARD : CHANNEL_NAME, channel);
+}
+
+enum txn_execution transact_execute(struct clients *clients, struct bytes program,
+                                    struct txn_view *view, struct buf *output)
+{
+    const struct data_host host = {
+        .options = clients->options,
+        .index = &clients->index,
+        .acl = clients->acl,
+        .subscribers_count = subscribers_count,
+        .context = clients,
+    };
+
+    return program_execute(&host, program, view, output);
+}
