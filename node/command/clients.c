@@ -1,5 +1,6 @@
 #include "node/command/clients.h"
 
+#include "base/hash.h"
 #include "node/acl/acl.h"
 #include "node/command/admin/acl_log.h"
 #include "node/command/admin/config.h"
@@ -11,6 +12,7 @@
 #include "node/command/transact.h"
 #include "node/info/command_stats.h"
 #include "node/info/metrics.h"
+#include "node/script/scripts.h"
 #include "node/session/admission.h"
 #include "node/session/call.h"
 #include "node/session/hold.h"
@@ -42,6 +44,16 @@ static struct acl *load_users(const struct options *options)
     return acl;
 }
 
+static void log_for_script(void *context, enum script_log_level level, const char *text)
+{
+    static const enum log_level LEVELS[] = {[SCRIPT_DEBUG] = LOG_DEBUG,
+                                            [SCRIPT_VERBOSE] = LOG_DEBUG,
+                                            [SCRIPT_NOTICE] = LOG_INFO,
+                                            [SCRIPT_WARNING] = LOG_WARNING};
+
+    clients_log(context, LEVELS[level], text);
+}
+
 struct clients *clients_new(struct options *options, const struct clients_io *io, struct now now,
                             uint64_t seed)
 {
@@ -71,6 +83,9 @@ struct clients *clients_new(struct options *options, const struct clients_io *io
     calls_init(clients);
     large_value_init(clients);
     large_argument_init(clients);
+    clients->scripts = scripts_new(
+        &(struct scripts_io){.clock_ns = io->clock_ns, .log = log_for_script, .context = clients},
+        hash_seeded(BYTES_LITERAL("math.random"), seed));
     command_stats_init(clients);
     dispatch_init(clients);
     access_time_init(clients);
@@ -93,6 +108,7 @@ void clients_free(struct clients *clients)
     access_time_release(clients);
     dispatch_release(clients);
     command_stats_release(clients);
+    scripts_free(clients->scripts);
     large_argument_release(clients);
     large_value_release(clients);
     operation_abandon_all(clients);

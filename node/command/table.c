@@ -33,6 +33,8 @@
 #include "node/command/data/string.h"
 #include "node/command/multi.h"
 #include "node/command/transact.h"
+#include "node/script/eval.h"
+#include "node/script/function.h"
 #include "node/types/bitfield.h"
 #include "node/types/bitmap.h"
 #include "node/types/connection.h"
@@ -68,6 +70,7 @@ enum {
     EXPENSIVE = COMMAND_EXPENSIVE,
     NEEDS_PEERS = COMMAND_NEEDS_PEERS,
     NO_AUTH = COMMAND_NO_AUTH,
+    SCRIPT = COMMAND_SCRIPT | COMMAND_NUMKEYS,
     SUBSCRIBER = COMMAND_SUBSCRIBER,
 };
 

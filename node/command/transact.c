@@ -481,6 +481,7 @@ enum txn_execution transact_execute(struct clients *clients, struct bytes progra
         .options = clients->options,
         .index = &clients->index,
         .acl = clients->acl,
+        .scripts = clients->scripts,
         .subscribers_count = subscribers_count,
         .context = clients,
     };

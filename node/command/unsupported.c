@@ -13,7 +13,7 @@ static const struct {
     const char *subject, *names;
 } UNSUPPORTED[] = {
     {"exchanges of whole databases are", " swapdb "},
-    {"scripts are", " eval eval_ro evalsha evalsha_ro fcall fcall_ro function script "},
+    {"script debugging sessions are", " script "},
     {"lists are",
      " blmove blmpop blpop brpop brpoplpush lindex linsert llen lmove lmpop lpop lpos lpush lpushx "
      "lrange lrem lset ltrim rpop rpoplpush rpush rpushx "},

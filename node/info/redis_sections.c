@@ -2,6 +2,7 @@
 
 #include "node/info/command_stats.h"
 #include "node/resp/slot_map.h"
+#include "node/script/scripts.h"
 #include "node/session/hold.h"
 #include "node/session/limits.h"
 #include "node/session/session.h"
@@ -38,9 +39,8 @@ static const char STATS[] =
     "reply_buffer_expands:0";
 
 static const char MEMORY[] =
-    "used_memory_lua:0 used_memory_vm_eval:0 used_memory_lua_human:0B used_memory_scripts_eval:0 "
-    "number_of_cached_scripts:0 number_of_functions:0 number_of_libraries:0 "
-    "used_memory_vm_functions:0 used_memory_vm_total:0 used_memory_vm_total_human:0B "
+    "used_memory_scripts_eval:0 number_of_functions:0 number_of_libraries:0 "
+    "used_memory_vm_functions:0 "
     "used_memory_functions:0 used_memory_scripts:0 used_memory_scripts_human:0B maxmemory:0 "
     "maxmemory_human:0B maxmemory_policy:noeviction allocator_frag_ratio:1.00 "
     "allocator_frag_bytes:0 rss_overhead_ratio:1.00 rss_overhead_bytes:0 "
@@ -211,6 +211,18 @@ void redis_sections_put_errorstats(struct clients *clients, struct buf *out)
     }
 }
 
+static void put_script_memory(const struct clients *clients, struct buf *out)
+{
+    struct scripts_stats stats = scripts_stats(clients->scripts);
+
+    buf_printf(out, "used_memory_lua:%llu\r\nused_memory_vm_eval:%llu\r\n", (ull)stats.heap_size,
+               (ull)stats.heap_size);
+    put_human(out, "used_memory_lua_human", stats.heap_size);
+    buf_printf(out, "used_memory_vm_total:%llu\r\n", (ull)stats.heap_size);
+    put_human(out, "used_memory_vm_total_human", stats.heap_size);
+    buf_printf(out, "number_of_cached_scripts:%llu\r\n", (ull)stats.cached_count);
+}
+
 void redis_sections_put_memory(struct clients *clients, struct buf *out)
 {
     const struct shell_stats *shell = clients->io.shell_stats(clients->io.context);
@@ -250,6 +262,7 @@ void redis_sections_put_memory(struct clients *clients, struct buf *out)
     buf_printf(out, "mem_fragmentation_ratio:%.2f\r\nmem_fragmentation_bytes:%llu\r\n",
                ratio(resident, used), (ull)above);
     buf_printf(out, "mem_clients_normal:%llu\r\n", (ull)clients_bytes);
+    put_script_memory(clients, out);
     put_constants(out, MEMORY);
 }
 

@@ -30,7 +30,8 @@ void rdb_encode(struct bytes value, struct buf *out);
 enum rdb_result rdb_decode(struct bytes dump, size_t size_max, struct buf *text,
                            struct bytes *value);
 
-/* -- The payload of FUNCTION DUMP: for each library an opcode and its code, then the same footer. */
+/* -- The payload of FUNCTION DUMP: for each library an opcode and its code, then the same footer.
+ */
 
 /* Append one library to `out`. */
 void rdb_put_library(struct buf *out, struct bytes code);

@@ -10,8 +10,8 @@
 enum {
     VALUES_MAX = 500 * 1000,
     TEXT_SIZE_MAX = 16 << 20,
-    DEPTH_MAX = 1000,           /* The default of the library, and the largest allowed setting. */
-    SPARSE_SETTING_MAX = 16,    /* The largest ratio and safe size of encode_sparse_array. */
+    DEPTH_MAX = 1000,            /* The default of the library, and the largest allowed setting. */
+    SPARSE_SETTING_MAX = 16,     /* The largest ratio and safe size of encode_sparse_array. */
     BUFFER_KEEP_MAX = 256 << 10, /* The library keeps the buffer of its largest document. */
 };
 

@@ -240,12 +240,10 @@ static void set_constants(lua_State *lua, const struct constant *constants)
 
 void lib_redis_open_basic(lua_State *lua)
 {
-    static const struct constant CONSTANTS[] = {{"LOG_DEBUG", SCRIPT_DEBUG},
-                                                {"LOG_VERBOSE", SCRIPT_VERBOSE},
-                                                {"LOG_NOTICE", SCRIPT_NOTICE},
-                                                {"LOG_WARNING", SCRIPT_WARNING},
-                                                {"REDIS_VERSION_NUM", VERSION_NUMBER},
-                                                {NULL, 0}};
+    static const struct constant CONSTANTS[] = {
+        {"LOG_DEBUG", SCRIPT_DEBUG},           {"LOG_VERBOSE", SCRIPT_VERBOSE},
+        {"LOG_NOTICE", SCRIPT_NOTICE},         {"LOG_WARNING", SCRIPT_WARNING},
+        {"REDIS_VERSION_NUM", VERSION_NUMBER}, {NULL, 0}};
 
     lua_newtable(lua);
     set_constants(lua, CONSTANTS);
@@ -257,9 +255,9 @@ void lib_redis_open_basic(lua_State *lua)
 
 void lib_redis_open(lua_State *lua)
 {
-    static const struct constant CONSTANTS[] = {
-        {"REPL_NONE", 0},    {"REPL_AOF", 1}, {"REPL_SLAVE", 2},
-        {"REPL_REPLICA", 2}, {"REPL_ALL", 3}, {NULL, 0}};
+    static const struct constant CONSTANTS[] = {{"REPL_NONE", 0},  {"REPL_AOF", 1},
+                                                {"REPL_SLAVE", 2}, {"REPL_REPLICA", 2},
+                                                {"REPL_ALL", 3},   {NULL, 0}};
     static const luaL_Reg FUNCTIONS[] = {{"call", redis_call},
                                          {"pcall", redis_pcall},
                                          {"acl_check_cmd", redis_acl_check_cmd},

@@ -7,7 +7,10 @@
 
 #include "node/script/scripts.h"
 
-enum { LIBRARY_FUNCTIONS_MAX = 1024, LIBRARY_TEXT_MAX = 1024 /* Bytes of a name or description. */ };
+enum {
+    LIBRARY_FUNCTIONS_MAX = 1024,
+    LIBRARY_TEXT_MAX = 1024 /* Bytes of a name or description. */
+};
 
 struct library_function {
     struct bytes name;

@@ -1,8 +1,9 @@
 /* node/script/readonly.h - tables that scripts can read but not change.
  *
- * Scripts share an interpreter's globals and libraries, so no script may modify them. Lua 5.1 has no
- * read-only tables, so each of these tables is an empty proxy whose metatable leads to the contents.
- * The functions that bypass metatables are replaced by versions that know about proxies. */
+ * Scripts share an interpreter's globals and libraries, so no script may modify them. Lua 5.1 has
+ * no read-only tables, so each of these tables is an empty proxy whose metatable leads to the
+ * contents. The functions that bypass metatables are replaced by versions that know about proxies.
+ */
 #pragma once
 
 struct lua_State;

@@ -17,8 +17,8 @@
 
 enum { POSITION_SIZE = 128 };
 
-static const char *const FLAG_NAMES[SANDBOX_FLAGS_COUNT] = {
-    "no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"};
+static const char *const FLAG_NAMES[SANDBOX_FLAGS_COUNT] = {"no-writes", "allow-oom", "allow-stale",
+                                                            "no-cluster", "allow-cross-slot-keys"};
 
 unsigned sandbox_flag_of(struct bytes name)
 {
@@ -124,7 +124,8 @@ bool sandbox_apply_flags(lua_State *lua, unsigned flags)
         return false;
     }
     if ((flags & SANDBOX_NO_WRITES) == 0 && run->read_only) {
-        reply_error(&run->reply, "ERR Can not execute a script with write flag using *_ro command.");
+        reply_error(&run->reply,
+                    "ERR Can not execute a script with write flag using *_ro command.");
         return false;
     }
     run->read_only = (flags & SANDBOX_NO_WRITES) != 0;

@@ -166,7 +166,8 @@ static const char *abort_reason(struct execution *run, enum vm_status status)
     return "ERR the Lua interpreter has failed; nothing was applied";
 }
 
-static enum data_status run_finish(struct execution *run, struct data_call *call, enum vm_status status)
+static enum data_status run_finish(struct execution *run, struct data_call *call,
+                                   enum vm_status status)
 {
     struct data_context *context = call->context;
     struct bytes output = buf_bytes(&run->output);
@@ -191,7 +192,8 @@ enum data_status scripts_run(struct data_call *call, int (*task)(struct lua_Stat
 {
     struct data_context *context = call->context;
     struct scripts *scripts = context->host.scripts;
-    struct execution *run = context->suspended.state != NULL ? context->suspended.state : run_new(call);
+    struct execution *run =
+        context->suspended.state != NULL ? context->suspended.state : run_new(call);
     enum vm_status status = run->killed ? VM_FAILED : VM_WAITING;
 
     if (!run->killed && (run->vm != NULL || run_start(run, call, task))) {
@@ -327,10 +329,9 @@ void script_record_put(struct lua_State *lua, const char *kind, const char *name
     struct bytes key = record_key(lua, kind, name);
     struct txn_view *view = script_run_of(lua)->context->view;
     bool written =
-        value == NULL
-            ? txn_view_delete(view, key)
-            : txn_view_put(view, key,
-                           &(struct txn_value){.type = TXN_TYPE_STRING, .bytes = *value});
+        value == NULL ? txn_view_delete(view, key)
+                      : txn_view_put(view, key,
+                                     &(struct txn_value){.type = TXN_TYPE_STRING, .bytes = *value});
 
     if (!written) {
         vm_fail(lua);

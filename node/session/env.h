@@ -78,7 +78,8 @@ struct clients {
     struct large_values *large_values;
     struct large_arguments *large_arguments;
 
-    /* Modules in node/info/ and node/command/. */
+    /* Modules in node/script/, node/info/ and node/command/. */
+    struct scripts *scripts;
     struct command_stats *command_stats;
     struct dispatcher *dispatcher;
     struct access_time *access_times;

@@ -62,8 +62,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct vm *vm = vm_new(NULL);
     enum vm_status status;
 
-    vm_start(vm, &(struct vm_task){
-                     .main = check_input, .context = &input, .time_max_ms = 4, .memory_max = 1 << 20});
+    vm_start(vm,
+             &(struct vm_task){
+                 .main = check_input, .context = &input, .time_max_ms = 4, .memory_max = 1 << 20});
     while ((status = vm_resume(vm)) == VM_PREEMPTED) {
     }
     ASSERT(status != VM_FAILED);

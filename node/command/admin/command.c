@@ -65,7 +65,8 @@ static void reply_words(struct reply *reply, const char *words, const char *pref
     }
 }
 
-static void reply_key_range(struct reply *reply, const char *flags, int first, int last, int step)
+/* Begin a key specification. The caller appends the `spec` of find_keys. */
+static void begin_key_spec(struct reply *reply, const char *flags, int first, const char *type)
 {
     reply_map(reply, 3);
     reply_bulk_text(reply, "flags");
@@ -82,8 +83,25 @@ static void reply_key_range(struct reply *reply, const char *flags, int first, i
     reply_bulk_text(reply, "find_keys");
     reply_map(reply, 2);
     reply_bulk_text(reply, "type");
-    reply_bulk_text(reply, "range");
+    reply_bulk_text(reply, type);
     reply_bulk_text(reply, "spec");
+}
+
+static void reply_key_number(struct reply *reply, const char *flags)
+{
+    begin_key_spec(reply, flags, 2, "keynum");
+    reply_map(reply, 3);
+    reply_bulk_text(reply, "keynumidx");
+    reply_integer(reply, 0);
+    reply_bulk_text(reply, "firstkey");
+    reply_integer(reply, 1);
+    reply_bulk_text(reply, "keystep");
+    reply_integer(reply, 1);
+}
+
+static void reply_key_range(struct reply *reply, const char *flags, int first, int last, int step)
+{
+    begin_key_spec(reply, flags, first, "range");
     reply_map(reply, 3);
     reply_bulk_text(reply, "lastkey");
     reply_integer(reply, last < 0 ? last : last - first);
@@ -97,6 +115,9 @@ static void reply_key_spec(struct reply *reply, const struct command *command)
 {
     if (command->key_flags == NULL) {
         reply_set(reply, 0);
+    } else if ((command->traits & COMMAND_NUMKEYS) != 0) {
+        reply_set(reply, 1);
+        reply_key_number(reply, command->key_flags);
     } else if (command->other_key_flags == NULL) {
         reply_set(reply, 1);
         reply_key_range(reply, command->key_flags, command->first, command->last, command->step);
@@ -268,7 +289,7 @@ enum run run_command_getkeys(struct invocation *in)
         reply_error(&in->reply, "ERR Invalid command specified");
         return RUN_REPLIED;
     }
-    if (command->first == 0 || strcmp(command->key_flags, "not_key") == 0) {
+    if (command->key_flags == NULL || strcmp(command->key_flags, "not_key") == 0) {
         reply_error(&in->reply, "ERR The command has no key arguments");
         return RUN_REPLIED;
     }

@@ -1,6 +1,6 @@
 /* node/command/admin/server.h - commands for Redis features that Ringfort does not have.
  *
- * Ringfort has no primary-replica replication, snapshots, modules or scripts. Queries about them
+ * Ringfort has no primary-replica replication, snapshots or modules. Queries about them
  * return empty results, so that tools keep working, and requests to use them fail. */
 #pragma once
 
@@ -16,17 +16,8 @@ enum run run_save(struct invocation *in);
 enum run run_module_list(struct invocation *in);
 /* MODULE LOAD, LOADEX and UNLOAD: reply with Redis's error for disabled module commands. */
 enum run run_module_refused(struct invocation *in);
-/* SCRIPT KILL and FUNCTION KILL: reply with -NOTBUSY. */
+/* SCRIPT KILL (variant 0) and FUNCTION KILL (1): abort the busy scripts or functions of this node.
+ */
 enum run run_script_kill(struct invocation *in);
-/* FUNCTION DELETE: reply that the library does not exist. */
-enum run run_function_delete(struct invocation *in);
-/* SCRIPT FLUSH (variant 0) and FUNCTION FLUSH (1) [ASYNC|SYNC]: reply with OK. */
-enum run run_script_flush(struct invocation *in);
-/* SCRIPT EXISTS sha1 ...: reply with 0 for each hash. */
-enum run run_script_exists(struct invocation *in);
-/* FUNCTION LIST [LIBRARYNAME pattern] [WITHCODE]: reply with an empty list. */
-enum run run_function_list(struct invocation *in);
-/* FUNCTION STATS: report no running function and no engine. */
-enum run run_function_stats(struct invocation *in);
 /* LOLWUT [VERSION n]: reply with the Redis version that the node reports. */
 enum run run_lolwut(struct invocation *in);

@@ -6,7 +6,6 @@
 #include "node/script/eval.h"
 #include "tests/lib/unit.h"
 
-
 struct fixture {
     struct options options;
     struct command_index index;
@@ -137,14 +136,14 @@ static void expect_rows(struct fixture *f, const char *const (*rows)[2], size_t 
 TEST(values_and_errors_are_converted_as_in_redis)
 {
     static const char *const RESP2[][2] = {
-        {"return {1, -2.7, 'x', true, false, {ok='a\\nb'}, nil, 8}",
-         "*6 :1 :-2 $1 x :1 $-1 +a b"},
+        {"return {1, -2.7, 'x', true, false, {ok='a\\nb'}, nil, 8}", "*6 :1 :-2 $1 x :1 $-1 +a b"},
         {"return {{map={k=1}}, {set={m=1}}, {double=1.5}, {big_number='7'}}",
          "*4 *2 $1 k :1 *1 $1 m $3 1.5 $1 7"},
         {"return {redis.call('set', 'k', 2^53), redis.call('mget', 'k', 'none')}",
          "*2 +OK *2 $16 9007199254740992 $-1"},
         {"return redis.pcall('nothing')", "-ERR Unknown Redis command called from script"},
-        {"return redis.call('multi')", "~-ERR This Redis command is not allowed from script script"},
+        {"return redis.call('multi')",
+         "~-ERR This Redis command is not allowed from script script"},
         {"return redis.call('eval', 'return 1', 0)", "~not allowed from script"},
         {"return {pcall(redis.call, 'incrby', 'k', 'x')}",
          "*2 $-1 $43 ERR value is not an integer or out of range"},
@@ -197,7 +196,8 @@ TEST(libraries_have_their_documented_behaviour)
          "return {table.remove(t, 1), table.remove(t), t}",
          "*3 :1 :9 *2 :2 :3"},
         {"return ('ab'):rep(3) .. (''):rep(2^40) .. ('x'):rep(-1)", "$6 ababab"},
-        {"local parts = {'return ', '4'} return load(function() return table.remove(parts, 1) end)()",
+        {"local parts = {'return ', '4'} return load(function() return table.remove(parts, 1) "
+         "end)()",
          ":4"},
         {"math.randomseed(5) local a = math.random(1e9) math.randomseed(5) "
          "return a == math.random(1e9) and a ~= math.random(1e9)",
