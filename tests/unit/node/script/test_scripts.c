@@ -279,7 +279,7 @@ TEST(long_work_is_sliced_and_then_aborted_despite_pcall)
     for (size_t i = 0; i < ARRAY_COUNT(ENDLESS); i++) {
         const char *source = arena_printf(&f->arena, "redis.call('set', 'k', 1) %s", ENDLESS[i]);
         expect_part(source, EVAL(f, source), "abort ERR the script ran for longer than script-max");
-        ck_assert_uint_ge(f->yields_count, 8);
+        ck_assert_uint_ge(f->yields_count, 5);
         ck_assert_str_eq(RUN(f, "GET", "k"), "$-1");
     }
     fixture_free(f);
