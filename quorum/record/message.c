@@ -364,16 +364,16 @@ static bool keys_have_payloads(const struct message_key *keys, uint32_t count)
     return true;
 }
 
-/* A TTL update may omit its payload, because the receiver may hold the value. */
+/* The new version may omit its payload if it is a TTL update, because the receiver may hold the
+ * value. The versions that accompany it always have theirs. */
 static bool write_is_complete(const struct message_write *write)
 {
-    bool ttl_updates = true;
-
-    for (uint32_t i = 0; i < write->versions_count; i++) {
-        ttl_updates = ttl_updates && (write->versions[i].flags & VERSION_TTL_UPDATE) != 0;
+    if (write->versions_count == 0) {
+        return false;
     }
-    return write->versions_count >= 1 &&
-           (ttl_updates || have_payloads(write->versions, write->versions_count));
+    bool is_ttl_update = (write->versions[0].flags & VERSION_TTL_UPDATE) != 0;
+    return (is_ttl_update || have_payloads(write->versions, 1)) &&
+           have_payloads(write->versions + 1, write->versions_count - 1);
 }
 
 bool message_is_complete(const struct message *message)
