@@ -424,7 +424,7 @@ void version_encode(const struct version *version, struct buf *out)
     buf_put_u8(out, version->kind);
     buf_put_u8(out, version->flags);
     if (version->flags & VERSION_TTL_UPDATE) {
-        ASSERT(version->touches > 0);
+        ASSERT(version->touches > 0 || (version->flags & VERSION_TRANSACTIONAL) != 0);
         buf_put_be64(out, version->origin.actor);
         buf_put_varint(out, version->origin.counter);
         buf_put_varint(out, version->touches);
