@@ -144,11 +144,11 @@ static const struct binding LAYOUTS[MESSAGE_END][FIELDS_MAX] = {
                                     VALUE(FIELD_POSITION, timestamp_response.newest_epoch)},
     [MESSAGE_TXN_CALL] = {VALUE(FIELD_KEY, key),
                           ARRAY(FIELD_VERSIONS, txn_call.versions),
-                          VALUE(FIELD_PIECE, txn_call.body)},
-    [MESSAGE_TXN_REPLY] = {VALUE(FIELD_PIECE, txn_reply.body)},
-    [MESSAGE_TXN_FORWARD] = {VALUE(FIELD_PIECE, txn_schedule.body)},
-    [MESSAGE_TXN_RESULT] = {VALUE(FIELD_PIECE, txn_schedule.body)},
-    [MESSAGE_TXN_RESERVE] = {VALUE(FIELD_PIECE, txn_schedule.body)},
+                          VALUE(FIELD_CHUNK, txn_call.body)},
+    [MESSAGE_TXN_REPLY] = {VALUE(FIELD_CHUNK, txn_reply.body)},
+    [MESSAGE_TXN_FORWARD] = {VALUE(FIELD_CHUNK, txn_schedule.body)},
+    [MESSAGE_TXN_RESULT] = {VALUE(FIELD_CHUNK, txn_schedule.body)},
+    [MESSAGE_TXN_RESERVE] = {VALUE(FIELD_CHUNK, txn_schedule.body)},
 };
 /* clang-format on */
 

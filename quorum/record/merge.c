@@ -141,7 +141,7 @@ static enum denial weigh_denial(const struct merge_own *own, const struct respon
     if (top != NULL && (top->flags & VERSION_IMPLIED) != 0 &&
         version_compare_rank(top, version) > 0 && denier->clock != NULL &&
         !dotset_has(denier->clock, version->dot)) {
-        return DENIAL_VOID;
+        return DENIAL_FALSE;
     }
 
     ASSERT(object_find(denier->held, version->dot) == NULL);

@@ -120,7 +120,7 @@ static void on_read(struct replica *replica, uint16_t from, const struct message
         response.read_response.clock = &known;
         response.read_response.nothing_to_flush =
             summary_is_empty(replica->summary, read->partition, key_database(read->key)) &&
-            !intent_index_pins(replica->intents, ask->key, RANK_TOP);
+            !intent_index_pins(replica->intents, read->key, RANK_TOP);
         sequence = commit_newest(replica->commit);
     } else if (read->read.want_clock || response.read_response.may_lack ||
                response.read_response.versions_count > 0 ||

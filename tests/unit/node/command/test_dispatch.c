@@ -443,6 +443,7 @@ UNIT_MAIN(each_group_of_the_table_is_sorted_and_complete, every_command_answers_
           expiry_is_absolute_and_rounds_as_redis_does,
           each_outcome_has_an_error_and_reads_are_never_uncertain,
           slow_replicas_are_reported_as_overload, mset_reports_which_keys_were_written,
+          a_multi_key_write_stops_after_many_timeouts,
           duplicate_keys_count_as_in_redis, a_multi_key_command_has_bounded_concurrency,
           a_reply_of_mget_is_bounded, replies_of_mget_are_bounded_together,
           a_pipeline_is_as_deep_after_a_large_value_as_before)
