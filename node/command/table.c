@@ -19,7 +19,6 @@
 #include "node/command/admin/server.h"
 #include "node/command/admin/slowlog.h"
 #include "node/command/admin/syntax.h"
-#include "node/command/data/bitmap.h"
 #include "node/command/data/causal.h"
 #include "node/command/data/counter.h"
 #include "node/command/data/dump.h"
@@ -30,7 +29,20 @@
 #include "node/command/data/lcs.h"
 #include "node/command/data/object.h"
 #include "node/command/data/pubsub.h"
+#include "node/command/data/read.h"
 #include "node/command/data/string.h"
+#include "node/command/multi.h"
+#include "node/command/transact.h"
+#include "node/script/eval.h"
+#include "node/script/function.h"
+#include "node/types/bitfield.h"
+#include "node/types/bitmap.h"
+#include "node/types/connection.h"
+#include "node/types/dump.h"
+#include "node/types/expire.h"
+#include "node/types/keyspace.h"
+#include "node/types/lcs.h"
+#include "node/types/string.h"
 
 /* Each table_*.h holds the rows of one group. The columns are the fields of struct command:
  *
@@ -38,6 +50,7 @@
  *     since, group,
  *     summary,
  *     syntax, handler, variant, and for a command that transactions can run, its pure function
+ *     and the flags of its further keys
  *
  * Clients route by arity, flags and key positions, so these match Redis 7.0.15. The summary says
  * what the command does in Ringfort. */
@@ -57,10 +70,11 @@ enum {
     EXPENSIVE = COMMAND_EXPENSIVE,
     NEEDS_PEERS = COMMAND_NEEDS_PEERS,
     NO_AUTH = COMMAND_NO_AUTH,
+    SCRIPT = COMMAND_SCRIPT | COMMAND_NUMKEYS,
     SUBSCRIBER = COMMAND_SUBSCRIBER,
 };
 
-#pragma GCC diagnostic ignored "-Wmissing-field-initializers" /* The last column is optional. */
+#pragma GCC diagnostic ignored "-Wmissing-field-initializers" /* The last columns are optional. */
 
 static const struct command ROWS[] = {
 #include "node/command/table_bitmap.h"
@@ -72,6 +86,7 @@ static const struct command ROWS[] = {
 #include "node/command/table_scripting.h"
 #include "node/command/table_server.h"
 #include "node/command/table_string.h"
+#include "node/command/table_transactions.h"
 };
 
 const struct command_table COMMAND_TABLE = {ROWS, ARRAY_COUNT(ROWS)};

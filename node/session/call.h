@@ -51,7 +51,9 @@ struct call {
     /* The handler sets the remaining fields. */
     void (*on_op)(struct call *, uint32_t part, const struct op_result *);
     void (*on_wake)(struct call *);
-    void (*on_free)(struct call *); /* Frees `fanout` and `scan`. May be NULL. */
+    /* If not NULL: takes the reference to a stored large value, and no write is submitted. */
+    void (*on_stored)(struct call *, struct bytes reference);
+    void (*on_free)(struct call *); /* Frees `fanout`, `scan` and `state`. May be NULL. */
     enum value_use value_use;
     uint8_t variant;    /* Parsed options that the callback needs. */
     int64_t numbers[3]; /* Parsed numbers that the callback needs. */
@@ -59,6 +61,7 @@ struct call {
     size_t reply_key_size;
     struct fanout *fanout; /* The state of a multi-key command, or NULL. */
     struct key_scan *scan; /* The state of a command that lists keys, or NULL. */
+    void *state;           /* The state of a transaction or of its reply, or NULL. */
 };
 
 /* Create clients->calls. */

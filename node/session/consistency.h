@@ -20,6 +20,7 @@ struct consistency_request {
     enum requested_mode mode;
     enum sloppy_option sloppy;
     uint32_t timeout_ms;
+    struct bytes token; /* RF.WITH TOKEN, borrowed from the request; empty without it. */
 };
 
 /* The options in effect for the operations of a call. */
@@ -37,9 +38,10 @@ struct consistency_options {
  * asks for a sloppy quorum outside the `quorum` mode. */
 bool consistency_resolve(const struct session *session, const struct consistency_request *request,
                          struct consistency_options *options, struct reply *reply);
-/* Parse [R n] [W n] [CONSISTENCY mode] [SLOPPY yes|no] [TIMEOUT ms] into `request`, from argument
- * `*at` up to the first other argument, and advance `*at`. With `for_session`, TIMEOUT is not an
- * option, a mode needs no keyword, and the mode "sloppy" means quorum with SLOPPY yes. Return
- * false, with an error in in->reply, if a value is missing or invalid. */
+/* Parse [R n] [W n] [CONSISTENCY mode] [SLOPPY yes|no] [TIMEOUT ms] [TOKEN id] into `request`, from
+ * argument
+ * `*at` up to the first other argument, and advance `*at`. With `for_session`, TIMEOUT and TOKEN
+ * are not options, a mode needs no keyword, and the mode "sloppy" means quorum with SLOPPY yes.
+ * Return false, with an error in in->reply, if a value is missing or invalid. */
 bool consistency_parse(struct invocation *in, uint32_t *at, bool for_session,
                        struct consistency_request *request);

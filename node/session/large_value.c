@@ -168,7 +168,12 @@ static void submit_reference(struct clients *clients, struct large_value *value)
     op.value = (struct bytes){ref, sizeof(ref)};
     op.large = true;
     op.sloppy = false; /* Fallback nodes do not store large values. */
-    operation_submit(value_detach(value), value->part, &op);
+    struct call *call = value_detach(value);
+    if (call->on_stored != NULL) {
+        call->on_stored(call, op.value);
+    } else {
+        operation_submit(call, value->part, &op);
+    }
     value_free(clients, value);
 }
 
@@ -301,7 +306,7 @@ static void select_chunks(struct large_value *value)
     value->next_chunk = 0;
     value->end = value->ref.size;
     if (call->value_use == VALUE_RANGE) {
-        bool is_nonempty = invocation_clamp_range(&first, &last, (int64_t)value->ref.size);
+        bool is_nonempty = data_clamp_range(&first, &last, (int64_t)value->ref.size);
         value->next_chunk = is_nonempty ? (uint32_t)((uint64_t)first / value->ref.chunk_size) : 0;
         value->end = is_nonempty ? (uint64_t)last + 1 : 1;
     }

@@ -79,7 +79,8 @@ size_t limits_session_memory(const struct session *session)
     return sizeof(*session) + session->input.buf.capacity + session->keys.deferred_bytes +
            (size_t)session->calls.held_bytes + (size_t)session->output.unread_bytes +
            session->calls.count * sizeof(struct call) + large_value_session_memory(session) +
-           transaction_memory(session->transaction) + (size_t)session->subscriptions.bytes +
+           transaction_memory(session->transaction) + session->watches.capacity +
+           (size_t)session->subscriptions.bytes +
            (session->guarantees != NULL ? sizeof(*session->guarantees) : 0) +
            (session->large_argument != NULL ? (size_t)BLOB_CHUNK_MAX : 0);
 }

@@ -1,12 +1,7 @@
-/* node/command/data/dump.h - DUMP and RESTORE, which move strings in Redis's serialization
- * format. */
+/* node/command/data/dump.h - RESTORE with REPLACE, which is a plain write. */
 #pragma once
 
 #include "node/session/env.h"
 
-/* DUMP key: reply with the serialized value, or with null. */
-enum run run_dump(struct invocation *in);
-/* RESTORE key ttl payload REPLACE [ABSTTL] [IDLETIME s] [FREQ n]: write a serialized string. The
- * TTL is in ms. A damaged payload, another type or a value over max-value-bytes is an error. So is
- * omitting REPLACE, which would need a conditional write. */
+/* RESTORE key ttl payload REPLACE [options]. The errors are those of dump_parse_restore. */
 enum run run_restore(struct invocation *in);
