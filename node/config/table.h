@@ -223,6 +223,10 @@ static const struct option OPTIONS[] = {
     {"admitted-requests-max", KIND_NUMBER, FIELD(admitted_requests_max), 1, 10000000, "1024", NULL,
      "Admission control: maximum number of client operations that run at once. Further operations "
      "wait, and connections are served round-robin."},
+    {"script-max-time-ms", KIND_NUMBER, FIELD(script_max_time_ms), 1, 3600000, "5000", NULL,
+     "A Lua script or function that executes for longer is aborted, and writes nothing."},
+    {"script-max-memory-bytes", KIND_SIZE, FIELD(script_max_memory_bytes), MB, GB, "64mb", NULL,
+     "A Lua script or function that needs more memory is aborted, and writes nothing."},
     {"txn-max-keys", KIND_NUMBER, FIELD(txn.keys_max), 1, 100000000, "1000000", NULL,
      "Maximum number of keys that one transaction reads or writes."},
     {"txn-max-bytes", KIND_SIZE, FIELD(txn.bytes_max), KB, 16 * GB, "256mb", NULL,
