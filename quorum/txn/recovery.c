@@ -23,6 +23,8 @@ enum {
     RETRY_MS = 200,         /* After an inquiry without an outcome. */
     UNREADY_MS = 1000,      /* Between looks at an entry of a vnode that is not ready. */
     TIMEOUT_MS = 2000,      /* Of each step. */
+    PERIOD_MAX_MS = 500,
+    INTENTS_PER_MS = 200,
     INQUIRIES_MAX = 1024,
     RESOLVING_MAX = 256,
 };
@@ -296,7 +298,10 @@ void txn_recovery_on_timer(void *context)
     struct txn_recovery *recovery = context;
     uint64_t now_ns = recovery->env->now.ns;
 
-    recovery->next_ns = now_ns + PERIOD_MS * MS;
+    /* A walk visits every intent, so the intents of a very large transaction make walks rarer. */
+    recovery->next_ns =
+        now_ns +
+        MAX(PERIOD_MS, MIN(recovery->index->intents_count / INTENTS_PER_MS, PERIOD_MAX_MS)) * MS;
     LIST_FOR_SAFE (link, after, &recovery->all) {
         struct inquiry *inquiry = CONTAINER_OF(link, struct inquiry, link);
         if (inquiry->until_ns <= now_ns) {
