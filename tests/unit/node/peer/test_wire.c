@@ -373,6 +373,7 @@ TEST(a_message_without_what_its_type_needs_is_refused)
             case MESSAGE_READ:
             case MESSAGE_FORWARD:
             case MESSAGE_RESULT:
+            case MESSAGE_TXN_CALL:
                 whole = key;
                 break;
             case MESSAGE_WRITE:
