@@ -232,8 +232,8 @@ static const struct option OPTIONS[] = {
     {"txn-max-bytes", KIND_SIZE, FIELD(txn.bytes_max), KB, 16 * GB, "256mb", NULL,
      "Maximum size of one transaction's commands, and of the data that it reads and writes."},
     {"txn-max-time-ms", KIND_NUMBER, FIELD(txn.time_max_ms), 10, 3600000, "10000", NULL,
-     "Time in which a transaction must reach its commit, including queueing and retries. Every "
-     "five declared keys add 1 ms."},
+     "Time in which a transaction must reach its commit, including queueing and retries. Each "
+     "further declared key adds 1 ms."},
     {"txn-token-ttl-s", KIND_NUMBER, FIELD(txn.token_ttl_s), 1, 2592000, "600", NULL,
      "Time for which RF.WITH TOKEN remembers a token and its reply."},
     {"peer-queue-max-bytes", KIND_SIZE, FIELD(peer_queue_max_bytes), MB, 16 * GB, "64mb", NULL,

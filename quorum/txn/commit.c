@@ -19,6 +19,7 @@ static const uint64_t MS = 1000000;
 
 enum {
     CALLS_MAX = 256,           /* In flight for one transaction. */
+    ITEMS_PER_RUN = 1024,      /* Calls that end at once must not hold up the event loop. */
     RESOLVE_TIMEOUT_MS = 2000, /* Of each call after the decision. */
     DECIDE_RETRY_MS = 50,
 };
@@ -301,9 +302,16 @@ static void propose(struct transaction *txn)
 /* Start the calls that may be started. Return true if the phase has ended. */
 static bool run_phase(struct transaction *txn)
 {
+    struct env *env = txn->protocol->env;
     bool failed = false;
 
-    while (txn->next < txn->count && txn->in_flight < CALLS_MAX) {
+    timer_cancel(&env->timers, &txn->attempt.timer);
+    for (unsigned left = ITEMS_PER_RUN; txn->next < txn->count && txn->in_flight < CALLS_MAX;
+         left--) {
+        if (left == 0) {
+            timer_set(&env->timers, &txn->attempt.timer, env->now.ns + 1);
+            break;
+        }
         failed = txn->phase != RESOLVING && txn->result.outcome != TXN_COMMITTED;
         if (failed) {
             txn->next = txn->count;
@@ -345,6 +353,17 @@ static void advance(struct transaction *txn)
         }
     }
     txn->advancing = false;
+}
+
+static void on_timer(void *context, struct timer *timer)
+{
+    struct transaction *txn = context;
+
+    if (txn->phase == DECIDING) {
+        learn(txn, timer);
+    } else {
+        advance(txn);
+    }
 }
 
 static struct item item_of(const struct txn_access *access, struct arena *arena)
@@ -390,7 +409,7 @@ void txn_commit(struct txn_protocol *protocol, const struct txn_access *accesses
     struct arena *arena = &txn->attempt.arena;
 
     ASSERT(waiter.on_done != NULL);
-    txn->attempt.timer = (struct timer){.fire = learn, .context = txn};
+    txn->attempt.timer = (struct timer){.fire = on_timer, .context = txn};
     txn->protocol = protocol;
     txn->waiter = waiter;
     txn->deadline_ns = deadline_ns;

@@ -11,7 +11,7 @@ enum {
     LOADS_PER_RUN = 2048,
     PROGRAMS_PER_RUN = 512,
     VIEW_SIZE_MAX = 8 * 1024 * 1024, /* Further jobs are left to the next batch. */
-    ALLOWANCE_PER_KEY_NS = 200000,
+    ALLOWANCE_PER_KEY_NS = 1000000,
 };
 
 enum txn_status txn_status_of(enum txn_outcome outcome)

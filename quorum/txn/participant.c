@@ -14,6 +14,7 @@
 #include "quorum/vnode/gc_watermark.h"
 #include "quorum/vnode/layer.h"
 
+enum { INQUIRY_VALUE_MAX = 64 * 1024 };
 enum { OPS_MIN = 4096 }; /* So many operations are admitted, however few requests are. */
 
 /* One call that is being served. */
@@ -308,9 +309,11 @@ static void serve_decision(struct txn_participant *participant, struct txn_calle
     const struct txn_decision *ours = txn_decision_find(participant->decisions, &call->decision);
 
     if (ours != NULL && call->kind == TXN_CALL_INQUIRE) {
-        struct bytes value = ours->known ? buf_bytes(&ours->value) : (struct bytes){NULL, 0};
-        on_learned(participant, caller.member, caller.id,
-                   ours->known ? TXN_COMMITTED : TXN_CONFLICT, value);
+        /* Resolving many intents takes long, and every replica would repeat the work. */
+        bool answers = ours->known && ours->value.size <= INQUIRY_VALUE_MAX;
+        struct bytes value = answers ? buf_bytes(&ours->value) : (struct bytes){NULL, 0};
+        on_learned(participant, caller.member, caller.id, answers ? TXN_COMMITTED : TXN_CONFLICT,
+                   value);
         return;
     }
     const struct txn_proposal proposal = {
