@@ -52,12 +52,6 @@
     X(stop_spins, "no timer is due while the clean-shutdown record is being synced")               \
     /* MSET. */                                                                                    \
     X(mset_partial_ok, "MSET returns OK only if every key was written")                            \
-    X(mset_timestamps_collide, "MSET timestamps of different nodes are distinct")                  \
-    X(mset_timestamp_unqueried, "MSET queries the replicas before it picks a timestamp")           \
-    X(mset_writes_below, "MSET does not write below a newer version")                              \
-    X(mset_ignores_watermark, "MSET checks its timestamp against the GC watermark")                \
-    X(mset_watermark_too_low, "the GC watermark skips versions that hide nothing")                 \
-    X(mset_below_tombstone, "a one-phase MSET does not write below a tombstone")                   \
     /* Causal writes and siblings. */                                                              \
     X(sibling_merge, "causal siblings are kept whatever their timestamps")                         \
     X(context_not_bound, "a context is valid only for the key that it was read from")              \

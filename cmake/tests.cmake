@@ -86,8 +86,6 @@ add_test(NAME range_tombstone_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DI
 add_test(NAME range_tombstone_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/range_tombstone_model.py --mutants)
 # test_model_replay covers most of this model. Partition transfers, crashes and counter TTLs run only here.
 add_test(NAME partition_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/partition_model.py 150 110900)
-add_test(NAME mset_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/mset_model.py 4000 1)
-add_test(NAME mset_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/mset_model.py --mutants)
 add_test(NAME blob_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/blob_model.py 1000 1)
 add_test(NAME blob_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/blob_model.py --mutants)
 add_test(NAME silent_loss_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/silent_loss_model.py 700 1)
@@ -96,7 +94,7 @@ add_test(NAME sibling_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model
 add_test(NAME sibling_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/sibling_model.py --mutants)
 add_test(NAME txn_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/txn_world.py 360 1)
 add_test(NAME txn_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/txn_scenarios.py 6)
-busy(15 hint_model topology_model range_tombstone_model partition_model mset_model blob_model silent_loss_model)
+busy(15 hint_model topology_model range_tombstone_model partition_model blob_model silent_loss_model)
 
 # Set `out` to the files that contain `pattern`. The search runs at configure time, and a change to
 # base/mutant.h triggers a new one.

@@ -145,9 +145,7 @@ static bool on_control_frame(struct node *node, struct connection *connection,
     case WIRE_LISTENERS:
         return subscriber_count_on_frame(&node->subscribers, connection, frame);
     case WIRE_UNSUPPORTED:
-        if (!subscriber_count_on_unsupported(&node->subscribers, connection, frame->request)) {
-            quorum_on_unsupported(node->env.quorum, member);
-        }
+        subscriber_count_on_unsupported(&node->subscribers, connection, frame->request);
         return true;
     default: /* A frame of a newer version. */
         link_send_request(&node->links, connection, WIRE_UNSUPPORTED, frame->request,

@@ -47,10 +47,6 @@ static void on_refuse(struct quorum *quorum, uint16_t from, const struct message
 static void dispatch_other(struct quorum *quorum, uint16_t from, const struct message *message)
 {
     switch (message->type) {
-    case MESSAGE_TIMESTAMP:
-    case MESSAGE_TIMESTAMP_RESPONSE:
-        timestamps_on_message(&quorum->timestamps, from, message);
-        return;
     case MESSAGE_STORE_EPOCHS:
         store_epochs_on_message(&quorum->store_epochs, from, message);
         return;
@@ -114,8 +110,6 @@ static void dispatch(struct quorum *quorum, uint16_t from, const struct message 
     case MESSAGE_SCAN_PAGE:
     case MESSAGE_COUNT:
     case MESSAGE_COUNT_RESPONSE:
-    case MESSAGE_TIMESTAMP:
-    case MESSAGE_TIMESTAMP_RESPONSE:
     case MESSAGE_STORE_EPOCHS:
     case MESSAGE_SCRUB:
     case MESSAGE_SCRUB_RESPONSE:

@@ -32,7 +32,6 @@ static void member_changed(struct quorum *quorum, uint16_t member, bool live, bo
     txn_protocol_on_member(&quorum->txn, member, live);
     key_scans_on_member(&quorum->key_scans, member, live);
     dbsize_on_member(&quorum->dbsize, member, live);
-    timestamps_on_member(&quorum->timestamps, member, live);
     transfer_on_member(&quorum->transfers, member, live, fresh);
     hint_on_member(&quorum->hints, member, live, fresh);
 }
@@ -172,11 +171,6 @@ void quorum_observe_member_clock(struct quorum *quorum, struct now now, uint16_t
 {
     env_set_now(&quorum->env, now);
     member_observe_clock(&quorum->env, member, sent_ns, clock_ns);
-}
-
-void quorum_on_unsupported(struct quorum *quorum, uint16_t member)
-{
-    timestamps_on_unsupported(&quorum->timestamps, member);
 }
 
 bool quorum_member_live(const struct quorum *quorum, uint16_t member)

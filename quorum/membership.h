@@ -66,8 +66,6 @@ void quorum_set_stopping(struct quorum *quorum, uint16_t member, bool stopping);
  * offset bounds the age of the writes that the member forwards. */
 void quorum_observe_member_clock(struct quorum *quorum, struct now now, uint16_t member,
                                  uint64_t sent_ns, uint64_t clock_ns);
-/* Record that a member runs an older version and did not understand a message. */
-void quorum_on_unsupported(struct quorum *quorum, uint16_t member);
 /* Return true if a member is reachable. */
 bool quorum_member_live(const struct quorum *quorum, uint16_t member);
 /* Set `n`, `r` and `w` to the values in effect with the current number of members. */

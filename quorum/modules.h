@@ -9,7 +9,6 @@
 #include "quorum/env/env.h"
 #include "quorum/multikey/dbsize.h"
 #include "quorum/multikey/scan.h"
-#include "quorum/multikey/timestamp.h"
 #include "quorum/repair/exchange.h"
 #include "quorum/repair/orphan.h"
 #include "quorum/repair/sweep.h"
@@ -37,7 +36,6 @@ struct quorum {
     struct txn_scheduler scheduler;
     struct key_scans key_scans;
     struct dbsize dbsize;
-    struct timestamps timestamps;
     struct store_epochs store_epochs;
     struct transfers transfers;
     struct sweep sweep;

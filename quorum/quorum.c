@@ -17,7 +17,6 @@
 #include "quorum/vnode/readiness.h"
 #include "quorum/vnode/store.h"
 #include "quorum/vnode/vnodes.h"
-#include "quorum/vnode/watermark.h"
 
 /* Register the tasks that time out multi-key requests. Tasks run in the order of registration. */
 static void add_request_tasks(struct quorum *quorum)
@@ -25,7 +24,6 @@ static void add_request_tasks(struct quorum *quorum)
     const struct task tasks[] = {
         {key_scans_deadline_ns, key_scans_on_timer, &quorum->key_scans, false},
         {dbsize_deadline_ns, dbsize_on_timer, &quorum->dbsize, false},
-        {timestamps_deadline_ns, timestamps_on_timer, &quorum->timestamps, false},
     };
 
     for (size_t i = 0; i < ARRAY_COUNT(tasks); i++) {
@@ -48,7 +46,6 @@ struct quorum *quorum_new(const struct quorum_options *options)
     txn_scheduler_init(&quorum->scheduler, &quorum->env, &quorum->coordinator, &quorum->txn);
     key_scans_init(&quorum->key_scans, &quorum->vnode, &quorum->coordinator);
     dbsize_init(&quorum->dbsize, &quorum->vnode);
-    timestamps_init(&quorum->timestamps, &quorum->vnode, &quorum->coordinator);
     store_epochs_init(&quorum->store_epochs, &quorum->vnode, &quorum->coordinator);
     transfers_init(&quorum->transfers, &quorum->vnode, &quorum->store_epochs);
     sweep_init(&quorum->sweep, &quorum->vnode, &quorum->blobs, &quorum->coordinator);
@@ -71,7 +68,6 @@ void quorum_free(struct quorum *quorum)
     orphan_scan_release(&quorum->orphan_scan);
     sweep_release(&quorum->sweep);
     transfers_release(&quorum->transfers);
-    timestamps_release(&quorum->timestamps);
     dbsize_release(&quorum->dbsize);
     key_scans_release(&quorum->key_scans);
     txn_scheduler_release(&quorum->scheduler);
@@ -94,7 +90,6 @@ void quorum_on_resume(struct quorum *quorum, struct now now, uint64_t paused_ns)
     txn_scheduler_on_resume(&quorum->scheduler, paused_ns);
     key_scans_on_resume(&quorum->key_scans, paused_ns);
     dbsize_on_resume(&quorum->dbsize, paused_ns);
-    timestamps_on_resume(&quorum->timestamps, paused_ns);
     blobs_on_resume(&quorum->blobs, paused_ns);
     readiness_on_sleep(&quorum->vnode.readiness, paused_ns);
     env_leave(&quorum->env);
@@ -120,8 +115,7 @@ bool quorum_idle(const struct quorum *quorum)
     return quorum->env.requests_in_flight == 0 && txn_protocol_is_idle(&quorum->txn) &&
            txn_scheduler_is_idle(&quorum->scheduler) && quorum->vnode.store.loads_count == 0 &&
            quorum->vnode.commit.waiters_count == 0 && quorum->key_scans.requests.count == 0 &&
-           quorum->key_scans.local_scans.count == 0 && quorum->dbsize.all.count == 0 &&
-           quorum->timestamps.all.count == 0;
+           quorum->key_scans.local_scans.count == 0 && quorum->dbsize.all.count == 0;
 }
 
 const struct dotset *quorum_dotset(const struct quorum *quorum, uint16_t partition)
@@ -160,7 +154,6 @@ void quorum_serve(struct quorum *quorum, struct now now)
     sweep_serve(&quorum->sweep);
     hints_drop_corrupt(&quorum->hints);
     for (uint32_t p = 0; p < quorum->env.options.partitions_count; p++) {
-        watermark_raise(&quorum->vnode.vnodes, (uint16_t)p);
         handoff_next(&quorum->transfers, (uint16_t)p);
         health_on_start(&quorum->vnode.health, (uint16_t)p);
         readiness_reset(&quorum->vnode.readiness, (uint16_t)p, false /* wait */);
@@ -178,7 +171,6 @@ void quorum_drain(struct quorum *quorum, struct now now, uint64_t until_ns)
     txn_scheduler_drain(&quorum->scheduler);
     key_scans_drain(&quorum->key_scans);
     dbsize_drain(&quorum->dbsize);
-    timestamps_drain(&quorum->timestamps);
     reroute_end_stranded(&quorum->coordinator);
     env_leave(&quorum->env);
 }
@@ -248,15 +240,6 @@ void quorum_count_keys(struct quorum *quorum, struct now now, uint32_t timeout_m
     ASSERT(quorum->env.serving);
     env_enter(&quorum->env, now);
     dbsize_start(&quorum->dbsize, timeout_ms, token);
-    env_leave(&quorum->env);
-}
-
-void quorum_get_timestamp(struct quorum *quorum, struct now now, const struct stamp_query *query,
-                          uint64_t token)
-{
-    ASSERT(quorum->env.serving);
-    env_enter(&quorum->env, now);
-    timestamp_start(&quorum->timestamps, query, token);
     env_leave(&quorum->env);
 }
 

@@ -44,11 +44,6 @@ void quorum_scan_keys(struct quorum *quorum, struct now now, const struct list_q
 /* Start to count the keys of the cluster, for DBSIZE. The result goes to the node with `token`
  * within `timeout_ms`: see multikey/dbsize.h. */
 void quorum_count_keys(struct quorum *quorum, struct now now, uint32_t timeout_ms, uint64_t token);
-/* Obtain a timestamp above that of every completed write in the partitions of the query's keys, for
- * use as op.stamp. If two multi-key writes overlap, the one with the higher timestamp wins on every
- * common key. The call ends in io.stamped with `token`, possibly before it returns. */
-void quorum_get_timestamp(struct quorum *quorum, struct now now, const struct stamp_query *query,
-                          uint64_t token);
 /* Handle the result of io.read. The record is borrowed. */
 void quorum_on_read(struct quorum *quorum, struct now now, uint64_t id, enum err err,
                     struct bytes record);

@@ -74,6 +74,7 @@ static void send_hello(struct handshake *handshake, struct connection *connectio
         .shards = 1,
         .phase = has_cluster ? identity->phase : PHASE_EMPTY,
         .value_max = env->value_max,
+        .transactional = options_transactional_databases(&env->options),
         .store_epoch = handshake->durability->marker.epoch,
         .run_id = identity->run_id,
         .recovered = handshake->durability->store.commit,
@@ -220,6 +221,10 @@ static const char *member_problem(const struct handshake *handshake, const struc
     }
     if (hello->value_max != handshake->env->value_max) {
         return "its max-value-bytes differs: use the same value on all members";
+    }
+    if (hello->transactional != options_transactional_databases(&handshake->env->options)) {
+        return "its databases have other consistency levels: use the same consistency and db.N "
+               "options on all members";
     }
     return NULL;
 }

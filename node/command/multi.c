@@ -207,7 +207,7 @@ static bool survey_queue(const struct invocation *exec, struct survey *survey)
             survey->waiter = *in;
         }
         if (in->command->apply == NULL ||
-            (!data_has_transactions(in->clients->options, cursor.database) &&
+            (!options_has_transactions(in->clients->options, cursor.database) &&
              command_keys(in->command, in->argv, in->argc, &first, &step) > 0)) {
             survey->misfit = in->command;
             survey->misfit_database = cursor.database;

@@ -350,7 +350,7 @@ bool transact_is_needed(const struct invocation *in)
     if (command->run == run_transaction || in->consistency.token.size > 0) {
         return true;
     }
-    bool is_offered = data_has_transactions(in->clients->options, in->session->database);
+    bool is_offered = options_has_transactions(in->clients->options, in->session->database);
     if (command->apply == apply_set) {
         return in->argc > 3 && string_parse_set(command, in->argv, in->argc, &set) &&
                (set.condition != SET_ALWAYS || (is_offered && (set.get || set.keep_expiry)));
@@ -437,7 +437,7 @@ enum run run_transaction(struct invocation *in)
     /* A command without keys, such as SCRIPT LOAD, works in any database. */
     bool has_keys = command_keys(in->command, in->argv, in->argc, &first, &step) > 0;
 
-    if (has_keys && !data_has_transactions(in->clients->options, call->database)) {
+    if (has_keys && !options_has_transactions(in->clients->options, call->database)) {
         data_reply_no_transactions(&in->reply, "ERR", in->command->name, call->database);
         return RUN_REPLIED;
     }

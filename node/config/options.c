@@ -478,6 +478,28 @@ static enum err check_database(const struct options *options, unsigned index, st
     return ERR_INVALID;
 }
 
+bool options_has_transactions(const struct options *options, unsigned database)
+{
+    ASSERT(database < OPTIONS_DATABASES_COUNT);
+    const struct options_database *own = &options->databases[database];
+
+    enum consistency mode = own->consistency_set ? own->consistency : options->consistency;
+
+    /* Transactions use the node's R and W, which must overlap the quorums of plain commands. */
+    return mode == CONSISTENCY_LINEARIZABLE && options->r + options->w > options->n &&
+           (own->r == 0 || own->r >= options->r) && (own->w == 0 || own->w >= options->w);
+}
+
+uint64_t options_transactional_databases(const struct options *options)
+{
+    uint64_t mask = 0;
+
+    for (unsigned i = 0; i < OPTIONS_DATABASES_COUNT; i++) {
+        mask |= (uint64_t)options_has_transactions(options, i) << i;
+    }
+    return mask;
+}
+
 bool options_database_sloppy(const struct options *options, unsigned index)
 {
     const struct options_database *database = &options->databases[index];

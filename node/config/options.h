@@ -189,6 +189,11 @@ bool options_has_password(const struct options *options);
 /* Return whether writes to database `index` use a sloppy quorum. That requires consistency quorum,
  * and sloppy-quorum for the database or else for the node. */
 bool options_database_sloppy(const struct options *options, unsigned index);
+/* Return true if `database` offers transactions: it has consistency = linearizable, and its R and W
+ * are at least those of the node, which overlap. */
+bool options_has_transactions(const struct options *options, unsigned database);
+/* Return a mask with bit i set if database i offers transactions. All members must agree on it. */
+uint64_t options_transactional_databases(const struct options *options);
 /* Return the size of unsent replies at which the node stops reading from a connection:
  * client-pause-bytes, or less if many `connections` share a small maxmemory-clients. */
 uint64_t options_pause_bytes(const struct options *options, uint32_t connections);

@@ -32,6 +32,7 @@ static const struct {
     {offsetof(struct hello, recovered), true},
     {offsetof(struct hello, durable), true},
     {offsetof(struct hello, cluster_ip), false},
+    {offsetof(struct hello, transactional), true},
 };
 
 void hello_encode(const struct hello *hello, struct buf *out)

@@ -16,6 +16,7 @@ struct hello {
     uint64_t configuration; /* The number of the sender's latest configuration. */
     uint64_t shard, shards; /* Always 0 and 1. */
     uint64_t phase;         /* An enum bootstrap_phase. */
+    uint64_t transactional; /* options_transactional_databases. */
     uint64_t value_max;     /* max-value-bytes. */
     uint64_t store_epoch;
     uint64_t run_id;

@@ -195,18 +195,17 @@ bool subscriber_count_on_frame(struct subscriber_count *counter, struct connecti
     return true;
 }
 
-bool subscriber_count_on_unsupported(struct subscriber_count *counter,
+void subscriber_count_on_unsupported(struct subscriber_count *counter,
                                      const struct connection *connection, uint64_t number)
 {
     if ((number & REQUEST_BIT) == 0) {
-        return false;
+        return;
     }
     struct query *query = query_find(counter, number);
     if (query != NULL) {
         (void)query_cross_off(query, connection);
     }
     subscriber_count_on_tick(counter);
-    return true;
 }
 
 void subscriber_count_on_closed(struct subscriber_count *counter,

@@ -36,10 +36,9 @@ void subscriber_count_start(struct subscriber_count *counter, const struct subsc
 /* Handle WIRE_LISTENERS, a request or a response. Return false if the frame is malformed. */
 MUST_CHECK bool subscriber_count_on_frame(struct subscriber_count *counter,
                                           struct connection *connection, const struct frame *frame);
-/* Handle WIRE_UNSUPPORTED for request `number`. Return false if another module sent the request. */
-MUST_CHECK bool subscriber_count_on_unsupported(struct subscriber_count *counter,
-                                                const struct connection *connection,
-                                                uint64_t number);
+/* Handle WIRE_UNSUPPORTED for request `number`. The requests of other modules are ignored. */
+void subscriber_count_on_unsupported(struct subscriber_count *counter,
+                                     const struct connection *connection, uint64_t number);
 /* Stop waiting for responses on a connection. The next tick finishes the affected queries. */
 void subscriber_count_on_closed(struct subscriber_count *counter,
                                 const struct connection *connection);

@@ -38,7 +38,6 @@ enum field {
     FIELD_BLOB = 27,
     FIELD_CHUNK = 28,
     FIELD_BESIDE = 29,
-    FIELD_STAMP = 30,
 };
 
 /* Where one field of a body is stored in struct message. The field determines the C type. */
@@ -92,8 +91,7 @@ static const struct binding LAYOUTS[MESSAGE_END][FIELDS_MAX] = {
                                VALUE(FIELD_TRUNCATED, pull_response.log_truncated)},
     [MESSAGE_FORWARD] = {VALUE(FIELD_KEY, key),
                          VALUE(FIELD_OP, forward.op),
-                         VALUE(FIELD_POSITION, forward.sent_ms),
-                         VALUE(FIELD_STAMP, forward.op.stamp)},
+                         VALUE(FIELD_POSITION, forward.sent_ms)},
     [MESSAGE_RESULT] = {VALUE(FIELD_KEY, key),
                         VALUE(FIELD_RESULT, result)},
     [MESSAGE_SCAN] = {VALUE(FIELD_KEY, scan.after),
@@ -140,8 +138,6 @@ static const struct binding LAYOUTS[MESSAGE_END][FIELDS_MAX] = {
     [MESSAGE_BLOB_OFFER] = {VALUE(FIELD_BLOB, blob_offer.ref)},
     [MESSAGE_BLOB_OFFER_RESPONSE] = {VALUE(FIELD_REASON, blob_offer_response.reason),
                                      VALUE(FIELD_BLOB, blob_offer_response.ref)},
-    [MESSAGE_TIMESTAMP_RESPONSE] = {VALUE(FIELD_REASON, timestamp_response.reason),
-                                    VALUE(FIELD_POSITION, timestamp_response.newest_epoch)},
     [MESSAGE_TXN_CALL] = {VALUE(FIELD_KEY, key),
                           ARRAY(FIELD_VERSIONS, txn_call.versions),
                           VALUE(FIELD_CHUNK, txn_call.body)},

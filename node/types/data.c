@@ -93,7 +93,7 @@ static bool check_keys(struct data_call *call)
         }
     }
     if (count > 0 && command_accesses_data(call->command) &&
-        !data_has_transactions(context->host.options, context->database)) {
+        !options_has_transactions(context->host.options, context->database)) {
         data_reply_no_transactions(call->reply, "ERR", call->command->name, context->database);
         return false;
     }
@@ -334,18 +334,6 @@ bool data_clamp_range(int64_t *first, int64_t *last, int64_t size)
     *first = MAX(*first < 0 ? *first + size : *first, (int64_t)0);
     *last = MIN(MAX(*last < 0 ? *last + size : *last, (int64_t)0), size - 1);
     return *first <= *last;
-}
-
-bool data_has_transactions(const struct options *options, unsigned database)
-{
-    ASSERT(database < QUORUM_DATABASES);
-    const struct options_database *own = &options->databases[database];
-
-    enum consistency mode = own->consistency_set ? own->consistency : options->consistency;
-
-    /* Transactions use the node's R and W, which must overlap the quorums of plain commands. */
-    return mode == CONSISTENCY_LINEARIZABLE && options->r + options->w > options->n &&
-           (own->r == 0 || own->r >= options->r) && (own->w == 0 || own->w >= options->w);
 }
 
 void data_reply_no_transactions(struct reply *reply, const char *prefix, const char *what,

@@ -128,9 +128,6 @@ bool data_check_size(struct reply *reply, const struct options *options, uint64_
 /* Resolve the inclusive range `*first` to `*last` against a value of `size` elements, as GETRANGE
  * does: negative indexes count from the end. Return false if the range is empty. */
 bool data_clamp_range(int64_t *first, int64_t *last, int64_t size);
-/* Return true if `database` offers transactions: it has consistency = linearizable, and its R and W
- * are at least those of the node, which overlap. */
-bool data_has_transactions(const struct options *options, unsigned database);
 /* Reply that `what` needs a transaction, which `database` does not offer. */
 void data_reply_no_transactions(struct reply *reply, const char *prefix, const char *what,
                                 unsigned database);

@@ -138,7 +138,7 @@ enum data_status apply_rename(struct data_call *call)
 /* Return true if the target's database has transactions. Otherwise reply with an error. */
 static bool check_target(struct data_call *call, const struct data_key *target)
 {
-    if (!data_has_transactions(call->context->host.options, target->database)) {
+    if (!options_has_transactions(call->context->host.options, target->database)) {
         data_reply_no_transactions(call->reply, "ERR", call->command->name, target->database);
         return false;
     }

@@ -106,10 +106,6 @@ void forward_request(struct coordinator *coordinator, struct request *request)
     if (eligible == 0 && request->forward.first != QUORUM_MEMBER_NONE) {
         request->forward.to = request->forward.first; /* The first may still respond. */
         request->forward.first = QUORUM_MEMBER_NONE;
-    } else if (eligible == 0 && request->stamped.stale) { /* An old timestamp needs all replicas. */
-        uint32_t ready = request_ready(coordinator, request) & request->sets[0];
-        request_fail(coordinator, request, OUTCOME_NO_QUORUM, replica_count(request->sets[0]),
-                     replica_count(ready));
     } else if (eligible == 0) {
         request_fail(coordinator, request, OUTCOME_NO_QUORUM, request->r[0], 0);
     }

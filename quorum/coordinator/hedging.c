@@ -30,8 +30,7 @@ void hedging_schedule(struct coordinator *coordinator, struct request *request)
 
     ASSERT(request->query.queried != 0);
     hedge_earn(&coordinator->hedges);
-    if (replica_count(request->query.queried) + 1 >= request->replicas_count &&
-        !request->stamped.queries_all) {
+    if (replica_count(request->query.queried) + 1 >= request->replicas_count) {
         return; /* No replica is left to query. */
     }
     for (unsigned i = 0; i < request->replicas_count; i++) {

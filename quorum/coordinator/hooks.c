@@ -10,7 +10,6 @@
 #include "quorum/coordinator/query.h"
 #include "quorum/coordinator/replicate.h"
 #include "quorum/coordinator/requery.h"
-#include "quorum/coordinator/write_at.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
 #include "quorum/replica/actor_fence.h"
@@ -18,7 +17,6 @@
 #include "quorum/replica/lost_record.h"
 #include "quorum/vnode/store_discard.h"
 #include "quorum/vnode/vnodes.h"
-#include "quorum/vnode/watermark.h"
 
 /* The local record is unreadable, so another replica should coordinate. If no readable copy exists
  * anywhere, a DEL or a plain SET may still overwrite the key. */
@@ -30,9 +28,6 @@ static bool handle_unreadable(struct coordinator *coordinator, struct request *r
 
     if (unrecoverable && (request->op.kind == OP_DEL || !request_reads_key(request))) {
         local->object = &EMPTY;
-        if (request->op.stamp > coordinator->vnodes->partitions[request->partition].watermark) {
-            watermark_raise(coordinator->vnodes, request->partition);
-        }
         return true;
     }
     if (!unrecoverable && replica_count(request_ready(coordinator, request)) > 1) {
@@ -61,7 +56,6 @@ void hooks_before_query(struct coordinator *coordinator, struct request *request
                         const struct object *local)
 {
     expiry_before_query(coordinator, request, local);
-    write_at_before_query(coordinator, request, local);
     notfound_extend_query(coordinator, request);
 }
 
@@ -83,9 +77,6 @@ bool hooks_before_decision(struct coordinator *coordinator, struct request *requ
     }
     if (expiry_needs_restart(coordinator, request, local)) {
         coordinator_restart(coordinator, request);
-        return false;
-    }
-    if (request->op.stamp != 0 && !write_at_allows(coordinator, request, local)) {
         return false;
     }
     return !request_reads_key(request) || !(requery_untrusted(coordinator, request, found) ||
@@ -143,10 +134,6 @@ bool hooks_before_single_phase(struct coordinator *coordinator, struct request *
         notfound_on_responses(coordinator, request, local->object);
     } else if (notfound_must_query(coordinator, request, local->object)) {
         query_start(coordinator, request, local);
-        return false;
-    }
-    if (request->op.stamp != 0 &&
-        !write_at_allows_single_phase(coordinator, request, local->object)) {
         return false;
     }
     if (causal_exceeds_sibling_limit(coordinator, request, local->object)) {

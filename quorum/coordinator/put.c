@@ -96,13 +96,11 @@ struct dot *put_replaced_dots(struct request *request, const struct query_result
 bool put_may_replace(const struct request *request, const struct object *local, struct dot dot)
 {
     const struct version *version = request_find_version(request, local, dot);
-    uint64_t own = request->op.stamp;
 
     if (version != NULL && version->kind == VERSION_INTENT) { /* Rule 4 of model/txn_model.py. */
         return MUTANT(txn_set_replaces_intent);
     }
-    return version == NULL ||
-           ((version->flags & VERSION_IMPLIED) == 0 && (own == 0 || version->timestamp < own));
+    return version == NULL || (version->flags & VERSION_IMPLIED) == 0;
 }
 
 struct version put_new_version(struct coordinator *coordinator, const struct request *request,
@@ -112,7 +110,7 @@ struct version put_new_version(struct coordinator *coordinator, const struct req
     struct vnode *partition = &coordinator->vnodes->partitions[request->partition];
     struct version version = {
         .dot = vnode_next_dot(partition, coordinator->env->options.actor),
-        .timestamp = op->stamp != 0 ? op->stamp : hlc_next(coordinator->env, after),
+        .timestamp = hlc_next(coordinator->env, after),
         .kind = VERSION_TOMBSTONE,
     };
 

@@ -7,7 +7,6 @@
 #include "quorum/coordinator/hooks.h"
 #include "quorum/coordinator/notfound.h"
 #include "quorum/coordinator/request.h"
-#include "quorum/coordinator/write_at.h"
 #include "quorum/env/env.h"
 #include "quorum/env/hedge.h"
 #include "quorum/env/hlc.h"
@@ -274,9 +273,6 @@ void query_on_timer(struct coordinator *coordinator, struct request *request)
     }
     uint64_t half_ns = hedging_half_time_ns(request);
     bool late = coordinator->env->now.ns >= half_ns;
-    if (late && write_at_refuses(coordinator, request)) {
-        return;
-    }
     if ((request->query.hedged && !late) || !hedging_acquire(coordinator, request)) {
         return;
     }
@@ -317,7 +313,5 @@ void query_fail(struct coordinator *coordinator, struct request *request, enum o
             return;
         }
     }
-    if (!write_at_refuses(coordinator, request)) {
-        request_fail_quorum(coordinator, request, outcome, NEED_R, mask);
-    }
+    request_fail_quorum(coordinator, request, outcome, NEED_R, mask);
 }

@@ -186,7 +186,7 @@ void request_reset(struct coordinator *coordinator, struct request *request)
     request_set_replicas(coordinator, request);
     request_clear_responses(request);
     request->query.sent_ns = 0;
-    request->read_only = request->stamped.queries_all = request->stamped.stale = false;
+    request->read_only = false;
     request->outcome = OUTCOME_DONE;
     request->counter.counted = NULL;
     request->intents.resolved = false;
@@ -259,13 +259,8 @@ void request_finish(struct coordinator *coordinator, struct request *request, en
     struct env *env = coordinator->env;
     struct op_result *result = &request->result;
 
-    if (request->stamped.overtaken) { /* The client sent a write, and expects no value. */
-        result->value = (struct bytes){NULL, 0};
-        result->large = false;
-    }
     unregister(coordinator, request);
     result->outcome = outcome;
-    result->stale = request->stamped.stale && outcome == OUTCOME_NO_QUORUM;
     result->slot = key_slot(request->op.key);
     result->epoch = env->replicas[request->partition].epoch;
     result->partition = request->partition;
@@ -325,7 +320,7 @@ static bool wait_for_suspects(struct coordinator *coordinator, struct request *r
         suspects |= (uint32_t)env->members[request->replicas[i]].silent << i;
     }
     uint32_t possible = request_ready(coordinator, request) | suspects;
-    if (suspects == 0 || request->stamped.stale || request->state == REQUEST_WRITING ||
+    if (suspects == 0 || request->state == REQUEST_WRITING ||
         env->now.ns >= suspect_wait_deadline_ns(coordinator, request) ||
         !request_check_quorum(request, possible, 0, need, &needed, &got)) {
         return false;

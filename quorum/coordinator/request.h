@@ -110,15 +110,6 @@ struct request_write {
     uint16_t fallbacks[QUORUM_REPLICAS_MAX]; /* The member that stores the hint for replica i. */
 };
 
-/* The state of a write whose timestamp was chosen in advance (write_at.h). */
-struct request_stamped {
-    bool overtaken;     /* A newer write exists, so the request only reads. */
-    bool queries_all;   /* All replicas are queried. */
-    bool stale;         /* A replica has refused the timestamp as too old. */
-    uint64_t watermark; /* The GC watermark at the start of the query phase. */
-    uint64_t newest;    /* The highest timestamp in the local record at that time. */
-};
-
 /* The state of an increment or a counter compaction. */
 struct request_counter {
     const struct counter_update *counted; /* The counter that the request writes. */
@@ -164,7 +155,6 @@ struct request {
 
     struct request_origin origin;
     struct request_forward forward;
-    struct request_stamped stamped;
     struct request_counter counter;
     struct request_intents intents;
     struct request_write write;

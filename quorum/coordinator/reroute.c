@@ -381,7 +381,6 @@ void reroute_on_refusal(struct coordinator *coordinator, uint16_t from,
     if (request != NULL && request->state == REQUEST_FORWARDED && request->forward.to == from &&
         message->question == 0) { /* The reason may be unknown to this version. */
         request->failed |= replica >= 0 ? 1U << replica : 0;
-        request->stamped.stale = request->stamped.stale || message->refusal.reason == REFUSE_STAMP;
         forward_request(coordinator, request); /* Nothing was applied. */
         return;
     }

@@ -27,9 +27,7 @@ struct quorum_stats {
     uint64_t hedges_sent, hedges_denied, hedges_late, slow_replica_probes, suspect_replica_waits;
     uint64_t hedgeable_requests; /* Requests that add to the hedge budget. */
     uint64_t outcome_no_quorum, outcome_uncertain, outcome_busy, outcome_corrupt, outcome_disk_full;
-    uint64_t sloppy_writes;  /* Writes in which a fallback counted toward W. */
-    uint64_t stamps_read;    /* Keys that were read to choose the timestamp of an MSET. */
-    uint64_t stamps_refused; /* MSET writes rejected because their timestamp was too old. */
+    uint64_t sloppy_writes; /* Writes in which a fallback counted toward W. */
     uint64_t counters_compacted, orphan_writes_pending, orphan_writes_resolved;
 
     /* Replica. */

@@ -30,22 +30,6 @@ uint64_t hlc_next(struct env *env, uint64_t seen)
     return env->hlc;
 }
 
-uint64_t hlc_next_unique(struct env *env)
-{
-    uint64_t above = hlc_next(env, 0);
-
-    _Static_assert((CONFIGURATION_MEMBERS_MAX & (CONFIGURATION_MEMBERS_MAX - 1)) == 0,
-                   "the member index fills the low bits");
-    ASSERT(env->options.self < CONFIGURATION_MEMBERS_MAX);
-    if (MUTANT(mset_timestamps_collide)) {
-        return env->hlc = (above / CONFIGURATION_MEMBERS_MAX + 1) * CONFIGURATION_MEMBERS_MAX;
-    }
-    env->hlc =
-        (above / CONFIGURATION_MEMBERS_MAX + 1) * CONFIGURATION_MEMBERS_MAX + env->options.self;
-    ASSERT(env->hlc > above);
-    return env->hlc;
-}
-
 void wall_clock_observe(struct env *env, int64_t common_ms)
 {
     int64_t offset_ms = common_ms - (int64_t)(env->now.ns / 1000000);

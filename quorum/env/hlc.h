@@ -18,8 +18,6 @@ int64_t wall_clock_ms(const struct env *env);
 uint64_t wall_clock_reported_ms(const struct env *env);
 /* Issue a timestamp above the hybrid clock, the wall clock and `seen`. */
 uint64_t hlc_next(struct env *env, uint64_t seen);
-/* Issue a timestamp that no other member can issue: its low bits are our member index. */
-uint64_t hlc_next_unique(struct env *env);
 /* Advance the hybrid clock to at least `hlc`. */
 void hlc_observe(struct env *env, uint64_t hlc);
 /* Begin the period in which a starting node does not trust its own wall clock for expiry. */

@@ -10,7 +10,6 @@ struct count_result;
 struct list_result;
 struct message;
 struct op_result;
-struct stamp_result;
 struct txn_view;
 
 enum {
@@ -70,7 +69,6 @@ struct quorum_io {
                                       struct buf *output);
     void (*listed)(void *context, uint64_t token, const struct list_result *result);
     void (*counted)(void *context, uint64_t token, const struct count_result *result);
-    void (*stamped)(void *context, uint64_t token, const struct stamp_result *result);
     /* `member` knows a newer epoch of the partition. The node should fetch the configuration and
      * apply it after the current step. The call repeats until then. May be NULL. */
     void (*behind)(void *context, uint16_t member, uint16_t partition, uint64_t epoch);

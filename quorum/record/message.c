@@ -359,7 +359,7 @@ uint64_t message_timestamp_max(const struct message *message)
     }
     if (message->type == MESSAGE_FORWARD) {
         const struct op *op = &message->forward.op;
-        return max_of_context(MAX(max, op->stamp), op->context, op->context_count);
+        return max_of_context(max, op->context, op->context_count);
     }
     return message->type == MESSAGE_RESULT ? max_of_result(max, &message->result) : max;
 }

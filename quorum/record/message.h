@@ -35,8 +35,6 @@ enum message_type {
     MESSAGE_BLOB_CHUNK,
     MESSAGE_BLOB_OFFER,
     MESSAGE_BLOB_OFFER_RESPONSE,
-    MESSAGE_TIMESTAMP, /* Asks for the receiver's hybrid clock, for MSET. It has no body. */
-    MESSAGE_TIMESTAMP_RESPONSE,
     MESSAGE_TXN_CALL,
     MESSAGE_TXN_REPLY,
     MESSAGE_TXN_FORWARD,
@@ -60,7 +58,6 @@ enum refuse_reason {
     REFUSE_DISK_FULL, /* The disk is too full for a write, repair or hint. */
     REFUSE_VALUE,     /* The replica lacks the value that a TTL update refers to. */
     REFUSE_EPOCH,     /* The sender's epoch is stale: replica/epoch_fence.c. */
-    REFUSE_STAMP,     /* The timestamp is below the GC watermark: coordinator/write_at.c. */
 };
 
 /* The dot set of one vnode. */
@@ -281,12 +278,6 @@ struct message_blob_offer_response {
     enum refuse_reason reason; /* Not 0: the sender does not store the value. */
 };
 
-/* The reply to MESSAGE_TIMESTAMP. The hybrid clock itself is in the header. */
-struct message_timestamp_response {
-    enum refuse_reason reason; /* Not 0: the sender has lost data, so its clock may be too low. */
-    uint64_t newest_epoch;     /* The highest epoch of any partition that the sender knows. */
-};
-
 /* Asks a replica of `key` to run one step of a transaction. txn/call_codec.h has the format. */
 struct message_txn_call {
     const struct version *versions; /* The value to write, if any. */
@@ -340,7 +331,6 @@ struct message {
         struct message_blob_chunk blob_chunk;                   /* MESSAGE_BLOB_CHUNK */
         struct message_blob_offer blob_offer;                   /* MESSAGE_BLOB_OFFER */
         struct message_blob_offer_response blob_offer_response; /* MESSAGE_BLOB_OFFER_RESPONSE */
-        struct message_timestamp_response timestamp_response;   /* MESSAGE_TIMESTAMP_RESPONSE */
         struct message_txn_call txn_call;                       /* MESSAGE_TXN_CALL */
         struct message_txn_reply txn_reply;                     /* MESSAGE_TXN_REPLY */
         struct message_txn_schedule txn_schedule; /* MESSAGE_TXN_FORWARD, _RESULT, _RESERVE */

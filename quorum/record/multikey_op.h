@@ -36,19 +36,3 @@ struct count_result {
     enum outcome outcome;
     uint64_t keys[QUORUM_DATABASES], expires[QUORUM_DATABASES];
 };
-
-/* Requests one timestamp for all writes of an MSET. */
-struct stamp_query {
-    const struct bytes *keys; /* Encoded keys; borrowed until the result arrives. */
-    uint32_t count, timeout_ms;
-    uint32_t waited_ms; /* As in struct op. */
-    bool one_round;     /* The writes skip the query phase. */
-    bool few;           /* The writes are sloppy, or W is less than R. */
-};
-
-struct stamp_result {
-    uint64_t timestamp;
-    const uint16_t *unmet; /* Partitions without a quorum; their keys must not be written. */
-    uint32_t unmet_count;
-    struct op_result why; /* The failure of the first of those partitions. */
-};

@@ -49,7 +49,6 @@ struct op {
     uint8_t r, w;     /* 0: the default. Reduced if there are fewer replicas. */
     uint32_t timeout_ms;
     uint32_t waited_ms; /* Time already spent; shortens the wait for suspect replicas. */
-    uint64_t stamp;     /* OP_SET: the shared timestamp of an MSET; 0: issue a new one. */
     int64_t expiry_ms;  /* Unix ms; 0: never. In the past with TOUCH_ENDS. */
     struct bytes key;   /* Encoded by key_encode. */
     struct bytes value;
@@ -87,7 +86,6 @@ struct op_result {
     enum outcome outcome;
     bool settled;   /* One-round GET: every replica has the result or something newer. */
     bool held;      /* The result, or the write, is durable on W replicas. */
-    bool stale;     /* OUTCOME_NO_QUORUM: the write may succeed with a newer `stamp`. */
     bool plain;     /* GET: the value comes from one SET, without increments or TTL updates. */
     bool valueless; /* GET: the key has only counters, which add to an older value. */
     bool found;     /* GET, SET ... GET, DEL: a live value existed. */

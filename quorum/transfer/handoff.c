@@ -31,7 +31,6 @@
 #include "quorum/vnode/quarantine.h"
 #include "quorum/vnode/status.h"
 #include "quorum/vnode/vnodes.h"
-#include "quorum/vnode/watermark.h"
 
 void handoff_on_transfer_done(struct transfers *transfers, const struct transfer *transfer)
 {
@@ -142,10 +141,6 @@ static void change_replicas(struct transfers *transfers, uint16_t index,
     handoff_state_reset(transfers->vnodes, index,
                         before.self >= 0 &&
                             vnode_sync_reason(transfers->vnodes, index) != SYNC_DROPPING);
-    /* A new replica adopts the GC watermark, which covers what the old replicas have collected. */
-    if (before.self < 0) {
-        watermark_raise(transfers->vnodes, index);
-    }
     catchup_on_replicas(transfers, index);
     quarantine_on_replicas(transfers->quarantine, index);
     if (lost_handoff_state(transfers, index, &before)) {

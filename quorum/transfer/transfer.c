@@ -8,7 +8,6 @@
 #include "quorum/vnode/status.h"
 #include "quorum/vnode/store_discard.h"
 #include "quorum/vnode/vnodes.h"
-#include "quorum/vnode/watermark.h"
 
 enum {
     RECORD_FORMAT = 1,
@@ -61,7 +60,6 @@ void transfer_free(struct transfers *transfers, struct transfer *transfer)
     transfer_chunk_release(transfer);
     (void)map_remove(&transfers->by_id, transfer->request_id);
     (*count_of(transfers, transfer->progress.reason))--;
-    watermark_raise(transfers->vnodes, transfer->partition);
     mem_free(transfer);
 }
 

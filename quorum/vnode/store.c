@@ -16,7 +16,6 @@
 #include "quorum/vnode/store_range_tombstone.h"
 #include "quorum/vnode/summary.h"
 #include "quorum/vnode/vnodes.h"
-#include "quorum/vnode/watermark.h"
 
 #include <string.h>
 
@@ -264,7 +263,6 @@ void store_save(struct store *store, struct bytes key, struct object *object,
     summary_note_written(store->summary, key);
     quarantine_on_saved(store->quarantine, key);
     orphan_set_note(store->orphans, key, object, NULL);
-    watermark_on_change(store->vnodes, key, before, object);
     buf_clear_shrink(&store->scratch, 1024 * 1024);
     if (!object_is_empty(object)) {
         object_encode(object, key, &store->scratch);

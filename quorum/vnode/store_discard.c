@@ -9,7 +9,6 @@
 #include "quorum/vnode/quarantine.h"
 #include "quorum/vnode/store.h"
 #include "quorum/vnode/summary.h"
-#include "quorum/vnode/watermark.h"
 
 bool store_is_unreadable(struct store *store, struct bytes key)
 {
@@ -43,7 +42,6 @@ static void rewrite_or_delete(struct store *store, struct bytes key)
     } else {
         vnodes_notify_discard(store->vnodes, key, NULL);
         summary_on_lost(store->summary, key);
-        watermark_raise(store->vnodes, partition_of_key(env, key));
         /* The scrub recomputes the checksum. */
         vnodes_notify_suspect(store->vnodes, partition_of_key(env, key));
     }

@@ -57,7 +57,6 @@ struct vnode {
     uint64_t range_tombstones_sequence; /* The batch that last changed them. */
     struct rank gc_watermark;           /* See quorum/vnode/gc_watermark.h. */
     uint64_t gc_watermark_sequence;     /* The batch in which it was last written. */
-    uint64_t watermark;                 /* The GC watermark: watermark.h. */
 };
 
 /* Initialize an empty vnode. */

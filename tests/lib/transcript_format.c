@@ -210,8 +210,6 @@ static const char *format_refusal(enum refuse_reason reason)
         return "I do not have its value";
     case REFUSE_EPOCH:
         return "it has newer owners";
-    case REFUSE_STAMP:
-        return "its timestamp is too old here";
     }
     return "?";
 }
@@ -371,12 +369,6 @@ static void format_message(struct world *world, struct buf *out, const struct me
             buf_printf(out, ", found %.*s", (int)message->result.value.size,
                        (char *)message->result.value.data);
         }
-        return;
-    case MESSAGE_TIMESTAMP:
-        buf_printf(out, "what does your clock say?");
-        return;
-    case MESSAGE_TIMESTAMP_RESPONSE:
-        buf_printf(out, message->timestamp_response.reason == 0 ? "this" : "it may have forgotten");
         return;
     case MESSAGE_STORE_EPOCHS:
     case MESSAGE_CHUNK_REQUEST:

@@ -97,14 +97,14 @@ static struct bytes as_older(struct world *world, struct bytes bytes)
 
     buf_init(&out, SIZE_MAX);
     while (bytes.size > 0 && wire_next(bytes, FRAME_MAX, &frame, &used) == OK) {
-        if (frame.type == MESSAGE_TIMESTAMP || frame.type == WIRE_LISTENERS) {
+        if (frame.type == WIRE_LISTENERS) {
             frame.type = UNKNOWN;
             size_t start = wire_begin(&out, &frame);
             buf_put_bytes(&out, frame.body);
             wire_end(&out, start);
         } else if (frame.type == MESSAGE_REFUSE &&
                    wire_get_message(&frame, &world->step, &message) == OK &&
-                   message.refusal.reason == REFUSE_STAMP) {
+                   message.refusal.reason == REFUSE_UNREADABLE) {
             message.refusal.reason = (enum refuse_reason)UNKNOWN;
             wire_put_message(&out, &message);
         } else {

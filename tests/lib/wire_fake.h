@@ -292,7 +292,6 @@ static inline void fill_body(struct maker *maker, struct message *message)
         message->key = some_key(maker);
         message->forward.op = some_op(maker);
         message->forward.sent_ms = number(maker);
-        message->forward.op.stamp = number(maker);
         return;
     case MESSAGE_RESULT:
         message->key = some_key(maker);
@@ -370,12 +369,6 @@ static inline void fill_body(struct maker *maker, struct message *message)
     case MESSAGE_BLOB_OFFER_RESPONSE:
         message->blob_offer_response.reason = (enum refuse_reason)some(maker);
         message->blob_offer_response.ref = some_ref(maker);
-        return;
-    case MESSAGE_TIMESTAMP:
-        return;
-    case MESSAGE_TIMESTAMP_RESPONSE:
-        message->timestamp_response.reason = (enum refuse_reason)some(maker);
-        message->timestamp_response.newest_epoch = number(maker);
         return;
     case MESSAGE_TXN_CALL:
         message->key = some_key(maker);

@@ -133,9 +133,7 @@
     X(EPOCH_REFUSED, "message from an older epoch rejected")                                       \
     X(EPOCH_BEHIND, "message from an unknown newer epoch received")                                \
     X(LARGE_VALUE, "large value stored in chunks")                                                 \
-    X(CHUNK_FETCHED, "chunk of a large value fetched from another node")                           \
-    X(STAMP_READ, "key read to choose an MSET timestamp")                                          \
-    X(STAMP_REFUSED, "write rejected because its timestamp is too old")
+    X(CHUNK_FETCHED, "chunk of a large value fetched from another node")
 
 enum mark {
 #define X(name, description) MARK_##name,

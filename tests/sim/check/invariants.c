@@ -306,8 +306,6 @@ void invariants_on_end(struct sim *sim, unsigned node)
         {stats.older_epoch_requests, MARK_EPOCH_REFUSED},
         {stats.newer_epoch_messages, MARK_EPOCH_BEHIND},
         {stats.large_chunks_fetched, MARK_CHUNK_FETCHED},
-        {stats.stamps_read, MARK_STAMP_READ},
-        {stats.stamps_refused, MARK_STAMP_REFUSED},
     };
     for (size_t i = 0; i < ARRAY_COUNT(REACHED); i++) {
         sim->marks.counts[REACHED[i].mark] += REACHED[i].count;

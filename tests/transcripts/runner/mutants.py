@@ -15,10 +15,6 @@ import sys
 # Mutants that need one exact order of events, and the transcript that produces it.
 KILLED_BY = {
     "ack_twice": "a_duplicate_ack_counts_once",
-    "mset_timestamps_collide": "of_two_msets_one_wins_every_key",
-    "mset_timestamp_unqueried": "of_two_msets_one_wins_every_key",
-    "mset_writes_below": "of_two_msets_one_wins_every_key",
-    "mset_below_tombstone": "an_mset_in_one_round_beside_a_delete",
     "forward_lag_ignored": "a_write_that_has_just_timed_out_is_not_started",
     "ttl_update_omits_counts": "a_getex_returns_an_uncertain_increment",
     "coalesce_first_only": "waiting_commands_share_one_round",
@@ -48,8 +44,6 @@ KILLED_BY = {
     "counter_compacted_early": "a_sum_that_one_replica_knows_is_not_compacted",
     "compacted_dots_dropped": "a_sum_after_a_compaction_is_self_contained",
     "orphans_unresolved": "a_dead_coordinators_write_reaches_all",
-    "mset_ignores_watermark": "a_late_mset_finds_a_tombstone_gone",
-    "mset_watermark_too_low": "a_late_mset_finds_a_tombstone_gone",
     "repair_drops_tombstone": "a_late_write_meets_a_collected_tombstone",
     "range_tombstone_dropped": "a_flush_outlives_one_that_was_missed",
     "read_repair_takes_orphans": "a_lost_write_comes_back_by_read_repair",

@@ -53,7 +53,7 @@ static bool op_equal(const struct op *a, const struct op *b)
     return a->kind == b->kind && a->one_round == b->one_round && a->sloppy == b->sloppy &&
            a->keep_expiry == b->keep_expiry && a->want_old == b->want_old && a->r == b->r &&
            a->w == b->w && a->timeout_ms == b->timeout_ms && a->waited_ms == b->waited_ms &&
-           a->expiry_ms == b->expiry_ms && a->stamp == b->stamp && a->large == b->large &&
+           a->expiry_ms == b->expiry_ms && a->large == b->large &&
            bytes_equal(a->value, b->value) &&
            context_equal(a->context, b->context, a->context_count, b->context_count);
 }
@@ -244,11 +244,6 @@ static bool body_equal(const struct message *a, const struct message *b)
     case MESSAGE_BLOB_OFFER_RESPONSE:
         return a->blob_offer_response.reason == b->blob_offer_response.reason &&
                bytes_equal(a->blob_offer_response.ref, b->blob_offer_response.ref);
-    case MESSAGE_TIMESTAMP:
-        return true;
-    case MESSAGE_TIMESTAMP_RESPONSE:
-        return a->timestamp_response.reason == b->timestamp_response.reason &&
-               a->timestamp_response.newest_epoch == b->timestamp_response.newest_epoch;
     case MESSAGE_TXN_CALL:
         return versions_equal(a->txn_call.versions, b->txn_call.versions,
                               a->txn_call.versions_count, b->txn_call.versions_count) &&
