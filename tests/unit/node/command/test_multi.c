@@ -1,4 +1,4 @@
-/* tests/unit/node/command/test_multi.c - MULTI, EXEC and DISCARD. */
+/* tests/unit/node/command/test_multi.c - MULTI, EXEC, DISCARD and WATCH. */
 #include "node/session/env.h"
 #include "tests/lib/clients_fake.h"
 #include "tests/lib/unit.h"
@@ -54,6 +54,17 @@ TEST(errors_of_a_transaction_are_those_of_redis)
            "+OK\r\n-ERR wrong number of arguments for 'set' command\r\n+QUEUED\r\n"
            "-EXECABORT Transaction discarded because of previous errors.\r\n");
     ck_assert_uint_eq(fake->started, 0);
+    expect(fake, "MULTI\r\nMULTI\r\nWATCH a\r\nEXEC",
+           "+OK\r\n-ERR MULTI calls can not be nested\r\n"
+           "-ERR WATCH inside MULTI is not allowed\r\n*0\r\n");
+    expect(fake, "MULTI\r\nEXEC now",
+           "+OK\r\n-EXECABORT Transaction discarded because of: wrong number of arguments for "
+           "'exec' command\r\n");
+    expect(fake, "MULTI\r\nRESET\r\nEXEC", "+OK\r\n+RESET\r\n-ERR EXEC without MULTI\r\n");
+    expect(fake, "MULTI\r\nSET a 1\r\nDISCARD\r\nDISCARD\r\nGET a",
+           "+OK\r\n+QUEUED\r\n+OK\r\n-ERR DISCARD without MULTI\r\n$-1\r\n");
+    expect(fake, "MULTI\r\nSUBSCRIBE c\r\nDISCARD",
+           "+OK\r\n-ERR Command not allowed inside a transaction\r\n+OK\r\n");
     expect(fake, "MULTI\r\nSETEX a 0 v\r\nPUBLISH c 1\r\nEXEC",
            "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n-ERR invalid expire time in 'setex' command\r\n"
            ":0\r\n");
@@ -71,14 +82,51 @@ TEST(a_failed_transaction_queues_nothing_more)
 }
 END_TEST
 
-TEST(a_transaction_after_watch_is_aborted)
+TEST(a_transaction_after_a_failed_watch_is_aborted)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
-    const char *reply = fake_ask(fake, 1, "WATCH a\r\nMULTI\r\nSET a 1\r\nEXEC");
+    fake->outcome = OUTCOME_NO_QUORUM;
+    fake->outcome_key = "a";
+    const char *reply = fake_ask(fake, 1, "WATCH a\r\nMULTI\r\nSET b 1\r\nEXEC");
     ck_assert_ptr_nonnull(strstr(reply, "\r\n-EXECABORT"));
-    ck_assert_uint_eq(fake->started, 0);
-    expect(fake, "MULTI\r\nSET a 1\r\nEXEC", "+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n");
+    ck_assert_uint_eq(fake->values_count, 0);
+    expect(fake, "MULTI\r\nSET b 1\r\nEXEC", "+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n");
     fake_free(fake);
+}
+END_TEST
+
+TEST(exec_runs_only_if_no_watched_key_has_changed)
+{
+    static const struct {
+        const char *other, *own;
+        bool runs;
+    } CASES[] = {
+        {"GET a", "PING", true},
+        {"SET c 1", "PING", true},
+        {"SET a 1", "PING", false},
+        {"SET b 1", "PING", false},
+        {"DEL a", "PING", false},
+        {"EXPIRE a 9", "PING", false},
+        {"FLUSHALL", "PING", false},
+        {"PING", "INCR a", false},
+        {"SET a 2", "UNWATCH", true},
+        {"SET a 2", "WATCH a", false},
+        {"SET a 2", "SELECT 1", false},
+        {"SET a 2", "RESET", true},
+        {"SET a 2", "MULTI\r\nDISCARD", true},
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(CASES); i++) {
+        struct fake *fake = fake_ready(LISTENER_STANDALONE);
+        fake_open(fake, 2, LISTENER_STANDALONE);
+        expect(fake, "SET a 1\r\nWATCH a b", "+OK\r\n+OK\r\n");
+        fake_ask(fake, 2, CASES[i].other);
+        fake_ask(fake, 1, CASES[i].own);
+        expect(fake, "MULTI\r\nINCR n\r\nEXEC",
+               CASES[i].runs ? "+OK\r\n+QUEUED\r\n*1\r\n:1\r\n" : "+OK\r\n+QUEUED\r\n*-1\r\n");
+        expect(fake, "MULTI\r\nEXISTS n\r\nEXEC", /* EXEC has ended the watches. */
+               CASES[i].runs ? "+OK\r\n+QUEUED\r\n*1\r\n:1\r\n" : "+OK\r\n+QUEUED\r\n*1\r\n:0\r\n");
+        fake_free(fake);
+    }
 }
 END_TEST
 
@@ -95,6 +143,7 @@ TEST(closing_a_connection_frees_its_transaction)
         fake_answer_all(fake);
         ck_assert(clients_are_idle(fake->clients));
         ck_assert_uint_eq(fake->started, sent);
+        ck_assert_uint_eq(fake->published, sent); /* A commit publishes without its client. */
         fake_free(fake);
     }
 }
@@ -128,61 +177,93 @@ TEST(a_running_transaction_is_not_redirected)
 }
 END_TEST
 
-/* EXEC runs all commands without yielding, so their number is limited. */
-TEST(a_transaction_has_no_more_commands_than_a_pipeline)
+TEST(a_long_queue_is_one_transaction)
 {
+    enum { COUNT = 10000 };
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
-    uint32_t limit = fake->clients->options->client_pipeline_max;
-    for (uint32_t extra = 0; extra < 2; extra++) {
-        fake_send(fake, 1, "MULTI\r\nSET a 1\r\n");
-        for (uint32_t i = 1; i < limit + extra; i++) {
-            fake_send(fake, 1, "PUBLISH c 1\r\n");
-        }
-        (void)fake_read(fake, 1);
-        expect_prefix(fake, "EXEC", extra == 0 ? "*" : "-EXECABORT");
+    fake_send(fake, 1, "MULTI\r\n");
+    for (unsigned i = 0; i < COUNT; i++) {
+        fake_send(fake, 1, "INCR a\r\n");
     }
+    expect_prefix(fake, "EXEC", "*10000\r\n:1\r\n:2\r\n");
+    ck_assert_uint_eq(fake->started, 1);
+    expect(fake, "GET a", "$5\r\n10000\r\n");
     fake_free(fake);
 }
 END_TEST
 
-TEST(a_transaction_with_two_keyed_commands_does_nothing)
+TEST(the_queue_is_limited_by_max_request_bytes)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
-    unsigned before = fake->started;
-    const char *reply = fake_ask(fake, 1, "MULTI\r\nSET a 1\r\nINCR a\r\nMULTI\r\nEXEC");
-    ck_assert_uint_eq(fake->started, before);
-    ck_assert_ptr_nonnull(strstr(reply, "\r\n-EXECABORT Transaction discarded"));
-    ck_assert_int_eq(strncmp(reply, "+OK\r\n+QUEUED\r\n-ERR transactions", 31), 0);
-    expect(fake, "SET a 1", "+OK\r\n");
-    expect(fake, "multi", "+OK\r\n");
-    expect_prefix(fake, "GET a", "-ERR transactions"); /* MULTI was not pipelined. */
-    expect(fake, "discard", "+OK\r\n");
-    expect(fake, "GET a", "$1\r\n1\r\n");
-    ck_assert_str_eq(fake_ask(fake, 1, "MULTI\r\nEXEC"), "+OK\r\n*0\r\n");
-    expect(fake, "MULTI", "+OK\r\n");
-    expect(fake, "RESET", "+RESET\r\n");
-    expect(fake, "GET a", "$1\r\n1\r\n");
-    expect(fake, "EXEC", "-ERR EXEC without MULTI\r\n");
-    expect(fake, "discard", "-ERR DISCARD without MULTI\r\n");
-    fake_free(fake);
-}
-END_TEST
-
-TEST(an_abandoned_transaction_allows_commands_without_keys)
-{
-    static const char *const REJECTED[] = {"GET a", "SET a 1", "PUBLISH a 1", "SELECT 1",
-                                           "RF.WITH SET a 1"};
-    struct fake *fake = fake_ready(LISTENER_STANDALONE);
-    expect(fake, "MULTI", "+OK\r\n");
-    expect_prefix(fake, "PING", "-ERR transactions"); /* The first command fails the transaction. */
-    expect(fake, "PING", "+PONG\r\n");
-    expect_prefix(fake, "FOO", "-ERR unknown command 'FOO'");
-    for (size_t i = 0; i < ARRAY_COUNT(REJECTED); i++) {
-        expect_prefix(fake, REJECTED[i], "-ERR transactions");
+    fake->options.max_request_bytes = 1024;
+    fake_send(fake, 1, "MULTI\r\n");
+    for (unsigned i = 0; i < 100; i++) {
+        fake_send(fake, 1, "INCR a\r\n");
     }
-    expect_prefix(fake, "PING\r\nPING",
-                  "-ERR transactions"); /* A pipelined command is still rejected. */
+    ck_assert_ptr_nonnull(strstr(fake_read(fake, 1), "larger than max-request-bytes"));
     expect_prefix(fake, "EXEC", "-EXECABORT");
+    ck_assert_uint_eq(fake->started, 0);
+    fake_free(fake);
+}
+END_TEST
+
+TEST(commands_without_data_run_in_their_place_and_only_after_a_commit)
+{
+    static const char QUEUE[] = "MULTI\r\nSET a 0\r\nSELECT 1\r\nINCR a\r\nCLIENT SETNAME x\r\n"
+                                "SELECT 99\r\nPUBLISH c m\r\nGET a\r\nPING";
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+    fake->txn_status = TXN_STATUS_NO_QUORUM;
+    fake_ask(fake, 1, QUEUE);
+    expect_prefix(fake, "EXEC", "-TRYAGAIN no quorum");
+    expect(fake, "CLIENT GETNAME", "$-1\r\n");
+    ck_assert_uint_eq(fake->published, 0);
+    fake->txn_status = TXN_STATUS_DONE;
+    fake_ask(fake, 1, QUEUE);
+    expect(fake, "EXEC",
+           "*8\r\n+OK\r\n+OK\r\n:1\r\n+OK\r\n-ERR DB index is out of range\r\n:0\r\n$1\r\n1\r\n"
+           "+PONG\r\n");
+    expect(fake, "GET a\r\nSELECT 0\r\nGET a", "$1\r\n1\r\n+OK\r\n$1\r\n0\r\n");
+    ck_assert_uint_eq(fake->published, 1);
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "INFO commandstats"), "cmdstat_incr:calls=1,"));
+    fake_free(fake);
+}
+END_TEST
+
+TEST(one_data_command_needs_no_transaction_but_two_do)
+{
+    struct fake *fake = fake_ready_quorum(LISTENER_STANDALONE);
+    expect(fake, "MULTI\r\nSET a 1\r\nPUBLISH c 1\r\nEXEC",
+           "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n+OK\r\n:0\r\n");
+    fake_ask(fake, 1, "MULTI\r\nSET a 2\r\nSET b 2");
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "EXEC"), "consistency = linearizable"));
+    fake->options.consistency = CONSISTENCY_LINEARIZABLE;
+    expect(fake, "MULTI\r\nDBSIZE\r\nEXEC", "+OK\r\n+QUEUED\r\n*1\r\n:1\r\n");
+    fake_ask(fake, 1, "MULTI\r\nSET a 2\r\nFLUSHDB");
+    expect_prefix(fake, "EXEC", "-EXECABORT Transaction discarded because of: 'flushdb' cannot");
+    expect(fake, "GET a", "$1\r\n1\r\n");
+    ck_assert_uint_eq(fake->transactions, 0);
+    fake_free(fake);
+}
+END_TEST
+
+TEST(a_cluster_mode_transaction_has_one_slot)
+{
+    struct fake *fake = fake_ready(LISTENER_CLUSTER);
+    fake_ask(fake, 1, "MULTI\r\nSET a 1\r\nSET b 1");
+    expect_prefix(fake, "EXEC", "-CROSSSLOT");
+    fake_ask(fake, 1, "MULTI\r\nSET {a}1 1\r\nSET {a}2 1");
+    expect(fake, "EXEC", "*2\r\n+OK\r\n+OK\r\n");
+    fake_free(fake);
+}
+END_TEST
+
+TEST(exec_checks_permissions_again)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+    fake_open(fake, 2, LISTENER_STANDALONE);
+    fake_ask(fake, 1, "MULTI\r\nSET a 1\r\nINCR b");
+    expect_of(fake, 2, "ACL SETUSER default -incr", "+OK\r\n");
+    expect_prefix(fake, "EXEC", "-EXECABORT Transaction discarded because of: NOPERM");
     ck_assert_uint_eq(fake->started, 0);
     fake_free(fake);
 }
@@ -190,9 +271,10 @@ END_TEST
 
 UNIT_MAIN(a_write_and_a_publish_can_be_a_transaction, a_transaction_waits_for_earlier_commands,
           a_push_message_precedes_the_reply_to_exec, errors_of_a_transaction_are_those_of_redis,
-          a_failed_transaction_queues_nothing_more, a_transaction_after_watch_is_aborted,
-          closing_a_connection_frees_its_transaction,
+          a_failed_transaction_queues_nothing_more, a_transaction_after_a_failed_watch_is_aborted,
+          exec_runs_only_if_no_watched_key_has_changed, closing_a_connection_frees_its_transaction,
           a_stopping_node_redirects_the_whole_transaction, a_running_transaction_is_not_redirected,
-          a_transaction_has_no_more_commands_than_a_pipeline,
-          a_transaction_with_two_keyed_commands_does_nothing,
-          an_abandoned_transaction_allows_commands_without_keys)
+          a_long_queue_is_one_transaction, the_queue_is_limited_by_max_request_bytes,
+          commands_without_data_run_in_their_place_and_only_after_a_commit,
+          one_data_command_needs_no_transaction_but_two_do, a_cluster_mode_transaction_has_one_slot,
+          exec_checks_permissions_again)
