@@ -291,6 +291,7 @@ static enum multi_action begin_exec(struct invocation *in)
     if (!is_valid) {
         return abort_exec(in);
     }
+    session->input.request_size = transaction->commands.size; /* For admission control. */
     if (transaction->is_atomic &&
         (session->block = dispatch_wait_reason(&survey.waiter)) != BLOCK_NONE) {
         return MULTI_HANDLED;

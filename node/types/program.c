@@ -249,6 +249,9 @@ enum txn_execution program_execute(const struct data_host *host, struct bytes pr
     case DATA_ABORT:
         break;
     }
+    if (execution->context.abort_error.size == 0) { /* The view has failed, and has the reason. */
+        (void)data_abort(&execution->context, BYTES_LITERAL("ERR the transaction has failed"));
+    }
     return end_without_results(execution, PROGRAM_ABORTED);
 }
 

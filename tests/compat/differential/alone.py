@@ -10,12 +10,14 @@ import time
 import frames
 import silence
 import told
+import transactions
 from grammar import as_sent
 from resp import encode, quoted
 
 COMMANDS_MAX = 12
 DAMAGED = 0.2  # So many requests have damaged bytes instead.
 TOLD = 0.02    # So often others are there, who are told of each command.
+TRANSACTIONS = 0.04  # The share of sessions that consist of transactions.
 WAIT_S = 120
 REPLAYS_MAX = 60
 # From here on nothing is said, so nothing would end the reply.
@@ -118,8 +120,9 @@ def compare(world, commands, seconds):
             if not frames.compare(world.theirs[0], world.ours[0]):
                 found.append([])
             continue
-        if random.random() < TOLD:
-            count, same = told.compare(world, lambda: draw_of_data(world))
+        dice = random.random()
+        if dice < TOLD + TRANSACTIONS:
+            count, same = (told if dice < TOLD else transactions).compare(world, lambda: draw_of_data(world))
             done += count
             if not same:
                 found.append([])

@@ -46,7 +46,9 @@ PARAMETERS = [b"maxclients", b"slowlog-*", b"databases", b"nosuch", b"*-policy",
 POOLS = {"key": KEYS, "string": VALUES, "integer": NUMBERS, "double": FRACTIONS, "pattern": PATTERNS, "unix-time": TIMES}
 # Some arguments are known by their name.
 NAMED = {"seconds": SECONDS, "milliseconds": MILLISECONDS, "ttl": MILLISECONDS, "field": FIELDS, "member": FIELDS,
-         "element": FIELDS, "pivot": FIELDS, "yes/no": [b"yes", b"no", b"x"],
+         "element": FIELDS, "pivot": FIELDS, "operation": [b"AND", b"or", b"XOR", b"NOT", b"nand"],
+         "encoding": [b"u1", b"u8", b"i8", b"i5", b"u63", b"i64", b"i63", b"u32", b"u64", b"i0", b"I8", b"x"],
+         "offset": [*NUMBERS, b"#0", b"#1", b"#3", b"#-1", b"#"], "yes/no": [b"yes", b"no", b"x"],
          "count": [b"0", b"1", b"2", b"3", b"5", b"10", b"-1", b"-3", b"100", b"abc", b"1.5"],
          "numkeys": [b"1", b"1", b"2", b"2", b"0", b"3", b"-1", b"abc"],
          # What tells of a server, or changes a connection.
@@ -81,8 +83,10 @@ def make_harmless(words):
     if name == b"CLIENT" and len(words) > 2 and words[2].isdigit() and PAUSE_MAX < int(words[2]) < 2**63 - 2**60:
         words[2] = b"%d" % PAUSE_MAX
     if name in GROWING:
-        words[1:] = [b"1000" if word.isdigit() and 10**5 < int(word) < 2**32 else word for word in words[1:]]
+        words[1:] = [b"1000" if word.isdigit() and 1000 < int(word) < 2**32 else word for word in words[1:]]
     for i in range(1, len(words)):
+        if name == b"COPY" and words[i - 1].upper() == b"DB" and words[i].isdigit() and int(words[i]) < 16:
+            words[i] = b"16"  # The other databases belong to other connections; transactions.py copies to one.
         if (words[i - 1].upper() in AHEAD or i == 2 and name in AHEAD_SECOND) and words[i].isdigit() \
                 and 0 < int(words[i]) < 10**8:
             words[i] += b"00000000"

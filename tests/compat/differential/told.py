@@ -46,13 +46,13 @@ class Side:
         self.listener.ask([b"PSUBSCRIBE", b"__key*", b"end"], b"end\r\n:2\r\n")
 
     def told_of(self, words, number):
-        """The line, and the notifications: those of MSET come in any order, and once for a key that is named twice."""
+        """Return the lines of MONITOR and the notifications, in their order."""
         mark = b"the end %d" % number
         self.asks.socket.sendall(encode(words) + encode([b"PUBLISH", b"end", mark]))
         self.asks.ask([b"PING", mark], mark + b"\r\n")
         lines = self.monitor.until(b'"PUBLISH" "end" "%s"\r\n' % mark)
         events = self.listener.until(mark + b"\r\n")
-        return TIME_AND_PORT.sub(rb"\1", lines), sorted(set(EVENT.findall(events)))
+        return TIME_AND_PORT.sub(rb"\1", lines), EVENT.findall(events)
 
     def close(self):
         self.asks.socket.sendall(encode([b"CONFIG", b"SET", b"notify-keyspace-events", b""]) + encode([b"QUIT"]))

@@ -87,9 +87,6 @@ TEST(an_unsupported_redis_command_gets_a_reason)
     expect(fake, "function dump",
            "-ERR unknown subcommand 'dump': scripts are not in Ringfort " RINGFORT_VERSION
            " yet, see docs/clients/redis-compatibility.md\r\n");
-    expect(fake, "setnx k v",
-           "-ERR unknown command 'setnx': atomic read-modify-write commands are "
-           "not in Ringfort " RINGFORT_VERSION " yet, see docs/clients/redis-compatibility.md\r\n");
     for (unsigned i = 0; i < REDIS_COMMANDS_COUNT; i++) {
         const char *name = REDIS_COMMANDS[i];
         ck_assert(i == 0 || strcmp(REDIS_COMMANDS[i - 1], name) < 0);
@@ -155,19 +152,11 @@ TEST(set_takes_its_options_in_any_order)
         const char *reply = fake_ask(fake, 1, line);
         if (m.syntax_error) {
             ck_assert_msg(strcmp(reply, "-ERR syntax error\r\n") == 0, "%s: %s", line, reply);
-        } else if (m.nx || m.xx) {
-            char expected[256];
-            snprintf(
-                expected, sizeof(expected),
-                "-ERR SET %s needs one winner among concurrent writers, which Ringfort %s does "
-                "not offer; nothing was written\r\n",
-                m.nx ? "NX" : "XX", RINGFORT_VERSION);
-            ck_assert_str_eq(reply, expected);
         } else {
-            ck_assert_str_eq(reply, m.get ? "$3\r\nold\r\n" : "+OK\r\n");
+            ck_assert_str_eq(reply, m.get ? "$3\r\nold\r\n" : m.nx ? "$-1\r\n" : "+OK\r\n");
         }
-        bool written = !m.syntax_error && !m.nx && !m.xx;
-        ck_assert_uint_eq(fake->started, started + written);
+        bool written = !m.syntax_error && !m.nx;
+        ck_assert_uint_eq(fake->started, started + !m.syntax_error);
         const char *ttl = !written || m.keep          ? ":7\r\n"
                           : m.unit == NULL            ? ":-1\r\n"
                           : strcmp(m.unit, "EX") == 0 ? ":100\r\n"
@@ -231,7 +220,7 @@ TEST(each_outcome_has_an_error_and_reads_are_never_uncertain)
          "-TRYAGAIN no quorum: slot 866 needs 2 of its replicas, 1 answered in 1000 ms\r\n"},
     };
     for (unsigned i = 0; i < ARRAY_COUNT(CASES); i++) {
-        struct fake *fake = fake_ready(LISTENER_STANDALONE);
+        struct fake *fake = fake_ready_quorum(LISTENER_STANDALONE);
         fake->outcome = CASES[i].outcome;
         fake->outcome_key = "hello";
         expect(fake, CASES[i].line, CASES[i].reply);
@@ -270,7 +259,7 @@ TEST(mset_reports_which_keys_were_written)
         {OUTCOME_UNCERTAIN, "b", "DEL a b c", "-UNCERTAIN DEL: done 2 of 3, unknown: b\r\n"},
     };
     for (unsigned i = 0; i < ARRAY_COUNT(CASES); i++) {
-        struct fake *fake = fake_ready(LISTENER_STANDALONE);
+        struct fake *fake = fake_ready_quorum(LISTENER_STANDALONE);
         fake->outcome = CASES[i].outcome;
         fake->outcome_key = CASES[i].key;
         expect(fake, CASES[i].line, CASES[i].reply);
@@ -285,7 +274,7 @@ TEST(a_multi_key_write_stops_after_many_timeouts)
         const char *key, *reply;
     } CASES[] = {{NULL, "-TRYAGAIN no quorum: "}, {"key7", "-UNCERTAIN DEL: done 999 of 1000, "}};
     for (unsigned i = 0; i < ARRAY_COUNT(CASES); i++) {
-        struct fake *fake = fake_ready(LISTENER_STANDALONE);
+        struct fake *fake = fake_ready_quorum(LISTENER_STANDALONE);
         struct buf in;
         buf_init(&in, 1 << 20);
         buf_printf(&in, "DEL");
@@ -305,7 +294,7 @@ END_TEST
 
 TEST(duplicate_keys_count_as_in_redis)
 {
-    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+    struct fake *fake = fake_ready_quorum(LISTENER_STANDALONE);
     expect(fake, "MSET a 1 b 2 a 3", "+OK\r\n");
     ck_assert_uint_eq(fake->started, 2);
     expect(fake, "MGET a b a", "*3\r\n$1\r\n3\r\n$1\r\n2\r\n$1\r\n3\r\n");
@@ -334,7 +323,7 @@ static unsigned pending_of(const struct fake *fake, const char *prefix, unsigned
 
 TEST(a_multi_key_command_has_bounded_concurrency)
 {
-    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+    struct fake *fake = fake_ready_quorum(LISTENER_STANDALONE);
     fake_open(fake, 2, LISTENER_STANDALONE);
     for (unsigned i = 0; i < 40; i++) { /* Let the session learn that its values are small. */
         ck_assert_str_eq(fake_ask(fake, 2, "GET a\r\n"), "$-1\r\n");
@@ -391,6 +380,7 @@ TEST(replies_of_mget_are_bounded_together)
     struct fake *fake = fake_new(1);
     struct buf in;
     fake->options.clients_max_bytes = 5 * VALUE_SIZE;
+    fake->options.consistency = CONSISTENCY_QUORUM;
     fake_start(fake);
     fake_open(fake, 1, LISTENER_STANDALONE);
     buf_init(&in, 1 << 20);
@@ -443,7 +433,6 @@ UNIT_MAIN(each_group_of_the_table_is_sorted_and_complete, every_command_answers_
           expiry_is_absolute_and_rounds_as_redis_does,
           each_outcome_has_an_error_and_reads_are_never_uncertain,
           slow_replicas_are_reported_as_overload, mset_reports_which_keys_were_written,
-          a_multi_key_write_stops_after_many_timeouts,
-          duplicate_keys_count_as_in_redis, a_multi_key_command_has_bounded_concurrency,
-          a_reply_of_mget_is_bounded, replies_of_mget_are_bounded_together,
-          a_pipeline_is_as_deep_after_a_large_value_as_before)
+          a_multi_key_write_stops_after_many_timeouts, duplicate_keys_count_as_in_redis,
+          a_multi_key_command_has_bounded_concurrency, a_reply_of_mget_is_bounded,
+          replies_of_mget_are_bounded_together, a_pipeline_is_as_deep_after_a_large_value_as_before)

@@ -121,7 +121,7 @@ END_TEST
 
 TEST(a_command_of_many_keys_yields)
 {
-    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+    struct fake *fake = fake_ready_quorum(LISTENER_STANDALONE);
 
     expect(fake, "SET k v", "+OK\r\n");
     fake->started = 0;

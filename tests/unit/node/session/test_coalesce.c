@@ -3,7 +3,7 @@
 
 TEST(deferred_calls_share_an_operation)
 {
-    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+    struct fake *fake = fake_ready_quorum(LISTENER_STANDALONE);
     fake_open(fake, 2, LISTENER_STANDALONE);
     fake->later = true;
     /* SET ... GET and a command with RF.WITH are not coalesced. */
@@ -49,6 +49,7 @@ TEST(a_coalesced_group_counts_as_one_operation)
 {
     struct fake *fake = fake_new(1);
     fake->options.admitted_requests_max = 2;
+    fake->options.consistency = CONSISTENCY_QUORUM;
     fake_start(fake);
     fake_open(fake, 1, LISTENER_STANDALONE);
     fake_open(fake, 2, LISTENER_STANDALONE);

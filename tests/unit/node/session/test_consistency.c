@@ -56,7 +56,7 @@ TEST(sloppy_can_be_set_by_request_session_or_database)
     fake->options.databases[4].sloppy = SLOPPY_YES;
     expect_options(fake, "RF.WITH CONSISTENCY quorum SET k v", 2, 2, true);
     ck_assert(!fake->last.sloppy);
-    expect_options(fake, "RF.WITH CONSISTENCY quorum SLOPPY yes DEL k", 2, 2, true);
+    expect_options(fake, "RF.WITH CONSISTENCY quorum SLOPPY yes SET k v", 2, 2, true);
     ck_assert(fake->last.sloppy);
     expect(fake, "RF.CONSISTENCY SET sloppy", "+OK\r\n");
     expect_options(fake, "SET k v", 2, 2, true);

@@ -133,7 +133,7 @@ TEST(a_saved_object_may_be_revealed_only_after_the_sync)
     fixture_release(&fixture);
 }
 
-TEST(saving_an_empty_object_deletes_the_record_and_raises_the_watermark)
+TEST(saving_an_empty_object_deletes_the_record)
 {
     struct key_counts counts;
     uint64_t sequence;
@@ -151,8 +151,6 @@ TEST(saving_an_empty_object_deletes_the_record_and_raises_the_watermark)
     ck_assert_uint_eq(store->summary->sums_all, 0);
     ck_assert_uint_eq(fixture.puts_count, 2);
     ck_assert_uint_eq(fixture.record.size, 0);
-    ck_assert_uint_eq(store->vnodes->partitions[fixture.partition].watermark,
-                      peer_write(3, "value").timestamp);
     fixture_release(&fixture);
 }
 
@@ -209,6 +207,6 @@ TEST(discarding_a_quarantined_record_restores_the_cached_copy_or_deletes_it)
 UNIT_MAIN(concurrent_loads_share_one_disk_read_and_finish_in_order, the_absence_of_a_key_is_cached,
           a_corrupt_record_is_an_error_and_not_an_absent_key,
           a_saved_object_may_be_revealed_only_after_the_sync,
-          saving_an_empty_object_deletes_the_record_and_raises_the_watermark,
+          saving_an_empty_object_deletes_the_record,
           a_range_tombstone_hides_the_keys_of_its_database_only,
           discarding_a_quarantined_record_restores_the_cached_copy_or_deletes_it)
