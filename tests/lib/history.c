@@ -93,23 +93,6 @@ static bool is_disputed(const struct history *history, const struct history_cloc
     return false;
 }
 
-/* Return whether `op` is a SET GET or DEL that overlaps another write. Such a command reads and
- * then writes, so its report of the previous value is not atomic. */
-static bool is_disturbed(const struct history *history, const struct history_op *op)
-{
-    if (op->status != HISTORY_DONE || (op->kind != LIN_DEL && op->kind != LIN_GETSET)) {
-        return false;
-    }
-    for (size_t i = 0; i < history->count; i++) {
-        const struct history_op *other = &history->ops[i];
-        if (other != op && other->kind != LIN_GET && other->status != HISTORY_REFUSED &&
-            other->invoke < op->ret && other->ret > op->invoke) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* Convert a time to a logical time for lin_check: the first stamp after `time_ns` if `later` is
  * set, otherwise the last stamp before it. */
 static uint64_t stamp_at(const struct history *history, uint64_t time_ns, bool later)
@@ -143,7 +126,6 @@ enum lin_verdict history_check(const struct history *history, const struct histo
             continue;
         }
         bool disputed = is_disputed(history, clocks, op);
-        bool any = disputed || is_disturbed(history, op);
         /* With excessive skew, a DEL may skip a value that is expired only on its own node. */
         bool idle = disputed && op->kind == LIN_DEL && clocks->spread_ms > clocks->drift_max_ms;
         places[count] = i;
@@ -151,7 +133,7 @@ enum lin_verdict history_check(const struct history *history, const struct histo
         *to = (struct lin_op){
             .kind = op->kind,
             .value = op->value,
-            .result = any ? LIN_ANY : op->result,
+            .result = disputed ? LIN_ANY : op->result,
             .invoke = op->invoke,
             .ret = idle ? LIN_NEVER : op->ret,
         };

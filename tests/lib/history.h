@@ -50,8 +50,7 @@ void history_done(struct history *history, size_t index, uint64_t stamp, uint64_
 /* Record that operation `index` had no effect. */
 void history_refused(struct history *history, size_t index);
 /* Check linearizability with lin_check, allocating from `arena`. On failure, `out->failed` is an
- * index into history->ops. Two kinds of result are not checked: a nil while nodes may disagree on
- * expiry, and the previous value that SET GET or DEL reports during a concurrent write. */
+ * index into history->ops. A nil is not checked while nodes may disagree on expiry. */
 MUST_CHECK enum lin_verdict history_check(const struct history *history,
                                           const struct history_clocks *clocks, struct arena *arena,
                                           struct lin_report *out);

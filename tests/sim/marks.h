@@ -132,6 +132,9 @@
     X(MOVE_DROPPED, "key deleted from a former replica")                                           \
     X(EPOCH_REFUSED, "message from an older epoch rejected")                                       \
     X(EPOCH_BEHIND, "message from an unknown newer epoch received")                                \
+    X(LIST_COMMITTED, "transaction on lists committed")                                            \
+    X(TRANSFER_COMMITTED, "transfer between accounts committed")                                   \
+    X(WATCH_FAILED, "EXEC found a watched key changed")                                            \
     X(LARGE_VALUE, "large value stored in chunks")                                                 \
     X(CHUNK_FETCHED, "chunk of a large value fetched from another node")                           \
     X(STAMP_READ, "key read to choose an MSET timestamp")                                          \

@@ -127,6 +127,7 @@ static void begin(struct sim *sim, const struct sim_run_options *options)
     hints_sim_init(sim);
     replica_moves_init(sim);
     workload_init(sim);
+    transactions_init(sim);
     clients_init(sim);
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         node_init(sim, i);
@@ -150,6 +151,7 @@ static void end(struct sim *sim)
     net_release(sim);
     clients_release(sim);
     workload_release(sim);
+    transactions_release(sim);
     hints_sim_release(sim);
     replica_moves_release(sim);
     invariants_release(sim);

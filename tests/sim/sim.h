@@ -12,6 +12,7 @@
 #include "node/node.h"
 #include "tests/sim/check/hints.h"
 #include "tests/sim/check/invariants.h"
+#include "tests/sim/check/transactions.h"
 #include "tests/sim/faults/clone.h"
 #include "tests/sim/faults/members.h"
 #include "tests/sim/faults/replica_moves.h"
@@ -32,6 +33,8 @@ struct sim_event {
 #define CHECK_LIST(X)                                                                              \
     X(NONE, "passed")                                                                              \
     X(LINEARIZABLE, "linearizable")                                                                \
+    X(SERIALIZABLE, "strictly serializable")                                                       \
+    X(BANK, "transfers keep the total")                                                            \
     X(GAVE_UP, "checker gave up")                                                                  \
     X(UNWRITTEN_VALUE, "value never written")                                                      \
     X(CATCH_UP, "no replies while catching up")                                                    \
@@ -92,6 +95,7 @@ struct sim {
     struct sim_net net;
     struct sim_clients clients;
     struct sim_workload workload;
+    struct sim_transactions transactions;
     struct sim_invariants invariants;
     struct sim_hints hints;
     struct {

@@ -45,12 +45,9 @@ uint64_t workload_new_value(struct sim *sim, unsigned key)
         workload->values_capacity = MAX((uint64_t)256, workload->values_capacity * 2);
         workload->value_keys = mem_resize(workload->value_keys, workload->values_capacity *
                                                                     sizeof(*workload->value_keys));
-        workload->value_msets = mem_resize(
-            workload->value_msets, workload->values_capacity * sizeof(*workload->value_msets));
     }
     uint64_t value = ++workload->values_count; /* Ids start at 1, and 0 means nil. */
     workload->value_keys[value] = key;
-    workload->value_msets[value] = 0;
     size_t size = 8 + (size_t)prng_below(&sim->prng, 24);
     if (prng_chance(&sim->prng, sim->swarm.value_big_one_in)) {
         size = (size_t)prng_below(&sim->prng, VALUE_BIG_MAX);
@@ -139,8 +136,9 @@ static bool others_keep(struct sim *sim, unsigned node, const struct sim_key *ke
                         struct bytes stored)
 {
     const struct swarm *swarm = &sim->swarm;
-    bool keep = swarm->shape.n == swarm->shape.nodes && swarm->shape.r > 1 &&
-                !swarm->faults[FAULT_POWER] && !swarm->faults[FAULT_POWER_ALL] &&
+    bool keep = key->class < KEY_LIST && swarm->shape.n == swarm->shape.nodes &&
+                swarm->shape.r > 1 && !swarm->faults[FAULT_POWER] &&
+                !swarm->faults[FAULT_POWER_ALL] &&
                 (key->class != KEY_CAUSAL || are_in_step(sim, stored));
     const struct history *history = &key->history;
     struct buf first, other;
@@ -169,6 +167,10 @@ static bool others_keep(struct sim *sim, unsigned node, const struct sim_key *ke
 void workload_on_silent_loss(struct sim *sim, unsigned node, struct bytes stored)
 {
     struct sim_key *key = key_of(sim, stored);
+    /* A lost vote can reverse the outcome of a transaction on any key. */
+    for (unsigned i = 0; i < sim->workload.keys_count && key_is_decision(stored); i++) {
+        sim->workload.keys[i].missed |= sim->workload.keys[i].database == sim->swarm.database;
+    }
     if (key != NULL) {
         key->missed = key->missed || !others_keep(sim, node, key, stored);
         key->silently_lost = true;
@@ -227,6 +229,10 @@ static void begin_args(struct sim *sim, struct args *args, unsigned key, const c
             args_add(args, "SLOPPY");
             args_add(args, "yes");
         }
+    } else if (class == KEY_COUNTER) {
+        args_add(args, "RF.WITH");
+        args_add(args, "CONSISTENCY");
+        args_add(args, "linearizable");
     } else if (percent(&sim->prng, sim->swarm.raised_percent)) {
         sim_mark(sim, MARK_QUORUM_RAISED);
         args_add(args, "RF.WITH");
@@ -309,12 +315,30 @@ static void send_set(struct sim *sim, struct sim_client *client, unsigned key)
     client_send(sim, client, &command, args.items, args.count);
 }
 
+/* Send GETDEL, which is recorded as a read and a delete, or SET NX GET. */
+static void send_conditional(struct sim *sim, struct sim_client *client, unsigned key, bool deletes)
+{
+    struct command command = {.kind = deletes ? COMMAND_GETDEL : COMMAND_SETNX};
+    struct args args;
+    uint64_t value = deletes ? 0 : workload_new_value(sim, key);
+    begin_args(sim, &args, key, deletes ? "GETDEL" : "SET");
+    if (!deletes) {
+        args_add_bytes(&args, buf_bytes(&sim->workload.value));
+        args_add(&args, "NX");
+        args_add(&args, "GET");
+    }
+    add_key(&command, key, begin_op(sim, client, key, LIN_GET, 0, 0));
+    add_key(&command, key, begin_op(sim, client, key, deletes ? LIN_DEL : LIN_GETSET, value, 0));
+    client_send(sim, client, &command, args.items, args.count);
+}
+
 /* Randomly begin a multi-key command with quorum consistency, if the run has several such keys.
  * Return whether one was begun. */
-static bool begin_weak(struct sim *sim, struct args *args)
+static bool begin_weak(struct sim *sim, const struct sim_client *client, struct args *args)
 {
     const unsigned *keys = sim->swarm.keys;
-    bool weak = keys[KEY_QUORUM] + keys[KEY_SLOPPY] > 1 && prng_chance(&sim->prng, 2);
+    bool weak = keys[KEY_QUORUM] + keys[KEY_SLOPPY] > 1 &&
+                client->listener_mode == LISTENER_STANDALONE && prng_chance(&sim->prng, 2);
     if (weak) {
         args_add(args, "RF.WITH");
         args_add(args, "CONSISTENCY");
@@ -339,7 +363,7 @@ static void send_multi(struct sim *sim, struct sim_client *client, enum command_
     struct bytes values[COMMAND_KEYS_MAX];
     struct arena arena;
     arena_init(&arena, 1024);
-    bool weak = begin_weak(sim, &args);
+    bool weak = begin_weak(sim, client, &args);
     args_add(&args, write ? "MSET" : kind == COMMAND_MDEL ? "DEL" : "MGET");
     for (unsigned i = 0; i < workload->keys_count && command.keys_count < COMMAND_KEYS_MAX; i++) {
         enum key_class class = workload->keys[i].class;
@@ -356,10 +380,6 @@ static void send_multi(struct sim *sim, struct sim_client *client, enum command_
             args_add_bytes(&args, values[command.keys_count]);
         }
         add_key(&command, i, begin_op(sim, client, i, op, value, 0));
-    }
-    for (uint64_t i = 0; write && command.keys_count > 1 && i < command.keys_count; i++) {
-        workload->value_msets[workload->values_count - i] =
-            workload->values_count - command.keys_count + 1;
     }
     if (command.keys_count > 0) {
         client_send(sim, client, &command, args.items, args.count);
@@ -403,7 +423,7 @@ static void send_odd(struct sim *sim, struct sim_client *client)
 
 static void key_init(struct sim *sim, enum key_class class, bool once)
 {
-    static const char LETTERS[KEY_CLASSES_COUNT] = {'p', 'e', 'c', 'q', 's', 'n'};
+    static const char LETTERS[KEY_CLASSES_COUNT] = {'p', 'e', 'c', 'q', 's', 'n', 'i', 'l', 'a'};
     struct sim_workload *workload = &sim->workload;
     ASSERT(workload->keys_count < WORKLOAD_KEYS_MAX);
     unsigned index = workload->keys_count++;
@@ -412,6 +432,8 @@ static void key_init(struct sim *sim, enum key_class class, bool once)
     (void)snprintf(key->name, sizeof(key->name), sim->swarm.one_slot ? "{t}%c%u" : "%c%u",
                    LETTERS[class], index);
     key->class = class;
+    bool weak = class == KEY_QUORUM || class == KEY_SLOPPY || class == KEY_COUNTER;
+    key->database = weak ? sim->swarm.quorum_database : sim->swarm.database;
     key->once = once;
     history_init(&key->history);
     history_init(&key->expiries);
@@ -463,11 +485,20 @@ static void send_one(struct sim *sim, struct sim_client *client)
     }
     unsigned fixed = workload->keys_count - workload->once_count;
     unsigned key = (unsigned)prng_below(&sim->prng, fixed);
+    if (workload->keys[key].database != swarm->database &&
+        client->listener_mode == LISTENER_CLUSTER) {
+        return; /* Cluster mode has only database 0. */
+    }
     switch (workload->keys[key].class) {
+    case KEY_LIST:
+    case KEY_ACCOUNT:
+        transactions_send(sim, client, key);
+        return;
     case KEY_CAUSAL:
         causal_send(sim, client, key);
         return;
     case KEY_COUNTER:
+    case KEY_SEQUENCE:
         counter_send(sim, client, key);
         return;
     case KEY_QUORUM:
@@ -487,6 +518,8 @@ static void send_one(struct sim *sim, struct sim_client *client)
     }
     if (!write) {
         send_get(sim, client, key, prng_chance(&sim->prng, 8));
+    } else if (plain && prng_chance(&sim->prng, 5)) {
+        send_conditional(sim, client, key, prng_chance(&sim->prng, 2));
     } else if (percent(&sim->prng, swarm->delete_percent)) {
         send_del(sim, client, key);
     } else {
@@ -505,7 +538,8 @@ void workload_on_wake(struct sim *sim, struct sim_client *client)
         audit_on_wake(sim, client);
         return;
     }
-    if (sim->faults_ended || workload->started >= sim->swarm.ops_max ||
+    if (sim->faults_ended || transactions_is_watching(sim, client) ||
+        workload->started >= sim->swarm.ops_max ||
         client->count >= MIN(sim->swarm.pipeline_max, (unsigned)COMMANDS_MAX)) {
         return;
     }
@@ -519,6 +553,8 @@ void workload_audit_key(struct sim *sim, struct sim_client *client, unsigned key
 {
     if (sim->workload.keys[key].class == KEY_CAUSAL) {
         causal_send_get(sim, client, key, true);
+    } else if (sim->workload.keys[key].class >= KEY_LIST) {
+        transactions_send_get(sim, client, key);
     } else {
         send_get(sim, client, key, false);
     }
@@ -543,6 +579,5 @@ void workload_release(struct sim *sim)
         causal_release(&sim->workload.keys[i].causal);
     }
     mem_free(sim->workload.value_keys);
-    mem_free(sim->workload.value_msets);
     buf_release(&sim->workload.value);
 }

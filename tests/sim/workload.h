@@ -10,12 +10,13 @@
 
 enum {
     WORKLOAD_ONCE_MAX = 300,
-    WORKLOAD_KEYS_MAX = SIM_KEYS_MAX + WORKLOAD_ONCE_MAX,
+    WORKLOAD_KEYS_MAX = 2 * SIM_KEYS_MAX + WORKLOAD_ONCE_MAX,
 };
 
 struct sim_key {
     char name[24];
     enum key_class class;
+    unsigned database;
     bool once;          /* The key is written at most once. */
     bool silently_lost; /* A disk has silently lost the key's record. */
     /* Other replicas may have lacked the lost record. The only remaining guarantees are that no
@@ -35,13 +36,12 @@ struct sim_key {
 struct sim_workload {
     struct sim_key keys[WORKLOAD_KEYS_MAX];
     unsigned keys_count, once_count;
-    uint32_t *value_keys;  /* Value id -> key index. */
-    uint64_t *value_msets; /* Value id -> first value id of its MSET, or 0. */
+    uint32_t *value_keys; /* Value id -> key index. */
     uint64_t values_count, values_capacity;
     unsigned started; /* Commands sent so far. */
     uint64_t done, refused, unknown;
-    /* The audit has run KEYS, and DBSIZE, on node i. */
-    bool listed[SIM_NODES_MAX], counted[SIM_NODES_MAX];
+    /* The number of databases for which the audit has run KEYS, and DBSIZE, on node i. */
+    unsigned listed[SIM_NODES_MAX], counted[SIM_NODES_MAX];
     struct buf value; /* Text of the last generated value. */
 };
 

@@ -8,6 +8,7 @@ enum {
     RETRY_MS = 50,
     AUDIT_MAX_MS = 30000,
     COUNT_MAX_MS = 10000, /* A key count that hit a read error restarts within this time. */
+    DATABASES = 2,
     MILLI = 1000000,
 };
 
@@ -22,19 +23,27 @@ static unsigned next_key(const struct sim *sim, unsigned node)
     return key;
 }
 
+/* Return the database for step `step` of KEYS or DBSIZE. */
+static unsigned database_of(const struct sim *sim, unsigned step)
+{
+    return step == 0 ? sim->swarm.database : sim->swarm.quorum_database;
+}
+
 void audit_on_wake(struct sim *sim, struct sim_client *client)
 {
-    unsigned key = next_key(sim, client->index - CLIENTS_AUDIT);
+    unsigned node = client->index - CLIENTS_AUDIT, key = next_key(sim, node);
     if (client->count > 0) {
         return;
     }
     if (key < sim->workload.keys_count) {
         workload_audit_key(sim, client, key);
-    } else if (!sim->workload.listed[client->index - CLIENTS_AUDIT]) {
+    } else if (sim->workload.listed[node] < DATABASES) {
+        client_select(sim, client, database_of(sim, sim->workload.listed[node]));
         struct command command = {.kind = COMMAND_KEYS};
         struct bytes args[] = {BYTES_LITERAL("KEYS"), BYTES_LITERAL("*")};
         client_send(sim, client, &command, args, ARRAY_COUNT(args));
-    } else if (!sim->workload.counted[client->index - CLIENTS_AUDIT]) {
+    } else if (sim->workload.counted[node] < DATABASES) {
+        client_select(sim, client, database_of(sim, sim->workload.counted[node]));
         struct command command = {.kind = COMMAND_DBSIZE};
         struct bytes args[] = {BYTES_LITERAL("DBSIZE")};
         client_send(sim, client, &command, args, ARRAY_COUNT(args));
@@ -48,13 +57,14 @@ bool audit_on_size(struct sim *sim, const struct sim_client *client, const struc
     bool loose = !sim->converged || sim->swarm.keys[KEY_EXPIRY] > 0;
     for (unsigned i = 0; i < sim->workload.keys_count; i++) {
         loose = loose || sim->workload.keys[i].silently_lost;
-        expected += sim->workload.keys[i].audit_value[node] != 0;
+        expected += sim->workload.keys[i].audit_value[node] != 0 &&
+                    sim->workload.keys[i].database == client->database;
     }
     if (reply->type != RESP_INTEGER) {
         return false;
     }
     if (loose || reply->integer == expected) {
-        sim->workload.counted[node] = true;
+        sim->workload.counted[node]++;
     } else if (sim->now_ns > sim->converged_ns + (uint64_t)COUNT_MAX_MS * MILLI) {
         sim_fail(sim, CHECK_CONVERGENCE, "DBSIZE of n%u is %" PRId64 ", expected %" PRId64 " keys",
                  node + 1, reply->integer, expected);
@@ -83,6 +93,9 @@ bool audit_on_keys(struct sim *sim, const struct sim_client *client, const struc
     }
     for (unsigned i = 0; i < sim->workload.keys_count; i++) {
         const struct sim_key *key = &sim->workload.keys[i];
+        if (key->database != client->database) {
+            continue;
+        }
         bool listed = lists(reply, key->name);
         bool loose = key->class == KEY_EXPIRY || key->silently_lost || !sim->converged;
         if (listed != (key->audit_value[node] != 0) && !loose) {
@@ -107,10 +120,10 @@ void audit_on_reply(struct sim *sim, struct sim_client *client, const struct com
         client_wake(sim, client->index, (uint64_t)RETRY_MS * MILLI);
         return;
     }
-    bool counts = command->kind == COMMAND_DBSIZE && !sim->workload.counted[node];
+    bool counts = command->kind == COMMAND_DBSIZE && sim->workload.counted[node] < DATABASES;
     client_wake(sim, client->index, counts ? (uint64_t)RETRY_MS * MILLI : 0);
     if (command->kind == COMMAND_KEYS) {
-        sim->workload.listed[node] = true;
+        sim->workload.listed[node]++;
         return;
     }
     if (command->kind == COMMAND_DBSIZE) {
@@ -119,6 +132,8 @@ void audit_on_reply(struct sim *sim, struct sim_client *client, const struct com
     key->audited[node] = true;
     if (key->class == KEY_CAUSAL) {
         key->audit_value[node] = key->causal.reads[command->ops[0]].shown.count;
+    } else if (key->class >= KEY_LIST) {
+        key->audit_value[node] = transactions_audit_value(reply);
     } else {
         key->audit_value[node] = key->history.ops[command->ops[0]].result;
     }
@@ -130,8 +145,7 @@ static bool audit_done(const struct sim *sim)
         if (member_has_left(sim, i)) {
             continue;
         }
-        if (next_key(sim, i) < sim->workload.keys_count || !sim->workload.listed[i] ||
-            !sim->workload.counted[i]) {
+        if (next_key(sim, i) < sim->workload.keys_count || sim->workload.counted[i] < DATABASES) {
             return false;
         }
     }
@@ -188,7 +202,7 @@ void audit_run(struct sim *sim)
 void audit_again(struct sim *sim)
 {
     for (unsigned node = 0; node < sim->swarm.shape.nodes; node++) {
-        sim->workload.listed[node] = sim->workload.counted[node] = false;
+        sim->workload.listed[node] = sim->workload.counted[node] = 0;
         for (unsigned i = 0; i < sim->workload.keys_count; i++) {
             sim->workload.keys[i].audited[node] = false;
         }

@@ -134,6 +134,9 @@ static void check_cloned(struct sim *sim, unsigned index)
 
 void check_run(struct sim *sim)
 {
+    if (!sim->clone.made) { /* Disjoint quorums can commit conflicting transactions. */
+        transactions_check(sim);
+    }
     for (unsigned i = 0; i < sim->workload.keys_count && sim->failed == CHECK_NONE; i++) {
         const struct sim_key *key = &sim->workload.keys[i];
         if (key->missed) {
@@ -155,7 +158,11 @@ void check_run(struct sim *sim)
         case KEY_SLOPPY:
             check_sloppy(sim, key);
             break;
+        case KEY_LIST:
+        case KEY_ACCOUNT:
+            break;
         case KEY_COUNTER:
+        case KEY_SEQUENCE:
             counter_check(sim, i);
             break;
         default:

@@ -138,6 +138,11 @@ static bool contents_of(struct sim *sim, unsigned node, struct contents *out, ch
                                (int)MIN(key.size, (size_t)40), (const char *)key.data + 8);
                 return false;
             }
+            if (kind == VERSION_INTENT || key_is_decision(key)) {
+                (void)snprintf(detail, size, "n%u still holds %s in partition %u", node + 1,
+                               kind == VERSION_INTENT ? "an intent" : "a decision", partition);
+                return false;
+            }
             if (kind == VERSION_TOMBSTONE || kind == VERSION_RANGE_TOMBSTONE) {
                 (void)snprintf(detail, size, "n%u still holds a tombstone of %.*s", node + 1,
                                (int)MIN(key.size, (size_t)40), (const char *)key.data + 8);

@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "tests/sim/sim.h"
 
@@ -20,6 +21,16 @@ static bool adds(const struct history_op *op)
     return op->kind == LIN_GETSET && op->status != HISTORY_REFUSED;
 }
 
+/* Send a command on a counter. The bounds need strong reads, also in the quorum database. */
+static void send_strong(struct sim *sim, struct sim_client *client, const struct command *command,
+                        const struct bytes *args, size_t count)
+{
+    struct bytes all[6] = {bytes_of("RF.WITH"), bytes_of("CONSISTENCY"), bytes_of("linearizable")};
+    size_t skip = sim->workload.keys[command->keys[0]].class == KEY_COUNTER ? 0 : 3;
+    memcpy(all + 3, args, count * sizeof(*args));
+    client_send(sim, client, command, all + skip, 3 + count - skip);
+}
+
 /* Send PERSIST, or EXPIRE with a TTL longer than any run. Neither may change the sum. */
 static void send_ttl_update(struct sim *sim, struct sim_client *client, unsigned key)
 {
@@ -30,7 +41,7 @@ static void send_ttl_update(struct sim *sim, struct sim_client *client, unsigned
     command.ops[0] = history_add(
         &sim->workload.keys[key].history,
         &(struct history_op){.kind = LIN_GET, .invoke = ++sim->stamp, .client = client->index});
-    client_send(sim, client, &command, args, persist ? 2 : 3);
+    send_strong(sim, client, &command, args, persist ? 2 : 3);
 }
 
 void counter_send(struct sim *sim, struct sim_client *client, unsigned key)
@@ -64,7 +75,7 @@ void counter_send(struct sim *sim, struct sim_client *client, unsigned key)
                                                           .client = client->index,
                                                       });
     const struct bytes args[] = {bytes_of(name), bytes_of(to->name), bytes_of(number)};
-    client_send(sim, client, &command, args, set || kind == LIN_GETSET ? 3 : 2);
+    send_strong(sim, client, &command, args, set || kind == LIN_GETSET ? 3 : 2);
 }
 
 bool counter_on_reply(struct sim *sim, const struct command *command,
@@ -157,6 +168,20 @@ static void check_order(struct sim *sim, const struct sim_key *key, size_t index
     }
 }
 
+/* Check that no other increment covers any of the numbers that increment `index` added. */
+static void check_unique(struct sim *sim, const struct sim_key *key, size_t index)
+{
+    const struct history_op *op = &key->history.ops[index];
+    for (size_t i = 0; i < index && op->kind == LIN_GETSET; i++) {
+        const struct history_op *other = &key->history.ops[i];
+        if (other->kind == LIN_GETSET && other->status == HISTORY_DONE &&
+            other->result - other->value < op->result && op->result - op->value < other->result) {
+            fail(sim, key, index, "which overlaps the increment that returned", other->result - 1);
+            return;
+        }
+    }
+}
+
 bool counter_is_reset(const struct sim_key *key)
 {
     for (size_t i = 0; i < key->history.count; i++) {
@@ -177,6 +202,9 @@ void counter_check(struct sim *sim, unsigned index)
         if (shows && op->status == HISTORY_DONE && op->result != LIN_ANY &&
             check_bounds(sim, key, i) && !deleted) {
             check_order(sim, key, i);
+            if (key->class == KEY_SEQUENCE) {
+                check_unique(sim, key, i);
+            }
         }
     }
 }

@@ -20,7 +20,6 @@ void invariants_init(struct sim *sim)
     memset(&sim->invariants, 0, sizeof(sim->invariants));
     map_init(&sim->invariants.dots);
     map_init(&sim->invariants.keys);
-    map_init(&sim->invariants.msets);
     map_init(&sim->invariants.issued);
     map_init(&sim->invariants.asked);
     tombstones_init(sim);
@@ -32,7 +31,6 @@ void invariants_release(struct sim *sim)
 {
     map_release(&sim->invariants.dots);
     map_release(&sim->invariants.keys);
-    map_release(&sim->invariants.msets);
     map_release(&sim->invariants.issued);
     map_release(&sim->invariants.asked);
     tombstones_release(sim);
@@ -63,32 +61,8 @@ static bool is_expired_counter(const struct sim *sim, uint64_t key_hash,
     return dot != NULL && version->kind == VERSION_TOMBSTONE;
 }
 
-/* Check a newly stored value of an MSET: all keys share one timestamp, and no other MSET has it. */
-static void check_mset(struct sim *sim, unsigned node, uint64_t first, uint64_t timestamp)
-{
-    const struct sim_workload *workload = &sim->workload;
-    struct sim_invariants *invariants = &sim->invariants;
-    for (uint64_t i = first; i <= workload->values_count && workload->value_msets[i] == first;
-         i++) {
-        uint64_t other = invariants_timestamp(sim, i);
-        if (other != 0 && other != timestamp) {
-            sim_fail(sim, CHECK_DOT,
-                     "n%u writes one key of an MSET at %" PRIx64
-                     " and another was written at %" PRIx64,
-                     node + 1, timestamp, other);
-        }
-    }
-    uint64_t *known = map_get(&invariants->msets, timestamp);
-    if (known == NULL) {
-        known = arena_copy(&invariants->arena, &first, sizeof(first));
-        (void)map_set(&invariants->msets, timestamp, known);
-    } else if (*known != first) {
-        sim_fail(sim, CHECK_DOT, "two MSETs were written at %" PRIx64, timestamp);
-    }
-}
-
 /* Record and check a dot that is stored for the first time. */
-static void note_new(struct sim *sim, unsigned node, uint64_t key_hash,
+static void note_new(struct sim *sim, unsigned node, struct bytes key,
                      const struct version *version)
 {
     struct sim_invariants *invariants = &sim->invariants;
@@ -102,17 +76,13 @@ static void note_new(struct sim *sim, unsigned node, uint64_t key_hash,
         invariants->timestamps_count = count;
     }
     invariants->timestamps[value] = version->timestamp;
-    /* A range tombstone has no value id. */
-    bool writes = value != 0 && version->kind == VERSION_STRING;
-    uint64_t mset = writes ? sim->workload.value_msets[value] : 0;
-    if (mset != 0) {
-        check_mset(sim, node, mset, version->timestamp);
-    }
-    /* TTL updates and increments keep the timestamp of an earlier write, so they are exempt. */
+    /* TTL updates, increments and transactions keep the timestamp of an earlier write, so they are
+     * exempt. */
     bool own = version->dot.actor >> ACTOR_RANDOM_BITS == clone_member(sim, node) + 1 &&
-               (version->flags & VERSION_TTL_UPDATE) == 0 && version->kind <= VERSION_STRING;
-    if (own && mset == 0 && version->timestamp <= sim->nodes[node].applied_max &&
-        !is_expired_counter(sim, key_hash, version)) {
+               (version->flags & (VERSION_TTL_UPDATE | VERSION_TRANSACTIONAL)) == 0 &&
+               version->kind <= VERSION_STRING;
+    if (own && !key_is_decision(key) && version->timestamp <= sim->nodes[node].applied_max &&
+        !is_expired_counter(sim, hash_xxh3(key), version)) {
         sim_fail(sim, CHECK_DOT,
                  "n%u gives its write the timestamp %" PRIx64 " although it has stored %" PRIx64,
                  node + 1, version->timestamp, sim->nodes[node].applied_max);
@@ -169,6 +139,8 @@ static void check_version(struct sim *sim, unsigned node, struct bytes key,
         .dot = version->dot,
         .key_hash = hash_xxh3(key),
         .timestamp = version->timestamp,
+        .rank = rank_of(version),
+        .may_be_late = tombstones_may_be_late(version),
         .payload_hash = hash_xxh3(version->payload),
         .node = node,
         .boots = sim->nodes[node].boots,
@@ -180,7 +152,7 @@ static void check_version(struct sim *sim, unsigned node, struct bytes key,
     };
     struct sim_dot *first = map_get(&invariants->dots, id);
     if (first == NULL) {
-        note_new(sim, node, now.key_hash, version);
+        note_new(sim, node, key, version);
         first = arena_copy(&invariants->arena, &now, sizeof(now));
         note_issued(sim, invariants_partition(sim, key), version->dot);
         (void)map_set(&invariants->dots, id, first);

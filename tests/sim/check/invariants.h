@@ -2,7 +2,6 @@
  *
  * - A dot identifies one write: its key, timestamp, flags and payload are the same everywhere.
  * - A node gives each write a timestamp above all that it has stored, whatever its wall clock says.
- * - The keys of an MSET share one timestamp, which no other MSET has.
  * - A tombstone is collected only when no older write can still arrive.
  * - After the faults end, all replicas converge and no deleted data remains. */
 #pragma once
@@ -10,7 +9,7 @@
 #include "base/arena.h"
 #include "base/map.h"
 #include "node/node.h"
-#include "quorum/record/dotset.h"
+#include "quorum/record/rank.h"
 
 struct place;
 struct sim;
@@ -19,6 +18,7 @@ struct sim;
 struct sim_dot {
     struct dot dot;
     uint64_t key_hash, timestamp, payload_hash;
+    struct rank rank;
     struct sim_dot *next_of_key;
     unsigned node;  /* The node that stored the dot first: its coordinator. */
     uint64_t boots; /* That node's start count at the time. */
@@ -27,13 +27,13 @@ struct sim_dot {
     uint32_t known; /* Bit i: node i had the dot when a newer tombstone arrived. */
     uint8_t flags;
     bool is_tombstone, expires;
+    bool may_be_late;  /* See tombstones_may_be_late. */
     bool of_duplicate; /* Stored by a clone or by its original. */
 };
 
 struct sim_invariants {
     struct map dots;       /* Hash of (partition, dot) -> struct sim_dot. */
     struct map keys;       /* Hash of a key -> newest struct sim_dot of the key. */
-    struct map msets;      /* Timestamp -> first value id of the MSET that has it. */
     struct map issued;     /* Hash of (partition, actor) -> highest stored counter. */
     struct map tombstones; /* See tests/sim/check/tombstones.c. */
     struct map asked;      /* See tests/sim/check/catch_up.c. */

@@ -8,10 +8,10 @@
 #include "base/hash.h"
 #include "quorum/membership.h"
 #include "quorum/quorum.h"
+#include "quorum/record/key.h"
 #include "quorum/record/object.h"
 #include "quorum/stats.h"
 #include "ring/place.h"
-#include "tests/sim/check/blobs.h"
 #include "tests/sim/sim.h"
 
 /* The state of one key on one node: its tombstone, its last collected tombstone and its value. */
@@ -19,8 +19,8 @@ struct key_state {
     unsigned node;
     bool held, collected;
     uint64_t epoch; /* Partition epoch at the collection. A returning replica starts empty. */
-    struct dot dot, collected_dot;
-    uint64_t timestamp, collected_timestamp;
+    struct dot dot;
+    struct rank rank, collected_rank;
     bool shows; /* The node stores the plain value `value`. */
     struct dot value;
     uint64_t value_timestamp;
@@ -48,9 +48,9 @@ void tombstones_release(struct sim *sim)
     mem_free(sim->invariants.place);
 }
 
-static bool is_below(uint64_t timestamp, struct dot dot, uint64_t than, struct dot than_dot)
+static bool is_below(struct rank rank, struct rank than)
 {
-    return timestamp < than || (timestamp == than && dot_compare(dot, than_dot) < 0);
+    return rank_compare(rank, than) < 0;
 }
 
 /* Return the version vector of a running, recovered node, or NULL. */
@@ -92,8 +92,7 @@ static void note_known(struct sim *sim, unsigned node, unsigned partition, uint6
     const struct dotset *own = clock_of(sim, node, partition);
     for (struct sim_dot *dot = map_get(&sim->invariants.keys, key_hash);
          dot != NULL && sim->swarm.faults[FAULT_CLONE]; dot = dot->next_of_key) {
-        if (is_below(dot->timestamp, dot->dot, tombstone->timestamp, tombstone->dot) &&
-            !is_below(dot->timestamp, dot->dot, before->timestamp, before->dot)) {
+        if (is_below(dot->rank, rank_of(tombstone)) && !is_below(dot->rank, before->rank)) {
             bool has = own != NULL && dotset_has(own, dot->dot);
             dot->known = (dot->known & ~(1U << node)) | (uint32_t)has << node;
         }
@@ -123,10 +122,10 @@ static void check_collection(struct sim *sim, unsigned node, unsigned partition,
          own != NULL && dot != NULL; dot = dot->next_of_key) {
         bool same_boot = sim->nodes[dot->node].boots == dot->boots;
         const struct dotset *issuer = clock_of(sim, dot->node, partition);
-        if ((dot->flags & VERSION_CAUSAL) == 0 && same_boot && issuer != NULL &&
-            !is_held_by_one_clone(sim, partition, dot) &&
-            is_below(dot->timestamp, dot->dot, state->timestamp, state->dot) &&
-            dotset_has(issuer, dot->dot) && !object_covers(object, own, dot->dot)) {
+        if ((dot->flags & VERSION_CAUSAL) == 0 && !dot->may_be_late && same_boot &&
+            issuer != NULL && !is_held_by_one_clone(sim, partition, dot) &&
+            is_below(dot->rank, state->rank) && dotset_has(issuer, dot->dot) &&
+            !object_covers(object, own, dot->dot)) {
             sim_fail(sim, CHECK_TOMBSTONE,
                      "n%u collects a tombstone newer than (%" PRIx64 ", %" PRIu64
                      "), which has not yet arrived from n%u",
@@ -189,35 +188,19 @@ static struct key_state *state_of(struct sim *sim, unsigned node, uint64_t key_h
     return state;
 }
 
-/* Return whether `version` is an MSET value that may arrive after a newer tombstone was collected.
- * MSET picks its timestamp early, so this is legal unless a replica still holds a tombstone that
- * the coordinator knew. */
-static bool comes_late(struct sim *sim, unsigned node, unsigned partition, uint64_t key_hash,
-                       const struct version *version)
+bool tombstones_may_be_late(const struct version *version)
 {
-    const struct sim_dot *dot = invariants_dot(sim, partition, version->dot);
-    uint64_t value = blobs_value_id(sim, node, version);
-    if (dot == NULL || value == 0 || version->kind != VERSION_STRING ||
-        sim->workload.value_msets[value] == 0) {
-        return false;
-    }
-    const struct replica_sets *replicas =
-        quorum_replica_sets(node_quorum(sim->nodes[node].core), (uint16_t)partition);
-    const struct dotset *own = clock_of(sim, node, partition);
-    for (uint16_t i = 0; i < sim->swarm.shape.nodes && dot->node == node && own != NULL; i++) {
-        const struct key_state *state = state_of(sim, i, key_hash);
-        if (replica_set_index(&replicas->new, i) >= 0 && state->held &&
-            dotset_has(own, state->dot) &&
-            is_below(version->timestamp, version->dot, state->timestamp, state->dot)) {
-            return false;
-        }
-    }
-    return true;
+    return version->kind == VERSION_INTENT ||
+           (version->kind == VERSION_TOMBSTONE && (version->flags & VERSION_TRANSACTIONAL) != 0);
 }
 
 void tombstones_on_change(struct sim *sim, unsigned node, struct bytes key,
                           const struct object *object)
 {
+    if (key_is_decision(key)) { /* A late ballot may follow the tombstone of a decision. */
+        (void)was_collected(sim, node);
+        return;
+    }
     uint64_t key_hash = hash_xxh3(key);
     struct key_state *state = state_of(sim, node, key_hash);
     const struct quorum *quorum = node_quorum(sim->nodes[node].core);
@@ -243,14 +226,11 @@ void tombstones_on_change(struct sim *sim, unsigned node, struct bytes key,
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
         still = still || dot_equal(version->dot, state->dot);
-        outranked =
-            outranked || is_below(state->timestamp, state->dot, version->timestamp, version->dot);
+        outranked = outranked || is_below(state->rank, rank_of(version));
         if (state->collected && !rebuilds && state->epoch == epoch &&
             (version->flags & VERSION_CAUSAL) == 0 &&
             !is_held_by_one_clone(sim, partition, invariants_dot(sim, partition, version->dot)) &&
-            is_below(version->timestamp, version->dot, state->collected_timestamp,
-                     state->collected_dot) &&
-            !comes_late(sim, node, partition, key_hash, version)) {
+            is_below(rank_of(version), state->collected_rank) && !tombstones_may_be_late(version)) {
             sim_fail(sim, CHECK_TOMBSTONE,
                      "n%u stores (%" PRIx64 ", %" PRIu64
                      "), which is older than a tombstone that it collected",
@@ -263,8 +243,7 @@ void tombstones_on_change(struct sim *sim, unsigned node, struct bytes key,
         check_collection(sim, node, partition, key_hash, state, object);
         state->collected = true;
         state->epoch = epoch;
-        state->collected_dot = state->dot;
-        state->collected_timestamp = state->timestamp;
+        state->collected_rank = state->rank;
     }
     state->held = false;
     for (uint32_t i = 0; i < object->versions_count; i++) {
@@ -273,7 +252,7 @@ void tombstones_on_change(struct sim *sim, unsigned node, struct bytes key,
             note_known(sim, node, partition, key_hash, state, version);
             state->held = true;
             state->dot = version->dot;
-            state->timestamp = version->timestamp;
+            state->rank = rank_of(version);
         }
     }
 }
@@ -284,7 +263,7 @@ void tombstones_on_loss(struct sim *sim, unsigned node, uint64_t committed)
         struct key_state *state = sim->invariants.tombstones.slots[i].value;
         if (state->node == node && state->committed >= committed) {
             state->held = state->collected = state->shows = false;
-            state->timestamp = 0;
+            state->rank = RANK_BOTTOM;
         }
     }
 }

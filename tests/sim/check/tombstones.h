@@ -13,6 +13,7 @@
 
 struct object;
 struct sim;
+struct version;
 
 /* Initialise the checker and the initial partition placement. */
 void tombstones_init(struct sim *sim);
@@ -25,3 +26,7 @@ void tombstones_on_change(struct sim *sim, unsigned node, struct bytes key,
 /* Record that `node` lost its changes after commit `committed`, so collected tombstones may return
  * and stored versions may be gone. */
 void tombstones_on_loss(struct sim *sim, unsigned node, uint64_t committed);
+
+/* Return whether `version` may arrive after a higher tombstone was collected: an intent, which
+ * shows no value, or the tombstone that resolves an intent. */
+bool tombstones_may_be_late(const struct version *version);

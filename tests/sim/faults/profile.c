@@ -432,7 +432,8 @@ static void profile_counters(struct swarm *swarm, struct prng *prng, bool any_sh
 static void profile_pipeline(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     profile_counters(swarm, prng, any_shape);
-    only_keys(swarm, prng_chance(prng, 2) ? KEY_COUNTER : KEY_PLAIN, 1);
+    static const enum key_class CLASSES[] = {KEY_COUNTER, KEY_SEQUENCE, KEY_PLAIN};
+    only_keys(swarm, CLASSES[prng_below(prng, ARRAY_COUNT(CLASSES))], 1);
     swarm->pipeline_max = 12;
     swarm->client_pipeline_max = 1000;
     swarm->clients_count = 3;
@@ -603,6 +604,50 @@ static void profile_msets(struct swarm *swarm, struct prng *prng, bool any_shape
     swarm->moves_gap_ns = prng_chance(prng, 3) ? (20 + prng_below(prng, 100)) * MS : 0;
 }
 
+/* Only the keys change, so transactions meet every fault that the seed generates. */
+static void profile_transactions(struct swarm *swarm, struct prng *prng, bool any_shape)
+{
+    if (prng_chance(prng, 5) && swarm->late == 0) {
+        profile_members(swarm, prng, any_shape);
+    } else if (swarm->shape.nodes > 1 && prng_chance(prng, 4)) {
+        swarm->moves_gap_ns = (10 + prng_below(prng, 200)) * MS;
+    }
+    only_keys(swarm, KEY_LIST, 2 + (unsigned)prng_below(prng, 4));
+    swarm->keys[KEY_ACCOUNT] = prng_chance(prng, 2) ? 3 + (unsigned)prng_below(prng, 2) : 0;
+    swarm->keys[KEY_SEQUENCE] = (unsigned)prng_below(prng, 2);
+    swarm->keys[KEY_PLAIN] = (unsigned)prng_below(prng, 2);
+    swarm->one_slot = prng_chance(prng, 5);
+    swarm->cluster_mode_percent = swarm->one_slot ? swarm->cluster_mode_percent : 0;
+    swarm->ttl_percent = 15;
+}
+
+/* Links fail and nodes pause during the rounds of transactions, so that replicas recover them
+ * while their coordinators still run. */
+static void profile_recovery(struct swarm *swarm, struct prng *prng, bool any_shape)
+{
+    static const struct shape SHAPES[] = {{3, 3, 2, 2}, {5, 3, 2, 2}, {4, 4, 2, 3}, {4, 4, 3, 2}};
+    if (any_shape) {
+        swarm->shape = SHAPES[prng_below(prng, ARRAY_COUNT(SHAPES))];
+    }
+    only_keys(swarm, KEY_LIST, 2 + (unsigned)prng_below(prng, 3));
+    swarm->keys[KEY_PLAIN] = (unsigned)prng_below(prng, 3);
+    only_faults(swarm, 1U << FAULT_LINK | 1U << FAULT_STALL |
+                           (uint32_t)prng_below(prng, 2) << FAULT_PARTITION |
+                           (uint32_t)prng_below(prng, 2) << FAULT_RESET |
+                           (uint32_t)prng_below(prng, 2) << FAULT_PAUSE |
+                           (uint32_t)prng_below(prng, 2) << FAULT_KILL);
+    busy_partition(swarm, 10000);
+    swarm->partitions = 4;
+    swarm->one_slot = false;
+    swarm->cluster_mode_percent = 0;
+    swarm->delete_percent = 45;
+    swarm->down_max = 1;
+    swarm->faults_gap_ns = (30 + prng_below(prng, 200)) * MS;
+    swarm->outage_ns = (100 + prng_below(prng, 500)) * MS;
+    swarm->net = (struct delay){200 * US, 5 * MS, 20, 20};
+    swarm->clock_exchange_ms = 50;
+}
+
 static const struct {
     const char *name;
     void (*apply)(struct swarm *swarm, struct prng *prng, bool any_shape);
@@ -635,6 +680,8 @@ static const struct {
     [PROFILE_LARGE] = {"large", profile_large},
     [PROFILE_ACTOR_GC] = {"retire", profile_actor_gc},
     [PROFILE_MSETS] = {"msets", profile_msets},
+    [PROFILE_TRANSACTIONS] = {"transactions", profile_transactions},
+    [PROFILE_RECOVERY] = {"recovery", profile_recovery},
 };
 
 const char *profile_name(enum profile profile)

@@ -39,6 +39,8 @@ enum profile {
     PROFILE_LARGE,           /* Values are stored in chunks while disks and links fail. */
     PROFILE_ACTOR_GC,        /* Power failures create unused actors, and actor GC runs early. */
     PROFILE_MSETS,           /* Multi-key commands run at both consistency levels under faults. */
+    PROFILE_TRANSACTIONS,    /* Multi-key transactions run under the generated faults. */
+    PROFILE_RECOVERY,        /* Coordinators of transactions fail or are cut off all the time. */
     PROFILES_COUNT,
 };
 

@@ -86,6 +86,7 @@ static void draw_load(struct swarm *swarm, struct prng *prng)
     swarm->database = prng_chance(prng, 3) ? 1 + (unsigned)prng_below(prng, 15) : 0;
     swarm->locality = prng_chance(prng, 2);
     swarm->one_slot = prng_chance(prng, 2);
+    swarm->quorum_database = swarm->database == 1 ? 2 : 1;
     if (swarm->database != 0) {
         swarm->cluster_mode_percent = 0; /* Cluster mode has only database 0. */
     }
@@ -233,8 +234,10 @@ static void draw_large_values(struct swarm *swarm, enum profile profile)
     swarm->large_value_bytes = PICK(&prng, 8, 20, 1 << 20, 1 << 20, 1 << 20, 1 << 20);
     if (profile == PROFILE_LARGE) {
         swarm->large_value_bytes = PICK(&prng, 8, 20);
-    } else if (swarm->keys[KEY_COUNTER] > 0) {
-        swarm->large_value_bytes = 1 << 20; /* A large value cannot be a counter. */
+    } else if (swarm->keys[KEY_COUNTER] + swarm->keys[KEY_SEQUENCE] + swarm->keys[KEY_LIST] +
+                   swarm->keys[KEY_ACCOUNT] >
+               0) {
+        swarm->large_value_bytes = 1 << 20; /* INCRBY and APPEND need ordinary values. */
     }
 }
 
@@ -247,6 +250,19 @@ static void draw_counters(struct swarm *swarm, enum profile profile)
     }
 }
 
+/* Add the keys of multi-key transactions and exact counters to two runs in five. */
+static void draw_transactions(struct swarm *swarm, enum profile profile)
+{
+    struct prng prng;
+    prng_init(&prng, swarm->seed ^ 0x54584e53ULL);
+    swarm->replace_percent = (unsigned)PICK(&prng, 0, 10, 40);
+    if (profile == PROFILE_RANDOM && swarm->once_max == ONCE_MAX && percent(&prng, 40)) {
+        swarm->keys[KEY_LIST] = 2 + (unsigned)prng_below(&prng, 4);
+        swarm->keys[KEY_ACCOUNT] = (unsigned)PICK(&prng, 0, 3, 4);
+        swarm->keys[KEY_SEQUENCE] = (unsigned)prng_below(&prng, 3);
+    }
+}
+
 /* Enable FLUSHDB in some runs, and remove the key classes whose checkers do not allow it. */
 static void draw_flush(struct swarm *swarm, enum profile profile)
 {
@@ -254,7 +270,8 @@ static void draw_flush(struct swarm *swarm, enum profile profile)
     prng_init(&prng, swarm->seed ^ 0x464c555348ULL);
     if (profile == PROFILE_RANDOM && swarm->once_max == ONCE_MAX && prng_chance(&prng, 5)) {
         swarm->keys[KEY_CAUSAL] = swarm->keys[KEY_QUORUM] = swarm->keys[KEY_SLOPPY] = 0;
-        swarm->keys[KEY_COUNTER] = 0;
+        swarm->keys[KEY_COUNTER] = swarm->keys[KEY_SEQUENCE] = 0;
+        swarm->keys[KEY_LIST] = swarm->keys[KEY_ACCOUNT] = 0;
         swarm->flush_percent = (unsigned)PICK(&prng, 2, 5, 20);
     }
 }
@@ -406,6 +423,7 @@ void swarm_draw(struct swarm *swarm, const struct swarm_options *options)
     draw_sloppy(swarm, profile);
     draw_ttl_updates(swarm, profile);
     draw_counters(swarm, profile);
+    draw_transactions(swarm, profile);
     draw_large_values(swarm, profile);
     draw_flush(swarm, profile);
     limit_silent_loss(swarm);

@@ -43,13 +43,17 @@ enum fault_kind {
         FAULTS_COUNT,
 };
 
+/* Quorum, sloppy and counter keys are in a database with consistency = quorum. */
 enum key_class {
-    KEY_PLAIN,   /* Linearizable commands only. */
-    KEY_EXPIRY,  /* Linearizable commands, some with a TTL. */
-    KEY_CAUSAL,  /* RF.GET, RF.SET, RF.DEL. */
-    KEY_QUORUM,  /* consistency = quorum. */
-    KEY_SLOPPY,  /* consistency = quorum, with a sloppy quorum. */
-    KEY_COUNTER, /* INCRBY, DEL and SET. */
+    KEY_PLAIN,    /* Linearizable commands only. */
+    KEY_EXPIRY,   /* Linearizable commands, some with a TTL. */
+    KEY_CAUSAL,   /* RF.GET, RF.SET, RF.DEL. */
+    KEY_QUORUM,   /* consistency = quorum. */
+    KEY_SLOPPY,   /* consistency = quorum, with a sloppy quorum. */
+    KEY_COUNTER,  /* INCRBY, DEL and SET of a convergent counter. */
+    KEY_SEQUENCE, /* INCRBY, DEL and SET in the linearizable database. */
+    KEY_LIST,     /* Transactions of APPEND, GET and SET. */
+    KEY_ACCOUNT,  /* Transfers, and MGET of all accounts. */
     KEY_CLASSES_COUNT,
 };
 
@@ -81,14 +85,15 @@ struct swarm {
     uint64_t load_ns;  /* Duration of the fault phase. */
     uint64_t think_ns; /* Mean pause between a client's commands. */
     unsigned write_percent, delete_percent, multi_percent, odd_percent, raised_percent;
-    unsigned ttl_percent;   /* TTL commands on plain keys. */
-    unsigned flush_percent; /* Nonzero only if all keys are KEY_PLAIN or KEY_EXPIRY. */
+    unsigned ttl_percent;     /* TTL commands on plain keys. */
+    unsigned flush_percent;   /* Nonzero only if all keys are KEY_PLAIN or KEY_EXPIRY. */
+    unsigned replace_percent; /* Writes of list keys that are SET or MSET. */
     unsigned value_big_one_in;
     unsigned context_none_percent, context_stale_percent;
     unsigned cluster_mode_percent, resp3_percent;
-    unsigned database;
-    bool one_slot; /* All keys share one slot, and so one replica set. */
-    bool locality; /* Each client prefers one node. */
+    unsigned database, quorum_database; /* The second has consistency = quorum. */
+    bool one_slot;                      /* All keys share one slot, and so one replica set. */
+    bool locality;                      /* Each client prefers one node. */
     /* Faults. */
     bool faults[FAULTS_COUNT];
     bool faults_any;

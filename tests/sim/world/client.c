@@ -95,6 +95,9 @@ void client_send(struct sim *sim, struct sim_client *client, const struct comman
                  const struct bytes *args, size_t args_count)
 {
     ASSERT(client->open);
+    if (command->keys_count > 0) {
+        client_select(sim, client, sim->workload.keys[command->keys[0]].database);
+    }
     ASSERT(client->count < COMMANDS_MAX);
     struct command *added = &client->commands[(client->first + client->count) % COMMANDS_MAX];
     *added = *command;
@@ -110,6 +113,23 @@ void client_send(struct sim *sim, struct sim_client *client, const struct comman
     net_send(sim, client->conn, buf_bytes(&sim->clients.out));
 }
 
+static void send_select(struct sim *sim, struct sim_client *client, enum command_kind kind,
+                        unsigned database)
+{
+    char number[12];
+    (void)snprintf(number, sizeof(number), "%u", database);
+    struct bytes select[] = {BYTES_LITERAL("SELECT"), bytes_of(number)};
+    client->database = database;
+    client_send(sim, client, &(struct command){.kind = kind}, select, ARRAY_COUNT(select));
+}
+
+void client_select(struct sim *sim, struct sim_client *client, unsigned database)
+{
+    if (client->database != database) {
+        send_select(sim, client, COMMAND_OK, database);
+    }
+}
+
 static void send_setup(struct sim *sim, struct sim_client *client)
 {
     struct command command = {.kind = COMMAND_SETUP};
@@ -117,11 +137,9 @@ static void send_setup(struct sim *sim, struct sim_client *client)
         struct bytes hello[] = {BYTES_LITERAL("HELLO"), BYTES_LITERAL("3")};
         client_send(sim, client, &command, hello, ARRAY_COUNT(hello));
     }
+    client->database = 0;
     if (sim->swarm.database != 0) {
-        char number[12];
-        (void)snprintf(number, sizeof(number), "%u", sim->swarm.database);
-        struct bytes select[] = {BYTES_LITERAL("SELECT"), bytes_of(number)};
-        client_send(sim, client, &command, select, ARRAY_COUNT(select));
+        send_select(sim, client, COMMAND_SETUP, sim->swarm.database);
     }
 }
 

@@ -16,19 +16,22 @@ struct sim_client_events;
 enum {
     CLIENTS_AUDIT = SIM_CLIENTS_MAX,
     CLIENTS_MAX = SIM_CLIENTS_MAX + SIM_NODES_MAX,
-    COMMANDS_MAX = 16, /* Limit on commands in flight per client. */
+    COMMANDS_MAX = 32, /* Limit on commands in flight per client. */
     COMMAND_KEYS_MAX = 4,
     CLIENT_WAIT_MAX_MS = 20000, /* Time limit for a reply after the faults end. */
 };
 
 enum command_kind {
     COMMAND_SETUP, /* HELLO, SELECT */
+    COMMAND_OK,    /* A later SELECT, MULTI or UNWATCH, which cannot fail. */
     COMMAND_ECHO,
     COMMAND_BAD, /* An invalid command, which must be rejected. */
     COMMAND_GET,
     COMMAND_SET,
     COMMAND_DEL,
     COMMAND_GETSET,
+    COMMAND_SETNX, /* SET NX GET */
+    COMMAND_GETDEL,
     COMMAND_INCR,
     COMMAND_EXISTS,
     COMMAND_TTL_UPDATE, /* EXPIRE, PERSIST, GETEX; see tests/sim/check/ttl.h. */
@@ -41,6 +44,15 @@ enum command_kind {
     COMMAND_KEYS,      /* KEYS * */
     COMMAND_OPERATOR,  /* See tests/sim/faults/recover.h. */
     COMMAND_FALLBACKS, /* RF.FALLBACKS for the preceding DEL. */
+    COMMAND_QUEUED,    /* This kind and those up to COMMAND_BALANCE: check/transactions.h. */
+    COMMAND_WATCH,
+    COMMAND_WATCHED_MGET,
+    COMMAND_LIST_ONE,  /* GET, APPEND or SET outside MULTI. */
+    COMMAND_LIST_MANY, /* MGET or MSET. */
+    COMMAND_LIST_EXEC,
+    COMMAND_TRANSFER, /* The EXEC of a transfer. */
+    COMMAND_TOTAL,    /* MGET of all accounts. */
+    COMMAND_BALANCE,  /* GET of one account. */
     COMMAND_CAUSAL_GET,
     COMMAND_CAUSAL_SET,
     COMMAND_CAUSAL_DEL,
@@ -62,7 +74,8 @@ struct sim_client {
     enum listener_mode listener_mode;
     bool open, connecting;
     bool resp3;
-    uint64_t conn; /* Id of the client's end of the connection. */
+    unsigned database; /* The database that the next command would use. */
+    uint64_t conn;     /* Id of the client's end of the connection. */
     struct resp_client parser;
     struct arena arena;
     struct command commands[COMMANDS_MAX]; /* Ring buffer. */
@@ -98,6 +111,9 @@ void client_on_closed(struct sim *sim, unsigned index, uint64_t conn);
  * and have fewer than COMMANDS_MAX commands in flight. */
 void client_send(struct sim *sim, struct sim_client *client, const struct command *command,
                  const struct bytes *args, size_t args_count);
+/* Send SELECT unless the client already uses `database`. client_send does so for the keys of a
+ * command. */
+void client_select(struct sim *sim, struct sim_client *client, unsigned database);
 /* Close the connection of client `index`, even with commands in flight, and reconnect later. */
 void client_drop(struct sim *sim, unsigned index);
 /* Schedule client `index` to connect or to send its next command after `delay_ns`. */

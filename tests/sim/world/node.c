@@ -89,6 +89,8 @@ static void options_of(const struct sim *sim, const struct sim_node *node, struc
     options->n = swarm->shape.n;
     options->r = swarm->shape.r;
     options->w = swarm->shape.w;
+    options->databases[swarm->quorum_database].consistency_set = true;
+    options->databases[swarm->quorum_database].consistency = CONSISTENCY_QUORUM;
     options->request_timeout_ms = swarm->request_timeout_ms;
     options->anti_entropy_interval_ms = swarm->clock_exchange_ms;
     options->hedge_ms = swarm->hedge_ms;

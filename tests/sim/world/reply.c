@@ -32,7 +32,8 @@ static enum refusal classify(struct sim *sim, const struct command *command,
         {"BUSY", REFUSAL_CERTAIN, MARK_REPLY_BUSY},
         {"MISCONF", REFUSAL_CERTAIN, MARK_REPLY_DISK_FULL},
         {"CLUSTERDOWN", REFUSAL_CERTAIN, MARK_REPLY_OTHER},
-        {"MOVED", REFUSAL_CERTAIN, MARK_REPLY_OTHER}, /* The slot has moved. */
+        {"MOVED", REFUSAL_CERTAIN, MARK_REPLY_OTHER},     /* The slot has moved. */
+        {"EXECABORT", REFUSAL_CERTAIN, MARK_REPLY_OTHER}, /* A queued command was refused. */
         {"CROSSSLOT", REFUSAL_CERTAIN, MARK_REPLY_OTHER},
     };
     for (size_t i = 0; i < ARRAY_COUNT(ERRORS); i++) {
@@ -57,7 +58,7 @@ static void check_clean(struct sim *sim, const struct sim_client *client,
 {
     /* A membership change moves slots, so -MOVED is expected. */
     bool expected = resp_is_error(reply, "CROSSSLOT") || resp_is_error(reply, "ERR") ||
-                    resp_is_error(reply, "MOVED");
+                    resp_is_error(reply, "MOVED") || resp_is_error(reply, "EXECABORT");
     if (!sim->swarm.faults_any && !expected && !member_has_left(sim, client->node) &&
         sim->now_ns > (uint64_t)CLEAN_FROM_MS * 1000 * 1000) {
         sim_fail(sim, CHECK_CLEAN, "client %u: in a run without faults, n%u replied -%.*s",
@@ -92,6 +93,10 @@ static void on_error(struct sim *sim, struct sim_client *client, const struct co
     sim->workload.unknown += !refused;
     if (command->kind >= COMMAND_CAUSAL_GET) {
         causal_on_error(sim, command, refused);
+        return;
+    }
+    if (command->kind >= COMMAND_QUEUED) {
+        transactions_on_error(sim, client, command, refused);
         return;
     }
     for (unsigned i = 0; refused && i < command->keys_count; i++) {
@@ -139,6 +144,24 @@ static bool read_done(struct sim *sim, const struct command *command, unsigned i
     uint64_t value = workload_value(sim, command->keys[index], reply->text);
     if (value != 0) {
         op_done(sim, command, index, value);
+    }
+    return true;
+}
+
+/* Record GETDEL or SET NX GET: the read, and the write if its condition held. */
+static bool conditional_done(struct sim *sim, const struct command *command,
+                             const struct resp_value *reply)
+{
+    struct sim_key *key = &sim->workload.keys[command->keys[0]];
+    bool found = reply->type == RESP_BULK;
+    if (!read_done(sim, command, 0, reply)) {
+        return false;
+    }
+    if (found == (command->kind == COMMAND_GETDEL)) {
+        op_done(sim, command, 1, found);
+    } else {
+        history_refused(&key->history, command->ops[1]);
+        ttl_op_refused(sim, key, command->ops[1]);
     }
     return true;
 }
@@ -245,12 +268,18 @@ static bool echo_done(const struct command *command, const struct resp_value *re
 static bool on_success(struct sim *sim, struct sim_client *client, const struct command *command,
                        const struct resp_value *reply)
 {
-    if (command->keys_count == 1 && sim->workload.keys[command->keys[0]].class == KEY_COUNTER) {
+    enum key_class class = sim->workload.keys[command->keys[0]].class;
+    if (command->keys_count == 1 && (class == KEY_COUNTER || class == KEY_SEQUENCE)) {
         return counter_on_reply(sim, command, reply);
     }
     switch (command->kind) {
     case COMMAND_SETUP:
         return reply->type == RESP_MAP || resp_is_simple(reply, "OK");
+    case COMMAND_OK:
+        return resp_is_simple(reply, "OK");
+    case COMMAND_SETNX:
+    case COMMAND_GETDEL:
+        return conditional_done(sim, command, reply);
     case COMMAND_ECHO:
         return echo_done(command, reply);
     case COMMAND_BAD:
@@ -292,8 +321,9 @@ static bool on_success(struct sim *sim, struct sim_client *client, const struct 
     case COMMAND_CAUSAL_DEL:
         causal_on_reply(sim, client, command, reply);
         return true;
+    default:
+        return transactions_on_reply(sim, client, command, reply);
     }
-    return false;
 }
 
 static void take(struct sim *sim, struct sim_client *client, const struct command *command,
@@ -312,6 +342,7 @@ static void take(struct sim *sim, struct sim_client *client, const struct comman
     case COMMAND_SETUP: /* The node is still loading, so reconnect. */
         client_drop(sim, client->index);
         return;
+    case COMMAND_OK:
     case COMMAND_ECHO:
     case COMMAND_FALLBACKS:
         fail_invalid_reply(sim, client, command, reply);
@@ -331,7 +362,7 @@ void workload_on_reply(struct sim *sim, struct sim_client *client, const struct 
     if (command->kind == COMMAND_OPERATOR) {
         return; /* tests/sim/faults/recover.c retries by itself. */
     }
-    if (client->index >= CLIENTS_AUDIT && command->kind != COMMAND_SETUP) {
+    if (client->index >= CLIENTS_AUDIT && command->kind > COMMAND_OK) {
         audit_on_reply(sim, client, command, reply);
     } else if (client->index >= CLIENTS_AUDIT && client->open) {
         client_wake(sim, client->index, 0);
