@@ -332,11 +332,6 @@ static void io_counted(void *context, uint64_t token, const struct count_result 
     clients_on_counted(node_of(context)->clients, env_of(context)->now, token, result);
 }
 
-static void io_stamped(void *context, uint64_t token, const struct stamp_result *result)
-{
-    clients_on_stamped(node_of(context)->clients, env_of(context)->now, token, result);
-}
-
 static void io_expired(void *context, struct bytes key)
 {
     clients_on_expired(node_of(context)->clients, env_of(context)->now, key);
@@ -361,7 +356,6 @@ static struct quorum_io quorum_io_of(struct node *node)
         .behind = io_newer_epoch,
         .listed = io_listed,
         .counted = io_counted,
-        .stamped = io_stamped,
         .expired = io_expired,
     };
 }
@@ -485,11 +479,6 @@ static void client_count(void *context, uint32_t timeout_ms, uint64_t token)
     quorum_count_keys(client_quorum(context), env_of(context)->now, timeout_ms, token);
 }
 
-static void client_stamp(void *context, const struct stamp_query *query, uint64_t token)
-{
-    quorum_get_timestamp(client_quorum(context), env_of(context)->now, query, token);
-}
-
 static void client_verify(void *context, uint32_t first, uint32_t last, struct verify_result *out)
 {
     quorum_verify(client_quorum(context), env_of(context)->now, first, last, out);
@@ -569,7 +558,6 @@ void wiring_create_clients(struct node *node, uint64_t seed)
         .quorum = client_quorum,
         .list = client_list,
         .count = client_count,
-        .stamp = client_stamp,
         .change = client_change,
         .plan = client_plan,
         .recover = client_recover,

@@ -33,16 +33,16 @@ bool invocation_parse_timeout(struct invocation *in, struct bytes text, int64_t 
     return true;
 }
 
-bool invocation_clamp_range(int64_t *first, int64_t *last, int64_t size)
+void invocation_keep_args(struct invocation *in)
 {
-    if (*first < 0) {
-        *first = MAX(*first + size, (int64_t)0);
-    }
-    if (*last < 0) {
-        *last = MAX(*last + size, (int64_t)0);
-    }
-    *last = MIN(*last, size - 1);
-    return *first <= *last;
+    buf_clear(&in->call->args);
+    command_args_pack(&in->call->args, in->argv, in->argc);
+}
+
+struct data_call invocation_as_data_call(struct invocation *in)
+{
+    return (struct data_call){
+        .command = in->command, .argv = in->argv, .argc = in->argc, .reply = &in->reply};
 }
 
 /* ---- Errors ---- */

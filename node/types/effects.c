@@ -15,7 +15,7 @@ struct bytes effects_read_string(struct reader *in)
     return reader_bytes(in, (size_t)reader_varint(in));
 }
 
-void effects_add(struct buf *effects, const struct effect *effect)
+void effects_add(struct buf *effects, const struct side_effect *effect)
 {
     if (effects == NULL) {
         return;
@@ -37,7 +37,7 @@ static bool is_packed_arguments(struct bytes packed)
     return reader_done(&in);
 }
 
-static bool is_valid(const struct effect *effect)
+static bool is_valid(const struct side_effect *effect)
 {
     enum { EVENT_NAME_MAX = 32 };
     struct blob_ref ref;
@@ -64,13 +64,13 @@ static bool is_valid(const struct effect *effect)
     return false;
 }
 
-bool effects_next(struct reader *in, struct effect *effect)
+bool effects_next(struct reader *in, struct side_effect *effect)
 {
     if (reader_left(in) == 0) {
         return false;
     }
     uint8_t kind = reader_u8(in);
-    effect->kind = kind < EFFECT_KINDS_COUNT ? (enum effect_kind)kind : EFFECT_KINDS_COUNT;
+    effect->kind = kind < EFFECT_KINDS_COUNT ? (enum side_effect_kind)kind : EFFECT_KINDS_COUNT;
     effect->tag = reader_u8(in);
     effect->number = reader_varint(in);
     effect->first = effects_read_string(in);

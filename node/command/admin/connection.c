@@ -7,6 +7,7 @@
 #include "node/session/lifecycle.h"
 #include "node/session/login.h"
 #include "node/session/pubsub.h"
+#include "node/types/connection.h"
 
 #include <string.h>
 
@@ -52,20 +53,10 @@ enum run run_reset(struct invocation *in)
 
 enum run run_select(struct invocation *in)
 {
-    int64_t index;
+    struct session *session = in->session;
 
-    if (!invocation_parse_i64(in, in->argv[1], &index)) {
-        return RUN_REPLIED;
-    }
-    if (index < INT32_MIN || index > INT32_MAX) {
-        reply_error(&in->reply, "ERR value is out of range, value must between -2147483648 and "
-                                "2147483647");
-    } else if (in->session->listener_mode == LISTENER_CLUSTER && index != 0) {
-        reply_error(&in->reply, "ERR SELECT is not allowed in cluster mode");
-    } else if (index < 0 || index >= OPTIONS_DATABASES_COUNT) {
-        reply_error(&in->reply, "ERR DB index is out of range");
-    } else {
-        in->session->database = (uint8_t)index;
+    if (connection_parse_database(&in->reply, in->argv[1],
+                                  session->listener_mode == LISTENER_CLUSTER, &session->database)) {
         reply_ok(&in->reply);
     }
     return RUN_REPLIED;

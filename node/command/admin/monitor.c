@@ -69,6 +69,11 @@ bool monitor_is_secret(const struct invocation *in, uint32_t index)
 
 void monitor_feed(struct invocation *in)
 {
+    monitor_feed_from(in, in->session->database, in->session->address);
+}
+
+void monitor_feed_from(struct invocation *in, uint8_t database, const char *source)
+{
     struct clients *clients = in->clients;
     const struct session *from = in->session;
     int64_t wall_ms = clients->now.wall_ms;
@@ -80,7 +85,7 @@ void monitor_feed(struct invocation *in)
     }
     buf_init(&line, LINE_SIZE_MAX);
     buf_printf(&line, "+%lld.%06lld [%u %s]", (long long)(wall_ms / 1000),
-               (long long)(wall_ms % 1000 * 1000), from->database, from->address);
+               (long long)(wall_ms % 1000 * 1000), database, source);
     size_t left = SHOWN_SIZE_MAX;
     for (uint32_t i = 0; i < in->argc; i++) {
         struct bytes word = monitor_is_secret(in, i) ? BYTES_LITERAL("(redacted)") : in->argv[i];

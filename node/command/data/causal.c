@@ -1,11 +1,10 @@
 #include "node/command/data/causal.h"
 
-#include "node/command/data/expire.h"
-#include "node/command/data/string.h"
 #include "node/resp/causal_token.h"
 #include "node/session/invocation.h"
 #include "node/session/operation.h"
 #include "node/session/outcome.h"
+#include "node/types/expire.h"
 
 #include <string.h>
 
@@ -117,7 +116,8 @@ static bool causal_options(struct invocation *in, uint32_t at, bool may_expire, 
             return false;
         }
     }
-    if (unit != EXPIRY_NONE && !expiry_parse(in, unit, expiry, &op->expiry_ms)) {
+    if (!expiry_parse(&in->reply, in->command, unit, expiry, in->clients->now.wall_ms,
+                      &op->expiry_ms)) {
         return false;
     }
     if (token.data == NULL) {
@@ -141,7 +141,8 @@ enum run run_rf_set(struct invocation *in)
     struct op op = operation_for_request(in, OP_CAUSAL_SET);
 
     op.value = in->argv[2];
-    if (!string_check_size(in, op.value) || !causal_options(in, 3, true, &op)) {
+    if (!data_check_size(&in->reply, in->clients->options, op.value.size) ||
+        !causal_options(in, 3, true, &op)) {
         return RUN_REPLIED;
     }
     in->call->on_op = outcome_on_written;

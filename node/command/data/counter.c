@@ -3,9 +3,7 @@
 #include "node/session/invocation.h"
 #include "node/session/operation.h"
 #include "node/session/outcome.h"
-
-#include <inttypes.h>
-#include <stdio.h>
+#include "node/types/string.h"
 
 static void on_count(struct call *call, uint32_t part, const struct op_result *result)
 {
@@ -15,7 +13,7 @@ static void on_count(struct call *call, uint32_t part, const struct op_result *r
     ASSERT(part == 0);
     outcome_record_write(call, result);
     if (outcome_check(&reply, result, true)) {
-        if (call->variant == COUNT_INCRBYFLOAT) {
+        if (call->command->variant == COUNT_INCRBYFLOAT) {
             reply_bulk(&reply, result->value);
         } else if (bytes_to_i64(result->value, &number)) {
             reply_integer(&reply, number);
@@ -29,25 +27,12 @@ static void on_count(struct call *call, uint32_t part, const struct op_result *r
 enum run run_incr(struct invocation *in)
 {
     struct op op = operation_for_request(in, OP_INCREMENT);
-    uint8_t variant = (uint8_t)in->command->variant;
-    int64_t amount = variant == COUNT_DECR ? -1 : 1;
-    char text[24];
 
-    if ((variant == COUNT_INCRBY || variant == COUNT_DECRBY) &&
-        !invocation_parse_i64(in, in->argv[2], &amount)) {
+    if (!string_parse_increment(in->command, in->argv, &in->clients->arena, &in->reply,
+                                &op.value)) {
         return RUN_REPLIED;
     }
-    if (variant == COUNT_DECRBY) {
-        if (amount == INT64_MIN) {
-            reply_error(&in->reply, "ERR decrement would overflow");
-            return RUN_REPLIED;
-        }
-        amount = -amount;
-    }
-    (void)snprintf(text, sizeof(text), "%" PRId64, amount);
-    op.is_float = variant == COUNT_INCRBYFLOAT;
-    op.value = op.is_float ? in->argv[2] : bytes_of(text);
-    in->call->variant = variant;
+    op.is_float = in->command->variant == COUNT_INCRBYFLOAT;
     in->call->on_op = on_count;
     operation_start(in->call, 0, &op);
     return RUN_STARTED;

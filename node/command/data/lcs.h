@@ -1,11 +1,7 @@
-/* node/command/data/lcs.h - the longest common subsequence of two strings.
- *
- * The algorithm is the standard dynamic program (Cormen et al., Introduction to Algorithms, third
- * edition, section 15.4). It takes N * M steps on the event loop, so that product is limited. */
+/* node/command/data/lcs.h - LCS without a transaction. */
 #pragma once
 
 #include "node/session/env.h"
 
-/* LCS key1 key2 [LEN] [IDX] [MINMATCHLEN n] [WITHMATCHLEN]: reply with the subsequence, its length
- * or its ranges. Sizes whose product exceeds 2^24, and LEN with IDX, are errors. */
+/* LCS key1 key2 [options]: read the keys one by one, and reply as lcs_reply does. */
 enum run run_lcs(struct invocation *in);
