@@ -11,6 +11,7 @@ from audit import (Finding, check_linearizable, check_phases, disagreement, judg
                    judge_member)
 from client import OK, REFUSED
 from records import Members
+from transactions import check_holds, check_ids, check_totals
 
 LIES = []
 
@@ -185,6 +186,32 @@ def a_node_without_a_quorum_acknowledged(evidence):
     finding = Finding("")
     check_phases(evidence.chaos, [*evidence.rows, (middle, middle + 1, phase.refuses[0], True, OK)], finding)
     return any("has no quorum" in words for words in finding.objections)
+
+
+def is_rejected(check, records):
+    finding = Finding("")
+    check(records, finding)
+    return bool(finding.objections)
+
+
+@lie
+def the_lock_has_two_holders(evidence):
+    """A second client acquires the lock before its release."""
+    holds = evidence.load.transactions.holds
+    return is_rejected(check_holds, [*holds, (holds[0][1] - 1, holds[0][1] + 1, -1)])
+
+
+@lie
+def an_id_is_returned_twice(evidence):
+    """Two calls of INCR return the same number."""
+    ids = evidence.load.transactions.ids
+    return is_rejected(check_ids, [*ids, ids[0]])
+
+
+@lie
+def a_transfer_is_half_visible(evidence):
+    """An MGET shows one side of a transfer."""
+    return is_rejected(check_totals, [*evidence.load.transactions.totals, (1, "n1")])
 
 
 def tell_all(run):

@@ -12,6 +12,7 @@ import time
 from base import Error, Failed, fields, shown
 from client import OK, outcome_of
 from records import Members, history_text
+from transactions import check_holds, check_ids, check_totals, total_of
 from workload import elements_of
 
 CONVERGE_S = 30
@@ -252,10 +253,20 @@ class Audit:
         audit_causal(load, nodes, self.finding("no acknowledged causal update was lost (every node)"))
         audit_sequences(load, nodes, self.finding("the last acknowledged of each session is read (every node)"))
         audit_counters(load, nodes, self.finding("every acknowledged increment counts, and once (every node)"))
+        if load.transactions:
+            self.check_transactions(load.transactions, nodes)
         converge(nodes[-1], self.all_keys(), self.finding("owners hold the same dots of every key (RF.EXPLAIN)"))
         check_linearizable(load.registers.histories, self.checker, self.history_path(), self.finding(
             "SET, GET and DEL are linearizable (check_history)"))
         self.check_status(self.finding("every node serves, sees all others, has all quorums (RF.STATUS)"))
+
+    def check_transactions(self, records, nodes):
+        for node in nodes:
+            (_, _, balances), = read_all(node, [("MGET", *records.accounts)])
+            records.totals.append((total_of(balances), node.name))
+        check_holds(records.holds, self.finding("the lock never had two holders"))
+        check_ids(records.ids, self.finding("INCR returned unique, increasing ids"))
+        check_totals(records.totals, self.finding("transfers kept the total of the accounts"))
 
     def history_path(self):
         return os.path.join(self.chaos.cluster.directory, "history")
@@ -273,6 +284,7 @@ class Audit:
         keys = list(self.load.registers.histories) + list(self.load.causal.acknowledged)
         for client in self.load.clients:
             keys += [*client.members.states, client.sequence.key]
+        keys += self.load.transactions.keys() if self.load.transactions else []
         return keys + [counter.key for counter in self.load.counters]
 
     def check_status(self, finding):

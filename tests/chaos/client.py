@@ -19,7 +19,7 @@ OUTCOMES = (OK, REFUSED, UNCERTAIN, UNREACHED)
 
 # The only first words of an error that say nothing was applied; -ERR is a mistake of the test's own,
 # but for these.
-REFUSALS = ("TRYAGAIN", "BUSY", "LOADING")
+REFUSALS = ("TRYAGAIN", "BUSY", "LOADING", "EXECABORT")
 FULL = "too many siblings"
 
 
@@ -97,6 +97,10 @@ class Session:
 
     def request(self, node, is_write, *arguments):
         """Return (outcome, reply, invoked ns); the reply only means something when the outcome is OK."""
+        return self.request_all(node, is_write, [arguments])
+
+    def request_all(self, node, is_write, commands):
+        """Pipeline `commands` as one request. Return the result of the last one, as request() does."""
         link = self.links[node]
         invoked = time.monotonic_ns()
         reply = None
@@ -106,7 +110,7 @@ class Session:
             outcome = UNREACHED
         else:
             try:
-                reply = link.call(*arguments)
+                reply = link.pipeline(commands)[-1]
                 outcome = outcome_of(reply)
             except OSError:
                 link.close()

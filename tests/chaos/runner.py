@@ -39,12 +39,13 @@ def own_cluster(binary, count, needs, options, checker, spares=0):
                    skew_library=library if "clocks" in needs else None, spares=spares)
 
 
-def run_script(script, cluster, seed, phase_s, checker, how, again, calm_s=None):
+def run_script(script, cluster, seed, phase_s, checker, how, again, calm_s=None, transactions=True):
     """Run a script on a started cluster. Never raises Failed: the words are in the result."""
     run = Run(script, seed, how)
     run.again = again
     timeout = 3.0
-    run.load = Load(cluster.nodes, seed, cluster.password, timeout, prefix=f"chaos:{secrets.token_hex(4)}:")
+    run.load = Load(cluster.nodes, seed, cluster.password, timeout, prefix=f"chaos:{secrets.token_hex(4)}:",
+                    transactions=transactions)
     run.chaos = chaos = Chaos(cluster, run.load, seed, phase_s)
     chaos.calm_s = calm_s or phase_s
     run.audit = Audit(chaos, run.load, checker)

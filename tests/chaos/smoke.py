@@ -62,7 +62,7 @@ def tell_lies(run):
 def a_loose_cluster_is_found_out(binary, checker):
     """One round, R = W = 1: a true violation, made by real nodes, that the audit must find."""
     with own_cluster(binary, 3, (), {**OPTIONS, **LOOSE}, checker) as cluster:
-        run = run_script(SCRIPTS["isolate-one"], cluster, SEED, PHASE_S, checker, "loose", "")
+        run = run_script(SCRIPTS["isolate-one"], cluster, SEED, PHASE_S, checker, "loose", "", transactions=False)
         words = [words for finding in run.audit.findings for words in finding.objections]
         check(any("NOT LINEARIZABLE" in text for text in words),
               f"the registers of a cluster with R = W = 1 pass for linearizable: {run.failure}\n"

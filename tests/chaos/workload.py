@@ -10,8 +10,9 @@ import threading
 import time
 
 from base import Failed, fields
-from client import OK, UNREACHED, Session
+from client import OK, UNCERTAIN, UNREACHED, Session
 from records import Causal, Counter, Members, Registers, Sequence
+from transactions import Transactions, total_of
 
 HOMES_PER_NODE = 2
 ROAMERS = 2
@@ -24,6 +25,7 @@ UNREACHED_S = 0.05   # Before a client dials again.
 # Weights of what a client does next.
 HOME_MIX = {"register": 40, "member": 22, "causal": 12, "sequence": 16, "counter": 10}
 ROAMER_MIX = {"register": 22, "member": 22, "causal": 10, "sequence": 36, "counter": 10}
+TRANSACTION_MIX = {"lock": 8, "id": 6, "bank": 12}
 
 
 def elements_of(reply):
@@ -50,7 +52,10 @@ class Client(threading.Thread):
         self.floors = {}  # Highest number seen of each sequence.
         self.elements = 0
         self.failure = None
-        mix = ROAMER_MIX if home is None else HOME_MIX
+        self.locked_ns = None  # When this client acquired the lock that it holds.
+        self.may_hold = False  # The lock's value may be this client's token.
+        self.attempts = 0
+        mix = {**(ROAMER_MIX if home is None else HOME_MIX), **(TRANSACTION_MIX if load.transactions else {})}
         self.kinds = [kind for kind, weight in mix.items() for _ in range(weight)]
 
     def run(self):
@@ -131,6 +136,55 @@ class Client(threading.Thread):
             self.object(node, counter.key, counter.problem(int(reply or 0), least))
         counter.end(amount, outcome)
 
+    def do_lock(self, node):
+        """Acquire the lock, or release it if it may be held. Each attempt has its own token."""
+        records = self.load.transactions
+        if self.may_hold:
+            if self.locked_ns is not None:
+                records.holds.append((self.locked_ns, time.monotonic_ns(), self.number))
+                self.locked_ns = None
+            outcome, _, _ = self.session.request(node, True, "DELIFEQ", records.lock_key, self.token())
+            self.may_hold = outcome != OK
+            return
+        self.attempts += 1
+        outcome, holder, _ = self.session.request(node, True, "SET", records.lock_key, self.token(), "NX", "GET")
+        self.may_hold = outcome == UNCERTAIN or (outcome == OK and holder is None)
+        if outcome == OK and holder is None:
+            self.locked_ns = self.session.answered
+        elif outcome == OK and holder.startswith(f"{self.number}-".encode()):
+            # An uncertain attempt of this client took effect after its release.
+            self.session.request(node, True, "DELIFEQ", records.lock_key, holder)
+
+    def token(self):
+        return f"{self.number}-{self.attempts}"
+
+    def do_id(self, node):
+        records = self.load.transactions
+        outcome, number, invoked = self.session.request(node, True, "INCR", records.id_key)
+        if outcome == OK:
+            records.ids.append((number, invoked, self.session.answered))
+
+    def do_bank(self, node):
+        """Read all accounts, or transfer an amount with INCRBY or with WATCH and SET."""
+        records = self.load.transactions
+        dice, amount = self.random.random(), self.random.randint(1, AMOUNT_MAX)
+        source, target = self.random.sample(records.accounts, 2)
+        if dice < 0.4:
+            outcome, balances, _ = self.session.request(node, False, "MGET", *records.accounts)
+            if outcome == OK:
+                records.totals.append((total_of(balances), self.load.nodes[node].name))
+            return
+        writes = [("DECRBY", source, amount), ("INCRBY", target, amount)]
+        if dice < 0.7:
+            outcome, _, _ = self.session.request(node, False, "WATCH", source, target)
+            if outcome == OK:
+                outcome, balances, _ = self.session.request(node, False, "MGET", source, target)
+            if outcome != OK:
+                self.session.links[node].close()  # Ends the watch.
+                return
+            writes = [("SET", source, int(balances[0] or 0) - amount), ("SET", target, int(balances[1] or 0) + amount)]
+        self.session.request_all(node, True, [("MULTI",), *writes, ("EXEC",)])
+
     def do_sequence(self, node):
         if self.random.random() < 0.4:
             number = self.sequence.begin()
@@ -153,7 +207,7 @@ class Client(threading.Thread):
 class Load:
     """All clients of a run."""
 
-    def __init__(self, nodes, seed, password="", timeout=3.0, prefix=""):
+    def __init__(self, nodes, seed, password="", timeout=3.0, prefix="", transactions=True):
         self.nodes = nodes
         self.seed = seed
         self.password = password
@@ -164,6 +218,7 @@ class Load:
         self.registers = Registers(prefix, REGISTERS)
         self.causal = Causal(prefix)
         self.counters = [Counter(f"{prefix}counter:{number}") for number in range(COUNTERS)]
+        self.transactions = Transactions(prefix) if transactions else None
         homes = [home for home in range(len(nodes)) for _ in range(HOMES_PER_NODE)]
         homes += [None] * ROAMERS
         self.clients = [Client(self, number, home) for number, home in enumerate(homes)]
