@@ -216,8 +216,9 @@ static char *raised(struct sim *sim, unsigned least, char *text, size_t size)
 }
 
 /* Begin a command on `key`. Quorum and sloppy keys use RF.WITH CONSISTENCY, and commands on other
- * keys sometimes raise R and W. */
-static void begin_args(struct sim *sim, struct args *args, unsigned key, const char *name)
+ * keys sometimes raise R and W, which a transaction does not allow. */
+static void begin_args(struct sim *sim, struct args *args, unsigned key, const char *name,
+                       bool is_transaction)
 {
     *args = (struct args){0};
     enum key_class class = sim->workload.keys[key].class;
@@ -233,7 +234,7 @@ static void begin_args(struct sim *sim, struct args *args, unsigned key, const c
         args_add(args, "RF.WITH");
         args_add(args, "CONSISTENCY");
         args_add(args, "linearizable");
-    } else if (percent(&sim->prng, sim->swarm.raised_percent)) {
+    } else if (!is_transaction && percent(&sim->prng, sim->swarm.raised_percent)) {
         sim_mark(sim, MARK_QUORUM_RAISED);
         args_add(args, "RF.WITH");
         args_add(args, "R");
@@ -255,7 +256,7 @@ static void send_get(struct sim *sim, struct sim_client *client, unsigned key, b
 {
     struct command command = {.kind = exists ? COMMAND_EXISTS : COMMAND_GET};
     struct args args;
-    begin_args(sim, &args, key, exists ? "EXISTS" : "GET");
+    begin_args(sim, &args, key, exists ? "EXISTS" : "GET", false);
     add_key(&command, key, begin_op(sim, client, key, LIN_GET, 0, 0));
     client_send(sim, client, &command, args.items, args.count);
 }
@@ -267,7 +268,7 @@ static void send_del(struct sim *sim, struct sim_client *client, unsigned key)
     bool alone = client->count == 0;
     bool expire = sim->swarm.ttl_percent > 0 && sim->workload.keys[key].class == KEY_PLAIN &&
                   prng_chance(&sim->prng, 4);
-    begin_args(sim, &args, key, expire ? "EXPIRE" : "DEL");
+    begin_args(sim, &args, key, expire ? "EXPIRE" : "DEL", true);
     if (expire) {
         args_add(&args, "-1");
     }
@@ -291,7 +292,9 @@ static void send_set(struct sim *sim, struct sim_client *client, unsigned key)
     }
     struct command command = {.kind = get ? COMMAND_GETSET : COMMAND_SET};
     struct args args;
-    begin_args(sim, &args, key, "SET");
+    bool with_ttl =
+        sim->swarm.ttl_percent > 0 && to->class == KEY_PLAIN && prng_chance(&sim->prng, 2);
+    begin_args(sim, &args, key, "SET", get || (with_ttl && !ttl_is_tracked(sim, to)));
     uint64_t value = workload_new_value(sim, key);
     args_add_bytes(&args, buf_bytes(&sim->workload.value));
     if (expiry_ms > 0) {
@@ -302,7 +305,7 @@ static void send_set(struct sim *sim, struct sim_client *client, unsigned key)
     if (get) {
         args_add(&args, "GET");
     }
-    if (sim->swarm.ttl_percent > 0 && to->class == KEY_PLAIN && prng_chance(&sim->prng, 2)) {
+    if (with_ttl) {
         if (ttl_is_tracked(sim, to)) {
             (void)snprintf(args.numbers[0], sizeof(args.numbers[0]), "%" PRIu64,
                            ttl_for_value_ms(value));
@@ -321,7 +324,7 @@ static void send_conditional(struct sim *sim, struct sim_client *client, unsigne
     struct command command = {.kind = deletes ? COMMAND_GETDEL : COMMAND_SETNX};
     struct args args;
     uint64_t value = deletes ? 0 : workload_new_value(sim, key);
-    begin_args(sim, &args, key, deletes ? "GETDEL" : "SET");
+    begin_args(sim, &args, key, deletes ? "GETDEL" : "SET", true);
     if (!deletes) {
         args_add_bytes(&args, buf_bytes(&sim->workload.value));
         args_add(&args, "NX");
