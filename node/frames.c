@@ -115,13 +115,13 @@ static bool on_control_frame(struct node *node, struct connection *connection,
     case WIRE_PONG:
         on_pong(node, connection, frame);
         return true;
-    case WIRE_FORM:
-        bootstrap_on_form(&node->bootstrap, connection, frame->body);
+    case WIRE_BOOTSTRAP:
+        bootstrap_on_frame(&node->bootstrap, connection, frame->body);
         return true;
-    case WIRE_FORGOT:
+    case WIRE_ROLLBACK:
         peer_record_on_rollback(&node->records, member, frame->body);
         return true;
-    case WIRE_TWIN:
+    case WIRE_DUPLICATE:
         duplicate_on_notice(&node->duplicates, member, frame);
         return true;
     case WIRE_CONFIGURATION:
@@ -130,18 +130,18 @@ static bool on_control_frame(struct node *node, struct connection *connection,
         }
         topology_send(&node->topology, connection);
         return true;
-    case WIRE_VOTE:
+    case WIRE_PAXOS:
         return paxos_on_frame(&node->paxos, member, frame->body);
-    case WIRE_RUMORS:
+    case WIRE_GOSSIP_STATE:
         return liveness_on_state(&node->liveness, connection, frame);
     case WIRE_PUBLISH:
         return pubsub_bus_on_message(&node->bus, connection, frame);
-    case WIRE_PUBLISH_PIECE:
+    case WIRE_PUBLISH_CHUNK:
         return pubsub_bus_on_chunk(&node->bus, connection, frame);
-    case WIRE_PUBLISHED:
+    case WIRE_PUBLISH_ACK:
         pubsub_bus_on_ack(&node->bus, member, frame->request);
         return true;
-    case WIRE_LISTENERS:
+    case WIRE_SUBSCRIBERS:
         return subscriber_count_on_frame(&node->subscribers, connection, frame);
     case WIRE_UNSUPPORTED:
         if (!subscriber_count_on_unsupported(&node->subscribers, connection, frame->request)) {
@@ -170,7 +170,7 @@ static bool on_member_frame(struct node *node, struct connection *connection,
     if (frame->hlc <= timestamp_limit(node->env.now.wall_ms)) {
         quorum_observe_hlc(node->env.quorum, frame->hlc);
     }
-    if (frame->type == WIRE_GONE) {
+    if (frame->type == WIRE_REMOVED) {
         removed_on_notice(&node->removed, frame->body);
         return false;
     }

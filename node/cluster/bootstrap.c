@@ -7,10 +7,10 @@
 #include <stdio.h>
 #include <string.h>
 
-enum form_field { FORM_CLUSTER_ID = 1, FORM_GENESIS, FORM_IDS, FORM_EPOCHS, FORM_KEY };
+enum field { FIELD_CLUSTER_ID = 1, FIELD_GENESIS, FIELD_IDS, FIELD_EPOCHS, FIELD_KEY };
 
-/* The body of WIRE_FORM. The arrays have one entry per member. */
-struct form {
+/* The body of WIRE_BOOTSTRAP. The arrays have one entry per member. */
+struct cluster_info {
     struct bytes cluster_id, genesis, key, *ids;
     uint64_t *store_epochs;
     uint32_t ids_count;
@@ -23,9 +23,9 @@ static void store_phase(struct bootstrap *bootstrap, enum bootstrap_phase phase)
     durability_update_marker(bootstrap->durability);
 }
 
-/* -- WIRE_FORM. */
+/* -- WIRE_BOOTSTRAP. */
 
-static void send_form(struct bootstrap *bootstrap, struct connection *connection)
+static void send_cluster(struct bootstrap *bootstrap, struct connection *connection)
 {
     const struct identity *identity = bootstrap->identity;
     const struct member_table *members = bootstrap->members;
@@ -37,78 +37,80 @@ static void send_form(struct bootstrap *bootstrap, struct connection *connection
     peer_auth_mask_key(&connection->auth, true /* sends */, key);
     buf_init(&body, SIZE_MAX);
     pack_map(&body, 5);
-    pack_u64(&body, FORM_KEY);
+    pack_u64(&body, FIELD_KEY);
     pack_bin(&body, (struct bytes){key, sizeof(key)});
-    pack_u64(&body, FORM_CLUSTER_ID);
+    pack_u64(&body, FIELD_CLUSTER_ID);
     pack_bin(&body, (struct bytes){identity->cluster_id, sizeof(identity->cluster_id)});
-    pack_u64(&body, FORM_GENESIS);
+    pack_u64(&body, FIELD_GENESIS);
     pack_bin(&body, (struct bytes){identity->genesis, sizeof(identity->genesis)});
-    pack_u64(&body, FORM_IDS);
+    pack_u64(&body, FIELD_IDS);
     pack_array(&body, members->count);
     for (uint16_t i = 0; i < members->count; i++) {
         pack_bin(&body, (struct bytes){members->items[i].id, NODE_ID_SIZE});
     }
-    pack_u64(&body, FORM_EPOCHS);
+    pack_u64(&body, FIELD_EPOCHS);
     pack_array(&body, members->count);
     for (uint16_t i = 0; i < members->count; i++) {
         pack_u64(&body, MAX(quorum_store_epoch(bootstrap->env->quorum, i),
                             bootstrap->records->items[i].epoch));
     }
-    link_send_frame(bootstrap->links, connection, WIRE_FORM, buf_bytes(&body));
+    link_send_frame(bootstrap->links, connection, WIRE_BOOTSTRAP, buf_bytes(&body));
     buf_release(&body);
 }
 
 /* Return false if the body is malformed or describes another cluster. */
-static bool decode_form(const struct bootstrap *bootstrap, struct bytes body, struct form *form)
+static bool decode_cluster(const struct bootstrap *bootstrap, struct bytes body,
+                           struct cluster_info *info)
 {
     struct arena *arena = &bootstrap->env->step;
     uint16_t members_count = bootstrap->members->count;
     struct unpack in = unpack_of(body, arena);
     uint32_t fields = unpack_map(&in);
 
-    *form = (struct form){
+    *info = (struct cluster_info){
         .ids = ARENA_ARRAY(arena, struct bytes, members_count),
         .store_epochs = arena_alloc_zero(arena, members_count * sizeof(uint64_t)),
     };
     for (uint32_t i = 0; i < fields && !in.failed; i++) {
         uint64_t field = unpack_u64(&in);
         uint32_t count = 0;
-        if (field == FORM_CLUSTER_ID) {
-            form->cluster_id = unpack_bin(&in);
-        } else if (field == FORM_GENESIS) {
-            form->genesis = unpack_bin(&in);
-        } else if (field == FORM_KEY) {
-            form->key = unpack_bin(&in);
-        } else if (field == FORM_IDS || field == FORM_EPOCHS) {
+        if (field == FIELD_CLUSTER_ID) {
+            info->cluster_id = unpack_bin(&in);
+        } else if (field == FIELD_GENESIS) {
+            info->genesis = unpack_bin(&in);
+        } else if (field == FIELD_KEY) {
+            info->key = unpack_bin(&in);
+        } else if (field == FIELD_IDS || field == FIELD_EPOCHS) {
             count = unpack_array(&in);
             in.failed = in.failed || count != members_count;
         } else {
             unpack_skip(&in);
         }
         for (uint32_t j = 0; j < count && !in.failed; j++) {
-            if (field == FORM_IDS) {
-                form->ids[j] = unpack_bin(&in);
-                in.failed = in.failed || form->ids[j].size != NODE_ID_SIZE;
-                form->ids_count = j + 1;
+            if (field == FIELD_IDS) {
+                info->ids[j] = unpack_bin(&in);
+                in.failed = in.failed || info->ids[j].size != NODE_ID_SIZE;
+                info->ids_count = j + 1;
             } else {
-                form->store_epochs[j] = unpack_u64(&in);
+                info->store_epochs[j] = unpack_u64(&in);
             }
         }
     }
-    return unpack_done(&in) && form->cluster_id.size == 16 &&
-           form->key.size == PEER_AUTH_KEY_SIZE && form->ids_count == members_count &&
-           form->store_epochs[bootstrap->members->self] < UINT32_MAX &&
-           bytes_equal(form->genesis, (struct bytes){bootstrap->identity->genesis, 16});
+    return unpack_done(&in) && info->cluster_id.size == 16 &&
+           info->key.size == PEER_AUTH_KEY_SIZE && info->ids_count == members_count &&
+           info->store_epochs[bootstrap->members->self] < UINT32_MAX &&
+           bytes_equal(info->genesis, (struct bytes){bootstrap->identity->genesis, 16});
 }
 
 /* Return whether the frame agrees with the ids of the members that have stored the cluster. */
-static bool ids_agree(const struct bootstrap *bootstrap, const struct form *form, const char *from)
+static bool ids_agree(const struct bootstrap *bootstrap, const struct cluster_info *info,
+                      const char *from)
 {
-    ASSERT(form->ids_count == bootstrap->members->count);
+    ASSERT(info->ids_count == bootstrap->members->count);
     for (uint16_t i = 0; i < bootstrap->members->count; i++) {
         const struct member_entry *member = &bootstrap->members->items[i];
         if (member->id_known && bootstrap->links->peers[i].status.phase != PHASE_EMPTY &&
-            memcmp(member->id, form->ids[i].data, NODE_ID_SIZE) != 0) {
+            memcmp(member->id, info->ids[i].data, NODE_ID_SIZE) != 0) {
             node_env_log(bootstrap->env, LOG_ERROR,
                          "ignored the cluster that %s proposes: it has another node id for %s",
                          from, member->ring.name);
@@ -120,15 +122,16 @@ static bool ids_agree(const struct bootstrap *bootstrap, const struct form *form
 
 /* The cluster existed before this node's empty data directory did. The node takes its recorded id,
  * and rebuilds unless it is only now joining. */
-static void restore_identity(struct bootstrap *bootstrap, const struct form *form, const char *from)
+static void restore_identity(struct bootstrap *bootstrap, const struct cluster_info *info,
+                             const char *from)
 {
     struct durability *durability = bootstrap->durability;
     uint16_t self = bootstrap->members->self;
-    uint64_t epoch = MAX(form->store_epochs[self], (uint64_t)durability->marker.epoch);
+    uint64_t epoch = MAX(info->store_epochs[self], (uint64_t)durability->marker.epoch);
     char reason[256];
 
     ASSERT(bootstrap->identity->phase == PHASE_EMPTY);
-    identity_set_node_id(bootstrap->identity, form->ids[self].data);
+    identity_set_node_id(bootstrap->identity, info->ids[self].data);
     identity_store_node_id(bootstrap->identity);
     if (durability->rebuilding) {
         return; /* The commit marker has already revealed the loss. */
@@ -145,32 +148,32 @@ static void restore_identity(struct bootstrap *bootstrap, const struct form *for
     actor_replace(bootstrap->actor);
 }
 
-void bootstrap_on_form(struct bootstrap *bootstrap, struct connection *connection,
-                       struct bytes body)
+void bootstrap_on_frame(struct bootstrap *bootstrap, struct connection *connection,
+                        struct bytes body)
 {
     struct identity *identity = bootstrap->identity;
     const char *from = member_table_name(bootstrap->members, connection->member);
     uint16_t self = bootstrap->members->self;
     uint8_t key[PEER_AUTH_KEY_SIZE];
-    struct form form;
+    struct cluster_info info;
 
     ASSERT(connection->state == CONNECTION_ESTABLISHED);
     if (bootstrap->env->state != NODE_BOOTSTRAPPING || identity_has_cluster(identity) ||
-        !decode_form(bootstrap, body, &form) || !ids_agree(bootstrap, &form, from)) {
+        !decode_cluster(bootstrap, body, &info) || !ids_agree(bootstrap, &info, from)) {
         return;
     }
-    bool id_changes = memcmp(identity->node_id, form.ids[self].data, NODE_ID_SIZE) != 0;
-    memcpy(key, form.key.data, sizeof(key));
+    bool id_changes = memcmp(identity->node_id, info.ids[self].data, NODE_ID_SIZE) != 0;
+    memcpy(key, info.key.data, sizeof(key));
     peer_auth_mask_key(&connection->auth, false /* sends */, key);
-    identity_adopt_cluster(identity, form.cluster_id.data, key);
+    identity_adopt_cluster(identity, info.cluster_id.data, key);
     for (uint16_t i = 0; i < bootstrap->members->count; i++) {
-        member_table_set_id(bootstrap->members, i, form.ids[i].data);
+        member_table_set_id(bootstrap->members, i, info.ids[i].data);
     }
     /* No member serves before all have stored the cluster. If the sender serves, this node had
      * stored the cluster and has lost it. */
-    if (id_changes || form.store_epochs[self] > 0 ||
+    if (id_changes || info.store_epochs[self] > 0 ||
         bootstrap->links->peers[connection->member].status.phase == PHASE_SERVING) {
-        restore_identity(bootstrap, &form, from);
+        restore_identity(bootstrap, &info, from);
     }
     store_phase(bootstrap, PHASE_STORED);
     if (id_changes) {
@@ -294,7 +297,7 @@ void bootstrap_step(struct bootstrap *bootstrap)
     for (uint16_t i = 0; i < bootstrap->members->count && identity->phase >= PHASE_STORED; i++) {
         const struct link_peer *peer = &bootstrap->links->peers[i];
         if (peer->connection != NULL && peer->status.phase == PHASE_EMPTY) {
-            send_form(bootstrap, peer->connection);
+            send_cluster(bootstrap, peer->connection);
         }
     }
     if (state == NODE_BOOTSTRAPPING && identity->pending_sequence == 0) {

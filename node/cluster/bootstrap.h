@@ -2,11 +2,11 @@
  *
  *     PHASE_EMPTY     The first member by name waits until all initial members are connected and
  *          |          empty. It then draws the cluster id and the token key.
- *     PHASE_STORED    A node that has stored the cluster sends WIRE_FORM to every empty member. The
- *          |          frame carries the cluster id, the encrypted key, and all node ids.
+ *     PHASE_STORED    A node that has stored the cluster sends WIRE_BOOTSTRAP to every empty
+ * member. The |          frame carries the cluster id, the encrypted key, and all node ids.
  *     PHASE_SERVING   The first member has seen all members store the cluster. The others follow.
  *
- * WIRE_FORM also restores the identity of a member that has lost its data directory. At every
+ * WIRE_BOOTSTRAP also restores the identity of a member that has lost its data directory. At every
  * start, a node waits briefly for its peers before it serves, because only they can tell that its
  * data directory is an old copy (node/identity/peer_record.h). */
 #pragma once
@@ -30,9 +30,9 @@ struct bootstrap {
 /* Take the next step if its conditions are met. Call this function whenever a member's connection
  * or phase has changed. */
 void bootstrap_step(struct bootstrap *bootstrap);
-/* Handle WIRE_FORM. A malformed or unexpected frame is ignored. All connections are closed if the
- * frame changes this node's id. */
-void bootstrap_on_form(struct bootstrap *bootstrap, struct connection *connection,
-                       struct bytes body);
+/* Handle WIRE_BOOTSTRAP. A malformed or unexpected frame is ignored. All connections are closed if
+ * the frame changes this node's id. */
+void bootstrap_on_frame(struct bootstrap *bootstrap, struct connection *connection,
+                        struct bytes body);
 /* Handle EVENT_DURABLE: announce a phase that has become durable, and continue. */
 void bootstrap_on_durable(struct bootstrap *bootstrap, uint64_t sequence);

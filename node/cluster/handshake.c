@@ -346,7 +346,7 @@ static void establish(struct handshake *handshake, struct connection *connection
     node_env_log(env, LOG_INFO, "connected with %s at %s",
                  member_table_name(handshake->members, member), connection->address);
     if (hello->configuration < handshake->topology->latest.number) {
-        topology_send(handshake->topology, connection); /* WIRE_FORM refers to its members. */
+        topology_send(handshake->topology, connection); /* WIRE_BOOTSTRAP refers to its members. */
     }
     heartbeat_ping(handshake->heartbeat, connection);
     link_update(links, member);

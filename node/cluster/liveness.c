@@ -4,7 +4,9 @@
 
 #include <string.h>
 
-enum { WANTS_REPLY = 1 }; /* The request number of a WIRE_RUMORS that asks for the peer's state. */
+enum {
+    WANTS_REPLY = 1
+}; /* The request number of a WIRE_GOSSIP_STATE that asks for the peer's state. */
 
 /* -- Callbacks of the failure detector. */
 
@@ -170,7 +172,7 @@ static void send_state(struct liveness *liveness, struct connection *connection,
     ASSERT(connection->state == CONNECTION_ESTABLISHED);
     buf_init(&body, CONFIGURATION_MEMBERS_MAX * RUMOR_SIZE_MAX);
     gossip_put_state(liveness->gossip, &body);
-    link_send_request(liveness->links, connection, WIRE_RUMORS, request, buf_bytes(&body));
+    link_send_request(liveness->links, connection, WIRE_GOSSIP_STATE, request, buf_bytes(&body));
     buf_release(&body);
 }
 
@@ -225,7 +227,7 @@ void liveness_on_established(struct liveness *liveness, struct connection *conne
 bool liveness_on_state(struct liveness *liveness, struct connection *connection,
                        const struct frame *frame)
 {
-    ASSERT(frame->type == WIRE_RUMORS);
+    ASSERT(frame->type == WIRE_GOSSIP_STATE);
     if (liveness->gossip == NULL) {
         return true;
     }

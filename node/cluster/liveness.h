@@ -31,7 +31,7 @@ void liveness_release(struct liveness *liveness);
 void liveness_on_tick(struct liveness *liveness);
 /* Exchange the full state on a new connection that this node has dialed. */
 void liveness_on_established(struct liveness *liveness, struct connection *connection);
-/* Handle WIRE_RUMORS. Return false if the frame is malformed. */
+/* Handle WIRE_GOSSIP_STATE. Return false if the frame is malformed. */
 MUST_CHECK bool liveness_on_state(struct liveness *liveness, struct connection *connection,
                                   const struct frame *frame);
 /* Handle a UDP datagram from `address`. Return false if gossip has not started. */

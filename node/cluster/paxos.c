@@ -122,7 +122,7 @@ static void send_to(struct paxos *paxos, uint16_t to, const struct paxos_message
     } else if (connection != NULL) {
         buf_init(&body, SIZE_MAX);
         encode(&body, message);
-        link_send_frame(paxos->links, connection, WIRE_VOTE, buf_bytes(&body));
+        link_send_frame(paxos->links, connection, WIRE_PAXOS, buf_bytes(&body));
         buf_release(&body);
     }
 }

@@ -1,7 +1,7 @@
 /* node/cluster/paxos.h - runs single-decree Paxos between the nodes to choose a configuration.
  *
  * ring/paxos.h has the algorithm (Lamport, "Paxos Made Simple", 2001). This module encodes its
- * messages as WIRE_VOTE, stores the acceptor's state in the meta record "ballot", and holds each
+ * messages as WIRE_PAXOS, stores the acceptor's state in the meta record "ballot", and holds each
  * reply back until that record is durable. One instance runs at a time: the one for the successor
  * of the latest configuration. proposer.h decides what to propose. */
 #pragma once
@@ -56,7 +56,7 @@ void paxos_propose(struct paxos *paxos, const struct configuration *next);
 void paxos_abandon(struct paxos *paxos);
 /* Return whether this node has a ballot that is neither decided nor abandoned. */
 bool paxos_is_proposing(const struct paxos *paxos);
-/* Handle the body of a WIRE_VOTE from a member. Return false if it is malformed. */
+/* Handle the body of a WIRE_PAXOS from a member. Return false if it is malformed. */
 MUST_CHECK bool paxos_on_frame(struct paxos *paxos, uint16_t from, struct bytes body);
 /* Handle EVENT_DURABLE: send the replies that have waited for it. */
 void paxos_on_durable(struct paxos *paxos, uint64_t sequence);

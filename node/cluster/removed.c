@@ -12,7 +12,7 @@ void removed_notify(struct removed *removed, struct connection *connection)
     ASSERT(member_table_has_left(removed->members, connection->member));
     node_env_log(removed->env, LOG_WARNING, "refused %s at %s: it has left the cluster",
                  member_table_name(removed->members, connection->member), connection->address);
-    link_send_frame(removed->links, connection, WIRE_GONE,
+    link_send_frame(removed->links, connection, WIRE_REMOVED,
                     bytes_of(node_env_address(removed->env, ADDRESS_CLIENT)));
     link_close(removed->links, connection);
 }

@@ -2,7 +2,7 @@
  *
  * A node that was removed while it was down starts with an outdated configuration, and no member
  * dials it. The node therefore dials the members itself, including those that would normally dial
- * it (a reverse dial; see link_dial). A member authenticates the node, answers WIRE_GONE, and
+ * it (a reverse dial; see link_dial). A member authenticates the node, answers WIRE_REMOVED, and
  * closes the connection. A name is never reused, so the answer of one member is sufficient. */
 #pragma once
 
@@ -18,9 +18,9 @@ struct removed {
     uint64_t stop_at_ns; /* When this node stops after leaving gracefully; 0 if it has not left. */
 };
 
-/* Send WIRE_GONE to an authenticated former member, and close the connection. */
+/* Send WIRE_REMOVED to an authenticated former member, and close the connection. */
 void removed_notify(struct removed *removed, struct connection *connection);
-/* Handle WIRE_GONE, whose body is the sender's client address. A node that was leaving stops
+/* Handle WIRE_REMOVED, whose body is the sender's client address. A node that was leaving stops
  * gracefully; for any other node the frame is a fatal error. */
 void removed_on_notice(struct removed *removed, struct bytes client_address);
 /* Stop with a fatal error that explains how to rejoin through `client_address`, which may be

@@ -372,7 +372,7 @@ bool topology_learn(struct topology *topology, struct bytes encoded)
     update_members(topology);
     topology_store(topology);
     if (topology->identity->phase == PHASE_EMPTY) {
-        /* An empty node must know its partitions before WIRE_FORM makes it rebuild them. */
+        /* An empty node must know its partitions before WIRE_BOOTSTRAP makes it rebuild them. */
         topology->effective = topology->latest.number;
         topology_apply(topology);
     }

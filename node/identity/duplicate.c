@@ -188,7 +188,7 @@ static enum finding examine(struct duplicates *duplicates, const struct connecti
     return has_duplicates(duplicates, member) ? FOUND_DUPLICATE : FOUND_UNIQUE;
 }
 
-/* Send WIRE_TWIN with the address of the other process, if that is known. */
+/* Send WIRE_DUPLICATE with the address of the other process, if that is known. */
 static void send_notice(struct duplicates *duplicates, struct connection *connection)
 {
     const struct peer_record *recorded = &duplicates->records->items[connection->member];
@@ -207,7 +207,8 @@ static void send_notice(struct duplicates *duplicates, struct connection *connec
     bool missed = (recorded->known && recorded->run_id != connection->run_id) ||
                   other_was_admitted(duplicates, connection, SILENT_MS);
     duplicates->ping(duplicates->context, connection);
-    link_send_request(links, connection, WIRE_TWIN, missed ? 0 : NOTHING_MISSED, bytes_of(address));
+    link_send_request(links, connection, WIRE_DUPLICATE, missed ? 0 : NOTHING_MISSED,
+                      bytes_of(address));
 }
 
 static void refuse(struct duplicates *duplicates, struct connection *connection)
@@ -287,7 +288,7 @@ void duplicate_on_held_frame(struct duplicates *duplicates, struct connection *c
     ASSERT(connection->state == CONNECTION_HELD);
     if (frame->type == WIRE_PONG) {
         on_alive(duplicates, connection, MIN(frame->request, duplicates->env->now.ns));
-    } else if (frame->type == WIRE_TWIN) {
+    } else if (frame->type == WIRE_DUPLICATE) {
         duplicate_on_notice(duplicates, connection->member, frame);
     }
 }
@@ -412,7 +413,7 @@ static void on_missed_writes(struct duplicates *duplicates)
 
 void duplicate_on_notice(struct duplicates *duplicates, uint16_t member, const struct frame *frame)
 {
-    ASSERT(frame->type == WIRE_TWIN);
+    ASSERT(frame->type == WIRE_DUPLICATE);
     set_other_address(duplicates, frame->body);
     node_env_log(duplicates->env, link_is_refused(duplicates->links) ? LOG_DEBUG : LOG_ERROR,
                  "%s reports that another process runs with this node's name and node id%s%s; "

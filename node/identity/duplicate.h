@@ -11,7 +11,7 @@
  *       |                                                            | it answers
  *       | no other process                                           v
  *       v                       one exits or falls silent       hold both connections
- *     admitted <--- redial <--- close the connection <--------- and send WIRE_TWIN
+ *     admitted <--- redial <--- close the connection <--------- and send WIRE_DUPLICATE
  *
  * While its connections are held, the member counts as down, and a notified process serves nothing.
  * Members exchange run ids in PONG, so all of them refuse a duplicate that one of them has found. A
@@ -67,10 +67,10 @@ void duplicate_on_established(struct duplicates *duplicates, uint16_t member);
 void duplicate_on_closed(struct duplicates *duplicates, const struct connection *connection);
 /* Re-examine a held connection. Return false if it was closed. */
 bool duplicate_on_tick(struct duplicates *duplicates, struct connection *connection);
-/* Handle a frame on a held connection. Only PONG and WIRE_TWIN have an effect. */
+/* Handle a frame on a held connection. Only PONG and WIRE_DUPLICATE have an effect. */
 void duplicate_on_held_frame(struct duplicates *duplicates, struct connection *connection,
                              const struct frame *frame);
-/* Handle WIRE_TWIN, with which a member refuses this node as a duplicate. */
+/* Handle WIRE_DUPLICATE, with which a member refuses this node as a duplicate. */
 void duplicate_on_notice(struct duplicates *duplicates, uint16_t member, const struct frame *frame);
 
 /* Record the answer to a PING that was sent at `sent_ns`. The answer shows that the peer's process

@@ -9,7 +9,7 @@
 
 enum { RECORD_FORMAT = 1, RECORD_SIZE = 29, STORE_MS = 2000 };
 
-/* The keys in the body of WIRE_FORGOT. */
+/* The keys in the body of WIRE_ROLLBACK. */
 enum { ROLLBACK_EPOCH = 1, ROLLBACK_BOOT = 2, ROLLBACK_COMMIT = 3 };
 
 /* -- Storage: 'm' | member index -> format | epoch | boot | run id | commit. */
@@ -134,7 +134,7 @@ static void send_rollback(struct peer_records *records, struct connection *conne
                  "%llu, commit %llu) and must catch up from its peers",
                  member_table_name(records->members, connection->member),
                  (unsigned long long)record->boot, (unsigned long long)record->commit);
-    link_send_frame(records->links, connection, WIRE_FORGOT, buf_bytes(&body));
+    link_send_frame(records->links, connection, WIRE_ROLLBACK, buf_bytes(&body));
     buf_release(&body);
 }
 

@@ -4,7 +4,7 @@
  * commit marker match. Every member therefore records the highest store epoch, boot count and
  * durable commit that each peer has reported. Within one store epoch, a new process must have a
  * higher boot count than the previous one, and must have found every reported commit. A HELLO that
- * breaks this rule is answered with WIRE_FORGOT, and its sender begins a rebuild.
+ * breaks this rule is answered with WIRE_ROLLBACK, and its sender begins a rebuild.
  *
  * A new process is stored at once; commit numbers are stored every two seconds and at shutdown. */
 #pragma once
@@ -40,7 +40,7 @@ bool peer_record_is_rollback(const struct peer_record *record, const struct peer
 MUST_CHECK enum err peer_record_load(struct peer_records *records, uint16_t member,
                                      struct bytes value);
 /* Check the state that an authenticated member claims. If the member has rolled back, send it
- * WIRE_FORGOT and return false; the caller then closes the connection. */
+ * WIRE_ROLLBACK and return false; the caller then closes the connection. */
 MUST_CHECK bool peer_record_check(struct peer_records *records, struct connection *connection,
                                   const struct peer_record *claimed);
 /* Record an accepted HELLO, whose sender has made the commit `durable` durable. */
@@ -48,7 +48,7 @@ void peer_record_on_hello(struct peer_records *records, uint16_t member,
                           const struct peer_record *claimed, uint64_t durable);
 /* Record the durable commit in a member's PING. */
 void peer_record_on_commit(struct peer_records *records, uint16_t member, uint64_t commit);
-/* Handle WIRE_FORGOT: begin a rebuild and close all connections. A malformed or outdated frame is
+/* Handle WIRE_ROLLBACK: begin a rebuild and close all connections. A malformed or outdated frame is
  * ignored. */
 void peer_record_on_rollback(struct peer_records *records, uint16_t member, struct bytes body);
 /* Store the dirty records if that is due. */

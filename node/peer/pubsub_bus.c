@@ -127,7 +127,7 @@ static void send_chunk(struct pubsub_bus *bus, struct connection *connection)
     pack_u64(&body, stream->large_sent);
     pack_u64(&body, CHUNK_BYTES);
     pack_bin(&body, chunk);
-    link_send_frame(bus->links, connection, WIRE_PUBLISH_PIECE, buf_bytes(&body));
+    link_send_frame(bus->links, connection, WIRE_PUBLISH_CHUNK, buf_bytes(&body));
     buf_release(&body);
     stream->large_sent += chunk.size;
     stream->chunks_sent += chunk.size;
@@ -309,7 +309,7 @@ void pubsub_bus_on_tick(struct pubsub_bus *bus, uint64_t late_ns)
             stream->full_since_ns = 0;
             stream->stalled = any_stalled = true;
             if (abandon_large(bus, stream)) {
-                link_send_frame(bus->links, connection, WIRE_PUBLISH_PIECE,
+                link_send_frame(bus->links, connection, WIRE_PUBLISH_CHUNK,
                                 BYTES_LITERAL(CHUNK_ABORT));
             }
         }
@@ -362,7 +362,7 @@ bool pubsub_bus_on_message(struct pubsub_bus *bus, struct connection *connection
     stream->received += frame->body.size;
     if (stream->received - stream->received_acked >= ACK_SIZE) {
         stream->received_acked = stream->received;
-        link_send_request(bus->links, connection, WIRE_PUBLISHED, stream->received,
+        link_send_request(bus->links, connection, WIRE_PUBLISH_ACK, stream->received,
                           (struct bytes){NULL, 0});
     }
     return deliver(bus, frame->body, NULL);
@@ -387,7 +387,7 @@ static bool append_chunk(struct pubsub_bus *bus, struct connection *connection, 
     buf_put_bytes(large, chunk);
     ASSERT(large->size <= total);
     stream->chunks_received += chunk.size;
-    link_send_request(bus->links, connection, WIRE_PUBLISH_PIECE, stream->chunks_received,
+    link_send_request(bus->links, connection, WIRE_PUBLISH_CHUNK, stream->chunks_received,
                       (struct bytes){NULL, 0});
     if (large->size < total) {
         return true;

@@ -70,10 +70,10 @@ bool pubsub_bus_is_busy(const struct pubsub_bus *bus);
 /* Handle WIRE_PUBLISH. Return false if the frame is malformed. */
 MUST_CHECK bool pubsub_bus_on_message(struct pubsub_bus *bus, struct connection *connection,
                                       const struct frame *frame);
-/* Handle WIRE_PUBLISH_PIECE: a chunk or its acknowledgment. Return false if it is malformed. */
+/* Handle WIRE_PUBLISH_CHUNK: a chunk or its acknowledgment. Return false if it is malformed. */
 MUST_CHECK bool pubsub_bus_on_chunk(struct pubsub_bus *bus, struct connection *connection,
                                     const struct frame *frame);
-/* Handle WIRE_PUBLISHED, which acknowledges `total` bytes of small messages. */
+/* Handle WIRE_PUBLISH_ACK, which acknowledges `total` bytes of small messages. */
 void pubsub_bus_on_ack(struct pubsub_bus *bus, uint16_t member, uint64_t total);
 /* Resume sending after a connection's send queue has drained. */
 void pubsub_bus_on_unblocked(struct pubsub_bus *bus, const struct connection *connection);

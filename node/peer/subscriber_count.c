@@ -108,7 +108,7 @@ void subscriber_count_start(struct subscriber_count *counter, const struct subsc
         const struct link_peer *peer = &counter->links->peers[i];
         if (peer->connection != NULL && !peer->connection->blocked && peer->live) {
             started->awaited[started->awaited_count++] = peer->connection->id;
-            link_send_request(counter->links, peer->connection, WIRE_LISTENERS, started->number,
+            link_send_request(counter->links, peer->connection, WIRE_SUBSCRIBERS, started->number,
                               buf_bytes(&body));
         }
     }
@@ -155,7 +155,7 @@ static void on_request(struct subscriber_count *counter, struct connection *conn
         pack_u64(&body, counter->events.count_local(counter->events.context, kind, name));
     }
     if (!in->failed) {
-        link_send_request(counter->links, connection, WIRE_LISTENERS, number, buf_bytes(&body));
+        link_send_request(counter->links, connection, WIRE_SUBSCRIBERS, number, buf_bytes(&body));
     }
     buf_release(&body);
 }

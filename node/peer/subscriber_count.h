@@ -33,7 +33,7 @@ void subscriber_count_release(struct subscriber_count *counter);
 /* Start a query. `done` is called exactly once with `token`, possibly during this call. */
 void subscriber_count_start(struct subscriber_count *counter, const struct subscribers_query *query,
                             uint64_t token);
-/* Handle WIRE_LISTENERS, a request or a response. Return false if the frame is malformed. */
+/* Handle WIRE_SUBSCRIBERS, a request or a response. Return false if the frame is malformed. */
 MUST_CHECK bool subscriber_count_on_frame(struct subscriber_count *counter,
                                           struct connection *connection, const struct frame *frame);
 /* Handle WIRE_UNSUPPORTED for request `number`. Return false if another module sent the request. */

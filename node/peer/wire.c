@@ -22,6 +22,7 @@ size_t wire_begin(struct buf *out, const struct frame *frame)
 
 void wire_end(struct buf *out, size_t start)
 {
+    ASSERT(start <= out->size);
     uint8_t *head = out->data + start;
     size_t size = out->size - start;
 
@@ -46,7 +47,7 @@ enum err wire_next(struct bytes in, size_t frame_size_max, struct frame *frame, 
         return ERR_TOO_LARGE;
     }
     if (in.size >= 6 && in.data[5] != WIRE_VERSION) {
-        return ERR_UNSUPPORTED; /* Not after megabytes of a frame that we cannot read anyway. */
+        return ERR_UNSUPPORTED; /* There is no need to wait for the rest of the frame. */
     }
     if (in.size < size) {
         return ERR_INCOMPLETE;

@@ -1,11 +1,11 @@
-/* node/peer/wire.h - frames between members: typed messages to bytes and back.
+/* node/peer/wire.h - the framing of the peer protocol (docs/internals/peer-protocol.md).
  *
  *     length u32 | type u8 | version u8 | flags u16 | request u64 | partition u16 | epoch u64
- *     | hybrid clock u64 | checksum u64 | msgpack body
+ *     | HLC u64 | checksum u64 | body
  *
- * Big-endian; `length` counts what follows it; the checksum is XXH3-64 over everything between it
- * and the length, and the body. Bodies are maps with small integers as keys; unknown keys are
- * skipped, so that versions N and N-1 work together. Pure. */
+ * Integers are big-endian, and `length` counts the bytes after it. The checksum is XXH3-64 of the
+ * fields from `type` to the HLC, and of the body. Most bodies are MessagePack maps with integer
+ * keys. Unknown keys are skipped, so that consecutive versions can work together. Pure. */
 #pragma once
 
 #include "base/arena.h"
@@ -18,29 +18,30 @@ enum {
     WIRE_CLOCK_INTERVALS_MAX = 65536,
 };
 
-/* Types that are no messages of the quorum belong to the connection itself. */
+/* The types of control frames. The numbers from 16 to 127 belong to enum message_type. */
 enum wire_type {
-    WIRE_HELLO = 1,   /* Who I am; the first frame in each direction. */
-    WIRE_PROOF = 2,   /* The dialer knows the secret. */
-    WIRE_REFUSED = 3, /* Why this connection ends, in words. */
+    WIRE_HELLO = 1,   /* The sender's identity; the first frame in each direction. */
+    WIRE_PROOF = 2,   /* The proof that the sender knows the secret. */
+    WIRE_REFUSED = 3, /* The reason for closing the connection, as text. */
     WIRE_PING = 4,
     WIRE_PONG = 5,
-    WIRE_FORM = 6,            /* The cluster id and all node ids: store them. */
-    WIRE_GONE = 7,            /* You are no member any more; where clients reach me. */
-    WIRE_UNSUPPORTED = 8,     /* The type of request `request` is unknown here. */
-    WIRE_FORGOT = 9,          /* You once told me more than your hello says. */
-    WIRE_TWIN = 10,           /* Another process runs with your name and node id. */
-    WIRE_CONFIGURATION = 11,  /* It was chosen. */
-    WIRE_VOTE = 12,           /* A question or an answer about the next one: ring/paxos.h. */
-    WIRE_RUMORS = 13,         /* Who is alive and who is not; request 1: tell me yours. */
-    WIRE_PUBLISH = 14,        /* A message for whoever listens at your clients. */
-    WIRE_PUBLISHED = 15,      /* Bytes of them that I have taken in, as `request`. */
-    WIRE_PUBLISH_PIECE = 128, /* Of a large message; or how much of them I have taken in. */
-    WIRE_LISTENERS = 129, /* How many of your clients listen to these channels? Or the answer. */
+    WIRE_BOOTSTRAP = 6,       /* The cluster id and all node ids, which the receiver stores. */
+    WIRE_REMOVED = 7,         /* The receiver is no longer a member. */
+    WIRE_UNSUPPORTED = 8,     /* The sender does not know the type of request `request`. */
+    WIRE_ROLLBACK = 9,        /* The receiver has started from an old copy of its data. */
+    WIRE_DUPLICATE = 10,      /* Another process uses the receiver's name and node id. */
+    WIRE_CONFIGURATION = 11,  /* A chosen configuration, or a request for one if empty. */
+    WIRE_PAXOS = 12,          /* A Paxos message about the next configuration. */
+    WIRE_GOSSIP_STATE = 13,   /* The gossip state of all members. */
+    WIRE_PUBLISH = 14,        /* A pub/sub message. */
+    WIRE_PUBLISH_ACK = 15,    /* `request` is the total of pub/sub bytes received. */
+    WIRE_PUBLISH_CHUNK = 128, /* A chunk of a large pub/sub message, or its acknowledgment. */
+    WIRE_SUBSCRIBERS = 129,   /* A request for subscriber counts, or the response. */
 };
 
-_Static_assert((int)WIRE_PUBLISH_PIECE >= (int)MESSAGE_END, "no message of the quorum");
+_Static_assert((int)WIRE_PUBLISH_CHUNK >= (int)MESSAGE_END, "the type numbers must not overlap");
 
+/* A decoded frame. */
 struct frame {
     uint8_t type, version;
     uint16_t flags;
@@ -50,13 +51,14 @@ struct frame {
     struct bytes body;
 };
 
-/* Begin a frame at the end of `out`; write the body after it, then call wire_end with what this
- * returned. */
+/* Append the header of a frame and return its offset in `out`. The caller appends the body and then
+ * calls wire_end. `frame->version` and `frame->body` are ignored. */
 size_t wire_begin(struct buf *out, const struct frame *frame);
+/* Write the length and the checksum of the frame that begins at `start` and ends with `out`. */
 void wire_end(struct buf *out, size_t start);
-/* Take the first frame of a stream. Return OK with *consumed bytes used, ERR_INCOMPLETE, or, after
- * which nothing behind can be trusted: ERR_TOO_LARGE, ERR_MALFORMED, ERR_CORRUPT, ERR_UNSUPPORTED
- * (another version). `frame->body` points into `in`. */
+/* Decode the first frame of `in`, whose body then points into `in`. Return OK and its size in
+ * `consumed`, or ERR_INCOMPLETE. The stream is unusable after any other result: ERR_TOO_LARGE,
+ * ERR_MALFORMED (too short), ERR_CORRUPT (checksum), or ERR_UNSUPPORTED (another version). */
 MUST_CHECK enum err wire_next(struct bytes in, size_t frame_size_max, struct frame *frame,
                               size_t *consumed);
 

@@ -65,7 +65,7 @@ def storage_problems(page):
 
 
 CHECKS = {TESTING: mutant_problems, COMMANDS: command_problems, PROTOCOL: protocol_problems, STORAGE: storage_problems}
-OMISSIONS = [(TESTING, "low_timestamp,"), (COMMANDS, "`RF.EXPLAIN key`"), (PROTOCOL, "| 12 | VOTE |"), (PROTOCOL, "| 28 | "),
+OMISSIONS = [(TESTING, "low_timestamp,"), (COMMANDS, "`RF.EXPLAIN key`"), (PROTOCOL, "| 12 | PAXOS |"), (PROTOCOL, "| 28 | "),
              (STORAGE, "| `ballot` |")]
 
 

@@ -263,7 +263,7 @@ static void put_form(struct buf *out, const struct scene *scene)
     pack_array(&body, 2);
     pack_bin(&body, (struct bytes){OWN_ID, ID_SIZE});
     pack_bin(&body, (struct bytes){scene->their_id, ID_SIZE});
-    put_frame(out, &(struct frame){.type = WIRE_FORM, .body = buf_bytes(&body)});
+    put_frame(out, &(struct frame){.type = WIRE_BOOTSTRAP, .body = buf_bytes(&body)});
     buf_release(&body);
 }
 
@@ -323,7 +323,7 @@ static uint8_t type_of(uint8_t what)
     if (what >= 0x70) {
         return (uint8_t)(what - 0x70 + 0x1f);
     }
-    return what == 0x1f ? WIRE_PUBLISH_PIECE : what == 0 ? WIRE_LISTENERS : what;
+    return what == 0x1f ? WIRE_PUBLISH_CHUNK : what == 0 ? WIRE_SUBSCRIBERS : what;
 }
 
 static void say_frame(struct scene *scene, uint8_t type, struct reader *in)
@@ -347,7 +347,8 @@ static void say_frame(struct scene *scene, uint8_t type, struct reader *in)
     if ((flags & FLAGS_END_OF_TIME) == FLAGS_END_OF_TIME) {
         frame.hlc = UINT64_MAX - 1;
     }
-    if (type != WIRE_GONE) { /* A member may say that this node has left: then it ends, rightly. */
+    if (type !=
+        WIRE_REMOVED) { /* A member may say that this node has left: then it ends, rightly. */
         put_frame(&scene->pending, &frame);
         fuzz_mark(MARK_FRAME);
     }

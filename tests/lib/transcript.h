@@ -28,7 +28,7 @@
  *     busy n2 7                 set the duration of each event loop iteration
  *     skew n2 -300              set the wall clock offset
  *     secret n2 TEXT            set the cluster secret for the node's next start
- *     older n3                  emulate a version without STAMP and LISTENERS messages
+ *     older n3                  emulate a version without TIMESTAMP and SUBSCRIBERS
  *     twin n2                   start a clone, n2', from a copy of the data directory
  *
  *     copy n2 | restore n2      back up or restore the data directory

@@ -397,7 +397,7 @@ static const char *format_frame(const struct world *world, const struct frame *f
     case WIRE_REFUSED:
         return arena_printf(arena, "refused: %.*s", (int)frame->body.size,
                             (const char *)frame->body.data);
-    case WIRE_FORM:
+    case WIRE_BOOTSTRAP:
         return world->show_hello ? "the cluster id and all node ids: store them" : NULL;
     case WIRE_UNSUPPORTED:
         return "I do not know that type of message";

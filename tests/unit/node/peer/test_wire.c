@@ -1,7 +1,6 @@
-/* tests/unit/node/peer/test_wire.c - frames and their limits; bodies of the wrong shape; fields of
- * newer versions.
+/* tests/unit/node/peer/test_wire.c - framing, frame size limits, and malformed bodies.
  *
- * What is in messages, and what damage does to them: test_wire_message.c. */
+ * test_wire_message.c covers round trips and corrupted messages. */
 #include "node/peer/wire.h"
 
 #include "base/pack.h"
@@ -28,7 +27,7 @@ static const struct frame sample = {.type = WIRE_PING,
                                     .epoch = UINT64_MAX,
                                     .hlc = 0x1122334455667788};
 
-TEST(frames_come_one_after_the_other_as_they_were_written)
+TEST(frames_are_decoded_in_the_order_they_were_written)
 {
     struct bytes bodies[] = {BYTES_LITERAL(""), BYTES_LITERAL("a"), BYTES_LITERAL("body")};
     struct buf stream;
@@ -57,7 +56,7 @@ TEST(frames_come_one_after_the_other_as_they_were_written)
     buf_release(&stream);
 }
 
-TEST(a_frame_at_the_limit_is_taken_and_one_byte_more_refused_before_it_has_arrived)
+TEST(a_frame_over_the_limit_is_rejected_before_it_has_arrived)
 {
     uint8_t data[64] = {0};
     struct buf stream;
@@ -75,14 +74,14 @@ TEST(a_frame_at_the_limit_is_taken_and_one_byte_more_refused_before_it_has_arriv
     be32_set(stream.data, UINT32_MAX);
     ck_assert_int_eq(wire_next(head, SIZE_MAX, &frame, &used), ERR_INCOMPLETE);
     ck_assert_int_eq(wire_next(head, 1 << 30, &frame, &used), ERR_TOO_LARGE);
-    for (uint32_t size = 0; size < WIRE_HEADER_SIZE - 4; size++) { /* No room for a header. */
+    for (uint32_t size = 0; size < WIRE_HEADER_SIZE - 4; size++) { /* Shorter than a header. */
         be32_set(stream.data, size);
         ck_assert_int_eq(wire_next(whole, 1000, &frame, &used), ERR_MALFORMED);
     }
     buf_release(&stream);
 }
 
-TEST(another_version_is_told_apart_before_the_rest_has_arrived)
+TEST(another_version_is_detected_before_the_frame_has_arrived)
 {
     struct buf stream;
     struct frame frame;
@@ -98,7 +97,7 @@ TEST(another_version_is_told_apart_before_the_rest_has_arrived)
     buf_release(&stream);
 }
 
-TEST(a_type_that_is_no_message_is_unsupported)
+TEST(a_type_that_is_not_a_message_is_unsupported)
 {
     struct arena arena;
     struct message message;
@@ -113,9 +112,9 @@ TEST(a_type_that_is_no_message_is_unsupported)
     arena_release(&arena);
 }
 
-/* -- Bodies written by hand. */
+/* -- Hand-written bodies. */
 
-/* One thing that can be put into a field; a list of them ends with END. */
+/* One MessagePack item of a field. A list of items ends with END. */
 enum {
     END = -1,
     ARRAY = -2,
@@ -174,7 +173,7 @@ static enum message_type type_with(unsigned field)
     }
 }
 
-/* `items`: ARRAY is followed by its count. */
+/* In `items`, ARRAY is followed by the array's length. */
 static enum err decode_field(unsigned field, const long *items)
 {
     enum message_type type = type_with(field);
@@ -186,7 +185,7 @@ static enum err decode_field(unsigned field, const long *items)
     arena_init(&arena, 4096);
     buf_init(&body, SIZE_MAX);
     pack_map(&body, 2);
-    if (type == MESSAGE_PULL_RESPONSE) { /* It needs one dot set: of partition 0, without actors. */
+    if (type == MESSAGE_PULL_RESPONSE) { /* Add the required, empty dot set. */
         pack_u64(&body, CLOCKS);
         pack_array(&body, 2);
         pack_u64(&body, 0);
@@ -339,8 +338,8 @@ static void set_parts(struct message *message, const struct message_key *state,
     }
 }
 
-/* A message without what its type needs would make everyone behind look for it. */
-TEST(a_message_without_what_its_type_needs_is_refused)
+/* The decoder checks the required fields, so that no handler has to. */
+TEST(a_message_without_a_required_field_is_rejected)
 {
     struct dotset clock = {0};
     const struct version value = {.dot = {1, 1}, .kind = VERSION_STRING};
@@ -392,7 +391,7 @@ TEST(a_message_without_what_its_type_needs_is_refused)
             case MESSAGE_BLOB_CHUNK:
             case MESSAGE_BLOB_OFFER:
             case MESSAGE_BLOB_OFFER_RESPONSE:
-                whole = false; /* They name a large value. */
+                whole = false; /* These types need a blob reference. */
                 break;
             default:
                 break;
@@ -407,9 +406,9 @@ TEST(a_message_without_what_its_type_needs_is_refused)
     arena_release(&arena);
 }
 
-UNIT_MAIN(frames_come_one_after_the_other_as_they_were_written,
-          a_frame_at_the_limit_is_taken_and_one_byte_more_refused_before_it_has_arrived,
-          another_version_is_told_apart_before_the_rest_has_arrived,
-          a_type_that_is_no_message_is_unsupported,
+UNIT_MAIN(frames_are_decoded_in_the_order_they_were_written,
+          a_frame_over_the_limit_is_rejected_before_it_has_arrived,
+          another_version_is_detected_before_the_frame_has_arrived,
+          a_type_that_is_not_a_message_is_unsupported,
           a_field_of_the_wrong_shape_fails_the_whole_message,
-          a_message_without_what_its_type_needs_is_refused)
+          a_message_without_a_required_field_is_rejected)

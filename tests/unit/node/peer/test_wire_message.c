@@ -1,5 +1,4 @@
-/* tests/unit/node/peer/test_wire_message.c - every field of every message comes back; damage is
- * refused. */
+/* tests/unit/node/peer/test_wire_message.c - round trips and corruption of data messages. */
 #include "node/peer/wire.h"
 
 #include "tests/lib/unit.h"
@@ -9,7 +8,7 @@
 
 enum { FRAME_MAX = 1 << 20 };
 
-/* -- Are two messages the same, field by field? */
+/* -- Comparing messages field by field. */
 
 static bool dots_equal(const struct dot *a, const struct dot *b, uint32_t a_count, uint32_t b_count)
 {
@@ -260,7 +259,7 @@ static bool message_equal(const struct message *a, const struct message *b)
            bytes_equal(a->key, b->key) && body_equal(a, b);
 }
 
-/* -- The claims. */
+/* -- Tests. */
 
 static void put(struct buf *out, const struct message *message)
 {
@@ -268,7 +267,7 @@ static void put(struct buf *out, const struct message *message)
     wire_put_message(out, message);
 }
 
-TEST(every_field_of_every_type_comes_back_and_survives_a_copy)
+TEST(every_field_survives_a_round_trip_and_a_copy)
 {
     enum { ROUNDS = 300 };
     struct arena arena, copies;
@@ -292,7 +291,7 @@ TEST(every_field_of_every_type_comes_back_and_survives_a_copy)
                 ck_abort_msg("type %d, round %d", type, round);
             }
             struct message *copy = message_copy(&got, &copies);
-            memset(bytes.data, 0xee, bytes.size); /* Nothing of it may be borrowed. */
+            memset(bytes.data, 0xee, bytes.size); /* The copy must not point here. */
             buf_release(&bytes);
             ck_assert(message_equal(&sent, copy));
             arena_reset(&arena);
@@ -304,7 +303,7 @@ TEST(every_field_of_every_type_comes_back_and_survives_a_copy)
     printf("COUNT wire_round_trips %d\n", count);
 }
 
-TEST(a_part_of_a_frame_is_incomplete_and_a_part_of_a_body_malformed)
+TEST(a_truncated_frame_is_incomplete_and_a_truncated_body_is_malformed)
 {
     struct arena arena, decoded;
     struct maker maker = {.arena = &arena};
@@ -337,7 +336,7 @@ TEST(a_part_of_a_frame_is_incomplete_and_a_part_of_a_body_malformed)
     arena_release(&decoded);
 }
 
-TEST(a_flipped_bit_never_passes_the_checksum_and_does_no_harm_behind_it)
+TEST(a_flipped_bit_fails_the_checksum_and_cannot_crash_the_decoder)
 {
     enum { FLIPS = 100000 };
     struct arena arena;
@@ -362,7 +361,7 @@ TEST(a_flipped_bit_never_passes_the_checksum_and_does_no_harm_behind_it)
         uint8_t *at = &bytes.data[bit / 8], was = *at;
         *at ^= (uint8_t)(1 << bit % 8);
         ck_assert_int_ne(wire_next(buf_bytes(&bytes), FRAME_MAX, &frame, &used), OK);
-        if (bit / 8 >= WIRE_HEADER_SIZE) { /* As if the sender had written it so. */
+        if (bit / 8 >= WIRE_HEADER_SIZE) { /* Decode it despite the checksum. */
             wire_end(&bytes, 0);
             ck_assert_int_eq(wire_next(buf_bytes(&bytes), FRAME_MAX, &frame, &used), OK);
             refused += wire_get_message(&frame, &arena, &got) != OK;
@@ -376,6 +375,6 @@ TEST(a_flipped_bit_never_passes_the_checksum_and_does_no_harm_behind_it)
     printf("COUNT wire_flips %d\nCOUNT wire_flips_refused_by_shape %u\n", FLIPS, refused);
 }
 
-UNIT_MAIN(every_field_of_every_type_comes_back_and_survives_a_copy,
-          a_part_of_a_frame_is_incomplete_and_a_part_of_a_body_malformed,
-          a_flipped_bit_never_passes_the_checksum_and_does_no_harm_behind_it)
+UNIT_MAIN(every_field_survives_a_round_trip_and_a_copy,
+          a_truncated_frame_is_incomplete_and_a_truncated_body_is_malformed,
+          a_flipped_bit_fails_the_checksum_and_cannot_crash_the_decoder)

@@ -1,4 +1,5 @@
-/* PUBLISH where other nodes have no room for messages just now, and messages that are large. */
+/* tests/unit/node/command/data/test_publish_backpressure.c - PUBLISH when the peers' windows are
+ * full, and large messages. */
 #include "tests/lib/clients_fake.h"
 
 #include "tests/lib/unit.h"
@@ -14,7 +15,7 @@ static struct fake *new_fake(void)
     return fake;
 }
 
-TEST(publishers_wait_for_room_at_other_nodes_and_nobody_else_does)
+TEST(only_publishers_wait_for_a_full_window)
 {
     struct fake *fake = new_fake();
 
@@ -36,7 +37,7 @@ TEST(publishers_wait_for_room_at_other_nodes_and_nobody_else_does)
     fake_free(fake);
 }
 
-TEST(a_publisher_that_waits_may_go)
+TEST(a_waiting_publisher_may_disconnect)
 {
     struct fake *fake = new_fake();
 
@@ -51,7 +52,7 @@ TEST(a_publisher_that_waits_may_go)
     fake_free(fake);
 }
 
-TEST(a_publisher_that_waits_is_not_idle)
+TEST(a_waiting_publisher_is_not_idle)
 {
     struct fake *fake = new_fake();
 
@@ -66,7 +67,7 @@ TEST(a_publisher_that_waits_is_not_idle)
     fake_free(fake);
 }
 
-TEST(what_follows_a_large_message_of_a_client_does_not_overtake_it)
+TEST(a_clients_next_message_does_not_overtake_its_large_one)
 {
     struct fake *fake = new_fake();
     char line[FAKE_LARGE + 32];
@@ -76,7 +77,7 @@ TEST(what_follows_a_large_message_of_a_client_does_not_overtake_it)
     fake->large_leaves = true;
     fake_send(fake, 2, "PUBLISH c after\r\n");
     ck_assert_str_eq(fake_ask(fake, 3, "PUBLISH c between"), ":0\r\n");
-    ck_assert_str_eq(fake_ask(fake, 3, line), ""); /* One after the other. */
+    ck_assert_str_eq(fake_ask(fake, 3, line), ""); /* Large messages are serialized. */
     ck_assert_str_eq(fake_read(fake, 2), "");
     fake->large_leaves = false;
     clients_on_peers_writable(fake->clients, fake->now);
@@ -85,9 +86,8 @@ TEST(what_follows_a_large_message_of_a_client_does_not_overtake_it)
     fake_free(fake);
 }
 
-/* A large message is not copied where its request has come in several parts, and what came behind
- * it is carried out all the same. */
-TEST(a_large_message_reaches_all_who_listen)
+/* The request arrives in several parts and is followed by another command, which must still run. */
+TEST(a_large_message_reaches_all_subscribers)
 {
     struct fake *fake = new_fake();
     struct buf text;
@@ -119,7 +119,7 @@ TEST(a_large_message_reaches_all_who_listen)
     fake_free(fake);
 }
 
-TEST(writes_that_are_told_of_do_not_wait_for_room)
+TEST(writes_with_keyspace_events_do_not_wait_for_a_full_window)
 {
     struct fake *fake = new_fake();
 
@@ -130,7 +130,7 @@ TEST(writes_that_are_told_of_do_not_wait_for_room)
     fake_free(fake);
 }
 
-UNIT_MAIN(publishers_wait_for_room_at_other_nodes_and_nobody_else_does,
-          a_publisher_that_waits_may_go, a_publisher_that_waits_is_not_idle,
-          what_follows_a_large_message_of_a_client_does_not_overtake_it,
-          a_large_message_reaches_all_who_listen, writes_that_are_told_of_do_not_wait_for_room)
+UNIT_MAIN(only_publishers_wait_for_a_full_window, a_waiting_publisher_may_disconnect,
+          a_waiting_publisher_is_not_idle, a_clients_next_message_does_not_overtake_its_large_one,
+          a_large_message_reaches_all_subscribers,
+          writes_with_keyspace_events_do_not_wait_for_a_full_window)
