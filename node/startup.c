@@ -57,7 +57,7 @@ static int check_configuration(struct node *node, const struct configuration *co
         return -1;
     }
     if (env->options.members_count > 0 &&
-        memcmp(configuration->genesis, node->identity.genesis, 16) != 0) {
+        memcmp(configuration->bootstrap_hash, node->identity.bootstrap_hash, 16) != 0) {
         node_env_log(env, LOG_INFO,
                      "initial-members, n, r, w or partitions differ from the values that the "
                      "cluster was created with: only the addresses are used, and the stored "

@@ -190,7 +190,7 @@ void configuration_encode(const struct configuration *configuration, struct buf 
     buf_put_u8(out, FORMAT);
     buf_put_be64(out, configuration->number);
     buf_put(out, configuration->cluster_id, 16);
-    buf_put(out, configuration->genesis, 16);
+    buf_put(out, configuration->bootstrap_hash, 16);
     buf_put_u8(out, configuration->n);
     buf_put_u8(out, configuration->r);
     buf_put_u8(out, configuration->w);
@@ -378,7 +378,7 @@ static bool get_head(struct reader *in, uint8_t *format, struct configuration *h
         return false;
     }
     memcpy(head->cluster_id, ids.data, 16);
-    memcpy(head->genesis, ids.data + 16, 16);
+    memcpy(head->bootstrap_hash, ids.data + 16, 16);
     return true;
 }
 

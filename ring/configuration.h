@@ -74,7 +74,7 @@ struct configured_partition {
 struct configuration {
     uint64_t number; /* Configuration 1 is built from `initial-members`. */
     uint8_t cluster_id[16];
-    uint8_t genesis[16]; /* Hash of the options that the cluster was bootstrapped with. */
+    uint8_t bootstrap_hash[16]; /* Hash of the options that the cluster was bootstrapped with. */
     uint8_t n, r, w;
     struct configured_replication settled; /* N, R and W before the current change began. */
     bool paused;     /* Rebalancing is paused: no move starts or copies data. */

@@ -7,11 +7,11 @@
 #include <stdio.h>
 #include <string.h>
 
-enum field { FIELD_CLUSTER_ID = 1, FIELD_GENESIS, FIELD_IDS, FIELD_EPOCHS, FIELD_KEY };
+enum field { FIELD_CLUSTER_ID = 1, FIELD_BOOTSTRAP_HASH, FIELD_IDS, FIELD_EPOCHS, FIELD_KEY };
 
 /* The body of WIRE_BOOTSTRAP. The arrays have one entry per member. */
 struct cluster_info {
-    struct bytes cluster_id, genesis, key, *ids;
+    struct bytes cluster_id, bootstrap_hash, key, *ids;
     uint64_t *store_epochs;
     uint32_t ids_count;
 };
@@ -41,8 +41,8 @@ static void send_cluster(struct bootstrap *bootstrap, struct connection *connect
     pack_bin(&body, (struct bytes){key, sizeof(key)});
     pack_u64(&body, FIELD_CLUSTER_ID);
     pack_bin(&body, (struct bytes){identity->cluster_id, sizeof(identity->cluster_id)});
-    pack_u64(&body, FIELD_GENESIS);
-    pack_bin(&body, (struct bytes){identity->genesis, sizeof(identity->genesis)});
+    pack_u64(&body, FIELD_BOOTSTRAP_HASH);
+    pack_bin(&body, (struct bytes){identity->bootstrap_hash, sizeof(identity->bootstrap_hash)});
     pack_u64(&body, FIELD_IDS);
     pack_array(&body, members->count);
     for (uint16_t i = 0; i < members->count; i++) {
@@ -76,8 +76,8 @@ static bool decode_cluster(const struct bootstrap *bootstrap, struct bytes body,
         uint32_t count = 0;
         if (field == FIELD_CLUSTER_ID) {
             info->cluster_id = unpack_bin(&in);
-        } else if (field == FIELD_GENESIS) {
-            info->genesis = unpack_bin(&in);
+        } else if (field == FIELD_BOOTSTRAP_HASH) {
+            info->bootstrap_hash = unpack_bin(&in);
         } else if (field == FIELD_KEY) {
             info->key = unpack_bin(&in);
         } else if (field == FIELD_IDS || field == FIELD_EPOCHS) {
@@ -99,7 +99,8 @@ static bool decode_cluster(const struct bootstrap *bootstrap, struct bytes body,
     return unpack_done(&in) && info->cluster_id.size == 16 &&
            info->key.size == PEER_AUTH_KEY_SIZE && info->ids_count == members_count &&
            info->store_epochs[bootstrap->members->self] < UINT32_MAX &&
-           bytes_equal(info->genesis, (struct bytes){bootstrap->identity->genesis, 16});
+           bytes_equal(info->bootstrap_hash,
+                       (struct bytes){bootstrap->identity->bootstrap_hash, 16});
 }
 
 /* Return whether the frame agrees with the ids of the members that have stored the cluster. */

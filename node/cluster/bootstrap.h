@@ -3,7 +3,7 @@
  *     PHASE_EMPTY     The first member by name waits until all initial members are connected and
  *          |          empty. It then draws the cluster id and the token key.
  *     PHASE_STORED    A node that has stored the cluster sends WIRE_BOOTSTRAP to every empty
- * member. The |          frame carries the cluster id, the encrypted key, and all node ids.
+ *          |          member, with the cluster id, the encrypted key, and all node ids.
  *     PHASE_SERVING   The first member has seen all members store the cluster. The others follow.
  *
  * WIRE_BOOTSTRAP also restores the identity of a member that has lost its data directory. At every

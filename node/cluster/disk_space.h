@@ -1,11 +1,11 @@
 /* node/cluster/disk_space.h - restricts writes when the disk is nearly full or the store stalls.
  *
  *            free < reserve             free < reserve / 4
- *   ENOUGH ------------------> SHORT --------------------------> NONE
+ *       OK ------------------> LOW   --------------------------> FULL
  *          <------------------       <--------------------------
  *          free >= 9/8 reserve       free >= 9/8 reserve / 4
  *
- * At SHORT the node writes no values, but accepts deletes and read repair. At NONE it refuses those
+ * At LOW the node writes no values, but accepts deletes and read repair. At FULL it refuses those
  * too, because a tombstone uses space before it frees any, and the store needs the last quarter of
  * `disk-reserve` for flushes and compactions. Reads are always served. The hysteresis keeps the
  * level from flapping. Every control frame reports the level to the peers. */

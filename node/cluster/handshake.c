@@ -62,7 +62,7 @@ static void send_hello(struct handshake *handshake, struct connection *connectio
     own_cluster_ip(handshake, connection->local_ip, cluster_ip);
     struct hello hello = {
         .cluster_name = bytes_of(env->options.cluster_name),
-        .genesis = {identity->genesis, sizeof(identity->genesis)},
+        .bootstrap_hash = {identity->bootstrap_hash, sizeof(identity->bootstrap_hash)},
         .cluster_id = {identity->cluster_id, has_cluster ? sizeof(identity->cluster_id) : 0},
         .node_name = bytes_of(env->options.node_name),
         .node_id = {identity->node_id, NODE_ID_SIZE},
@@ -187,7 +187,8 @@ static const char *cluster_problem(const struct handshake *handshake, const stru
     if (!bytes_equal(hello->cluster_name, bytes_of(handshake->env->options.cluster_name))) {
         return "it has a different cluster-name";
     }
-    if (memcmp(hello->genesis.data, identity->genesis, sizeof(identity->genesis)) != 0) {
+    if (memcmp(hello->bootstrap_hash.data, identity->bootstrap_hash,
+               sizeof(identity->bootstrap_hash)) != 0) {
         return "it was started with other initial-members, racks, weights, partitions, n, r or w";
     }
     if (hello->cluster_id.size > 0 && identity->phase >= PHASE_STORED &&

@@ -86,9 +86,10 @@ bool rejoin_is_candidate(const struct rejoin *rejoin, const struct hello *hello)
 {
     const struct options *options = &rejoin->env->options;
 
-    ASSERT(hello->genesis.size == sizeof(rejoin->identity->genesis));
+    ASSERT(hello->bootstrap_hash.size == sizeof(rejoin->identity->bootstrap_hash));
     return may_rejoin(rejoin) && hello->phase == PHASE_SERVING && hello->cluster_id.size > 0 &&
-           memcmp(hello->genesis.data, rejoin->identity->genesis, hello->genesis.size) == 0 &&
+           memcmp(hello->bootstrap_hash.data, rejoin->identity->bootstrap_hash,
+                  hello->bootstrap_hash.size) == 0 &&
            bytes_equal(hello->cluster_name, bytes_of(options->cluster_name)) &&
            !bytes_equal(hello->node_name, bytes_of(options->node_name));
 }

@@ -95,7 +95,8 @@ void topology_complete(struct topology *topology)
     ASSERT(topology->members->count == latest->members_count);
     if (latest->number == 1) {
         memcpy(latest->cluster_id, topology->identity->cluster_id, sizeof(latest->cluster_id));
-        memcpy(latest->genesis, topology->identity->genesis, sizeof(latest->genesis));
+        memcpy(latest->bootstrap_hash, topology->identity->bootstrap_hash,
+               sizeof(latest->bootstrap_hash));
         for (unsigned i = 0; i < latest->members_count; i++) {
             memcpy(latest->members[i].id, topology->members->items[i].id, NODE_ID_SIZE);
         }
@@ -328,7 +329,8 @@ static bool is_of_this_cluster(const struct topology *topology, const struct con
            other->partitions_count == topology->latest.partitions_count &&
            (identity->phase == PHASE_EMPTY ||
             memcmp(other->cluster_id, identity->cluster_id, sizeof(other->cluster_id)) == 0) &&
-           memcmp(other->genesis, identity->genesis, sizeof(other->genesis)) == 0;
+           memcmp(other->bootstrap_hash, identity->bootstrap_hash, sizeof(other->bootstrap_hash)) ==
+               0;
 }
 
 static void update_members(struct topology *topology)
@@ -426,7 +428,7 @@ void topology_restore(struct topology *topology, const struct configuration *con
     topology->effective = topology->latest.number - 1; /* Until the peers report otherwise. */
     topology->env->options.partitions = topology->latest.partitions_count;
     set_quorum_options(topology);
-    identity_set_genesis(topology->identity, topology->latest.genesis);
+    identity_set_bootstrap_hash(topology->identity, topology->latest.bootstrap_hash);
     member_table_assign(topology->members, &topology->latest, self);
     link_add_members(topology->links, 0);
     update_place(topology);

@@ -91,14 +91,14 @@ static void fill_reachability(const struct view_cache *cache, uint16_t member,
     out->connected = out->self || connection != NULL;
     out->bootstrapping = !out->live && connection != NULL && peer->status.phase == PHASE_EMPTY &&
                          node_env_since_ms(env, received_ns) < env->options.peer_alive_ms;
-    out->ended = peer->exited;
+    out->exited = peer->exited;
     out->duplicated = link_is_held(cache->links, member);
     out->refuses = env->now.ns < peer->refuses_until_ns;
     out->rebuilding = out->self ? cache->durability->rebuilding : peer->status.rebuilding;
-    out->stops = out->self ? env->state == NODE_STOPPING : peer->status.stopping;
+    out->stopping = out->self ? env->state == NODE_STOPPING : peer->status.stopping;
     out->since_ms = node_env_since_ms(env, peer->changed_ns);
     out->waits_for_pong = pinged_ns > received_ns;
-    out->heard = received_ns != 0;
+    out->has_pong = received_ns != 0;
     out->ping_ms_ago = node_env_since_ms(env, pinged_ns);
     out->pong_ms_ago = node_env_since_ms(env, received_ns);
     liveness_describe(cache->liveness, member, &out->verdict);
@@ -125,7 +125,7 @@ static void fill_member(const struct view_cache *cache, uint16_t member, uint64_
     fill_reachability(cache, member, out);
     out->wall_ahead_ms = cache->clock_skew->clocks[member].ahead_ms;
     out->clock_skewed = cache->clock_skew->clocks[member].skewed;
-    out->room = disk_space_of(cache->disk_space, member);
+    out->disk_space = disk_space_of(cache->disk_space, member);
     out->incoming = capacity_incoming(cache->capacity, member);
     uint64_t needed = out->incoming * partition_bytes;
     out->missing = needed - MIN(needed, available);
@@ -327,7 +327,7 @@ const struct view *view_cache_get(struct view_cache *cache)
     memcpy(view->cluster_id, cache->identity->cluster_id, sizeof(view->cluster_id));
     memcpy(view->context_key, cache->identity->token_key, sizeof(view->context_key));
     view->actor = cache->actor->id;
-    view->room = cache->disk_space->level;
+    view->disk_space = cache->disk_space->level;
     view->newest_epoch = quorum_newest_epoch(env->quorum);
     quorum_effective(env->quorum, &n, &r, &w);
     view->n = n;

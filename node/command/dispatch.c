@@ -161,7 +161,7 @@ static bool peer_has_space(const struct view *view, bool is_delete)
 {
     for (unsigned i = 0; i < view->members_count; i++) {
         const struct view_member *member = &view->members[i];
-        if (!member->self && member->live && has_space(member->room, is_delete)) {
+        if (!member->self && member->live && has_space(member->disk_space, is_delete)) {
             return true;
         }
     }
@@ -175,12 +175,12 @@ static bool check_disk_space(struct invocation *in, const struct view *view)
     bool is_delete = has_trait(in, COMMAND_DELETE);
     bool discarded = large_argument_was_discarded(in->session);
 
-    if (view->room == DISK_SPACE_OK && discarded) {
+    if (view->disk_space == DISK_SPACE_OK && discarded) {
         reply_error(&in->reply, "MISCONF free disk space fell below disk-reserve while this value "
                                 "was being received; nothing was applied");
         return false;
     }
-    if (has_space(view->room, is_delete) || shell == NULL ||
+    if (has_space(view->disk_space, is_delete) || shell == NULL ||
         (!discarded && peer_has_space(view, is_delete))) {
         return true;
     }

@@ -35,20 +35,20 @@ struct view_member {
     enum member_status status; /* A MEMBER_GONE member keeps its index but is not displayed. */
     bool self, live, connected;
     bool bootstrapping; /* The member is reachable but has no cluster id yet. */
-    bool ended;         /* The process has exited, as opposed to being partitioned away. */
+    bool exited;        /* The process has exited, as opposed to being partitioned away. */
     bool duplicated;    /* Two processes use the member's node id, and both are refused. */
     bool refuses;       /* The member refuses this node, because this node has a duplicate. */
     bool rebuilding;    /* The member lost data and serves nothing until it has caught up. */
-    bool stops;         /* The member is shutting down gracefully. */
+    bool stopping;      /* The member is shutting down gracefully. */
     struct verdict verdict;
-    enum disk_space room; /* The level of free space on the member's disk. */
-    uint32_t incoming;    /* Partitions that the member has yet to receive. */
-    uint64_t missing;     /* Estimated bytes of those partitions that do not fit on its disk. */
-    bool at_capacity;     /* Not even one more partition fits on the member's disk. */
-    uint64_t boot;        /* The member's number of starts, as last reported. */
-    uint64_t since_ms;    /* Time since `live` last changed. */
-    bool waits_for_pong;  /* Nothing was received since the last PING. */
-    bool heard;           /* Something was received at least once, so pong_ms_ago is valid. */
+    enum disk_space disk_space; /* The level of free space on the member's disk. */
+    uint32_t incoming;          /* Partitions that the member has yet to receive. */
+    uint64_t missing;    /* Estimated bytes of those partitions that do not fit on its disk. */
+    bool at_capacity;    /* Not even one more partition fits on the member's disk. */
+    uint64_t boot;       /* The member's number of starts, as last reported. */
+    uint64_t since_ms;   /* Time since `live` last changed. */
+    bool waits_for_pong; /* Nothing was received since the last PING. */
+    bool has_pong;       /* Something was received at least once, so pong_ms_ago is valid. */
     uint64_t ping_ms_ago, pong_ms_ago;
     int64_t wall_ahead_ms; /* Offset of the member's wall clock from the cluster's median. */
     bool clock_skewed;     /* The offset exceeds max-clock-drift-ms. */
@@ -84,7 +84,7 @@ struct view {
     uint8_t context_key[16]; /* The SipHash key that authenticates contexts and session tokens. */
     char cluster_name[64];
     uint64_t actor;
-    enum disk_space room; /* The level of free space on this node's disk. */
+    enum disk_space disk_space; /* The level of free space on this node's disk. */
     unsigned n, r, w; /* Effective values, which are lower while there are fewer than n members. */
     unsigned partitions_count;     /* Partitions of which this node is a replica. */
     unsigned partitions_reachable; /* Local partitions that have a live quorum. */

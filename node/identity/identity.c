@@ -7,7 +7,7 @@
 
 enum { RECORD_HAS_KEY = 0x80 };
 
-static void compute_genesis(struct identity *identity)
+static void compute_bootstrap_hash(struct identity *identity)
 {
     static const uint8_t key[16] = "ringfort genesis";
     const struct options *options = &identity->env->options;
@@ -20,7 +20,7 @@ static void compute_genesis(struct identity *identity)
         const struct ring_member *ring = &identity->members->items[i].ring;
         buf_printf(&text, "|%s@%s*%u", ring->name, ring->rack, ring->weight);
     }
-    hash_siphash128(buf_bytes(&text), key, identity->genesis);
+    hash_siphash128(buf_bytes(&text), key, identity->bootstrap_hash);
     buf_release(&text);
 }
 
@@ -30,7 +30,7 @@ void identity_start(struct identity *identity)
     uint8_t mac[SECRET_MAC_SIZE];
 
     ASSERT(identity->run_id == 0);
-    compute_genesis(identity);
+    compute_bootstrap_hash(identity);
     /* Node ids expose the output of node_env_random, so the key must not come from it. */
     hash_hmac_sha256((struct bytes){env->seed, sizeof(env->seed)}, BYTES_LITERAL("token key"), mac);
     memcpy(identity->token_key, mac, sizeof(identity->token_key));
@@ -57,10 +57,10 @@ void identity_raise_boot(struct identity *identity, uint64_t boot)
     node_env_mark(identity->env, DIRTY_VIEW);
 }
 
-void identity_set_genesis(struct identity *identity, const uint8_t genesis[16])
+void identity_set_bootstrap_hash(struct identity *identity, const uint8_t bootstrap_hash[16])
 {
     ASSERT(identity->env->state == NODE_LOADING_META);
-    memcpy(identity->genesis, genesis, sizeof(identity->genesis));
+    memcpy(identity->bootstrap_hash, bootstrap_hash, sizeof(identity->bootstrap_hash));
 }
 
 void identity_create_cluster(struct identity *identity)
@@ -82,13 +82,13 @@ bool identity_load_cluster(struct identity *identity, struct bytes record, bool 
     struct member_table *members = identity->members;
     struct reader in = reader_of(record);
     struct bytes cluster_id = reader_bytes(&in, 16);
-    struct bytes genesis = reader_bytes(&in, 16);
+    struct bytes bootstrap_hash = reader_bytes(&in, 16);
     uint8_t flags = reader_u8(&in);
     struct bytes key = reader_bytes(&in, (flags & RECORD_HAS_KEY) != 0 ? 16 : 0);
     uint8_t mac[SECRET_MAC_SIZE];
 
     ASSERT(identity->env->state == NODE_LOADING_META);
-    if (in.failed || memcmp(genesis.data, identity->genesis, 16) != 0 ||
+    if (in.failed || memcmp(bootstrap_hash.data, identity->bootstrap_hash, 16) != 0 ||
         (!has_configuration && reader_left(&in) != (size_t)members->count * NODE_ID_SIZE)) {
         return false;
     }
@@ -117,7 +117,7 @@ static void put_record(struct identity *identity, enum bootstrap_phase phase)
     ASSERT(phase != PHASE_EMPTY);
     buf_init(&value, SIZE_MAX);
     buf_put(&value, identity->cluster_id, sizeof(identity->cluster_id));
-    buf_put(&value, identity->genesis, sizeof(identity->genesis));
+    buf_put(&value, identity->bootstrap_hash, sizeof(identity->bootstrap_hash));
     buf_put_u8(&value, (uint8_t)((unsigned)phase | RECORD_HAS_KEY));
     buf_put(&value, identity->token_key, sizeof(identity->token_key));
     for (unsigned i = 0; i < members->count; i++) {

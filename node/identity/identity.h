@@ -3,7 +3,7 @@
  * node/cluster/bootstrap.h decides the cluster's identifiers, and this module stores them in the
  * meta record "cluster":
  *
- *     cluster id (16) | genesis (16) | phase and flags (1) | token key (16) | node ids (16 each)
+ *     cluster id (16) | bootstrap hash (16) | phase (1) | token key (16) | node ids (16 each)
  *
  * The token key signs contexts and session tokens. It does not depend on the cluster's secret, so
  * tokens survive a rotation of the secret. */
@@ -23,7 +23,7 @@ struct identity {
     uint64_t run_id; /* A random number that identifies this process; never 0. */
 
     uint8_t cluster_id[16];
-    uint8_t genesis[16]; /* A hash of the options that all initial members must share. */
+    uint8_t bootstrap_hash[16]; /* A hash of the options that all initial members must share. */
     uint8_t token_key[16];
     bool token_key_unsaved;     /* The record was written by a version without token keys. */
     enum bootstrap_phase phase; /* The durable phase. */
@@ -31,7 +31,7 @@ struct identity {
     uint64_t pending_sequence; /* The commit that makes pending_phase durable; 0 if none. */
 };
 
-/* Compute the genesis from the options, and draw a run id and a provisional token key. */
+/* Compute the bootstrap hash, and draw a run id and a provisional token key. */
 void identity_start(struct identity *identity);
 /* Set this node's id, here and in the member table. */
 void identity_set_node_id(struct identity *identity, const uint8_t id[NODE_ID_SIZE]);
@@ -39,8 +39,8 @@ void identity_set_node_id(struct identity *identity, const uint8_t id[NODE_ID_SI
 void identity_store_node_id(struct identity *identity);
 /* Raise the boot count to at least `boot`. */
 void identity_raise_boot(struct identity *identity, uint64_t boot);
-/* Replace the genesis with that of a stored configuration, which overrides the options. */
-void identity_set_genesis(struct identity *identity, const uint8_t genesis[16]);
+/* Take the bootstrap hash from a stored configuration, which overrides the options. */
+void identity_set_bootstrap_hash(struct identity *identity, const uint8_t bootstrap_hash[16]);
 /* Draw the id of a new cluster. The provisional token key becomes the cluster's key. */
 void identity_create_cluster(struct identity *identity);
 /* Adopt the id and the token key of an existing cluster. */

@@ -168,7 +168,7 @@ static void check_space(struct collector *to, const struct view_member *member, 
                          "%s has too little disk space for its %u incoming partitions: free about "
                          "%llu MB on it",
                          member->name, member->incoming, missing_mb));
-    } else if (member->room != DISK_SPACE_OK && awaited) {
+    } else if (member->disk_space != DISK_SPACE_OK && awaited) {
         add(to, ALERT_HANDOFF_BLOCKED,
             arena_printf(to->arena, "handoff is waiting for %s, whose disk is nearly full: %s",
                          member->name,
@@ -176,15 +176,15 @@ static void check_space(struct collector *to, const struct view_member *member, 
                              ? "free disk space on it, or run `ringfort leave` for it"
                              : "the member is still handing off its partitions"));
     }
-    if (member->room != DISK_SPACE_OK && member->self && shell != NULL) {
+    if (member->disk_space != DISK_SPACE_OK && member->self && shell != NULL) {
         add(to, ALERT_DISK_FULL,
             arena_printf(to->arena,
                          "this node has %llu MB free and disk-reserve is %llu MB, so it stores "
                          "%s: free disk space",
                          (ull)shell->disk_free_bytes >> 20,
                          (ull)to->clients->options->disk_reserve_bytes >> 20,
-                         member->room == DISK_SPACE_LOW ? "only deletes" : "nothing"));
-    } else if (member->room != DISK_SPACE_OK) {
+                         member->disk_space == DISK_SPACE_LOW ? "only deletes" : "nothing"));
+    } else if (member->disk_space != DISK_SPACE_OK) {
         add(to, ALERT_DISK_FULL,
             arena_printf(to->arena, "%s has less than disk-reserve free: free disk space on it",
                          member->name));
@@ -195,7 +195,7 @@ static void check_member(struct collector *to, uint16_t index)
 {
     const struct view *view = to->view;
     const struct view_member *member = &view->members[index];
-    bool awaited = (!member->live || member->room != DISK_SPACE_OK) &&
+    bool awaited = (!member->live || member->disk_space != DISK_SPACE_OK) &&
                    index < view->agreed->members_count && change_awaits(view->agreed, index);
 
     if (member->live) {

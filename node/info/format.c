@@ -17,12 +17,12 @@ const char *format_member_state(const struct view_member *member)
     if (member->duplicated || member->refuses) {
         return member->duplicated ? "duplicate" : "rejects-us";
     }
-    return member->self                                    ? "self"
-           : member->live && member->room != DISK_SPACE_OK ? "disk-full"
-           : member->live                                  ? "live"
-           : member->bootstrapping                         ? "bootstrapping"
-           : member->connected                             ? "unresponsive"
-                                                           : "down";
+    return member->self                                          ? "self"
+           : member->live && member->disk_space != DISK_SPACE_OK ? "disk-full"
+           : member->live                                        ? "live"
+           : member->bootstrapping                               ? "bootstrapping"
+           : member->connected                                   ? "unresponsive"
+                                                                 : "down";
 }
 
 unsigned format_live_count(const struct view *view)

@@ -97,7 +97,7 @@ static void put_process_stats(struct clients *clients, struct buf *out)
     const struct view *view = clients_view(clients);
     buf_printf(out,
                "disk_reserve_bytes:%llu\r\ndisk_space_level:%s\r\ndisk_shortfall_bytes:%llu\r\n",
-               (ull)clients->options->disk_reserve_bytes, LEVELS[view->room],
+               (ull)clients->options->disk_reserve_bytes, LEVELS[view->disk_space],
                view->members_count == 0 ? 0 : (ull)view->members[view->self].missing);
     buf_printf(out, "storage_gets:%llu\r\nstorage_gets_from_disk:%llu\r\n", (ull)storage->gets,
                (ull)storage->gets_missed_memory);

@@ -12,7 +12,7 @@ static const struct {
     bool is_number; /* A uint64_t, otherwise a struct bytes. */
 } FIELDS[] = {
     {offsetof(struct hello, cluster_name), false},
-    {offsetof(struct hello, genesis), false},
+    {offsetof(struct hello, bootstrap_hash), false},
     {offsetof(struct hello, cluster_id), false},
     {offsetof(struct hello, node_name), false},
     {offsetof(struct hello, node_id), false},
@@ -84,8 +84,8 @@ bool hello_decode(struct bytes body, struct arena *arena, struct hello *out)
             *(struct bytes *)field = unpack_bin(&in);
         }
     }
-    return unpack_done(&in) && out->genesis.size == 16 && out->node_id.size == NODE_ID_SIZE &&
-           out->nonce.size == PEER_AUTH_NONCE_SIZE && out->phase <= PHASE_SERVING &&
-           out->store_epoch < UINT32_MAX &&
+    return unpack_done(&in) && out->bootstrap_hash.size == 16 &&
+           out->node_id.size == NODE_ID_SIZE && out->nonce.size == PEER_AUTH_NONCE_SIZE &&
+           out->phase <= PHASE_SERVING && out->store_epoch < UINT32_MAX &&
            (out->cluster_id.size == 0 || out->cluster_id.size == 16) && texts_are_valid(out);
 }

@@ -7,8 +7,8 @@
 
 struct hello {
     struct bytes cluster_name;
-    struct bytes genesis;    /* 16 bytes: the hash of the initial cluster options. */
-    struct bytes cluster_id; /* 16 bytes, or empty before bootstrap. */
+    struct bytes bootstrap_hash; /* 16 bytes: the hash of the initial cluster options. */
+    struct bytes cluster_id;     /* 16 bytes, or empty before bootstrap. */
     struct bytes node_name, node_id, nonce;
     struct bytes advertise[ADDRESSES_COUNT];
     struct bytes cluster_ip; /* The IP address of the cluster-mode listener, or empty. */

@@ -4,7 +4,7 @@
 
 static bool is_available(const struct view_member *member)
 {
-    return member->live && !member->stops && !member->rebuilding && member->cluster_port != 0;
+    return member->live && !member->stopping && !member->rebuilding && member->cluster_port != 0;
 }
 
 static const uint16_t *replicas_of(const struct place *place, unsigned slot)
@@ -54,7 +54,8 @@ int slot_map_unreachable_primary(const struct view *view, unsigned slot)
     const uint16_t *replicas = replicas_of(place, slot);
     for (unsigned i = place_replicas_count(place); i-- > 0;) {
         const struct view_member *member = view->members + replicas[i];
-        bool may_serve = !member->live && !member->ended && !member->stops && !member->rebuilding;
+        bool may_serve =
+            !member->live && !member->exited && !member->stopping && !member->rebuilding;
         if (may_serve && member->cluster_port != 0) {
             first = replicas[i];
             count++;

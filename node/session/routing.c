@@ -78,7 +78,7 @@ static uint16_t advertised_primary(const struct view *view, uint32_t partition)
 static bool is_up(const struct view *view, unsigned member)
 {
     return member < view->members_count && view->members[member].live &&
-           !view->members[member].stops;
+           !view->members[member].stopping;
 }
 
 static bool went_down(const struct routing *routing, const struct view *view, unsigned member)

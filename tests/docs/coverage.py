@@ -56,10 +56,16 @@ def protocol_problems(page):
             [f"field {number} is missing" for number in fields if number not in documented])
 
 
+# The files that load or name the records of the meta column family.
+META_SOURCES = ("node/startup.c", "node/identity/actor.c", "node/cluster/paxos.h", "node/cluster/actor_gc.h",
+                "node/env/event.h", "quorum/record/meta.h")
+
+
 def storage_problems(page):
-    code = read("node/startup.c").split("static void load_meta", 1)[1].split("\n}\n", 1)[0]
-    names = ["CONFIGURATION", "folding", *re.findall(r'BYTES_LITERAL\("(\w+)"\)', code),
-             *sorted(set(re.findall(r"name.data\[0\] == '(\w)'", code)))]
+    code = "".join(read(path) for path in META_SOURCES)
+    patterns = (r'is_named\(name, "(\w+)"\)', r'bytes_equal\(name, BYTES_LITERAL\("(\w+)"\)', r'#define \w+_RECORD "(\w+)"',
+                r"(?:kind|name\.data\[0\]) == '(\w)'")
+    names = sorted({name for pattern in patterns for name in re.findall(pattern, code)})
     table = page[page.index("| Name in `meta` |"):]
     return [f"record {name} is missing" for name in names if f"`{name}`" not in table]
 

@@ -68,7 +68,7 @@ struct scene {
     struct prng prng;
     struct buf heard;   /* Frames of the node. */
     struct buf pending; /* What n1 says in its next breath. */
-    uint8_t genesis[ID_SIZE], their_id[ID_SIZE], their_nonce[ID_SIZE];
+    uint8_t bootstrap_hash[ID_SIZE], their_id[ID_SIZE], their_nonce[ID_SIZE];
     struct buf their_hello;
     struct bytes more_fields; /* Of n1's HELLO: a count, then the fields. */
     uint16_t question;        /* Of its last question. */
@@ -112,7 +112,7 @@ static void hear_hello(struct scene *scene, const struct frame *frame)
     struct unpack in = unpack_of(frame->body, &arena);
     for (uint32_t left = unpack_map(&in); left > 0 && !in.failed; left--) {
         uint64_t field = unpack_u64(&in);
-        uint8_t *to = field == 2    ? scene->genesis
+        uint8_t *to = field == 2    ? scene->bootstrap_hash
                       : field == 5  ? scene->their_id
                       : field == 11 ? scene->their_nonce
                                     : NULL;
@@ -218,7 +218,7 @@ static void put_hello(struct buf *out, struct buf *body, const struct scene *sce
 
     pack_map(body, 8U + reader_u8(&more));
     pack_text(body, 1, "ringfort", 8);
-    pack_text(body, 2, scene->genesis, ID_SIZE);
+    pack_text(body, 2, scene->bootstrap_hash, ID_SIZE);
     pack_text(body, 4, "n1", 2);
     pack_text(body, 5, OWN_ID, ID_SIZE);
     pack_text(body, 11, NONCE, ID_SIZE);
@@ -258,7 +258,7 @@ static void put_form(struct buf *out, const struct scene *scene)
     pack_map(&body, 4);
     pack_text(&body, 5, NONCE, ID_SIZE); /* Any bytes decrypt to some key. */
     pack_text(&body, 1, CLUSTER, ID_SIZE);
-    pack_text(&body, 2, scene->genesis, ID_SIZE);
+    pack_text(&body, 2, scene->bootstrap_hash, ID_SIZE);
     pack_u64(&body, 3);
     pack_array(&body, 2);
     pack_bin(&body, (struct bytes){OWN_ID, ID_SIZE});
@@ -267,7 +267,7 @@ static void put_form(struct buf *out, const struct scene *scene)
     buf_release(&body);
 }
 
-/* Another node's hello tells the genesis: n1 would know it from its own options. */
+/* Take the bootstrap hash from another node's HELLO; n1 would compute it from its options. */
 static void learn_genesis(struct scene *scene)
 {
     struct storage *storage = memory_new();
@@ -449,11 +449,12 @@ static void scene_release(struct scene *scene)
 }
 
 /* Play it, let every timeout pass, and look at what the client got. */
-static void play_member(struct scene *scene, struct bytes script, const struct scene *genesis)
+static void play_member(struct scene *scene, struct bytes script,
+                        const struct scene *bootstrap_hash)
 {
     const struct fuzz_stream *client = &scene->node.clients[CLIENT];
 
-    memcpy(scene->genesis, genesis->genesis, ID_SIZE);
+    memcpy(scene->bootstrap_hash, bootstrap_hash->bootstrap_hash, ID_SIZE);
     join(scene);
     fuzz_mark(MARK_MEMBER);
     fuzz_client_open(&scene->node, CLIENT, LISTENER_STANDALONE);
@@ -474,21 +475,21 @@ static void play_member(struct scene *scene, struct bytes script, const struct s
 
 static void check_member(struct bytes script, struct bytes more_fields)
 {
-    static struct scene genesis;
+    static struct scene bootstrap_hash;
     static bool learned;
     struct scene whole, cut;
 
     if (!learned) {
-        scene_init(&genesis, false);
-        learn_genesis(&genesis);
+        scene_init(&bootstrap_hash, false);
+        learn_genesis(&bootstrap_hash);
         learned = true;
     }
     scene_init(&whole, false);
     whole.more_fields = more_fields;
-    play_member(&whole, script, &genesis);
+    play_member(&whole, script, &bootstrap_hash);
     if (more_fields.size == 0 && hash_xxh3(script) % 4 == 0 && !whole.flushed) {
         scene_init(&cut, true);
-        play_member(&cut, script, &genesis);
+        play_member(&cut, script, &bootstrap_hash);
         ASSERT(bytes_equal(buf_bytes(&whole.heard), buf_bytes(&cut.heard)));
         ASSERT(bytes_equal(buf_bytes(&whole.node.clients[CLIENT].out),
                            buf_bytes(&cut.node.clients[CLIENT].out)));

@@ -231,7 +231,7 @@ static void put_node(struct buf *text, const struct clients *clients, const stru
     const struct view_member *member = view->members + index;
     int64_t wall_ms = clients->now.wall_ms;
     int64_t ping_ms = member->waits_for_pong ? wall_ms - (int64_t)member->ping_ms_ago : 0;
-    int64_t pong_ms = member->heard ? wall_ms - (int64_t)member->pong_ms_ago : 0;
+    int64_t pong_ms = member->has_pong ? wall_ms - (int64_t)member->pong_ms_ago : 0;
     unsigned slots = view->place == NULL ? 0 : SLOTS_COUNT;
 
     bool named = address_is_hostname(member->cluster_host);

@@ -7,7 +7,7 @@ static struct hello example(void)
 {
     return (struct hello){
         .cluster_name = BYTES_LITERAL("cluster"),
-        .genesis = BYTES_LITERAL("genesis-16-bytes"),
+        .bootstrap_hash = BYTES_LITERAL("genesis-16-bytes"),
         .cluster_id = BYTES_LITERAL("cluster-16-bytes"),
         .node_name = BYTES_LITERAL("n1"),
         .node_id = BYTES_LITERAL("node-id-16-bytes"),

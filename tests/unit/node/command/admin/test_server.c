@@ -397,7 +397,7 @@ TEST(no_client_is_redirected_to_a_node_that_has_exited)
     fake->members[1].live = fake->members[2].live = false;
     expect_of(fake, 1, "SET foo 1", "-MOVED 12182 127.0.0.1:7102\r\n");
     ck_assert_ptr_null(strstr(fake_ask(fake, 1, "CLUSTER SLOTS"), ":7101\r\n"));
-    fake->members[1].ended = true;
+    fake->members[1].exited = true;
     expect_of(fake, 2, "SET foo 1", "+OK\r\n"); /* The command runs locally. */
     ck_assert_ptr_nonnull(strstr(fake_ask(fake, 2, "CLUSTER SLOTS"), ":7101\r\n"));
     fake_free(fake);
@@ -417,7 +417,7 @@ TEST(a_slot_without_a_live_replica_is_advertised_at_a_live_node)
     place_init(&fake->place, members, FAKE_MEMBERS, 64 /* partitions */, 1 /* n */, NULL);
     ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "CLUSTER SLOTS"), ":7102\r\n"));
     fake->members[1].live = false;
-    fake->members[1].ended = true;
+    fake->members[1].exited = true;
     const char *slots = fake_ask(fake, 1, "CLUSTER SLOTS");
     ck_assert_msg(strstr(slots, ":7102\r\n") == NULL, "%s", slots);
     fake_free(fake);
