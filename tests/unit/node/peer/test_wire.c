@@ -2,6 +2,7 @@
  *
  * test_wire_message.c covers round trips and corrupted messages. */
 #include "node/peer/wire.h"
+#include "node/peer/wire_message.h"
 
 #include "base/pack.h"
 #include "quorum/record/key.h"

@@ -1,5 +1,6 @@
 /* tests/unit/node/peer/test_wire_message.c - round trips and corruption of data messages. */
 #include "node/peer/wire.h"
+#include "node/peer/wire_message.h"
 
 #include "tests/lib/unit.h"
 #include "tests/lib/wire_fake.h"
