@@ -3,6 +3,8 @@
  * A script has one command per line. Times are in milliseconds.
  *
  *     nodes 3 n=3 r=2 w=2       create the cluster with any options; `down` starts no node
+ *     nodes 3 no-transactions   use quorum databases, and connections that ask for linearizable:
+ *                               DEL, EXPIRE and INCR are then two-round quorum operations
  *     n1 set k v                send a command to n1 and wait for the reply
  *     n1 set k v &              send a command without waiting
  *     n1:cluster get k          send a command to the cluster-mode listener
@@ -28,7 +30,7 @@
  *     busy n2 7                 set the duration of each event loop iteration
  *     skew n2 -300              set the wall clock offset
  *     secret n2 TEXT            set the cluster secret for the node's next start
- *     older n3                  emulate a version without LISTENERS and REFUSE_UNREADABLE
+ *     older n3                  emulate a version without SUBSCRIBERS and REFUSE_UNREADABLE
  *     twin n2                   start a clone, n2', from a copy of the data directory
  *
  *     copy n2 | restore n2      back up or restore the data directory
