@@ -7,8 +7,8 @@
 
 struct hello {
     struct bytes cluster_name;
-    struct bytes genesis;    /* 16 bytes: the hash of the initial cluster options. */
-    struct bytes cluster_id; /* 16 bytes, or empty before bootstrap. */
+    struct bytes bootstrap_hash; /* 16 bytes: the hash of the initial cluster options. */
+    struct bytes cluster_id;     /* 16 bytes, or empty before bootstrap. */
     struct bytes node_name, node_id, nonce;
     struct bytes advertise[ADDRESSES_COUNT];
     struct bytes cluster_ip; /* The IP address of the cluster-mode listener, or empty. */
@@ -16,6 +16,7 @@ struct hello {
     uint64_t configuration; /* The number of the sender's latest configuration. */
     uint64_t shard, shards; /* Always 0 and 1. */
     uint64_t phase;         /* An enum bootstrap_phase. */
+    uint64_t transactional; /* options_transactional_databases. */
     uint64_t value_max;     /* max-value-bytes. */
     uint64_t store_epoch;
     uint64_t run_id;

@@ -44,6 +44,15 @@ void world_client_closed(struct world *world, unsigned index, uint64_t id)
     resp_client_clear(&client->parser);
 }
 
+static void ask_for_linearizable(struct world *world, unsigned index, uint64_t id)
+{
+    const struct bytes silent =
+        BYTES_LITERAL("CLIENT REPLY SKIP\r\nRF.CONSISTENCY SET linearizable\r\n");
+    struct event event = {.type = EVENT_CLIENT_BYTES, .client_bytes = {.id = id, .bytes = silent}};
+
+    world_deliver(world, index, &event);
+}
+
 void world_command(struct world *world, unsigned index, enum listener_mode listener_mode,
                    const struct bytes *args, size_t count)
 {
@@ -74,6 +83,9 @@ void world_command(struct world *world, unsigned index, enum listener_mode liste
                                                  .listener_mode = listener_mode,
                                                  .address = "10.0.1.1:50000"}};
             world_deliver(world, index, &open);
+            if (world->no_transactions) {
+                ask_for_linearizable(world, index, client->id);
+            }
         }
         client->waiting++;
         struct event event = {.type = EVENT_CLIENT_BYTES,

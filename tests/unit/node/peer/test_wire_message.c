@@ -1,5 +1,4 @@
-/* tests/unit/node/peer/test_wire_message.c - every field of every message comes back; damage is
- * refused. */
+/* tests/unit/node/peer/test_wire_message.c - round trips and corruption of data messages. */
 #include "node/peer/wire.h"
 #include "node/peer/wire_message.h"
 
@@ -10,7 +9,7 @@
 
 enum { FRAME_MAX = 1 << 20 };
 
-/* -- Are two messages the same, field by field? */
+/* -- Comparing messages field by field. */
 
 static bool dots_equal(const struct dot *a, const struct dot *b, uint32_t a_count, uint32_t b_count)
 {
@@ -53,7 +52,7 @@ static bool op_equal(const struct op *a, const struct op *b)
     return a->kind == b->kind && a->one_round == b->one_round && a->sloppy == b->sloppy &&
            a->keep_expiry == b->keep_expiry && a->want_old == b->want_old && a->r == b->r &&
            a->w == b->w && a->timeout_ms == b->timeout_ms && a->waited_ms == b->waited_ms &&
-           a->expiry_ms == b->expiry_ms && a->stamp == b->stamp && a->large == b->large &&
+           a->expiry_ms == b->expiry_ms && a->large == b->large &&
            bytes_equal(a->value, b->value) &&
            context_equal(a->context, b->context, a->context_count, b->context_count);
 }
@@ -244,11 +243,6 @@ static bool body_equal(const struct message *a, const struct message *b)
     case MESSAGE_BLOB_OFFER_RESPONSE:
         return a->blob_offer_response.reason == b->blob_offer_response.reason &&
                bytes_equal(a->blob_offer_response.ref, b->blob_offer_response.ref);
-    case MESSAGE_TIMESTAMP:
-        return true;
-    case MESSAGE_TIMESTAMP_RESPONSE:
-        return a->timestamp_response.reason == b->timestamp_response.reason &&
-               a->timestamp_response.newest_epoch == b->timestamp_response.newest_epoch;
     case MESSAGE_TXN_CALL:
         return versions_equal(a->txn_call.versions, b->txn_call.versions,
                               a->txn_call.versions_count, b->txn_call.versions_count) &&
@@ -272,7 +266,7 @@ static bool message_equal(const struct message *a, const struct message *b)
            bytes_equal(a->key, b->key) && body_equal(a, b);
 }
 
-/* -- The claims. */
+/* -- Tests. */
 
 static void put(struct buf *out, const struct message *message)
 {
@@ -280,7 +274,7 @@ static void put(struct buf *out, const struct message *message)
     wire_put_message(out, message);
 }
 
-TEST(every_field_of_every_type_comes_back_and_survives_a_copy)
+TEST(every_field_survives_a_round_trip_and_a_copy)
 {
     enum { ROUNDS = 300 };
     struct arena arena, copies;
@@ -304,7 +298,7 @@ TEST(every_field_of_every_type_comes_back_and_survives_a_copy)
                 ck_abort_msg("type %d, round %d", type, round);
             }
             struct message *copy = message_copy(&got, &copies);
-            memset(bytes.data, 0xee, bytes.size); /* Nothing of it may be borrowed. */
+            memset(bytes.data, 0xee, bytes.size); /* The copy must not point here. */
             buf_release(&bytes);
             ck_assert(message_equal(&sent, copy));
             arena_reset(&arena);
@@ -316,7 +310,7 @@ TEST(every_field_of_every_type_comes_back_and_survives_a_copy)
     printf("COUNT wire_round_trips %d\n", count);
 }
 
-TEST(a_part_of_a_frame_is_incomplete_and_a_part_of_a_body_malformed)
+TEST(a_truncated_frame_is_incomplete_and_a_truncated_body_is_malformed)
 {
     struct arena arena, decoded;
     struct maker maker = {.arena = &arena};
@@ -349,7 +343,7 @@ TEST(a_part_of_a_frame_is_incomplete_and_a_part_of_a_body_malformed)
     arena_release(&decoded);
 }
 
-TEST(a_flipped_bit_never_passes_the_checksum_and_does_no_harm_behind_it)
+TEST(a_flipped_bit_fails_the_checksum_and_cannot_crash_the_decoder)
 {
     enum { FLIPS = 100000 };
     struct arena arena;
@@ -374,7 +368,7 @@ TEST(a_flipped_bit_never_passes_the_checksum_and_does_no_harm_behind_it)
         uint8_t *at = &bytes.data[bit / 8], was = *at;
         *at ^= (uint8_t)(1 << bit % 8);
         ck_assert_int_ne(wire_next(buf_bytes(&bytes), FRAME_MAX, &frame, &used), OK);
-        if (bit / 8 >= WIRE_HEADER_SIZE) { /* As if the sender had written it so. */
+        if (bit / 8 >= WIRE_HEADER_SIZE) { /* Decode it despite the checksum. */
             wire_end(&bytes, 0);
             ck_assert_int_eq(wire_next(buf_bytes(&bytes), FRAME_MAX, &frame, &used), OK);
             refused += wire_get_message(&frame, &arena, &got) != OK;
@@ -388,6 +382,6 @@ TEST(a_flipped_bit_never_passes_the_checksum_and_does_no_harm_behind_it)
     printf("COUNT wire_flips %d\nCOUNT wire_flips_refused_by_shape %u\n", FLIPS, refused);
 }
 
-UNIT_MAIN(every_field_of_every_type_comes_back_and_survives_a_copy,
-          a_part_of_a_frame_is_incomplete_and_a_part_of_a_body_malformed,
-          a_flipped_bit_never_passes_the_checksum_and_does_no_harm_behind_it)
+UNIT_MAIN(every_field_survives_a_round_trip_and_a_copy,
+          a_truncated_frame_is_incomplete_and_a_truncated_body_is_malformed,
+          a_flipped_bit_fails_the_checksum_and_cannot_crash_the_decoder)
