@@ -37,6 +37,7 @@ enum txn_job_state {
     TXN_JOB_QUEUED,    /* In a batch, outside an attempt. */
     TXN_JOB_RUNNING,   /* In an attempt. */
     TXN_JOB_FORWARDED, /* Sent to another node. */
+    TXN_JOB_SUSPENDED, /* Found no quorum, and waits for suspect replicas to respond. */
 };
 
 struct txn_job {
@@ -49,6 +50,7 @@ struct txn_job {
     uint32_t timeout_ms;
     int64_t started_ms; /* Unix ms. The older job wins when reservations overlap. */
     uint64_t deadline_ns;
+    uint64_t suspects_until_ns; /* The job waits for suspect replicas until this time. */
     bool read_only, local;
 
     /* The peer that forwarded the job, or QUORUM_MEMBER_NONE, and that peer's request id. */
@@ -60,7 +62,7 @@ struct txn_job {
     enum txn_job_state state;
     struct list link;         /* In the list that corresponds to `state`. */
     struct list all;          /* In the list of all jobs. */
-    struct timer timer;       /* Set while the job is queued or forwarded. */
+    struct timer timer;       /* Set while the job is queued, forwarded or suspended. */
     uint64_t stream;          /* The hash of the stream and the key; 0: none. */
     struct txn_job *follower; /* The next job of the stream. */
     bool sealed;              /* The job has run or was forwarded, and takes no more programs. */

@@ -1,8 +1,10 @@
 /* quorum/txn/scheduler.c - admits, routes, forwards and finishes jobs.
  *
- *     HELD -> INCOMING <-> QUEUED <-> RUNNING        RUNNING -> INCOMING: evicted
- *                ^
- *                +-> FORWARDED                       every state but HELD can finish */
+ *     HELD -> INCOMING -> QUEUED <-> RUNNING -> SUSPENDED
+ *                |
+ *                +-> FORWARDED
+ *
+ * A job in any later state can return to INCOMING, and a job in any state but HELD can finish. */
 #include "quorum/txn/scheduler.h"
 
 #include "base/hash.h"
@@ -118,18 +120,61 @@ static void finish(struct txn_scheduler *scheduler, struct txn_job *job, struct 
     txn_job_free(job);
 }
 
+/* Return true if no program found a quorum, and a replica that was missing may return soon. */
+static bool awaits_suspects(const struct env *env, const struct txn_job *job)
+{
+    if (env->now.ns >= job->suspects_until_ns || env->drain_ns != UINT64_MAX) {
+        return false;
+    }
+    for (uint32_t i = 0; i < job->programs_count; i++) {
+        if (job->programs[i].status != TXN_STATUS_NO_QUORUM) {
+            return false;
+        }
+    }
+    unsigned count;
+    const uint16_t *members = replicas_of(env, job->programs[0].partition, &count);
+    for (unsigned i = 0; i < count; i++) {
+        if (env->members[members[i]].silent) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void on_batch_finish(void *context, struct txn_job *job, bool contended)
 {
     struct txn_scheduler *scheduler = context;
+    struct env *env = scheduler->env;
 
-    finish(scheduler, job, (struct txn_job_reply){false, contended, scheduler->env->options.self});
+    if (!awaits_suspects(env, job)) {
+        finish(scheduler, job, (struct txn_job_reply){false, contended, env->options.self});
+        return;
+    }
+    job->state = TXN_JOB_SUSPENDED;
+    list_push_back(&scheduler->suspended, &job->link);
+    timer_set(&env->timers, &job->timer, job->suspects_until_ns);
+    env->stats.suspect_replica_waits++;
+}
+
+/* Finish a job with the results that it holds. */
+static void give_up(struct txn_scheduler *scheduler, struct txn_job *job)
+{
+    finish(scheduler, job, (struct txn_job_reply){.coordinator = scheduler->env->options.self});
 }
 
 static void fail(struct txn_scheduler *scheduler, struct txn_job *job, enum txn_status status)
 {
     txn_job_fail(job, status,
                  job->keys_count > 0 ? partition_of_key(scheduler->env, job->keys[0].key) : 0);
-    on_batch_finish(scheduler, job, false /* contended */);
+    give_up(scheduler, job);
+}
+
+static void resubmit_suspended(struct txn_scheduler *scheduler)
+{
+    LIST_FOR_SAFE (item, after, &scheduler->suspended) {
+        list_remove(item);
+        submit(scheduler, CONTAINER_OF(item, struct txn_job, link));
+    }
 }
 
 /* Fail a job that has not been applied and whose deadline has passed. */
@@ -253,6 +298,7 @@ void txn_scheduler_on_member(struct txn_scheduler *scheduler, uint16_t member, b
     struct env *env = scheduler->env;
     const struct member *peer = &env->members[member];
 
+    resubmit_suspended(scheduler);
     /* The timers do the work, because a result may start other requests. */
     LIST_FOR (item, &scheduler->forwarded) {
         struct txn_job *job = CONTAINER_OF(item, struct txn_job, link);
@@ -322,6 +368,8 @@ static void on_job_timer(void *context, struct timer *timer)
         on_forward_lost(context, job);
     } else if (job->state == TXN_JOB_QUEUED) {
         expire(context, job);
+    } else if (job->state == TXN_JOB_SUSPENDED) {
+        give_up(context, job);
     } else {
         ASSERT(job->state == TXN_JOB_RUNNING); /* The attempt watches the deadline. */
     }
@@ -400,6 +448,7 @@ void txn_scheduler_start(struct txn_scheduler *scheduler, const struct txn_reque
     struct txn_job *job = txn_job_new();
     txn_job_append(job, request, id);
     job->started_ms = env->now.wall_ms;
+    job->suspects_until_ns = env->now.ns + (uint64_t)job->timeout_ms * NS_PER_MS;
     job->stream = stream;
     adopt(scheduler, job,
           env->now.ns + (uint64_t)env->options.txn_time_max_ms * NS_PER_MS +
@@ -500,6 +549,7 @@ void txn_scheduler_on_resume(struct txn_scheduler *scheduler, uint64_t paused_ns
     LIST_FOR (item, &scheduler->jobs) {
         struct txn_job *job = CONTAINER_OF(item, struct txn_job, all);
         if (job->origin == QUORUM_MEMBER_NONE) {
+            job->suspects_until_ns += paused_ns;
             job->deadline_ns = MIN(job->deadline_ns + paused_ns, scheduler->env->drain_ns);
         }
         if (job->origin == QUORUM_MEMBER_NONE && job->timer.item.place != 0) {
@@ -514,6 +564,7 @@ void txn_scheduler_drain(struct txn_scheduler *scheduler)
     uint64_t drain_ns = scheduler->env->drain_ns;
 
     ASSERT(drain_ns != UINT64_MAX);
+    resubmit_suspended(scheduler);
     LIST_FOR (item, &scheduler->jobs) {
         struct txn_job *job = CONTAINER_OF(item, struct txn_job, all);
         job->deadline_ns = MIN(job->deadline_ns, drain_ns);
@@ -549,6 +600,7 @@ void txn_scheduler_init(struct txn_scheduler *scheduler, struct env *env,
     list_init(&scheduler->jobs);
     list_init(&scheduler->incoming);
     list_init(&scheduler->forwarded);
+    list_init(&scheduler->suspended);
     map_init(&scheduler->forwards);
     map_init(&scheduler->streams);
 }

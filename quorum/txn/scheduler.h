@@ -28,6 +28,7 @@ struct txn_scheduler {
     struct list jobs;             /* All jobs, oldest first. */
     struct list incoming;         /* Jobs to be routed. */
     struct list forwarded;        /* Jobs that wait for a peer. */
+    struct list suspended;        /* Jobs that wait for suspect replicas. */
     struct map forwards;          /* The forwarded jobs, by request id. */
     struct map streams;           /* The last job of each stream and key. */
     size_t programs_count, bytes; /* Of all jobs. */

@@ -264,6 +264,26 @@ TEST(an_unavailable_partition_fails_only_the_jobs_that_need_it)
     world_release();
 }
 
+TEST(a_job_waits_for_a_suspect_replica_until_its_timeout)
+{
+    world_init(3);
+    world.failing_key = 'x';
+    world.failure = TXN_NO_QUORUM;
+    member_set_reach(&world.nodes[0].env, 1, REACH_SUSPECT, false /* fresh */);
+    const struct outcome_of_request *early = start(0, "ix");
+    run_ms(TIMEOUT_MS / 2);
+    ck_assert(!early->done);
+    const struct outcome_of_request *late = start(0, "ix");
+    run_ms(TIMEOUT_MS / 2 + 1);
+    ck_assert_int_eq(early->status, TXN_STATUS_NO_QUORUM);
+    world.failing_key = 0;
+    member_set_reach(&world.nodes[0].env, 1, REACH_LIVE, false /* fresh */);
+    txn_scheduler_on_member(&world.nodes[0].scheduler, 1, false /* reconnected */);
+    run_ms(10);
+    ck_assert_uint_eq(late->value, 1);
+    world_release();
+}
+
 TEST(an_uncertain_commit_is_never_repeated)
 {
     world_init(3);
@@ -355,7 +375,8 @@ TEST(truncated_messages_are_refused)
     world_release();
 }
 
-UNIT_MAIN(waiting_jobs_commit_together_in_arrival_order,
+UNIT_MAIN(a_job_waits_for_a_suspect_replica_until_its_timeout,
+          waiting_jobs_commit_together_in_arrival_order,
           jobs_without_common_keys_commit_in_parallel,
           an_abort_or_a_limit_affects_only_its_own_program,
           a_stamp_is_never_read_from_an_uncommitted_write, a_hot_key_converges_on_one_node,
