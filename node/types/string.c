@@ -365,7 +365,8 @@ enum data_status apply_incr(struct data_call *call)
     data_put(call, &key);
     data_notify(call, NOTIFY_STRING, is_float ? "incrbyfloat" : "incrby", &key);
     if (is_float) {
-        return data_reply_value(call, &key);
+        reply_bulk(call->reply, key.value.bytes);
+        return DATA_DONE;
     }
     int64_t sum = 0;
     bool is_integer = bytes_to_i64(key.value.bytes, &sum);
