@@ -36,16 +36,21 @@ enum mutant mutant_on = MUTANT_none;
 
 enum { BASELINE_RUNS = 20, MINUTES_DEFAULT = 5, FIRST_PERCENT = 40, PROGRESS_S = 10 };
 
+/* The tables end with the last mutant of the commit protocol. Rows of other lists have no name. */
+#define X(mutant, guard) [MUTANT_##mutant] = 1,
+enum { TABLE_SIZE = sizeof((char[]){MUTANT_TXN_LIST(X)}) };
+#undef X
+
 static const struct {
     const char *name, *guard;
-} MUTANTS[MUTANTS_END] = {[MUTANT_none] = {"none", "no mutant"},
+} MUTANTS[TABLE_SIZE] = {[MUTANT_none] = {"none", "no mutant"},
 #define X(mutant, guard) [MUTANT_##mutant] = {#mutant, guard},
-                          MUTANT_LIST(X)
+                          MUTANT_LIST(X) MUTANT_TXN_LIST(X)
 #undef X
 };
 
 /* The fault profile of each mutant that random runs expose too rarely. */
-static const enum profile PROFILES[MUTANTS_END] = {
+static const enum profile PROFILES[TABLE_SIZE] = {
     [MUTANT_ack_twice] = PROFILE_RESEND,
     [MUTANT_configuration_not_persisted] = PROFILE_MEMBERS,
     [MUTANT_cancel_not_reverted] = PROFILE_MEMBERS,
@@ -130,7 +135,7 @@ static const enum profile PROFILES[MUTANTS_END] = {
 };
 
 /* Mutants that a transcript kills. The transcripts run before any seed. */
-static const bool HAS_TRANSCRIPT[MUTANTS_END] = {
+static const bool HAS_TRANSCRIPT[TABLE_SIZE] = {
     [MUTANT_ack_twice] = true,
     [MUTANT_forward_age_ignored] = true,
     [MUTANT_forward_lag_ignored] = true,
@@ -235,7 +240,7 @@ struct mutants {
     const char *program;
     const struct sim_arguments *arguments;
     struct search *searches; /* Indexed by mutant; in shared memory. */
-    bool wanted[MUTANTS_END];
+    bool wanted[TABLE_SIZE];
     unsigned total, killed, active;
     uint64_t runs_max;
     time_t begun, printed;
@@ -313,7 +318,7 @@ static void finish_one(struct mutants *mutants)
     int status = 0;
     pid_t child = wait(&status);
     enum mutant mutant = MUTANT_none;
-    while (mutant + 1 < MUTANTS_END && mutants->searches[mutant].child != child) {
+    while (mutant + 1 < TABLE_SIZE && mutants->searches[mutant].child != child) {
         mutant++;
     }
     struct search *search = &mutants->searches[mutant];
@@ -335,7 +340,7 @@ static bool is_alive(const struct mutants *mutants, enum mutant mutant)
 static unsigned count_alive(const struct mutants *mutants)
 {
     unsigned alive = 0;
-    for (enum mutant mutant = MUTANT_none + 1; mutant < MUTANTS_END; mutant++) {
+    for (enum mutant mutant = MUTANT_none + 1; mutant < TABLE_SIZE; mutant++) {
         alive += is_alive(mutants, mutant);
     }
     return alive;
@@ -358,7 +363,7 @@ static void round_of(struct mutants *mutants, double seconds)
         return;
     }
     double share = seconds * MIN(jobs, waiting) / waiting;
-    for (enum mutant mutant = MUTANT_none + 1; mutant < MUTANTS_END; mutant++) {
+    for (enum mutant mutant = MUTANT_none + 1; mutant < TABLE_SIZE; mutant++) {
         if (!is_alive(mutants, mutant)) {
             continue;
         }
@@ -378,7 +383,7 @@ static void print_table(const struct mutants *mutants)
 {
     (void)printf("%-32s %-10s %-32s %7s  %s\n", "mutant", "profile", "killed by", "seeds",
                  "disabled guard");
-    for (enum mutant mutant = MUTANT_none + 1; mutant < MUTANTS_END; mutant++) {
+    for (enum mutant mutant = MUTANT_none + 1; mutant < TABLE_SIZE; mutant++) {
         const struct search *search = &mutants->searches[mutant];
         if (mutants->wanted[mutant]) {
             (void)printf("%-32s %-10s %-32s %7" PRIu64 "  %s\n", MUTANTS[mutant].name,
@@ -398,15 +403,16 @@ static bool choose(struct mutants *mutants, const char *names)
 {
     char guard[1024];
     (void)snprintf(guard, sizeof(guard), "%s", names == NULL ? "" : names);
-    for (enum mutant mutant = MUTANT_none + 1; mutant < MUTANTS_END; mutant++) {
-        mutants->wanted[mutant] = names == NULL;
+    for (enum mutant mutant = MUTANT_none + 1; mutant < TABLE_SIZE; mutant++) {
+        /* Unit tests kill the mutants of the commit protocol that have no profile. */
+        mutants->wanted[mutant] = names == NULL && (mutant < MUTANTS_END || PROFILES[mutant] != PROFILE_RANDOM);
     }
     for (char *rest = names == NULL ? NULL : guard, *name; (name = strsep(&rest, ",")) != NULL;) {
         enum mutant mutant = MUTANT_none + 1;
-        while (mutant < MUTANTS_END && strcmp(name, MUTANTS[mutant].name) != 0) {
+        while (mutant < TABLE_SIZE && (MUTANTS[mutant].name == NULL || strcmp(name, MUTANTS[mutant].name) != 0)) {
             mutant++;
         }
-        if (mutant == MUTANTS_END) {
+        if (mutant == TABLE_SIZE) {
             (void)fprintf(stderr, "unknown mutant '%s'; see base/mutant.h for the list\n", name);
             return false;
         }
@@ -420,7 +426,7 @@ static bool choose(struct mutants *mutants, const char *names)
 static bool has_transcript(const struct mutants *mutants)
 {
     bool found = false;
-    for (enum mutant mutant = MUTANT_none + 1; mutant < MUTANTS_END; mutant++) {
+    for (enum mutant mutant = MUTANT_none + 1; mutant < TABLE_SIZE; mutant++) {
         found |= mutants->wanted[mutant] && HAS_TRANSCRIPT[mutant];
     }
     return found;
@@ -449,7 +455,7 @@ int mutants_run(char **argv, const struct sim_arguments *arguments)
     struct mutants mutants = {
         .program = argv[0],
         .arguments = arguments,
-        .searches = trial_shared(sizeof(struct search) * MUTANTS_END),
+        .searches = trial_shared(sizeof(struct search) * TABLE_SIZE),
         .runs_max = arguments->runs_given ? arguments->runs : UINT64_MAX,
         .begun = time(NULL),
         .printed = time(NULL),

@@ -197,6 +197,29 @@ static void note_logged(struct sim *sim, unsigned node, struct bytes segment)
     }
 }
 
+/* Add one trace line per version of a record that `node` stores or deletes. */
+static void trace_record(struct sim *sim, unsigned node, struct bytes key,
+                         const struct object *object)
+{
+    struct key_parts parts = {0};
+    if (!sim->trace.on || key_decode(key, &parts) != OK) {
+        return;
+    }
+    struct bytes name = key_is_decision(key) ? BYTES_LITERAL("decision") : parts.user;
+    uint16_t hash = (uint16_t)hash_xxh3(key);
+    trace_line(&sim->trace, sim->now_ns, "n%u record %.*s/%04x: %u versions", node + 1,
+               (int)name.size, (const char *)name.data, hash, object->versions_count);
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        trace_line(&sim->trace, sim->now_ns,
+                   "n%u record %.*s/%04x:   dot %" PRIx64 ".%" PRIu64 " rank %" PRIx64 "+%" PRIu64
+                   " kind %u flags %x value %" PRIu64 " size %zu",
+                   node + 1, (int)name.size, (const char *)name.data, hash, version->dot.actor,
+                   version->dot.counter, version->timestamp, version->touches, version->kind,
+                   version->flags, workload_value_id(sim, version->payload), version->payload.size);
+    }
+}
+
 void invariants_on_put(struct sim *sim, unsigned node, const struct effect_disk_put *effect)
 {
     struct object object;
@@ -216,6 +239,7 @@ void invariants_on_put(struct sim *sim, unsigned node, const struct effect_disk_
                  err_text(err));
         return;
     }
+    trace_record(sim, node, effect->key, &object);
     uint64_t *applied_max = &sim->nodes[node].applied_max;
     for (uint32_t i = 0; i < object.versions_count; i++) {
         check_version(sim, node, effect->key, &object.versions[i]);
@@ -230,6 +254,7 @@ void invariants_on_delete(struct sim *sim, unsigned node, const struct effect_di
     struct object object;
     if (effect->family == STORAGE_DATA) {
         object_init(&object);
+        trace_record(sim, node, effect->key, &object);
         tombstones_on_change(sim, node, effect->key, &object);
     } else if (effect->family == STORAGE_HINT) {
         hints_on_delete(sim, node, effect);
