@@ -2,7 +2,9 @@
 #include "quorum/large_value.h"
 
 #include "quorum/blob/fetch.h"
+#include "quorum/env/backpressure.h"
 #include "quorum/modules.h"
+#include "ring/slot.h"
 
 bool quorum_blob_create(struct quorum *quorum, struct now now, uint64_t size, uint32_t chunk_size,
                         struct bytes key, struct blob_ref *out)
@@ -28,6 +30,20 @@ void quorum_blob_replicate(struct quorum *quorum, struct now now, const struct b
 {
     env_set_now(&quorum->env, now);
     blob_replicate(&quorum->blobs, ref, w, token);
+}
+
+void quorum_blob_fetch(struct quorum *quorum, struct now now, const struct blob_ref *ref,
+                       uint16_t slot)
+{
+    uint16_t partition = slot_partition(slot, quorum->env.options.partitions_count);
+
+    env_set_now(&quorum->env, now);
+    struct blob *blob = disk_space_here(&quorum->env, true)
+                            ? blob_find_or_add(&quorum->blobs, ref, partition)
+                            : NULL;
+    if (blob != NULL && !blob->complete) {
+        blob_fetch(&quorum->blobs, blob, QUORUM_MEMBER_NONE);
+    }
 }
 
 void quorum_blob_open(struct quorum *quorum, struct now now, const struct blob_ref *ref)

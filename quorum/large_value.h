@@ -25,6 +25,10 @@ uint64_t quorum_blob_append(struct quorum *quorum, struct now now, const struct 
  * io.chunk with `token`, possibly before it returns. The caller then starts the write. */
 void quorum_blob_replicate(struct quorum *quorum, struct now now, const struct blob_ref *ref,
                            unsigned w, uint64_t token);
+/* Start to fetch a value from the replicas of hash slot `slot`, unless this node has the value or
+ * lacks the disk space. */
+void quorum_blob_fetch(struct quorum *quorum, struct now now, const struct blob_ref *ref,
+                       uint16_t slot);
 /* Keep the chunks of a value until quorum_blob_close. */
 void quorum_blob_open(struct quorum *quorum, struct now now, const struct blob_ref *ref);
 /* Close a value that was created or opened. `done` means that a write of it is in flight. */

@@ -9,6 +9,8 @@
 #include "node/session/large_value.h"
 #include "node/session/outcome.h"
 #include "node/types/effects.h"
+#include "quorum/large_value.h"
+#include "ring/slot.h"
 
 /* ---- Publishing ---- */
 
@@ -151,6 +153,11 @@ static void fetch_next(struct call *call)
         }
         buf_put(&assembly->reply, rest, (size_t)effect.number - assembly->copied);
         assembly->copied = (size_t)effect.number + strlen(EFFECT_PLACEHOLDER);
+        struct blob_ref ref;
+        if (blob_ref_decode(effect.first, &ref)) { /* This node may not be a replica of the key. */
+            quorum_blob_fetch(clients_quorum(call->clients), call->clients->now, &ref,
+                              slot_of(effect.second));
+        }
         struct op_result found = {.found = true, .large = true, .value = effect.first};
         if (!large_value_takes_result(call, 0, &found)) { /* The reference has the size 0. */
             call->on_op(call, 0, &(struct op_result){.outcome = OUTCOME_UNREADABLE});

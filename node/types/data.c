@@ -288,7 +288,8 @@ enum data_status data_reply_value(struct data_call *call, const struct data_key 
         effects_add(context->effects,
                     &(struct side_effect){.kind = EFFECT_LARGE_VALUE,
                                           .number = out->size - context->reply_start,
-                                          .first = key->value.bytes});
+                                          .first = key->value.bytes,
+                                          .second = key->name});
         buf_put_bytes(out, BYTES_LITERAL(EFFECT_PLACEHOLDER));
     } else if (context->view != NULL &&
                out->size + key->value.bytes.size > context->host.options->client_output_max_bytes) {

@@ -19,7 +19,7 @@ enum side_effect_kind {
     EFFECT_CALL,
     EFFECT_DENIED, /* tag: enum acl_denial; first: the command, key or channel that was denied. */
     /* The reply has EFFECT_PLACEHOLDER at offset `number`, which stands for a large value. first:
-     * the encoded struct blob_ref. */
+     * the encoded struct blob_ref; second: the key. */
     EFFECT_LARGE_VALUE,
     EFFECT_KINDS_COUNT,
 };

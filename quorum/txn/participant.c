@@ -113,13 +113,16 @@ static void on_intent_acked(struct txn_op *op, const struct object *object)
     }
 }
 
-/* Rule 7: return the rank directly above the record, or above the GC watermark if it is empty. */
+/* Rule 7: return the rank directly above the record, and above the GC watermark if the record has
+ * no value. The implied tombstone of a FLUSHDB outlives higher tombstones of the key, which other
+ * replicas may still hold. */
 static struct rank intent_rank(const struct txn_op *op, const struct object *object)
 {
     struct rank rank = rank_highest(object->versions, object->versions_count);
+    const struct version *top = object_top(object);
 
-    if (rank_compare(rank, RANK_BOTTOM) == 0) {
-        rank = gc_watermark_of(&op->ops->layer->vnodes, op->partition);
+    if (top == NULL || top->kind == VERSION_TOMBSTONE) {
+        rank = rank_max(rank, gc_watermark_of(&op->ops->layer->vnodes, op->partition));
     }
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];

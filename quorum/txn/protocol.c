@@ -11,7 +11,7 @@ void txn_protocol_init(struct txn_protocol *protocol, struct vnode_layer *layer,
     protocol->env = layer->env;
     list_init(&protocol->attempts);
     txn_watches_init(&protocol->watches, &layer->vnodes);
-    txn_ops_init(&protocol->ops, layer, fence);
+    txn_ops_init(&protocol->ops, layer, blobs, fence);
     txn_calls_init(&protocol->calls, &layer->vnodes,
                    (struct txn_server){txn_participant_serve, &protocol->participant});
     txn_decisions_init(&protocol->decisions, &protocol->ops, &protocol->watches);

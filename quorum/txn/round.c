@@ -2,6 +2,7 @@
 #include "quorum/txn/round.h"
 
 #include "base/mutant.h"
+#include "quorum/blob/blob.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
 #include "quorum/env/hlc.h"
@@ -518,8 +519,13 @@ static bool is_valid_response(const struct txn_op *op, const struct message_read
 {
     bool valid = response->statuses.size == 0 || response->statuses.size == op->dots_count;
 
+    /* With little disk space, a response arrives without a fetch of its large values. */
     for (uint32_t i = 0; i < response->versions_count; i++) {
-        valid = valid && !response->versions[i].payload_absent;
+        struct blob_ref ref;
+        bool is_large = version_blob(&response->versions[i], &ref);
+        const struct blob *blob = is_large ? blob_find(op->ops->blobs, &ref) : NULL;
+        valid = valid && !response->versions[i].payload_absent &&
+                (!is_large || (blob != NULL && blob->complete));
     }
     return valid;
 }
@@ -627,9 +633,10 @@ static void on_caught_up(void *context, uint16_t partition)
     interrupt(context, partition, true);
 }
 
-void txn_ops_init(struct txn_ops *ops, struct vnode_layer *layer, struct fence *fence)
+void txn_ops_init(struct txn_ops *ops, struct vnode_layer *layer, struct blobs *blobs,
+                  struct fence *fence)
 {
-    *ops = (struct txn_ops){.env = layer->env, .layer = layer, .fence = fence};
+    *ops = (struct txn_ops){.env = layer->env, .layer = layer, .blobs = blobs, .fence = fence};
     list_init(&ops->all);
     map_init(&ops->by_id);
     vnodes_observe(&layer->vnodes, (struct vnode_observer){.context = ops,

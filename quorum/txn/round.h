@@ -15,6 +15,7 @@
 #include "quorum/record/merge.h"
 #include "quorum/txn/commit.h"
 
+struct blobs;
 struct fence;
 struct txn_op;
 struct vnode_layer;
@@ -34,6 +35,7 @@ typedef void txn_step(struct txn_op *op, const struct object *object);
 struct txn_ops {
     struct env *env;
     struct vnode_layer *layer;
+    struct blobs *blobs;
     struct fence *fence;
     struct list all;
     struct map by_id;
@@ -70,7 +72,8 @@ struct txn_op {
 };
 
 /* Initialize an empty set of operations. The arguments must outlive it. */
-void txn_ops_init(struct txn_ops *ops, struct vnode_layer *layer, struct fence *fence);
+void txn_ops_init(struct txn_ops *ops, struct vnode_layer *layer, struct blobs *blobs,
+                  struct fence *fence);
 /* Free all operations without a callback. */
 void txn_ops_release(struct txn_ops *ops);
 /* Return true if this node is a replica of `partition` and counts toward its quorums. */

@@ -45,7 +45,7 @@ static const struct {
     const char *name, *guard;
 } MUTANTS[TABLE_SIZE] = {[MUTANT_none] = {"none", "no mutant"},
 #define X(mutant, guard) [MUTANT_##mutant] = {#mutant, guard},
-                          MUTANT_LIST(X) MUTANT_TXN_LIST(X)
+                         MUTANT_LIST(X) MUTANT_TXN_LIST(X)
 #undef X
 };
 
@@ -405,11 +405,13 @@ static bool choose(struct mutants *mutants, const char *names)
     (void)snprintf(guard, sizeof(guard), "%s", names == NULL ? "" : names);
     for (enum mutant mutant = MUTANT_none + 1; mutant < TABLE_SIZE; mutant++) {
         /* Unit tests kill the mutants of the commit protocol that have no profile. */
-        mutants->wanted[mutant] = names == NULL && (mutant < MUTANTS_END || PROFILES[mutant] != PROFILE_RANDOM);
+        mutants->wanted[mutant] =
+            names == NULL && (mutant < MUTANTS_END || PROFILES[mutant] != PROFILE_RANDOM);
     }
     for (char *rest = names == NULL ? NULL : guard, *name; (name = strsep(&rest, ",")) != NULL;) {
         enum mutant mutant = MUTANT_none + 1;
-        while (mutant < TABLE_SIZE && (MUTANTS[mutant].name == NULL || strcmp(name, MUTANTS[mutant].name) != 0)) {
+        while (mutant < TABLE_SIZE &&
+               (MUTANTS[mutant].name == NULL || strcmp(name, MUTANTS[mutant].name) != 0)) {
             mutant++;
         }
         if (mutant == TABLE_SIZE) {
