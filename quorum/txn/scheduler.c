@@ -12,8 +12,11 @@
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
 #include "quorum/txn/executor.h"
+#include "quorum/txn/protocol.h"
+#include "quorum/vnode/status.h"
 
 enum {
+    REROUTE_MS = 20,
     NS_PER_MS = 1000000,
     QUEUE_BYTES_MIN = 64 * 1024 * 1024, /* The jobs may hold this much, or twice txn-max-bytes. */
     STREAM_JOB_SIZE_MAX = 64 * 1024,
@@ -118,11 +121,37 @@ static void finish(struct txn_scheduler *scheduler, struct txn_job *job, struct 
     txn_job_free(job);
 }
 
+/* A node that stores no partition cannot commit. If a job has failed for that reason, here or at a
+ * peer, while its partition moved, route the job again after a pause and return true. */
+static bool reroutes(struct txn_scheduler *scheduler, struct txn_job *job)
+{
+    struct env *env = scheduler->env;
+    uint64_t at_ns = env->now.ns + REROUTE_MS * (uint64_t)NS_PER_MS;
+
+    for (uint32_t i = 0; i < job->programs_count; i++) {
+        if (job->programs[i].status != TXN_STATUS_NO_QUORUM) {
+            return false;
+        }
+    }
+    if (job->origin != QUORUM_MEMBER_NONE || job->read_only || !txn_route_may_forward(job) ||
+        at_ns >= MIN(job->deadline_ns, env->drain_ns) || txn_can_coordinate(scheduler->protocol) ||
+        job->programs[0].partition >= env->options.partitions_count ||
+        !vnode_has_quorum(scheduler->protocol->calls.vnodes, job->programs[0].partition)) {
+        return false;
+    }
+    job->state = TXN_JOB_INCOMING;
+    timer_set(&env->timers, &job->timer, at_ns);
+    return true;
+}
+
 static void on_batch_finish(void *context, struct txn_job *job, bool contended)
 {
     struct txn_scheduler *scheduler = context;
 
-    finish(scheduler, job, (struct txn_job_reply){false, contended, scheduler->env->options.self});
+    if (!reroutes(scheduler, job)) {
+        finish(scheduler, job,
+               (struct txn_job_reply){false, contended, scheduler->env->options.self});
+    }
 }
 
 static void fail(struct txn_scheduler *scheduler, struct txn_job *job, enum txn_status status)
@@ -233,7 +262,11 @@ static void on_result(struct txn_scheduler *scheduler, uint16_t from, const stru
     }
     if (peer_was_unable(job)) {
         txn_routes_forget(&scheduler->routes, from);
-        take_back(scheduler, job);
+        end_forward(scheduler, job);
+        if (!reroutes(scheduler, job)) {
+            job->local = true;
+            submit(scheduler, job);
+        }
         return;
     }
     for (uint32_t i = 0; i < job->programs_count; i++) {
@@ -322,6 +355,8 @@ static void on_job_timer(void *context, struct timer *timer)
         on_forward_lost(context, job);
     } else if (job->state == TXN_JOB_QUEUED) {
         expire(context, job);
+    } else if (job->state == TXN_JOB_INCOMING) {
+        submit(context, job);
     } else {
         ASSERT(job->state == TXN_JOB_RUNNING); /* The attempt watches the deadline. */
     }
