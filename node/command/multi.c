@@ -207,7 +207,7 @@ static bool survey_queue(const struct invocation *exec, struct survey *survey)
             survey->waiter = *in;
         }
         if (in->command->apply == NULL ||
-            (!data_has_transactions(in->clients->options, cursor.database) &&
+            (!options_has_transactions(in->clients->options, cursor.database) &&
              command_keys(in->command, in->argv, in->argc, &first, &step) > 0)) {
             survey->misfit = in->command;
             survey->misfit_database = cursor.database;
@@ -291,6 +291,7 @@ static enum multi_action begin_exec(struct invocation *in)
     if (!is_valid) {
         return abort_exec(in);
     }
+    session->input.request_size = transaction->commands.size; /* For admission control. */
     if (transaction->is_atomic &&
         (session->block = dispatch_wait_reason(&survey.waiter)) != BLOCK_NONE) {
         return MULTI_HANDLED;

@@ -136,9 +136,7 @@
     X(TRANSFER_COMMITTED, "transfer between accounts committed")                                   \
     X(WATCH_FAILED, "EXEC found a watched key changed")                                            \
     X(LARGE_VALUE, "large value stored in chunks")                                                 \
-    X(CHUNK_FETCHED, "chunk of a large value fetched from another node")                           \
-    X(STAMP_READ, "key read to choose an MSET timestamp")                                          \
-    X(STAMP_REFUSED, "write rejected because its timestamp is too old")
+    X(CHUNK_FETCHED, "chunk of a large value fetched from another node")
 
 enum mark {
 #define X(name, description) MARK_##name,
