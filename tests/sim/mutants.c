@@ -38,8 +38,9 @@ enum { BASELINE_RUNS = 20, MINUTES_DEFAULT = 5, FIRST_PERCENT = 40, PROGRESS_S =
 
 /* The tables end with the last mutant of the commit protocol. Rows of other lists have no name. */
 #define X(mutant, guard) [MUTANT_##mutant] = 1,
-enum { TABLE_SIZE = sizeof((char[]){MUTANT_TXN_LIST(X)}) };
+enum { TABLE_ROWS = sizeof((char[]){MUTANT_TXN_LIST(X)}) };
 #undef X
+#define TABLE_SIZE (TABLE_ROWS + 0U)
 
 static const struct {
     const char *name, *guard;
