@@ -34,8 +34,6 @@ KINDS = ("unit/", "integration/redis-")  # What an external server can be asked:
 OPTIONS = {"enable-debug-command": "yes", "request-timeout-ms": 20000, "sync": "os"}
 # These start servers of their own: server.py makes Ringfort one.
 OWN = ("unit/auth", "unit/acl", "unit/acl-v2", "unit/limits")
-# Waits for ever for a second line where FUNCTION LOAD is refused: for redis-server, too, when its ACL refuses that.
-ENDLESS = "Script return recursive object"
 RESULT = re.compile(r"\[(ok|err|skip|ignore|exception)\]: (.*)")
 
 
@@ -91,8 +89,7 @@ def run_unit(source, port, unit, *more):
     """Run a unit. Return [result, name, words] for each of its tests."""
     where = ["--clients", "1"] if unit in OWN else ["--host", "127.0.0.1", "--port", str(port)]
     # --durable: a test that ends in an error is a failure like others, and the next one follows.
-    # --skipfile, among `more`, forgets every --skiptest before it.
-    command = ["./runtest", *where, "--durable", "--dont-clean", "--single", unit, *more, "--skiptest", ENDLESS]
+    command = ["./runtest", *where, "--durable", "--dont-clean", "--single", unit, *more]
     try:
         said = run(command, UNIT_S, check_status=False, cwd=source)
     except subprocess.TimeoutExpired as expired:
