@@ -83,6 +83,7 @@ static bool execute(lua_State *lua)
         vm_fail(lua);
     }
     vm_charge(lua, 512);
+    lua_settop(lua, 0); /* The arguments may fill the whole stack of a C function. */
     convert_to_lua(lua, buf_bytes(call.reply->buf));
     return call.reply->buf->data[0] == '-';
 }

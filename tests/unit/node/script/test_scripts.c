@@ -141,6 +141,7 @@ TEST(values_and_errors_are_converted_as_in_redis)
          "*4 *2 $1 k :1 *1 $1 m $3 1.5 $1 7"},
         {"return {redis.call('set', 'k', 2^53), redis.call('mget', 'k', 'none')}",
          "*2 +OK *2 $16 9007199254740992 $-1"},
+        {"return redis.call('exists', ('k'):rep(7997):byte(1, -1))", ":0"},
         {"return redis.pcall('nothing')", "-ERR Unknown Redis command called from script"},
         {"return redis.call('multi')",
          "~-ERR This Redis command is not allowed from script script"},
