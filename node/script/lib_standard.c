@@ -57,6 +57,21 @@ static int base_collectgarbage(lua_State *lua)
     return call_original(lua);
 }
 
+/* For create, which returns a coroutine, and wrap, whose result has the coroutine as its upvalue.
+ */
+static int coroutine_new(lua_State *lua)
+{
+    call_original(lua);
+    if (lua_isthread(lua, -1)) {
+        lua_pushvalue(lua, -1);
+    } else {
+        lua_getupvalue(lua, -1, 1);
+    }
+    vm_adopt_coroutine(lua_tothread(lua, -1));
+    lua_pop(lua, 1);
+    return 1;
+}
+
 /* The original negates the width and overruns its buffer for INT_MIN (CVE-2024-31449). */
 static int bit_tohex(lua_State *lua)
 {
@@ -309,6 +324,10 @@ void lib_standard_open(lua_State *lua)
         "xpcall",   "string", "coroutine",      "table",    "math",     "bit"};
 
     open_library(lua, luaopen_base, "");
+    lua_getglobal(lua, "coroutine");
+    guard(lua, "create", coroutine_new);
+    guard(lua, "wrap", coroutine_new);
+    lua_pop(lua, 1);
     open_string(lua);
     open_table_math_bit(lua);
     lua_newtable(lua);

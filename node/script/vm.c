@@ -11,11 +11,11 @@ enum {
     STACK_SIZE = 8 << 20,
     WORK_NS = 10,         /* The duration of a unit of work if there is no clock. */
     WORK_PER_CHECK = 512, /* Units between two readings of the clock. */
-    /* One instruction can compare or copy a whole string, so the interval is shorter when the heap
-     * is large enough for long strings. */
-    HOOK_INTERVAL = 256,
-    HOOK_INTERVAL_LARGE = 8,
-    HEAP_LARGE = 2 << 20,
+    /* Instructions between two calls of the hook. One instruction can compare or parse a whole
+     * string, so the interval shrinks as the largest block grows, to cover about HOOK_BYTES. */
+    HOOK_INTERVAL_MAX = 256,
+    HOOK_INTERVAL_MIN = 4,
+    HOOK_BYTES = 8 << 20,
     /* An interpreter above either bound is replaced, which also empties its cache. */
     HEAP_KEEP_MAX = 8 << 20,
     CACHE_COUNT_MAX = 1024,
@@ -32,12 +32,16 @@ struct vm {
     struct prng prng;
     struct buf scratch;
     size_t heap_size, heap_max;
+    int hook_interval;           /* For the main thread. A coroutine has HOOK_INTERVAL_MIN. */
     uint64_t work, checked_work; /* All work so far, and its value at the last check. */
     uint64_t slice_start_ns;
     uint64_t used_ns, used_max_ns; /* The duration of the task's earlier slices, and the limit. */
     uint32_t cache_count;
     bool interruptible; /* The fiber is running, outside vm_pcall_uninterrupted. */
     bool tainted;
+    /* The parser has a buffer that only the fiber's stack refers to. If a task ends inside the
+     * parser, vm_free makes the parser fail, so that the parser frees that buffer. */
+    bool compiling, cancelling_parser;
 };
 
 static struct vm *vm_of(lua_State *lua)
@@ -58,7 +62,7 @@ static void suspend(struct vm *vm, enum vm_status status)
     vm->status = status;
     vm->interruptible = false;
     fiber_suspend(vm->fiber);
-    vm->interruptible = true;
+    vm->interruptible = !vm->cancelling_parser;
 }
 
 static void check_time(struct vm *vm)
@@ -80,14 +84,16 @@ static void charge(struct vm *vm, size_t work)
 static void on_instructions(lua_State *lua, lua_Debug *unused)
 {
     struct vm *vm = vm_of(lua);
-    int interval = vm->heap_size > HEAP_LARGE ? HOOK_INTERVAL_LARGE : HOOK_INTERVAL;
 
     (void)unused;
     vm->work += (uint64_t)lua_gethookcount(lua);
-    if (interval != lua_gethookcount(lua)) {
-        lua_sethook(lua, on_instructions, LUA_MASKCOUNT, interval);
-    }
     check_time(vm);
+}
+
+static void set_hook_interval(struct vm *vm, size_t interval)
+{
+    vm->hook_interval = (int)MAX(interval, HOOK_INTERVAL_MIN);
+    lua_sethook(vm->lua, on_instructions, LUA_MASKCOUNT, vm->hook_interval);
 }
 
 /* Lua is prepared for any growing allocation to fail, so its heap is consistent at that point, and
@@ -106,6 +112,12 @@ static void *allocate(void *context, void *old, size_t old_size, size_t size)
             suspend(vm, VM_OUT_OF_MEMORY);
         }
         charge(vm, 8 + size / 64);
+    }
+    if (size > old_size && vm->cancelling_parser) {
+        return NULL;
+    }
+    if (old == NULL && size * (size_t)vm->hook_interval > HOOK_BYTES) {
+        set_hook_interval(vm, HOOK_BYTES / size);
     }
     vm->heap_size += size - old_size;
     return mem_resize(old, size);
@@ -136,13 +148,18 @@ struct vm *vm_new(uint64_t (*clock_ns)(void))
     buf_init(&vm->scratch, SIZE_MAX);
     vm->lua = lua_newstate(allocate, vm);
     vm->fiber = fiber_new(STACK_SIZE, run_tasks, vm);
-    lua_sethook(vm->lua, on_instructions, LUA_MASKCOUNT, HOOK_INTERVAL);
+    set_hook_interval(vm, HOOK_INTERVAL_MAX);
     return vm;
 }
 
 void vm_free(struct vm *vm)
 {
     ASSERT(!vm->interruptible);
+    if (vm->compiling) {
+        vm->cancelling_parser = true;
+        fiber_resume(vm->fiber);
+        vm->cancelling_parser = false;
+    }
     lua_close(vm->lua);
     ASSERT(vm->heap_size == 0);
     fiber_free(vm->fiber);
@@ -209,6 +226,11 @@ struct prng *vm_prng(lua_State *lua)
 void vm_charge(lua_State *lua, size_t work)
 {
     charge(vm_of(lua), work);
+}
+
+void vm_adopt_coroutine(lua_State *coroutine)
+{
+    lua_sethook(coroutine, on_instructions, LUA_MASKCOUNT, HOOK_INTERVAL_MIN);
 }
 
 void vm_wait(lua_State *lua)
@@ -290,19 +312,26 @@ static const char *read_source(lua_State *lua, void *context, size_t *size)
     struct bytes step = reader_bytes(source, MIN(reader_left(source), COMPILE_STEP_SIZE));
 
     vm_charge(lua, WORK_PER_CHECK);
-    *size = step.size;
+    *size = vm_of(lua)->cancelling_parser ? 0 : step.size;
     return (const char *)step.data;
 }
 
 bool vm_compile(lua_State *lua, struct bytes source, const char *name)
 {
+    struct vm *vm = vm_of(lua);
     struct reader reader = reader_of(source);
 
     if (source.size > 0 && source.data[0] == (uint8_t)LUA_SIGNATURE[0]) {
         lua_pushliteral(lua, "binary chunks are not allowed");
         return false;
     }
-    return lua_load(lua, read_source, &reader, name) == 0;
+    vm->compiling = true;
+    int status = lua_load(lua, read_source, &reader, name);
+    vm->compiling = false;
+    if (vm->cancelling_parser) {
+        vm_fail(lua);
+    }
+    return status == 0;
 }
 
 bool vm_cache_get(lua_State *lua, const char *key)

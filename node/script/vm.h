@@ -61,6 +61,8 @@ void *vm_context(struct lua_State *lua);
 struct prng *vm_prng(struct lua_State *lua);
 /* Account for `work` units, each about one Lua instruction. The call may suspend or abort. */
 void vm_charge(struct lua_State *lua, size_t work);
+/* Make a new coroutine check the time often enough for strings of any size. */
+void vm_adopt_coroutine(struct lua_State *coroutine);
 /* Suspend the task with VM_WAITING. */
 void vm_wait(struct lua_State *lua);
 /* Abort the task with VM_FAILED. */

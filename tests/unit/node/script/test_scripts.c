@@ -272,6 +272,7 @@ TEST(long_work_is_sliced_and_then_aborted_despite_pcall)
         "string.gsub(('('):rep(1e5), '%b()', '')",
         "table.insert({}, -2^31, nil)",
         "load(math.random)",
+        "xpcall(function() loadstring(('a = 1 '):rep(1e5)) end, error)",
         SHARED_TABLES "return t",
         SHARED_TABLES "cmsgpack.pack(t)",
     };
@@ -292,6 +293,7 @@ TEST(the_memory_limit_aborts_despite_pcall_and_frees_everything)
         "pcall(string.rep, 'x', 2^50)",
         "local s = 'x' while true do pcall(function() s = s .. s end) end",
         "local t = {} while true do t[#t + 1] = {} end",
+        "loadstring(('a = function() end '):rep(1e5))",
         "pcall(struct.pack, '!1073741824 c0c0', ('x'):rep(5e6), ('x'):rep(5e6))",
         "pcall(cjson.decode, '[' .. ('{},'):rep(2e5) .. '1]')",
         "local s, t = ('x'):rep(1e6), {} for i = 1, 100 do t[i] = s end return t",
@@ -304,6 +306,26 @@ TEST(the_memory_limit_aborts_despite_pcall_and_frees_everything)
         expect_part(GREEDY[i], EVAL(f, GREEDY[i]), "abort ERR the script needs more than script-");
     }
     expect_part("cjson", EVAL(f, SHARED_TABLES "cjson.encode(t)"), "at most 500000 values");
+    fixture_free(f);
+    ck_assert_uint_eq(mem_used(), before);
+}
+
+/* Each limit stops the script at another allocation. vm_free asserts that the heap is empty. */
+TEST(an_abort_at_any_allocation_frees_everything)
+{
+    static const char SOURCE[] =
+        "local t = {} for i = 1, 40 do "
+        "t[i], t['k' .. i] = coroutine.wrap(function(...) "
+        "return loadstring('return {' .. i .. ', function() end}')(), select(2, pcall(error, i)) "
+        "end)(i) t[-i] = cjson.decode(cjson.encode({i, ('x'):rep(i):gsub('.', '%0%0')})) "
+        "if i % 9 == 0 then for j = 1, i - 1 do t[j] = nil end end end";
+    size_t before = mem_used();
+    struct fixture *f = fixture_new(false);
+
+    for (f->options.script_max_memory_bytes = 0; strcmp(EVAL(f, SOURCE), "$-1") != 0;) {
+        f->options.script_max_memory_bytes += 97;
+        ck_assert_uint_lt(f->options.script_max_memory_bytes, 1 << 20);
+    }
     fixture_free(f);
     ck_assert_uint_eq(mem_used(), before);
 }
@@ -343,6 +365,33 @@ TEST(other_scripts_run_beside_a_busy_script_until_it_is_killed)
     busy = f->context.suspended;
     fixture_free(f);
     busy.release(busy.state);
+}
+
+/* A clock that advances by one time slice whenever it is read. */
+static uint64_t fast_clock_ns(void)
+{
+    static uint64_t now_ns;
+
+    return now_ns += 2 * 1000 * 1000;
+}
+
+TEST(the_clock_is_read_between_operations_on_long_strings)
+{
+    static const char *const SOURCES[] = {
+        "local s = ('1'):rep(2e6) for i = 1, 50 do local n = s + 0 end",
+        "coroutine.wrap(function() local s = ('1'):rep(2e6) "
+        "for i = 1, 50 do local n = s + 0 end end)()"};
+
+    for (size_t i = 0; i < ARRAY_COUNT(SOURCES); i++) {
+        struct fixture *f = fixture_new(false);
+        scripts_free(f->context.host.scripts);
+        f->context.host.scripts = scripts_new(&(struct scripts_io){.clock_ns = fast_clock_ns}, 1);
+        f->options.script_max_time_ms = 100000;
+        EVAL(f, "return 1");
+        ck_assert_str_eq(EVAL(f, SOURCES[i]), "$-1");
+        ck_assert_uint_ge(f->yields_count, 25);
+        fixture_free(f);
+    }
 }
 
 TEST(many_short_scripts_yield_too)
@@ -424,7 +473,9 @@ UNIT_MAIN(values_and_errors_are_converted_as_in_redis, libraries_have_their_docu
           a_script_cannot_leave_the_sandbox_or_affect_the_next_script,
           long_work_is_sliced_and_then_aborted_despite_pcall,
           the_memory_limit_aborts_despite_pcall_and_frees_everything,
+          an_abort_at_any_allocation_frees_everything,
           a_script_is_suspended_inside_pcall_until_its_record_arrives,
           other_scripts_run_beside_a_busy_script_until_it_is_killed, many_short_scripts_yield_too,
+          the_clock_is_read_between_operations_on_long_strings,
           stored_scripts_are_bounded_and_loaded_ones_are_evicted_last,
           functions_are_loaded_replaced_dumped_and_restored_as_a_whole)
