@@ -2,6 +2,7 @@
 #include "node/peer/wire.h"
 #include "node/peer/wire_message.h"
 #include "quorum/record/key.h"
+#include "quorum/txn/call.h"
 #include "tests/lib/transcript_world.h"
 
 #include <string.h>
@@ -25,6 +26,9 @@ const char *format_key(struct world *world, struct bytes key)
     if (parts.tag == KEY_TAG_RANGE_TOMBSTONE) {
         return "all keys";
     }
+    if (parts.database == KEY_DATABASE_DECISIONS) {
+        return "<decision>";
+    }
     struct bytes user = strip_padding(parts.user);
     return arena_printf(&world->step, "%.*s", (int)user.size, (const char *)user.data);
 }
@@ -47,6 +51,9 @@ void format_version(struct world *world, struct buf *out, const struct version *
         buf_printf(out, " a span");
     } else if (version->kind == VERSION_RANGE_TOMBSTONE) {
         buf_printf(out, " a clear");
+    } else if (version->kind == VERSION_INTENT) {
+        buf_printf(out, " an intent");
+        return;
     } else if (version->payload_absent) {
         buf_printf(out, " of %llu bytes", (unsigned long long)version->payload_size);
     } else {
@@ -210,8 +217,6 @@ static const char *format_refusal(enum refuse_reason reason)
         return "I do not have its value";
     case REFUSE_EPOCH:
         return "it has newer owners";
-    case REFUSE_STAMP:
-        return "its timestamp is too old here";
     }
     return "?";
 }
@@ -305,6 +310,35 @@ static void format_transfer(struct world *world, struct buf *out, const struct m
     }
 }
 
+static void format_txn(struct world *world, struct buf *out, const struct message *message)
+{
+    static const char *const STEPS[TXN_CALL_KINDS] = {
+        [TXN_CALL_READ] = "read",       [TXN_CALL_INTEND] = "write an intent for",
+        [TXN_CALL_CONFIRM] = "confirm", [TXN_CALL_VALIDATE] = "validate",
+        [TXN_CALL_UNWATCH] = "unwatch", [TXN_CALL_COMMIT] = "commit",
+        [TXN_CALL_ABORT] = "abort",     [TXN_CALL_INQUIRE] = "inquire about",
+        [TXN_CALL_DECIDE] = "decide",
+    };
+
+    switch (message->type) {
+    case MESSAGE_TXN_FORWARD:
+        buf_printf(out, "coordinate a transaction");
+        return;
+    case MESSAGE_TXN_RESULT:
+        buf_printf(out, "result of the forwarded transaction");
+        return;
+    case MESSAGE_TXN_RESERVE:
+        buf_printf(out, message->txn_schedule.body.size > 12 ? "reserve keys" : "release the keys");
+        return;
+    case MESSAGE_TXN_CALL:
+        buf_printf(out, "transaction: %s %s", STEPS[message->txn_call.body.data[0]],
+                   format_key(world, message->key));
+        return;
+    default:
+        buf_printf(out, "transaction: result of the step");
+    }
+}
+
 static void format_message(struct world *world, struct buf *out, const struct message *message)
 {
     switch (message->type) {
@@ -317,14 +351,12 @@ static void format_message(struct world *world, struct buf *out, const struct me
     case MESSAGE_READ_RESPONSE:
         format_read_response(world, out, message);
         return;
+    case MESSAGE_TXN_CALL:
+    case MESSAGE_TXN_REPLY:
     case MESSAGE_TXN_FORWARD:
-        buf_printf(out, "coordinate a transaction");
-        return;
     case MESSAGE_TXN_RESULT:
-        buf_printf(out, "result of the forwarded transaction");
-        return;
     case MESSAGE_TXN_RESERVE:
-        buf_printf(out, message->txn_schedule.body.size > 12 ? "reserve keys" : "release the keys");
+        format_txn(world, out, message);
         return;
     case MESSAGE_HINT:
         buf_printf(out, "keep for %s:", world->nodes[message->hint.target].name);
@@ -371,12 +403,6 @@ static void format_message(struct world *world, struct buf *out, const struct me
             buf_printf(out, ", found %.*s", (int)message->result.value.size,
                        (char *)message->result.value.data);
         }
-        return;
-    case MESSAGE_TIMESTAMP:
-        buf_printf(out, "what does your clock say?");
-        return;
-    case MESSAGE_TIMESTAMP_RESPONSE:
-        buf_printf(out, message->timestamp_response.reason == 0 ? "this" : "it may have forgotten");
         return;
     case MESSAGE_STORE_EPOCHS:
     case MESSAGE_CHUNK_REQUEST:
@@ -430,6 +456,7 @@ void print_frames(struct world *world, unsigned from, unsigned to, struct bytes 
         if (plain != NULL) {
             buf_printf(&text, "%s", plain);
         } else if (wire_get_message(&frame, &world->step, &message) == OK &&
+                   (!world->hide_replication || message.type >= MESSAGE_TXN_FORWARD) &&
                    (message.type != MESSAGE_REPORT ||
                     (world->show_clocks && message.report.clocks_count > 0))) {
             format_message(world, &text, &message);
