@@ -10,7 +10,10 @@
 
 #include <stdlib.h>
 
-enum { HEDGE_NS = 300000000 }; /* A call that may be repeated then goes to another replica too. */
+enum {
+    HEDGE_NS = 300000000, /* A call that may be repeated then goes to another replica too. */
+    RETRY_NS = 20000000,  /* The pause after all replicas have refused a call. */
+};
 
 struct pending {
     struct timer timer;
@@ -85,17 +88,46 @@ static void finish(struct txn_calls *calls, struct pending *pending, const struc
     }
 }
 
-static void fail(struct txn_calls *calls, struct pending *pending, enum txn_outcome outcome)
-{
-    const struct txn_reply reply = txn_reply_of(outcome);
-
-    ASSERT(outcome != TXN_COMMITTED);
-    finish(calls, pending, &reply);
-}
-
 static uint64_t until_ns(const struct txn_calls *calls, const struct pending *pending)
 {
     return MIN(pending->call.deadline_ns, calls->env->drain_ns);
+}
+
+/* Return true if enough replicas are ready or suspect, as far as this node knows. */
+static bool may_have_quorum(const struct txn_calls *calls, const struct pending *pending)
+{
+    const struct env *env = calls->env;
+    uint16_t partition = partition_of_key(env, pending->call.access.read.key);
+    const struct replica_list *replicas = &env->replicas[partition];
+    const struct replica_sets *sets = &env->replica_sets[partition];
+    uint32_t mask = 0;
+
+    for (unsigned i = 0; i < replicas->count; i++) {
+        mask |= (uint32_t)(replica_is_ready(calls->vnodes, partition, i) ||
+                           env->members[replicas->members[i]].silent)
+                << i;
+    }
+    return replica_count(mask & replicas->new) >= MAX(sets->new.r, sets->new.w) &&
+           replica_count(mask & replicas->old) >= MAX(sets->old.r, sets->old.w);
+}
+
+/* No replica has served the call. That is temporary if the partition moves or replicas are only
+ * suspect, so the call or the transaction is then tried again. */
+static void on_unserved(struct txn_calls *calls, struct pending *pending, struct txn_reply reply)
+{
+    uint64_t retry_ns = calls->env->now.ns + RETRY_NS;
+    bool temporary = reply.outcome == TXN_NO_QUORUM && retry_ns < until_ns(calls, pending) &&
+                     may_have_quorum(calls, pending);
+
+    ASSERT(reply.outcome != TXN_COMMITTED);
+    if (temporary && is_repeatable(pending->call.kind)) {
+        pending->tried_count = 0;
+        pending->target = QUORUM_MEMBER_NONE;
+        timer_set(&calls->env->timers, &pending->timer, retry_ns);
+        return;
+    }
+    reply.outcome = temporary ? TXN_CONFLICT : reply.outcome;
+    finish(calls, pending, &reply);
 }
 
 static void send_to(struct txn_calls *calls, struct pending *pending, uint16_t member)
@@ -123,11 +155,11 @@ static void on_timer(void *context, struct timer *timer)
     bool lost = pending->target == QUORUM_MEMBER_NONE;
 
     if (calls->env->now.ns >= until_ns(calls, pending)) {
-        fail(calls, pending, TXN_NO_QUORUM);
+        on_unserved(calls, pending, txn_reply_of(TXN_NO_QUORUM));
     } else if (member != QUORUM_MEMBER_NONE && is_repeatable(pending->call.kind)) {
         send_to(calls, pending, member);
     } else if (lost) {
-        fail(calls, pending, TXN_CONFLICT);
+        on_unserved(calls, pending, txn_reply_of(TXN_NO_QUORUM));
     } else {
         timer_set(&calls->env->timers, timer, until_ns(calls, pending));
     }
@@ -158,7 +190,7 @@ void txn_call_start(struct txn_calls *calls, const struct txn_call *call, uint16
     if (member != QUORUM_MEMBER_NONE) {
         send_to(calls, pending, member);
     } else {
-        fail(calls, pending, is_pinned(call->kind) ? TXN_CONFLICT : TXN_NO_QUORUM);
+        on_unserved(calls, pending, txn_reply_of(TXN_NO_QUORUM));
     }
 }
 
@@ -170,17 +202,19 @@ static void on_reply(struct txn_calls *calls, uint16_t from, uint64_t id, struct
         return;
     }
     reply.member = from;
-    if (reply.outcome != TXN_COMMITTED && reply.outcome != TXN_CONFLICT && reply.dot.counter == 0) {
-        uint16_t member = next_target(calls, pending);
-        if (from != pending->target) {
-            return;
-        }
-        if (member != QUORUM_MEMBER_NONE && calls->env->now.ns < until_ns(calls, pending)) {
-            send_to(calls, pending, member);
-            return;
-        }
+    if (reply.outcome == TXN_COMMITTED || reply.outcome == TXN_CONFLICT) {
+        finish(calls, pending, &reply);
+        return;
     }
-    finish(calls, pending, &reply);
+    if (from != pending->target) {
+        return; /* A later replica may still succeed. */
+    }
+    uint16_t member = reply.dot.counter == 0 ? next_target(calls, pending) : QUORUM_MEMBER_NONE;
+    if (member != QUORUM_MEMBER_NONE && calls->env->now.ns < until_ns(calls, pending)) {
+        send_to(calls, pending, member);
+    } else {
+        on_unserved(calls, pending, reply);
+    }
 }
 
 void txn_call_reply(struct txn_calls *calls, struct txn_caller caller,

@@ -78,8 +78,9 @@ void txn_calls_init(struct txn_calls *calls, struct vnodes *vnodes, struct txn_s
 /* Free all calls without a callback. */
 void txn_calls_release(struct txn_calls *calls);
 /* Make a copy of `call` at a replica of its key, first at `member` unless that is
- * QUORUM_MEMBER_NONE. VALIDATE, UNWATCH and ABORT go to `member` only. If a replica is lost, the
- * outcome is TXN_CONFLICT unless another can take over. `waiter.on_reply` may be NULL. */
+ * QUORUM_MEMBER_NONE. VALIDATE, UNWATCH and ABORT go to `member` only. If a replica is lost and no
+ * other can take over, the outcome is TXN_CONFLICT while the partition may have a quorum.
+ * `waiter.on_reply` may be NULL. */
 void txn_call_start(struct txn_calls *calls, const struct txn_call *call, uint16_t member,
                     struct txn_call_waiter waiter);
 /* Return a reply with `outcome` and no other content. */

@@ -95,6 +95,14 @@ static void load(struct txn_op *op)
     struct vnode_layer *layer = op->ops->layer;
     struct object object;
 
+    /* A proposal that was sent must be seen through, or its outcome would be uncertain. */
+    if (op->in_round && op->round == TXN_ROUND_VOTE && !op->rebuilt &&
+        op->ops->env->replicas[op->partition].self < 0) {
+        object_init(&object);
+        op->loading = false;
+        (op->restart ? round_begin : round_end)(op, &object);
+        return;
+    }
     if (op->rebuilt || !txn_ops_is_ready(op->ops, op->partition)) {
         op->fail(op, TXN_NO_QUORUM);
         return;
@@ -426,6 +434,16 @@ static void merge(struct txn_op *op, const struct object *object, struct merged 
     }
 }
 
+static uint32_t may_lack_mask(const struct txn_op *op)
+{
+    uint32_t mask = 0;
+
+    for (unsigned i = 0; i < op->ops->env->replicas[op->partition].count; i++) {
+        mask |= (uint32_t)op->answers[i].may_lack << i;
+    }
+    return mask & op->counted;
+}
+
 /* A replica that may have silently lost the record counts in no quorum. */
 static void discount(struct txn_op *op, uint32_t replicas)
 {
@@ -442,7 +460,9 @@ static void round_end(struct txn_op *op, const struct object *before)
     struct vnode_layer *layer = op->ops->layer;
     struct merged merged = {.same = true};
 
-    if (op->round != TXN_ROUND_ACKS) {
+    if (self_bit(op) == 0) {
+        merged.unverified = may_lack_mask(op);
+    } else if (op->round != TXN_ROUND_ACKS) {
         merge(op, before, &merged);
     }
     if (merged.own_unverified || merged.own_loss_detected ||
