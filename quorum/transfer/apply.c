@@ -153,6 +153,44 @@ static void keep_own_versions(struct transfers *transfers, const struct transfer
     theirs->versions_count = count;
 }
 
+/* Return false if the vnode has kept its data, and so needs no other GC watermark. */
+static bool takes_watermark(const struct transfer *transfer)
+{
+    return transfer->progress.reason != SYNC_TRUNCATED &&
+           transfer->progress.reason != SYNC_DRAINING;
+}
+
+/* Rule 3 of model/txn_model.py: a vnode holds every tombstone that it covers, or a higher version,
+ * or has a higher watermark. A new vnode can learn that a tombstone is obsolete from a replica that
+ * has collected it, and then get its watermark from a replica that has not. Such a tombstone, which
+ * may be an expired value, is stored although it is covered. */
+static void restore_tombstones(struct transfers *transfers, const struct transfer *transfer,
+                               const struct message_key *theirs, struct object *object)
+{
+    struct rank known = rank_max(rank_highest(object->versions, object->versions_count),
+                                 gc_watermark_of(transfers->vnodes, transfer->partition));
+
+    for (uint32_t i = 0; i < theirs->versions_count; i++) {
+        struct version version = theirs->versions[i];
+        bool ends = version.kind == VERSION_TOMBSTONE ||
+                    (version.kind == VERSION_STRING && version.expiry_ms != 0);
+        if (!ends || (version.flags & (VERSION_CAUSAL | VERSION_IMPLIED)) != 0 ||
+            rank_compare(rank_of(&version), known) <= 0) {
+            continue;
+        }
+        struct dotset only;
+        dotset_init(&only);
+        (void)dotset_add(&only, version.dot);
+        object_prune_residual(object, &only);
+        dotset_release(&only);
+        version.kind = VERSION_TOMBSTONE;
+        version.payload = (struct bytes){NULL, 0};
+        version.payload_size = 0;
+        version.expiry_ms = 0;
+        (void)object_insert(object, &(struct dotset){0}, &version, &transfers->env->step);
+    }
+}
+
 /* Merge what the chunk says about `key` into `before`, the local record, and store the result. */
 static void merge_key(struct transfers *transfers, struct transfer *transfer, struct bytes key,
                       const struct object *before)
@@ -178,6 +216,9 @@ static void merge_key(struct transfers *transfers, struct transfer *transfer, st
     vnode_join_key(&transfers->vnodes->partitions[transfer->partition], &object,
                    &transfer->chunk->clock->clock, theirs.versions, theirs.versions_count,
                    theirs.residual, theirs.residual_count, &env->step);
+    if (takes_watermark(transfer) && !key_is_decision(key)) {
+        restore_tombstones(transfers, transfer, &theirs, &object);
+    }
     env->stats.sync_keys++;
     bool last = transfer->merged_count + 1U >= transfer_sources_needed(transfers, transfer);
     bool resolved = (transfer->progress.reason == SYNC_DATA_LOSS ||
@@ -284,9 +325,9 @@ static void chunk_applied(struct transfers *transfers, struct transfer *transfer
     enum sync_reason reason = transfer->progress.reason;
     struct rank watermark;
 
-    /* Rule 3 of model/txn_model.py. A vnode that has kept its data needs no other watermark. Any
-     * other issues no intent before it has the sender's dot set too. */
-    if (reason != SYNC_TRUNCATED && reason != SYNC_DRAINING && !MUTANT(txn_watermark_not_sent) &&
+    /* Rule 3 of model/txn_model.py. The vnode issues no intent before it has the sender's dot set
+     * too. */
+    if (takes_watermark(transfer) && !MUTANT(txn_watermark_not_sent) &&
         rank_decode(transfer->chunk->watermark, &watermark)) {
         gc_watermark_raise(transfers->vnodes, transfer->partition, watermark);
     }
