@@ -322,7 +322,6 @@ static void chunk_applied(struct transfers *transfers, struct transfer *transfer
 {
     const struct dotset *clock = &transfer->chunk->clock->clock;
     bool ended = transfer->chunk->complete && transfer->apply_until.size == 0;
-    enum sync_reason reason = transfer->progress.reason;
     struct rank watermark;
 
     /* Rule 3 of model/txn_model.py. The vnode issues no intent before it has the sender's dot set
