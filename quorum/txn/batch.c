@@ -56,6 +56,7 @@ static void make_ready(struct txn_batch *batch)
 
 static void on_unblocked(struct txn_queue_entry *entry)
 {
+    ASSERT(entry->blockers == 0);
     make_ready(CONTAINER_OF(entry, struct txn_batch, entry));
 }
 
@@ -133,6 +134,8 @@ static void on_attempt_evict(void *context, struct txn_job *job)
 {
     struct txn_batch *batch = context;
 
+    ASSERT(batch->attempting);
+    ASSERT(list_empty(&job->link));
     job->requeues = (uint8_t)(job->requeues + (batch->learned > 0));
     batch->learned = 0;
     batch->batches->hooks.on_evict(batch->batches->hooks.context, job);
@@ -148,6 +151,7 @@ static bool may_use(void *context, struct txn_job *job, struct bytes key)
     bool is_elsewhere = txn_routes_lookup(batches->routes, hash) != batches->env->options.self &&
                         txn_route_may_forward(job);
 
+    ASSERT(job->requeues <= REQUEUES_MAX);
     if ((!is_elsewhere && txn_queue_claim(&batches->queue, &batch->entry, hash)) ||
         job->requeues == REQUEUES_MAX) {
         return true;
@@ -172,6 +176,8 @@ static void announce(struct txn_batch *batch, uint32_t hold_ms)
         .hashes_count = hold_ms > 0 ? batch->reserved_count : 0,
     };
 
+    ASSERT(batch->reserved != NULL);
+    ASSERT(batch->conflicts >= RESERVE_AFTER_CONFLICTS);
     txn_reservations_announce(batch->batches->reservations, &reservation);
 }
 
@@ -224,6 +230,8 @@ static void batch_finish(struct txn_batch *batch)
 
 static void prepare_retry(struct txn_batch *batch)
 {
+    ASSERT(batch->attempt.phase == TXN_EXECUTOR_DECIDED);
+    ASSERT(batch->attempt.outcome != TXN_UNCERTAIN);
     end_attempt(batch);
     LIST_FOR (item, &batch->jobs) {
         job_at(item)->state = TXN_JOB_QUEUED;
@@ -271,6 +279,7 @@ static bool declares_partition(const struct env *env, const struct txn_job *job,
 /* Set the results of a job whose attempt did not commit. */
 static void fail_job(struct txn_job *job, const struct txn_executor *attempt)
 {
+    ASSERT(attempt->outcome != TXN_COMMITTED);
     txn_job_fail(job, txn_status_of(attempt->outcome), attempt->partition);
     for (uint32_t i = 0; attempt->outcome == TXN_UNCERTAIN && i < job->programs_count; i++) {
         if (!job->programs[i].wrote) {
@@ -339,6 +348,8 @@ static bool begin_attempt(struct txn_batch *batch)
     struct txn_batches *batches = batch->batches;
     struct env *env = batches->env;
 
+    ASSERT(!batch->attempting);
+    ASSERT(batch->entry.blockers == 0);
     txn_queue_close(&batch->entry);
     LIST_FOR_SAFE (item, after, &batch->jobs) {
         struct txn_job *job = job_at(item);

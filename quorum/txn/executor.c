@@ -76,6 +76,8 @@ static void on_record_needed(void *context, uint32_t index, struct bytes key)
     struct txn_executor *executor = context;
     uint32_t end = executor->wanted_first + executor->wanted_count;
 
+    ASSERT(executor->phase == TXN_EXECUTOR_EXECUTING);
+    ASSERT(end <= executor->wanted_capacity);
     (void)key;
     if (may_start_load(executor)) {
         start_load(executor, index);
@@ -120,6 +122,7 @@ static struct txn_job *current_job(const struct txn_executor *executor)
 
 static void next_job(struct txn_executor *executor)
 {
+    ASSERT(executor->cursor != executor->jobs);
     executor->cursor = executor->cursor->next;
     executor->program = 0;
     executor->resuming = false;
@@ -130,6 +133,7 @@ static void evict_job(struct txn_executor *executor)
 {
     struct txn_job *job = current_job(executor);
 
+    ASSERT(job->state == TXN_JOB_RUNNING);
     txn_view_rollback(executor->view, executor->job_start, false /* keep_reads */);
     next_job(executor);
     list_remove(&job->link);
@@ -170,6 +174,8 @@ static enum txn_status store_token(struct txn_executor *executor, const struct t
         .expiry_ms = txn_view_now_ms(view) + (int64_t)options->txn_token_ttl_s * 1000,
     };
 
+    ASSERT(!program->replayed);
+    ASSERT(program->token.size > 0);
     if (output.size > options->value_max_bytes) {
         return TXN_STATUS_SIZE_LIMIT;
     }
@@ -222,6 +228,7 @@ static bool may_stay(struct txn_executor *executor, struct txn_job *job)
     const uint32_t *used = txn_view_used(executor->view, &count);
     bool stays = true;
 
+    ASSERT(!executor->resuming);
     if (txn_view_must_defer(executor->view)) {
         /* At the front of a batch, the write is one of the job itself, so the program fails. */
         stays = job->runs_first && executor->cursor == executor->jobs->next;
@@ -249,6 +256,8 @@ static bool execute(struct txn_executor *executor)
     struct txn_program *program = &job->programs[executor->program];
     bool is_new_job = executor->program == 0 && !executor->resuming;
 
+    ASSERT(executor->program < job->programs_count);
+    ASSERT(!is_loading(executor));
     if (job->deadline_ns <= executor->env->now.ns ||
         (is_new_job && executor->cursor != executor->jobs->next &&
          txn_view_size(executor->view) > VIEW_SIZE_MAX)) {
@@ -330,6 +339,7 @@ static void commit(struct txn_executor *executor)
     struct txn_access *accesses =
         ARENA_ARRAY(&executor->env->step, struct txn_access, entries_count);
 
+    ASSERT(executor->cursor == executor->jobs);
     ASSERT(!is_loading(executor));
     executor->accessed = ARENA_ARRAY(txn_view_arena(executor->view), uint32_t, entries_count);
     for (uint32_t i = 0; i < entries_count; i++) {

@@ -50,6 +50,7 @@ static void *grown(struct arena *arena, const void *items, size_t count, size_t 
 
 void txn_job_add_key(struct txn_job *job, struct bytes key)
 {
+    ASSERT(job->keys_count <= job->keys_capacity);
     if (job->keys_count == job->keys_capacity) {
         job->keys_capacity = MAX(1U, 2 * job->keys_capacity);
         job->keys =
@@ -230,6 +231,7 @@ bool txn_job_decode_reply(struct txn_job *job, struct bytes body, struct txn_job
 {
     struct reader in = reader_of(body);
 
+    ASSERT(job->state == TXN_JOB_FORWARDED);
     reply->declined = reader_u8(&in) != 0;
     reply->contended = reader_u8(&in) != 0;
     reply->coordinator = reader_be16(&in);

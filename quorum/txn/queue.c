@@ -71,6 +71,7 @@ static struct txn_queue_entry *take_key(struct txn_queue *queue, struct txn_queu
 {
     struct txn_queue_entry *previous = map_set(&queue->youngest, hash ^ queue->seed, entry);
 
+    ASSERT(entry->sequence <= queue->sequence);
     if (previous == entry) {
         return NULL;
     }
@@ -96,6 +97,7 @@ void txn_queue_add_keys(struct txn_queue *queue, struct txn_queue_entry *entry,
 
 void txn_queue_close(struct txn_queue_entry *entry)
 {
+    ASSERT(entry->sequence != 0);
     entry->open = false;
 }
 

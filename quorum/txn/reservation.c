@@ -39,6 +39,7 @@ static int compare_hashes(const void *a, const void *b)
 
 static bool covers(const struct active *active, uint64_t hash)
 {
+    ASSERT(active->reservation.hashes_count > 0);
     return bsearch(&hash, active->hashes, active->reservation.hashes_count, sizeof(hash),
                    compare_hashes) != NULL;
 }
@@ -72,6 +73,7 @@ static void free_write(struct txn_reservations *reservations, struct delayed_wri
 
 static void wake_at(struct txn_reservations *reservations, uint64_t at_ns)
 {
+    ASSERT(at_ns >= reservations->env->now.ns);
     if (reservations->timer.item.place == 0 || at_ns < reservations->timer.item.key) {
         timer_set(&reservations->env->timers, &reservations->timer, at_ns);
     }
@@ -242,6 +244,7 @@ bool txn_reservations_block(const struct txn_reservations *reservations, const s
 {
     uint16_t self = reservations->env->options.self;
 
+    ASSERT(!job->read_only);
     LIST_FOR (item, &reservations->active) {
         const struct active *active = CONTAINER_OF(item, struct active, link);
         const struct txn_reservation *other = &active->reservation;

@@ -39,6 +39,7 @@ void txn_routes_learn_job(struct txn_routes *routes, const struct txn_job *job, 
 
 void txn_routes_forget(struct txn_routes *routes, uint16_t member)
 {
+    ASSERT(member != routes->env->options.self);
     for (unsigned i = 0; routes->until_ns > routes->env->now.ns && i < TXN_ROUTE_SLOTS; i++) {
         if (routes->slots[i].member == member) {
             routes->slots[i].until_ns = 0;
@@ -77,6 +78,7 @@ static uint16_t first_replica(const struct env *env, uint16_t partition)
     unsigned count;
     const uint16_t *members = replicas_of(env, partition, &count);
 
+    ASSERT(count <= QUORUM_REPLICAS_MAX);
     for (unsigned i = 0; i < count; i++) {
         if (accepts_jobs(env, members[i]) && !replica_is_joining(env, partition, i)) {
             return members[i];

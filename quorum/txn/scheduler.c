@@ -63,6 +63,7 @@ static void send_reply(struct env *env, uint16_t to, uint64_t id, const struct t
 {
     struct buf body;
 
+    ASSERT(to != env->options.self);
     buf_init(&body, SIZE_MAX);
     txn_job_encode_reply(job, reply, &body);
     send_body(env, to, (struct message){.type = MESSAGE_TXN_RESULT, .request = id}, &body);
@@ -172,6 +173,7 @@ static void on_batch_finish(void *context, struct txn_job *job, bool contended)
     struct txn_scheduler *scheduler = context;
     struct env *env = scheduler->env;
 
+    ASSERT(list_empty(&job->link));
     if (awaits_suspects(env, job)) {
         job->state = TXN_JOB_SUSPENDED;
         list_push_back(&scheduler->suspended, &job->link);
@@ -219,6 +221,7 @@ static void arm(struct txn_scheduler *scheduler, struct txn_job *job)
 {
     uint64_t at_ns = job->deadline_ns;
 
+    ASSERT(job->state == TXN_JOB_QUEUED || job->state == TXN_JOB_FORWARDED);
     if (job->state == TXN_JOB_FORWARDED) {
         at_ns += (uint64_t)job->timeout_ms * NS_PER_MS + txn_allowance_ns(job->keys_count);
     }
@@ -257,6 +260,7 @@ static void end_forward(struct txn_scheduler *scheduler, struct txn_job *job)
 /* Run a job here that a peer has certainly not applied. */
 static void take_back(struct txn_scheduler *scheduler, struct txn_job *job)
 {
+    ASSERT(job->sealed);
     end_forward(scheduler, job);
     job->local = true;
     submit(scheduler, job);
@@ -265,6 +269,7 @@ static void take_back(struct txn_scheduler *scheduler, struct txn_job *job)
 /* No answer can be expected from the peer, which may have applied the job. */
 static void on_forward_lost(struct txn_scheduler *scheduler, struct txn_job *job)
 {
+    ASSERT(job->state == TXN_JOB_FORWARDED);
     if (job->read_only) {
         take_back(scheduler, job);
         return;
@@ -419,6 +424,8 @@ static bool has_capacity(const struct txn_scheduler *scheduler, size_t programs_
 
 static void adopt(struct txn_scheduler *scheduler, struct txn_job *job, uint64_t deadline_ns)
 {
+    ASSERT(job->programs_count > 0);
+    ASSERT(list_empty(&job->all));
     job->deadline_ns = MIN(deadline_ns, scheduler->env->drain_ns);
     job->timer = (struct timer){.fire = on_job_timer, .context = scheduler};
     list_push_back(&scheduler->jobs, &job->all);
@@ -453,6 +460,8 @@ static uint64_t stream_of(const struct env *env, const struct txn_request *reque
 
 static bool can_append(const struct txn_job *job, const struct txn_request *request)
 {
+    ASSERT(job->follower == NULL);
+    ASSERT(request->keys_count == 1);
     return !job->sealed && job->programs_count < TXN_JOB_PROGRAMS_MAX &&
            job->size + request->program.size <= STREAM_JOB_SIZE_MAX && request->token.size == 0 &&
            job->keys_count == 1 && bytes_equal(job->keys[0].key, request->keys[0]);

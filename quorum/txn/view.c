@@ -70,6 +70,7 @@ static void link_entry(struct txn_view *view, uint32_t index)
 {
     uint32_t *bucket = &view->buckets[view->entries[index].hash & (view->capacity - 1)];
 
+    ASSERT(index < view->capacity);
     view->entries[index].next = *bucket;
     *bucket = index + 1;
 }
@@ -118,6 +119,7 @@ static void request(struct txn_view *view, uint32_t index)
 {
     struct txn_view_entry *entry = &view->entries[index];
 
+    ASSERT(index < view->count);
     if (entry->requested) {
         return;
     }
@@ -133,6 +135,7 @@ static void log_change(struct txn_view *view, uint32_t index, bool is_write)
 {
     const struct txn_view_entry *entry = &view->entries[index];
 
+    ASSERT(entry->used_by == view->program);
     if (view->changes_count == view->changes_capacity) {
         view->changes_capacity = MAX((size_t)4, view->changes_capacity * 2);
         view->changes = mem_resize(view->changes, view->changes_capacity * sizeof(*view->changes));
@@ -426,6 +429,7 @@ const struct txn_view_entry *txn_view_entry(const struct txn_view *view, uint32_
 
 const uint32_t *txn_view_used(const struct txn_view *view, uint32_t *count)
 {
+    ASSERT(view->used_count <= view->count);
     *count = view->used_count;
     return view->used;
 }
