@@ -203,7 +203,7 @@ void call_finish(struct call *call)
     send_finished(session);
     if (session->closing && calls->count == 0) {
         lifecycle_close_after_replies(session);
-    } else if (session->block == BLOCK_FULL ||
+    } else if (session->block == BLOCK_FULL || key_order_first_runnable(session) != NULL ||
                (session->block == BLOCK_IDLE && calls->count == 0)) {
         session_enqueue(session, SESSIONS_READY);
     }

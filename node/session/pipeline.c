@@ -218,6 +218,16 @@ static void resume_group(struct session *session, struct call *call)
     }
 }
 
+/* Return true if too many replies are held behind an oldest call that has already started. If the
+ * oldest call is itself deferred, the runnable calls must continue, or no reply is ever sent. */
+static bool holds_too_many_replies(const struct session *session)
+{
+    const struct call *oldest = CONTAINER_OF(session->calls.list.next, struct call, link);
+
+    return session->calls.held_bytes > sessions_output_limit(session->clients) &&
+           !oldest->key.deferred;
+}
+
 static void resume_runnable(struct session *session)
 {
     struct clients *clients = session->clients;
@@ -227,6 +237,9 @@ static void resume_runnable(struct session *session)
         bool has_backlog = session->output.unread_bytes > 0 && !hold_is_draining(clients);
         if (has_backlog || hold_is_paused(clients, call->command)) {
             return; /* The end of the backlog or of the pause makes the session ready. */
+        }
+        if (holds_too_many_replies(session)) {
+            return; /* call_finish makes the session ready. */
         }
         if (output_event_bytes(session) > sessions_output_limit(clients)) {
             session_enqueue(session, SESSIONS_YIELDED);

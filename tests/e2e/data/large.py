@@ -94,7 +94,7 @@ def a_part_of_a_value_is_read_alone(binary):
 
 
 def one_value_is_read_again_and_again(binary):
-    """By commands that are sent at once: never do more hold it as a whole than there is room for."""
+    """Pipelined reads stay below client-output-max-bytes, even while their replies wait for a slow write."""
     # The node pauses well below the limit, so the test does not depend on how fast this client reads.
     options = {"client-output-max-bytes": 4 * LARGE, "client-pause-bytes": LARGE // 4}
     value = value_of(LARGE)

@@ -97,6 +97,34 @@ TEST(a_deferred_call_waits_for_unread_output)
 }
 END_TEST
 
+/* Replies that wait for an older call are sent at once when it ends, so they must stay bounded. */
+TEST(a_deferred_call_waits_while_too_many_replies_are_held)
+{
+    struct fake *fake = fake_new(1);
+    char set[5100];
+    fake->options.client_pause_bytes = 4000;
+    fake_start(fake);
+    fake_open(fake, 1, LISTENER_STANDALONE);
+    fake_open(fake, 2, LISTENER_STANDALONE);
+    snprintf(set, sizeof(set), "SET a %05000d\r\n", 0);
+    ck_assert_str_eq(fake_ask(fake, 2, set), "+OK\r\n");
+    fake->later = true;
+    fake_send(fake, 1, "SET b 1\r\nSET b 2\r\nGET a\r\nGET a\r\nGET a\r\n");
+    fake_answer(fake, 1);
+    ck_assert_uint_eq(fake->pending_count, 1); /* Only SET b 1. The second GET waits. */
+    fake_answer(fake, 0);                      /* SET b 2 is now the oldest call, and must run. */
+    size_t size = 0;
+    for (unsigned i = 0; i < 8; i++) {
+        fake_answer_all(fake);
+        clients_on_timer(fake->clients, fake->now);
+        size += strlen(fake_read(fake, 1));
+    }
+    ck_assert_uint_eq(size, 2 * strlen("+OK\r\n") + 3 * (strlen("$5000\r\n\r\n") + 5000));
+    ck_assert(clients_are_idle(fake->clients));
+    fake_free(fake);
+}
+END_TEST
+
 /* Otherwise a client that does not read would delay a graceful shutdown. */
 TEST(a_stopping_node_runs_deferred_calls_despite_unread_output)
 {
@@ -117,4 +145,5 @@ END_TEST
 
 UNIT_MAIN(a_key_in_flight_defers_later_commands_on_it, deferred_calls_run_in_program_order,
           the_memory_of_deferred_calls_is_bounded, a_deferred_call_waits_for_unread_output,
+          a_deferred_call_waits_while_too_many_replies_are_held,
           a_stopping_node_runs_deferred_calls_despite_unread_output)
