@@ -17,6 +17,9 @@ static bool is_secret(const struct invocation *in, uint32_t index)
     if (strcmp(in->command->name, "acl|setuser") == 0) {
         return index > 2 && argument.size > 0 && strchr("><#!", argument.data[0]) != NULL;
     }
+    if (strcmp(in->command->name, "rf.join") == 0) {
+        return index > 5 && bytes_equal_nocase(in->argv[index - 1], "PROOF");
+    }
     if (strcmp(in->command->name, "config|set") != 0 || index < 3 || index % 2 == 0) {
         return false;
     }

@@ -4,7 +4,7 @@
 
 #include "node/session/env.h"
 
-/* Log a command with its user and client address. Passwords and their hashes are replaced by
- * "(redacted)". Call this only after the arguments have been accepted, because a rejected
- * argument may be a misplaced password. */
+/* Log a command with its user and client address. Passwords, their hashes and the proof of
+ * RF.JOIN are replaced by "(redacted)". Call this only after the arguments have been accepted,
+ * because a rejected argument may be a misplaced password. */
 void audit_log_command(const struct invocation *in);

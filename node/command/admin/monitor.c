@@ -60,6 +60,9 @@ bool monitor_is_secret(const struct invocation *in, uint32_t index)
         return (index >= 2 && bytes_match_option(in->argv[index - 1], "AUTH")) ||
                (index >= 3 && bytes_match_option(in->argv[index - 2], "AUTH"));
     }
+    if (strcmp(name, "rf.join") == 0) {
+        return index > 5 && bytes_equal_nocase(in->argv[index - 1], "PROOF");
+    }
     if (strcmp(name, "config|set") == 0 || strcmp(name, "acl|dryrun") == 0 ||
         strcmp(name, "migrate") == 0) {
         return follows_password_key(in, index);

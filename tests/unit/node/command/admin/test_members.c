@@ -44,6 +44,18 @@ TEST(a_joining_node_receives_the_configuration)
     fake_free(fake);
 }
 
+TEST(the_slow_log_hides_the_proof_of_a_join)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    expect(fake, "CONFIG SET slowlog-log-slower-than 0", "+OK\r\n");
+    expect(fake, "RF.JOIN n4 127.0.0.1:8004 r1 2 PROOF 0123abcd PLAN", "$9\r\ncopies:1\n\r\n");
+    const char *entry = fake_ask(fake, 1, "SLOWLOG GET 1");
+    ck_assert_ptr_nonnull(strstr(entry, "PROOF\r\n$10\r\n(redacted)\r\n$4\r\nPLAN"));
+    fake_free(fake);
+}
+END_TEST
+
 TEST(a_plan_changes_nothing)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
@@ -211,6 +223,7 @@ END_TEST
 UNIT_MAIN(follow_does_not_propose_a_change, recover_requires_accepting_data_loss,
           a_change_in_progress_can_be_paused_resumed_and_cancelled,
           members_are_given_weights_by_name, setn_defaults_r_and_w_to_majorities,
-          a_plan_changes_nothing, a_change_reports_null_then_progress_then_ok,
-          a_joining_node_receives_the_configuration, a_removed_member_is_not_shown,
-          a_removed_node_redirects_its_cluster_clients, a_member_is_shown_with_its_hostname)
+          the_slow_log_hides_the_proof_of_a_join, a_plan_changes_nothing,
+          a_change_reports_null_then_progress_then_ok, a_joining_node_receives_the_configuration,
+          a_removed_member_is_not_shown, a_removed_node_redirects_its_cluster_clients,
+          a_member_is_shown_with_its_hostname)
