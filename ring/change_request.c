@@ -68,7 +68,8 @@ static const char *leave_error(const struct configuration *now,
     }
     return remaining < now->n && now->members[index].status == MEMBER_ACTIVE && !request->force
                ? "fewer than n members would remain, so every key would have fewer than n copies: "
-                 "add a node first, lower n with `ringfort set-n`, or repeat with --force (FORCE)"
+                 "add a node first, lower n with `ringfort set-n`, or repeat with --force (FORCE "
+                 "in the RF.* command)"
                : NULL;
 }
 

@@ -36,7 +36,7 @@ static const struct subcommand SUBCOMMANDS[] = {
      "Run a cluster on this machine, with one process per node.",
      "Starts 1 to 64 nodes on 127.0.0.1. The nodes serve Redis clients on consecutive ports, "
      "starting at --port. Each node also serves Redis Cluster clients on its port + 100, other "
-     "nodes on its port + 1000, and a dashboard on its port + 2000.\n"
+     "nodes on its port + 1000, and a status page on its port + 2000.\n"
      "Data and logs are kept in DIR (default ./ringfort-demo) and reused by the next demo. All "
      "other options are passed to every node; see `ringfort help server`. Ctrl-C stops all nodes."},
     {"status", status_main, "status [-h HOST] [-p PORT] [--json] [--wait [SECONDS]]",
@@ -61,12 +61,12 @@ static const struct subcommand SUBCOMMANDS[] = {
      "Check a node's data and rebuild corrupt partitions.",
      "The node at HOST (default 127.0.0.1) and PORT (default 6379) verifies all checksums, "
      "compares its data with the other replicas, and fetches corrupt partitions from them. It "
-     "keeps serving clients. This scrub also runs by itself every scrub-period-s; this subcommand "
-     "starts it now.\n"
+     "keeps serving clients. Scrubbing also runs automatically every scrub-period-s.\n"
      "--slots and --key limit the repair to the partitions of those slots or that key. --rebuild "
      "replaces the node's copy with that of the other replicas even if it looks intact. If there "
      "is no other replica, --rebuild discards the records that cannot be read.\n"
-     "The exit status is 0 if all replicas are identical afterwards."},
+     "If a replica is down, the comparison waits for it for up to a minute. The exit status is 0 "
+     "if all replicas are identical afterwards."},
     {"join", join_main, "join HOST:PORT[,HOST:PORT...] [--plan] [-c FILE] [--KEY VALUE ...]",
      "Run a node that joins a running cluster.",
      "Runs one node, like `ringfort server --join HOST:PORT`. HOST:PORT is the client address of "
@@ -171,7 +171,7 @@ static void print_help(void)
            "  ringfort --version\n\n"
            "Subcommands that query a node read its password from --password-file FILE or\n"
            "from the environment variable REDISCLI_AUTH.\n"
-           "Exit status: 0 success, 1 failure, 2 bad usage.\n");
+           "Exit status: 0 success, 1 failure, 2 bad usage, 3 not ready (status only).\n");
 }
 
 /* Print one paragraph, wrapped at spaces, and return the text after it. */

@@ -68,7 +68,7 @@ static int recover_members(const struct recover *recover)
     }
     redisReply *reply = redisCommandArgv(redis, recover->is_accepted ? 2 : 1, command, NULL);
     bool is_ok = reply != NULL && reply->type == REDIS_REPLY_STRING;
-    bool none_lost = is_ok && strncmp(reply->str, "lost: nobody\n", 13) == 0;
+    bool none_lost = is_ok && strncmp(reply->str, "lost: none\n", 11) == 0;
     if (!is_ok) {
         fprintf(stderr, "ringfort recover: %s:%d: %s\n", recover->target.host, recover->target.port,
                 reply == NULL || reply->str == NULL ? redis_client_error(redis) : reply->str);

@@ -188,6 +188,7 @@ static int repair_run(const struct repair *repair, redisContext *redis)
     }
     printf("%s:%d %s %lld partitions\n", repair->target.host, repair->target.port,
            repair->rebuild ? "is rebuilding" : "is scrubbing", partitions);
+    fflush(stdout);
     if (!watch(repair, redis, &progress, partitions)) {
         return 1;
     }

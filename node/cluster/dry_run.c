@@ -91,9 +91,11 @@ static void put_copies(const struct dry_run *dry_run, const struct forecast *for
     uint64_t rate = MAX(dry_run->env->options.transfer_bytes_per_second, (uint64_t)1);
 
     ASSERT(forecast->active_count > 0);
-    buf_printf(out, "copies:%u partitions, about %llu MB, at least %llu s (longer under load)\n",
-               copies, (ull)(copies * each / MEGABYTE),
-               (ull)(copies * each * sources / (rate * forecast->active_count)));
+    buf_printf(
+        out,
+        "copies:%u partition copies to make, about %llu MB, at least %llu s (longer under load)\n",
+        copies, (ull)(copies * each / MEGABYTE),
+        (ull)(copies * each * sources / (rate * forecast->active_count)));
 }
 
 /* Append the range of `counts` relative to the fair shares. */
@@ -148,11 +150,11 @@ static void put_full_disks(const struct dry_run *dry_run, const struct forecast 
         uint64_t available = is_new ? joiner_bytes : capacity_available_bytes(dry_run->capacity, i);
         uint64_t needed = incoming[i] * each;
         if (is_known && needed > available) {
-            buf_printf(out,
-                       "violates:disk: %s would receive about %llu MB but has only %llu MB free "
-                       "above disk-reserve: it takes what fits, and the others keep the rest\n",
-                       next->members[i].ring.name, (ull)needed / MEGABYTE + 1,
-                       (ull)available / MEGABYTE);
+            buf_printf(
+                out,
+                "violates:disk: %s would receive about %llu MB but has only %llu MB free "
+                "above disk-reserve: partitions that do not fit stay on their current replicas\n",
+                next->members[i].ring.name, (ull)needed / MEGABYTE + 1, (ull)available / MEGABYTE);
         }
     }
 }

@@ -41,14 +41,14 @@ bool force_recover_has_majority(const struct force_recover *recover)
 static void put_names(const struct force_recover *recover, const struct losses *losses, bool lost,
                       struct buf *out)
 {
-    buf_printf(out, lost ? "lost:" : "left:");
+    buf_printf(out, lost ? "lost:" : "remaining:");
     size_t size_before = out->size;
     for (uint16_t i = 0; i < recover->members->count; i++) {
         if (losses->lost[i] == lost && !member_table_has_left(recover->members, i)) {
             buf_printf(out, " %s", member_table_name(recover->members, i));
         }
     }
-    buf_printf(out, out->size == size_before ? " nobody\n" : "\n");
+    buf_printf(out, out->size == size_before ? " none\n" : "\n");
 }
 
 static void put_voters(const struct force_recover *recover, const struct losses *losses,

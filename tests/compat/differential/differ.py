@@ -1,8 +1,8 @@
 #!/usr/bin/python3 -B
 """Random commands to redis-server and to Ringfort: every reply must be the same, byte for byte.
 
-differ.py RINGFORT [--seed S] [--commands N] [--seconds N] [--mode one|three|spread|alone|face]: on one node,
-on three through one of them, with each command sent to another node, what is not about data, and the cluster face beside a
+differ.py RINGFORT [--seed S] [--commands N] [--seconds N] [--mode one|three|spread|alone|cluster]: on one node,
+on three through one of them, with each command sent to another node, what is not about data, and cluster mode beside a
 Redis Cluster of one. What differs and is not in accepted.txt is made small and printed as a few commands; the exit status
 is 1 then.
 """
@@ -46,8 +46,8 @@ WALKS = {"keys", "scan", "randomkey"}
 OPTIONS = {"sync": "os", "request-timeout-ms": 20000, "partitions": 32}
 IN_MEMORY = "/dev/shm"
 ALONE_MOST = 100000   # Of the commands of TALKS, in a run of all modes: connections of their own take time.
-MODES = {"one": 1, "three": 3, "spread": 3, "alone": 1, "face": 1}
-TALKS = {"alone", "face"}  # See alone.py.
+MODES = {"one": 1, "three": 3, "spread": 3, "alone": 1, "cluster": 1}
+TALKS = {"alone", "cluster"}  # See alone.py.
 
 
 BEGUN = b"$5\r\nbegun\r\n"
@@ -209,7 +209,7 @@ class World:
     def __init__(self, given, accepted, redis, cluster):
         self.theirs = [redis]
         self.ours = [node.port for node in cluster][:None if given.mode == "spread" else 1]
-        if given.mode == "face":
+        if given.mode == "cluster":
             self.ours = [cluster[0].cluster_port]
         self.accepted = accepted
         self.seed = given.seed
@@ -398,10 +398,10 @@ def body():
         random.seed(given.seed)
         with tempfile.TemporaryDirectory(prefix="ringfort-differ-") as directory, \
                 Cluster(given.ringfort, MODES[mode], OPTIONS) as cluster:
-            face = ["--cluster-enabled", "yes"] if mode == "face" else []
-            process, port = start_redis(directory, "--rdbcompression", "no", *face)
+            cluster_mode = ["--cluster-enabled", "yes"] if mode == "cluster" else []
+            process, port = start_redis(directory, "--rdbcompression", "no", *cluster_mode)
             try:
-                if face:
+                if cluster_mode:
                     run(["redis-cli", "-p", str(port), "cluster", "addslotsrange", "0", "16383"])
                     wait_until(lambda: "cluster_state:ok" in run(["redis-cli", "-p", str(port), "cluster", "info"]),
                                "the Redis Cluster serves")

@@ -75,7 +75,7 @@ class Writer(threading.Thread):
 
 def a_plan_says_what_would_be_violated(cluster):
     said = ringfort(cluster, "set-n", "--plan", "5")
-    check(f"copies:{4 * PARTITIONS} partitions" in said and "1.00 to 1.00 of their fair share now, 1.00 to 1.00" in said
+    check(f"copies:{4 * PARTITIONS} partition copies" in said and "1.00 to 1.00 of their fair share now, 1.00 to 1.00" in said
           and "violates:n: there are 4 members" in said, f"the plan of n = 5 on four nodes: {said}")
     check("violates:nothing" in ringfort(cluster, "rebalance", "--plan", "n1=2"), "a plan without harm")
 

@@ -89,8 +89,8 @@ def the_plan_names_the_disk(cluster):
 
     def names_it():  # How much there is nodes tell each other every second.
         plan[:] = [run([*cluster.joiner.command, "--plan"])]
-        return re.search(r"^violates:disk: n4 would receive about \d+ MB but has only \d+ MB free above disk-reserve: it "
-                         "takes what fits", plan[0], re.MULTILINE)
+        return re.search(r"^violates:disk: n4 would receive about \d+ MB but has only \d+ MB free above disk-reserve: "
+                         "partitions that do not fit", plan[0], re.MULTILINE)
     wait_until(names_it, lambda: f"the plan names the disk:\n{plan[0]}")
 
 

@@ -50,7 +50,7 @@ def two_of_five_go_on_when_an_operator_says_so(cluster):
     check("\nchanges:" in run([cluster.binary, "status", "-p", str(cluster[0].port)], check_status=False),
           "that they can agree on nothing")
     status, words = recover(cluster, "--plan", "--i-accept-data-loss")
-    check(status == 0 and "lost: n3 n4 n5\nleft: n1 n2" in words and "Nothing was changed" in words,
+    check(status == 0 and "lost: n3 n4 n5\nremaining: n1 n2" in words and "Nothing was changed" in words,
           f"recover that is only planned: {words}")
     check_equal(len(ring(cluster)["members"]), 5, "members after it")
     status, words = recover(cluster, "--i-accept-data-loss")

@@ -207,8 +207,8 @@ def a_plan_says_what_would_be_copied_and_changes_nothing(cluster):
     port = str(cluster[0].port)
     joins = run([cluster.binary, "join", f"127.0.0.1:{port}", "--plan", "--node-name", "n10"])
     leaves = run([cluster.binary, "leave", "-p", port, "--plan", "n2"])
-    check(f"copies:{3 * PARTITIONS // 5} partitions" in joins, f"the plan of a fifth node: {joins}")
-    check(f"copies:{3 * PARTITIONS // 4} partitions" in leaves, f"the plan of a leave: {leaves}")
+    check(f"copies:{3 * PARTITIONS // 5} partition copies" in joins, f"the plan of a fifth node: {joins}")
+    check(f"copies:{3 * PARTITIONS // 4} partition copies" in leaves, f"the plan of a leave: {leaves}")
     check_equal(status(cluster[0])["configuration"], before, "configuration after two plans")
     port = str(cluster[0].peer_port)
     for command in (["join", f"127.0.0.1:{port}", "--plan", "--node-name", "n10"], ["repair", "-p", port]):
