@@ -49,7 +49,8 @@ void actor_gc_apply(struct actor_gc *gc)
     if (env->state > NODE_IDENTIFYING && actor_generation(gc->actor->id) < latest->generation &&
         !MUTANT(actor_gc_keeps_writing)) {
         actor_replace(gc->actor);
-        node_env_log(env, LOG_INFO, "actor GC: this node continues as actor %016llx",
+        node_env_log(env, LOG_INFO,
+                     "garbage-collecting old actors: this node continues as actor %016llx",
                      (unsigned long long)gc->actor->id);
     }
     quorum_set_actor_fence(env->quorum,
