@@ -306,13 +306,33 @@ static bool take_password_file(const struct subcommand *subcommand, int *count, 
     return is_ok;
 }
 
+/* Return false after printing an error if an argument looks like a password option. The error for
+ * an unknown option would print the password. */
+static bool check_no_password(const struct subcommand *subcommand, int count, char **arguments)
+{
+    for (int i = 0; i < count; i++) {
+        if (strcmp(arguments[i], "--key") == 0) {
+            i++; /* A key can have any name. */
+        } else if (strcmp(arguments[i], "-a") == 0 || strncmp(arguments[i], "--pass", 6) == 0 ||
+                   strncmp(arguments[i], "--requirepass", 13) == 0) {
+            fprintf(stderr,
+                    "ringfort %s: give the password with --password-file FILE or in the "
+                    "environment variable REDISCLI_AUTH\n",
+                    subcommand->name);
+            return false;
+        }
+    }
+    return true;
+}
+
 static int run_subcommand(const struct subcommand *subcommand, int count, char **arguments)
 {
     bool runs_node =
         strstr(subcommand->usage, "--KEY VALUE") != NULL; /* Nodes use requirepass-file. */
     struct arena arena;
 
-    if (!runs_node && !take_password_file(subcommand, &count, arguments)) {
+    if (!runs_node && (!take_password_file(subcommand, &count, arguments) ||
+                       !check_no_password(subcommand, count, arguments))) {
         return 2;
     }
     arena_init(&arena, 1024);

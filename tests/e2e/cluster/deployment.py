@@ -5,6 +5,7 @@ import contextlib
 import os
 import resource
 import socket
+import subprocess
 import sys
 import tempfile
 
@@ -73,10 +74,17 @@ def a_demo_shares_the_cache_and_reads_a_password_file(binary):
     check_equal(shared_mb, alone_mb // 2, "megabytes of cache for each of two nodes")
 
 
+def a_password_on_the_command_line_is_not_echoed(binary):
+    for subcommand, option in ("status", "--password=hunter2"), ("leave", "--requirepass=hunter2"), ("ring", "-a"):
+        done = subprocess.run([binary, subcommand, option], capture_output=True, text=True, check=False)
+        check(done.returncode == 2 and "REDISCLI_AUTH" in done.stderr and "hunter2" not in done.stderr, done.stderr)
+
+
 def body():
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     run_claims([the_true_client_limit_is_shown_and_enforced, strangers_keep_out_neither_clients_nor_the_health_probe,
-                a_demo_shares_the_cache_and_reads_a_password_file], arguments().ringfort)
+                a_demo_shares_the_cache_and_reads_a_password_file, a_password_on_the_command_line_is_not_echoed],
+               arguments().ringfort)
 
 
 if __name__ == "__main__":
