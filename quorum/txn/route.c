@@ -63,6 +63,7 @@ uint16_t txn_routes_lookup(const struct txn_routes *routes, uint64_t hash)
     }
     const struct txn_route *route = &routes->slots[hash % TXN_ROUTE_SLOTS];
     bool valid = route->hash == hash && route->until_ns > env->now.ns;
+    valid = valid && env->members[route->member].disk_space == DISK_SPACE_OK;
     return valid && accepts_jobs(env, route->member) ? route->member : env->options.self;
 }
 
@@ -72,15 +73,17 @@ bool txn_route_may_forward(const struct txn_job *job)
            job->keys_count <= JOB_KEYS_MAX;
 }
 
-/* Return the first other replica of a partition that accepts jobs, or this node. */
-static uint16_t first_replica(const struct env *env, uint16_t partition)
+/* Return the first other replica of a partition that accepts jobs and whose disk is at most as full
+ * as `fullest`. Return this node if there is none. */
+static uint16_t first_replica(const struct env *env, uint16_t partition, enum disk_space fullest)
 {
     unsigned count;
     const uint16_t *members = replicas_of(env, partition, &count);
 
     ASSERT(count <= QUORUM_REPLICAS_MAX);
     for (unsigned i = 0; i < count; i++) {
-        if (accepts_jobs(env, members[i]) && !replica_is_joining(env, partition, i)) {
+        if (accepts_jobs(env, members[i]) && !replica_is_joining(env, partition, i) &&
+            env->members[members[i]].disk_space <= fullest) {
             return members[i];
         }
     }
@@ -105,5 +108,15 @@ uint16_t txn_routes_choose(const struct txn_routes *routes, const struct txn_job
     }
     uint16_t partition = job->keys_count > 0 ? partition_of_key(env, job->keys[0].key) : 0;
     bool is_replica = job->keys_count == 0 || replica_index(env, partition, self) >= 0;
-    return is_replica && (can_commit || job->read_only) ? self : first_replica(env, partition);
+    enum disk_space own = env->members[self].disk_space;
+    bool is_suitable = is_replica && (can_commit || job->read_only);
+    if (is_suitable && (job->read_only || own == DISK_SPACE_OK)) {
+        return self;
+    }
+    /* A coordinator stores the decision, so a replica with more free space is the better one. */
+    target = first_replica(env, partition, DISK_SPACE_OK);
+    if (target == self && (!is_suitable || own == DISK_SPACE_FULL)) {
+        target = first_replica(env, partition, DISK_SPACE_LOW);
+    }
+    return target == self && !is_suitable ? first_replica(env, partition, DISK_SPACE_FULL) : target;
 }

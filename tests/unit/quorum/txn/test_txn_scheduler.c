@@ -218,6 +218,19 @@ TEST(a_lost_forward_is_uncertain_only_if_it_may_write)
     world_release();
 }
 
+TEST(a_node_with_a_full_disk_forwards_its_writes)
+{
+    world_init(3);
+    member_set_disk_space(&world.nodes[0].env, 0, DISK_SPACE_FULL);
+    member_set_disk_space(&world.nodes[0].env, 1, DISK_SPACE_LOW);
+    start(0, "ix");
+    start(0, "gy");
+    assert_all_done();
+    ck_assert_uint_eq(stats_of(0).forwarded, 1);
+    ck_assert_uint_eq(stats_of(2).batches, 1);
+    world_release();
+}
+
 TEST(a_stopping_node_declines_a_forward)
 {
     world_init(3);
@@ -375,7 +388,8 @@ TEST(truncated_messages_are_refused)
     world_release();
 }
 
-UNIT_MAIN(a_job_waits_for_a_suspect_replica_until_its_timeout,
+UNIT_MAIN(a_node_with_a_full_disk_forwards_its_writes,
+          a_job_waits_for_a_suspect_replica_until_its_timeout,
           waiting_jobs_commit_together_in_arrival_order,
           jobs_without_common_keys_commit_in_parallel,
           an_abort_or_a_limit_affects_only_its_own_program,
