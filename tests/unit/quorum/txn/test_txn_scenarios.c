@@ -342,6 +342,52 @@ static unsigned run_all(bool with_mutants, bool expected)
     return wrong;
 }
 
+FILTER(nobody_collects, e->message->type == MESSAGE_REPORT, FATE_DROP)
+FILTER(c_misses_x, e->message->type == MESSAGE_REPORT || (e->to == C && is_about(e, "x")),
+       FATE_DROP)
+
+TEST(a_key_is_created_above_the_watermark_while_a_flush_is_held)
+{
+    struct txn_cluster *cluster = txn_cluster_new(3, 3, 2, 2);
+    struct quorum *quorum = cluster->nodes[A].quorum;
+    uint16_t partition = partition_of_key(&quorum->env, txn_cluster_key(cluster, "x"));
+    uint32_t slot, end;
+
+    partition_slots(&quorum->env, partition, &slot, &end);
+    txn_cluster_filter(cluster, nobody_collects);
+    struct bytes all = key_encode_range_tombstone(&cluster->arena, 0, (uint16_t)slot);
+    ck_assert(txn_cluster_start(cluster, A, (struct op){.kind = OP_DEL, .key = all})->ok);
+    ck_assert(update(cluster, A, "x", "1")->ok);
+    struct txn_stamp first = peek(cluster, A, "x")->record.stamp;
+    /* Stands for a tombstone of {x}y that A has collected, and that B may still hold. */
+    gc_watermark_raise(&quorum->vnode.vnodes, partition,
+                       (struct rank){first.timestamp, first.origin, 7});
+
+    ck_assert(update(cluster, A, "{x}y", "2")->ok);
+    ck_assert_uint_eq(peek(cluster, A, "{x}y")->record.stamp.touches, 8);
+    txn_cluster_free(cluster);
+}
+
+TEST(a_transfer_stores_a_tombstone_that_is_already_covered)
+{
+    struct txn_cluster *cluster = txn_cluster_new(3, 3, 2, 2);
+    struct quorum *a = cluster->nodes[A].quorum, *c = cluster->nodes[C].quorum;
+    uint16_t partition = partition_of_key(&a->env, txn_cluster_key(cluster, "x"));
+
+    txn_cluster_filter(cluster, c_misses_x);
+    ck_assert(set(cluster, A, "x", "old")->ok && set(cluster, A, "x", NULL)->ok);
+    quorum_on_data_loss(c, txn_cluster_now(cluster), 1);
+    /* C learns of the tombstone from a replica that has collected it. */
+    vnode_claim(&c->vnode.vnodes.partitions[partition],
+                &a->vnode.vnodes.partitions[partition].clock);
+    txn_cluster_run(cluster, 5000);
+
+    ck_assert(!quorum_has_lost_data(c));
+    ck_assert(cluster->nodes[C].records_count == 1 ||
+              rank_compare(watermark_of(cluster, C, "x"), RANK_BOTTOM) > 0);
+    txn_cluster_free(cluster);
+}
+
 TEST(the_protocol_passes_every_scenario)
 {
     ck_assert_uint_eq(run_all(false, true), 0);
@@ -352,4 +398,6 @@ TEST(every_mutant_fails_its_scenario)
     ck_assert_uint_eq(run_all(true, false), 0);
 }
 
-UNIT_MAIN(the_protocol_passes_every_scenario, every_mutant_fails_its_scenario)
+UNIT_MAIN(the_protocol_passes_every_scenario, every_mutant_fails_its_scenario,
+          a_key_is_created_above_the_watermark_while_a_flush_is_held,
+          a_transfer_stores_a_tombstone_that_is_already_covered)
