@@ -22,7 +22,8 @@ struct edge {
     struct edge *next;
 };
 
-/* The proof that transaction `txn` saw or wrote the list of `length` elements in `chain`. */
+/* The proof that transaction `txn` saw or wrote the list of `length` elements in `chain`.
+ * The length is NONE for an append that follows all reads, at an unknown position. */
 struct sighting {
     uint32_t txn, key, chain, length;
     bool writes;
@@ -213,6 +214,15 @@ static enum serial_verdict place_reads(struct checker *checker)
     return verdict;
 }
 
+static bool is_applied(const struct checker *checker, const struct serial_txn *txn)
+{
+    bool applied = false;
+    for (uint32_t i = 0; i < txn->ops_count; i++) {
+        applied = applied || checker->elements[txn->ops[i].element].applied;
+    }
+    return applied;
+}
+
 /* Collect the reads, and the writes whose chain is known. An append that no read returned has a
  * known chain if its key was never replaced. */
 static void collect_sightings(struct checker *checker)
@@ -229,6 +239,9 @@ static void collect_sightings(struct checker *checker)
             if (seen.writes && element->applied) {
                 seen.chain = checker->replaced[op->key] ? element->chain : 0;
                 seen.length = element->position;
+            } else if (seen.writes && !checker->replaced[op->key] && is_applied(checker, txn)) {
+                seen.chain = 0;
+                seen.length = NONE;
             } else if (!seen.writes && txn->status == SERIAL_COMMITTED) {
                 seen.chain = op->length == 0 ? 0 : checker->elements[op->list[0]].chain;
             }
@@ -260,7 +273,8 @@ static enum serial_verdict add_chain_edges(struct checker *checker, const struct
 {
     for (size_t j = 0; j < checker->sightings_count; j++) {
         const struct sighting *b = &checker->sightings[j];
-        if (a == b || a->key != b->key || a->chain != b->chain) {
+        if (a == b || a->key != b->key || a->chain != b->chain || a->length == NONE ||
+            (a->writes && b->length == NONE)) {
             continue;
         }
         if (a->writes && b->writes && a->length == b->length) {

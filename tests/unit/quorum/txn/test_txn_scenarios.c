@@ -355,6 +355,7 @@ TEST(a_key_is_created_above_the_watermark_while_a_flush_is_held)
 
     partition_slots(&quorum->env, partition, &slot, &end);
     txn_cluster_filter(cluster, nobody_collects);
+    ck_assert(set(cluster, A, "x", "old")->ok);
     struct bytes all = key_encode_range_tombstone(&cluster->arena, 0, (uint16_t)slot);
     ck_assert(txn_cluster_start(cluster, A, (struct op){.kind = OP_DEL, .key = all})->ok);
     ck_assert(update(cluster, A, "x", "1")->ok);
