@@ -62,7 +62,8 @@ class Client(threading.Thread):
         try:
             while not self.load.stopping.is_set():
                 before = len(self.session.rows)
-                getattr(self, f"do_{self.random.choice(self.kinds)}")(self.node())
+                kind = self.random.choice(self.kinds) if self.locked_ns is None else "lock"
+                getattr(self, f"do_{kind}")(self.node())
                 is_unreached = any(row[4] == UNREACHED for row in self.session.rows[before:])
                 self.load.stopping.wait(UNREACHED_S if is_unreached else PACE_S)
         except Failed as failure:
