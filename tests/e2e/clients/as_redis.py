@@ -136,8 +136,9 @@ def values_travel_between_redis_and_ringfort(cluster, redis):
         theirs.call("HSET", "hash", "a", "b")
         reply = ours.call("RESTORE", "hash", "0", theirs.call("DUMP", "hash"), "REPLACE")
         check("accepts only strings" in str(reply), f"RESTORE of a hash: {reply}")
-        reply = ours.call("RESTORE", "nosuch", "0", dump)
-        check("one winner" in str(reply), f"RESTORE without REPLACE: {reply}")
+        check_equal(ours.call("RESTORE", "fresh", "0", dump), "OK", "RESTORE without REPLACE")
+        reply = ours.call("RESTORE", "fresh", "0", dump)
+        check(str(reply).startswith("BUSYKEY"), f"RESTORE of an existing key: {reply}")
         check_equal(ours.call("RESTORE", "travels", "60000", dump, "REPLACE"), "OK", "with a time")
         check(59000 < ours.call("PTTL", "travels") <= 60000, "its time to live")
         check_equal(ours.call("RESTORE", "travels", "1", dump, "REPLACE", "ABSTTL"), "OK", "over")
@@ -303,12 +304,9 @@ GET nope|MGET a nope|EXISTS nope|TTL nope|TYPE nope|STRLEN nope|TOUCH a nope|GET
 OBJECT ENCODING nope|MEMORY USAGE nope|DEL a nope|DEL nope|UNLINK b|INCR n|INCRBY n 2|DECR n|INCRBYFLOAT n 1.5|INCR n
 EXPIRE n 100|EXPIRE n 100 NX|PEXPIRE n 100000|EXPIREAT n 99999999999|PERSIST n|PERSIST n|EXPIRE nope 1|GETEX n EX 10
 GETEX n PERSIST|GETEX n|GETEX nope|GETEX nope EX 5|EXPIRE n -1|SET n 1|GETEX n EXAT 5
+SETNX s 1|SET s 2 NX|SET s 2 XX GET|APPEND s x|SETRANGE s 1 y|SETBIT s 0 1|BITFIELD s INCRBY u8 0 1|BITOP NOT t s|GETSET t 1
+RENAME s t|RENAMENX t u|COPY u v|COPY u v DB 2|MOVE u 2|GETDEL v|GETDEL v|MSETNX p 1 q 2|BITOP OR p nope
 RESTORE r 100000 "\x00\xc0\xff\n\x00\x0c\x93~$\x85\x08\x9d\xc5" REPLACE|SELECT 3|SET d 1|DEL d|SELECT 0|FLUSHALL"""
-
-
-def key_told_of(message):
-    channel, text = message
-    return text if channel.startswith(b"__keyevent") else channel.split(b":", 1)[1]
 
 
 def changes_of_keys_are_told_as_redis_tells_them(cluster, redis):
@@ -324,8 +322,6 @@ def changes_of_keys_are_told_as_redis_tells_them(cluster, redis):
             events.append([line])
             while (message := listener.read()[2:])[0] != b"end":
                 events[-1].append(message)
-            if line.startswith("MSET"):  # One write per key: whichever is done first is told first.
-                events[-1][1:] = sorted(events[-1][1:], key=key_told_of)
         writer.ask(b"CONFIG SET notify-keyspace-events \"\"")
         writer.close()
         listener.close()

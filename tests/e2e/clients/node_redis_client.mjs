@@ -47,8 +47,9 @@ async function pipelines_keep_their_order() {
 }
 
 async function a_refusal_is_an_error_of_one_command() {
-  const refused = await clients[0].set("node", "x", { condition: "NX" }).catch((problem) => problem.message);
-  check(String(refused).includes("nothing was written"), `SET NX: ${refused}`);
+  const refused = await clients[0].incr("node").catch((problem) => problem.message);
+  check(String(refused).includes("not an integer"), `INCR of a word: ${refused}`);
+  equal(await clients[0].set("node", "x", { condition: "NX" }), null, "SET NX of an existing key");
   equal(await clients[0].get("node"), "redis", "the value stays");
 }
 

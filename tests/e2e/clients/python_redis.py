@@ -33,11 +33,7 @@ def commands_answer_as_redis_does(cluster):
     check(client.ping(), "PING")
     check(client.set("word", "value"), "SET")
     check_equal(other.get("word"), b"value", "GET through another node")
-    try:
-        other.set("word", "x", nx=True)
-        raise Failed("SET NX needs one winner and is refused")
-    except redis.ResponseError as refusal:
-        check("nothing was written" in str(refusal), f"what SET NX answers: {refusal}")
+    check_equal(other.set("word", "x", nx=True), None, "SET NX of an existing key")
     check(client.setex("brief", 100, "v"), "SETEX")
     check(0 < other.ttl("brief") <= 100, "TTL")
     check(0 < other.pttl("brief") <= 100000, "PTTL")
@@ -75,18 +71,24 @@ def pipelines_keep_their_order(cluster):
     count("python_redis_replies", len(replies))
 
 
-def a_transaction_of_many_keys_is_refused_as_a_whole(cluster):
-    """It is what pipeline() makes unless it is told otherwise. One write and its message are none that is refused."""
+def a_pipeline_is_a_transaction(cluster):
+    """pipeline() uses MULTI by default, and WATCH notices a write through another node."""
     client = plain(cluster[0])
     check_equal(client.pipeline().setex("t:0", 100, "x" * 300000).publish("t", "done").execute(), [True, 0],
                 "a result and who waits for it")
     client.set("t:1", "before")
-    try:
-        client.pipeline().set("t:1", "after").set("t:2", "x" * 300000).incr("t:3").execute()
-        raise Failed("transactions are refused")
-    except redis.ResponseError as refusal:
-        check("pipeline(transaction=False)" in str(refusal), f"what to do instead: {refusal}")
-    check_equal(client.mget("t:1", "t:2", "t:3"), [b"before", None, None], "what it has left alone")
+    with client.pipeline() as pipeline:
+        pipeline.watch("t:1")
+        plain(cluster[1]).set("t:1", "between")
+        pipeline.multi()
+        try:
+            pipeline.set("t:1", "lost").incr("t:3").execute()
+            raise Failed("EXEC ran although a watched key had changed")
+        except redis.WatchError:
+            pass
+    check_equal(client.pipeline().get("t:1").set("t:2", "x" * 300000).incr("t:3").execute(), [b"between", True, 1],
+                "the replies of a transaction")
+    check_equal(plain(cluster[2]).mget("t:2", "t:3"), [b"x" * 300000, b"1"], "its writes through another node")
 
 
 def binary_keys_and_databases_are_kept_apart(cluster):
@@ -185,7 +187,7 @@ def body():
             commands_answer_as_redis_does,
             a_key_expires_everywhere,
             pipelines_keep_their_order,
-            a_transaction_of_many_keys_is_refused_as_a_whole,
+            a_pipeline_is_a_transaction,
             binary_keys_and_databases_are_kept_apart,
             scans_see_every_key,
             a_connection_pool_survives_a_restart,

@@ -16,6 +16,7 @@ from cluster import (Cluster, Error, arguments, check, check_equal, count, exit_
 KEYS = 40
 DRAIN_S = 60
 SLOPPY = ("RF.WITH", "CONSISTENCY", "quorum", "SLOPPY", "yes", "TIMEOUT", "1500")
+QUORUM_DATABASE = 3  # Only there can a DEL be sloppy.
 STRICT = ("RF.WITH", "CONSISTENCY", "quorum", "TIMEOUT", "2000")
 
 
@@ -84,9 +85,13 @@ def write_sloppily(cluster, new, old):
             check_equal(connection.call("WAIT", "1", "0"), 0, "other owners that hold it")
             check_equal(connection.call(*SLOPPY, "SET", key, key), "OK 2 of 2 durable, 1 on fallbacks",
                         f"sloppy SET of {key}, again")
+        refused = connection.call(*SLOPPY, "DEL", new[0])
+        check(isinstance(refused, Error) and refused.word() == "TRYAGAIN", f"DEL as a transaction: {refused}")
+        connection.call("SELECT", QUORUM_DATABASE)
         for key in old:
             check_equal(connection.call(*SLOPPY, "DEL", key), 1, f"sloppy DEL of {key}")
             check_equal(connection.call("RF.FALLBACKS"), 1, "fallbacks of the last delete")
+        connection.call("SELECT", 0)
         check_equal(connection.call("RF.CONSISTENCY", "SET", "SLOPPY", "yes"),
                     "ERR SLOPPY yes needs CONSISTENCY quorum: the next read may miss a write that fallback nodes acknowledged", "SLOPPY in a linearizable database")
         check_equal(connection.call("RF.CONSISTENCY", "SET", "sloppy"), "OK", "sloppy by connection")
@@ -99,6 +104,7 @@ def check_values(node, new, old):
         for key in new:
             wait_until(lambda key=key: connection.call("GET", key) == key.encode(),
                        f"{key} through {node.name}", DRAIN_S)
+        connection.call("SELECT", QUORUM_DATABASE)
         for key in old:
             wait_until(lambda key=key: connection.call("GET", key) is None,
                        f"deleted {key} through {node.name}", DRAIN_S)
@@ -108,6 +114,7 @@ def fallbacks_stand_in_and_hand_over(cluster):
     with cluster[0].connect() as connection:
         ours = keys_of(connection, ("n1", "n4", "n5"), KEYS, "key")
         new, old = ours[:KEYS // 2], ours[KEYS // 2:]
+        connection.call("SELECT", QUORUM_DATABASE)
         for key in old:
             check_equal(connection.call("SET", key, "old"), "OK", f"SET of {key}")
     down = [cluster[3], cluster[4]]
@@ -205,7 +212,7 @@ def it_needs_consistency_quorum(binary):
 def body():
     binary = arguments().ringfort
     it_needs_consistency_quorum(binary)
-    with Cluster(binary, nodes=5, options={"partitions": 64}) as cluster:
+    with Cluster(binary, nodes=5, options={"partitions": 64, f"db.{QUORUM_DATABASE}.consistency": "quorum"}) as cluster:
         run_claims([fallbacks_stand_in_and_hand_over], cluster)
     with Cluster(binary, nodes=4, options={"partitions": 64, "db.3.consistency": "quorum",
                                            "db.3.sloppy-quorum": "yes"}) as cluster:

@@ -181,10 +181,13 @@ def a_limit_per_time_works(cluster):
 
 
 def body():
-    with Cluster(arguments().ringfort) as cluster:
+    binary = arguments().ringfort
+    with Cluster(binary) as cluster:
+        cluster.wait_all_live()
+        run_claims([every_reply_is_that_of_redis, a_limit_per_time_works, no_increment_is_lost_or_counted_twice], cluster)
+    with Cluster(binary, options={"consistency": "quorum"}) as cluster:  # Convergent counters.
         cluster.wait_all_live()
         run_claims([
-            every_reply_is_that_of_redis,
             a_time_to_live_stays_and_ends_all_of_it,
             walks_and_siblings_show_one_number,
             a_limit_per_time_works,

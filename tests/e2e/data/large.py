@@ -55,6 +55,11 @@ def commands_see_a_large_value_as_any_other(cluster):
         check_equal(client.call("MSET", "a", value, "b", "small", "c", other), "OK", "MSET")
         check(client.call("MGET", "a", "b", "c", "d") == [value, b"small", other, None], "MGET")
         check("not an integer" in client.call("INCR", "k"), "INCR of a large value")
+        check_equal(client.call("SET", "k", value, "NX"), None, "SET NX of an existing key")
+        check_equal(client.call("SET", "once", value, "NX"), "OK", "SET NX")
+        replies = client.pipeline([("MULTI",), ("MGET", "k", "b", "once"), ("GETDEL", "once"), ("EXEC",)])
+        check(replies[-1] == [[other, b"small", value], value], "large values in the reply of EXEC")
+        check("large-value-bytes" in client.call("APPEND", "k", "x"), "APPEND to a large value")
         siblings = [b"sibling 2" + value, b"sibling 1" + value]
         for sibling in reversed(siblings):
             check_equal(client.call("RF.SET", "causal", sibling), "OK", "RF.SET")

@@ -43,8 +43,9 @@ function extension_on_the_plain_face($port, $other)
         $found = array_merge($found, $keys);
     }
     equal(count(array_unique($found)), 4, 'SCAN');
-    equal($redis->set('php:lock', '1', ['nx']), false, 'SET NX');
-    equal(str_contains($redis->getLastError(), 'nothing was written'), true, 'why SET NX is refused');
+    equal($redis->set('lock:php', '1', ['nx']), true, 'SET NX');
+    equal($redis->set('lock:php', '2', ['nx']), false, 'SET NX of an existing key');
+    equal($redis->multi()->get('lock:php')->del('lock:php')->exec(), ['1', 1], 'MULTI');
 }
 
 function cluster_mode($name, $client)

@@ -25,8 +25,8 @@ $redis->wait_all_responses;
 equal(\@counted, [1 .. $KEYS], 'a pipeline of INCR');
 equal(scalar(@{[$there->keys('pl:*')]}), 4, 'KEYS');
 equal($there->info->{redis_version}, '7.0.15', 'INFO is parsed');
-eval { $redis->set('pl:lock', 1, 'NX') };
-equal($@ =~ /nothing was written/ ? 1 : 0, 1, 'why SET NX is refused');
+equal($redis->set('lock:pl', 1, 'NX'), 'OK', 'SET NX');
+equal($there->setnx('lock:pl', 2), 0, 'SETNX of an existing key');
 
 $| = 1;
 print "READY Perl $^V, Redis.pm $Redis::VERSION\n";

@@ -22,12 +22,8 @@ def plain_face(redis, there)
   equal there.mget('rb:a', 'rb:b', 'rb:c'), ['1', '2', nil], 'MGET'
   equal redis.pipelined { |pipeline| KEYS.times { pipeline.incr('rb:count') } }, (1..KEYS).to_a, 'a pipeline of INCR'
   equal there.scan_each(match: 'rb:*').to_a.uniq.size, 4, 'SCAN'
-  refused = begin
-    redis.set('rb:lock', '1', nx: true)
-  rescue Redis::CommandError => e
-    e.message
-  end
-  equal refused.to_s.include?('nothing was written'), true, 'why SET NX is refused'
+  equal [redis, there].map { |client| client.set('lock:rb', '1', nx: true) }, [true, false], 'SET NX'
+  equal redis.del('lock:rb'), 1, 'DEL'
 end
 
 def cluster_mode(client)
