@@ -26,7 +26,7 @@ equal(\@counted, [1 .. $KEYS], 'a pipeline of INCR');
 equal(scalar(@{[$there->keys('pl:*')]}), 4, 'KEYS');
 equal($there->info->{redis_version}, '7.0.15', 'INFO is parsed');
 equal($redis->set('lock:pl', 1, 'NX'), 'OK', 'SET NX');
-equal($there->setnx('lock:pl', 2), 0, 'SETNX of an existing key');
+equal(0 + $there->setnx('lock:pl', 2), 0, 'SETNX of an existing key');
 
 $| = 1;
 print "READY Perl $^V, Redis.pm $Redis::VERSION\n";
