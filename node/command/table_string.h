@@ -78,8 +78,8 @@
      "key:key milliseconds:integer value:string", run_set, SET_PSETEX, apply_set},
     {"set", -3, SET, "write denyoom", "write string slow", 1, 1, 1,
      "RW access update variable_flags", "", "1.0.0", "string",
-     "Writes a key, optionally with a TTL or under a condition.",
-     "key:key value:string [condition<=nx:NX|=xx:XX|IFEQ=old-value:string>@2.6.12] "
+     "Writes a key, optionally with a TTL or a condition. Also accepts IFEQ old-value.",
+     "key:key value:string [condition<=nx:NX|=xx:XX>@2.6.12] "
      "[=get:GET@6.2.0] "
      "[expiration<EX=seconds:integer@2.6.12|PX=milliseconds:integer@2.6.12|"
      "EXAT=unix-time-seconds:unix-time@6.2.0|PXAT=unix-time-milliseconds:unix-time@6.2.0|"

@@ -208,7 +208,7 @@ def hints_appear_while_a_person_types(cluster):
     try:
         wait_until(lambda: shows(b"> "), lambda: f"a prompt: {said}")
         os.write(terminal, b"set typed ")
-        wait_until(lambda: shows(b"value [NX|XX|IFEQ old-value] [GET]"), lambda: f"the hint of SET: {said}")
+        wait_until(lambda: shows(b"value [NX|XX] [GET]"), lambda: f"the hint of SET: {said}")
         os.write(terminal, b"here\r")
         wait_until(lambda: shows(b"OK\r\n"), lambda: f"the reply: {said}")
     finally:
