@@ -14,6 +14,7 @@
 #include "quorum/vnode/gc_watermark.h"
 #include "quorum/vnode/layer.h"
 
+enum { INQUIRY_VALUE_MAX = 64 * 1024 };
 enum { OPS_MIN = 4096 }; /* So many operations are admitted, however few requests are. */
 
 /* One call that is being served. */
@@ -113,13 +114,16 @@ static void on_intent_acked(struct txn_op *op, const struct object *object)
     }
 }
 
-/* Rule 7: return the rank directly above the record, or above the GC watermark if it is empty. */
+/* Rule 7: return the rank directly above the record, and above the GC watermark if the record has
+ * no value. The implied tombstone of a FLUSHDB outlives higher tombstones of the key, which other
+ * replicas may still hold. */
 static struct rank intent_rank(const struct txn_op *op, const struct object *object)
 {
     struct rank rank = rank_highest(object->versions, object->versions_count);
+    const struct version *top = object_top(object);
 
-    if (rank_compare(rank, RANK_BOTTOM) == 0) {
-        rank = gc_watermark_of(&op->ops->layer->vnodes, op->partition);
+    if (top == NULL || top->kind == VERSION_TOMBSTONE) {
+        rank = rank_max(rank, gc_watermark_of(&op->ops->layer->vnodes, op->partition));
     }
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
@@ -308,9 +312,11 @@ static void serve_decision(struct txn_participant *participant, struct txn_calle
     const struct txn_decision *ours = txn_decision_find(participant->decisions, &call->decision);
 
     if (ours != NULL && call->kind == TXN_CALL_INQUIRE) {
-        struct bytes value = ours->known ? buf_bytes(&ours->value) : (struct bytes){NULL, 0};
-        on_learned(participant, caller.member, caller.id,
-                   ours->known ? TXN_COMMITTED : TXN_CONFLICT, value);
+        /* Resolving many intents takes long, and every replica would repeat the work. */
+        bool answers = ours->known && ours->value.size <= INQUIRY_VALUE_MAX;
+        struct bytes value = answers ? buf_bytes(&ours->value) : (struct bytes){NULL, 0};
+        on_learned(participant, caller.member, caller.id, answers ? TXN_COMMITTED : TXN_CONFLICT,
+                   value);
         return;
     }
     const struct txn_proposal proposal = {

@@ -142,6 +142,11 @@ static bool do_nodes(struct world *world, const struct line *line)
     for (size_t i = 2; i < line->count; i++) {
         bool is_down = bytes_equal(line->words[i], bytes_of("down"));
         down = down || is_down;
+        if (bytes_equal(line->words[i], bytes_of("no-transactions"))) {
+            world->no_transactions = true;
+            options->consistency = CONSISTENCY_QUORUM;
+            continue;
+        }
         if (!is_down && !set_option(options, line->words[i])) {
             return false;
         }
@@ -496,6 +501,10 @@ static bool do_show(struct world *world, const struct line *line, bool on)
     }
     if (bytes_equal(line->words[1], bytes_of("hello"))) {
         world->show_hello = on;
+        return true;
+    }
+    if (bytes_equal(line->words[1], bytes_of("replication"))) {
+        world->hide_replication = !on;
         return true;
     }
     return false;
