@@ -219,6 +219,11 @@ static void merge_key(struct transfers *transfers, struct transfer *transfer, st
     if (takes_watermark(transfer) && !key_is_decision(key)) {
         restore_tombstones(transfers, transfer, &theirs, &object);
     }
+    /* The sender has collected the range tombstone, and other replicas may still hold it. */
+    if (transfer->progress.reason == SYNC_TRUNCATED && key_is_range_tombstone(key) &&
+        object.versions_count == 0) {
+        gc_watermark_on_collected(transfers->vnodes, key, before, &object);
+    }
     env->stats.sync_keys++;
     bool last = transfer->merged_count + 1U >= transfer_sources_needed(transfers, transfer);
     bool resolved = (transfer->progress.reason == SYNC_DATA_LOSS ||

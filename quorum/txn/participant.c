@@ -97,11 +97,24 @@ static void serve_read(struct txn_op *op, const struct object *object)
 
 /* -- Written keys. */
 
+/* Return the highest rank here and in the responses. A merge ignores a version that we cover. The
+ * watermark should be above it; if damage has lowered the watermark, the commit would be lost. */
+static struct rank highest_seen(const struct txn_op *op, const struct object *object)
+{
+    struct rank highest = rank_highest(object->versions, object->versions_count);
+
+    for (unsigned i = 0; i < op->ops->env->replicas[op->partition].count; i++) {
+        highest =
+            rank_max(highest, rank_highest(op->answers[i].versions, op->answers[i].versions_count));
+    }
+    return highest;
+}
+
 /* Rule 8. */
 static void on_intent_acked(struct txn_op *op, const struct object *object)
 {
     struct service *service = service_of(op);
-    struct rank highest = rank_highest(object->versions, object->versions_count);
+    struct rank highest = highest_seen(op, object);
     bool rivals = is_blocked(service, object) && !MUTANT(txn_rivals_ignored);
     bool same = rank_compare(highest, service->rank) < 0 &&
                 (is_current(service, object) || MUTANT(txn_value_below_watermark));
