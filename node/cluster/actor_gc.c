@@ -50,7 +50,7 @@ void actor_gc_apply(struct actor_gc *gc)
         !MUTANT(actor_gc_keeps_writing)) {
         actor_replace(gc->actor);
         node_env_log(env, LOG_INFO,
-                     "shortening version vectors: this node continues as actor %016llx",
+                     "garbage-collecting old actors: this node continues as actor %016llx",
                      (unsigned long long)gc->actor->id);
     }
     quorum_set_actor_fence(env->quorum,
