@@ -8,6 +8,7 @@
 #include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
+#include "quorum/record/key.h"
 #include "quorum/replica/actor_fence.h"
 #include "quorum/replica/epoch_fence.h"
 #include "quorum/replica/lost_record.h"
@@ -430,6 +431,9 @@ static void merge(struct txn_op *op, const struct object *object, struct merged 
 
     merge_read_responses(&own, op->answers, env->replicas[op->partition].count, &env->step, merged);
     dotset_release(&scratch);
+    /* A late ballot can reach replicas that have collected the decision's tombstone. Here the
+     * tombstone has hidden that ballot, so its absence proves no loss. */
+    merged->own_loss_detected &= !key_is_decision(op->key);
     if (merged->own_loss_detected) {
         lost_record_confirm(&layer->health, op->partition);
     }
