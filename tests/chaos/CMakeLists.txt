@@ -1,8 +1,8 @@
-# Real nodes under partitions, pauses, skewed clocks and kills. The smoke makes network namespaces; on a
-# machine where that is not possible it fails with words.
+# Chaos tests: real nodes under partitions, pauses, clock skew and kills. The tests create network
+# namespaces, and fail with an explanation on a machine that does not allow them.
 add_executable(check_history check_history.c)
 target_link_libraries(check_history PRIVATE rf_testlib)
-# Preloaded into nodes, beside any sanitizer, so without one of its own.
+# The library is preloaded into nodes with and without sanitizers, so it is built without any.
 add_library(skew MODULE skew.c)
 set_target_properties(skew PROPERTIES PREFIX "")
 target_compile_options(skew PRIVATE -fno-sanitize=all)

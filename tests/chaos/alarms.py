@@ -1,7 +1,7 @@
-"""Known lies for every checker: each must be found, or the checker proves nothing.
+"""Negative tests for the checkers: each function injects a violation that a checker must detect.
 
-Lies are told about what a run really recorded, so that they are as hard to see as a real bug would be:
-one answer among thousands is changed. `told(run)` tells all that fit a run and returns (killed, told).
+A violation is injected into the records of a real run by changing one reply among thousands, so it
+is as hard to find as a real bug. A function marked @lie returns True if the checker detected it.
 """
 
 import copy
@@ -21,7 +21,7 @@ def lie(function):
 
 
 class Evidence:
-    """What a run recorded, for lies to be told about."""
+    """The records of a run, into which violations are injected."""
 
     def __init__(self, run):
         self.chaos = run.chaos
@@ -33,19 +33,19 @@ class Evidence:
         finding = Finding("")
         path = os.path.join(self.chaos.cluster.directory, "lie")
         check_linearizable(histories, self.checker, path, finding)
-        return any("NOT LINEARIZABLE" in words for words in finding.objections)
+        return any("NOT LINEARIZABLE" in message for message in finding.objections)
 
     def histories(self):
         return copy.deepcopy(self.load.registers.histories)
 
     def members(self, state):
-        """(records, key) of a member in that state."""
+        """Return (Members, key) for a set member in the given state."""
         return next((client.members, key) for client in self.load.clients
                     for key, value in client.members.states.items() if value[0] == state)
 
 
 def sure_sets(operations):
-    """Completed sets of a history that nothing else overlaps, in order."""
+    """Return the completed SETs of a history that overlap no other write, in order."""
     done = sorted((op for op in operations if op[0] == "set" and op[5] == "done"), key=lambda op: op[3])
     others = [op for op in operations if op[0] != "get" and op[5] != "refused"]
     return [op for op in done if not any(
@@ -53,17 +53,18 @@ def sure_sets(operations):
 
 
 def two_sure_sets(histories):
-    """A history with two such sets: (operations, the earlier, the later)."""
+    """Return (operations, earlier, later) for a history with two SETs that overlap no other write.
+    """
     for operations in histories.values():
         sets = sure_sets(operations)
         if len(sets) >= 2:
             return operations, sets[0], sets[1]
-    raise LookupError("no register was set twice without anybody between")
+    raise LookupError("no register has two SETs without a concurrent write")
 
 
 @lie
 def a_stale_read_is_inserted(evidence):
-    """A read after a set answers what was there before it."""
+    """A read after a SET returns the previous value."""
     histories = evidence.histories()
     operations, earlier, later = two_sure_sets(histories)
     operations.append(["get", 0, earlier[1], later[4] + 1, later[4] + 2, "done", 999])
@@ -80,8 +81,8 @@ def an_acknowledged_set_never_happened(evidence):
 
 
 @lie
-def a_read_answers_what_nobody_wrote(evidence):
-    """One answer is a number of no set."""
+def a_read_returns_an_unwritten_value(evidence):
+    """A read returns a value that no SET wrote."""
     histories = evidence.histories()
     operation = next(op for ops in histories.values() for op in ops
                      if op[0] == "get" and op[5] == "done" and op[2] != 0)
@@ -91,7 +92,7 @@ def a_read_answers_what_nobody_wrote(evidence):
 
 @lie
 def a_refused_set_is_read(evidence):
-    """A value whose set is called refused was read: refusals must be certain."""
+    """A read returns the value of a refused SET."""
     histories = evidence.histories()
     for operations in histories.values():
         read = {op[2] for op in operations if op[0] == "get" and op[5] == "done"}
@@ -104,28 +105,28 @@ def a_refused_set_is_read(evidence):
 
 @lie
 def an_acknowledged_member_is_lost(evidence):
-    """The audit finds a key gone whose SET was acknowledged."""
+    """A key is missing although its SET was acknowledged."""
     members, key = evidence.members(Members.PRESENT)
     lost, returned = Finding(""), Finding("")
-    judge_member(members, key, None, "in a lie", lost, returned)
+    judge_member(members, key, None, "(injected)", lost, returned)
     return not lost.is_passed()
 
 
 @lie
 def a_deleted_member_returns(evidence):
-    """The audit finds a key whose DEL was acknowledged."""
+    """A key exists although its DEL was acknowledged."""
     members, key = evidence.members(Members.ABSENT)
     lost, returned = Finding(""), Finding("")
-    judge_member(members, key, key, "in a lie", lost, returned)
+    judge_member(members, key, key, "(injected)", lost, returned)
     return not returned.is_passed()
 
 
 @lie
 def a_member_holds_the_value_of_another(evidence):
-    """The audit reads a value that belongs elsewhere."""
+    """A key holds the value of another key."""
     members, key = evidence.members(Members.PRESENT)
     lost, returned = Finding(""), Finding("")
-    judge_member(members, key, key + "0", "in a lie", lost, returned)
+    judge_member(members, key, key + "0", "(injected)", lost, returned)
     return not lost.is_passed()
 
 
@@ -135,17 +136,17 @@ def an_acknowledged_causal_update_is_lost(evidence):
     causal = evidence.load.causal
     key, elements = next((key, elements) for key, elements in causal.acknowledged.items() if elements)
     finding = Finding("")
-    judge_causal(causal, key, set(sorted(elements)[1:]), "in a lie", finding)
+    judge_causal(causal, key, set(sorted(elements)[1:]), "(injected)", finding)
     return not finding.is_passed()
 
 
 @lie
 def an_increment_is_lost_or_counts_twice(evidence):
-    """The audit reads one less than was acknowledged, or one more than there was."""
+    """A counter is one below the acknowledged total, or one above the possible total."""
     counter = next(counter for counter in evidence.load.counters if counter.acknowledged)
     findings = [Finding(""), Finding("")]
-    judge_counter(counter, counter.acknowledged - 1, "in a lie", findings[0])
-    judge_counter(counter, counter.acknowledged + counter.unknown + 1, "in a lie", findings[1])
+    judge_counter(counter, counter.acknowledged - 1, "(injected)", findings[0])
+    judge_counter(counter, counter.acknowledged + counter.unknown + 1, "(injected)", findings[1])
     return not any(finding.is_passed() for finding in findings)
 
 
@@ -155,12 +156,12 @@ def a_session_goes_backwards(evidence):
     sequence = next(client.sequence for client in evidence.load.clients
                     if client.sequence.acknowledged > 1 and
                     client.sequence.acknowledged - 1 not in client.sequence.unknown)
-    return sequence.problem(sequence.acknowledged - 1, sequence.acknowledged, "in a lie") is not None
+    return sequence.problem(sequence.acknowledged - 1, sequence.acknowledged, "(injected)") is not None
 
 
 @lie
-def an_owner_holds_another_dot(_):
-    """RF.EXPLAIN shows one owner a write behind."""
+def a_replica_holds_another_dot(_):
+    """RF.EXPLAIN shows one replica with a different version, or without a response."""
     held = [(b"0a:1", b"string")]
     return (disagreement({"n1": held, "n2": held, "n3": held}) is None and
             disagreement({"n1": held, "n2": [(b"0a:2", b"string")], "n3": held}) is not None and
@@ -169,7 +170,7 @@ def an_owner_holds_another_dot(_):
 
 @lie
 def a_node_with_a_quorum_did_not_write(evidence):
-    """In one phase no write of a node that should serve was done."""
+    """A node with a quorum completes no write during a phase."""
     phase = next(phase for phase in evidence.chaos.phases if phase.serves)
     rows = [row[:4] + (REFUSED,) if row[2] == phase.serves[0] and row[3] else row for row in evidence.rows]
     finding = Finding("")
@@ -184,24 +185,26 @@ def a_node_without_a_quorum_acknowledged(evidence):
     middle = (phase.applied + phase.end) // 2
     finding = Finding("")
     check_phases(evidence.chaos, [*evidence.rows, (middle, middle + 1, phase.refuses[0], True, OK)], finding)
-    return any("has no quorum" in words for words in finding.objections)
+    return any("has no quorum" in message for message in finding.objections)
 
 
-def tell_all(run):
-    """Tell every lie about a run that had a phase in which somebody had no quorum. (killed, told, words)."""
+def inject_all(run):
+    """Inject every violation. Return (number detected, number injected, messages about the rest).
+
+    The run must include a phase in which some node had no quorum."""
     evidence = Evidence(run)
     killed, missed = 0, []
     for one in LIES:
         try:
             is_found = one(evidence)
         except LookupError as nothing:
-            missed.append(f"{one.__name__} could not be told: {nothing}")
+            missed.append(f"{one.__name__} could not be injected: {nothing}")
             continue
         except StopIteration:
-            missed.append(f"{one.__name__} could not be told: the run has nothing that it could change")
+            missed.append(f"{one.__name__} could not be injected: the run has no suitable record")
             continue
         if is_found:
             killed += 1
         else:
-            missed.append(f"{one.__name__} was not found: {one.__doc__}")
+            missed.append(f"{one.__name__} was not detected: {one.__doc__}")
     return killed, len(LIES), missed

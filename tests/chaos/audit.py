@@ -1,8 +1,10 @@
-"""After a script: is everything that clients were promised true? Each check says in words what it found.
+"""Checks the consistency guarantees after a script has run.
 
-First, untouched by any read, the keys whose every write has a certain outcome must converge: all owners
-hold the same dots, as RF.EXPLAIN shows them. Then every key is read through every node, and after that all
-keys must agree, those with unknown writes too.
+The audit has three steps:
+1. Keys without uncertain writes must converge before any read can repair them: RF.EXPLAIN must show
+   the same dots on all replicas.
+2. Every key is read through every node and compared with the clients' records.
+3. All keys must converge, including those with uncertain writes.
 """
 
 import os
@@ -16,28 +18,28 @@ from workload import elements_of
 
 CONVERGE_S = 30
 BATCH = 200
-READER = 1000  # Number of the first client that reads registers for the audit.
+READER = 1000  # First client number used for the audit's own register reads.
 SHOWN_MAX = 5
 
 
 class Finding:
-    """One check: its words, how much it looked at, and what it objects to."""
+    """The result of one check: its description, the number of items checked, and the violations."""
 
-    def __init__(self, words):
-        self.words = words
+    def __init__(self, message):
+        self.message = message
         self.looked = 0
         self.objections = []
 
-    def object(self, words):
-        self.objections.append(words)
+    def object(self, message):
+        self.objections.append(message)
 
     def is_passed(self):
-        """A check that looked at nothing has not passed."""
+        """A check passes only if it examined at least one item."""
         return self.looked > 0 and not self.objections
 
     def lines(self):
-        verdict = "ok" if self.is_passed() else "FAILED" if self.looked else "FAILED: looked at nothing"
-        yield f"{verdict:6} {self.words}: {self.looked} looked at, {len(self.objections)} objections"
+        verdict = "ok" if self.is_passed() else "FAILED" if self.looked else "FAILED: nothing was checked"
+        yield f"{verdict:6} {self.message}: {self.looked} checked, {len(self.objections)} violations"
         for objection in self.objections[:SHOWN_MAX]:
             yield "       " + objection.replace("\n", "\n       ")
 
@@ -46,7 +48,8 @@ class Finding:
 
 
 def versions_of(reply):
-    """What each owner holds, from an RF.EXPLAIN: {member: sorted (dot, kind)}; None for a silent one."""
+    """Parse an RF.EXPLAIN reply into {replica: sorted (dot, kind) list, or None without a
+    response}."""
     owners = {}
     for owner in map(fields, fields(reply)["replicas"]):
         held = sorted((fields(version)["dot"], fields(version)["kind"]) for version in owner["versions"])
@@ -55,7 +58,7 @@ def versions_of(reply):
 
 
 def disagreement(owners):
-    """Words when the owners of a key do not all hold the same; None when they do."""
+    """Describe how the replicas of a key differ, or return None if they agree."""
     silent = [member for member, held in owners.items() if held is None]
     if silent:
         return f"{', '.join(silent)} did not answer"
@@ -65,24 +68,24 @@ def disagreement(owners):
 
 
 def converge(node, keys, finding, seconds=CONVERGE_S):
-    """Poll until the owners of all keys agree. Return how long it took."""
+    """Poll until the replicas of all keys agree. Return the elapsed seconds."""
     begin = time.monotonic()
     left = sorted(keys)
     finding.looked += len(left)
     link = node.link(10)
     try:
         while left:
-            words = {}
+            problems = {}
             for i in range(0, len(left), BATCH):
                 part = left[i:i + BATCH]
                 for key, reply in zip(part, link.pipeline([("RF.EXPLAIN", key) for key in part])):
                     problem = str(reply) if isinstance(reply, Error) else disagreement(versions_of(reply))
                     if problem is not None:
-                        words[key] = problem
-            left = sorted(words)
+                        problems[key] = problem
+            left = sorted(problems)
             if left and time.monotonic() - begin > seconds:
                 for key in left:
-                    finding.object(f"{key} not within {seconds} s: {words[key]}")
+                    finding.object(f"{key} did not converge within {seconds} s: {problems[key]}")
                 break
             if left:
                 time.sleep(0.1)
@@ -95,7 +98,8 @@ def converge(node, keys, finding, seconds=CONVERGE_S):
 
 
 def read_all(node, commands):
-    """Replies to commands through one node; every one must be done. [(invoked, answered, reply)]"""
+    """Return (invoked, answered, reply) for each command sent to `node`. Raise Failed on an error.
+    """
     link = node.link(10)
     try:
         out = []
@@ -105,7 +109,7 @@ def read_all(node, commands):
             answered = time.monotonic_ns()
             for command, reply in zip(commands[i:i + BATCH], replies):
                 if outcome_of(reply) != OK:
-                    raise Failed(f"after healing {' '.join(map(str, command))} through {node.name} is answered: "
+                    raise Failed(f"after healing {' '.join(map(str, command))} through {node.name} failed: "
                                  f"{reply}")
                 out.append((invoked, answered, reply))
         return out
@@ -125,7 +129,7 @@ def audit_registers(load, nodes, finding):
 
 
 def audit_members(load, nodes, lost, returned):
-    """No acknowledged member is lost, no deleted or refused one is there."""
+    """Check that no acknowledged set member is lost and that no deleted or refused one exists."""
     records = [(client.members, key) for client in load.clients for key in client.members.states]
     seen = {}
     for node in nodes:
@@ -204,11 +208,12 @@ def check_linearizable(histories, checker, path, finding):
 
 
 def check_phases(chaos, rows, finding):
-    """Who had a quorum served its clients; who had none acknowledged nothing."""
+    """Check that nodes with a quorum served requests and that nodes without one acknowledged none.
+    """
     for phase in chaos.phases:
         finding.looked += 2 * len(phase.serves)
         for node, is_write in phase.unserved(rows, phase.end):
-            finding.object(f"'{phase.words}': {chaos.name(node)} has a quorum, but did not complete one "
+            finding.object(f"'{phase.description}': {chaos.name(node)} has a quorum, but did not complete any "
                            f"{'write' if is_write else 'read'} in "
                            f"{(phase.end - phase.judged_from(phase.end)) / 1e9:.1f} s")
         for node in phase.refuses:
@@ -216,7 +221,7 @@ def check_phases(chaos, rows, finding):
             wrong = sum(row[2] == node and row[4] == OK and phase.applied < row[0] and
                         row[1] < phase.end for row in rows)
             if wrong:
-                finding.object(f"'{phase.words}': {chaos.name(node)} has no quorum, but acknowledged {wrong} "
+                finding.object(f"'{phase.description}': {chaos.name(node)} has no quorum, but acknowledged {wrong} "
                                "requests that were sent after the cut")
 
 
@@ -228,31 +233,31 @@ class Audit:
         self.findings = []
         self.converged_s = 0.0
 
-    def finding(self, words):
-        self.findings.append(Finding(words))
+    def finding(self, message):
+        self.findings.append(Finding(message))
         return self.findings[-1]
 
     def run(self):
         load, nodes, chaos = self.load, self.chaos.cluster.members(), self.chaos
-        during = self.finding("no answer contradicted what its client knew (sessions, members, causal sets, counters)")
+        during = self.finding("no reply contradicted an earlier one (sessions, sets, causal sets, counters)")
         during.looked = len(load.rows())
-        for when, words in load.problems:
-            during.object(f"at {(when - chaos.began) / 1e9:.2f} s {words}")
+        for when, message in load.problems:
+            during.object(f"at {(when - chaos.began) / 1e9:.2f} s {message}")
         for client in load.clients:
             late = client.sequence.late_problem()
             if late is not None:
                 during.object(f"{client.sequence.key} {late}")
         check_phases(chaos, load.rows(), self.finding(
-            "who had a quorum served reads and writes, who had none acknowledged nothing"))
+            "nodes with a quorum served reads and writes; nodes without one acknowledged nothing"))
         self.converged_s = converge(nodes[0], self.certain_keys(), self.finding(
-            "owners converged by themselves on keys of certain outcome (RF.EXPLAIN)"))
-        audit_registers(load, nodes, self.finding("registers read through every node"))
-        audit_members(load, nodes, self.finding("no acknowledged write was lost (members, every node)"),
-                      self.finding("nothing deleted or refused came back (members, every node)"))
+            "owners converged without reads on keys with no uncertain write (RF.EXPLAIN)"))
+        audit_registers(load, nodes, self.finding("registers can be read through every node"))
+        audit_members(load, nodes, self.finding("no acknowledged write was lost (sets, every node)"),
+                      self.finding("no deleted or refused value reappeared (sets, every node)"))
         audit_causal(load, nodes, self.finding("no acknowledged causal update was lost (every node)"))
-        audit_sequences(load, nodes, self.finding("the last acknowledged of each session is read (every node)"))
-        audit_counters(load, nodes, self.finding("every acknowledged increment counts, and once (every node)"))
-        converge(nodes[-1], self.all_keys(), self.finding("owners hold the same dots of every key (RF.EXPLAIN)"))
+        audit_sequences(load, nodes, self.finding("each session's last acknowledged write is visible (every node)"))
+        audit_counters(load, nodes, self.finding("every acknowledged increment counts exactly once (every node)"))
+        converge(nodes[-1], self.all_keys(), self.finding("owners hold the same versions of every key (RF.EXPLAIN)"))
         check_linearizable(load.registers.histories, self.checker, self.history_path(), self.finding(
             "SET, GET and DEL are linearizable (check_history)"))
         self.check_status(self.finding("every node serves, sees all others, has all quorums (RF.STATUS)"))

@@ -1,4 +1,4 @@
-"""What the chaos tests share with the end-to-end tests: claims, waiting, RESP, and the words of replies."""
+"""Re-exports the helpers shared with the end-to-end tests: assertions, polling and RESP parsing."""
 
 import os
 import sys

@@ -1,7 +1,6 @@
-"""One run: a cluster, its clients, and phases in which something is done to somebody.
+"""The interface through which a script (scripts.py) injects faults, phase by phase.
 
-A script (scripts.py) is given a Chaos and says, phase by phase, what happens. Everything that is done goes
-through the methods here, so that the report can tell what was done to whom when.
+Every fault goes through a method of Chaos, which records it with a timestamp for the report.
 """
 
 import contextlib
@@ -13,54 +12,56 @@ import time
 from base import Failed, check
 from client import OK
 
-WHOLE_S = 60   # Bound for a cluster to be whole again after healing, and for partitions to have moved.
-GRACE_S = 1.8   # In which nodes may notice: peer-alive-ms and a request's time, before progress is asked for.
-PROGRESS_S = 10  # No node is blamed for a phase that was shorter: the machine may be busy.
+WHOLE_S = 60   # Time limit for the cluster to become healthy and finish handoff after healing.
+# Time for failure detection (peer-alive-ms plus one request) before progress is required.
+GRACE_S = 1.8
+PROGRESS_S = 10  # A phase is extended up to this long to wait for progress on a busy machine.
 
 
 class Phase:
-    """A stretch of time with one state of the world, and what is expected of nodes meanwhile."""
+    """An interval with a fixed set of faults, and the behaviour expected of the nodes during it."""
 
-    def __init__(self, words, begin):
-        self.words = words
-        self.begin = begin     # When its fault began to be applied,
-        self.applied = begin   # when it was in force, until
-        self.end = begin       # just before the next change.
-        self.serves = ()       # Indexes of nodes that must do reads and writes for their clients.
-        self.refuses = ()      # Of nodes that must acknowledge nothing.
+    def __init__(self, description, begin):
+        self.description = description
+        self.begin = begin     # When fault injection started.
+        self.applied = begin   # When the faults were all in effect.
+        self.end = begin       # When the next phase started.
+        self.serves = ()       # Indexes of nodes that must complete reads and writes.
+        self.refuses = ()      # Indexes of nodes that must not acknowledge any request.
 
     def judged_from(self, end):
-        """From when on progress counts, when the phase ends then."""
+        """Return the time from which progress is measured if the phase ends at `end`."""
         return self.applied + min(int(GRACE_S * 1e9), (end - self.applied) // 2)
 
     def unserved(self, rows, end):
-        """(node, is a write) of each sort of request that should have been done until then and was not."""
+        """Return (node, is_write) for each required kind of request that has not succeeded by
+        `end`."""
         after = self.judged_from(end)
         done = {(row[2], row[3]) for row in rows if row[4] == OK and after <= row[1] <= end}
         return [(node, is_write) for node in self.serves for is_write in (True, False) if (node, is_write) not in done]
 
 
 class Chaos:
-    """What a script works with. Node indexes everywhere; `names` for people."""
+    """Injects faults and records them. Nodes are identified by their indexes."""
 
     def __init__(self, cluster, load, seed, phase_s):
         self.cluster = cluster
         self.load = load
         self.nodes = cluster.nodes
-        self.everyone = [node.index for node in cluster.members()]  # Who is a member, as far as we made it so.
-        self.leaving = {}  # Index: the process of `ringfort leave` that waits for its end.
+        self.everyone = [node.index for node in cluster.members()]  # Current members.
+        self.leaving = {}  # Node index -> its running `ringfort leave` process.
         self.random = random.Random(seed)
         self.phase_s = phase_s
-        self.calm_s = phase_s  # Of phases in which nothing is wrong.
+        self.calm_s = phase_s  # Duration of fault-free phases.
         self.began = time.monotonic_ns()
         self.events = []
         self.phases = []
         self.cuts = {}
         self.paused, self.frozen, self.dead, self.skewed = set(), set(), set(), set()
         self.slowed = False
-        self.healed_s = 0.0  # Longest healing.
+        self.healed_s = 0.0  # Longest time that the cluster took to become healthy.
 
-    # --- for scripts: who
+    # --- choosing nodes
 
     @property
     def count(self):
@@ -70,17 +71,17 @@ class Chaos:
         return self.nodes[index].name
 
     def names(self, indexes):
-        return ", ".join(self.name(index) for index in indexes) or "nobody"
+        return ", ".join(self.name(index) for index in indexes) or "none"
 
     def pick(self, count=1):
-        """Some nodes by the seed's choice."""
+        """Return `count` distinct members, chosen by the seeded generator."""
         return self.random.sample(self.everyone, count)
 
     def others(self, *indexes):
         return [index for index in self.everyone if index not in indexes]
 
     def expectation(self, *groups):
-        """(serves, refuses) when the groups do not hear each other: by what quorums need."""
+        """Return (nodes that must serve, nodes that must refuse) for a partition into `groups`."""
         copies, need_most, need_least = self.cluster_quorum()
         serves, refuses = [], []
         for group in groups:
@@ -91,19 +92,19 @@ class Chaos:
         return serves, refuses
 
     def cluster_quorum(self):
-        """n, the larger and the smaller of r and w, as the nodes say."""
+        """Return (N, max(R, W), min(R, W)) as reported by RF.STATUS."""
         status = next(filter(None, (node.status() for node in self.nodes)), None)
         if status is None:
             raise Failed("no node answers RF.STATUS")
         r_w = (status["r"], status["w"])
         return status["n"], max(r_w), min(r_w)
 
-    # --- for scripts: when
+    # --- phases
 
     @contextlib.contextmanager
-    def phase(self, words, serves=(), refuses=(), seconds=None):
-        """Enter, do the fault, leave: the world stays so for the phase's time."""
-        phase = Phase(words, time.monotonic_ns())
+    def phase(self, description, serves=(), refuses=(), seconds=None):
+        """Run a phase. The `with` body injects the faults, and leaving it waits out the phase."""
+        phase = Phase(description, time.monotonic_ns())
         if self.phases:
             self.phases[-1].end = phase.begin
         self.phases.append(phase)
@@ -116,7 +117,7 @@ class Chaos:
         phase.end = end
 
     def stay(self, seconds):
-        """The time that a state of the world is given. A node that ends by itself ends the run."""
+        """Wait for `seconds`. Raise Failed if a node exits unexpectedly."""
         deadline = time.monotonic() + seconds
         while (left := deadline - time.monotonic()) > 0:
             time.sleep(min(left, 0.1))
@@ -124,8 +125,9 @@ class Chaos:
                 if index not in self.leaving:
                     self.nodes[index].check_alive()
 
-    def calm(self, words="all is well", seconds=None):
-        """End every fault, wait until the cluster is whole, then a phase in which everybody serves."""
+    def calm(self, description="no faults", seconds=None):
+        """Remove all faults, wait for a healthy cluster, then run a phase in which all nodes must
+        serve."""
         if len(self.phases) > 0:
             with self.phase("healing", seconds=0):
                 begin = time.monotonic()
@@ -134,21 +136,21 @@ class Chaos:
                 self.cluster.wait_whole(WHOLE_S)
                 took = time.monotonic() - begin
                 self.healed_s = max(self.healed_s, took)
-                self.say(f"every node serves and sees all others, {took:.1f} s after healing began")
-        with self.phase(words, serves=self.everyone, seconds=self.calm_s if seconds is None else seconds):
+                self.say(f"the cluster is healthy, {took:.1f} s after healing began")
+        with self.phase(description, serves=self.everyone, seconds=self.calm_s if seconds is None else seconds):
             pass
 
-    # --- for scripts: what
+    # --- faults
 
-    def say(self, words):
-        self.events.append((time.monotonic_ns(), words))
+    def say(self, description):
+        self.events.append((time.monotonic_ns(), description))
 
     def cut(self, pairs, how="drop"):
-        """Add cuts: ordered pairs (from, to) of nodes; what `from` sends no longer arrives at `to`."""
+        """Block the packets of each (from, to) pair of nodes. `how` is "drop" or "reset"."""
         self.cuts.update({pair: how for pair in pairs})
         self.cluster.apply_cuts(self.cuts)
-        sort = "dropped" if how == "drop" else "answered with a reset"
-        self.say(f"{sort}: what goes " + ", ".join(
+        sort = "dropped" if how == "drop" else "rejected with a reset"
+        self.say(f"packets {sort}: " + ", ".join(
             f"{self.name(a)} -> {self.name(b)}" for a, b in sorted(pairs)))
 
     def split(self, *groups, how="drop"):
@@ -184,43 +186,44 @@ class Chaos:
     def terminate(self, index):
         self.nodes[index].terminate()
         self.dead.add(index)
-        self.say(f"orderly stop of {self.name(index)}")
+        self.say(f"graceful shutdown of {self.name(index)}")
 
     def start(self, index):
         self.cluster.restart(self.nodes[index])
         self.dead.discard(index)
-        self.say(f"{self.name(index)} is started again")
+        self.say(f"{self.name(index)} is restarted")
 
     def join(self, index):
-        """Start a spare node, which asks one of the others to be taken in."""
+        """Start a spare node, which joins through a random member."""
         node, by = self.nodes[index], self.nodes[self.pick()[0]]
         node.joins, node.is_member = by, True
         node.start()
         self.everyone = sorted([*self.everyone, index])
-        self.say(f"{node.name} asks {by.name} to be taken in")
+        self.say(f"{node.name} joins through {by.name}")
 
     def leave(self, index):
-        """Have a node hand over what it owns and go. It may take until all is healed."""
+        """Start to decommission a node. The handoff may not finish until the faults are removed."""
         by = self.nodes[self.random.choice(self.others(index))]
-        self.leaving[index] = self._farewell(index, by)
-        self.say(f"{self.name(index)} shall leave, {by.name} is told")
+        self.leaving[index] = self._start_leave(index, by)
+        self.say(f"{self.name(index)} starts to leave (requested through {by.name})")
 
-    def _farewell(self, index, by):
+    def _start_leave(self, index, by):
         return subprocess.Popen([self.cluster.binary, "leave", "--force", "-h", by.host, "-p", str(by.port), self.name(index)],
                                 stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
                                 env={**os.environ, "REDISCLI_AUTH": self.cluster.password})
 
     def finish_leaving(self):
-        """Whoever was told can have died meanwhile: then another one is asked how far it is."""
+        """Wait for all leaving nodes to exit. Retry a failed `ringfort leave` through another
+        member."""
         for index, asks in sorted(self.leaving.items()):
             deadline = time.monotonic() + WHOLE_S
             while True:
-                said, _ = asks.communicate(timeout=2 * WHOLE_S)
+                output, _ = asks.communicate(timeout=2 * WHOLE_S)
                 if asks.returncode == 0:
                     break
-                check(time.monotonic() < deadline, f"{self.name(index)} does not leave: {said}")
+                check(time.monotonic() < deadline, f"{self.name(index)} did not leave: {output}")
                 time.sleep(0.2)
-                asks = self._farewell(index, self.nodes[self.others(index)[0]])
+                asks = self._start_leave(index, self.nodes[self.others(index)[0]])
             self.everyone = self.others(index)
             self.nodes[index].is_member, self.nodes[index].has_left = False, True
             self.nodes[index].wait_end(WHOLE_S)
@@ -232,14 +235,14 @@ class Chaos:
         self.skewed.add(index)
         self.say(f"the wall clock of {self.name(index)} is set {seconds:+.1f} s off")
         if index not in self.dead | self.paused | self.frozen:
-            check(self.nodes[index].obeys_clock(), f"the clock of {self.name(index)} does not obey")
+            check(self.nodes[index].obeys_clock(), f"{self.name(index)} has not loaded the clock skew library")
 
-    def slow(self, a, b, words, **settings):
-        """Change how the proxy treats the link of two nodes."""
+    def slow(self, a, b, description, **settings):
+        """Change the proxy's settings for the link between two nodes."""
         proxy = self.cluster.proxy
         proxy.tell(set=proxy.name(a, b), **settings)
         self.slowed = True
-        self.say(f"link {proxy.name(a, b)}: {words}")
+        self.say(f"link {proxy.name(a, b)}: {description}")
 
     def half_close(self, a, b, side):
         proxy = self.cluster.proxy
@@ -253,7 +256,7 @@ class Chaos:
         self.say(f"link {proxy.name(a, b)}: reset")
 
     def heal(self):
-        """End every fault. What was not in force is not touched."""
+        """Remove all active faults."""
         if self.cuts:
             self.cuts = {}
             self.cluster.apply_cuts({})
@@ -262,10 +265,10 @@ class Chaos:
             for link in self.cluster.proxy.links:
                 self.cluster.proxy.tell(set=link)
             self.slowed = False
-            self.say("all links are fast again")
+            self.say("all links are restored")
         for index in sorted(self.skewed):
             self.nodes[index].set_clock(0)
-            self.say(f"the wall clock of {self.name(index)} is right again")
+            self.say(f"the wall clock of {self.name(index)} is restored")
         self.skewed = set()
         for index in sorted(self.paused):
             self.resume(index)

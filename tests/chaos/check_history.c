@@ -1,21 +1,22 @@
-/* tests/chaos/check_history.c - are the registers of a recorded history linearizable?
+/* tests/chaos/check_history.c - checks a recorded history of registers for linearizability.
  *
  *     check_history FILE
  *
- * FILE is text. The first line and the last one frame it, so that half a file is not taken for a
- * history; between them, key by key, one line for each operation:
+ * FILE is text with one line per operation, grouped by key. The first and last lines are mandatory,
+ * so a truncated file is rejected.
  *
  *     ringfort-history 1
  *     key NAME
  *     set|get|del VALUE RESULT INVOKE RETURN done|refused|unknown CLIENT
  *     end KEYS OPERATIONS
  *
- * VALUE is what a set wrote, unique within its key and not 0, else 0; RESULT what a get read (0:
- * nil) or how many a del removed, `-` when not known; INVOKE and RETURN are times in ns of one
- * clock. The checker is that of the simulator (tests/lib/history.h, lin.h).
+ * VALUE is the nonzero value of a set, unique within its key, and 0 for other operations. RESULT is
+ * the value that a get read (0 for nil), the count that a del returned, or `-` if unknown. INVOKE
+ * and RETURN are nanoseconds on one clock. The checker is shared with the simulator
+ * (tests/lib/history.h, lin.h).
  *
- * Exit status: 0 every key is linearizable; 1 one is not, or the search gave up, which is a failure
- * too; 2 the file is not a history. */
+ * The exit status is 0 if every key is linearizable, 1 if a key is not or the search gave up, and 2
+ * if the file is malformed. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -36,8 +37,8 @@ struct part {
     struct history history;
 };
 
-/* The operations that contradict each other. What a del says of the value before it is only exact
- * while nothing else is under way, so it is left out here; then there may be no contradiction. */
+/* Print the operations that contradict each other. DEL results are ignored here because they are
+ * exact only without concurrent operations, so there may be nothing to print. */
 static void explain(const struct history *history, struct arena *arena)
 {
     struct lin_op *ops = ARENA_ARRAY(arena, struct lin_op, history->count + 1);
@@ -67,7 +68,7 @@ static void explain(const struct history *history, struct arena *arena)
     buf_release(&words);
 }
 
-/* Check a key and forget it. */
+/* Check the current key's history and release it. */
 static void finish_part(struct part *part, struct totals *totals)
 {
     static const struct history_clocks no_expiry = {0, 0, 0};
@@ -100,7 +101,7 @@ static void finish_part(struct part *part, struct totals *totals)
     part->key[0] = '\0';
 }
 
-/* Add the operation of one line. Return false when it is none. */
+/* Parse one operation and add it to the history. Return false if the line is malformed. */
 static bool add_operation(struct history *history, const char *line)
 {
     static const char *const kinds[] = {"set", "get", "del"};
@@ -136,7 +137,7 @@ static bool add_operation(struct history *history, const char *line)
     return true;
 }
 
-/* Read and check the whole file. Return 0 or the number of the line that is wrong. */
+/* Read and check the whole file. Return 0, or the number of the first malformed line. */
 static size_t check_file(FILE *file, struct part *part, struct totals *totals)
 {
     char line[LINE_MAX_SIZE];

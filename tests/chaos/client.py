@@ -1,11 +1,11 @@
-"""One connection to one node, and what is certain after each request.
+"""Client connections, and the classification of each request's outcome.
 
-    OK           the reply says that it is done
-    REFUSED      the reply says that nothing was applied (-TRYAGAIN, -BUSY, -LOADING, -ERR ...)
-    UNCERTAIN    -UNCERTAIN, no reply in time, or the connection was lost before the reply
-    UNREACHED    there was no connection, so nothing was sent
+    OK           the request succeeded
+    REFUSED      the reply guarantees that nothing was applied (-TRYAGAIN, -BUSY, -LOADING)
+    UNCERTAIN    the reply was -UNCERTAIN, or a timeout or disconnect prevented a reply
+    UNREACHED    the connection failed, so nothing was sent
 
-Requests are not repeated: a retry would hide what happened to the first one.
+Requests are never retried, because a retry would hide the outcome of the first attempt.
 """
 
 import json
@@ -17,14 +17,13 @@ from base import Error, Failed, Reader, encode
 OK, REFUSED, UNCERTAIN, UNREACHED = "ok", "refused", "uncertain", "unreached"
 OUTCOMES = (OK, REFUSED, UNCERTAIN, UNREACHED)
 
-# The only first words of an error that say nothing was applied; -ERR is a mistake of the test's own,
-# but for these.
+# Errors that guarantee that nothing was applied. Any other error but -UNCERTAIN fails the test.
 REFUSALS = ("TRYAGAIN", "BUSY", "LOADING")
 FULL = "too many siblings"
 
 
 class Link(Reader):
-    """A connection that is made when needed."""
+    """A connection that is opened on first use."""
 
     def __init__(self, host, port, password, timeout):
         self.address = (host, port)
@@ -61,7 +60,7 @@ class Link(Reader):
         return self.read()
 
     def pipeline(self, commands):
-        """Send all, then read all."""
+        """Send all commands, then read all replies."""
         self.connect()
         self.socket.sendall(b"".join(encode(*command) for command in commands))
         return [self.read() for _ in commands]
@@ -77,26 +76,27 @@ class Link(Reader):
 
 
 def outcome_of(reply):
-    """The outcome that a reply tells. Raises Failed for an error that this test should never cause."""
+    """Classify a reply. Raise Failed for an error that the workload should never cause."""
     if not isinstance(reply, Error):
         return OK
     if reply.word() == "UNCERTAIN":
         return UNCERTAIN
     if reply.word() in REFUSALS or FULL in reply:
         return REFUSED
-    raise Failed(f"a client is told: {reply}")
+    raise Failed(f"unexpected error reply: {reply}")
 
 
 class Session:
-    """One client's connections to the nodes, one to each at most. request() never raises for a fault."""
+    """One client's connections, at most one per node. request() does not raise on network faults.
+    """
 
     def __init__(self, nodes, password, timeout):
         self.links = [Link(node.host, node.port, password, timeout) for node in nodes]
         self.rows = []   # (invoked ns, answered ns, node index, is a write, outcome)
-        self.answered = 0  # When the last request ended, on the clock of the histories.
+        self.answered = 0  # Monotonic time in ns at which the last request ended.
 
     def request(self, node, is_write, *arguments):
-        """Return (outcome, reply, invoked ns); the reply only means something when the outcome is OK."""
+        """Return (outcome, reply, invoked ns). The reply is valid only if the outcome is OK."""
         link = self.links[node]
         invoked = time.monotonic_ns()
         reply = None

@@ -1,14 +1,14 @@
-"""A network of its own for every run: one namespace for each node, joined by a bridge in a switch namespace.
+"""A private network for one run: a namespace per node, connected by a bridge in a switch namespace.
 
     switch 10.77.0.254 ---- bridge ---- n1 10.77.0.1
     (clients, this program)       \\---- n2 10.77.0.2 ...
 
-The namespaces have no names and are held by open files of this process: when it ends, in whatever way, the
-kernel removes them with all that is in them. So nothing outside is touched and nothing can be left over.
-Without root this program starts itself again as root of a user namespace (enter_user_namespace).
+The namespaces are anonymous and are kept alive only by this process's file descriptors, so the
+kernel removes them however the process exits. The host's network is not changed. Without root
+privileges, the program re-executes itself in a user namespace (enter_user_namespace).
 
-Cuts are nftables rules in the namespace of the node that shall not hear: dropping what comes *in* there
-is a cut in one direction, silent as a broken switch, or answered with a reset.
+A cut is an nftables input rule in the receiving node's namespace. The rule blocks one direction,
+and either drops packets or rejects them with a TCP reset.
 """
 
 import ctypes
@@ -27,14 +27,15 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 
 def table(name, *chain):
-    """What nft reads: a table of one chain in the place of what had this name; without a chain nothing is left."""
+    """Return nft input that replaces table `name` with one chain, or deletes it if `chain` is
+    empty."""
     lines = [f"table inet {name} {{}}", f"delete table inet {name}"]
     lines += [f"table inet {name} {{", "chain it {", *chain, "}", "}"] if chain else []
     return "\n".join(lines) + "\n"
 
 
 class CannotBuild(Failed):
-    """This machine does not let us make namespaces; the words say what is missing."""
+    """The test environment cannot be set up. The message names the missing tool or privilege."""
 
 
 def enter_user_namespace():
@@ -45,8 +46,8 @@ def enter_user_namespace():
     probe = subprocess.run(["unshare", "--user", "--map-root-user", "--net", "true"], check=False,
                            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     if probe.returncode != 0:
-        raise CannotBuild("the chaos tests make network namespaces, for which they must be root, or be "
-                          f"allowed to make user namespaces: {probe.stdout.strip()}")
+        raise CannotBuild("the chaos tests create network namespaces, which requires root or permission "
+                          f"to create user namespaces: {probe.stdout.strip()}")
     sys.stdout.flush()
     os.execvp(command[0], command)
 
@@ -58,7 +59,8 @@ def set_namespace(descriptor):
 
 
 def _new_namespace():
-    """A file of a new network namespace. Made by a thread of its own: a namespace belongs to a thread."""
+    """Create a network namespace and return its descriptor. A helper thread does this, because
+    unshare() moves the calling thread."""
     result = []
 
     def make():
@@ -70,7 +72,7 @@ def _new_namespace():
     thread.start()
     thread.join()
     if isinstance(result[0], str):
-        raise CannotBuild("this machine does not let us make a network namespace (it needs CAP_NET_ADMIN "
+        raise CannotBuild("cannot create a network namespace (it needs CAP_NET_ADMIN "
                           f"and CAP_SYS_ADMIN; in a container: --privileged): {result[0]}")
     return result[0]
 
@@ -85,7 +87,7 @@ class Namespace:
         return f"/proc/{os.getpid()}/fd/{self.descriptor}"
 
     def prefix(self):
-        """What a command begins with that shall run in here."""
+        """Return the command prefix that runs a program in this namespace."""
         return ["nsenter", f"--net={self.path()}"]
 
     def run(self, *command, text=None):
@@ -93,7 +95,7 @@ class Namespace:
             result = subprocess.run([*self.prefix(), *command], input=text, stdout=subprocess.PIPE,
                                     stderr=subprocess.STDOUT, text=True, check=False)
         except FileNotFoundError as missing:
-            raise CannotBuild(f"{missing.filename} is not installed: ./dev deps") from None
+            raise CannotBuild(f"{missing.filename} is not installed; run ./dev deps") from None
         if result.returncode != 0:
             raise CannotBuild(f"{' '.join(command)}: {result.stdout.strip()}")
         return result.stdout
@@ -103,7 +105,7 @@ class Namespace:
 
 
 class Lab:
-    """The namespaces of one cluster. Afterwards the calling thread is inside the switch."""
+    """The namespaces of one cluster. The constructor moves the calling thread into the switch."""
 
     def __init__(self, count):
         self.count = count
@@ -132,14 +134,14 @@ class Lab:
             space.run("nft", "-f", "-", text="table inet chaos {}\n")
 
     def apply(self, cuts):
-        """Make these the only cuts: {(from, to): "drop" or "reset"}, node indexes."""
+        """Replace all cuts with `cuts`: {(from index, to index): "drop" or "reset"}."""
         for index, space in enumerate(self.spaces):
             rules = []
             for (source, target), how in sorted(cuts.items()):
                 if target != index:
                     continue
                 match = f"ip saddr {self.address(source)}"
-                if how == "reset":  # A reset on its way must pass, or the other side would not hear it.
+                if how == "reset":  # Resets must pass, or the sender would never receive them.
                     rules.append(f"{match} tcp flags & rst == rst accept")
                     rules.append(f"{match} meta l4proto tcp reject with tcp reset")
                 rules.append(f"{match} drop")
@@ -148,7 +150,7 @@ class Lab:
             space.run("nft", "-f", "-", text="\n".join(lines) + "\n")
 
     def lead(self, index, rules):
-        """Where connections that a node makes are led instead."""
+        """Install NAT rules that redirect the outgoing connections of node `index`."""
         self.spaces[index].run("nft", "-f", "-", text=table("chaos_proxy", NAT, *rules))
 
     def close(self):

@@ -1,10 +1,10 @@
 #!/usr/bin/python3 -B
-"""A node that was cut off for long serves again at once.
+"""Checks that a node serves requests promptly after a long network partition heals.
 
     long_cut.py RINGFORT
 
-TCP tries again after 0.2, 0.6, 1.4, 3, 6.2, 12.6 and 25.4 s: left to itself it would go on for 11 s after
-this cut as if it lasted, and for a minute after a longer one.
+TCP retransmits after 0.2, 0.6, 1.4, 3, 6.2, 12.6 and 25.4 s. A node that relied on retransmission
+would stay disconnected for 11 s after this partition, and for a minute after a longer one.
 """
 
 import os
@@ -22,7 +22,7 @@ SERVES_S = 6
 
 
 def serves(node):
-    """Whether a node answers a read with what is there: nothing."""
+    """Return whether the node answers a GET of a missing key without an error."""
     link = node.link()
     try:
         link.connect()
@@ -36,17 +36,17 @@ def serves(node):
 def main():
     enter_user_namespace()
     with Cluster(os.path.abspath(sys.argv[1]), 3) as cluster:
-        lonely, other = cluster.nodes[:2]
+        isolated, other = cluster.nodes[:2]
         cluster.apply_cuts({pair: "drop" for pair in ((0, 1), (0, 2), (1, 0), (2, 0))})
-        wait_until(lambda: not serves(lonely), "the node that is cut off refuses", 10)
-        time.sleep(CUT_S)  # This is the trouble itself.
+        wait_until(lambda: not serves(isolated), "the node that is cut off refuses", 10)
+        time.sleep(CUT_S)  # The duration of the partition is the fault under test.
         check(serves(other), "the others serve")
         cluster.apply_cuts({})
         begin = time.monotonic()
-        wait_until(lambda: serves(lonely), "the node that was cut off serves again", SERVES_S)
+        wait_until(lambda: serves(isolated), "the node that was cut off serves again", SERVES_S)
         took_ms = 1000 * (time.monotonic() - begin)
         count("served_after_cut_ms", took_ms)
-        print(f"{lonely.name} serves {took_ms:.0f} ms after a cut of {CUT_S} s")
+        print(f"{isolated.name} serves {took_ms:.0f} ms after a cut of {CUT_S} s")
 
 
 if __name__ == "__main__":

@@ -1,7 +1,8 @@
-"""A cluster of shipped `ringfort server` processes in a lab, and everything that can be done to one.
+"""Starts `ringfort server` processes in a Lab network and applies process faults to them.
 
-Passwords and a secret are set, as beyond loopback they must be. Each node is ended by the kernel when this
-program ends (setpriv --pdeathsig KILL): also one that is stopped or frozen at that time.
+The nodes use a password and a cluster secret, which are required on non-loopback addresses. The
+kernel kills every node, even a paused or frozen one, when this program exits (setpriv --pdeathsig
+KILL).
 """
 
 import glob
@@ -28,14 +29,14 @@ FREEZERS = ["/sys/fs/cgroup/unified", "/sys/fs/cgroup"]
 
 
 def sanitizer_library(binary):
-    """The sanitizer's library that must be loaded before any other; None for a plain build."""
+    """Return the path of libasan, which must be preloaded first, or None for a plain build."""
     linked = subprocess.run(["ldd", binary], check=True, stdout=subprocess.PIPE, text=True).stdout
     found = [line.split()[2] for line in linked.splitlines() if "libasan.so" in line]
     return found[0] if found else None
 
 
 class Node:
-    """One node: where it is, its process, its clock."""
+    """One node: its address, process and clock offset."""
 
     def __init__(self, cluster, index):
         self.cluster = cluster
@@ -49,7 +50,7 @@ class Node:
         self.process = None
         self.freezer = None
         self.is_member = index < cluster.begins
-        self.joins = None  # The node that is asked to take this one in.
+        self.joins = None  # The member through which this node joins.
         self.has_left = False
 
     def command(self):
@@ -61,22 +62,24 @@ class Node:
         }
         if self.joins is not None:
             options["join"] = f"{self.joins.host}:{CLIENT_PORT}"
-        elif self.cluster.begins > 1:  # A store of one node is told of nobody, and grows all the same.
+        # A single node needs no member list, and others can still join it.
+        elif self.cluster.begins > 1:
             options["initial-members"] = ",".join(f"{node.name}@{node.host}:{PEER_PORT}"
                                                   for node in self.cluster.nodes[:self.cluster.begins])
         return [self.cluster.binary, "server",
                 *(text for key, value in options.items() for text in (f"--{key}", str(value)))]
 
     def skewed(self):
-        """What a command begins with whose wall clock we shall set."""
+        """Return the command prefix that preloads the clock skew library."""
         if not self.cluster.has_clocks:
             return []
         libraries = [sanitizer_library(self.cluster.binary), self.cluster.skew_library]
         return ["env", f"RINGFORT_SKEW_FILE={self.clock}", f"LD_PRELOAD={' '.join(filter(None, libraries))}"]
 
     def start(self):
-        """Only from the main thread: the kernel ends the process with the thread that started it."""
-        check(self.process is None, f"{self.name} runs already")
+        """Start the node. Call only from the main thread: the process dies with its parent thread.
+        """
+        check(self.process is None, f"{self.name} is already running")
         space = self.cluster.lab.spaces[self.index]
         with open(self.log, "ab") as log:
             self.process = subprocess.Popen(
@@ -93,14 +96,14 @@ class Node:
         self.process = None
 
     def terminate(self):
-        """An orderly stop."""
+        """Shut the node down gracefully with SIGTERM."""
         self.process.terminate()
         try:
             status = self.process.wait(20)
         except subprocess.TimeoutExpired:
-            raise Failed(f"{self.name} does not end on SIGTERM within 20 s") from None
+            raise Failed(f"{self.name} did not exit within 20 s of SIGTERM") from None
         self.process = None
-        check(status == 0, f"{self.name} ends with status {status}:\n{tail(self.log)}")
+        check(status == 0, f"{self.name} exited with status {status}:\n{tail(self.log)}")
 
     def pause(self):
         self.process.send_signal(signal.SIGSTOP)
@@ -109,7 +112,7 @@ class Node:
         self.process.send_signal(signal.SIGCONT)
 
     def freeze(self):
-        """As pause, by the kernel's freezer: the process gets no signal and cannot tell."""
+        """Suspend the process with the cgroup freezer, which sends no signal."""
         if self.freezer is None:
             self.freezer = make_freezer(f"ringfort-chaos-{os.getpid()}-{self.name}")
         write(os.path.join(self.freezer, "cgroup.procs"), str(self.process.pid))
@@ -119,12 +122,13 @@ class Node:
         write(os.path.join(self.freezer, "cgroup.freeze"), "0")
 
     def set_clock(self, seconds):
-        """Skew the wall clock, at once (skew.c). The monotonic clock stays."""
+        """Offset the wall clock by `seconds` (skew.c). The monotonic clock is not affected."""
         with open(self.clock, "r+b" if os.path.exists(self.clock) else "wb") as file:
             file.write(struct.pack("q", round(seconds * 1e9)))
 
     def obeys_clock(self):
-        """Its TIME may go by the others' clocks; but what skew.c goes by is mapped where it has been loaded."""
+        """Return whether the process has mapped the skew file. TIME cannot show this, because it
+        may follow the clocks of the other nodes."""
         return self.clock in read_text(f"/proc/{self.process.pid}/maps")
 
     def link(self, timeout=3.0):
@@ -136,17 +140,17 @@ class Node:
 
     def check_alive(self):
         if self.process is not None and self.process.poll() is not None:
-            raise Failed(f"{self.name} has ended by itself with status {self.process.returncode}; its log:"
+            raise Failed(f"{self.name} exited unexpectedly with status {self.process.returncode}; its log:"
                          f"\n{tail(self.log)}")
 
     def wait_end(self, seconds):
-        """Until it has ended by itself, in order, since it has left."""
+        """Wait for a decommissioned node to exit with status 0."""
         try:
             status = self.process.wait(seconds)
         except subprocess.TimeoutExpired:
-            raise Failed(f"{self.name} has left and does not end; its log:\n{tail(self.log)}") from None
+            raise Failed(f"{self.name} left the cluster but did not exit; its log:\n{tail(self.log)}") from None
         self.process = None
-        check(status == 0, f"{self.name} has left and ends with status {status}:\n{tail(self.log)}")
+        check(status == 0, f"{self.name} left the cluster but exited with status {status}:\n{tail(self.log)}")
 
     def check_log(self):
         found = LOG_ALARMS.search(read_text(self.log))
@@ -159,13 +163,13 @@ def write(path, text):
 
 
 def can_freeze():
-    """Whether cgroups can be made: not as root of a user namespace."""
+    """Return whether cgroups can be created. Root in a user namespace cannot create them."""
     return any(os.path.exists(os.path.join(root, "cgroup.procs")) and os.access(root, os.W_OK)
                for root in FREEZERS)
 
 
 def make_freezer(name):
-    """A cgroup whose processes can be frozen. Those of runs that are gone are removed."""
+    """Create a freezer cgroup and return its path. Remove the cgroups left by earlier runs."""
     for root in FREEZERS:
         if not os.path.exists(os.path.join(root, "cgroup.procs")):
             continue
@@ -192,7 +196,7 @@ def remove_freezer(path):
 
 
 class Proxy:
-    """The proxy process and its links; commands are answered, so they have taken effect afterwards."""
+    """Controls the proxy process (proxy.py). A command has taken effect when its call returns."""
 
     def __init__(self, names, log_path):
         self.names = names
@@ -205,7 +209,8 @@ class Proxy:
         self.log = log_path
 
     def name(self, a, b):
-        """The link of two nodes: the one whose name sorts first dials."""
+        """Return the name of the link between two nodes. The node whose name sorts first connects.
+        """
         return "-".join(sorted((self.names[a], self.names[b])))
 
     def tell(self, **command):
@@ -221,13 +226,13 @@ class Proxy:
 
 
 class Cluster:
-    """`count` nodes in a lab; a context manager that always cleans up."""
+    """A context manager that runs `count` nodes in a Lab and always cleans up."""
 
     is_users = False
 
     def __init__(self, binary, count, options=None, has_proxy=False, skew_library=None, spares=0):
-        """`spares` more nodes do not run before they join."""
-        check(count + spares < 10, "names of nodes sort by number up to 9")
+        """`spares` is the number of additional nodes, which are started only when they join."""
+        check(count + spares < 10, "at most 9 nodes are supported, because node names must sort numerically")
         self.binary = binary
         self.begins = count
         self.count = count + spares
@@ -242,7 +247,8 @@ class Cluster:
         self.nodes = []
 
     def add_links(self):
-        """Nodes tell each other where they listen, so the proxy is in the way of that address."""
+        """Redirect peer connections to the proxy. NAT is needed because nodes gossip their real
+        addresses."""
         for dialer in range(self.count):
             rules = [f"meta mark {MARK} accept"]
             for acceptor in range(dialer + 1, self.count):
@@ -281,7 +287,8 @@ class Cluster:
         self.clean_up(is_failed=kind is not None)
 
     def is_whole(self):
-        """Every node serves, sees all others and nobody else, has a quorum for all its partitions, and none moves."""
+        """Return whether every node serves, sees exactly the expected members alive, has a quorum
+        for every partition, and has no handoff in progress."""
         names = [node.name for node in self.members()]
         for node in self.members():
             node.check_alive()
@@ -311,7 +318,7 @@ class Cluster:
     def clean_up(self, is_failed):
         for node in self.nodes:
             if node.process is not None:
-                node.process.kill()  # Before it is thawed: a frozen process can be killed.
+                node.process.kill()  # Kill before thawing, so that the process does not run again.
                 if node.freezer is not None:
                     node.thaw()
                 node.process.wait()

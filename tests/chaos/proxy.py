@@ -1,23 +1,24 @@
 #!/usr/bin/python3 -B
-"""A proxy in the way of peer connections, one process for all links of a cluster.
+"""A fault-injecting TCP proxy for peer connections. One process serves all links of a cluster.
 
-Rules of nftables lead the node that dials a peer to the proxy; both ends are in the dialer's namespace. Or all
-who dial a node are led to one door (users.py): whose connection it is, the ports of the processes tell. Commands
-come as lines of JSON on standard input; each is answered by a line `done N`:
+nftables rules redirect peer connections to the proxy. In a Lab, each link has its own listener in
+the connecting node's namespace. For an existing cluster (users.py), all connections to a node share
+one listener (the "door" command), and the source port identifies the connecting process.
 
-    {"link": "n1-n2", "listen": ["10.77.0.1", 9002], "to": ["10.77.0.2", 8379], "namespace": "/proc/..."}
-    {"door": {"n1-n3": PID, "n2-n3": PID}, "to": ["127.0.0.1", 8003]}    (its port is N)
+Commands are JSON lines on standard input. The reply to each is a line `done N`.
+
+    {"link": "n1-n2", "listen": ["10.77.0.1", 9002], "to": ["10.77.0.2", 8379], "namespace": PATH}
+    {"door": {"n1-n3": PID, "n2-n3": PID}, "to": ["127.0.0.1", 8003]}    (N is the listener's port)
     {"count": "n1-n2"}
     {"set": "n1-n2", "delay_ms": 100, "jitter_ms": 20, "bytes_per_second": 0, "chunk": 0,
                      "duplicate": 0.0, "reorder": 0.0}
     {"half_close": "n1-n2", "side": "dialer" or "acceptor"}
     {"reset": "n1-n2"}
 
-delay and jitter keep the order of bytes, as TCP does; chunk is the most bytes that are passed on at once
-(dribble). duplicate and reorder are probabilities for whole frames, which TCP would never do within a
-connection: of those messages that the protocol lets come twice and late (IDEMPOTENT); an operation that is
-passed on to be coordinated is not among them. half_close ends one direction only, as a broken
-middle box does, and swallows what else comes that way.
+Delay and jitter preserve byte order. `chunk` limits the bytes forwarded per write. `duplicate` and
+`reorder` are probabilities per frame. They apply only to the message types that the protocol allows
+to arrive twice or late (IDEMPOTENT), which exclude forwarded operations. `half_close` closes one
+direction and discards further data in that direction.
 """
 
 import asyncio
@@ -32,15 +33,15 @@ import sys
 from sockets import connections
 
 READ_SIZE = 64 * 1024
-QUEUE_MAX = 256        # Pieces under way in one direction; then reading pauses.
-# ASK ANSWER DELTA REPAIR ACKS REFUSE CLOCKS MISSING STATE: see docs/internals/peer-protocol.md.
+QUEUE_MAX = 256        # Chunks in flight per direction before reading pauses.
+# The replication and anti-entropy message types; see docs/internals/peer-protocol.md.
 IDEMPOTENT = frozenset(range(16, 25))
-MARK = 0x5246  # Of connections that the proxy makes: these are led nowhere else.
+MARK = 0x5246  # Socket mark that exempts the proxy's own connections from redirection.
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
 class Frames:
-    """Cuts a stream of bytes into frames; a rest that is no whole frame is kept."""
+    """Splits a byte stream into frames and buffers an incomplete last frame."""
 
     def __init__(self):
         self.buffer = bytearray()
@@ -57,27 +58,27 @@ class Frames:
         return frames
 
 
-def shuffled(frames, settings, dice):
-    """The frames with duplicates and neighbours exchanged, as the settings ask for."""
+def shuffled(frames, settings, rng):
+    """Return the frames with duplicates added and neighbours swapped according to `settings`."""
     out = []
     for frame in frames:
         out.append(frame)
         if frame[4] not in IDEMPOTENT:
             continue
-        if dice.random() < settings["duplicate"]:
+        if rng.random() < settings["duplicate"]:
             out.append(frame)
-        if len(out) > 1 and out[-2][4] in IDEMPOTENT and dice.random() < settings["reorder"]:
+        if len(out) > 1 and out[-2][4] in IDEMPOTENT and rng.random() < settings["reorder"]:
             out[-1], out[-2] = out[-2], out[-1]
     return out
 
 
 class Pair:
-    """One connection through the proxy: two pumps."""
+    """One proxied connection, with a forwarding task for each direction."""
 
     def __init__(self, link, dialer, acceptor):
         self.link = link
         self.writers = {"dialer": dialer[1], "acceptor": acceptor[1]}
-        self.closed = set()  # Sides that are told nothing more.
+        self.closed = set()  # Sides to which nothing more is forwarded.
         loop = asyncio.get_running_loop()
         self.tasks = [loop.create_task(self.pump(dialer[0], "acceptor")),
                       loop.create_task(self.pump(acceptor[0], "dialer"))]
@@ -95,7 +96,7 @@ class Pair:
                 settings = self.link.settings
                 if settings["duplicate"] or settings["reorder"] or frames.buffer:
                     held += frames.feed(data)
-                    data = b"".join(shuffled(held, settings, self.link.dice))
+                    data = b"".join(shuffled(held, settings, self.link.rng))
                     held = []
                 due = asyncio.get_running_loop().time() + self.link.delay()
                 if data:
@@ -114,25 +115,25 @@ class Pair:
             due, data = await queue.get()
             if data is None:
                 return
-            last = max(due, last)  # A later piece never overtakes an earlier one.
+            last = max(due, last)  # Jitter must not reorder bytes.
             if last > loop.time():
                 await asyncio.sleep(last - loop.time())
             try:
-                await self.pass_on(writer, data, side)
+                await self.forward(writer, data, side)
             except OSError:
                 self.close()
 
-    async def pass_on(self, writer, data, side):
+    async def forward(self, writer, data, side):
         at = 0
         while at < len(data) and side not in self.closed:
             settings = self.link.settings
             size = settings["chunk"] or len(data)
-            piece = data[at:at + size]
-            writer.write(piece)
+            chunk_data = data[at:at + size]
+            writer.write(chunk_data)
             await writer.drain()
-            at += len(piece)
+            at += len(chunk_data)
             if settings["bytes_per_second"]:
-                await asyncio.sleep(len(piece) / settings["bytes_per_second"])
+                await asyncio.sleep(len(chunk_data) / settings["bytes_per_second"])
 
     def half_close(self, side):
         if side not in self.closed and self.writers[side].can_write_eof():
@@ -143,7 +144,7 @@ class Pair:
                 pass
 
     def reset(self):
-        """Both ends are told that the connection is gone, at once."""
+        """Abort the connection with a TCP reset to both ends."""
         for writer in self.writers.values():
             sock = writer.get_extra_info("socket")
             if sock is not None:
@@ -157,7 +158,7 @@ class Pair:
 
 
 class Link:
-    """One ordered pair of nodes: who dials, and where the call goes. Behind a door it listens nowhere itself."""
+    """The connections from one node to another, and their fault settings."""
 
     QUIET = {"delay_ms": 0, "jitter_ms": 0, "bytes_per_second": 0, "chunk": 0, "duplicate": 0.0,
              "reorder": 0.0}
@@ -168,14 +169,14 @@ class Link:
         self.namespace = None if namespace is None else os.open(namespace, os.O_RDONLY)
         self.settings = dict(self.QUIET)
         self.pairs = set()
-        self.dice = random.Random(self.name)
+        self.rng = random.Random(self.name)
 
     def delay(self):
         return max(0, self.settings["delay_ms"] +
-                   self.dice.uniform(-1, 1) * self.settings["jitter_ms"]) / 1000
+                   self.rng.uniform(-1, 1) * self.settings["jitter_ms"]) / 1000
 
     def socket(self):
-        """A socket in this link's namespace; where this thread is does not matter afterwards."""
+        """Create a socket in this link's namespace. The calling thread stays in that namespace."""
         if self.namespace is not None and _libc.setns(self.namespace, 0x40000000) != 0:
             raise OSError(ctypes.get_errno(), "setns")
         sock = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
@@ -202,26 +203,27 @@ class Link:
         self.pairs.add(Pair(self, (reader, writer), acceptor))
 
 
-async def open_door(links, pids, to):
-    """All who dial `to` come in here. A stranger is passed on as if nobody were in the way. Return its port."""
+async def open_shared_listener(links, pids, to):
+    """Start a shared listener for connections to `to` and return its port. Connections from unknown
+    processes are forwarded without faults."""
     behind = {pid: links.setdefault(name, Link(name, to)) for name, pid in pids.items()}
 
     async def on_dial(reader, writer):
         port = writer.get_extra_info("peername")[1]
-        link = next((link for pid, link in behind.items() if port in dict(connections(pid))), Link("stranger", to))
+        link = next((link for pid, link in behind.items() if port in dict(connections(pid))), Link("unknown", to))
         await link.on_dial(reader, writer)
     server = await asyncio.start_server(on_dial, to[0])
     return server.sockets[0].getsockname()[1]
 
 
-async def obey(links, command):
-    """Return how many connections the command was about, or the port of a door."""
+async def execute(links, command):
+    """Execute a command. Return the number of affected connections, or the port for "door"."""
     about = 0
     if "link" in command:
         links[command["link"]] = link = Link(command["link"], command["to"], command["namespace"])
         await link.start(command["listen"])
     elif "door" in command:
-        return await open_door(links, command["door"], command["to"])
+        return await open_shared_listener(links, command["door"], command["to"])
     elif "count" in command:
         about = len(links[command["count"]].pairs)
     elif "set" in command:
@@ -247,7 +249,7 @@ async def main():
         line = await reader.readline()
         if not line:
             return
-        print("done", await obey(links, json.loads(line)), flush=True)
+        print("done", await execute(links, json.loads(line)), flush=True)
 
 
 if __name__ == "__main__":

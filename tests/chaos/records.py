@@ -1,10 +1,12 @@
-"""What clients were told, and what follows from it: pure bookkeeping and the claims that are checked.
+"""Records the replies that clients received, and decides which later results are consistent with
+them.
 
-Each record knows what it may find later and says in words what must not be (problems). No checker here
-looks at a clock or a socket, so that alarms.py can run known lies through every one of them.
+Each `problem` method returns a description of a violation, or None. The classes use no clock and no
+socket, so alarms.py can test them with injected violations.
 
-Registers are written by everybody; their history goes to check_history, the simulator's linearizability
-checker. Members, counters and sessions have one writer for each fact, so that its replies are the truth.
+Registers have many writers, and their histories go to check_history, the simulator's
+linearizability checker. Each set member, increment and sequence has a single writer, whose replies
+determine its state.
 """
 
 import itertools
@@ -16,11 +18,10 @@ DONE, REFUSED_STATUS, UNKNOWN = "done", "refused", "unknown"
 
 
 class Registers:
-    """Keys that everybody sets, gets and deletes; values are numbers, each written once.
+    """Keys that all clients SET, GET and DEL. Each value is a unique number.
 
-    A key is replaced by a fresh one when its history is long, or holds so many writes of unknown outcome
-    that checking it would take for ever; it is checked all the same.
-    """
+    Clients move to a new key when a history becomes too long, or has too many uncertain writes, to
+    be checked quickly. The histories of all keys are checked."""
 
     OPERATIONS_MAX = 2000
     UNKNOWN_MAX = 16
@@ -41,7 +42,7 @@ class Registers:
         return key
 
     def choose(self, random):
-        """A key to work on."""
+        """Return a key for the next operation."""
         place = random.randrange(len(self.active))
         with self.lock:
             key = self.active[place]
@@ -51,13 +52,14 @@ class Registers:
         return key
 
     def begin(self, key, kind, value, client, now):
-        """Note an operation before it is sent; return it for end()."""
+        """Record an operation before it is sent, and return it for end()."""
         operation = [kind, value, "-", now, 0, UNKNOWN, client]
         self.histories[key].append(operation)
         return operation
 
     def end(self, key, operation, outcome, result, now):
-        """Note what became of it; `result` is what a get read (0: nil) or a del removed."""
+        """Record the outcome. `result` is the value that GET read (0 for nil) or the count from
+        DEL."""
         if outcome == OK:
             operation[2] = result
             operation[4] = now
@@ -73,7 +75,7 @@ class Registers:
 
 
 def history_text(histories):
-    """Histories as check_history reads them."""
+    """Format the histories as input for check_history."""
     lines = ["ringfort-history 1"]
     total = 0
     for key, operations in sorted(histories.items()):
@@ -86,17 +88,16 @@ def history_text(histories):
 
 
 class Members:
-    """A grow-and-shrink set as keys of their own: each is added once, and perhaps deleted once.
+    """A set stored as one key per member. Each member is added once and deleted at most once.
 
-    state: PRESENT and ABSENT are certain, MAYBE is not. Why it is so is kept for the words.
-    """
+    `states` maps each key to (state, reason). The state is MAYBE after an uncertain write."""
 
     PRESENT, ABSENT, MAYBE = "present", "absent", "maybe"
 
     def __init__(self, prefix, client):
         self.prefix = f"{prefix}member:{client}:"
         self.states = {}
-        self.present = []  # Certain members, for re-reading and deleting.
+        self.present = []  # Keys in state PRESENT.
 
     def add_begin(self):
         key = f"{self.prefix}{len(self.states) + 1}"
@@ -115,7 +116,7 @@ class Members:
         self.present.remove(key)
 
     def remove_end(self, key, outcome, removed):
-        """Return words when the reply cannot be."""
+        """Record the outcome of a DEL. Return a message if the reply is impossible."""
         if outcome == OK:
             self.states[key] = (self.ABSENT, "its DEL was acknowledged")
             return None if removed == 1 else f"DEL {key} removed {removed} keys, not 1"
@@ -125,22 +126,21 @@ class Members:
         return None
 
     def problem(self, key, value):
-        """Why the key must not hold `value` (None: nothing); None when it may."""
+        """Return a message if `key` must not hold `value` (None for a missing key)."""
         state, why = self.states[key]
         if value is not None and value != key:
-            return f"holds {value!r}, which nobody wrote there"
+            return f"holds {value!r}, which was never written to it"
         if state == self.PRESENT and value is None:
-            return f"is gone, though {why}"
+            return f"is missing, although {why}"
         if state == self.ABSENT and value is not None:
-            return f"is there, though {why}"
+            return f"exists, although {why}"
         return None
 
 
 class Causal:
-    """Sets of elements that grow by read, merge, write with the context (RF.GET, RF.SET CONTEXT).
+    """Grow-only sets updated by read, merge and write with a context (RF.GET, RF.SET CONTEXT).
 
-    Every client adds elements of its own; of concurrent writes none may be lost.
-    """
+    Each client adds unique elements. No concurrent write may be lost."""
 
     ELEMENTS_MAX = 120
 
@@ -158,7 +158,7 @@ class Causal:
             sets[self.key] = set()
 
     def choose(self):
-        """The key to work on, and what surely is in it now."""
+        """Return the current key and its acknowledged elements."""
         with self.lock:
             if len(self.acknowledged[self.key]) + len(self.unknown[self.key]) >= self.ELEMENTS_MAX:
                 self._fresh()
@@ -175,23 +175,25 @@ class Causal:
             self.unknown[key].discard(element)
             (self.acknowledged if outcome == OK else self.refused)[key].add(element)
 
-    def problem(self, key, elements, surely):
-        """Why a read begun when `surely` was acknowledged must not show `elements`."""
-        lost = surely - elements
+    def problem(self, key, elements, acknowledged_before):
+        """Return a message if a read must not return `elements`, given those acknowledged before
+        it."""
+        lost = acknowledged_before - elements
         if lost:
             return f"lacks the acknowledged {', '.join(sorted(lost)[:5])}"
         with self.lock:
-            ghosts = elements - self.acknowledged[key] - self.unknown[key]
-            refused = ghosts & self.refused[key]
+            unexpected = elements - self.acknowledged[key] - self.unknown[key]
+            refused = unexpected & self.refused[key]
         if refused:
             return f"shows {', '.join(sorted(refused)[:5])}, which was refused"
-        if ghosts:
-            return f"shows {', '.join(sorted(ghosts)[:5])}, which nobody wrote"
+        if unexpected:
+            return f"shows {', '.join(sorted(unexpected)[:5])}, which was never written"
         return None
 
 
 class Counter:
-    """One key that everybody adds to. What was acknowledged is in the sum, once; what is unknown may be."""
+    """A key that all clients increment. An acknowledged increment counts exactly once, and an
+    uncertain one at most once."""
 
     def __init__(self, key):
         self.key = key
@@ -200,7 +202,7 @@ class Counter:
         self.unknown = 0
 
     def begin(self, amount):
-        """Note an increment before it is sent (0: a read). Return what surely is in the sum already."""
+        """Record an increment (0 for a read) before it is sent. Return the acknowledged total."""
         with self.lock:
             self.unknown += amount
             return self.acknowledged
@@ -212,20 +214,21 @@ class Counter:
                 self.acknowledged += amount if outcome == OK else 0
 
     def problem(self, number, least):
-        """Why an answer must not be `number`, asked for when `least` was sure; to be called before end()."""
+        """Return a message if `number` is below `least` or above the possible total. Call before
+        end()."""
         with self.lock:
             most = self.acknowledged + self.unknown
         if number < least:
             return f"shows {number}, but {least} was acknowledged"
-        return f"shows {number}, but there was no more than {most} to count" if number > most else None
+        return f"shows {number}, but the increments total at most {most}" if number > most else None
 
 
 class Sequence:
-    """One key with one writer who counts up: for read-your-writes and monotonic reads.
+    """A key with one writer that writes increasing numbers, to check read-your-writes and monotonic
+    reads.
 
-    A write of unknown outcome may take effect at any later time, so only certain numbers are held
-    against a reader.
-    """
+    An uncertain write may take effect at any later time, so reading its number is never a
+    violation."""
 
     def __init__(self, prefix, client):
         self.key = f"{prefix}sequence:{client}"
@@ -250,10 +253,10 @@ class Sequence:
             self.refused.add(number)
 
     def problem(self, number, floor, promise):
-        """Why a read must not see `number` (0: nothing) when `floor` was seen or acknowledged before.
+        """Return a message if a read must not return `number` (0 for nil).
 
-        `promise` names which promise made the floor.
-        """
+        `floor` is the highest number read or acknowledged earlier. `promise` describes the
+        violation if `number` is lower."""
         self.seen.add(number)
         if number in self.refused:
             return f"shows {number}, which was refused"
@@ -264,6 +267,6 @@ class Sequence:
         return None
 
     def late_problem(self):
-        """What only the end shows: a number was read first and refused afterwards."""
+        """Return a message if a number was read and its write was refused afterwards."""
         wrong = self.seen & self.refused
         return f"showed {sorted(wrong)[:5]}, which were refused afterwards" if wrong else None

@@ -1,8 +1,12 @@
-"""The report of a run, for people: what was done to whom when, how clients fared, and what was checked.
+"""Formats the report of a run: the faults, the client results per phase, a timeline and the checks.
 
-    who      0s        1s        2s  ...     one character is BUCKET_MS
-    phase    |1        |2
-    n1       ######:::                       requests done; a blank is none, `!` none but some without success
+The timeline has one row per node and one character per time bucket:
+
+    time  0s        1s        2s
+    phase |1        |2
+    n1    ######:::!!!
+
+A denser character means more successful requests, `!` only failed requests, and a blank no replies.
 """
 
 import textwrap
@@ -16,16 +20,16 @@ WIDTH = 110
 
 
 def longest_stall_ms(rows, begin, end):
-    """The longest time within [begin, end] in which no request was done."""
+    """Return the longest interval within [begin, end] without a successful request."""
     marks = [begin] + sorted(row[1] for row in rows if row[4] == OK and begin <= row[1] <= end) + [end]
     return max((b - a for a, b in zip(marks, marks[1:])), default=0) / 1e6
 
 
 def phase_table(chaos, rows):
-    """Per phase and node: requests by outcome, and the longest stall."""
-    yield f"{'':5}{'phase, node':34}{'done':>8}{'refused':>9}{'uncertain':>11}{'unreached':>11}{'longest stall':>15}"
+    """Yield the request counts by outcome and the longest stall, per phase and node."""
+    yield f"{'':5}{'phase, node':34}{'ok':>8}{'refused':>9}{'uncertain':>11}{'not sent':>11}{'longest stall':>15}"
     for number, phase in enumerate(chaos.phases, 1):
-        yield (f"{number:3}. {phase.words} ({(phase.begin - chaos.began) / 1e9:.2f} s to "
+        yield (f"{number:3}. {phase.description} ({(phase.begin - chaos.began) / 1e9:.2f} s to "
                f"{(phase.end - chaos.began) / 1e9:.2f} s)")
         inside = [row for row in rows if phase.begin <= row[1] <= phase.end]
         for index in range(len(chaos.nodes)):
@@ -36,7 +40,7 @@ def phase_table(chaos, rows):
 
 
 def timeline(chaos, rows):
-    """Requests done per node against time, with the numbers of the phases above."""
+    """Yield a chart of successful requests per node over time, with the phase numbers above it."""
     begin, end = chaos.began, chaos.phases[-1].end
     bucket = max(BUCKET_MS_MIN * 1_000_000, (end - begin) // BUCKETS_MAX + 1)
     size = (end - begin) // bucket + 1
@@ -64,8 +68,8 @@ def timeline(chaos, rows):
             shade = SHADES[min(len(SHADES) - 1, good * len(SHADES) // (most + 1))]
             cells.append(shade if good else "!" if bad else " ")
         yield f"  {chaos.name(index):6}{''.join(cells)}"
-    yield (f"  {bucket / 1e6:.0f} ms each: `{SHADES[-1]}` up to {most} requests done, `{SHADES[0]}` few, `!` only "
-           "refused or uncertain ones, blank: none answered")
+    yield (f"  {bucket / 1e6:.0f} ms per column: `{SHADES[-1]}` up to {most} successful requests, `{SHADES[0]}` few, "
+           "`!` only failed requests, blank: no replies")
 
 
 def totals(rows):
@@ -73,29 +77,30 @@ def totals(rows):
 
 
 def report(script, run, again):
-    """The whole report as lines. `run` has chaos, load, audit, how; `again` is the command that repeats it."""
+    """Yield the lines of the report for a runner.Run. `again` is the command that replays the run.
+    """
     chaos, audit = run.chaos, run.audit
     rows = run.load.rows()
     counts = totals(rows)
-    yield f"== {script.name}: {script.words}"
-    yield f"{run.how}; again: {again}"
+    yield f"== {script.name}: {script.description}"
+    yield f"{run.how}; replay: {again}"
     yield ""
-    yield "What was done, to whom, when"
-    for when, words in chaos.events:
-        yield from textwrap.wrap(f"{(when - chaos.began) / 1e9:8.2f} s  {words}", WIDTH,
+    yield "Events"
+    for when, message in chaos.events:
+        yield from textwrap.wrap(f"{(when - chaos.began) / 1e9:8.2f} s  {message}", WIDTH,
                                  subsequent_indent=" " * 12)
     yield ""
-    yield "How the clients fared"
+    yield "Client requests"
     yield from phase_table(chaos, rows)
     yield ""
     yield "Throughput per node"
     yield from timeline(chaos, rows)
     yield ""
-    yield (f"{len(rows)} requests: {counts[OK]} done, {counts[REFUSED]} refused for certain, "
-           f"{counts[UNCERTAIN]} uncertain, {counts[UNREACHED]} never sent; whole again at most "
+    yield (f"{len(rows)} requests: {counts[OK]} succeeded, {counts[REFUSED]} refused, "
+           f"{counts[UNCERTAIN]} uncertain, {counts[UNREACHED]} not sent; healthy at most "
            f"{chaos.healed_s:.1f} s after healing began, converged {audit.converged_s:.1f} s after the last phase")
     yield ""
-    yield "What was checked"
+    yield "Checks"
     for finding in audit.findings:
         yield from finding.lines()
     yield f"{script.name}: {'PASSED' if audit.is_passed() else 'FAILED'}"

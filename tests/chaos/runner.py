@@ -1,4 +1,5 @@
-"""Runs one script against one cluster, under load, and audits what its clients were told."""
+"""Runs one script against one cluster under load, and audits the replies that the clients received.
+"""
 
 import os
 import secrets
@@ -12,7 +13,7 @@ from workload import Load
 
 
 class Run:
-    """What came of one script."""
+    """The result of one script."""
 
     def __init__(self, script, seed, how):
         self.script = script
@@ -20,7 +21,7 @@ class Run:
         self.how = how
         self.chaos = self.load = self.audit = None
         self.again = ""
-        self.failure = None  # Words, when the run did not come to its end.
+        self.failure = None  # Error message if the run was aborted.
 
     def is_passed(self):
         return self.failure is None and self.audit is not None and self.audit.is_passed()
@@ -29,18 +30,20 @@ class Run:
         if self.chaos is not None and self.audit is not None and self.chaos.phases:
             yield from report(self.script, self, self.again)
         if self.failure is not None:
-            yield f"{self.script.name}: FAILED: {self.failure}; again: {self.again}"
+            yield f"{self.script.name}: FAILED: {self.failure}; replay: {self.again}"
 
 
 def own_cluster(binary, count, needs, options, checker, spares=0):
-    """A cluster of our own with what scripts need. skew.so lies beside check_history."""
+    """Return a new Cluster that supports the faults in `needs`. skew.so must be next to `checker`.
+    """
     library = os.path.join(os.path.dirname(checker), "skew.so")
     return Cluster(binary, count, options, has_proxy="proxy" in needs,
                    skew_library=library if "clocks" in needs else None, spares=spares)
 
 
 def run_script(script, cluster, seed, phase_s, checker, how, again, calm_s=None):
-    """Run a script on a started cluster. Never raises Failed: the words are in the result."""
+    """Run a script on a started cluster. Failed and OSError are reported in Run.failure, not
+    raised."""
     run = Run(script, seed, how)
     run.again = again
     timeout = 3.0

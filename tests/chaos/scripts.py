@@ -1,24 +1,26 @@
-"""The shapes of trouble, one script each. A script begins and ends with calm; the audit follows it.
+"""The fault scripts. Each script begins and ends with a fault-free phase, and is followed by the
+audit.
 
-Every script runs on a cluster of its own choice of nodes; `nodes_min` is how many its shape needs. What
-it needs beyond cuts is named: "proxy" (all peer connections lead through the proxy), "clocks" (nodes run
-with skew.c), "kill", "pause", "freeze", "members" (nodes join and leave).
+The first line of a script's docstring is its description in --list. `needs` names the kinds of
+fault that the script injects: "cut" (packet filter rules), "proxy" (all peer connections pass
+through the proxy), "clocks" (nodes run with skew.c), "kill", "pause", "freeze" and "members" (nodes
+join and leave).
 """
 
 SCRIPTS = {}
 
 
 class Script:
-    """A named script."""
+    """A fault script and its requirements."""
 
     def __init__(self, name, function, nodes_min, needs, begins, spares):
         self.name = name
         self.function = function
         self.nodes_min = nodes_min
         self.needs = frozenset(needs)
-        self.begins = begins  # So many nodes, whatever was asked for; None: as asked for.
-        self.spares = spares  # So many more can join.
-        self.words = function.__doc__.strip().splitlines()[0]
+        self.begins = begins  # Initial number of nodes, overriding --size; None uses --size.
+        self.spares = spares  # Number of additional nodes that can join.
+        self.description = function.__doc__.strip().splitlines()[0]
 
 
 def script(name, nodes_min=3, needs=("cut",), begins=None, spares=0):
@@ -28,12 +30,12 @@ def script(name, nodes_min=3, needs=("cut",), begins=None, spares=0):
     return register
 
 
-# --- cuts
+# --- network partitions
 
 
 @script("isolate-one")
 def isolate_one(chaos):
-    """One node hears nobody and nobody hears it."""
+    """Drop all packets between one node and the others."""
     chaos.calm()
     victim, = chaos.pick()
     rest = chaos.others(victim)
@@ -45,7 +47,7 @@ def isolate_one(chaos):
 
 @script("isolate-one-with-resets")
 def isolate_one_with_resets(chaos):
-    """As isolate-one, but packets are answered with resets instead of vanishing."""
+    """Isolate one node, rejecting its packets with TCP resets."""
     chaos.calm()
     victim, = chaos.pick()
     rest = chaos.others(victim)
@@ -57,7 +59,7 @@ def isolate_one_with_resets(chaos):
 
 @script("split-2-3", nodes_min=5)
 def split_2_3(chaos):
-    """Two nodes on one side, the others on the other."""
+    """Partition two nodes from the rest."""
     chaos.calm()
     minority = chaos.pick(2)
     rest = chaos.others(*minority)
@@ -69,7 +71,7 @@ def split_2_3(chaos):
 
 @script("split-brain-half", nodes_min=4)
 def split_brain_half(chaos):
-    """Two halves (an odd node falls to one side), then the halves dealt anew without healing between."""
+    """Split the cluster in half, then into different halves without healing in between."""
     chaos.calm()
     for number in (1, 2):
         half = chaos.pick(chaos.count // 2)
@@ -83,44 +85,44 @@ def split_brain_half(chaos):
 
 @script("all-alone")
 def all_alone(chaos):
-    """Nobody hears anybody."""
+    """Isolate every node from every other node."""
     chaos.calm()
     groups = [[index] for index in chaos.everyone]
     serves, refuses = chaos.expectation(*groups)
-    with chaos.phase("every node is alone", serves, refuses):
+    with chaos.phase("every node is isolated", serves, refuses):
         chaos.split(*groups)
     chaos.calm()
 
 
 @script("bridge", nodes_min=3)
 def bridge(chaos):
-    """Two sides that do not hear each other, and one node between them that hears both."""
+    """Split the cluster into two sides, with one node that reaches both."""
     chaos.calm()
     order = chaos.pick(chaos.count)
     middle, rest = order[0], order[1:]
     left, right = rest[:len(rest) // 2], rest[len(rest) // 2:]
     serves = [middle] + (left + right if chaos.count == 3 else [])
-    with chaos.phase(f"{chaos.names(left)} | {chaos.name(middle)} hears both | {chaos.names(right)}", serves):
+    with chaos.phase(f"{chaos.names(left)} | {chaos.name(middle)} reaches both | {chaos.names(right)}", serves):
         chaos.split(left, right)
     chaos.calm()
 
 
 @script("majorities-ring", nodes_min=5)
 def majorities_ring(chaos):
-    """Every node hears a majority, and no two nodes hear the same one."""
+    """Let every node reach a majority, but no two nodes the same majority."""
     chaos.calm()
     order = chaos.pick(chaos.count)
     reach = chaos.count // 4 + (chaos.count % 4 > 2) or 1
     cuts = [(a, b) for i, a in enumerate(order) for j, b in enumerate(order)
             if min((i - j) % chaos.count, (j - i) % chaos.count) > reach]
-    with chaos.phase(f"each hears {2 * reach} neighbours in the ring {chaos.names(order)}"):
+    with chaos.phase(f"each node reaches {2 * reach} neighbours in the ring {chaos.names(order)}"):
         chaos.cut(cuts)
     chaos.calm()
 
 
 @script("ring-of-neighbours", nodes_min=4)
 def ring_of_neighbours(chaos):
-    """Every node hears only the node before it and the node after it."""
+    """Let every node reach only its two neighbours in a ring."""
     chaos.calm()
     order = chaos.pick(chaos.count)
     cuts = [(a, b) for i, a in enumerate(order) for j, b in enumerate(order)
@@ -132,22 +134,22 @@ def ring_of_neighbours(chaos):
 
 @script("one-way")
 def one_way(chaos):
-    """What one node sends to another is lost; the other direction works. Then all that it sends."""
+    """Drop one node's outgoing packets, first to one peer and then to all peers."""
     chaos.calm()
-    mute, deaf = chaos.pick(2)
+    sender, receiver = chaos.pick(2)
     serves = chaos.everyone if chaos.count == 3 else []
-    with chaos.phase(f"{chaos.name(deaf)} does not hear {chaos.name(mute)}", serves):
-        chaos.cut([(mute, deaf)])
-    rest = chaos.others(mute)
-    serves, refuses = chaos.expectation([mute], rest)
-    with chaos.phase(f"nobody hears {chaos.name(mute)}, it hears all", serves, refuses):
-        chaos.cut([(mute, other) for other in rest])
+    with chaos.phase(f"{chaos.name(receiver)} receives nothing from {chaos.name(sender)}", serves):
+        chaos.cut([(sender, receiver)])
+    rest = chaos.others(sender)
+    serves, refuses = chaos.expectation([sender], rest)
+    with chaos.phase(f"{chaos.name(sender)} can receive but not send", serves, refuses):
+        chaos.cut([(sender, other) for other in rest])
     chaos.calm()
 
 
 @script("flapping")
 def flapping(chaos):
-    """One node's links go and come again, quicker than anybody can be sure of it."""
+    """Cut and restore one node's links faster than failure detection can follow."""
     chaos.calm()
     victim, = chaos.pick()
     rest = chaos.others(victim)
@@ -163,23 +165,23 @@ def flapping(chaos):
     chaos.calm()
 
 
-# --- processes
+# --- process faults
 
 
 @script("pause-one", needs=("pause",))
 def pause_one(chaos):
-    """One process is stopped with all its connections open, then goes on as if nothing had been."""
+    """Pause one node with SIGSTOP, leaving its connections open, then resume it."""
     chaos.calm()
     victim, = chaos.pick()
     serves, _ = chaos.expectation([victim], chaos.others(victim))
-    with chaos.phase(f"{chaos.name(victim)} is stopped", [n for n in serves if n != victim]):
+    with chaos.phase(f"{chaos.name(victim)} is paused", [n for n in serves if n != victim]):
         chaos.pause(victim)
     chaos.calm()
 
 
 @script("freeze-one", needs=("freeze",))
 def freeze_one(chaos):
-    """As pause-one, by the kernel's freezer, as a virtual machine is frozen."""
+    """Pause one node with the cgroup freezer, like a suspended virtual machine."""
     chaos.calm()
     victim, = chaos.pick()
     serves, _ = chaos.expectation([victim], chaos.others(victim))
@@ -190,22 +192,22 @@ def freeze_one(chaos):
 
 @script("stutter", needs=("pause",))
 def stutter(chaos):
-    """Every node is stopped and goes on again in short turns, several of them at the same time."""
+    """Pause and resume random nodes at short intervals, several at a time."""
     chaos.calm()
     with chaos.phase("nodes stutter", seconds=0):
         left = chaos.phase_s
         while left > 0:
             victim, = chaos.pick()
             (chaos.resume if victim in chaos.paused else chaos.pause)(victim)
-            turn = chaos.random.uniform(0.02, 0.5)
-            chaos.stay(turn)
-            left -= turn
+            interval = chaos.random.uniform(0.02, 0.5)
+            chaos.stay(interval)
+            left -= interval
     chaos.calm()
 
 
 @script("kill-one", needs=("kill",))
 def kill_one(chaos):
-    """kill -9 of one node, and a start some time later."""
+    """Kill one node with SIGKILL and restart it later."""
     chaos.calm()
     victim, = chaos.pick()
     serves, _ = chaos.expectation([victim], chaos.others(victim))
@@ -216,7 +218,7 @@ def kill_one(chaos):
 
 @script("kill-all", needs=("kill",))
 def kill_all(chaos):
-    """kill -9 of all nodes at once, and a start at once."""
+    """Kill all nodes with SIGKILL and restart them immediately."""
     chaos.calm()
     with chaos.phase("all nodes are killed", seconds=0):
         for index in chaos.everyone:
@@ -226,7 +228,7 @@ def kill_all(chaos):
 
 @script("rolling-kill", needs=("kill",))
 def rolling_kill(chaos):
-    """kill -9 of one node after the other; each is started again before the next one falls."""
+    """Kill each node in interval with SIGKILL, restarting it before the next."""
     chaos.calm()
     for victim in chaos.pick(chaos.count):
         serves, _ = chaos.expectation([victim], chaos.others(victim))
@@ -234,67 +236,67 @@ def rolling_kill(chaos):
         with chaos.phase(f"{chaos.name(victim)} is dead", [n for n in serves if n != victim],
                          seconds=seconds):
             chaos.kill(victim)
-        chaos.calm("all are back", seconds=0.5)
+        chaos.calm("all nodes are up", seconds=0.5)
     chaos.calm()
 
 
 @script("rolling-restart", needs=("kill",))
 def rolling_restart(chaos):
-    """An orderly stop and start of one node after the other, as for an upgrade."""
+    """Stop each node in interval gracefully and restart it, as in an upgrade."""
     chaos.calm()
     for victim in chaos.pick(chaos.count):
         serves, _ = chaos.expectation([victim], chaos.others(victim))
-        with chaos.phase(f"{chaos.name(victim)} is stopped in order",
+        with chaos.phase(f"{chaos.name(victim)} is shut down gracefully",
                          [n for n in serves if n != victim], seconds=2.5):
             chaos.terminate(victim)
-        chaos.calm("all are back", seconds=0.5)
+        chaos.calm("all nodes are up", seconds=0.5)
     chaos.calm()
 
 
 @script("kill-in-the-minority", needs=("cut", "kill"))
 def kill_in_the_minority(chaos):
-    """A node is isolated, killed and started again there; then healed: it must not have forgotten."""
+    """Isolate one node, kill and restart it while it is isolated, then heal the partition."""
     chaos.calm()
     victim, = chaos.pick()
     rest = chaos.others(victim)
     serves, refuses = chaos.expectation([victim], rest)
     with chaos.phase(f"{chaos.name(victim)} is isolated", serves, refuses, seconds=chaos.phase_s / 2):
         chaos.split([victim], rest)
-    with chaos.phase(f"{chaos.name(victim)} is isolated and started again", serves, refuses):
+    with chaos.phase(f"{chaos.name(victim)} is isolated and restarted", serves, refuses):
         chaos.kill(victim)
         chaos.start(victim)
     chaos.calm()
 
 
-# --- links and clocks
+# --- link and clock faults
 
 
 @script("slow-link", needs=("proxy",))
 def slow_link(chaos):
-    """One link has a long delay; then all links of one node have it, with jitter."""
+    """Add latency to one link, then latency and jitter to all links of one node."""
     chaos.calm()
     a, b = chaos.pick(2)
     with chaos.phase(f"{chaos.name(a)} - {chaos.name(b)} takes 150 ms", chaos.everyone):
         chaos.slow(a, b, "150 ms each way", delay_ms=150)
     with chaos.phase(f"all links of {chaos.name(a)} take 60..140 ms", chaos.everyone):
         for other in chaos.others(a):
-            chaos.slow(a, other, "100 ms each way, 40 ms more or less", delay_ms=100, jitter_ms=40)
+            chaos.slow(a, other, "100 ms each way, 40 ms jitter", delay_ms=100, jitter_ms=40)
     chaos.calm()
 
 
 @script("dribble", needs=("proxy",))
 def dribble(chaos):
-    """One link passes a few bytes at a time, slowly."""
+    """Throttle one link to a few bytes at a time."""
     chaos.calm()
     a, b = chaos.pick(2)
-    with chaos.phase(f"{chaos.name(a)} - {chaos.name(b)} dribbles", chaos.others(a, b)):
+    with chaos.phase(f"{chaos.name(a)} - {chaos.name(b)} is throttled", chaos.others(a, b)):
         chaos.slow(a, b, "7 bytes at a time, 4000 bytes a second", chunk=7, bytes_per_second=4000)
     chaos.calm()
 
 
 @script("half-close", needs=("proxy",))
 def half_close(chaos):
-    """One direction of a connection is closed, the other stays open, as by a broken middle box."""
+    """Close one direction of a peer connection, as a faulty middlebox does."""
     chaos.calm()
     a, b = chaos.pick(2)
     for side in ("dialer", "acceptor"):
@@ -306,36 +308,36 @@ def half_close(chaos):
 
 @script("resets", needs=("proxy",))
 def resets(chaos):
-    """Peer connections are reset again and again, in the middle of messages."""
+    """Reset peer connections repeatedly, including in the middle of messages."""
     chaos.calm()
     with chaos.phase("links are reset", seconds=0):
         left = chaos.phase_s
         while left > 0:
             chaos.reset_link(*chaos.pick(2))
-            turn = chaos.random.uniform(0.05, 0.6)
-            chaos.stay(turn)
-            left -= turn
+            interval = chaos.random.uniform(0.05, 0.6)
+            chaos.stay(interval)
+            left -= interval
     chaos.calm()
 
 
 @script("duplicate-frames", needs=("proxy",))
 def duplicate_frames(chaos):
-    """Peers get writes, acks and clocks twice, and in another order than they were sent."""
+    """Duplicate and reorder replication messages."""
     chaos.calm()
-    with chaos.phase("a third of the messages comes twice", chaos.everyone):
+    with chaos.phase("a third of the messages is duplicated", chaos.everyone):
         for a in chaos.everyone:
             for b in range(a + 1, chaos.count):
-                chaos.slow(a, b, "messages are doubled", duplicate=0.3)
-    with chaos.phase("messages overtake each other", chaos.everyone):
+                chaos.slow(a, b, "messages are duplicated", duplicate=0.3)
+    with chaos.phase("messages are reordered", chaos.everyone):
         for a in chaos.everyone:
             for b in range(a + 1, chaos.count):
-                chaos.slow(a, b, "messages are doubled and exchanged", duplicate=0.2, reorder=0.3)
+                chaos.slow(a, b, "messages are duplicated and reordered", duplicate=0.2, reorder=0.3)
     chaos.calm()
 
 
 @script("clock-skew", needs=("clocks",))
 def clock_skew(chaos):
-    """Wall clocks jump: one node's an hour ahead, another's a minute back; then they change places."""
+    """Set one node's wall clock an hour ahead and another's a minute behind, then swap them."""
     chaos.calm()
     a, b = chaos.pick(2)
     for ahead, behind in ((a, b), (b, a)):
@@ -346,13 +348,13 @@ def clock_skew(chaos):
     chaos.calm()
 
 
-# --- members that change
+# --- membership changes
 
 
 @script("grow-and-shrink", needs=("kill", "members"), begins=1, spares=6)
 def grow_and_shrink(chaos):
-    """From one node to seven and back to three; now and then one is killed while partitions move."""
-    chaos.calm("a store of one node", seconds=1)
+    """Grow from one node to seven and shrink to three, killing nodes during handoff."""
+    chaos.calm("single node", seconds=1)
     for index in range(1, 7):
         with chaos.phase(f"{chaos.name(index)} joins", chaos.everyone, seconds=2.5):
             chaos.join(index)
@@ -372,13 +374,13 @@ def grow_and_shrink(chaos):
 def kill_for_a_moment(chaos):
     victim, = chaos.pick()
     if victim not in chaos.leaving:
-        with chaos.phase(f"{chaos.name(victim)} is killed meanwhile", seconds=1):
+        with chaos.phase(f"{chaos.name(victim)} is killed during handoff", seconds=1):
             chaos.kill(victim)
 
 
 @script("join-in-a-split", needs=("cut", "members"), spares=2)
 def join_in_a_split(chaos):
-    """Nodes join and leave while another one hears nobody."""
+    """Add and remove a node while another node is isolated."""
     chaos.calm()
     newcomer = chaos.count
     for change in ("joins", "leaves"):
@@ -396,7 +398,7 @@ def join_in_a_split(chaos):
 
 @script("members-and-everything", needs=("cut", "pause", "kill", "members"), spares=3)
 def members_and_everything(chaos):
-    """Nodes join and leave under cuts, pauses and kills, several of them at a time."""
+    """Add and remove nodes during overlapping partitions, pauses and kills."""
     chaos.calm()
     for number in range(4):
         spare = next((node.index for node in chaos.nodes if node.process is None and not node.is_member
@@ -408,40 +410,40 @@ def members_and_everything(chaos):
                 chaos.leave(chaos.pick()[0])
             left = chaos.phase_s
             while left > 0:
-                chaos.random.choice([deed_cut, deed_cut, deed_pause, deed_kill, deed_heal])(chaos)
-                turn = chaos.random.uniform(0.1, 1.0)
-                chaos.stay(turn)
-                left -= turn
-        chaos.calm("a pause", seconds=1.0)
+                chaos.random.choice([inject_cut, inject_cut, inject_pause, inject_kill, inject_heal])(chaos)
+                interval = chaos.random.uniform(0.1, 1.0)
+                chaos.stay(interval)
+                left -= interval
+        chaos.calm("no faults", seconds=1.0)
     chaos.calm()
 
 
-# --- several at once
+# --- combined faults
 
 
 @script("everything", needs=("cut", "pause", "kill", "proxy", "clocks"))
 def everything(chaos):
-    """Cuts, pauses, kills, slow links and skewed clocks on one schedule, several of them at a time."""
+    """Combine partitions, pauses, kills, slow links and clock skew at random."""
     chaos.calm()
     for number in range(3):
         with chaos.phase(f"everything, part {number + 1}", seconds=0):
             left = chaos.phase_s
             while left > 0:
-                chaos.random.choice(DEEDS)(chaos)
-                turn = chaos.random.uniform(0.1, 1.0)
-                chaos.stay(turn)
-                left -= turn
-        chaos.calm("a pause", seconds=1.0)
+                chaos.random.choice(FAULTS)(chaos)
+                interval = chaos.random.uniform(0.1, 1.0)
+                chaos.stay(interval)
+                left -= interval
+        chaos.calm("no faults", seconds=1.0)
     chaos.calm()
 
 
-def deed_cut(chaos):
+def inject_cut(chaos):
     a, b = chaos.pick(2)
     chaos.cut([(a, b)] if chaos.random.random() < 0.5 else [(a, b), (b, a)],
               chaos.random.choice(["drop", "reset"]))
 
 
-def deed_pause(chaos):
+def inject_pause(chaos):
     index, = chaos.pick()
     if index in chaos.paused:
         chaos.resume(index)
@@ -449,7 +451,7 @@ def deed_pause(chaos):
         chaos.pause(index)
 
 
-def deed_kill(chaos):
+def inject_kill(chaos):
     index, = chaos.pick()
     if index in chaos.dead:
         chaos.start(index)
@@ -458,16 +460,16 @@ def deed_kill(chaos):
         chaos.kill(index)
 
 
-def deed_slow(chaos):
-    chaos.slow(*chaos.pick(2), "some delay", delay_ms=chaos.random.randrange(200), jitter_ms=30)
+def inject_slow(chaos):
+    chaos.slow(*chaos.pick(2), "random delay", delay_ms=chaos.random.randrange(200), jitter_ms=30)
 
 
-def deed_skew(chaos):
+def inject_skew(chaos):
     chaos.skew(chaos.pick()[0], chaos.random.uniform(-100, 100))
 
 
-def deed_heal(chaos):
+def inject_heal(chaos):
     chaos.heal()
 
 
-DEEDS = [deed_cut, deed_cut, deed_pause, deed_kill, deed_slow, deed_skew, deed_heal]
+FAULTS = [inject_cut, inject_cut, inject_pause, inject_kill, inject_slow, inject_skew, inject_heal]

@@ -1,10 +1,10 @@
-/* tests/chaos/skew.c - a library to preload: a node's wall clock is off by what a file says.
+/* tests/chaos/skew.c - an LD_PRELOAD library that offsets a process's wall clock.
  *
- * RINGFORT_SKEW_FILE names a file that begins with one int64 in host order: nanoseconds to add to
- * CLOCK_REALTIME. It is mapped, so a change takes effect at once. The monotonic clocks are left
- * alone, as they are when an administrator or NTP steps the time of a real machine.
+ * RINGFORT_SKEW_FILE names a file that begins with an int64 in host byte order: the nanoseconds to
+ * add to CLOCK_REALTIME. The file is mapped, so a change takes effect immediately. Monotonic clocks
+ * are unaffected, as when NTP steps the time of a real machine.
  *
- * Not libfaketime: preloaded into a program built with AddressSanitizer it hangs before main. */
+ * libfaketime is not used because it hangs before main() in AddressSanitizer builds. */
 #include <fcntl.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -16,7 +16,7 @@
 
 enum { BILLION = 1000000000 };
 
-static const volatile int64_t *skew_ns; /* NULL: no file, no skew. */
+static const volatile int64_t *skew_ns; /* NULL if no skew file is configured. */
 
 __attribute__((constructor)) static void map_skew(void)
 {

@@ -1,9 +1,9 @@
 #!/usr/bin/python3 -B
-"""The smoke of `./dev test`: three nodes, several shapes of trouble in turn, and lies for the checkers.
+"""Chaos smoke test: several scripts on three nodes, and negative tests for the checkers.
 
     smoke.py RINGFORT CHECK_HISTORY
 
-It cannot pass where namespaces cannot be made: then it fails and says what is missing.
+The test fails with an explanation if network namespaces cannot be created.
 """
 
 import os
@@ -12,7 +12,7 @@ import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
-from alarms import tell_all  # noqa: E402
+from alarms import inject_all  # noqa: E402
 from base import Failed, check, count  # noqa: E402
 from lab import enter_user_namespace  # noqa: E402
 from runner import own_cluster, run_script  # noqa: E402
@@ -20,23 +20,23 @@ from scripts import SCRIPTS  # noqa: E402
 
 SEED = 20
 PHASE_S = 2.5
-CALM_S = 1  # But for the first script: its run is what lies are told about.
-# Few partitions: missed writes are then asked for at once, not 64 partitions a second.
+CALM_S = 1  # The first script uses PHASE_S instead, because the negative tests need its records.
+# Anti-entropy visits 64 partitions per second, so a small partition count converges sooner.
 OPTIONS = {"partitions": 32, "request-timeout-ms": 500, "cache-bytes": "16mb"}
-# Scripts that share a cluster: plain, with a proxy in every link, with wall clocks that we set.
-TURNS = [
+# Scripts grouped by the cluster that they share: plain, with a proxy, and with clock skew.
+GROUPS = [
     ((), ["isolate-one", "one-way", "pause-one", "kill-one"]),
     (("proxy",), ["slow-link", "half-close"]),
     (("clocks",), ["clock-skew"]),
 ]
-LOOSE = {"consistency": "quorum", "r": 1, "w": 1}
+WEAK_QUORUMS = {"consistency": "quorum", "r": 1, "w": 1}
 OPERATIONS_MIN = 1000
 
 
-def run_turns(binary, checker):
-    """All scripts in turn; returns the run of the first one and all runs."""
+def run_groups(binary, checker):
+    """Run all scripts and return their results."""
     runs = []
-    for needs, names in TURNS:
+    for needs, names in GROUPS:
         with own_cluster(binary, 3, needs, OPTIONS, checker) as cluster:
             for name in names:
                 again = f"./dev chaos --size 3 --seed {SEED} --phase {PHASE_S} {name}"
@@ -45,27 +45,28 @@ def run_turns(binary, checker):
                 print("\n".join(run.lines()) + "\n", flush=True)
                 runs.append(run)
                 if name == "isolate-one":
-                    tell_lies(run)
+                    inject_violations(run)
             for node in cluster.nodes:
                 node.terminate()
                 node.check_log()
     return runs
 
 
-def tell_lies(run):
-    killed, told, missed = tell_all(run)
-    count("chaos_checks_killed", killed)
-    print(f"{killed} of {told} known lies were found", flush=True)
-    check(killed == told, "\n".join(missed))
+def inject_violations(run):
+    detected, injected, missed = inject_all(run)
+    count("chaos_checks_killed", detected)
+    print(f"{detected} of {injected} injected violations were detected", flush=True)
+    check(detected == injected, "\n".join(missed))
 
 
-def a_loose_cluster_is_found_out(binary, checker):
-    """One round, R = W = 1: a true violation, made by real nodes, that the audit must find."""
-    with own_cluster(binary, 3, (), {**OPTIONS, **LOOSE}, checker) as cluster:
-        run = run_script(SCRIPTS["isolate-one"], cluster, SEED, PHASE_S, checker, "loose", "")
-        words = [words for finding in run.audit.findings for words in finding.objections]
-        check(any("NOT LINEARIZABLE" in text for text in words),
-              f"the registers of a cluster with R = W = 1 pass for linearizable: {run.failure}\n"
+def weak_quorums_are_detected(binary, checker):
+    """Negative test: the audit must detect that a real cluster with R = W = 1 is not linearizable.
+    """
+    with own_cluster(binary, 3, (), {**OPTIONS, **WEAK_QUORUMS}, checker) as cluster:
+        run = run_script(SCRIPTS["isolate-one"], cluster, SEED, PHASE_S, checker, "weak quorums", "")
+        messages = [message for finding in run.audit.findings for message in finding.objections]
+        check(any("NOT LINEARIZABLE" in text for text in messages),
+              f"the checker accepted the history of a cluster with R = W = 1: {run.failure}\n"
               + "\n".join(run.lines()))
         count("chaos_checks_killed", 1)
         print("isolate-one on a cluster with consistency=quorum, r=1, w=1 was found not to be linearizable",
@@ -76,15 +77,15 @@ def main():
     begin = time.monotonic()
     binary, checker = map(os.path.abspath, sys.argv[1:3])
     enter_user_namespace()
-    runs = run_turns(binary, checker)
-    a_loose_cluster_is_found_out(binary, checker)
+    runs = run_groups(binary, checker)
+    weak_quorums_are_detected(binary, checker)
     operations = sum(len(run.load.rows()) for run in runs)
     count("chaos_scripts", len(runs))
     count("chaos_phases", sum(len(run.chaos.phases) for run in runs))
     count("chaos_operations", operations)
     failed = [run for run in runs if not run.is_passed()]
     for run in failed:
-        print(f"FAILED: {run.script.name}; again: {run.again}")
+        print(f"FAILED: {run.script.name}; replay: {run.again}")
     print(f"{len(runs)} scripts, {len(failed)} failed, {time.monotonic() - begin:.1f} s")
     check(operations >= OPERATIONS_MIN, f"only {operations} requests were made, not {OPERATIONS_MIN}")
     return 1 if failed else 0

@@ -1,4 +1,4 @@
-"""Whose a connection on this machine is, as /proc tells."""
+"""Finds the TCP connections of a local process through /proc."""
 
 import os
 
@@ -17,7 +17,7 @@ def socket_inodes(pid):
 
 
 def connections(pid):
-    """(own port, other port) of every IPv4 connection of a process."""
+    """Return (local port, remote port) for every IPv4 connection of a process."""
     inodes = socket_inodes(pid)
     with open(f"/proc/{pid}/net/tcp", encoding="ascii") as file:
         rows = [line.split() for line in file.readlines()[1:]]

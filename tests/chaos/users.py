@@ -1,11 +1,13 @@
-"""A cluster that somebody else started, on this machine: what can be done to it, with their leave.
+"""Injects faults into an existing cluster on this machine (--nodes).
 
-Processes are stopped, killed and started again by the pids that the user names; a killed one is started as
-/proc showed it. Cuts are nftables rules on the loopback device, in a table of their own that is removed
-afterwards. All nodes have the address 127.0.0.1 there, so a link is known by its ports: the peer port of
-the one that listens, and that of the other end, which /proc tells. Nobody can know who sends the first
-packet of a *new* connection to a listening peer port, so while a link to it is cut nobody can dial it.
-For slow and broken links whoever dials a peer port is led to a proxy, and peers are made to dial anew.
+Processes are paused and killed by the pids that the user provides. A killed node is restarted with
+the command line read from /proc. Cuts are nftables rules on the loopback device, in a separate
+table that is removed afterwards.
+
+All nodes share the address 127.0.0.1, so a link is identified by its two ports, which are read from
+/proc. The sender of a new connection cannot be identified, so cutting one link to a node blocks all
+new peer connections to that node. For link faults, connections to peer ports are redirected to the
+proxy, and existing connections are reset so that the nodes reconnect.
 """
 
 import os
@@ -27,7 +29,7 @@ LOOPBACK = "127.0.0.1"
 
 
 class Refused(Failed):
-    """What was asked for is not done here; the words say why, and what to do."""
+    """The request is not possible or not permitted. The message gives the reason and the remedy."""
 
 
 def nft(text):
@@ -38,32 +40,33 @@ def nft(text):
 
 
 class UsersNode:
-    """One of their nodes."""
+    """One node of an existing cluster."""
 
     def __init__(self, index, address, pid, password):
         host, _, port = address.rpartition(":")
         if not host or not port.isdigit():
-            raise Refused(f"--nodes takes HOST:PORT,... of plain client ports, not '{address}'")
+            raise Refused(f"--nodes takes HOST:PORT,... of standalone-mode listeners, not '{address}'")
         self.index = index
         self.host, self.port = host, int(port)
         self.password = password
         self.process_id = pid
-        self.process = None  # Set when this program has started it again.
+        self.process = None  # Set once this program has restarted the node.
         self.name = address
         self.peer_port = None
-        self.how = None      # (command, directory, log) of the process that was killed.
-        self.freezer = None  # While it is frozen: (the cgroup it is in, the one it came from).
+        self.how = None      # (command, directory, log) for restarting a killed node.
+        self.freezer = None  # While frozen: (freezer cgroup, original cgroup).
         status = self.status()
         if status is None:
-            raise Refused(f"{address} does not answer RF.STATUS; is it a plain client port of a node, and is "
-                          "--password right?")
+            raise Refused(f"{address} does not answer RF.STATUS; is it a node's standalone-mode listener, and is "
+                          "--password correct?")
         me = next(member for member in status["members"] if member["self"])
         self.name = me["name"]
         self.peer_port = int(me["peer"].rpartition(":")[2])
         self.check_pid()
 
     def check_pid(self):
-        """A pid must be that of the process that listens there, or another one would be killed."""
+        """Check that the pid belongs to the process on the node's port, so that no other process is
+        killed."""
         if self.process_id is None:
             return
         try:
@@ -71,11 +74,11 @@ class UsersNode:
             with open(f"/proc/{self.process_id}/net/tcp", encoding="ascii") as file:
                 rows = [line.split() for line in file.readlines()[1:]]
         except (FileNotFoundError, PermissionError) as problem:
-            raise Refused(f"--pids: {self.process_id} cannot be looked at: {problem}") from None
+            raise Refused(f"--pids: cannot inspect process {self.process_id}: {problem}") from None
         if not any(row[9] in own and row[3] == "0A" and int(row[1].split(":")[1], 16) == self.port
                    for row in rows):
             raise Refused(f"--pids: process {self.process_id} does not listen on port {self.port} of "
-                          f"{self.name}; pids come in the order of --nodes")
+                          f"{self.name}; list the pids in the order of --nodes")
 
     def link(self, timeout=3.0):
         return Link(self.host, self.port, self.password, timeout)
@@ -90,10 +93,10 @@ class UsersNode:
 
     def check_alive(self):
         if self.process_id is not None and self.how is None and not self.is_running():
-            raise Failed(f"{self.name} (pid {self.process_id}) has ended by itself")
+            raise Failed(f"{self.name} (pid {self.process_id}) exited unexpectedly")
 
     def end(self, number):
-        """Remember how the process was started, send a signal, and wait until it is gone."""
+        """Save the command line, send signal `number`, and wait for the process to exit."""
         proc = f"/proc/{self.process_id}"
         with open(f"{proc}/cmdline", "rb") as file:
             command = [os.fsdecode(word) for word in file.read().split(b"\0")[:-1]]
@@ -110,7 +113,8 @@ class UsersNode:
         self.end(signal.SIGTERM)
 
     def start(self):
-        """As it was started before, as a process of its own that stays when this program ends."""
+        """Restart the node with its saved command line, in a new session so that it outlives this
+        program."""
         command, directory, log = self.how
         with open(log, "ab") as output:
             self.process = subprocess.Popen(command, cwd=directory, stdin=subprocess.DEVNULL, stdout=output,
@@ -125,7 +129,7 @@ class UsersNode:
         os.kill(self.process_id, signal.SIGCONT)
 
     def freeze(self):
-        """By the kernel's freezer, in a cgroup of its own until it is thawed."""
+        """Move the process into a new cgroup and freeze it."""
         freezer = make_freezer(f"ringfort-chaos-{os.getpid()}-{self.index + 1}")
         with open(f"/proc/{self.process_id}/cgroup", encoding="utf-8") as file:
             own = next(line[3:].rstrip("\n") for line in file if line.startswith("0::"))
@@ -142,7 +146,7 @@ class UsersNode:
 
 
 class UsersCluster:
-    """Their cluster; a context manager that takes back every cut and lets every process go on."""
+    """A context manager for an existing cluster, which removes all nftables rules on exit."""
 
     is_users = True
 
@@ -157,30 +161,30 @@ class UsersCluster:
         if len(status["members"]) != len(self.nodes):
             raise Refused(f"the cluster has {len(status['members'])} members: name all of them in --nodes")
         if status["consistency"] != "linearizable":
-            raise Refused(f"the cluster's consistency is '{status['consistency']}', which promises less than is "
-                          "checked here")
+            raise Refused(f"the cluster's consistency is '{status['consistency']}', but the checks require "
+                          "'linearizable'")
         self.has_pids = bool(pids)
         self.has_cuts = False
-        self.proxy = None      # While a script needs it.
-        self.directory = None  # Made when nothing is refused any more.
+        self.proxy = None      # Set only for scripts that need the proxy.
+        self.directory = None  # Created in __enter__, after all arguments are validated.
 
     def members(self):
         return self.nodes
 
     def refuse(self, script):
-        """Raise Refused when the script needs what cannot be done to this cluster."""
+        """Raise Refused if the script cannot run on this cluster."""
         beyond = script.needs & {"clocks", "members"}
         if beyond:
-            raise Refused(f"{script.name} needs a cluster that was started for it ({', '.join(sorted(beyond))}): "
+            raise Refused(f"{script.name} must start its own cluster ({', '.join(sorted(beyond))}): "
                           "run it without --nodes")
         if script.needs and not self.has_pids:
             raise Refused(f"{script.name} needs --pids, one for each of --nodes in their order")
         if "freeze" in script.needs and not can_freeze():
-            raise Refused(f"{script.name} makes a cgroup: run it as root")
+            raise Refused(f"{script.name} creates a cgroup: run it as root")
         if script.needs & {"cut", "proxy"}:
             if not self.may_cut:
                 raise Refused(f"{script.name} would put nftables rules on this machine's loopback device, into the "
-                              f"tables inet {TABLE} and {TABLE_OF_PROXY}: say --i-own-this-machine if that is all right")
+                              f"tables inet {TABLE} and {TABLE_OF_PROXY}: pass --i-own-this-machine to allow this")
             if os.geteuid() != 0:
                 raise Refused(f"{script.name} sets nftables rules: run it as root")
             if any(node.host != LOOPBACK for node in self.nodes):
@@ -199,7 +203,7 @@ class UsersCluster:
                 self.apply_cuts({})
             if self.proxy is not None:
                 nft(table(TABLE_OF_PROXY))
-                self.proxy.close()  # Its connections end with it: peers dial each other again.
+                self.proxy.close()  # Closing the proxy makes the nodes reconnect directly.
                 self.proxy = None
                 self.wait_whole(START_S)
         finally:
@@ -225,7 +229,8 @@ class UsersCluster:
         return [(own, acceptor.peer_port) if dialer is a else (acceptor.peer_port, own) for own in found]
 
     def lead_through_proxy(self):
-        """Put the proxy in the way of every link. Each node but the one that nobody dials gets a door there."""
+        """Route every link through the proxy, with one listener per node that accepts peer
+        connections."""
         self.proxy = Proxy([node.name for node in self.nodes], os.path.join(self.directory, "proxy.log"))
         rules = [f"meta mark {MARK} accept"]
         for acceptor in self.nodes:
@@ -239,10 +244,10 @@ class UsersCluster:
         pairs = {(a.index, b.index): "reset" for a in self.nodes for b in self.nodes if a is not b}
         self.apply_cuts(pairs)
         wait_until(lambda: not any(self.links(self.nodes[a], self.nodes[b]) for a, b in pairs),
-                   "every connection between peers ends with the next that is said over it", START_S)
+                   "all existing peer connections are reset", START_S)
         self.apply_cuts({})
         wait_until(lambda: all(self.proxy.tell(count=link) > 0 for link in self.proxy.links),
-                   "peers dial each other through the proxy", START_S)
+                   "the nodes reconnect through the proxy", START_S)
         self.wait_whole(START_S)
 
     def rules(self, cuts):
@@ -259,8 +264,8 @@ class UsersCluster:
                 yield f"{match} drop"
 
     def apply_cuts(self, cuts):
-        """Twice, since a connection may have been under way when the first rules were written."""
-        check(self.may_cut, "nobody allowed rules on this machine")
+        """Replace all cuts. The rules are written twice to catch connections opened in between."""
+        check(self.may_cut, "nftables rules require --i-own-this-machine")
         for _ in range(2 if cuts else 1):
             nft(table(TABLE, "type filter hook input priority 0; policy accept;", *self.rules(cuts))
                 if cuts else table(TABLE))
@@ -274,7 +279,7 @@ class UsersCluster:
             node.check_alive()
 
     def remove_keys(self, keys):
-        """Delete what the clients wrote, a batch at a time."""
+        """Delete the workload's keys in batches."""
         link = self.nodes[0].link(10)
         try:
             for i in range(0, len(keys), 200):

@@ -1,9 +1,10 @@
 #!/usr/bin/python3 -B
-"""The scripts against a cluster that somebody else started: a demo, on the loopback device of a namespace.
+"""Tests `./dev chaos --nodes` against a demo cluster that runs in a private network namespace.
 
     users_test.py RINGFORT CHECK_HISTORY
 
-What must be refused is refused in words and leaves nothing behind; what is allowed is done, and taken back.
+Invalid arguments must be rejected with an explanation and without side effects. Valid runs must
+pass and remove their rules and keys.
 """
 
 import os
@@ -20,7 +21,7 @@ from lab import Namespace, enter_user_namespace, set_namespace  # noqa: E402
 
 
 class Demo:
-    """A demo and the arguments that name it."""
+    """A demo cluster and the command-line arguments that select it."""
 
     def __init__(self, cluster, binary, checker):
         self.cluster = cluster
@@ -40,17 +41,17 @@ class Demo:
         return ",".join(map(str, self.pids))
 
 
-def refused(demo, words, *arguments):
-    status, said = demo.run(*arguments)
-    check(status not in (0, None) and words in said, f"{arguments} is refused with '{words}', not:\n{said}")
-    check("==" not in said, f"{arguments} does nothing before it is refused:\n{said}")
+def refused(demo, message, *arguments):
+    status, output = demo.run(*arguments)
+    check(status not in (0, None) and message in output, f"{arguments} is refused with '{message}', not:\n{output}")
+    check("==" not in output, f"{arguments} does nothing before it is refused:\n{output}")
 
 
 def rules():
     return subprocess.run(["nft", "list", "ruleset"], stdout=subprocess.PIPE, text=True, check=True).stdout
 
 
-def what_is_not_allowed_is_refused(demo):
+def invalid_arguments_are_rejected(demo):
     pids = ["--pids", demo.pids_text()]
     refused(demo, "--i-own-this-machine", "isolate-one", *demo.nodes, *pids)
     refused(demo, "needs --pids", "kill-one", *demo.nodes)
@@ -61,25 +62,25 @@ def what_is_not_allowed_is_refused(demo):
             "--pids", ",".join(map(str, reversed(demo.pids))))
     refused(demo, "name all of them", "kill-one", "--nodes", demo.nodes[1].split(",")[0],
             "--pids", str(demo.pids[0]))
-    refused(demo, "go with --nodes", "kill-one", *pids)
+    refused(demo, "require --nodes", "kill-one", *pids)
     refused(demo, "does not answer RF.STATUS", "kill-one", "--nodes", "127.0.0.1:1,127.0.0.1:2,127.0.0.1:3")
-    check(rules() == "", "nothing was done")
+    check(rules() == "", "no nftables rule was added")
 
 
-def what_is_allowed_is_done_and_taken_back(demo):
-    status, said = demo.run("kill-in-the-minority", "resets", *demo.nodes, "--pids", demo.pids_text(),
+def scripts_pass_and_clean_up(demo):
+    status, output = demo.run("kill-in-the-minority", "resets", *demo.nodes, "--pids", demo.pids_text(),
                             "--i-own-this-machine")
-    check(status == 0, f"both scripts pass:\n{said}")
-    for words in ("kill-in-the-minority: PASSED", "resets: PASSED", "dropped: what goes", "all cuts are healed",
-                  "kill -9 of n", "is started again", "left running", "link n1-n2: reset"):
-        check(words in said, f"the report says '{words}':\n{said}")
+    check(status == 0, f"both scripts pass:\n{output}")
+    for message in ("kill-in-the-minority: PASSED", "resets: PASSED", "packets dropped:", "all cuts are healed",
+                  "kill -9 of n", "is restarted", "left running", "link n1-n2: reset"):
+        check(message in output, f"the report says '{message}':\n{output}")
     check(rules() == "", f"no rule is left: {rules()}")
-    check(len(demo.started) == 1, f"one node was started again: {demo.started}")
+    check(len(demo.started) == 1, f"one node was restarted: {demo.started}")
     with demo.cluster[0].connect() as connection:
         left = connection.call("DBSIZE")
         check(left == 0, f"the keys of the clients are deleted: {left} are left")
     for name, pattern in (("chaos_scripts", None), ("chaos_operations", r"COUNT chaos_operations (\d+)")):
-        count(name, 2 if pattern is None else sum(map(int, re.findall(pattern, said))))
+        count(name, 2 if pattern is None else sum(map(int, re.findall(pattern, output))))
 
 
 def main():
@@ -91,7 +92,7 @@ def main():
     with Cluster(binary) as cluster:
         demo = Demo(cluster, binary, checker)
         try:
-            run_claims([what_is_not_allowed_is_refused, what_is_allowed_is_done_and_taken_back], demo)
+            run_claims([invalid_arguments_are_rejected, scripts_pass_and_clean_up], demo)
         finally:
             for pid in demo.started:
                 os.kill(pid, signal.SIGKILL)

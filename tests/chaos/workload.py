@@ -1,8 +1,8 @@
-"""The clients: threads that run registers, members, causal sets, counters and sequences until they are told to stop.
+"""The client workload: threads that use registers, sets, causal sets, counters and sequences.
 
-Home clients keep to one node, so that a figure per node means something; roamers ask any node, so that
-sessions cross nodes. Every answer is judged at once where it can be; a problem is kept, in words, with its
-time, and fails the run.
+A home client uses one node, which makes per-node figures meaningful. A roaming client picks a
+random node for each operation, so its session crosses nodes. Each reply is checked immediately
+where possible. A violation is recorded with its time and fails the run.
 """
 
 import random
@@ -18,10 +18,10 @@ ROAMERS = 2
 REGISTERS = 6
 COUNTERS = 3
 AMOUNT_MAX = 9
-PACE_S = 0.004       # Between a client's requests: load enough, and time for the nodes of a small machine.
-UNREACHED_S = 0.05   # Before a client dials again.
+PACE_S = 0.004       # Pause between a client's operations, which leaves CPU for the nodes.
+UNREACHED_S = 0.05   # Pause before a client reconnects.
 
-# Weights of what a client does next.
+# Relative frequencies of the operations.
 HOME_MIX = {"register": 40, "member": 22, "causal": 12, "sequence": 16, "counter": 10}
 ROAMER_MIX = {"register": 22, "member": 22, "causal": 10, "sequence": 36, "counter": 10}
 
@@ -36,7 +36,8 @@ def elements_of(reply):
 
 
 class Client(threading.Thread):
-    """One client. Its records are its own; registers, causal sets and others' sequences are shared."""
+    """One client thread. Registers, causal sets, counters and sequences are shared between clients.
+    """
 
     def __init__(self, load, number, home):
         super().__init__(daemon=True, name=f"client-{number}")
@@ -68,11 +69,11 @@ class Client(threading.Thread):
     def node(self):
         return self.random.randrange(len(self.load.nodes)) if self.home is None else self.home
 
-    def object(self, node, key, words):
-        """Note a problem, unless `words` is None."""
-        if words is not None:
+    def object(self, node, key, message):
+        """Record a violation unless `message` is None."""
+        if message is not None:
             self.load.problems.append((time.monotonic_ns(), f"{key} read through "
-                                       f"{self.load.nodes[node].name} by client {self.number} {words}"))
+                                       f"{self.load.nodes[node].name} by client {self.number} {message}"))
 
     def do_register(self, node):
         registers = self.load.registers
@@ -125,8 +126,8 @@ class Client(threading.Thread):
         counter = self.random.choice(self.load.counters)
         amount = self.random.choice((0, self.random.randint(1, AMOUNT_MAX)))
         least = counter.begin(amount) + amount
-        words = ("INCRBY", counter.key, amount) if amount else ("GET", counter.key)
-        outcome, reply, _ = self.session.request(node, amount > 0, *words)
+        command = ("INCRBY", counter.key, amount) if amount else ("GET", counter.key)
+        outcome, reply, _ = self.session.request(node, amount > 0, *command)
         if outcome == OK:
             self.object(node, counter.key, counter.problem(int(reply or 0), least))
         counter.end(amount, outcome)
@@ -173,17 +174,17 @@ class Load:
             client.start()
 
     def stop(self):
-        """End all clients; every request has an outcome then."""
+        """Stop all clients. Afterwards every request has an outcome."""
         self.stopping.set()
         for client in self.clients:
             client.join(4 * self.timeout + 10)
             if client.is_alive():
-                raise Failed(f"client {client.number} does not end: a request has no time limit")
+                raise Failed(f"client {client.number} did not stop: a request is blocked without a timeout")
         for client in self.clients:
             if client.failure is not None:
                 raise client.failure
 
     def rows(self):
-        """What all clients did, in the order of their answers."""
+        """Return the requests of all clients (see Session.rows), ordered by reply time."""
         return sorted((row for client in self.clients for row in client.session.rows),
                       key=lambda row: row[1])
