@@ -1,4 +1,4 @@
-# The benchmark must not rot unseen: a run of a few operations, whose figures mean nothing.
+# Short runs keep the benchmarks working. Their figures are meaningless.
 if(TARGET ringfort)
   find_program(E2E_PYTHON python3 HINTS /usr/bin REQUIRED)
   add_test(NAME bench_smoke
@@ -12,7 +12,7 @@ if(TARGET ringfort)
 
   add_executable(paced paced.c)
   target_link_libraries(paced rf_base)
-  # Preloaded into a node, beside any sanitizer, so without one of its own.
+  # The library is preloaded into nodes with and without sanitizers, so it is built without any.
   add_library(stall MODULE stall.c)
   set_target_properties(stall PROPERTIES PREFIX "")
   target_compile_options(stall PRIVATE -fno-sanitize=all)

@@ -1,13 +1,14 @@
-/* tests/bench/paced.c - a client that keeps its pace, whatever the nodes do.
+/* tests/bench/paced.c - an open-loop load generator with a fixed request rate.
  *
- * Request i is due at start + i / RATE and its latency is counted from then, not from when a
- * connection was free for it: a node that stalls cannot make the load wait for it and so hide its
- * own slowness (Tene, "coordinated omission"). Nodes take turns; each connection has one request
- * under way. What is still open SETTLE_S after the end is written down as lost.
+ *     paced SECONDS RATE CONNECTIONS KEYS READ_PERCENT VALUE_SIZE PORT...
  *
- * paced SECONDS RATE CONNECTIONS KEYS READ_PERCENT VALUE_SIZE PORT...
- * CONNECTIONS are those to each port. Standard output: one struct sample per request, in the order
- * in which they ended. The clock is CLOCK_MONOTONIC. Numbers are this machine's. */
+ * Request i is scheduled at start + i / RATE. Its latency is measured from that time, so a stalled
+ * node cannot hide its delay by slowing the client (Tene, "coordinated omission"). Requests go to
+ * the ports round-robin. Each port has CONNECTIONS connections, each with at most one request in
+ * flight. Requests still unanswered SETTLE_S after the end are recorded as lost.
+ *
+ * The output is one struct sample per request, in completion order and host byte order. Times are
+ * from CLOCK_MONOTONIC. */
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -46,17 +47,17 @@ struct connection {
     unsigned port; /* Index. */
     bool busy;
     struct request request;
-    size_t size; /* Of the reply so far. */
+    size_t size; /* Bytes of the reply received so far. */
     char reply[REPLY_MAX];
     struct connection *next_idle;
 };
 
-/* One node: its idle connections, and requests that found none. */
+/* One node's idle connections, and the requests that are waiting for one. */
 struct port {
     uint16_t number;
     struct connection *idle;
     struct request *waiting;
-    size_t first, count; /* Of `waiting`, which has room for all there will ever be. */
+    size_t first, count; /* Range of `waiting`, which is sized for all requests. */
 };
 
 struct load {
@@ -137,7 +138,7 @@ static void send_request(const struct load *load, struct connection *connection,
     }
 }
 
-/* The reply has come to its end: a line, and behind `$n` n bytes and a line's end. */
+/* Return whether the reply is complete: one line, followed for `$n` by n bytes and CRLF. */
 static bool reply_is_whole(const struct connection *connection)
 {
     const char *end = memchr(connection->reply, '\n', connection->size);
@@ -239,7 +240,7 @@ static void run(struct load *load, size_t total, uint64_t rate, uint32_t keys, u
     }
 }
 
-/* What never ended. */
+/* Record the requests that never completed. */
 static void note_open(struct load *load)
 {
     for (size_t i = 0; i < load->connections_count; i++) {

@@ -1,7 +1,7 @@
-"""Processors of their own for nodes that share this machine's.
+"""Reserves a fixed share of CPU for each node on this machine.
 
-Each process is put into a cgroup that gives it so much processor time and no more, and that goes before whatever
-else this machine does. So one node takes nothing from another, and one that joins brings what it needs.
+Each process runs in a cgroup with a CPU quota and a high weight. Nodes therefore take no CPU from
+each other, and a joining node adds capacity as a new machine would.
 """
 
 import os
@@ -9,7 +9,8 @@ import os
 from cluster import check
 
 TREES = ["/sys/fs/cgroup", "/sys/fs/cgroup/cpu"]  # Version 2 and version 1 of cgroups.
-QUOTA_US = 1000  # The smallest there is: who has used it up stands still until the period ends.
+# The kernel's minimum. A process that exceeds it is throttled until the period ends.
+QUOTA_US = 1000
 
 
 def write(path, text):
@@ -18,7 +19,8 @@ def write(path, text):
 
 
 def files_of(tree):
-    """Where a group's weight and quota are written, and how; None where that tree does not govern processors."""
+    """Return the weight and quota files with their formats, or None if the tree has no CPU
+    controller."""
     if os.path.exists(os.path.join(tree, "cpu.cfs_quota_us")):
         return ("cpu.shares", "262144"), [("cpu.cfs_period_us", "{period}"), ("cpu.cfs_quota_us", "{quota}")]
     control = os.path.join(tree, "cgroup.subtree_control")
@@ -31,7 +33,7 @@ def files_of(tree):
 
 
 class Shares:
-    """A context manager for as long as the processes run. Without a percentage it does nothing."""
+    """A context manager that holds the cgroups. It does nothing without a percentage."""
 
     def __init__(self, percent):
         self.percent = percent
@@ -50,7 +52,7 @@ class Shares:
             os.rmdir(group)
 
     def put(self, pid, limit=True):
-        """Give a process its share; without a limit it only goes first, as clients that have machines of their own."""
+        """Give a process its share. With limit=False, for clients, it only gets a high weight."""
         if not self.percent:
             return
         group = os.path.join(self.tree, f"ringfort-bench-{pid}")
@@ -60,9 +62,10 @@ class Shares:
         for name, text in [self.weight, *(self.quota if limit else [])]:
             write(os.path.join(group, name), text.format(period=period, quota=QUOTA_US))
         write(os.path.join(group, "cgroup.procs"), str(pid))
-        # On one processor it is seen at each switch of threads what has been used; else only at a tick. Clients have
-        # the first, where of five nodes on two processors only two are: else the fifth would take time from its
-        # neighbours wherever the scheduler puts the clients beside it.
+        # Pin each process to one CPU, so that the kernel accounts its usage at every context switch
+        # instead of every tick. Clients use the first CPU, which hosts two of five nodes on a
+        # two-CPU machine. Otherwise the result would depend on where the scheduler places the
+        # clients.
         self.limited += limit
         processor = self.limited % os.cpu_count() if limit else 0
         for thread in os.listdir(f"/proc/{pid}/task"):

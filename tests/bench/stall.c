@@ -1,7 +1,7 @@
-/* tests/bench/stall.c - a shared object for LD_PRELOAD: a disk whose syncs stall.
+/* tests/bench/stall.c - an LD_PRELOAD library that simulates a stalled disk.
  *
- * While the file that RINGFORT_STALL_FILE names exists, fsync and fdatasync of the process wait.
- * They wait for the file to go, which has no event: hence the naps. */
+ * fsync and fdatasync block while the file named by RINGFORT_STALL_FILE exists. They poll for its
+ * removal. */
 #include <stdlib.h>
 #include <sys/syscall.h>
 #include <time.h>

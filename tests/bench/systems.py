@@ -1,4 +1,4 @@
-"""What `./dev bench` measures side by side: each system is started, told apart by name, and closed again."""
+"""Starts and stops the systems that `./dev bench` compares."""
 
 import os
 import re
@@ -17,7 +17,7 @@ REDIS_OPTIONS = ["--save", "", "--appendonly", "yes", "--auto-aof-rewrite-percen
 class Ringfort:
     """Three nodes; clients talk to the first."""
 
-    quiet_windows = 3  # INFO's counters of the process are renewed each second.
+    quiet_windows = 3  # INFO updates its process counters once per second.
 
     def __init__(self, name, binary, options, workloads):
         self.name = name
@@ -79,7 +79,7 @@ class Redis:
 
 
 class Kvrocks:
-    """A master and two replicas. It answers a write when its own disk has it; replicas follow."""
+    """A master and two asynchronous replicas. The master replies after syncing its own disk."""
 
     quiet_windows = 1
     counters = staticmethod(dict)

@@ -193,7 +193,7 @@ def inject_all(run):
 
     The run must include a phase in which some node had no quorum."""
     evidence = Evidence(run)
-    killed, missed = 0, []
+    detected, missed = 0, []
     for one in LIES:
         try:
             is_found = one(evidence)
@@ -204,7 +204,7 @@ def inject_all(run):
             missed.append(f"{one.__name__} could not be injected: the run has no suitable record")
             continue
         if is_found:
-            killed += 1
+            detected += 1
         else:
             missed.append(f"{one.__name__} was not detected: {one.__doc__}")
-    return killed, len(LIES), missed
+    return detected, len(LIES), missed

@@ -50,20 +50,20 @@ class Finding:
 def versions_of(reply):
     """Parse an RF.EXPLAIN reply into {replica: sorted (dot, kind) list, or None without a
     response}."""
-    owners = {}
-    for owner in map(fields, fields(reply)["replicas"]):
-        held = sorted((fields(version)["dot"], fields(version)["kind"]) for version in owner["versions"])
-        owners[owner["member"].decode()] = held if owner["response"] == b"read" else None
-    return owners
+    replicas = {}
+    for replica in map(fields, fields(reply)["replicas"]):
+        held = sorted((fields(version)["dot"], fields(version)["kind"]) for version in replica["versions"])
+        replicas[replica["member"].decode()] = held if replica["response"] == b"read" else None
+    return replicas
 
 
-def disagreement(owners):
+def disagreement(replicas):
     """Describe how the replicas of a key differ, or return None if they agree."""
-    silent = [member for member, held in owners.items() if held is None]
+    silent = [member for member, held in replicas.items() if held is None]
     if silent:
         return f"{', '.join(silent)} did not answer"
-    if len(set(map(tuple, owners.values()))) > 1:
-        return "; ".join(f"{member} holds {shown(held, 120)}" for member, held in sorted(owners.items()))
+    if len(set(map(tuple, replicas.values()))) > 1:
+        return "; ".join(f"{member} holds {shown(held, 120)}" for member, held in sorted(replicas.items()))
     return None
 
 
@@ -250,14 +250,14 @@ class Audit:
         check_phases(chaos, load.rows(), self.finding(
             "nodes with a quorum served reads and writes; nodes without one acknowledged nothing"))
         self.converged_s = converge(nodes[0], self.certain_keys(), self.finding(
-            "owners converged without reads on keys with no uncertain write (RF.EXPLAIN)"))
+            "replicas converged without reads on keys with no uncertain write (RF.EXPLAIN)"))
         audit_registers(load, nodes, self.finding("registers can be read through every node"))
         audit_members(load, nodes, self.finding("no acknowledged write was lost (sets, every node)"),
                       self.finding("no deleted or refused value reappeared (sets, every node)"))
         audit_causal(load, nodes, self.finding("no acknowledged causal update was lost (every node)"))
         audit_sequences(load, nodes, self.finding("each session's last acknowledged write is visible (every node)"))
         audit_counters(load, nodes, self.finding("every acknowledged increment counts exactly once (every node)"))
-        converge(nodes[-1], self.all_keys(), self.finding("owners hold the same versions of every key (RF.EXPLAIN)"))
+        converge(nodes[-1], self.all_keys(), self.finding("replicas hold the same versions of every key (RF.EXPLAIN)"))
         check_linearizable(load.registers.histories, self.checker, self.history_path(), self.finding(
             "SET, GET and DEL are linearizable (check_history)"))
         self.check_status(self.finding("every node serves, sees all others, has all quorums (RF.STATUS)"))

@@ -215,15 +215,15 @@ class Chaos:
     def finish_leaving(self):
         """Wait for all leaving nodes to exit. Retry a failed `ringfort leave` through another
         member."""
-        for index, asks in sorted(self.leaving.items()):
+        for index, leave in sorted(self.leaving.items()):
             deadline = time.monotonic() + WHOLE_S
             while True:
-                output, _ = asks.communicate(timeout=2 * WHOLE_S)
-                if asks.returncode == 0:
+                output, _ = leave.communicate(timeout=2 * WHOLE_S)
+                if leave.returncode == 0:
                     break
                 check(time.monotonic() < deadline, f"{self.name(index)} did not leave: {output}")
                 time.sleep(0.2)
-                asks = self._start_leave(index, self.nodes[self.others(index)[0]])
+                leave = self._start_leave(index, self.nodes[self.others(index)[0]])
             self.everyone = self.others(index)
             self.nodes[index].is_member, self.nodes[index].has_left = False, True
             self.nodes[index].wait_end(WHOLE_S)

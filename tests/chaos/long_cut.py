@@ -18,7 +18,7 @@ from lab import enter_user_namespace  # noqa: E402
 from nodes import Cluster  # noqa: E402
 
 CUT_S = 14
-SERVES_S = 6
+SERVES_S = 9  # Shorter than the wait for the next TCP retransmission.
 
 
 def serves(node):
@@ -38,7 +38,7 @@ def main():
     with Cluster(os.path.abspath(sys.argv[1]), 3) as cluster:
         isolated, other = cluster.nodes[:2]
         cluster.apply_cuts({pair: "drop" for pair in ((0, 1), (0, 2), (1, 0), (2, 0))})
-        wait_until(lambda: not serves(isolated), "the node that is cut off refuses", 10)
+        wait_until(lambda: not serves(isolated), "the node that is cut off refuses")
         time.sleep(CUT_S)  # The duration of the partition is the fault under test.
         check(serves(other), "the others serve")
         cluster.apply_cuts({})

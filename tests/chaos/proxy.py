@@ -218,26 +218,26 @@ async def open_shared_listener(links, pids, to):
 
 async def execute(links, command):
     """Execute a command. Return the number of affected connections, or the port for "door"."""
-    about = 0
+    affected = 0
     if "link" in command:
         links[command["link"]] = link = Link(command["link"], command["to"], command["namespace"])
         await link.start(command["listen"])
     elif "door" in command:
         return await open_shared_listener(links, command["door"], command["to"])
     elif "count" in command:
-        about = len(links[command["count"]].pairs)
+        affected = len(links[command["count"]].pairs)
     elif "set" in command:
         name = command.pop("set")
         links[name].settings = {**Link.QUIET, **command}
     elif "half_close" in command:
         for pair in list(links[command["half_close"]].pairs):
             pair.half_close(command["side"])
-            about += 1
+            affected += 1
     elif "reset" in command:
         for pair in list(links[command["reset"]].pairs):
             pair.reset()
-            about += 1
-    return about
+            affected += 1
+    return affected
 
 
 async def main():

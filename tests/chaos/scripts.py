@@ -228,7 +228,7 @@ def kill_all(chaos):
 
 @script("rolling-kill", needs=("kill",))
 def rolling_kill(chaos):
-    """Kill each node in interval with SIGKILL, restarting it before the next."""
+    """Kill each node in turn with SIGKILL, restarting it before the next."""
     chaos.calm()
     for victim in chaos.pick(chaos.count):
         serves, _ = chaos.expectation([victim], chaos.others(victim))
@@ -242,7 +242,7 @@ def rolling_kill(chaos):
 
 @script("rolling-restart", needs=("kill",))
 def rolling_restart(chaos):
-    """Stop each node in interval gracefully and restart it, as in an upgrade."""
+    """Stop each node in turn gracefully and restart it, as in an upgrade."""
     chaos.calm()
     for victim in chaos.pick(chaos.count):
         serves, _ = chaos.expectation([victim], chaos.others(victim))

@@ -104,7 +104,7 @@ class UsersNode:
         command[0] = os.readlink(f"{proc}/exe")
         self.how = (command, os.readlink(f"{proc}/cwd"), log if os.path.isfile(log) else os.devnull)
         os.kill(self.process_id, number)
-        wait_until(lambda: not self.is_running(), f"{self.name} (pid {self.process_id}) ends", 20)
+        wait_until(lambda: not self.is_running(), f"{self.name} (pid {self.process_id}) ends")
 
     def kill(self):
         self.end(signal.SIGKILL)
@@ -244,10 +244,10 @@ class UsersCluster:
         pairs = {(a.index, b.index): "reset" for a in self.nodes for b in self.nodes if a is not b}
         self.apply_cuts(pairs)
         wait_until(lambda: not any(self.links(self.nodes[a], self.nodes[b]) for a, b in pairs),
-                   "all existing peer connections are reset", START_S)
+                   "all existing peer connections are reset")
         self.apply_cuts({})
         wait_until(lambda: all(self.proxy.tell(count=link) > 0 for link in self.proxy.links),
-                   "the nodes reconnect through the proxy", START_S)
+                   "the nodes reconnect through the proxy")
         self.wait_whole(START_S)
 
     def rules(self, cuts):

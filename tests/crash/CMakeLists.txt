@@ -1,15 +1,16 @@
-# Power failures and failing calls under the shipped binary: shim.c watches and breaks its disk, crash.py
-# tells the stories. The everyday test is a sample; `./dev crash` goes on.
+# Crash tests: power failures and failing system calls under the production binary. shim.c records
+# disk operations and injects faults, and crash.py runs the scenarios. The ctest runs a sample;
+# `./dev crash` runs the full campaign.
 if(TARGET ringfort)
   find_program(E2E_PYTHON python3 HINTS /usr/bin REQUIRED)
 
-  # Loaded under programs with and without sanitizers, so it has none itself.
+  # The shim is preloaded into programs with and without sanitizers, so it is built without any.
   add_library(crash_shim MODULE shim.c shim_calls.c)
   target_compile_options(crash_shim PRIVATE -fno-sanitize=all)
   target_link_options(crash_shim PRIVATE -fno-sanitize=all)
   target_link_libraries(crash_shim PRIVATE Threads::Threads ${CMAKE_DL_LIBS})
 
-  # The shipped program but for the files with known bugs (base/mutant.h), one of which is switched on.
+  # The production program with the disk-related mutants compiled in (base/mutant.h).
   set(MUTANT_FILES ${NODE_MAIN_FILES} ${CMAKE_SOURCE_DIR}/node/io/disk.c ${CMAKE_SOURCE_DIR}/node/io/blob_files.c
                    ${CMAKE_SOURCE_DIR}/storage/rocks.c
                    ${CMAKE_SOURCE_DIR}/storage/rocks_failure.c ${CMAKE_SOURCE_DIR}/storage/directory.c)

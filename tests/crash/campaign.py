@@ -1,8 +1,8 @@
-"""Stories and faults by the thousand, several side by side, in as many runs as it takes.
+"""The full crash campaign, which runs scenarios in parallel and can be resumed.
 
-A round is every fault there is (each call of each scene, in every way), each once, with stories of power
-failures in between. What is left of a round is kept in a file, so that the next
-run goes on where this one ended. A fault that broke a promise stays in that file until it no longer does.
+A round injects every fault once (each call of each scene, with each error), interleaved with power
+failure scenarios. The remaining work is saved in a file, so the next run resumes the round. A fault
+that violated a guarantee stays in the file until it passes.
 """
 
 import json
@@ -20,12 +20,12 @@ from cluster import Failed
 
 TOLD_S = 30
 FAULTS_PER_STORY = 100
-STORY_S = 40  # One may take so long: none begins when less is left.
-PROBLEMS_MAX = 20  # Then a run ends: something is wrong at large.
+STORY_S = 40  # Maximum duration of a scenario. None starts when less time is left.
+PROBLEMS_MAX = 20  # The run stops after this many failures.
 
 
 class Record:
-    """Where a campaign stands, in a file of JSON."""
+    """The campaign's progress, stored as JSON."""
 
     def __init__(self, path):
         self.path = path
@@ -49,14 +49,14 @@ class Record:
         self.begin_counts()
 
     def keep(self, at_work):
-        """`at_work`: faults on their way. They count as left, in case that this run ends now."""
+        """Save the progress. The faults in `at_work` are in progress and are saved as not done."""
         with open(self.path + ".new", "w", encoding="utf-8") as file:
             json.dump({**self.stands, "left": self["left"] + at_work}, file, indent=0)
         os.replace(self.path + ".new", self.path)
 
 
 class Lane:
-    """A process that does one job after the other, with a node and a place of its own."""
+    """A worker process with its own node and directory."""
 
     def __init__(self, programs, place):
         self.job = None
@@ -78,7 +78,7 @@ class Lane:
 
 
 def work(pipe, programs, directory):
-    """The life of a lane: a job comes; (its result, counts, outcomes, what went wrong or None) goes."""
+    """The worker's loop: receive a job, and send (result, counts, outcomes, error or None)."""
     rig = Rig(*programs, directory)
     while True:
         job = pipe.recv()
@@ -93,20 +93,22 @@ def work(pipe, programs, directory):
 
 
 def do(rig, what, argument):
-    """One job: a fault as --fault names it, a story by its seed, or the list of the faults there are."""
+    """Run one job: a fault in --fault syntax, a scenario by its seed, or the listing of all faults.
+    """
     if what == "list":
         return faults.every_fault(rig, argument)
     if what == "fault":
-        return faults.inject_named(rig, argument, audits=1)  # The same call fails in other ways too.
+        # One audit suffices; other jobs fail the same call.
+        return faults.inject_named(rig, argument, audits=1)
     return cuts.any_story(rig, argument, cuts.CUTS)
 
 
 class Campaign:
-    """Hands out jobs and keeps the record."""
+    """Assigns jobs to workers and records the progress."""
 
     def __init__(self, programs, record, minutes):
         self.programs, self.record = programs, record
-        self.lanes = {}  # By their pipes: those that work.
+        self.lanes = {}  # Busy workers, by pipe.
         self.problems = []
         self.told = time.monotonic()
         self.begun = self.told - record["seconds"]
@@ -114,7 +116,7 @@ class Campaign:
         self.since_story = 0
 
     def next_job(self):
-        """What a free lane does now; None when this run ends."""
+        """Return the next job for an idle worker, or None when the run is over."""
         record = self.record
         if time.monotonic() > self.end or len(self.problems) >= PROBLEMS_MAX:
             return None
@@ -131,7 +133,7 @@ class Campaign:
         return [lane.job[1] for lane in self.lanes.values() if lane.job and lane.job[0] == what]
 
     def take(self, lane):
-        """Note what a lane has done."""
+        """Record a worker's result."""
         result, counts, outcomes, problem = lane.pipe.recv()
         what, argument = lane.job
         lane.job = None
@@ -165,8 +167,8 @@ class Campaign:
               flush=True)
 
     def run(self, lanes_count, place):
-        """Until the time is over. Return what broke a promise."""
-        self.record["left"] += self.record["failed"]  # They come first.
+        """Run until the time limit. Return the failures."""
+        self.record["left"] += self.record["failed"]  # Retry earlier failures first.
         self.record["failed"] = []
         lanes = [Lane(self.programs, place) for _ in range(lanes_count)]
         try:

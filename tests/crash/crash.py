@@ -1,7 +1,9 @@
 #!/usr/bin/python3 -B
-"""Power failures and failing calls under one node, and an audit of every acknowledged write after each.
+"""Injects power failures and failing system calls into one node, then audits every acknowledged
+write.
 
-Without --minutes a sample, the same each time, which is the everyday test. With it, all there is: see campaign.py.
+Without --minutes, a fixed sample runs as part of `./dev test`. With --minutes, the full campaign
+runs (campaign.py).
 """
 
 import argparse
@@ -10,7 +12,7 @@ import os
 import shutil
 import tempfile
 
-from rig import Broken, Rig  # Before cluster: it knows where that is.
+from rig import Broken, Rig  # rig adds the directory of cluster.py to the path.
 from cluster import Failed, check, count, main
 from campaign import Campaign, Record
 import cuts
@@ -18,9 +20,9 @@ import faults
 
 IN_MEMORY = "/dev/shm"
 STORIES = 2
-TRIES = 24  # Stories or faults within which a mutant must be noticed: threads decide which call is the k-th.
-# What the audit must notice: disks and settings that break the promise, and bugs of base/mutant.h.
-# ... -> how a story is told, or which faults to try: (scene, class, first call, fault, error, thread).
+TRIES = 24  # Attempts to detect a mutant. Thread scheduling decides which call is the k-th.
+# Negative tests: unsafe disks and settings, and mutants from base/mutant.h. Each maps to scenario
+# options, or to the faults to try: (scene, class, first call, fault, error, thread).
 MUTANTS = {
     "sync=os": {"options": {"sync": "os"}},
     "disk that does not sync files": {"lies": 1},
@@ -28,7 +30,8 @@ MUTANTS = {
     "disk_ack_unsynced": {},
     "disk_directory_unsynced": {},
     "disk_sync_error_ignored": ("burst", "sync", 2, "stays", errno.EIO, ""),
-    "disk_write_error_ignored": ("flush", "name", 1, "error", errno.ENOSPC, ""),  # A new log cannot be made.
+    # Creating a new WAL fails.
+    "disk_write_error_ignored": ("flush", "name", 1, "error", errno.ENOSPC, ""),
     "disk_full_compaction_fatal": ("flush", "write", 1, "error", errno.ENOSPC, "rocksdb:low"),
 }
 
@@ -37,17 +40,17 @@ def parse():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     for name in ("ringfort", "shim", "mutants"):
         parser.add_argument(name, type=os.path.abspath)
-    parser.add_argument("--seed", type=int, default=1, help="of the everyday test")
-    parser.add_argument("--minutes", type=float, help="go on for so long where the last run with this option ended")
-    parser.add_argument("--lanes", type=int, default=2 * os.cpu_count(), help="nodes side by side then")
-    parser.add_argument("--record", default="crash-campaign.json", help="where it is kept how far they came")
-    parser.add_argument("--fault", help="do one fault again, as a failure names it")
-    parser.add_argument("--story", type=int, help="tell one story of power failures again")
+    parser.add_argument("--seed", type=int, default=1, help="seed of the sample that runs without --minutes")
+    parser.add_argument("--minutes", type=float, help="run the full campaign for this long, resuming the last run")
+    parser.add_argument("--lanes", type=int, default=2 * os.cpu_count(), help="number of nodes that the campaign tests in parallel")
+    parser.add_argument("--record", default="crash-campaign.json", help="file that stores the campaign's progress")
+    parser.add_argument("--fault", help="replay one fault, as named in a failure report")
+    parser.add_argument("--story", type=int, help="replay the power failure scenario with this seed")
     return parser.parse_args()
 
 
 def tries(rig, name, seed):
-    """Give a mutant its chances."""
+    """Run the attempts to detect one mutant."""
     how = MUTANTS[name]
     rig.mutant = name if name.startswith("disk_") else None
     for number in range(TRIES):
@@ -75,7 +78,7 @@ def all_mutants(rig, seed):
 
 
 def sample(rig, given):
-    """What the everyday test does."""
+    """Run the sample for `./dev test`."""
     for fault in faults.SAMPLE:
         faults.inject_named(rig, fault)
     for seed in range(given.seed, given.seed + STORIES):
@@ -97,7 +100,7 @@ def one_story(rig, seed):
 
 def body():
     given = parse()
-    # In memory where that is possible: the shipped node syncs at every start.
+    # Prefer a memory file system, because the node syncs at every start.
     place = IN_MEMORY if os.access(IN_MEMORY, os.W_OK) else None
     programs = given.ringfort, given.shim, given.mutants
     if given.minutes:

@@ -1,10 +1,10 @@
-"""Power failures: a node under load, its disk cut at many moments, an audit of each.
+"""Simulates power failures at many points of a node's run, and audits each resulting disk.
 
-A story is one journal: the node starts on a disk, is written to, is perhaps killed or stopped and
-started again over what was not synced, and is killed in the end. Cuts are then made at moments of the
-journal; each disk that a failure may have left is started as the shipped binary and every key read.
-Some of these disks become the begin of a story of their own, so that failures during a recovery, and
-of what a recovery has written, are met too.
+A scenario ("story") produces one journal: the node starts, receives writes, may be killed or
+stopped and restarted with unsynced data, and is finally killed. For selected journal positions, the
+test builds a disk that a power failure could have left, starts the production binary on it, and
+reads every key. Some of these disks start further scenarios, which covers failures during and after
+recovery.
 """
 
 import random
@@ -14,14 +14,15 @@ from rig import LARGE, LARGE_OPTIONS, PATIENCE_S, Load, Truth, Write, number_of,
 from cluster import Connection, check
 
 STORY_ROUNDS = 60
-CUTS = 8  # Power failures per story.
+CUTS = 8  # Power failures per scenario.
 DEPTH_MAX = 3
-# Small buffers: flushes and compactions come many times within a story.
+# Small buffers cause many flushes and compactions in each scenario.
 SMALL = {"write-buffer-bytes": "64kb", "log-partition-max-bytes": "4kb", "cache-bytes": "1mb"}
 
 
-def keep_what_is_there(machine, truth, position, what):
-    """After a start: read all; what was shown must stay. Writes of before that did not come are gone."""
+def pin_recovered_values(machine, truth, position, what):
+    """Read all keys after a start. The values read must persist, and unseen earlier writes must not
+    appear."""
     read_all(machine, truth, position, what)
     for key, value in read_values(machine, truth).items():
         seen = Write(value, machine.control.journal_size)
@@ -37,9 +38,9 @@ def read_values(machine, truth):
 
 
 def tell(machine, truth, rng):
-    """Run one story to its end."""
+    """Run one scenario to its end."""
     machine.start()
-    keep_what_is_there(machine, truth, 2**63, "after the start")
+    pin_recovered_values(machine, truth, 2**63, "after the start")
     for _ in range(rng.choice((1, 1, 2, 3))):
         load = Load(machine, truth, rng.random())
         check(load.run(rng.randrange(2, STORY_ROUNDS)), "the node has gone during the load")
@@ -50,12 +51,13 @@ def tell(machine, truth, rng):
         if rng.random() < 0.5:
             return
         machine.start()
-        keep_what_is_there(machine, truth, 2**63, f"after a {ending} and a start")
+        pin_recovered_values(machine, truth, 2**63, f"after a {ending} and a start")
     machine.kill()
 
 
 def moments(journal, cuts, rng):
-    """Positions to cut at: any record; every third time one just before or after a name or a sync changes."""
+    """Choose journal positions for power failures. Every third is next to a directory operation or
+    sync."""
     found = powercut.boundaries(journal)
     special = [index for index, (_, kind) in enumerate(found)
                if kind not in (powercut.WRITE, powercut.SYNC_BEGIN, powercut.SYNC_END)]
@@ -70,7 +72,7 @@ def moments(journal, cuts, rng):
 
 
 def truth_after(truth, position):
-    """What may be there after a failure at a position, for a story that begins with it."""
+    """Return the expected state after a failure at `position`, as the start of another scenario."""
     left = Truth()
     left.number = truth.number
     for key, writes in truth.keys.items():
@@ -84,7 +86,7 @@ def truth_after(truth, position):
 
 
 def story(rig, seed, cuts, options, lies=0, depth=1, begin=None, truth=None):
-    """Tell a story and cut it. Raise Failed at the first disk that breaks a promise."""
+    """Run a scenario and simulate power failures in it. Raise Failed at the first violation."""
     rng = random.Random(seed)
     truth = truth or Truth()
     machine = rig.machine(options).fill(left=begin)
@@ -111,7 +113,7 @@ def story(rig, seed, cuts, options, lies=0, depth=1, begin=None, truth=None):
 
 
 def any_story(rig, seed, cuts, **more):
-    """Every other story has large values."""
+    """Run a scenario. Every second one uses large values."""
     options = dict(SMALL) if random.Random(seed).random() < 0.7 else {}
     if seed % 2 == 0:
         options.update(LARGE_OPTIONS)

@@ -1,10 +1,10 @@
-"""Failing calls: the k-th write, sync or name operation of a node fails; what it does then is judged.
+"""Fails the k-th write, sync or directory operation of a node, and checks the node's reaction.
 
-Allowed is: to go on as if nothing had happened, where nothing was lost (a file that only people read,
-a short write that is written on); or to stop at once with exit status 1 and one line that says what
-failed, where, why and what to do. Never allowed is an acknowledgement of a write that was sent after
-the first failed write or sync of what must last. After it the node is started again without the
-fault, on what it left and on what a power failure then leaves of it, and every key is read.
+The node may continue if nothing was lost (an informational file, or a short write that it
+completes). Otherwise it must exit immediately with status 1 and one line that gives the operation,
+the path, the cause and the remedy. It must never acknowledge a write that was sent after a write or
+sync of durable data failed. The node is then restarted without the fault, both on the disk as it is
+and after a simulated power failure, and every key is read.
 """
 
 import errno
@@ -17,19 +17,20 @@ from rig import CLASSES, ERRORS, FAULTS, LARGE, LARGE_OPTIONS, PATIENCE_S, Broke
 from cluster import Failed, check, check_equal, tail
 from cuts import SMALL
 
-# A failure of these must stop the node, of the first kind before one more write is acknowledged. It may
-# go on after others: OPTIONS and LOG are for people; blocks are set aside, and given back, for speed
-# (that is why a log is opened to append); a file that could not be deleted is deleted at the next start. A
-# name sync may be that of OPTIONS: what else it stood for, the power failure after it tells.
+# A failure of these calls must stop the node; for the first pattern, before it acknowledges another
+# write. The node may survive other failures: OPTIONS and LOG are informational, preallocation (for
+# which a WAL is opened to append) is an optimization, and an undeleted file is deleted at the next
+# start. A failed directory sync may concern only OPTIONS; the power failure that follows checks
+# this.
 LOG_FILES = re.compile(r"(write|fsync|fdatasync|sync_file_range|open) N\.log")
 STORE_FILES = re.compile(r"(write|fsync|fdatasync|sync_file_range|open|rename) "
                          r"(N\.log|N\.sst|PIECES|MANIFEST-N|N\.dbtmp)")
-IDLE_S = 6     # Long before that a node that nobody writes to has looked after its background work.
+IDLE_S = 6     # An idle node notices background errors well within this time.
 ADVICE = ("free disk space", "check the disk")
-AUDITS = 3    # Disks that are audited after a fault: as it was left, and as power failures may leave it.
-DRAWS = 5     # To find one that is unlike the others.
+AUDITS = 3    # Disks audited per fault: the disk as it is, and power failure variants.
+DRAWS = 5     # Attempts to generate a distinct disk.
 REACHES = 3
-# What each class of calls is made to do.
+# The faults for each class of calls.
 KINDS = {
     "write": (("error", errno.EIO), ("error", errno.ENOSPC), ("short", errno.ENOSPC), ("full", errno.ENOSPC)),
     "sync": (("error", errno.EIO), ("stays", errno.EIO)),
@@ -37,14 +38,14 @@ KINDS = {
 }
 
 
-# The everyday ones: one of each class of calls and sort of fault, at a moment that every run comes to.
+# The sample for `./dev test`: each call class and fault type, at a call that every run reaches.
 SAMPLE = ["first_start,name,4,error,EIO,1,", "next_start,write,3,error,ENOSPC,2,", "burst,sync,2,stays,EIO,3,",
           "burst,write,5,short,ENOSPC,4,", "flush,write,40,full,ENOSPC,5,", "flush,name,3,error,ENOSPC,6,",
           "stop,sync,1,error,EIO,7,", "large,write,8,error,EIO,8,"]
 
 
 class Scene:
-    """When a fault is armed, and what the node does meanwhile."""
+    """Defines when a fault is armed and what the node does meanwhile."""
 
     def __init__(self, name, options, rounds_before, rounds, arms_at):
         self.name, self.options = name, options
@@ -63,7 +64,7 @@ SCENES = {scene.name: scene for scene in (
 
 
 def file_kind(words):
-    """What sort of file an injected call was about: its name without numbers."""
+    """Return the type of file that an injected call affected: its name without numbers."""
     call, path = words.split(" /", 1)
     path = path.removesuffix(" (deleted)")
     is_piece = os.path.basename(os.path.dirname(path)) == "pieces"
@@ -72,7 +73,7 @@ def file_kind(words):
 
 
 class Trial:
-    """One scene with one fault (or none), and what came of it."""
+    """One run of a scene with at most one fault."""
 
     def __init__(self, rig, scene, seed):
         self.rig, self.scene, self.seed = rig, scene, seed
@@ -81,7 +82,7 @@ class Trial:
         self.load = None
 
     def begin(self):
-        """All before the fault is armed."""
+        """Run the steps before the fault is armed."""
         machine = self.machine.fill()
         if self.scene.rounds_before > 0 or self.scene.arms_at == "load":
             machine.start()
@@ -96,7 +97,7 @@ class Trial:
         control.armed = 1
 
     def failed_calls(self):
-        """What was made to fail, without numbers; a short write is none."""
+        """Return the failed calls without file numbers, excluding short writes."""
         journal = self.machine.journal()
         self.machine.disk.advance(journal, len(journal))
         calls = [file_kind(words) for words in self.machine.disk.injected]
@@ -108,13 +109,14 @@ class Trial:
         return any(STORE_FILES.fullmatch(call) for call in self.failed_calls() if not self.is_merge(call))
 
     def is_merge(self, call):
-        """A compaction that finds no space loses nothing. On a disk that stays full it may be one."""
+        """Return whether the call may belong to a compaction, which loses nothing on a full disk.
+        """
         control = self.machine.control
         return (control.error == errno.ENOSPC and call.endswith("N.sst") and
                 (control.injected_thread == b"rocksdb:low" or control.fault == FAULTS.index("full")))
 
     def run(self):
-        """The scene itself."""
+        """Run the scene with the fault armed."""
         machine = self.machine
         if self.scene.arms_at == "start":
             machine.spawn()
@@ -124,14 +126,15 @@ class Trial:
         self.load.run(self.scene.rounds)
 
     def end(self):
-        """Return "went on" or "stopped", after a check of how."""
+        """Check the node's reaction, and return whether it continued or stopped."""
         machine, process = self.machine, self.machine.process
-        must_stop = self.must_stop()  # What fails from here on fails while it stops: the log has all that matters.
+        # Later failures happen during shutdown, when the WAL is already complete.
+        must_stop = self.must_stop()
         if must_stop:
             try:
                 process.wait(IDLE_S)
             except subprocess.TimeoutExpired:
-                pass  # It is asked to stop, and how it does is judged.
+                pass  # The node is stopped next, and its exit is checked.
         if process.poll() is None:
             process.terminate()
         try:
@@ -146,7 +149,7 @@ class Trial:
             return "went on"
         if process.returncode != 1 or len(errors) != 1:
             raise Broken(f"exit status {process.returncode}, {len(errors)} lines say why:\n{tail(machine.log)}")
-        self.check_words(errors[0])
+        self.check_message(errors[0])
         if self.machine.control.fault == FAULTS.index("error") and all(map(self.is_merge, self.failed_calls())):
             raise Broken(f"a merge that found no room has ended the node:\n{errors[0]}")
         late = self.load.acknowledged_late if self.load else 0
@@ -154,17 +157,18 @@ class Trial:
             raise Broken(f"{late} writes acknowledged after {self.failed_calls()[0]} failed")
         return "stopped"
 
-    def check_words(self, line):
-        """One line that says where, why and what to do."""
+    def check_message(self, line):
+        """Check that the error line gives the path, the cause and the remedy."""
         reason = ERRORS[self.machine.control.error]
         check(self.machine.data in line, f"no directory in: {line}")
-        # RocksDB tries direct I/O with a file of its own, and calls whatever fails there unsupported.
+        # RocksDB probes direct I/O with a temporary file and reports any failure as unsupported.
         lost = ("cause unknown", "Direct I/O is not supported")
         check(reason in line or any(words in line for words in lost), f"no reason in: {line}")
         check(any(advice in line for advice in ADVICE), f"no advice in: {line}")
 
     def audit(self, what, audits):
-        """Start what is left, or some of what may be left, without the fault."""
+        """Restart without the fault on the resulting disk and on power failure variants, and audit
+        each."""
         machine = self.machine
         machine.check_replay()
         position = machine.control.journal_size
@@ -194,8 +198,8 @@ def calls_of(rig, scene, seed):
 
 
 def inject(rig, scene, class_name, call, fault, error, seed, thread="", audits=AUDITS):
-    """One fault: count it under its outcome, or raise Failed with what is needed to do it again. Return whether
-    the scene came to that call."""
+    """Inject one fault and count its outcome, or raise Failed with the replay arguments. Return
+    whether the scene reached the call."""
     trial = Trial(rig, scene, seed)
     what = f"--fault {named(scene, class_name, call, fault, error, seed, thread)}"
     try:
@@ -218,12 +222,12 @@ def inject(rig, scene, class_name, call, fault, error, seed, thread="", audits=A
 
 
 def named(scene, class_name, call, fault, error, seed, thread=""):
-    """A fault as --fault takes it."""
+    """Format a fault as an argument for --fault."""
     return f"{scene.name},{class_name},{call},{fault},{errno.errorcode[error]},{seed},{thread}"
 
 
 def inject_named(rig, text, audits=AUDITS):
-    """Threads decide how many calls there are: one that a scene does not come to is tried again."""
+    """Inject a named fault. Retry if the scene does not reach the call, since call counts vary."""
     scene, class_name, call, fault, error, seed, thread = text.split(",")
     for number in range(REACHES):
         if inject(rig, SCENES[scene], class_name, int(call), fault, getattr(errno, error), int(seed) + number,
@@ -233,9 +237,11 @@ def inject_named(rig, text, audits=AUDITS):
 
 
 def every_fault(rig, seed):
-    """The names of all faults there are, to be done from the last to the first: each call fails in one way before
-    any fails in another; disks that stay full come after the others, and large values after all else. Most writes of
-    these are slices of pieces, more or fewer as the node is busy: each fails in one way."""
+    """Return the names of all faults, to be run from last to first.
+
+    Every call fails in one way before any fails in a second way. Persistently full disks come
+    later, and large values last. Most large-value writes are chunk slices, whose number varies with
+    load, so each gets only one fault."""
     rng = random.Random(seed)
     found = []
     for scene in SCENES.values():

@@ -1,18 +1,17 @@
-"""What a power failure may leave of a directory, told from the journal of the shim (shim.h).
+"""Computes the directory contents that a power failure may leave, from the shim's journal (shim.h).
 
-The model, per file: what a sync that has returned covered is certain. Of what came after it any of
-these is left, chosen by seed: nothing; all; the first operations; these and a part of the next, cut
-at a sector of 512 bytes; any of the touched pages (4096 bytes) or sectors in any combination, with
-any length between the certain and the full one. A hole reads as zeros. Sectors are never mixed.
+File data is durable once a sync that covers it has returned. The seed chooses what remains of later
+writes: nothing; everything; a prefix of the operations, optionally with part of the next one cut at
+a 512-byte sector; or any subset of the touched 4096-byte pages or sectors, with any file length
+between the durable and the full length. Holes read as zeros. A sector is written atomically.
 
-Names: an operation on a directory (create, rename, link, unlink, mkdir) is certain once a sync of
-that directory has returned. Of the others either the first ones are left, in the order in which they
-were done (what the journals of ext4, xfs and btrfs do), or any of them (what POSIX allows). A rename
-is never left half. A sync of a file says nothing about its name. A directory whose name is not left
-takes with it what is in it.
+A directory operation (create, rename, link, unlink, mkdir) is durable once a sync of that directory
+has returned. Of later operations, either a prefix remains (as on ext4, xfs and btrfs) or any subset
+(as POSIX allows). A rename is atomic. Syncing a file does not make its name durable. A lost
+directory loses its contents.
 
-A sync that failed makes nothing certain, then or later: Linux marks the pages clean although they
-were not written, and the next sync says OK.
+Data covered by a failed sync never becomes durable: Linux marks the unwritten pages clean, and the
+next sync succeeds.
 """
 
 import os
@@ -22,19 +21,20 @@ CREATE, WRITE, TRUNCATE, SYNC_BEGIN, SYNC_END, SYNC_FAILED = 1, 2, 3, 4, 5, 6
 RENAME, LINK, UNLINK, MKDIR, RMDIR, INJECTED = 7, 8, 9, 10, 11, 12
 HEADER = struct.Struct("=IIQQ")
 SECTOR, PAGE = 512, 4096
-DIRECTORY = object()  # What a name of a directory stands for.
+DIRECTORY = object()  # Marks a name as a directory.
 
 
 class File:
-    """One file: what is certain of it, and what has happened since, as (journal position, at, bytes or None)."""
+    """A file's durable contents and its pending operations, as (journal position, offset, bytes or
+    None)."""
 
     def __init__(self, data=b""):
         self.certain = bytearray(data)
         self.pending = []
-        self.lost = []  # Covered by a sync that failed: perhaps there, never certain.
+        self.lost = []  # Operations covered by a failed sync, which never become durable.
 
     def sync(self, position):
-        """A sync that began at this position of the journal has returned."""
+        """Complete a sync that began at this journal position."""
         done = [operation for operation in self.pending if operation[0] < position]
         for operation in done:
             apply(self.certain, operation)
@@ -46,14 +46,15 @@ class File:
         self.lost += done
 
     def full(self):
-        """With everything that was ever done to it."""
+        """Return the contents with all operations applied."""
         image = bytearray(self.certain)
         for operation in sorted(self.lost + self.pending, key=lambda operation: operation[0]):
             apply(image, operation)
         return image
 
     def after_cut(self, rng):
-        """What may be left of it. Return the bytes and the name of the choice."""
+        """Choose the contents after a power failure. Return the bytes and the name of the choice.
+        """
         operations = sorted(self.lost + self.pending, key=lambda operation: operation[0])
         if not operations:
             return self.certain, "synced"
@@ -76,7 +77,7 @@ class File:
         return image, choice
 
     def mixed(self, operations, unit, rng):
-        """Old and new units side by side, as a disk leaves them that writes in an order of its own."""
+        """Mix old and new blocks of size `unit`, as a disk that reorders writes does."""
         full = self.full()
         size = rng.choice((len(self.certain), len(full),
                            rng.randrange(min(len(self.certain), len(full)),
@@ -105,17 +106,17 @@ def apply(image, operation):
 
 
 class Disk:
-    """A directory as the journal has brought it so far: what is certain, and what is pending."""
+    """The durable and pending state of a directory at some journal position."""
 
     def __init__(self, root):
-        """Begin with what is in `root` now: all of it certain. Paths are kept relative to it."""
+        """Start with the current contents of `root` as durable. Paths are relative to `root`."""
         self.root = root
         self.position = 0
-        self.files = {}    # Inode number -> File, of what has that number now.
+        self.files = {}    # Inode number -> the File that currently has it.
         self.certain = {}  # Name -> File or DIRECTORY.
-        self.names = {}    # The same with everything pending.
+        self.names = {}    # Like `certain`, with the pending operations applied.
         self.pending = []  # (position, ((name, File, DIRECTORY or None), ...))
-        self.begun = {}    # Syncs on their way.
+        self.begun = {}    # Syncs in progress.
         self.injected = []
         self.syncs_failed = 0
         for directory, folders, files in os.walk(root):
@@ -133,7 +134,7 @@ class Disk:
         return os.path.relpath(path, self.root)
 
     def advance(self, journal, position):
-        """Take in the records of the journal (bytes) up to a position, which is that of a whole record."""
+        """Apply the journal's records up to `position`, which must be a record boundary."""
         while self.position < position:
             kind, size, number, at = HEADER.unpack_from(journal, self.position)
             begin = self.position + HEADER.size
@@ -188,7 +189,8 @@ class Disk:
             self.pending = stays
 
     def after_cut(self, rng):
-        """Names and bytes that a power failure may leave now. Return {name: bytes or DIRECTORY}, {choice: count}."""
+        """Choose the state after a power failure. Return {name: bytes or DIRECTORY} and {choice:
+        count}."""
         names = dict(self.certain)
         order = rng.choice(("none", "all", "first", "any"))
         first = rng.randrange(len(self.pending) + 1) if self.pending else 0
@@ -198,7 +200,7 @@ class Disk:
                 change(names, changes)
         choices = {f"names_{order}": 1}
         left = {}
-        images = {}  # By file, for one may have two names.
+        images = {}  # Keyed by File, because a file may have two names.
         for name in sorted(names):
             parent = os.path.dirname(name)
             if parent and left.get(parent) is not DIRECTORY:
@@ -227,7 +229,7 @@ def change(names, changes):
 
 
 def boundaries(journal):
-    """The positions after each record, and with each its kind."""
+    """Return the end position and the type of each record."""
     found = []
     position = 0
     while position < len(journal):
@@ -238,7 +240,7 @@ def boundaries(journal):
 
 
 def materialise(left, root):
-    """Make a directory of what a power failure left. `root` must not exist."""
+    """Write the result of after_cut() to `root`, which must not exist."""
     os.makedirs(root, mode=0o700)
     for name in sorted(left):
         path = os.path.join(root, name)

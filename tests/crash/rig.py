@@ -1,9 +1,8 @@
-"""One node over the shim: its directory, its journal, load on it, and the audit of what it must hold.
+"""Runs one node under the shim, generates load, and audits the node's data.
 
-A machine's directory is watched from one level above data-dir, which the node makes itself, so that
-the names it depends on are under test too. What was acknowledged, and when, is told in positions of
-the journal: a reply that was read when the journal had P bytes was due to nothing after P, so it must
-be true after a power failure at any P' >= P.
+The shim watches the parent of data-dir, so the node's creation of that directory is also tested.
+Acknowledgements are timed by journal position: a reply received when the journal had P bytes cannot
+depend on later operations, so it must hold after a power failure at any position P' >= P.
 """
 
 import ctypes
@@ -24,18 +23,18 @@ from cluster import (Connection, Error, Failed, LOG_ALARMS, check, check_equal, 
 
 CLASSES = ("write", "sync", "name")
 FAULTS = ("error", "short", "full", "stays")
-PATIENCE_S = 150  # How long anything may take on a machine that does much else is no claim of this test.
+PATIENCE_S = 150  # Detects hangs only. This test does not check speed.
 CONNECTIONS = 4
-LARGE = 10**9  # Numbers from here on have values that are kept in pieces, in files of their own, too.
-# What makes them so: values of 4 KB are large then.
+LARGE = 10**9  # Value numbers from here on can be large values, stored in chunk files.
+# Makes 4 KB values large.
 LARGE_OPTIONS = {"large-value-bytes": "4kb"}
-# Most of a short life is to set memory aside: tables for requests, blocks for a log that stays small.
+# Small limits speed up startup, which mostly allocates request tables and WAL blocks.
 SOON_READY = {"requests-max": 2000, "write-buffer-bytes": "2mb"}
 ERRORS = {errno.EIO: "Input/output error", errno.ENOSPC: "No space left on device"}
 
 
 class Broken(Failed):
-    """A promise about what survives does not hold; what mutants must lead to."""
+    """A durability guarantee was violated. Mutants must cause this error."""
 
 
 class Control(ctypes.Structure):
@@ -62,14 +61,14 @@ class Write:
 
 
 class Truth:
-    """What every key may hold. One writer per key, whose writes follow each other."""
+    """The values that each key may hold. Each key has one sequential writer."""
 
     def __init__(self, number=0):
         self.keys = {}
         self.number = number
 
     def problem(self, key, value, position):
-        """Why a key must not hold this value after a power failure at a position; None when it may."""
+        """Return a message if the key must not hold `value` after a power failure at `position`."""
         writes = self.keys[key]
         last = -1
         for index, write in enumerate(writes):
@@ -131,7 +130,7 @@ class Machine:
             self.environment["RINGFORT_MUTANT"] = rig.mutant
 
     def fill(self, left=None, of=None):
-        """Give it a disk: what a power failure left, a copy of another machine's, or an empty one."""
+        """Create the disk from a power failure result, as a copy of another machine's, or empty."""
         if left is not None:
             powercut.materialise(left, self.root)
         elif of is not None:
@@ -142,7 +141,8 @@ class Machine:
         return self
 
     def spawn(self, is_watched=True):
-        # Without a reserve a full disk ends the process; with one it would begin anew (node/io/ballast.h).
+        # Without a reserve, a full disk stops the process instead of restarting it
+        # (node/io/ballast.h).
         options = {"data-dir": self.data, "client-listen": f"127.0.0.1:{self.rig.port}",
                    "peer-listen": "off", "partitions": 16, "disk-reserve": 0,
                    "request-timeout-ms": 60000,
@@ -156,7 +156,7 @@ class Machine:
         self.process = spawn(command, self.log, env=self.environment if is_watched else None)
 
     def wait_serving(self):
-        """Until it serves, or has ended by itself: True or False."""
+        """Wait until the node serves (True) or exits (False)."""
         deadline = time.monotonic() + PATIENCE_S
         while self.process.poll() is None:
             try:
@@ -176,7 +176,7 @@ class Machine:
         check(self.wait_serving(), f"the node does not start:\n{tail(self.log)}")
 
     def kill(self):
-        """kill -9, between an operation on the disk and the next."""
+        """Kill the node between two disk operations."""
         if self.process is not None:
             self.control.is_held = 1
             while self.process.poll() is None and self.control.is_inside:
@@ -203,12 +203,12 @@ class Machine:
                 if any(f" {level} " in line for level in levels)]
 
     def check_calm(self, what):
-        """A log without complaints."""
+        """Check that the log has no unexpected warnings or errors."""
         text = read_text(self.log)
-        # What RocksDB was appending to its list of files when power failed may be torn, or the list's name lost.
+        # A power failure may tear the last MANIFEST record or lose the MANIFEST's name.
         left = [line for line in self.log_lines("warning") if "probably because of a power failure" in line]
         self.rig.count("manifests_mended", len(left))
-        # On a machine that has much else to do RocksDB's own threads fall behind for a moment.
+        # Compaction can fall behind briefly on a busy machine.
         behind = [line for line in self.log_lines("warning") if "write stall: compaction" in line]
         self.rig.count("compactions_behind", len(behind))
         complaints = [line for line in self.log_lines("error", "warning") if line not in left + behind]
@@ -216,11 +216,11 @@ class Machine:
             raise Broken(f"{what}: the log complains:\n{tail(self.log)}")
 
     def check_replay(self):
-        """The journal's outcome is the directory: the shim missed nothing. The node must have ended."""
+        """Check that replaying the journal reproduces the directory. The node must have exited."""
         self.disk.advance(self.journal(), self.control.journal_size)
         expected = self.disk.now()
         found = powercut.Disk(self.root).now()
-        # LOG is written through stdio, which the shim does not see; the store does not read it.
+        # The shim does not see LOG, which is written through stdio and never read.
         for names in (expected, found):
             for name in [name for name in names if os.path.basename(name).startswith("LOG")]:
                 del names[name]
@@ -231,14 +231,14 @@ class Machine:
 
 
 class Rig:
-    """Where machines live, one node at a time, and what was done with them."""
+    """Holds the machines, runs one node at a time, and collects statistics."""
 
     def __init__(self, ringfort, shim, mutants, directory):
         self.ringfort, self.shim, self.mutants, self.directory = ringfort, shim, mutants, directory
         self.port = reserve_ports()
         self.number = 0
         self.counts = {}
-        self.outcomes = {}  # (call, fault, outcome) -> how to do the first of them again.
+        self.outcomes = {}  # (call, fault, outcome) -> replay arguments of its first occurrence.
         self.machines = []
         self.mutant = None
 
@@ -248,7 +248,7 @@ class Rig:
         return self.machines[-1]
 
     def end_all(self):
-        """End what still runs, after a failure; directories stay."""
+        """Stop all running nodes after a failure, and keep their directories."""
         for machine in self.machines:
             machine.kill()
         self.machines = []
@@ -257,7 +257,7 @@ class Rig:
         self.counts[name] = self.counts.get(name, 0) + number
 
     def audit(self, machine, truth, position, what):
-        """Start the node as it is shipped, without the shim, and read every key. Stop it in order."""
+        """Start the node without the shim, read every key, and stop it gracefully."""
         machine.spawn(is_watched=False)
         try:
             is_there = machine.wait_serving()
@@ -277,7 +277,7 @@ def read_all(machine, truth, position, what):
         for index in range(0, len(keys), 500):
             part = keys[index:index + 500]
             for key, value in zip(part, connection.pipeline([("GET", key) for key in part])):
-                if isinstance(value, Error) and value.word() == "TRYAGAIN":  # A machine that stood still meanwhile.
+                if isinstance(value, Error) and value.word() == "TRYAGAIN":  # The machine stalled.
                     value = connection.call("GET", key)
                 check(not isinstance(value, Error), f"{what}: GET {key}: {value}")
                 problem = truth.problem(key, value, position)
@@ -286,19 +286,19 @@ def read_all(machine, truth, position, what):
 
 
 class Load:
-    """Writes from several connections at once; each waits for its replies before it writes on."""
+    """Writes from several connections. Each waits for its replies before sending more."""
 
     def __init__(self, machine, truth, seed):
         self.machine, self.truth = machine, truth
         self.rng = random.Random(seed)
         self.acknowledged = 0
-        self.acknowledged_late = 0  # Of writes that were sent after a call had been made to fail.
+        self.acknowledged_late = 0  # Acknowledged writes that were sent after an injected failure.
         self.refused = 0
         self.refusal = None
         self.connections = []
 
     def batch(self, connection_number):
-        """Some commands of one connection: keys of its own, each once."""
+        """Return one connection's next commands, on distinct keys that only it writes."""
         keys = [f"key:{connection_number}:{i}"
                 for i in self.rng.sample(range(150), self.rng.choice((1, 1, 2, 8, 24)))]
         commands = []
@@ -319,7 +319,7 @@ class Load:
             for command, write in batch:
                 reply = connection.read()
                 if isinstance(reply, Error) and reply.word() == "BUSY":
-                    self.machine.rig.count("writes_busy")  # Of such a moment: nothing was applied.
+                    self.machine.rig.count("writes_busy")  # Nothing was applied.
                     continue
                 if isinstance(reply, Error):
                     self.refused += 1

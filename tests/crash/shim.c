@@ -1,15 +1,15 @@
-/* tests/crash/shim.c - a shared object for LD_PRELOAD: the disk under a node, watched and broken.
+/* tests/crash/shim.c - an LD_PRELOAD library that records disk operations and injects faults.
  *
- * Every call that changes something below CRASH_ROOT goes into the journal (shim.h), so that
- * powercut.py can make the directory that a power failure would have left at any moment. And the
- * k-th call of a class can be made to fail. Everything is done by system calls of its own: nothing
- * here depends on which library or sanitizer comes next.
+ * Every call that changes a file below CRASH_ROOT is appended to the journal (shim.h), from which
+ * powercut.py reconstructs the directory after a power failure. The k-th call of a class can be
+ * made to fail. The shim issues raw system calls, so it does not depend on other preloaded
+ * libraries or sanitizers.
  *
- * One lock is held from the operation to its record, so that the journal has the order in which the
- * kernel saw them; not while a sync runs, which other threads do not wait for in earnest either.
+ * One lock covers each operation and its journal record, so the journal has the kernel's order. The
+ * lock is released during a sync, which does not block other threads in production either.
  *
- * Not seen: writes through stdio (RocksDB's own log of words, LOG) and through mmap. The scripts
- * compare the journal's outcome with the true directory, and so notice what is missed here. */
+ * The shim does not see writes through stdio (RocksDB's LOG file) or mmap. The scripts detect
+ * omissions by comparing the replayed journal with the real directory. */
 #include "tests/crash/shim_state.h"
 
 #include <errno.h>
@@ -64,7 +64,7 @@ void shim_enter(void)
     __atomic_store_n(&shim.control->is_inside, 1, __ATOMIC_SEQ_CST);
     while (__atomic_load_n(&shim.control->is_held, __ATOMIC_SEQ_CST) != 0) {
         __atomic_store_n(&shim.control->is_inside, 0, __ATOMIC_SEQ_CST);
-        pause(); /* Until the kill comes. */
+        pause(); /* Wait to be killed. */
     }
 }
 

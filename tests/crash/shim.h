@@ -1,31 +1,30 @@
-/* tests/crash/shim.h - what the shim under a node and the scripts above it share: journal, control.
+/* tests/crash/shim.h - the journal and control block formats shared by the shim and the scripts.
  *
- * The journal is a file of records in the order of the operations, each a struct shim_record and
- * then `size` bytes of data. It is only appended to, by one node after the other, and lies in the
- * page cache: what the node wrote there survives its kill -9. powercut.py reads it.
+ * The journal is an append-only file with one record per operation: a struct shim_record followed
+ * by `size` bytes of data. Successive node processes append to it. The journal is in the page
+ * cache, so it survives kill -9. powercut.py reads it.
  *
- * The control block is a file of its own, mapped by the node and by the script, which sets the
- * first part while the node runs and reads the second. Both formats are this machine's: numbers in
- * its byte order, no padding. */
+ * The control block is a separate file that both the node and the script map. The script writes the
+ * first part and reads the second. Both formats use host byte order and no padding. */
 #pragma once
 
 #include <stdint.h>
 
-/* The data of a record, and what its numbers mean. A file is known by its inode number, which a
- * SHIM_CREATE begins anew: the file system uses numbers again. */
+/* Record types, each with its data and the meaning of its fields. A file is identified by its inode
+ * number. SHIM_CREATE starts a new file, because inode numbers are reused. */
 enum shim_type {
     SHIM_CREATE = 1,      /* path; file */
     SHIM_WRITE = 2,       /* bytes; file, at */
     SHIM_TRUNCATE = 3,    /* nothing; file, at: the new size */
-    SHIM_SYNC_BEGIN = 4,  /* path of a directory, else nothing; file, at: a number for the END */
-    SHIM_SYNC_END = 5,    /* nothing; at: that of the BEGIN. The sync said OK and meant it. */
-    SHIM_SYNC_FAILED = 6, /* ... It did not: what it covered may be lost, whatever later ones say */
+    SHIM_SYNC_BEGIN = 4,  /* path if a directory; file, at: sync id */
+    SHIM_SYNC_END = 5,    /* nothing; at: sync id. The sync succeeded. */
+    SHIM_SYNC_FAILED = 6, /* as SYNC_END, but the covered data never becomes durable */
     SHIM_RENAME = 7,      /* path, zero byte, path */
     SHIM_LINK = 8,        /* path, zero byte, path */
     SHIM_UNLINK = 9,      /* path */
     SHIM_MKDIR = 10,      /* path */
     SHIM_RMDIR = 11,      /* path */
-    SHIM_INJECTED = 12,   /* words: the call that was made to fail */
+    SHIM_INJECTED = 12,   /* text: the call that was made to fail */
 };
 
 struct shim_record {
@@ -43,22 +42,23 @@ enum shim_class {
 enum shim_fault {
     SHIM_FAULT_ERROR, /* The call fails with `error`, this once. */
     SHIM_FAULT_SHORT, /* It writes half of what it is given, this once. */
-    SHIM_FAULT_FULL,  /* It writes half; from then on nothing can be written or made. */
+    SHIM_FAULT_FULL,  /* It writes half; all later writes and creations fail. */
     SHIM_FAULT_STAYS, /* It and all later calls of its class fail with `error`. */
 };
 
 struct shim_control {
-    /* The script's. Calls are counted, and made to fail, only while `armed` is not 0. */
+    /* Written by the script. Calls are counted and failed only while `armed` is nonzero. */
     uint64_t armed, fault_class, fault_call /* 1..., 0: none */, fault, error;
-    uint64_t lies;        /* Bit 0: syncs of files, bit 1: of directories say OK and do nothing. */
-    uint64_t is_held;     /* No operation begins any more. */
-    char only_thread[16]; /* Not empty: only calls of the thread with this name are counted. */
-    /* The node's. */
-    uint64_t is_inside;                 /* An operation is done, or its record written. */
+    /* Syncs succeed without effect: bit 0 for files, bit 1 for directories. */
+    uint64_t lies;
+    uint64_t is_held;     /* Blocks all new operations. */
+    char only_thread[16]; /* If set, only calls from the thread with this name count. */
+    /* Written by the node. */
+    uint64_t is_inside;                 /* An operation or its record is in progress. */
     uint64_t journal_size;              /* After the last whole record. */
     uint64_t calls[SHIM_CLASSES_COUNT]; /* Since the control block was made. */
     uint64_t injected;                  /* Calls made to fail. */
     uint64_t injected_at;               /* Size of the journal before the first of them. */
     char injected_words[512];           /* "write /path", of the first. */
-    char injected_thread[16];           /* Who made that call. */
+    char injected_thread[16];           /* The thread that made that call. */
 };

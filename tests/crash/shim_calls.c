@@ -1,7 +1,7 @@
-/* tests/crash/shim_calls.c - the calls that the shim takes over from libc.
+/* tests/crash/shim_calls.c - the libc functions that the shim intercepts.
  *
- * Each does the system call itself, and its record and fault only for descriptors and names below
- * the root; for all others nothing changes. */
+ * Each function issues the system call itself. Only descriptors and paths below the root are
+ * journalled and subject to faults. */
 #include "tests/crash/shim_state.h"
 
 #include <dlfcn.h>
@@ -30,8 +30,8 @@ static void fd_forget(int fd)
     }
 }
 
-/* Whoever ends the process waits for the call that another thread is in the middle of, between the
- * operation and its record; the lock is never given back. */
+/* Take the lock and never release it, so that the process cannot exit between another thread's
+ * operation and its journal record. */
 void _exit(int status)
 {
     pthread_mutex_lock(&shim.lock);
@@ -42,7 +42,7 @@ void _exit(int status)
 
 /* --- writing ---------------------------------------------------------------------------------- */
 
-/* Where a write(2) would begin. */
+/* Return the offset at which write(2) would write. */
 static uint64_t position_of(int fd)
 {
     long flags = syscall(SYS_fcntl, fd, F_GETFL);
@@ -61,7 +61,7 @@ static ssize_t write_at(const char *call, int fd, const void *data, size_t size,
     enum shim_verdict verdict = shim_judge(SHIM_CLASS_WRITE, call, fd, NULL);
     size = verdict == SHIM_HALVE ? size / 2 : size;
     if (verdict == SHIM_HALVE && size == 0) {
-        errno = ENOSPC; /* There is no half of a byte. */
+        errno = ENOSPC; /* A single byte cannot be written partially. */
     } else if (verdict != SHIM_FAIL) {
         uint64_t at = has_offset ? (uint64_t)offset : position_of(fd);
         result = has_offset ? syscall(SYS_pwrite64, fd, data, size, offset)
@@ -91,7 +91,7 @@ ssize_t pwrite64(int fd, const void *data, size_t size, off64_t offset)
     return write_at("pwrite", fd, data, size, true, offset);
 }
 
-/* Part by part: a caller must expect less than it asked for. */
+/* Write the parts one at a time. Callers must handle short writes. */
 static ssize_t writev_at(int fd, const struct iovec *parts, int count, bool has_offset,
                          off_t offset)
 {
@@ -151,7 +151,7 @@ int ftruncate64(int fd, off64_t size)
     return resize(fd, size);
 }
 
-/* Blocks set aside change no byte; what makes the file longer is a truncate. */
+/* Preallocation changes no data. A growth of the file is recorded as a truncate. */
 static int reserve(int fd, int mode, off_t offset, off_t size)
 {
     if (fd_find(fd) == NULL) {
@@ -203,8 +203,8 @@ static int sync_fd(const char *call, long number, int fd)
     int error = errno;
     shim_leave();
     if (result == 0 && !lies) {
-        /* What a power failure leaves is the journal's to say: the true disk, which is slow and
-         * shared, need not do it too. But it takes a while, in which others go on writing. */
+        /* Durability is computed from the journal, so skip the slow real sync. Sleep instead, so
+         * that other threads write during the sync. */
         nanosleep(&(struct timespec){.tv_nsec = SYNC_NS}, NULL);
     }
     shim_enter();
@@ -226,10 +226,10 @@ int fdatasync(int fd)
     return sync_fd("fdatasync", SYS_fdatasync, fd);
 }
 
-/* Starts writing out; promises nothing after a power failure, so it is not recorded. */
+/* This call guarantees no durability, so it is not recorded. */
 int sync_file_range(int fd, off64_t offset, off64_t size, unsigned flags)
 {
-    if (fd_find(fd) != NULL && flags != 0) { /* 0: RocksDB asks whether there is such a call. */
+    if (fd_find(fd) != NULL && flags != 0) { /* RocksDB probes for the call with flags 0. */
         shim_enter();
         bool refused = shim_is_refused(SHIM_CLASS_SYNC, "sync_file_range", fd, NULL);
         shim_leave();
@@ -240,7 +240,7 @@ int sync_file_range(int fd, off64_t offset, off64_t size, unsigned flags)
     return (int)syscall(SYS_sync_file_range, fd, offset, size, flags);
 }
 
-/* --- names that come and go ------------------------------------------------------------------- */
+/* --- directory operations */
 
 static void fd_remember(int fd, int flags)
 {
@@ -250,7 +250,7 @@ static void fd_remember(int fd, int flags)
     }
     bool is_directory = S_ISDIR(status.st_mode);
     if (!is_directory && (flags & O_ACCMODE) == O_RDONLY) {
-        return; /* Nothing changes through it. */
+        return; /* The descriptor is read-only. */
     }
     shim.fds[fd] = (struct shim_fd){status.st_ino, is_directory};
 }
@@ -327,7 +327,7 @@ int fclose(FILE *file)
     return next(file);
 }
 
-/* One call about one or two names: refused, or done and recorded. */
+/* Fail a directory operation on one or two paths, or perform and record it. */
 static int name_call(const char *call, enum shim_type type, const char *from, const char *to,
                      mode_t mode)
 {

@@ -1,6 +1,6 @@
-/* tests/crash/shim_state.h - what the two parts of the shim share: journal, faults, descriptors.
+/* tests/crash/shim_state.h - state shared by shim.c and shim_calls.c.
  *
- * All of it belongs to the process under the shim; `lock` guards what changes after the start. */
+ * The state is per process. `lock` protects everything that changes after initialization. */
 #pragma once
 
 #include "tests/crash/shim.h"
@@ -12,7 +12,7 @@
 
 enum { SHIM_FDS_MAX = 65536 };
 
-/* What an open descriptor below the root is; `file` is 0 for any other. */
+/* An open descriptor. `file` is 0 unless the descriptor is below the root. */
 struct shim_fd {
     uint64_t file;
     bool is_directory;
@@ -33,23 +33,23 @@ extern struct shim shim;
 
 enum shim_verdict { SHIM_GO_ON, SHIM_FAIL, SHIM_HALVE };
 
-/* End the process with words: the rig is broken, which must not look like the node's doing. */
+/* Exit with a message that identifies a failure of the shim rather than of the node. */
 void shim_die(const char *words);
-/* Take the lock for one operation and its record, and give it back. Once the script wants to kill
- * the process no operation begins any more, so that none is without its record. */
+/* Take and release the lock around one operation and its record. Once the script is about to kill
+ * the process, shim_enter blocks, so that no operation lacks its record. */
 void shim_enter(void);
 void shim_leave(void);
 /* Append a record to the journal; the lock is held. */
 void shim_record(enum shim_type type, uint64_t file, uint64_t at, const void *data, size_t size);
-/* ... one of names; `to` may be NULL. */
+/* Append a record with one or two paths. `to` may be NULL. */
 void shim_record_paths(enum shim_type type, const char *from, const char *to);
-/* Write the path that `given` means, without doubled slashes, from the root of the file system.
- * Return whether it lies below CRASH_ROOT, or is it. `at` as in openat(2). */
+/* Resolve `given`, relative to `at` as in openat(2), to a normalized absolute path. Return whether
+ * that path is CRASH_ROOT or below it. */
 bool shim_is_watched(int at, const char *given, char path[PATH_MAX]);
 /* The path of an open descriptor; empty when the kernel has none. */
 void shim_fd_path(int fd, char path[PATH_MAX]);
-/* Count a call and say what becomes of it; the lock is held. Its words name `path`, or the file of
- * `fd` when that is NULL. SHIM_FAIL has set errno. */
+/* Count a call and decide whether it fails. The lock must be held. The fault's description names
+ * `path`, or the file of `fd` if `path` is NULL. For SHIM_FAIL, errno is set. */
 enum shim_verdict shim_judge(enum shim_class class, const char *call, int fd, const char *path);
-/* The same for a call of which half cannot be done: true when it must fail. */
+/* Like shim_judge, for a call that cannot be partial. Return true if it must fail. */
 bool shim_is_refused(enum shim_class class, const char *call, int fd, const char *path);

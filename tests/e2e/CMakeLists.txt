@@ -1,18 +1,18 @@
-# Real processes, unmodified clients. Each test is a script that is given the built ringfort, starts
-# clusters of its own on free ports, and cleans up; see lib/cluster.py. What a script needs and does not find
-# fails its test.
+# End-to-end tests with real processes and unmodified clients. Each script receives the built
+# binary, starts its own clusters on free ports and cleans up; see lib/cluster.py. A missing
+# dependency fails the test.
 if(TARGET ringfort)
-  # Debian's own python3 is the one that python3-redis belongs to.
+  # python3-redis is installed for Debian's own python3.
   find_program(E2E_PYTHON python3 HINTS /usr/bin REQUIRED)
 
   add_executable(hiredis_client clients/hiredis_client.c)
   target_link_libraries(hiredis_client PRIVATE PkgConfig::HIREDIS)
   add_executable(store_dump lib/store_dump.c)
   target_link_libraries(store_dump PRIVATE rf_storage_rocks)
-  add_executable(store_harm lib/store_harm.c)
-  target_link_libraries(store_harm PRIVATE rf_quorum rf_storage_rocks)
+  add_executable(store_corrupt lib/store_corrupt.c)
+  target_link_libraries(store_corrupt PRIVATE rf_quorum rf_storage_rocks)
 
-  # busy, long or waits, and how many seconds: see cmake/tests.cmake.
+  # `does` is busy, long or waits, and `seconds` is the expected duration; see cmake/tests.cmake.
   function(end_to_end name does seconds script)
     add_test(NAME e2e_${name}
       COMMAND ${E2E_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/${script} $<TARGET_FILE:ringfort> ${ARGN})
@@ -34,33 +34,33 @@ if(TARGET ringfort)
   end_to_end(dataset busy 40 data/dataset.py)
   end_to_end(kill9 busy 20 disk/kill9.py)
   end_to_end(counter waits 25 data/counter.py)
-  end_to_end(full_sync waits 35 cluster/full_sync.py $<TARGET_FILE:store_dump>)
+  end_to_end(partition_transfer waits 35 cluster/partition_transfer.py $<TARGET_FILE:store_dump>)
   end_to_end(flush waits 25 data/flush.py)
   end_to_end(scan_pages waits 5 data/scan_pages.py)
   end_to_end(disk_zero waits 15 disk/disk_zero.py $<TARGET_FILE:store_dump>)
   end_to_end(large waits 60 data/large.py $<TARGET_FILE:store_dump>)
-  end_to_end(scrub waits 30 disk/scrub.py $<TARGET_FILE:store_harm>)
+  end_to_end(scrub waits 30 disk/scrub.py $<TARGET_FILE:store_corrupt>)
   end_to_end(disk_full waits 45 disk/disk_full.py)
   end_to_end(disks_full long 35 disk/disks_full.py)
   end_to_end(small_joiner waits 25 cluster/small_joiner.py)
   end_to_end(small_memory waits 8 disk/small_memory.py)
   end_to_end(deployment waits 5 cluster/deployment.py)
   end_to_end(hardening waits 4 cluster/hardening.py)
-  end_to_end(stranger waits 25 cluster/stranger.py)
+  end_to_end(unauthenticated waits 25 cluster/unauthenticated.py)
   end_to_end(restart waits 32 disk/restart.py)
   end_to_end(overload busy 15 cluster/overload.py)
   end_to_end(secret waits 10 cluster/secret.py)
   end_to_end(hints waits 20 cluster/hints.py)
   end_to_end(gossip waits 15 cluster/gossip.py)
-  end_to_end(amnesia long 100 disk/amnesia.py)
+  end_to_end(data_loss long 100 disk/data_loss.py)
   end_to_end(topology waits 60 cluster/topology.py)
   end_to_end(members waits 80 cluster/members.py)
   end_to_end(clock waits 10 cluster/clock.py $<TARGET_FILE:skew>)
   end_to_end(changes waits 45 cluster/changes.py)
   end_to_end(operator_view waits 32 cluster/operator_view.py)
-  end_to_end(survivors waits 12 cluster/survivors.py)
-  # Of the campaign `./dev damage` every day only that it would notice.
-  end_to_end(damages_alarm waits 10 disk/damages.py $<TARGET_FILE:store_harm> --alarm)
-  # The first one fetches what all of them need.
+  end_to_end(forced_reconfig waits 12 cluster/forced_reconfig.py)
+  # Only the negative test of the `./dev damage` campaign runs here.
+  end_to_end(corruption_negative waits 10 disk/corruption.py $<TARGET_FILE:store_corrupt> --negative)
+  # e2e_ioredis installs the npm packages for the other two.
   set_tests_properties(e2e_node_redis e2e_failover PROPERTIES DEPENDS e2e_ioredis)
 endif()

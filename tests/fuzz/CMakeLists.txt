@@ -1,5 +1,6 @@
-# fuzz_NAME.c is driven by libFuzzer (preset `fuzz`), else by replay_main.c as the test fuzz_NAME.
-# Seeds are written by corpus.py at build time; what fuzzing found is kept in corpus/NAME.
+# libFuzzer drives fuzz_NAME.c in the `fuzz` preset. Other presets link it with replay_main.c as the
+# test fuzz_NAME. corpus.py generates seeds at build time, and corpus/NAME keeps inputs found by
+# fuzzing.
 set(MUTATIONS 20000)
 set(SEEDS ${CMAKE_BINARY_DIR}/corpus)
 
@@ -17,7 +18,7 @@ if(PYTHON3)
   add_custom_target(fuzz_seeds ALL DEPENDS ${SEEDS}/stamp)
 endif()
 
-# fuzz_program(TARGET FILE LIBRARIES...): with the main function of this build.
+# fuzz_program(TARGET FILE LIBRARIES...) builds a fuzzer with this preset's driver.
 function(fuzz_program target file)
   add_executable(${target} ${file} $<TARGET_OBJECTS:fuzz_common>)
   target_link_libraries(${target} PRIVATE ${ARGN})
@@ -28,7 +29,7 @@ function(fuzz_program target file)
   endif()
 endfunction()
 
-# The inputs of a fuzzer: those that are kept, and the generated ones.
+# The inputs of a fuzzer: the stored corpus and the generated seeds.
 function(fuzz_inputs name out)
   set(inputs ${SEEDS}/fuzz_${name})
   file(GLOB kept CONFIGURE_DEPENDS corpus/${name}/*)
@@ -57,7 +58,7 @@ fuzzer(config rf_node)
 fuzzer(record rf_node_pure)
 fuzzer(gossip rf_node_pure)
 
-# A whole node per input takes about a millisecond, of which the table of the sweep is most.
+# Starting a node per input takes about a millisecond, mostly for the expiry table.
 set(MUTATIONS 1000)
 fuzzer(disk fuzz_node)
 fuzzer(session fuzz_node)
@@ -65,7 +66,7 @@ fuzzer(peer fuzz_node)
 fuzzer(signed fuzz_node)
 set(MUTATIONS 20000)
 
-# A parser that loses its place at one kind of cut: the alarm must ring.
+# Negative test: the fuzzer must find a parser bug that depends on where the stream is split.
 fuzz_program(canary_resp fuzz_resp.c rf_node_pure)
 target_compile_definitions(canary_resp PRIVATE FUZZ_CANARY)
 fuzz_inputs(resp inputs)

@@ -1,18 +1,19 @@
 #!/usr/bin/env python3
-"""corpus.py DIRECTORY - write the seeds of all fuzzers: DIRECTORY/fuzz_NAME/NNNN, the same every time.
+"""corpus.py DIRECTORY - writes the deterministic seeds of all fuzzers to DIRECTORY/fuzz_NAME/NNNN.
 
-Each seed is one form of a grammar or one way to break it. What a checksum covers is left to the
-fuzzers, which put right ones in; see the first bytes of each fuzzer's input."""
+Each seed is one valid form of a grammar or one way to violate it. The fuzzers compute checksums
+themselves; the header of each fuzzer describes its input format.
+"""
 import itertools
 import os
 import sys
 
 SEEDS = {}
-RUNS = 4  # Option of fuzz_resp: runs are written short.
+RUNS = 4  # Option bit of fuzz_resp: the input is run-length encoded.
 
 
 def compact(data):
-    """As fuzz_expand reads it: long runs of one byte take four bytes."""
+    """Run-length encode data for fuzz_expand. A long run takes four bytes."""
     out = b""
     for byte, group in itertools.groupby(data):
         left = len(list(group))
@@ -31,7 +32,7 @@ def seed(fuzzer, *parts):
         inputs.append(data)
 
 
-# ---- Requests of clients ----
+# ---- Client requests ----
 
 def bulk(word):
     return b"$%d\r\n%s\r\n" % (len(word), word)
@@ -61,8 +62,8 @@ INLINE = [b"PING", b"ping", b"  PING  ", b"SET k v", b'SET k "a b"', b"SET k 'a 
 HTTP = (b"POST / HTTP/1.1\r\nHost: 127.0.0.1:6379\r\nContent-Length: 30\r\n\r\n"
         b"*1\r\n$8\r\nFLUSHALL\r\nSET a b\r\n")
 
-# What has crashed Redis or confused it: lengths that overflow a product or a sum, null bulks where a
-# word must be, arrays in arrays, a bulk that ends where another begins.
+# Inputs of the kinds that have crashed or confused Redis: overflowing lengths, null bulks as
+# arguments, nested arrays and overlapping bulks.
 CVE_SHAPES = [
     b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$536870913\r\n", b"*1073741824\r\n$1\r\n", b"*-1\r\n*-1\r\nPING\r\n",
     b"*2\r\n$-1\r\n$-1\r\n", b"*1\r\n*1\r\n$4\r\nPING\r\n", b"*1\r\n:1\r\n", b"*1\r\n+PING\r\n",
@@ -107,7 +108,7 @@ def seeds_resp():
         seed_resp(count % 4, request(*[b"w%d" % i for i in range(count)]), b"PING\r\n")
 
 
-# ---- What members send each other ----
+# ---- Peer messages ----
 
 def pack(value):
     """msgpack, in the shortest forms, as msgpack-c writes it."""
@@ -142,7 +143,7 @@ def varint(value):
 
 
 def stored_key(user):
-    """fuzz_wire and fuzz_record put slot and hash in place of the mark."""
+    """fuzz_wire and fuzz_record replace the placeholder with the slot and hash."""
     return b"\xee\xee\x00\xee\xee\xee\xee" + varint(len(user)) + user + b"\x00"
 
 
@@ -167,7 +168,7 @@ OWNER = [2, True, True, False, [version(7, 1, b"", absent=True, size=5)]]
 OP = [1, False, True, False, 2, 2, 1000, 0, b"value", [7, 1, 1 << 50, 9, 3, 1 << 49], False, 0, False]
 RESULT = [0, True, 2, 1, 30, 0, 0, 1 << 50, 7, 3, b"value", [version(7, 3), version(9, 1, flags=1)],
           [7, 3, 1 << 50], [OWNER], 0]
-FIELDS = {  # By number: what is right for it, then what is not, or just so.
+FIELDS = {  # Field number -> a valid value, followed by invalid and borderline values.
     1: [KEY, b"", KEY + b"x", KEY[:-1], b"\x00" * 8, stored_key(b""), stored_key(b"a" * 100), b"\x00\x00", 1],
     2: [[7, 1, 9, 3], [], [7], [7, 0], [7, BIG], [7, 1, 7, 1], [9, 3, 7, 1], [b"", 1], {}],
     3: [True, False, 1, None],
@@ -198,7 +199,7 @@ FIELDS = {  # By number: what is right for it, then what is not, or just so.
     27: [(300000).to_bytes(8, "big") + b"r" * 21, b"\x00" * 29, b"\xff" * 29, b"r"],
     0: [1], 99: [[[[]]]], BIG: [None],
 }
-TYPES = {  # The fields that a type has, as the first entries of FIELDS.
+TYPES = {  # The fields of each message type, with the valid values from FIELDS.
     16: [1, 2, 3], 17: [1, 4, 5], 18: [1, 2, 5], 19: [1, 2, 5], 20: [6], 21: [7], 22: [8], 23: [8],
     24: [8, 9, 10, 11], 25: [1, 13, 30], 26: [1, 14], 27: [15, 16, 17, 18], 28: [15, 19], 29: [20], 30: [21],
     31: [22], 32: [1, 12, 23], 33: [1, 8, 10, 11], 34: [1, 2, 5, 25, 29], 35: [11, 12, 16], 36: [16, 21],
@@ -283,7 +284,7 @@ def seeds_context():
 
 # ---- Configuration ----
 
-KEYS = 100  # More than there are: the fuzzer takes them modulo.
+KEYS = 100  # More than the number of options; the fuzzer takes the index modulo that number.
 VALUES = [b"", b"0", b"1", b"3", b"7", b"8", b"00", b"-1", b"+1", b" 1", b"1 ", b"1.5", b"64mb", b"64MB", b"64 mb", b"1gb",
           b"1kb", b"1023", b"1025gb", b"99999999999999999gb", b"999999999999999999", b"9999999999999999999", b"kb",
           b"yes", b"no", b"Yes", b"always", b"quorum", b"default", b"debug", b"json", b"off", b"127.0.0.1:1", b"localhost:65535",
@@ -322,7 +323,7 @@ def seeds_config():
         seed("config", 3, b"\x00".join(words))
 
 
-# ---- What lies on the disk ----
+# ---- On-disk formats ----
 
 def stored(versions, residual=(), form=1, counts=None):
     out = bytes([form]) + b"\x00" * 8 + varint(len(versions) if counts is None else counts[0])
@@ -485,7 +486,7 @@ def seeds_signed():
 
 GET, SET, DEL, SET_OTHER, RF_GET, RF_SET, RF_DEL, EXPLAIN, SCAN, DBSIZE, KEYS_, MSET, MGET = range(0x20, 0x2d)
 PASS, GONE_AND_BACK = 0x40, 0x60
-PIECE = 128  # The frame type of a piece of a published message.
+PIECE = 128  # The frame type of a chunk of a published message.
 ANSWERS = 1
 
 
@@ -555,7 +556,7 @@ def rumor(state, member, incarnation, *accusers):
 
 
 def gossip_text(kind, about=1, life=1, to_run_id=77, address=b""):
-    """A datagram without its mac, from the second member."""
+    """Return a datagram from the second member, without its MAC."""
     return (b"RFG1" + b"cluster of fuzz\x00" + bytes([2]) + bytes(15) + (1 << 28).to_bytes(8, "big") +
             life.to_bytes(8, "big") + to_run_id.to_bytes(8, "big") + (1).to_bytes(8, "big") + bytes([kind]) +
             (1).to_bytes(4, "big") + bytes([about]) + bytes(15) + bytes([len(address)]) + address)

@@ -45,7 +45,7 @@ void pieces_init(struct pieces *pieces, struct bytes stream, uint64_t salt)
     prng_init(&pieces->prng, hash_seeded(stream, salt));
     pieces->head = prng_chance(&pieces->prng, 5);
     pieces->size_max = SIZES[prng_below(&pieces->prng, ARRAY_COUNT(SIZES))];
-    /* Whoever parses again what is not whole yet takes quadratic time: not too many pieces. */
+    /* Limit the number of chunks, because reparsing incomplete input takes quadratic time. */
     pieces->size_max = MAX(pieces->size_max, (uint64_t)stream.size / PIECES_MAX);
 }
 
@@ -68,7 +68,7 @@ bool pieces_next(struct pieces *pieces, struct bytes *piece)
     bool small = left->size < 4000 && pieces->size_max < SIZE_MAX && prng_chance(&pieces->prng, 4);
     size_t size = 1 + (size_t)prng_below(&pieces->prng, small ? 8 : pieces->size_max);
     if (pieces->size_max < SIZE_MAX && prng_chance(&pieces->prng, 3)) {
-        /* Ends of lines are where parsers err: cut before, within or behind the next one. */
+        /* Parsers often fail at line ends, so split before, inside or after the next one. */
         const uint8_t *end = memchr(left->data, '\r', left->size);
         size_t line = end == NULL ? size : (size_t)(end - left->data);
         size = left->size > 4000 ? size : line + prng_below(&pieces->prng, 3);
@@ -91,7 +91,7 @@ uint8_t *fuzz_exact(struct bytes bytes)
 
 /* ---- Memory ---- */
 
-/* Of the sanitizers' common interface; absent in a build without one. */
+/* Part of the sanitizer interface; absent in builds without a sanitizer. */
 int __sanitizer_install_malloc_and_free_hooks(void (*on_malloc)(const volatile void *, size_t),
                                               void (*on_free)(const volatile void *))
     __attribute__((weak));

@@ -1,8 +1,8 @@
-/* tests/fuzz/fuzz.h - what all fuzzers share: pieces of a stream, bounds on memory, exact copies.
+/* tests/fuzz/fuzz.h - helpers for all fuzzers: stream splitting, memory bounds and exact copies.
  *
- * A fuzzer is one function, LLVMFuzzerTestOneInput, which ends quietly or breaks an ASSERT. What it
- * draws (sizes of pieces, order of events) comes from the input, so that every failure is one file.
- * With the preset `fuzz` libFuzzer drives it, else replay_main.c with the corpus and mutations. */
+ * A fuzzer is one function, LLVMFuzzerTestOneInput, which either returns or fails an ASSERT. All
+ * random choices (chunk sizes, event order) derive from the input, so one file reproduces a
+ * failure. libFuzzer drives the function in the `fuzz` preset, and replay_main.c in the others. */
 #pragma once
 
 #include "base/bytes.h"
@@ -10,8 +10,8 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-/* What a fuzzer must reach to be worth anything, defined by each and ended by NULL: a replay in
- * which one of them was never marked fails. */
+/* The coverage marks that a fuzzer must reach, terminated by NULL. Each fuzzer defines this array.
+ * A replay fails if a mark is never reached. */
 extern const char *const FUZZ_MARKS[];
 enum { FUZZ_MARKS_MAX = 16 };
 extern uint64_t fuzz_marked[FUZZ_MARKS_MAX];
@@ -21,32 +21,31 @@ static inline void fuzz_mark(unsigned index)
     fuzz_marked[index]++;
 }
 
-/* The first byte of an input says what the rest is: 0 .. count-1. An empty input is mode 0. */
+/* Consume the first byte and return it as a mode in 0 .. count-1. An empty input is mode 0. */
 unsigned fuzz_mode(struct bytes *input, unsigned count);
 
-/* Write runs out, so that long inputs are short files: 0xfa, a count of two bytes and one byte
- * stand for that byte so many times. Nothing is written past `size_max`. */
+/* Decode run-length encoded input: 0xfa, a two-byte count and a byte expand to that many copies of
+ * the byte. The output is truncated at `size_max`. */
 void fuzz_expand(struct bytes input, size_t size_max, struct buf *out);
 
-/* A stream cut into pieces. Some inputs come byte by byte, some in a few large pieces, some mixed.
- */
+/* Splits a stream into chunks: single bytes, a few large chunks, or a mixture. */
 struct pieces {
     struct bytes left;
     struct prng prng;
     uint64_t size_max;
-    bool head; /* A short piece, then all the rest. */
+    bool head; /* One short chunk, then the rest. */
 };
 
-/* `salt` gives several cuts of one stream. */
+/* Start splitting `stream`. Different values of `salt` give different splits. */
 void pieces_init(struct pieces *pieces, struct bytes stream, uint64_t salt);
-/* The next piece, at least one byte, borrowed from the stream. False at the end. */
+/* Get the next nonempty chunk, borrowed from the stream. Return false at the end. */
 bool pieces_next(struct pieces *pieces, struct bytes *piece);
 
-/* A copy that ends where its memory ends, so that ASan sees a read past it. Freed by mem_free. */
+/* Return an exactly sized copy, so that ASan detects over-reads. Free it with mem_free. */
 uint8_t *fuzz_exact(struct bytes bytes);
 
-/* What has been allocated since fuzz_memory_begin, also what has been freed again meanwhile.
- * Counted by the sanitizer's hooks where there is one, else only what is held at the end. */
+/* Measures the bytes allocated since fuzz_memory_begin. With a sanitizer, this includes memory that
+ * was freed again. Without one, only the memory still held is counted. */
 struct fuzz_memory {
     uint64_t before;
 };

@@ -1,11 +1,11 @@
-/* tests/fuzz/fuzz_config.c - what an operator may write: values of keys, files, command lines.
+/* tests/fuzz/fuzz_config.c - fuzzes option values, configuration files and command lines.
  *
- * Input: one byte of mode. 0: the number of a key, then its value; 1: a key, NUL, a value; 2: a
- * file; 3: arguments, each ended by NUL. Properties:
- * - a value that was taken is shown as a text that sets it again, and changes no other key;
- * - a refusal changes nothing and says why in one printable line;
- * - what a file has set, written as a file again, sets the same; so does the file with \r\n;
- * - `key = value` in a file means what setting the key means. */
+ * The first byte selects the mode. 0: an option index and a value; 1: a name, NUL and a value; 2: a
+ * file; 3: NUL-terminated arguments. Properties:
+ * - an accepted value round-trips through its text form and changes no other option;
+ * - a rejected value changes nothing and yields a printable one-line error;
+ * - the settings of a file round-trip through a rewritten file, also with \r\n line endings;
+ * - `key = value` in a file is equivalent to setting the option directly. */
 #include "node/io/config_file.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -23,7 +23,7 @@ enum {
     ARGUMENTS_MAX = 32,
     LINE_SIZE_SAFE = 140,
     MEMORY_FACTOR = 64,
-    MEMORY_SLACK = 4 * 1024 * 1024, /* A list of members works on a copy of all options. */
+    MEMORY_SLACK = 4 * 1024 * 1024, /* Parsing a member list copies all options. */
 };
 
 enum mark { MARK_SET, MARK_REFUSED, MARK_UNKNOWN, MARK_FILE, MARK_FILE_REFUSED, MARK_ARGUMENTS };
@@ -74,7 +74,7 @@ static void check_same(const struct options *a, const struct options *b, const c
     arena_release(&arena);
 }
 
-/* Bytes as a C string: what follows a NUL does not count. */
+/* Copy bytes to a C string, which ends at the first NUL. */
 static char *string_of(struct bytes bytes)
 {
     char *text = mem_alloc(bytes.size + 1);
@@ -170,7 +170,7 @@ static enum err read_file(struct bytes text, struct options *options)
     for (size_t i = 0; i < text.size; i++) {
         lines += text.data[i] == '\n';
     }
-    /* A line may hold a list of members, which works on a copy of all options. */
+    /* A line may hold a member list, whose parsing copies all options. */
     ASSERT(fuzz_memory_taken(&memory) <=
            MEMORY_FACTOR * text.size + lines * 2 * sizeof(*options) + MEMORY_SLACK);
     check_words(&words, err != OK);
@@ -179,7 +179,7 @@ static enum err read_file(struct bytes text, struct options *options)
     return err;
 }
 
-/* What these options are as a file. Passwords are not shown, so they are not written. */
+/* Write the options as a configuration file, without passwords. */
 static void write_file(const struct options *options, struct buf *out)
 {
     struct arena arena;
@@ -191,14 +191,13 @@ static void write_file(const struct options *options, struct buf *out)
         bool skipped =
             strcmp(key, "requirepass") == 0 || (strcmp(key, "node-name") == 0 && value[0] == '\0');
         if (!skipped) {
-            buf_printf(out, "%s=%s\n", key, value); /* Behind a blank ; would begin a comment. */
+            buf_printf(out, "%s=%s\n", key, value); /* A `;` after a space would start a comment. */
         }
     }
     arena_release(&arena);
 }
 
-/* inih sees long lines in pieces, which need a place to be cut at: not every long line can be read.
- */
+/* inih reads long lines in parts and needs a place to split them, so some cannot be read. */
 static bool has_long_line(struct bytes text)
 {
     size_t size = 0;
@@ -212,7 +211,7 @@ static bool has_long_line(struct bytes text)
     return false;
 }
 
-/* Windows ends its lines otherwise. */
+/* Check that \r\n line endings give the same result. */
 static void check_line_ends(struct bytes text, enum err err, const struct options *options)
 {
     struct options *again = options_copy(defaults());
@@ -245,7 +244,7 @@ static void check_file(struct bytes text)
         check_line_ends(text, err, options);
     }
     write_file(options, &other);
-    /* A line that goes on may bring in what would be a comment on the first one. */
+    /* A continuation line may add text that would be a comment on the first line. */
     bool comments = memmem(other.data, other.size, " ;", 2) != NULL ||
                     memmem(other.data, other.size, "\t;", 2) != NULL;
     if (err == OK && !comments && !has_long_line(buf_bytes(&other))) {
@@ -258,8 +257,8 @@ static void check_file(struct bytes text)
     mem_free(again);
 }
 
-/* Text that no rule of files changes or refuses: no blanks at its ends, no comment, no end of line,
- * no quotes around it. */
+/* Return whether a file can hold the text literally: no surrounding spaces or quotes, no comment
+ * and no line break. */
 static bool is_plain(const char *text)
 {
     size_t size = strlen(text);
@@ -318,7 +317,7 @@ static void check_arguments(struct bytes input)
     }
     enum err err = config_file_read_arguments(options, count, arguments, &words);
     ASSERT(err == OK || err == ERR_INVALID);
-    ASSERT((words.size > 0) == (err != OK)); /* They may show an argument as it was typed. */
+    ASSERT((words.size > 0) == (err != OK)); /* The message may quote an argument verbatim. */
     if (err == OK) {
         fuzz_mark(MARK_ARGUMENTS);
         check_words(&words, options_check(options, &words) != OK);

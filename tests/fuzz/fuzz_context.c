@@ -1,11 +1,11 @@
-/* tests/fuzz/fuzz_context.c - the tokens that clients hand back with causal writes.
+/* tests/fuzz/fuzz_context.c - fuzzes the context tokens of causal writes.
  *
- * Input: one byte of mode. 0: a token; 1: what a token says, to be signed as this cluster does; 2:
- * dots to make a token of. Properties:
- * - only what causal_token_encode writes is taken, and it comes back as it was;
- * - a token that is cut off, changed, or of another key, cluster or secret is refused with its
- * reason;
- * - a refusal leaves the out-parameters alone, and memory stays within a multiple of the token. */
+ * The first byte selects the mode. 0: a token; 1: a payload, which the fuzzer signs; 2: dots to
+ * encode. Properties:
+ * - only the output of causal_token_encode is accepted, and it round-trips;
+ * - a token that is truncated, modified, or from another key, cluster or secret is rejected with
+ *   the matching error;
+ * - an error leaves the out-parameters unchanged, and memory use is linear in the token size. */
 #include "node/resp/causal_token.h"
 
 #include "base/hash.h"
@@ -20,7 +20,7 @@ enum {
     MODE_DOTS,
     MODES_COUNT,
     DOTS_MAX = 64,
-    DOTS_FIT = 25, /* At least, however large their numbers are. */
+    DOTS_FIT = 25, /* At least this many dots fit, whatever their values. */
     MEMORY_FACTOR = 32,
     MEMORY_SLACK = 128 * 1024,
 };
@@ -65,7 +65,7 @@ static enum causal_token_result decode(const struct causal_token_binding *bindin
     return result;
 }
 
-/* `some` are dots of `all`, both sorted, and none that they leave out is newer than one of them. */
+/* Return whether `some` is a subset of `all` that omits only older dots. Both are sorted. */
 static bool newest_dots(const struct seen_dot *some, uint32_t some_count,
                         const struct seen_dot *all, uint32_t all_count)
 {
@@ -84,7 +84,7 @@ static bool newest_dots(const struct seen_dot *some, uint32_t some_count,
     return at == some_count && newest_left_out <= oldest;
 }
 
-/* Sorted, written, read: the same, or of more than fit the newest. */
+/* Check that sorted dots round-trip, or that the newest are kept if not all fit. */
 static void check_round(const struct seen_dot *dots, uint32_t count, struct arena *arena,
                         struct buf *token)
 {
@@ -128,7 +128,7 @@ static void check_token(struct bytes token, struct arena *arena)
     buf_release(&again);
 }
 
-/* ---- Signed by somebody who knows the secret, but says what we would not ---- */
+/* ---- Arbitrary payloads with a valid signature ---- */
 
 static void check_signed(struct bytes said, struct arena *arena)
 {
@@ -151,7 +151,7 @@ static void check_signed(struct bytes said, struct arena *arena)
     buf_release(&again);
 }
 
-/* ---- Our own, and then not quite ---- */
+/* ---- Valid tokens and their mutations ---- */
 
 static void check_elsewhere(struct bytes token, struct arena *arena)
 {
@@ -185,7 +185,7 @@ static void check_changed(struct bytes token, struct prng *prng, struct arena *a
     }
 }
 
-/* Dots with few actors, sorted, from any bytes: per dot 1 byte of steps and flags. */
+/* Derive sorted dots with few actors from the input, using one byte per dot. */
 static uint32_t dots_of(struct bytes input, struct seen_dot *dots)
 {
     struct reader in = reader_of(input);

@@ -1,9 +1,10 @@
-/* tests/fuzz/fuzz_disk.c - a node that starts over a disk that somebody else has written.
+/* tests/fuzz/fuzz_disk.c - starts a node on a store with arbitrary contents.
  *
- * Input: entries of all families, each a byte of family and flags, a byte of size and the key, two
- * bytes of size and the value. Properties: the node starts, or says why it does not; if it serves,
- * it answers every command about every key, damaged or not; what it wrote itself it can read after
- * a crash. */
+ * The input is a list of entries: a family and flags byte, a one-byte key size, the key, a two-byte
+ * value size and the value. Properties:
+ * - the node starts or reports why it cannot;
+ * - a started node answers every command for every key, corrupt or not;
+ * - the node can read its own writes after a crash. */
 #include "base/hash.h"
 #include "quorum/record/key.h"
 #include "storage/memory.h"
@@ -32,7 +33,7 @@ static void put_entry(struct storage *storage, struct reader *in, struct arena *
     }
     uint8_t number[8];
     if ((what & 3) == STORAGE_LOG && key.size == sizeof(number)) {
-        /* Segments are numbered from 1 on, and their numbers take memory in proportion. */
+        /* Segment numbers start at 1, and memory use grows with the highest number. */
         be64_set(number, 1 + be64_at(key.data) % SEGMENTS_MAX);
         key = (struct bytes){number, sizeof(number)};
     }
@@ -51,7 +52,7 @@ static void put_entry(struct storage *storage, struct reader *in, struct arena *
     mem_free(record);
 }
 
-/* Counting keys looks at all slots, and so does the sweep: not for every input. */
+/* Counting keys and active expiry visit all slots, so they run only if `thorough`. */
 static void ask(struct fuzz_node *node, uint64_t id, bool thorough)
 {
     const struct bytes words = BYTES_LITERAL(
@@ -87,7 +88,7 @@ static const struct options *disk_options(void)
     return &options;
 }
 
-/* Start, ask, crash, and once more. */
+/* Start the node, send commands, crash it, and repeat. */
 static void start(struct storage *storage, const struct commit_marker *commit_marker, bool thorough,
                   bool first)
 {

@@ -1,11 +1,11 @@
-/* tests/fuzz/fuzz_gossip.c - datagrams from anybody, to a node that takes part in gossip.
+/* tests/fuzz/fuzz_gossip.c - sends arbitrary datagrams to a gossiping node.
  *
- * Input: one byte of mode. 0: a datagram as it is; 1: one to which the right mac is put; 2:
- * messages of a member, each a length of one byte, a byte of kind, one of whom it is about, and
- * rumors: what surrounds them is right. Time passes between them. Properties:
- * - whoever does not know the secret changes nothing, and is not answered;
- * - whatever is said, the node goes on calling itself alive, and its incarnation never falls;
- * - all that it sends is well-formed and at most 1,400 bytes; no probe is without end. */
+ * The first byte selects the mode. 0: a raw datagram; 1: a datagram to which a valid MAC is added;
+ * 2: a member's messages in valid envelopes, each with a length byte, a kind byte, a subject byte
+ * and rumors. Time advances between messages. Properties:
+ * - a sender without the secret changes nothing and gets no response;
+ * - the node always considers itself alive, and its incarnation never decreases;
+ * - every datagram sent is well-formed and at most 1,400 bytes, and every probe ends. */
 #include "gossip/gossip.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -19,7 +19,7 @@ enum {
     MEMBERS = 5,
     LIFE = 77,
     STEP_MS = 100,
-    TIMERS_MAX = 50, /* In one step of time. */
+    TIMERS_MAX = 50, /* Per time step. */
 };
 
 enum mark { MARK_REFUSED, MARK_ANSWERED, MARK_ACCUSED, MARK_REFUTED };
@@ -92,7 +92,7 @@ static void deliver(struct fuzz_gossip *it, struct bytes datagram)
     }
 }
 
-/* Right in all that surrounds the rumors, from a member that starts again now and then. */
+/* Send the rumors in a valid datagram from a member that occasionally restarts. */
 static void member_says(struct fuzz_gossip *it, uint8_t kind, uint8_t about, struct bytes rumors)
 {
     struct buf out;

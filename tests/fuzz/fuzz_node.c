@@ -121,7 +121,7 @@ static void carry_out(struct fuzz_node *node, const struct effect *effect)
     case EFFECT_HTTP_RESPONSE:
     case EFFECT_PEER_LISTEN:
     case EFFECT_PEER_DIAL:
-        return; /* Nobody is there, and silence is an answer. */
+        return; /* There is no peer to receive it. */
     }
 }
 
@@ -132,7 +132,7 @@ void fuzz_node_deliver(struct fuzz_node *node, struct event *event)
     if (node->fatal || node->stopped) {
         return;
     }
-    ASSERT(++node->steps < STEPS_MAX); /* Two parts of the node keep each other busy for ever. */
+    ASSERT(++node->steps < STEPS_MAX); /* Detects a livelock inside the node. */
     event->now_ns = node->now_ns;
     event->wall_ms = WALL_START_MS + (int64_t)(node->now_ns / 1000000);
     node_step(node->core, event, &effects);
@@ -142,7 +142,7 @@ void fuzz_node_deliver(struct fuzz_node *node, struct event *event)
     node->deadline_ns = effects.deadline_ns;
 }
 
-/* ---- What is under way ---- */
+/* ---- Pending I/O ---- */
 
 static void read_free(struct fuzz_read *read)
 {
@@ -226,7 +226,7 @@ void fuzz_node_pass(struct fuzz_node *node, uint64_t ms)
     node->now_ns = MAX(node->now_ns, until_ns);
 }
 
-/* ---- Life ---- */
+/* ---- Start and stop ---- */
 
 void fuzz_node_start(struct fuzz_node *node, const struct options *options, struct storage *storage,
                      const struct commit_marker *commit_marker, uint64_t seed)
@@ -282,7 +282,7 @@ void fuzz_client_bytes(struct fuzz_node *node, uint64_t id, struct bytes bytes)
 void fuzz_client_close(struct fuzz_node *node, uint64_t id)
 {
     ASSERT(node->clients[id].open);
-    if (!node->clients[id].closed && id % 2 == 0) { /* It might still have read something. */
+    if (!node->clients[id].closed && id % 2 == 0) { /* The node might still have read from it. */
         fuzz_node_deliver(node,
                           &(struct event){.type = EVENT_CLIENT_EOF, .client_eof = {.id = id}});
     }

@@ -1,8 +1,7 @@
-/* tests/fuzz/fuzz_node.h - one whole node around node_step: its disk in memory, its time virtual.
+/* tests/fuzz/fuzz_node.h - runs a complete node with in-memory storage and virtual time.
  *
- * What a fuzzer draws (order and delay of what the disk answers) comes from the seed given, so that
- * one input is one run. The storage outlives the node, as a disk does: a second fuzz_node over the
- * same storage is a restart. */
+ * The seed determines the order and delay of disk completions, so runs are deterministic. The
+ * storage outlives the node: a second fuzz_node on the same storage simulates a restart. */
 #pragma once
 
 #include "base/arena.h"
@@ -11,13 +10,13 @@
 
 enum { FUZZ_STREAMS = 4 };
 
-/* What the node has sent on one connection, and whether it still holds it. */
+/* The bytes that the node has sent on one connection, and whether it has closed it. */
 struct fuzz_stream {
     struct buf out;
     bool open, closed, paused;
 };
 
-struct fuzz_read; /* Of the disk, under way. */
+struct fuzz_read; /* A disk read in flight. */
 
 struct fuzz_node {
     struct commit_marker commit_marker; /* Of the last commit. */
@@ -34,17 +33,17 @@ struct fuzz_node {
     uint64_t steps, logged;
 };
 
-/* Options of a one-node store, small: 8 partitions, 1 MB of cache, values of 64 KB. */
+/* Set the options of a small single node: 8 partitions, 1 MB of cache, 64 KB values. */
 void fuzz_node_options(struct options *options);
-/* Start over `storage` and run until nothing is under way. `seed` 0: the disk is eager. */
+/* Start a node on `storage` and run it until idle. With `seed` 0, the disk is eager. */
 void fuzz_node_start(struct fuzz_node *node, const struct options *options, struct storage *storage,
                      const struct commit_marker *commit_marker, uint64_t seed);
 void fuzz_node_release(struct fuzz_node *node);
-/* Deliver one event, with the time filled in, and carry out what comes of it. */
+/* Deliver one event at the current virtual time, and execute its effects. */
 void fuzz_node_deliver(struct fuzz_node *node, struct event *event);
-/* Close the turn, answer reads, sync, until nothing is under way. */
+/* End the loop iteration and complete reads and syncs until the node is idle. */
 void fuzz_node_settle(struct fuzz_node *node);
-/* One of these things, if there is any. */
+/* Complete one pending operation. Return false if there is none. */
 bool fuzz_node_some(struct fuzz_node *node);
 /* Let time pass and timers fire. */
 void fuzz_node_pass(struct fuzz_node *node, uint64_t ms);

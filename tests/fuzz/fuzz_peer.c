@@ -1,21 +1,23 @@
-/* tests/fuzz/fuzz_peer.c - a node between a member that says anything and a client that waits.
+/* tests/fuzz/fuzz_peer.c - fuzzes a node's peer connection while a client sends commands.
  *
- * The node is n2 of two members; the input plays n1. First byte: 0: a stranger, the rest is its
- * stream; 1: n1 itself, which knows the secret and then sends a script of
+ * The node is n2 of two members, and the input plays n1. If the first byte is 0, the rest is the
+ * stream of an unauthenticated peer. If it is 1, n1 authenticates and then follows a script:
  *
- *     00..1f  a frame of this type: a byte of flags, two bytes of size, the body;
- *             1f is a piece of a message that is published
- *     20..3f  a command of the node's client
- *     40..5f  1 to 32 times 20 ms pass
- *     60..6f  the connection ends, and n1 comes back
+ *     00..1f  a frame of this type: a flags byte, a two-byte size and the body;
+ *             1f is a chunk of a published message
+ *     20..3f  the node's client sends a command
+ *     40..5f  time advances by 1 to 32 steps of 20 ms
+ *     60..6f  the connection closes and n1 reconnects
  *     70..7f  a frame as above, of type 1f..2e
- *     80..ff  so many bytes (two bytes of size) as they are
+ *     80..ff  raw bytes, preceded by a two-byte size
  *
- * With a first byte of 2, n1 adds fields to its HELLO and signs it: a count, then the fields.
+ * If the first byte is 2, n1 adds fields to its HELLO and signs it: a count, then the fields.
  *
- * Properties: the node does not break, whatever a member says; every command of the client gets one
- * well-formed reply; the hybrid clock stays within its limit; a stranger changes nothing, learns
- * nothing, and takes few bytes; cuts make no difference. */
+ * Properties:
+ * - no message crashes the node, and every client command gets one well-formed reply;
+ * - the hybrid logical clock stays within its limit;
+ * - an unauthenticated peer changes nothing, learns nothing and uses little memory;
+ * - the result does not depend on how the stream is split. */
 #include "base/hash.h"
 #include "base/pack.h"
 #include "node/config/secret.h"
@@ -37,10 +39,10 @@ enum {
     MODE_HELLO,
     MODES_COUNT,
     CLIENT = 1,
-    LISTENER = 2, /* Another client, which hears all messages. */
+    LISTENER = 2, /* A second client, subscribed to all messages. */
     PEER = 1,
     PARTITIONS = 8,
-    FLAG_ANSWERS = 1,       /* The frame's request is the last one that the node has asked. */
+    FLAG_ANSWERS = 1,       /* The frame answers the node's last request. */
     FLAG_FUTURE = 2,        /* Its clock is an hour ahead. */
     FLAG_OTHER_EPOCH = 4,   /* Its epoch is 0 to 3 instead of the current one. */
     FLAGS_END_OF_TIME = 14, /* Its clock is about to wrap around. */
@@ -65,18 +67,18 @@ const char *const FUZZ_MARKS[] = {"strangers", "closed",  "members",         "fr
 struct scene {
     struct fuzz_node node;
     struct storage *storage;
-    bool cut; /* Everything to the node goes in pieces. */
+    bool cut; /* Split all input to the node into chunks. */
     struct prng prng;
-    struct buf heard;   /* Frames of the node. */
-    struct buf pending; /* What n1 says in its next breath. */
+    struct buf heard;   /* Frames sent by the node. */
+    struct buf pending; /* Bytes that n1 sends in its next write. */
     uint8_t genesis[ID_SIZE], their_id[ID_SIZE], their_nonce[ID_SIZE];
     struct buf their_hello;
-    struct bytes more_fields; /* Of n1's HELLO: a count, then the fields. */
-    uint16_t question;        /* Of its last question. */
-    uint64_t asked;           /* Id of its last request, */
-    uint16_t asked_partition; /* and where its key lies. */
+    struct bytes more_fields; /* Extra HELLO fields: a count, then the fields. */
+    uint16_t question;        /* Identifies the node's last query. */
+    uint64_t asked;           /* Id of the node's last request. */
+    uint16_t asked_partition; /* Partition of that request's key. */
     uint32_t commands;
-    bool flushed; /* What it writes depends on how far the first count of keys is. */
+    bool flushed; /* A flush depends on the progress of the initial key count. */
     bool hello_heard;
 };
 
@@ -103,7 +105,7 @@ static const struct options *options_of(void)
     return &options;
 }
 
-/* ---- Hearing ---- */
+/* ---- Receiving ---- */
 
 static void hear_hello(struct scene *scene, const struct frame *frame)
 {
@@ -132,7 +134,7 @@ static void hear_hello(struct scene *scene, const struct frame *frame)
     arena_release(&arena);
 }
 
-/* Everything a node says is well-formed, whatever it was told. */
+/* Check that everything the node sends is well-formed. */
 static void hear(struct scene *scene)
 {
     struct buf *out = &scene->node.peers[PEER].out;
@@ -142,7 +144,7 @@ static void hear(struct scene *scene)
 
     arena_init(&arena, 1024);
     while (wire_next(buf_bytes(out), SIZE_MAX, &frame, &used) == OK) {
-        /* A second of slack: the node counts on from a timestamp at the limit. */
+        /* Allow one second more, because the clock advances from a timestamp at the limit. */
         ASSERT(frame.hlc <=
                timestamp_limit(1750000001000 + (int64_t)(scene->node.now_ns / 1000000)));
         if (frame.type == WIRE_HELLO) {
@@ -165,7 +167,7 @@ static void hear(struct scene *scene)
     arena_release(&arena);
 }
 
-/* ---- Saying ---- */
+/* ---- Sending ---- */
 
 static void say(struct scene *scene, struct bytes bytes)
 {
@@ -268,7 +270,7 @@ static void put_form(struct buf *out, const struct scene *scene)
     buf_release(&body);
 }
 
-/* Another node's hello tells the genesis: n1 would know it from its own options. */
+/* Read the bootstrap hash from another node's HELLO. A real n1 derives it from its options. */
 static void learn_genesis(struct scene *scene)
 {
     struct storage *storage = memory_new();
@@ -278,7 +280,7 @@ static void learn_genesis(struct scene *scene)
 
     fuzz_node_start(&other, options_of(), storage, NULL, 0);
     other.peers[PEER].open = true;
-    fuzz_node_deliver(&other, &open); /* Dialed: it speaks first. */
+    fuzz_node_deliver(&other, &open); /* The connecting side sends first. */
     scene->node.peers[PEER].out = other.peers[PEER].out;
     buf_init(&other.peers[PEER].out, SIZE_MAX);
     hear(scene);
@@ -287,7 +289,7 @@ static void learn_genesis(struct scene *scene)
     storage_close(storage);
 }
 
-/* Say hello; prove it, and all that a founder has to say, in one breath with what follows. */
+/* Send HELLO, then queue the proof and the bootstrap messages for the next write. */
 static void join(struct scene *scene)
 {
     struct buf *out = &scene->pending, own_hello;
@@ -307,7 +309,7 @@ static void join(struct scene *scene)
 
 /* ---- The script ---- */
 
-/* Where a body has eight times dd it gets the id of the last request: acknowledgements name it. */
+/* Replace eight dd bytes in a body with the id of the last request, for acknowledgements. */
 static void put_asked(uint8_t *data, size_t size, uint64_t asked)
 {
     static const uint8_t MARK[8] = {0xdd, 0xdd, 0xdd, 0xdd, 0xdd, 0xdd, 0xdd, 0xdd};
@@ -318,7 +320,7 @@ static void put_asked(uint8_t *data, size_t size, uint64_t asked)
     }
 }
 
-/* The types that lie beyond those of the quorum take the place of two others. */
+/* Map a script byte to a frame type. Two values stand for types beyond the quorum range. */
 static uint8_t type_of(uint8_t what)
 {
     if (what >= 0x70) {
@@ -348,7 +350,7 @@ static void say_frame(struct scene *scene, uint8_t type, struct reader *in)
     if ((flags & FLAGS_END_OF_TIME) == FLAGS_END_OF_TIME) {
         frame.hlc = UINT64_MAX - 1;
     }
-    if (type != WIRE_GONE) { /* A member may say that this node has left: then it ends, rightly. */
+    if (type != WIRE_GONE) { /* A node correctly exits when told that it was removed. */
         put_frame(&scene->pending, &frame);
         fuzz_mark(MARK_FRAME);
     }
@@ -448,7 +450,7 @@ static void scene_release(struct scene *scene)
     buf_release(&scene->their_hello);
 }
 
-/* Play it, let every timeout pass, and look at what the client got. */
+/* Run the script, let every timeout expire, and check the client's replies. */
 static void play_member(struct scene *scene, struct bytes script, const struct scene *genesis)
 {
     const struct fuzz_stream *client = &scene->node.clients[CLIENT];
@@ -499,8 +501,8 @@ static void check_member(struct bytes script, struct bytes more_fields)
     scene_release(&whole);
 }
 
-/* Who has proved nothing changes nothing. */
-static void check_stranger(struct bytes stream)
+/* Check that an unauthenticated peer changes nothing. */
+static void check_unauthenticated(struct bytes stream)
 {
     struct scene scene;
     struct pieces pieces;
@@ -530,7 +532,7 @@ static void check_stranger(struct bytes stream)
     if (stream.size > 0 && scene.node.peers[PEER].closed) {
         fuzz_mark(MARK_CLOSED);
     }
-    ASSERT(scene.node.peers[PEER].closed); /* After its time at the latest. */
+    ASSERT(scene.node.peers[PEER].closed); /* The handshake timeout has expired. */
     ASSERT(memory_bytes(scene.storage, STORAGE_META) == bytes);
     ASSERT(memory_keys(scene.storage, STORAGE_DATA) == 0);
     scene_release(&scene);
@@ -546,7 +548,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     } else if (mode == MODE_HELLO) {
         check_member(BYTES_LITERAL("\x21\x40\x20"), input); /* SET, 20 ms, GET. */
     } else {
-        check_stranger(input);
+        check_unauthenticated(input);
     }
     return 0;
 }

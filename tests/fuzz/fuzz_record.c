@@ -1,13 +1,11 @@
-/* tests/fuzz/fuzz_record.c - what lies on the disk: records of keys, names of keys, clocks, the
- * log.
+/* tests/fuzz/fuzz_record.c - fuzzes the on-disk formats: records, keys, dot sets and the log.
  *
- * Input: one byte of mode. 0: a record as it is; 1: a record that gets its checksum; 2: the name of
- * a key; 3: a clock; 4: entries of a whole disk under a node that starts. Properties:
- * - what is read, written again, is the bytes that it was: each value has one encoding;
- * - nothing is read from bytes that are cut off or have a bit changed, and a refusal changes
- * nothing;
- * - a record's versions can be ranked, expired and dropped, and written again;
- * - sets of dots obey the laws of sets. */
+ * The first byte selects the mode. 0: a raw record; 1: a record to which a valid checksum is added;
+ * 2: an encoded key; 3: a dot set; 4: the entries of a store on which a node starts. Properties:
+ * - decoding and re-encoding yields the same bytes, so each value has one encoding;
+ * - truncated or bit-flipped input is rejected without side effects;
+ * - a record's versions can be ranked, expired, dropped and re-encoded;
+ * - dot sets obey the laws of sets. */
 #include "base/hash.h"
 #include "quorum/record/key.h"
 #include "quorum/record/object.h"
@@ -42,7 +40,7 @@ static const struct bytes KEY = {(const uint8_t *)"some stored key", 15};
 
 /* ---- Records ---- */
 
-/* Whatever is done to an object, it can be written and read again. */
+/* Check that the object still round-trips after each kind of modification. */
 static void check_object_again(const struct object *object, struct arena *arena)
 {
     struct object again;
@@ -130,7 +128,7 @@ static void check_record(struct bytes record)
     arena_release(&arena);
 }
 
-/* ---- Names and clocks ---- */
+/* ---- Keys and dot sets ---- */
 
 static void check_key(struct bytes key)
 {
@@ -164,7 +162,7 @@ static void check_any_key(uint8_t *data, size_t size)
         key_encode(&arena, size > 0 ? data[0] : 0, (struct bytes){data, MIN(size, (size_t)300)});
     check_key(key);
     if (size > KEY_PREFIX_SIZE && size - KEY_PREFIX_SIZE > data[KEY_PREFIX_SIZE]) {
-        /* The same with the prefix that its words have. */
+        /* Repeat with the correct prefix for the user key. */
         struct bytes user = {data + KEY_PREFIX_SIZE + 1, data[KEY_PREFIX_SIZE]};
         struct bytes good = key_encode(&arena, data[2], user);
         memcpy(data, good.data, KEY_PREFIX_SIZE);
@@ -192,7 +190,8 @@ static void check_clock(struct bytes bytes)
         dotset_encode(&clock, &again);
         ASSERT(bytes_equal(buf_bytes(&again),
                            (struct bytes){bytes.data, bytes.size - reader_left(&in)}));
-        for (uint32_t i = clock.count; i > 0; i--) { /* From behind: all are moved. */
+        /* Reverse order makes every insertion shift the entries. */
+        for (uint32_t i = clock.count; i > 0; i--) {
             const struct dotset_interval *interval = &clock.intervals[i - 1];
             dotset_add_interval(&joined, *interval);
             ASSERT(dotset_has(&clock, (struct dot){interval->actor, interval->first}));

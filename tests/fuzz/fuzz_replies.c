@@ -4,7 +4,7 @@
 
 enum { DEPTH_MAX = 16 };
 
-/* The line that begins at *at, without its end; *at moves behind it. */
+/* Take the line at *at, without its terminator, and advance *at past it. */
 static bool take_line(struct bytes bytes, size_t *at, struct bytes *line)
 {
     const uint8_t *from = bytes.data + *at;
@@ -18,7 +18,7 @@ static bool take_line(struct bytes bytes, size_t *at, struct bytes *line)
     return memchr(line->data, '\r', line->size) == NULL;
 }
 
-/* `size` bytes and the end of a line. */
+/* Skip `size` bytes and CRLF. */
 static bool take_bulk(struct bytes bytes, size_t *at, int64_t size)
 {
     if (size < 0 || (uint64_t)size + 2 > bytes.size - *at) {
@@ -58,7 +58,7 @@ static bool take_reply(struct bytes bytes, size_t *at, unsigned depth)
     case '*':
     case '~':
     case '%':
-    case '>': /* What was subscribed to. */
+    case '>': /* A push message. */
         break;
     default:
         return false;

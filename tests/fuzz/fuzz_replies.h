@@ -1,12 +1,12 @@
-/* tests/fuzz/fuzz_replies.h - a second look at RESP2 and RESP3, from the client's side. */
+/* tests/fuzz/fuzz_replies.h - an independent validator for RESP2 and RESP3 replies. */
 #pragma once
 
 #include "base/bytes.h"
 
-/* How many whole replies and pushes these bytes are; -1 when they are not, or not only, that.
- * Attributes are none, since no command of ours sends them. */
+/* Return the number of replies and pushes, or -1 unless the bytes consist of complete ones.
+ * Attributes are rejected, because no command sends them. */
 int64_t replies_count(struct bytes bytes);
-/* The last of them, all its bytes. `bytes` are whole replies. */
+/* Return the last reply. `bytes` must consist of complete replies. */
 struct bytes replies_last(struct bytes bytes);
-/* One of them is an error. */
+/* Return whether any reply is an error. */
 bool replies_have_error(struct bytes bytes);

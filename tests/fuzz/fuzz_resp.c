@@ -1,10 +1,10 @@
-/* tests/fuzz/fuzz_resp.c - streams of clients through the parser of requests.
+/* tests/fuzz/fuzz_resp.c - fuzzes the RESP request parser.
  *
- * Input: one byte of options, then the stream. Properties:
- * - parse(x) = parse(any pieces of x): the same requests, the same end, the same words of error;
- * - after an error nothing that follows is a request, whatever it is;
- * - a request that was understood, written down as an array, is understood the same;
- * - arguments lie within the limits, and memory within a multiple of what was received. */
+ * The input is an options byte followed by the stream. Properties:
+ * - any split of the stream yields the same requests, final state and error message;
+ * - no request is parsed after an error;
+ * - a parsed request round-trips through the array encoding;
+ * - arguments respect the limits, and memory use is linear in the bytes received. */
 #include "node/resp/parser.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -24,7 +24,7 @@ enum mark { MARK_REQUEST, MARK_INLINE, MARK_ERROR, MARK_STRANGER_ERROR, MARK_MAN
 const char *const FUZZ_MARKS[] = {"requests",        "inline_requests", "errors",
                                   "stranger_errors", "many_arguments",  NULL};
 
-/* What a stream has been understood as: all arguments of all requests, then how it ended. */
+/* The parse result of a stream: the arguments of all requests, and the final state. */
 struct understood {
     struct buf text;
     uint32_t requests;
@@ -90,7 +90,7 @@ static void note_end(struct understood *understood, enum resp_result end,
     }
 }
 
-/* Take whole requests from the front of `held`, which is what a session has not understood yet. */
+/* Parse complete requests from the front of `held`, the session's unparsed input. */
 static void take_requests(struct resp_parser *parser, const struct resp_limits *limits,
                           struct buf *held, struct arena *arena, struct understood *out)
 {
@@ -121,7 +121,7 @@ static void take_requests(struct resp_parser *parser, const struct resp_limits *
 }
 
 #ifdef FUZZ_CANARY
-/* A bug of the kind that Dynomite had: a cut behind \r loses the parser's place. */
+/* Injected bug for the negative test: a split after \r loses the parser's position. */
 static void canary(struct resp_parser *parser, struct bytes piece)
 {
     if (parser->bulk_size > 0 && piece.data[piece.size - 1] == '\r') {
@@ -154,7 +154,7 @@ static void parse_pieces(struct bytes stream, const struct resp_limits *limits, 
     arena_release(&arena);
 }
 
-/* In one piece, where it lies, as a session does with what the socket gave it. */
+/* Parse the stream in place as one chunk, as a session does with a socket read. */
 static void parse_whole(struct bytes stream, const struct resp_limits *limits,
                         struct understood *out)
 {
@@ -195,8 +195,7 @@ static void check_same(const struct understood *a, const struct understood *b)
     ASSERT(bytes_equal(buf_bytes(&a->text), buf_bytes(&b->text)));
 }
 
-/* More bytes behind an error are no request; more bytes behind whole requests change none of them.
- */
+/* Check that appended bytes yield no request after an error and change no complete request. */
 static void check_followed(struct bytes stream, const struct resp_limits *limits,
                            const struct understood *whole)
 {
@@ -220,7 +219,7 @@ static void check_followed(struct bytes stream, const struct resp_limits *limits
     buf_release(&followed.text);
 }
 
-/* Write the requests as arrays again; the limits of strangers and sizes need not hold for that. */
+/* Re-encode the requests as arrays and parse them without the size and authentication limits. */
 static void check_rewritten(const struct understood *whole)
 {
     struct resp_limits wide = {

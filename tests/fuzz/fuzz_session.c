@@ -1,12 +1,12 @@
-/* tests/fuzz/fuzz_session.c - a client's bytes through a whole one-node store and back.
+/* tests/fuzz/fuzz_session.c - sends arbitrary client input through a complete single node.
  *
- * Input: one byte of options, then the stream. Properties:
- * - the replies do not depend on how the stream was cut, nor on when the disk answers;
- * - replies are well-formed, one for each request, in order; after an error of the protocol the
- *   connection is closed and nothing that follows is carried out;
- * - who has not given the password changes nothing;
- * - what was accepted can be read by every command, and reads the same after a crash and a restart;
- * - memory stays within a multiple of what was received. */
+ * The input is an options byte followed by the stream. Properties:
+ * - the replies depend neither on how the stream is split nor on disk timing;
+ * - each request gets one well-formed reply, in order;
+ * - a protocol error closes the connection, and no later request is executed;
+ * - an unauthenticated client changes nothing;
+ * - every command can read the accepted data, which is unchanged after a crash and restart;
+ * - memory use is linear in the bytes received. */
 #include "base/hash.h"
 #include "node/resp/parser.h"
 #include "node/resp/rdb.h"
@@ -59,16 +59,16 @@ static const struct options *options_of(bool password)
     return &options[password];
 }
 
-/* A node that has run for a while: right after its start DBSIZE waits (quorum/repair/sweep.c). */
+/* Start a node and advance time, because DBSIZE waits after startup (quorum/repair/sweep.c). */
 static void start(struct fuzz_node *node, const struct options *options, struct storage *storage,
                   uint64_t seed)
 {
     fuzz_node_start(node, options, storage, NULL, seed);
-    node->now_ns += 1000000000; /* At once: this is done for each input. */
+    node->now_ns += 1000000000; /* One jump, because this runs for each input. */
     fuzz_node_pass(node, 0);
 }
 
-/* A word of a command somewhere in the stream, in any case. */
+/* Return whether the stream contains `word`, ignoring case. */
 static bool mentions(struct bytes stream, const char *word)
 {
     size_t size = strlen(word);
@@ -131,8 +131,8 @@ static void check_memory(struct fuzz_node *node, struct bytes stream, size_t bef
 
 /* ---- Replies ---- */
 
-/* How many requests the stream holds, and whether it ends in an error. Only for a stream that the
- * node cannot end early, and whose limits stay as they are. */
+/* Count the requests in the stream and report whether it ends in an error. The stream must neither
+ * close the connection nor change its limits. */
 static uint32_t count_requests(struct bytes stream, bool *error)
 {
     const struct options *options = options_of(false);
@@ -167,7 +167,7 @@ static void check_replies(const struct fuzz_node *node, struct bytes stream)
 {
     static const char *const ENDS[] = {"quit", "shutdown", "post",  "host:",   "config",
                                        "kill", "reply",    "pause", "deluser", NULL};
-    /* What brings lines that nobody has asked for, or a reply to each of its words. */
+    /* Commands that produce unsolicited output, or one reply per argument. */
     static const char *const MORE[] = {"monitor", "subscribe", NULL};
     const struct fuzz_stream *client = &node->clients[CLIENT];
     bool error = false;
@@ -196,8 +196,8 @@ static void check_replies(const struct fuzz_node *node, struct bytes stream)
     }
 }
 
-/* Pieces and a disk that answers late make no difference, unless the client asks about just that,
- * or has begun a transaction: what comes alone after its first refusal is carried out. */
+/* Check that splitting the stream and delaying the disk change no reply. Streams that query such
+ * state or start a transaction are exempt. */
 static void check_pieces(struct bytes stream, unsigned options, const struct fuzz_node *whole)
 {
     static const char *const ASK[] = {"info",  "client", "rf.",     "config", "shutdown",
@@ -250,7 +250,7 @@ static void put_command(struct buf *out, const char *name, struct bytes argument
     buf_put_bytes(out, BYTES_LITERAL("\r\n"));
 }
 
-/* Every command that reads, on every key. None may fail, and what they say is kept in `replies`. */
+/* Run every read command on every key. None may fail. The output is kept in `replies`. */
 static void probe(struct fuzz_node *node, const struct probed *probed, struct buf *replies)
 {
     static const char *const READS[] = {"GET",  "STRLEN", "TYPE", "EXISTS",

@@ -1,13 +1,12 @@
-/* tests/fuzz/fuzz_wire.c - what members send each other: frames out of a stream, and their bodies.
+/* tests/fuzz/fuzz_wire.c - fuzzes the peer protocol's framing and message bodies.
  *
- * Input: one byte of mode. 0: a stream as it is; 1: a stream whose frames get right checksums; 2:
- * one byte of type, then the body of one message. Properties:
- * - frames(x) = frames(any pieces of x), and after an error there is no frame any more;
- * - a frame that was taken, written again, is the bytes that it was;
- * - a message that was understood, written and read again, is the same; so is its copy;
- * - a field of a newer version changes nothing; a body that is cut off anywhere is refused;
- * - every key that is let in names its own slot, and memory stays within a multiple of the frame.
- */
+ * The first byte selects the mode. 0: a raw stream; 1: a stream whose frames get valid checksums;
+ * 2: a type byte and one message body. Properties:
+ * - any split of the stream yields the same frames, and no frame follows an error;
+ * - an accepted frame re-encodes to the same bytes;
+ * - a decoded message is unchanged by a round trip and by copying;
+ * - fields of newer versions are ignored, and a truncated body is rejected;
+ * - every accepted key carries its correct slot, and memory use is linear in the frame size. */
 #include "base/pack.h"
 #include "node/peer/wire.h"
 #include "node/peer/wire_message.h"
@@ -24,7 +23,7 @@ enum {
     FRAME_SIZE_MAX = 4096,
     CHECKSUM_AT = 34,
     TOKENS_FACTOR = 64,  /* As base/pack.h promises. */
-    MEMORY_FACTOR = 256, /* An item of one byte may stand where a struct version would. */
+    MEMORY_FACTOR = 256, /* A one-byte item may decode to a struct version. */
     MEMORY_SLACK = 128 * 1024,
     FIELD_OF_TOMORROW = 100,
 };
@@ -34,7 +33,7 @@ const char *const FUZZ_MARKS[] = {"frames", "corrupt", "messages", "malformed", 
 
 /* ---- Streams ---- */
 
-/* All frames of a stream, written again, and how it ended. */
+/* The re-encoded frames of a stream, and its final state. */
 struct taken {
     struct buf frames;
     uint32_t count;
@@ -105,7 +104,7 @@ static void check_pieces(struct bytes stream, const struct taken *whole)
     buf_release(&cut.frames);
 }
 
-/* A good frame behind an error is none. */
+/* Check that a valid frame after an error is not parsed. */
 static void check_followed(struct bytes stream, const struct taken *whole)
 {
     struct frame ping = {.type = WIRE_PING};
@@ -219,7 +218,7 @@ static void check_keys(const struct message *message)
     }
 }
 
-/* `body` with one field more than this version knows, holding containers. */
+/* Check that an unknown extra field with nested containers is ignored. */
 static void check_newer(const struct frame *frame, const struct buf *written)
 {
     struct frame newer = frame_of(written);
@@ -228,7 +227,7 @@ static void check_newer(const struct frame *frame, const struct buf *written)
     struct buf body, again;
 
     if (newer.body.data[0] < 0x80 || newer.body.data[0] >= 0x8f) {
-        return; /* Its map counts in more than half a byte. */
+        return; /* The map is too large for a fixmap header. */
     }
     buf_init(&body, SIZE_MAX);
     buf_init(&again, SIZE_MAX);
@@ -269,7 +268,7 @@ static void check_truncated(const struct frame *frame)
     }
 }
 
-/* Written, read, written: the second text is the first. */
+/* Check that encoding, decoding and encoding again yields the same bytes. */
 static void check_rewritten(const struct frame *frame, const struct message *message,
                             struct arena *arena)
 {

@@ -1,11 +1,10 @@
-/* tests/fuzz/replay_main.c - runs a fuzzer without libFuzzer, as an ordinary test.
+/* tests/fuzz/replay_main.c - runs a fuzzer as an ordinary test, without libFuzzer.
  *
  *     fuzz_NAME [--mutations N] [--must-find] [FILE | DIRECTORY]...
  *
- * Every file once, then N mutations of them, the same ones in every run. The input that fails is
- * left in the working directory as crash-fuzz_NAME; to see it again, give it as the only argument.
- * With
- * --must-find the program succeeds only if some input fails: the proof that the alarm rings. */
+ * The program runs every file once, then N deterministic mutations. A failing input is saved as
+ * crash-fuzz_NAME in the working directory; pass that file to reproduce the failure. --must-find is
+ * for negative tests: the program succeeds only if some input fails. */
 #include "base/prng.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -20,8 +19,7 @@
 
 enum { INPUT_SIZE_MAX = 256 * 1024, MUTANT_SIZE_MAX = 4096, SECONDS_MAX = 20 };
 
-/* What stands in a corpus, sorted by name: the order of directories is not that of every machine.
- */
+/* The corpus files, sorted by name because directory order varies between machines. */
 struct corpus {
     struct bytes *inputs;
     char **names;
@@ -29,7 +27,7 @@ struct corpus {
 };
 
 static const char *program_name;
-static struct bytes running; /* For the last words. */
+static struct bytes running; /* The current input, saved on a crash. */
 
 /* ---- The input that failed ---- */
 
@@ -54,11 +52,11 @@ static void on_signal(int number)
     (void)raise(number);
 }
 
-/* Of the sanitizers' common interface; absent in a build without one. */
+/* Part of the sanitizer interface; absent in builds without a sanitizer. */
 void __sanitizer_set_death_callback(void (*callback)(void)) __attribute__((weak));
 const char *__ubsan_default_options(void);
 
-/* So that on_signal hears of undefined behaviour too. */
+/* Make undefined behaviour abort, so that on_signal sees it. */
 const char *__ubsan_default_options(void)
 {
     return "abort_on_error=1:print_stacktrace=1";
@@ -232,7 +230,7 @@ static void mutate_once(struct prng *prng, const struct corpus *corpus, struct b
             buf->data[at] = (uint8_t)prng_next(prng);
         }
         return;
-    case 3: /* A word of some grammar, in place of something or between. */
+    case 3: /* Insert or substitute a dictionary token. */
         splice(buf, at, prng_chance(prng, 2) ? place.size : 0,
                WORDS[prng_below(prng, ARRAY_COUNT(WORDS))]);
         return;
@@ -242,13 +240,13 @@ static void mutate_once(struct prng *prng, const struct corpus *corpus, struct b
     case 5: /* A part of another input. */
         splice(buf, at, place.size, some_of(prng, other, 256));
         return;
-    case 6: { /* A part of itself once more. */
+    case 6: { /* Duplicate a part of the input. */
         uint8_t *copy = fuzz_exact(place);
         splice(buf, (size_t)prng_below(prng, buf->size + 1), 0, (struct bytes){copy, place.size});
         mem_free(copy);
         return;
     }
-    default: /* The end is missing. */
+    default: /* Truncate. */
         buf->size = prng_chance(prng, 4) ? at : buf->size;
         return;
     }
@@ -307,7 +305,7 @@ static void run_all(const struct corpus *corpus, uint64_t mutations)
     printf("COUNT %s_inputs %llu\n", program_name, (unsigned long long)(corpus->count + mutations));
 }
 
-/* Run in a child, since what is wanted is its death. */
+/* Run the fuzzer in a child process, which is expected to crash. */
 static int must_find(const struct corpus *corpus, uint64_t mutations)
 {
     int status = 0;

@@ -1,11 +1,11 @@
-# Random commands to redis-server and to Ringfort, and proof that a difference is noticed.
+# Differential tests against redis-server, and negative tests that prove a difference is detected.
 if(TARGET ringfort)
   find_program(DIFFER_PYTHON python3 HINTS /usr/bin REQUIRED)
   set(DIFFER ${DIFFER_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/differ.py $<TARGET_FILE:ringfort>)
   add_test(NAME differ COMMAND ${DIFFER} --commands 5000 --seed 1)
-  add_test(NAME differ_alarm COMMAND ${DIFFER} --commands 5000 --seed 1 --mode one --alarm)
-  add_test(NAME differ_alone_alarm COMMAND ${DIFFER} --commands 1000 --seed 1 --mode alone --alarm)
-  set_tests_properties(differ differ_alarm differ_alone_alarm PROPERTIES TIMEOUT 300)
+  add_test(NAME differ_negative COMMAND ${DIFFER} --commands 5000 --seed 1 --mode one --negative)
+  add_test(NAME differ_alone_negative COMMAND ${DIFFER} --commands 1000 --seed 1 --mode alone --negative)
+  set_tests_properties(differ differ_negative differ_alone_negative PROPERTIES TIMEOUT 300)
   busy(60 differ)
-  busy(20 differ_alarm differ_alone_alarm)
+  busy(20 differ_negative differ_alone_negative)
 endif()

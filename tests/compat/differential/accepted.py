@@ -1,17 +1,20 @@
 #!/usr/bin/python3 -B
-"""What may differ from Redis: the lines of accepted.txt, which docs/clients/redis-compatibility.md shows as a table.
+"""Parses accepted.txt, the list of accepted differences from Redis.
 
-    accepted.py [--write]      does it? --write: it shall
+    accepted.py [--write]
 
-A line is `COMMAND, COMMAND [... WORD] | HOW | REASON`. HOW is one of
+The script checks that the table in docs/clients/redis-compatibility.md matches the list. --write
+updates the table.
 
-    not sent      the tester leaves this command out
-    alone         sent on connections of their own only: see alone.py
-    says TEXT     where Redis does something else, we answer TEXT (`*`: anything)
-    any order     the same elements
-    other prose   the same elements, apart from fields for people, such as "summary"
-    within N      numbers that are at most N apart
-    same type     both replies are errors, or both are of one type
+Each line is `COMMAND, COMMAND [... WORD] | HOW | REASON`. HOW is one of:
+
+    not sent      the tester skips the command
+    alone         the command is sent only on a separate connection (alone.py)
+    says TEXT     Ringfort may reply TEXT instead (`*` matches anything)
+    any order     the replies have the same elements in any order
+    other prose   the replies match except for descriptive fields such as "summary"
+    within N      numbers differ by at most N
+    same type     both replies are errors, or both have the same type
 """
 
 import fnmatch
@@ -29,7 +32,7 @@ HEAD = "| Command | Accepted difference | Reason |\n| --- | --- | --- |\n"
 
 
 def in_order(value):
-    """The same for every order in which elements came, at any depth."""
+    """Return a canonical form that ignores element order at any depth."""
     if isinstance(value, tuple):
         return (value[0], in_order(value[1]))
     return sorted(map(in_order, value), key=repr) if isinstance(value, list) else value
@@ -45,7 +48,7 @@ def without_prose(value):
 
 
 def all_in_order(data):
-    """The same for a reply and the pushes beside it."""
+    """Apply in_order to a reply and the pushes that accompany it."""
     return sorted((in_order(parse(one)[0]) for one in split(data)), key=repr)
 
 
@@ -65,14 +68,14 @@ class Line:
         self.used = 0
 
     def is_sent(self):
-        """Among commands that are sent in batches."""
+        """Return whether the command is included in batches."""
         return self.how not in ("not sent", "alone")
 
     def is_about(self, name, words):
         return self.names & {name, "*"} and (not self.word or self.word in (w.upper() for w in words))
 
     def accepts(self, theirs, ours):
-        """Whether these replies, in bytes, may stand beside each other."""
+        """Return whether this line allows the difference between the two raw replies."""
         if self.says:
             return self.says.match(ours.rstrip(b"\r\n")) is not None
         if self.how == "same type":
@@ -94,7 +97,7 @@ def read(path=PATH):
 
 
 class Accepted:
-    """The lines by the command they are about."""
+    """The accepted differences, indexed by command."""
 
     def __init__(self, lines):
         self.lines = lines
@@ -111,7 +114,8 @@ class Accepted:
         return all(line.is_sent() or alone and line.how == "alone" for line in lines)
 
     def may_be_refused(self, name, words):
-        """Whether Redis may do what we answer with words: the two hold different data then."""
+        """Return whether Ringfort may reject a command that Redis executes, so that their data
+        diverges."""
         return any(line.says and "*" not in line.names and line.is_about(name, words)
                    for line in self.about(name))
 

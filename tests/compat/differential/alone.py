@@ -1,5 +1,8 @@
-"""Conversations: a few commands on a connection of its own, on the plain or the cluster face. So also those are
-compared that change their connection, or tell of a server; what is told of them is in accepted.txt."""
+"""Compares short command sequences on new connections, in standalone or cluster mode.
+
+This covers commands that change connection state or describe the server. accepted.txt lists the
+allowed differences.
+"""
 
 import contextlib
 import random
@@ -14,11 +17,11 @@ from grammar import as_sent
 from resp import encode, quoted
 
 COMMANDS_MAX = 12
-DAMAGED = 0.2  # So many requests have damaged bytes instead.
-TOLD = 0.02    # So often others are there, who are told of each command.
+DAMAGED = 0.2  # Fraction of requests that are corrupted.
+TOLD = 0.02    # Fraction of sessions that compare MONITOR and keyspace events.
 WAIT_S = 120
 REPLAYS_MAX = 60
-# From here on nothing is said, so nothing would end the reply.
+# CLIENT REPLY suppresses the reply that marks the end of a command.
 SILENT = re.compile(rb"client\r\n\$\d+\r\nreply|^\W*client\W+reply", re.IGNORECASE)
 
 
@@ -27,7 +30,8 @@ def mark(number):
 
 
 def ask(port, protocol, talk):
-    """What each command of a talk is answered with, as bytes; "closed" follows where the connection was."""
+    """Return the raw reply to each command of a session, followed by "closed" if the server
+    disconnected."""
     data = encode([b"HELLO", b"%d" % protocol]) + encode([b"FLUSHALL"]) + encode([b"PING", mark(0)])
     for number, (_, _, sent) in enumerate(talk, 1):
         data += sent + (encode([b"CLIENT", b"REPLY", b"ON"]) if SILENT.search(sent) else b"")
@@ -47,7 +51,8 @@ def ask(port, protocol, talk):
                 out += b"closed"
                 break
             out += part
-        with contextlib.suppress(OSError):  # Until nothing of it counts any more: no subscription, no client.
+        # Wait until the server has released the client and its subscriptions.
+        with contextlib.suppress(OSError):
             one.shutdown(socket.SHUT_WR)
             while one.recv(1 << 18):
                 pass
@@ -56,7 +61,8 @@ def ask(port, protocol, talk):
 
 
 def called(world, name, words):
-    """The name of what was sent: a word of it may have become another one, or be gone."""
+    """Return the name of the command as sent, since a mutation may have changed or removed a word.
+    """
     names = [b"|".join(words[:size]).decode(errors="replace").lower() for size in (2, 1)]
     if len(words) <= 2 and names[1] == "command":
         return names[1]  # All of them.
@@ -64,9 +70,9 @@ def called(world, name, words):
 
 
 def first_difference(world, protocol, talk):
-    """The number of the first command that is answered differently, and both answers; or None."""
+    """Return the index of the first command whose replies differ and both replies, or None."""
     theirs = ask(world.theirs[0], protocol, talk)
-    if world.lies:  # See --alarm.
+    if world.lies:  # See --negative.
         talk = [(name, words, sent.replace(b"SELECT", b"SELEKT")) for name, words, sent in talk]
     ours = ask(world.ours[0], protocol, talk)
     for number, (name, words, _) in enumerate(talk):
@@ -76,13 +82,13 @@ def first_difference(world, protocol, talk):
         line = world.accepted.find(called(world, name, words), words, their, our)
         if line is None:
             return number, their, our
-        if line.says:  # Redis has done it: from here on they may differ.
+        if line.says:  # Only Redis executed the command, so later replies may differ.
             return None
     return None
 
 
 def shrunk(world, protocol, talk, difference):
-    """The fewest commands that end in this difference."""
+    """Minimize the commands that reproduce the difference."""
     number, theirs, ours = difference
     talk = talk[:number + 1]
     at = 0
@@ -99,17 +105,17 @@ def shrunk(world, protocol, talk, difference):
 
 
 def draw_of_data(world):
-    """A command about keys that both servers carry out."""
+    """Return a random data command that both servers execute."""
     while True:
         name, words = world.grammar.draw()
-        # Redis tells that LCS misses keys also where its options are wrong.
+        # Redis reports key misses for LCS even if its options are invalid.
         if world.is_of_data(name) and not world.accepted.may_be_refused(name, words) and \
                 (name != "lcs" or len(words) == 3):
             return words
 
 
 def compare(world, commands, seconds):
-    """Send that many, or as many as that time allows. Return how many, and those that differ."""
+    """Send commands up to the count or time limit. Return the number sent and the differences."""
     done, seen, found = 0, set(), []
     end = time.monotonic() + seconds
     while done < commands and time.monotonic() < end:

@@ -1,10 +1,15 @@
 #!/usr/bin/python3 -B
-"""Random commands to redis-server and to Ringfort: every reply must be the same, byte for byte.
+"""Sends random commands to redis-server and Ringfort, and requires byte-identical replies.
 
-differ.py RINGFORT [--seed S] [--commands N] [--seconds N] [--mode one|three|spread|alone|face]: on one node,
-on three through one of them, with each command sent to another node, what is not about data, and the cluster face beside a
-Redis Cluster of one. What differs and is not in accepted.txt is made small and printed as a few commands; the exit status
-is 1 then.
+    differ.py RINGFORT [--seed S] [--commands N] [--seconds N] [--mode MODE]
+
+    one       a single node
+    three     three nodes, with all commands sent to one of them
+    spread    three nodes, with each command sent to a different node
+    alone     connection and server commands
+    cluster   cluster mode, compared with a single-node Redis Cluster
+
+A difference that accepted.txt does not list is minimized and printed, and the exit status is 1.
 """
 
 import argparse
@@ -27,27 +32,28 @@ from cluster import (Cluster, Failed, check, count, main, run,  # pylint: disabl
 from grammar import KEYS, VALUES, Grammar, as_sent  # pylint: disable=wrong-import-position
 from resp import encode, quoted, split  # pylint: disable=wrong-import-position
 
-LANES = 16            # Databases, each with connections of its own: nobody waits for one reply.
-BATCH_MAX = 500       # Commands of one pipeline.
-REFUSED = 0.1         # Of what Redis does and we refuse: it ends a pipeline.
-LIFE = 4000           # Commands until a lane begins anew with an empty database.
-TOLD = 100000         # Commands between two words about how far it is.
-DIFFERENCES_MAX = 15  # Then the run ends.
-ENOUGH = 20000        # Commands after which each has been there.
-ANSWER_S = 300        # So long a reply may take, also where the machine stands still meanwhile.
-STILL_S = 5           # The tester has not run for as long: nor have the servers, and time has passed for them.
-SHOWN_MAX = 40        # Of the commands that lead to a difference.
-REPLAYS_MAX = 400     # To make one difference small.
-# Commands of these groups come often; of the others now and then.
+LANES = 16            # Databases tested concurrently, each with its own connections.
+BATCH_MAX = 500       # Maximum commands per pipeline.
+# Fraction kept of the commands that only Redis executes; each ends a pipeline.
+REFUSED = 0.1
+LANE_COMMANDS = 4000           # Commands after which a lane restarts with an empty database.
+PROGRESS_EVERY = 100000         # Commands between progress reports.
+DIFFERENCES_MAX = 15  # The run stops after this many differences.
+ENOUGH = 20000        # After this many commands, every command should have occurred.
+ANSWER_S = 300        # Reply timeout, long enough for a stalled machine.
+STILL_S = 5           # A pause of the tester this long means that the whole machine stalled.
+SHOWN_MAX = 40        # Maximum commands printed per difference.
+REPLAYS_MAX = 400     # Maximum replays to minimize one difference.
+# Commands of these groups are sent most often.
 OF_DATA = {"string", "generic", "bitmap", "hash", "set", "sorted-set", "list", "hyperloglog", "geo", "stream"}
-# They ask every partition, and hold up what follows: they come as seldom as what is not about data.
+# These commands query every partition and block the pipeline, so they are sent rarely.
 WALKS = {"keys", "scan", "randomkey"}
-# A busy machine is no difference; and KEYS asks every partition.
+# A long timeout tolerates a busy machine, and few partitions keep KEYS fast.
 OPTIONS = {"sync": "os", "request-timeout-ms": 20000, "partitions": 32}
 IN_MEMORY = "/dev/shm"
-ALONE_MOST = 100000   # Of the commands of TALKS, in a run of all modes: connections of their own take time.
-MODES = {"one": 1, "three": 3, "spread": 3, "alone": 1, "face": 1}
-TALKS = {"alone", "face"}  # See alone.py.
+ALONE_MOST = 100000   # Command limit for the slow TALKS modes when all modes run.
+MODES = {"one": 1, "three": 3, "spread": 3, "alone": 1, "cluster": 1}
+TALKS = {"alone", "cluster"}  # See alone.py.
 
 
 BEGUN = b"$5\r\nbegun\r\n"
@@ -67,19 +73,20 @@ class Side:
                                               [b"PING", b"begun"]])))
         self.turn = 0
         self.marks = 0
-        self.mark = self.part = self.reply = b""  # What ends the part that is awaited; empty: nothing is.
+        # Marks the end of the awaited replies; empty if idle.
+        self.mark = self.part = self.reply = b""
         self.rest = []
 
     def send(self, commands):
-        """Send commands: all at once to a server, or each to another node when the last has answered."""
-        if self.lies:  # The alarm of this tester: see --alarm.
+        """Send commands as one pipeline, or sequentially through alternating nodes."""
+        if self.lies:  # Negative test; see --negative.
             commands = [data.replace(b"$6\r\nSTRLEN\r\n", b"$6\r\nEXISTS\r\n") for data in commands]
         self.rest = commands[::-1] if len(self.sockets) > 1 else [b"".join(commands)]
         self.reply = b""
         self.send_next()
 
     def send_next(self):
-        """A PING ends the replies."""
+        """A PING marks the end of the replies."""
         self.turn = (self.turn + 1) % len(self.sockets)
         self.marks += 1
         mark = b"the end of part %d" % self.marks
@@ -101,7 +108,7 @@ class Side:
                 self.send_next()
 
     def receive(self):
-        """All that the last send is answered with."""
+        """Return all replies to the last send()."""
         while self.mark:
             self.take()
         return self.reply
@@ -112,7 +119,7 @@ class Side:
 
 
 class Difference:
-    """Two replies to the last of some commands."""
+    """A command sequence and the two different replies to its last command."""
 
     def __init__(self, command, theirs, ours):
         self.command, self.theirs, self.ours = command, theirs, ours
@@ -123,7 +130,7 @@ class Difference:
 
 
 class Lane:
-    """One database of both servers, and what was done there since it was empty."""
+    """One database on both servers, and the commands sent since it was empty."""
 
     def __init__(self, world, database):
         self.world, self.database = world, database
@@ -134,13 +141,13 @@ class Lane:
         self.begin(2)
 
     def draw(self):
-        """Its next batch, which is the same for a seed however fast the other lanes are."""
+        """Return the next batch, which depends only on the seed and not on the other lanes."""
         self.batches += 1
         random.seed((self.world.seed * LANES + self.database) * 10**9 + self.batches)
         return self.world.draw()
 
     def begin(self, protocol=None):
-        """New connections, now and then of the other protocol, and an empty database."""
+        """Reconnect, sometimes with the other protocol version, and empty the database."""
         protocol = protocol or random.choice([2, 3])
         for side in self.sides:
             side.close()
@@ -148,7 +155,7 @@ class Lane:
                       for ports, lies in ((self.world.theirs, False), (self.world.ours, self.world.lies))]
         for side in self.sides:
             for one in side.sockets:
-                self.world.poll.register(one, select.EPOLLIN)  # Until it is closed.
+                self.world.poll.register(one, select.EPOLLIN)  # Closing the socket unregisters it.
                 self.world.waiting[one.fileno()] = self, side
         self.protocol = protocol
         self.history = []
@@ -161,7 +168,7 @@ class Lane:
             side.send([command[2] for command in batch])
 
     def receive(self):
-        """Compare the replies to what was sent. Return the first difference that nothing accepts."""
+        """Compare the replies. Return the first difference that accepted.txt does not allow."""
         theirs, ours = (side.receive() for side in self.sides)
         if self.void:
             return None
@@ -187,7 +194,8 @@ class Lane:
         return None
 
     def level(self, rest):
-        """Redis did what we refused: delete all that the rest of the batch may have touched."""
+        """After a command that only Redis executed, delete all keys that the rest of the batch may
+        have touched."""
         keys = sorted({word for _, words, _ in rest for word in words[1:]})
         words = [b"DEL"] + (keys or [b"x"])
         both = [("del", words, encode(words))]
@@ -204,23 +212,23 @@ class Lane:
 
 
 class World:
-    """A redis-server, a cluster, and what they are asked."""
+    """A redis-server, a Ringfort cluster and the command generator."""
 
     def __init__(self, given, accepted, redis, cluster):
         self.theirs = [redis]
         self.ours = [node.port for node in cluster][:None if given.mode == "spread" else 1]
-        if given.mode == "face":
+        if given.mode == "cluster":
             self.ours = [cluster[0].cluster_port]
         self.accepted = accepted
         self.seed = given.seed
-        self.lies = given.alarm
+        self.lies = given.negative
         self.spread = given.mode == "spread"
         self.mode = given.mode
         self.only = given.only
         self.poll = select.epoll()
-        self.waiting = {}  # Whose answer comes through which socket.
+        self.waiting = {}  # Maps each socket to the receiver of its replies.
         self.grammar = self.read_grammar(redis)
-        # No reply yet but errors.
+        # Commands that have only returned errors so far.
         self.not_done = {name for name in self.grammar.names if self.group[name] in OF_DATA}
 
     def read_grammar(self, redis):
@@ -256,7 +264,8 @@ class World:
                 self.not_done.discard(name)
 
     def draw(self):
-        """A batch of commands; none follows one that may leave the two servers different."""
+        """Return a batch of commands. A command that may make the servers diverge ends the batch.
+        """
         batch = []
         size = random.randint(1, BATCH_MAX)
         while len(batch) < size:
@@ -271,7 +280,7 @@ class World:
 
 
 def dumps(redis):
-    """Some values as DUMP writes them, and what is none."""
+    """Return valid and invalid DUMP payloads."""
     with socket.create_connection(("127.0.0.1", redis), 60) as one:
         out = [b"", b"damaged"]
         for value in VALUES:
@@ -284,7 +293,7 @@ def dumps(redis):
 
 
 def shrunk(lane, commands, difference):
-    """The fewest of these commands that end in this kind of difference."""
+    """Minimize the commands that reproduce this kind of difference."""
     replays = 0
 
     def still(some):
@@ -329,8 +338,8 @@ def show(lane, difference):
 
 
 def compare(world, commands, seconds):
-    """Send that many commands, or as many as that time allows. Return (how many were compared, the differences,
-    made small)."""
+    """Send commands up to the count or time limit. Return (number compared, minimized differences).
+    """
     lanes = [Lane(world, database) for database in range(LANES)]
     done, seen, found = 0, set(), []
     end = time.monotonic() + seconds
@@ -339,11 +348,11 @@ def compare(world, commands, seconds):
         lane.send(lane.draw())
     seen_at = time.monotonic()
     while done < commands and len(found) < DIFFERENCES_MAX and time.monotonic() < end:
-        if done >= told + TOLD:
+        if done >= told + PROGRESS_EVERY:
             told = done
             print(f"  {done} commands, {len(found)} differences", flush=True)
         ready = answered(world)
-        if time.monotonic() - seen_at > STILL_S:  # Nodes may have given up waiting for each other.
+        if time.monotonic() - seen_at > STILL_S:  # The nodes may have timed out on each other.
             for lane in lanes:
                 lane.void = True
         seen_at = time.monotonic()
@@ -357,7 +366,7 @@ def compare(world, commands, seconds):
                 seen.add(difference.kind())
                 found.append(show(lane, difference))
                 seen_at = time.monotonic()
-            if lane.void or difference is not None or len(lane.history) >= LIFE:
+            if lane.void or difference is not None or len(lane.history) >= LANE_COMMANDS:
                 lane.begin()
             lane.send(lane.draw())
     if void > 0:
@@ -366,7 +375,7 @@ def compare(world, commands, seconds):
 
 
 def answered(world):
-    """Wait until both servers have answered a lane, and return such lanes: none waits for another."""
+    """Wait until both servers have answered at least one lane, and return those lanes."""
     lanes = []
     for number, _ in world.poll.poll(1):
         lane, side = world.waiting[number]
@@ -382,10 +391,10 @@ def body():
     parser.add_argument("ringfort", type=os.path.abspath)
     parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(10**9))
     parser.add_argument("--commands", type=int, default=100000)
-    parser.add_argument("--seconds", type=float, default=float("inf"), help="at most, in each mode")
+    parser.add_argument("--seconds", type=float, default=float("inf"), help="time limit for each mode")
     parser.add_argument("--mode", choices=MODES)
-    parser.add_argument("--only", nargs="+", help="these commands alone, as in: del mset object|freq")
-    parser.add_argument("--alarm", action="store_true", help="one command lies: it must be found")
+    parser.add_argument("--only", nargs="+", help="send only these commands, for example: del mset object|freq")
+    parser.add_argument("--negative", action="store_true", help="falsify one command's replies and require detection")
     given = parser.parse_args()
     failed = total = 0
     everything = given.mode is None and given.only is None
@@ -398,10 +407,10 @@ def body():
         random.seed(given.seed)
         with tempfile.TemporaryDirectory(prefix="ringfort-differ-") as directory, \
                 Cluster(given.ringfort, MODES[mode], OPTIONS) as cluster:
-            face = ["--cluster-enabled", "yes"] if mode == "face" else []
-            process, port = start_redis(directory, "--rdbcompression", "no", *face)
+            cluster_options = ["--cluster-enabled", "yes"] if mode == "cluster" else []
+            process, port = start_redis(directory, "--rdbcompression", "no", *cluster_options)
             try:
-                if face:
+                if cluster_options:
                     run(["redis-cli", "-p", str(port), "cluster", "addslotsrange", "0", "16383"])
                     wait_until(lambda: "cluster_state:ok" in run(["redis-cli", "-p", str(port), "cluster", "info"]),
                                "the Redis Cluster serves")
@@ -421,7 +430,7 @@ def body():
     if everything:
         print(f"{total:,} random commands, {failed} differences from redis-server; --seed {given.seed} "
               f"--commands {given.commands}", flush=True)
-    if given.alarm:
+    if given.negative:
         check(any(len(commands) == (1 if mode in TALKS else 2) for commands in found),
               "the lie was found and made small")
     elif failed:
@@ -429,7 +438,7 @@ def body():
     elif everything and given.commands >= 10 * ENOUGH:
         unused = [line.command for line in accepted.lines if not line.used and line.is_sent()
                   and any(accepted.sends(name) for name in line.names)]
-        if unused:  # Some are rare: no failure by chance.
+        if unused:  # Rare commands must not fail the run by chance.
             print(f"not met in this run, perhaps gone from accepted.txt soon: {unused}")
 
 

@@ -1,7 +1,9 @@
-"""Requests whose bytes were damaged on the way: what is understood of them, and with which words they are refused.
+"""Compares how both servers parse corrupted requests, including the error messages.
 
-Left out is where this project differs on purpose: a zero byte ends an inline request (Redis waits for more), and
-counts of more than 1048576 arguments are refused (Redis: 2147483647), as are lengths above 64 MB (Redis: 512 MB)."""
+Deliberate differences are excluded. Ringfort ends an inline request at a zero byte, where Redis
+waits for more input. It rejects more than 1048576 arguments (Redis: 2147483647) and lengths above
+64 MB (Redis: 512 MB).
+"""
 
 import random
 import re
@@ -22,7 +24,7 @@ PAUSED_S = 0.05
 
 
 def draw():
-    """Some requests, one after the other, with a few bytes changed, too many or gone."""
+    """Return a few concatenated requests with some bytes changed, inserted or removed."""
     data = b"".join(random.choice([encode, encode, encode_inline])(random.choice(COMMANDS))
                     for _ in range(random.randint(1, 4)))
     for _ in range(random.randint(0, DAMAGES_MAX)):
@@ -41,8 +43,8 @@ def draw():
 
 
 def ask(port, data):
-    """All that is answered to data and the end of it. While Redis obeys a CLIENT PAUSE of an earlier talk it answers
-    nothing at all to who has sent all."""
+    """Send `data`, half-close, and return the whole response. Redis does not answer a half-closed
+    connection during a CLIENT PAUSE from an earlier session."""
     end = time.monotonic() + WAIT_S
     for _ in range(RESETS_MAX):
         out, is_whole = ask_once(port, data)
@@ -55,8 +57,8 @@ def ask(port, data):
 
 
 def ask_once(port, data):
-    """The answer, and whether that is all: who closes before it has read all that was sent resets the connection,
-    and what the client has not read by then is lost."""
+    """Return the response and whether it is complete. A server that closes with unread input resets
+    the connection, which discards unread replies."""
     out = b""
     with socket.create_connection(("127.0.0.1", port), WAIT_S) as one:
         one.sendall(encode([b"DEL", b"d1", b"d2"]) + data)
@@ -70,7 +72,7 @@ def ask_once(port, data):
 
 
 def compare(theirs, ours):
-    """Send one such request to both. Return True when the answers are the same."""
+    """Send one corrupted request to both servers. Return True if the responses match."""
     data = draw()
     replies = []
     for port in (theirs, ours):

@@ -1,15 +1,15 @@
-"""Random commands, made from what redis-server says of each in COMMAND DOCS.
+"""Generates random commands from redis-server's COMMAND DOCS.
 
-Every option comes up in every case and order, beside what no client should send: too few words and
-too many, options twice, numbers that are none, keys that are empty or hold any byte.
+Options appear in every letter case and order. Invalid input is included: too few or too many
+arguments, repeated options, malformed numbers, and empty or binary keys.
 """
 
 import random
 
 from resp import encode, encode_inline
 
-TWICE = 0.2        # An option that may be repeated, or must not be.
-BROKEN = 0.12      # Commands that are changed after they were made.
+TWICE = 0.2        # Probability of repeating an option, whether or not that is allowed.
+BROKEN = 0.12      # Fraction of commands that are mutated after generation.
 INLINE = 0.05
 OPTIONAL = 0.35
 MEMBERS_MAX = 4
@@ -26,7 +26,7 @@ NUMBERS = [b"0", b"1", b"-1", b"2", b"3", b"-2", b"7", b"8", b"10", b"100", b"-1
            b"01", b" 1", b"1 ", b"0x10", b"1e3", b"-", b"-0"]
 FRACTIONS = [b"0", b"1", b"-1", b"1.5", b"-2.25", b"0.1", b"3.0e3", b"1e17", b"1e-5", b"1e308", b"-1e308", b"1e400", b"inf",
              b"-inf", b"nan", b"", b"abc", b" 1", b"1 ", b"0x10", b"+3", b"12345678901234567890"]
-# Times lie far ahead or have passed: nothing expires while two servers are compared.
+# Times are in the past or far in the future, so nothing expires during a comparison.
 SECONDS = [b"100000", b"2000000", b"99999999", b"0", b"-1", b"-100000", b"9223372036854775807", b"9223372036854775",
            b"9223372036854776", b"-9223372036854775808", b"9223372036854775808", b"1.5", b"abc", b""]
 MILLISECONDS = [b"100000000", b"2000000999", b"0", b"-1", b"-100000", b"9223372036854775807", b"-9223372036854775808",
@@ -44,12 +44,12 @@ CHANNELS = [b"", b"news", b"a", b"{t}1", b"{t}2", b"x\0y", b"*"]
 PARAMETERS = [b"maxclients", b"slowlog-*", b"databases", b"nosuch", b"*-policy", b"TIMEOUT", b"[a-b]*", b"", b"requirepass",
               b"save", b"appendonly", b"*max-listpack*"]
 POOLS = {"key": KEYS, "string": VALUES, "integer": NUMBERS, "double": FRACTIONS, "pattern": PATTERNS, "unix-time": TIMES}
-# Some arguments are known by their name.
+# Values for arguments that are recognized by name.
 NAMED = {"seconds": SECONDS, "milliseconds": MILLISECONDS, "ttl": MILLISECONDS, "field": FIELDS, "member": FIELDS,
          "element": FIELDS, "pivot": FIELDS, "yes/no": [b"yes", b"no", b"x"],
          "count": [b"0", b"1", b"2", b"3", b"5", b"10", b"-1", b"-3", b"100", b"abc", b"1.5"],
          "numkeys": [b"1", b"1", b"2", b"2", b"0", b"3", b"-1", b"abc"],
-         # What tells of a server, or changes a connection.
+         # Arguments of server and connection commands.
          "category": CATEGORIES, "categoryname": CATEGORIES, "command-name": COMMANDS, "command": COMMANDS,
          "channel": CHANNELS, "shardchannel": CHANNELS, "message": VALUES, "parameter": PARAMETERS,
          "section": [b"server", b"clients", b"all", b"default", b"everything", b"keyspace", b"modules", b"nosuch", b""],
@@ -59,7 +59,7 @@ NAMED = {"seconds": SECONDS, "milliseconds": MILLISECONDS, "ttl": MILLISECONDS, 
          "slot": [b"0", b"15495", b"16383", b"16384", b"-1", *NUMBERS[-12:]], "timeout": [b"0", b"1", b"2", b"-1", b"abc", b""],
          "ip:port": [b"127.0.0.1:1", b"", b"x"], "client-id": [b"999999999", *NUMBERS[13:]], "node-id": [b"", b"x", b"0" * 40],
          "version": [b"0", b"7", b"abc", b"9999999999"]}
-AHEAD = {b"EX", b"PX"}  # Followed by a time from now.
+AHEAD = {b"EX", b"PX"}  # Options followed by a relative time.
 AHEAD_SECOND = {b"SETEX", b"PSETEX", b"EXPIRE", b"PEXPIRE", b"RESTORE"}
 
 PAUSE_MAX = 3
@@ -75,8 +75,7 @@ def any_case(word):
 
 
 def make_harmless(words):
-    """Times from now are so long that nobody sees them end, also where a word went missing; no value gets
-    hundreds of megabytes, and nobody is held up by a pause of many days."""
+    """Adjust a mutated command so that it sets no short TTL, no huge value and no long pause."""
     name = words[0].upper()
     if name == b"CLIENT" and len(words) > 2 and words[2].isdigit() and PAUSE_MAX < int(words[2]) < 2**63 - 2**60:
         words[2] = b"%d" % PAUSE_MAX
@@ -115,7 +114,7 @@ class Argument:
 
 
 def add_all(arguments, words):
-    """Arguments in their order; options that stand together in any order, some of them twice."""
+    """Append the arguments in order. Adjacent options are shuffled and sometimes repeated."""
     options = []
     for argument in arguments:
         if argument.optional:
@@ -138,7 +137,7 @@ def add_options(options, words):
 
 
 def broken(words):
-    """A command with one word changed, missing, twice or too many."""
+    """Return the command with one word changed, removed, duplicated or added."""
     at = random.randrange(len(words))
     what = random.randrange(6)
     if what == 0 and at > 0:
@@ -156,8 +155,8 @@ def broken(words):
 
 
 class Grammar:
-    """Draws commands: those of `weights`, a dictionary of names ("client|list") and how often. Some are
-    followed by another command, which is then one of `inner`."""
+    """Generates commands according to `weights`, which maps names ("client|list") to frequencies. A
+    command that takes another command as its argument gets one from `inner`."""
 
     FOLLOWED = {"command|getkeys", "command|getkeysandflags", "acl|dryrun"}
 
@@ -185,5 +184,5 @@ class Grammar:
 
 
 def as_sent(words):
-    """The bytes of a command, now and then as a line that a person types."""
+    """Encode a command, occasionally as an inline command."""
     return encode_inline(words) if random.random() < INLINE else encode(words)

@@ -1,4 +1,4 @@
-"""Commands as bytes, and replies of RESP2 and RESP3 as (type, value)."""
+"""Encodes commands, and parses RESP2 and RESP3 replies into (type, value)."""
 
 
 def encode(words):
@@ -10,7 +10,7 @@ def encode(words):
 
 
 def quoted(word):
-    """A word as redis-cli takes and shows it."""
+    """Quote an argument as redis-cli does."""
     if word and all(33 <= byte < 127 and byte not in b"\"'\\" for byte in word):
         return word.decode()
     return '"' + "".join(chr(byte) if 32 <= byte < 127 and byte not in b"\"\\" else f"\\x{byte:02x}"

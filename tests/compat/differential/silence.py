@@ -1,4 +1,4 @@
-"""A server that does not answer: what can still be told of it, for those who have to find out why."""
+"""Collects diagnostics about a server that has stopped responding."""
 
 import contextlib
 import socket
@@ -10,7 +10,7 @@ WAIT_S = 5
 
 
 def look(port):
-    """What another connection is told of all clients, or that it is not answered either."""
+    """Return the client list as seen on a new connection, or report that this times out too."""
     said = b""
     with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", port), WAIT_S) as one:
         one.sendall(encode([b"CLIENT", b"LIST"]) + encode([b"INFO", b"clients"]) + encode([b"QUIT"]))
@@ -21,7 +21,7 @@ def look(port):
 
 @contextlib.contextmanager
 def told(port, what):
-    """Say what was sent, and how the server is, when it does not answer in time. `what` makes these words."""
+    """On a timeout, report the server's state and the request, which what() describes."""
     try:
         yield
     except TimeoutError as error:

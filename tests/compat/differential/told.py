@@ -1,4 +1,4 @@
-"""What others are told of commands: lines of MONITOR, and notifications about keys."""
+"""Compares the MONITOR output and the keyspace notifications that commands produce."""
 
 import random
 import re
@@ -7,7 +7,7 @@ import socket
 import silence
 from resp import encode, quoted
 
-COMMANDS = 60   # In one session.
+COMMANDS = 60   # Commands per session.
 SELECTS = 0.05
 WAIT_S = 120
 TIME_AND_PORT = re.compile(rb"\+[\d.]+ \[(\d+) [^\]]+\]")
@@ -15,7 +15,7 @@ EVENT = re.compile(rb"\$\d+\r\n(__key.*?)\r\n\$\d+\r\n(.*?)\r\n(?=\*|$)", re.DOT
 
 
 class Connection:
-    """Reads up to a mark."""
+    """A connection that reads up to a marker."""
 
     def __init__(self, port):
         self.socket = socket.create_connection(("127.0.0.1", port), WAIT_S)
@@ -36,7 +36,7 @@ class Connection:
 
 
 class Side:
-    """One server: who asks, and two who hear of it."""
+    """One server with a command connection, a MONITOR connection and a subscriber."""
 
     def __init__(self, port):
         self.asks, self.monitor, self.listener = (Connection(port) for _ in range(3))
@@ -46,7 +46,8 @@ class Side:
         self.listener.ask([b"PSUBSCRIBE", b"__key*", b"end"], b"end\r\n:2\r\n")
 
     def told_of(self, words, number):
-        """The line, and the notifications: those of MSET come in any order, and once for a key that is named twice."""
+        """Return a command's MONITOR line and notifications. Those of MSET are unordered and
+        deduplicated."""
         mark = b"the end %d" % number
         self.asks.socket.sendall(encode(words) + encode([b"PUBLISH", b"end", mark]))
         self.asks.ask([b"PING", mark], mark + b"\r\n")
@@ -63,8 +64,9 @@ class Side:
 
 
 def but_by_chance(words, told):
-    """What Redis tells, without the keys that SCAN ... TYPE misses: those whose time has passed, and that its own search for
-    such keys has not met yet.  We tell nothing of them."""
+    """Remove Redis's key miss events for SCAN ... TYPE.
+
+    They concern expired keys that Redis has not yet deleted. Ringfort does not send them."""
     lines, events = told
     if words[0].upper() == b"SCAN":
         events = [event for event in events if b"keymiss" not in event[1]]
@@ -72,7 +74,8 @@ def but_by_chance(words, told):
 
 
 def compare(world, draw):
-    """Let both carry out some commands. Return how many, and whether others were told the same."""
+    """Run some commands on both servers. Return their number and whether the observers saw the
+    same."""
     sides = [Side(world.theirs[0]), Side(world.ours[0])]
     same = True
     for number in range(COMMANDS):

@@ -1,8 +1,10 @@
 #!/usr/bin/python3 -B
-"""A redis-server to Redis's test suite, which starts one for each of these tests: Ringfort, one node, told what
-the suite writes into redis.conf.
+"""Stands in for redis-server when Redis's test suite starts its own server.
 
-server.py FILE; the environment says where RINGFORT is. Keys that Ringfort does not have are passed over.
+    server.py FILE
+
+The script starts a single Ringfort node with the settings in FILE, a redis.conf, and ignores
+unsupported settings. The environment variable RINGFORT names the binary.
 """
 
 import os
@@ -14,7 +16,7 @@ SAME = ("requirepass", "timeout", "notify-keyspace-events", "latency-monitor-thr
 
 
 def read(path):
-    """Its keys, and the lines that tell of users."""
+    """Return the settings and the ACL user lines of a redis.conf."""
     keys, users = {}, []
     with open(path, encoding="utf-8") as file:
         for line in file:
@@ -40,7 +42,7 @@ def main():
         options["users-file"] = os.path.join(directory, "users")
         with open(options["users-file"], "w", encoding="utf-8") as file:
             file.writelines(users)
-    # What the suite waits for; then it tries to connect.
+    # The suite waits for these lines before it connects.
     print(f" PID: {os.getpid()}\nReady to accept connections", flush=True)
     ringfort = os.environ["RINGFORT"]
     os.execv(ringfort, [ringfort, "server"] + [word for key, value in options.items() for word in (f"--{key}", value)])

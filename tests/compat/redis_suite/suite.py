@@ -1,14 +1,15 @@
 #!/usr/bin/python3 -B
-"""Redis's own test suite against Ringfort, as the README of its tests says for external servers.
+"""Runs Redis's test suite against Ringfort in the suite's external server mode.
 
-suite.py RINGFORT DIRECTORY [--again] [--cluster-mode] [UNIT ...]
+    suite.py RINGFORT DIRECTORY [--again] [--cluster-mode] [UNIT ...]
 
-The suite comes with Redis's source from Debian, into DIRECTORY; a cluster of three nodes is started for it. Units
-that start servers of their own, as those about passwords and users, get a node of one each time (server.py).
-What is not run, and why, is in skipped.txt. --again runs that too, and names each test that passes by now.
---cluster-mode runs the suite as for a Redis Cluster, on the cluster face of a single node: its tests expect that
-one node has all slots.
-The exit status is 1 when a test fails that is not on the list.
+The script downloads Debian's Redis source into DIRECTORY and starts a three-node cluster. Units
+that start their own servers, such as the AUTH and ACL units, get a single node each (server.py).
+skipped.txt lists the skipped tests with reasons. --again runs them too and lists those that now
+pass. --cluster-mode uses the cluster-mode listener of a single node, because the suite expects one
+node to serve all slots.
+
+The exit status is 1 if a test fails that skipped.txt does not list.
 """
 
 import argparse
@@ -26,15 +27,15 @@ sys.path.insert(0, os.path.join(HERE, "..", "..", "e2e", "lib"))
 
 from cluster import Cluster, Failed, check, main, run  # pylint: disable=wrong-import-position
 
-VERSION = "7.0.15"  # Whose tests skipped.txt names, and whose replies ours are.
+VERSION = "7.0.15"  # The Redis version that skipped.txt and Ringfort's replies are based on.
 SKIPPED = os.path.join(HERE, "skipped.txt")
 UNIT_S = 900
-KINDS = ("unit/", "integration/redis-")  # What an external server can be asked: the others start servers.
-# A busy machine is no failure, and the suite begins each test with DEBUG LOG.
+KINDS = ("unit/", "integration/redis-")  # Units that work with an external server.
+# A long timeout tolerates a busy machine. The suite begins each test with DEBUG LOG.
 OPTIONS = {"enable-debug-command": "yes", "request-timeout-ms": 20000, "sync": "os"}
-# These start servers of their own: server.py makes Ringfort one.
+# These units start their own servers, which server.py provides.
 OWN = ("unit/auth", "unit/acl", "unit/acl-v2", "unit/limits")
-# Waits for ever for a second line where FUNCTION LOAD is refused: for redis-server, too, when its ACL refuses that.
+# This test hangs if FUNCTION LOAD is refused, even on a redis-server whose ACL denies it.
 ENDLESS = "Script return recursive object"
 RESULT = re.compile(r"\[(ok|err|skip|ignore|exception)\]: (.*)")
 
@@ -43,7 +44,7 @@ RESULT = re.compile(r"\[(ok|err|skip|ignore|exception)\]: (.*)")
 
 
 def apt(directory, *words):
-    """apt-get with a list of its own: the machine's are neither read from nor changed."""
+    """Run apt-get with private package lists, leaving the system's lists alone."""
     own = [f"Dir::Etc::SourceList={directory}/sources.list", "Dir::Etc::SourceParts=/dev/null",
            f"Dir::State::Lists={directory}/lists", f"Dir::Cache={directory}/cache"]
     return run(["apt-get", "-q", *[word for option in own for word in ("-o", option)], *words], 600,
@@ -51,7 +52,8 @@ def apt(directory, *words):
 
 
 def fetch(directory):
-    """Redis's source, unpacked; from Debian's mirror that this machine uses. Return its directory."""
+    """Download and unpack Redis's source from this machine's Debian mirror. Return its directory.
+    """
     source = os.path.join(directory, f"redis-{VERSION}")
     if os.path.isdir(source):
         return source
@@ -70,12 +72,12 @@ def fetch(directory):
         with tarfile.open(archive) as packed:
             packed.extractall(fresh)
         os.rename(os.path.join(fresh, os.listdir(fresh)[0]), source)
-    for name in ("redis-cli", "redis-benchmark"):  # It calls them where they would be built.
+    for name in ("redis-cli", "redis-benchmark"):  # The suite expects them in its build directory.
         os.symlink(shutil.which(name), os.path.join(source, "src", name))
     return source
 
 
-# --- what is not run ------------------------------------------------------------------------------
+# --- skipped tests
 
 
 def read_skipped():
@@ -88,10 +90,10 @@ def read_skipped():
 
 
 def run_unit(source, port, unit, *more):
-    """Run a unit. Return [result, name, words] for each of its tests."""
+    """Run a unit. Return [result, name, output] for each of its tests."""
     where = ["--clients", "1"] if unit in OWN else ["--host", "127.0.0.1", "--port", str(port)]
-    # --durable: a test that ends in an error is a failure like others, and the next one follows.
-    # --skipfile, among `more`, forgets every --skiptest before it.
+    # --durable continues after a test raises an error. A --skipfile in `more` cancels every earlier
+    # --skiptest.
     command = ["./runtest", *where, "--durable", "--dont-clean", "--single", unit, *more, "--skiptest", ENDLESS]
     try:
         said = run(command, UNIT_S, check_status=False, cwd=source)
@@ -110,7 +112,7 @@ def run_unit(source, port, unit, *more):
 
 
 def report(unit, results, skipped):
-    """Print what became of a unit's tests. Return the names of those that failed and should not."""
+    """Print a unit's results. Return the names of the unexpected failures."""
     found = collections.Counter(result for result, _, _ in results)
     failed = [name for result, name, _ in results
               if result in ("err", "exception") and name not in skipped and unit not in skipped]
@@ -131,7 +133,7 @@ def run_suite():
     parser.add_argument("--again", action="store_true")
     parser.add_argument("--cluster-mode", action="store_true")
     parser.add_argument("units", nargs="*")
-    given = parser.parse_intermixed_args()  # --again may stand before units.
+    given = parser.parse_intermixed_args()  # --again may precede the units.
     os.makedirs(given.directory, exist_ok=True)
     source = fetch(given.directory)
     skipped = read_skipped()

@@ -1,8 +1,9 @@
 #!/usr/bin/python3 -B
-"""What clients and tools ask a server besides keys, compared byte for byte with redis-server 7.0.15.
+"""Compares server and connection commands with redis-server 7.0.15, byte for byte.
 
-The lines of as_redis_lines.txt go to both, each on a fresh connection, in RESP2 and RESP3; the tables
-of commands are compared element by element, and INFO and CONFIG must have what tools read.
+Each line of as_redis_lines.txt is sent to both servers on a new connection, in RESP2 and RESP3. The
+command tables are compared element by element, and INFO and CONFIG must contain the fields that
+tools read.
 """
 
 import os
@@ -32,7 +33,7 @@ class Raw:
             self.ask(b"HELLO 3")
 
     def ask(self, line):
-        """Every byte that one inline command is answered with."""
+        """Return the raw reply to one inline command."""
         self.socket.sendall(line + b"\r\nECHO \"the end of a line\"\r\n")
         return self.until(MARK)
 
@@ -70,14 +71,14 @@ def parse(data, at=0):
 
 
 def ask3(port, *words):
-    """The reply in RESP3 as Python."""
+    """Return the parsed RESP3 reply to a command."""
     raw = Raw(port, 3)
     reply = raw.ask(b" ".join(b'"' + word.encode() + b'"' for word in words))
     raw.close()
     return parse(reply)[0]
 
 
-def replies_are_those_of_redis(cluster, redis):
+def replies_match_redis(cluster, redis):
     with open(os.path.join(HERE, "as_redis_lines.txt"), "rb") as file:
         lines = [line.rstrip(b"\n") for line in file if line.strip() and line[:1] != b"#"]
     different = []
@@ -109,7 +110,7 @@ def seconds_idle_are_counted(cluster, redis):
                 check(used <= 1, f"idle for {used} s after {words}")
 
 
-def details_of_values_are_those_of_redis(cluster, redis):
+def value_details_match_redis(cluster, redis):
     for value in ("", "x", "17", "12345", "-70000", 2**40, "012", "".join(map(chr, range(33, 120)))):
         lines = []
         for port in (redis, cluster[0].port):
@@ -120,8 +121,9 @@ def details_of_values_are_those_of_redis(cluster, redis):
         check_equal(lines[1], lines[0], f"DEBUG OBJECT of {value}")
 
 
-def values_travel_between_redis_and_ringfort(cluster, redis):
-    """DUMP of one is RESTOREd in the other: integers of all sizes, long, compressed, random ones."""
+def dump_and_restore_interoperate_with_redis(cluster, redis):
+    """Each server restores the other's DUMP of integers and of long, compressed and random strings.
+    """
     values = [b"", b"x", b"012", b"%d" % 2**63, b"\x00\xff" * 31, os.urandom(63), os.urandom(64),
               os.urandom(16383), os.urandom(16384), b"a" * 100000, b"the quick brown fox " * 9000]
     values += [b"%d" % (sign * 2**bits + more) for bits in (0, 7, 15, 31, 40)
@@ -146,8 +148,8 @@ def values_travel_between_redis_and_ringfort(cluster, redis):
         check_equal(ours.call("DIGEST", "digest"), b"2d06800538d394c2", "XXH3-64 of nothing")
 
 
-def data_sets_have_the_digest_that_redis_gives_them(cluster, redis):
-    """Moved data can be compared with where it came from."""
+def debug_digest_matches_redis(cluster, redis):
+    """Equal digests let users verify migrated data."""
     digests = []
     for port, reading in ((redis, redis), (cluster[0].port, cluster[1].port)):
         with Connection(port) as one, Connection(reading) as other:
@@ -169,8 +171,8 @@ def data_sets_have_the_digest_that_redis_gives_them(cluster, redis):
     check_equal(len(set(map(str, digests[0]))), 6, "each of them is another")
 
 
-def clients_are_listed_with_the_command_that_they_gave_last(cluster, redis):
-    """Also where it was refused, or waits for the end of a pause."""
+def client_list_shows_the_last_command(cluster, redis):
+    """This includes commands that were rejected or are blocked by CLIENT PAUSE."""
     shown = []
     for port in (redis, cluster[0].port):
         with Connection(port) as one, Connection(port) as watcher:
@@ -190,8 +192,8 @@ def clients_are_listed_with_the_command_that_they_gave_last(cluster, redis):
     check_equal(shown[1], shown[0], "what CLIENT LIST shows after a command")
 
 
-def silent_clients_are_closed_after_the_timeout(cluster, _):
-    """But not who waits for messages."""
+def idle_clients_are_closed_after_the_timeout(cluster, _):
+    """Subscribers are exempt."""
     node = cluster[0]
     with node.connect() as silent, node.connect() as listener:
         listener.call("SUBSCRIBE", "news")
@@ -203,7 +205,7 @@ def silent_clients_are_closed_after_the_timeout(cluster, _):
             check(" sub=1 " in clients, f"who listens is still there: {clients}")
 
 
-def subsequences_are_those_of_redis(cluster, redis):
+def lcs_matches_redis(cluster, redis):
     random = Random(1)
     with cluster[0].connect() as ours, Connection(redis) as theirs:
         for _ in range(100):
@@ -216,7 +218,7 @@ def subsequences_are_those_of_redis(cluster, redis):
             check_equal(replies[0], replies[1], f"LCS of {pair}")
 
 
-def a_random_key_is_any_key(cluster, _):
+def randomkey_can_return_any_key(cluster, _):
     with cluster[0].connect() as one:
         one.call("SELECT", "7")
         check_equal(one.call("RANDOMKEY"), None, "RANDOMKEY of an empty database")
@@ -230,13 +232,13 @@ PROSE = ("summary", "complexity", "history", "doc_flags", "deprecated_since", "r
 
 
 def without_prose(value):
-    """A reply of COMMAND INFO or COMMAND DOCS without the fields that are written for people."""
+    """Return a COMMAND INFO or COMMAND DOCS reply without its descriptive fields."""
     if isinstance(value, dict):
         return {key: without_prose(item) for key, item in value.items() if key not in PROSE}
     return [without_prose(item) for item in value] if isinstance(value, list) else value
 
 
-def commands_are_told_as_redis_tells_them(cluster, redis):
+def command_metadata_matches_redis(cluster, redis):
     theirs = set(ask3(redis, "COMMAND", "LIST"))
     names = [name for name in ask3(cluster[0].port, "COMMAND", "LIST") if name in theirs]
     check(len(names) > 100, f"{len(names)} commands are those of Redis")
@@ -246,7 +248,8 @@ def commands_are_told_as_redis_tells_them(cluster, redis):
         for index, name in enumerate(names):
             a, b = (ours[index], theirs[index]) if what == "INFO" else (ours[name], theirs[name])
             if what == "INFO":
-                a, b = a[:9], b[:9]  # The tenth: subcommands, which are compared by themselves.
+                # The tenth element lists subcommands, which are compared separately.
+                a, b = a[:9], b[:9]
             else:
                 a, b = ({k: v for k, v in x.items() if k != "subcommands"} for x in (a, b))
             check_equal(without_prose(a), without_prose(b), f"COMMAND {what} {name}")
@@ -311,20 +314,21 @@ def key_told_of(message):
     return text if channel.startswith(b"__keyevent") else channel.split(b":", 1)[1]
 
 
-def changes_of_keys_are_told_as_redis_tells_them(cluster, redis):
+def keyspace_events_match_redis(cluster, redis):
     told = []
     for port in (redis, cluster[0].port):
         listener, writer, events = Connection(port), Raw(port), []
         writer.ask(b"CONFIG SET notify-keyspace-events KEAm")
         listener.call("PSUBSCRIBE", "__key*", "end")
-        listener.read()  # Each pattern is confirmed by itself.
+        listener.read()  # Each pattern has its own confirmation.
         for line in CHANGES.replace("\n", "|").split("|"):
             writer.ask(line.encode())
             writer.ask(b"PUBLISH end x")
             events.append([line])
             while (message := listener.read()[2:])[0] != b"end":
                 events[-1].append(message)
-            if line.startswith("MSET"):  # One write per key: whichever is done first is told first.
+            # Each key is a separate write, so the events come in any order.
+            if line.startswith("MSET"):
                 events[-1][1:] = sorted(events[-1][1:], key=key_told_of)
         writer.ask(b"CONFIG SET notify-keyspace-events \"\"")
         writer.close()
@@ -335,7 +339,7 @@ def changes_of_keys_are_told_as_redis_tells_them(cluster, redis):
     count("changes_compared_with_redis", len(told[0]))
 
 
-def keys_that_are_looked_for_are_counted_as_redis_counts_them(cluster, redis):
+def keyspace_hits_and_misses_match_redis(cluster, redis):
     counted = []
     for port in (redis, cluster[0].port):
         raw, counts = Raw(port), []
@@ -352,7 +356,7 @@ def keys_that_are_looked_for_are_counted_as_redis_counts_them(cluster, redis):
         check_equal(ours, theirs, "keys found and missed after a command")
 
 
-def pauses_hold_what_they_say(cluster, _):
+def client_pause_blocks_the_right_commands(cluster, _):
     node = cluster[0]
     with node.connect() as one, node.connect() as two:
         begin = time.monotonic()
@@ -369,13 +373,13 @@ def pauses_hold_what_they_say(cluster, _):
         check_equal(peer.call("GET", "paused"), b"y", "what was written is there on a peer")
 
 
-def monitors_see_what_others_do(cluster, _):
+def monitor_shows_other_clients(cluster, _):
     node = cluster[0]
     with node.connect() as watcher, node.connect() as other:
         check_equal(watcher.call("MONITOR"), "OK", "MONITOR")
         other.call("SET", "seen", b"\x00\n\"")
         other.call("AUTH", "default", "secret")
-        other.call("CONFIG", "GET", "maxmemory")  # Administration is not shown.
+        other.call("CONFIG", "GET", "maxmemory")  # MONITOR omits administrative commands.
         other.call("SELECT", "2")
         other.call("PING")
         seen = [re.sub(r"^\d+\.\d{6} \[(\d) 127\.0\.0\.1:\d+\]", r"\1", watcher.read())
@@ -387,7 +391,7 @@ def monitors_see_what_others_do(cluster, _):
         check_equal(watcher.call("PING"), "PONG", "nothing more is shown")
 
 
-def replies_can_be_left_out(cluster, _):
+def client_reply_suppresses_replies(cluster, _):
     with cluster[0].connect() as one:
         one.send(encode("CLIENT", "REPLY", "SKIP") + encode("PING") + encode("ECHO", "a"))
         check_equal(one.read(), b"a", "the reply after the one that was skipped")
@@ -479,7 +483,7 @@ def redis_cli_tools_work(cluster, redis):
 
 
 def metrics_of(cluster, port):
-    """The names of what Debian's redis_exporter makes of a server."""
+    """Return the names of the metrics that redis_exporter reports for a server."""
     with Exporter(cluster.root, port) as exporter:
         text = exporter.scrape()
     check("redis_up 1\n" in text, text[:2000])
@@ -496,7 +500,7 @@ REQUESTS = ["get a1", "get b", "get c1", "set a1 v", "set c1 v", "set c1 v get",
             "subscribe x z", "psubscribe y*", "psubscribe y", "acl whoami", "expire c 1", "getex b", "incr s", "scan 0", "auth x"]
 
 
-def users_may_do_what_redis_lets_them(cluster, redis):
+def acl_rules_match_redis(cluster, redis):
     random = Random(7)
     both = Raw(redis), Raw(cluster[0].port)
     differing = []
@@ -521,7 +525,7 @@ def users_may_do_what_redis_lets_them(cluster, redis):
         one.close()
 
 
-def verbs_come_as_the_user_that_is_named(cluster, _):
+def subcommands_authenticate_as_the_given_user(cluster, _):
     node = cluster[1]
     command = [cluster.binary, "status", "-p", str(node.port)]
     with node.connect() as one:
@@ -537,8 +541,8 @@ def verbs_come_as_the_user_that_is_named(cluster, _):
             check_equal(one.call("ACL", "DELUSER", "admin"), 1, "DELUSER admin")
 
 
-def the_exporter_reads_all_that_it_reads_of_redis(cluster, redis):
-    for port in (redis, cluster[0].port):  # Something to count.
+def the_exporter_finds_the_same_metrics_as_on_redis(cluster, redis):
+    for port in (redis, cluster[0].port):  # Make the counters nonzero.
         raw = Raw(port)
         raw.ask(b"SET exported 1 EX 1000")
         raw.close()
@@ -550,7 +554,7 @@ def the_exporter_reads_all_that_it_reads_of_redis(cluster, redis):
     count("exporter_metrics", len(ours))
 
 
-def who_asked_is_told_which_slots_moved(cluster, _):
+def subscribed_clients_are_notified_of_moved_slots(cluster, _):
     asked, elsewhere = (Raw(node.cluster_port, 3) for node in cluster[:2])
     for connection in (asked, elsewhere):
         check_equal(connection.ask(b"CLIENT MAINT_NOTIFICATIONS ON moving-endpoint-type none"), b"+OK\r\n",
@@ -569,7 +573,7 @@ def who_asked_is_told_which_slots_moved(cluster, _):
     took = time.monotonic() - begin
     push, end = parse(asked.data.replace(b">", b"*", 1))
     check_equal(end, len(asked.data), "one push and nothing else")
-    if time.time() // 60 == minute: # Another one begins with other numbers.
+    if time.time() // 60 == minute: # The numbers change when a new minute starts.
         check_equal(elsewhere.data, asked.data, "the push of another node")
     seen = []
     while len(seen) < 2:
@@ -586,7 +590,8 @@ def who_asked_is_told_which_slots_moved(cluster, _):
         for part in ranges.split(","):
             low, _, high = part.partition("-")
             moved.extend(range(int(low), int(high or low) + 1))
-    # Those as well that another client may have been shown with this node: all that it keeps.
+    # The push covers every slot that the node replicates, since clients may have been sent to it
+    # for any of them.
     check_equal(len(set(moved)), len(moved), "each slot once")
     check_equal([slot for low, high in lost for slot in range(low, high + 1) if slot not in set(moved)], [],
                 "slots that have moved, and are not told")
@@ -598,7 +603,7 @@ def who_asked_is_told_which_slots_moved(cluster, _):
 
 
 def of_two_msets_one_wins_every_key(cluster, _):
-    """They come to two nodes at the same time, one with its keys in the other order."""
+    """The MSETs reach two nodes at once, with their keys in opposite order."""
     keys = [f"m{i}" for i in range(8)]
     with cluster[0].connect() as one, cluster[1].connect() as two, cluster[2].connect() as third:
         for i in range(100):
@@ -620,32 +625,32 @@ def body():
         process, port = start_redis(os.path.join(cluster.root, "redis"), "--enable-debug-command", "yes")
         try:
             run_claims([
-                replies_are_those_of_redis,
+                replies_match_redis,
                 seconds_idle_are_counted,
-                details_of_values_are_those_of_redis,
-                values_travel_between_redis_and_ringfort,
-                data_sets_have_the_digest_that_redis_gives_them,
-                clients_are_listed_with_the_command_that_they_gave_last,
-                silent_clients_are_closed_after_the_timeout,
-                subsequences_are_those_of_redis,
-                a_random_key_is_any_key,
-                commands_are_told_as_redis_tells_them,
+                value_details_match_redis,
+                dump_and_restore_interoperate_with_redis,
+                debug_digest_matches_redis,
+                client_list_shows_the_last_command,
+                idle_clients_are_closed_after_the_timeout,
+                lcs_matches_redis,
+                randomkey_can_return_any_key,
+                command_metadata_matches_redis,
                 info_and_config_have_what_tools_read,
                 commands_are_counted_as_redis_counts_them,
-                changes_of_keys_are_told_as_redis_tells_them,
-                keys_that_are_looked_for_are_counted_as_redis_counts_them,
+                keyspace_events_match_redis,
+                keyspace_hits_and_misses_match_redis,
                 of_two_msets_one_wins_every_key,
-                pauses_hold_what_they_say,
-                monitors_see_what_others_do,
-                replies_can_be_left_out,
+                client_pause_blocks_the_right_commands,
+                monitor_shows_other_clients,
+                client_reply_suppresses_replies,
                 clients_are_killed,
                 slow_commands_are_logged,
-                users_may_do_what_redis_lets_them,
-                verbs_come_as_the_user_that_is_named,
+                acl_rules_match_redis,
+                subcommands_authenticate_as_the_given_user,
                 databases_have_their_own_defaults,
                 redis_cli_tools_work,
-                the_exporter_reads_all_that_it_reads_of_redis,
-                who_asked_is_told_which_slots_moved,
+                the_exporter_finds_the_same_metrics_as_on_redis,
+                subscribed_clients_are_notified_of_moved_slots,
             ], cluster, port)
         finally:
             stop(process)

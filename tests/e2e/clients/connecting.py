@@ -1,10 +1,10 @@
 #!/usr/bin/python3 -B
-"""What client libraries and tools send when they connect, byte for byte as they do, in one pipeline.
+"""Replays the exact bytes that client libraries and tools send when they connect, as one pipeline.
 
-The replies on the plain face must be those of redis-server 7.0.15, on the cluster face those of one in
-cluster mode. A command that begins with ~ tells of the server, or (SCAN) may take another call on a busy machine:
-its reply has the same type. What begins with + is newer than 7.0: Redis answers an error, and we answer
-OK, so that no library logs one.
+The replies must match redis-server 7.0.15, both in standalone mode and in cluster mode. For a
+command marked with ~, only the reply type must match, because the reply describes the server or
+(SCAN) depends on timing. A command marked with + is newer than 7.0: Redis returns an error, and
+Ringfort returns OK so that libraries log nothing.
 """
 
 import os
@@ -53,8 +53,8 @@ BOTH = {
     "RedisInsight": "~INFO/MODULE LIST/CONFIG GET databases/~CLIENT LIST/DBSIZE/~SCAN 0/TTL key",
     "iredis": "~CLIENT ID/~INFO/~COMMAND",
 }
-# What the same libraries send besides when they are told that this is a cluster: and on the plain face,
-# where some of them ask to find out.
+# Additional commands that the libraries send in cluster mode. Some also send them to a standalone
+# server to detect its mode.
 CLUSTER = {
     "redis-cli --cluster": "~INFO/~CLUSTER NODES/DBSIZE",
     "memtier": "~CLUSTER SLOTS",
@@ -66,7 +66,7 @@ CLUSTER = {
     "rediscluster": "~CLUSTER SLOTS/CONFIG GET cluster-require-full-coverage",
 }
 
-# Where there is a password: what those send who know it, who know another one, and who know of none.
+# Commands sent to a password-protected server with the right password, a wrong one, and none.
 PASSWORD = {
     "redis-cli -a, Jedis": "AUTH secret/SELECT 0/GET key",
     "redis-cli --user, memtier": "AUTH default secret/SELECT 0/HELLO 3",
@@ -110,17 +110,17 @@ def compare(ours, theirs, sequences):
     check(not different, "\n".join(different))
 
 
-def the_plain_face_answers_as_redis(cluster, redis, _):
+def standalone_mode_matches_redis(cluster, redis, _):
     compare(cluster[0].port, redis, {**BOTH, **CLUSTER})
 
 
-def the_cluster_face_answers_as_a_redis_cluster(cluster, _, clustered):
+def cluster_mode_matches_redis_cluster(cluster, _, clustered):
     compare(cluster[1].cluster_port, clustered, BOTH)
     compare(cluster[2].cluster_port, clustered, CLUSTER)
 
 
 def the_end_of_a_pipe_is_understood(cluster, redis, clustered):
-    """redis-cli --pipe sends an empty line, which is no command, and waits for 20 random bytes to come back."""
+    """redis-cli --pipe sends an empty line, then waits for the echo of 20 random bytes."""
     mark = b"\r\n\0\xff$-1\r\n*3\r\n'\" end."
     check_equal(len(mark), 20, "bytes of the mark")
     data = encode([b"SET", b"piped", b"1"]) + b"\r\n" + encode([b"ECHO", mark])
@@ -132,7 +132,7 @@ def the_end_of_a_pipe_is_understood(cluster, redis, clustered):
                         b"+OK\r\n$20\r\n" + mark + b"\r\n", f"what port {port} answers")
 
 
-def a_password_is_asked_for_as_redis_does(cluster, redis, clustered):
+def authentication_matches_redis(cluster, redis, clustered):
     ports = cluster[0].port, cluster[0].cluster_port, redis, clustered
     unknown = {"a password that is not asked for":
                "AUTH secret/AUTH default secret/HELLO 3 AUTH default secret/GET key"}
@@ -148,7 +148,8 @@ def a_password_is_asked_for_as_redis_does(cluster, redis, clustered):
 
 
 def shown_of(port, shown_port):
-    """What a server's CLUSTER NODES, SLOTS and SHARDS say of the node at a port, but its id, ports and slots."""
+    """Return a node's entries in CLUSTER NODES, SLOTS and SHARDS, without its id, ports and slots.
+    """
     with Connection(port) as connection:
         lines = connection.call("CLUSTER", "NODES").decode().splitlines()
         slots, shards = connection.call("CLUSTER", "SLOTS"), connection.call("CLUSTER", "SHARDS")
@@ -160,7 +161,7 @@ def shown_of(port, shown_port):
             [(name, value) for name, value in shard.items() if name not in ("id", "port")])
 
 
-def a_host_name_is_shown_as_redis_does(cluster, _, clustered):
+def announced_host_names_match_redis(cluster, _, clustered):
     with Connection(clustered) as connection:
         check_equal(connection.call("CONFIG", "SET", "cluster-announce-hostname", "localhost",
                                     "cluster-announce-ip", "127.0.0.1", "cluster-preferred-endpoint-type",
@@ -178,10 +179,11 @@ def a_host_name_is_shown_as_redis_does(cluster, _, clustered):
         check_equal(client.get(f"named:{i}"), str(i).encode(), "a key through a cluster client")
 
 
-def requests_in_pieces_are_not_held_up(cluster, *_):
-    """By a client that leaves Nagle's algorithm on, as Tcl's: each piece waits for the last one's ACK, which Linux
+def fragmented_requests_are_not_delayed(cluster, *_):
+    """With Nagle's algorithm (as in Tcl), each fragment waits for the previous ACK, which Linux
     delays by 40 ms."""
-    request = encode([b"GET", b"key", b"x" * 10000])  # Answered at once: one word too many.
+    # The extra argument causes an immediate error.
+    request = encode([b"GET", b"key", b"x" * 10000])
     times = []
     with socket.create_connection(("127.0.0.1", cluster[0].port), 20) as client:
         for _ in range(60):
@@ -190,12 +192,12 @@ def requests_in_pieces_are_not_held_up(cluster, *_):
                 client.sendall(request[at:at + 4096])
             check(client.recv(100).startswith(b"-ERR wrong number"), "GET with another word")
             times.append(time.monotonic() - begin)
-    # The first ones are acknowledged at once anyhow; a busy machine may be slow now and then.
+    # Linux acknowledges the first requests immediately anyway, and a busy machine causes outliers.
     check(sorted(times[30:])[5] < 0.03, f"the times of 60 requests: {times}")
 
 
 def a_half_closed_connection_is_answered(cluster, redis, _):
-    """As `printf '...' | nc -N`: the end of what a client sends is not the end of what it reads."""
+    """As with `printf '...' | nc -N`, the client still reads after closing its sending side."""
     commands = b"".join(encode([word, b"last:%d" % i, *more]) for i in range(3000)
                         for word, more in ((b"SET", [b"%d" % i]), (b"GET", [])))
     answers = []
@@ -207,8 +209,8 @@ def a_half_closed_connection_is_answered(cluster, redis, _):
     check(answers[0] == answers[1] == answers[2], f"bytes of answers: {[len(answer) for answer in answers]}")
 
 
-def who_sends_all_before_it_reads_is_answered(cluster, redis, _):
-    """As most libraries send a pipeline, however long that is, and however much the kernel holds for both."""
+def a_client_may_send_everything_before_reading(cluster, redis, _):
+    """Most libraries send a whole pipeline first, even if it exceeds the socket buffers."""
     commands = b"".join(encode([b"ECHO", b"%010000d" % i]) for i in range(6000))
     for port in (redis, cluster[0].port):
         with socket.create_connection(("127.0.0.1", port), 60) as client:
@@ -220,8 +222,8 @@ def who_sends_all_before_it_reads_is_answered(cluster, redis, _):
                 left -= len(piece)
 
 
-def who_sends_more_than_there_is_room_for_is_told(binary):
-    """It would wait for ever: for room to send the rest, and only then read."""
+def exceeding_the_input_limit_returns_an_error(binary):
+    """Without an error, the client would block forever on sending and never read."""
     options = {"max-value-bytes": "1mb", "max-request-bytes": "2mb", "request-timeout-ms": "20"}
     with Cluster(binary, 1, options) as cluster:
         with socket.create_connection(("127.0.0.1", cluster[0].port), 60) as client:
@@ -235,14 +237,15 @@ def who_sends_more_than_there_is_room_for_is_told(binary):
 
 
 def start_as_durable(cluster, name, *more):
-    """A server that is set as we say we are: durable, and of use with some slots missing."""
+    """Start redis-server with the settings that Ringfort reports: durable, and without full slot
+    coverage required."""
     return start_redis(os.path.join(cluster.root, name), "--appendonly", "yes",
                        "--cluster-require-full-coverage", "no", *more)
 
 
 def body():
     given = arguments()
-    run_claims([who_sends_more_than_there_is_room_for_is_told], given.ringfort)
+    run_claims([exceeding_the_input_limit_returns_an_error], given.ringfort)
     with Cluster(given.ringfort) as cluster:
         plain, redis = start_as_durable(cluster, "plain")
         clustered, port = start_as_durable(cluster, "clustered", "--cluster-enabled", "yes")
@@ -250,11 +253,11 @@ def body():
             run(["redis-cli", "-p", str(port), "cluster", "addslotsrange", "0", "16383"])
             wait_until(lambda: "cluster_state:ok" in run(["redis-cli", "-p", str(port), "cluster", "info"]),
                        "redis-server serves all slots")
-            run_claims([the_plain_face_answers_as_redis, the_cluster_face_answers_as_a_redis_cluster,
-                        the_end_of_a_pipe_is_understood, a_password_is_asked_for_as_redis_does,
-                        a_host_name_is_shown_as_redis_does,
-                        requests_in_pieces_are_not_held_up, a_half_closed_connection_is_answered,
-                        who_sends_all_before_it_reads_is_answered],
+            run_claims([standalone_mode_matches_redis, cluster_mode_matches_redis_cluster,
+                        the_end_of_a_pipe_is_understood, authentication_matches_redis,
+                        announced_host_names_match_redis,
+                        fragmented_requests_are_not_delayed, a_half_closed_connection_is_answered,
+                        a_client_may_send_everything_before_reading],
                        cluster, redis, port)
         finally:
             stop(plain)

@@ -1,4 +1,4 @@
-"""Debian's prometheus-redis-exporter, unmodified, beside one server."""
+"""Runs Debian's unmodified prometheus-redis-exporter against one server."""
 
 import os
 import sys
@@ -9,7 +9,7 @@ from cluster import reserve_ports, spawn, stop, wait_until
 
 
 class Exporter:
-    """A running exporter; a context manager that ends it."""
+    """A context manager that runs the exporter."""
 
     def __init__(self, directory, port):
         self.web = reserve_ports()
@@ -25,7 +25,7 @@ class Exporter:
         stop(self.process)
 
     def scrape(self):
-        """What it says now, as text."""
+        """Return the current metrics page."""
         def ask():
             try:
                 with urllib.request.urlopen(f"http://127.0.0.1:{self.web}/metrics", timeout=20) as answer:

@@ -1,9 +1,9 @@
 #!/usr/bin/python3 -B
-"""One node of three is killed under all clients at once: failover.py RINGFORT NPM_DIR.
+"""Kills one of three nodes while many client libraries are connected: failover.py RINGFORT NPM_DIR.
 
-Who talks to another node notices nothing. Versions of ioredis and node-redis, and cluster mode, are in
-versions_client.mjs; beside them run redis-py, redis-cli and redis-benchmark (which are hiredis) and
-redis_exporter.
+Clients of the other nodes must see no errors. versions_client.mjs covers several versions of
+ioredis and node-redis, including cluster mode. redis-py, redis-cli, redis-benchmark and
+redis_exporter run alongside.
 """
 
 import os
@@ -23,7 +23,7 @@ PAUSE_S = 0.005
 
 
 class Load(threading.Thread):
-    """One call after the other until it is stopped; errors and the longest time are kept."""
+    """Repeats a call until stopped, and records the errors and the highest latency."""
 
     def __init__(self, words, call):
         super().__init__(daemon=True)
@@ -51,14 +51,15 @@ class Load(threading.Thread):
 
 
 def run_well(command):
-    """Run a tool, which must meet no error. It ends with this thread, also when a claim fails."""
+    """Run a tool that must report no error. The tool terminates with this thread, even if the test
+    fails."""
     result = subprocess.run(END_WITH_PARENT + command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                             timeout=60, text=True, check=False)
     assert result.returncode == 0 and "ERR" not in result.stdout, result.stdout[-300:]
 
 
 def tools_of(cluster):
-    """What runs beside the clients from npm."""
+    """Return the clients that run alongside the npm clients."""
     one = cluster[0]
     plain = redis.Redis("127.0.0.1", port=one.port, socket_timeout=10)
     return [
@@ -81,7 +82,7 @@ def body():
             loads.extend(tools_of(cluster))
         else:
             carry_out(cluster, words)
-    # Disks of busy machines take their time, and are not what this is about.
+    # Slow disks on busy machines are not under test.
     with Cluster(given.ringfort, options={"sync": "os", "request-timeout-ms": 10000}) as cluster:
         with Exporter(cluster.root, cluster[0].port) as exporter:
             converse(cluster, with_ports(command, cluster), given.directory, obey)

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""A C program over hiredis: long pipelines, keys and values of any bytes, large values."""
+"""Runs a hiredis client with long pipelines, binary keys and values, and large values."""
 
 import os
 import sys
@@ -8,7 +8,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 from cluster import Cluster, arguments, main, run, run_claims
 
 
-def what_one_node_was_given_another_answers(cluster, client):
+def writes_through_one_node_are_read_through_another(cluster, client):
     for writer, reader in ((0, 1), (1, 2), (2, 2)):
         ports = [str(cluster[writer].port), str(cluster[reader].port)]
         print(run([client, *ports], seconds=120), end="", flush=True)
@@ -17,7 +17,7 @@ def what_one_node_was_given_another_answers(cluster, client):
 def body():
     given = arguments("client")
     with Cluster(given.ringfort) as cluster:
-        run_claims([what_one_node_was_given_another_answers], cluster, given.client)
+        run_claims([writes_through_one_node_are_read_through_another], cluster, given.client)
 
 
 main(body)

@@ -1,8 +1,9 @@
-/* tests/e2e/clients/hiredis_client.c - hiredis, unmodified, against one port: pipelines, bytes of
- * any kind, sizes.
+/* tests/e2e/clients/hiredis_client.c - tests pipelines, binary data and large values with hiredis.
  *
- * hiredis_client PORT OTHER_PORT: writes through the first node, reads through the second. Exit
- * status 0 when every reply was the expected one. */
+ *     hiredis_client PORT OTHER_PORT
+ *
+ * The program writes through the first node and reads through the second. The exit status is 0 if
+ * every reply is as expected. */
 #include <hiredis/hiredis.h>
 
 #include <stdbool.h>
@@ -11,7 +12,7 @@
 #include <string.h>
 
 enum {
-    PIPELINE = 5000, /* More than client-pipeline-max: reading pauses and goes on. */
+    PIPELINE = 5000, /* Above client-pipeline-max, so reading pauses and resumes. */
     BINARY_KEYS = 256,
     LARGE_SIZE = 4 * 1024 * 1024,
 };
@@ -86,7 +87,7 @@ static void long_pipelines_keep_their_order(redisContext *writer, redisContext *
     }
 }
 
-/* A read behind a write in one pipeline sees it, also between errors. */
+/* A read sees an earlier write in the same pipeline, even with errors in between. */
 static void a_pipeline_reads_what_it_wrote(redisContext *redis)
 {
     for (int i = 0; i < 100; i++) {
@@ -120,7 +121,7 @@ static void a_pipeline_reads_what_it_wrote(redisContext *redis)
     }
 }
 
-/* Keys and values hold every byte, NUL, CR and LF too; one key is empty, braces make hash tags. */
+/* Keys and values may contain any byte. One key is empty, and some contain hash tags. */
 static void keys_and_values_are_bytes(redisContext *writer, redisContext *reader)
 {
     char key[BINARY_KEYS];

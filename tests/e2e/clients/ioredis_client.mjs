@@ -1,4 +1,4 @@
-// ioredis, unmodified, on both faces.
+// Tests unmodified ioredis in standalone and cluster mode.
 import Redis, { Cluster } from "ioredis";
 
 import { ask, check, clusterPorts, equal, plainPorts, range, run, until } from "./npm_claims.mjs";
@@ -6,7 +6,7 @@ import { ask, check, clusterPorts, equal, plainPorts, range, run, until } from "
 const KEYS = 500;
 const connect = (port, more = {}) => {
   const client = new Redis({ host: "127.0.0.1", port, ...more });
-  client.on("error", () => {}); // A node that is down, which the claims are about.
+  client.on("error", () => {}); // Connection errors are expected.
   return client;
 };
 const clients = plainPorts.map((port) => connect(port));
@@ -43,7 +43,7 @@ async function a_refusal_is_an_error_of_one_command() {
 
 async function a_connection_comes_back_after_a_kill() {
   await ask("kill 3");
-  const queued = until(20, () => clients[2].get("io")); // Waits in the client, for the most part.
+  const queued = until(20, () => clients[2].get("io")); // The client queues this command.
   await ask("start 3");
   equal(await queued, "redis", "a command from the time without a connection");
   equal(await until(20, () => clients[2].set("io", "again")), "OK", "SET after it");

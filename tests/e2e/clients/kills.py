@@ -1,9 +1,11 @@
 #!/usr/bin/python3 -B
-"""Nodes are killed one after the other under clients in cluster mode: kills.py RINGFORT NPM_DIR [--rounds N] [--redis]
-[--orderly].
+"""Kills nodes in turn under cluster-mode clients, and counts the failed requests by kind
+(kills_client.mjs).
 
-What the clients lose is counted by kind: see kills_client.mjs. With --redis the same is done to a Redis Cluster of
-three masters with a replica each: what is lost there, too, is the client's doing. --orderly: SIGTERM instead.
+    kills.py RINGFORT NPM_DIR [--rounds N] [--redis] [--orderly]
+
+--redis runs the same test against a Redis Cluster of three masters with one replica each, which
+shows the failures that the client library itself causes. --orderly uses SIGTERM instead of SIGKILL.
 """
 
 import argparse
@@ -21,7 +23,7 @@ MASTERS = 3
 
 
 def masters_seen(port):
-    """The ports that a cluster client would be sent to, or nothing."""
+    """Return the ports of the masters in this node's slot map, if it has one."""
     try:
         with Connection(port) as connection:
             slots = connection.call("CLUSTER", "SLOTS")
@@ -31,7 +33,7 @@ def masters_seen(port):
 
 
 class Ours:
-    """A cluster of three nodes: each is killed in turn, as soon as the last one is back."""
+    """A three-node Ringfort cluster. Each node is killed as soon as the previous one is back."""
 
     def __init__(self, cluster, orderly):
         self.cluster, self.orderly = cluster, orderly
@@ -49,7 +51,7 @@ class Ours:
 
 
 class Redis:
-    """A Redis Cluster: one of its masters is killed, and comes back as a replica."""
+    """A Redis Cluster in which a master is killed and returns as a replica."""
 
     def __init__(self, directory, orderly):
         self.directory, self.orderly = directory, orderly
@@ -64,12 +66,12 @@ class Redis:
         self.wait_whole()
 
     def wait_whole(self):
-        """Until all agree on the masters, and each of these has a replica that follows it."""
+        """Wait until all nodes agree on the masters and each master has a connected replica."""
         def whole():
             masters = [masters_seen(port) for port in self.ports]
             return len(masters[0]) == MASTERS and all(each == masters[0] for each in masters) \
                 and all(followers(port) == 1 for port in masters[0])
-        wait_until(whole, "the Redis Cluster is whole", 60)
+        wait_until(whole, "the Redis Cluster is whole")
 
     def kill(self):
         self.killed = random.choice(masters_seen(self.ports[0]))

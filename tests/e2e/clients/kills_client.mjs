@@ -1,12 +1,12 @@
-// Clients in cluster mode set keys while nodes are killed, one at a time: what became of each SET.
-// node kills_client.mjs PORTS ROUNDS
+// Cluster-mode clients write keys while nodes are killed in turn, and count the outcomes.
+// Usage: node kills_client.mjs PORTS ROUNDS
 import { again, ask, check, late, run } from "./npm_claims.mjs";
 
 const [ports, rounds] = [process.argv[2].split(",").map(Number), Number(process.argv[3])];
-const EVERY_MS = 4; // A SET of each client, whether or not those before are answered.
+const EVERY_MS = 4; // Interval between a client's SETs, regardless of outstanding replies.
 const KEYS = 300;
 const GONE_MS = 1500;
-const quiet = (client) => client.on("error", () => {}); // A node that is down, which this is about.
+const quiet = (client) => client.on("error", () => {}); // Connection errors are expected.
 
 async function nodeRedis(module) {
   const { createCluster } = await import(module);
@@ -31,8 +31,8 @@ const loads = [
   ["node-redis 6, sent again", await nodeRedis("redis"), again],
 ].map(([words, client, send]) => ({ words, client, send, count: 0, onTheWay: 0, kept: 0, others: [], worst: 0 }));
 
-// node-redis rejects what it has written with the error of the socket, and what it has kept for a node that is
-// gone with "Disconnects client".
+// node-redis rejects commands already sent with the socket's error, and commands queued for a dead
+// node with "Disconnects client".
 async function set(load) {
   const key = `k:${Math.floor(Math.random() * KEYS)}`;
   const begin = performance.now();

@@ -1,9 +1,11 @@
 #!/usr/bin/python3 -B
-"""Clients of other languages, unmodified, as Debian has them: languages.py RINGFORT.
+"""Tests Debian's unmodified PHP (phpredis, Predis), Ruby (redis-rb) and Perl (Redis.pm) clients.
 
-PHP (phpredis, Predis), Ruby (redis-rb) and Perl (Redis.pm); JavaScript, Python and C have tests of their own. Each
-program in languages/ checks what an application does first, on both faces, says READY, and waits for a line. Then all
-set keys for some seconds, while a node is killed, and tell how that went.
+    languages.py RINGFORT
+
+Each program in languages/ checks basic commands in standalone and cluster mode, prints READY, and
+waits for a line of input. All programs then write keys for a few seconds while a node is killed,
+and print their results.
 """
 
 import json
@@ -17,7 +19,7 @@ from cluster import END_WITH_PARENT, Cluster, arguments, check, count, main, wai
 HERE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "languages")
 PROGRAMS = [["php", "client.php"], ["ruby", "client.rb"], ["perl", "client.pl"]]
 CLIENT_S = "120"
-KNOWN_S = 2  # By then every client has been told that the node is gone: no command fails any more.
+KNOWN_S = 2  # After this time all clients know that the node is down, and no command may fail.
 
 
 def begin(program, script, ports):

@@ -1,7 +1,7 @@
 #!/usr/bin/python3 -B
-"""The newest clients from npm, fetched anew each time: newest.py RINGFORT DIRECTORY.
+"""Tests the latest client releases from npm, downloaded on each run: newest.py RINGFORT DIRECTORY.
 
-Nothing of the everyday tests: those are pinned, and fail when the registry is out of reach.
+This test is not part of `./dev test`, which uses pinned versions.
 """
 
 import os
@@ -22,7 +22,8 @@ def body():
     os.makedirs(given.directory, exist_ok=True)
     run(["npm", "install", "--prefix", given.directory, "--ignore-scripts", "--no-audit", "--no-fund",
          *[f"{name}@latest" for name in PACKAGES]], INSTALL_S)
-    for name in ("newest_client.mjs", "npm_claims.mjs"):  # Beside node_modules, where imports are looked for.
+    # Imports resolve only next to node_modules.
+    for name in ("newest_client.mjs", "npm_claims.mjs"):
         shutil.copy(os.path.join(HERE, name), given.directory)
     with Cluster(given.ringfort, options={"sync": "os", "request-timeout-ms": 10000}) as cluster:
         converse(cluster, with_ports([node, "newest_client.mjs"], cluster), given.directory)

@@ -1,5 +1,5 @@
-// The newest clients from npm, those of Valkey's makers among them: what an application does first, on both
-// faces; then a node is killed and comes back under SETs that nobody holds back.
+// Tests the latest npm clients, including the Valkey clients: basic commands in both modes, then
+// unthrottled SETs while a node is killed and restarted.
 import { createRequire } from "node:module";
 import { GlideClient, GlideClusterClient, Logger } from "@valkey/valkey-glide";
 import Valkey, { Cluster as ValkeyCluster } from "iovalkey";
@@ -7,9 +7,9 @@ import Redis, { Cluster } from "ioredis";
 import { createClient, createCluster } from "redis";
 import { ask, check, clusterPorts, equal, late, plainPorts, range, run, until } from "./npm_claims.mjs";
 
-Logger.setLoggerConfig("error"); // It tells of each MOVED.
+Logger.setLoggerConfig("error"); // The client logs every MOVED.
 const KEYS = 100;
-const SETTLE_MS = 2000; // After so long every client knows what has changed.
+const SETTLE_MS = 2000; // Time for all clients to learn a new slot map.
 const nodes = clusterPorts.map((port) => ({ host: "127.0.0.1", port }));
 const quiet = (client) => client.on("error", () => {});
 const version = (name) => createRequire(import.meta.url)(`./node_modules/${name}/package.json`).version;
@@ -91,7 +91,8 @@ async function a_node_is_killed_and_comes_back() {
   const over = { now: false };
   const changes = [performance.now()];
   const loads = clients.map((client) => load(client, changes, over));
-  for (const [words, ms] of [["kill 3", 4000], ["start 3", 8000]]) { // Its slots are shown there after 5 s.
+  // The node's slots return to it after 5 s.
+  for (const [words, ms] of [["kill 3", 4000], ["start 3", 8000]]) {
     await new Promise((resolve) => setTimeout(resolve, 500));
     changes.push(performance.now());
     await ask(words);

@@ -1,4 +1,4 @@
-// node-redis, unmodified, on both faces.
+// Tests unmodified node-redis in standalone and cluster mode.
 import { RESP_TYPES, createClient, createCluster } from "redis";
 
 import { ask, check, clusterPorts, equal, late, plainPorts, range, run, until } from "./npm_claims.mjs";
@@ -7,7 +7,7 @@ const KEYS = 500;
 const RETRY = { reconnectStrategy: 50 };
 const connect = async (port, more = {}) => {
   const client = createClient({ socket: { host: "127.0.0.1", port, ...RETRY }, ...more });
-  client.on("error", () => {}); // A node that is down, which the claims are about.
+  client.on("error", () => {}); // Connection errors are expected.
   await client.connect();
   return client;
 };
@@ -38,7 +38,7 @@ async function resp2_and_resp3_answer_alike() {
   }
 }
 
-// Commands of one turn of the event loop travel as one pipeline.
+// Commands from one event loop iteration are sent as one pipeline.
 async function pipelines_keep_their_order() {
   const replies = await Promise.all(
     range(KEYS).flatMap((i) => [clients[0].set(`p:${i}`, String(i)), clients[0].get(`p:${i}`)]),
@@ -71,7 +71,7 @@ async function messages_cross_nodes() {
     await until(20, () => equal(got, [["hello", "news"], ["hello", "news"]], `messages in RESP${RESP}`));
     await listener.unsubscribe();
     await listener.pUnsubscribe();
-    // In RESP2 the client gives bytes from now on, from redis-server too.
+    // In RESP2 the client now returns bytes, as it does with redis-server.
     equal(String(await listener.get("node")), "again", "GET after the subscriptions");
     listener.destroy();
   }
@@ -111,8 +111,8 @@ async function the_cluster_client_subscribes() {
   await cluster.sUnsubscribe("shard news");
 }
 
-// The push SMIGRATED tells the client where the dead node's slots are now. Only the command that was on
-// its way to that node may be lost: whether it was carried out nobody knows.
+// The SMIGRATED push gives the client the new location of the dead node's slots. Only the command
+// in flight to that node may fail, with an unknown outcome.
 async function cost_of_a_kill() {
   const times = [];
   const errors = [];
@@ -127,7 +127,8 @@ async function cost_of_a_kill() {
   })();
   await ask("kill 1");
   const before = times.length;
-  await until(20, () => check(times.length > before + 60, "each key is set again")); // They are 30.
+  // There are 30 keys.
+  await until(20, () => check(times.length > before + 60, "each key is set again"));
   over = true;
   await Promise.race([worker, late(5000)]);
   const worst = Math.round(Math.max(...times));
@@ -140,13 +141,14 @@ async function cost_of_a_kill() {
 
 async function a_killed_node_costs_at_most_one_error_and_no_second() {
   let worst = await cost_of_a_kill();
-  for (let again = 0; again < 3 && worst >= 1000; again++) { // A busy machine can stand still for as long.
+  // A busy machine can stall for that long.
+  for (let again = 0; again < 3 && worst >= 1000; again++) {
     worst = await cost_of_a_kill();
   }
   check(worst < 1000, `the longest took ${worst} ms, each time`);
 }
 
-// Keys of the dead node wait in the client's queue until it has fetched the new map.
+// Commands for the dead node stay queued until the client has fetched the new slot map.
 async function the_cluster_client_goes_on_without_a_node() {
   await ask("kill 1");
   for (const i of range(KEYS)) {

@@ -1,4 +1,4 @@
-// What the clients from npm share: checks, and asking the test around them to kill a node.
+// Helpers for the npm client tests: assertions, and requests to the parent test to kill a node.
 import readline from "node:readline";
 
 const lines = readline.createInterface({ input: process.stdin })[Symbol.asyncIterator]();
@@ -23,7 +23,7 @@ export async function ask(words) {
   equal(value, "done", `answer to ${words}`);
 }
 
-// Call until it does not throw; the last error when the time is over.
+// Retry `call` until it succeeds. Throw its last error after `seconds`.
 export async function until(seconds, call) {
   const deadline = Date.now() + seconds * 1000;
   for (;;) {
@@ -38,8 +38,8 @@ export async function until(seconds, call) {
   }
 }
 
-// For node-redis: send a command again when its connection was lost, as ioredis does by itself. It may have been
-// carried out before, so this is nothing for INCR. See docs/clients/libraries.md.
+// For node-redis: resend a command after a lost connection, as ioredis does automatically. The
+// command may run twice, so it must be idempotent. See docs/clients/libraries.md.
 export async function again(command) {
   for (let times = 3; ; times--) {
     try {
@@ -52,7 +52,7 @@ export async function again(command) {
   }
 }
 
-// Reject after some time: what else is awaited may hang.
+// Reject after `ms`, as a timeout for a promise that may hang.
 export function late(ms) {
   return new Promise((_, reject) => setTimeout(() => reject(new Error(`no answer in ${ms} ms`)), ms));
 }
@@ -75,5 +75,5 @@ process.on("unhandledRejection", (problem) => {
   process.exit(1);
 });
 
-// Ports of the plain and of the cluster faces: node client.mjs 7001,7002,7003 7101,7102,7103
+// Standalone-mode and cluster-mode ports: node client.mjs 7001,7002,7003 7101,7102,7103
 export const [plainPorts, clusterPorts] = process.argv.slice(2).map((list) => list.split(",").map(Number));

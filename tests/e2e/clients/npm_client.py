@@ -1,7 +1,9 @@
 #!/usr/bin/python3 -B
-"""Clients from npm, pinned by package-lock.json, unmodified: npm_client.py RINGFORT INSTALL_DIR CLIENT.
+"""Tests unmodified npm clients, pinned by package-lock.json: npm_client.py RINGFORT INSTALL_DIR
+CLIENT.
 
-They are installed once per version of the lock file. A registry out of reach fails the test.
+The clients are installed once per version of the lock file. The test fails if the registry is
+unreachable.
 """
 
 import fcntl
@@ -22,7 +24,7 @@ CLIENT_S = 120
 
 
 def install(directory):
-    """`npm ci` of the lock file into directory, unless that very lock file is installed there."""
+    """Run `npm ci` in `directory`, unless the same lock file is already installed."""
     os.makedirs(directory, exist_ok=True)
     lock_text = read_text(os.path.join(HERE, "package-lock.json"))
     installed = os.path.join(directory, "installed-lock.json")
@@ -43,7 +45,7 @@ def install(directory):
 
 
 def node_program():
-    """The machine's Node.js."""
+    """Return the path of the system's Node.js."""
     program = shutil.which("node")
     check(program, "Node.js is missing: ./dev deps installs it")
     version = run([program, "--version"]).strip()
@@ -64,7 +66,7 @@ def carry_out(cluster, words):
 
 
 def converse(cluster, command, directory, obey=carry_out, seconds=CLIENT_S):
-    """Run the client; do what it asks for."""
+    """Run the client and execute its requests, such as killing a node."""
     with subprocess.Popen(END_WITH_PARENT + ["timeout", str(seconds)] + command, cwd=directory,
                           stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                           text=True) as client:
@@ -75,7 +77,7 @@ def converse(cluster, command, directory, obey=carry_out, seconds=CLIENT_S):
                 try:
                     os.write(client.stdin.fileno(), b"done\n")
                 except BrokenPipeError:
-                    pass  # It has failed meanwhile, and says why.
+                    pass  # The client has failed, and its output gives the reason.
             else:
                 claims += line.startswith("ok ")
                 print(line, end="", flush=True)
@@ -85,11 +87,11 @@ def converse(cluster, command, directory, obey=carry_out, seconds=CLIENT_S):
 
 
 def prepare(directory, client):
-    """Install what the client script needs. Return how it is started there."""
+    """Install the script's dependencies and return the command that starts it."""
     node = node_program()
     install(directory)
     name = os.path.basename(client)
-    for script in (name, "npm_claims.mjs"):  # Beside node_modules, where imports are looked for.
+    for script in (name, "npm_claims.mjs"):  # Imports resolve only next to node_modules.
         target = os.path.join(directory, script)
         shutil.copy(os.path.join(HERE, script), f"{target}.{os.getpid()}")
         os.replace(f"{target}.{os.getpid()}", target)
@@ -97,7 +99,7 @@ def prepare(directory, client):
 
 
 def with_ports(command, cluster):
-    """The command with the ports of both faces of all nodes."""
+    """Append the standalone-mode and cluster-mode ports of all nodes to the command."""
     return command + [",".join(str(port) for port in ports) for ports in (
         [node.port for node in cluster], [node.cluster_port for node in cluster])]
 

@@ -1,5 +1,7 @@
 #!/usr/bin/python3 -B
-"""Debian's python3-redis, unmodified: Redis on the plain face, RedisCluster on the cluster face."""
+"""Tests Debian's unmodified python3-redis: Redis in standalone mode and RedisCluster in cluster
+mode.
+"""
 
 import logging
 import os
@@ -16,7 +18,7 @@ from cluster import (Cluster, Failed, arguments, check, check_equal, count, in_t
 KEYS = 500
 TIMEOUT_S = 10
 
-logging.getLogger("redis").addHandler(logging.NullHandler())  # It prints what it retries.
+logging.getLogger("redis").addHandler(logging.NullHandler())  # Silence the retry messages.
 
 
 def plain(node, **more):
@@ -28,7 +30,7 @@ def clustered(cluster, **more):
     return RedisCluster(startup_nodes=seeds, socket_timeout=TIMEOUT_S, **more)
 
 
-def commands_answer_as_redis_does(cluster):
+def replies_match_redis(cluster):
     client, other = plain(cluster[0]), plain(cluster[1])
     check(client.ping(), "PING")
     check(client.set("word", "value"), "SET")
@@ -63,7 +65,7 @@ def a_key_expires_everywhere(cluster):
     in_time(300, is_there)
     for node in cluster:
         wait_until(lambda node=node: plain(node).get("soon gone") is None,
-                   f"{node.name} answers nothing after the time", 5)
+                   f"{node.name} answers nothing after the time")
 
 
 def pipelines_keep_their_order(cluster):
@@ -122,9 +124,9 @@ def a_connection_pool_survives_a_restart(cluster):
     def reads():
         try:
             return client.get("pooled") == b"before"
-        except redis.ConnectionError:  # The pooled connection was of the process that ended.
+        except redis.ConnectionError:  # The pooled connection belonged to the old process.
             return False
-    wait_until(reads, "the same client reads again", TIMEOUT_S)
+    wait_until(reads, "the same client reads again")
 
 
 def the_cluster_client_finds_every_key(cluster):
@@ -156,11 +158,11 @@ def the_cluster_client_counts_keys_once(cluster):
     client = clustered(cluster)
     whole = plain(cluster[0]).dbsize()
     wait_until(lambda: client.dbsize(target_nodes=RedisCluster.PRIMARIES) == whole,
-               "DBSIZE over all primaries is DBSIZE of the plain face", TIMEOUT_S)
+               "DBSIZE over all primaries is DBSIZE of the plain face")
     check_equal(len(list(client.scan_iter(count=100))), whole, "keys of SCAN over all primaries")
 
 
-def the_cluster_client_goes_on_without_a_node(cluster):
+def the_cluster_client_survives_a_node_failure(cluster):
     client = clustered(cluster)
     cluster[1].kill()
     left = [f"c:{i}" for i in range(KEYS)]
@@ -173,7 +175,7 @@ def the_cluster_client_goes_on_without_a_node(cluster):
                 return False
             left.pop()
         return True
-    wait_until(reads_on, f"{KEYS} reads after a node was killed", 60)
+    wait_until(reads_on, f"{KEYS} reads after a node was killed")
     cluster[1].start()
     cluster.wait_all_live()
 
@@ -182,7 +184,7 @@ def body():
     given = arguments()
     with Cluster(given.ringfort) as cluster:
         run_claims([
-            commands_answer_as_redis_does,
+            replies_match_redis,
             a_key_expires_everywhere,
             pipelines_keep_their_order,
             a_transaction_of_many_keys_is_refused_as_a_whole,
@@ -192,7 +194,7 @@ def body():
             the_cluster_client_finds_every_key,
             the_cluster_client_pipelines,
             the_cluster_client_counts_keys_once,
-            the_cluster_client_goes_on_without_a_node,
+            the_cluster_client_survives_a_node_failure,
         ], cluster)
 
 

@@ -1,5 +1,6 @@
 #!/usr/bin/python3 -B
-"""redis-benchmark runs to its end on both faces, with and without pipelining, without one error."""
+"""Checks that redis-benchmark completes without errors in both modes, with and without pipelining.
+"""
 
 import csv
 import os
@@ -28,21 +29,21 @@ def benchmark(port, pipeline, *more):
     count("redis_benchmark_requests", REQUESTS * len(rows))
 
 
-def the_plain_face_serves(cluster):
+def standalone_mode_works(cluster):
     for node, pipeline in ((cluster[0], 1), (cluster[1], 16)):
         benchmark(node.port, pipeline)
 
 
-def the_cluster_face_serves(cluster):
+def cluster_mode_works(cluster):
     for node, pipeline in ((cluster[2], 1), (cluster[0], 16)):
         benchmark(node.cluster_port, pipeline, "--cluster")
 
 
-def resp3_and_threads_serve(cluster):
+def resp3_and_threads_work(cluster):
     benchmark(cluster[0].port, 16, "-3", "--threads", "2")
 
 
-def what_was_written_is_there(cluster):
+def the_written_keys_exist(cluster):
     with cluster[0].connect() as connection:
         keys = connection.call("KEYS", "key:*")
         check(keys, "redis-benchmark left keys")
@@ -52,10 +53,11 @@ def what_was_written_is_there(cluster):
 
 def body():
     given = arguments()
-    # 50 clients with 16 MSETs of 10 keys each are 8,000 writes at once: a busy machine needs its time.
+    # 50 clients with 16 MSETs of 10 keys each make 8,000 concurrent writes, which is slow on a busy
+    # machine.
     with Cluster(given.ringfort, options={"request-timeout-ms": 20000}) as cluster:
-        run_claims([the_plain_face_serves, the_cluster_face_serves, resp3_and_threads_serve,
-                    what_was_written_is_there], cluster)
+        run_claims([standalone_mode_works, cluster_mode_works, resp3_and_threads_work,
+                    the_written_keys_exist], cluster)
 
 
 main(body)

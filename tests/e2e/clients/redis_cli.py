@@ -1,5 +1,7 @@
 #!/usr/bin/python3 -B
-"""redis-cli as people use it: the first session that the demo prints, both faces, its tools."""
+"""Tests redis-cli: the example session that the demo prints, standalone and cluster mode, and its
+built-in tools.
+"""
 
 import fcntl
 import os
@@ -18,7 +20,7 @@ from cluster import (Cluster, arguments, check, check_equal, count, main, run, r
                      wait_until)
 
 KEYS = 300
-# Of --stat: keys, memory, clients, those that are blocked, requests, connections.
+# A row of --stat: keys, memory, clients, blocked clients, requests, connections.
 STAT_ROW = re.compile(rb"^\d+ +[\d.]+[KMG] +\d+ +0 +\d+ \(\+\d+\) +\d+ *\r$", re.MULTILINE)
 
 
@@ -27,7 +29,7 @@ def cli(port, *words, **more):
 
 
 def the_first_session_works_as_printed(cluster):
-    """Every command under `In another terminal:` is run as it stands there."""
+    """Run every command under `In another terminal:` exactly as printed."""
     with open(cluster.output, encoding="utf-8") as file:
         text = file.read()
     commands = re.findall(r"^  ((?:redis-cli|kill|/).*)$", text.split("In another terminal:")[1],
@@ -49,7 +51,7 @@ def the_first_session_works_as_printed(cluster):
     check_equal(cli(cluster[2].port, "get", "greeting"), "hello\n", "read through the node killed")
 
 
-def values_of_any_byte_come_back(cluster):
+def binary_values_round_trip(cluster):
     node = cluster[0]
     for value in ("", " ", "a\"b'c", "line\nline", "\u00fc\u4e16\u754c", "-1", "*3"):
         check_equal(cli(node.port, "set", "odd", value), "OK\n", "reply to SET")
@@ -70,7 +72,7 @@ def resp3_prints_what_resp2_prints(cluster):
 
 
 def load(cluster):
-    """KEYS keys through -c on one node, the rest follows redirections; piped commands, one process."""
+    """Pipe KEYS writes into one `redis-cli -c`, which follows redirections."""
     lines = "".join(f"set key:{i} {'x' * (i % 50 + 1)}\n" for i in range(KEYS))
     said = run(["redis-cli", "-c", "-p", str(cluster[0].cluster_port)], input=lines)
     check_equal(said.count("OK"), KEYS, f"replies OK to piped SETs:\n{said[:500]}")
@@ -92,7 +94,7 @@ def cluster_check_finds_all_slots_covered(cluster):
         check("[ERR]" not in said and "[WARNING]" not in said, said)
         total = re.search(r"\[OK\] (\d+) keys in 3 (?:masters|primaries)", said)
         check(total, f"three masters:\n{said}")
-        # Each node counts in a pass of its own over what it holds.
+        # Each node counts its keys in a background scan.
         return int(total.group(1)) == keys_now(cluster)
     wait_until(counts_are_whole, "the nodes' counts add up to all keys")
     for node in cluster:
@@ -100,8 +102,9 @@ def cluster_check_finds_all_slots_covered(cluster):
         check(re.search("in 3 (masters|primaries)", said), said)
 
 
-def a_key_counts_at_the_primary_of_its_slot_alone(cluster):
-    """Else `--cluster check --cluster-search-multiple-owners` warns of slots with three owners."""
+def a_key_is_counted_only_by_the_primary_of_its_slot(cluster):
+    """Otherwise `--cluster check --cluster-search-multiple-owners` warns of slots with three
+    owners."""
     node = cluster[0]
     slot = cli(node.cluster_port, "cluster", "keyslot", "greeting").strip()
     for words, found in ((["countkeysinslot", slot], "1"), (["getkeysinslot", slot, 10], "greeting")):
@@ -138,9 +141,9 @@ def bigkeys_finds_the_biggest(cluster):
     check_equal(sampled[0], sum(sampled[1:]), "keys of all, and of each node on the cluster face")
 
 
-def what_watches_a_server_sees_it(cluster):
+def monitoring_modes_work(cluster):
     for port in (cluster[0].port, cluster[1].cluster_port):
-        said = cli(port, "--latency", "--raw")  # Least, most, mean, and of how many.
+        said = cli(port, "--latency", "--raw")  # Minimum, maximum, mean and sample count.
         check(re.fullmatch(r"\d+ \d+ \d+\.\d\d \d+\n", said), f"--latency: {said}")
         ours, theirs = pty.openpty()
         with subprocess.Popen(["redis-cli", "-p", str(port), "--stat", "-i", "0.1"], stdout=theirs) as process:
@@ -154,7 +157,7 @@ def what_watches_a_server_sees_it(cluster):
         check(int(rows[0].split()[0]) > 0, f"keys that --stat shows: {rows}")
 
 
-def multi_key_commands_cross_slots_on_the_plain_face_only(cluster):
+def multi_key_commands_cross_slots_only_in_standalone_mode(cluster):
     check_equal(cli(cluster[0].port, "mset", "a", "1", "b", "2"), "OK\n", "MSET on the plain face")
     check_equal(cli(cluster[1].port, "mget", "a", "b"), "1\n2\n", "MGET on the plain face")
     check_equal(cli(cluster[1].port, "exists", "a", "b", "c"), "2\n", "EXISTS on the plain face")
@@ -167,7 +170,7 @@ def multi_key_commands_cross_slots_on_the_plain_face_only(cluster):
     check_equal(cli(cluster[1].port, "get", "a"), "1\n", "GET in database 0")
 
 
-def mistakes_are_answered_with_words(cluster):
+def mistakes_get_clear_errors(cluster):
     port = cluster[0].port
     for words, expected in (
             (["frobnicate", "a"], "ERR unknown command 'frobnicate'"),
@@ -192,8 +195,8 @@ def a_pipe_loads_many_commands(cluster):
     check("errors: 0, replies: 2000" in said, said)
 
 
-def hints_appear_while_a_person_types(cluster):
-    """Interactive, at a terminal: hints come from COMMAND DOCS."""
+def interactive_hints_appear(cluster):
+    """At a terminal, redis-cli shows hints from COMMAND DOCS."""
     process, terminal = pty.fork()
     if process == 0:
         os.execvpe("redis-cli", ["redis-cli", "-p", str(cluster[0].port)], {**os.environ, "TERM": "xterm"})
@@ -218,7 +221,7 @@ def hints_appear_while_a_person_types(cluster):
     check_equal(cli(cluster[1].port, "get", "typed"), "here\n", "what was typed")
 
 
-def an_operator_finds_a_place_when_clients_find_none(cluster):
+def an_operator_can_connect_at_the_client_limit(cluster):
     node = cluster[0]
     with node.connect() as first:
         before = first.call("CONFIG", "GET", "max-clients")[1].decode()
@@ -234,20 +237,20 @@ def body():
     with Cluster(given.ringfort) as cluster:
         run_claims([
             the_first_session_works_as_printed,
-            values_of_any_byte_come_back,
+            binary_values_round_trip,
             resp3_prints_what_resp2_prints,
             load,
             scan_lists_every_key_once,
             cluster_mode_reaches_every_key_from_every_node,
             cluster_check_finds_all_slots_covered,
-            a_key_counts_at_the_primary_of_its_slot_alone,
+            a_key_is_counted_only_by_the_primary_of_its_slot,
             bigkeys_finds_the_biggest,
-            what_watches_a_server_sees_it,
-            multi_key_commands_cross_slots_on_the_plain_face_only,
-            mistakes_are_answered_with_words,
+            monitoring_modes_work,
+            multi_key_commands_cross_slots_only_in_standalone_mode,
+            mistakes_get_clear_errors,
             a_pipe_loads_many_commands,
-            hints_appear_while_a_person_types,
-            an_operator_finds_a_place_when_clients_find_none,
+            interactive_hints_appear,
+            an_operator_can_connect_at_the_client_limit,
         ], cluster)
         count("redis_cli_keys", keys_now(cluster))
 

@@ -1,10 +1,10 @@
-// The versions of ioredis and node-redis that are in use beside the newest: what they do on both faces;
-// and all of them at once while a node is killed.
+// Tests older, widely used versions of ioredis and node-redis: each in both modes, then all
+// together while a node is killed.
 import { again, check, clusterPorts, equal, late, plainPorts, range, run, until, ask } from "./npm_claims.mjs";
 
 const KEYS = 100;
-const GONE_MS = 3000; // How long a node is away.
-const quiet = (client) => client.on("error", () => {}); // A node that is down, which the claims are about.
+const GONE_MS = 3000; // Duration of the outage.
+const quiet = (client) => client.on("error", () => {}); // Connection errors are expected.
 
 async function ioredis(name, module) {
   const { default: Redis, Cluster } = await import(module);
@@ -72,7 +72,7 @@ async function each_version_works_on_both_faces() {
   }
 }
 
-// SETs one after the other, until `over.now`; or, as `steady`, whether or not those before are answered.
+// Send SETs until `over.now`: sequentially, or with `steady` at a fixed rate.
 async function load(words, client, over, steady = false) {
   const result = { words, count: 0, errors: [], worst: 0 };
   const set = async (i) => {
@@ -91,9 +91,9 @@ async function load(words, client, over, steady = false) {
   return result;
 }
 
-// In cluster mode node-redis 4 and 5 may lose the one command that was on its way: whether it was carried out
-// nobody knows. They keep commands for the dead node until another node, asked for anything,
-// has sent them on once; then they give those up, and go on.
+// In cluster mode, node-redis 4 and 5 may fail the one command in flight, with an unknown outcome.
+// They queue commands for the dead node until another node redirects them, then drop that queue and
+// continue.
 async function a_node_is_killed_under_each_version() {
   const over = { now: false };
   await ask("load");
@@ -108,7 +108,7 @@ async function a_node_is_killed_under_each_version() {
   over.now = true;
   await ask("start 3");
   const results = await Promise.race([Promise.all(loads), late(20000)]);
-  // A busy machine is slow for those too who do not notice the kill.
+  // Clients of the other nodes show how slow the machine is.
   const busy = Math.max(...results.filter(({ words }) => /another/.test(words)).map(({ worst }) => worst));
   for (const { words, count, errors, worst } of results) {
     console.log(`killed under ${words}: ${errors.length} errors in ${count} SETs, the longest took ${worst} ms`);

@@ -1,6 +1,6 @@
 #!/usr/bin/python3 -B
-"""What becomes of a change of members or copies: weights, another n, a pause that outlives kill -9 of everybody,
-a cancel half-way, and pictures of the ring. Clients write meanwhile; every acknowledged value is there at the end.
+"""Tests membership and replication changes under load: weights, a new N, a pause that survives kill
+-9 of all nodes, cancellation, and ring diagrams. Every acknowledged write must survive.
 """
 
 import json
@@ -17,7 +17,7 @@ KEYS = 400
 
 
 def ringfort(cluster, *words):
-    """A verb, asked of the first node."""
+    """Run a subcommand against the first node."""
     verb, *rest = words
     return run([cluster.binary, verb, "-p", str(cluster[0].port), *rest], 60)
 
@@ -31,12 +31,13 @@ def shares(cluster):
 
 
 def copies(cluster):
-    """How many owners partitions have."""
+    """Return the number of replicas per partition."""
     return {len(partition["replicas"]) for partition in ring(cluster)["partitions"]}
 
 
 class Writer(threading.Thread):
-    """Sets keys to growing numbers and notes what was acknowledged, until the `with` ends."""
+    """Writes increasing numbers and records the acknowledged ones for the duration of a `with`
+    block."""
 
     def __init__(self, cluster):
         super().__init__(daemon=True)
@@ -51,7 +52,8 @@ class Writer(threading.Thread):
                         number += 1
                         key = f"k{number % KEYS}"
                         before = self.known.get(key, set())
-                        self.known[key] = before | {str(number)}  # It may be either, until a reply has come.
+                        # Either value is possible until the reply.
+                        self.known[key] = before | {str(number)}
                         if connection.call("SET", key, str(number)) == "OK":
                             self.known[key] = {str(number)}
             except OSError:
@@ -73,14 +75,14 @@ class Writer(threading.Thread):
                           f"{key} at {node.name} is {found}, not one of {allowed}")
 
 
-def a_plan_says_what_would_be_violated(cluster):
+def a_plan_reports_violated_constraints(cluster):
     said = ringfort(cluster, "set-n", "--plan", "5")
     check(f"copies:{4 * PARTITIONS} partitions" in said and "1.00 to 1.00 of their fair share now, 1.00 to 1.00" in said
           and "violates:n: there are 4 members" in said, f"the plan of n = 5 on four nodes: {said}")
     check("violates:nothing" in ringfort(cluster, "rebalance", "--plan", "n1=2"), "a plan without harm")
 
 
-def a_node_with_more_weight_gets_more(cluster):
+def a_heavier_node_gets_more_partitions(cluster):
     with Writer(cluster):
         said = ringfort(cluster, "rebalance", "n1=3")
     check("the cluster is balanced" in said, f"words of rebalance: {said}")
@@ -89,7 +91,7 @@ def a_node_with_more_weight_gets_more(cluster):
     check_equal(set(shares(cluster).values()), {PARTITIONS * 3 // 4}, "partitions of each with equal weights")
 
 
-def another_n_keeps_every_acknowledged_write(cluster):
+def changing_n_keeps_every_acknowledged_write(cluster):
     for n in (1, 4, 3):
         with Writer(cluster):
             said = ringfort(cluster, "set-n", str(n))
@@ -97,7 +99,7 @@ def another_n_keeps_every_acknowledged_write(cluster):
         check_equal(copies(cluster), {n}, f"owners of partitions with n = {n}")
 
 
-def more_copies_than_members_are_wanted_until_these_join(cluster):
+def n_above_the_member_count_applies_when_nodes_join(cluster):
     wanted = "the cluster is configured for n 5, r 3, w 3, but each key has 4 replicas until more nodes join"
     check(wanted in ringfort(cluster, "set-n", "5"), "set-n says what there is instead")
     said = ringfort(cluster, "status")
@@ -109,20 +111,22 @@ def more_copies_than_members_are_wanted_until_these_join(cluster):
 
 
 def ask(cluster, index, *words):
-    """A verb that runs beside others, asked of some node."""
+    """Start a subcommand against node `index` in the background."""
     verb, *rest = words
     return subprocess.Popen([cluster.binary, verb, "-p", str(cluster[index].port), *rest], stdout=subprocess.PIPE,
                             stderr=subprocess.STDOUT, text=True)
 
 
-def operators_who_ask_at_once_all_get_what_they_asked_for(cluster):
-    """Two want another n, of the same node and of another one; two give weights: each is told the truth and ends."""
+def concurrent_change_requests_are_all_applied(cluster):
+    """Concurrent changes of N and of weights, on the same and different nodes, all finish with
+    correct output."""
     for others in (0, 1):
         with Writer(cluster):
             asked = [ask(cluster, 0, "set-n", "2"), ask(cluster, others, "set-n", "4"),
                      ask(cluster, 0, "rebalance", "n1=2"), ask(cluster, others, "rebalance", "n2=2")]
             said = [process.communicate(timeout=60)[0] for process in asked]
-        for process, words in zip(asked, said):  # Who is quick may have been followed by the next one already.
+        # A later change may already have superseded this one.
+        for process, words in zip(asked, said):
             check(process.returncode == 0 or "cancelled or replaced it" in words, f"each is told the truth: {said}")
         check_equal([process.returncode for process in asked[2:]], [0, 0], f"nothing contradicts a weight: {said}")
         check(any("is already in progress" in words for words in said[:2]), f"the later one waits: {said}")
@@ -133,12 +137,12 @@ def operators_who_ask_at_once_all_get_what_they_asked_for(cluster):
         ringfort(cluster, "set-n", "3")
 
 
-def who_waits_for_a_change_is_told_that_it_was_cancelled(cluster):
+def a_waiting_command_reports_cancellation(cluster):
     ringfort(cluster, "pause")
     waiting = [ask(cluster, 0, "set-n", "4"), ask(cluster, 1, "rebalance", "n1=3")]
     for process in waiting:
         said = process.stdout.readline()
-        while "paused" not in said:  # Its node may learn of the pause a moment later.
+        while "paused" not in said:  # The node may learn of the pause slightly later.
             check(said != "", "it says that it waits")
             said = process.stdout.readline()
     check("in progress any more" in ringfort(cluster, "cancel"), "words of cancel")
@@ -148,7 +152,7 @@ def who_waits_for_a_change_is_told_that_it_was_cancelled(cluster):
     check_equal(copies(cluster), {3}, "owners of partitions: nobody has asked again")
 
 
-def what_is_paused_stays_so_after_kill_9_and_can_be_cancelled(cluster):
+def a_paused_change_survives_kill_9_and_can_be_cancelled(cluster):
     before = shares(cluster)
     ringfort(cluster, "pause")
     waits = subprocess.Popen([cluster.binary, "set-n", "-p", str(cluster[3].port), "4"], stdout=subprocess.PIPE,
@@ -182,12 +186,12 @@ def the_banner_of_the_next_start_names_the_new_n(cluster):
 def run_all():
     with Cluster(arguments().ringfort, 4, {"partitions": PARTITIONS, "n": 3}) as cluster:
         cluster.wait_all_live()
-        return run_claims([a_plan_says_what_would_be_violated, a_node_with_more_weight_gets_more,
-                           another_n_keeps_every_acknowledged_write,
-                           more_copies_than_members_are_wanted_until_these_join,
-                           operators_who_ask_at_once_all_get_what_they_asked_for,
-                           who_waits_for_a_change_is_told_that_it_was_cancelled,
-                           what_is_paused_stays_so_after_kill_9_and_can_be_cancelled,
+        return run_claims([a_plan_reports_violated_constraints, a_heavier_node_gets_more_partitions,
+                           changing_n_keeps_every_acknowledged_write,
+                           n_above_the_member_count_applies_when_nodes_join,
+                           concurrent_change_requests_are_all_applied,
+                           a_waiting_command_reports_cancellation,
+                           a_paused_change_survives_kill_9_and_can_be_cancelled,
                            the_banner_of_the_next_start_names_the_new_n], cluster)
 
 

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""A node whose wall clock is wrong: everybody names it, itself included, and nobody else."""
+"""Tests clock skew detection: every node reports the skewed node, and no other node is reported."""
 
 import json
 import os
@@ -16,14 +16,14 @@ KEYS, TURNS_MAX = 400, 1000000
 
 
 def set_clock(path, seconds):
-    """The clock of who has this file is ahead by so much, at once: see tests/chaos/skew.c."""
+    """Advance the wall clock of the node that maps `path` (tests/chaos/skew.c)."""
     with open(path, "r+b" if os.path.exists(path) else "wb") as file:
         file.write(struct.pack("q", int(seconds * 10**9)))
 
 
 def start_skewed(cluster, node, skew, path):
     linked = subprocess.run(["ldd", cluster.binary], check=True, stdout=subprocess.PIPE, text=True).stdout
-    first = re.findall(r"=> (\S*libasan\.so\S*)", linked)  # A sanitizer wants to be the first.
+    first = re.findall(r"=> (\S*libasan\.so\S*)", linked)  # libasan must be preloaded first.
     node.command = node.start_command()
     node.process = spawn(["env", f"RINGFORT_SKEW_FILE={path}", f"LD_PRELOAD={' '.join([*first, skew])}",
                           *node.command], node.log)
@@ -31,7 +31,7 @@ def start_skewed(cluster, node, skew, path):
 
 
 def named(node):
-    """Who has a wrong clock, as this node says, and how."""
+    """Return the clock skews that this node reports."""
     with node.connect() as connection:
         return re.findall(r"^clock:the clock of (\w+) is (\S+ \S+)", connection.call("RF.STATUS").decode(), re.M)
 
@@ -41,12 +41,12 @@ def clock_ahead_ms(cluster):
         return json.loads(connection.call("RF.STATUS", "JSON"))["members"][2]["clock_ahead_ms"]
 
 
-def nobody_is_named_where_clocks_agree(cluster, _skew):
+def no_skew_is_reported_when_clocks_agree(cluster, _skew):
     for node in cluster:
         check_equal(named(node), [], f"who has a wrong clock, says {node.name}")
 
 
-def a_clock_that_is_wrong_is_named_until_it_is_set(cluster, skew):
+def a_skewed_clock_is_reported_until_corrected(cluster, skew):
     path = os.path.join(cluster.directory, "skew")
     victim = cluster[2]
     set_clock(path, 0)
@@ -59,7 +59,7 @@ def a_clock_that_is_wrong_is_named_until_it_is_set(cluster, skew):
         expected = [(victim.name, words)] if words else []
         for node in cluster:
             wait_until(lambda node=node, expected=expected: named(node) == expected,
-                       f"{node.name} says of clocks {expected}", 20)
+                       f"{node.name} says of clocks {expected}")
         with cluster[0].connect() as connection:
             members = json.loads(connection.call("RF.STATUS", "JSON"))["members"]
             connection.call("SET", "key", words or "right")
@@ -74,7 +74,8 @@ def a_clock_that_is_wrong_is_named_until_it_is_set(cluster, skew):
 
 
 def an_expired_value_is_gone_on_every_node(cluster, _skew):
-    """One clock is 0.4 s ahead, which is not wrong. Every node is asked in turn while values end."""
+    """One clock is 0.4 s ahead, which is tolerated. The nodes are read in turn while values expire.
+    """
     set_clock(os.path.join(cluster.directory, "skew"), 0.4)
     wait_until(lambda: 300 < clock_ahead_ms(cluster) < 500, "n1 knows that n3 is 0.4 s ahead")
     connections = [node.connect() for node in cluster]
@@ -96,7 +97,7 @@ def an_expired_value_is_gone_on_every_node(cluster, _skew):
 def body():
     given = arguments("skew")
     with Cluster(given.ringfort) as cluster:
-        run_claims([nobody_is_named_where_clocks_agree, a_clock_that_is_wrong_is_named_until_it_is_set,
+        run_claims([no_skew_is_reported_when_clocks_agree, a_skewed_clock_is_reported_until_corrected,
                     an_expired_value_is_gone_on_every_node],
                    cluster, given.skew)
 

@@ -1,5 +1,7 @@
 #!/usr/bin/python3 -B
-"""A node under the conditions of a deployment: few open files, password files, crowded ports, memory limits."""
+"""Tests deployment conditions: a low open-file limit, password files, connection floods and memory
+limits.
+"""
 
 import contextlib
 import os
@@ -33,7 +35,7 @@ def node(binary, *options):
         check_equal(status, 0, "exit status")
 
 
-def the_true_client_limit_is_shown_and_enforced(binary):
+def the_effective_client_limit_is_shown_and_enforced(binary):
     with node(binary) as (_, port, _), Connection(port) as first:
         limit = int(first.call("CONFIG", "GET", "maxclients")[1])
         check(50 < limit < FILES, f"maxclients is {limit}")
@@ -45,7 +47,7 @@ def the_true_client_limit_is_shown_and_enforced(binary):
         run([binary, "ring", "-p", str(port)])
 
 
-def strangers_keep_out_neither_clients_nor_the_health_probe(binary):
+def idle_connections_block_neither_clients_nor_the_health_probe(binary):
     with node(binary, "--requirepass", "hunter2") as (process, port, log):
         check("hunter2" not in read_text(f"/proc/{process.pid}/cmdline"), "ps does not show the password")
         held = [socket.create_connection(("127.0.0.1", port + offset)) for offset in (0, 2000) for _ in range(300)]
@@ -54,7 +56,8 @@ def strangers_keep_out_neither_clients_nor_the_health_probe(binary):
                 unfinished.sendall(b"GET /healthz HTTP/1.1\r\nHost: ")
         with Connection(port) as client:
             check_equal(client.call("AUTH", "hunter2"), "OK", "AUTH beside idle connections")
-        with socket.create_connection(("127.0.0.1", port + 2000), 8) as probe:  # Idle ones time out after 10 s.
+        # Idle connections time out after 10 s.
+        with socket.create_connection(("127.0.0.1", port + 2000), 8) as probe:
             probe.sendall(b"GET /healthz HTTP/1.0\r\n\r\n")
             check_equal(probe.recv(12)[9:], b"200", "/healthz beside idle connections")
         check("client " not in read_text(log), f"the log names no client:\n{read_text(log)}")
@@ -75,7 +78,7 @@ def a_demo_shares_the_cache_and_reads_a_password_file(binary):
 
 def body():
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
-    run_claims([the_true_client_limit_is_shown_and_enforced, strangers_keep_out_neither_clients_nor_the_health_probe,
+    run_claims([the_effective_client_limit_is_shown_and_enforced, idle_connections_block_neither_clients_nor_the_health_probe,
                 a_demo_shares_the_cache_and_reads_a_password_file], arguments().ringfort)
 
 

@@ -1,6 +1,7 @@
 #!/usr/bin/python3 -B
-"""Who is dead, and on whose word: five real nodes, one of which is stopped, goes on, leaves, moves; and
-what tools read of it by HTTP."""
+"""Tests failure detection on five nodes, one of which is paused, resumed, shut down and moved to a
+new address. Also tests the HTTP view of the membership.
+"""
 
 import json
 import os
@@ -13,11 +14,10 @@ import urllib.request
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from cluster import Cluster, arguments, check, check_equal, count, main, run_claims, wait_until
 
-DEAD_S = 60  # Seconds are usual; a sanitized binary on a busy machine takes itself for slow.
 
 
 def verdicts(node):
-    """What a node says of each member: the state and its accusers."""
+    """Return this node's view of each member: its state and the nodes that reported it."""
     with node.connect() as connection:
         status = json.loads(connection.call("RF.STATUS", "JSON"))
     return {member["name"]: (member["gossip"], member["reported_by"]) for member in status["members"]}
@@ -31,15 +31,15 @@ def all_are_alive(cluster):
     return all(all_say(cluster.nodes, node.name, "alive") for node in cluster.nodes)
 
 
-def all_know_each_other(cluster):
-    wait_until(lambda: all_are_alive(cluster), "all say that all are alive", DEAD_S)
+def all_nodes_see_each_other(cluster):
+    wait_until(lambda: all_are_alive(cluster), "all say that all are alive")
 
 
-def a_stopped_process_dies_on_more_than_one_word(cluster):
+def a_paused_node_is_declared_dead_after_several_reports(cluster):
     stopped, others = cluster[2], [node for node in cluster.nodes if node.number != 3]
     os.kill(stopped.pid, signal.SIGSTOP)
     try:
-        wait_until(lambda: all_say(others, "n3", "dead"), "all others say that n3 is dead", DEAD_S)
+        wait_until(lambda: all_say(others, "n3", "dead"), "all others say that n3 is dead")
         for node in others:
             accusers = verdicts(node)["n3"][1]
             check(len(accusers) >= 2, f"{node.name} says n3 is dead on the word of {accusers}")
@@ -54,42 +54,42 @@ def a_stopped_process_dies_on_more_than_one_word(cluster):
         os.kill(stopped.pid, signal.SIGCONT)
 
 
-def it_refutes_when_it_goes_on(cluster):
-    all_know_each_other(cluster)
+def a_resumed_node_refutes_its_death(cluster):
+    all_nodes_see_each_other(cluster)
     with cluster[2].connect() as connection:
         refutations = int(connection.info("gossip")["gossip_refutations"])
         check(refutations > 0, "n3 says that it has refuted its death")
 
 
-def who_stops_in_good_order_is_not_dead(cluster):
+def a_graceful_shutdown_is_not_a_failure(cluster):
     cluster[4].terminate()
     wait_until(lambda: all_say(cluster.nodes[:4], "n5", "stopped"), "all others say that n5 has stopped")
     cluster[4].start()
     cluster[4].wait_serving()
-    all_know_each_other(cluster)
+    all_nodes_see_each_other(cluster)
 
 
 def comes_back_elsewhere(cluster, moved):
     moved.terminate()
-    port = moved.peer_port + 5  # Of the block that this test has reserved, which has room for ten.
+    port = moved.peer_port + 5  # The reserved block has ten ports.
     moved.start("--peer-listen", f"127.0.0.1:{port}")
     moved.wait_serving()
     cluster.wait_all_live()
-    all_know_each_other(cluster)
+    all_nodes_see_each_other(cluster)
 
 
-def a_node_that_comes_back_elsewhere_is_found(cluster):
-    """Its own configuration names the new address; nobody else's does."""
+def a_node_is_found_at_a_new_address(cluster):
+    """Only the moved node's own configuration has the new address."""
     comes_back_elsewhere(cluster, cluster[3])
 
 
-def so_is_the_next_one_by_the_first(cluster):
-    """Neither's configuration names where the other one is now: those who reach both tell them."""
+def two_moved_nodes_find_each_other(cluster):
+    """Neither node is configured with the other's new address. Gossip must supply it."""
     comes_back_elsewhere(cluster, cluster[4])
 
 
 def page(node, path):
-    """Status and text of a page of a node."""
+    """Return the HTTP status and body of a page."""
     try:
         with urllib.request.urlopen(f"http://127.0.0.1:{node.port + 2000}{path}", timeout=10) as answer:
             return answer.status, answer.read().decode()
@@ -98,7 +98,7 @@ def page(node, path):
 
 
 def metrics(node):
-    """Every sample by its name and labels; none may come twice."""
+    """Return all samples by name and labels, and check that none is duplicated."""
     status, text = page(node, "/metrics")
     check_equal(status, 200, "status of /metrics")
     samples = {}
@@ -112,7 +112,7 @@ def metrics(node):
     return samples
 
 
-def tools_read_it_by_http(cluster):
+def membership_is_served_over_http(cluster):
     check("<title>Ringfort</title>" in page(cluster[0], "/")[1], "/ is for people")
     check_equal(json.loads(page(cluster[0], "/status.json")[1])["partitions_without_quorum"], 0, "partitions without a quorum")
     check_equal(page(cluster[0], "/healthz"), (200, "ok\n"), "/healthz")
@@ -126,8 +126,7 @@ def tools_read_it_by_http(cluster):
     wait_until(lambda: page(cluster[0], "/readyz")[0] == 503, "n1 lacks quorums without two of five")
     check("!" in json.loads(page(cluster[0], "/status.json")[1])["map"], "the dashboard shows it")
     check_equal(page(cluster[0], "/healthz")[0], 200, "status of /healthz")
-    wait_until(lambda: metrics(cluster[0])['ringfort_member_gossip{member="n5"}'] == 2, "n5 is dead",
-               DEAD_S)
+    wait_until(lambda: metrics(cluster[0])['ringfort_member_gossip{member="n5"}'] == 2, "n5 is dead")
     for node in cluster.nodes[3:]:
         node.start()
     wait_until(lambda: page(cluster[0], "/readyz")[0] == 200, "all quorums are back")
@@ -137,10 +136,10 @@ def body():
     given = arguments()
     with Cluster(given.ringfort, nodes=5) as cluster:
         cluster.wait_all_live()
-        run_claims([all_know_each_other, a_stopped_process_dies_on_more_than_one_word,
-                    it_refutes_when_it_goes_on, who_stops_in_good_order_is_not_dead,
-                    a_node_that_comes_back_elsewhere_is_found, so_is_the_next_one_by_the_first,
-                    tools_read_it_by_http], cluster)
+        run_claims([all_nodes_see_each_other, a_paused_node_is_declared_dead_after_several_reports,
+                    a_resumed_node_refutes_its_death, a_graceful_shutdown_is_not_a_failure,
+                    a_node_is_found_at_a_new_address, two_moved_nodes_find_each_other,
+                    membership_is_served_over_http], cluster)
 
 
 main(body)

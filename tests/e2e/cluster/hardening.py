@@ -1,5 +1,7 @@
 #!/usr/bin/python3 -B
-"""The program is linked as a hardened executable, and the release preset compiles all of its sources hardened."""
+"""Checks that the executable is linked with hardening and that the release preset hardens every
+source file.
+"""
 
 import json
 import os

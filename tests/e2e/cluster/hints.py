@@ -1,9 +1,10 @@
 #!/usr/bin/python3 -B
-"""Sloppy quorum: two of a key's three owners are down and fallbacks keep what they miss.
+"""Tests sloppy quorums and hinted handoff with two of a key's three replicas down.
 
-A strict write is refused where a sloppy one succeeds and says how many fallbacks it counted; what a
-fallback keeps survives kill -9; when the owners return all of it is delivered and dropped, deletes too;
-a fallback whose budget is used up refuses, and the write that needed it is not counted.
+A strict write fails, while a sloppy write succeeds and reports how many fallbacks it used. Hints
+survive kill -9. When the replicas return, all hints, including deletes, are delivered and removed.
+A fallback that has exhausted its hint budget rejects the write and does not count towards the
+quorum.
 """
 
 import os
@@ -14,19 +15,18 @@ from cluster import (Cluster, Error, arguments, check, check_equal, count, exit_
                      run_claims, wait_until)
 
 KEYS = 40
-DRAIN_S = 60
 SLOPPY = ("RF.WITH", "CONSISTENCY", "quorum", "SLOPPY", "yes", "TIMEOUT", "1500")
 STRICT = ("RF.WITH", "CONSISTENCY", "quorum", "TIMEOUT", "2000")
 
 
 def hints(node):
-    """INFO's section of hints, as numbers."""
+    """Return the hint counters from INFO as numbers."""
     with node.connect() as connection:
         return {name: int(value) for name, value in connection.info("hints").items()}
 
 
 def check_conserved(node):
-    """What came is pending, delivered, joined to a later one, or was damaged."""
+    """Check that every received hint is pending, delivered, merged into a later one, or corrupt."""
     said = hints(node)
     came = said["hints_recovered"] + said["hints_stored"]
     went = said["hints_delivered"] + said["hints_merged"] + said["hints_corrupt"]
@@ -38,14 +38,13 @@ def pending(nodes):
 
 
 def wait_drained(nodes):
-    wait_until(lambda: pending(nodes) == 0, lambda: f"hints are delivered, pending {pending(nodes)}",
-               DRAIN_S)
+    wait_until(lambda: pending(nodes) == 0, lambda: f"hints are delivered, pending {pending(nodes)}")
     for node in nodes:
         check_conserved(node)
 
 
 def keys_of(connection, owners, some, prefix):
-    """Keys that exactly these nodes own."""
+    """Return keys whose replicas are exactly these nodes."""
     found, number = [], 0
     while len(found) < some:
         key = f"{prefix}:{number:06d}"
@@ -73,7 +72,7 @@ def bring_back(cluster, nodes):
 
 
 def write_sloppily(cluster, new, old):
-    """With n4 and n5 down."""
+    """Write with a sloppy quorum while n4 and n5 are down."""
     with cluster[0].connect() as connection:
         for key in new:
             refused = connection.call(*STRICT, "SET", key, "strict")
@@ -98,13 +97,13 @@ def check_values(node, new, old):
     with node.connect() as connection:
         for key in new:
             wait_until(lambda key=key: connection.call("GET", key) == key.encode(),
-                       f"{key} through {node.name}", DRAIN_S)
+                       f"{key} through {node.name}")
         for key in old:
             wait_until(lambda key=key: connection.call("GET", key) is None,
-                       f"deleted {key} through {node.name}", DRAIN_S)
+                       f"deleted {key} through {node.name}")
 
 
-def fallbacks_stand_in_and_hand_over(cluster):
+def fallbacks_store_and_deliver_hints(cluster):
     with cluster[0].connect() as connection:
         ours = keys_of(connection, ("n1", "n4", "n5"), KEYS, "key")
         new, old = ours[:KEYS // 2], ours[KEYS // 2:]
@@ -135,7 +134,7 @@ def fallbacks_stand_in_and_hand_over(cluster):
 
 
 def a_full_fallback_refuses(cluster):
-    """Four nodes: a key has exactly one fallback."""
+    """With four nodes, a key has exactly one fallback."""
     holder, owners = cluster[3], ("n1", "n2", "n3")
     down = [cluster[1], cluster[2]]
     with cluster[0].connect() as connection:
@@ -170,13 +169,14 @@ def a_full_fallback_refuses(cluster):
         check("hint storage is full" in read_text(holder.log), "the log says so")
         bring_back(cluster, down)
         wait_drained(cluster)
-    with cluster[2].connect() as connection:  # What was refused comes by the owners' logs.
+    # Anti-entropy delivers the writes whose hints were refused.
+    with cluster[2].connect() as connection:
         for key in keys[:10]:
-            wait_until(lambda key=key: connection.call("GET", key) == b"x" * 2000, f"{key} at last", DRAIN_S)
+            wait_until(lambda key=key: connection.call("GET", key) == b"x" * 2000, f"{key} at last")
 
 
 def a_database_may_be_sloppy(cluster):
-    """As configured: db.3 is quorum and sloppy, the others linearizable."""
+    """Database 3 is configured for a sloppy quorum, and the others are linearizable."""
     with cluster[0].connect() as connection:
         check_equal(connection.call("SELECT", "3"), "OK", "SELECT")
         key = keys_of(connection, ("n1", "n2", "n3"), 1, "database")[0]
@@ -191,7 +191,7 @@ def a_database_may_be_sloppy(cluster):
     wait_drained(cluster)
 
 
-def it_needs_consistency_quorum(binary):
+def sloppy_quorum_requires_consistency_quorum(binary):
     for options, words in (
             (("--sloppy-quorum", "yes"), "sloppy-quorum yes needs consistency quorum"),
             (("--db.3.sloppy-quorum", "yes"), "db.3.sloppy-quorum yes needs consistency quorum"),
@@ -204,9 +204,9 @@ def it_needs_consistency_quorum(binary):
 
 def body():
     binary = arguments().ringfort
-    it_needs_consistency_quorum(binary)
+    sloppy_quorum_requires_consistency_quorum(binary)
     with Cluster(binary, nodes=5, options={"partitions": 64}) as cluster:
-        run_claims([fallbacks_stand_in_and_hand_over], cluster)
+        run_claims([fallbacks_store_and_deliver_hints], cluster)
     with Cluster(binary, nodes=4, options={"partitions": 64, "db.3.consistency": "quorum",
                                            "db.3.sloppy-quorum": "yes"}) as cluster:
         run_claims([a_full_fallback_refuses, a_database_may_be_sloppy], cluster)

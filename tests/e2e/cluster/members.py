@@ -1,8 +1,11 @@
 #!/usr/bin/python3 -B
-"""Who belongs to a cluster and who does not: two clusters on neighbouring ports stay two, whatever address
-their nodes are given by mistake; a node that was removed while it was down learns it, says what to do, ends;
-a store of one node that was told of nobody grows, loses members again, and smart clients notice nothing; its first
-node loses its directory, starts as at first, and is found by the others.
+"""Tests cluster identity and membership.
+
+* Two clusters on neighbouring ports never merge, even if a node is given a wrong address.
+* Two processes with the same node id are rejected.
+* A node that was removed while it was down reports this and exits.
+* A single node grows into a cluster and shrinks again without errors for cluster-mode clients.
+* The first node rejoins its cluster after losing its data directory.
 """
 
 import logging
@@ -21,7 +24,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 from cluster import (Cluster, Connection, Failed, arguments, check, check_equal, count, exit_of, main, read_text,
                      reserve_ports, run, run_claims, spawn, stop, tail, wait_until)
 
-logging.getLogger("redis").addHandler(logging.NullHandler())  # It prints what it retries.
+logging.getLogger("redis").addHandler(logging.NullHandler())  # Silence the retry messages.
 
 OPTIONS = {"partitions": 16}
 KEYS = 40
@@ -34,7 +37,7 @@ def write(cluster, word):
 
 
 def check_all_say(cluster, word):
-    """Every node has this cluster's values."""
+    """Check that every node returns this cluster's values."""
     for node in cluster.nodes:
         with node.connect() as connection:
             found = {connection.call("GET", f"key:{number}") for number in range(KEYS)}
@@ -42,8 +45,8 @@ def check_all_say(cluster, word):
 
 
 def two_clusters_on_neighbouring_ports_never_merge(left, right):
-    """All are called n1 to n4, formed with the same words. A node of the right cluster starts at the address
-    of a dead one of the left, and believes that the others are there."""
+    """Both clusters have the same node names and options. A node of one cluster starts at the
+    address of a dead node of the other, and is configured with that cluster's addresses."""
     write(left, "left")
     write(right, "right")
     dead, lost = left[3], right[3]
@@ -65,8 +68,8 @@ def two_clusters_on_neighbouring_ports_never_merge(left, right):
 
 
 class Twin:
-    """A copy of a node's directory, taken while the node is down, for a second process. With `members` that one knows
-    the others at those addresses."""
+    """A second process on a copy of a stopped node's directory. `members` overrides its peers'
+    addresses."""
 
     def __init__(self, cluster, node, members=None):
         self.log = os.path.join(cluster.root, "copy.log")
@@ -89,10 +92,10 @@ class Twin:
 
 
 def serves(port, value):
-    """Whether a write through this process is acknowledged."""
+    """Return whether this process acknowledges a write."""
     try:
         with Connection(port, 2) as connection:
-            return connection.call("SET", "twin", value) == "OK"
+            return connection.call("SET", "duplicate", value) == "OK"
     except OSError:
         return False
 
@@ -100,25 +103,26 @@ def serves(port, value):
 def check_twin_is(cluster, value, but=None):
     for node in [node for node in cluster.nodes if node is not but]:
         with node.connect() as connection:
-            check_equal(connection.call("GET", "twin"), str(value).encode(), f"the last write, at {node.name}")
+            check_equal(connection.call("GET", "duplicate"), str(value).encode(), f"the last write, at {node.name}")
 
 
 def refusal(port):
-    """What this process answers to a read when it refuses reads and writes as one of two; else None."""
+    """Return the duplicate node id error with which this process rejects a read, or None."""
     try:
         with Connection(port, 2) as connection:
-            answers = [str(connection.call("GET", "twin")), str(connection.call("SET", "twin", "0"))]
+            answers = [str(connection.call("GET", "duplicate")), str(connection.call("SET", "duplicate", "0"))]
     except OSError:
         return None
     words = ("one of two processes with the name n", "neither serves until one exits, so stop the copy")
     return answers[0] if all(word in answer for answer in answers for word in words) else None
 
 
-def check_both_are_refused(cluster, node, twin):
-    """Both say so in words, to clients, in INFO and in `status`; the others count neither, and go on."""
-    for port, other in ((twin.port, node.peer_port), (node.port, twin.port + 1)):
+def check_both_are_refused(cluster, node, duplicate):
+    """Both processes report the duplicate in replies, INFO and `status`. The other nodes use
+    neither."""
+    for port, other in ((duplicate.port, node.peer_port), (node.port, duplicate.port + 1)):
         words = wait_until(lambda port=port: refusal(port),
-                           lambda: f"both are refused:\n{tail(twin.log)}\n{tail(node.log)}")
+                           lambda: f"both are refused:\n{tail(duplicate.log)}\n{tail(node.log)}")
         check(f"the other is at 127.0.0.1:{other}" in words, f"it says where the other one is: {words}")
         with Connection(port, 2) as connection:
             for said in (connection.call("INFO", "ringfort"), connection.call("RF.STATUS")):
@@ -130,32 +134,32 @@ def check_both_are_refused(cluster, node, twin):
                     "RF.STATUS").decode(), re.MULTILINE), f"{other.name} counts neither")
             check(serves(other.port, 1), "the others go on")
     for _ in range(20):
-        for port in (twin.port, node.port):
-            check(refusal(port), f"both are refused still:\n{tail(twin.log)}\n{tail(node.log)}")
+        for port in (duplicate.port, node.port):
+            check(refusal(port), f"both are refused still:\n{tail(duplicate.log)}\n{tail(node.log)}")
 
 
 def two_processes_with_one_id_are_refused_until_one_is_gone(left, _):
-    """The original serves when its copy starts. It goes on once that is gone, and has missed nothing. Then the copy
-    starts again, and the original goes: the copy catches up, and serves."""
+    """The copy starts while the original serves. The original resumes when the copy stops. When the
+    copy restarts and the original stops instead, the copy catches up and serves."""
     node = left[0]
     node.kill()
-    twin = Twin(left, node)
+    duplicate = Twin(left, node)
     node.start()
     node.wait_serving()
     check(serves(node.port, 2), "the original serves")
     try:
-        twin.start()
-        check_both_are_refused(left, node, twin)
-        twin.stop()
+        duplicate.start()
+        check_both_are_refused(left, node, duplicate)
+        duplicate.stop()
         wait_until(lambda: serves(node.port, 3), lambda: f"the original serves again:\n{tail(node.log)}")
         check("data loss detected: " not in read_text(node.log), f"it has missed nothing:\n{tail(node.log)}")
-        twin.start()
-        check_both_are_refused(left, node, twin)
+        duplicate.start()
+        check_both_are_refused(left, node, duplicate)
         node.kill()
-        wait_until(lambda: serves(twin.port, 4), lambda: f"the copy serves:\n{tail(twin.log)}")
+        wait_until(lambda: serves(duplicate.port, 4), lambda: f"the copy serves:\n{tail(duplicate.log)}")
         check_twin_is(left, 4, but=node)
     finally:
-        twin.stop()
+        duplicate.stop()
     node.start()
     left.wait_all_live()
     wait_until(lambda: serves(node.port, 5), lambda: f"the original serves:\n{tail(node.log)}")
@@ -164,46 +168,46 @@ def two_processes_with_one_id_are_refused_until_one_is_gone(left, _):
 
 
 def the_original_survives_a_copy_that_was_there_first(left, _):
-    """The copy began with the mark of an orderly stop, as the original does. This member is the last, whom all others
-    dial."""
+    """Both directories have the clean shutdown marker. The member sorts last, so all others connect
+    to it."""
     node = left[3]
     node.terminate()
-    twin = Twin(left, node)
-    twin.start()
+    duplicate = Twin(left, node)
+    duplicate.start()
     try:
-        wait_until(lambda: serves(twin.port, 6), lambda: f"the copy serves:\n{tail(twin.log)}")
+        wait_until(lambda: serves(duplicate.port, 6), lambda: f"the copy serves:\n{tail(duplicate.log)}")
         node.start()
-        check_both_are_refused(left, node, twin)
+        check_both_are_refused(left, node, duplicate)
     finally:
-        twin.stop()
+        duplicate.stop()
     wait_until(lambda: serves(node.port, 7), lambda: f"the original serves again:\n{tail(node.log)}")
     left.wait_all_live()
     check_twin_is(left, 7)
     check("data loss detected: " in read_text(node.log), "it knows that it has missed something")
 
 
-def who_meets_its_twin_at_one_member_is_refused_by_all(left, _):
-    """The copy finds one member of three, which tells the others."""
+def a_duplicate_id_seen_by_one_member_is_refused_by_all(left, _):
+    """The copy reaches one of three members, which informs the others."""
     node = left[0]
     node.terminate()
     nowhere = reserve_ports()
-    twin = Twin(left, node, ",".join(
+    duplicate = Twin(left, node, ",".join(
         f"{other.name}@127.0.0.1:{other.peer_port if other is left[1] else nowhere + other.number}"
         for other in left.nodes))
     node.start()
     node.wait_serving()
-    twin.start()
+    duplicate.start()
     try:
-        check_both_are_refused(left, node, twin)
+        check_both_are_refused(left, node, duplicate)
     finally:
-        twin.stop()
+        duplicate.stop()
     wait_until(lambda: serves(node.port, 8), lambda: f"the original serves:\n{tail(node.log)}")
     left.wait_all_live()
     check_twin_is(left, 8)
 
 
-def who_was_removed_while_it_was_down_learns_it_and_ends(left, _):
-    """The last member, whom the others would dial; then the first, who dials them."""
+def a_node_removed_while_down_exits_on_restart(left, _):
+    """Covers the last member, which accepts connections, and the first, which initiates them."""
     for gone in (left[3], left[0]):
         gone.kill()
         left.nodes.remove(gone)
@@ -223,7 +227,7 @@ def who_was_removed_while_it_was_down_learns_it_and_ends(left, _):
 
 
 class Alone:
-    """A node without a cluster's configuration file: `ringfort server`, or `join` when somebody takes it in."""
+    """A node without a configuration file, started with `ringfort server` or `ringfort join`."""
 
     def __init__(self, binary, root, base, number, by=None, more=()):
         self.name = f"a{number}"
@@ -238,7 +242,7 @@ class Alone:
         self.process = spawn(self.command, self.log)
 
     def lose_everything(self):
-        """Its disk is replaced by an empty one, and it starts as at first."""
+        """Wipe the data directory and restart with the original command."""
         self.process.kill()
         self.process.wait()
         shutil.rmtree(self.directory)
@@ -253,16 +257,16 @@ class Alone:
 
 
 def wait_members(nodes):
-    """Until all of them agree that they are the members, and nothing moves."""
+    """Wait until these nodes agree that they are the members and no handoff is in progress."""
     def settled():
         infos = [node.info() for node in nodes]
         return all(info.get("serving") == "1" and info.get("members") == info.get("members_live") == str(len(nodes))
                    and info.get("partitions_moving") == "0" and info.get("partitions") != "0" for info in infos)
-    wait_until(settled, lambda: f"{len(nodes)} members:\n" + "\n".join(tail(node.log, 8) for node in nodes), 60)
+    wait_until(settled, lambda: f"{len(nodes)} members:\n" + "\n".join(tail(node.log, 8) for node in nodes))
 
 
 class Smart(threading.Thread):
-    """A client that knows the table of slots and follows it. Each key is set to growing numbers."""
+    """A cluster-mode client that follows the slot map and writes increasing numbers."""
 
     def __init__(self, seeds, number):
         super().__init__(daemon=True)
@@ -288,7 +292,8 @@ class Smart(threading.Thread):
 
 
 class Clients:
-    """Two smart clients for the length of a `with`; then all that they were told must be there."""
+    """Runs two cluster-mode clients during a `with` block, then checks all their acknowledged
+    writes."""
 
     def __init__(self, seeds):
         self.clients = [Smart(seeds, number) for number in range(2)]
@@ -306,7 +311,7 @@ class Clients:
         return [client.errors for client in self.clients]
 
     def go_on(self):
-        """Until each has done some more."""
+        """Wait until each client has made progress."""
         before = self.done()
         wait_until(lambda: all(now > then + 2 * KEYS for now, then in zip(self.done(), before)),
                    lambda: f"the clients go on; their errors: {self.errors()}")
@@ -325,8 +330,8 @@ class Clients:
         count("members_smart_writes", sum(self.done()))
 
 
-def smart_clients_notice_no_change_of_members(binary):
-    """A store of one node grows to four; the first one leaves, of which alone the clients were told; one dies."""
+def cluster_clients_see_no_errors_during_membership_changes(binary):
+    """One node grows to four, the clients' only seed node leaves, and another node dies."""
     root = tempfile.mkdtemp(prefix="ringfort-e2e-")
     base = reserve_ports()
     nodes = [Alone(binary, root, base, 1)]
@@ -372,8 +377,9 @@ def is_found_again(nodes):
     count("members_found_again", 1)
 
 
-def who_has_served_gives_up_nothing(nodes):
-    """The others are paused while it starts, so that it makes a store of its own; then they find it."""
+def a_node_that_has_served_keeps_its_data(nodes):
+    """The node starts while the others are paused, so it bootstraps its own cluster before they
+    find it."""
     lost, others = nodes[0], nodes[1:]
     for node in others:
         node.process.send_signal(signal.SIGSTOP)
@@ -388,12 +394,13 @@ def who_has_served_gives_up_nothing(nodes):
     lost.process = spawn(lost.command, lost.log)
     wait_until(lambda: lost.info().get("serving") == "1", lambda: f"it serves again:\n{tail(lost.log)}")
     with Connection(lost.port) as connection:
-        check_equal(connection.call("GET", "twin"), b"own", "what was acknowledged")
+        check_equal(connection.call("GET", "duplicate"), b"own", "what was acknowledged")
     count("members_kept_its_own", 1)
 
 
-def who_lost_its_directory_is_found_by_its_cluster(binary):
-    """It had begun alone, or the others that it was started with have left: it does not know today's members."""
+def a_wiped_first_node_is_found_by_its_cluster(binary):
+    """The node's initial members are only itself or have all left, so it knows no current member.
+    """
     for begins in (1, 2):
         root = tempfile.mkdtemp(prefix="ringfort-e2e-")
         base = reserve_ports()
@@ -409,10 +416,11 @@ def who_lost_its_directory_is_found_by_its_cluster(binary):
                 gone = nodes.pop(1)
                 run([binary, "leave", "-p", str(nodes[0].port), gone.name])
                 wait_members(nodes)
-                check_equal(gone.process.wait(20), 0, "exit status of who has left")  # It would still tell.
+                # While running, it would still provide the member list.
+                check_equal(gone.process.wait(20), 0, "exit status of who has left")
             is_found_again(nodes)
             if begins == 1:
-                who_has_served_gives_up_nothing(nodes)
+                a_node_that_has_served_keeps_its_data(nodes)
         except Failed:
             for node in nodes:
                 print(f"--- {node.name}\n{tail(node.log)}", flush=True)
@@ -425,8 +433,8 @@ def who_lost_its_directory_is_found_by_its_cluster(binary):
 
 def body():
     given = arguments()
-    run_claims([smart_clients_notice_no_change_of_members,
-                who_lost_its_directory_is_found_by_its_cluster], given.ringfort)
+    run_claims([cluster_clients_see_no_errors_during_membership_changes,
+                a_wiped_first_node_is_found_by_its_cluster], given.ringfort)
     with Cluster(given.ringfort, 4, OPTIONS) as left:
         right = Cluster(given.ringfort, 4, OPTIONS)
         right.base = left.base + 4
@@ -434,8 +442,8 @@ def body():
             run_claims([two_clusters_on_neighbouring_ports_never_merge,
                         two_processes_with_one_id_are_refused_until_one_is_gone,
                         the_original_survives_a_copy_that_was_there_first,
-                        who_meets_its_twin_at_one_member_is_refused_by_all,
-                        who_was_removed_while_it_was_down_learns_it_and_ends], left, right)
+                        a_duplicate_id_seen_by_one_member_is_refused_by_all,
+                        a_node_removed_while_down_exits_on_restart], left, right)
 
 
 main(body)

@@ -1,5 +1,6 @@
 #!/usr/bin/python3 -B
-"""What an operator is told: readiness, alerts, refusals to drop a replica, and the log of changes."""
+"""Tests what an operator sees: readiness, alerts, refusals to drop a replica, and the change log.
+"""
 
 import json
 import os
@@ -55,10 +56,10 @@ def the_next_node_can_stop_once_a_restarted_node_is_ready(cluster):
     run(verb(cluster[1], "status", "--wait", "60"), 90)
 
 
-def a_paused_node_is_not_ready_before_it_has_compared_itself(cluster):
+def a_resumed_node_is_not_ready_before_anti_entropy(cluster):
     os.kill(cluster[2].pid, signal.SIGSTOP)
     try:
-        wait_until(lambda: "n3 is dead" in read_text(cluster[0].log), "n1 stops sending writes to n3", 60)
+        wait_until(lambda: "n3 is dead" in read_text(cluster[0].log), "n1 stops sending writes to n3")
         write_keys(cluster[0])
     finally:
         os.kill(cluster[2].pid, signal.SIGCONT)
@@ -128,7 +129,7 @@ def run_all():
     with Cluster(arguments().ringfort, 3, {"partitions": 16, "log-partition-max-bytes": 4096}) as cluster:
         cluster.wait_all_live()
         return run_claims([the_next_node_can_stop_once_a_restarted_node_is_ready,
-                           a_paused_node_is_not_ready_before_it_has_compared_itself, a_lost_quorum_shows_everywhere,
+                           a_resumed_node_is_not_ready_before_anti_entropy, a_lost_quorum_shows_everywhere,
                            changes_are_logged_without_passwords, a_replica_is_dropped_only_by_force,
                            a_wiped_node_that_was_leaving_can_start_as_advised], cluster)
 

@@ -1,7 +1,8 @@
-"""Far more than three nodes can do: 2000 connections with deep pipelines, small and large values.
+"""Overloads three nodes with 2000 connections, deep pipelines, and small and large values.
 
-Nobody is called silent for it, memory stays bounded, what is refused says so and may be repeated, PING
-and GET of others are answered all the while, and once the load is gone all is as before.
+No node may be suspected, memory must stay bounded, and rejected requests must be retryable. PING
+and GET from other clients must be answered throughout, and the cluster must recover when the load
+ends.
 """
 
 import multiprocessing
@@ -19,17 +20,17 @@ from cluster import (Cluster, Connection, Error, arguments, check, encode, main,
                      wait_until)
 
 CONNECTIONS = 2000
-PIPELINE = 64        # Commands that a connection sends at a time, before it has read any reply.
+PIPELINE = 64        # Commands that a connection sends before reading any reply.
 SECONDS = 6
 KEYS = 20000
 VALUE_SIZES = [20] * 12 + [1000] * 3 + [20000]
 RETRYABLE = {"BUSY", "TRYAGAIN", "UNCERTAIN"}
 MEMORY_MB_MAX = 400
-PROBE_S = 20         # So long a PING or GET of somebody else may take, on a machine with much else to do.
+PROBE_S = 20         # Time limit for another client's PING or GET on a busy machine.
 
 
 def batch(chance):
-    """Some commands that one connection sends at once."""
+    """Return one pipeline of random commands."""
     parts = []
     for _ in range(PIPELINE):
         key = f"key:{chance.randrange(KEYS)}"
@@ -39,7 +40,8 @@ def batch(chance):
 
 
 class Flood(threading.Thread):
-    """Sends batches on all connections for as long as nodes take them, and reads what comes."""
+    """Sends pipelines on all connections as fast as the nodes accept them, and reads the replies.
+    """
 
     ERROR = re.compile(rb"(?:^|\r\n)-([A-Z]+)([^\r]*)")
 
@@ -84,7 +86,7 @@ class Flood(threading.Thread):
 
 
 def probe(port, pipe):
-    """A process of somebody else with one connection: how long do PING, GET and SET take?"""
+    """Measure the latency of PING, GET and SET from a separate process."""
     took = {"PING": [], "GET": [], "SET": []}
     errors = 0
     end = time.monotonic() + SECONDS
@@ -94,7 +96,7 @@ def probe(port, pipe):
                 begin = time.monotonic()
                 errors += isinstance(connection.call(*command), Error)
                 took[command[0]].append(time.monotonic() - begin)
-            time.sleep(0.02)  # Its own load must not count.
+            time.sleep(0.02)  # Keep the probe's own load negligible.
     pipe.send((took, errors))
 
 
@@ -109,7 +111,7 @@ def shown(took):
 
 
 def flooded(cluster):
-    """What each node's probe has seen while the flood was there; and the flood."""
+    """Run the flood. Return each node's probe results and the Flood."""
     pipes = []
     flood = Flood(cluster)
     flood.start()
@@ -139,7 +141,7 @@ def is_well(cluster):
 
 def body():
     given = arguments()
-    # AddressSanitizer keeps 256 MB of what was freed, else.
+    # By default AddressSanitizer retains 256 MB of freed memory.
     os.environ["ASAN_OPTIONS"] = os.environ.get("ASAN_OPTIONS", "") + ":quarantine_size_mb=16"
     with Cluster(given.ringfort) as cluster:
         cluster.wait_all_live()

@@ -1,5 +1,7 @@
 #!/usr/bin/python3 -B
-"""Members with one secret form a cluster; who has another, or none, is refused with words."""
+"""Tests the cluster secret: nodes that share it form a cluster, and others are rejected with an
+explanation.
+"""
 
 import os
 import re
@@ -41,7 +43,8 @@ def check_keys(nodes):
 
 
 def is_refused(cluster, node, server_options, label):
-    """It starts with another secret: the others do not take it, say so, and go on; nor does it serve."""
+    """Start a node with a different secret. The others must log a refusal and continue, and it must
+    not serve."""
     others = [other for other in cluster if other is not node]
     node.terminate()
     marks = [len(read_text(other.log)) for other in others]
@@ -49,11 +52,11 @@ def is_refused(cluster, node, server_options, label):
     process = spawn([cluster.binary, "server", *server_options], log)
     try:
         for other, mark in zip(others, marks):
-            # Whoever of the two dials is the first to see that the proofs differ.
+            # The connecting node detects the mismatch first.
             wait_until(lambda other=other, mark=mark: "secret" in read_text(other.log)[mark:] or
                        "secret" in read_text(log),
                        lambda other=other: f"one of the two says that secrets differ:\n"
-                       f"{tail(other.log)}\n{tail(log)}", REFUSES_S)
+                       f"{tail(other.log)}\n{tail(log)}")
             check_equal(other.live_count(), 2, f"members that {other.name} sees alive")
         check(process.poll() is None, f"it goes on trying:\n{tail(log)}")
         with node.connect() as connection:
@@ -77,14 +80,14 @@ def another_secret_is_refused(cluster):
                    f"another-secret-{node.name}")
 
 
-def a_secret_that_only_begins_alike_is_refused(cluster):
+def a_secret_with_the_same_prefix_is_refused(cluster):
     other = write_file(cluster, "longer-secret", read_text(cluster.secret).strip() + "x\n")
     node = cluster[1]
     is_refused(cluster, node, ["-c", node.configuration, "--secret-file", other], "longer-secret")
 
 
 def no_secret_is_refused(cluster):
-    """The configuration file names one; without that line there is none."""
+    """The node starts without the secret-file line of its configuration."""
     node = cluster[2]
     text = read_text(node.configuration)
     lines = [line for line in text.splitlines() if not line.startswith("secret-file")]
@@ -92,7 +95,7 @@ def no_secret_is_refused(cluster):
     is_refused(cluster, node, ["-c", path], "no-secret")
 
 
-def a_secret_file_that_cannot_be_used_stops_the_start(cluster):
+def an_unusable_secret_file_prevents_startup(cluster):
     for path in (os.path.join(cluster.root, "no such file"), write_file(cluster, "empty-secret", "")):
         status, said = exit_of([cluster.binary, "server", "-c", cluster[2].configuration,
                                 "--secret-file", path], REFUSES_S)
@@ -100,8 +103,9 @@ def a_secret_file_that_cannot_be_used_stops_the_start(cluster):
         check("secret-file" in said and os.path.basename(path) in said, f"words: {said}")
 
 
-def the_secret_is_changed_without_a_gap(cluster):
-    """As in docs/operating/security.md: first all accept the new one, then all use it, then none accepts the old one."""
+def the_secret_is_rotated_without_downtime(cluster):
+    """Follows docs/operating/security.md: accept the new secret, sign with it, then drop the old
+    one."""
     old, new = cluster.secret, write_file(cluster, "new-secret", "what members will know 0123456789\n")
     for used, accepted in ((old, new), (new, old), (new, None)):
         for node in cluster:
@@ -112,7 +116,7 @@ def the_secret_is_changed_without_a_gap(cluster):
                 file.write("\n".join(lines) + "\n")
             node.start()
             node.wait_serving()
-            cluster.wait_all_live()  # Those with the line and those without it.
+            cluster.wait_all_live()  # Nodes with and without the change interoperate.
             check_keys([node])
     cluster.secret = new
     is_refused(cluster, cluster[1], ["-c", cluster[1].configuration, "--secret-file", old], "the-old-secret")
@@ -138,7 +142,7 @@ def a_wiped_node_gets_the_token_key_during_a_rotation(cluster):
     check_keys([node])
 
 
-def a_node_without_the_secret_is_not_voted_in(cluster):
+def a_node_without_the_secret_cannot_join(cluster):
     base = reserve_ports()
     wrong = write_file(cluster, "wrong-secret", "not what the members have\n")
     for secret in (["--secret-file", wrong], []):
@@ -170,12 +174,12 @@ def body():
         run_claims([
             nodes_with_one_secret_serve,
             another_secret_is_refused,
-            a_secret_that_only_begins_alike_is_refused,
+            a_secret_with_the_same_prefix_is_refused,
             no_secret_is_refused,
-            a_secret_file_that_cannot_be_used_stops_the_start,
-            the_secret_is_changed_without_a_gap,
+            an_unusable_secret_file_prevents_startup,
+            the_secret_is_rotated_without_downtime,
             a_wiped_node_gets_the_token_key_during_a_rotation,
-            a_node_without_the_secret_is_not_voted_in,
+            a_node_without_the_secret_cannot_join,
             the_secret_is_shown_nowhere,
         ], cluster)
 

@@ -1,9 +1,10 @@
 #!/usr/bin/python3 -B
-"""A node joins whose disk is too small for its share, and another one is to leave.
+"""Tests handoff to a joining node whose disk is too small for its partitions, while another node
+leaves.
 
-The new node takes what fits, serves that and goes on taking writes; the others keep the rest. Who asks is
-told which disk is in the way and how many bytes are missing. The change goes on by itself when there is
-room, or is cancelled.
+The new node receives the partitions that fit, serves them and keeps accepting writes. The other
+nodes keep the rest. Commands report which disk is too small and by how many bytes. The change
+resumes when space is available, or can be cancelled.
 """
 
 import os
@@ -19,10 +20,10 @@ from disk_full import OPTIONS, RESERVE_MB, SmallDisk, value_of
 from topology import join_command, status
 
 PARTITIONS = 16
-KEYS = 300            # Of 64 KB: what each of three nodes holds.
+KEYS = 300            # Keys with 64 KB values, stored on each of the three nodes.
 DISK_MB = 100
-BALLAST_MB = 51       # Given back later.
-CHANGE_S = 120        # Who has much else to do joins slowly.
+BALLAST_MB = 51       # Freed later in the test.
+CHANGE_S = 120        # A join is slow on a busy machine.
 
 
 class SmallJoinerCluster(Cluster):
@@ -53,8 +54,8 @@ class SmallJoinerCluster(Cluster):
             super().clean_up()
 
 
-def words(cluster):
-    """RF.STATUS of the first node."""
+def status_text(cluster):
+    """Return RF.STATUS of the first node."""
     with cluster[0].connect() as connection:
         return connection.call("RF.STATUS").decode()
 
@@ -77,29 +78,29 @@ def owned_by_joiner(cluster):
 
 
 def waits_for_room(cluster):
-    """Nothing is on its way, though something is left to be copied."""
+    """Return whether transfers remain but none is in flight."""
     said = status(cluster[0])
     return (said["partitions_moving"] == 0 and said["copies_left"] > 0 and
-            "blocked:handoff is waiting for n4, which has no disk space for " in words(cluster))
+            "blocked:handoff is waiting for n4, which has no disk space for " in status_text(cluster))
 
 
 def the_plan_names_the_disk(cluster):
     fill(cluster)
     plan = []
 
-    def names_it():  # How much there is nodes tell each other every second.
+    def names_it():  # Nodes exchange their disk usage once per second.
         plan[:] = [run([*cluster.joiner.command, "--plan"])]
         return re.search(r"^violates:disk: n4 would receive about \d+ MB but has only \d+ MB free above disk-reserve: it "
                          "takes what fits", plan[0], re.MULTILINE)
     wait_until(names_it, lambda: f"the plan names the disk:\n{plan[0]}")
 
 
-def it_takes_what_fits_and_serves_that(cluster):
+def the_node_serves_the_partitions_that_fit(cluster):
     node = cluster.joiner
     node.start()
     node.wait_serving()
     wait_until(lambda: waits_for_room(cluster),
-               lambda: f"status says that n4 has no room:\n{words(cluster)}\n{read_text(node.log)}", CHANGE_S)
+               lambda: f"status says that n4 has no room:\n{status_text(cluster)}\n{read_text(node.log)}", CHANGE_S)
     has = owned_by_joiner(cluster)
     check(0 < has < PARTITIONS * 3 // 4, f"n4 has a part of its share: {has}")
     count("partitions_that_fit", has)
@@ -117,14 +118,14 @@ def is_done(cluster):
     return said["partitions_moving"] == 0 and said["copies_left"] == 0
 
 
-def with_room_it_goes_on_by_itself(cluster):
+def handoff_resumes_when_space_is_available(cluster):
     cluster.disk.drop_ballast()
     wait_until(lambda: owned_by_joiner(cluster) == PARTITIONS * 3 // 4 and is_done(cluster),
-               lambda: f"n4 has its share:\n{words(cluster)}", CHANGE_S)
+               lambda: f"n4 has its share:\n{status_text(cluster)}", CHANGE_S)
 
 
-def who_waits_for_it_is_told_and_can_cancel(cluster):
-    """Of four nodes one is to leave, and n4 has no room for what it would get."""
+def a_blocked_change_is_reported_and_can_be_cancelled(cluster):
+    """One of four nodes leaves, and n4 has no space for the partitions that it would receive."""
     cluster.disk.put_ballast(cluster.disk.free_mb() - RESERVE_MB * 9 // 8)
     verb = [cluster.binary, "leave", "-p", str(cluster[0].port), "n3"]
     wait_until(lambda: "violates:disk: n4 would receive" in run([*verb, "--plan"]), "the plan of a leave names n4's disk")
@@ -135,13 +136,13 @@ def who_waits_for_it_is_told_and_can_cancel(cluster):
     asks = threading.Thread(target=leave)
     asks.start()
     wait_until(lambda: waits_for_room(cluster),
-               lambda: f"n3 waits for n4:\n{words(cluster)}", CHANGE_S)
+               lambda: f"n3 waits for n4:\n{status_text(cluster)}", CHANGE_S)
     run([cluster.binary, "cancel", "-p", str(cluster[0].port)])
     asks.join()
     code, text = said[0]
     check_equal(code, 1, "exit status of leave")
     check(re.search(r"^handoff is waiting for n4, which has no disk space for \d+ incoming partitions: free about "
-                    r"\d+ MB on it, or run `ringfort cancel`$", text, re.MULTILINE), f"words of leave:\n{text}")
+                    r"\d+ MB on it, or run `ringfort cancel`$", text, re.MULTILINE), f"status_text of leave:\n{text}")
     check_equal(owned_by_joiner(cluster), PARTITIONS * 3 // 4, "n4 has what it had")
     audit(cluster[2])
 
@@ -151,9 +152,9 @@ def body():
     with SmallJoinerCluster(given.ringfort) as cluster:
         cluster.wait_all_live()
         run_claims([the_plan_names_the_disk,
-                    it_takes_what_fits_and_serves_that,
-                    with_room_it_goes_on_by_itself,
-                    who_waits_for_it_is_told_and_can_cancel], cluster)
+                    the_node_serves_the_partitions_that_fit,
+                    handoff_resumes_when_space_is_available,
+                    a_blocked_change_is_reported_and_can_be_cancelled], cluster)
 
 
 if __name__ == "__main__":

@@ -1,10 +1,8 @@
 #!/usr/bin/python3 -B
-"""Nodes come and go while clients write: a fourth node joins, takes its share and serves; another leaves in
-order; one takes the place of another although who drives the change is killed; a dead one is removed; a new
-one loses its disk; all of it is there after kill -9 of everybody.
+"""Tests joining, leaving, replacing and removing nodes under load, with kills and disk loss during
+the changes.
 
-Writers note every acknowledged write. At the end of each step each key must hold its last acknowledged
-value, or one whose outcome was unknown.
+After each step, every key must hold its last acknowledged value or the value of an uncertain write.
 """
 
 import json
@@ -22,11 +20,11 @@ from cluster import (Cluster, Error, Node, arguments, check, check_equal, count,
 PARTITIONS = 64
 CHANGE_S = 120
 WRITERS = 2
-KEYS = 100  # Of each writer.
+KEYS = 100  # Keys per writer.
 
 
 def status(node):
-    """RF.STATUS JSON; None while the node does not answer."""
+    """Return RF.STATUS JSON, or None if the node does not respond."""
     try:
         with node.connect() as connection:
             return json.loads(connection.call("RF.STATUS", "JSON"))
@@ -35,7 +33,7 @@ def status(node):
 
 
 class Writer(threading.Thread):
-    """Sets its keys to growing numbers, through any node, until it is stopped."""
+    """Writes increasing numbers to its keys through any node until stopped."""
 
     def __init__(self, cluster, number):
         super().__init__(daemon=True)
@@ -55,14 +53,14 @@ class Writer(threading.Thread):
                     for _ in range(50):
                         self.write(connection)
             except OSError:
-                continue  # It is down, or has left.
+                continue  # The node is down or has left.
 
     def write(self, connection):
         if self.ends.is_set():
             return
         self.done += 1
         key, value = f"w{self.number}:{self.done % KEYS}", str(self.done)
-        self.possible.setdefault(key, set()).add(value)  # Until a reply has come.
+        self.possible.setdefault(key, set()).add(value)  # Uncertain until the reply.
         reply = connection.call("SET", key, value)
         if reply == "OK":
             self.certain[key] = value
@@ -84,7 +82,7 @@ class Writer(threading.Thread):
 
 
 class Load:
-    """Writers for the length of a `with`, then the audit."""
+    """Runs writers during a `with` block, then audits their keys."""
 
     def __init__(self, cluster, doing):
         self.cluster, self.doing = cluster, doing
@@ -112,7 +110,7 @@ class Load:
 
 
 def owned(node):
-    """How many partitions each member owns, as this node sees it; None while something moves."""
+    """Return this node's view of the partition count per member, or None during handoff."""
     said = status(node)
     if said is None or said["partitions_moving"] > 0 or said["partitions_syncing"] > 0:
         return None
@@ -120,7 +118,7 @@ def owned(node):
 
 
 def wait_settled(cluster, names):
-    """Until all nodes agree that these members, and no others, share the partitions evenly."""
+    """Wait until all nodes agree that exactly these members share the partitions evenly."""
     share = 3 * PARTITIONS // len(names)
 
     def settled():
@@ -135,7 +133,8 @@ def wait_settled(cluster, names):
 
 
 def join_command(cluster, node, replaced=None, first=None):
-    """How a node begins that the cluster takes in, asked through the first one, or through `first` if that answers."""
+    """Return the command with which `node` joins through the first node, trying `first` before it.
+    """
     port = ",".join(f"127.0.0.1:{node.port}" for node in (first, cluster[0]) if node is not None)
     verb = ["join", port, "--node-name", node.name] if replaced is None else ["replace", replaced, node.name, port]
     return [cluster.binary, *verb, "--data-dir", node.directory, "--client-listen", f"127.0.0.1:{node.port}",
@@ -143,7 +142,7 @@ def join_command(cluster, node, replaced=None, first=None):
 
 
 def join(cluster, number, replaced=None, more=(), waits=True, first=None):
-    """Start a node that the cluster takes in."""
+    """Start a node that joins the cluster."""
     node = Node(cluster, number, None)
     os.makedirs(node.directory, exist_ok=True)
     node.command = join_command(cluster, node, replaced, first)
@@ -157,7 +156,7 @@ def names_of(cluster):
     return [node.name for node in cluster.nodes]
 
 
-def a_node_without_room_for_its_share_leaves_again(cluster):
+def a_joining_node_without_enough_disk_space_leaves_again(cluster):
     node = join(cluster, 9, more=["--disk-reserve", "1000gb"])
     wait_until(lambda: status(node) is not None and status(node)["copies_left"] > 0, "it is to take its share")
     said = run([cluster.binary, "leave", "-p", str(cluster[0].port), node.name], 20)
@@ -189,8 +188,8 @@ def a_name_that_is_alive_elsewhere_is_refused(cluster):
     check("alive at another address" in words, f"words for a second n2: {words}")
 
 
-def who_waits_for_a_cluster_says_why_and_ends_on_sigterm(cluster):
-    """Nobody listens at the first port; the second is a member's, but not for clients."""
+def a_node_waiting_to_join_logs_why_and_exits_on_sigterm(cluster):
+    """The first address is closed, and the second is a member's port that is not for clients."""
     for port, why in ((cluster[3].peer_port + 2, "refused"), (cluster[0].peer_port, "the node's client port")):
         log = os.path.join(cluster.root, f"waits.{port}")
         process = spawn([cluster.binary, "join", f"127.0.0.1:{port}", "--node-name", "n8", "--data-dir",
@@ -202,7 +201,7 @@ def who_waits_for_a_cluster_says_why_and_ends_on_sigterm(cluster):
         process.wait(10)
 
 
-def a_plan_says_what_would_be_copied_and_changes_nothing(cluster):
+def a_plan_lists_transfers_and_changes_nothing(cluster):
     before = status(cluster[0])["configuration"]
     port = str(cluster[0].port)
     joins = run([cluster.binary, "join", f"127.0.0.1:{port}", "--plan", "--node-name", "n10"])
@@ -216,7 +215,7 @@ def a_plan_says_what_would_be_copied_and_changes_nothing(cluster):
         check(refused == 1 and "the node's client port" in words, f"{command} at a port for members: {words}")
 
 
-def a_node_leaves_in_order_under_load_and_stops(cluster):
+def a_node_leaves_gracefully_under_load_and_exits(cluster):
     leaver = cluster.nodes.pop(1)
     with Load(cluster, "leave"):
         said = run([cluster.binary, "leave", "-p", str(cluster[0].port), leaver.name], CHANGE_S)
@@ -227,7 +226,8 @@ def a_node_leaves_in_order_under_load_and_stops(cluster):
 
 
 def start_with_exchanged_addresses(cluster):
-    """Each node listens where another one did. The same initial-members tells all of them, also who has joined."""
+    """Restart the nodes on each other's addresses. One initial-members list informs all, including
+    joined nodes."""
     ports = [node.peer_port for node in cluster.nodes]
     ports = dict(zip(names_of(cluster), ports[1:] + ports[:1]))
     members = ",".join(f"{name}@127.0.0.1:{port}" for name, port in ports.items())
@@ -240,8 +240,8 @@ def start_with_exchanged_addresses(cluster):
         node.pid = node.process.pid
 
 
-def all_of_it_is_there_after_kill_9_of_everybody(cluster):
-    """Also when all addresses are others then, and when they are as before again."""
+def all_data_survives_kill_9_of_every_node(cluster):
+    """Also covers a restart with all addresses changed, and one with the addresses restored."""
     with Load(cluster, "before kill -9") as load:
         pass
     for node in cluster.nodes:
@@ -263,9 +263,9 @@ def all_of_it_is_there_after_kill_9_of_everybody(cluster):
         writer.audit(cluster[0])
 
 
-def a_new_node_takes_the_place_of_another_though_the_driver_is_killed(cluster):
-    """n1, with the lowest number, has each step chosen; n3 leaves for n5. n1 is also whom n5 asks, and gone before
-    anything is agreed: n5 asks another one."""
+def a_replacement_completes_although_its_coordinator_is_killed(cluster):
+    """n5 replaces n3. n1 coordinates the change and is n5's seed, but is killed before anything is
+    agreed, so n5 must use another member."""
     replaced, other = cluster.nodes.pop(1), cluster[1]
     with Load(cluster, "replace"):
         for node in (replaced, other):
@@ -283,7 +283,7 @@ def a_new_node_takes_the_place_of_another_though_the_driver_is_killed(cluster):
     wait_until(lambda: not replaced.is_running(), f"{replaced.name} stops by itself")
 
 
-def who_joined_and_lost_its_disk_catches_up(cluster):
+def a_joined_node_rebuilds_after_disk_loss(cluster):
     node = cluster[1]
     check_equal(node.name, "n4", "the node that joined first")
     with Load(cluster, "a lost disk"):
@@ -296,7 +296,8 @@ def who_joined_and_lost_its_disk_catches_up(cluster):
 
 
 def a_dead_node_is_removed_and_the_others_take_over(cluster):
-    """The new node comes first: others leave partitions to the dead one then, which takes over nothing."""
+    """A node joins first, so some partitions are assigned to the dead node, which cannot receive
+    them."""
     dead = cluster.nodes.pop(1)
     refused, words = exit_of([cluster.binary, "remove", "-p", str(cluster[0].port), dead.name])
     check(refused == 1 and "it is alive" in words, f"a live node is not removed: {words}")
@@ -314,7 +315,7 @@ def a_dead_node_is_removed_and_the_others_take_over(cluster):
 
 
 def a_dead_node_is_replaced_by_one_command(cluster):
-    """It cannot hand over, and nobody says `remove`."""
+    """The dead node cannot hand off its data, and no separate `remove` is needed."""
     dead = cluster.nodes.pop(1)
     with Load(cluster, "replace the dead"):
         dead.kill()
@@ -322,8 +323,8 @@ def a_dead_node_is_replaced_by_one_command(cluster):
         wait_settled(cluster, names_of(cluster))
 
 
-def a_join_a_leave_and_another_n_go_together(cluster):
-    """Each verb ends when its own change is done."""
+def a_join_a_leave_and_a_change_of_n_run_together(cluster):
+    """Each subcommand exits when its own change is complete."""
     leaver = cluster.nodes.pop(1)
     with Load(cluster, "join, leave and set-n"):
         asked = [subprocess.Popen([cluster.binary, verb, "-p", str(cluster[index].port), *what], stdout=subprocess.PIPE,
@@ -338,7 +339,7 @@ def a_join_a_leave_and_another_n_go_together(cluster):
 
 
 def an_initial_member_without_its_disk_comes_back_by_join(cluster):
-    """None of those that its initial-members name is there any more."""
+    """None of the node's initial-members is still in the cluster."""
     wiped = cluster.nodes.pop(0)
     check_equal(wiped.name, "n1", "the last initial member")
     with Load(cluster, "an initial member's disk"):
@@ -352,18 +353,18 @@ def run_all():
     given = arguments()
     with Cluster(given.ringfort, 3, {"partitions": PARTITIONS}) as cluster:
         cluster.wait_all_live()
-        return run_claims([a_node_without_room_for_its_share_leaves_again,
+        return run_claims([a_joining_node_without_enough_disk_space_leaves_again,
                            a_fourth_node_joins_under_load_and_takes_its_share,
                            a_name_that_is_alive_elsewhere_is_refused,
-                           who_waits_for_a_cluster_says_why_and_ends_on_sigterm,
-                           a_plan_says_what_would_be_copied_and_changes_nothing,
-                           a_node_leaves_in_order_under_load_and_stops,
-                           all_of_it_is_there_after_kill_9_of_everybody,
-                           a_new_node_takes_the_place_of_another_though_the_driver_is_killed,
-                           who_joined_and_lost_its_disk_catches_up,
+                           a_node_waiting_to_join_logs_why_and_exits_on_sigterm,
+                           a_plan_lists_transfers_and_changes_nothing,
+                           a_node_leaves_gracefully_under_load_and_exits,
+                           all_data_survives_kill_9_of_every_node,
+                           a_replacement_completes_although_its_coordinator_is_killed,
+                           a_joined_node_rebuilds_after_disk_loss,
                            a_dead_node_is_removed_and_the_others_take_over,
                            a_dead_node_is_replaced_by_one_command,
-                           a_join_a_leave_and_another_n_go_together,
+                           a_join_a_leave_and_a_change_of_n_run_together,
                            an_initial_member_without_its_disk_comes_back_by_join], cluster)
 
 

@@ -1,5 +1,7 @@
 #!/usr/bin/python3 -B
-"""INCR and its kin: Redis's replies through any node, and every increment once through kill -9."""
+"""Tests INCR and related commands: replies match Redis on every node, and each increment counts
+exactly once despite kill -9.
+"""
 
 import os
 import random
@@ -35,8 +37,8 @@ def random_command(generator):
         ("GETEX", key, "EX", "500"), ("EXPIRE", key, "-1"), ("FLUSHDB",)])
 
 
-def every_reply_is_that_of_redis(cluster):
-    """One client after the other, each command through another node."""
+def replies_match_redis(cluster):
+    """Send the commands sequentially, each through a random node."""
     generator = random.Random(5)
     redis, port = start_redis(f"{cluster.root}/redis")
     try:
@@ -45,7 +47,7 @@ def every_reply_is_that_of_redis(cluster):
         for number in range(COMMANDS):
             command = random_command(generator)
             answers = [connection.call(*command) for connection in (generator.choice(here), there)]
-            if command[0] == "TTL":  # The seconds that are left are those of two moments.
+            if command[0] == "TTL":  # The two servers measure at different times.
                 answers = [min(answer, 0) for answer in answers]
             check_equal(*answers, f"command {number}: {command}")
     finally:
@@ -54,7 +56,7 @@ def every_reply_is_that_of_redis(cluster):
 
 
 class Counter(threading.Thread):
-    """Counts through one node, as long as that is there."""
+    """Increments keys through one node while that node is up."""
 
     def __init__(self, node, number):
         super().__init__(daemon=True)
@@ -84,7 +86,7 @@ class Counter(threading.Thread):
 
 
 def no_increment_is_lost_or_counted_twice(cluster):
-    """kill -9 of one node after the other while clients of all of them count."""
+    """Kill the nodes in turn while clients increment through all of them."""
     counters = [Counter(node, number) for number, node in enumerate(list(cluster) * THREADS_PER_NODE)]
     for counter in counters:
         counter.start()
@@ -115,30 +117,43 @@ def no_increment_is_lost_or_counted_twice(cluster):
         count("counter_acknowledged", done)
         count("counter_unknown", unknown)
         clients = [node.connect(30) for node in cluster]
-        for client in clients:  # Its node counts on, and folds what it had counted before it was killed.
+        for client in clients:  # The restarted node compacts its counters from before the kill.
             client.call("INCRBY", key, 0)
         wait_until(lambda: all(held is not None and len(held) <= 3 for held in clients[0].explain(key).values()),
-                   lambda: f"{key} has one counter for each node: {clients[0].explain(key)}", 60)
+                   lambda: f"{key} has one counter for each node: {clients[0].explain(key)}")
         check_equal(int(clients[0].call("GET", key)), total, f"{key} after that")
 
 
-def a_time_to_live_stays_and_ends_all_of_it(cluster):
+def check_expires_at(nodes, key, expires_ms):
+    """Check that the first read after a node's clock passes `expires_ms` finds no key."""
+    def now_ms(node):
+        seconds, microseconds = map(int, node.call("TIME"))
+        return seconds * 1000 + microseconds // 1000
+    for node in nodes:
+        wait_until(lambda node=node: now_ms(node) > expires_ms, f"TIME passes the expiry time of {key}")
+        check_equal(node.call("GET", key), None, f"GET {key} after its expiry time")
+
+
+def incr_keeps_the_ttl_and_the_whole_counter_expires(cluster):
     nodes = [node.connect(30) for node in cluster]
 
     def is_counted():
-        check_equal(nodes[0].call("SET", "limited", "5", "PX", "1500"), "OK", "SET with a time to live")
+        check_equal(nodes[0].call("SET", "limited", "5", "PX", "1500"), "OK", "SET with a TTL")
+        expires_ms = nodes[0].call("PEXPIRETIME", "limited")
         shown = [node.call("INCR", "limited") for node in nodes]
         check_equal(shown, [6, 7, 8], "INCR through each node")
         left = nodes[1].call("PTTL", "limited")
         check(0 < left <= 1500, f"PTTL after INCR: {left}")
-    in_time(1500, is_counted)
-    wait_until(lambda: nodes[2].call("GET", "limited") is None, "the key has expired", 10)
-    wait_until(lambda: not any(nodes[0].explain("limited").values()), "nothing is left of it", 20)
+        check_equal([node.call("PEXPIRETIME", "limited") for node in nodes], [expires_ms] * 3,
+                    "the expiry time after INCR")
+        return expires_ms
+    check_expires_at(nodes, "limited", in_time(1500, is_counted))
+    wait_until(lambda: not any(nodes[0].explain("limited").values()), "nothing is left of it")
     check_equal([node.call("INCR", "limited") for node in nodes], [1, 2, 3], "INCR after that")
     check_equal(nodes[0].call("TTL", "limited"), -1, "TTL after that")
 
 
-def walks_and_siblings_show_one_number(cluster):
+def scan_and_rf_get_show_one_value(cluster):
     nodes = [node.connect(30) for node in cluster]
     for node in nodes:
         node.call("INCRBY", "shown", 5)
@@ -152,22 +167,24 @@ def walks_and_siblings_show_one_number(cluster):
     check_equal([node.call("INCR", "shown") for node in nodes], [2, 3, 4], "INCR after RF.SET")
 
 
-def a_limit_per_time_works(cluster):
-    """INCR, and EXPIRE by whoever got 1: later increments have the same end, through any node."""
+def a_rate_limiter_works(cluster):
+    """The client whose INCR returns 1 sets the TTL. Later increments through any node keep it."""
     nodes = [node.connect(30) for node in cluster]
 
     def window(number):
         shown = [nodes[(number + i) % 3].call("INCR", "limit") for i in range(2)]
         check_equal(shown, [1, 2], f"INCR in window {number}")
         check_equal(nodes[number].call("PEXPIRE", "limit", 1000), 1, "PEXPIRE of a counter")
+        expires_ms = nodes[number].call("PEXPIRETIME", "limit")
         check_equal([node.call("INCR", "limit") for node in nodes], [3, 4, 5], "INCR before the end")
         left = nodes[(number + 1) % 3].call("PTTL", "limit")
         check(0 < left <= 1000, f"PTTL of a counter: {left}")
+        return expires_ms
     for number in range(3):
-        in_time(1000, lambda number=number: window(number), undo=lambda: nodes[0].call("DEL", "limit"))
-        wait_until(lambda: all(node.call("EXISTS", "limit") == 0 for node in nodes),
-                   "the window has ended", 10)
-    wait_until(lambda: not any(nodes[0].explain("limit").values()), "nothing is left of it", 20)
+        expires_ms = in_time(1000, lambda number=number: window(number),
+                             undo=lambda: nodes[0].call("DEL", "limit"))
+        check_expires_at(nodes, "limit", expires_ms)
+    wait_until(lambda: not any(nodes[0].explain("limit").values()), "nothing is left of it")
 
     def is_kept():
         check_equal([node.call("INCR", "kept") for node in nodes], [1, 2, 3], "INCR")
@@ -176,7 +193,7 @@ def a_limit_per_time_works(cluster):
         check_equal(nodes[2].call("TTL", "kept"), -1, "TTL after PERSIST")
     in_time(1000, is_kept, undo=lambda: nodes[0].call("DEL", "kept"))
     nodes[2].call("SET", "clock", "1", "PX", 1200)
-    wait_until(lambda: nodes[2].call("EXISTS", "clock") == 0, "that time has passed", 10)
+    wait_until(lambda: nodes[2].call("EXISTS", "clock") == 0, "that time has passed")
     check_equal([node.call("INCR", "kept") for node in nodes], [4, 5, 6], "INCR after PERSIST")
 
 
@@ -184,10 +201,10 @@ def body():
     with Cluster(arguments().ringfort) as cluster:
         cluster.wait_all_live()
         run_claims([
-            every_reply_is_that_of_redis,
-            a_time_to_live_stays_and_ends_all_of_it,
-            walks_and_siblings_show_one_number,
-            a_limit_per_time_works,
+            replies_match_redis,
+            incr_keeps_the_ttl_and_the_whole_counter_expires,
+            scan_and_rf_get_show_one_value,
+            a_rate_limiter_works,
             no_increment_is_lost_or_counted_twice,
         ], cluster)
 

@@ -1,5 +1,6 @@
 #!/usr/bin/python3 -B
-"""A real data set: 100,000 words and a few large values, written and read back through every node."""
+"""Writes a data set of 100,000 words and a few large values, and reads it back through every node.
+"""
 
 import hashlib
 import os
@@ -16,7 +17,7 @@ LARGE_SIZES = [1 << 20, (1 << 20) + 1, 3 << 20, 16 << 20]
 
 
 def read_words():
-    """WORDS_COUNT different words; where the file has fewer, derived ones follow."""
+    """Return WORDS_COUNT distinct words, adding derived ones if the dictionary is too small."""
     with open(WORDS, encoding="utf-8") as file:
         words = list(dict.fromkeys(file.read().split()))
     check(len(words) > 10000, f"{WORDS} has {len(words)} words")
@@ -27,7 +28,7 @@ def read_words():
 
 
 def value_of(word):
-    """Something that only this word has, of a size that varies."""
+    """Return a value of varying size that is unique to the word."""
     digest = hashlib.blake2b(word.encode(), digest_size=32).hexdigest().encode()
     return digest * (1 + digest[0] % 4)
 
@@ -46,7 +47,7 @@ def every_word_is_accepted(cluster, words):
 
 
 def every_word_is_read_through_another_node(cluster, words):
-    """Than the one that has written it: each of them reads a third."""
+    """Each node reads a third of the words, all written through a different node."""
     connections = [node.connect(30) for node in cluster]
     for i, batch in enumerate(batches(words)):
         node = cluster[(i + 1) % len(connections)]
@@ -71,7 +72,7 @@ def every_node_counts_every_word(cluster, words):
     check_equal(len(seen ^ {word.encode() for word in words}), 0, "words that SCAN lost or made up")
 
 
-def large_values_come_back(cluster, _):
+def large_values_round_trip(cluster, _):
     generator = random.Random(7)
     values = {f"large:{size}": generator.randbytes(size) for size in LARGE_SIZES}
     with cluster[0].connect(30) as connection:
@@ -95,13 +96,15 @@ def a_value_over_the_limit_is_refused(cluster, _):
         check_equal(other.call("GET", "too large"), None, "it was not written")
 
 
-def all_is_there_after_an_orderly_restart(cluster, words):
+def all_data_survives_a_graceful_restart(cluster, words):
     cluster.stop()
     cluster.start()
-    with cluster[0].connect() as connection:  # While it counts anew it tells how many there must be.
+    # While it recounts its keys, the node reports an estimate.
+    with cluster[0].connect() as connection:
         def size_told():
             told = connection.call("DBSIZE")
-            return isinstance(told, int) and told > len(words) / 50 and told  # Of a few partitions it tells nothing yet.
+            # There is no estimate from the first few partitions.
+            return isinstance(told, int) and told > len(words) / 50 and told
         size = wait_until(size_told, "the nodes have begun to count")
         check(len(words) / 4 < size < len(words) * 4, f"DBSIZE after a start is {size}")
     for node in cluster:
@@ -120,9 +123,9 @@ def body():
             every_word_is_accepted,
             every_word_is_read_through_another_node,
             every_node_counts_every_word,
-            large_values_come_back,
+            large_values_round_trip,
             a_value_over_the_limit_is_refused,
-            all_is_there_after_an_orderly_restart,
+            all_data_survives_a_graceful_restart,
         ], cluster, words)
 
 

@@ -1,5 +1,7 @@
 #!/usr/bin/python3 -B
-"""FLUSHALL and FLUSHDB: at once, whatever there is, and nothing of it comes back from a node that was down."""
+"""Checks that FLUSHALL and FLUSHDB are fast for any number of keys, and that a node that was down
+does not resurrect keys.
+"""
 
 import os
 import sys
@@ -25,14 +27,14 @@ def fill(node, keys, database=0):
 
 
 def own_copies(node, keys):
-    """How many of the keys this node itself still shows."""
+    """Return how many of the keys this node's own replicas still hold."""
     with node.connect(60) as connection:
         replies = connection.pipeline([("RF.WITH", "R", "1", "CONSISTENCY", "quorum", "GET", key)
                                        for key in keys])
     return sum(reply is not None for reply in replies)
 
 
-def many_keys_go_at_once(cluster):
+def many_keys_are_flushed_at_once(cluster):
     fill(cluster[0], names(KEYS, "many"))
     with cluster[1].connect(60) as connection:
         check_equal(connection.call("DBSIZE"), KEYS, "DBSIZE")
@@ -76,11 +78,11 @@ def nothing_returns_from_a_node_that_was_down(cluster):
         replies = connection.pipeline([("GET", key) for key in keys])
         check_equal(replies[0], b"after", "the write afterwards")
         check_equal(set(replies[1:]), {None}, "what was flushed")
-    wait_until(lambda: own_copies(cluster[2], keys) <= 1, "the node's own copies are gone", 60)
+    wait_until(lambda: own_copies(cluster[2], keys) <= 1, "the node's own copies are gone")
 
 
-def walks_find_all_between_what_was_deleted(cluster):
-    """However few keys are left, and wherever: with gaps that a walk passes over."""
+def scans_find_all_keys_between_deleted_ranges(cluster):
+    """The remaining keys are sparse, so the scan must skip gaps."""
     with cluster[1].connect(60) as connection:
         connection.call("FLUSHALL")
         keys = names(3000, "walk")
@@ -98,13 +100,13 @@ def walks_find_all_between_what_was_deleted(cluster):
 
 
 def nothing_is_left(cluster):
-    """Not even of the clears themselves."""
+    """Check that no record remains, not even the range tombstones."""
     with cluster[0].connect(60) as connection:
         connection.call("FLUSHALL")
     for node in cluster:
         with node.connect() as connection:
             wait_until(lambda connection=connection: connection.info()["log_entries"] == "0",
-                       f"{node.name} has collected its log", 60)
+                       f"{node.name} has collected its log")
             check_equal(connection.call("DBSIZE"), 0, f"DBSIZE of {node.name}")
 
 
@@ -112,10 +114,10 @@ def body():
     given = arguments()
     with Cluster(given.ringfort) as cluster:
         run_claims([
-            many_keys_go_at_once,
+            many_keys_are_flushed_at_once,
             flushdb_leaves_other_databases,
             nothing_returns_from_a_node_that_was_down,
-            walks_find_all_between_what_was_deleted,
+            scans_find_all_keys_between_deleted_ranges,
             nothing_is_left,
         ], cluster)
 

@@ -1,5 +1,7 @@
 #!/usr/bin/python3 -B
-"""Values up to max-value-bytes: written, read by every command, overwritten, deleted, and gone from the disk."""
+"""Tests values up to max-value-bytes: writing, reading, overwriting, deleting and reclaiming their
+disk space.
+"""
 
 import os
 import random
@@ -15,15 +17,14 @@ from cluster import (Cluster, Connection, Error, arguments, check, check_equal, 
 LARGE = 256 * 1024       # large-value-bytes
 MAX = 8 * 1024 * 1024    # max-value-bytes, half of client-output-max-bytes
 MARK = b"gone-without-trace"
-GONE_S = 60
 
 
 def value_of(size):
-    """Bytes that differ from piece to piece."""
+    """Return a value in which every chunk is different."""
     return (random.randbytes(100003) * (size // 100003 + 1))[:size]
 
 
-def every_size_around_the_limits_comes_back(cluster):
+def sizes_around_the_limits_round_trip(cluster):
     with cluster[0].connect(60) as one, cluster[1].connect(60) as two:
         sizes = [edge + more for edge in (LARGE, 5 * 64 * 1024, MAX) for more in (-1, 0, 1)][:-1]
         for size in sizes:
@@ -43,7 +44,7 @@ def every_size_around_the_limits_comes_back(cluster):
         check(isinstance(reply, Error) and "invalid bulk length" in reply, f"SET far past it: {reply}")
 
 
-def commands_see_a_large_value_as_any_other(cluster):
+def string_commands_work_on_large_values(cluster):
     value, other = value_of(1000003), value_of(700001)
     with cluster[1].connect(60) as client:
         check_equal(client.call("SETEX", "k", 100, value), "OK", "SETEX")
@@ -66,8 +67,8 @@ def commands_see_a_large_value_as_any_other(cluster):
         check(line and int(line[0].split("tot-mem=")[1].split()[0]) < 2 * len(value), f"tot-mem: {line}")
 
 
-def pieces_go_past_the_store(cluster):
-    """Into files of their own, once: small writes wait for the store's log."""
+def chunks_bypass_rocksdb(cluster):
+    """Chunks are written once, to separate files, so they do not delay small writes in the WAL."""
     with cluster[1].connect(60) as client:
         def committed():
             return int(client.info()["storage_commit_bytes"])
@@ -77,7 +78,7 @@ def pieces_go_past_the_store(cluster):
         check(committed() - before < MAX // 8, f"the store took {committed() - before} bytes for {MAX}")
 
 
-def a_part_of_a_value_is_read_alone(binary):
+def a_range_read_loads_only_its_chunks(binary):
     size, speed = 8 * 1024 * 1024, 4 * 1024 * 1024
     value = value_of(size)
     with Cluster(binary, 1, {"large-bytes-per-second": speed}) as cluster, cluster[0].connect(60) as client:
@@ -93,8 +94,8 @@ def a_part_of_a_value_is_read_alone(binary):
         check(took < len(parts) * size / speed / 2, f"the parts took {took:.1f} s")
 
 
-def one_value_is_read_again_and_again(binary):
-    """By commands that are sent at once: never do more hold it as a whole than there is room for."""
+def one_value_is_read_repeatedly(binary):
+    """Concurrent commands must not hold more complete copies than the memory budget allows."""
     # The node pauses well below the limit, so the test does not depend on how fast this client reads.
     options = {"client-output-max-bytes": 4 * LARGE, "client-pause-bytes": LARGE // 4}
     value = value_of(LARGE)
@@ -118,17 +119,17 @@ def a_slow_reader_takes_little_memory(cluster):
         check(slow.read() == value, "it gets all of it in the end")
 
 
-def a_reply_that_can_never_be_sent_says_so(cluster):
+def an_oversized_reply_is_an_error(cluster):
     with cluster[0].connect(60) as client:
         reply = client.call("MGET", "slow", "slow", "slow")
         check_equal(reply, "ERR the reply is larger than client-output-max-bytes; ask for fewer keys at "
                     "a time", "MGET")
 
 
-def a_client_that_goes_away_leaves_nothing(cluster):
+def a_disconnected_client_leaks_nothing(cluster):
     with cluster[0].connect(60) as client:
         def wait_for(count, what):
-            wait_until(lambda: client.info()["large_values"] == count, what, GONE_S)
+            wait_until(lambda: client.info()["large_values"] == count, what)
         check_equal(client.call("FLUSHALL"), "OK", "FLUSHALL")
         wait_for("0", "what earlier writes have replaced is deleted")
         with Connection(cluster[0].port) as half:
@@ -138,9 +139,9 @@ def a_client_that_goes_away_leaves_nothing(cluster):
         check_equal(client.call("GET", "half"), None, "a value that never came to its end")
 
 
-def who_may_not_write_takes_no_room(cluster):
+def an_unauthorized_write_takes_no_space(cluster):
     with cluster[0].connect(60) as client, Connection(cluster[0].port, 60) as guest:
-        wait_until(lambda: client.info()["large_values"] == "0", "nothing is left of earlier writes", GONE_S)
+        wait_until(lambda: client.info()["large_values"] == "0", "nothing is left of earlier writes")
         check_equal(client.call("ACL", "SETUSER", "guest", "on", "nopass", "~a*", "+set"), "OK", "SETUSER")
         check_equal(guest.call("AUTH", "guest", ""), "OK", "AUTH")
         said = guest.call("SET", "half", value_of(MAX))
@@ -178,19 +179,19 @@ def acknowledged_values_survive_kill_9(cluster):
     count("large_survivors", len(done))
 
 
-def who_reads_nothing_holds_up_no_stop(cluster):
+def a_stalled_reader_does_not_delay_shutdown(cluster):
     with socket.socket() as deaf, cluster[2].connect(60) as client:
         deaf.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
         deaf.connect(("127.0.0.1", cluster[2].port))
         check_equal(client.call("SET", "deaf", value_of(MAX)), "OK", "SET")
         deaf.sendall(encode("GET", "deaf"))
         wait_until(lambda: b"cmd=get" in client.call("CLIENT", "LIST"), "the value is on its way")
-        cluster[2].terminate()  # It ends with status 0: all is closed in order.
+        cluster[2].terminate()  # terminate() requires exit status 0.
     cluster[2].start()
     cluster.wait_all_live()
 
 
-def what_others_take_slowly_holds_up_no_stop(cluster):
+def a_slow_transfer_does_not_delay_shutdown(cluster):
     def restart(*options):
         for node in cluster[0], cluster[1]:
             node.terminate()
@@ -200,14 +201,14 @@ def what_others_take_slowly_holds_up_no_stop(cluster):
     with cluster[0].connect() as other, cluster[2].connect(60) as client:
         client.send(encode("SET", "slow", value_of(MAX)))
         wait_until(lambda: other.info()["large_chunks_fetched"] != "0", "the value is on its way")
-        cluster[2].terminate()  # It ends with status 0.
+        cluster[2].terminate()  # terminate() requires exit status 0.
         check(str(client.read()).startswith("BUSY"), "the client is told that nothing was written")
     cluster[2].start()
     restart()
 
 
 def a_value_that_has_lost_its_file_is_fetched_again(cluster):
-    """With sync = os a power failure can leave the record alone."""
+    """With sync = os, a power failure can keep the record but lose the file."""
     node, value = cluster[2], value_of(MAX)
     pieces = os.path.join(node.directory, "store", "pieces")
 
@@ -218,8 +219,7 @@ def a_value_that_has_lost_its_file_is_fetched_again(cluster):
         check_equal(client.call("SET", "lost", value), "OK", "SET")
         check_equal(client.call("SET", "lost too", value[:LARGE]), "OK", "SET")
     with node.connect() as client:
-        wait_until(lambda: client.info()["large_values"] == "2" and on_disk() >= MAX + LARGE, "the values are there",
-                   GONE_S)
+        wait_until(lambda: client.info()["large_values"] == "2" and on_disk() >= MAX + LARGE, "the values are there")
     node.terminate()
     for name in os.listdir(pieces):
         os.unlink(os.path.join(pieces, name))
@@ -230,7 +230,7 @@ def a_value_that_has_lost_its_file_is_fetched_again(cluster):
     wait_until(lambda: on_disk() >= MAX + LARGE, "what nobody reads is fetched, too")
 
 
-def a_deleted_value_leaves_no_piece(cluster, given):
+def a_deleted_value_leaves_no_chunk(cluster, given):
     with cluster[0].connect(60) as client:
         check_equal(client.call("SET", "gone", MARK * 100000), "OK", "SET")
         check_equal(client.call("SET", "ends", MARK * 50000, "PX", 500), "OK", "SET PX")
@@ -240,7 +240,7 @@ def a_deleted_value_leaves_no_piece(cluster, given):
         for node in cluster:
             with node.connect() as other:
                 wait_until(lambda other=other: other.info()["large_values"] == "0",
-                           f"{node.name} keeps no large value", GONE_S)
+                           f"{node.name} keeps no large value")
     cluster.stop()
     for node in cluster:
         said = run([given.store_dump, os.path.join(node.directory, "store"), MARK.decode()])
@@ -253,20 +253,20 @@ def body():
     options = {"max-value-bytes": MAX, "client-output-max-bytes": 2 * MAX, "request-timeout-ms": 5000}
     with Cluster(given.ringfort, options=options) as cluster:
         run_claims([
-            every_size_around_the_limits_comes_back,
-            commands_see_a_large_value_as_any_other,
-            pieces_go_past_the_store,
+            sizes_around_the_limits_round_trip,
+            string_commands_work_on_large_values,
+            chunks_bypass_rocksdb,
             a_slow_reader_takes_little_memory,
-            a_reply_that_can_never_be_sent_says_so,
-            a_client_that_goes_away_leaves_nothing,
-            who_may_not_write_takes_no_room,
+            an_oversized_reply_is_an_error,
+            a_disconnected_client_leaks_nothing,
+            an_unauthorized_write_takes_no_space,
             acknowledged_values_survive_kill_9,
-            who_reads_nothing_holds_up_no_stop,
-            what_others_take_slowly_holds_up_no_stop,
+            a_stalled_reader_does_not_delay_shutdown,
+            a_slow_transfer_does_not_delay_shutdown,
             a_value_that_has_lost_its_file_is_fetched_again,
         ], cluster)
-        run_claims([a_deleted_value_leaves_no_piece], cluster, given)
-    run_claims([a_part_of_a_value_is_read_alone, one_value_is_read_again_and_again], given.ringfort)
+        run_claims([a_deleted_value_leaves_no_chunk], cluster, given)
+    run_claims([a_range_read_loads_only_its_chunks, one_value_is_read_repeatedly], given.ringfort)
 
 
 main(body)

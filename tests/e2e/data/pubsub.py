@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Publish and subscribe over three nodes, with Debian's python3-redis and with connections whose every byte counts."""
+"""Tests publish/subscribe across three nodes, with python3-redis and with raw connections."""
 
 import os
 import select
@@ -54,7 +54,7 @@ def messages_reach_all_nodes_in_order(cluster):
 
 
 def listen(node, protocol, subscribe, channel):
-    """A connection that has subscribed, and is read byte by byte from then on."""
+    """Return a raw connection that has subscribed to `channel`."""
     listener = node.connect(TIMEOUT_S)
     listener.send(encode("HELLO", protocol) + encode(subscribe, channel))
     while listener.file.readline() != b":1\r\n":
@@ -62,8 +62,8 @@ def listen(node, protocol, subscribe, channel):
     return listener
 
 
-def much_at_once_reaches_all_nodes(cluster):
-    """More than is ever on its way between two nodes, as fast as a connection takes it."""
+def a_burst_reaches_all_nodes(cluster):
+    """Publish at full speed, more than the in-flight limit between two nodes."""
     limit_output(cluster, LARGE * 8)
     messages = [b"%08d" % i + b"x" * SMALL for i in range(LARGE // SMALL)]
     messages[100:100] = [b"%08d" % i + b"y" * LARGE for i in range(2)]
@@ -79,8 +79,8 @@ def much_at_once_reaches_all_nodes(cluster):
     limit_output(cluster, OUTPUT_MAX)
 
 
-def who_has_read_all_gets_a_message_of_any_size(cluster):
-    """No message counts as a reply."""
+def an_idle_subscriber_receives_a_message_of_any_size(cluster):
+    """The reply size limit does not apply to messages."""
     set_everywhere(cluster, "client-output-max-bytes", OUTPUT_MAX)
     with cluster[0].connect() as publisher, cluster[1].connect() as listener:
         listener.call("SUBSCRIBE", "much")
@@ -95,7 +95,7 @@ def who_has_read_all_gets_a_message_of_any_size(cluster):
 
 
 def set_everywhere(cluster, key, value):
-    """What is set so counts as well as what a node was started with."""
+    """Change an option on all nodes at run time."""
     for index in range(3):
         with cluster[index].connect() as one:
             check_equal(one.call("CONFIG", "SET", key, value), "OK", "CONFIG SET")
@@ -129,7 +129,7 @@ def python_redis_listens(cluster):
     listener.close()
 
 
-def who_does_not_read_is_closed(cluster):
+def a_stalled_subscriber_is_disconnected(cluster):
     with cluster[0].connect() as slow, cluster[1].connect() as publisher, \
             cluster[0].connect() as watcher:
         slow.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
@@ -144,8 +144,9 @@ def who_does_not_read_is_closed(cluster):
         check_equal(clients, b"", "clients that subscribe")
 
 
-def keys_that_change_are_told_once(cluster):
-    """One node is asked to tell; another carries out the writes, and a third has the listener."""
+def keyspace_events_are_published_once(cluster):
+    """Notifications are enabled on one node, a second executes the writes, and a third has the
+    subscriber."""
     with cluster[0].connect() as listener, cluster[1].connect() as writer, cluster[2].connect() as operator:
         listener.call("PSUBSCRIBE", "__keyevent@*")
 
@@ -173,8 +174,8 @@ def keys_that_change_are_told_once(cluster):
         wait_until(lambda: not is_told() or not listener.read(), "nothing is told any more")
 
 
-def much_that_expires_at_once_is_gone_soon(cluster):
-    """Not only for who reads it. One slot after the other took 18 s."""
+def mass_expiry_completes_promptly(cluster):
+    """Keys must expire without being read. Regression: expiring one slot at a time took 18 s."""
     with cluster[0].connect() as client:
         before = client.call("DBSIZE")
 
@@ -186,7 +187,7 @@ def much_that_expires_at_once_is_gone_soon(cluster):
         check(any(took() < MANY_S for _ in range(4)), f"{MANY} keys are gone within {MANY_S} s")
 
 
-def a_node_that_stands_still_holds_nobody_up(cluster):
+def a_paused_node_blocks_no_publisher(cluster):
     with cluster[0].connect() as publisher, cluster[2].connect() as listener:
         listener.call("SUBSCRIBE", "calm")
         before = int(publisher.info()["peer_publishes_dropped"])
@@ -222,11 +223,11 @@ def body():
     given = arguments()
     with Cluster(given.ringfort) as cluster:
         limit_output(cluster, OUTPUT_MAX)
-        run_claims([messages_reach_all_nodes_in_order, much_at_once_reaches_all_nodes,
-                    who_has_read_all_gets_a_message_of_any_size, python_redis_listens,
-                    who_does_not_read_is_closed, keys_that_change_are_told_once,
-                    much_that_expires_at_once_is_gone_soon,
-                    a_node_that_stands_still_holds_nobody_up,
+        run_claims([messages_reach_all_nodes_in_order, a_burst_reaches_all_nodes,
+                    an_idle_subscriber_receives_a_message_of_any_size, python_redis_listens,
+                    a_stalled_subscriber_is_disconnected, keyspace_events_are_published_once,
+                    mass_expiry_completes_promptly,
+                    a_paused_node_blocks_no_publisher,
                     a_message_that_cannot_be_sent_is_counted], cluster)
 
 

@@ -1,7 +1,8 @@
 #!/usr/bin/python3 -B
-"""A disk that gets full: its node has the others write, and it ends without a restart.
+"""Checks that a node with a full disk forwards writes to other replicas and recovers without a
+restart.
 
-The third of three nodes has its data on a file system of its own, in an image of a few dozen megabytes.
+The third of three nodes keeps its data on a separate file system image of a few dozen megabytes.
 """
 
 import os
@@ -19,20 +20,20 @@ from cluster import (Cluster, Connection, Error, Failed, arguments, check, check
 IMAGE_MB = 112
 RESERVE_MB = 24
 OPTIONS = {"disk-reserve": f"{RESERVE_MB}mb", "write-buffer-bytes": "256kb", "cache-bytes": "16mb"}
-BALLAST_MB = 32       # Given back later.
+BALLAST_MB = 32       # Freed later in the test.
 VALUE_SIZE = 64 * 1024
 INODES = 1024
-INODES_LEFT = 60      # Fewer than a node wants to have.
+INODES_LEFT = 60      # Below the node's inode reserve.
 LATE_MAX = 20
 LARGE_MB = 48
-BEYOND = 200          # So many writes in a row go through the node whose disk is full.
+BEYOND = 200          # Consecutive writes sent through the full node.
 TRIES_AGAIN_S = 10
-KEYS_MAX = 2000       # More than fit.
+KEYS_MAX = 2000       # More than fit on the disk.
 FULL = "MISCONF"
 
 
 def tool(*command):
-    """A step of making the disk. It cannot be left out: without it nothing is tested."""
+    """Run a command that prepares the disk. A failure fails the test."""
     done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
     if done.returncode != 0:
         raise Failed(f"{' '.join(command)} failed, so that no disk can be filled here (root and loop "
@@ -92,7 +93,7 @@ class SmallDiskCluster(Cluster):
         return super().__enter__()
 
     def clean_up(self):
-        """Nothing may hold the disk when it goes, and nothing of it may be removed before."""
+        """Stop the nodes, unmount the disk, and only then remove the directory."""
         try:
             self.end_processes()
             self.disk.__exit__()
@@ -101,13 +102,12 @@ class SmallDiskCluster(Cluster):
 
 
 def value_of(key):
-    """Noise, which no store can make smaller; it begins with its key."""
+    """Return an incompressible value that begins with its key."""
     return (key + ":").encode() + random.Random(key).randbytes(VALUE_SIZE)
 
 
 def set_key(cluster, connection, key):
-    """SET; what was acknowledged is remembered. Return the reply. On a busy machine an owner may answer too
-    late: then once more."""
+    """SET a key, record it if acknowledged, and return the reply. Retry if a replica times out."""
     for _ in range(LATE_MAX):
         reply = connection.call("SET", key, value_of(key))
         if not (isinstance(reply, Error) and reply.word() == "UNCERTAIN"):
@@ -123,12 +123,12 @@ def room_of(node):
 
 
 def starts(node):
-    """How often it has begun, by itself too, as its log tells."""
+    """Return the number of starts in the node's log, including automatic restarts."""
     return read_text(node.log).count(", pid ")
 
 
 def audit(cluster, nodes, step=4):
-    """Acknowledged writes are there, whole, and every acknowledged delete as well. The last audit has step 1."""
+    """Check the acknowledged writes and deletes of every `step`-th key."""
     for first, node in enumerate(nodes):
         with node.connect(30) as connection:
             for key in sorted(cluster.acked)[first::step]:
@@ -138,8 +138,8 @@ def audit(cluster, nodes, step=4):
 
 
 def a_large_value_that_does_not_fit_leaves_the_reserve_alone(cluster):
-    """There is room when it begins to come. What came of it goes again. First of all, since a store with much in it may
-    merge its files at any time."""
+    """The space runs out while the value arrives, and the partial value is deleted. This case runs
+    first, because a fuller store may compact at any time."""
     before, started, replies = cluster.disk.free_mb(), starts(cluster[2]), []
     cluster.disk.put_ballast(before - RESERVE_MB - LARGE_MB // 4, "beside")
     with cluster[2].connect(60) as connection:
@@ -158,8 +158,8 @@ def a_large_value_that_does_not_fit_leaves_the_reserve_alone(cluster):
     check_equal(starts(cluster[2]), started, "starts of n3")
 
 
-def a_full_disk_has_the_others_write(cluster):
-    """Its clients notice nothing: reads and writes through n3 go on while its disk takes no more."""
+def a_full_node_forwards_writes(cluster):
+    """Reads and writes through n3 keep succeeding while its disk is full."""
     check_equal(room_of(cluster[2]), "ok", "room at the start")
     with cluster[2].connect(30) as connection:
         beyond, number = 0, 0
@@ -177,23 +177,24 @@ def a_full_disk_has_the_others_write(cluster):
     check_equal(changes, 1 + said.count("this node accepts writes again"), "one line in n3's log for each change")
 
 
-def reads_go_on_and_others_write(cluster):
+def reads_and_forwarded_writes_continue(cluster):
     audit(cluster, [cluster[2], cluster[0]])
     wait_until(lambda: "n3 accepts no writes" in read_text(cluster[0].log), "n1 has heard of n3's disk")
     with cluster[0].connect(30) as connection:
         wait_until(lambda: b" disk-full " in connection.call("RF.STATUS"), "n1's status shows n3 as full")
-        for i in range(50):  # n1 and n2 are W = 2 owners.
+        for i in range(50):  # n1 and n2 satisfy W = 2.
             check_equal(set_key(cluster, connection, f"beside:{i}"), "OK", "SET through n1")
     free = cluster.disk.free_mb()
     with cluster[2].connect(30) as connection:
         for i in range(50):
             check_equal(connection.call("GET", f"beside:{i}"), value_of(f"beside:{i}"), "what n3 has not got")
-    wait_until(lambda: cluster.disk.free_mb() >= free - 8,  # The store may be merging its files.
+    # A compaction may be using space temporarily.
+    wait_until(lambda: cluster.disk.free_mb() >= free - 8,
                "reading through n3 fills its disk slowly at most")
 
 
-def wait_for_merges(cluster):
-    """While n3's store merges its files some space goes, and comes back."""
+def wait_for_compactions(cluster):
+    """Wait for n3's compactions, which use space temporarily."""
     steady = [0, 0]
 
     def is_at_rest():
@@ -204,16 +205,16 @@ def wait_for_merges(cluster):
     wait_until(is_at_rest, "n3's store has merged its files")
 
 
-def deletes_go_on_when_only_a_rest_is_free(cluster):
+def deletes_continue_within_the_reserve(cluster):
     with cluster[2].connect(30) as connection:
         for i in range(10):
             check_equal(connection.call("DEL", f"fill:{i}"), 1, "DEL on a disk that is short")
             cluster.acked.remove(f"fill:{i}")
             cluster.gone.add(f"fill:{i}")
         more = []
-        wait_for_merges(cluster)  # They fill the last 5 MB themselves, and then the node ends.
+        wait_for_compactions(cluster)  # A compaction would fill the last 5 MB and stop the node.
 
-        def sees_the_rest():  # The node gives back room meanwhile: log files that it needs no more.
+        def sees_the_rest():  # The node may free space meanwhile by deleting old WAL files.
             if cluster.disk.free_mb() > 5:
                 more.append(f"more{len(more)}")
                 cluster.disk.put_ballast(cluster.disk.free_mb() - 5, more[-1])
@@ -227,7 +228,7 @@ def deletes_go_on_when_only_a_rest_is_free(cluster):
     for name in more:
         cluster.disk.drop_ballast(name)
 
-    def is_short():  # It may have given back more by itself, or have written more: the ballast follows.
+    def is_short():  # The node's disk usage may have changed, so adjust the ballast.
         if room_of(cluster[2]) != "low":
             size = os.path.getsize(os.path.join(cluster.disk.mount, "ballast")) >> 20
             cluster.disk.put_ballast(size + cluster.disk.free_mb() - RESERVE_MB * 3 // 4)
@@ -235,8 +236,8 @@ def deletes_go_on_when_only_a_rest_is_free(cluster):
     wait_until(is_short, "n3 sees that some is free again")
 
 
-def two_full_owners_refuse_through_the_third(cluster):
-    """disk-reserve can be changed while the node runs: n2 is short of room now as well."""
+def writes_fail_when_two_replicas_are_full(cluster):
+    """Raising disk-reserve at run time makes n2 full too."""
     with cluster[1].connect() as second, cluster[0].connect(30) as first:
         check_equal(second.call("CONFIG", "SET", "disk-reserve", "1000gb"), "OK", "CONFIG SET")
         wait_until(lambda: room_of(cluster[1]) != "ok", "n2 is short of room")
@@ -249,7 +250,7 @@ def two_full_owners_refuse_through_the_third(cluster):
         wait_until(lambda: set_key(cluster, first, "somebody") == "OK", "n2 takes writes again")
 
 
-def with_space_writes_go_on_without_a_restart(cluster):
+def writes_resume_without_a_restart(cluster):
     cluster.disk.drop_ballast()
     wait_until(lambda: room_of(cluster[2]) == "ok", "n3 sees the space")
     with cluster[2].connect(30) as connection:
@@ -261,11 +262,11 @@ def with_space_writes_go_on_without_a_restart(cluster):
 
 
 def a_disk_without_inodes_is_full_too(cluster):
-    """Writes go elsewhere before the store needs a file that it cannot have."""
+    """The node forwards writes before RocksDB fails to create a file."""
     files = []
-    wait_for_merges(cluster)
+    wait_for_compactions(cluster)
 
-    def sees_it():  # The node deletes files that it needs no more, meanwhile.
+    def sees_it():  # The node may free inodes meanwhile by deleting obsolete files.
         while os.statvfs(cluster.disk.mount).f_favail > INODES_LEFT:
             files.append(f"file{len(files)}")
             cluster.disk.put_ballast(0, files[-1])
@@ -280,7 +281,7 @@ def a_disk_without_inodes_is_full_too(cluster):
     wait_until(lambda: room_of(cluster[2]) == "ok", "n3 sees that files can be made again")
 
 
-def what_was_acknowledged_is_there_after_a_restart(cluster):
+def acknowledged_writes_survive_a_restart(cluster):
     cluster[2].kill()
     cluster[2].start()
     cluster.wait_all_live()
@@ -297,15 +298,16 @@ def is_open(port):
 
 
 def closes(port, log, tries):
-    """After so many tries to start: is the port closed long before the next? This machine may be busy."""
+    """Return whether the port closes well before the start attempt that follows `tries` attempts.
+    """
     wait_until(lambda: read_text(log).count("trying again every") > tries, "the start finds no room")
     begin = time.monotonic()
     wait_until(lambda: not is_open(port), "the port is closed")
     return time.monotonic() - begin < TRIES_AGAIN_S / 2
 
 
-def a_start_that_finds_too_little_room_keeps_nobody_waiting(binary):
-    """Its store's log is larger than what is free. No port is open until the start is tried again."""
+def a_start_with_too_little_space_blocks_no_client(binary):
+    """The WAL is larger than the free space. No port stays open between start attempts."""
     with tempfile.TemporaryDirectory(prefix="ringfort-") as root, SmallDisk(root, "n1", 64) as disk:
         port, log = reserve_ports(), os.path.join(root, "log")
         command = [binary, "server", "--data-dir", disk.data, "--client-listen", f"127.0.0.1:{port}",
@@ -331,17 +333,17 @@ def a_start_that_finds_too_little_room_keeps_nobody_waiting(binary):
 
 def body():
     given = arguments()
-    run_claims([a_start_that_finds_too_little_room_keeps_nobody_waiting], given.ringfort)
+    run_claims([a_start_with_too_little_space_blocks_no_client], given.ringfort)
     with SmallDiskCluster(given.ringfort) as cluster:
         run_claims([
             a_large_value_that_does_not_fit_leaves_the_reserve_alone,
-            a_full_disk_has_the_others_write,
-            reads_go_on_and_others_write,
-            deletes_go_on_when_only_a_rest_is_free,
-            two_full_owners_refuse_through_the_third,
-            with_space_writes_go_on_without_a_restart,
+            a_full_node_forwards_writes,
+            reads_and_forwarded_writes_continue,
+            deletes_continue_within_the_reserve,
+            writes_fail_when_two_replicas_are_full,
+            writes_resume_without_a_restart,
             a_disk_without_inodes_is_full_too,
-            what_was_acknowledged_is_there_after_a_restart,
+            acknowledged_writes_survive_a_restart,
         ], cluster)
 
 

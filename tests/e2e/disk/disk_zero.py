@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""A key that was deleted, or has expired, leaves zero bytes on the disk of every node."""
+"""Checks that a deleted or expired key eventually leaves no bytes on any node's disk."""
 
 import contextlib
 import glob
@@ -10,12 +10,10 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 from cluster import (Cluster, arguments, check, check_equal, count, main, run, run_claims,
                      wait_until)
 
-GONE = "gone-without-trace"  # In the key and the value of every key that must vanish,
-STAY = "stays-on-disk"       # and in those of every key that must be found.
+GONE = "gone-without-trace"  # Marks the keys and values that must disappear.
+STAY = "stays-on-disk"       # Marks the keys and values that must remain.
 KEYS = 300
 STAYING = 50
-COLLECTED_S = 60
-MERGED_S = 60
 
 
 def mset(connection, names, *more):
@@ -29,14 +27,14 @@ CAUSAL = [f"{GONE}:causal:{i}" for i in range(KEYS // 10)]
 KEPT = [f"{STAY}:{i}" for i in range(STAYING)]
 
 
-def keys_are_written_and_go(cluster):
+def keys_are_written_and_removed(cluster):
     one, two, three = [node.connect(30) for node in cluster]
     mset(one, KEPT)
     mset(one, DELETED)
     mset(two, DELETED[::2])  # A second version by another node.
     mset(three, EXPIRED[::3])
     mset(three, EXPIRED[:200], "PX", 400)
-    mset(one, EXPIRED[200:])  # EXPIRE gives them a time, and takes it from others, on other nodes.
+    mset(one, EXPIRED[200:])  # EXPIRE on other nodes sets some TTLs, and others are removed.
     check_equal(two.pipeline([("PEXPIRE", key, 400) for key in EXPIRED[200:]]), [1] * (KEYS - 200),
                 "replies to PEXPIRE")
     check_equal(two.pipeline([("PEXPIRE", key, 10000) for key in KEPT[:20]]), [1] * 20, "PEXPIRE")
@@ -46,7 +44,7 @@ def keys_are_written_and_go(cluster):
         three.call("RF.SET", key, key + "=sibling 2")
     for commands in ([("DEL", key) for key in DELETED], [("DEL", key) for key in CAUSAL]):
         check_equal(three.pipeline(commands), [1] * len(commands), "replies to DEL")
-    # Deleted, written and deleted again, and the delete of nothing.
+    # Delete, rewrite and delete again; also delete a missing key.
     mset(one, DELETED[:20])
     two.pipeline([("UNLINK", key) for key in DELETED[:20]])
     two.pipeline([("DEL", f"{GONE}:never there:{i}") for i in range(20)])
@@ -59,12 +57,12 @@ def keys_are_written_and_go(cluster):
 
 
 def one_key_is_deleted_while_a_node_is_down(cluster):
-    """Its tombstone must stay until that node has heard of it."""
+    """The tombstone must remain until that node has received it."""
     key = f"{GONE}:missed by a node"
     with cluster[0].connect() as connection:
         mset(connection, [key])
         cluster[2].kill()
-        wait_until(lambda: connection.call("DEL", key) == 1, "DEL with a node down", 10)
+        wait_until(lambda: connection.call("DEL", key) == 1, "DEL with a node down")
         owners = connection.explain(key)
         check("tombstone" in owners["n1"] + owners["n2"], f"a tombstone waits for n3: {owners}")
         cluster[2].start()
@@ -72,7 +70,7 @@ def one_key_is_deleted_while_a_node_is_down(cluster):
         DELETED.append(key)
 
 
-def no_owner_holds_a_version(cluster):
+def no_replica_holds_a_version(cluster):
     with cluster[0].connect(30) as connection:
         left = set(DELETED + EXPIRED + CAUSAL)
 
@@ -84,32 +82,32 @@ def no_owner_holds_a_version(cluster):
                 left.discard(key)
             return True
         wait_until(all_are_gone, lambda: f"all owners have forgotten every key; {len(left)} are left, "
-                   f"such as {min(left)}: {connection.explain(min(left))}", COLLECTED_S)
+                   f"such as {min(left)}: {connection.explain(min(left))}")
     count("disk_zero_keys", len(DELETED) + len(EXPIRED) + len(CAUSAL))
 
 
-def the_logs_of_writes_empty(cluster):
+def the_dot_logs_are_truncated(cluster):
     for node in cluster:
         with node.connect() as connection:
             wait_until(lambda connection=connection: connection.info()["log_segments"] == "0",
-                       f"{node.name} has collected its log", COLLECTED_S)
+                       f"{node.name} has collected its log")
 
 
-def every_node_counts_what_stays(cluster):
+def every_node_counts_the_remaining_keys(cluster):
     for node in cluster:
         with node.connect() as connection:
             check_equal(connection.call("DBSIZE"), STAYING, f"DBSIZE of {node.name}")
 
 
 def dump(given, node, text):
-    """What a stopped node holds: family -> (entries, entries with the text)."""
+    """Return {family: (entries, entries containing the text)} for a stopped node."""
     said = run([given.store_dump, os.path.join(node.directory, "store"), text])
     return {name: (int(entries), int(holders))
             for name, entries, holders in (line.split() for line in said.splitlines())}
 
 
 def files_with(node, text):
-    """The store's own files that hold the text; a stranger to compression, which the dump is not."""
+    """Return the store files that contain the text. Unlike dump(), this misses compressed data."""
     found = []
     for path in glob.glob(os.path.join(node.directory, "store", "*")):
         with contextlib.suppress(FileNotFoundError, IsADirectoryError), open(path, "rb") as file:
@@ -118,14 +116,15 @@ def files_with(node, text):
     return found
 
 
-def idle_nodes_merge_their_files(cluster):
-    """Nobody writes any more, and so RocksDB would merge nothing. Its manifest names first and last keys of files."""
+def idle_nodes_compact(cluster):
+    """RocksDB does not compact without writes, and its MANIFEST contains the first and last key of
+    each file."""
     for node in cluster:
         wait_until(lambda node=node: all(name.startswith("MANIFEST") for name in files_with(node, GONE)),
-                   lambda node=node: f"files of {node.name} are merged: {files_with(node, GONE)}", MERGED_S)
+                   lambda node=node: f"files of {node.name} are merged: {files_with(node, GONE)}")
 
 
-def no_store_holds_a_byte_of_them(cluster, given):
+def no_store_contains_the_removed_keys(cluster, given):
     cluster.stop()
     for node in cluster:
         gone = dump(given, node, GONE)
@@ -143,14 +142,14 @@ def body():
     given = arguments("store_dump")
     with Cluster(given.ringfort) as cluster:
         run_claims([
-            keys_are_written_and_go,
+            keys_are_written_and_removed,
             one_key_is_deleted_while_a_node_is_down,
-            no_owner_holds_a_version,
-            the_logs_of_writes_empty,
-            every_node_counts_what_stays,
-            idle_nodes_merge_their_files,
+            no_replica_holds_a_version,
+            the_dot_logs_are_truncated,
+            every_node_counts_the_remaining_keys,
+            idle_nodes_compact,
         ], cluster)
-        run_claims([no_store_holds_a_byte_of_them], cluster, given)
+        run_claims([no_store_contains_the_removed_keys], cluster, given)
 
 
 main(body)

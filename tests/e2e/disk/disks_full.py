@@ -1,7 +1,8 @@
 #!/usr/bin/python3 -B
-"""The disks of all three nodes are filled: by clients, and then to the last byte by somebody else, while they write.
+"""Fills the disks of all three nodes under load, first through clients and then completely with
+other files.
 
-Small disks and no options: what a stranger does. Nobody starts anything again.
+The nodes run on small disks with default options, and must recover without a restart.
 """
 
 import os
@@ -16,9 +17,8 @@ from disk_full import SmallDisk, starts
 import load
 
 IMAGE_MB = 80
-QUIET_S = 5       # Nothing is taken for so long: the disks are full.
+QUIET_S = 5       # The disks count as full when no write succeeds for this long.
 ROUNDS = 2
-SERVED_S = 60     # Within this all nodes answer reads again, however many of them had to begin anew.
 VALUE_BYTES = 4000
 PIPELINE = 20
 
@@ -47,7 +47,7 @@ class SmallDisksCluster(Cluster):
 
 
 class Writer(load.Client):
-    """As load's clients, but in pipelines of larger values, so that the store flushes and compacts."""
+    """Writes pipelines of larger values, so that the store flushes and compacts."""
 
     def step(self, connection):
         keys = [f"{self.number}:{self.random.randrange(300)}" for _ in range(PIPELINE)]
@@ -60,16 +60,16 @@ class Writer(load.Client):
         for (_, key, value), reply in zip(commands, connection.pipeline(commands)):
             self.note(self.truths[key], value, reply)
         if self.refused > 0:
-            time.sleep(0.01)  # A full disk is told at once.
+            time.sleep(0.01)  # Disk-full errors return immediately; avoid a busy loop.
 
 
 def fill(disk):
-    """Leave not one byte."""
+    """Fill the disk completely."""
     with open(os.path.join(disk.mount, "foreign"), "wb", buffering=0) as file:
         try:
             os.posix_fallocate(file.fileno(), 0, disk.free_bytes())
         except OSError:
-            pass  # The node was faster: the rest goes byte by byte.
+            pass  # The node took some space first. Fill the rest byte by byte.
         file.seek(0, os.SEEK_END)
         for size in (1 << 20, 1 << 12, 1):
             try:
@@ -80,14 +80,14 @@ def fill(disk):
 
 
 def small_disks_take_writes(cluster):
-    """The usual reserve is larger than these disks."""
+    """The default reserve is larger than these disks."""
     for node in cluster:
         with node.connect() as connection:
             check_equal(connection.call("SET", "old", "value"), "OK", f"SET through {node.name}")
 
 
-def clients_fill_them_and_no_node_ends(cluster):
-    """The store needs room to merge its files. FLUSHALL gives back what they took."""
+def clients_fill_the_disks_and_no_node_exits(cluster):
+    """The store must keep space for compaction. FLUSHALL frees the space again."""
     before, written, taken_at = list(map(starts, cluster)), 0, time.monotonic()
     with cluster[0].connect(60) as connection:
         while time.monotonic() - taken_at < QUIET_S:
@@ -97,18 +97,18 @@ def clients_fill_them_and_no_node_ends(cluster):
                 written, taken_at = written + replies.count("OK"), time.monotonic()
             else:
                 time.sleep(0.05)
-        check(all(map(is_refused_in_words, replies)), f"the refusals: {replies}")
+        check(all(map(is_disk_full_error, replies)), f"the refusals: {replies}")
         check_equal(list(map(starts, cluster)), before, "starts of the nodes")
-        # An owner may be late on a busy machine: then once more.
+        # Retry if a replica times out on a busy machine.
         wait_until(lambda: connection.call("FLUSHALL") == "OK", "FLUSHALL empties the disks")
         count("values_until_full", written)
     wait_until(lambda: answers(cluster, "SET", "old", "value") == ["OK"] * 3,
-               lambda: f"all nodes take writes again: {answers(cluster, 'SET', 'old', 'value')}", SERVED_S)
+               lambda: f"all nodes take writes again: {answers(cluster, 'SET', 'old', 'value')}")
     check_equal(list(map(starts, cluster)), before, "starts of the nodes")
 
 
 def answers(cluster, *command):
-    """What each node says, "" for one that does not."""
+    """Return each node's reply, or "" if it does not respond."""
     replies = []
     for node in cluster:
         try:
@@ -119,11 +119,11 @@ def answers(cluster, *command):
     return replies
 
 
-def is_refused_in_words(reply):
+def is_disk_full_error(reply):
     return isinstance(reply, Error) and reply.startswith("MISCONF ") and "are refused" in reply
 
 
-def full_disks_are_read_and_recover(cluster, writers):
+def full_nodes_serve_reads_and_recover(cluster, writers):
     pids = [node.pid for node in cluster]
     for _ in range(ROUNDS):
         written = sum(client.writes for client in writers.clients)
@@ -134,18 +134,18 @@ def full_disks_are_read_and_recover(cluster, writers):
         def logs():
             return "\n".join(f"{node.name}:\n{tail(node.log, 8)}" for node in cluster)
         wait_until(lambda: answers(cluster, "GET", "old") == [b"value"] * 3,
-                   lambda: f"all nodes answer reads on full disks\n{logs()}", SERVED_S)
-        wait_until(lambda: all(map(is_refused_in_words, answers(cluster, "SET", "new", "value"))),
-                   lambda: f"all nodes refuse writes in words\n{logs()}", SERVED_S)
+                   lambda: f"all nodes answer reads on full disks\n{logs()}")
+        wait_until(lambda: all(map(is_disk_full_error, answers(cluster, "SET", "new", "value"))),
+                   lambda: f"all nodes refuse writes in words\n{logs()}")
         for disk in cluster.disks:
             disk.drop_ballast("foreign")
         wait_until(lambda: answers(cluster, "SET", "new", "value") == ["OK"] * 3,
-                   lambda: f"all nodes take writes again\n{logs()}", SERVED_S)
+                   lambda: f"all nodes take writes again\n{logs()}")
         writers.check()
     check_equal([node.is_running() and node.pid for node in cluster], pids, "processes, which nobody started again")
 
 
-def a_start_on_full_disks_is_read(cluster):
+def nodes_started_on_full_disks_serve_reads(cluster):
     for node in cluster:
         spare = os.path.join(node.directory, "spare")
         wait_until(lambda path=spare: os.path.exists(path) and os.path.getsize(path) > 0, f"{spare} is there")
@@ -154,15 +154,16 @@ def a_start_on_full_disks_is_read(cluster):
         fill(disk)
     for node in cluster:
         node.start()
-    wait_until(lambda: answers(cluster, "GET", "old") == [b"value"] * 3, "all nodes answer reads", SERVED_S)
-    check(all(map(is_refused_in_words, answers(cluster, "SET", "new", "value"))), "and refuse writes")
+    wait_until(lambda: answers(cluster, "GET", "old") == [b"value"] * 3, "all nodes answer reads")
+    check(all(map(is_disk_full_error, answers(cluster, "SET", "new", "value"))), "and refuse writes")
     for disk in cluster.disks:
         disk.drop_ballast("foreign")
-    wait_until(lambda: answers(cluster, "SET", "new", "value") == ["OK"] * 3, "all nodes take writes", SERVED_S)
+    wait_until(lambda: answers(cluster, "SET", "new", "value") == ["OK"] * 3, "all nodes take writes")
 
 
 def audited(cluster, writers):
-    """None while a node is away: that a compaction failed can show after there is room again."""
+    """Return None while a node is down. A failed compaction can stop a node after space is freed.
+    """
     try:
         return load.audit(cluster, writers)
     except OSError:
@@ -177,12 +178,12 @@ def body():
     given = arguments()
     with SmallDisksCluster(given.ringfort) as cluster:
         cluster.wait_all_live()
-        run_claims([small_disks_take_writes, clients_fill_them_and_no_node_ends], cluster)
+        run_claims([small_disks_take_writes, clients_fill_the_disks_and_no_node_exits], cluster)
         writers = load.Load(cluster, Writer)
-        run_claims([full_disks_are_read_and_recover], cluster, writers)
+        run_claims([full_nodes_serve_reads_and_recover], cluster, writers)
         writers.stop()
-        run_claims([a_start_on_full_disks_is_read], cluster)
-        answers_count, late = wait_until(lambda: audited(cluster, writers), "all keys can be read", SERVED_S)
+        run_claims([nodes_started_on_full_disks_serve_reads], cluster)
+        answers_count, late = wait_until(lambda: audited(cluster, writers), "all keys can be read")
         count("audited_answers", answers_count)
         count("restarts_on_full_disks", sum(tail(node.log, 10000).count("it restarts automatically")
                                             for node in cluster))

@@ -1,5 +1,6 @@
 #!/usr/bin/python3 -B
-"""kill -9 of one node after the other under load, twenty times: no acknowledged write is lost."""
+"""Kills the nodes in turn under load, twenty times, and checks that no acknowledged write is lost.
+"""
 
 import os
 import random
@@ -11,14 +12,14 @@ from cluster import Cluster, arguments, check, check_equal, count, main, run_cla
 from load import KeyTruth, Load, audit
 
 ROUNDS = 20
-OUTAGE_WRITES = 200   # That clients of the other nodes complete while a node is down.
+OUTAGE_WRITES = 200   # Writes that the other nodes must complete while a node is down.
 OUTAGE_READS = 200
 OUTAGE_ERRORS_MAX = 0.05
-LOAD_REST_S = 0.02    # Some of the six clients wait for an answer at any time.
+LOAD_REST_S = 0.02    # Some of the six clients still have a request in flight at any time.
 
 
 def outage(cluster, load, victim):
-    """Kill, see the others go on, start again. Return their operations and errors meanwhile."""
+    """Kill and restart a node. Return the other nodes' operations and errors during the outage."""
     others = load.of_others(victim)
     before = [(client.writes, client.reads, client.errors()) for client in others]
     victim.kill()
@@ -33,7 +34,7 @@ def outage(cluster, load, victim):
     errors = sum(client.errors() - counts[2] for client, counts in zip(others, before))
     victim.start()
     victim.wait_serving()
-    # Until it takes part again: without it the next outage would leave one node.
+    # Otherwise the next outage would leave only one node.
     cluster.wait_all_live()
     load.check()
     return done, errors
@@ -58,7 +59,7 @@ def every_outage_is_survived(cluster, load):
 
 
 def a_blackout_is_survived(cluster, load):
-    """All nodes at once, in the middle of the load: what was acknowledged is on their disks."""
+    """Kill all nodes at once under load. Acknowledged writes must be on their disks."""
     for node in cluster:
         node.kill()
     for node in cluster:
@@ -85,7 +86,8 @@ def no_acknowledged_write_is_lost(cluster, load):
 
 
 def the_nodes_agree(cluster, load):
-    """What one node answers all answer, also to reads of unknown writes: they are written back."""
+    """All nodes return the same value, even after an uncertain write, because reads write it back.
+    """
     keys = sorted({key for client in load.clients for key in client.truths if key[0] == "h"})
     answers = []
     for node in cluster:
@@ -95,8 +97,9 @@ def the_nodes_agree(cluster, load):
         check_equal(len(set(values)), 1, f"answers of the nodes for {key}: {values}")
 
 
-def the_clocks_have_not_grown(cluster, _):
-    """A killed process has lost nothing: the next one goes on under its actor, unless a peer was not there to agree."""
+def the_version_vectors_have_not_grown(cluster, _):
+    """kill -9 loses no data, so the node keeps its actor unless a peer was unavailable to confirm
+    that."""
     for node in cluster:
         with node.connect() as connection:
             entries = int(connection.info("repair")["version_vector_entries_max"])
@@ -105,8 +108,8 @@ def the_clocks_have_not_grown(cluster, _):
               f"{node.name} has a clock of {entries} entries after {ROUNDS + 3} kills")
 
 
-def the_audit_would_notice(*_):
-    """The audit's own alarm: it must refuse what a broken store could answer."""
+def the_audit_detects_injected_violations(*_):
+    """Negative test: the audit must reject replies that a broken store could give."""
     truth = KeyTruth()
     truth.acknowledged, truth.superseded, truth.refused = "new", {"old"}, {"no"}
     truth.unknown = {"perhaps"}
@@ -122,13 +125,13 @@ def body():
     with Cluster(given.ringfort) as cluster:
         load = Load(cluster, rest_s=LOAD_REST_S)
         run_claims([
-            the_audit_would_notice,
+            the_audit_detects_injected_violations,
             every_outage_is_survived,
             a_blackout_is_survived,
             the_load_ends,
             no_acknowledged_write_is_lost,
             the_nodes_agree,
-            the_clocks_have_not_grown,
+            the_version_vectors_have_not_grown,
         ], cluster, load)
 
 

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Stop and start: what is kept, what a node refuses to start with, and the words it says."""
+"""Tests shutdown and startup: what persists, what prevents a start, and the error messages."""
 
 import os
 import re
@@ -48,7 +48,7 @@ def identities(cluster):
     return found
 
 
-def an_orderly_restart_keeps_data_and_actor(cluster):
+def a_graceful_restart_keeps_data_and_actor(cluster):
     write_keys(cluster)
 
     def keeps_actors():
@@ -61,11 +61,12 @@ def an_orderly_restart_keeps_data_and_actor(cluster):
             check_equal(int(after[name]["boot_count"]), int(identity["boot_count"]) + 1, f"boot of {name}")
         check_keys(cluster)
         return all(after[name]["actor"] == before[name]["actor"] for name in before)
-    # Who finds nobody listening yet, on a busy machine, draws a new actor: no other is there to vouch for it.
-    wait_until(keeps_actors, "all nodes keep their actors", REFUSES_S)
+    # A node that reaches no peer at startup takes a new actor, because no peer can confirm the old
+    # one.
+    wait_until(keeps_actors, "all nodes keep their actors")
 
 
-def a_node_alone_says_that_it_waits(cluster):
+def a_lone_node_reports_that_it_is_waiting(cluster):
     for node in cluster:
         node.terminate()
     cluster[2].start()
@@ -99,13 +100,14 @@ def one_node_restarts_while_the_others_serve(cluster):
     os.kill(cluster[1].pid, signal.SIGSTOP)
     status, said = exit_of([cluster.binary, "status", "-p", str(cluster[1].port)])
     check(status == 1 and "is the process paused?" in said, f"status of a stopped node: {said}")
-    # Ctrl-C and whoever passes it on ask twice at once: that is one orderly stop. SIGHUP ends nobody.
+    # Ctrl-C can arrive twice, directly and forwarded, and must count as one graceful stop. SIGHUP
+    # is ignored.
     for number in (signal.SIGSTOP, signal.SIGHUP, signal.SIGINT, signal.SIGTERM, signal.SIGCONT):
         os.kill(cluster[1].pid, number)
     check_equal(cluster[1].process.wait(30), 0, "exit status of n2")
     check(tail(cluster[1].log, 1).endswith("stopped"), f"an orderly stop:\n{tail(cluster[1].log)}")
     with cluster[0].connect() as connection:
-        wait_until(lambda: connection.call("SET", "meanwhile", "v") == "OK", "SET without n2", 10)
+        wait_until(lambda: connection.call("SET", "meanwhile", "v") == "OK", "SET without n2")
     cluster[1].start()
     cluster.wait_all_live()
     check_equal(identities(cluster)["n2"]["actor"], before["actor"], "actor after an orderly stop")
@@ -114,7 +116,7 @@ def one_node_restarts_while_the_others_serve(cluster):
     cluster.wait_all_live()
     check_equal(identities(cluster)["n2"]["actor"], before["actor"], "actor after a kill")
     cluster[1].kill()
-    os.unlink(note_of(cluster[1].directory))  # As a machine that fails would.
+    os.unlink(note_of(cluster[1].directory))  # Simulate a machine failure.
     cluster[1].start()
     cluster.wait_all_live()
     after = identities(cluster)["n2"]
@@ -125,13 +127,14 @@ def one_node_restarts_while_the_others_serve(cluster):
     check_keys(cluster)
 
 
-def what_clients_gave_up_on_a_stopped_node_is_not_done(cluster):
-    """They have gone to another node, and written anew there: the old write must not replace that."""
+def requests_abandoned_on_a_paused_node_are_not_executed(cluster):
+    """The clients have retried on another node. Their abandoned writes must not replace the newer
+    ones."""
     stopped, other = cluster[0], cluster[1]
     clients = [stopped.connect() for _ in range(5)]
     check_equal(clients[0].call("SET", "before", "v"), "OK", "SET before")
     os.kill(stopped.pid, signal.SIGSTOP)
-    clients += [stopped.connect() for _ in range(5)]  # The kernel takes these.
+    clients += [stopped.connect() for _ in range(5)]  # The kernel accepts these connections.
     for number, client in enumerate(clients):
         client.send(encode("SET", f"given-up:{number}", "old"))
     waits = stopped.connect()
@@ -141,7 +144,7 @@ def what_clients_gave_up_on_a_stopped_node_is_not_done(cluster):
         for number, client in enumerate(clients):
             client.close()
             wait_until(lambda number=number: connection.call("SET", f"given-up:{number}", "new") == "OK",
-                       "SET through another node", 10)
+                       "SET through another node")
         os.kill(stopped.pid, signal.SIGCONT)
         check_equal(waits.read(), "OK", "SET of a client that has waited")
         waits.close()
@@ -165,8 +168,9 @@ def a_second_process_with_the_same_directory_is_refused(cluster):
     check_keys(cluster)
 
 
-def a_file_system_that_tells_no_size_is_not_full(cluster):
-    """/proc, for one: nothing can be made there, and that is what the node has to say."""
+def a_file_system_that_reports_no_size_is_not_full(cluster):
+    """/proc is an example. The node must report that it cannot create files, not that the disk is
+    full."""
     status, said = exit_of([cluster.binary, "server", "--data-dir", "/proc/ringfort", "--client-listen", "off",
                             "--peer-listen", f"127.0.0.1:{cluster.base + 9}"], REFUSES_S)
     check_equal(status, 1, f"exit status; it said: {said}")
@@ -191,8 +195,8 @@ def a_demo_keeps_its_number_of_nodes(cluster):
     check("holds a demo of 3 nodes: start it with --nodes 3" in said, f"words: {said}")
 
 
-def bad_usage_is_answered_with_words(cluster):
-    """Exit status 2, and words that name the value and what is allowed."""
+def usage_errors_are_explained(cluster):
+    """The exit status is 2, and the message names the value and what is allowed."""
     binary = cluster.binary
     for command, words in (
             ([binary, "server", "--n", "9"], "n must be a number from 1 to 7, not '9'"),
@@ -208,7 +212,7 @@ def bad_usage_is_answered_with_words(cluster):
         check(words in said, f"{command[1:]}: expected {words!r} in: {said}")
 
 
-def a_bad_line_is_named(cluster):
+def a_bad_configuration_line_is_reported(cluster):
     path = os.path.join(cluster.root, "bad.conf")
     with open(path, "w", encoding="utf-8") as file:
         file.write("# a comment\nnode-name = x\nsync = sometimes\n")
@@ -219,7 +223,8 @@ def a_bad_line_is_named(cluster):
 
 
 def refuses(cluster, changes, words):
-    """n3 is stopped; with these changes its process ends with words. It is left stopped."""
+    """Check that the stopped node n3 fails to start with these changes and prints the expected
+    message."""
     node = cluster[2]
     options = [text for key, value in changes.items() for text in (f"--{key}", value)]
     status, said = exit_of([cluster.binary, "server", "-c", node.configuration, *options], REFUSES_S)
@@ -227,10 +232,11 @@ def refuses(cluster, changes, words):
     check(re.search(words, said), f"{changes}: expected {words!r} in:\n{said}")
 
 
-def what_does_not_fit_the_data_is_refused(cluster):
-    """Another node's directory, other members, another n: all would be a quiet loss of data."""
+def options_that_contradict_the_data_are_refused(cluster):
+    """Another node's directory, different members or a different N would silently lose data."""
     node = cluster[2]
-    with node.connect() as connection:  # Its note comes before those that tell whose the store is.
+    # This key's metadata sorts before the store's identity records.
+    with node.connect() as connection:
         check_equal(connection.call("SET", "large", "x" * 300000), "OK", "SET of a large value")
     node.terminate()
     members = re.search(r"^initial-members = (.*)$", read_text(node.configuration), re.MULTILINE)[1]
@@ -253,8 +259,8 @@ def what_does_not_fit_the_data_is_refused(cluster):
     check_keys(cluster)
 
 
-def a_lost_directory_is_filled_again_and_the_old_one_is_not_believed(cluster):
-    """A known name with an empty disk takes its identity back; its old disk knows less from then on."""
+def a_lost_directory_is_rebuilt_and_the_old_one_is_not_trusted(cluster):
+    """A known node with an empty disk regains its identity. Its old disk is then out of date."""
     node = cluster[2]
     node.terminate()
     empty = os.path.join(cluster.root, "empty")
@@ -262,7 +268,7 @@ def a_lost_directory_is_filled_again_and_the_old_one_is_not_believed(cluster):
     process = spawn([cluster.binary, "server", "-c", node.configuration, "--data-dir", empty], log)
     try:
         wait_until(lambda: "rebuild complete: all partitions have caught up" in read_text(log),
-                   lambda: f"n3 is filled again:\n{tail(log)}", REFUSES_S)
+                   lambda: f"n3 is filled again:\n{tail(log)}")
         cluster.wait_all_live()
         check_keys(cluster)
     finally:
@@ -270,13 +276,13 @@ def a_lost_directory_is_filled_again_and_the_old_one_is_not_believed(cluster):
     node.start()
     wait_until(lambda: "is an older copy" in read_text(node.log) and
                "rebuild complete: all partitions have caught up" in read_text(node.log),
-               lambda: f"n3 with its old directory catches up:\n{tail(node.log)}", REFUSES_S)
+               lambda: f"n3 with its old directory catches up:\n{tail(node.log)}")
     cluster.wait_all_live()
     check_keys(cluster)
 
 
-def a_store_deleted_under_a_running_node_ends_it(cluster):
-    """What it acknowledged from then on would be gone with the process."""
+def a_node_exits_when_its_store_is_deleted(cluster):
+    """Writes acknowledged after the deletion would be lost when the process exits."""
     node = cluster[2]
     shutil.rmtree(os.path.join(node.directory, "store"))
     os.remove(os.path.join(node.directory, "anchor"))
@@ -285,7 +291,7 @@ def a_store_deleted_under_a_running_node_ends_it(cluster):
     ended = len(read_text(node.log))
     node.start()
     wait_until(lambda: "rebuild complete: all partitions have caught up" in read_text(node.log)[ended:],
-               lambda: f"n3 is filled again:\n{tail(node.log)}", REFUSES_S)
+               lambda: f"n3 is filled again:\n{tail(node.log)}")
     cluster.wait_all_live()
     check_keys(cluster)
 
@@ -300,8 +306,8 @@ def an_unusable_directory_is_refused(cluster):
     check(path in said and "Not a directory" in said, f"words: {said}")
 
 
-def a_start_without_standard_files_opens_none_in_their_place(cluster):
-    """What is printed would go into them: into the store, or into a pipe of the event loop."""
+def closed_standard_descriptors_are_not_reused(cluster):
+    """Otherwise output would go into a store file or an event loop pipe."""
     directory = os.path.join(cluster.root, "bare")
     port = cluster.base + 9
     process = spawn(["sh", "-c", 'exec "$0" "$@" <&- >&- 2>&-', cluster.binary, "server", "--client-listen",
@@ -322,7 +328,8 @@ def a_start_without_standard_files_opens_none_in_their_place(cluster):
 
 
 def a_rolling_restart_fails_no_client_of_the_others(binary):
-    """Four nodes and three owners, so that requests are on their way to a node that stops, or has just started."""
+    """With four nodes and N = 3, requests are in flight to nodes that are stopping or have just
+    started."""
     with Cluster(binary, 4, {"partitions": 64}) as cluster:
         cluster.wait_all_live()
         write_keys(cluster)
@@ -342,17 +349,19 @@ def a_rolling_restart_fails_no_client_of_the_others(binary):
         load.stop()
         answers, _ = audit(cluster, load)
         count("restart_answers", answers)
-        copies_made_meanwhile_are_a_backup(cluster)
+        copies_taken_under_load_are_a_valid_backup(cluster)
 
 
 def backup_of(node):
     return f"{node.directory}.backup"
 
 
-def copies_made_meanwhile_are_a_backup(cluster):
-    """Each is of another moment, so that members remember more of each other than is there: an operator accepts that.
-    What was there before the first copy is there again. Members may have forgotten what they agreed on: they say so,
-    and agree on changes once they are told to go on."""
+def copies_taken_under_load_are_a_valid_backup(cluster):
+    """The copies are from different moments, so the nodes detect data loss, which the operator
+    accepts.
+
+    All data written before the first copy is restored. The nodes also report that they may have
+    lost membership decisions, and accept changes again once the operator confirms."""
     with cluster[0].connect() as connection:
         check_equal(connection.call("FLUSHALL"), "OK", "FLUSHALL")
     cluster.stop()
@@ -363,7 +372,7 @@ def copies_made_meanwhile_are_a_backup(cluster):
         check_equal(status, 0, text)
     cluster.start()
     for node in cluster:
-        wait_until(lambda node=node: has_keys(node), f"all keys of the backup through {node.name}", REFUSES_S)
+        wait_until(lambda node=node: has_keys(node), f"all keys of the backup through {node.name}")
     cluster.wait_all_live()
     member = ["-p", str(cluster[0].port)]
     check("\nchanges:" in run([cluster.binary, "status", "--wait", *member]), "a restored cluster says that it cannot agree")
@@ -376,19 +385,19 @@ def copies_made_meanwhile_are_a_backup(cluster):
 
 
 def pending(pid):
-    """Signals that a process has not taken yet, as bits."""
+    """Return the bit mask of the process's pending signals."""
     return int(re.search(r"^ShdPnd:\s*(\w+)", read_text(f"/proc/{pid}/status"), re.M)[1], 16)
 
 
-def a_signal_to_the_demo_ends_all(cluster):
+def a_signal_to_the_demo_stops_all_nodes(cluster):
     cluster.stop()
-    cluster.start()  # All nodes are the demo's own again.
+    cluster.start()  # Make all nodes children of the demo again.
     pids = [node.pid for node in cluster]
-    os.kill(pids[0], signal.SIGSTOP)  # It would have ended before the second signal comes.
+    os.kill(pids[0], signal.SIGSTOP)  # Keep the demo running until the second signal.
     stops = read_text(cluster[1].log).count("SIGTERM: stopping")
     cluster.process.send_signal(signal.SIGINT)
     wait_until(lambda: read_text(cluster[1].log).count("SIGTERM: stopping") > stops, "the demo stops its nodes")
-    cluster.process.send_signal(signal.SIGTERM)  # As timeout(1) does: that is no second Ctrl-C.
+    cluster.process.send_signal(signal.SIGTERM)  # timeout(1) does this; it is not a second Ctrl-C.
     wait_until(lambda: pending(cluster.process.pid) == 0, "the demo has taken it")
     os.kill(pids[0], signal.SIGCONT)
     cluster.process.wait(30)
@@ -396,8 +405,8 @@ def a_signal_to_the_demo_ends_all(cluster):
     check(not any(os.path.exists(f"/proc/{pid}") for pid in pids), "all of the demo's nodes have ended")
 
 
-def a_demo_that_cannot_go_on_says_how_to_begin_anew(cluster):
-    """As after `leave`, or here with a number of partitions that its data does not have."""
+def a_broken_demo_explains_how_to_start_from_scratch(cluster):
+    """The partition count contradicts the stored data here. A `leave` has the same effect."""
     directory, log = (os.path.join(cluster.root, name) for name in ("small", "small.log"))
     command = [cluster.binary, "demo", "--nodes", "1", "--dir", directory, "--port", str(cluster.base)]
     cluster.stop()
@@ -415,23 +424,23 @@ def body():
     run_claims([a_rolling_restart_fails_no_client_of_the_others], given.ringfort)
     with Cluster(given.ringfort) as cluster:
         run_claims([
-            an_orderly_restart_keeps_data_and_actor,
-            a_node_alone_says_that_it_waits,
+            a_graceful_restart_keeps_data_and_actor,
+            a_lone_node_reports_that_it_is_waiting,
             one_node_restarts_while_the_others_serve,
-            what_clients_gave_up_on_a_stopped_node_is_not_done,
+            requests_abandoned_on_a_paused_node_are_not_executed,
             a_second_process_with_the_same_directory_is_refused,
             a_taken_port_stops_the_demo,
             a_demo_keeps_its_number_of_nodes,
-            bad_usage_is_answered_with_words,
-            a_bad_line_is_named,
-            what_does_not_fit_the_data_is_refused,
-            a_lost_directory_is_filled_again_and_the_old_one_is_not_believed,
-            a_store_deleted_under_a_running_node_ends_it,
+            usage_errors_are_explained,
+            a_bad_configuration_line_is_reported,
+            options_that_contradict_the_data_are_refused,
+            a_lost_directory_is_rebuilt_and_the_old_one_is_not_trusted,
+            a_node_exits_when_its_store_is_deleted,
             an_unusable_directory_is_refused,
-            a_start_without_standard_files_opens_none_in_their_place,
-            a_file_system_that_tells_no_size_is_not_full,
-            a_signal_to_the_demo_ends_all,
-            a_demo_that_cannot_go_on_says_how_to_begin_anew,
+            closed_standard_descriptors_are_not_reused,
+            a_file_system_that_reports_no_size_is_not_full,
+            a_signal_to_the_demo_stops_all_nodes,
+            a_broken_demo_explains_how_to_start_from_scratch,
         ], cluster)
 
 

@@ -1,5 +1,6 @@
 #!/usr/bin/python3 -B
-"""Records that vanish, are damaged or come back behind a node's back are found and healed."""
+"""Checks that scrubbing finds and repairs records that were silently lost, corrupted or reverted.
+"""
 
 import glob
 import os
@@ -15,9 +16,9 @@ PARTITIONS = 16
 NAMES = {tag: [f"{tag}:{{{tag}}}:{i}" for i in range(KEYS)] for tag in ("vanish", "flip", "old", "stay")}
 
 
-def harm(given, node, *what):
-    """Change the store of a stopped node; how many records it was."""
-    return int(run([given.store_harm, os.path.join(node.directory, "store"), *what]).split()[-1])
+def corrupt(given, node, *what):
+    """Run store_corrupt on a stopped node. Return the number of affected records."""
+    return int(run([given.store_corrupt, os.path.join(node.directory, "store"), *what]).split()[-1])
 
 
 def verify(node, *slots):
@@ -35,7 +36,7 @@ def slot_of(node, key):
 
 def wait_state(node, state, *slots):
     def seen():
-        for other in node.cluster:  # A damaged node finds out by itself, soon after it was asked.
+        for other in node.cluster:  # A corrupt node detects the damage shortly after the request.
             verify(other, *slots)
         return verify(node, *slots)["state"] == state
     wait_until(seen,
@@ -54,9 +55,9 @@ def restart(cluster, node):
 
 
 def is_healed_at_once(node):
-    """A start that misses something compares with the others and heals itself."""
+    """A node that finds records missing at startup compares its replicas and repairs them."""
     check_equal(repair_info(node, "startup_check_failures"), 1, "starts that missed something")
-    wait_until(lambda: repair_info(node, "scrub_rebuilds_completed") > 0, "the damaged node has healed itself", 10)
+    wait_until(lambda: repair_info(node, "scrub_rebuilds_completed") > 0, "the damaged node has healed itself")
 
 
 def values_are_served(cluster, names, value):
@@ -93,10 +94,10 @@ def words_and_limits(cluster, _):
         check_equal(fields(connection.call("RF.VERIFY", 16383, 16383))["identical"], 1, "slot 16383")
 
 
-def vanished_records_are_found_and_healed(cluster, given):
+def silently_lost_records_are_found_and_repaired(cluster, given):
     node, slot = cluster[2], slot_of(cluster[0], NAMES["vanish"][0])
     node.terminate()
-    check_equal(harm(given, node, "vanish", "vanish:"), KEYS, "records that vanish")
+    check_equal(corrupt(given, node, "vanish", "vanish:"), KEYS, "records that vanish")
     restart(cluster, node)
     is_healed_at_once(node)
     wait_state(cluster[0], "identical", slot)
@@ -106,16 +107,16 @@ def vanished_records_are_found_and_healed(cluster, given):
     check(all(held == ["string"] for owner in owners for held in owner.values()), f"all hold it: {owners[0]}")
 
 
-def unreadable_records_are_served_and_healed(cluster, given):
+def corrupt_records_are_served_and_repaired(cluster, given):
     node, slot = cluster[1], slot_of(cluster[0], NAMES["flip"][0])
     node.terminate()
-    check_equal(harm(given, node, "flip", "flip:"), KEYS, "records with a flipped byte")
+    check_equal(corrupt(given, node, "flip", "flip:"), KEYS, "records with a flipped byte")
     restart(cluster, node)
     values_are_served(cluster, NAMES["flip"], "=1")
     wait_until(lambda: repair_info(node, "scrub_rebuilds_completed") > 0, "the unreadable records are healed", HEALED_S)
     wait_state(cluster[0], "identical", slot)
     values_are_served(cluster, NAMES["flip"], "=1")
-    node.terminate()  # What is on the disk now can be read.
+    node.terminate()  # Check that the repaired data is readable from disk.
     restart(cluster, node)
     values_are_served(cluster, NAMES["flip"], "=1")
     check_equal(repair_info(node, "scrub_corrupt_vnodes"), 0, "damaged partitions after the next start")
@@ -125,15 +126,15 @@ def old_records_do_not_come_back(cluster, given):
     node, names, kept = cluster[0], NAMES["old"], os.path.join(cluster.root, "old-records")
     slot = slot_of(cluster[1], names[0])
     node.terminate()
-    check_equal(harm(given, node, "copy", "old:", kept), KEYS, "records that are kept")
+    check_equal(corrupt(given, node, "copy", "old:", kept), KEYS, "records that are kept")
     restart(cluster, node)
     write(cluster, names[:KEYS // 2], "=2")
     with cluster[1].connect() as connection:
         connection.pipeline([("DEL", name) for name in names[KEYS // 2:]])
         wait_until(lambda: all(held == [] for name in names[KEYS // 2:]
-                               for held in connection.explain(name).values()), "tombstones are collected", 60)
+                               for held in connection.explain(name).values()), "tombstones are collected")
     node.terminate()
-    check_equal(harm(given, node, "back", "old:", kept), KEYS, "records that come back")
+    check_equal(corrupt(given, node, "back", "old:", kept), KEYS, "records that come back")
     restart(cluster, node)
     is_healed_at_once(node)
     wait_state(cluster[1], "identical", slot)
@@ -141,7 +142,7 @@ def old_records_do_not_come_back(cluster, given):
     values_are_served(cluster, names[KEYS // 2:], None)
 
 
-def a_copy_is_made_anew_when_asked(cluster, _):
+def a_replica_is_rebuilt_on_request(cluster, _):
     slot = slot_of(cluster[0], NAMES["stay"][0])
     healed = repair_info(cluster[0], "scrub_rebuilds_completed")
     with cluster[0].connect() as connection:
@@ -153,21 +154,21 @@ def a_copy_is_made_anew_when_asked(cluster, _):
     for node in cluster:
         wait_state(node, "identical")
     before = [repair_info(node, "transfer_bytes_received") for node in cluster]
-    for node in cluster:  # Two more rounds of all partitions: nothing is fetched any more.
+    for node in cluster:  # Two more full rounds must fetch nothing.
         for _ in range(2):
             compared = repair_info(node, "scrub_comparisons")
             wait_until(lambda n=node, c=compared: verify(n)["differing"] == 0 and
-                       repair_info(n, "scrub_comparisons") >= c + 16, "all partitions are compared", 60)
+                       repair_info(n, "scrub_comparisons") >= c + 16, "all partitions are compared")
     check_equal([repair_info(node, "transfer_bytes_received") for node in cluster], before, "bytes fetched since")
     count("scrub_keys", KEYS * len(NAMES))
 
 
-def all_is_read_again_when_asked(cluster, given):
+def a_full_scrub_runs_on_request(cluster, given):
     node = cluster[0]
     with node.connect() as connection:
         check_equal(connection.call("RF.SCRUB", 0), 1, "partitions that are read")
         check_equal(connection.call("RF.SCRUB"), 16, "partitions that are read")
-    wait_until(lambda: repair_info(node, "scrub_scans_pending") == 0, "all is read", 60)
+    wait_until(lambda: repair_info(node, "scrub_scans_pending") == 0, "all is read")
     check(repair_info(node, "scrub_scanned_bytes") > 0, "bytes are counted")
     check(repair_info(node, "scrub_oldest_unverified_s") < 60, "the oldest unread data is young")
     repair = [given.ringfort, "repair", "-p", str(node.port)]
@@ -179,8 +180,9 @@ def all_is_read_again_when_asked(cluster, given):
     check(status == 2 and "--slots must be SLOT or FIRST-LAST" in said, said)
 
 
-def rot_one_table(node, text):
-    """Flip a byte of a value in a table file of a node that runs. The log's tables have keys only."""
+def corrupt_one_sst_file(node, text):
+    """Flip a byte of a value in an SST file of a running node. The dot log's files contain only
+    keys."""
     for path in glob.glob(os.path.join(node.directory, "store", "*.sst")):
         with open(path, "r+b") as file:
             at = file.read().find(text)
@@ -191,12 +193,13 @@ def rot_one_table(node, text):
     return False
 
 
-def a_rotten_table_file_is_found_and_replaced(cluster, _):
-    """A block of a table file is in the way of all that reads past it: the node begins anew, by itself."""
+def a_corrupt_sst_file_is_found_and_replaced(cluster, _):
+    """A corrupt block stops every scan that reaches it, so the node rebuilds its store
+    automatically."""
     node = cluster[1]
-    node.terminate()  # What is in its log goes into a table file; nothing is in its cache.
+    node.terminate()  # A restart flushes the WAL into an SST file and empties the cache.
     restart(cluster, node)
-    wait_until(lambda: rot_one_table(node, f"{NAMES['stay'][0]}=".encode()), "the values are in a table file", 20)
+    wait_until(lambda: corrupt_one_sst_file(node, f"{NAMES['stay'][0]}=".encode()), "the values are in a table file")
     log_from, pid = len(read_text(node.log)), node.pid
     with node.connect() as connection:
         connection.call("RF.SCRUB")
@@ -215,36 +218,37 @@ def begins_anew(cluster, node, log_from, pid):
     wait_state(node, "identical")
 
 
-def a_table_file_that_rots_while_its_node_is_down_is_replaced(cluster, _):
-    """The store opens; the first pass over it comes to the damaged block."""
+def an_sst_file_corrupted_while_the_node_is_down_is_replaced(cluster, _):
+    """The store opens, and the first scan reaches the corrupt block."""
     node = cluster[0]
     node.terminate()
-    restart(cluster, node)  # What is in its log goes into a table file.
+    restart(cluster, node)  # Flush the WAL into an SST file.
     node.terminate()
-    check(rot_one_table(node, f"{NAMES['stay'][0]}=".encode()), "the values are in a table file")
+    check(corrupt_one_sst_file(node, f"{NAMES['stay'][0]}=".encode()), "the values are in a table file")
     log_from = len(read_text(node.log))
     node.start()
     begins_anew(cluster, node, log_from, node.pid)
 
 
-def a_large_value_that_no_note_names_is_fetched(cluster, given):
-    """As where the end of a damaged MANIFEST was cut off: records are there, and not what was noted of their pieces."""
+def a_large_value_without_metadata_is_fetched(cluster, given):
+    """After a truncated MANIFEST, records can exist without the metadata of their chunks."""
     node, value = cluster[1], "large " * 50000
     with cluster[0].connect(30) as connection:
         check_equal(connection.call("SET", "large", value), "OK", "SET")
         wait_until(lambda: all(held == ["string"] for held in connection.explain("large").values()), "all hold it")
     node.terminate()
-    check(harm(given, node, "heads", "all") > 0, "notes that are gone")
+    check(corrupt(given, node, "heads", "all") > 0, "notes that are gone")
     restart(cluster, node)
     with node.connect(30) as connection:
-        wait_until(lambda: connection.call("GET", "large") == value.encode(), "it is served", 10)
+        wait_until(lambda: connection.call("GET", "large") == value.encode(), "it is served")
 
 
-def a_store_without_its_own_notes_is_put_aside(cluster, given):
-    """Found while the store is loaded: the same process goes on with an empty one, and fills it."""
+def a_store_with_corrupt_metadata_is_set_aside(cluster, given):
+    """The corruption is found at load time. The same process continues with an empty store and
+    rebuilds it."""
     node = cluster[2]
     node.terminate()
-    check_equal(harm(given, node, "own", "commit"), 1, "records that are spoilt")
+    check_equal(corrupt(given, node, "own", "commit"), 1, "records that are spoilt")
     log_from = len(read_text(node.log))
     restart(cluster, node)
     check("a record of the last commit cannot be read): it was moved to" in read_text(node.log)[log_from:],
@@ -253,28 +257,29 @@ def a_store_without_its_own_notes_is_put_aside(cluster, given):
 
 
 def a_store_of_another_format_is_left_alone(cluster, given):
-    """Also what it does not seem to name: the version that wrote it may do so elsewhere. The last claim: this node
-    has ended."""
+    """Unreferenced files are kept too, since another version may use them. This case stops the
+    node, so it runs last."""
     node = cluster[2]
     with node.connect(30) as connection:
         check_equal(connection.call("SET", "kept", "large " * 50000), "OK", "SET")
         wait_until(lambda: all(held == ["string"] for held in connection.explain("kept").values()), "all hold it")
     node.terminate()
     pieces = os.listdir(os.path.join(node.directory, "store", "pieces"))
-    check(harm(given, node, "heads", "all") > 0, "notes that are gone")
-    check_equal(harm(given, node, "own", "format"), 1, "records that are spoilt")
+    check(corrupt(given, node, "heads", "all") > 0, "notes that are gone")
+    check_equal(corrupt(given, node, "own", "format"), 1, "records that are spoilt")
     status, text = exit_of(node.start_command() or node.command)
     check_equal(status, 1, "exit status")
     check("has a format that this version (format 2) cannot read: use the version that wrote it" in text, text)
     check_equal(os.listdir(os.path.join(node.directory, "store", "pieces")), pieces, "files of large values")
 
 
-def names_of_the_past_leave_the_clocks(cluster, given):
-    """Those of members and starts that are no more, once there are many: nobody has to ask for it."""
+def retired_actors_leave_the_version_vectors(cluster, given):
+    """Actors of removed members and earlier runs are collected automatically once there are many.
+    """
     for node in cluster:
         node.terminate()
     for node in cluster:
-        check_equal(harm(given, node, "actors", "40", str(PARTITIONS)), PARTITIONS, "clocks that have grown")
+        check_equal(corrupt(given, node, "actors", "40", str(PARTITIONS)), PARTITIONS, "clocks that have grown")
     for node in cluster:
         node.start()
     cluster.wait_all_live()
@@ -287,31 +292,31 @@ def names_of_the_past_leave_the_clocks(cluster, given):
         check_equal(client.call("GET", "past"), b"gone", "GET")
 
 
-def a_node_alone_has_nobody_to_compare_with(binary):
+def a_single_node_has_no_replica_to_compare_with(binary):
     with Cluster(binary, 1, {"partitions": PARTITIONS}) as cluster:
         said = run([binary, "repair", "-p", str(cluster[0].port)])
         check("0 differ, and 0 could not be compared" in said, said)
 
 
 def body():
-    given = arguments("store_harm")
+    given = arguments("store_corrupt")
     with Cluster(given.ringfort, options={"partitions": PARTITIONS}) as cluster:
         run_claims([
             healthy_copies_are_identical,
             words_and_limits,
-            vanished_records_are_found_and_healed,
-            unreadable_records_are_served_and_healed,
+            silently_lost_records_are_found_and_repaired,
+            corrupt_records_are_served_and_repaired,
             old_records_do_not_come_back,
-            a_copy_is_made_anew_when_asked,
-            all_is_read_again_when_asked,
-            a_rotten_table_file_is_found_and_replaced,
-            a_table_file_that_rots_while_its_node_is_down_is_replaced,
-            names_of_the_past_leave_the_clocks,
-            a_large_value_that_no_note_names_is_fetched,
-            a_store_without_its_own_notes_is_put_aside,
+            a_replica_is_rebuilt_on_request,
+            a_full_scrub_runs_on_request,
+            a_corrupt_sst_file_is_found_and_replaced,
+            an_sst_file_corrupted_while_the_node_is_down_is_replaced,
+            retired_actors_leave_the_version_vectors,
+            a_large_value_without_metadata_is_fetched,
+            a_store_with_corrupt_metadata_is_set_aside,
             a_store_of_another_format_is_left_alone,
         ], cluster, given)
-    run_claims([a_node_alone_has_nobody_to_compare_with], given.ringfort)
+    run_claims([a_single_node_has_no_replica_to_compare_with], given.ringfort)
 
 
 main(body)

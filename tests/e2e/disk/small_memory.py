@@ -1,8 +1,8 @@
 #!/usr/bin/python3 -B
-"""A node in a container with little memory: it keeps within it, however much clients ask for at once.
+"""Checks that a node stays within a container's memory limit under heavy concurrent load.
 
-What the container allows is told by files over which this test mounts its own: version 1 and 2 of the
-control groups, and a limit of a group above. So nothing is killed, and what counts is what INFO tells.
+The test mounts fake cgroup files (version 1, version 2, and a limit on a parent group). The kernel
+therefore enforces nothing, and the test checks the memory use that INFO reports.
 """
 
 import os
@@ -18,7 +18,7 @@ MB = 1 << 20
 VALUE_SIZE = 100_000
 KEYS = 300  # More than a cache holds.
 CONNECTIONS = 80
-GETS = 40   # Of each connection, before it reads anything: 320 MB together.
+GETS = 40   # GETs per connection before it reads any reply: 320 MB in total.
 PEAK_MB_MAX = 56
 GROUPS = {  # /proc/self/cgroup, and the limits below /sys/fs/cgroup.
     "version 1": ("4:memory:/docker/abc\n0::/\n", {"memory/memory.limit_in_bytes": 128 * MB}),
@@ -61,7 +61,8 @@ class Contained:
 
 
 def ask_for_much(port):
-    """Far more than the memory that there is, at once. All of it is answered."""
+    """Request far more data at once than fits in memory, and check that all requests are answered.
+    """
     value = os.urandom(VALUE_SIZE)
     with Connection(port) as connection:
         connection.pipeline([("SET", f"key:{i}", value) for i in range(KEYS)])

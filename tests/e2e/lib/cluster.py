@@ -1,9 +1,8 @@
-"""Clusters of real processes for end-to-end tests: start, kill, start again, stop, and clean up.
+"""Runs clusters of real processes for end-to-end tests, and provides assertions and a RESP client.
 
-A cluster is one `ringfort demo` in a directory of its own, on ports that are free. Every process is
-told by the kernel to end when the test does (setpriv --pdeathsig), so that a test killed by its time
-limit leaves none behind. Nothing here waits a fixed time: wait_until polls for a condition and gives
-up with words at a deadline.
+A cluster is one `ringfort demo` in a temporary directory, on free ports. The kernel terminates
+every process when the test exits (setpriv --pdeathsig), even if the test is killed. Tests wait for
+conditions with wait_until instead of sleeping.
 """
 
 import argparse
@@ -21,49 +20,47 @@ import time
 import traceback
 
 POLL_S = 0.02
-POLL_MAX_S = 0.1  # Who has waited for long is asked less often: each answer costs a node some CPU.
-START_S = 60  # A sanitized binary on a busy machine.
+POLL_MAX_S = 0.1  # The polling interval grows to this limit, because each poll costs the node CPU.
+START_S = 60  # Default deadline, long enough for a sanitizer build on a busy machine.
 END_WITH_PARENT = ["setpriv", "--pdeathsig", "TERM"]
 
-# What no log may hold, whatever the test does.
+# Patterns that must never appear in a node's log.
 LOG_ALARMS = re.compile(r"AddressSanitizer|LeakSanitizer|UndefinedBehavior|runtime error:"
                         r"|ThreadSanitizer|assertion|ASSERT|broken invariant", re.IGNORECASE)
 
 
 class Failed(Exception):
-    """A claim of a test does not hold."""
+    """A test assertion failed."""
 
 
-def check(condition, words):
-    """Fail the test with words unless the condition holds."""
+def check(condition, message):
+    """Fail the test with `message` unless the condition holds."""
     if not condition:
-        raise Failed(words)
+        raise Failed(message)
 
 
-def check_equal(got, expected, words):
+def check_equal(got, expected, message):
     """Fail the test unless two values are equal."""
     if got != expected:
-        raise Failed(f"{words}: expected {shown(expected)}, got {shown(got)}")
+        raise Failed(f"{message}: expected {shown(expected)}, got {shown(got)}")
 
 
 def shown(value, limit=300):
-    """A value for people, cut to a readable length."""
+    """Return repr(value), truncated to a readable length."""
     text = repr(value)
     return text if len(text) <= limit else f"{text[:limit]}... ({len(text)} characters)"
 
 
 def count(name, number):
-    """Tell `./dev test` how much was done; it sums these up by name."""
+    """Report an amount of work to `./dev test`, which sums the counts by name."""
     print(f"COUNT {name} {int(number)}", flush=True)
 
 
 def wait_until(condition, what, seconds=START_S):
-    """Poll until condition() is true and return its value; fail with words at the deadline, which is never
-    close: how long something may take is no claim of these tests.
+    """Poll until condition() is true and return its value. Raise Failed after `seconds`.
 
-    `what` is text, or a function that makes it then.
-    """
-    seconds = max(seconds, START_S)
+    The deadline only detects a hang. Pass a shorter one only if the duration itself is under test.
+    `what` describes the condition: a string, or a function that is called on failure."""
     begin = time.monotonic()
     while True:
         value = condition()
@@ -71,13 +68,14 @@ def wait_until(condition, what, seconds=START_S):
             return value
         waited = time.monotonic() - begin
         if waited > seconds:
-            raise Failed(f"not within {seconds} s: {what() if callable(what) else what}")
+            raise Failed(f"timed out after {seconds} s waiting until: {what() if callable(what) else what}")
         time.sleep(min(POLL_S + waited / 10, POLL_MAX_S))
 
 
 def in_time(milliseconds, attempt, undo=lambda: None, tries=20):
-    """Check what holds only until something expires. An attempt that fails after that time says nothing
-    but that this machine is busy: undo() it and try again."""
+    """Run attempt(), whose assertions hold only until a TTL of `milliseconds` expires.
+
+    A failure after that time shows only that the machine is slow, so call undo() and retry."""
     for _ in range(tries):
         begin = time.monotonic()
         try:
@@ -86,17 +84,17 @@ def in_time(milliseconds, attempt, undo=lambda: None, tries=20):
             if 1000 * (time.monotonic() - begin) < milliseconds:
                 raise
         undo()
-    raise Failed(f"not once in {tries} times within {milliseconds} ms")
+    raise Failed(f"none of {tries} attempts finished within {milliseconds} ms")
 
 
-# --- a client whose every byte the test decides ---------------------------------------------------
+# --- a minimal RESP client
 
 
 class Error(str):
     """An error reply, as a value."""
 
     def word(self):
-        """Its first word, which tells clients what to do: TRYAGAIN, UNCERTAIN, ERR."""
+        """Return the error prefix, such as TRYAGAIN, UNCERTAIN or ERR."""
         return self.split(" ", 1)[0]
 
 
@@ -131,7 +129,7 @@ class Reader:
             return self._read_bulk(int(rest))
         if kind == b"*":
             return None if rest == b"-1" else [self.read() for _ in range(int(rest))]
-        raise Failed(f"no RESP2: {shown(line)}")
+        raise Failed(f"invalid RESP2: {shown(line)}")
 
     def _read_bulk(self, size):
         if size < 0:
@@ -168,17 +166,17 @@ class Connection(Reader):
         return self.read()
 
     def pipeline(self, commands):
-        """Send all, then read all."""
+        """Send all commands, then read all replies."""
         self.send(b"".join(encode(*command) for command in commands))
         return [self.read() for _ in commands]
 
     def info(self, section="ringfort"):
-        """INFO as a dictionary of texts."""
+        """Return an INFO section as a dictionary of strings."""
         lines = self.call("INFO", section).decode().splitlines()
         return dict(line.split(":", 1) for line in lines if ":" in line and line[0] != "#")
 
     def explain(self, key):
-        """RF.EXPLAIN: per owner the kinds of the versions that it holds; None for a silent one."""
+        """Return {replica: kinds of its versions, or None without a response} from RF.EXPLAIN."""
         reply = fields(self.call("RF.EXPLAIN", key))
         owners = {}
         for owner in map(fields, reply["replicas"]):
@@ -188,7 +186,7 @@ class Connection(Reader):
 
 
 def fields(flat):
-    """A map as RESP2 shows it, names and values in turn, as a dictionary."""
+    """Convert a RESP2 map (alternating names and values) to a dictionary."""
     check(isinstance(flat, list), f"no map: {shown(flat)}")
     return {name.decode(): value for name, value in zip(flat[::2], flat[1::2])}
 
@@ -196,14 +194,13 @@ def fields(flat):
 # --- ports ----------------------------------------------------------------------------------------
 
 NODES_MAX = 10
-_reserved = []  # Sockets that hold a reservation for as long as this process lives.
+_reserved = []  # Sockets that reserve port blocks for the lifetime of this process.
 
 
 def _bases():
-    """Blocks of ports that never overlap, below those that the kernel gives to clients.
+    """Return the bases of non-overlapping port blocks below the ephemeral range.
 
-    A demo on base takes base, +100, +1000 and +2000, each for up to NODES_MAX nodes.
-    """
+    A demo uses base, +100, +1000 and +2000, each for up to NODES_MAX nodes."""
     bases = [10000 + 3000 * block + 200 * group + NODES_MAX * slot
              for block in range(7) for group in range(5) for slot in range(10)]
     random.SystemRandom().shuffle(bases)
@@ -222,11 +219,11 @@ def _port_is_free(port):
 
 
 def reserve_ports():
-    """The base of a block of free ports that no other test of this machine will choose meanwhile."""
+    """Reserve a block of free ports against other tests on this machine, and return its base."""
     for base in _bases():
         mark = socket.socket(socket.AF_UNIX)
         try:
-            mark.bind(f"\0ringfort-test-ports-{base}")  # Abstract: gone with this process.
+            mark.bind(f"\0ringfort-test-ports-{base}")  # An abstract socket needs no cleanup.
         except OSError:
             mark.close()
             continue
@@ -242,17 +239,16 @@ def reserve_ports():
 
 
 def spawn(command, log_path, **more):
-    """Start a process whose output goes to the end of a file and that ends when this one does.
+    """Start a process that appends its output to `log_path` and terminates with this process.
 
-    The kernel watches the thread that calls: it must be one that lives as long as the process shall.
-    """
+    The parent-death signal is tied to the calling thread, which must outlive the process."""
     with open(log_path, "ab") as log:
         return subprocess.Popen(END_WITH_PARENT + command, stdin=subprocess.DEVNULL, stdout=log,
                                 stderr=log, **more)
 
 
 def start_redis(directory, *options):
-    """A redis-server that keeps its files in `directory`, once it answers: its process and its port."""
+    """Start redis-server in `directory`, wait until it responds, and return (process, port)."""
     port = reserve_ports()
     os.makedirs(directory, exist_ok=True)
     process = spawn(["redis-server", "--bind", "127.0.0.1", "--port", str(port), "--save", "", "--dir", directory,
@@ -270,7 +266,7 @@ def start_redis(directory, *options):
 
 
 def stop(process, seconds=20):
-    """SIGTERM, and SIGKILL for what does not end. Return the exit status."""
+    """Send SIGTERM, then SIGKILL after `seconds`. Return the exit status."""
     if process.poll() is None:
         process.terminate()
         try:
@@ -283,7 +279,7 @@ def stop(process, seconds=20):
 
 
 def run(command, seconds=60, check_status=True, **more):
-    """Run a client to its end. Return its output; fail when its exit status is not 0."""
+    """Run a command and return its output. With `check_status`, fail on a nonzero exit status."""
     result = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
                             errors="replace", timeout=seconds, check=False, **more)
     if check_status and result.returncode != 0:
@@ -293,7 +289,7 @@ def run(command, seconds=60, check_status=True, **more):
 
 
 def exit_of(command, seconds=30):
-    """Run a command that must refuse. Return its exit status and what it said."""
+    """Run a command that is expected to fail. Return its exit status and output."""
     result = subprocess.run(END_WITH_PARENT + command, stdin=subprocess.DEVNULL,
                             stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
                             errors="replace", timeout=seconds, check=False)
@@ -309,13 +305,13 @@ def read_text(path):
 
 
 def note_of(data_directory):
-    """Where a node notes its last commit, beside the store (node/io/commit_shm.c)."""
+    """Return the path of the node's shared-memory commit marker (node/io/commit_shm.c)."""
     status = os.stat(data_directory)
     return f"/dev/shm/ringfort-{status.st_dev:x}-{status.st_ino:x}"
 
 
 def remove_data(data_directory):
-    """Take away a data directory and, after a kill -9, what is noted of it."""
+    """Remove a data directory and the commit marker that a killed node leaves behind."""
     try:
         os.unlink(note_of(data_directory))
     except FileNotFoundError:
@@ -324,7 +320,7 @@ def remove_data(data_directory):
 
 
 def cpu_seconds(pids):
-    """User and system time of processes, their threads, and their children that have ended."""
+    """Return the user and system time of the processes, their threads and their exited children."""
     ticks = 0
     for pid in pids:
         with open(f"/proc/{pid}/stat", encoding="ascii", errors="replace") as file:
@@ -341,8 +337,8 @@ class Node:
         self.number = number
         self.name = f"n{number}"
         self.pid = pid
-        self.process = None  # Set when this test, not the demo, is its parent.
-        self.command = None  # And then how it was started.
+        self.process = None  # Set when the test, rather than the demo, started the node.
+        self.command = None  # The command line of that process.
         self.port = cluster.base + number - 1
         self.cluster_port = self.port + 100
         self.peer_port = self.port + 1000
@@ -367,7 +363,7 @@ class Node:
         wait_until(lambda: self.start_command() is not None, f"the demo tells of {self.name}'s end")
 
     def terminate(self):
-        """An orderly stop, and wait until the process is gone."""
+        """Shut the node down gracefully and wait until the process is gone."""
         if self.process is not None:
             check_equal(stop(self.process), 0, f"exit status of {self.name}")
             return
@@ -375,15 +371,15 @@ class Node:
         wait_until(lambda: self.start_command() is not None, f"the demo tells of {self.name}'s end")
 
     def start_command(self):
-        """The command with which the demo says that the node is started again."""
+        """Return the restart command that the demo printed for this node."""
         text = read_text(self.cluster.output)
         found = re.search(rf"^n{self.number} \(pid {self.pid}\).*start it again with: (.*)$", text,
                           re.MULTILINE)
         return shlex.split(found.group(1)) if found else None
 
     def start(self, *more):
-        """Start the node again after kill or terminate, as the demo says it is done; `more` options
-        count for this start only."""
+        """Restart the node with the demo's command. The options in `more` apply to this start only.
+        """
         self.command = self.start_command() or self.command
         self.process = spawn([*self.command, *more], self.log)
         self.pid = self.process.pid
@@ -392,7 +388,7 @@ class Node:
         try:
             with self.connect(2) as connection:
                 return connection.info().get("serving") == "1"
-        except (OSError, AttributeError):  # Not there yet, or an error instead of INFO.
+        except (OSError, AttributeError):  # Not listening yet, or INFO returned an error.
             return False
 
     def wait_serving(self, seconds=START_S):
@@ -453,15 +449,15 @@ class Cluster:
         return self.nodes[index]
 
     def command(self):
-        """How this cluster is started."""
+        """Return the command line of the demo."""
         options = [text for key, value in self.options.items() for text in (f"--{key}", str(value))]
         return [self.binary, "demo", "--nodes", str(self.nodes_count), "--dir", self.directory,
                 "--port", str(self.base), *options]
 
     def start(self):
-        """Start all nodes, for the first time or with the data of the last."""
+        """Start all nodes, reusing any existing data."""
         with open(self.output, "wb"):
-            pass  # What an earlier demo said is about other processes.
+            pass  # Truncate the log, which names the previous run's processes.
         self.process = spawn(self.command(), self.output)
 
         def is_up():
@@ -474,14 +470,14 @@ class Cluster:
         self.nodes = [Node(self, int(number), int(pid)) for number, pid in pids]
 
     def wait_all_live(self, seconds=START_S):
-        """Until every node sees every node."""
+        """Wait until every node sees all nodes alive."""
         for node in self.nodes:
             wait_until(lambda node=node: node.live_count() == self.nodes_count,
                        lambda node=node: f"{node.name} sees {self.nodes_count} nodes alive, not "
                        f"{node.live_count()}; its log:\n{tail(node.log)}", seconds)
 
     def stop(self):
-        """An orderly stop of all; then the logs must hold no alarm."""
+        """Shut all nodes down gracefully and check their logs."""
         for node in self.nodes:
             if node.process is not None and node.process.poll() is None:
                 check_equal(stop(node.process), 0, f"exit status of {node.name}")
@@ -492,7 +488,7 @@ class Cluster:
         self.check_logs()
 
     def check_logs(self):
-        """No node ended by itself, and none says that something is broken inside."""
+        """Check that no node exited unexpectedly and that no log matches LOG_ALARMS."""
         for line in read_text(self.output).splitlines():
             check(not re.search(r"was killed by signal (?!9\b)|exited with status [^0]", line), line)
         for node in self.nodes:
@@ -506,7 +502,7 @@ class Cluster:
             print(f"--- {os.path.relpath(path, self.root)}\n{tail(path)}", flush=True)
 
     def end_processes(self):
-        """What still runs; for those that have more to take away than a directory."""
+        """Stop all remaining processes. Subclasses call this before their own cleanup."""
         for process in [node.process for node in self.nodes] + [self.process]:
             if process is not None and process.poll() is None:
                 process.terminate()
@@ -531,11 +527,12 @@ class Cluster:
             shutil.rmtree(self.root, ignore_errors=True)
 
 
-# --- one script is one test -----------------------------------------------------------------------
+# --- running a test script
 
 
 def arguments(*more):
-    """Parse the command line: the built ringfort, then what else this test is given by name."""
+    """Parse the command line: the ringfort binary, then the positional arguments named in `more`.
+    """
     parser = argparse.ArgumentParser()
     for name in ("ringfort", *more):
         parser.add_argument(name, type=os.path.abspath)
@@ -543,7 +540,7 @@ def arguments(*more):
 
 
 def run_claims(claims, *given):
-    """Call each claim with what is given, print its name and how long it took. Return the exit status."""
+    """Call each test case with the arguments in `given`, and print its name and duration."""
     random.seed(1)
     for claim in claims:
         begin = time.monotonic()
@@ -552,7 +549,8 @@ def run_claims(claims, *given):
 
 
 def main(body):
-    """Run a test's body: exit status 0 when it returns, 1 with the reason when it does not."""
+    """Run a test's body. Exit with status 0 if it returns, or print the failure and exit with
+    status 1."""
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     try:
         body()

@@ -1,9 +1,9 @@
-"""Clients that write unique values and know what each of their keys may hold.
+"""Client threads that write unique values and track what each key may hold.
 
-Each client thread keeps to one node and to keys of its own. So the truth about a key is known from its
-writer's replies: the last acknowledged value is there, or one whose outcome is unknown (UNCERTAIN, or
-the connection broke before the reply). A value that was refused (TRYAGAIN and other errors: nothing was
-applied) is never seen, nor an acknowledged one again once a later one is acknowledged.
+Each thread uses one node and its own keys, so its replies determine the state of a key. A key must
+hold the last acknowledged value or the value of an uncertain write (-UNCERTAIN, or a disconnect
+before the reply). A refused value must never appear, and neither may a value that an acknowledged
+write replaced.
 """
 
 import random
@@ -13,14 +13,14 @@ import time
 from cluster import Connection, Error, Failed, check
 
 THREADS_PER_NODE = 2
-HOT_KEYS = 40         # Per thread, written again and again.
-FRESH_PART = 0.5      # Of writes go to a key of their own, written once.
+HOT_KEYS = 40         # Keys per thread that are overwritten repeatedly.
+FRESH_PART = 0.5      # Fraction of writes that go to a new key.
 ANSWER_S = 5
-BURST = 10            # Operations of a client between two rests.
+BURST = 10            # Operations between two pauses.
 
 
 class KeyTruth:
-    """What a key may hold, as its only writer knows."""
+    """The values that a key may hold, according to its only writer."""
 
     def __init__(self):
         self.acknowledged = None
@@ -29,7 +29,7 @@ class KeyTruth:
         self.superseded = set()
 
     def problem(self, value):
-        """Why the key must not hold this value; None when it may."""
+        """Return a message if the key must not hold `value`, or None."""
         if value == self.acknowledged or value in self.unknown:
             return None
         if value in self.refused:
@@ -40,9 +40,9 @@ class KeyTruth:
 
 
 class Client(threading.Thread):
-    """One connection's worth of load. Its counters are read by the main thread."""
+    """Generates load on one connection. The main thread reads its counters."""
 
-    rest_s = 0  # After every burst.
+    rest_s = 0  # Pause after each burst.
 
     def __init__(self, node, number):
         super().__init__(daemon=True)
@@ -70,7 +70,7 @@ class Client(threading.Thread):
                             self.step(connection)
                             if self.rest_s and self.operations() % BURST == 0:
                                 time.sleep(self.rest_s)
-                except OSError:  # The node is down: dial again, not in a busy loop.
+                except OSError:  # The node is down. Reconnect after a pause.
                     time.sleep(0.01)
         except Failed as failure:
             self.failure = failure
@@ -89,7 +89,7 @@ class Client(threading.Thread):
             key = f"hot:{self.number}:{self.random.randrange(HOT_KEYS)}"
         value = f"{self.number}-{self.sequence}"
         truth = self.truths.setdefault(key, KeyTruth())
-        truth.unknown.add(value)  # Until the reply says more, even if none comes.
+        truth.unknown.add(value)  # Uncertain until a reply arrives.
         try:
             reply = connection.call("SET", key, value)
         except OSError:
@@ -98,7 +98,7 @@ class Client(threading.Thread):
         self.note(truth, value, reply)
 
     def note(self, truth, value, reply):
-        """What a SET of a value was answered."""
+        """Record the reply to a SET."""
         if reply == "OK":
             truth.unknown.discard(value)
             if truth.acknowledged is not None:
@@ -131,7 +131,7 @@ class Client(threading.Thread):
 
 
 class Load:
-    """All clients together. They make as much load as they can, unless they rest: then other tests get on."""
+    """All client threads. They run at full speed unless `rest_s` leaves CPU for other tests."""
 
     def __init__(self, cluster, kind=Client, rest_s=0):
         self.clients = [kind(node, index * THREADS_PER_NODE + i)
@@ -158,8 +158,9 @@ class Load:
 
 
 def audit(cluster, load):
-    """Read every key through every node and hold it against its truth. Return how many answers that
-    were, and how many of them showed a write of unknown outcome."""
+    """Read every key through every node and check it against its KeyTruth.
+
+    Return the number of replies, and the number that showed an uncertain write."""
     truths = {key: truth for client in load.clients for key, truth in client.truths.items()}
     keys = list(truths)
     late = 0

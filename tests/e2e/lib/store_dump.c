@@ -1,9 +1,10 @@
-/* tests/e2e/lib/store_dump.c - what a stopped node has on its disk: entries per family, and who
- * holds a text.
+/* tests/e2e/lib/store_dump.c - counts the entries in a stopped node's store.
  *
- * store_dump STORE TEXT: opens the store of a node that is stopped, compacts it, so that nothing
- * deleted or replaced stays, and prints one line per family: its name, how many entries it has, and
- * how many of them hold TEXT in key or value. Exit status 0 unless the store cannot be read. */
+ *     store_dump STORE TEXT
+ *
+ * The program compacts the store to drop deleted and replaced entries. It then prints one line per
+ * column family: the name, the number of entries, and the number that contain TEXT in the key or
+ * value. The exit status is 0 unless the store cannot be read. */
 #include "tests/e2e/lib/store_open.h"
 
 #include <string.h>
@@ -47,7 +48,7 @@ static enum err dump_family(struct storage *storage, enum storage_family family,
         for (size_t i = 0; err == OK && i < count; i++) {
             holders += holds(entries[i].key, text) || holds(entries[i].value, text);
         }
-        if (err == OK && count > 0) { /* Go on behind the last key: its successor ends in a zero. */
+        if (err == OK && count > 0) { /* Resume at the last key plus a zero byte. */
             entries_all += count;
             buf_clear(&from);
             buf_put_bytes(&from, entries[count - 1].key);

@@ -1,6 +1,4 @@
-/* tests/e2e/lib/store_open.h - opens the store of a node that is not running, for the tools beside
- * it.
- */
+/* tests/e2e/lib/store_open.h - opens a stopped node's store for the test tools. */
 #pragma once
 
 #include "base/bytes.h"
@@ -8,7 +6,7 @@
 
 #include <stdio.h>
 
-/* NULL: it cannot be opened, which has been printed. */
+/* Open the store. On failure, print the reason and return NULL. */
 static inline struct storage *store_open(const char *directory)
 {
     const struct rocks_options options = {

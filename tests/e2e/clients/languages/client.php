@@ -1,5 +1,5 @@
 <?php
-// PHP's extension redis and Predis: client.php PLAIN_PORTS CLUSTER_PORTS, as languages.py says.
+// Tests phpredis and Predis: client.php PLAIN_PORTS CLUSTER_PORTS. See languages.py.
 error_reporting(E_ALL & ~E_DEPRECATED); // Predis 1.1 is older than this PHP.
 require 'Predis/Autoloader.php';
 Predis\Autoloader::register();

@@ -1,4 +1,4 @@
-# Perl's Redis: client.pl PLAIN_PORTS CLUSTER_PORTS, as languages.py says. It has no cluster mode.
+# Tests Redis.pm, which has no cluster mode: client.pl PLAIN_PORTS CLUSTER_PORTS. See languages.py.
 use strict;
 use warnings;
 use JSON::PP;

@@ -1,4 +1,4 @@
-# Ruby's gem redis: client.rb PLAIN_PORTS CLUSTER_PORTS, as languages.py says.
+# Tests redis-rb: client.rb PLAIN_PORTS CLUSTER_PORTS. See languages.py.
 require 'json'
 require 'redis'
 

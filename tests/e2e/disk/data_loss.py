@@ -1,10 +1,10 @@
 #!/usr/bin/python3 -B
-"""Disks that forget, under load: every damage is noticed, told in words and healed, and no acknowledged
-write is lost.
+"""Tests data loss on one node under load: each kind of damage is detected, reported and repaired,
+and no acknowledged write is lost.
 
-One node of three is killed (kill -9), its directory is damaged, and it is started again, while clients
-of all nodes go on. It must say what is missing, serve nothing until it has caught up, and then hold
-what the others hold.
+One of three nodes is killed, its data directory is damaged, and it is restarted while clients keep
+writing. The node must log what is missing, serve nothing until it has caught up, and then match the
+other replicas.
 """
 
 import glob
@@ -19,11 +19,10 @@ from cluster import (Cluster, Connection, Error, arguments, check, check_equal, 
                      reserve_ports, run_claims, spawn, stop, tail, wait_until)
 from load import Load, audit
 
-HEALED_S = 40
-LOAD_WRITES = 30  # Acknowledged by every client of the living nodes between two damages.
+LOAD_WRITES = 30  # Writes that each client of a live node must complete between two faults.
 LOAD_REST_S = 0.1
 SECTOR = 512
-BLOCK = 32768      # Of RocksDB's log.
+BLOCK = 32768      # Block size of RocksDB's WAL.
 HEADER = 7         # checksum u32, size u16, type u8
 
 
@@ -32,7 +31,7 @@ def store(node):
 
 
 def wal(node):
-    """The log file that the node wrote to."""
+    """Return the node's current WAL file."""
     return max(glob.glob(os.path.join(store(node), "*.log")), key=os.path.getsize)
 
 
@@ -43,7 +42,7 @@ def patch(path, offset, data):
 
 
 def record_starts(path):
-    """Where whole writes begin in a log file: records of type FULL or FIRST."""
+    """Return the offsets at which writes begin in a WAL file (records of type FULL or FIRST)."""
     with open(path, "rb") as file:
         data = file.read()
     at, starts = 0, []
@@ -60,7 +59,7 @@ def record_starts(path):
     return starts
 
 
-# --- the damages: each returns what the node must say ---------------------------------------------
+# --- kinds of damage; each function returns the message that the node must log
 
 BEHIND = r"data loss detected: the store ends at commit \d+, and the last \d+ synced commits are missing"
 ASIDE = r"it was moved to \S+store\.damaged-\d+.*\n(.*\n)*.*data loss detected: the store is empty"
@@ -99,7 +98,7 @@ def log_file_missing(node):
 
 
 def table(node):
-    """The largest table file. A start writes what it finds in the log into one."""
+    """Return the largest SST file. Startup flushes the WAL into one."""
     paths = glob.glob(os.path.join(store(node), "*.sst"))
     if not paths:
         node.start()
@@ -158,7 +157,7 @@ DAMAGES = [log_cut_inside_a_record, table_file_missing, log_cut_between_records,
            store_missing, manifest_damaged, current_missing, emptied]
 
 
-# --- what must come of it -------------------------------------------------------------------------
+# --- test cases
 
 def goes_on(load, others):
     """Wait until every client of these nodes has written more."""
@@ -167,23 +166,23 @@ def goes_on(load, others):
     def wrote():
         load.check()
         return all(client.writes - writes >= LOAD_WRITES for client, writes in zip(others, before))
-    wait_until(wrote, "clients of the living nodes go on", 30)
+    wait_until(wrote, "clients of the living nodes go on")
 
 
 def heal(cluster, load, node, words, log_from):
-    """Start the node, and wait until it has said so and takes part again."""
+    """Start the node, and wait until it has logged the data loss and serves again."""
     node.start()
 
     def said():
         load.check()
         check(node.is_running(), f"{node.name} has ended; its log:\n{tail(node.log)}")
         return re.search(words, read_text(node.log)[log_from:])
-    wait_until(said, lambda: f"{node.name} says {words!r}; its log:\n{tail(node.log)}", 20)
+    wait_until(said, lambda: f"{node.name} says {words!r}; its log:\n{tail(node.log)}")
 
     def healed():
         load.check()
         return "rebuild complete: all partitions have caught up" in read_text(node.log)[log_from:]
-    wait_until(healed, lambda: f"{node.name} has caught up; its log:\n{tail(node.log)}", HEALED_S)
+    wait_until(healed, lambda: f"{node.name} has caught up; its log:\n{tail(node.log)}")
     node.wait_serving()
     cluster.wait_all_live()
 
@@ -201,18 +200,18 @@ def damage_one(cluster, load, node, damage):
     return int(info["store_epoch"])
 
 
-def every_damage_is_noticed_told_and_healed(cluster, load):
+def all_damage_is_detected_reported_and_repaired(cluster, load):
     for number, damage in enumerate(DAMAGES):
         node = cluster[number % len(cluster.nodes)]
         epoch = damage_one(cluster, load, node, damage)
         check(epoch >= 1, f"store epoch of {node.name} after {damage.__name__}: {epoch}")
         left = glob.glob(os.path.join(node.directory, "store.damaged-*"))
         check(len(left) <= 1, f"at most one damaged store is kept: {left}")
-    count("amnesia_damages", len(DAMAGES))
+    count("data_loss_cases", len(DAMAGES))
 
 
-def an_older_copy_is_noticed_by_the_peers(cluster, load):
-    """Store and anchor agree with each other; only the others remember more."""
+def peers_detect_a_restored_old_copy(cluster, load):
+    """The store matches its commit marker, so only the peers can detect the rollback."""
     node = cluster[1]
     copy = os.path.join(cluster.root, "copy")
     node.kill()
@@ -229,7 +228,7 @@ def an_older_copy_is_noticed_by_the_peers(cluster, load):
         shutil.copy(os.path.join(copy, "anchor"), victim.directory)
         return r"data loss detected: the data directory is an older copy: .* n\d has recorded boot \d+ and commit \d+"
     damage_one(cluster, load, node, older)
-    count("amnesia_damages", 1)
+    count("data_loss_cases", 1)
 
 
 def swapped_directories_are_refused_and_work_again_once_swapped_back(cluster, load):
@@ -258,11 +257,11 @@ def swapped_directories_are_refused_and_work_again_once_swapped_back(cluster, lo
               f"{node.name} has lost nothing; its log:\n{tail(node.log)}")
     cluster.wait_all_live()
     goes_on(load, load.of_others(None))
-    count("amnesia_damages", 1)
+    count("data_loss_cases", 1)
 
 
 def a_copy_that_runs_beside_the_original_stops_both(cluster, load):
-    """It was taken while the original ran, under load. That one goes on as it was once the copy is gone."""
+    """The copy was taken under load. The original resumes unchanged when the copy stops."""
     node = cluster[0]
     copy = os.path.join(cluster.root, "clone")
     log = os.path.join(cluster.root, "clone.log")
@@ -280,27 +279,27 @@ def a_copy_that_runs_beside_the_original_stops_both(cluster, load):
             def refuses(where=where, words=words):
                 reply = Alone(where, copy, words).call("GET", "fresh:0:1")
                 return "one of two processes with the name" in str(reply)
-            wait_until(refuses, lambda name=name, words=words: f"{name} serves nothing; its log:\n{tail(words)}", 20)
+            wait_until(refuses, lambda name=name, words=words: f"{name} serves nothing; its log:\n{tail(words)}")
         for other in cluster.nodes[1:]:
             wait_until(lambda other=other: "two processes run with this name and node id" in read_text(other.log),
-                       f"{other.name} says so", 10)
+                       f"{other.name} says so")
         goes_on(load, load.of_others(node))
     finally:
         stop(clone)
     goes_on(load, load.of_others(None))
     check("data loss detected:" not in read_text(node.log)[log_from:],
           f"{node.name} has lost nothing; its log:\n{tail(node.log)}")
-    count("amnesia_damages", 1)
+    count("data_loss_cases", 1)
 
 
 def no_acknowledged_write_is_lost(cluster, load):
     load.stop()
     audited, late = audit(cluster, load)
-    count("amnesia_writes_audited", audited)
-    count("amnesia_unknown_writes_seen", late)
+    count("data_loss_writes_audited", audited)
+    count("data_loss_unknown_writes_seen", late)
 
 
-def all_owners_hold_the_same(cluster, load):
+def all_replicas_converge(cluster, load):
     keys = [key for client in load.clients for key in list(client.truths)[-40:]]
 
     def equal(key):
@@ -309,12 +308,12 @@ def all_owners_hold_the_same(cluster, load):
         return len(owners) == 3 and len({str(kinds) for kinds in owners.values()}) == 1 and \
             None not in owners.values()
     for key in keys:
-        wait_until(lambda key=key: equal(key), f"all owners of {key} hold the same", 20)
-    count("amnesia_owners_compared", len(keys))
+        wait_until(lambda key=key: equal(key), f"all owners of {key} hold the same")
+    count("data_loss_replicas_compared", len(keys))
 
 
-def two_copies_at_once_need_an_operator(cluster, load):
-    """Of three: the third alone cannot know all that the two had acknowledged."""
+def losing_two_replicas_needs_an_operator(cluster, load):
+    """The third replica may lack writes that the other two acknowledged."""
     load.stop()
     for node in cluster.nodes[:2]:
         node.kill()
@@ -323,7 +322,7 @@ def two_copies_at_once_need_an_operator(cluster, load):
         node.start()
     with_words = "too many nodes have lost data"
     for node in cluster.nodes[:2]:
-        wait_until(lambda node=node: with_words in read_text(node.log), f"{node.name}'s log says what to do", HEALED_S)
+        wait_until(lambda node=node: with_words in read_text(node.log), f"{node.name}'s log says what to do")
     with cluster[0].connect() as connection:
         check(f"{with_words}: see `ringfort help recover`" in connection.call("RF.STATUS").decode(), "so does status")
     cluster[2].terminate()
@@ -335,17 +334,17 @@ def two_copies_at_once_need_an_operator(cluster, load):
                 return connection.call("RF.STATUS").decode()
         except OSError:
             return ""
-    wait_until(lambda: "waiting for members n1 (rebuilding) n2 (rebuilding)" in says(), says, HEALED_S)
+    wait_until(lambda: "waiting for members n1 (rebuilding) n2 (rebuilding)" in says(), says)
     cluster[0].kill()
     status, text = exit_of([cluster.binary, "recover", "--data-dir", cluster[0].directory, "--i-accept-data-loss"])
     check(status == 0 and "Done: the next start" in text, text)
     cluster[0].start()
     for node in cluster:
-        node.wait_serving(HEALED_S)
+        node.wait_serving()
 
 
-def the_only_copy_needs_an_operator(cluster, _):
-    """One node alone: it serves nothing, changes nothing, and goes on after `ringfort recover`."""
+def losing_the_only_replica_needs_an_operator(cluster, _):
+    """A single node serves nothing and changes nothing until `ringfort recover` is run."""
     directory = os.path.join(cluster.root, "alone")
     log = os.path.join(cluster.root, "alone.log")
     port = reserve_ports()
@@ -354,7 +353,7 @@ def the_only_copy_needs_an_operator(cluster, _):
     recover = [cluster.binary, "recover", "--data-dir", directory]
     node = Alone(port, directory, log)
     process = spawn(command, log)
-    wait_until(lambda: node.call("SET", "k", "v") == "OK", "the node serves", 20)
+    wait_until(lambda: node.call("SET", "k", "v") == "OK", "the node serves")
     for i in range(100):
         check_equal(node.call("SET", f"k{i}", "v"), "OK", "SET")
     status, text = exit_of(recover + ["--i-accept-data-loss"])
@@ -362,35 +361,35 @@ def the_only_copy_needs_an_operator(cluster, _):
     process.kill()
     process.wait()
     log_cut_between_records(node)
-    for _ in range(2):  # The second start must know no better.
+    for _ in range(2):  # A second start must behave the same.
         process = spawn(command, log)
         wait_until(lambda: str(node.call("GET", "k")).startswith("LOADING Ringfort is unavailable after data loss: the "),
-                   lambda: f"it refuses: {node.call('GET', 'k')}; its log:\n{tail(log)}", 20)
+                   lambda: f"it refuses: {node.call('GET', 'k')}; its log:\n{tail(log)}")
         check_equal(stop(process), 0, "exit status")
     status, text = exit_of(recover)
     check(status == 1 and "Nothing was changed" in text, text)
     status, text = exit_of(recover + ["--i-accept-data-loss"])
     check(status == 0 and "Done: the next start" in text, text)
     process = spawn(command, log)
-    wait_until(lambda: node.call("GET", "k") == b"v", "it serves what is left", 20)
+    wait_until(lambda: node.call("GET", "k") == b"v", "it serves what is left")
     check_equal(node.call("SET", "k", "w"), "OK", "SET after recover")
     check_equal(stop(process), 0, "exit status")
     process = spawn(command, log)
-    wait_until(lambda: node.call("GET", "k") == b"w", "and again after a restart", 20)
+    wait_until(lambda: node.call("GET", "k") == b"w", "and again after a restart")
     check_equal(stop(process), 0, "exit status")
     aside = []
-    for _ in range(2):  # What the first start puts aside is all there is: the second must not delete it.
+    for _ in range(2):  # The second start must not delete the store that the first one set aside.
         manifest_missing(node)
         process = spawn(command, log)
-        wait_until(lambda: "data loss" in str(node.call("GET", "k")), lambda: tail(log), 20)
+        wait_until(lambda: "data loss" in str(node.call("GET", "k")), lambda: tail(log))
         check_equal(stop(process), 0, "exit status")
         aside = aside or glob.glob(os.path.join(directory, "store.damaged-*"))
     check(aside and os.path.isdir(aside[0]), f"{aside} is still there; the log:\n{tail(log)}")
-    count("amnesia_damages", 1)
+    count("data_loss_cases", 1)
 
 
 class Alone:
-    """A node of no cluster, for the damages above."""
+    """Presents a single node to the damage functions."""
 
     def __init__(self, port, directory, log):
         self.port, self.directory, self.log, self.name = port, directory, log, "alone"
@@ -409,14 +408,14 @@ def body():
     with Cluster(given.ringfort, options={"partitions": 64}) as cluster:
         load = Load(cluster, rest_s=LOAD_REST_S)
         run_claims([
-            every_damage_is_noticed_told_and_healed,
-            an_older_copy_is_noticed_by_the_peers,
+            all_damage_is_detected_reported_and_repaired,
+            peers_detect_a_restored_old_copy,
             swapped_directories_are_refused_and_work_again_once_swapped_back,
             a_copy_that_runs_beside_the_original_stops_both,
             no_acknowledged_write_is_lost,
-            all_owners_hold_the_same,
-            two_copies_at_once_need_an_operator,
-            the_only_copy_needs_an_operator,
+            all_replicas_converge,
+            losing_two_replicas_needs_an_operator,
+            losing_the_only_replica_needs_an_operator,
         ], cluster, load)
 
 

@@ -1,7 +1,10 @@
 #!/usr/bin/python3 -B
-"""Three of five members are lost at once: the two that are left can agree on nothing, until an operator has them go
-on alone. They then hold all that had a copy left, make the missing copies anew, and take in new members; who
-comes back of the lost is turned away. Then one of the two leaves, and the other knows that it is the only copy.
+"""Tests forced reconfiguration after three of five members are lost.
+
+The two remaining nodes cannot change the membership until an operator forces it. They then serve
+every key that still has a replica, rebuild the missing replicas and accept new members. A lost
+member that returns is rejected. Finally one of the two leaves, and the other must know that it
+holds the only copy.
 """
 
 import json
@@ -24,7 +27,7 @@ def recover(cluster, *words):
     return exit_of([cluster.binary, "recover", "-p", str(cluster[0].port), *words])
 
 
-def nobody_is_given_up_who_is_there(cluster):
+def a_live_member_cannot_be_forced_out(cluster):
     status, words = recover(cluster, "--i-accept-data-loss")
     check(status == 1 and "all are reachable" in words, f"recover of a whole cluster: {words}")
     cluster[4].kill()
@@ -36,7 +39,7 @@ def nobody_is_given_up_who_is_there(cluster):
     cluster.wait_all_live()
 
 
-def two_of_five_go_on_when_an_operator_says_so(cluster):
+def two_of_five_continue_after_forced_reconfiguration(cluster):
     with cluster[0].connect() as connection:
         for key in range(KEYS):
             check_equal(connection.call("SET", f"k{key}", str(key)), "OK", f"SET k{key}")
@@ -67,7 +70,7 @@ def two_of_five_go_on_when_an_operator_says_so(cluster):
 
 
 def unlike(node):
-    """Slots of this node whose copies differ, or of which that is not known."""
+    """Return this node's slots whose replicas differ or have not been compared."""
     with node.connect() as connection:
         said = fields(connection.call("RF.VERIFY"))
     return said["differing"] + said["unknown"]
@@ -78,7 +81,7 @@ def copies(cluster):
     return {len(partition["replicas"]) for partition in said["partitions"]} if said["partitions_moving"] == 0 else None
 
 
-def who_comes_back_is_turned_away(cluster):
+def a_returning_member_is_rejected(cluster):
     for node in cluster.nodes[2:]:
         node.start()
     for node in cluster.nodes[2:]:
@@ -89,7 +92,7 @@ def who_comes_back_is_turned_away(cluster):
     check_equal({member["name"] for member in ring(cluster)["members"]}, {"n1", "n2"}, "members at the end")
 
 
-def the_last_one_knows_that_nobody_can_fill_it(cluster):
+def the_last_node_knows_that_it_has_no_rebuild_source(cluster):
     last = cluster[0]
     run([cluster.binary, "leave", "--force", "-p", str(last.port), "n2"])
     with last.connect() as connection:
@@ -105,15 +108,15 @@ def the_last_one_knows_that_nobody_can_fill_it(cluster):
     last.wait_serving()
     with last.connect() as connection:
         check_equal(connection.call("GET", "after"), b"it", "GET after")
-    # Who has left goes on for some seconds, to answer who asks: it takes the refusal as it is, and ends in order.
+    # A node that has left runs for a few more seconds. It accepts the refusal and exits gracefully.
     wait_until(lambda: "refused n2" in tail(last.log), lambda: tail(last.log))
 
 
 def run_all():
     with Cluster(arguments().ringfort, 5, {"partitions": PARTITIONS, "n": 3}) as cluster:
         cluster.wait_all_live()
-        return run_claims([nobody_is_given_up_who_is_there, two_of_five_go_on_when_an_operator_says_so,
-                           who_comes_back_is_turned_away, the_last_one_knows_that_nobody_can_fill_it], cluster)
+        return run_claims([a_live_member_cannot_be_forced_out, two_of_five_continue_after_forced_reconfiguration,
+                           a_returning_member_is_rejected, the_last_node_knows_that_it_has_no_rebuild_source], cluster)
 
 
 main(run_all)

@@ -1,8 +1,9 @@
 #!/usr/bin/python3 -B
-"""A node that was away longer than its peers' logs reach: full sync, under kill -9 of both sides.
+"""Tests partition transfer to a node that was down for longer than its peers' logs cover.
 
-What was overwritten, deleted or has expired meanwhile does not come back, all owners hold the same,
-and each kill costs at most one chunk per partition that is under way.
+Both sender and receiver are killed during the transfer. Overwritten, deleted and expired values
+must not reappear, all replicas must converge, and each kill may repeat at most one chunk per
+partition in transfer.
 """
 
 import os
@@ -13,12 +14,11 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 from cluster import (Cluster, arguments, check, check_equal, count, main, run_claims, wait_until)
 
 KEYS = 4000
-SAMPLE = 13        # Every so many keys are compared owner by owner.
+SAMPLE = 13        # Every 13th key is compared across replicas.
 PARTITIONS = 16
-AT_ONCE = 4        # Partitions that one node fetches at a time (quorum/transfer/receive.c),
-SENDERS = 2        # and those of a sender that has just gone wait for it while others begin.
-KILLS = 3          # Of the receiver, and as many of a sender.
-SYNC_S = 60
+AT_ONCE = 4        # Concurrent transfers per receiver (quorum/transfer/receive.c).
+SENDERS = 2        # Transfers from a dead sender wait while others start.
+KILLS = 3          # Kills of the receiver, and equally many of a sender.
 OPTIONS = {"partitions": PARTITIONS, "log-partition-max-bytes": "4kb", "transfer-chunk-keys": 20,
            "transfer-bytes-per-second": "64kb", "cache-bytes": "1mb"}
 
@@ -42,7 +42,7 @@ def put(node, keys, number, *more):
 
 
 def repair(node):
-    """The section # Repair, as numbers; None while the node cannot be asked."""
+    """Return INFO's Repair section as numbers, or None if the node does not respond."""
     try:
         with node.connect(5) as connection:
             return {name: int(text) for name, text in connection.info("repair").items() if text != "unknown"}
@@ -61,10 +61,10 @@ def everything_is_written(cluster):
     put(cluster[0], EXPIRED, 1)
 
 
-def much_happens_while_one_is_away(cluster):
+def keys_change_while_a_node_is_down(cluster):
     cluster[2].kill()
     with cluster[0].connect(30) as connection:
-        wait_until(lambda: connection.call("SET", "probe", "1") == "OK", "writes go on", 10)
+        wait_until(lambda: connection.call("SET", "probe", "1") == "OK", "writes go on")
         put(cluster[0], STAY, 2)
         for i in range(0, len(DELETED), 500):
             part = DELETED[i:i + 500]
@@ -72,34 +72,34 @@ def much_happens_while_one_is_away(cluster):
                         "replies to DEL")
         put(cluster[1], FRESH, 2)
         put(cluster[0], EXPIRED, 2, "PX", "300")
-        # Logs are looked at once a second, so a fast machine has to wait for it.
+        # Log truncation runs once per second.
         truncated = wait_until(lambda: int(connection.info()["log_truncated"]),
-                               "the log has been cut", SYNC_S)
+                               "the log has been cut")
     count("full_sync_log_truncated", truncated)
 
 
-def it_is_killed_in_the_middle_and_its_senders_too(cluster):
+def a_transfer_survives_kills_of_receiver_and_senders(cluster):
     receiver, again, killed = cluster[2], 0, 0
     receiver.start()
     receiver.wait_serving()
     cluster.wait_all_live()
     for number in range(KILLS):
         for victim in (receiver, cluster[number % 2]):
-            wait_until(lambda: is_syncing(receiver), "a full sync is under way", SYNC_S)
+            wait_until(lambda: is_syncing(receiver), "a full sync is under way")
             before = repair(receiver)["transfer_batches_received"]
 
             def goes_on(before=before):
                 said = repair(receiver)
                 return said is not None and said["transfer_batches_received"] > before + AT_ONCE
-            wait_until(goes_on, "chunks come", SYNC_S)
+            wait_until(goes_on, "chunks come")
             again = max(again, repair(receiver)["transfer_batches_retried"])
             victim.kill()
             victim.start()
             victim.wait_serving()
             cluster.wait_all_live()
             killed += 1
-    # This counter began at the receiver's last start, itself a kill; since then a sender was killed.
-    said = wait_until(lambda: not is_syncing(receiver) and repair(receiver), "full sync ends", SYNC_S)
+    # The counter was reset at the receiver's last restart, and a sender was killed after that.
+    said = wait_until(lambda: not is_syncing(receiver) and repair(receiver), "full sync ends")
     check(said["transfer_batches_retried"] <= 2 * SENDERS * AT_ONCE,
           f"each kill repeats one chunk of each partition under way, not {said['transfer_batches_retried']}")
     check_equal(said["vnodes_ready"], PARTITIONS, "vnodes that count")
@@ -107,7 +107,7 @@ def it_is_killed_in_the_middle_and_its_senders_too(cluster):
     count("full_sync_chunks_again", max(again, said["transfer_batches_retried"]))
 
 
-def nothing_old_comes_back(cluster):
+def no_old_value_reappears(cluster):
     wanted = {key: value(key, 2).encode() for key in STAY + FRESH}
     wanted.update({key: None for key in DELETED + EXPIRED})
     for node in reversed(cluster.nodes):
@@ -120,7 +120,7 @@ def nothing_old_comes_back(cluster):
                     check_equal(reply, wanted[key], f"{key} through {node.name}")
 
 
-def every_owner_holds_the_same(cluster):
+def all_replicas_converge(cluster):
     with cluster[2].connect(30) as connection:
         for key in (STAY + FRESH)[::SAMPLE]:
             owners = connection.explain(key)
@@ -130,18 +130,18 @@ def every_owner_holds_the_same(cluster):
         for key in (DELETED + EXPIRED)[::SAMPLE]:
             wait_until(lambda key=key: all(versions == [] for versions in
                                            connection.explain(key).values()),
-                       lambda key=key: f"no owner holds {key}: {connection.explain(key)}", SYNC_S)
+                       lambda key=key: f"no owner holds {key}: {connection.explain(key)}")
 
 
-def no_byte_is_left(cluster, given):
-    """Every record on disk is a key that stays: what was deleted or has expired is gone."""
+def deleted_data_leaves_the_disk(cluster, given):
+    """The disk holds records only for live keys."""
     from cluster import run
     import os
 
     def stored():
         with cluster[2].connect() as connection:
             return connection.info()["log_entries"] == "0"
-    wait_until(stored, "the log is collected", SYNC_S)
+    wait_until(stored, "the log is collected")
     cluster.stop()
     for node in cluster:
         for text in ("deleted:", "expired:"):
@@ -156,12 +156,12 @@ def body():
     with Cluster(given.ringfort, options=OPTIONS) as cluster:
         run_claims([
             everything_is_written,
-            much_happens_while_one_is_away,
-            it_is_killed_in_the_middle_and_its_senders_too,
-            nothing_old_comes_back,
-            every_owner_holds_the_same,
+            keys_change_while_a_node_is_down,
+            a_transfer_survives_kills_of_receiver_and_senders,
+            no_old_value_reappears,
+            all_replicas_converge,
         ], cluster)
-        run_claims([no_byte_is_left], cluster, given)
+        run_claims([deleted_data_leaves_the_disk], cluster, given)
     print(f"   {time.monotonic() - begin:.1f} s", flush=True)
 
 

@@ -1,14 +1,18 @@
-/* tests/e2e/lib/store_harm.c - harms the store of a node that is stopped, as bad disks and bugs do.
+/* tests/e2e/lib/store_corrupt.c - corrupts a stopped node's store, as a bad disk or a bug would.
  *
- * store_harm STORE vanish|flip TEXT: every record of the data family with TEXT in its key goes
- * without a trace, or has its last byte inverted (so that the engine's checksum fits and ours does
- * not). store_harm STORE copy TEXT FILE keeps them in FILE; store_harm STORE back TEXT FILE writes
- * them as FILE has them. store_harm STORE own NAME: what the node notes of itself under that name
- * becomes nonsense. store_harm STORE actors COUNT [PARTITIONS]: every partition's clock gets so
- * many entries of members that are gone, the same ones in every store. store_harm STORE heads all:
- * nothing is noted of large values any more. Prints how many it was. Exit status 0 unless the store
- * cannot be used.
- */
+ *     store_corrupt STORE ACTION ARGUMENTS
+ *
+ *     vanish TEXT      Delete the data records whose keys contain TEXT.
+ *     flip TEXT        Invert their last byte. Only Ringfort's checksum detects this.
+ *     copy TEXT FILE   Save those records in FILE.
+ *     back TEXT FILE   Restore those records from FILE.
+ *     own NAME         Overwrite the node's metadata record NAME with garbage.
+ *     actors COUNT [PARTITIONS]
+ *                      Add COUNT actors of removed members to each partition's version vector.
+ *     heads all        Delete the metadata of all large values.
+ *
+ * The program prints the number of affected records. The exit status is 0 unless the store cannot
+ * be used. */
 #include "quorum/record/dotset.h"
 #include "tests/e2e/lib/store_open.h"
 
@@ -20,7 +24,7 @@ enum {
     BYTES_MAX = 256 * 1024 * 1024,
     PARTITIONS = 1024,
     INTERVALS_MAX = 65536,
-    GONE_FIRST = 100000, /* Numbers of members that no test has. */
+    GONE_FIRST = 100000, /* First fake member id, above those of any test. */
 };
 
 static void harm(struct storage *storage, const char *what, const struct storage_entry *entry)
@@ -63,7 +67,7 @@ static unsigned put_back(struct storage *storage, FILE *file, struct arena *aren
     return count;
 }
 
-/* What years of power failures and replaced members leave in a clock. */
+/* Add the actors that years of power failures and node replacements would leave behind. */
 static enum err age_clock(struct storage *storage, uint16_t partition, unsigned actors)
 {
     uint8_t name[3] = {'c'};
@@ -80,7 +84,7 @@ static enum err age_clock(struct storage *storage, uint16_t partition, unsigned 
         err = dotset_decode(&clock, &in, INTERVALS_MAX);
     }
     for (uint64_t i = 0; i < actors; i++) {
-        uint64_t drawn = (i + 1) * 0x9e3779b97f4a7c15U >> 32; /* Of generation 0. */
+        uint64_t drawn = (i + 1) * 0x9e3779b97f4a7c15U >> 32; /* Generation 0. */
         (void)dotset_add_interval(&clock, (struct dotset_interval){(GONE_FIRST + i) << 44 | drawn,
                                                                    1, 1 + drawn % 100000});
     }
@@ -92,7 +96,7 @@ static enum err age_clock(struct storage *storage, uint16_t partition, unsigned 
     return err == ERR_NOT_FOUND ? OK : err;
 }
 
-/* Their names are a letter and 16 bytes. */
+/* Delete the metadata records of large values, whose keys are one letter and 16 bytes. */
 static enum err lose_heads(struct storage *storage, struct arena *arena, unsigned *lost)
 {
     const struct storage_range range = {
@@ -167,7 +171,7 @@ static enum err harm_all(struct storage *storage, char **arguments)
 int main(int count, char **arguments)
 {
     if (count < 4 || count > 5 || arguments[3][0] == '\0') {
-        printf("usage: store_harm STORE vanish|flip|copy|back|own|actors|heads TEXT [FILE]\n");
+        printf("usage: store_corrupt STORE vanish|flip|copy|back|own|actors|heads TEXT [FILE]\n");
         return 2;
     }
     struct storage *storage = store_open(arguments[1]);

@@ -1,5 +1,7 @@
 #!/usr/bin/python3 -B
-"""Who is not a member changes nothing: whatever is sent to the peer ports, and peer frames to clients' ports."""
+"""Checks that unauthenticated traffic changes nothing: arbitrary bytes on peer ports, and peer
+frames on client ports.
+"""
 
 import os
 import random
@@ -16,11 +18,11 @@ from cluster import (Cluster, Connection, arguments, check, check_equal, count, 
                      read_text, reserve_ports, run_claims, spawn, stop, tail, wait_until)
 
 KEYS = 200
-CROWD = 60            # Strangers at a time.
-PESTS = 150           # Silent connections that dial again.
+CROWD = 60            # Concurrent unauthenticated connections.
+RECONNECTING = 150           # Idle connections that reconnect when closed.
 CROWD_SENDS = 256 * 1024
 MEMORY_PER_STRANGER = 16 * 1024
-GONE_S = 3            # Until the node has noticed that they have gone.
+GONE_S = 3            # Time for the node to notice closed connections.
 ANSWER_S = 10
 
 
@@ -30,7 +32,7 @@ def write_keys(cluster):
 
 
 def check_unharmed(cluster):
-    """All members live and serving, every key there, and no other."""
+    """Check that all members are alive and serving, and that the key set is unchanged."""
     cluster.wait_all_live()
     for node in cluster:
         with node.connect() as connection:
@@ -75,12 +77,12 @@ def strange_words():
     return words
 
 
-def said_until_closed(stranger):
-    """All that the other side says before it hangs up; None when it does not hang up."""
-    stranger.settimeout(ANSWER_S)
+def read_until_closed(intruder):
+    """Return all bytes received until the node closes the connection, or None if it stays open."""
+    intruder.settimeout(ANSWER_S)
     said = b""
     try:
-        while part := stranger.recv(65536):
+        while part := intruder.recv(65536):
             said += part
     except ConnectionError:
         pass
@@ -89,10 +91,10 @@ def said_until_closed(stranger):
     return said
 
 
-def is_dropped(stranger):
-    """The other side closes; what it says before is at most a refusal in words."""
-    said = said_until_closed(stranger)
-    check(said is None or len(said) < 4096, f"a stranger is told much: {(said or b'')[:200]!r}")
+def is_dropped(intruder):
+    """Return whether the node closes the connection after sending at most a refusal."""
+    said = read_until_closed(intruder)
+    check(said is None or len(said) < 4096, f"a intruder is told much: {(said or b'')[:200]!r}")
     return said is not None
 
 
@@ -102,13 +104,13 @@ def nothing_sent_to_a_peer_port_changes_anything(cluster):
     dropped = 0
     for i, text in enumerate(words):
         node = cluster[i % 3]
-        with socket.create_connection(("127.0.0.1", node.peer_port), ANSWER_S) as stranger:
+        with socket.create_connection(("127.0.0.1", node.peer_port), ANSWER_S) as intruder:
             try:
-                stranger.sendall(text)
-                stranger.shutdown(socket.SHUT_WR)
+                intruder.sendall(text)
+                intruder.shutdown(socket.SHUT_WR)
             except OSError:
-                pass  # Cut off in the middle.
-            check(is_dropped(stranger), f"{node.name} hangs up on {text[:40]!r}")
+                pass  # The node closed the connection early.
+            check(is_dropped(intruder), f"{node.name} hangs up on {text[:40]!r}")
             dropped += 1
     count("strangers_dropped", dropped)
     check_unharmed(cluster)
@@ -122,70 +124,72 @@ def memory_of(node):
 def open_crowd(node, text):
     crowd = []
     for _ in range(CROWD):
-        stranger = socket.create_connection(("127.0.0.1", node.peer_port), ANSWER_S)
-        stranger.setblocking(False)
-        crowd.append([stranger, text])
+        intruder = socket.create_connection(("127.0.0.1", node.peer_port), ANSWER_S)
+        intruder.setblocking(False)
+        crowd.append([intruder, text])
     return crowd
 
 
 def feed_crowd(crowd):
-    """Give each what its socket takes. Drop those that were cut off."""
+    """Send each connection as much as its socket accepts, and drop closed connections."""
     for entry in list(crowd):
-        stranger, text = entry
+        intruder, text = entry
         try:
-            entry[1] = text[stranger.send(text):]
+            entry[1] = text[intruder.send(text):]
         except BlockingIOError:
             pass
         except OSError:
-            stranger.close()
+            intruder.close()
             crowd.remove(entry)
 
 
-def crowd_comes_and_goes(node, text):
-    """Return what the node's memory grew by while they were there, and what of it is left."""
+def flood_and_disconnect(node, text):
+    """Return the node's memory growth during the flood and after it."""
     before = memory_of(node)
     crowd = open_crowd(node, text)
     most = before
     for _ in range(50):
         feed_crowd(crowd)
         most = max(most, memory_of(node))
-    for stranger, _ in crowd:
-        stranger.close()
+    for intruder, _ in crowd:
+        intruder.close()
     deadline = time.monotonic() + GONE_S
     while (left := memory_of(node) - before) > (most - before) / 4 and time.monotonic() < deadline:
         time.sleep(0.05)
     return most - before, left
 
 
-def memory_of_a_crowd_is_bounded(cluster):
-    """A frame that says it is 60 MB long and never ends must not be kept before a handshake."""
+def a_connection_flood_uses_bounded_memory(cluster):
+    """Before the handshake, the node must not buffer an incomplete frame that claims to be 60 MB
+    long."""
     node = cluster[1]
     for text in (frame(1, b"x" * CROWD_SENDS, size=60 << 20), b"", b"\0\0\0\x40\x01\x01"):
-        # What strangers leave behind they leave each time; what the node grows once for itself is not theirs.
+        # A leak would recur in every round, unlike one-time growth.
         for _ in range(3):
-            growth, left = crowd_comes_and_goes(node, text)
+            growth, left = flood_and_disconnect(node, text)
             if left <= growth / 4:
                 break
         print(f"   {CROWD} strangers sending {len(text)} bytes: {growth / CROWD:.0f} bytes each, "
               f"{left} left in all", flush=True)
-        check(growth < CROWD * MEMORY_PER_STRANGER, f"memory per stranger: {growth / CROWD} bytes")
+        check(growth < CROWD * MEMORY_PER_STRANGER, f"memory per intruder: {growth / CROWD} bytes")
         check(left <= growth / 4, f"the memory of strangers is given back, but {left} of {growth} bytes")
     check_unharmed(cluster)
 
 
-def silent_strangers_do_not_keep_a_member_out(cluster):
-    """They take every place, the dead member's too; its own handshake still finds one in time."""
+def idle_connections_do_not_block_a_member(cluster):
+    """Idle connections occupy every slot, but a restarted member must still complete its handshake.
+    """
     cluster[0].kill()
     crowd = open_crowd(cluster[1], b"") + open_crowd(cluster[2], b"")
     cluster[0].start()
     cluster.wait_all_live()
-    for stranger, _ in crowd:
-        stranger.close()
+    for intruder, _ in crowd:
+        intruder.close()
     check_unharmed(cluster)
 
 
-class Pest(threading.Thread):
-    """Keeps many silent connections to one peer port, and dials again whenever one is closed."""
+class Reconnector(threading.Thread):
+    """Holds many idle connections to a peer port, and reconnects whenever one is closed."""
 
     def __init__(self, port, size):
         super().__init__(daemon=True)
@@ -201,20 +205,21 @@ class Pest(threading.Thread):
                 except OSError:
                     break
             closed, _, _ = select.select(silent, [], [], 0.005)
-            for stranger in closed:
-                stranger.close()
-                silent.remove(stranger)
-        for stranger in silent:
-            stranger.close()
+            for intruder in closed:
+                intruder.close()
+                silent.remove(intruder)
+        for intruder in silent:
+            intruder.close()
 
 
-def strangers_that_dial_again_do_not_keep_a_member_out(cluster):
-    """More of them than there are places, at once and again and again: the oldest silent ones go."""
+def reconnecting_attackers_do_not_block_a_member(cluster):
+    """The connections outnumber the slots and keep returning. The node evicts the oldest idle ones.
+    """
     cluster[0].kill()
-    pests = [Pest(cluster[i].peer_port, PESTS) for i in (1, 2)]
+    pests = [Reconnector(cluster[i].peer_port, RECONNECTING) for i in (1, 2)]
     for pest in pests:
         pest.start()
-    wait_until(lambda: all(pest.dialed > 2 * PESTS for pest in pests), "all places are taken", 30)
+    wait_until(lambda: all(pest.dialed > 2 * RECONNECTING for pest in pests), "all places are taken")
     cluster[0].start()
     try:
         cluster.wait_all_live()
@@ -227,7 +232,7 @@ def strangers_that_dial_again_do_not_keep_a_member_out(cluster):
 
 
 def catch_hello(cluster, given):
-    """A real node's first frame: start one whose only other member is this test, and let it dial."""
+    """Capture a real HELLO frame by starting a node whose only peer is this test."""
     base = reserve_ports()
     directory = os.path.join(cluster.root, "lonely")
     log = os.path.join(cluster.root, "lonely.log")
@@ -252,33 +257,34 @@ def catch_hello(cluster, given):
     return data
 
 
-def a_hello_from_another_cluster_is_refused_with_words(cluster, given):
+def a_hello_from_another_cluster_is_refused_with_a_reason(cluster, given):
     hello = catch_hello(cluster, given)
     for node in cluster:
-        with socket.create_connection(("127.0.0.1", node.peer_port), ANSWER_S) as stranger:
-            stranger.sendall(hello)
-            check(is_dropped(stranger), f"{node.name} hangs up on another cluster's member")
+        with socket.create_connection(("127.0.0.1", node.peer_port), ANSWER_S) as intruder:
+            intruder.sendall(hello)
+            check(is_dropped(intruder), f"{node.name} hangs up on another cluster's member")
         wait_until(lambda node=node: "initial-members" in read_text(node.log).split("refused")[-1],
                    f"{node.name}'s log says why")
     check_unharmed(cluster)
 
 
-def refused_peers_that_stay_connected_take_no_places(cluster, given):
-    """Every one of them gets its refusal, so none was turned away for lack of room; few are logged."""
+def refused_peers_hold_no_connection_slots(cluster, given):
+    """Every peer receives its refusal, so none was dropped for lack of slots. Few refusals are
+    logged."""
     hello, node, crowd = catch_hello(cluster, given), cluster[2], []
     mark = len(read_text(node.log))
     for _ in range(600):
         crowd.append(socket.create_connection(("127.0.0.1", node.peer_port), ANSWER_S))
         crowd[-1].sendall(hello)
         check(b"initial-members" in crowd[-1].recv(4096), f"peer {len(crowd)} is told why it is refused")
-    for stranger in crowd:
-        stranger.close()
+    for intruder in crowd:
+        intruder.close()
     check(read_text(node.log)[mark:].count("refused") <= 20, f"few refusals are logged:\n{tail(node.log)}")
     check_unharmed(cluster)
 
 
 def peer_frames_on_client_ports_are_refused(cluster, given):
-    """They are no RESP: lines of unknown commands at best, as for Redis. Nothing but errors answers them."""
+    """Peer frames are not valid RESP, so they yield only errors, as in Redis."""
     hello = catch_hello(cluster, given)
     for node in cluster:
         for port in (node.port, node.cluster_port):
@@ -288,8 +294,8 @@ def peer_frames_on_client_ports_are_refused(cluster, given):
                         client.sendall(text)
                         client.shutdown(socket.SHUT_WR)
                     except OSError:
-                        pass  # Cut off in the middle.
-                    said = said_until_closed(client)
+                        pass  # The node closed the connection early.
+                    said = read_until_closed(client)
                     check(said is not None, f"port {port} hangs up on peer frames")
                     lines = said.split(b"\r\n-")
                     check(said == b"" or all(line.lstrip(b"-").startswith(b"ERR ") for line in lines),
@@ -297,8 +303,9 @@ def peer_frames_on_client_ports_are_refused(cluster, given):
     check_unharmed(cluster)
 
 
-def client_ports_bear_nonsense(cluster, given):
-    """Random bytes, HTTP and half commands on a client port: errors at most, and memory comes back."""
+def client_ports_survive_garbage(cluster, given):
+    """Random bytes, HTTP and truncated commands cause at most errors, and their memory is released.
+    """
     node = cluster[2]
     before = memory_of(node)
     for text in strange_words()[:45] + [client_hello(), b"*1000000\r\n", b"*1\r\n$1000000000\r\n",
@@ -311,7 +318,7 @@ def client_ports_bear_nonsense(cluster, given):
                 while client.recv(65536):
                     pass
             except ConnectionError:
-                pass  # Cut off in the middle.
+                pass  # The node closed the connection early.
     for text in (b"POST / HTTP/1.1\r\nHost: localhost\r\n\r\nSET key:1 changed\r\n",):
         with Connection(node.port) as client:
             client.send(text)
@@ -325,15 +332,15 @@ def body():
     with Cluster(given.ringfort) as cluster:
         run_claims([
             nothing_sent_to_a_peer_port_changes_anything,
-            memory_of_a_crowd_is_bounded,
-            silent_strangers_do_not_keep_a_member_out,
-            strangers_that_dial_again_do_not_keep_a_member_out,
+            a_connection_flood_uses_bounded_memory,
+            idle_connections_do_not_block_a_member,
+            reconnecting_attackers_do_not_block_a_member,
         ], cluster)
         run_claims([
-            a_hello_from_another_cluster_is_refused_with_words,
-            refused_peers_that_stay_connected_take_no_places,
+            a_hello_from_another_cluster_is_refused_with_a_reason,
+            refused_peers_hold_no_connection_slots,
             peer_frames_on_client_ports_are_refused,
-            client_ports_bear_nonsense,
+            client_ports_survive_garbage,
         ], cluster, given)
 
 

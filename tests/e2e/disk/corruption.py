@@ -1,12 +1,14 @@
 #!/usr/bin/python3 -B
-"""./dev damage [--seed S] [--seconds T] [--nodes N]: one disk at a time is damaged, whatever else happens.
+"""./dev damage [--seed S] [--seconds T] [--nodes N]: corrupts one disk at a time while other faults
+occur.
 
-No part of `./dev test`: it runs as long as one likes. In each round one of three nodes loses something that
-was synced: the end of its log, a file, a byte or a sector of one, all, single records, or it gets an older copy of
-store or anchor back.
-Before, meanwhile and while it heals, it and the others are killed, stopped (SIGSTOP) and started again, or
-stay away for longer than the logs reach. Clients set, delete, count and let expire keys of their own all the
-time. After each round every key is read through every node and held against what its writer was told.
+In each round, one node loses synced data: the end of its log, a file, a byte, a sector, single
+records or everything. Alternatively, an older copy of its store or commit marker is restored.
+Before and during the repair, nodes are killed, paused, restarted, or kept down for longer than the
+logs cover. Clients set, delete, increment and expire their own keys throughout. After each round,
+every key is read through every node and compared with the replies that its writer received.
+
+`./dev test` runs only the negative test (--negative).
 """
 
 import argparse
@@ -19,29 +21,29 @@ import threading
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-import amnesia
+import data_loss
 from cluster import Cluster, Connection, Error, Failed, check, count, fields, main, run, tail, wait_until
 
 KEYS = 60          # Per client.
-PACE_S = 0.03      # Between its commands: what is tested is damage, not load.
-CLOCK_S = 1.0      # Expiry is this exact, at most.
+PACE_S = 0.03      # Pause between a client's commands. This test is not about load.
+CLOCK_S = 1.0      # Tolerance for expiry times.
 EVER = 1e18
-ROUND_S = 150      # Within this a round's damage is healed.
+ROUND_S = 150      # Time limit for repairing one round's damage.
 COPIES_MAX = 3
 OPTIONS = {"log-partition-max-bytes": "4kb", "transfer-chunk-keys": 10, "transfer-bytes-per-second": "256kb",
            "cache-bytes": "1mb", "large-value-bytes": "4kb"}
-LARGE = " and so on" * 10000  # Behind the name of some values.
+LARGE = " and so on" * 10000  # Suffix that makes some values large.
 
 
 def name_of(reply):
-    """A value without what is the same behind all large ones."""
+    """Return the value without the LARGE suffix."""
     name, space, rest = (reply or b"").decode().partition(" ")
     check(space + rest in ("", LARGE), f"what is behind {name} is not what was written")
     return name or None
 
 
 class Truth:
-    """What a key may show. Each value comes with the time from which, and after which, it must have expired."""
+    """The values that a key may hold, each with its earliest and latest expiry time."""
 
     def __init__(self):
         self.acknowledged = (None, EVER, EVER)
@@ -106,7 +108,7 @@ class Client(threading.Thread):
             command += ["PX", int(life * 1000)]
         before = dict(truth.unknown)
         truth.unknown[value] = (time.monotonic() + life, EVER)
-        reply = connection.call(*command)  # If the connection breaks it stays unknown.
+        reply = connection.call(*command)  # If the connection breaks, the outcome stays uncertain.
         if isinstance(reply, Error) and reply.word() == "UNCERTAIN":
             return
         first, truth.unknown = truth.unknown[value][0], before
@@ -114,7 +116,7 @@ class Client(threading.Thread):
             truth.acknowledged = (value, first, time.monotonic() + life)
 
     def count(self, connection, key):
-        counted = self.counts.setdefault(key, [0, 0])  # For sure, and perhaps more.
+        counted = self.counts.setdefault(key, [0, 0])  # [acknowledged, uncertain]
         counted[1] += 1
         reply = connection.call("INCR", key)
         if isinstance(reply, Error) and reply.word() == "UNCERTAIN":
@@ -126,7 +128,7 @@ class Client(threading.Thread):
 
 
 class Clients:
-    """One for each node."""
+    """One client per node."""
 
     def __init__(self, cluster, seed):
         self.all = [Client(node, number, seed) for number, node in enumerate(cluster)]
@@ -146,7 +148,8 @@ class Clients:
         self.check()
 
     def resume(self):
-        """A thread runs once: others go on with what these know."""
+        """Start new threads with the state of the old ones, because a thread cannot be restarted.
+        """
         for number, client in enumerate(self.all):
             follower = Client(client.node, client.number, client.sequence)
             follower.truths, follower.counts, follower.sequence = client.truths, client.counts, client.sequence
@@ -154,7 +157,7 @@ class Clients:
             follower.start()
 
     def audit(self, cluster):
-        """Read all that was ever written through every node. Return how many answers that were."""
+        """Read every written key through every node. Return the number of replies."""
         answers = 0
         for node in cluster:
             with node.connect(30) as connection:
@@ -172,7 +175,8 @@ class Clients:
 
 
 def is_healed(cluster):
-    """Everybody serves all its partitions, and has compared them with the others."""
+    """Return whether every node serves all its partitions and has compared them with the other
+    replicas."""
     for node in cluster:
         check(node.is_running(), f"{node.name} has ended; its log:\n{tail(node.log)}")
         try:
@@ -188,11 +192,11 @@ def is_healed(cluster):
     return True
 
 
-class Trouble:
-    """What happens to nodes, by the seed."""
+class Faults:
+    """Applies seeded random faults to nodes."""
 
     def __init__(self, cluster, clients, given):
-        self.cluster, self.clients, self.harm = cluster, clients, given.store_harm
+        self.cluster, self.clients, self.harm = cluster, clients, given.store_corrupt
         self.random, self.copies = random.Random(given.seed), []
 
     def wait(self, least, most):
@@ -202,7 +206,7 @@ class Trouble:
             time.sleep(0.05)
 
     def disturb(self, node):
-        """Nothing that it had synced is lost."""
+        """Apply a fault that loses no synced data."""
         if self.random.random() < 0.3 and node.is_running():
             print(f"   {node.name} is stopped for a while", flush=True)
             os.kill(node.pid, signal.SIGSTOP)
@@ -218,15 +222,15 @@ class Trouble:
 
     def keep_copy(self, node):
         copy = os.path.join(self.cluster.root, f"copy-{len(self.copies)}")
-        shutil.copytree(amnesia.store(node), os.path.join(copy, "store"))
+        shutil.copytree(data_loss.store(node), os.path.join(copy, "store"))
         shutil.copy(os.path.join(node.directory, "anchor"), copy)
         self.copies.append((node, copy))
 
     def damage_bytes(self, node):
-        """Of any file of the store: its kind is drawn first, since most are of one."""
+        """Corrupt a store file. The file type is chosen first, because one type dominates."""
         files = {}
-        for name in sorted(os.listdir(amnesia.store(node))):
-            path = os.path.join(amnesia.store(node), name)
+        for name in sorted(os.listdir(data_loss.store(node))):
+            path = os.path.join(data_loss.store(node), name)
             if os.path.getsize(path) > 0 and not name.startswith("LOG"):
                 files.setdefault(name.split("-")[0].lstrip("0123456789"), []).append(path)
         path = self.random.choice(files[self.random.choice(sorted(files))])
@@ -239,30 +243,30 @@ class Trouble:
         return f"{len(harmed)} bytes of {os.path.basename(path)} at {at}"
 
     def damage(self, node):
-        """Of a node that does not run."""
+        """Damage the data of a stopped node."""
         copies = [copy for owner, copy in self.copies if owner is node]
         kind = self.random.choice(["vanish", "vanish", "flip", "file", "file", "file", "bytes", "bytes", "bytes"] +
                                   3 * ["copy"] * bool(copies))
         if kind == "copy":
             copy, part = self.random.choice(copies), self.random.choice(["store", "anchor", "store and anchor"])
             if "store" in part:
-                shutil.rmtree(amnesia.store(node))
-                shutil.copytree(os.path.join(copy, "store"), amnesia.store(node))
+                shutil.rmtree(data_loss.store(node))
+                shutil.copytree(os.path.join(copy, "store"), data_loss.store(node))
             if "anchor" in part:
                 shutil.copy(os.path.join(copy, "anchor"), node.directory)
             kind = f"an older {part}"
         elif kind == "bytes":
             kind = self.damage_bytes(node)
         elif kind == "file":
-            damage = self.random.choice(amnesia.DAMAGES)
+            damage = self.random.choice(data_loss.DAMAGES)
             kind = damage.__name__
             try:
                 damage(node)
-            except (IndexError, ValueError):  # Its log is empty: no record can be cut.
+            except (IndexError, ValueError):  # The WAL is empty, so there is no record to truncate.
                 kind = "nothing"
         else:
             text = self.random.choice(["count:", f":{self.random.randrange(10)}", f"{self.random.randrange(3)}:"])
-            kind += f" {run([self.harm, amnesia.store(node), kind, text]).split()[-1]} records"
+            kind += f" {run([self.harm, data_loss.store(node), kind, text]).split()[-1]} records"
         print(f"   {node.name} is damaged: {kind}", flush=True)
 
     def round(self):
@@ -282,7 +286,7 @@ class Trouble:
 
 
 def refuses(clients, cluster, lie, truth):
-    """Answers are changed behind the clients' backs: the audit must notice. Then all is as it was."""
+    """Falsify the expected state, check that the audit fails, and restore the state."""
     with cluster[0].connect(30) as connection:
         connection.call(*lie)
         try:
@@ -295,11 +299,11 @@ def refuses(clients, cluster, lie, truth):
     clients.audit(cluster)
 
 
-def alarm(cluster, clients):
-    """Is the audit able to fail?"""
+def negative_test(cluster, clients):
+    """Check that the audit can fail."""
     client = clients.all[0]
 
-    def sure():  # Of the first client: a value that stays, and a count.
+    def sure():  # Find a value without a TTL and a counter of the first client.
         values = [(key, truth.acknowledged[0]) for key, truth in list(client.truths.items())
                   if truth.acknowledged[0] is not None and truth.acknowledged[1] > 1e17 and not truth.unknown]
         return len(values) >= 5 and client.counts and values[0]
@@ -317,25 +321,25 @@ def alarm(cluster, clients):
 
 def body():
     parser = argparse.ArgumentParser()
-    parser.add_argument("--alarm", action="store_true", help="show that the audit can fail, and end")
+    parser.add_argument("--negative", action="store_true", help="check that the audit can fail, then exit")
     parser.add_argument("ringfort", type=os.path.abspath)
-    parser.add_argument("store_harm", type=os.path.abspath)
+    parser.add_argument("store_corrupt", type=os.path.abspath)
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 31))
     parser.add_argument("--seconds", type=int, default=120)
-    parser.add_argument("--nodes", type=int, default=3, help="of which three own each key")
+    parser.add_argument("--nodes", type=int, default=3, help="number of nodes; each key has three replicas")
     given = parser.parse_args()
     end, rounds = time.monotonic() + given.seconds, 0
     partitions = random.Random(given.seed).choice([2, 4, 16])
     print(f"--seed {given.seed}", flush=True)
     with Cluster(given.ringfort, given.nodes, options={**OPTIONS, "partitions": partitions}) as cluster:
         clients = Clients(cluster, given.seed)
-        if given.alarm:
-            alarm(cluster, clients)
+        if given.negative:
+            negative_test(cluster, clients)
             return
-        trouble = Trouble(cluster, clients, given)
+        trouble = Faults(cluster, clients, given)
         while rounds == 0 or time.monotonic() < end:
             trouble.round()
-            clients.pause()  # Only what stands still can be compared.
+            clients.pause()  # The audit needs stable values.
             wait_until(lambda: is_healed(cluster), "all is healed and the same", ROUND_S)
             answers = clients.audit(cluster)
             rounds += 1
