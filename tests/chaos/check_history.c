@@ -187,7 +187,7 @@ int main(int argc, char **argv)
     (void)fclose(file);
     if (wrong != 0) {
         history_release(&part.history);
-        fprintf(stderr, "%s:%zu: not a whole history\n", argv[1], wrong);
+        fprintf(stderr, "%s:%zu: malformed or truncated history\n", argv[1], wrong);
         return 2;
     }
     printf("%zu keys, %zu operations: %zu not linearizable, %zu given up\n", totals.keys,

@@ -144,7 +144,7 @@ class Campaign:
             record["outcomes"].setdefault(f"{call} {fault}: {outcome}", how)
         if problem is not None:
             self.problems.append(f"--{what} {argument}")
-            print(f"BROKEN --{what} {argument}: {problem}", flush=True)
+            print(f"FAILED --{what} {argument}: {problem}", flush=True)
             if what == "fault":
                 record["failed"].append(argument)
         elif what == "list":

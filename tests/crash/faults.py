@@ -100,7 +100,7 @@ class Trial:
         """Return the failed calls without file numbers, excluding short writes."""
         journal = self.machine.journal()
         self.machine.disk.advance(journal, len(journal))
-        calls = [file_kind(words) for words in self.machine.disk.injected]
+        calls = [file_kind(message) for message in self.machine.disk.injected]
         return calls[1:] if self.machine.control.fault == FAULTS.index("full") else calls
 
     def must_stop(self):
@@ -140,18 +140,18 @@ class Trial:
         try:
             process.wait(PATIENCE_S)
         except subprocess.TimeoutExpired:
-            raise Failed(f"the node neither stops nor ends:\n{tail(machine.log)}") from None
+            raise Failed(f"the node neither stops nor exits:\n{tail(machine.log)}") from None
         errors = machine.log_lines("error")
         if process.returncode == 0:
-            check_equal(errors, [], "errors in the log of a node that ended in order")
+            check_equal(errors, [], "errors in the log of a node that shut down gracefully")
             if must_stop:
-                raise Broken(f"the node goes on after {self.failed_calls()}")
-            return "went on"
+                raise Broken(f"the node continues after {self.failed_calls()}")
+            return "continued"
         if process.returncode != 1 or len(errors) != 1:
             raise Broken(f"exit status {process.returncode}, {len(errors)} lines say why:\n{tail(machine.log)}")
         self.check_message(errors[0])
         if self.machine.control.fault == FAULTS.index("error") and all(map(self.is_merge, self.failed_calls())):
-            raise Broken(f"a merge that found no room has ended the node:\n{errors[0]}")
+            raise Broken(f"a compaction without disk space stopped the node:\n{errors[0]}")
         late = self.load.acknowledged_late if self.load else 0
         if late > 0 and LOG_FILES.fullmatch((self.failed_calls() or [""])[0]):
             raise Broken(f"{late} writes acknowledged after {self.failed_calls()[0]} failed")
@@ -163,7 +163,7 @@ class Trial:
         check(self.machine.data in line, f"no directory in: {line}")
         # RocksDB probes direct I/O with a temporary file and reports any failure as unsupported.
         lost = ("cause unknown", "Direct I/O is not supported")
-        check(reason in line or any(words in line for words in lost), f"no reason in: {line}")
+        check(reason in line or any(message in line for message in lost), f"no reason in: {line}")
         check(any(advice in line for advice in ADVICE), f"no advice in: {line}")
 
     def audit(self, what, audits):
@@ -191,7 +191,7 @@ def calls_of(rig, scene, seed):
     trial.begin()
     trial.machine.control.armed = 1
     trial.run()
-    check_equal(trial.end(), "went on", f"{scene.name} without a fault")
+    check_equal(trial.end(), "continued", f"{scene.name} without a fault")
     calls = list(trial.machine.control.calls)
     trial.machine.remove()
     return dict(zip(CLASSES, calls))
@@ -208,13 +208,13 @@ def inject(rig, scene, class_name, call, fault, error, seed, thread="", audits=A
         trial.arm(class_name, call, fault, error)
         trial.run()
         outcome = trial.end()
-        words = trial.machine.control.injected_words.decode()
+        message = trial.machine.control.injected_words.decode()
         is_reached = trial.machine.control.injected > 0
         if is_reached:
-            trial.audit(f"{words}; {outcome}", audits)
+            trial.audit(f"{message}; {outcome}", audits)
             rig.count("injections")
             rig.count(f"injections_{outcome.replace(' ', '_')}")
-            rig.outcomes.setdefault((file_kind(words), fault, outcome), what)
+            rig.outcomes.setdefault((file_kind(message), fault, outcome), what)
     except Failed as failure:
         raise type(failure)(f"{what}: {failure}") from failure
     trial.machine.remove()

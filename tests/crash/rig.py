@@ -167,7 +167,7 @@ class Machine:
                 pass
             if "data loss detected: " in read_text(self.log):
                 raise Broken(f"the disk has lost what was synced:\n{tail(self.log)}")
-            check(time.monotonic() < deadline, f"neither serves nor ends in {PATIENCE_S} s:\n{tail(self.log)}")
+            check(time.monotonic() < deadline, f"neither serves nor exits in {PATIENCE_S} s:\n{tail(self.log)}")
             time.sleep(0.003)
         return False
 
@@ -227,7 +227,7 @@ class Machine:
         names = sorted(found.keys() ^ expected.keys())
         check(not names, f"the journal does not agree with the directory about {names}")
         others = [name for name, content in found.items() if content != expected[name]]
-        check(not others, f"{others} are not what the journal says")
+        check(not others, f"{others} differ from the journal")
 
 
 class Rig:

@@ -268,7 +268,8 @@ def seeds_context():
                  groups([(7, [(0, 0)])]), groups([(9, [(1, 0)]), (7, [(1, 0)])]), groups([(7, [(1, 0)]), (7, [(2, 0)])]),
                  groups([(7, [(BIG, 0)])]), groups([(7, [(BIG, 0), (1, 0)])]), groups([(7, [(1, BIG)])]),
                  groups([(7, [(1, 0)])], newest=0), groups([(7, [(1, 1)])], newest=0), groups([(0, [(1, 0)])]),
-                 groups([(7, [(1, 0)])], actors=2), groups([(7, [(1, 0)])], actors=0), groups([(7, [(1, 0)])], actors=BIG),
+                 groups([(7, [(1, 0)])],
+                        actors=2), groups([(7, [(1, 0)])], actors=0), groups([(7, [(1, 0)])], actors=BIG),
                  groups([(a, [(1, a)]) for a in range(100)]), groups([(BIG, [(1, 0)] * 200)]),
                  one[:17] + varint(BIG) + one[18:], one[:17] + b"\x81\x00" + one[18:],
                  one[:-2] + b"\x80" * 10 + b"\x00", one[:9] + b"\xff" * 300]:
@@ -343,11 +344,13 @@ RECORDS = [
     stored([PLAIN]), stored([PLAIN, CAUSAL]), stored([GONE]), stored([GONE, PLAIN, CAUSAL], [(1, 1), (1, 2), (8, 300)]),
     stored([], [(7, 1)]), stored([]), stored([MORTAL]), stored([PLAIN], form=0), stored([PLAIN], form=2),
     stored([CAUSAL, PLAIN]), stored([PLAIN, PLAIN]), stored([PLAIN], [(7, 1)]), stored([PLAIN], [(9, 1), (7, 1)]),
-    stored([PLAIN], [(7, 0)]), stored([(7, 0) + PLAIN[2:]]), stored([(7, BIG) + PLAIN[2:]]), stored([PLAIN[:4] + (2, 0, b"v")]),
+    stored([PLAIN],
+           [(7, 0)]), stored([(7, 0) + PLAIN[2:]]), stored([(7, BIG) + PLAIN[2:]]), stored([PLAIN[:4] + (2, 0, b"v")]),
     stored([PLAIN[:4] + (1, 2, b"v")]), stored([PLAIN[:4] + (255, 255, b"v")]), stored([PLAIN[:4] + (0, 0, b"payload")]),
     stored([PLAIN[:3] + (-1, 1, 0, b"v")]), stored([PLAIN[:3] + (-2 ** 63, 1, 0, b"v")]), stored([PLAIN[:3] + (2 ** 63 - 1, 1, 0, b"v")]),
     stored([(7, 1, BIG, 0, 1, 0, b"v")]), stored([(7, 1, 0, 0, 1, 0, b"")]), stored([PLAIN], counts=(2, 0)), stored([PLAIN], counts=(0, 0)),
-    stored([PLAIN], counts=(1, 1)), stored([PLAIN], counts=(BIG, 0)), stored([PLAIN], counts=(1, BIG)), stored([PLAIN], counts=(2 ** 32, 0)),
+    stored([PLAIN],
+           counts=(1, 1)), stored([PLAIN], counts=(BIG, 0)), stored([PLAIN], counts=(1, BIG)), stored([PLAIN], counts=(2 ** 32, 0)),
     stored([PLAIN])[:-1], stored([PLAIN]) + b"\x00", stored([PLAIN])[:9], stored([PLAIN])[:8], b"", b"\x01",
     stored([(a, 1, a, 0, 1, 1, b"s%d" % a) for a in range(1, 41)]), stored([(7, 1, 5, 0, 1, 0, b"a" * 500)]),
     stored([(7, 1, 5, 0, 1, 0, b"a")]).replace(b"\x01a", b"\xff\xff\xff\xff\x0fa"),
@@ -404,7 +407,8 @@ def seeds_disk():
         for meta in [b"format", b"node", b"name", b"cluster", b"actor", b"boot", b"hlc", b"clean", b"c\x00\x01", b"c\xff\xff", b"c", b"", b"zz"]:
             seed("disk", entry(3, meta, value), record_entry(b"a", stored([PLAIN])))
     seed("disk", entry(3, b"actor", b"\x00" * 7 + b"\x07"), entry(3, b"clean", b""), segment(5, (3, 7, 1, name)))
-    seed("disk", entry(0, b"", b""), entry(0, b"x", b"y"), entry(0, b"\xff" * 20, b"y"), record_entry(b"a", stored([PLAIN])))
+    seed("disk", entry(0, b"", b""), entry(0, b"x", b"y"), entry(0, b"\xff" * 20, b"y"),
+         record_entry(b"a", stored([PLAIN])))
     seed("disk", *[record_entry(b"%d" % i, stored([PLAIN])) for i in range(60)])
 
 
@@ -459,15 +463,18 @@ def seeds_session():
     seed("session", 0, user, request("SET", "k", "1") * 3, request("ACL", "DELUSER", "u"), request("GET", "k"))
     pipeline = b"".join(request("SET", "k%d" % (i % 5), "v%d" % i) + request("GET", "k%d" % (i % 7)) for i in range(30))
     seed("session", 0, pipeline)
-    seed("session", 0, pipeline, request("MGET", *["k%d" % i for i in range(7)]), request("DBSIZE"), request("KEYS", "*"))
+    seed("session", 0, pipeline, request("MGET", *["k%d" % i for i in range(7)]), request("DBSIZE"),
+         request("KEYS", "*"))
     for size in [0, 1, 1023, 61440, 61441, 65535, 65536, 65537, 131072]:
         seed("session", 4, compact(request("SET", "k", b"v" * size) + request("STRLEN", "k") + request("GET", "k")))
         seed("session", 4, compact(request("SET", b"k" * size, "v") + request("EXISTS", b"k" * size)))
         seed("session", 4, compact(request("SET", "k", "v") * 3 + request("MSET", "a", b"v" * size, "b", b"w" * size)))
     for value in [b"\x00", b"\r\n", b"-ERR x\r\n", b"\xff" * 8, b"1", b"-1", b"9223372036854775807", b"nan", b"1e400", b" 1"]:
-        seed("session", 0, request("SET", value, value), request("GET", value), request("RF.GET", value), request("RF.SET", value, value), request("SCAN", "0"))
+        seed("session", 0, request("SET", value, value), request("GET", value), request("RF.GET", value), request("RF.SET", value, value),
+             request("SCAN", "0"))
     for count in [1, 10, 100]:
-        seed("session", 0, *[request("RF.SET", "k", "v%d" % i) for i in range(count)], request("RF.GET", "k"), request("GET", "k"), request("RF.DEL", "k"), request("GET", "k"))
+        seed("session", 0, *[request("RF.SET", "k", "v%d" % i) for i in range(count)], request("RF.GET", "k"), request("GET", "k"), request("RF.DEL", "k"),
+             request("GET", "k"))
 
 
 def seeds_signed():
@@ -510,8 +517,10 @@ def seeds_peer():
             for value in FIELDS[field][1:]:
                 seed("peer", 1, SET + kind % 8, said(kind, {**right, field: value}, ANSWERS), GET)
     for operation in range(0x20, 0x36):
-        seed("peer", 1, operation, said(17, {}, ANSWERS), said(20, {6: b"\xdd" * 8}), PASS, operation, said(20, {6: b"\xdd" * 8}), said(17, {}, ANSWERS), said(28, {16: 16384 << 32}, ANSWERS), said(30, {21: b"\x00" * 256}, ANSWERS), PASS)
-        seed("peer", 1, said(18, {1: KEY, 5: [version(7, 1)]}), operation, said(17, {1: KEY, 5: [version(7, 1)]}, ANSWERS), PASS + 31, operation)
+        seed("peer", 1, operation, said(17, {}, ANSWERS), said(20, {6: b"\xdd" * 8}), PASS, operation, said(20, {6: b"\xdd" * 8}), said(17, {}, ANSWERS), said(28, {16: 16384 << 32}, ANSWERS), said(30, {21: b"\x00" * 256}, ANSWERS),
+             PASS)
+        seed("peer", 1, said(18, {1: KEY, 5: [version(7, 1)]}), operation, said(17, {1: KEY, 5: [version(7, 1)]}, ANSWERS), PASS + 31,
+             operation)
         seed("peer", 1, operation, GONE_AND_BACK, operation, PASS + 31, operation)
         agreed = said(17, {}, ANSWERS), PASS, said(20, {6: b"\xdd" * 8}), PASS
         seed("peer", 1, operation, *agreed, operation, *agreed)
@@ -522,7 +531,8 @@ def seeds_peer():
         seed("peer", 1, said(25, {1: KEY, 13: [operation] + OP[1:]}, 9), said(17, {1: KEY}, ANSWERS), PASS + 31)
     deltas = [said(18, {1: KEY, 5: [version(7, c, b"v%d" % c, flags=c % 2)], 2: [7, c - 1] if c > 1 else []}) for c in range(1, 12)]
     seed("peer", 1, *deltas, GET, RF_GET, said(23, {8: [3, clock({})]}), said(22, {8: [3, CLOCK]}))
-    seed("peer", 1, *reversed(deltas), RF_GET, EXPLAIN, PASS + 31, SCAN, said(28, {15: 1, 19: [b"key", 5, True]}, ANSWERS))
+    seed("peer", 1, *reversed(deltas), RF_GET, EXPLAIN, PASS + 31, SCAN,
+         said(28, {15: 1, 19: [b"key", 5, True]}, ANSWERS))
     for body in BODIES[:20]:
         seed("peer", 1, said(18, body), GET)
     for kind in [1, 2, 3, 4, 5, 6, 7, 8, 9, 15]:
@@ -532,7 +542,8 @@ def seeds_peer():
         whole = pack(body)
         for size, at, piece in [(len(whole), 0, whole), (len(whole) + 1, 0, whole), (len(whole), 1, whole), (BIG, 0, whole), (0, 0, b""), (1, 0, b"")]:
             seed("peer", 1, PASS + 9, said(PIECE, {0: size, 1: at, 2: piece}), GET)
-        seed("peer", 1, PASS + 9, said(PIECE, {0: len(whole), 1: 0, 2: whole[:2]}), said(PIECE, {0: len(whole), 1: 2, 2: whole[2:]}), said(PIECE, {}), GET)
+        seed("peer", 1, PASS + 9, said(PIECE, {0: len(whole), 1: 0, 2: whole[:2]}), said(PIECE, {0: len(whole), 1: 2, 2: whole[2:]}), said(PIECE, {}),
+             GET)
     many = b"".join(said(18, {1: stored_key(b"key%d" % c), 5: [version(7, c, b"v" * 300)]}) for c in range(1, 12))
     seed("peer", 1, many, PASS, GET, SCAN)
     seed("peer", 1, GET, many, PASS, GONE_AND_BACK, many, GET)
@@ -574,7 +585,8 @@ def seeds_gossip():
     for state in range(16):
         for incarnation in (0, own, own + 1, 1 << 52, 1 << 62, (1 << 64) - 2, (1 << 64) - 1):
             seed("gossip", 2, 25, 5, 1, rumor(state, 1, incarnation), 25, 21, 1, rumor(state, 3, incarnation))
-            seed("gossip", 2, 57, 5, 1, rumor(state, 1, incarnation, 2, 3), 57, 21, 1, rumor(state, 4, incarnation, 2, 3))
+            seed("gossip", 2, 57, 5, 1, rumor(state, 1, incarnation, 2, 3), 57, 21, 1,
+                 rumor(state, 4, incarnation, 2, 3))
 
 
 def main():

@@ -318,7 +318,7 @@ static int must_find(const struct corpus *corpus, uint64_t mutations)
     }
     (void)waitpid(child, &status, 0);
     if (WIFEXITED(status) && WEXITSTATUS(status) == 0) {
-        fprintf(stderr, "%s: found nothing, although there is something\n", program_name);
+        fprintf(stderr, "%s: the injected bug was not found\n", program_name);
         return 1;
     }
     printf("COUNT %s_found 1\n", program_name);

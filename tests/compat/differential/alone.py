@@ -144,7 +144,7 @@ def compare(world, commands, seconds):
         seen.add(kind)
         talk, theirs, ours = shrunk(world, protocol, talk, difference)
         found.append([words for _, words, _ in talk])
-        print(f"--- RESP{protocol}, on a connection of their own:")
+        print(f"--- RESP{protocol}, on a new connection:")
         for _, words, _ in talk:
             print("  " + " ".join(map(quoted, words))[:400])
         print(f"  redis: {theirs[:300]!r}\n  ours:  {ours[:300]!r}", flush=True)

@@ -306,7 +306,7 @@ def shrunk(lane, commands, difference):
                 return found if found.kind() == difference.kind() else None
         return None
     if still(commands) is None:
-        print("--- One command at a time there is no difference; these were sent at once, after others:")
+        print("--- The difference appears only when these commands are pipelined after others:")
         return commands[-BATCH_MAX:], difference
     last = commands[-1]
     near = [c for c in commands[:-1] if set(c[1][1:]) & set(last[1][1:])] + [last]
@@ -370,7 +370,7 @@ def compare(world, commands, seconds):
                 lane.begin()
             lane.send(lane.draw())
     if void > 0:
-        print(f"  {void} more were on their way while this machine stood still, and do not count", flush=True)
+        print(f"  {void} more were in flight during a machine stall and are ignored", flush=True)
     return done, found
 
 
@@ -432,14 +432,14 @@ def body():
               f"--commands {given.commands}", flush=True)
     if given.negative:
         check(any(len(commands) == (1 if mode in TALKS else 2) for commands in found),
-              "the lie was found and made small")
+              "the injected difference was found and minimized")
     elif failed:
         raise Failed(f"{failed} differences from redis-server")
     elif everything and given.commands >= 10 * ENOUGH:
         unused = [line.command for line in accepted.lines if not line.used and line.is_sent()
                   and any(accepted.sends(name) for name in line.names)]
         if unused:  # Rare commands must not fail the run by chance.
-            print(f"not met in this run, perhaps gone from accepted.txt soon: {unused}")
+            print(f"entries of accepted.txt that this run did not need: {unused}")
 
 
 if __name__ == "__main__":

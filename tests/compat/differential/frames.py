@@ -79,5 +79,6 @@ def compare(theirs, ours):
         with silence.told(port, lambda: quoted(data)):
             replies.append(ask(port, data))
     if replies[0] != replies[1]:
-        print(f"--- these bytes: {quoted(data)}\n  redis: {replies[0][:300]!r}\n  ours:  {replies[1][:300]!r}", flush=True)
+        print(f"--- these bytes: {quoted(data)}\n  redis: {replies[0][:300]!r}\n  ours:  {replies[1][:300]!r}",
+              flush=True)
     return replies[0] == replies[1]

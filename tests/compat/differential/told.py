@@ -84,7 +84,7 @@ def compare(world, draw):
             theirs, ours = (side.told_of(words, number) for side in sides)
         theirs = but_by_chance(words, theirs)
         if theirs != ours:
-            print(f"--- what others are told of {' '.join(map(quoted, words))[:400]}\n  redis: {str(theirs)[:400]}\n"
+            print(f"--- MONITOR output and events for {' '.join(map(quoted, words))[:400]}\n  redis: {str(theirs)[:400]}\n"
                   f"  ours:  {str(ours)[:400]}", flush=True)
             same = False
             break

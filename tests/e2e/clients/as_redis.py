@@ -70,10 +70,10 @@ def parse(data, at=0):
     return (sorted(items, key=repr) if kind == b"~" else items), at
 
 
-def ask3(port, *words):
+def ask3(port, *args):
     """Return the parsed RESP3 reply to a command."""
     raw = Raw(port, 3)
-    reply = raw.ask(b" ".join(b'"' + word.encode() + b'"' for word in words))
+    reply = raw.ask(b" ".join(b'"' + word.encode() + b'"' for word in args))
     raw.close()
     return parse(reply)[0]
 
@@ -104,10 +104,10 @@ def seconds_idle_are_counted(cluster, redis):
             idle.append(wait_until(lambda: connection.call("OBJECT", "IDLETIME", "idle") > 1, "seconds idle"))
             connection.call("EXISTS", "idle")
             check(connection.call("OBJECT", "IDLETIME", "idle") > 1, "EXISTS uses no key")
-            for words in (["GET", "idle"], ["MGET", "nosuch", "idle"], ["TOUCH", "idle"]):
-                connection.call(*words)
+            for args in (["GET", "idle"], ["MGET", "nosuch", "idle"], ["TOUCH", "idle"]):
+                connection.call(*args)
                 used = connection.call("OBJECT", "IDLETIME", "idle")
-                check(used <= 1, f"idle for {used} s after {words}")
+                check(used <= 1, f"idle for {used} s after {args}")
 
 
 def value_details_match_redis(cluster, redis):
@@ -141,7 +141,7 @@ def dump_and_restore_interoperate_with_redis(cluster, redis):
         reply = ours.call("RESTORE", "nosuch", "0", dump)
         check("one winner" in str(reply), f"RESTORE without REPLACE: {reply}")
         check_equal(ours.call("RESTORE", "travels", "60000", dump, "REPLACE"), "OK", "with a time")
-        check(59000 < ours.call("PTTL", "travels") <= 60000, "its time to live")
+        check(59000 < ours.call("PTTL", "travels") <= 60000, "its TTL")
         check_equal(ours.call("RESTORE", "travels", "1", dump, "REPLACE", "ABSTTL"), "OK", "over")
         check_equal(ours.call("EXISTS", "travels"), 0, "what was over when it came")
         check_equal(ours.call("SET", "digest", ""), "OK", "SET")
@@ -168,7 +168,7 @@ def debug_digest_matches_redis(cluster, redis):
             one.call("FLUSHALL")
             digests.append(seen)
     check_equal(digests[1], digests[0], "digests")
-    check_equal(len(set(map(str, digests[0]))), 6, "each of them is another")
+    check_equal(len(set(map(str, digests[0]))), 6, "all are distinct")
 
 
 def client_list_shows_the_last_command(cluster, redis):
@@ -177,15 +177,16 @@ def client_list_shows_the_last_command(cluster, redis):
     for port in (redis, cluster[0].port):
         with Connection(port) as one, Connection(port) as watcher:
             number, seen = one.call("CLIENT", "ID"), []
-            for words in (["GET"], ["nosuch"], ["CONFIG", "GET", "x"], ["CONFIG", "nosuch"], ["CONFIG"], ["SET", "a", "b"]):
-                if words[0] == "SET":
+            for args in (["GET"], ["nosuch"], ["CONFIG", "GET", "x"], ["CONFIG", "nosuch"], ["CONFIG"], ["SET", "a", "b"]):
+                if args[0] == "SET":
                     watcher.call("CLIENT", "PAUSE", "60000", "WRITE")
-                one.send(encode(*words))
-                if words[0] == "SET":
-                    wait_until(lambda: b"flags=b" in watcher.call("CLIENT", "LIST", "ID", number), "a client that waits")
+                one.send(encode(*args))
+                if args[0] == "SET":
+                    wait_until(lambda: b"flags=b" in watcher.call("CLIENT", "LIST", "ID", number),
+                               "a client that waits")
                 else:
                     one.read()
-                seen.append((words, re.search(rb"cmd=\S+", watcher.call("CLIENT", "LIST", "ID", number))[0]))
+                seen.append((args, re.search(rb"cmd=\S+", watcher.call("CLIENT", "LIST", "ID", number))[0]))
             watcher.call("CLIENT", "UNPAUSE")
             check_equal(one.read(), "OK", "the reply after the pause")
             shown.append(seen)
@@ -202,7 +203,7 @@ def idle_clients_are_closed_after_the_timeout(cluster, _):
         with node.connect() as one:
             check_equal(one.call("CONFIG", "SET", "timeout", "0"), "OK", "CONFIG SET timeout")
             clients = one.call("CLIENT", "LIST").decode()
-            check(" sub=1 " in clients, f"who listens is still there: {clients}")
+            check(" sub=1 " in clients, f"the subscriber is still connected: {clients}")
 
 
 def lcs_matches_redis(cluster, redis):
@@ -213,7 +214,7 @@ def lcs_matches_redis(cluster, redis):
             replies = []
             for one in (ours, theirs):
                 one.call("MSET", "{s}1", pair[0], "{s}2", pair[1])
-                replies.append([one.call("LCS", "{s}1", "{s}2", *words) for words in (
+                replies.append([one.call("LCS", "{s}1", "{s}2", *args) for args in (
                     [], ["LEN"], ["IDX"], ["IDX", "WITHMATCHLEN", "MINMATCHLEN", "2"])])
             check_equal(replies[0], replies[1], f"LCS of {pair}")
 
@@ -259,9 +260,9 @@ def command_metadata_matches_redis(cluster, redis):
 
 
 def info_and_config_have_what_tools_read(cluster, redis):
-    def sections(port, *words):
+    def sections(port, *args):
         out = {}
-        for line in ask3(port, "INFO", *words)[4:].split("\r\n"):
+        for line in ask3(port, "INFO", *args)[4:].split("\r\n"):
             if line.startswith("# "):
                 out[line] = section = []
             elif line:
@@ -273,9 +274,9 @@ def info_and_config_have_what_tools_read(cluster, redis):
     for name in set(theirs) - {"# Commandstats", "# Errorstats", "# Latencystats", "# Keyspace"}:
         check_equal([field for field in theirs[name] if field not in ours[name]], [],
                     f"fields that INFO lacks in {name}")
-    for words in ([], ["all"], ["default"], ["server", "Clients", "server"], ["commandstats"]):
-        check_equal([name for name in sections(cluster[0].port, *words) if name not in own],
-                    list(sections(redis, *words)), f"sections of INFO {words}")
+    for args in ([], ["all"], ["default"], ["server", "Clients", "server"], ["commandstats"]):
+        check_equal([name for name in sections(cluster[0].port, *args) if name not in own],
+                    list(sections(redis, *args)), f"sections of INFO {args}")
     for word in ("databases", "timeout", "replica-read-only", "save", "appendonly", "maxmemory",
                  "maxmemory-policy", "cluster-require-full-coverage", "slowlog-max-len",
                  "latency-monitor-threshold", "maxclients", "client-output-buffer-limit"):
@@ -315,7 +316,7 @@ def key_told_of(message):
 
 
 def keyspace_events_match_redis(cluster, redis):
-    told = []
+    reported = []
     for port in (redis, cluster[0].port):
         listener, writer, events = Connection(port), Raw(port), []
         writer.ask(b"CONFIG SET notify-keyspace-events KEAm")
@@ -333,10 +334,10 @@ def keyspace_events_match_redis(cluster, redis):
         writer.ask(b"CONFIG SET notify-keyspace-events \"\"")
         writer.close()
         listener.close()
-        told.append(events)
-    for theirs, ours in zip(*told):
-        check_equal(ours, theirs, "what is told of a command")
-    count("changes_compared_with_redis", len(told[0]))
+        reported.append(events)
+    for theirs, ours in zip(*reported):
+        check_equal(ours, theirs, "metadata of a command")
+    count("changes_compared_with_redis", len(reported[0]))
 
 
 def keyspace_hits_and_misses_match_redis(cluster, redis):
@@ -428,12 +429,12 @@ def slow_commands_are_logged(cluster, _):
         one.call("CONFIG", "SET", "masterauth", "secret")
         one.call("CONFIG", "SET", "slowlog-log-slower-than", "-1")
         entries = one.call("SLOWLOG", "GET", "-1")
-        words = [[word.decode() for word in entry[3]] for entry in reversed(entries)]
-        check_equal(words[1], ["SET", "k", "v" * 128 + "... (72 more bytes)"], "a long value")
-        check_equal(words[2], ["MGET", *[f"k{i}" for i in range(30)], "... (10 more arguments)"],
+        args = [[word.decode() for word in entry[3]] for entry in reversed(entries)]
+        check_equal(args[1], ["SET", "k", "v" * 128 + "... (72 more bytes)"], "a long value")
+        check_equal(args[2], ["MGET", *[f"k{i}" for i in range(30)], "... (10 more arguments)"],
                     "many arguments")
-        check_equal(words[3], ["AUTH", "(redacted)", "(redacted)"], "a password")
-        check_equal(words[4], ["CONFIG", "SET", "masterauth", "(redacted)"], "another server's password")
+        check_equal(args[3], ["AUTH", "(redacted)", "(redacted)"], "a password")
+        check_equal(args[4], ["CONFIG", "SET", "masterauth", "(redacted)"], "another server's password")
         check(entries[-2][2] > 0, "a write takes time")
         check_equal(entries[0][5], b"slow", "the client's name")
         check_equal(one.call("SLOWLOG", "LEN"), len(entries), "SLOWLOG LEN")
@@ -455,18 +456,18 @@ def databases_have_their_own_defaults(cluster, _):
 
 
 def redis_cli_tools_work(cluster, redis):
-    for words in ("set", "client kill", "memory usage", "slowlog get", "mset", "cluster slots"):
-        ours, theirs = (run(["redis-cli", "-p", str(one)], input=f"help {words}\n")
+    for message in ("set", "client kill", "memory usage", "slowlog get", "mset", "cluster slots"):
+        ours, theirs = (run(["redis-cli", "-p", str(one)], input=f"help {message}\n")
                         for one in (cluster[0].port, redis))
         check("summary:" in ours and "summary:" in theirs, ours + theirs)
         ours, theirs = (re.sub(r"summary:.*", "", text) for text in (ours, theirs))
-        check_equal(ours, theirs, f"help {words}, which redis-cli takes from COMMAND DOCS")
+        check_equal(ours, theirs, f"help {message}, which redis-cli takes from COMMAND DOCS")
     port = str(cluster[0].port)
     run(["redis-cli", "-p", port, "set", "memory", "m" * 3000])
-    said = run(["redis-cli", "-p", port, "--memkeys"])
-    check("Biggest string found '\"memory\"' has" in said, said)
-    said = run(["redis-cli", "-p", port, "--latency", "-i", "1"])
-    check(re.match(r"^\d+ \d+ [\d.]+ \d+", said), f"--latency: {said}")
+    output = run(["redis-cli", "-p", port, "--memkeys"])
+    check("Biggest string found '\"memory\"' has" in output, output)
+    output = run(["redis-cli", "-p", port, "--latency", "-i", "1"])
+    check(re.match(r"^\d+ \d+ [\d.]+ \d+", output), f"--latency: {output}")
     log = os.path.join(cluster.root, "stat.log")
     process = spawn(["stdbuf", "-oL", "redis-cli", "-p", port, "--stat", "-i", "0.05"], log)
     try:
@@ -478,8 +479,8 @@ def redis_cli_tools_work(cluster, redis):
         process.kill()
         process.wait()
     check(all("-9223" not in line for line in lines), f"--stat finds its fields: {lines}")
-    said = run(["redis-cli", "-p", port, "-3", "client", "trackinginfo"])
-    check("redirect -1" in said, said)
+    output = run(["redis-cli", "-p", port, "-3", "client", "trackinginfo"])
+    check("redirect -1" in output, output)
 
 
 def metrics_of(cluster, port):
@@ -532,10 +533,10 @@ def subcommands_authenticate_as_the_given_user(cluster, _):
         check_equal(one.call("ACL", "SETUSER", "admin", "on", ">pw", "+@all", "~*"), "OK", "SETUSER admin")
         check_equal(one.call("ACL", "SETUSER", "default", "off"), "OK", "SETUSER default off")
         try:
-            said = run(command, check_status=False)
-            check("NOAUTH" in said and "RINGFORT_USER" in said, f"without a user: {said}")
-            said = run(["env", "RINGFORT_USER=admin", "REDISCLI_AUTH=pw", *command])
-            check("members:3, 3 live" in said, f"as admin: {said}")
+            output = run(command, check_status=False)
+            check("NOAUTH" in output and "RINGFORT_USER" in output, f"without a user: {output}")
+            output = run(["env", "RINGFORT_USER=admin", "REDISCLI_AUTH=pw", *command])
+            check("members:3, 3 live" in output, f"as admin: {output}")
         finally:
             check_equal(one.call("ACL", "SETUSER", "default", "on"), "OK", "SETUSER default on")
             check_equal(one.call("ACL", "DELUSER", "admin"), 1, "DELUSER admin")
@@ -550,7 +551,7 @@ def the_exporter_finds_the_same_metrics_as_on_redis(cluster, redis):
     ours = metrics_of(cluster, cluster[0].port)
     check(len(theirs) > 100, f"{len(theirs)} metrics of Redis")
     check_equal(sorted(theirs - ours), [], "metrics that the exporter finds in Redis only")
-    check("redis_cluster_enabled" in metrics_of(cluster, cluster[0].cluster_port), "cluster face")
+    check("redis_cluster_enabled" in metrics_of(cluster, cluster[0].cluster_port), "cluster mode")
     count("exporter_metrics", len(ours))
 
 
@@ -582,7 +583,7 @@ def subscribed_clients_are_notified_of_moved_slots(cluster, _):
         seen.append(int(fields[5]))
         time.sleep(0.1)
     check(time.time() - 600 < seen[0] / 1000 < time.time() - 0.1 and abs(seen[1] - seen[0]) < 50,
-          f"a node that is dead has been heard at {seen}")
+          f"last contact with a dead node at {seen}")
     moved = []
     for source, target, ranges in push[2]:
         check_equal(source, f"127.0.0.1:{victim.cluster_port}", "whose slots have moved")
@@ -594,9 +595,9 @@ def subscribed_clients_are_notified_of_moved_slots(cluster, _):
     # for any of them.
     check_equal(len(set(moved)), len(moved), "each slot once")
     check_equal([slot for low, high in lost for slot in range(low, high + 1) if slot not in set(moved)], [],
-                "slots that have moved, and are not told")
+                "moved slots without a notification")
     check(took < 10, f"the push came after {took:.2f} s")
-    check_equal(other.ask(b"PING"), b"+PONG\r\n", "who has not asked is told nothing")
+    check_equal(other.ask(b"PING"), b"+PONG\r\n", "an unsubscribed client gets no notification")
     print(f"SMIGRATED {took * 1000:.0f} ms after the kill")
     for connection in (asked, elsewhere, other):
         connection.close()

@@ -172,7 +172,7 @@ def announced_host_names_match_redis(cluster, _, clustered):
     cluster.wait_all_live()
     expected = shown_of(clustered, clustered)
     for node in cluster:
-        check_equal(shown_of(node.cluster_port, named.cluster_port), expected, f"{node.name} of who has a name")
+        check_equal(shown_of(node.cluster_port, named.cluster_port), expected, f"{node.name} of the named node")
     client = RedisCluster(host="localhost", port=cluster[1].cluster_port)
     for i in range(50):
         client.set(f"named:{i}", i)
@@ -190,7 +190,7 @@ def fragmented_requests_are_not_delayed(cluster, *_):
             begin = time.monotonic()
             for at in range(0, len(request), 4096):
                 client.sendall(request[at:at + 4096])
-            check(client.recv(100).startswith(b"-ERR wrong number"), "GET with another word")
+            check(client.recv(100).startswith(b"-ERR wrong number"), "GET with an extra argument")
             times.append(time.monotonic() - begin)
     # Linux acknowledges the first requests immediately anyway, and a busy machine causes outliers.
     check(sorted(times[30:])[5] < 0.03, f"the times of 60 requests: {times}")
@@ -233,7 +233,7 @@ def exceeding_the_input_limit_returns_an_error(binary):
             except ConnectionError as problem:
                 ended = problem
         check(ended is not None, "the connection is closed")
-        check("closed: its pipeline exceeds the buffer limits" in read_text(cluster[0].log), "the log says why")
+        check("closed: its pipeline exceeds the buffer limits" in read_text(cluster[0].log), "the log gives the reason")
 
 
 def start_as_durable(cluster, name, *more):

@@ -86,7 +86,7 @@ def body():
     with Cluster(given.ringfort, options={"sync": "os", "request-timeout-ms": 10000}) as cluster:
         with Exporter(cluster.root, cluster[0].port) as exporter:
             converse(cluster, with_ports(command, cluster), given.directory, obey)
-            check("redis_up 1\n" in exporter.scrape(), "redis_exporter goes on")
+            check("redis_up 1\n" in exporter.scrape(), "redis_exporter continues")
         check(loads, "tools ran beside the clients")
         for load in loads:
             load.end()

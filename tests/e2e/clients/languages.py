@@ -28,13 +28,13 @@ def begin(program, script, ports):
 
 
 def until_ready(client):
-    said = ""
+    output = ""
     for line in client.stdout:
-        said += line
+        output += line
         if line.startswith("READY "):
             print("ok", line[6:], end="", flush=True)
             return
-    check(False, f"the client ended: {said[-2000:]}")
+    check(False, f"the client exited: {output[-2000:]}")
 
 
 def body():
@@ -51,9 +51,9 @@ def body():
             wait_until(lambda: connection.call("EXISTS", "load:20"), "the clients set keys")
         cluster[2].kill()
         for client in clients:
-            said = client.communicate(timeout=60)[0]
-            check(client.returncode == 0, said[-2000:])
-            load = json.loads(said.splitlines()[-1])
+            output = client.communicate(timeout=60)[0]
+            check(client.returncode == 0, output[-2000:])
+            load = json.loads(output.splitlines()[-1])
             print(f"killed under {load['client']}: {len(load['errors'])} errors in {load['count']} SETs, the longest "
                   f"took {load['worst'] * 1000:.0f} ms", flush=True)
             check(load["count"] > len(load["errors"]) and load["last"] < KNOWN_S,

@@ -81,7 +81,7 @@ def a_transaction_of_many_keys_is_refused_as_a_whole(cluster):
     """It is what pipeline() makes unless it is told otherwise. One write and its message are none that is refused."""
     client = plain(cluster[0])
     check_equal(client.pipeline().setex("t:0", 100, "x" * 300000).publish("t", "done").execute(), [True, 0],
-                "a result and who waits for it")
+                "a result and its subscriber")
     client.set("t:1", "before")
     try:
         client.pipeline().set("t:1", "after").set("t:2", "x" * 300000).incr("t:3").execute()
@@ -158,7 +158,7 @@ def the_cluster_client_counts_keys_once(cluster):
     client = clustered(cluster)
     whole = plain(cluster[0]).dbsize()
     wait_until(lambda: client.dbsize(target_nodes=RedisCluster.PRIMARIES) == whole,
-               "DBSIZE over all primaries is DBSIZE of the plain face")
+               "DBSIZE over all primaries is DBSIZE in standalone mode")
     check_equal(len(list(client.scan_iter(count=100))), whole, "keys of SCAN over all primaries")
 
 

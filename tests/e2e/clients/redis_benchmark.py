@@ -16,11 +16,11 @@ TESTS = {"ping": ["PING_INLINE", "PING_MBULK"], "set": ["SET"], "get": ["GET"],
 
 def benchmark(port, pipeline, *more):
     """Run all tests. redis-benchmark ends with status 1 at the first error reply."""
-    said = run(["redis-benchmark", "-p", str(port), "-c", "50", "-P", str(pipeline), "-n",
+    output = run(["redis-benchmark", "-p", str(port), "-c", "50", "-P", str(pipeline), "-n",
                 str(REQUESTS), "-r", "10000", "-d", "100", "-t", ",".join(TESTS), "--csv", *more],
                seconds=120)
-    check("error" not in said.lower() and "WARNING" not in said, said)
-    rows = [row for row in csv.reader(said.splitlines()) if len(row) > 1 and row[0] != "test"]
+    check("error" not in output.lower() and "WARNING" not in output, output)
+    rows = [row for row in csv.reader(output.splitlines()) if len(row) > 1 and row[0] != "test"]
     names = [row[0] for row in rows]
     check_equal(names, sum(TESTS.values(), []), f"tests that ran on port {port}, -P {pipeline}")
     for name, rate, *_ in rows:

@@ -16,9 +16,9 @@ PARTITIONS = 64
 KEYS = 400
 
 
-def ringfort(cluster, *words):
+def ringfort(cluster, *args):
     """Run a subcommand against the first node."""
-    verb, *rest = words
+    verb, *rest = args
     return run([cluster.binary, verb, "-p", str(cluster[0].port), *rest], 60)
 
 
@@ -76,16 +76,16 @@ class Writer(threading.Thread):
 
 
 def a_plan_reports_violated_constraints(cluster):
-    said = ringfort(cluster, "set-n", "--plan", "5")
-    check(f"copies:{4 * PARTITIONS} partitions" in said and "1.00 to 1.00 of their fair share now, 1.00 to 1.00" in said
-          and "violates:n: there are 4 members" in said, f"the plan of n = 5 on four nodes: {said}")
+    output = ringfort(cluster, "set-n", "--plan", "5")
+    check(f"copies:{4 * PARTITIONS} partitions" in output and "1.00 to 1.00 of their fair share now, 1.00 to 1.00" in output
+          and "violates:n: there are 4 members" in output, f"the plan of n = 5 on four nodes: {output}")
     check("violates:nothing" in ringfort(cluster, "rebalance", "--plan", "n1=2"), "a plan without harm")
 
 
 def a_heavier_node_gets_more_partitions(cluster):
     with Writer(cluster):
-        said = ringfort(cluster, "rebalance", "n1=3")
-    check("the cluster is balanced" in said, f"words of rebalance: {said}")
+        output = ringfort(cluster, "rebalance", "n1=3")
+    check("the cluster is balanced" in output, f"output of rebalance: {output}")
     check_equal(shares(cluster)["n1"], PARTITIONS, "partitions of n1: all, with n = 3 of 4 and weight 3")
     ringfort(cluster, "rebalance", "n1=1")
     check_equal(set(shares(cluster).values()), {PARTITIONS * 3 // 4}, "partitions of each with equal weights")
@@ -94,25 +94,25 @@ def a_heavier_node_gets_more_partitions(cluster):
 def changing_n_keeps_every_acknowledged_write(cluster):
     for n in (1, 4, 3):
         with Writer(cluster):
-            said = ringfort(cluster, "set-n", str(n))
-            check("the replication factor has been changed" in said, f"words of set-n: {said}")
-        check_equal(copies(cluster), {n}, f"owners of partitions with n = {n}")
+            output = ringfort(cluster, "set-n", str(n))
+            check("the replication factor has been changed" in output, f"output of set-n: {output}")
+        check_equal(copies(cluster), {n}, f"replicas of partitions with n = {n}")
 
 
 def n_above_the_member_count_applies_when_nodes_join(cluster):
     wanted = "the cluster is configured for n 5, r 3, w 3, but each key has 4 replicas until more nodes join"
-    check(wanted in ringfort(cluster, "set-n", "5"), "set-n says what there is instead")
-    said = ringfort(cluster, "status")
-    check("\nn:4\n" in said and f"\nreplicas:{wanted}" in said, f"status says both: {said}")
-    said = ringfort(cluster, "cancel")
-    check(wanted in said, f"cancel says that it stays so, as it was done: {said}")
+    check(wanted in ringfort(cluster, "set-n", "5"), "set-n reports the actual N")
+    output = ringfort(cluster, "status")
+    check("\nn:4\n" in output and f"\nreplicas:{wanted}" in output, f"status says both: {output}")
+    output = ringfort(cluster, "cancel")
+    check(wanted in output, f"cancel reports that the change is already complete: {output}")
     check("until more nodes join" not in ringfort(cluster, "set-n", "3"), "nothing more is wanted")
-    check("\nreplicas:" not in ringfort(cluster, "status"), "nor does status say so")
+    check("\nreplicas:" not in ringfort(cluster, "status"), "status does not report it either")
 
 
-def ask(cluster, index, *words):
+def ask(cluster, index, *args):
     """Start a subcommand against node `index` in the background."""
-    verb, *rest = words
+    verb, *rest = args
     return subprocess.Popen([cluster.binary, verb, "-p", str(cluster[index].port), *rest], stdout=subprocess.PIPE,
                             stderr=subprocess.STDOUT, text=True)
 
@@ -124,12 +124,13 @@ def concurrent_change_requests_are_all_applied(cluster):
         with Writer(cluster):
             asked = [ask(cluster, 0, "set-n", "2"), ask(cluster, others, "set-n", "4"),
                      ask(cluster, 0, "rebalance", "n1=2"), ask(cluster, others, "rebalance", "n2=2")]
-            said = [process.communicate(timeout=60)[0] for process in asked]
+            output = [process.communicate(timeout=60)[0] for process in asked]
         # A later change may already have superseded this one.
-        for process, words in zip(asked, said):
-            check(process.returncode == 0 or "cancelled or replaced it" in words, f"each is told the truth: {said}")
-        check_equal([process.returncode for process in asked[2:]], [0, 0], f"nothing contradicts a weight: {said}")
-        check(any("is already in progress" in words for words in said[:2]), f"the later one waits: {said}")
+        for process, message in zip(asked, output):
+            check(process.returncode == 0 or "cancelled or replaced it" in message,
+                  f"each command reports the correct result: {output}")
+        check_equal([process.returncode for process in asked[2:]], [0, 0], f"nothing contradicts a weight: {output}")
+        check(any("is already in progress" in message for message in output[:2]), f"the later one waits: {output}")
         check(copies(cluster) in ({2}, {4}), f"one n came last: {copies(cluster)}")
         weights = {member["name"]: member["weight"] for member in ring(cluster)["members"]}
         check_equal(weights, {"n1": 2, "n2": 2, "n3": 1, "n4": 1}, "both weights count")
@@ -141,15 +142,16 @@ def a_waiting_command_reports_cancellation(cluster):
     ringfort(cluster, "pause")
     waiting = [ask(cluster, 0, "set-n", "4"), ask(cluster, 1, "rebalance", "n1=3")]
     for process in waiting:
-        said = process.stdout.readline()
-        while "paused" not in said:  # The node may learn of the pause slightly later.
-            check(said != "", "it says that it waits")
-            said = process.stdout.readline()
-    check("in progress any more" in ringfort(cluster, "cancel"), "words of cancel")
+        output = process.stdout.readline()
+        while "paused" not in output:  # The node may learn of the pause slightly later.
+            check(output != "", "the output reports the wait")
+            output = process.stdout.readline()
+    check("in progress any more" in ringfort(cluster, "cancel"), "output of cancel")
     for process in waiting:
-        said = process.communicate(timeout=20)[0]
-        check(process.returncode == 1 and "cancelled or replaced it" in said, f"words for who waited: {said}")
-    check_equal(copies(cluster), {3}, "owners of partitions: nobody has asked again")
+        output = process.communicate(timeout=20)[0]
+        check(process.returncode == 1 and "cancelled or replaced it" in output,
+              f"output of the waiting command: {output}")
+    check_equal(copies(cluster), {3}, "replicas of partitions: no change was requested")
 
 
 def a_paused_change_survives_kill_9_and_can_be_cancelled(cluster):
@@ -157,7 +159,7 @@ def a_paused_change_survives_kill_9_and_can_be_cancelled(cluster):
     ringfort(cluster, "pause")
     waits = subprocess.Popen([cluster.binary, "set-n", "-p", str(cluster[3].port), "4"], stdout=subprocess.PIPE,
                              stderr=subprocess.STDOUT, text=True)
-    check("paused" in waits.stdout.readline(), "set-n says that it waits")
+    check("paused" in waits.stdout.readline(), "set-n reports that it waits")
     for node in cluster.nodes:
         node.kill()
     waits.communicate(timeout=20)
@@ -165,17 +167,17 @@ def a_paused_change_survives_kill_9_and_can_be_cancelled(cluster):
         node.start()
     for node in cluster.nodes:
         node.wait_serving()
-    check("paused:" in ringfort(cluster, "status"), "status says that changes are paused")
+    check("paused:" in ringfort(cluster, "status"), "status reports that changes are paused")
     check_equal(shares(cluster), before, "partitions of each while a change is paused")
-    check("in progress any more" in ringfort(cluster, "cancel"), "words of cancel")
+    check("in progress any more" in ringfort(cluster, "cancel"), "output of cancel")
     ringfort(cluster, "resume")
-    check_equal(copies(cluster), {3}, "owners of partitions after a cancel")
+    check_equal(copies(cluster), {3}, "replicas of partitions after a cancel")
     check("paused:" not in ringfort(cluster, "status"), "nothing is paused after a cancel")
 
 
 def the_banner_of_the_next_start_names_the_new_n(cluster):
-    said = ringfort(cluster, "set-n", "1")
-    check("the replication factor has been changed" in said, f"words of set-n: {said}")
+    output = ringfort(cluster, "set-n", "1")
+    check("the replication factor has been changed" in output, f"output of set-n: {output}")
     check("\nn:1\nr:1\nw:1\n" in ringfort(cluster, "status"), "status names it")
     cluster.stop()
     cluster.start()

@@ -43,7 +43,7 @@ def clock_ahead_ms(cluster):
 
 def no_skew_is_reported_when_clocks_agree(cluster, _skew):
     for node in cluster:
-        check_equal(named(node), [], f"who has a wrong clock, says {node.name}")
+        check_equal(named(node), [], f"nodes with clock skew according to {node.name}")
 
 
 def a_skewed_clock_is_reported_until_corrected(cluster, skew):
@@ -54,19 +54,19 @@ def a_skewed_clock_is_reported_until_corrected(cluster, skew):
     start_skewed(cluster, victim, skew, path)
     victim.wait_serving()
     cluster.wait_all_live()
-    for seconds, words in ((YEAR_S, "366d ahead"), (-YEAR_S, "366d behind"), (0, None)):
+    for seconds, message in ((YEAR_S, "366d ahead"), (-YEAR_S, "366d behind"), (0, None)):
         set_clock(path, seconds)
-        expected = [(victim.name, words)] if words else []
+        expected = [(victim.name, message)] if message else []
         for node in cluster:
             wait_until(lambda node=node, expected=expected: named(node) == expected,
-                       f"{node.name} says of clocks {expected}")
+                       f"{node.name} reports clock skew {expected}")
         with cluster[0].connect() as connection:
             members = json.loads(connection.call("RF.STATUS", "JSON"))["members"]
-            connection.call("SET", "key", words or "right")
+            connection.call("SET", "key", message or "right")
             connection.call("SET", "an hour", "there", "EX", 3600)
         check(abs(members[2]["clock_ahead_ms"] - seconds * 1000) < 1000, f"ahead are {members}")
         with victim.connect() as connection:
-            check_equal(connection.call("GET", "key").decode(), words or "right", "key at the victim")
+            check_equal(connection.call("GET", "key").decode(), message or "right", "key at the victim")
             check_equal(connection.call("GET", "an hour"), b"there", "what has an hour to live, at the victim")
             connection.call("SET", "a minute", "there", "EX", 60)
         with cluster[0].connect() as connection:
@@ -88,7 +88,8 @@ def an_expired_value_is_gone_on_every_node(cluster, _skew):
         for key in seen:
             turns += 1
             found = connections[turns % 3].call("GET", key)
-            check(found is None or seen[key] is not None, f"{key} had expired, and is there at {cluster[turns % 3].name}")
+            check(found is None or seen[key] is not None,
+                  f"{key} had expired, and is there at {cluster[turns % 3].name}")
             seen[key] = found
     for connection in connections:
         connection.close()

@@ -42,7 +42,7 @@ def the_effective_client_limit_is_shown_and_enforced(binary):
         taken = [Connection(port) for _ in range(limit - 1)]
         check(all(client.call("PING") == "PONG" for client in taken), "every slot can be used")
         refused = [Connection(port) for _ in range(300)]
-        check(all(client.read() == FULL for client in refused), "every further client is told why")
+        check(all(client.read() == FULL for client in refused), "every further client receives the reason")
         check_equal(first.info("stats")["rejected_connections"], "300", "rejected_connections")
         run([binary, "ring", "-p", str(port)])
 

@@ -23,17 +23,17 @@ def ring(cluster):
     return json.loads(run([cluster.binary, "ring", "-p", str(cluster[0].port), "--json"]))
 
 
-def recover(cluster, *words):
-    return exit_of([cluster.binary, "recover", "-p", str(cluster[0].port), *words])
+def recover(cluster, *args):
+    return exit_of([cluster.binary, "recover", "-p", str(cluster[0].port), *args])
 
 
 def a_live_member_cannot_be_forced_out(cluster):
-    status, words = recover(cluster, "--i-accept-data-loss")
-    check(status == 1 and "all are reachable" in words, f"recover of a whole cluster: {words}")
+    status, message = recover(cluster, "--i-accept-data-loss")
+    check(status == 1 and "all are reachable" in message, f"recover of a whole cluster: {message}")
     cluster[4].kill()
     wait_until(lambda: cluster[0].live_count() == 4, "one is lost")
-    status, words = recover(cluster, "--i-accept-data-loss")
-    check(status == 1 and "ringfort remove" in words, f"recover with four of five: {words}")
+    status, message = recover(cluster, "--i-accept-data-loss")
+    check(status == 1 and "ringfort remove" in message, f"recover with four of five: {message}")
     cluster[4].start()
     cluster[4].wait_serving()
     cluster.wait_all_live()
@@ -52,12 +52,12 @@ def two_of_five_continue_after_forced_reconfiguration(cluster):
     wait_until(lambda: cluster[0].live_count() == 2, "three are lost")
     check("\nchanges:" in run([cluster.binary, "status", "-p", str(cluster[0].port)], check_status=False),
           "that they can agree on nothing")
-    status, words = recover(cluster, "--plan", "--i-accept-data-loss")
-    check(status == 0 and "lost: n3 n4 n5\nleft: n1 n2" in words and "Nothing was changed" in words,
-          f"recover that is only planned: {words}")
+    status, message = recover(cluster, "--plan", "--i-accept-data-loss")
+    check(status == 0 and "lost: n3 n4 n5\nleft: n1 n2" in message and "Nothing was changed" in message,
+          f"recover that is only planned: {message}")
     check_equal(len(ring(cluster)["members"]), 5, "members after it")
-    status, words = recover(cluster, "--i-accept-data-loss")
-    check_equal(status, 0, f"exit status of recover: {words}")
+    status, message = recover(cluster, "--i-accept-data-loss")
+    check_equal(status, 0, f"exit status of recover: {message}")
     wait_until(lambda: copies(cluster) == {2}, lambda: f"both have every partition: {copies(cluster)}")
     for node in cluster.nodes[:2]:
         with node.connect() as connection:
@@ -72,13 +72,13 @@ def two_of_five_continue_after_forced_reconfiguration(cluster):
 def unlike(node):
     """Return this node's slots whose replicas differ or have not been compared."""
     with node.connect() as connection:
-        said = fields(connection.call("RF.VERIFY"))
-    return said["differing"] + said["unknown"]
+        output = fields(connection.call("RF.VERIFY"))
+    return output["differing"] + output["unknown"]
 
 
 def copies(cluster):
-    said = ring(cluster)
-    return {len(partition["replicas"]) for partition in said["partitions"]} if said["partitions_moving"] == 0 else None
+    output = ring(cluster)
+    return {len(partition["replicas"]) for partition in output["partitions"]} if output["partitions_moving"] == 0 else None
 
 
 def a_returning_member_is_rejected(cluster):
@@ -101,7 +101,8 @@ def the_last_node_knows_that_it_has_no_rebuild_source(cluster):
     last.kill()
     os.unlink(os.path.join(last.directory, "anchor"))
     last.start()
-    wait_until(lambda: "The node knows of no other replica and serves nothing" in tail(last.log), lambda: tail(last.log))
+    wait_until(lambda: "The node knows of no other replica and serves nothing" in tail(last.log),
+               lambda: tail(last.log))
     last.terminate()
     run([cluster.binary, "recover", "--data-dir", last.directory, "--i-accept-data-loss"])
     last.start()

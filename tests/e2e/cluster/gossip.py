@@ -32,17 +32,17 @@ def all_are_alive(cluster):
 
 
 def all_nodes_see_each_other(cluster):
-    wait_until(lambda: all_are_alive(cluster), "all say that all are alive")
+    wait_until(lambda: all_are_alive(cluster), "all nodes see all nodes alive")
 
 
 def a_paused_node_is_declared_dead_after_several_reports(cluster):
     stopped, others = cluster[2], [node for node in cluster.nodes if node.number != 3]
     os.kill(stopped.pid, signal.SIGSTOP)
     try:
-        wait_until(lambda: all_say(others, "n3", "dead"), "all others say that n3 is dead")
+        wait_until(lambda: all_say(others, "n3", "dead"), "all other nodes report that n3 is dead")
         for node in others:
             accusers = verdicts(node)["n3"][1]
-            check(len(accusers) >= 2, f"{node.name} says n3 is dead on the word of {accusers}")
+            check(len(accusers) >= 2, f"{node.name} says n3 is dead as reported by {accusers}")
             check("n3" not in accusers, f"n3 accuses itself: {accusers}")
             with node.connect() as connection:
                 line = connection.info("gossip")["gossip_member2"]
@@ -58,12 +58,12 @@ def a_resumed_node_refutes_its_death(cluster):
     all_nodes_see_each_other(cluster)
     with cluster[2].connect() as connection:
         refutations = int(connection.info("gossip")["gossip_refutations"])
-        check(refutations > 0, "n3 says that it has refuted its death")
+        check(refutations > 0, "n3 reports that it has refuted its death")
 
 
 def a_graceful_shutdown_is_not_a_failure(cluster):
     cluster[4].terminate()
-    wait_until(lambda: all_say(cluster.nodes[:4], "n5", "stopped"), "all others say that n5 has stopped")
+    wait_until(lambda: all_say(cluster.nodes[:4], "n5", "stopped"), "all other nodes report that n5 has stopped")
     cluster[4].start()
     cluster[4].wait_serving()
     all_nodes_see_each_other(cluster)
@@ -114,7 +114,8 @@ def metrics(node):
 
 def membership_is_served_over_http(cluster):
     check("<title>Ringfort</title>" in page(cluster[0], "/")[1], "/ is for people")
-    check_equal(json.loads(page(cluster[0], "/status.json")[1])["partitions_without_quorum"], 0, "partitions without a quorum")
+    check_equal(json.loads(page(cluster[0], "/status.json")[1])["partitions_without_quorum"], 0,
+                "partitions without a quorum")
     check_equal(page(cluster[0], "/healthz"), (200, "ok\n"), "/healthz")
     wait_until(lambda: page(cluster[0], "/readyz")[0] == 200, "n1 is ready")
     check_equal(page(cluster[0], "/nothing")[0], 404, "status of another path")

@@ -27,10 +27,10 @@ def hints(node):
 
 def check_conserved(node):
     """Check that every received hint is pending, delivered, merged into a later one, or corrupt."""
-    said = hints(node)
-    came = said["hints_recovered"] + said["hints_stored"]
-    went = said["hints_delivered"] + said["hints_merged"] + said["hints_corrupt"]
-    check_equal(went + said["hints_pending"], came, f"hints of {node.name} that are accounted for: {said}")
+    output = hints(node)
+    came = output["hints_recovered"] + output["hints_stored"]
+    went = output["hints_delivered"] + output["hints_merged"] + output["hints_corrupt"]
+    check_equal(went + output["hints_pending"], came, f"hints of {node.name} that are accounted for: {output}")
 
 
 def pending(nodes):
@@ -43,13 +43,13 @@ def wait_drained(nodes):
         check_conserved(node)
 
 
-def keys_of(connection, owners, some, prefix):
+def keys_of(connection, replicas, some, prefix):
     """Return keys whose replicas are exactly these nodes."""
     found, number = [], 0
     while len(found) < some:
         key = f"{prefix}:{number:06d}"
         number += 1
-        if set(connection.explain(key)) == set(owners):
+        if set(connection.explain(key)) == set(replicas):
             found.append(key)
     return found
 
@@ -59,7 +59,7 @@ def take_down(nodes, of):
         node.kill()
     left = [node for node in of if node not in nodes]
     for node in left:
-        wait_until(lambda node=node: node.live_count() == len(left), f"{node.name} sees who is gone")
+        wait_until(lambda node=node: node.live_count() == len(left), f"{node.name} sees which nodes are down")
     return left
 
 
@@ -80,7 +80,7 @@ def write_sloppily(cluster, new, old):
             check_equal(connection.call(*SLOPPY, "SET", key, "first"),
                         "OK 2 of 2 durable, 1 on fallbacks", f"sloppy SET of {key}")
             check_equal(connection.call("RF.FALLBACKS"), 1, "fallbacks of the last write")
-            check_equal(connection.call("WAIT", "1", "0"), 0, "other owners that hold it")
+            check_equal(connection.call("WAIT", "1", "0"), 0, "other replicas that hold it")
             check_equal(connection.call(*SLOPPY, "SET", key, key), "OK 2 of 2 durable, 1 on fallbacks",
                         f"sloppy SET of {key}, again")
         for key in old:
@@ -112,7 +112,7 @@ def fallbacks_store_and_deliver_hints(cluster):
     down = [cluster[3], cluster[4]]
     up = take_down(down, cluster)
     write_sloppily(cluster, new, old)
-    check(pending(up) >= 2 * KEYS, f"a hint per key and owner that is down, not {pending(up)}")
+    check(pending(up) >= 2 * KEYS, f"a hint per key and replica that is down, not {pending(up)}")
     check(sum(hints(node)["hints_merged"] for node in up) > 0, "later hints took over earlier ones")
     check(hints(cluster[0])["sloppy_writes"] >= 3 * KEYS // 2, "n1 counts its sloppy writes")
     for holder in up[1:]:
@@ -135,10 +135,10 @@ def fallbacks_store_and_deliver_hints(cluster):
 
 def a_full_fallback_refuses(cluster):
     """With four nodes, a key has exactly one fallback."""
-    holder, owners = cluster[3], ("n1", "n2", "n3")
+    holder, replicas = cluster[3], ("n1", "n2", "n3")
     down = [cluster[1], cluster[2]]
     with cluster[0].connect() as connection:
-        keys = keys_of(connection, owners, 12, "budget")
+        keys = keys_of(connection, replicas, 12, "budget")
     take_down(down, cluster)
     with cluster[0].connect() as connection:
         check_equal(connection.call(*SLOPPY, "SET", keys[0], "x" * 2000),
@@ -157,16 +157,16 @@ def a_full_fallback_refuses(cluster):
         for number in range(3):
             key, left = left[0], left[1:]
             with cluster[0].connect() as connection:
-                said = connection.call(*SLOPPY, "SET", key, "x" * 2000)
+                output = connection.call(*SLOPPY, "SET", key, "x" * 2000)
             if number < fit:
-                check_equal(said, "OK 2 of 2 durable, 1 on fallbacks", f"hint {number} of {limit} bytes")
+                check_equal(output, "OK 2 of 2 durable, 1 on fallbacks", f"hint {number} of {limit} bytes")
             else:
-                check(isinstance(said, Error) and "needs 2 of its replicas, 1 acknowledged" in said,
-                      f"hint {number} of {limit} bytes: {said}")
-        told = hints(holder)
-        check_equal(told["hints_pending"], fit, f"hints within {limit} bytes")
-        check_equal(told["hints_rejected"], 3 - fit, f"hints refused at {limit} bytes")
-        check("hint storage is full" in read_text(holder.log), "the log says so")
+                check(isinstance(output, Error) and "needs 2 of its replicas, 1 acknowledged" in output,
+                      f"hint {number} of {limit} bytes: {output}")
+        reported = hints(holder)
+        check_equal(reported["hints_pending"], fit, f"hints within {limit} bytes")
+        check_equal(reported["hints_rejected"], 3 - fit, f"hints refused at {limit} bytes")
+        check("hint storage is full" in read_text(holder.log), "the log reports it")
         bring_back(cluster, down)
         wait_drained(cluster)
     # Anti-entropy delivers the writes whose hints were refused.
@@ -192,14 +192,14 @@ def a_database_may_be_sloppy(cluster):
 
 
 def sloppy_quorum_requires_consistency_quorum(binary):
-    for options, words in (
+    for options, message in (
             (("--sloppy-quorum", "yes"), "sloppy-quorum yes needs consistency quorum"),
             (("--db.3.sloppy-quorum", "yes"), "db.3.sloppy-quorum yes needs consistency quorum"),
             (("--hint-bytes-max", "1023"), "hint-bytes-max must be a size from 1kb to 1024gb"),
             (("--hint-bytes-per-second", "65535"), "hint-bytes-per-second must be a size from 64kb")):
-        status, said = exit_of([binary, "server", *options])
-        check_equal(status, 2, f"exit status; it said: {said}")
-        check(words in said, f"words: {said}")
+        status, output = exit_of([binary, "server", *options])
+        check_equal(status, 2, f"exit status; output: {output}")
+        check(message in output, f"words: {output}")
 
 
 def body():

@@ -54,8 +54,8 @@ def two_clusters_on_neighbouring_ports_never_merge(left, right):
     lost.kill()
     members = ",".join(f"{node.name}@127.0.0.1:{node.peer_port}" for node in left.nodes)
     lost.start("--peer-listen", f"127.0.0.1:{dead.peer_port}", "--initial-members", members)
-    words = "it belongs to another cluster (its cluster id differs)"
-    wait_until(lambda: words in read_text(lost.log) or words in read_text(left[0].log),
+    message = "it belongs to another cluster (its cluster id differs)"
+    wait_until(lambda: message in read_text(lost.log) or message in read_text(left[0].log),
                lambda: f"they refuse each other:\n{tail(lost.log)}\n{tail(left[0].log)}")
     check_equal(left[0].live_count(), 3, "live members of the left cluster")
     lost.terminate()
@@ -121,18 +121,19 @@ def check_both_are_refused(cluster, node, duplicate):
     """Both processes report the duplicate in replies, INFO and `status`. The other nodes use
     neither."""
     for port, other in ((duplicate.port, node.peer_port), (node.port, duplicate.port + 1)):
-        words = wait_until(lambda port=port: refusal(port),
+        message = wait_until(lambda port=port: refusal(port),
                            lambda: f"both are refused:\n{tail(duplicate.log)}\n{tail(node.log)}")
-        check(f"the other is at 127.0.0.1:{other}" in words, f"it says where the other one is: {words}")
+        check(f"the other is at 127.0.0.1:{other}" in message,
+              f"the message gives the other process's address: {message}")
         with Connection(port, 2) as connection:
-            for said in (connection.call("INFO", "ringfort"), connection.call("RF.STATUS")):
-                check(b"one of two processes with the name" in said, f"INFO and status say it: {said[:900]}")
+            for output in (connection.call("INFO", "ringfort"), connection.call("RF.STATUS")):
+                check(b"one of two processes with the name" in output, f"INFO and status report it: {output[:900]}")
     for other in cluster.nodes:
         if other is not node:
             with other.connect() as connection:
                 wait_until(lambda connection=connection: re.search(rf"^{node.name} +duplicate ", connection.call(
                     "RF.STATUS").decode(), re.MULTILINE), f"{other.name} counts neither")
-            check(serves(other.port, 1), "the others go on")
+            check(serves(other.port, 1), "the others continue")
     for _ in range(20):
         for port in (duplicate.port, node.port):
             check(refusal(port), f"both are refused still:\n{tail(duplicate.log)}\n{tail(node.log)}")
@@ -212,16 +213,16 @@ def a_node_removed_while_down_exits_on_restart(left, _):
         gone.kill()
         left.nodes.remove(gone)
         port = left[0].port
-        wait_until(lambda: left[0].live_count() == len(left.nodes), f"the end of {gone.name} is noticed")
+        wait_until(lambda: left[0].live_count() == len(left.nodes), f"the exit of {gone.name} is noticed")
         run([left.binary, "remove", "--force", "-p", str(port), gone.name])
-        ended, words = exit_of(gone.start_command() or gone.command)
-        check_equal(ended, 1, f"exit status of {gone.name}; it said:\n{words}")
+        ended, message = exit_of(gone.start_command() or gone.command)
+        check_equal(ended, 1, f"exit status of {gone.name}; output:\n{message}")
         for part in (f"node '{gone.name}' has left this cluster", "an empty data-dir", "ringfort join 127.0.0.1:"):
-            check(part in words, f"it says '{part}':\n{words}")
-        ended, words = exit_of([left.binary, "join", f"127.0.0.1:{port}", "--node-name", gone.name, "--data-dir",
+            check(part in message, f"the output contains '{part}':\n{message}")
+        ended, message = exit_of([left.binary, "join", f"127.0.0.1:{port}", "--node-name", gone.name, "--data-dir",
                                 gone.directory, "--client-listen", "off", "--peer-listen",
                                 f"127.0.0.1:{gone.peer_port}"])
-        check(ended == 1 and "has left" in words, f"neither may it join with that disk:\n{words}")
+        check(ended == 1 and "has left" in message, f"neither may it join with that disk:\n{message}")
         shutil.rmtree(gone.directory)
         count("members_removed_told", 1)
 
@@ -314,7 +315,7 @@ class Clients:
         """Wait until each client has made progress."""
         before = self.done()
         wait_until(lambda: all(now > then + 2 * KEYS for now, then in zip(self.done(), before)),
-                   lambda: f"the clients go on; their errors: {self.errors()}")
+                   lambda: f"the clients continue; their errors: {self.errors()}")
 
     def __exit__(self, *_):
         for client in self.clients:
@@ -344,7 +345,7 @@ def cluster_clients_see_no_errors_during_membership_changes(binary):
             first = nodes.pop(0)
             run([binary, "leave", "-p", str(nodes[0].port), first.name])
             wait_members(nodes)
-            check_equal(first.process.wait(20), 0, "exit status of who has left")
+            check_equal(first.process.wait(20), 0, "exit status of the node that left")
             clients.go_on()
         check_equal(clients.errors(), [[], []], "errors while nodes joined and left")
         clients.audit(nodes[0])
@@ -388,9 +389,9 @@ def a_node_that_has_served_keeps_its_data(nodes):
     for node in others:
         node.process.send_signal(signal.SIGCONT)
     check_equal(lost.process.wait(30), 1, f"its exit status:\n{tail(lost.log)}")
-    said = read_text(lost.log)
-    check(f"ringfort join 127.0.0.1:{others[0].port}" in said or f"ringfort join 127.0.0.1:{others[1].port}" in said,
-          f"it says what to do:\n{tail(lost.log)}")
+    output = read_text(lost.log)
+    check(f"ringfort join 127.0.0.1:{others[0].port}" in output or f"ringfort join 127.0.0.1:{others[1].port}" in output,
+          f"the message gives the remedy:\n{tail(lost.log)}")
     lost.process = spawn(lost.command, lost.log)
     wait_until(lambda: lost.info().get("serving") == "1", lambda: f"it serves again:\n{tail(lost.log)}")
     with Connection(lost.port) as connection:
@@ -417,7 +418,7 @@ def a_wiped_first_node_is_found_by_its_cluster(binary):
                 run([binary, "leave", "-p", str(nodes[0].port), gone.name])
                 wait_members(nodes)
                 # While running, it would still provide the member list.
-                check_equal(gone.process.wait(20), 0, "exit status of who has left")
+                check_equal(gone.process.wait(20), 0, "exit status of the node that left")
             is_found_again(nodes)
             if begins == 1:
                 a_node_that_has_served_keeps_its_data(nodes)

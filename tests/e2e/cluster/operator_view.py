@@ -17,8 +17,8 @@ from cluster import (Cluster, arguments, check, check_equal, exit_of, main, read
 KEYS = 600
 
 
-def verb(node, name, *words):
-    return [node.cluster.binary, name, "-p", str(node.port), *words]
+def verb(node, name, *args):
+    return [node.cluster.binary, name, "-p", str(node.port), *args]
 
 
 def page(node, path):
@@ -45,11 +45,12 @@ def the_next_node_can_stop_once_a_restarted_node_is_ready(cluster):
     write_keys(cluster[0])
     waiting = subprocess.Popen(verb(cluster[2], "status", "--wait", "60"), stdout=subprocess.PIPE, text=True)
     cluster[2].start()
-    check("\nready:yes\n" in waiting.communicate()[0] and waiting.returncode == 0, "status --wait ends with success")
+    check("\nready:yes\n" in waiting.communicate()[0] and waiting.returncode == 0, "status --wait exits with success")
     check_equal(page(cluster[2], "/readyz")[0], 200, "status of /readyz")
     with cluster[2].connect() as connection:
         repair = connection.info("repair")
-    check_equal((repair["transfers_completed"], repair["sync_eta_s"]), ("1", "0"), "finished transfers, and seconds left")
+    check_equal((repair["transfers_completed"], repair["sync_eta_s"]), ("1", "0"),
+                "finished transfers, and seconds left")
     cluster[1].terminate()
     write_keys(cluster[0])
     cluster[1].start()
@@ -75,10 +76,12 @@ def a_lost_quorum_shows_everywhere(cluster):
     try:
         wait_until(lambda: {"no_quorum", "member_down", "changes_blocked"} <= set(alerts(cluster[0])), "three alerts")
         check_equal(page(cluster[0], "/readyz")[0], 503, "status of /readyz")
-        check('\nringfort_alert{kind="member_down"} 2\n' in page(cluster[0], "/metrics")[1], "the metric counts members")
-        for words in ([], ["--json"], ["--wait", "1"]):
-            status, said = exit_of(verb(cluster[0], "status", *words))
-            check(status == 3 and "16 of 16 partitions have no quorum" in said, f"status {words} ends with {status}: {said}")
+        check('\nringfort_alert{kind="member_down"} 2\n' in page(cluster[0], "/metrics")[1],
+              "the metric counts members")
+        for args in ([], ["--json"], ["--wait", "1"]):
+            status, output = exit_of(verb(cluster[0], "status", *args))
+            check(status == 3 and "16 of 16 partitions have no quorum" in output,
+                  f"status {args} exits with {status}: {output}")
     finally:
         for node in cluster.nodes[1:]:
             os.kill(node.pid, signal.SIGCONT)
@@ -102,8 +105,8 @@ def changes_are_logged_without_passwords(cluster):
 
 
 def a_replica_is_dropped_only_by_force(cluster):
-    status, said = exit_of(verb(cluster[0], "leave", "n3"))
-    check(status == 1 and "--force" in said, f"leave is refused: {said}")
+    status, output = exit_of(verb(cluster[0], "leave", "n3"))
+    check(status == 1 and "--force" in output, f"leave is refused: {output}")
     check("violates:n" in run(verb(cluster[0], "leave", "--plan", "n3")), "a plan needs no --force")
     cluster[2].kill()
     wait_until(lambda: cluster[0].live_count() == 2, "n3 is down")
@@ -118,10 +121,10 @@ def a_wiped_node_that_was_leaving_can_start_as_advised(cluster):
     remove_data(cluster[2].directory)
     advice = alerts(cluster[0])["member_down"]
     check("start it" in advice, f"the advice of status: {advice}")
-    status, said = exit_of([cluster.binary, "join", f"127.0.0.1:{cluster[0].port}", "--node-name", "n3", "--data-dir",
+    status, output = exit_of([cluster.binary, "join", f"127.0.0.1:{cluster[0].port}", "--node-name", "n3", "--data-dir",
                             cluster[2].directory, "--client-listen", "off", "--peer-listen",
                             f"127.0.0.1:{cluster[2].peer_port}"], 90)
-    check(status == 0 and "has left the cluster" in said, f"n3 joins, finishes its handoff and stops: {said}")
+    check(status == 0 and "has left the cluster" in output, f"n3 joins, finishes its handoff and stops: {output}")
     wait_until(lambda: set(alerts(cluster[0])) == {"too_few_members"}, lambda: f"one alert: {alerts(cluster[0])}")
 
 

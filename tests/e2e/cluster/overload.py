@@ -157,8 +157,8 @@ def body():
             print(f"{node.name}: {memory_mb(node):.0f} MB at most, slices of {info['event_loop_stall_ms_max']} ms at "
                   f"most, {info['admission_limit']} operations; {shown(took)}; {errors} errors")
         for node, (took, _) in zip(cluster, seen):
-            said = re.findall(r".*(?: is silent| is slow| is down).*", read_text(node.log))
-            check(not said, f"{node.name} says: {said}")
+            output = re.findall(r".*(?: is silent| is slow| is down).*", read_text(node.log))
+            check(not output, f"{node.name} says: {output}")
             check(memory_mb(node) < MEMORY_MB_MAX, f"memory of {node.name}")
             check(max(took["PING"] + took["GET"]) < PROBE_S, f"{node.name} answers meanwhile")
         check(set(flood.errors) <= RETRYABLE, f"errors: {flood.errors}")

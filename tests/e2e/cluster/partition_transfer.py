@@ -51,8 +51,8 @@ def repair(node):
 
 
 def is_syncing(node):
-    said = repair(node)
-    return said is not None and said["vnodes_syncing_truncated"] > 0
+    output = repair(node)
+    return output is not None and output["vnodes_syncing_truncated"] > 0
 
 
 def everything_is_written(cluster):
@@ -64,7 +64,7 @@ def everything_is_written(cluster):
 def keys_change_while_a_node_is_down(cluster):
     cluster[2].kill()
     with cluster[0].connect(30) as connection:
-        wait_until(lambda: connection.call("SET", "probe", "1") == "OK", "writes go on")
+        wait_until(lambda: connection.call("SET", "probe", "1") == "OK", "writes continue")
         put(cluster[0], STAY, 2)
         for i in range(0, len(DELETED), 500):
             part = DELETED[i:i + 500]
@@ -85,12 +85,12 @@ def a_transfer_survives_kills_of_receiver_and_senders(cluster):
     cluster.wait_all_live()
     for number in range(KILLS):
         for victim in (receiver, cluster[number % 2]):
-            wait_until(lambda: is_syncing(receiver), "a full sync is under way")
+            wait_until(lambda: is_syncing(receiver), "a partition transfer is in progress")
             before = repair(receiver)["transfer_batches_received"]
 
             def goes_on(before=before):
-                said = repair(receiver)
-                return said is not None and said["transfer_batches_received"] > before + AT_ONCE
+                output = repair(receiver)
+                return output is not None and output["transfer_batches_received"] > before + AT_ONCE
             wait_until(goes_on, "chunks come")
             again = max(again, repair(receiver)["transfer_batches_retried"])
             victim.kill()
@@ -99,12 +99,12 @@ def a_transfer_survives_kills_of_receiver_and_senders(cluster):
             cluster.wait_all_live()
             killed += 1
     # The counter was reset at the receiver's last restart, and a sender was killed after that.
-    said = wait_until(lambda: not is_syncing(receiver) and repair(receiver), "full sync ends")
-    check(said["transfer_batches_retried"] <= 2 * SENDERS * AT_ONCE,
-          f"each kill repeats one chunk of each partition under way, not {said['transfer_batches_retried']}")
-    check_equal(said["vnodes_ready"], PARTITIONS, "vnodes that count")
+    output = wait_until(lambda: not is_syncing(receiver) and repair(receiver), "the partition transfer completes")
+    check(output["transfer_batches_retried"] <= 2 * SENDERS * AT_ONCE,
+          f"each kill repeats one chunk of each partition in progress, not {output['transfer_batches_retried']}")
+    check_equal(output["vnodes_ready"], PARTITIONS, "vnodes that count")
     count("full_sync_kills", killed)
-    count("full_sync_chunks_again", max(again, said["transfer_batches_retried"]))
+    count("full_sync_chunks_again", max(again, output["transfer_batches_retried"]))
 
 
 def no_old_value_reappears(cluster):
@@ -123,14 +123,14 @@ def no_old_value_reappears(cluster):
 def all_replicas_converge(cluster):
     with cluster[2].connect(30) as connection:
         for key in (STAY + FRESH)[::SAMPLE]:
-            owners = connection.explain(key)
-            first = owners["n1"]
-            check(len(first) == 1 and all(versions == first for versions in owners.values()),
-                  f"owners of {key}: {owners}")
+            replicas = connection.explain(key)
+            first = replicas["n1"]
+            check(len(first) == 1 and all(versions == first for versions in replicas.values()),
+                  f"replicas of {key}: {replicas}")
         for key in (DELETED + EXPIRED)[::SAMPLE]:
             wait_until(lambda key=key: all(versions == [] for versions in
                                            connection.explain(key).values()),
-                       lambda key=key: f"no owner holds {key}: {connection.explain(key)}")
+                       lambda key=key: f"no replica holds {key}: {connection.explain(key)}")
 
 
 def deleted_data_leaves_the_disk(cluster, given):
@@ -145,8 +145,8 @@ def deleted_data_leaves_the_disk(cluster, given):
     cluster.stop()
     for node in cluster:
         for text in ("deleted:", "expired:"):
-            said = run([given.store_dump, os.path.join(node.directory, "store"), text])
-            holders = {line.split()[0]: int(line.split()[2]) for line in said.splitlines()}
+            output = run([given.store_dump, os.path.join(node.directory, "store"), text])
+            holders = {line.split()[0]: int(line.split()[2]) for line in output.splitlines()}
             check_equal(holders["data"], 0, f"records of {node.name} with {text}")
 
 

@@ -55,10 +55,10 @@ def is_refused(cluster, node, server_options, label):
             # The connecting node detects the mismatch first.
             wait_until(lambda other=other, mark=mark: "secret" in read_text(other.log)[mark:] or
                        "secret" in read_text(log),
-                       lambda other=other: f"one of the two says that secrets differ:\n"
+                       lambda other=other: f"one of the two reports that secrets differ:\n"
                        f"{tail(other.log)}\n{tail(log)}")
             check_equal(other.live_count(), 2, f"members that {other.name} sees alive")
-        check(process.poll() is None, f"it goes on trying:\n{tail(log)}")
+        check(process.poll() is None, f"the node keeps retrying:\n{tail(log)}")
         with node.connect() as connection:
             reply = connection.call("GET", "key:1")
             check(isinstance(reply, Error) and reply.word() in ("LOADING", "TRYAGAIN", "CLUSTERDOWN"),
@@ -97,10 +97,10 @@ def no_secret_is_refused(cluster):
 
 def an_unusable_secret_file_prevents_startup(cluster):
     for path in (os.path.join(cluster.root, "no such file"), write_file(cluster, "empty-secret", "")):
-        status, said = exit_of([cluster.binary, "server", "-c", cluster[2].configuration,
+        status, output = exit_of([cluster.binary, "server", "-c", cluster[2].configuration,
                                 "--secret-file", path], REFUSES_S)
-        check(status in (1, 2), f"exit status {status}; it said: {said}")
-        check("secret-file" in said and os.path.basename(path) in said, f"words: {said}")
+        check(status in (1, 2), f"exit status {status}; output: {output}")
+        check("secret-file" in output and os.path.basename(path) in output, f"words: {output}")
 
 
 def the_secret_is_rotated_without_downtime(cluster):
@@ -146,10 +146,10 @@ def a_node_without_the_secret_cannot_join(cluster):
     base = reserve_ports()
     wrong = write_file(cluster, "wrong-secret", "not what the members have\n")
     for secret in (["--secret-file", wrong], []):
-        status, said = exit_of([cluster.binary, "join", f"127.0.0.1:{cluster[0].port}", "--node-name", "n4",
+        status, output = exit_of([cluster.binary, "join", f"127.0.0.1:{cluster[0].port}", "--node-name", "n4",
                                 "--data-dir", os.path.join(cluster.root, "n4"), "--client-listen",
                                 f"127.0.0.1:{base}", "--peer-listen", f"127.0.0.1:{base + 1000}", *secret], REFUSES_S)
-        check(status != 0 and "secret-file" in said, f"exit status {status}; it said: {said}")
+        check(status != 0 and "secret-file" in output, f"exit status {status}; output: {output}")
     with cluster[0].connect() as connection:
         reply = connection.call("RF.JOIN", "n4", f"127.0.0.1:{base + 1000}", "", "1")
         check(isinstance(reply, Error) and "secret-file" in reply, f"RF.JOIN without a proof: {reply}")

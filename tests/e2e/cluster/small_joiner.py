@@ -79,8 +79,8 @@ def owned_by_joiner(cluster):
 
 def waits_for_room(cluster):
     """Return whether transfers remain but none is in flight."""
-    said = status(cluster[0])
-    return (said["partitions_moving"] == 0 and said["copies_left"] > 0 and
+    output = status(cluster[0])
+    return (output["partitions_moving"] == 0 and output["copies_left"] > 0 and
             "blocked:handoff is waiting for n4, which has no disk space for " in status_text(cluster))
 
 
@@ -100,11 +100,11 @@ def the_node_serves_the_partitions_that_fit(cluster):
     node.start()
     node.wait_serving()
     wait_until(lambda: waits_for_room(cluster),
-               lambda: f"status says that n4 has no room:\n{status_text(cluster)}\n{read_text(node.log)}", CHANGE_S)
+               lambda: f"status reports that n4 has no space:\n{status_text(cluster)}\n{read_text(node.log)}", CHANGE_S)
     has = owned_by_joiner(cluster)
     check(0 < has < PARTITIONS * 3 // 4, f"n4 has a part of its share: {has}")
     count("partitions_that_fit", has)
-    check("this node accepts no more partitions: " in read_text(node.log), "its log says so")
+    check("this node accepts no more partitions: " in read_text(node.log), "its log reports it")
     with node.connect() as connection:
         info = connection.info()
         check_equal(info["disk_space_level"], "ok", "what it owns is written to as before")
@@ -114,8 +114,8 @@ def the_node_serves_the_partitions_that_fit(cluster):
 
 
 def is_done(cluster):
-    said = status(cluster[0])
-    return said["partitions_moving"] == 0 and said["copies_left"] == 0
+    output = status(cluster[0])
+    return output["partitions_moving"] == 0 and output["copies_left"] == 0
 
 
 def handoff_resumes_when_space_is_available(cluster):
@@ -128,18 +128,19 @@ def a_blocked_change_is_reported_and_can_be_cancelled(cluster):
     """One of four nodes leaves, and n4 has no space for the partitions that it would receive."""
     cluster.disk.put_ballast(cluster.disk.free_mb() - RESERVE_MB * 9 // 8)
     verb = [cluster.binary, "leave", "-p", str(cluster[0].port), "n3"]
-    wait_until(lambda: "violates:disk: n4 would receive" in run([*verb, "--plan"]), "the plan of a leave names n4's disk")
-    said = []
+    wait_until(lambda: "violates:disk: n4 would receive" in run([*verb, "--plan"]),
+               "the plan of a leave names n4's disk")
+    output = []
 
     def leave():
-        said.append(exit_of(verb, CHANGE_S))
+        output.append(exit_of(verb, CHANGE_S))
     asks = threading.Thread(target=leave)
     asks.start()
     wait_until(lambda: waits_for_room(cluster),
                lambda: f"n3 waits for n4:\n{status_text(cluster)}", CHANGE_S)
     run([cluster.binary, "cancel", "-p", str(cluster[0].port)])
     asks.join()
-    code, text = said[0]
+    code, text = output[0]
     check_equal(code, 1, "exit status of leave")
     check(re.search(r"^handoff is waiting for n4, which has no disk space for \d+ incoming partitions: free about "
                     r"\d+ MB on it, or run `ringfort cancel`$", text, re.MULTILINE), f"status_text of leave:\n{text}")

@@ -111,10 +111,10 @@ class Load:
 
 def owned(node):
     """Return this node's view of the partition count per member, or None during handoff."""
-    said = status(node)
-    if said is None or said["partitions_moving"] > 0 or said["partitions_syncing"] > 0:
+    output = status(node)
+    if output is None or output["partitions_moving"] > 0 or output["partitions_syncing"] > 0:
         return None
-    return {member["name"]: member["partitions"] for member in said["members"]}
+    return {member["name"]: member["partitions"] for member in output["members"]}
 
 
 def wait_settled(cluster, names):
@@ -159,8 +159,8 @@ def names_of(cluster):
 def a_joining_node_without_enough_disk_space_leaves_again(cluster):
     node = join(cluster, 9, more=["--disk-reserve", "1000gb"])
     wait_until(lambda: status(node) is not None and status(node)["copies_left"] > 0, "it is to take its share")
-    said = run([cluster.binary, "leave", "-p", str(cluster[0].port), node.name], 20)
-    check(f"{node.name} has left the cluster" in said, f"words of leave: {said}")
+    output = run([cluster.binary, "leave", "-p", str(cluster[0].port), node.name], 20)
+    check(f"{node.name} has left the cluster" in output, f"output of leave: {output}")
     wait_settled(cluster, names_of(cluster))
     wait_until(lambda: not node.is_running(), f"{node.name} stops by itself")
 
@@ -170,7 +170,7 @@ def a_fourth_node_joins_under_load_and_takes_its_share(cluster):
         node = join(cluster, 4, more=["--disk-reserve", "1000gb"])
         wait_until(lambda: f"blocked:handoff is waiting for n4, which has no disk space for {PARTITIONS * 3 // 4} "
                    "incoming partitions: free about" in run([cluster.binary, "status", "-p", str(cluster[0].port)]),
-                   "status says that n4 has no room for its share, and how much is needed")
+                   "status reports that n4 has no space for its partitions, and how much is needed")
         with node.connect() as connection:
             check_equal(connection.call("CONFIG", "SET", "disk-reserve", "0"), "OK", "CONFIG SET")
         wait_settled(cluster, names_of(cluster) + ["n4"])
@@ -181,11 +181,11 @@ def a_fourth_node_joins_under_load_and_takes_its_share(cluster):
 
 
 def a_name_that_is_alive_elsewhere_is_refused(cluster):
-    status_, words = exit_of([cluster.binary, "join", f"127.0.0.1:{cluster[0].port}", "--node-name", "n2",
+    status_, message = exit_of([cluster.binary, "join", f"127.0.0.1:{cluster[0].port}", "--node-name", "n2",
                               "--data-dir", os.path.join(cluster.root, "copy"), "--client-listen", "off",
                               "--peer-listen", f"127.0.0.1:{cluster[3].peer_port + 1}"])
     check_equal(status_, 1, "exit status of a second n2")
-    check("alive at another address" in words, f"words for a second n2: {words}")
+    check("alive at another address" in message, f"error for a second n2: {message}")
 
 
 def a_node_waiting_to_join_logs_why_and_exits_on_sigterm(cluster):
@@ -195,8 +195,8 @@ def a_node_waiting_to_join_logs_why_and_exits_on_sigterm(cluster):
         process = spawn([cluster.binary, "join", f"127.0.0.1:{port}", "--node-name", "n8", "--data-dir",
                          os.path.join(cluster.root, "waits"), "--client-listen", "off", "--peer-listen",
                          f"127.0.0.1:{cluster[3].peer_port + 1}"], log)
-        wait_until(lambda log=log: "still waiting" in read_text(log), "it says that it waits")
-        check(why in read_text(log), f"it says {why}: {read_text(log)}")
+        wait_until(lambda log=log: "still waiting" in read_text(log), "the output reports the wait")
+        check(why in read_text(log), f"the output contains {why}: {read_text(log)}")
         process.terminate()
         process.wait(10)
 
@@ -211,18 +211,18 @@ def a_plan_lists_transfers_and_changes_nothing(cluster):
     check_equal(status(cluster[0])["configuration"], before, "configuration after two plans")
     port = str(cluster[0].peer_port)
     for command in (["join", f"127.0.0.1:{port}", "--plan", "--node-name", "n10"], ["repair", "-p", port]):
-        refused, words = exit_of([cluster.binary, *command])
-        check(refused == 1 and "the node's client port" in words, f"{command} at a port for members: {words}")
+        refused, message = exit_of([cluster.binary, *command])
+        check(refused == 1 and "the node's client port" in message, f"{command} at a port for members: {message}")
 
 
 def a_node_leaves_gracefully_under_load_and_exits(cluster):
     leaver = cluster.nodes.pop(1)
     with Load(cluster, "leave"):
-        said = run([cluster.binary, "leave", "-p", str(cluster[0].port), leaver.name], CHANGE_S)
-        check(f"{leaver.name} has left the cluster" in said, f"words of leave: {said}")
+        output = run([cluster.binary, "leave", "-p", str(cluster[0].port), leaver.name], CHANGE_S)
+        check(f"{leaver.name} has left the cluster" in output, f"output of leave: {output}")
         wait_settled(cluster, names_of(cluster))
     wait_until(lambda: not leaver.is_running() or leaver.start_command(), f"{leaver.name} stops by itself")
-    check("this node has left the cluster" in read_text(leaver.log), "its log says why")
+    check("this node has left the cluster" in read_text(leaver.log), "its log gives the reason")
 
 
 def start_with_exchanged_addresses(cluster):
@@ -271,7 +271,7 @@ def a_replacement_completes_although_its_coordinator_is_killed(cluster):
         for node in (replaced, other):
             os.kill(node.pid, signal.SIGSTOP)
         new = join(cluster, 5, replaced.name, waits=False)
-        wait_until(lambda: "the members have not agreed yet" in read_text(new.log), "it was told of no other in vain")
+        wait_until(lambda: "the members have not agreed yet" in read_text(new.log), "no other seed was tried")
         cluster[0].kill()
         for node in (replaced, other):
             os.kill(node.pid, signal.SIGCONT)
@@ -299,17 +299,17 @@ def a_dead_node_is_removed_and_the_others_take_over(cluster):
     """A node joins first, so some partitions are assigned to the dead node, which cannot receive
     them."""
     dead = cluster.nodes.pop(1)
-    refused, words = exit_of([cluster.binary, "remove", "-p", str(cluster[0].port), dead.name])
-    check(refused == 1 and "it is alive" in words, f"a live node is not removed: {words}")
+    refused, message = exit_of([cluster.binary, "remove", "-p", str(cluster[0].port), dead.name])
+    check(refused == 1 and "it is alive" in message, f"a live node is not removed: {message}")
     with Load(cluster, "remove"):
         dead.kill()
-        wait_until(lambda: cluster[0].live_count() == 2, "its end is noticed")
+        wait_until(lambda: cluster[0].live_count() == 2, "its exit is detected")
         cluster.nodes.append(join(cluster, 6))
         with cluster[0].connect() as connection:
             wait_until(lambda: f"blocked:handoff is waiting for {dead.name}, which is down" in connection.call("RF.STATUS").decode(),
                        "all that can move without it has moved")
-            said = connection.call("RF.STATUS").decode()
-            check("copies left, about" not in said, f"nobody knows how long it waits for {dead.name}: {said}")
+            output = connection.call("RF.STATUS").decode()
+            check("copies left, about" not in output, f"no time estimate while waiting for {dead.name}: {output}")
         run([cluster.binary, "remove", "--force", "-p", str(cluster[0].port), dead.name], CHANGE_S)
         wait_settled(cluster, names_of(cluster))
 
@@ -332,8 +332,8 @@ def a_join_a_leave_and_a_change_of_n_run_together(cluster):
                  for verb, index, what in (("leave", 0, ["--force", leaver.name]), ("set-n", 1, ["2"]))]
         cluster.nodes.append(join(cluster, 8))
         for process in asked:
-            said, _ = process.communicate(timeout=CHANGE_S)
-            check_equal(process.returncode, 0, f"exit status of {process.args[1]}, which said {said}")
+            output, _ = process.communicate(timeout=CHANGE_S)
+            check_equal(process.returncode, 0, f"exit status of {process.args[1]}; output {output}")
         run([cluster.binary, "set-n", "-p", str(cluster[0].port), "3"], CHANGE_S)
         wait_settled(cluster, names_of(cluster))
 

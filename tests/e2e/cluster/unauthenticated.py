@@ -39,7 +39,7 @@ def check_unharmed(cluster):
             replies = connection.pipeline([("GET", f"key:{i}") for i in range(KEYS)])
             check_equal(replies, [f"value {i}".encode() for i in range(KEYS)], f"keys of {node.name}")
             wait_until(lambda connection=connection: connection.call("DBSIZE") == KEYS,
-                       f"{node.name} has no key that nobody wrote")
+                       f"{node.name} has no unexpected key")
 
 
 def client_hello():
@@ -80,22 +80,23 @@ def strange_words():
 def read_until_closed(intruder):
     """Return all bytes received until the node closes the connection, or None if it stays open."""
     intruder.settimeout(ANSWER_S)
-    said = b""
+    output = b""
     try:
         while part := intruder.recv(65536):
-            said += part
+            output += part
     except ConnectionError:
         pass
     except socket.timeout:
         return None
-    return said
+    return output
 
 
 def is_dropped(intruder):
     """Return whether the node closes the connection after sending at most a refusal."""
-    said = read_until_closed(intruder)
-    check(said is None or len(said) < 4096, f"a intruder is told much: {(said or b'')[:200]!r}")
-    return said is not None
+    output = read_until_closed(intruder)
+    check(output is None or len(output) < 4096,
+          f"an unauthenticated peer received too much data: {(output or b'')[:200]!r}")
+    return output is not None
 
 
 def nothing_sent_to_a_peer_port_changes_anything(cluster):
@@ -169,10 +170,10 @@ def a_connection_flood_uses_bounded_memory(cluster):
             growth, left = flood_and_disconnect(node, text)
             if left <= growth / 4:
                 break
-        print(f"   {CROWD} strangers sending {len(text)} bytes: {growth / CROWD:.0f} bytes each, "
+        print(f"   {CROWD} unauthenticated peers sending {len(text)} bytes: {growth / CROWD:.0f} bytes each, "
               f"{left} left in all", flush=True)
         check(growth < CROWD * MEMORY_PER_STRANGER, f"memory per intruder: {growth / CROWD} bytes")
-        check(left <= growth / 4, f"the memory of strangers is given back, but {left} of {growth} bytes")
+        check(left <= growth / 4, f"the memory of closed connections is released, but {left} of {growth} bytes")
     check_unharmed(cluster)
 
 
@@ -264,7 +265,7 @@ def a_hello_from_another_cluster_is_refused_with_a_reason(cluster, given):
             intruder.sendall(hello)
             check(is_dropped(intruder), f"{node.name} hangs up on another cluster's member")
         wait_until(lambda node=node: "initial-members" in read_text(node.log).split("refused")[-1],
-                   f"{node.name}'s log says why")
+                   f"{node.name}'s log gives the reason")
     check_unharmed(cluster)
 
 
@@ -276,7 +277,7 @@ def refused_peers_hold_no_connection_slots(cluster, given):
     for _ in range(600):
         crowd.append(socket.create_connection(("127.0.0.1", node.peer_port), ANSWER_S))
         crowd[-1].sendall(hello)
-        check(b"initial-members" in crowd[-1].recv(4096), f"peer {len(crowd)} is told why it is refused")
+        check(b"initial-members" in crowd[-1].recv(4096), f"peer {len(crowd)} receives the reason for the refusal")
     for intruder in crowd:
         intruder.close()
     check(read_text(node.log)[mark:].count("refused") <= 20, f"few refusals are logged:\n{tail(node.log)}")
@@ -295,11 +296,11 @@ def peer_frames_on_client_ports_are_refused(cluster, given):
                         client.shutdown(socket.SHUT_WR)
                     except OSError:
                         pass  # The node closed the connection early.
-                    said = read_until_closed(client)
-                    check(said is not None, f"port {port} hangs up on peer frames")
-                    lines = said.split(b"\r\n-")
-                    check(said == b"" or all(line.lstrip(b"-").startswith(b"ERR ") for line in lines),
-                          f"port {port} answers peer frames: {said[:200]!r}")
+                    output = read_until_closed(client)
+                    check(output is not None, f"port {port} hangs up on peer frames")
+                    lines = output.split(b"\r\n-")
+                    check(output == b"" or all(line.lstrip(b"-").startswith(b"ERR ") for line in lines),
+                          f"port {port} answers peer frames: {output[:200]!r}")
     check_unharmed(cluster)
 
 

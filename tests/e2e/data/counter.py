@@ -94,7 +94,7 @@ def no_increment_is_lost_or_counted_twice(cluster):
         victim = cluster[number % 3]
         others = [counter for counter in counters if counter.node is not victim]
         wait_until(lambda: all(sum(counter.done.values()) > 20 * (number + 1) for counter in counters),
-                   "everybody counts")
+                   "all clients make progress")
         victim.kill()
         before = sum(sum(counter.done.values()) for counter in others)
         wait_until(lambda: sum(sum(counter.done.values()) for counter in others) > before + 50,
@@ -176,7 +176,7 @@ def a_rate_limiter_works(cluster):
         check_equal(shown, [1, 2], f"INCR in window {number}")
         check_equal(nodes[number].call("PEXPIRE", "limit", 1000), 1, "PEXPIRE of a counter")
         expires_ms = nodes[number].call("PEXPIRETIME", "limit")
-        check_equal([node.call("INCR", "limit") for node in nodes], [3, 4, 5], "INCR before the end")
+        check_equal([node.call("INCR", "limit") for node in nodes], [3, 4, 5], "INCR before expiry")
         left = nodes[(number + 1) % 3].call("PTTL", "limit")
         check(0 < left <= 1000, f"PTTL of a counter: {left}")
         return expires_ms

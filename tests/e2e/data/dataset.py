@@ -69,7 +69,7 @@ def every_node_counts_every_word(cluster, words):
             seen.update(keys)
             if cursor == b"0":
                 break
-    check_equal(len(seen ^ {word.encode() for word in words}), 0, "words that SCAN lost or made up")
+    check_equal(len(seen ^ {word.encode() for word in words}), 0, "words that SCAN missed or invented")
 
 
 def large_values_round_trip(cluster, _):

@@ -22,8 +22,8 @@ def fill(node, keys, database=0):
     with node.connect(60) as connection:
         connection.call("SELECT", database)
         for i in range(0, len(keys), BATCH):
-            words = [word for key in keys[i:i + BATCH] for word in (key, "v")]
-            check_equal(connection.call("MSET", *words), "OK", "MSET")
+            args = [word for key in keys[i:i + BATCH] for word in (key, "v")]
+            check_equal(connection.call("MSET", *args), "OK", "MSET")
 
 
 def own_copies(node, keys):

@@ -49,8 +49,8 @@ def string_commands_work_on_large_values(cluster):
     with cluster[1].connect(60) as client:
         check_equal(client.call("SETEX", "k", 100, value), "OK", "SETEX")
         check_equal(client.call("GETRANGE", "k", 500000, 500099), value[500000:500100], "GETRANGE")
-        check(client.call("SET", "k", other, "GET", "KEEPTTL") == value, "SET ... GET tells the old value")
-        check(90 < client.call("TTL", "k") <= 100, "the time to live has stayed")
+        check(client.call("SET", "k", other, "GET", "KEEPTTL") == value, "SET ... GET returns the old value")
+        check(90 < client.call("TTL", "k") <= 100, "the TTL is unchanged")
         check_equal(client.call("PERSIST", "k"), 1, "PERSIST")
         check(client.call("GETEX", "k") == other, "GETEX")
         check_equal(client.call("MSET", "a", value, "b", "small", "c", other), "OK", "MSET")
@@ -74,7 +74,7 @@ def chunks_bypass_rocksdb(cluster):
             return int(client.info()["storage_commit_bytes"])
         before = committed()
         check_equal(client.call("SET", "past", value_of(MAX)), "OK", "SET")
-        wait_until(lambda: committed() > before, "the store tells of the write")
+        wait_until(lambda: committed() > before, "the store reports the write")
         check(committed() - before < MAX // 8, f"the store took {committed() - before} bytes for {MAX}")
 
 
@@ -116,7 +116,7 @@ def a_slow_reader_takes_little_memory(cluster):
             return int(lines[0].split("tot-mem=")[1].split()[0]) if lines else 0
         wait_until(lambda: memory() > 1 << 20, "CLIENT LIST shows what is not read")
         check(memory() < 3 << 20, f"tot-mem={memory()} of a client that does not read")
-        check(slow.read() == value, "it gets all of it in the end")
+        check(slow.read() == value, "the client eventually receives the whole value")
 
 
 def an_oversized_reply_is_an_error(cluster):
@@ -136,7 +136,7 @@ def a_disconnected_client_leaks_nothing(cluster):
             half.send(encode("SET", "half", value_of(MAX))[:MAX // 2])
             wait_for("1", "the value is being taken in")
         wait_for("0", "what was taken in is deleted")
-        check_equal(client.call("GET", "half"), None, "a value that never came to its end")
+        check_equal(client.call("GET", "half"), None, "an incomplete value")
 
 
 def an_unauthorized_write_takes_no_space(cluster):
@@ -144,8 +144,8 @@ def an_unauthorized_write_takes_no_space(cluster):
         wait_until(lambda: client.info()["large_values"] == "0", "nothing is left of earlier writes")
         check_equal(client.call("ACL", "SETUSER", "guest", "on", "nopass", "~a*", "+set"), "OK", "SETUSER")
         check_equal(guest.call("AUTH", "guest", ""), "OK", "AUTH")
-        said = guest.call("SET", "half", value_of(MAX))
-        check(isinstance(said, Error) and said.word() == "NOPERM", f"SET of a foreign key: {said}")
+        output = guest.call("SET", "half", value_of(MAX))
+        check(isinstance(output, Error) and output.word() == "NOPERM", f"SET of a foreign key: {output}")
         check_equal(client.info()["large_values"], "0", "values that are kept")
         check_equal(guest.call("SET", "allowed", value_of(MAX)), "OK", "SET of a key of its own")
         check_equal(client.call("STRLEN", "allowed"), MAX, "STRLEN")
@@ -185,7 +185,7 @@ def a_stalled_reader_does_not_delay_shutdown(cluster):
         deaf.connect(("127.0.0.1", cluster[2].port))
         check_equal(client.call("SET", "deaf", value_of(MAX)), "OK", "SET")
         deaf.sendall(encode("GET", "deaf"))
-        wait_until(lambda: b"cmd=get" in client.call("CLIENT", "LIST"), "the value is on its way")
+        wait_until(lambda: b"cmd=get" in client.call("CLIENT", "LIST"), "the value is in flight")
         cluster[2].terminate()  # terminate() requires exit status 0.
     cluster[2].start()
     cluster.wait_all_live()
@@ -200,9 +200,9 @@ def a_slow_transfer_does_not_delay_shutdown(cluster):
     restart("--large-bytes-per-second=64kb")
     with cluster[0].connect() as other, cluster[2].connect(60) as client:
         client.send(encode("SET", "slow", value_of(MAX)))
-        wait_until(lambda: other.info()["large_chunks_fetched"] != "0", "the value is on its way")
+        wait_until(lambda: other.info()["large_chunks_fetched"] != "0", "the value is in flight")
         cluster[2].terminate()  # terminate() requires exit status 0.
-        check(str(client.read()).startswith("BUSY"), "the client is told that nothing was written")
+        check(str(client.read()).startswith("BUSY"), "the error states that nothing was written")
     cluster[2].start()
     restart()
 
@@ -227,7 +227,7 @@ def a_value_that_has_lost_its_file_is_fetched_again(cluster):
     cluster.wait_all_live()
     with node.connect(60) as client:
         check(client.call("GET", "lost") == value, "the value")
-    wait_until(lambda: on_disk() >= MAX + LARGE, "what nobody reads is fetched, too")
+    wait_until(lambda: on_disk() >= MAX + LARGE, "an unread value is also fetched")
 
 
 def a_deleted_value_leaves_no_chunk(cluster, given):
@@ -243,8 +243,8 @@ def a_deleted_value_leaves_no_chunk(cluster, given):
                            f"{node.name} keeps no large value")
     cluster.stop()
     for node in cluster:
-        said = run([given.store_dump, os.path.join(node.directory, "store"), MARK.decode()])
-        check("blob 0 0" in said.splitlines(), f"{node.name} holds no piece:\n{said}")
+        output = run([given.store_dump, os.path.join(node.directory, "store"), MARK.decode()])
+        check("blob 0 0" in output.splitlines(), f"{node.name} holds no chunk:\n{output}")
         check_equal(os.listdir(os.path.join(node.directory, "store", "pieces")), [], f"files of values on {node.name}")
 
 

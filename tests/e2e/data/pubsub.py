@@ -46,7 +46,7 @@ def messages_reach_all_nodes_in_order(cluster):
             publisher, number = rest[-1].split()
             got[kind].setdefault(publisher, []).append(int(number))
         for kind in got.values():
-            check_equal(sorted(kind), [b"0", b"1", b"2"], "publishers heard")
+            check_equal(sorted(kind), [b"0", b"1", b"2"], "messages received per publisher")
             check(all(numbers == list(range(MESSAGES)) for numbers in kind.values()),
                   "every message once and in its publisher's order")
         listener.close()
@@ -139,7 +139,7 @@ def a_stalled_subscriber_is_disconnected(cluster):
             publisher.pipeline([("PUBLISH", "flood", b"x" * 10000)] * 50)
             return watcher.call("PUBSUB", "NUMSUB", "flood") == [b"flood", 0]
         wait_until(is_closed, "the slow subscriber is closed")
-        check_equal(publisher.call("SET", "k", "v"), "OK", "the rest goes on")
+        check_equal(publisher.call("SET", "k", "v"), "OK", "the rest continues")
         clients = watcher.call("CLIENT", "LIST", "TYPE", "pubsub")
         check_equal(clients, b"", "clients that subscribe")
 
@@ -154,7 +154,7 @@ def keyspace_events_are_published_once(cluster):
             writer.call("SET", "k", "v")
             return select.select([listener.socket], [], [], 0.1)[0]
         check_equal(operator.call("CONFIG", "SET", "notify-keyspace-events", "EA"), "OK", "CONFIG")
-        wait_until(is_told, "the node of the writer has heard that events are wanted")
+        wait_until(is_told, "the writer's node has enabled notifications")
         keys = [f"brief:{i}".encode() for i in range(20)]
         counts = [b"counted:" + key for key in keys]
         writer.pipeline([("SET", key, "v", "PX", 200) for key in keys])
@@ -171,7 +171,7 @@ def keyspace_events_are_published_once(cluster):
                      "expired": sorted(keys + counts)},
                     "events")
         operator.call("CONFIG", "SET", "notify-keyspace-events", "")
-        wait_until(lambda: not is_told() or not listener.read(), "nothing is told any more")
+        wait_until(lambda: not is_told() or not listener.read(), "no further event arrives")
 
 
 def mass_expiry_completes_promptly(cluster):

@@ -178,7 +178,7 @@ def is_healed(cluster):
     """Return whether every node serves all its partitions and has compared them with the other
     replicas."""
     for node in cluster:
-        check(node.is_running(), f"{node.name} has ended; its log:\n{tail(node.log)}")
+        check(node.is_running(), f"{node.name} has exited; its log:\n{tail(node.log)}")
         try:
             with node.connect(5) as connection:
                 info, repair = connection.info(), connection.info("repair")
@@ -208,7 +208,7 @@ class Faults:
     def disturb(self, node):
         """Apply a fault that loses no synced data."""
         if self.random.random() < 0.3 and node.is_running():
-            print(f"   {node.name} is stopped for a while", flush=True)
+            print(f"   {node.name} is paused", flush=True)
             os.kill(node.pid, signal.SIGSTOP)
             try:
                 self.wait(0.2, 6)
@@ -244,7 +244,7 @@ class Faults:
 
     def damage(self, node):
         """Damage the data of a stopped node."""
-        copies = [copy for owner, copy in self.copies if owner is node]
+        copies = [copy for replica, copy in self.copies if replica is node]
         kind = self.random.choice(["vanish", "vanish", "flip", "file", "file", "file", "bytes", "bytes", "bytes"] +
                                   3 * ["copy"] * bool(copies))
         if kind == "copy":
@@ -292,7 +292,7 @@ def refuses(clients, cluster, lie, truth):
         try:
             clients.audit(cluster)
         except Failed as noticed:
-            print(f"ok noticed: {noticed}", flush=True)
+            print(f"ok detected: {noticed}", flush=True)
         else:
             raise Failed(f"{lie}: the audit has not noticed it")
         connection.call(*truth)

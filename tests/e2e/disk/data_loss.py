@@ -166,7 +166,7 @@ def goes_on(load, others):
     def wrote():
         load.check()
         return all(client.writes - writes >= LOAD_WRITES for client, writes in zip(others, before))
-    wait_until(wrote, "clients of the living nodes go on")
+    wait_until(wrote, "clients of the living nodes continue")
 
 
 def heal(cluster, load, node, words, log_from):
@@ -175,7 +175,7 @@ def heal(cluster, load, node, words, log_from):
 
     def said():
         load.check()
-        check(node.is_running(), f"{node.name} has ended; its log:\n{tail(node.log)}")
+        check(node.is_running(), f"{node.name} has exited; its log:\n{tail(node.log)}")
         return re.search(words, read_text(node.log)[log_from:])
     wait_until(said, lambda: f"{node.name} says {words!r}; its log:\n{tail(node.log)}")
 
@@ -196,7 +196,7 @@ def damage_one(cluster, load, node, damage):
     heal(cluster, load, node, words, log_from)
     with node.connect() as connection:
         info = connection.info()
-    check_equal(info["rebuilding"], "0", f"amnesiac of {node.name} after it has healed")
+    check_equal(info["rebuilding"], "0", f"the rebuilding field of {node.name} after it has healed")
     return int(info["store_epoch"])
 
 
@@ -282,7 +282,7 @@ def a_copy_that_runs_beside_the_original_stops_both(cluster, load):
             wait_until(refuses, lambda name=name, words=words: f"{name} serves nothing; its log:\n{tail(words)}")
         for other in cluster.nodes[1:]:
             wait_until(lambda other=other: "two processes run with this name and node id" in read_text(other.log),
-                       f"{other.name} says so")
+                       f"{other.name} reports it")
         goes_on(load, load.of_others(node))
     finally:
         stop(clone)
@@ -304,11 +304,11 @@ def all_replicas_converge(cluster, load):
 
     def equal(key):
         with cluster[0].connect() as connection:
-            owners = connection.explain(key)
-        return len(owners) == 3 and len({str(kinds) for kinds in owners.values()}) == 1 and \
-            None not in owners.values()
+            replicas = connection.explain(key)
+        return len(replicas) == 3 and len({str(kinds) for kinds in replicas.values()}) == 1 and \
+            None not in replicas.values()
     for key in keys:
-        wait_until(lambda key=key: equal(key), f"all owners of {key} hold the same")
+        wait_until(lambda key=key: equal(key), f"all replicas of {key} hold the same")
     count("data_loss_replicas_compared", len(keys))
 
 
@@ -322,7 +322,7 @@ def losing_two_replicas_needs_an_operator(cluster, load):
         node.start()
     with_words = "too many nodes have lost data"
     for node in cluster.nodes[:2]:
-        wait_until(lambda node=node: with_words in read_text(node.log), f"{node.name}'s log says what to do")
+        wait_until(lambda node=node: with_words in read_text(node.log), f"{node.name}'s log gives the remedy")
     with cluster[0].connect() as connection:
         check(f"{with_words}: see `ringfort help recover`" in connection.call("RF.STATUS").decode(), "so does status")
     cluster[2].terminate()

@@ -143,7 +143,7 @@ def a_large_value_that_does_not_fit_leaves_the_reserve_alone(cluster):
     before, started, replies = cluster.disk.free_mb(), starts(cluster[2]), []
     cluster.disk.put_ballast(before - RESERVE_MB - LARGE_MB // 4, "beside")
     with cluster[2].connect(60) as connection:
-        check_equal(connection.info()["disk_space_level"], "ok", "room when it begins")
+        check_equal(connection.info()["disk_space_level"], "ok", "space when it begins")
         sends = threading.Thread(target=lambda: replies.append(connection.call("SET", "large", bytes(LARGE_MB << 20))))
         sends.start()
         least = before
@@ -154,17 +154,17 @@ def a_large_value_that_does_not_fit_leaves_the_reserve_alone(cluster):
         check(least > RESERVE_MB // 2, f"the reserve is kept: {least} MB were free at least")
         check_equal(connection.call("GET", "large"), None, "GET of what was refused")
     cluster.disk.drop_ballast("beside")
-    wait_until(lambda: room_of(cluster[2]) == "ok" and cluster.disk.free_mb() >= before - 4, "its pieces are gone")
+    wait_until(lambda: room_of(cluster[2]) == "ok" and cluster.disk.free_mb() >= before - 4, "its chunks are gone")
     check_equal(starts(cluster[2]), started, "starts of n3")
 
 
 def a_full_node_forwards_writes(cluster):
     """Reads and writes through n3 keep succeeding while its disk is full."""
-    check_equal(room_of(cluster[2]), "ok", "room at the start")
+    check_equal(room_of(cluster[2]), "ok", "space at the start")
     with cluster[2].connect(30) as connection:
         beyond, number = 0, 0
         while beyond < BEYOND:
-            check(number < KEYS_MAX, f"{KEYS_MAX} values of 64 KB find no end of the disk")
+            check(number < KEYS_MAX, f"{KEYS_MAX} 64 KB values did not fill the disk")
             check_equal(set_key(cluster, connection, f"fill:{number}"), "OK", f"SET number {number} through n3")
             number, beyond = number + 1, beyond + 1 if connection.info()["disk_space_level"] == "low" else 0
         print(f"   {len(cluster.acked)} values of 64 KB, {cluster.disk.free_mb()} MB left", flush=True)
@@ -172,14 +172,14 @@ def a_full_node_forwards_writes(cluster):
         status = connection.call("RF.STATUS").decode()
         check(f"disk-reserve is {RESERVE_MB} MB, so it stores only deletes" in status, f"status:\n{status}")
     count("values_until_full", len(cluster.acked))
-    said = read_text(cluster[2].log)
-    changes = said.count("this node stores no new values; reads and deletes continue")
-    check_equal(changes, 1 + said.count("this node accepts writes again"), "one line in n3's log for each change")
+    output = read_text(cluster[2].log)
+    changes = output.count("this node stores no new values; reads and deletes continue")
+    check_equal(changes, 1 + output.count("this node accepts writes again"), "one line in n3's log for each change")
 
 
 def reads_and_forwarded_writes_continue(cluster):
     audit(cluster, [cluster[2], cluster[0]])
-    wait_until(lambda: "n3 accepts no writes" in read_text(cluster[0].log), "n1 has heard of n3's disk")
+    wait_until(lambda: "n3 accepts no writes" in read_text(cluster[0].log), "n1 knows the state of n3's disk")
     with cluster[0].connect(30) as connection:
         wait_until(lambda: b" disk-full " in connection.call("RF.STATUS"), "n1's status shows n3 as full")
         for i in range(50):  # n1 and n2 satisfy W = 2.
@@ -240,12 +240,12 @@ def writes_fail_when_two_replicas_are_full(cluster):
     """Raising disk-reserve at run time makes n2 full too."""
     with cluster[1].connect() as second, cluster[0].connect(30) as first:
         check_equal(second.call("CONFIG", "SET", "disk-reserve", "1000gb"), "OK", "CONFIG SET")
-        wait_until(lambda: room_of(cluster[1]) != "ok", "n2 is short of room")
+        wait_until(lambda: room_of(cluster[1]) != "ok", "n2 is low on disk space")
 
         def refused():
             reply = set_key(cluster, first, "nobody")
             return isinstance(reply, Error) and "needs 2 of its replicas, 1 with free space above disk-reserve" in reply
-        wait_until(refused, "n1 finds no second owner with room")
+        wait_until(refused, "n1 finds no second replica with space")
         check_equal(second.call("CONFIG", "SET", "disk-reserve", "0"), "OK", "CONFIG SET")
         wait_until(lambda: set_key(cluster, first, "somebody") == "OK", "n2 takes writes again")
 
@@ -256,8 +256,8 @@ def writes_resume_without_a_restart(cluster):
     with cluster[2].connect(30) as connection:
         for i in range(20):
             check_equal(set_key(cluster, connection, f"after:{i}"), "OK", "SET through n3")
-    said = read_text(cluster[2].log)
-    check("this node accepts writes again" in said, "n3's log says so")
+    output = read_text(cluster[2].log)
+    check("this node accepts writes again" in output, "n3's log reports it")
     audit(cluster, cluster)
 
 
@@ -272,7 +272,7 @@ def a_disk_without_inodes_is_full_too(cluster):
             cluster.disk.put_ballast(0, files[-1])
         return room_of(cluster[2]) == "full"
     wait_until(sees_it, "n3 sees that no file can be made")
-    check("0 MB free (or no inodes)" in read_text(cluster[2].log), "n3's log says so")
+    check("0 MB free (or no inodes)" in read_text(cluster[2].log), "n3's log reports it")
     with cluster[2].connect() as connection:
         check_equal(set_key(cluster, connection, "no inodes"), "OK", "SET through n3")
     audit(cluster, [cluster[2]])
@@ -300,7 +300,7 @@ def is_open(port):
 def closes(port, log, tries):
     """Return whether the port closes well before the start attempt that follows `tries` attempts.
     """
-    wait_until(lambda: read_text(log).count("trying again every") > tries, "the start finds no room")
+    wait_until(lambda: read_text(log).count("trying again every") > tries, "the start finds no space")
     begin = time.monotonic()
     wait_until(lambda: not is_open(port), "the port is closed")
     return time.monotonic() - begin < TRIES_AGAIN_S / 2
@@ -324,7 +324,7 @@ def a_start_with_too_little_space_blocks_no_client(binary):
             process = spawn(command, log)
             check(any(closes(port, log, tries) for tries in range(3)), "the port is closed while the node waits")
             disk.drop_ballast()
-            wait_until(lambda: read_text(log).count("serving") == 2, "it serves once there is room")
+            wait_until(lambda: read_text(log).count("serving") == 2, "it serves once there is space")
             with Connection(port) as connection:
                 check_equal(connection.call("GET", "key199"), value_of("key199"), "GET")
         finally:

@@ -53,7 +53,7 @@ def keys_are_written_and_removed(cluster):
         with node.connect() as connection:
             wait_until(lambda connection=connection:
                        connection.pipeline([("GET", key) for key in EXPIRED]) == [None] * KEYS,
-                       f"all keys with a time to live have expired on {node.name}")
+                       f"all keys with a TTL have expired on {node.name}")
 
 
 def one_key_is_deleted_while_a_node_is_down(cluster):
@@ -63,8 +63,8 @@ def one_key_is_deleted_while_a_node_is_down(cluster):
         mset(connection, [key])
         cluster[2].kill()
         wait_until(lambda: connection.call("DEL", key) == 1, "DEL with a node down")
-        owners = connection.explain(key)
-        check("tombstone" in owners["n1"] + owners["n2"], f"a tombstone waits for n3: {owners}")
+        replicas = connection.explain(key)
+        check("tombstone" in replicas["n1"] + replicas["n2"], f"a tombstone waits for n3: {replicas}")
         cluster[2].start()
         cluster.wait_all_live()
         DELETED.append(key)
@@ -76,12 +76,12 @@ def no_replica_holds_a_version(cluster):
 
         def all_are_gone():
             for key in sorted(left):
-                owners = connection.explain(key)
-                if any(versions != [] for versions in owners.values()):
+                replicas = connection.explain(key)
+                if any(versions != [] for versions in replicas.values()):
                     return False
                 left.discard(key)
             return True
-        wait_until(all_are_gone, lambda: f"all owners have forgotten every key; {len(left)} are left, "
+        wait_until(all_are_gone, lambda: f"all replicas have removed every key; {len(left)} are left, "
                    f"such as {min(left)}: {connection.explain(min(left))}")
     count("disk_zero_keys", len(DELETED) + len(EXPIRED) + len(CAUSAL))
 
@@ -101,9 +101,9 @@ def every_node_counts_the_remaining_keys(cluster):
 
 def dump(given, node, text):
     """Return {family: (entries, entries containing the text)} for a stopped node."""
-    said = run([given.store_dump, os.path.join(node.directory, "store"), text])
+    output = run([given.store_dump, os.path.join(node.directory, "store"), text])
     return {name: (int(entries), int(holders))
-            for name, entries, holders in (line.split() for line in said.splitlines())}
+            for name, entries, holders in (line.split() for line in output.splitlines())}
 
 
 def files_with(node, text):

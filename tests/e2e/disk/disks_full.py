@@ -136,13 +136,13 @@ def full_nodes_serve_reads_and_recover(cluster, writers):
         wait_until(lambda: answers(cluster, "GET", "old") == [b"value"] * 3,
                    lambda: f"all nodes answer reads on full disks\n{logs()}")
         wait_until(lambda: all(map(is_disk_full_error, answers(cluster, "SET", "new", "value"))),
-                   lambda: f"all nodes refuse writes in words\n{logs()}")
+                   lambda: f"all nodes refuse writes with a clear error\n{logs()}")
         for disk in cluster.disks:
             disk.drop_ballast("foreign")
         wait_until(lambda: answers(cluster, "SET", "new", "value") == ["OK"] * 3,
                    lambda: f"all nodes take writes again\n{logs()}")
         writers.check()
-    check_equal([node.is_running() and node.pid for node in cluster], pids, "processes, which nobody started again")
+    check_equal([node.is_running() and node.pid for node in cluster], pids, "processes, none of which was restarted")
 
 
 def nodes_started_on_full_disks_serve_reads(cluster):

@@ -72,7 +72,7 @@ def a_lone_node_reports_that_it_is_waiting(cluster):
     cluster[2].start()
     wait_until(lambda: "waiting for members n1 n2 to connect to 127.0.0.1:" in
                run([cluster.binary, "status", "-p", str(cluster[2].port)], check_status=False),
-               "n3 says where it is to be found")
+               "n3 says its address")
     cluster[2].terminate()
     cluster[0].start()
 
@@ -84,7 +84,7 @@ def a_lone_node_reports_that_it_is_waiting(cluster):
         except OSError:
             return None
 
-    wait_until(lambda: says() == ("0", "1"), "n1 alone says that it is loading")
+    wait_until(lambda: says() == ("0", "1"), "n1 alone reports that it is loading")
     with cluster[0].connect() as connection:
         wait_until(lambda: b"waiting for members n2 n3" in connection.call("RF.STATUS"),
                    "n1 says what it waits for")
@@ -98,19 +98,19 @@ def a_lone_node_reports_that_it_is_waiting(cluster):
 def one_node_restarts_while_the_others_serve(cluster):
     before = identities(cluster)["n2"]
     os.kill(cluster[1].pid, signal.SIGSTOP)
-    status, said = exit_of([cluster.binary, "status", "-p", str(cluster[1].port)])
-    check(status == 1 and "is the process paused?" in said, f"status of a stopped node: {said}")
+    status, output = exit_of([cluster.binary, "status", "-p", str(cluster[1].port)])
+    check(status == 1 and "is the process paused?" in output, f"status of a stopped node: {output}")
     # Ctrl-C can arrive twice, directly and forwarded, and must count as one graceful stop. SIGHUP
     # is ignored.
     for number in (signal.SIGSTOP, signal.SIGHUP, signal.SIGINT, signal.SIGTERM, signal.SIGCONT):
         os.kill(cluster[1].pid, number)
     check_equal(cluster[1].process.wait(30), 0, "exit status of n2")
-    check(tail(cluster[1].log, 1).endswith("stopped"), f"an orderly stop:\n{tail(cluster[1].log)}")
+    check(tail(cluster[1].log, 1).endswith("stopped"), f"a graceful shutdown:\n{tail(cluster[1].log)}")
     with cluster[0].connect() as connection:
         wait_until(lambda: connection.call("SET", "meanwhile", "v") == "OK", "SET without n2")
     cluster[1].start()
     cluster.wait_all_live()
-    check_equal(identities(cluster)["n2"]["actor"], before["actor"], "actor after an orderly stop")
+    check_equal(identities(cluster)["n2"]["actor"], before["actor"], "actor after a graceful shutdown")
     cluster[1].kill()
     cluster[1].start()
     cluster.wait_all_live()
@@ -154,35 +154,35 @@ def requests_abandoned_on_a_paused_node_are_not_executed(cluster):
 
 
 def a_second_process_with_the_same_directory_is_refused(cluster):
-    status, said = exit_of([cluster.binary, "server", "-c", cluster[0].configuration], REFUSES_S)
-    check_equal(status, 1, f"exit status; it said: {said}")
+    status, output = exit_of([cluster.binary, "server", "-c", cluster[0].configuration], REFUSES_S)
+    check_equal(status, 1, f"exit status; output: {output}")
     check(f"client-listen 127.0.0.1:{cluster[0].port} cannot be opened: address already in use"
-          in said, f"words about the port: {said}")
+          in output, f"error about the port: {output}")
     others = ["--client-listen", "off", "--cluster-listen", "off", "--http-listen", "off", "--peer-listen",
               f"127.0.0.1:{cluster.base + 9}"]
-    status, said = exit_of([cluster.binary, "server", "-c", cluster[0].configuration, *others],
+    status, output = exit_of([cluster.binary, "server", "-c", cluster[0].configuration, *others],
                            REFUSES_S)
-    check_equal(status, 1, f"exit status; it said: {said}")
-    check("another process holds its lock" in said, f"words about the lock: {said}")
-    check(f"pid {cluster[0].pid}" in said, f"it names the process: {said}")
+    check_equal(status, 1, f"exit status; output: {output}")
+    check("another process holds its lock" in output, f"error about the lock: {output}")
+    check(f"pid {cluster[0].pid}" in output, f"it names the process: {output}")
     check_keys(cluster)
 
 
 def a_file_system_that_reports_no_size_is_not_full(cluster):
     """/proc is an example. The node must report that it cannot create files, not that the disk is
     full."""
-    status, said = exit_of([cluster.binary, "server", "--data-dir", "/proc/ringfort", "--client-listen", "off",
+    status, output = exit_of([cluster.binary, "server", "--data-dir", "/proc/ringfort", "--client-listen", "off",
                             "--peer-listen", f"127.0.0.1:{cluster.base + 9}"], REFUSES_S)
-    check_equal(status, 1, f"exit status; it said: {said}")
-    check("data-dir /proc/ringfort cannot be used" in said, f"words about the directory: {said}")
+    check_equal(status, 1, f"exit status; output: {output}")
+    check("data-dir /proc/ringfort cannot be used" in output, f"error about the directory: {output}")
 
 
 def a_taken_port_stops_the_demo(cluster):
     command = cluster.command()
     command[command.index("--dir") + 1] = os.path.join(cluster.root, "other")
-    status, said = exit_of(command, REFUSES_S)
-    check_equal(status, 1, f"exit status; it said: {said}")
-    check(f"port {cluster.base} is taken" in said and "--port" in said, f"words: {said}")
+    status, output = exit_of(command, REFUSES_S)
+    check_equal(status, 1, f"exit status; output: {output}")
+    check(f"port {cluster.base} is taken" in output and "--port" in output, f"words: {output}")
     check(not os.path.exists(os.path.join(cluster.root, "other")), "nothing was made")
 
 
@@ -190,15 +190,15 @@ def a_demo_keeps_its_number_of_nodes(cluster):
     command = cluster.command()
     command[command.index("--nodes") + 1] = "2"
     command[command.index("--port") + 1] = str(cluster.base + 5)
-    status, said = exit_of(command, REFUSES_S)
-    check_equal(status, 1, f"exit status; it said: {said}")
-    check("holds a demo of 3 nodes: start it with --nodes 3" in said, f"words: {said}")
+    status, output = exit_of(command, REFUSES_S)
+    check_equal(status, 1, f"exit status; output: {output}")
+    check("holds a demo of 3 nodes: start it with --nodes 3" in output, f"words: {output}")
 
 
 def usage_errors_are_explained(cluster):
     """The exit status is 2, and the message names the value and what is allowed."""
     binary = cluster.binary
-    for command, words in (
+    for command, message in (
             ([binary, "server", "--n", "9"], "n must be a number from 1 to 7, not '9'"),
             ([binary, "server", "--chache-bytes", "1gb"], "cache-bytes"),
             ([binary, "server", "-c", os.path.join(cluster.root, "no.conf")], "no.conf"),
@@ -207,19 +207,19 @@ def usage_errors_are_explained(cluster):
             ([binary, "sever"], "did you mean server?"),
             ([binary, "server", "--r", "1", "--w", "1"], "linearizable needs r + w above n"),
             ([binary, "server", "--client-listen", "0.0.0.0:1"], "wildcard")):
-        status, said = exit_of(command, REFUSES_S)
-        check_equal(status, 2, f"exit status of {command[1:]}; it said: {said}")
-        check(words in said, f"{command[1:]}: expected {words!r} in: {said}")
+        status, output = exit_of(command, REFUSES_S)
+        check_equal(status, 2, f"exit status of {command[1:]}; output: {output}")
+        check(message in output, f"{command[1:]}: expected {message!r} in: {output}")
 
 
 def a_bad_configuration_line_is_reported(cluster):
     path = os.path.join(cluster.root, "bad.conf")
     with open(path, "w", encoding="utf-8") as file:
         file.write("# a comment\nnode-name = x\nsync = sometimes\n")
-    status, said = exit_of([cluster.binary, "server", "-c", path], REFUSES_S)
-    check_equal(status, 2, f"exit status; it said: {said}")
-    check("bad.conf:3" in said or ("bad.conf" in said and "line 3" in said), f"file and line: {said}")
-    check("sometimes" in said and "always" in said, f"value and what is allowed: {said}")
+    status, output = exit_of([cluster.binary, "server", "-c", path], REFUSES_S)
+    check_equal(status, 2, f"exit status; output: {output}")
+    check("bad.conf:3" in output or ("bad.conf" in output and "line 3" in output), f"file and line: {output}")
+    check("sometimes" in output and "always" in output, f"value and what is allowed: {output}")
 
 
 def refuses(cluster, changes, words):
@@ -227,9 +227,9 @@ def refuses(cluster, changes, words):
     message."""
     node = cluster[2]
     options = [text for key, value in changes.items() for text in (f"--{key}", value)]
-    status, said = exit_of([cluster.binary, "server", "-c", node.configuration, *options], REFUSES_S)
-    check_equal(status, 1, f"exit status with {changes}; it said:\n{said}")
-    check(re.search(words, said), f"{changes}: expected {words!r} in:\n{said}")
+    status, output = exit_of([cluster.binary, "server", "-c", node.configuration, *options], REFUSES_S)
+    check_equal(status, 1, f"exit status with {changes}; output:\n{output}")
+    check(re.search(words, output), f"{changes}: expected {words!r} in:\n{output}")
 
 
 def options_that_contradict_the_data_are_refused(cluster):
@@ -287,7 +287,7 @@ def a_node_exits_when_its_store_is_deleted(cluster):
     shutil.rmtree(os.path.join(node.directory, "store"))
     os.remove(os.path.join(node.directory, "anchor"))
     wait_until(lambda: not node.is_running(), "n3 ends")
-    check("was deleted or moved away while this node ran" in tail(node.log, 1), f"last words:\n{tail(node.log)}")
+    check("was deleted or moved away while this node ran" in tail(node.log, 1), f"last log lines:\n{tail(node.log)}")
     ended = len(read_text(node.log))
     node.start()
     wait_until(lambda: "rebuild complete: all partitions have caught up" in read_text(node.log)[ended:],
@@ -300,10 +300,10 @@ def an_unusable_directory_is_refused(cluster):
     path = os.path.join(cluster.root, "a-file")
     with open(path, "w", encoding="utf-8"):
         pass
-    status, said = exit_of([cluster.binary, "server", "--client-listen",
+    status, output = exit_of([cluster.binary, "server", "--client-listen",
                             f"127.0.0.1:{cluster.base + 9}", "--data-dir", path], REFUSES_S)
-    check_equal(status, 1, f"exit status; it said: {said}")
-    check(path in said and "Not a directory" in said, f"words: {said}")
+    check_equal(status, 1, f"exit status; output: {output}")
+    check(path in output and "Not a directory" in output, f"words: {output}")
 
 
 def closed_standard_descriptors_are_not_reused(cluster):
@@ -341,7 +341,7 @@ def a_rolling_restart_fails_no_client_of_the_others(binary):
             node.terminate()
             shutil.copytree(node.directory, backup_of(node), ignore=shutil.ignore_patterns("spare"))
             wait_until(lambda others=others, done=done: sum(client.writes for client in others) >= done,
-                       "the others' clients go on")
+                       "the others' clients continue")
             node.start()
             node.wait_serving()
             cluster.wait_all_live()
@@ -375,9 +375,11 @@ def copies_taken_under_load_are_a_valid_backup(cluster):
         wait_until(lambda node=node: has_keys(node), f"all keys of the backup through {node.name}")
     cluster.wait_all_live()
     member = ["-p", str(cluster[0].port)]
-    check("\nchanges:" in run([cluster.binary, "status", "--wait", *member]), "a restored cluster says that it cannot agree")
-    check('"kind":"changes_blocked"' in run([cluster.binary, "status", "--json", "--wait", *member]), "so does its JSON")
-    check("without removing any" in run([cluster.binary, "recover", *member]), "recover says that none is lost")
+    check("\nchanges:" in run([cluster.binary, "status", "--wait", *member]),
+          "a restored cluster reports that it cannot agree")
+    check('"kind":"changes_blocked"' in run([cluster.binary, "status", "--json", "--wait", *member]),
+          "so does its JSON")
+    check("without removing any" in run([cluster.binary, "recover", *member]), "recover reports that none is lost")
     run([cluster.binary, "recover", *member, "--i-accept-data-loss"])
     run([cluster.binary, "rebalance", *member, "n1=2"])
     check("\nchanges:" not in run([cluster.binary, "status", "--wait", *member]), "it can again")
@@ -401,8 +403,8 @@ def a_signal_to_the_demo_stops_all_nodes(cluster):
     wait_until(lambda: pending(cluster.process.pid) == 0, "the demo has taken it")
     os.kill(pids[0], signal.SIGCONT)
     cluster.process.wait(30)
-    check("killed" not in read_text(cluster.output), "they have ended in good order")
-    check(not any(os.path.exists(f"/proc/{pid}") for pid in pids), "all of the demo's nodes have ended")
+    check("killed" not in read_text(cluster.output), "the nodes have shut down gracefully")
+    check(not any(os.path.exists(f"/proc/{pid}") for pid in pids), "all of the demo's nodes have exited")
 
 
 def a_broken_demo_explains_how_to_start_from_scratch(cluster):
@@ -413,10 +415,10 @@ def a_broken_demo_explains_how_to_start_from_scratch(cluster):
     first = spawn(command, log)
     wait_until(lambda: "Ctrl-C stops all nodes" in read_text(log), "a small demo serves")
     stop(first)
-    status, said = exit_of([*command, "--partitions", "8"], REFUSES_S)
-    check_equal(status, 1, f"exit status; it said: {said}")
+    status, output = exit_of([*command, "--partitions", "8"], REFUSES_S)
+    check_equal(status, 1, f"exit status; output: {output}")
     for part in ("n1 exited during startup", "was created with other", f"to start without the data of earlier demos, delete {directory} "):
-        check(part in said, f"it says '{part}':\n{said}")
+        check(part in output, f"the output contains '{part}':\n{output}")
 
 
 def body():

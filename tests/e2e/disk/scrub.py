@@ -74,7 +74,8 @@ def write(cluster, names, value):
 
 
 def healthy_copies_are_identical(cluster, _):
-    check(all(repair_info(node, "scrub_oldest_unverified_s") < 60 for node in cluster), "nothing is older than its node")
+    check(all(repair_info(node, "scrub_oldest_unverified_s") < 60 for node in cluster),
+          "nothing is older than its node")
     for names in NAMES.values():
         write(cluster, names, "=1")
     for node in cluster:
@@ -103,8 +104,8 @@ def silently_lost_records_are_found_and_repaired(cluster, given):
     wait_state(cluster[0], "identical", slot)
     check_equal(repair_info(cluster[0], "scrub_rebuilds_completed"), 0, "partitions that a whole node healed")
     values_are_served(cluster, NAMES["vanish"], "=1")
-    owners = [node.connect().explain(name) for name in NAMES["vanish"]]
-    check(all(held == ["string"] for owner in owners for held in owner.values()), f"all hold it: {owners[0]}")
+    replicas = [node.connect().explain(name) for name in NAMES["vanish"]]
+    check(all(held == ["string"] for replica in replicas for held in replica.values()), f"all hold it: {replicas[0]}")
 
 
 def corrupt_records_are_served_and_repaired(cluster, given):
@@ -147,7 +148,8 @@ def a_replica_is_rebuilt_on_request(cluster, _):
     healed = repair_info(cluster[0], "scrub_rebuilds_completed")
     with cluster[0].connect() as connection:
         check_equal(connection.call("RF.REPAIR", slot), 1, "partitions that are repaired")
-    wait_until(lambda: repair_info(cluster[0], "scrub_rebuilds_completed") == healed + 1, "the copy is made anew", HEALED_S)
+    wait_until(lambda: repair_info(cluster[0], "scrub_rebuilds_completed") == healed + 1, "the replica is rebuilt",
+               HEALED_S)
     values_are_served(cluster, NAMES["stay"], "=1")
     write(cluster, NAMES["stay"], "=3")
     values_are_served(cluster, NAMES["stay"], "=3")
@@ -172,12 +174,12 @@ def a_full_scrub_runs_on_request(cluster, given):
     check(repair_info(node, "scrub_scanned_bytes") > 0, "bytes are counted")
     check(repair_info(node, "scrub_oldest_unverified_s") < 60, "the oldest unread data is young")
     repair = [given.ringfort, "repair", "-p", str(node.port)]
-    said = run([*repair, "--key", NAMES["stay"][0]])
-    check("of 1 slots, 1 are identical on all replicas" in said, said)
-    said = run([*repair, "--slots", "0-16383"])
-    check("of 16384 slots, 16384 are identical on all replicas" in said, said)
-    status, said = exit_of([*repair, "--slots", "2-1"])
-    check(status == 2 and "--slots must be SLOT or FIRST-LAST" in said, said)
+    output = run([*repair, "--key", NAMES["stay"][0]])
+    check("of 1 slots, 1 are identical on all replicas" in output, output)
+    output = run([*repair, "--slots", "0-16383"])
+    check("of 16384 slots, 16384 are identical on all replicas" in output, output)
+    status, output = exit_of([*repair, "--slots", "2-1"])
+    check(status == 2 and "--slots must be SLOT or FIRST-LAST" in output, output)
 
 
 def corrupt_one_sst_file(node, text):
@@ -208,10 +210,10 @@ def a_corrupt_sst_file_is_found_and_replaced(cluster, _):
 
 def begins_anew(cluster, node, log_from, pid):
     def healed():
-        said = read_text(node.log)[log_from:]
-        return "this node restarts with an empty store" in said and "rebuild complete: all partitions have caught up" in said
+        output = read_text(node.log)[log_from:]
+        return "this node restarts with an empty store" in output and "rebuild complete: all partitions have caught up" in output
     wait_until(healed, lambda: f"it is replaced; its log:\n{read_text(node.log)[log_from:]}", HEALED_S)
-    check(node.is_running() and node.pid == pid, "the process goes on")
+    check(node.is_running() and node.pid == pid, "the process continues")
     node.wait_serving()
     cluster.wait_all_live()
     values_are_served(cluster, NAMES["stay"], "=3")
@@ -252,7 +254,7 @@ def a_store_with_corrupt_metadata_is_set_aside(cluster, given):
     log_from = len(read_text(node.log))
     restart(cluster, node)
     check("a record of the last commit cannot be read): it was moved to" in read_text(node.log)[log_from:],
-          f"it says so:\n{read_text(node.log)[log_from:]}")
+          f"the log reports it:\n{read_text(node.log)[log_from:]}")
     values_are_served(cluster, NAMES["stay"], "=3")
 
 
@@ -294,8 +296,8 @@ def retired_actors_leave_the_version_vectors(cluster, given):
 
 def a_single_node_has_no_replica_to_compare_with(binary):
     with Cluster(binary, 1, {"partitions": PARTITIONS}) as cluster:
-        said = run([binary, "repair", "-p", str(cluster[0].port)])
-        check("0 differ, and 0 could not be compared" in said, said)
+        output = run([binary, "repair", "-p", str(cluster[0].port)])
+        check("0 differ, and 0 could not be compared" in output, output)
 
 
 def body():

@@ -78,9 +78,9 @@ def body():
     binary = arguments().ringfort
     for name, (groups, limits) in GROUPS.items():
         with tempfile.TemporaryDirectory(prefix="ringfort-e2e-") as root, Contained(binary, root, groups, limits) as node:
-            told = re.search(r"usable memory is (\d+) MB: cache-bytes (\d+) MB", read_text(node.log))
-            check(told is not None, f"{name}: the log tells how much memory there is:\n{read_text(node.log)}")
-            check_equal(told.groups(), ("128", "16"), name)
+            reported = re.search(r"usable memory is (\d+) MB: cache-bytes (\d+) MB", read_text(node.log))
+            check(reported is not None, f"{name}: the log reports the memory limit:\n{read_text(node.log)}")
+            check_equal(reported.groups(), ("128", "16"), name)
             if name == "version 1":
                 ask_for_much(node.port)
                 with Connection(node.port) as connection:

@@ -178,11 +178,11 @@ class Connection(Reader):
     def explain(self, key):
         """Return {replica: kinds of its versions, or None without a response} from RF.EXPLAIN."""
         reply = fields(self.call("RF.EXPLAIN", key))
-        owners = {}
-        for owner in map(fields, reply["replicas"]):
-            kinds = [fields(version)["kind"].decode() for version in owner["versions"]]
-            owners[owner["member"].decode()] = kinds if owner["response"] == b"read" else None
-        return owners
+        replicas = {}
+        for replica in map(fields, reply["replicas"]):
+            kinds = [fields(version)["kind"].decode() for version in replica["versions"]]
+            replicas[replica["member"].decode()] = kinds if replica["response"] == b"read" else None
+        return replicas
 
 
 def fields(flat):
@@ -274,7 +274,7 @@ def stop(process, seconds=20):
         except subprocess.TimeoutExpired:
             process.kill()
             process.wait()
-            raise Failed(f"process {process.pid} does not end on SIGTERM") from None
+            raise Failed(f"process {process.pid} does not exit on SIGTERM") from None
     return process.returncode
 
 
@@ -360,7 +360,7 @@ class Node:
         if self.process is not None:
             self.process.wait()
             return
-        wait_until(lambda: self.start_command() is not None, f"the demo tells of {self.name}'s end")
+        wait_until(lambda: self.start_command() is not None, f"the demo reports {self.name}'s end")
 
     def terminate(self):
         """Shut the node down gracefully and wait until the process is gone."""
@@ -368,7 +368,7 @@ class Node:
             check_equal(stop(self.process), 0, f"exit status of {self.name}")
             return
         os.kill(self.pid, signal.SIGTERM)
-        wait_until(lambda: self.start_command() is not None, f"the demo tells of {self.name}'s end")
+        wait_until(lambda: self.start_command() is not None, f"the demo reports {self.name}'s end")
 
     def start_command(self):
         """Return the restart command that the demo printed for this node."""
@@ -393,7 +393,7 @@ class Node:
 
     def wait_serving(self, seconds=START_S):
         def serves():
-            check(self.is_running(), f"{self.name} has ended; its log:\n{tail(self.log)}")
+            check(self.is_running(), f"{self.name} has exited; its log:\n{tail(self.log)}")
             return self.is_serving()
         wait_until(serves, lambda: f"{self.name} serves; its log:\n{tail(self.log)}", seconds)
 
@@ -462,7 +462,7 @@ class Cluster:
 
         def is_up():
             text = read_text(self.output)
-            check(self.process.poll() is None, f"the demo has ended:\n{text}")
+            check(self.process.poll() is None, f"the demo has exited:\n{text}")
             return "Ctrl-C stops all nodes" in text
         wait_until(is_up, "the demo serves", 2 * START_S)
         pids = re.findall(r"^  n(\d+) +(\d+) +127", read_text(self.output), re.MULTILINE)
@@ -482,9 +482,9 @@ class Cluster:
             if node.process is not None and node.process.poll() is None:
                 check_equal(stop(node.process), 0, f"exit status of {node.name}")
         if self.process is not None:
-            check(stop(self.process) in (0, 1), "the demo ends by itself")
-        said = read_text(self.output)
-        check("that have not stopped" not in said, f"every node ends in time:\n{said}")
+            check(stop(self.process) in (0, 1), "the demo exits unexpectedly")
+        output = read_text(self.output)
+        check("that have not stopped" not in output, f"every node exits in time:\n{output}")
         self.check_logs()
 
     def check_logs(self):
