@@ -407,10 +407,10 @@ def body():
         random.seed(given.seed)
         with tempfile.TemporaryDirectory(prefix="ringfort-differ-") as directory, \
                 Cluster(given.ringfort, MODES[mode], OPTIONS) as cluster:
-            cluster_options = ["--cluster-enabled", "yes"] if mode == "cluster" else []
-            process, port = start_redis(directory, "--rdbcompression", "no", *cluster_options)
+            cluster_mode = ["--cluster-enabled", "yes"] if mode == "cluster" else []
+            process, port = start_redis(directory, "--rdbcompression", "no", *cluster_mode)
             try:
-                if cluster_options:
+                if cluster_mode:
                     run(["redis-cli", "-p", str(port), "cluster", "addslotsrange", "0", "16383"])
                     wait_until(lambda: "cluster_state:ok" in run(["redis-cli", "-p", str(port), "cluster", "info"]),
                                "the Redis Cluster serves")

@@ -77,7 +77,7 @@ class Writer(threading.Thread):
 
 def a_plan_reports_violated_constraints(cluster):
     output = ringfort(cluster, "set-n", "--plan", "5")
-    check(f"copies:{4 * PARTITIONS} partitions" in output and "1.00 to 1.00 of their fair share now, 1.00 to 1.00" in output
+    check(f"copies:{4 * PARTITIONS} partition copies" in output and "1.00 to 1.00 of their fair share now, 1.00 to 1.00" in output
           and "violates:n: there are 4 members" in output, f"the plan of n = 5 on four nodes: {output}")
     check("violates:nothing" in ringfort(cluster, "rebalance", "--plan", "n1=2"), "a plan without harm")
 

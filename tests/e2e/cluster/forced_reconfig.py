@@ -53,7 +53,7 @@ def two_of_five_continue_after_forced_reconfiguration(cluster):
     check("\nchanges:" in run([cluster.binary, "status", "-p", str(cluster[0].port)], check_status=False),
           "that they can agree on nothing")
     status, message = recover(cluster, "--plan", "--i-accept-data-loss")
-    check(status == 0 and "lost: n3 n4 n5\nleft: n1 n2" in message and "Nothing was changed" in message,
+    check(status == 0 and "lost: n3 n4 n5\nremaining: n1 n2" in message and "Nothing was changed" in message,
           f"recover that is only planned: {message}")
     check_equal(len(ring(cluster)["members"]), 5, "members after it")
     status, message = recover(cluster, "--i-accept-data-loss")

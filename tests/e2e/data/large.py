@@ -95,7 +95,7 @@ def a_range_read_loads_only_its_chunks(binary):
 
 
 def one_value_is_read_repeatedly(binary):
-    """Concurrent commands must not hold more complete copies than the memory budget allows."""
+    """Pipelined reads stay below client-output-max-bytes, even while their replies wait for a slow write."""
     # The node pauses well below the limit, so the test does not depend on how fast this client reads.
     options = {"client-output-max-bytes": 4 * LARGE, "client-pause-bytes": LARGE // 4}
     value = value_of(LARGE)
