@@ -24,7 +24,7 @@ from proxy import MARK
 CLIENT_PORT = 6379
 PEER_PORT = 8379
 PROXY_PORT = 9000
-START_S = 30
+START_S = 60
 FREEZERS = ["/sys/fs/cgroup/unified", "/sys/fs/cgroup"]
 
 
