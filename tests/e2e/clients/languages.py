@@ -1,9 +1,11 @@
 #!/usr/bin/python3 -B
-"""Clients of other languages, unmodified, as Debian has them: languages.py RINGFORT.
+"""Tests Debian's unmodified PHP (phpredis, Predis), Ruby (redis-rb) and Perl (Redis.pm) clients.
 
-PHP (phpredis, Predis), Ruby (redis-rb) and Perl (Redis.pm); JavaScript, Python and C have tests of their own. Each
-program in languages/ checks what an application does first, on both faces, says READY, and waits for a line. Then all
-set keys for some seconds, while a node is killed, and tell how that went.
+    languages.py RINGFORT
+
+Each program in languages/ checks basic commands in standalone and cluster mode, prints READY, and
+waits for a line of input. All programs then write keys for a few seconds while a node is killed,
+and print their results.
 """
 
 import json
@@ -17,7 +19,7 @@ from cluster import END_WITH_PARENT, Cluster, arguments, check, count, main, wai
 HERE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "languages")
 PROGRAMS = [["php", "client.php"], ["ruby", "client.rb"], ["perl", "client.pl"]]
 CLIENT_S = "120"
-KNOWN_S = 2  # By then every client has been told that the node is gone: no command fails any more.
+KNOWN_S = 2  # After this time all clients know that the node is down, and no command may fail.
 
 
 def begin(program, script, ports):
@@ -26,13 +28,13 @@ def begin(program, script, ports):
 
 
 def until_ready(client):
-    said = ""
+    output = ""
     for line in client.stdout:
-        said += line
+        output += line
         if line.startswith("READY "):
             print("ok", line[6:], end="", flush=True)
             return
-    check(False, f"the client ended: {said[-2000:]}")
+    check(False, f"the client exited: {output[-2000:]}")
 
 
 def body():
@@ -49,9 +51,9 @@ def body():
             wait_until(lambda: connection.call("EXISTS", "load:20"), "the clients set keys")
         cluster[2].kill()
         for client in clients:
-            said = client.communicate(timeout=60)[0]
-            check(client.returncode == 0, said[-2000:])
-            load = json.loads(said.splitlines()[-1])
+            output = client.communicate(timeout=60)[0]
+            check(client.returncode == 0, output[-2000:])
+            load = json.loads(output.splitlines()[-1])
             print(f"killed under {load['client']}: {len(load['errors'])} errors in {load['count']} SETs, the longest "
                   f"took {load['worst'] * 1000:.0f} ms", flush=True)
             check(load["count"] > len(load["errors"]) and load["last"] < KNOWN_S,
