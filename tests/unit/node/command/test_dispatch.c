@@ -84,9 +84,9 @@ TEST(an_unsupported_redis_command_gets_a_reason)
     expect(fake, "LPUSH k v",
            "-ERR unknown command 'LPUSH': lists are not in Ringfort " RINGFORT_VERSION
            " yet, see docs/clients/redis-compatibility.md\r\n");
-    expect(fake, "function dump",
-           "-ERR unknown subcommand 'dump': scripts are not in Ringfort " RINGFORT_VERSION
-           " yet, see docs/clients/redis-compatibility.md\r\n");
+    expect(fake, "script debug yes",
+           "-ERR unknown subcommand 'debug': script debugging sessions are not in "
+           "Ringfort " RINGFORT_VERSION " yet, see docs/clients/redis-compatibility.md\r\n");
     for (unsigned i = 0; i < REDIS_COMMANDS_COUNT; i++) {
         const char *name = REDIS_COMMANDS[i];
         ck_assert(i == 0 || strcmp(REDIS_COMMANDS[i - 1], name) < 0);
