@@ -2,11 +2,13 @@
 #include "quorum/txn/round.h"
 
 #include "base/mutant.h"
+#include "quorum/blob/blob.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
 #include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
+#include "quorum/record/key.h"
 #include "quorum/replica/actor_fence.h"
 #include "quorum/replica/epoch_fence.h"
 #include "quorum/replica/lost_record.h"
@@ -95,6 +97,14 @@ static void load(struct txn_op *op)
     struct vnode_layer *layer = op->ops->layer;
     struct object object;
 
+    /* A proposal that was sent must be seen through, or its outcome would be uncertain. */
+    if (op->in_round && op->round == TXN_ROUND_VOTE && !op->rebuilt &&
+        op->ops->env->replicas[op->partition].self < 0) {
+        object_init(&object);
+        op->loading = false;
+        (op->restart ? round_begin : round_end)(op, &object);
+        return;
+    }
     if (op->rebuilt || !txn_ops_is_ready(op->ops, op->partition)) {
         op->fail(op, TXN_NO_QUORUM);
         return;
@@ -421,9 +431,22 @@ static void merge(struct txn_op *op, const struct object *object, struct merged 
 
     merge_read_responses(&own, op->answers, env->replicas[op->partition].count, &env->step, merged);
     dotset_release(&scratch);
+    /* A late ballot can reach replicas that have collected the decision's tombstone. Here the
+     * tombstone has hidden that ballot, so its absence proves no loss. */
+    merged->own_loss_detected &= !key_is_decision(op->key);
     if (merged->own_loss_detected) {
         lost_record_confirm(&layer->health, op->partition);
     }
+}
+
+static uint32_t may_lack_mask(const struct txn_op *op)
+{
+    uint32_t mask = 0;
+
+    for (unsigned i = 0; i < op->ops->env->replicas[op->partition].count; i++) {
+        mask |= (uint32_t)op->answers[i].may_lack << i;
+    }
+    return mask & op->counted;
 }
 
 /* A replica that may have silently lost the record counts in no quorum. */
@@ -442,7 +465,9 @@ static void round_end(struct txn_op *op, const struct object *before)
     struct vnode_layer *layer = op->ops->layer;
     struct merged merged = {.same = true};
 
-    if (op->round != TXN_ROUND_ACKS) {
+    if (self_bit(op) == 0) {
+        merged.unverified = may_lack_mask(op);
+    } else if (op->round != TXN_ROUND_ACKS) {
         merge(op, before, &merged);
     }
     if (merged.own_unverified || merged.own_loss_detected ||
@@ -518,8 +543,13 @@ static bool is_valid_response(const struct txn_op *op, const struct message_read
 {
     bool valid = response->statuses.size == 0 || response->statuses.size == op->dots_count;
 
+    /* With little disk space, a response arrives without a fetch of its large values. */
     for (uint32_t i = 0; i < response->versions_count; i++) {
-        valid = valid && !response->versions[i].payload_absent;
+        struct blob_ref ref;
+        bool is_large = version_blob(&response->versions[i], &ref);
+        const struct blob *blob = is_large ? blob_find(op->ops->blobs, &ref) : NULL;
+        valid = valid && !response->versions[i].payload_absent &&
+                (!is_large || (blob != NULL && blob->complete));
     }
     return valid;
 }
@@ -627,9 +657,10 @@ static void on_caught_up(void *context, uint16_t partition)
     interrupt(context, partition, true);
 }
 
-void txn_ops_init(struct txn_ops *ops, struct vnode_layer *layer, struct fence *fence)
+void txn_ops_init(struct txn_ops *ops, struct vnode_layer *layer, struct blobs *blobs,
+                  struct fence *fence)
 {
-    *ops = (struct txn_ops){.env = layer->env, .layer = layer, .fence = fence};
+    *ops = (struct txn_ops){.env = layer->env, .layer = layer, .blobs = blobs, .fence = fence};
     list_init(&ops->all);
     map_init(&ops->by_id);
     vnodes_observe(&layer->vnodes, (struct vnode_observer){.context = ops,
