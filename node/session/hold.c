@@ -86,7 +86,10 @@ bool hold_is_paused(const struct clients *clients, const struct command *command
     if (hold->pause_until_ns == 0 || (command->traits & COMMAND_NO_PAUSE) != 0) {
         return false;
     }
-    return hold->pause_all || (command->traits & COMMAND_PUBLISH) != 0 ||
+    /* Only the executing node reads a script's flags, so every script that could write waits. */
+    bool script_may_write =
+        (command->traits & COMMAND_SCRIPT) != 0 && (command->traits & COMMAND_WRITE) != 0;
+    return hold->pause_all || script_may_write || (command->traits & COMMAND_PUBLISH) != 0 ||
            strstr(command->flags, "write") != NULL;
 }
 

@@ -21,7 +21,8 @@ TEST(each_group_of_the_table_is_sorted_and_complete)
         ck_assert(command->arity != 0);
         ck_assert(command->run != NULL || parent);
         ck_assert((command->first == 0) == (command->step == 0));
-        ck_assert((command->first == 0) == (command->key_flags == NULL));
+        ck_assert((command->first == 0 && (command->traits & COMMAND_NUMKEYS) == 0) ==
+                  (command->key_flags == NULL));
         ck_assert(command->summary[0] != '\0');
         ck_assert(command->since[0] != '\0');
         ck_assert(command->group[0] != '\0');

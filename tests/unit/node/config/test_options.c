@@ -80,6 +80,7 @@ static const struct limits {
     {"anti-entropy-interval-ms", "1000", 10, 60000},
     {"actor-gc-threshold", "16", 0, 65536},
     {"scrub-period-s", "86400", 1, 31536000},
+    {"script-max-time-ms", "5000", 1, 3600000},
     {"pubsub-output-soft-ms", "60000", 0, 3600000},
 };
 
@@ -99,7 +100,6 @@ static const struct limits SIZES[] = {
     {"disk-reserve", "2gb", 0, 1ULL << 40},
     {"maxmemory-clients", "1gb", 0, 1ULL << 40},
     {"pubsub-max-bytes", "256mb", 0, 64ULL << 30},
-    {"script-max-time-ms", "5000", 1, 3600000},
     {"script-max-memory-bytes", "64mb", 1 << 20, 1 << 30},
     {"pubsub-output-max-bytes", "32mb", 4 << 10, 16ULL << 30},
     {"pubsub-output-soft-bytes", "8mb", 4 << 10, 16ULL << 30},
