@@ -111,8 +111,7 @@ static uint64_t record_effects(struct call *call, struct bytes effects)
         if (effect.kind == EFFECT_CALL) {
             record_script_call(call, &effect);
         } else if (effect.kind == EFFECT_DENIED && call->session != NULL) {
-            acl_log_add(&(struct invocation){.clients = clients, .session = call->session},
-                        (enum acl_denial)effect.tag, call->session->user->name, effect.first);
+            acl_log_add_script(call->session, (enum acl_denial)effect.tag, effect.first);
         } else if (effect.kind == EFFECT_LARGE_VALUE) {
             large_bytes +=
                 data_value_size(&(struct txn_value){.large = true, .bytes = effect.first});

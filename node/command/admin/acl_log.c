@@ -16,6 +16,7 @@ struct denial {
     uint64_t count;
     int64_t at_ms;
     enum acl_denial denial; /* ACL_ALLOWED stands for a failed login. */
+    const char *context;    /* "toplevel", "multi" or "lua". */
     char user[NAME_SHOWN_MAX + 1];
     char object[NAME_SHOWN_MAX + 1];
     char client[1024];
@@ -34,21 +35,23 @@ static int shown_size(struct bytes text)
 /* Return true if `b` repeats `a` within LOG_GROUP_MS, so that both share one entry. */
 static bool is_repetition(const struct denial *a, const struct denial *b)
 {
-    return a->denial == b->denial && strcmp(a->user, b->user) == 0 &&
-           strcmp(a->object, b->object) == 0 && b->at_ms - a->at_ms <= LOG_GROUP_MS;
+    return a->denial == b->denial && strcmp(a->context, b->context) == 0 &&
+           strcmp(a->user, b->user) == 0 && strcmp(a->object, b->object) == 0 &&
+           b->at_ms - a->at_ms <= LOG_GROUP_MS;
 }
 
-void acl_log_add(struct invocation *in, enum acl_denial denial, struct bytes user,
-                 struct bytes object)
+static void add_entry(struct session *session, const char *context, enum acl_denial denial,
+                      struct bytes user, struct bytes object)
 {
-    struct clients *clients = in->clients;
+    struct clients *clients = session->clients;
     struct buf client;
 
     if (clients->acl_log == NULL) {
         clients->acl_log = mem_alloc_zero(1, sizeof(*clients->acl_log));
     }
     struct acl_log *log = clients->acl_log;
-    struct denial entry = {.count = 1, .denial = denial, .at_ms = clients->now.wall_ms};
+    struct denial entry = {
+        .count = 1, .denial = denial, .context = context, .at_ms = clients->now.wall_ms};
     unsigned at = 0;
     snprintf(entry.user, sizeof(entry.user), "%.*s", shown_size(user), (const char *)user.data);
     snprintf(entry.object, sizeof(entry.object), "%.*s", shown_size(object),
@@ -65,11 +68,23 @@ void acl_log_add(struct invocation *in, enum acl_denial denial, struct bytes use
     }
     memmove(log->entries + 1, log->entries, at * sizeof(log->entries[0]));
     buf_init(&client, sizeof(entry.client) * 4);
-    client_describe(&client, in->session);
+    client_describe(&client, session);
     snprintf(entry.client, sizeof(entry.client), "%.*s", (int)client.size - 1,
              (const char *)client.data);
     buf_release(&client);
     log->entries[0] = entry;
+}
+
+void acl_log_add(struct invocation *in, enum acl_denial denial, struct bytes user,
+                 struct bytes object)
+{
+    add_entry(in->session, in->session->transaction != NULL ? "multi" : "toplevel", denial, user,
+              object);
+}
+
+void acl_log_add_script(struct session *session, enum acl_denial denial, struct bytes object)
+{
+    add_entry(session, "lua", denial, session->user->name, object);
 }
 
 static void reply_entry(struct reply *reply, const struct denial *entry, int64_t now_ms)
@@ -82,7 +97,7 @@ static void reply_entry(struct reply *reply, const struct denial *entry, int64_t
     reply_bulk_text(reply, "reason");
     reply_bulk_text(reply, REASONS[entry->denial]);
     reply_bulk_text(reply, "context");
-    reply_bulk_text(reply, "toplevel");
+    reply_bulk_text(reply, entry->context);
     reply_bulk_text(reply, "object");
     reply_bulk_text(reply, entry->object);
     reply_bulk_text(reply, "username");

@@ -10,6 +10,8 @@
  * copied and truncated to 128 bytes. */
 void acl_log_add(struct invocation *in, enum acl_denial denial, struct bytes user,
                  struct bytes object);
+/* Record that a script of `session` was denied `object`, like acl_log_add. */
+void acl_log_add_script(struct session *session, enum acl_denial denial, struct bytes object);
 /* ACL LOG [count | RESET]: reply with the newest entries (10 by default), or clear the log. */
 enum run run_acl_log(struct invocation *in);
 /* Free clients->acl_log. */

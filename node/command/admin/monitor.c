@@ -82,8 +82,10 @@ void monitor_feed_from(struct invocation *in, uint8_t database, const char *sour
     int64_t wall_ms = clients->now.wall_ms;
     struct buf line;
 
+    /* Scripts have the flag skip_monitor for compatibility, but Redis shows them too. */
     if (strstr(in->command->flags, "admin") != NULL ||
-        strstr(in->command->flags, "skip_monitor") != NULL) {
+        (strstr(in->command->flags, "skip_monitor") != NULL &&
+         (in->command->traits & COMMAND_SCRIPT) == 0)) {
         return;
     }
     buf_init(&line, LINE_SIZE_MAX);
