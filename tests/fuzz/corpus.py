@@ -1,18 +1,19 @@
 #!/usr/bin/env python3
-"""corpus.py DIRECTORY - write the seeds of all fuzzers: DIRECTORY/fuzz_NAME/NNNN, the same every time.
+"""corpus.py DIRECTORY - writes the deterministic seeds of all fuzzers to DIRECTORY/fuzz_NAME/NNNN.
 
-Each seed is one form of a grammar or one way to break it. What a checksum covers is left to the
-fuzzers, which put right ones in; see the first bytes of each fuzzer's input."""
+Each seed is one valid form of a grammar or one way to violate it. The fuzzers compute checksums
+themselves; the header of each fuzzer describes its input format.
+"""
 import itertools
 import os
 import sys
 
 SEEDS = {}
-RUNS = 4  # Option of fuzz_resp: runs are written short.
+RUNS = 4  # Option bit of fuzz_resp: the input is run-length encoded.
 
 
 def compact(data):
-    """As fuzz_expand reads it: long runs of one byte take four bytes."""
+    """Run-length encode data for fuzz_expand. A long run takes four bytes."""
     out = b""
     for byte, group in itertools.groupby(data):
         left = len(list(group))
@@ -31,7 +32,7 @@ def seed(fuzzer, *parts):
         inputs.append(data)
 
 
-# ---- Requests of clients ----
+# ---- Client requests ----
 
 def bulk(word):
     return b"$%d\r\n%s\r\n" % (len(word), word)
@@ -61,8 +62,8 @@ INLINE = [b"PING", b"ping", b"  PING  ", b"SET k v", b'SET k "a b"', b"SET k 'a 
 HTTP = (b"POST / HTTP/1.1\r\nHost: 127.0.0.1:6379\r\nContent-Length: 30\r\n\r\n"
         b"*1\r\n$8\r\nFLUSHALL\r\nSET a b\r\n")
 
-# What has crashed Redis or confused it: lengths that overflow a product or a sum, null bulks where a
-# word must be, arrays in arrays, a bulk that ends where another begins.
+# Inputs of the kinds that have crashed or confused Redis: overflowing lengths, null bulks as
+# arguments, nested arrays and overlapping bulks.
 CVE_SHAPES = [
     b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$536870913\r\n", b"*1073741824\r\n$1\r\n", b"*-1\r\n*-1\r\nPING\r\n",
     b"*2\r\n$-1\r\n$-1\r\n", b"*1\r\n*1\r\n$4\r\nPING\r\n", b"*1\r\n:1\r\n", b"*1\r\n+PING\r\n",
@@ -107,7 +108,7 @@ def seeds_resp():
         seed_resp(count % 4, request(*[b"w%d" % i for i in range(count)]), b"PING\r\n")
 
 
-# ---- What members send each other ----
+# ---- Peer messages ----
 
 def pack(value):
     """msgpack, in the shortest forms, as msgpack-c writes it."""
@@ -142,7 +143,7 @@ def varint(value):
 
 
 def stored_key(user):
-    """fuzz_wire and fuzz_record put slot and hash in place of the mark."""
+    """fuzz_wire and fuzz_record replace the placeholder with the slot and hash."""
     return b"\xee\xee\x00\xee\xee\xee\xee" + varint(len(user)) + user + b"\x00"
 
 
@@ -167,7 +168,7 @@ OWNER = [2, True, True, False, [version(7, 1, b"", absent=True, size=5)]]
 OP = [1, False, True, False, 2, 2, 1000, 0, b"value", [7, 1, 1 << 50, 9, 3, 1 << 49], False, 0, False]
 RESULT = [0, True, 2, 1, 30, 0, 0, 1 << 50, 7, 3, b"value", [version(7, 3), version(9, 1, flags=1)],
           [7, 3, 1 << 50], [OWNER], 0]
-FIELDS = {  # By number: what is right for it, then what is not, or just so.
+FIELDS = {  # Field number -> a valid value, followed by invalid and borderline values.
     1: [KEY, b"", KEY + b"x", KEY[:-1], b"\x00" * 8, stored_key(b""), stored_key(b"a" * 100), b"\x00\x00", 1],
     2: [[7, 1, 9, 3], [], [7], [7, 0], [7, BIG], [7, 1, 7, 1], [9, 3, 7, 1], [b"", 1], {}],
     3: [True, False, 1, None],
@@ -198,7 +199,7 @@ FIELDS = {  # By number: what is right for it, then what is not, or just so.
     27: [(300000).to_bytes(8, "big") + b"r" * 21, b"\x00" * 29, b"\xff" * 29, b"r"],
     0: [1], 99: [[[[]]]], BIG: [None],
 }
-TYPES = {  # The fields that a type has, as the first entries of FIELDS.
+TYPES = {  # The fields of each message type, with the valid values from FIELDS.
     16: [1, 2, 3], 17: [1, 4, 5], 18: [1, 2, 5], 19: [1, 2, 5], 20: [6], 21: [7], 22: [8], 23: [8],
     24: [8, 9, 10, 11], 25: [1, 13], 26: [1, 14], 27: [15, 16, 17, 18], 28: [15, 19], 29: [20], 30: [21],
     31: [22], 32: [1, 12, 23], 33: [1, 8, 10, 11], 34: [1, 2, 5, 25, 29], 35: [11, 12, 16], 36: [16, 21],
@@ -267,7 +268,8 @@ def seeds_context():
                  groups([(7, [(0, 0)])]), groups([(9, [(1, 0)]), (7, [(1, 0)])]), groups([(7, [(1, 0)]), (7, [(2, 0)])]),
                  groups([(7, [(BIG, 0)])]), groups([(7, [(BIG, 0), (1, 0)])]), groups([(7, [(1, BIG)])]),
                  groups([(7, [(1, 0)])], newest=0), groups([(7, [(1, 1)])], newest=0), groups([(0, [(1, 0)])]),
-                 groups([(7, [(1, 0)])], actors=2), groups([(7, [(1, 0)])], actors=0), groups([(7, [(1, 0)])], actors=BIG),
+                 groups([(7, [(1, 0)])],
+                        actors=2), groups([(7, [(1, 0)])], actors=0), groups([(7, [(1, 0)])], actors=BIG),
                  groups([(a, [(1, a)]) for a in range(100)]), groups([(BIG, [(1, 0)] * 200)]),
                  one[:17] + varint(BIG) + one[18:], one[:17] + b"\x81\x00" + one[18:],
                  one[:-2] + b"\x80" * 10 + b"\x00", one[:9] + b"\xff" * 300]:
@@ -283,7 +285,7 @@ def seeds_context():
 
 # ---- Configuration ----
 
-KEYS = 100  # More than there are: the fuzzer takes them modulo.
+KEYS = 100  # More than the number of options; the fuzzer takes the index modulo that number.
 VALUES = [b"", b"0", b"1", b"3", b"7", b"8", b"00", b"-1", b"+1", b" 1", b"1 ", b"1.5", b"64mb", b"64MB", b"64 mb", b"1gb",
           b"1kb", b"1023", b"1025gb", b"99999999999999999gb", b"999999999999999999", b"9999999999999999999", b"kb",
           b"yes", b"no", b"Yes", b"always", b"quorum", b"default", b"debug", b"json", b"off", b"127.0.0.1:1", b"localhost:65535",
@@ -322,7 +324,7 @@ def seeds_config():
         seed("config", 3, b"\x00".join(words))
 
 
-# ---- What lies on the disk ----
+# ---- On-disk formats ----
 
 def stored(versions, residual=(), form=1, counts=None):
     out = bytes([form]) + b"\x00" * 8 + varint(len(versions) if counts is None else counts[0])
@@ -342,11 +344,13 @@ RECORDS = [
     stored([PLAIN]), stored([PLAIN, CAUSAL]), stored([GONE]), stored([GONE, PLAIN, CAUSAL], [(1, 1), (1, 2), (8, 300)]),
     stored([], [(7, 1)]), stored([]), stored([MORTAL]), stored([PLAIN], form=0), stored([PLAIN], form=2),
     stored([CAUSAL, PLAIN]), stored([PLAIN, PLAIN]), stored([PLAIN], [(7, 1)]), stored([PLAIN], [(9, 1), (7, 1)]),
-    stored([PLAIN], [(7, 0)]), stored([(7, 0) + PLAIN[2:]]), stored([(7, BIG) + PLAIN[2:]]), stored([PLAIN[:4] + (2, 0, b"v")]),
+    stored([PLAIN],
+           [(7, 0)]), stored([(7, 0) + PLAIN[2:]]), stored([(7, BIG) + PLAIN[2:]]), stored([PLAIN[:4] + (2, 0, b"v")]),
     stored([PLAIN[:4] + (1, 2, b"v")]), stored([PLAIN[:4] + (255, 255, b"v")]), stored([PLAIN[:4] + (0, 0, b"payload")]),
     stored([PLAIN[:3] + (-1, 1, 0, b"v")]), stored([PLAIN[:3] + (-2 ** 63, 1, 0, b"v")]), stored([PLAIN[:3] + (2 ** 63 - 1, 1, 0, b"v")]),
     stored([(7, 1, BIG, 0, 1, 0, b"v")]), stored([(7, 1, 0, 0, 1, 0, b"")]), stored([PLAIN], counts=(2, 0)), stored([PLAIN], counts=(0, 0)),
-    stored([PLAIN], counts=(1, 1)), stored([PLAIN], counts=(BIG, 0)), stored([PLAIN], counts=(1, BIG)), stored([PLAIN], counts=(2 ** 32, 0)),
+    stored([PLAIN],
+           counts=(1, 1)), stored([PLAIN], counts=(BIG, 0)), stored([PLAIN], counts=(1, BIG)), stored([PLAIN], counts=(2 ** 32, 0)),
     stored([PLAIN])[:-1], stored([PLAIN]) + b"\x00", stored([PLAIN])[:9], stored([PLAIN])[:8], b"", b"\x01",
     stored([(a, 1, a, 0, 1, 1, b"s%d" % a) for a in range(1, 41)]), stored([(7, 1, 5, 0, 1, 0, b"a" * 500)]),
     stored([(7, 1, 5, 0, 1, 0, b"a")]).replace(b"\x01a", b"\xff\xff\xff\xff\x0fa"),
@@ -403,7 +407,8 @@ def seeds_disk():
         for meta in [b"format", b"node", b"name", b"cluster", b"actor", b"boot", b"hlc", b"clean", b"c\x00\x01", b"c\xff\xff", b"c", b"", b"zz"]:
             seed("disk", entry(3, meta, value), record_entry(b"a", stored([PLAIN])))
     seed("disk", entry(3, b"actor", b"\x00" * 7 + b"\x07"), entry(3, b"clean", b""), segment(5, (3, 7, 1, name)))
-    seed("disk", entry(0, b"", b""), entry(0, b"x", b"y"), entry(0, b"\xff" * 20, b"y"), record_entry(b"a", stored([PLAIN])))
+    seed("disk", entry(0, b"", b""), entry(0, b"x", b"y"), entry(0, b"\xff" * 20, b"y"),
+         record_entry(b"a", stored([PLAIN])))
     seed("disk", *[record_entry(b"%d" % i, stored([PLAIN])) for i in range(60)])
 
 
@@ -458,15 +463,18 @@ def seeds_session():
     seed("session", 0, user, request("SET", "k", "1") * 3, request("ACL", "DELUSER", "u"), request("GET", "k"))
     pipeline = b"".join(request("SET", "k%d" % (i % 5), "v%d" % i) + request("GET", "k%d" % (i % 7)) for i in range(30))
     seed("session", 0, pipeline)
-    seed("session", 0, pipeline, request("MGET", *["k%d" % i for i in range(7)]), request("DBSIZE"), request("KEYS", "*"))
+    seed("session", 0, pipeline, request("MGET", *["k%d" % i for i in range(7)]), request("DBSIZE"),
+         request("KEYS", "*"))
     for size in [0, 1, 1023, 61440, 61441, 65535, 65536, 65537, 131072]:
         seed("session", 4, compact(request("SET", "k", b"v" * size) + request("STRLEN", "k") + request("GET", "k")))
         seed("session", 4, compact(request("SET", b"k" * size, "v") + request("EXISTS", b"k" * size)))
         seed("session", 4, compact(request("SET", "k", "v") * 3 + request("MSET", "a", b"v" * size, "b", b"w" * size)))
     for value in [b"\x00", b"\r\n", b"-ERR x\r\n", b"\xff" * 8, b"1", b"-1", b"9223372036854775807", b"nan", b"1e400", b" 1"]:
-        seed("session", 0, request("SET", value, value), request("GET", value), request("RF.GET", value), request("RF.SET", value, value), request("SCAN", "0"))
+        seed("session", 0, request("SET", value, value), request("GET", value), request("RF.GET", value), request("RF.SET", value, value),
+             request("SCAN", "0"))
     for count in [1, 10, 100]:
-        seed("session", 0, *[request("RF.SET", "k", "v%d" % i) for i in range(count)], request("RF.GET", "k"), request("GET", "k"), request("RF.DEL", "k"), request("GET", "k"))
+        seed("session", 0, *[request("RF.SET", "k", "v%d" % i) for i in range(count)], request("RF.GET", "k"), request("GET", "k"), request("RF.DEL", "k"),
+             request("GET", "k"))
 
 
 def seeds_signed():
@@ -485,7 +493,7 @@ def seeds_signed():
 
 GET, SET, DEL, SET_OTHER, RF_GET, RF_SET, RF_DEL, EXPLAIN, SCAN, DBSIZE, KEYS_, MSET, MGET = range(0x20, 0x2d)
 PASS, GONE_AND_BACK = 0x40, 0x60
-PIECE = 128  # The frame type of a piece of a published message.
+PIECE = 128  # The frame type of a chunk of a published message.
 ANSWERS = 1
 
 
@@ -509,8 +517,10 @@ def seeds_peer():
             for value in FIELDS[field][1:]:
                 seed("peer", 1, SET + kind % 8, said(kind, {**right, field: value}, ANSWERS), GET)
     for operation in range(0x20, 0x36):
-        seed("peer", 1, operation, said(17, {}, ANSWERS), said(20, {6: b"\xdd" * 8}), PASS, operation, said(20, {6: b"\xdd" * 8}), said(17, {}, ANSWERS), said(28, {16: 16384 << 32}, ANSWERS), said(30, {21: b"\x00" * 256}, ANSWERS), PASS)
-        seed("peer", 1, said(18, {1: KEY, 5: [version(7, 1)]}), operation, said(17, {1: KEY, 5: [version(7, 1)]}, ANSWERS), PASS + 31, operation)
+        seed("peer", 1, operation, said(17, {}, ANSWERS), said(20, {6: b"\xdd" * 8}), PASS, operation, said(20, {6: b"\xdd" * 8}), said(17, {}, ANSWERS), said(28, {16: 16384 << 32}, ANSWERS), said(30, {21: b"\x00" * 256}, ANSWERS),
+             PASS)
+        seed("peer", 1, said(18, {1: KEY, 5: [version(7, 1)]}), operation, said(17, {1: KEY, 5: [version(7, 1)]}, ANSWERS), PASS + 31,
+             operation)
         seed("peer", 1, operation, GONE_AND_BACK, operation, PASS + 31, operation)
         agreed = said(17, {}, ANSWERS), PASS, said(20, {6: b"\xdd" * 8}), PASS
         seed("peer", 1, operation, *agreed, operation, *agreed)
@@ -521,7 +531,8 @@ def seeds_peer():
         seed("peer", 1, said(25, {1: KEY, 13: [operation] + OP[1:]}, 9), said(17, {1: KEY}, ANSWERS), PASS + 31)
     deltas = [said(18, {1: KEY, 5: [version(7, c, b"v%d" % c, flags=c % 2)], 2: [7, c - 1] if c > 1 else []}) for c in range(1, 12)]
     seed("peer", 1, *deltas, GET, RF_GET, said(23, {8: [3, clock({})]}), said(22, {8: [3, CLOCK]}))
-    seed("peer", 1, *reversed(deltas), RF_GET, EXPLAIN, PASS + 31, SCAN, said(28, {15: 1, 19: [b"key", 5, True]}, ANSWERS))
+    seed("peer", 1, *reversed(deltas), RF_GET, EXPLAIN, PASS + 31, SCAN,
+         said(28, {15: 1, 19: [b"key", 5, True]}, ANSWERS))
     for body in BODIES[:20]:
         seed("peer", 1, said(18, body), GET)
     for kind in [1, 2, 3, 4, 5, 6, 7, 8, 9, 15]:
@@ -531,7 +542,8 @@ def seeds_peer():
         whole = pack(body)
         for size, at, piece in [(len(whole), 0, whole), (len(whole) + 1, 0, whole), (len(whole), 1, whole), (BIG, 0, whole), (0, 0, b""), (1, 0, b"")]:
             seed("peer", 1, PASS + 9, said(PIECE, {0: size, 1: at, 2: piece}), GET)
-        seed("peer", 1, PASS + 9, said(PIECE, {0: len(whole), 1: 0, 2: whole[:2]}), said(PIECE, {0: len(whole), 1: 2, 2: whole[2:]}), said(PIECE, {}), GET)
+        seed("peer", 1, PASS + 9, said(PIECE, {0: len(whole), 1: 0, 2: whole[:2]}), said(PIECE, {0: len(whole), 1: 2, 2: whole[2:]}), said(PIECE, {}),
+             GET)
     many = b"".join(said(18, {1: stored_key(b"key%d" % c), 5: [version(7, c, b"v" * 300)]}) for c in range(1, 12))
     seed("peer", 1, many, PASS, GET, SCAN)
     seed("peer", 1, GET, many, PASS, GONE_AND_BACK, many, GET)
@@ -555,7 +567,7 @@ def rumor(state, member, incarnation, *accusers):
 
 
 def gossip_text(kind, about=1, life=1, to_run_id=77, address=b""):
-    """A datagram without its mac, from the second member."""
+    """Return a datagram from the second member, without its MAC."""
     return (b"RFG1" + b"cluster of fuzz\x00" + bytes([2]) + bytes(15) + (1 << 28).to_bytes(8, "big") +
             life.to_bytes(8, "big") + to_run_id.to_bytes(8, "big") + (1).to_bytes(8, "big") + bytes([kind]) +
             (1).to_bytes(4, "big") + bytes([about]) + bytes(15) + bytes([len(address)]) + address)
@@ -573,7 +585,8 @@ def seeds_gossip():
     for state in range(16):
         for incarnation in (0, own, own + 1, 1 << 52, 1 << 62, (1 << 64) - 2, (1 << 64) - 1):
             seed("gossip", 2, 25, 5, 1, rumor(state, 1, incarnation), 25, 21, 1, rumor(state, 3, incarnation))
-            seed("gossip", 2, 57, 5, 1, rumor(state, 1, incarnation, 2, 3), 57, 21, 1, rumor(state, 4, incarnation, 2, 3))
+            seed("gossip", 2, 57, 5, 1, rumor(state, 1, incarnation, 2, 3), 57, 21, 1,
+                 rumor(state, 4, incarnation, 2, 3))
 
 
 def seeds_script():

@@ -1,9 +1,10 @@
 #!/usr/bin/python3 -B
-"""Sloppy quorum: two of a key's three owners are down and fallbacks keep what they miss.
+"""Tests sloppy quorums and hinted handoff with two of a key's three replicas down.
 
-A strict write is refused where a sloppy one succeeds and says how many fallbacks it counted; what a
-fallback keeps survives kill -9; when the owners return all of it is delivered and dropped, deletes too;
-a fallback whose budget is used up refuses, and the write that needed it is not counted.
+A strict write fails, while a sloppy write succeeds and reports how many fallbacks it used. Hints
+survive kill -9. When the replicas return, all hints, including deletes, are delivered and removed.
+A fallback that has exhausted its hint budget rejects the write and does not count towards the
+quorum.
 """
 
 import os
@@ -14,24 +15,23 @@ from cluster import (Cluster, Error, arguments, check, check_equal, count, exit_
                      run_claims, wait_until)
 
 KEYS = 40
-DRAIN_S = 60
 SLOPPY = ("RF.WITH", "CONSISTENCY", "quorum", "SLOPPY", "yes", "TIMEOUT", "1500")
 QUORUM_DATABASE = 3  # Only there can a DEL be sloppy.
 STRICT = ("RF.WITH", "CONSISTENCY", "quorum", "TIMEOUT", "2000")
 
 
 def hints(node):
-    """INFO's section of hints, as numbers."""
+    """Return the hint counters from INFO as numbers."""
     with node.connect() as connection:
         return {name: int(value) for name, value in connection.info("hints").items()}
 
 
 def check_conserved(node):
-    """What came is pending, delivered, joined to a later one, or was damaged."""
-    said = hints(node)
-    came = said["hints_recovered"] + said["hints_stored"]
-    went = said["hints_delivered"] + said["hints_merged"] + said["hints_corrupt"]
-    check_equal(went + said["hints_pending"], came, f"hints of {node.name} that are accounted for: {said}")
+    """Check that every received hint is pending, delivered, merged into a later one, or corrupt."""
+    output = hints(node)
+    came = output["hints_recovered"] + output["hints_stored"]
+    went = output["hints_delivered"] + output["hints_merged"] + output["hints_corrupt"]
+    check_equal(went + output["hints_pending"], came, f"hints of {node.name} that are accounted for: {output}")
 
 
 def pending(nodes):
@@ -39,19 +39,18 @@ def pending(nodes):
 
 
 def wait_drained(nodes):
-    wait_until(lambda: pending(nodes) == 0, lambda: f"hints are delivered, pending {pending(nodes)}",
-               DRAIN_S)
+    wait_until(lambda: pending(nodes) == 0, lambda: f"hints are delivered, pending {pending(nodes)}")
     for node in nodes:
         check_conserved(node)
 
 
-def keys_of(connection, owners, some, prefix):
-    """Keys that exactly these nodes own."""
+def keys_of(connection, replicas, some, prefix):
+    """Return keys whose replicas are exactly these nodes."""
     found, number = [], 0
     while len(found) < some:
         key = f"{prefix}:{number:06d}"
         number += 1
-        if set(connection.explain(key)) == set(owners):
+        if set(connection.explain(key)) == set(replicas):
             found.append(key)
     return found
 
@@ -61,7 +60,7 @@ def take_down(nodes, of):
         node.kill()
     left = [node for node in of if node not in nodes]
     for node in left:
-        wait_until(lambda node=node: node.live_count() == len(left), f"{node.name} sees who is gone")
+        wait_until(lambda node=node: node.live_count() == len(left), f"{node.name} sees which nodes are down")
     return left
 
 
@@ -74,7 +73,7 @@ def bring_back(cluster, nodes):
 
 
 def write_sloppily(cluster, new, old):
-    """With n4 and n5 down."""
+    """Write with a sloppy quorum while n4 and n5 are down."""
     with cluster[0].connect() as connection:
         for key in new:
             refused = connection.call(*STRICT, "SET", key, "strict")
@@ -82,7 +81,7 @@ def write_sloppily(cluster, new, old):
             check_equal(connection.call(*SLOPPY, "SET", key, "first"),
                         "OK 2 of 2 durable, 1 on fallbacks", f"sloppy SET of {key}")
             check_equal(connection.call("RF.FALLBACKS"), 1, "fallbacks of the last write")
-            check_equal(connection.call("WAIT", "1", "0"), 0, "other owners that hold it")
+            check_equal(connection.call("WAIT", "1", "0"), 0, "other replicas that hold it")
             check_equal(connection.call(*SLOPPY, "SET", key, key), "OK 2 of 2 durable, 1 on fallbacks",
                         f"sloppy SET of {key}, again")
         refused = connection.call(*SLOPPY, "DEL", new[0])
@@ -103,14 +102,14 @@ def check_values(node, new, old):
     with node.connect() as connection:
         for key in new:
             wait_until(lambda key=key: connection.call("GET", key) == key.encode(),
-                       f"{key} through {node.name}", DRAIN_S)
+                       f"{key} through {node.name}")
         connection.call("SELECT", QUORUM_DATABASE)
         for key in old:
             wait_until(lambda key=key: connection.call("GET", key) is None,
-                       f"deleted {key} through {node.name}", DRAIN_S)
+                       f"deleted {key} through {node.name}")
 
 
-def fallbacks_stand_in_and_hand_over(cluster):
+def fallbacks_store_and_deliver_hints(cluster):
     with cluster[0].connect() as connection:
         ours = keys_of(connection, ("n1", "n4", "n5"), KEYS, "key")
         new, old = ours[:KEYS // 2], ours[KEYS // 2:]
@@ -120,7 +119,7 @@ def fallbacks_stand_in_and_hand_over(cluster):
     down = [cluster[3], cluster[4]]
     up = take_down(down, cluster)
     write_sloppily(cluster, new, old)
-    check(pending(up) >= 2 * KEYS, f"a hint per key and owner that is down, not {pending(up)}")
+    check(pending(up) >= 2 * KEYS, f"a hint per key and replica that is down, not {pending(up)}")
     check(sum(hints(node)["hints_merged"] for node in up) > 0, "later hints took over earlier ones")
     check(hints(cluster[0])["sloppy_writes"] >= 3 * KEYS // 2, "n1 counts its sloppy writes")
     for holder in up[1:]:
@@ -142,11 +141,11 @@ def fallbacks_stand_in_and_hand_over(cluster):
 
 
 def a_full_fallback_refuses(cluster):
-    """Four nodes: a key has exactly one fallback."""
-    holder, owners = cluster[3], ("n1", "n2", "n3")
+    """With four nodes, a key has exactly one fallback."""
+    holder, replicas = cluster[3], ("n1", "n2", "n3")
     down = [cluster[1], cluster[2]]
     with cluster[0].connect() as connection:
-        keys = keys_of(connection, owners, 12, "budget")
+        keys = keys_of(connection, replicas, 12, "budget")
     take_down(down, cluster)
     with cluster[0].connect() as connection:
         check_equal(connection.call(*SLOPPY, "SET", keys[0], "x" * 2000),
@@ -165,25 +164,26 @@ def a_full_fallback_refuses(cluster):
         for number in range(3):
             key, left = left[0], left[1:]
             with cluster[0].connect() as connection:
-                said = connection.call(*SLOPPY, "SET", key, "x" * 2000)
+                output = connection.call(*SLOPPY, "SET", key, "x" * 2000)
             if number < fit:
-                check_equal(said, "OK 2 of 2 durable, 1 on fallbacks", f"hint {number} of {limit} bytes")
+                check_equal(output, "OK 2 of 2 durable, 1 on fallbacks", f"hint {number} of {limit} bytes")
             else:
-                check(isinstance(said, Error) and "needs 2 of its replicas, 1 acknowledged" in said,
-                      f"hint {number} of {limit} bytes: {said}")
-        told = hints(holder)
-        check_equal(told["hints_pending"], fit, f"hints within {limit} bytes")
-        check_equal(told["hints_rejected"], 3 - fit, f"hints refused at {limit} bytes")
-        check("hint storage is full" in read_text(holder.log), "the log says so")
+                check(isinstance(output, Error) and "needs 2 of its replicas, 1 acknowledged" in output,
+                      f"hint {number} of {limit} bytes: {output}")
+        reported = hints(holder)
+        check_equal(reported["hints_pending"], fit, f"hints within {limit} bytes")
+        check_equal(reported["hints_rejected"], 3 - fit, f"hints refused at {limit} bytes")
+        check("hint storage is full" in read_text(holder.log), "the log reports it")
         bring_back(cluster, down)
         wait_drained(cluster)
-    with cluster[2].connect() as connection:  # What was refused comes by the owners' logs.
+    # Anti-entropy delivers the writes whose hints were refused.
+    with cluster[2].connect() as connection:
         for key in keys[:10]:
-            wait_until(lambda key=key: connection.call("GET", key) == b"x" * 2000, f"{key} at last", DRAIN_S)
+            wait_until(lambda key=key: connection.call("GET", key) == b"x" * 2000, f"{key} at last")
 
 
 def a_database_may_be_sloppy(cluster):
-    """As configured: db.3 is quorum and sloppy, the others linearizable."""
+    """Database 3 is configured for a sloppy quorum, and the others are linearizable."""
     with cluster[0].connect() as connection:
         check_equal(connection.call("SELECT", "3"), "OK", "SELECT")
         key = keys_of(connection, ("n1", "n2", "n3"), 1, "database")[0]
@@ -198,22 +198,22 @@ def a_database_may_be_sloppy(cluster):
     wait_drained(cluster)
 
 
-def it_needs_consistency_quorum(binary):
-    for options, words in (
+def sloppy_quorum_requires_consistency_quorum(binary):
+    for options, message in (
             (("--sloppy-quorum", "yes"), "sloppy-quorum yes needs consistency quorum"),
             (("--db.3.sloppy-quorum", "yes"), "db.3.sloppy-quorum yes needs consistency quorum"),
             (("--hint-bytes-max", "1023"), "hint-bytes-max must be a size from 1kb to 1024gb"),
             (("--hint-bytes-per-second", "65535"), "hint-bytes-per-second must be a size from 64kb")):
-        status, said = exit_of([binary, "server", *options])
-        check_equal(status, 2, f"exit status; it said: {said}")
-        check(words in said, f"words: {said}")
+        status, output = exit_of([binary, "server", *options])
+        check_equal(status, 2, f"exit status; output: {output}")
+        check(message in output, f"words: {output}")
 
 
 def body():
     binary = arguments().ringfort
-    it_needs_consistency_quorum(binary)
+    sloppy_quorum_requires_consistency_quorum(binary)
     with Cluster(binary, nodes=5, options={"partitions": 64, f"db.{QUORUM_DATABASE}.consistency": "quorum"}) as cluster:
-        run_claims([fallbacks_stand_in_and_hand_over], cluster)
+        run_claims([fallbacks_store_and_deliver_hints], cluster)
     with Cluster(binary, nodes=4, options={"partitions": 64, "db.3.consistency": "quorum",
                                            "db.3.sloppy-quorum": "yes"}) as cluster:
         run_claims([a_full_fallback_refuses, a_database_may_be_sloppy], cluster)

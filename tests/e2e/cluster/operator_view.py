@@ -1,5 +1,6 @@
 #!/usr/bin/python3 -B
-"""What an operator is told: readiness, alerts, refusals to drop a replica, and the log of changes."""
+"""Tests what an operator sees: readiness, alerts, refusals to drop a replica, and the change log.
+"""
 
 import json
 import os
@@ -16,8 +17,8 @@ from cluster import (Cluster, arguments, check, check_equal, exit_of, main, read
 KEYS = 600
 
 
-def verb(node, name, *words):
-    return [node.cluster.binary, name, "-p", str(node.port), *words]
+def verb(node, name, *args):
+    return [node.cluster.binary, name, "-p", str(node.port), *args]
 
 
 def page(node, path):
@@ -44,21 +45,22 @@ def the_next_node_can_stop_once_a_restarted_node_is_ready(cluster):
     write_keys(cluster[0])
     waiting = subprocess.Popen(verb(cluster[2], "status", "--wait", "60"), stdout=subprocess.PIPE, text=True)
     cluster[2].start()
-    check("\nready:yes\n" in waiting.communicate()[0] and waiting.returncode == 0, "status --wait ends with success")
+    check("\nready:yes\n" in waiting.communicate()[0] and waiting.returncode == 0, "status --wait exits with success")
     check_equal(page(cluster[2], "/readyz")[0], 200, "status of /readyz")
     with cluster[2].connect() as connection:
         repair = connection.info("repair")
-    check_equal((repair["transfers_completed"], repair["sync_eta_s"]), ("1", "0"), "finished transfers, and seconds left")
+    check_equal((repair["transfers_completed"], repair["sync_eta_s"]), ("1", "0"),
+                "finished transfers, and seconds left")
     cluster[1].terminate()
     write_keys(cluster[0])
     cluster[1].start()
     run(verb(cluster[1], "status", "--wait", "60"), 90)
 
 
-def a_paused_node_is_not_ready_before_it_has_compared_itself(cluster):
+def a_resumed_node_is_not_ready_before_anti_entropy(cluster):
     os.kill(cluster[2].pid, signal.SIGSTOP)
     try:
-        wait_until(lambda: "n3 is dead" in read_text(cluster[0].log), "n1 stops sending writes to n3", 60)
+        wait_until(lambda: "n3 is dead" in read_text(cluster[0].log), "n1 stops sending writes to n3")
         write_keys(cluster[0])
     finally:
         os.kill(cluster[2].pid, signal.SIGCONT)
@@ -74,10 +76,12 @@ def a_lost_quorum_shows_everywhere(cluster):
     try:
         wait_until(lambda: {"no_quorum", "member_down", "changes_blocked"} <= set(alerts(cluster[0])), "three alerts")
         check_equal(page(cluster[0], "/readyz")[0], 503, "status of /readyz")
-        check('\nringfort_alert{kind="member_down"} 2\n' in page(cluster[0], "/metrics")[1], "the metric counts members")
-        for words in ([], ["--json"], ["--wait", "1"]):
-            status, said = exit_of(verb(cluster[0], "status", *words))
-            check(status == 3 and "16 of 16 partitions have no quorum" in said, f"status {words} ends with {status}: {said}")
+        check('\nringfort_alert{kind="member_down"} 2\n' in page(cluster[0], "/metrics")[1],
+              "the metric counts members")
+        for args in ([], ["--json"], ["--wait", "1"]):
+            status, output = exit_of(verb(cluster[0], "status", *args))
+            check(status == 3 and "16 of 16 partitions have no quorum" in output,
+                  f"status {args} exits with {status}: {output}")
     finally:
         for node in cluster.nodes[1:]:
             os.kill(node.pid, signal.SIGCONT)
@@ -101,8 +105,8 @@ def changes_are_logged_without_passwords(cluster):
 
 
 def a_replica_is_dropped_only_by_force(cluster):
-    status, said = exit_of(verb(cluster[0], "leave", "n3"))
-    check(status == 1 and "--force" in said, f"leave is refused: {said}")
+    status, output = exit_of(verb(cluster[0], "leave", "n3"))
+    check(status == 1 and "--force" in output, f"leave is refused: {output}")
     check("violates:n" in run(verb(cluster[0], "leave", "--plan", "n3")), "a plan needs no --force")
     cluster[2].kill()
     wait_until(lambda: cluster[0].live_count() == 2, "n3 is down")
@@ -117,10 +121,10 @@ def a_wiped_node_that_was_leaving_can_start_as_advised(cluster):
     remove_data(cluster[2].directory)
     advice = alerts(cluster[0])["member_down"]
     check("start it" in advice, f"the advice of status: {advice}")
-    status, said = exit_of([cluster.binary, "join", f"127.0.0.1:{cluster[0].port}", "--node-name", "n3", "--data-dir",
+    status, output = exit_of([cluster.binary, "join", f"127.0.0.1:{cluster[0].port}", "--node-name", "n3", "--data-dir",
                             cluster[2].directory, "--client-listen", "off", "--peer-listen",
                             f"127.0.0.1:{cluster[2].peer_port}"], 90)
-    check(status == 0 and "has left the cluster" in said, f"n3 joins, finishes its handoff and stops: {said}")
+    check(status == 0 and "has left the cluster" in output, f"n3 joins, finishes its handoff and stops: {output}")
     wait_until(lambda: set(alerts(cluster[0])) == {"too_few_members"}, lambda: f"one alert: {alerts(cluster[0])}")
 
 
@@ -128,7 +132,7 @@ def run_all():
     with Cluster(arguments().ringfort, 3, {"partitions": 16, "log-partition-max-bytes": 4096}) as cluster:
         cluster.wait_all_live()
         return run_claims([the_next_node_can_stop_once_a_restarted_node_is_ready,
-                           a_paused_node_is_not_ready_before_it_has_compared_itself, a_lost_quorum_shows_everywhere,
+                           a_resumed_node_is_not_ready_before_anti_entropy, a_lost_quorum_shows_everywhere,
                            changes_are_logged_without_passwords, a_replica_is_dropped_only_by_force,
                            a_wiped_node_that_was_leaving_can_start_as_advised], cluster)
 

@@ -1,5 +1,7 @@
 #!/usr/bin/python3 -B
-"""Values up to max-value-bytes: written, read by every command, overwritten, deleted, and gone from the disk."""
+"""Tests values up to max-value-bytes: writing, reading, overwriting, deleting and reclaiming their
+disk space.
+"""
 
 import os
 import random
@@ -15,15 +17,14 @@ from cluster import (Cluster, Connection, Error, arguments, check, check_equal, 
 LARGE = 256 * 1024       # large-value-bytes
 MAX = 8 * 1024 * 1024    # max-value-bytes, half of client-output-max-bytes
 MARK = b"gone-without-trace"
-GONE_S = 60
 
 
 def value_of(size):
-    """Bytes that differ from piece to piece."""
+    """Return a value in which every chunk is different."""
     return (random.randbytes(100003) * (size // 100003 + 1))[:size]
 
 
-def every_size_around_the_limits_comes_back(cluster):
+def sizes_around_the_limits_round_trip(cluster):
     with cluster[0].connect(60) as one, cluster[1].connect(60) as two:
         sizes = [edge + more for edge in (LARGE, 5 * 64 * 1024, MAX) for more in (-1, 0, 1)][:-1]
         for size in sizes:
@@ -43,13 +44,13 @@ def every_size_around_the_limits_comes_back(cluster):
         check(isinstance(reply, Error) and "invalid bulk length" in reply, f"SET far past it: {reply}")
 
 
-def commands_see_a_large_value_as_any_other(cluster):
+def string_commands_work_on_large_values(cluster):
     value, other = value_of(1000003), value_of(700001)
     with cluster[1].connect(60) as client:
         check_equal(client.call("SETEX", "k", 100, value), "OK", "SETEX")
         check_equal(client.call("GETRANGE", "k", 500000, 500099), value[500000:500100], "GETRANGE")
-        check(client.call("SET", "k", other, "GET", "KEEPTTL") == value, "SET ... GET tells the old value")
-        check(90 < client.call("TTL", "k") <= 100, "the time to live has stayed")
+        check(client.call("SET", "k", other, "GET", "KEEPTTL") == value, "SET ... GET returns the old value")
+        check(90 < client.call("TTL", "k") <= 100, "the TTL is unchanged")
         check_equal(client.call("PERSIST", "k"), 1, "PERSIST")
         check(client.call("GETEX", "k") == other, "GETEX")
         check_equal(client.call("MSET", "a", value, "b", "small", "c", other), "OK", "MSET")
@@ -71,18 +72,18 @@ def commands_see_a_large_value_as_any_other(cluster):
         check(line and int(line[0].split("tot-mem=")[1].split()[0]) < 2 * len(value), f"tot-mem: {line}")
 
 
-def pieces_go_past_the_store(cluster):
-    """Into files of their own, once: small writes wait for the store's log."""
+def chunks_bypass_rocksdb(cluster):
+    """Chunks are written once, to separate files, so they do not delay small writes in the WAL."""
     with cluster[1].connect(60) as client:
         def committed():
             return int(client.info()["storage_commit_bytes"])
         before = committed()
         check_equal(client.call("SET", "past", value_of(MAX)), "OK", "SET")
-        wait_until(lambda: committed() > before, "the store tells of the write")
+        wait_until(lambda: committed() > before, "the store reports the write")
         check(committed() - before < MAX // 8, f"the store took {committed() - before} bytes for {MAX}")
 
 
-def a_part_of_a_value_is_read_alone(binary):
+def a_range_read_loads_only_its_chunks(binary):
     size, speed = 8 * 1024 * 1024, 4 * 1024 * 1024
     value = value_of(size)
     with Cluster(binary, 1, {"large-bytes-per-second": speed}) as cluster, cluster[0].connect(60) as client:
@@ -98,7 +99,7 @@ def a_part_of_a_value_is_read_alone(binary):
         check(took < len(parts) * size / speed / 2, f"the parts took {took:.1f} s")
 
 
-def one_value_is_read_again_and_again(binary):
+def one_value_is_read_repeatedly(binary):
     """Pipelined reads stay below client-output-max-bytes, even while their replies wait for a slow write."""
     # The node pauses well below the limit, so the test does not depend on how fast this client reads.
     options = {"client-output-max-bytes": 4 * LARGE, "client-pause-bytes": LARGE // 4}
@@ -120,36 +121,36 @@ def a_slow_reader_takes_little_memory(cluster):
             return int(lines[0].split("tot-mem=")[1].split()[0]) if lines else 0
         wait_until(lambda: memory() > 1 << 20, "CLIENT LIST shows what is not read")
         check(memory() < 3 << 20, f"tot-mem={memory()} of a client that does not read")
-        check(slow.read() == value, "it gets all of it in the end")
+        check(slow.read() == value, "the client eventually receives the whole value")
 
 
-def a_reply_that_can_never_be_sent_says_so(cluster):
+def an_oversized_reply_is_an_error(cluster):
     with cluster[0].connect(60) as client:
         reply = client.call("MGET", "slow", "slow", "slow")
         check_equal(reply, "ERR the reply is larger than client-output-max-bytes; ask for fewer keys at "
                     "a time", "MGET")
 
 
-def a_client_that_goes_away_leaves_nothing(cluster):
+def a_disconnected_client_leaks_nothing(cluster):
     with cluster[0].connect(60) as client:
         def wait_for(count, what):
-            wait_until(lambda: client.info()["large_values"] == count, what, GONE_S)
+            wait_until(lambda: client.info()["large_values"] == count, what)
         check_equal(client.call("FLUSHALL"), "OK", "FLUSHALL")
         wait_for("0", "what earlier writes have replaced is deleted")
         with Connection(cluster[0].port) as half:
             half.send(encode("SET", "half", value_of(MAX))[:MAX // 2])
             wait_for("1", "the value is being taken in")
         wait_for("0", "what was taken in is deleted")
-        check_equal(client.call("GET", "half"), None, "a value that never came to its end")
+        check_equal(client.call("GET", "half"), None, "an incomplete value")
 
 
-def who_may_not_write_takes_no_room(cluster):
+def an_unauthorized_write_takes_no_space(cluster):
     with cluster[0].connect(60) as client, Connection(cluster[0].port, 60) as guest:
-        wait_until(lambda: client.info()["large_values"] == "0", "nothing is left of earlier writes", GONE_S)
+        wait_until(lambda: client.info()["large_values"] == "0", "nothing is left of earlier writes")
         check_equal(client.call("ACL", "SETUSER", "guest", "on", "nopass", "~a*", "+set"), "OK", "SETUSER")
         check_equal(guest.call("AUTH", "guest", ""), "OK", "AUTH")
-        said = guest.call("SET", "half", value_of(MAX))
-        check(isinstance(said, Error) and said.word() == "NOPERM", f"SET of a foreign key: {said}")
+        output = guest.call("SET", "half", value_of(MAX))
+        check(isinstance(output, Error) and output.word() == "NOPERM", f"SET of a foreign key: {output}")
         check_equal(client.info()["large_values"], "0", "values that are kept")
         check_equal(guest.call("SET", "allowed", value_of(MAX)), "OK", "SET of a key of its own")
         check_equal(client.call("STRLEN", "allowed"), MAX, "STRLEN")
@@ -183,19 +184,19 @@ def acknowledged_values_survive_kill_9(cluster):
     count("large_survivors", len(done))
 
 
-def who_reads_nothing_holds_up_no_stop(cluster):
+def a_stalled_reader_does_not_delay_shutdown(cluster):
     with socket.socket() as deaf, cluster[2].connect(60) as client:
         deaf.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
         deaf.connect(("127.0.0.1", cluster[2].port))
         check_equal(client.call("SET", "deaf", value_of(MAX)), "OK", "SET")
         deaf.sendall(encode("GET", "deaf"))
-        wait_until(lambda: b"cmd=get" in client.call("CLIENT", "LIST"), "the value is on its way")
-        cluster[2].terminate()  # It ends with status 0: all is closed in order.
+        wait_until(lambda: b"cmd=get" in client.call("CLIENT", "LIST"), "the value is in flight")
+        cluster[2].terminate()  # terminate() requires exit status 0.
     cluster[2].start()
     cluster.wait_all_live()
 
 
-def what_others_take_slowly_holds_up_no_stop(cluster):
+def a_slow_transfer_does_not_delay_shutdown(cluster):
     def restart(*options):
         for node in cluster[0], cluster[1]:
             node.terminate()
@@ -204,15 +205,15 @@ def what_others_take_slowly_holds_up_no_stop(cluster):
     restart("--large-bytes-per-second=64kb")
     with cluster[0].connect() as other, cluster[2].connect(60) as client:
         client.send(encode("SET", "slow", value_of(MAX)))
-        wait_until(lambda: other.info()["large_chunks_fetched"] != "0", "the value is on its way")
-        cluster[2].terminate()  # It ends with status 0.
-        check(str(client.read()).startswith("BUSY"), "the client is told that nothing was written")
+        wait_until(lambda: other.info()["large_chunks_fetched"] != "0", "the value is in flight")
+        cluster[2].terminate()  # terminate() requires exit status 0.
+        check(str(client.read()).startswith("BUSY"), "the error states that nothing was written")
     cluster[2].start()
     restart()
 
 
 def a_value_that_has_lost_its_file_is_fetched_again(cluster):
-    """With sync = os a power failure can leave the record alone."""
+    """With sync = os, a power failure can keep the record but lose the file."""
     node, value = cluster[2], value_of(MAX)
     pieces = os.path.join(node.directory, "store", "pieces")
 
@@ -223,8 +224,7 @@ def a_value_that_has_lost_its_file_is_fetched_again(cluster):
         check_equal(client.call("SET", "lost", value), "OK", "SET")
         check_equal(client.call("SET", "lost too", value[:LARGE]), "OK", "SET")
     with node.connect() as client:
-        wait_until(lambda: client.info()["large_values"] == "2" and on_disk() >= MAX + LARGE, "the values are there",
-                   GONE_S)
+        wait_until(lambda: client.info()["large_values"] == "2" and on_disk() >= MAX + LARGE, "the values are there")
     node.terminate()
     for name in os.listdir(pieces):
         os.unlink(os.path.join(pieces, name))
@@ -232,10 +232,10 @@ def a_value_that_has_lost_its_file_is_fetched_again(cluster):
     cluster.wait_all_live()
     with node.connect(60) as client:
         check(client.call("GET", "lost") == value, "the value")
-    wait_until(lambda: on_disk() >= MAX + LARGE, "what nobody reads is fetched, too")
+    wait_until(lambda: on_disk() >= MAX + LARGE, "an unread value is also fetched")
 
 
-def a_deleted_value_leaves_no_piece(cluster, given):
+def a_deleted_value_leaves_no_chunk(cluster, given):
     with cluster[0].connect(60) as client:
         check_equal(client.call("SET", "gone", MARK * 100000), "OK", "SET")
         check_equal(client.call("SET", "ends", MARK * 50000, "PX", 500), "OK", "SET PX")
@@ -245,11 +245,11 @@ def a_deleted_value_leaves_no_piece(cluster, given):
         for node in cluster:
             with node.connect() as other:
                 wait_until(lambda other=other: other.info()["large_values"] == "0",
-                           f"{node.name} keeps no large value", GONE_S)
+                           f"{node.name} keeps no large value")
     cluster.stop()
     for node in cluster:
-        said = run([given.store_dump, os.path.join(node.directory, "store"), MARK.decode()])
-        check("blob 0 0" in said.splitlines(), f"{node.name} holds no piece:\n{said}")
+        output = run([given.store_dump, os.path.join(node.directory, "store"), MARK.decode()])
+        check("blob 0 0" in output.splitlines(), f"{node.name} holds no chunk:\n{output}")
         check_equal(os.listdir(os.path.join(node.directory, "store", "pieces")), [], f"files of values on {node.name}")
 
 
@@ -258,20 +258,20 @@ def body():
     options = {"max-value-bytes": MAX, "client-output-max-bytes": 2 * MAX, "request-timeout-ms": 5000}
     with Cluster(given.ringfort, options=options) as cluster:
         run_claims([
-            every_size_around_the_limits_comes_back,
-            commands_see_a_large_value_as_any_other,
-            pieces_go_past_the_store,
+            sizes_around_the_limits_round_trip,
+            string_commands_work_on_large_values,
+            chunks_bypass_rocksdb,
             a_slow_reader_takes_little_memory,
-            a_reply_that_can_never_be_sent_says_so,
-            a_client_that_goes_away_leaves_nothing,
-            who_may_not_write_takes_no_room,
+            an_oversized_reply_is_an_error,
+            a_disconnected_client_leaks_nothing,
+            an_unauthorized_write_takes_no_space,
             acknowledged_values_survive_kill_9,
-            who_reads_nothing_holds_up_no_stop,
-            what_others_take_slowly_holds_up_no_stop,
+            a_stalled_reader_does_not_delay_shutdown,
+            a_slow_transfer_does_not_delay_shutdown,
             a_value_that_has_lost_its_file_is_fetched_again,
         ], cluster)
-        run_claims([a_deleted_value_leaves_no_piece], cluster, given)
-    run_claims([a_part_of_a_value_is_read_alone, one_value_is_read_again_and_again], given.ringfort)
+        run_claims([a_deleted_value_leaves_no_chunk], cluster, given)
+    run_claims([a_range_read_loads_only_its_chunks, one_value_is_read_repeatedly], given.ringfort)
 
 
 main(body)
