@@ -81,6 +81,9 @@ static const struct limits {
     {"actor-gc-threshold", "16", 0, 65536},
     {"scrub-period-s", "86400", 1, 31536000},
     {"script-max-time-ms", "5000", 1, 3600000},
+    {"txn-max-keys", "1000000", 1, 100000000},
+    {"txn-max-time-ms", "10000", 10, 3600000},
+    {"txn-token-ttl-s", "600", 1, 2592000},
     {"pubsub-output-soft-ms", "60000", 0, 3600000},
 };
 
@@ -101,6 +104,7 @@ static const struct limits SIZES[] = {
     {"maxmemory-clients", "1gb", 0, 1ULL << 40},
     {"pubsub-max-bytes", "256mb", 0, 64ULL << 30},
     {"script-max-memory-bytes", "64mb", 1 << 20, 1 << 30},
+    {"txn-max-bytes", "256mb", 1 << 10, 16ULL << 30},
     {"pubsub-output-max-bytes", "32mb", 4 << 10, 16ULL << 30},
     {"pubsub-output-soft-bytes", "8mb", 4 << 10, 16ULL << 30},
     {"hint-bytes-max", "256mb", 1 << 10, 1ULL << 40},
