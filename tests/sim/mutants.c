@@ -133,6 +133,13 @@ static const enum profile PROFILES[TABLE_SIZE] = {
     [MUTANT_counter_absorbs_others] = PROFILE_COUNTERS,
     [MUTANT_counter_reuses_old_sum] = PROFILE_COUNTERS,
     [MUTANT_counter_adds_old_sums] = PROFILE_COUNTERS,
+    [MUTANT_txn_join_drops_tombstone] = PROFILE_RECOVERY,
+    [MUTANT_txn_no_watermark] = PROFILE_RECOVERY,
+    [MUTANT_txn_read_no_wait] = PROFILE_RECOVERY,
+    [MUTANT_txn_versions_ignored] = PROFILE_RECOVERY,
+    [MUTANT_txn_rivals_ignored] = PROFILE_RECOVERY,
+    [MUTANT_txn_intent_min_quorum] = PROFILE_RECOVERY,
+    [MUTANT_txn_accepted_ignored] = PROFILE_RECOVERY,
 };
 
 /* Mutants that a transcript kills. The transcripts run before any seed. */
