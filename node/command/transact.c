@@ -277,8 +277,7 @@ static void submit(struct transact *transact)
                            .stream = transact->stream,
                            .timeout_ms = call->consistency.timeout_ms,
                            .read_only = !transact->writes && transact->token.size == 0,
-                           .local = transact->large_offset != 0 ||
-                                    (transact->has_script && transact->is_restricted),
+                           .local = transact->has_script && transact->is_restricted,
                        },
                        on_result);
 }
