@@ -3,6 +3,7 @@
 #include "node/command/dispatch.h"
 #include "node/command/result.h"
 #include "node/command/transact.h"
+#include "node/session/hold.h"
 #include "node/session/invocation.h"
 #include "node/session/lifecycle.h"
 #include "node/session/transaction.h"
@@ -227,6 +228,11 @@ static bool plan(struct invocation *in, const struct survey *survey, bool *is_at
     *is_atomic = is_required || (survey->data_count == 1 && survey->misfit == NULL);
     if (!*is_atomic) {
         return true;
+    }
+    /* The checks of data commands cover the state of the node, but there may be none. */
+    if (survey->data_count == 0 && !hold_may_serve(in->session, NULL, clients_view(in->clients))) {
+        reply_error(&in->reply, "LOADING Ringfort is starting or stopping");
+        return false;
     }
     if (survey->misfit != NULL && survey->misfit->apply == NULL) {
         reply_error_printf(&in->reply,

@@ -257,6 +257,17 @@ TEST(a_cluster_mode_transaction_has_one_slot)
 }
 END_TEST
 
+TEST(a_node_that_is_not_serving_starts_no_transaction)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+    fake->view.serving = fake->view.ready = false;
+    expect_prefix(fake, "MULTI\r\nRF.WITH TOKEN t EXEC",
+                  "+OK\r\n-EXECABORT Transaction discarded because of: LOADING");
+    ck_assert_uint_eq(fake->started, 0);
+    fake_free(fake);
+}
+END_TEST
+
 TEST(exec_checks_permissions_again)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
@@ -269,7 +280,8 @@ TEST(exec_checks_permissions_again)
 }
 END_TEST
 
-UNIT_MAIN(a_write_and_a_publish_can_be_a_transaction, a_transaction_waits_for_earlier_commands,
+UNIT_MAIN(a_node_that_is_not_serving_starts_no_transaction,
+          a_write_and_a_publish_can_be_a_transaction, a_transaction_waits_for_earlier_commands,
           a_push_message_precedes_the_reply_to_exec, errors_of_a_transaction_are_those_of_redis,
           a_failed_transaction_queues_nothing_more, a_transaction_after_a_failed_watch_is_aborted,
           exec_runs_only_if_no_watched_key_has_changed, closing_a_connection_frees_its_transaction,
