@@ -21,7 +21,8 @@ TEST(each_group_of_the_table_is_sorted_and_complete)
         ck_assert(command->arity != 0);
         ck_assert(command->run != NULL || parent);
         ck_assert((command->first == 0) == (command->step == 0));
-        ck_assert((command->first == 0) == (command->key_flags == NULL));
+        ck_assert((command->first == 0 && (command->traits & COMMAND_NUMKEYS) == 0) ==
+                  (command->key_flags == NULL));
         ck_assert(command->summary[0] != '\0');
         ck_assert(command->since[0] != '\0');
         ck_assert(command->group[0] != '\0');
@@ -84,9 +85,9 @@ TEST(an_unsupported_redis_command_gets_a_reason)
     expect(fake, "LPUSH k v",
            "-ERR unknown command 'LPUSH': lists are not in Ringfort " RINGFORT_VERSION
            " yet, see docs/clients/redis-compatibility.md\r\n");
-    expect(fake, "function dump",
-           "-ERR unknown subcommand 'dump': scripts are not in Ringfort " RINGFORT_VERSION
-           " yet, see docs/clients/redis-compatibility.md\r\n");
+    expect(fake, "script debug yes",
+           "-ERR unknown subcommand 'debug': script debugging sessions are not in "
+           "Ringfort " RINGFORT_VERSION " yet, see docs/clients/redis-compatibility.md\r\n");
     for (unsigned i = 0; i < REDIS_COMMANDS_COUNT; i++) {
         const char *name = REDIS_COMMANDS[i];
         ck_assert(i == 0 || strcmp(REDIS_COMMANDS[i - 1], name) < 0);
