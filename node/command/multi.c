@@ -1,5 +1,6 @@
 #include "node/command/multi.h"
 
+#include "node/command/admin/monitor.h"
 #include "node/command/dispatch.h"
 #include "node/command/result.h"
 #include "node/command/transact.h"
@@ -154,6 +155,9 @@ static enum multi_action abort_exec(struct invocation *in)
         buf_clear(out);
         buf_put_bytes(out, BYTES_LITERAL("-" ABORTED ": "));
         buf_put(out, error.data + skipped, error.size - skipped);
+    }
+    if (in->command != NULL && sessions_monitors_count(in->clients) > 0) {
+        monitor_feed(in);
     }
     end_transaction(in->session);
     return MULTI_REPLY;

@@ -32,7 +32,8 @@ SKIPPED = os.path.join(HERE, "skipped.txt")
 UNIT_S = 900
 KINDS = ("unit/", "integration/redis-")  # Units that work with an external server.
 # A long timeout tolerates a busy machine. The suite begins each test with DEBUG LOG.
-OPTIONS = {"enable-debug-command": "yes", "request-timeout-ms": 20000, "sync": "os"}
+OPTIONS = {"enable-debug-command": "yes", "request-timeout-ms": 20000, "sync": "os",
+           "script-max-time-ms": 30000, "txn-max-time-ms": 60000}
 # These units start their own servers, which server.py provides.
 OWN = ("unit/auth", "unit/acl", "unit/acl-v2", "unit/limits")
 RESULT = re.compile(r"\[(ok|err|skip|ignore|exception)\]: (.*)")
