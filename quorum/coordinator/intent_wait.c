@@ -2,7 +2,9 @@
 #include "quorum/coordinator/intent_wait.h"
 
 #include "base/mutant.h"
+#include "quorum/blob/blob.h"
 #include "quorum/coordinator/coordinator.h"
+#include "quorum/coordinator/forward.h"
 #include "quorum/coordinator/operation.h"
 #include "quorum/env/env.h"
 #include "quorum/env/hlc.h"
@@ -41,6 +43,25 @@ static bool has_newly_expired(const struct request *request, const struct object
     return false;
 }
 
+/* With little disk space, a response arrives without a fetch of its large values. */
+static bool lacks_large_value(const struct coordinator *coordinator,
+                              const struct query_result *found)
+{
+    const struct object *merged = &found->merged.object;
+    struct blob_ref ref;
+
+    for (uint32_t i = 0; i < merged->versions_count; i++) {
+        const struct version *version = &merged->versions[i];
+        if (version_blob(version, &ref) && object_find(found->local.object, version->dot) == NULL) {
+            const struct blob *blob = blob_find(coordinator->blobs, &ref);
+            if (blob == NULL || !blob->complete) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 bool intent_wait_suspends(struct coordinator *coordinator, struct request *request,
                           const struct query_result *found)
 {
@@ -51,6 +72,11 @@ bool intent_wait_suspends(struct coordinator *coordinator, struct request *reque
     if (!intent_is_present(&merged->object) || MUTANT(txn_read_no_wait) ||
         (request->intents.resolved && !has_newly_expired(request, &merged->object))) {
         return false;
+    }
+    if (lacks_large_value(coordinator, found)) {
+        request_clear_responses(request);
+        forward_or_refuse(coordinator, request, REFUSE_BUSY);
+        return true;
     }
     struct object object = object_clone(found->local.object, &env->step);
     hlc_observe(env, merged->timestamp_max);

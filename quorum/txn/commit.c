@@ -18,6 +18,7 @@
 static const uint64_t MS = 1000000;
 
 enum {
+    CALL_BYTES = 16 * 1024,
     CALLS_MAX = 256,           /* In flight for one transaction. */
     ITEMS_PER_RUN = 1024,      /* Calls that end at once must not hold up the event loop. */
     RESOLVE_TIMEOUT_MS = 2000, /* Of each call after the decision. */
@@ -44,7 +45,7 @@ struct transaction {
 
     enum phase phase;
     uint32_t next;      /* The first item that the phase has not reached. */
-    uint32_t in_flight; /* Calls. */
+    uint32_t in_flight; /* The weight of the calls. */
     bool advancing;     /* A reply arrived while a call was being started. */
     bool replied;
     bool unresolved; /* W replicas may not know that some committed intent is gone. */
@@ -134,14 +135,20 @@ static void note_failure(struct transaction *txn, uint32_t index, const struct t
     }
 }
 
+/* A call counts once more for each CALL_BYTES of its value, which bounds the bytes in flight. */
+static uint32_t weight_of(const struct item *item)
+{
+    return 1 + (uint32_t)MIN(item->access.write.value.size / CALL_BYTES, (size_t)CALLS_MAX);
+}
+
 static void on_reply(void *context, uint64_t token, const struct txn_reply *reply)
 {
     struct transaction *txn = context;
     struct item *item = &txn->items[token];
     struct txn_reply checked = *reply;
 
-    ASSERT(txn->in_flight > 0);
-    txn->in_flight--;
+    ASSERT(txn->in_flight >= weight_of(item));
+    txn->in_flight -= weight_of(item);
     if (txn->phase == PREPARING) {
         item->member = reply->member;
         item->dot = item->access.writes ? reply->dot : (struct dot){0};
@@ -199,7 +206,7 @@ static void call_item(struct transaction *txn, uint32_t index)
         call.decision = txn->decision->name;
     }
     item->watch = 0;
-    txn->in_flight++;
+    txn->in_flight += weight_of(item);
     txn_call_start(&txn->protocol->calls, &call, item->member,
                    (struct txn_call_waiter){on_reply, txn, index});
 }
