@@ -56,6 +56,10 @@ def acls_apply_inside_scripts(cluster):
         check_equal(client.call("EVAL", "return redis.call('set', KEYS[1], 1)", 1, "app:1"), "OK", "an allowed key")
         check("can't access" in client.call("EVAL", "redis.call('get', 'a')", 1, "app:1"), "an undeclared key")
         check("can't run" in client.call("EVAL", "redis.call('del', KEYS[1])", 1, "app:1"), "a denied command")
+    cluster[0].connect(60).call("ACL", "SETUSER", "", "on", ">secret", "+eval")
+    nameless = cluster[0].connect(60)
+    nameless.call("AUTH", "", "secret")
+    check("can't run" in nameless.call("EVAL", "return redis.call('get', 'app:1')", 0), "a user with an empty name")
 
 
 def code_works_on_all_nodes_after_a_restart(cluster):
