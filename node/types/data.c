@@ -137,10 +137,13 @@ enum data_status data_execute(struct data_call *call)
     const struct data_context before = *context;
     size_t reply_start = replies->size, effects_start = effects == NULL ? 0 : effects->size;
     enum data_status status = DATA_DONE;
+    /* A suspended script has passed the checks, and may have selected another database since. */
+    bool resumes = !call->from_script && context->suspended.state != NULL;
 
     ASSERT(call->argc > 0);
     ASSERT(context->view != NULL);
-    if (!look_up(call) || (call->from_script && !check_script_call(call)) || !check_keys(call)) {
+    if (!look_up(call) || (call->from_script && !check_script_call(call)) ||
+        !(resumes || check_keys(call))) {
         record_call(call, EFFECT_CALL_REJECTED, before.database);
     } else if ((status = call->command->apply(call)) == DATA_DONE) {
         bool failed = replies->size > reply_start && replies->data[reply_start] == '-';

@@ -469,6 +469,21 @@ TEST(functions_are_loaded_replaced_dumped_and_restored_as_a_whole)
     fixture_free(f);
 }
 
+TEST(a_script_resumes_after_selecting_a_database_without_transactions)
+{
+    static const char SOURCE[] = "redis.call('set', KEYS[1], 1) redis.call('select', 1) "
+                                 "for i = 1, 1e6 do end "
+                                 "redis.call('select', 0) return redis.call('incr', KEYS[1])";
+    struct fixture *f = fixture_new(false);
+
+    f->options.script_max_time_ms = 1000;
+    f->options.databases[1].consistency_set = true;
+    f->options.databases[1].consistency = CONSISTENCY_QUORUM;
+    ck_assert_str_eq(RUN(f, "EVAL", SOURCE, "1", "k"), ":2");
+    ck_assert_uint_gt(f->yields_count, 0);
+    fixture_free(f);
+}
+
 UNIT_MAIN(values_and_errors_are_converted_as_in_redis, libraries_have_their_documented_behaviour,
           a_script_cannot_leave_the_sandbox_or_affect_the_next_script,
           long_work_is_sliced_and_then_aborted_despite_pcall,
@@ -478,4 +493,5 @@ UNIT_MAIN(values_and_errors_are_converted_as_in_redis, libraries_have_their_docu
           other_scripts_run_beside_a_busy_script_until_it_is_killed, many_short_scripts_yield_too,
           the_clock_is_read_between_operations_on_long_strings,
           stored_scripts_are_bounded_and_loaded_ones_are_evicted_last,
-          functions_are_loaded_replaced_dumped_and_restored_as_a_whole)
+          functions_are_loaded_replaced_dumped_and_restored_as_a_whole,
+          a_script_resumes_after_selecting_a_database_without_transactions)
