@@ -97,6 +97,12 @@ static void start_wanted_loads(struct txn_executor *executor)
            (executor->load_failure != TXN_STATUS_DONE || may_start_load(executor))) {
         uint32_t index = executor->wanted[executor->wanted_first++];
         executor->wanted_count--;
+        /* The declared keys are loaded before a program is charged for them. A view of this size
+         * runs only its first job, whose keys were queued first. */
+        if (txn_view_size(executor->view) >
+            2 * executor->env->options.txn_bytes_max + VIEW_SIZE_MAX) {
+            executor->load_failure = TXN_STATUS_SIZE_LIMIT;
+        }
         if (executor->load_failure != TXN_STATUS_DONE) {
             txn_view_supply_failure(executor->view, index, executor->load_failure);
         } else {

@@ -5,7 +5,11 @@
 #include "base/hash.h"
 #include "quorum/record/key.h"
 
-enum { ARENA_BLOCK_SIZE = 1024, BUCKETS_MIN = 4 };
+enum {
+    ARENA_BLOCK_SIZE = 1024,
+    BUCKETS_MIN = 4,
+    SHARED_KEYS_SIZE = 64 * 1024, /* A larger view reuses the encoded keys of its entries. */
+};
 
 /* The state of an entry before its first read, or before a write. */
 struct change {
@@ -93,17 +97,28 @@ static void grow(struct txn_view *view)
     }
 }
 
-/* Return the index of the entry of `key`, which is created if necessary. */
-static uint32_t index_of(struct txn_view *view, struct bytes key)
+/* Return 1 + the index of the entry of `key`, or 0 if there is none. */
+static uint32_t find(const struct txn_view *view, struct bytes key, uint64_t hash)
 {
-    uint64_t hash = hash_seeded(key, view->options.hash_seed);
     uint32_t next = view->capacity == 0 ? 0 : view->buckets[hash & (view->capacity - 1)];
 
     for (; next != 0; next = view->entries[next - 1].next) {
         const struct txn_view_entry *entry = &view->entries[next - 1];
         if (entry->hash == hash && bytes_equal(entry->base.key, key)) {
-            return next - 1;
+            break;
         }
+    }
+    return next;
+}
+
+/* Return the index of the entry of `key`, which is created if necessary. */
+static uint32_t index_of(struct txn_view *view, struct bytes key)
+{
+    uint64_t hash = hash_seeded(key, view->options.hash_seed);
+    uint32_t found = find(view, key, hash);
+
+    if (found != 0) {
+        return found - 1;
     }
     if (view->count == view->capacity) {
         grow(view);
@@ -300,7 +315,18 @@ bool txn_view_delete(struct txn_view *view, struct bytes key)
 
 struct bytes txn_view_key(struct txn_view *view, uint8_t database, struct bytes user)
 {
-    return key_encode(&view->arena, database, user);
+    struct arena scratch;
+
+    if (view->arena.used < SHARED_KEYS_SIZE) {
+        return key_encode(&view->arena, database, user);
+    }
+    /* The limits count a key once, so a loop over one key must not allocate it each time. */
+    arena_init(&scratch, ARENA_BLOCK_SIZE);
+    struct bytes key = key_encode(&scratch, database, user);
+    uint32_t found = find(view, key, hash_seeded(key, view->options.hash_seed));
+    key = found != 0 ? view->entries[found - 1].base.key : arena_copy_bytes(&view->arena, key);
+    arena_release(&scratch);
+    return key;
 }
 
 int64_t txn_view_now_ms(const struct txn_view *view)

@@ -375,6 +375,26 @@ TEST(truncated_messages_are_refused)
     world_release();
 }
 
+TEST(loading_stops_when_the_declared_keys_exceed_the_size_limit)
+{
+    enum { KEYS = 1000, VALUE_SIZE = 64 * 1024 };
+
+    world_init(3);
+    world.nodes[0].env.options.txn_bytes_max = 1 << 20;
+    struct bytes value = {arena_alloc_zero(&world.arena, VALUE_SIZE), VALUE_SIZE};
+    struct bytes *keys = ARENA_ARRAY(&world.arena, struct bytes, KEYS);
+    for (uint32_t i = 0; i < KEYS; i++) {
+        keys[i] = wide_key(&world.arena, i);
+        *cell_of(keys[i]) = (struct cell){.version = 1, .bytes = value};
+    }
+    const struct outcome_of_request *result =
+        start_request(0, (struct txn_request){bytes_of("m"), .keys = keys, .keys_count = KEYS});
+    run_to_end();
+    ck_assert_int_eq(result->status, TXN_STATUS_SIZE_LIMIT);
+    ck_assert_uint_lt(world.reads, KEYS / 4);
+    world_release();
+}
+
 UNIT_MAIN(a_job_waits_for_a_suspect_replica_until_its_timeout,
           waiting_jobs_commit_together_in_arrival_order,
           jobs_without_common_keys_commit_in_parallel,
@@ -390,4 +410,5 @@ UNIT_MAIN(a_job_waits_for_a_suspect_replica_until_its_timeout,
           an_uncertain_commit_is_never_repeated,
           an_endless_program_meets_the_time_limit_and_writes_nothing,
           a_full_queue_and_a_shutdown_answer_busy,
-          many_keys_are_loaded_in_bounded_steps_and_executed_once, truncated_messages_are_refused)
+          many_keys_are_loaded_in_bounded_steps_and_executed_once, truncated_messages_are_refused,
+          loading_stops_when_the_declared_keys_exceed_the_size_limit)

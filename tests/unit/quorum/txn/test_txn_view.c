@@ -151,9 +151,25 @@ TEST(a_write_of_an_earlier_program_changes_the_stamp)
     txn_view_free(view);
 }
 
+TEST(repeated_reads_of_a_key_use_bounded_memory)
+{
+    struct txn_view *view = txn_view_new(&(struct txn_view_options){0});
+    unsigned found = 0;
+
+    ck_assert(put(view, "a", "1"));
+    for (unsigned i = 0; i < 100000; i++) {
+        found += get(view, "a") == TXN_GET_FOUND;
+    }
+    ck_assert_uint_eq(found, 100000);
+    ck_assert_uint_lt(txn_view_size(view), 128 * 1024);
+    ck_assert_int_eq(get(view, "b"), TXN_GET_ABSENT);
+    txn_view_free(view);
+}
+
 UNIT_MAIN(a_rollback_restores_the_writes_of_earlier_programs,
           an_abort_keeps_its_reads_until_an_earlier_savepoint_undoes_them,
           a_record_is_requested_once_and_a_blind_write_requests_none,
           a_value_is_absent_from_its_expiry_on, each_program_has_its_own_limits,
           siblings_can_be_read_and_replaced_but_not_updated,
-          a_write_of_an_earlier_program_changes_the_stamp)
+          a_write_of_an_earlier_program_changes_the_stamp,
+          repeated_reads_of_a_key_use_bounded_memory)
