@@ -12,6 +12,7 @@ enum {
     PROGRAMS_PER_RUN = 512,
     VIEW_SIZE_MAX = 8 * 1024 * 1024, /* Further jobs are left to the next batch. */
     ALLOWANCE_PER_KEY_NS = 1000000,
+    ALLOWANCE_PER_BYTE_NS = 100, /* For the written keys and values: 10 MB/s. */
 };
 
 enum txn_status txn_status_of(enum txn_outcome outcome)
