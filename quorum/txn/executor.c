@@ -343,6 +343,7 @@ static struct txn_access access_of(const struct txn_view_entry *entry)
 static void commit(struct txn_executor *executor)
 {
     uint32_t entries_count = txn_view_count(executor->view), count = 0;
+    uint64_t written_size = 0;
     struct txn_access *accesses =
         ARENA_ARRAY(&executor->env->step, struct txn_access, entries_count);
 
@@ -354,6 +355,7 @@ static void commit(struct txn_executor *executor)
         if (entry->read || entry->written) {
             executor->accessed[count] = i;
             accesses[count++] = access_of(entry);
+            written_size += entry->written ? entry->base.key.size + entry->value.bytes.size : 0;
         }
     }
     executor->accessed_count = count;
@@ -363,7 +365,10 @@ static void commit(struct txn_executor *executor)
         return;
     }
     executor->phase = TXN_EXECUTOR_COMMITTING;
-    txn_commit(executor->protocol, accesses, count, deadline_ns(executor, txn_allowance_ns(count)),
+    /* Only whole milliseconds are added, so a small transaction keeps its timeout. */
+    uint64_t transfer_ns = written_size * ALLOWANCE_PER_BYTE_NS / 1000000 * 1000000;
+    txn_commit(executor->protocol, accesses, count,
+               deadline_ns(executor, txn_allowance_ns(count) + transfer_ns),
                (struct txn_commit_waiter){on_commit, executor, 0});
 }
 
