@@ -12,6 +12,7 @@ enum {
     PROGRAMS_PER_RUN = 512,
     VIEW_SIZE_MAX = 8 * 1024 * 1024, /* Further jobs are left to the next batch. */
     ALLOWANCE_PER_KEY_NS = 1000000,
+    ALLOWANCE_PER_BYTE_NS = 100, /* For the written keys and values: 10 MB/s. */
 };
 
 enum txn_status txn_status_of(enum txn_outcome outcome)
@@ -99,6 +100,12 @@ static void start_wanted_loads(struct txn_executor *executor)
            (executor->load_failure != TXN_STATUS_DONE || may_start_load(executor))) {
         uint32_t index = executor->wanted[executor->wanted_first++];
         executor->wanted_count--;
+        /* The declared keys are loaded before a program is charged for them. A view of this size
+         * runs only its first job, whose keys were queued first. */
+        if (txn_view_size(executor->view) >
+            2 * executor->env->options.txn_bytes_max + VIEW_SIZE_MAX) {
+            executor->load_failure = TXN_STATUS_SIZE_LIMIT;
+        }
         if (executor->load_failure != TXN_STATUS_DONE) {
             txn_view_supply_failure(executor->view, index, executor->load_failure);
         } else {
@@ -336,6 +343,7 @@ static struct txn_access access_of(const struct txn_view_entry *entry)
 static void commit(struct txn_executor *executor)
 {
     uint32_t entries_count = txn_view_count(executor->view), count = 0;
+    uint64_t written_size = 0;
     struct txn_access *accesses =
         ARENA_ARRAY(&executor->env->step, struct txn_access, entries_count);
 
@@ -347,6 +355,7 @@ static void commit(struct txn_executor *executor)
         if (entry->read || entry->written) {
             executor->accessed[count] = i;
             accesses[count++] = access_of(entry);
+            written_size += entry->written ? entry->base.key.size + entry->value.bytes.size : 0;
         }
     }
     executor->accessed_count = count;
@@ -356,7 +365,10 @@ static void commit(struct txn_executor *executor)
         return;
     }
     executor->phase = TXN_EXECUTOR_COMMITTING;
-    txn_commit(executor->protocol, accesses, count, deadline_ns(executor, txn_allowance_ns(count)),
+    /* Only whole milliseconds are added, so a small transaction keeps its timeout. */
+    uint64_t transfer_ns = written_size * ALLOWANCE_PER_BYTE_NS / 1000000 * 1000000;
+    txn_commit(executor->protocol, accesses, count,
+               deadline_ns(executor, txn_allowance_ns(count) + transfer_ns),
                (struct txn_commit_waiter){on_commit, executor, 0});
 }
 
