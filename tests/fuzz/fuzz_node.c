@@ -209,9 +209,20 @@ bool fuzz_node_some(struct fuzz_node *node)
 
 void fuzz_node_settle(struct fuzz_node *node)
 {
-    do {
+    for (;;) {
         turn(node);
-    } while (!node->fatal && !node->stopped && fuzz_node_some(node));
+        if (node->fatal || node->stopped) {
+            return;
+        }
+        if (fuzz_node_some(node)) {
+            continue;
+        }
+        if (node->deadline_ns > node->now_ns) {
+            return;
+        }
+        /* Transactions advance through a timer that is due at once. */
+        fuzz_node_deliver(node, &(struct event){.type = EVENT_TIMER});
+    }
 }
 
 void fuzz_node_pass(struct fuzz_node *node, uint64_t ms)

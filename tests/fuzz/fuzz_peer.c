@@ -219,7 +219,7 @@ static void put_hello(struct buf *out, struct buf *body, const struct scene *sce
     struct reader more = reader_of(scene->more_fields);
     uint8_t mac[SECRET_MAC_SIZE];
 
-    pack_map(body, 8U + reader_u8(&more));
+    pack_map(body, 9U + reader_u8(&more));
     pack_text(body, 1, "ringfort", 8);
     pack_text(body, 2, scene->bootstrap_hash, ID_SIZE);
     pack_text(body, 4, "n1", 2);
@@ -231,6 +231,8 @@ static void put_hello(struct buf *out, struct buf *body, const struct scene *sce
     pack_u64(body, 1);
     pack_u64(body, 16);
     pack_u64(body, options_of()->max_value_bytes);
+    pack_u64(body, 22);
+    pack_u64(body, options_transactional_databases(options_of()));
     buf_put_bytes(body, reader_bytes(&more, reader_left(&more)));
     secret_sign(options_of(), SECRET_OWN, "hello", buf_bytes(body), mac);
     put_frame(
