@@ -37,7 +37,7 @@ def own_copies(node, keys):
 def many_keys_are_flushed_at_once(cluster):
     fill(cluster[0], names(KEYS, "many"))
     with cluster[1].connect(60) as connection:
-        check_equal(connection.call("DBSIZE"), KEYS, "DBSIZE")
+        wait_until(lambda: connection.call("DBSIZE") == KEYS, "DBSIZE counts the keys of the last MSET")
         begin = time.monotonic()
         check_equal(connection.call("FLUSHALL"), "OK", "FLUSHALL")
         took = time.monotonic() - begin
@@ -60,7 +60,7 @@ def flushdb_leaves_other_databases(cluster):
         check_equal(connection.call("FLUSHDB"), "OK", "FLUSHDB")
         check_equal(connection.call("DBSIZE"), 0, "the database that was flushed")
         connection.call("SELECT", 4)
-        check_equal(connection.call("DBSIZE"), 50, "another one")
+        wait_until(lambda: connection.call("DBSIZE") == 50, "another database keeps its keys")
         check_equal(connection.call("GET", "other:1"), b"v", "a key of another one")
 
 
