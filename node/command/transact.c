@@ -166,6 +166,8 @@ static void reply_failure(struct reply *reply, const struct txn_result *result)
             "ERR the transaction uses more keys than txn-max-keys; nothing was applied",
         [TXN_STATUS_SIZE_LIMIT] =
             "ERR the transaction uses more bytes than txn-max-bytes; nothing was applied",
+        [TXN_STATUS_DECISION_LIMIT] = "ERR the names of the written keys together exceed "
+                                      "max-value-bytes; nothing was applied",
         [TXN_STATUS_TIME_LIMIT] =
             "TRYAGAIN the transaction did not commit within txn-max-time-ms; nothing was applied",
     };

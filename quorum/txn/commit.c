@@ -19,9 +19,11 @@ static const uint64_t MS = 1000000;
 
 enum {
     CALL_BYTES = 16 * 1024,
-    CALLS_MAX = 256,           /* In flight for one transaction. */
-    ITEMS_PER_RUN = 1024,      /* Calls that end at once must not hold up the event loop. */
-    RESOLVE_TIMEOUT_MS = 2000, /* Of each call after the decision. */
+    DECISION_SIZE_MIN = 1024 * 1024, /* A frame holds this much, or a value of the maximum size. */
+    DECISION_ENTRY_SIZE = 16,        /* Beside the key. */
+    CALLS_MAX = 256,                 /* In flight for one transaction. */
+    ITEMS_PER_RUN = 1024,            /* Calls that end at once must not hold up the event loop. */
+    RESOLVE_TIMEOUT_MS = 2000,       /* Of each call after the decision. */
     DECIDE_RETRY_MS = 50,
 };
 
@@ -409,6 +411,17 @@ static void begin_decision(struct transaction *txn, struct bytes first_key)
     }
 }
 
+/* The decision is one record, which lists all written keys and must fit in a frame. */
+static bool decision_fits(const struct env *env, const struct txn_access *accesses, uint32_t count)
+{
+    uint64_t size = 0;
+
+    for (uint32_t i = 0; i < count; i++) {
+        size += accesses[i].writes ? DECISION_ENTRY_SIZE + accesses[i].read.key.size : 0;
+    }
+    return size <= MAX(env->options.value_max_bytes, (uint64_t)DECISION_SIZE_MIN);
+}
+
 void txn_commit(struct txn_protocol *protocol, const struct txn_access *accesses, uint32_t count,
                 uint64_t deadline_ns, struct txn_commit_waiter waiter)
 {
@@ -426,6 +439,8 @@ void txn_commit(struct txn_protocol *protocol, const struct txn_access *accesses
     txn->result = (struct txn_commit_result){.stale = txn->stale, .blocker = QUORUM_MEMBER_NONE};
     if (protocol->env->now.ns >= protocol->env->drain_ns) {
         txn->result.outcome = TXN_BUSY;
+    } else if (!decision_fits(protocol->env, accesses, count)) {
+        txn->result.outcome = TXN_TOO_LARGE;
     }
     for (uint32_t i = 0; i < count; i++) {
         txn->items[i] = item_of(&accesses[i], arena);

@@ -22,6 +22,7 @@ enum txn_outcome {
     TXN_BUSY,       /* Not applied: a node is overloaded or stopping. */
     TXN_UNREADABLE, /* Not applied: no replica can read its copy of a key. */
     TXN_UNCERTAIN,  /* The writes may have been applied, or may still be: all of them or none. */
+    TXN_TOO_LARGE,  /* Not applied: the list of written keys does not fit in a frame. */
 };
 
 /* One key of a transaction. A key may occur only once in a transaction. */
@@ -38,7 +39,7 @@ struct txn_access {
 struct txn_read_result {
     enum txn_outcome outcome; /* Never TXN_CONFLICT, TXN_NO_ROOM or TXN_UNCERTAIN. */
     struct txn_record record; /* Only `key` is valid unless the outcome is TXN_COMMITTED. */
-    uint16_t blocker; /* The coordinator of an intent on the key, or QUORUM_MEMBER_NONE. */
+    uint16_t blocker;         /* The coordinator of an intent on the key, or QUORUM_MEMBER_NONE. */
 };
 
 /* The result of txn_commit. It is borrowed for the duration of the callback. */

@@ -18,9 +18,10 @@ enum {
 enum txn_status txn_status_of(enum txn_outcome outcome)
 {
     static const enum txn_status STATUSES[] = {
-        [TXN_COMMITTED] = TXN_STATUS_DONE,        [TXN_NO_QUORUM] = TXN_STATUS_NO_QUORUM,
-        [TXN_NO_ROOM] = TXN_STATUS_NO_ROOM,       [TXN_BUSY] = TXN_STATUS_BUSY,
-        [TXN_UNREADABLE] = TXN_STATUS_UNREADABLE, [TXN_UNCERTAIN] = TXN_STATUS_UNCERTAIN,
+        [TXN_COMMITTED] = TXN_STATUS_DONE,           [TXN_NO_QUORUM] = TXN_STATUS_NO_QUORUM,
+        [TXN_NO_ROOM] = TXN_STATUS_NO_ROOM,          [TXN_BUSY] = TXN_STATUS_BUSY,
+        [TXN_UNREADABLE] = TXN_STATUS_UNREADABLE,    [TXN_UNCERTAIN] = TXN_STATUS_UNCERTAIN,
+        [TXN_TOO_LARGE] = TXN_STATUS_DECISION_LIMIT,
     };
 
     ASSERT(outcome != TXN_CONFLICT);

@@ -66,6 +66,26 @@ TEST(a_slow_coordinator_is_not_aborted)
     txn_cluster_free(cluster);
 }
 
+TEST(a_decision_that_does_not_fit_in_a_frame_is_refused)
+{
+    enum { KEYS = 20 };
+    struct txn_cluster *cluster = txn_cluster_new(3, 3, 2, 2);
+    uint8_t *name = arena_alloc_zero(&cluster->arena, KEY_USER_MAX);
+    struct txn_access all[KEYS];
+
+    for (unsigned i = 0; i < KEYS; i++) {
+        name[0] = (uint8_t)i;
+        all[i] = (struct txn_access){
+            .read.key = key_encode(&cluster->arena, 0, (struct bytes){name, KEY_USER_MAX}),
+            .blind = true,
+            .writes = true};
+    }
+    ck_assert_int_eq(txn_cluster_commit(cluster, A, all, KEYS)->outcome, TXN_TOO_LARGE);
+    ck_assert_uint_eq(txn_cluster_leftovers(cluster), 0);
+    ck_assert(txn_cluster_commit(cluster, A, all, KEYS / 2)->ok);
+    txn_cluster_free(cluster);
+}
+
 TEST(counters_are_read_as_their_sum_and_replaced)
 {
     struct txn_cluster *cluster = txn_cluster_new(3, 3, 2, 2);
@@ -283,7 +303,8 @@ TEST(random_transfers_keep_the_sum)
 
 UNIT_MAIN(a_transaction_commits_through_any_node_and_leaves_nothing_behind,
           the_keys_of_a_dead_coordinator_are_usable_within_a_second,
-          a_slow_coordinator_is_not_aborted, counters_are_read_as_their_sum_and_replaced,
-          a_write_replaces_siblings, a_value_that_expires_after_it_was_read_conflicts,
+          a_slow_coordinator_is_not_aborted, a_decision_that_does_not_fit_in_a_frame_is_refused,
+          counters_are_read_as_their_sum_and_replaced, a_write_replaces_siblings,
+          a_value_that_expires_after_it_was_read_conflicts,
           flushall_waits_for_intents_and_spares_internal_keys,
           a_truncated_or_extended_call_is_rejected, random_transfers_keep_the_sum)
