@@ -120,7 +120,7 @@ static void pack_number(const struct format *format, struct field field, lua_Num
     }
     for (size_t i = 0; i < field.size; i++) {
         uint8_t extension = number <= -1 ? 0xff : 0;
-        to[byte_index(format, field.size, i)] = i < 8 ? (uint8_t)(real.bits >> 8 * i) : extension;
+        to[byte_index(format, field.size, i)] = (uint8_t)(i < 8 ? real.bits >> 8 * i : extension);
     }
 }
 
