@@ -16,14 +16,17 @@
 
 enum {
     RETRY_DELAY_MS = 10,       /* The delay before a retry. */
+    INTENT_WAIT_MS = 200,      /* How long a count waits for earlier transactions. */
     SAMPLE_PARTITIONS_MIN = 2, /* An estimate needs this many fully counted partitions. */
 };
 
 struct count_request {
     uint64_t id, token;
     uint64_t deadline_ns;
-    uint64_t retry_ns; /* If not 0, the count waits until then, and restarts. */
-    uint64_t attempt;  /* Identifies late responses. */
+    uint64_t intent_serial;      /* The newest local intent when the request arrived. */
+    uint64_t intent_deadline_ns; /* The count does not wait for intents beyond this time. */
+    uint64_t retry_ns;           /* If not 0, the count waits until then, and restarts. */
+    uint64_t attempt;            /* Identifies late responses. */
     bool pending[CONFIGURATION_MEMBERS_MAX]; /* By member: a response is outstanding. */
     unsigned pending_count;                  /* The number of those members. */
     struct count_result result;
@@ -44,6 +47,7 @@ void dbsize_init(struct dbsize *dbsize, struct vnode_layer *layer)
         .env = layer->env,
         .vnodes = &layer->vnodes,
         .summary = &layer->summary,
+        .intents = &layer->intents,
     };
     map_init(&dbsize->all);
 }
@@ -165,7 +169,10 @@ static void start_attempt(struct dbsize *dbsize, struct count_request *request)
             buf_put_be16(&assigned[target], (uint16_t)p);
         }
     }
-    if (subtotal_is_premature(dbsize, &local)) {
+    /* A transaction that has already replied may not have resolved its intents here yet. */
+    bool awaits_intents = env->now.ns < request->intent_deadline_ns &&
+                          intent_index_has_older(dbsize->intents, request->intent_serial);
+    if (awaits_intents || subtotal_is_premature(dbsize, &local)) {
         request->retry_ns = env->now.ns + (uint64_t)RETRY_DELAY_MS * 1000000;
     }
     subtotal_extrapolate(&local);
@@ -196,6 +203,9 @@ void dbsize_start(struct dbsize *dbsize, uint32_t timeout_ms, uint64_t token)
     request->id = env_next_id(dbsize->env) & 0xffffffffffU;
     request->token = token;
     request->deadline_ns = dbsize->env->now.ns + (uint64_t)timeout_ms * 1000000;
+    request->intent_serial = dbsize->intents->serial;
+    request->intent_deadline_ns =
+        dbsize->env->now.ns + (uint64_t)MIN(timeout_ms / 2, (uint32_t)INTENT_WAIT_MS) * 1000000;
     (void)map_set(&dbsize->all, request->id, request);
     start_attempt(dbsize, request);
 }

@@ -9,6 +9,7 @@
 #include "base/map.h"
 
 struct env;
+struct intent_index;
 struct message;
 struct summary;
 struct vnode_layer;
@@ -19,6 +20,7 @@ struct dbsize {
     struct env *env;
     struct vnodes *vnodes;
     struct summary *summary;
+    const struct intent_index *intents;
 
     struct map all; /* Each struct count_request, by id. Owned. */
 };

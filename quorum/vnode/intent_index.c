@@ -176,6 +176,13 @@ void intent_index_note(struct intent_index *index, struct bytes key, const struc
     }
 }
 
+bool intent_index_has_older(const struct intent_index *index, uint64_t serial)
+{
+    ASSERT(serial <= index->serial);
+    return index->intents_count > 0 &&
+           CONTAINER_OF(index->intents.next, struct intent_entry, link)->serial <= serial;
+}
+
 void intent_index_postpone(struct intent_entry *entry, uint64_t until_ns)
 {
     entry->retry_ns = until_ns;

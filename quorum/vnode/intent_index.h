@@ -56,6 +56,8 @@ void intent_index_init(struct intent_index *index, struct vnodes *vnodes);
 void intent_index_release(struct intent_index *index);
 /* Bring the entries of `key` up to date with `object`, its current record. */
 void intent_index_note(struct intent_index *index, struct bytes key, const struct object *object);
+/* Return true if an intent whose serial number is at most `serial` is still unresolved. */
+bool intent_index_has_older(const struct intent_index *index, uint64_t serial);
 /* Keep recovery away from `entry` until `until_ns`. */
 void intent_index_postpone(struct intent_entry *entry, uint64_t until_ns);
 /* Rule 6. Return false if `key` has no intent. Otherwise call `waiter` once the intents that it has

@@ -128,5 +128,29 @@ TEST(a_count_without_a_response_fails_at_its_deadline)
     fixture_release(&f);
 }
 
-UNIT_MAIN(a_refused_count_is_retried_and_ignores_responses_to_the_first_attempt,
+TEST(a_count_waits_for_an_earlier_intent_but_not_for_a_later_one)
+{
+    struct fixture f;
+    struct intent_index *index = &f.layer.intents;
+    struct intent_entry entry = {0};
+
+    fixture_init(&f);
+    respond(&f, f.request, 0, 0);
+    entry.serial = ++index->serial;
+    list_push_back(&index->intents, &entry.link);
+    index->intents_count++;
+    f.request = 0;
+    dbsize_start(&f.dbsize, TIMEOUT_MS, 2);
+    run_next_timer(&f);
+    ck_assert_uint_eq(f.request, 0);
+    entry.serial = ++index->serial; /* The first intent is resolved, and another one arrives. */
+    run_next_timer(&f);
+    ck_assert_uint_ne(f.request, 0);
+    list_remove(&entry.link);
+    index->intents_count--;
+    fixture_release(&f);
+}
+
+UNIT_MAIN(a_count_waits_for_an_earlier_intent_but_not_for_a_later_one,
+          a_refused_count_is_retried_and_ignores_responses_to_the_first_attempt,
           a_count_without_a_response_fails_at_its_deadline)
