@@ -70,7 +70,7 @@ if(TEST test_model_replay)
   set_tests_properties(test_model_replay PROPERTIES COST 20)
 endif()
 
-# These models have no trace to replay. Each runs by itself, and --alarm checks that it can fail.
+# These models have no trace to replay. Each runs by itself, and --mutants checks that it can fail.
 find_program(MODEL_PYTHON python3 REQUIRED)
 add_test(NAME hint_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/hint_model.py 500 1)
 add_test(NAME hint_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/hint_model.py --mutants)
@@ -150,5 +150,5 @@ endforeach()
 
 # Checks of the source tree and the documents, each with a negative test.
 add_test(NAME tidy COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/cmake/tidy.py ${CMAKE_BINARY_DIR})
-add_test(NAME tidy_alarm COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/cmake/tidy_test.py)
+add_test(NAME tidy_negative COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/cmake/tidy_test.py)
 add_test(NAME format COMMAND ${CMAKE_SOURCE_DIR}/cmake/format.sh)

@@ -35,7 +35,7 @@ struct data_context {
     const struct txn_value *fetched;
     struct arena *arena; /* Scratch memory that lives as long as the execution. */
     int64_t now_ms;      /* The time of the transaction in Unix ms. */
-    uint8_t database;    /* Changed by SELECT in a script, and set anew for each queued command. */
+    uint8_t database;    /* Changed by SELECT in a script, and set again for each queued command. */
     struct bytes user;   /* The ACL user whose permissions apply in scripts; empty: unrestricted. */
     bool cluster_mode;   /* The client uses the cluster-mode listener. */
     bool monitored;      /* The client's node shows the commands of scripts to MONITOR. */

@@ -351,7 +351,7 @@ static bool do_directory(struct world *world, const struct line *line, unsigned 
     bool store = line_is(line, "restore", 3) && bytes_equal(line->words[2], BYTES_LITERAL("store"));
     if (line_is(line, "restore", 3) && bytes_equal(line->words[2], BYTES_LITERAL("anchor")) &&
         it->core == NULL && it->copy != NULL) {
-        print_line(world, "%s has the file anchor of an earlier moment", it->name);
+        print_line(world, "%s has an older commit marker", it->name);
         it->markers[2] = it->copied_marker;
         return true;
     }
@@ -363,7 +363,7 @@ static bool do_directory(struct world *world, const struct line *line, unsigned 
         return true;
     }
     if (line_is(line, "lose", 3) && bytes_equal(line->words[2], BYTES_LITERAL("anchor"))) {
-        print_line(world, "%s loses its file anchor", it->name);
+        print_line(world, "%s loses its commit marker", it->name);
         it->has_marker = false;
         return true;
     }
@@ -371,8 +371,8 @@ static bool do_directory(struct world *world, const struct line *line, unsigned 
         print_line(world, "%s is of an older version, which kept no sums", it->name);
         return it->core == NULL && world_disk_age(it);
     }
-    if (line_is(line, "lose", 3) && bytes_equal(line->words[2], BYTES_LITERAL("pieces"))) {
-        print_line(world, "%s loses the pieces of its large values", it->name);
+    if (line_is(line, "lose", 3) && bytes_equal(line->words[2], BYTES_LITERAL("chunks"))) {
+        print_line(world, "%s loses the chunks of its large values", it->name);
         lose_chunks(it->storage);
         return true;
     }
@@ -392,7 +392,7 @@ static bool do_directory(struct world *world, const struct line *line, unsigned 
             return memory_corrupt(it->storage, STORAGE_DATA, key, DAMAGES[i].damage, 0);
         }
     }
-    if (line_is(line, "twin", 2) && world->nodes_count < WORLD_NODES_MAX) {
+    if (line_is(line, "clone", 2) && world->nodes_count < WORLD_NODES_MAX) {
         start_clone(world, node);
         return true;
     }
@@ -563,7 +563,8 @@ static bool do_replicas(struct world *world, const struct line *line)
         return false;
     }
     print_line(world, "epoch %u: %s", (unsigned)replicas.epoch,
-               replicas.old.count > 0 ? "old and new owners count" : "the new owners are alone");
+               replicas.old.count > 0 ? "old and new replicas count"
+                                      : "only the new replicas count");
     world->replicas = replicas;
     for (unsigned i = 0; i < world->nodes_count; i++) {
         if (world->nodes[i].core != NULL && !world->nodes[i].deaf) {
@@ -640,7 +641,7 @@ static bool do_line(struct world *world, struct line line)
     if (line_is(&line, "lost", line.count)) {
         return do_lost(world, &line);
     }
-    if (line_is(&line, "owners", line.count)) {
+    if (line_is(&line, "replicas", line.count)) {
         return do_replicas(world, &line);
     }
     if (line_is(&line, "load", line.count) || line_is(&line, "burst", line.count)) {

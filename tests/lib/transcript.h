@@ -31,14 +31,14 @@
  *     skew n2 -300              set the wall clock offset
  *     secret n2 TEXT            set the cluster secret for the node's next start
  *     older n3                  emulate a version without SUBSCRIBERS and REFUSE_UNREADABLE
- *     twin n2                   start a clone, n2', from a copy of the data directory
+ *     clone n2                  start a clone, n2', from a copy of the data directory
  *
  *     copy n2 | restore n2      back up or restore the data directory
  *     restore n2 store          restore only the store
  *     restore n2 anchor         restore only the commit marker file
  *     lose n2 anchor            delete the commit marker file
  *     lose n2 sums              remove the checksum that the startup integrity check uses
- *     lose n2 pieces            delete the chunks of all large values
+ *     lose n2 chunks            delete the chunks of all large values
  *     spoil n2 k                corrupt the record of k; * is the range tombstone of FLUSHALL
  *     vanish n2 k               silently lose the record of k
  *     tear n2 k                 make the storage block that holds k unreadable
@@ -47,8 +47,8 @@
  *     free n2 0                 set the free disk space in MB
  *     stall n2                  report a write stall
  *
- *     owners n1 n2 + n2 n3      begin a handoff of partition 0 from n1 n2 to n2 n3
- *     owners n2 n3 - n1         make n2 n3 the replicas, with n1 leaving
+ *     replicas n1 n2 + n2 n3    begin a handoff of partition 0 from n1 n2 to n2 n3
+ *     replicas n2 n3 - n1       make n2 n3 the replicas, with n1 leaving
  *     lost n3                   mark a replica as removed, as `ringfort remove` does
  *     deaf n3 | learn n3        withhold replica set changes from n3, or deliver the latest
  *

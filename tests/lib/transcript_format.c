@@ -204,7 +204,7 @@ static const char *format_refusal(enum refuse_reason reason)
 {
     switch (reason) {
     case REFUSE_NOT_REPLICA:
-        return "I am no owner of it";
+        return "I am not a replica";
     case REFUSE_UNREADABLE:
         return "I cannot read my copy";
     case REFUSE_DISK_FULL:
@@ -216,7 +216,7 @@ static const char *format_refusal(enum refuse_reason reason)
     case REFUSE_VALUE:
         return "I do not have its value";
     case REFUSE_EPOCH:
-        return "it has newer owners";
+        return "it has newer replicas";
     }
     return "?";
 }
@@ -232,7 +232,7 @@ static void format_scan(struct world *world, struct buf *out, const struct messa
         if (message->scan_page.reason != 0) {
             buf_printf(out, "%s",
                        message->scan_page.reason == REFUSE_EPOCH
-                           ? "I know other owners of them"
+                           ? "I know other replicas"
                            : format_refusal(message->scan_page.reason));
             return;
         }
@@ -248,13 +248,13 @@ static void format_scan(struct world *world, struct buf *out, const struct messa
         return;
     case MESSAGE_SCRUB:
         buf_printf(out,
-                   message->scrub.wants_rebuild ? "may I heal my copy of p%u?"
+                   message->scrub.wants_rebuild ? "may I rebuild p%u?"
                                                 : "what are your contents of p%u?",
                    message->partition);
         return;
     case MESSAGE_SCRUB_RESPONSE:
         buf_printf(out, message->scrub_response.reason != 0     ? "not now"
-                        : message->scrub_response.clock != NULL ? "yes, nobody else does"
+                        : message->scrub_response.clock != NULL ? "yes, no other replica does"
                                                                 : "hashes of my contents");
         return;
     default:
@@ -279,10 +279,10 @@ static void format_blob(struct buf *out, const struct message *message)
                             : "I do not take the large value");
         return;
     case MESSAGE_BLOB_REQUEST:
-        buf_printf(out, "send me piece %llu", (unsigned long long)message->blob_request.index);
+        buf_printf(out, "send me chunk %llu", (unsigned long long)message->blob_request.index);
         return;
     default:
-        buf_printf(out, "piece %llu", (unsigned long long)message->blob_chunk.index);
+        buf_printf(out, "chunk %llu", (unsigned long long)message->blob_chunk.index);
     }
 }
 
@@ -298,7 +298,7 @@ static void format_transfer(struct world *world, struct buf *out, const struct m
     } else if (message->type == MESSAGE_CHUNK_REQUEST && message->chunk_request.drained) {
         buf_printf(out, "all that you had is durable here");
     } else if (message->type == MESSAGE_CHUNK_REQUEST) {
-        buf_printf(out, "full sync: what do you hold%s%s?",
+        buf_printf(out, "transfer: what do you hold%s%s?",
                    message->chunk_request.after.size > 0 ? " behind " : "",
                    message->chunk_request.after.size > 0
                        ? format_key(world, message->chunk_request.after)

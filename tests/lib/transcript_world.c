@@ -137,7 +137,7 @@ static bool execute_effect(struct world *world, unsigned index, const struct eff
         on_log(world, node, &effect->log);
         return true;
     case EFFECT_REJOIN:
-        print_line(world, "%s begins anew by way of %s", node->name, effect->rejoin.address);
+        print_line(world, "%s rejoins through %s", node->name, effect->rejoin.address);
         world_end(world, index, false);
         return false;
     case EFFECT_STOPPED:

@@ -320,8 +320,9 @@ TEST(two_and_three_replicas_match_the_model_in_every_small_case)
 
     three += all_configs(3, 3, &again);
     ck_assert_int_gt(again, 1000);
-    printf("COUNT merge_two_owners %d\nCOUNT merge_three_owners %d\nCOUNT merge_asked_again %d\n",
-           two, three, again);
+    printf(
+        "COUNT merge_two_replicas %d\nCOUNT merge_three_replicas %d\nCOUNT merge_asked_again %d\n",
+        two, three, again);
 }
 
 TEST(up_to_five_replicas_match_the_model_with_any_missing_responses)
