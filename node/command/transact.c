@@ -16,6 +16,8 @@
 #include "node/types/dump.h"
 #include "node/types/string.h"
 
+enum { LARGE_VALUES_MAX = 1024 }; /* Of one command. They are stored in parallel. */
+
 struct transact {
     struct call *call;
     struct arena arena; /* The keys and the token. */
@@ -27,7 +29,9 @@ struct transact {
     uint64_t stream;
     uint32_t commands_count;
     uint32_t checked_count; /* The keys that have been checked for weak writes of the session. */
-    size_t large_offset;    /* The place of a large value's reference in the program. */
+    size_t *large_offsets;  /* The places of the references to large values in the program. */
+    uint32_t storing_count; /* The large values that are still being stored. */
+    struct op_result store_failure; /* Its outcome is OUTCOME_DONE if no large value has failed. */
     bool writes, has_script;
     bool is_restricted; /* The user has ACL rules, which only this node knows. */
     void (*on_end)(struct call *, const struct bytes *);
@@ -123,7 +127,7 @@ struct transact *transact_new(const struct invocation *in, struct bytes watches)
 }
 
 static void add_command(struct transact *transact, const struct invocation *in, uint8_t database,
-                        uint32_t large_index)
+                        const uint32_t *large_indexes, uint32_t large_count)
 {
     unsigned traits = in->command->traits;
     uint32_t first = 0, step = 0;
@@ -131,8 +135,15 @@ static void add_command(struct transact *transact, const struct invocation *in, 
                          ? command_keys(in->command, in->argv, in->argc, &first, &step)
                          : 0;
 
-    transact->large_offset =
-        program_add(&transact->program, database, in->argv, in->argc, large_index);
+    if (large_count == 0) {
+        (void)program_add(&transact->program, database, in->argv, in->argc, 0);
+    } else if (in->command->apply == apply_mset) {
+        program_add_marked(&transact->program, database, in->argv, in->argc, large_indexes,
+                           large_count, transact->large_offsets);
+    } else {
+        transact->large_offsets[0] =
+            program_add(&transact->program, database, in->argv, in->argc, large_indexes[0]);
+    }
     transact->commands_count++;
     transact->writes = transact->writes || (traits & COMMAND_WRITE) != 0;
     transact->has_script = transact->has_script || (traits & COMMAND_SCRIPT) != 0;
@@ -151,7 +162,7 @@ static void add_command(struct transact *transact, const struct invocation *in, 
 
 void transact_add(struct transact *transact, const struct invocation *in, uint8_t database)
 {
-    add_command(transact, in, database, 0);
+    add_command(transact, in, database, NULL, 0);
 }
 
 /* ---- The result ---- */
@@ -166,6 +177,8 @@ static void reply_failure(struct reply *reply, const struct txn_result *result)
             "ERR the transaction uses more keys than txn-max-keys; nothing was applied",
         [TXN_STATUS_SIZE_LIMIT] =
             "ERR the transaction uses more bytes than txn-max-bytes; nothing was applied",
+        [TXN_STATUS_DECISION_LIMIT] = "ERR the keys that the transaction writes are together "
+                                      "larger than max-value-bytes; nothing was applied",
         [TXN_STATUS_TIME_LIMIT] =
             "TRYAGAIN the transaction did not commit within txn-max-time-ms; nothing was applied",
     };
@@ -414,29 +427,96 @@ static void on_lone_end(struct call *call, const struct bytes *results)
     call_finish(call);
 }
 
-static void on_stored(struct call *call, struct bytes reference)
+static void end_store(struct transact *transact)
+{
+    ASSERT(transact->storing_count > 0);
+    if (--transact->storing_count > 0) {
+        return;
+    }
+    if (transact->store_failure.outcome == OUTCOME_DONE) {
+        transact_start(transact, on_lone_end);
+    } else {
+        transact->on_end = on_lone_end;
+        on_op(transact->call, 0, &transact->store_failure);
+    }
+}
+
+static void on_stored(struct call *call, uint32_t part, struct bytes reference)
 {
     struct transact *transact = call->state;
 
     ASSERT(reference.size == BLOB_REF_SIZE);
-    memcpy(transact->program.data + transact->large_offset, reference.data, reference.size);
-    transact_start(transact, on_lone_end);
+    memcpy(transact->program.data + transact->large_offsets[part], reference.data, reference.size);
+    end_store(transact);
 }
 
-/* Return the index of the argument that must be stored in chunks first, or 0. */
-static uint32_t large_index_of(const struct invocation *in)
+static void on_store_failed(struct call *call, uint32_t part, const struct op_result *result)
 {
-    uint32_t index = command_large_value_index(in->command);
+    struct transact *transact = call->state;
 
-    if (index == 0 || clients_quorum(in->clients) == NULL) {
+    (void)part;
+    ASSERT(result->outcome != OUTCOME_DONE);
+    transact->store_failure = (struct op_result){.outcome = result->outcome, .slot = result->slot};
+    end_store(transact);
+}
+
+/* Find the arguments that must be stored in chunks first, and return their number. `indexes` has
+ * room for LARGE_VALUES_MAX. Further values stay in the program. */
+static uint32_t find_large_values(const struct invocation *in, uint32_t *indexes)
+{
+    const struct options *options = in->clients->options;
+    bool is_mset = in->command->apply == apply_mset;
+    uint32_t first = is_mset ? 2 : command_large_value_index(in->command);
+    uint32_t end = is_mset ? in->argc : first + 1, count = 0;
+
+    if (first == 0 || clients_quorum(in->clients) == NULL) {
         return 0;
     }
-    size_t size = in->argv[index].size;
-    const struct options *options = in->clients->options;
-    return large_argument_is_reference(in->session, index) ||
-                   (size >= options->large_value_bytes && size <= options->max_value_bytes)
-               ? index
-               : 0;
+    for (uint32_t i = first; i < end && count < LARGE_VALUES_MAX; i += 2) {
+        size_t size = in->argv[i].size;
+        if (large_argument_is_reference(in->session, i) ||
+            (size >= options->large_value_bytes && size <= options->max_value_bytes)) {
+            indexes[count++] = i;
+        }
+    }
+    return count;
+}
+
+/* Return false after an error reply if an MSET's large values cannot be in memory together. */
+static bool check_large_values(struct invocation *in, const uint32_t *indexes, uint32_t count)
+{
+    uint64_t size = 0;
+
+    for (uint32_t i = 0; i < count; i++) {
+        size += in->argv[indexes[i]].size;
+    }
+    if (in->command->apply == apply_mset && size > in->clients->options->client_output_max_bytes) {
+        reply_error(&in->reply, "ERR the large values of this command are together larger than "
+                                "client-output-max-bytes; nothing was applied");
+        return false;
+    }
+    return true;
+}
+
+/* Store the large values in chunks, and then start the transaction. */
+static void store_large_values(struct transact *transact, const struct invocation *in,
+                               const uint32_t *indexes, uint32_t count)
+{
+    bool is_mset = in->command->apply == apply_mset;
+
+    transact->storing_count = count;
+    transact->store_failure.outcome = OUTCOME_DONE;
+    in->call->on_op = on_store_failed;
+    in->call->on_stored = on_stored;
+    for (uint32_t i = 0; i < count; i++) {
+        struct op op = {.kind = OP_SET,
+                        .key = is_mset ? keys_of(transact)[indexes[i] / 2 - 1] : in->key,
+                        .value = in->argv[indexes[i]],
+                        .large = large_argument_is_reference(in->session, indexes[i]),
+                        .w = (uint8_t)clients_view(in->clients)->w};
+        bool is_taken = large_value_takes_op(in->call, i, &op);
+        ASSERT(is_taken);
+    }
 }
 
 enum run run_transaction(struct invocation *in)
@@ -450,27 +530,22 @@ enum run run_transaction(struct invocation *in)
         data_reply_no_transactions(&in->reply, "ERR", in->command->name, call->database);
         return RUN_REPLIED;
     }
-    if (!transact_check_options(in)) {
+    uint32_t large_indexes[LARGE_VALUES_MAX];
+    uint32_t large_count = find_large_values(in, large_indexes);
+    if (!transact_check_options(in) || !check_large_values(in, large_indexes, large_count)) {
         return RUN_REPLIED;
     }
     struct transact *transact = transact_new(in, BYTES_LITERAL(""));
-    uint32_t large_index = large_index_of(in);
-    add_command(transact, in, call->database, large_index);
-    transact->stream = in->keyed && !in->exclusive ? in->session->number : 0;
-    if (large_index == 0) {
-        transact_start(transact, on_lone_end);
-        return RUN_STARTED;
+    if (large_count > 0) {
+        transact->large_offsets = ARENA_ARRAY(&transact->arena, size_t, large_count);
     }
-    struct op op = {.kind = OP_SET,
-                    .key = in->key,
-                    .value = in->argv[large_index],
-                    .large = large_argument_is_reference(in->session, large_index),
-                    .w = (uint8_t)clients_view(in->clients)->w};
-    transact->on_end = on_lone_end;
-    call->on_op = on_op;
-    call->on_stored = on_stored;
-    bool is_taken = large_value_takes_op(call, 0, &op);
-    ASSERT(is_taken);
+    add_command(transact, in, call->database, large_indexes, large_count);
+    transact->stream = in->keyed && !in->exclusive ? in->session->number : 0;
+    if (large_count == 0) {
+        transact_start(transact, on_lone_end);
+    } else {
+        store_large_values(transact, in, large_indexes, large_count);
+    }
     return RUN_STARTED;
 }
 

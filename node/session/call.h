@@ -52,7 +52,7 @@ struct call {
     void (*on_op)(struct call *, uint32_t part, const struct op_result *);
     void (*on_wake)(struct call *);
     /* If not NULL: takes the reference to a stored large value, and no write is submitted. */
-    void (*on_stored)(struct call *, struct bytes reference);
+    void (*on_stored)(struct call *, uint32_t part, struct bytes reference);
     void (*on_free)(struct call *); /* Frees `fanout`, `scan` and `state`. May be NULL. */
     enum value_use value_use;
     uint8_t variant;    /* Parsed options that the callback needs. */

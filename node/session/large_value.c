@@ -170,7 +170,7 @@ static void submit_reference(struct clients *clients, struct large_value *value)
     op.sloppy = false; /* Fallback nodes do not store large values. */
     struct call *call = value_detach(value);
     if (call->on_stored != NULL) {
-        call->on_stored(call, op.value);
+        call->on_stored(call, value->part, op.value);
     } else {
         operation_submit(call, value->part, &op);
     }

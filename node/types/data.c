@@ -5,6 +5,9 @@
 #include "quorum/record/blob_ref.h"
 #include "quorum/record/key.h"
 
+/* A value that is not stored in chunks is replicated in one message, which delays all others. */
+enum { UNCHUNKED_SIZE_MAX = 8 * 1024 * 1024 };
+
 /* ---- Checks: each returns false after writing an error reply ---- */
 
 static bool look_up(struct data_call *call)
@@ -149,7 +152,8 @@ enum data_status data_execute(struct data_call *call)
         bool failed = replies->size > reply_start && replies->data[reply_start] == '-';
         record_call(call, failed ? EFFECT_CALL_FAILED : EFFECT_CALL_OK, before.database);
     }
-    if (txn_view_status(context->view) != TXN_STATUS_DONE) {
+    if (txn_view_status(context->view) != TXN_STATUS_DONE ||
+        context->abort_error.size > before.abort_error.size) {
         return DATA_ABORT;
     }
     if (status == DATA_NOT_LOADED) {
@@ -244,6 +248,13 @@ void data_put(struct data_call *call, const struct data_key *key)
 {
     struct txn_view *view = call->context->view;
 
+    if (key->value.bytes.size > UNCHUNKED_SIZE_MAX &&
+        key->value.bytes.size >= call->context->host.options->large_value_bytes) {
+        (void)data_abort(call->context,
+                         BYTES_LITERAL("ERR a value above 8 MB must be written by SET or MSET, "
+                                       "outside MULTI and scripts; nothing was applied"));
+        return;
+    }
     (void)txn_view_put(view, txn_view_key(view, key->database, key->name), &key->value);
     if (!key->found) {
         data_notify(call, NOTIFY_NEW, "new", key);

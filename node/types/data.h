@@ -56,6 +56,7 @@ struct data_call {
     const struct bytes *argv;      /* argv[0] is the name. */
     uint32_t argc;
     uint32_t large_index; /* The argument that is an encoded struct blob_ref; 0: none. */
+    const bool *is_large; /* For MSET: the same for each argument; NULL: none. */
     bool from_script;     /* The caller is redis.call. */
     bool read_only;       /* The script may not write: EVAL_RO, or the flag no-writes. */
     struct reply *reply;  /* Its `errors` and `failed` may be NULL. */
@@ -97,8 +98,8 @@ enum data_status data_load(struct data_call *call, uint32_t first, uint32_t step
  * event "new" is enabled. The results are those of data_get. */
 enum data_status data_get_for_overwrite(struct data_call *call, struct bytes name,
                                         struct data_key *key);
-/* Write key->value, and publish "new" unless key->found. A failure of the view is reported when the
- * command returns. */
+/* Write key->value, and publish "new" unless key->found. A failure of the view, or a value that is
+ * too large to replicate without chunks, aborts the transaction when the command returns. */
 void data_put(struct data_call *call, const struct data_key *key);
 /* Delete a key, like data_put. */
 void data_delete(struct data_call *call, const struct data_key *key);

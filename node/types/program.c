@@ -5,7 +5,8 @@
 #include "quorum/record/key.h"
 
 enum { FLAG_CLUSTER_MODE = 1, FLAG_MONITORED = 2 };
-enum { SLICE_COMMANDS = 4096 }; /* A longer program yields to the event loop. */
+enum { LARGE_MARKED = UINT8_MAX }; /* In place of the index of the large argument. */
+enum { SLICE_COMMANDS = 4096 };    /* A longer program yields to the event loop. */
 
 #define ERROR_MALFORMED                                                                            \
     "ERR the coordinating node cannot decode the transaction; nothing was applied"
@@ -40,6 +41,27 @@ size_t program_add(struct buf *program, uint8_t database, const struct bytes *ar
         offset = is_large ? program->size - sizeof(ZEROS) : offset;
     }
     return offset;
+}
+
+void program_add_marked(struct buf *program, uint8_t database, const struct bytes *argv,
+                        uint32_t argc, const uint32_t *large_indexes, uint32_t large_count,
+                        size_t *offsets)
+{
+    static const uint8_t ZEROS[BLOB_REF_SIZE];
+    uint32_t done = 0;
+
+    buf_put_u8(program, database);
+    buf_put_u8(program, LARGE_MARKED);
+    buf_put_varint(program, argc);
+    for (uint32_t i = 0; i < argc; i++) {
+        bool is_large = done < large_count && large_indexes[done] == i;
+        buf_put_u8(program, is_large);
+        effects_put_string(program, is_large ? (struct bytes){ZEROS, sizeof(ZEROS)} : argv[i]);
+        if (is_large) {
+            offsets[done++] = program->size - sizeof(ZEROS);
+        }
+    }
+    ASSERT(done == large_count);
 }
 
 void program_set_fingerprint(struct buf *program, uint64_t fingerprint)
@@ -143,19 +165,30 @@ static bool begin_command(struct execution *execution)
     struct reader *in = &execution->commands;
     uint8_t database = reader_u8(in), large_index = reader_u8(in);
     uint64_t argc = reader_varint(in);
+    bool is_marked = large_index == LARGE_MARKED;
     struct blob_ref ref;
 
+    large_index = is_marked ? 0 : large_index;
     if (database >= QUORUM_DATABASES || large_index >= argc || argc > reader_left(in)) {
         return false;
     }
     struct bytes *argv = ARENA_ARRAY(context->arena, struct bytes, argc);
+    bool *is_large = is_marked ? ARENA_ARRAY(context->arena, bool, argc) : NULL;
     for (uint64_t i = 0; i < argc; i++) {
+        bool has_mark = is_marked && reader_u8(in) != 0;
         argv[i] = effects_read_string(in);
+        if (has_mark && !blob_ref_decode(argv[i], &ref)) {
+            return false;
+        }
+        if (is_marked) {
+            is_large[i] = has_mark;
+        }
     }
     execution->call = (struct data_call){.context = context,
                                          .argv = argv,
                                          .argc = (uint32_t)argc,
                                          .large_index = large_index,
+                                         .is_large = is_large,
                                          .reply = &execution->reply};
     context->database = database;
     buf_put_be32(execution->reply.buf, 0);

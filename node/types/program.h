@@ -10,6 +10,8 @@
  *     output    fingerprint u64 | outcome u8 | result... or the text of an error
  *     result    reply size u32 | reply | effects (a string, see effects.h)
  *
+ * The index 255 means that each argument follows a byte, which is 1 if the argument is large.
+ *
  * Pure. */
 #pragma once
 
@@ -54,6 +56,11 @@ void program_begin(struct buf *program, const struct program_header *header);
  * bytes, whose offset is returned; the caller stores the reference there. */
 size_t program_add(struct buf *program, uint8_t database, const struct bytes *argv, uint32_t argc,
                    uint32_t large_index);
+/* Like program_add, for an MSET with `large_count` large arguments. `large_indexes` is in ascending
+ * order, and `offsets` receives the offset of each. */
+void program_add_marked(struct buf *program, uint8_t database, const struct bytes *argv,
+                        uint32_t argc, const uint32_t *large_indexes, uint32_t large_count,
+                        size_t *offsets);
 /* Set the number that the output repeats, by which a replayed output is matched to its request. */
 void program_set_fingerprint(struct buf *program, uint64_t fingerprint);
 /* Append a watched key to a list of watches. */

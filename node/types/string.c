@@ -141,6 +141,7 @@ enum data_status apply_mset(struct data_call *call)
     for (uint32_t i = 1; i < call->argc && status == DATA_DONE; i += 2) {
         status = data_get_for_overwrite(call, call->argv[i], &key);
         key.value = (struct txn_value){.type = TXN_TYPE_STRING, .bytes = call->argv[i + 1]};
+        key.value.large = call->is_large != NULL && call->is_large[i + 1];
         data_put(call, &key);
         data_notify(call, NOTIFY_STRING, "set", &key);
     }

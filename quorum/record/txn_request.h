@@ -30,17 +30,18 @@ struct txn_request {
 
 /* The numbers are on the wire. Only DONE and UNCERTAIN can have applied anything. */
 enum txn_status {
-    TXN_STATUS_DONE,       /* The output is valid: the program committed, or aborted itself. */
-    TXN_STATUS_UNCERTAIN,  /* All writes may have been applied, or may still be, or none. */
-    TXN_STATUS_NO_QUORUM,  /* Too few replicas are reachable. */
-    TXN_STATUS_NO_ROOM,    /* Too few replicas have free disk space. */
-    TXN_STATUS_BUSY,       /* A queue is full, or a node is stopping. */
-    TXN_STATUS_UNREADABLE, /* No replica can read its copy of a key. */
-    TXN_STATUS_SIBLINGS,   /* The program would update a value that has causal siblings. */
-    TXN_STATUS_KEYS_LIMIT, /* The program exceeds txn-max-keys. */
-    TXN_STATUS_SIZE_LIMIT, /* The program exceeds txn-max-bytes. */
-    TXN_STATUS_TIME_LIMIT, /* The transaction did not commit within txn-max-time-ms. */
-    TXN_STATUS_END,        /* One past the last status. */
+    TXN_STATUS_DONE,           /* The output is valid: the program committed, or aborted itself. */
+    TXN_STATUS_UNCERTAIN,      /* All writes may have been applied, or may still be, or none. */
+    TXN_STATUS_NO_QUORUM,      /* Too few replicas are reachable. */
+    TXN_STATUS_NO_ROOM,        /* Too few replicas have free disk space. */
+    TXN_STATUS_BUSY,           /* A queue is full, or a node is stopping. */
+    TXN_STATUS_UNREADABLE,     /* No replica can read its copy of a key. */
+    TXN_STATUS_SIBLINGS,       /* The program would update a value that has causal siblings. */
+    TXN_STATUS_KEYS_LIMIT,     /* The program exceeds txn-max-keys. */
+    TXN_STATUS_SIZE_LIMIT,     /* The program exceeds txn-max-bytes. */
+    TXN_STATUS_TIME_LIMIT,     /* The transaction did not commit within txn-max-time-ms. */
+    TXN_STATUS_DECISION_LIMIT, /* The list of the written keys would not fit into a message. */
+    TXN_STATUS_END,            /* One past the last status. */
 };
 
 /* The result is borrowed for the duration of quorum_io.txn_done. */

@@ -12,7 +12,9 @@ enum {
     PROGRAMS_PER_RUN = 512,
     VIEW_SIZE_MAX = 8 * 1024 * 1024, /* Further jobs are left to the next batch. */
     ALLOWANCE_PER_KEY_NS = 1000000,
-    ALLOWANCE_PER_BYTE_NS = 100, /* For the written keys and values: 10 MB/s. */
+    ALLOWANCE_PER_BYTE_NS = 100,     /* For the written keys and values: 10 MB/s. */
+    DECISION_BYTES_PER_KEY = 16,     /* The dot of the intent and the size of the key. */
+    DECISION_SIZE_MIN = 1024 * 1024, /* A message can carry this, however small values must be. */
 };
 
 enum txn_status txn_status_of(enum txn_outcome outcome)
@@ -340,10 +342,21 @@ static struct txn_access access_of(const struct txn_view_entry *entry)
     };
 }
 
+/* Fail every job. Jobs that shared the batch may succeed alone, so they can be repeated. */
+static void refuse_decision(struct txn_executor *executor)
+{
+    bool is_shared = executor->jobs->next != executor->jobs->prev;
+
+    LIST_FOR (item, executor->jobs) {
+        txn_job_fail(CONTAINER_OF(item, struct txn_job, link),
+                     is_shared ? TXN_STATUS_BUSY : TXN_STATUS_DECISION_LIMIT, 0);
+    }
+}
+
 static void commit(struct txn_executor *executor)
 {
     uint32_t entries_count = txn_view_count(executor->view), count = 0;
-    uint64_t written_size = 0;
+    uint64_t written_size = 0, decision_size = 0;
     struct txn_access *accesses =
         ARENA_ARRAY(&executor->env->step, struct txn_access, entries_count);
 
@@ -356,7 +369,12 @@ static void commit(struct txn_executor *executor)
             executor->accessed[count] = i;
             accesses[count++] = access_of(entry);
             written_size += entry->written ? entry->base.key.size + entry->value.bytes.size : 0;
+            decision_size += entry->written ? entry->base.key.size + DECISION_BYTES_PER_KEY : 0;
         }
+    }
+    if (decision_size > MAX(executor->env->options.value_max_bytes, (uint64_t)DECISION_SIZE_MIN)) {
+        refuse_decision(executor);
+        count = 0; /* Nothing is left to commit. */
     }
     executor->accessed_count = count;
     if (count == 0) {

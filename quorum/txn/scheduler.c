@@ -84,6 +84,7 @@ static void deliver(struct env *env, uint64_t id, const struct txn_result *resul
     case TXN_STATUS_KEYS_LIMIT:
     case TXN_STATUS_SIZE_LIMIT:
     case TXN_STATUS_TIME_LIMIT:
+    case TXN_STATUS_DECISION_LIMIT:
         stats->limit_exceeded++;
         break;
     default:

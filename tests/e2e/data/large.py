@@ -55,6 +55,7 @@ def string_commands_work_on_large_values(cluster):
         check(client.call("GETEX", "k") == other, "GETEX")
         check_equal(client.call("MSET", "a", value, "b", "small", "c", other), "OK", "MSET")
         check(client.call("MGET", "a", "b", "c", "d") == [value, b"small", other, None], "MGET")
+        check("large-value-bytes" in client.call("APPEND", "c", "x"), "MSET stores its values in chunks")
         check("not an integer" in client.call("INCR", "k"), "INCR of a large value")
         check_equal(client.call("SET", "k", value, "NX"), None, "SET NX of an existing key")
         check_equal(client.call("SET", "once", value, "NX"), "OK", "SET NX")

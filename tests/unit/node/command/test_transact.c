@@ -70,6 +70,7 @@ TEST(each_status_has_an_error_that_names_its_cause)
         [TXN_STATUS_KEYS_LIMIT] = {"-ERR ", "txn-max-keys"},
         [TXN_STATUS_SIZE_LIMIT] = {"-ERR ", "txn-max-bytes"},
         [TXN_STATUS_TIME_LIMIT] = {"-TRYAGAIN ", "txn-max-time-ms"},
+        [TXN_STATUS_DECISION_LIMIT] = {"-ERR ", "max-value-bytes"},
     };
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
     fake_ask(fake, 1, "CONFIG SET notify-keyspace-events KEA");
