@@ -8,7 +8,7 @@
 #include <lua-cjson.h>
 
 enum {
-    VALUES_MAX = 500 * 1000,
+    VALUES_MAX = 100 * 1000,
     TEXT_SIZE_MAX = 16 << 20,
     DEPTH_MAX = 1000,            /* The default of the library, and the largest allowed setting. */
     SPARSE_SETTING_MAX = 16,     /* The largest ratio and safe size of encode_sparse_array. */

@@ -295,7 +295,7 @@ TEST(the_memory_limit_aborts_despite_pcall_and_frees_everything)
         "local t = {} while true do t[#t + 1] = {} end",
         "loadstring(('a = function() end '):rep(1e5))",
         "pcall(struct.pack, '!1073741824 c0c0', ('x'):rep(5e6), ('x'):rep(5e6))",
-        "pcall(cjson.decode, '[' .. ('{},'):rep(2e5) .. '1]')",
+        "local s = ('x'):rep(7e6) pcall(cjson.decode, '[' .. ('{},'):rep(4e4) .. '1]')",
         "local s, t = ('x'):rep(1e6), {} for i = 1, 100 do t[i] = s end return t",
     };
     size_t before = mem_used();
@@ -305,7 +305,7 @@ TEST(the_memory_limit_aborts_despite_pcall_and_frees_everything)
     for (size_t i = 0; i < ARRAY_COUNT(GREEDY); i++) {
         expect_part(GREEDY[i], EVAL(f, GREEDY[i]), "abort ERR the script needs more than script-");
     }
-    expect_part("cjson", EVAL(f, SHARED_TABLES "cjson.encode(t)"), "at most 500000 values");
+    expect_part("cjson", EVAL(f, SHARED_TABLES "cjson.encode(t)"), "at most 100000 values");
     fixture_free(f);
     ck_assert_uint_eq(mem_used(), before);
 }
