@@ -40,7 +40,7 @@ enum txn_status {
     TXN_STATUS_KEYS_LIMIT,     /* The program exceeds txn-max-keys. */
     TXN_STATUS_SIZE_LIMIT,     /* The program exceeds txn-max-bytes. */
     TXN_STATUS_TIME_LIMIT,     /* The transaction did not commit within txn-max-time-ms. */
-    TXN_STATUS_DECISION_LIMIT, /* The list of the written keys would not fit into a message. */
+    TXN_STATUS_DECISION_LIMIT, /* The written keys together exceed max-value-bytes. */
     TXN_STATUS_END,            /* One past the last status. */
 };
 
