@@ -144,6 +144,9 @@ static const enum profile PROFILES[TABLE_SIZE] = {
 
 /* Mutants that a transcript kills. The transcripts run before any seed. */
 static const bool HAS_TRANSCRIPT[TABLE_SIZE] = {
+    [MUTANT_blind_del] = true,
+    [MUTANT_mset_partial_ok] = true,
+    [MUTANT_dropped_log_returns] = true,
     [MUTANT_ack_twice] = true,
     [MUTANT_forward_age_ignored] = true,
     [MUTANT_forward_lag_ignored] = true,

@@ -14,6 +14,9 @@ import sys
 
 # Mutants that need one exact order of events, and the transcript that produces it.
 KILLED_BY = {
+    "blind_del": "a_delete_beside_an_increment",
+    "mset_partial_ok": "all_wait_for_a_suspect_replica",
+    "dropped_log_returns": "a_corrupt_record_in_a_partition_being_deleted",
     "ack_twice": "a_duplicate_ack_counts_once",
     "forward_lag_ignored": "a_write_that_has_just_timed_out_is_not_started",
     "ttl_update_omits_counts": "a_getex_returns_an_uncertain_increment",
