@@ -81,6 +81,14 @@ def nothing_returns_from_a_node_that_was_down(cluster):
     wait_until(lambda: own_copies(cluster[2], keys) <= 1, "the node's own copies are gone")
 
 
+def retried(connection, *command):
+    """Repeat a command while it times out, as a scan of many tombstones can on a busy machine."""
+    def attempt():
+        reply = connection.call(*command)
+        return None if isinstance(reply, str) and reply.startswith("TRYAGAIN ") else [reply]
+    return wait_until(attempt, f"{command[0]} completes")[0]
+
+
 def scans_find_all_keys_between_deleted_ranges(cluster):
     """The remaining keys are sparse, so the scan must skip gaps."""
     with cluster[1].connect(60) as connection:
@@ -90,13 +98,13 @@ def scans_find_all_keys_between_deleted_ranges(cluster):
         for left in (3000, 300, 30, 3, 1, 0):
             connection.pipeline([("DEL", key) for key in keys[left:]])
             expected = sorted(key.encode() for key in keys[:left])
-            check_equal(sorted(connection.call("KEYS", "*")), expected, f"KEYS of {left}")
-            cursor, found = connection.call("SCAN", 0, "COUNT", 7)
+            check_equal(sorted(retried(connection, "KEYS", "*")), expected, f"KEYS of {left}")
+            cursor, found = retried(connection, "SCAN", 0, "COUNT", 7)
             while cursor != b"0":
-                cursor, page = connection.call("SCAN", cursor, "COUNT", 7)
+                cursor, page = retried(connection, "SCAN", cursor, "COUNT", 7)
                 found += page
             check_equal(sorted(found), expected, f"SCAN of {left}")
-            check_equal(connection.call("RANDOMKEY") in expected, left > 0, f"RANDOMKEY of {left}")
+            check_equal(retried(connection, "RANDOMKEY") in expected, left > 0, f"RANDOMKEY of {left}")
 
 
 def nothing_is_left(cluster):

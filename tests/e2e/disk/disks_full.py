@@ -123,11 +123,20 @@ def is_disk_full_error(reply):
     return isinstance(reply, Error) and reply.startswith("MISCONF ") and "are refused" in reply
 
 
+def has_ballast(node):
+    """A node that has used its ballast file needs it back before it can restart on a full disk again."""
+    try:
+        return os.stat(os.path.join(node.directory, "spare")).st_blocks > 0
+    except FileNotFoundError:
+        return False
+
+
 def full_nodes_serve_reads_and_recover(cluster, writers):
     pids = [node.pid for node in cluster]
     for _ in range(ROUNDS):
         written = sum(client.writes for client in writers.clients)
         wait_until(lambda: sum(client.writes for client in writers.clients) > written + 1000, "clients write")
+        wait_until(lambda: all(map(has_ballast, cluster)), "all nodes have their ballast file")
         for disk in cluster.disks:
             fill(disk)
 
