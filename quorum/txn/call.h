@@ -23,6 +23,7 @@ enum txn_call_kind {
     TXN_CALL_ABORT,    /* Rule 14: abort an intent. */
     TXN_CALL_INQUIRE,  /* Return a decision; TXN_CONFLICT while its coordinator is preparing it. */
     TXN_CALL_DECIDE,   /* Rules 12 and 15: return a decision, by Paxos with the empty set. */
+    TXN_CALL_REFRESH,  /* Return the replica's copy after it has merged a quorum read. */
     TXN_CALL_KINDS,
 };
 
@@ -43,7 +44,7 @@ struct txn_reply {
     bool stale;       /* TXN_CONFLICT: the key has changed or has an intent. */
     struct dot dot;   /* INTEND: the intent, whatever the outcome; zero if none was issued. */
     uint64_t watch;   /* CONFIRM. */
-    struct txn_record record; /* READ: without its key. INQUIRE, DECIDE: `value` is the decision. */
+    struct txn_record record; /* READ, REFRESH: without its key. INQUIRE, DECIDE: the decision. */
 };
 
 /* The address of a reply. */

@@ -25,6 +25,7 @@ enum {
     ITEMS_PER_RUN = 1024,            /* Calls that end at once must not hold up the event loop. */
     RESOLVE_TIMEOUT_MS = 2000,       /* Of each call after the decision. */
     DECIDE_RETRY_MS = 50,
+    STALE_MANY = 4, /* With this many stale keys, the keys that were not reached are refreshed. */
 };
 
 enum phase { PREPARING, VALIDATING, DECIDING, RESOLVING };
@@ -34,6 +35,7 @@ struct item {
     uint16_t member; /* The replica that has issued the intent or holds the watch. */
     struct dot dot;  /* The intent; zero if none was issued. */
     uint64_t watch;
+    bool called; /* A call was made for the key. */
 };
 
 struct transaction {
@@ -102,18 +104,29 @@ static void on_read(void *context, uint64_t token, const struct txn_reply *reply
     attempt_free(&read->attempt);
 }
 
-void txn_read(struct txn_protocol *protocol, struct bytes key, uint64_t deadline_ns,
-              struct txn_read_waiter waiter)
+static void start_read(struct txn_protocol *protocol, enum txn_call_kind kind, struct bytes key,
+                       uint64_t deadline_ns, struct txn_read_waiter waiter)
 {
     struct read *read = attempt_new(protocol, sizeof(*read));
-    const struct txn_call call = {
-        .kind = TXN_CALL_READ, .access.read.key = key, .deadline_ns = deadline_ns};
+    const struct txn_call call = {.kind = kind, .access.read.key = key, .deadline_ns = deadline_ns};
 
     ASSERT(waiter.on_read != NULL);
     read->key = arena_copy_bytes(&read->attempt.arena, key);
     read->waiter = waiter;
     txn_call_start(&protocol->calls, &call, QUORUM_MEMBER_NONE,
                    (struct txn_call_waiter){on_read, read, 0});
+}
+
+void txn_read(struct txn_protocol *protocol, struct bytes key, uint64_t deadline_ns,
+              struct txn_read_waiter waiter)
+{
+    start_read(protocol, TXN_CALL_READ, key, deadline_ns, waiter);
+}
+
+void txn_read_latest(struct txn_protocol *protocol, struct bytes key, uint64_t deadline_ns,
+                     struct txn_read_waiter waiter)
+{
+    start_read(protocol, TXN_CALL_REFRESH, key, deadline_ns, waiter);
 }
 
 /* -- The calls of a phase. */
@@ -180,6 +193,11 @@ static enum txn_call_kind call_kind(const struct transaction *txn, const struct 
     if (item->watch != 0) {
         return TXN_CALL_UNWATCH;
     }
+    /* A replica that has missed many keys would otherwise need one attempt per CALLS_MAX keys. */
+    if (!item->called && txn->result.stale_count >= STALE_MANY &&
+        txn->result.blocker == QUORUM_MEMBER_NONE) {
+        return TXN_CALL_REFRESH;
+    }
     if (item->dot.counter == 0 || txn->result.outcome == TXN_UNCERTAIN) {
         return TXN_CALL_KINDS;
     }
@@ -208,6 +226,7 @@ static void call_item(struct transaction *txn, uint32_t index)
         call.decision = txn->decision->name;
     }
     item->watch = 0;
+    item->called = true;
     txn->in_flight += weight_of(item);
     txn_call_start(&txn->protocol->calls, &call, item->member,
                    (struct txn_call_waiter){on_reply, txn, index});

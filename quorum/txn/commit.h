@@ -72,6 +72,11 @@ struct txn_commit_waiter {
  * returns. `key` is borrowed for the duration of the call. */
 void txn_read(struct txn_protocol *protocol, struct bytes key, uint64_t deadline_ns,
               struct txn_read_waiter waiter);
+/* Read like txn_read, but after the replica has merged a quorum read into its copy. The function
+ * does not wait for intents: it returns the version below them, and reports a blocker. The record
+ * is therefore not yet validated. */
+void txn_read_latest(struct txn_protocol *protocol, struct bytes key, uint64_t deadline_ns,
+                     struct txn_read_waiter waiter);
 /* Apply all writes atomically if all records that were read are still current. A set without
  * writes is validated, and an empty set commits at once. The accesses are copied. After
  * TXN_COMMITTED, txn_read on this node normally returns the new records at once. */

@@ -344,9 +344,10 @@ static void serve_decision(struct txn_participant *participant, struct txn_calle
 static bool is_overloaded(const struct txn_participant *participant, enum txn_call_kind kind)
 {
     size_t most = MAX(4 * (size_t)participant->env->options.requests_max, (size_t)OPS_MIN);
+    bool begins = kind <= TXN_CALL_CONFIRM || kind == TXN_CALL_REFRESH;
 
-    return kind <= TXN_CALL_CONFIRM && (participant->ops->by_id.count >= most ||
-                                        participant->watches->by_id.count >= TXN_WATCHES_MAX);
+    return begins && (participant->ops->by_id.count >= most ||
+                      participant->watches->by_id.count >= TXN_WATCHES_MAX);
 }
 
 void txn_participant_serve(void *context, struct txn_caller caller, const struct txn_call *call)
@@ -371,6 +372,8 @@ void txn_participant_serve(void *context, struct txn_caller caller, const struct
         finish(op, TXN_BUSY);
     } else if (call->kind == TXN_CALL_READ) {
         txn_op_load(op, serve_read);
+    } else if (call->kind == TXN_CALL_REFRESH) {
+        txn_op_round(op, TXN_ROUND_READ, NULL, serve_read);
     } else if (call->kind == TXN_CALL_INTEND) {
         txn_op_load(op, serve_intend);
     } else if (call->kind == TXN_CALL_CONFIRM) {

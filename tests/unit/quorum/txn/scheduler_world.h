@@ -155,6 +155,12 @@ void txn_read(struct txn_protocol *protocol, struct bytes key, uint64_t deadline
     event->reader = waiter;
 }
 
+void txn_read_latest(struct txn_protocol *protocol, struct bytes key, uint64_t deadline_ns,
+                     struct txn_read_waiter waiter)
+{
+    txn_read(protocol, key, deadline_ns, waiter);
+}
+
 void txn_commit(struct txn_protocol *protocol, const struct txn_access *accesses, uint32_t count,
                 uint64_t deadline_ns, struct txn_commit_waiter waiter)
 {
