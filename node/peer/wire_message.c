@@ -188,11 +188,12 @@ static void put_keys(struct buf *out, const struct message_key *keys, uint32_t c
 
 static void put_listed(struct buf *out, const struct message_listed *listed, uint32_t count)
 {
-    pack_array(out, count * 3);
+    pack_array(out, count * 4);
     for (uint32_t i = 0; i < count; i++) {
         pack_bin(out, listed[i].user);
         pack_u64(out, listed[i].position);
         pack_bool(out, listed[i].live);
+        pack_u64(out, listed[i].type);
     }
 }
 
@@ -421,14 +422,16 @@ static const struct message_key *get_keys(struct unpack *in, struct arena *arena
 static const struct message_listed *get_listed(struct unpack *in, struct arena *arena,
                                                uint32_t *count_out)
 {
-    uint32_t count = wire_get_groups(in, 3);
+    uint32_t count = wire_get_groups(in, 4);
     struct message_listed *listed = ARENA_ARRAY(arena, struct message_listed, count);
 
     for (uint32_t i = 0; i < count && !in->failed; i++) {
         listed[i].user = unpack_bin(in);
         listed[i].position = unpack_u64(in);
         listed[i].live = unpack_bool(in);
-        in->failed = in->failed || listed[i].user.size > KEY_USER_MAX;
+        uint64_t type = unpack_u64(in);
+        listed[i].type = (uint8_t)type;
+        in->failed = in->failed || listed[i].user.size > KEY_USER_MAX || type >= VALUE_TYPES_COUNT;
     }
     *count_out = count;
     return listed;

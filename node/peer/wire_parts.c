@@ -6,13 +6,15 @@
 #include "quorum/record/replicas.h"
 
 enum {
-    OP_LARGE = 0x80,        /* The OP flags share a field with enum touch. */
+    OP_LARGE = 0x80, /* The OP flags share a field with enum touch. */
+    OP_STRING_ONLY = 0x100,
     OP_WAITED = 0x40,       /* The wait for suspect replicas is used up. */
     RESULT_SETTLED = 0x100, /* The RESULT flags share a field with the 8-bit fallback count. */
     RESULT_LARGE = 0x200,
     RESULT_HELD = 0x400,
     RESULT_PLAIN = 0x800,
     RESULT_VALUELESS = 0x1000,
+    RESULT_TYPE_SHIFT = 16,
 };
 
 uint32_t wire_get_groups(struct unpack *in, uint32_t width)
@@ -65,7 +67,7 @@ void wire_put_versions(struct buf *out, const struct version *versions, uint32_t
         pack_u64(out, version->dot.counter);
         pack_u64(out, version->timestamp);
         pack_i64(out, version->expiry_ms);
-        pack_u64(out, version->kind);
+        pack_u64(out, version_kind_byte(version));
         pack_u64(out, version->flags);
         pack_bool(out, version->payload_absent);
         pack_u64(out, version->payload_size);
@@ -90,8 +92,8 @@ const struct version *wire_get_versions(struct unpack *in, struct arena *arena, 
         version->timestamp = unpack_u64(in);
         version->expiry_ms = unpack_i64(in);
         uint64_t kind = unpack_u64(in), flags = unpack_u64(in);
-        version->kind = (uint8_t)kind;
         version->flags = (uint8_t)flags;
+        bool known = version_set_kind_byte(version, (uint8_t)kind) && kind <= UINT8_MAX;
         version->payload_absent = unpack_bool(in);
         version->payload_size = unpack_u64(in);
         version->payload = unpack_bin(in);
@@ -103,9 +105,9 @@ const struct version *wire_get_versions(struct unpack *in, struct arena *arena, 
             version->touches = unpack_u64(in);
             fits = fits && (version->touches > 0 || (flags & VERSION_TRANSACTIONAL) != 0);
         }
-        bool known = (kind <= VERSION_PROMISE || kind == VERSION_RANGE_TOMBSTONE) &&
-                     (flags & ~(uint64_t)VERSION_FLAGS) == 0;
-        bool large = (flags & VERSION_LARGE) != 0 && kind == VERSION_STRING;
+        known = known && (version->kind <= VERSION_PROMISE || kind == VERSION_RANGE_TOMBSTONE) &&
+                (flags & ~(uint64_t)VERSION_FLAGS) == 0;
+        bool large = (flags & VERSION_LARGE) != 0 && kind == VERSION_VALUE;
         fits = fits && (version->payload_absent || blob_ref_is_valid(large, version->payload));
         struct intent intent;
         if (kind == VERSION_INTENT && !version->payload_absent) {
@@ -154,7 +156,8 @@ void wire_put_op(struct buf *out, const struct op *op)
     put_context(out, op->context, op->context_count);
     pack_bool(out, op->sloppy);
     bool waited = op->waited_ms >= op->timeout_ms;
-    pack_u64(out, op->touch | (op->large ? OP_LARGE : 0U) | (waited ? OP_WAITED : 0U));
+    pack_u64(out, op->touch | (op->large ? OP_LARGE : 0U) | (waited ? OP_WAITED : 0U) |
+                      (op->string_only ? OP_STRING_ONLY : 0U));
     pack_bool(out, op->is_float);
 }
 
@@ -177,11 +180,12 @@ void wire_get_op(struct unpack *in, struct arena *arena, struct op *op)
     uint64_t touch = unpack_u64(in);
     op->touch = (uint8_t)(touch & ~(uint64_t)(OP_LARGE | OP_WAITED));
     op->large = (touch & OP_LARGE) != 0;
+    op->string_only = (touch & OP_STRING_ONLY) != 0;
     op->waited_ms = (touch & OP_WAITED) != 0 ? op->timeout_ms : 0;
     op->is_float = unpack_bool(in);
     in->failed = in->failed || !blob_ref_is_valid(op->large, op->value);
     in->failed = in->failed || kind > OP_EXPLAIN || r > REPLICA_SET_MAX || w > REPLICA_SET_MAX ||
-                 touch > UINT8_MAX || timeout_ms > 3600 * 1000;
+                 touch > (UINT8_MAX | OP_STRING_ONLY) || timeout_ms > 3600 * 1000;
 }
 
 void wire_put_result(struct buf *out, const struct op_result *result)
@@ -213,7 +217,8 @@ void wire_put_result(struct buf *out, const struct op_result *result)
     pack_u64(out, result->fallbacks | (result->settled ? RESULT_SETTLED : 0U) |
                       (result->large ? RESULT_LARGE : 0U) | (result->held ? RESULT_HELD : 0U) |
                       (result->plain ? RESULT_PLAIN : 0U) |
-                      (result->valueless ? RESULT_VALUELESS : 0U));
+                      (result->valueless ? RESULT_VALUELESS : 0U) |
+                      (unsigned)result->type << RESULT_TYPE_SHIFT);
 }
 
 static void get_replica_views(struct unpack *in, struct arena *arena, struct op_result *result)
@@ -260,6 +265,7 @@ void wire_get_result(struct unpack *in, struct arena *arena, struct op_result *r
     result->held = (fallbacks & RESULT_HELD) != 0;
     result->plain = (fallbacks & RESULT_PLAIN) != 0;
     result->valueless = (fallbacks & RESULT_VALUELESS) != 0;
-    in->failed = in->failed || !blob_ref_is_valid(result->large, result->value) ||
-                 outcome > OUTCOME_NOT_FINITE;
+    result->type = (uint8_t)(fallbacks >> RESULT_TYPE_SHIFT);
+    in->failed = in->failed || !blob_value_is_valid(result->type, result->large, result->value) ||
+                 outcome > OUTCOME_WRONG_TYPE;
 }

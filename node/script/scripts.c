@@ -329,9 +329,9 @@ void script_record_put(struct lua_State *lua, const char *kind, const char *name
     struct bytes key = record_key(lua, kind, name);
     struct txn_view *view = script_run_of(lua)->context->view;
     bool written =
-        value == NULL ? txn_view_delete(view, key)
-                      : txn_view_put(view, key,
-                                     &(struct txn_value){.type = TXN_TYPE_STRING, .bytes = *value});
+        value == NULL
+            ? txn_view_delete(view, key)
+            : txn_view_put(view, key, &(struct txn_value){.type = VALUE_STRING, .bytes = *value});
 
     if (!written) {
         vm_fail(lua);

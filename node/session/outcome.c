@@ -3,6 +3,7 @@
 #include "base/mutant.h"
 #include "node/session/call.h"
 #include "node/session/session.h"
+#include "node/types/data.h"
 
 static void reply_siblings_error(struct reply *reply)
 {
@@ -99,8 +100,22 @@ bool outcome_check(struct reply *reply, const struct op_result *result, bool is_
     case OUTCOME_NOT_FINITE:
         reply_error(reply, "ERR increment would produce NaN or Infinity");
         return false;
+    case OUTCOME_WRONG_TYPE:
+        reply_error(reply, ERROR_WRONG_TYPE);
+        return false;
     }
     return false;
+}
+
+bool outcome_check_string(struct reply *reply, const struct op_result *result, bool is_write)
+{
+    if (!outcome_check(reply, result, is_write)) {
+        return false;
+    }
+    if (result->type != VALUE_STRING) {
+        reply_error(reply, ERROR_WRONG_TYPE);
+    }
+    return result->type == VALUE_STRING;
 }
 
 void outcome_record_write(struct call *call, const struct op_result *result)

@@ -9,6 +9,8 @@
 /* Return true if the operation succeeded. Otherwise write the error to `reply` and return false.
  * `is_write` tells whether the operation may have changed data. */
 bool outcome_check(struct reply *reply, const struct op_result *result, bool is_write);
+/* Check a result like outcome_check, and also fail with WRONGTYPE if it has found a collection. */
+bool outcome_check_string(struct reply *reply, const struct op_result *result, bool is_write);
 /* Record the result of a write in the call's session, for WAIT and RF.FALLBACKS. */
 void outcome_record_write(struct call *call, const struct op_result *result);
 /* A call->on_op for a write of one key: reply with +OK or the error, and finish the call. */

@@ -262,7 +262,7 @@ enum data_status apply_bitop(struct data_call *call)
     }
     if (size > 0) {
         uint8_t *result = combine_all(call, operation, size);
-        key.value = (struct txn_value){.type = TXN_TYPE_STRING, .bytes = {result, size}};
+        key.value = (struct txn_value){.type = VALUE_STRING, .bytes = {result, size}};
         data_put(call, &key);
         mem_free(result);
         data_notify(call, NOTIFY_STRING, "set", &key);

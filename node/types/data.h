@@ -15,6 +15,7 @@
 
 #define ERROR_SYNTAX "ERR syntax error"
 #define ERROR_NOT_INTEGER "ERR value is not an integer or out of range"
+#define ERROR_WRONG_TYPE "WRONGTYPE Operation against a key holding the wrong kind of value"
 
 /* The node on which a program runs. All pointers are borrowed. */
 struct data_host {

@@ -90,7 +90,7 @@ bool dump_parse_restore(const struct data_call *call, const struct options *opti
     const char *error = parse_options(call, &absolute);
 
     buf_init(text, options->max_value_bytes + 64);
-    *value = (struct txn_value){.type = TXN_TYPE_STRING};
+    *value = (struct txn_value){.type = VALUE_STRING};
     if (error == NULL) {
         error = is_busy ? "BUSYKEY Target key name already exists."
                         : parse_ttl(call->argv[2], absolute, now_ms, &value->expiry_ms);

@@ -70,7 +70,7 @@ enum data_status apply_set(struct data_call *call)
 {
     const struct data_context *context = call->context;
     struct set_request request;
-    struct txn_value value = {.type = TXN_TYPE_STRING};
+    struct txn_value value = {.type = VALUE_STRING};
     struct data_key key;
 
     if (!string_parse_set(call->command, call->argv, call->argc, &request)) {
@@ -140,7 +140,7 @@ enum data_status apply_mset(struct data_call *call)
     }
     for (uint32_t i = 1; i < call->argc && status == DATA_DONE; i += 2) {
         status = data_get_for_overwrite(call, call->argv[i], &key);
-        key.value = (struct txn_value){.type = TXN_TYPE_STRING, .bytes = call->argv[i + 1]};
+        key.value = (struct txn_value){.type = VALUE_STRING, .bytes = call->argv[i + 1]};
         key.value.large = call->is_large != NULL && call->is_large[i + 1];
         data_put(call, &key);
         data_notify(call, NOTIFY_STRING, "set", &key);

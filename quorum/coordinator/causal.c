@@ -40,9 +40,9 @@ enum decision causal_decide_get(struct coordinator *coordinator, struct request 
             context[context_count++] = (struct seen_dot){version->dot, version->timestamp};
         }
         if (winner ||
-            (version->kind <= VERSION_STRING && !version_is_gone(version, request->wall_ms))) {
+            (version->kind <= VERSION_VALUE && !version_is_gone(version, request->wall_ms))) {
             siblings[live] = winner ? shown : *version; /* Counters are added to the winner. */
-            siblings[live].kind = VERSION_STRING;
+            siblings[live].kind = VERSION_VALUE;
             siblings[live].payload = arena_copy_bytes(&request->arena, siblings[live].payload);
             live++;
         }
@@ -116,7 +116,7 @@ void causal_amend(struct coordinator *coordinator, struct request *request,
     ASSERT((write->versions[0].flags & VERSION_CAUSAL) != 0);
     for (uint32_t i = 0; i < updated->versions_count && !MUTANT(siblings_not_listed); i++) {
         const struct version *version = &updated->versions[i];
-        if (version->kind == VERSION_STRING && !dot_equal(version->dot, write->versions[0].dot)) {
+        if (version->kind == VERSION_VALUE && !dot_equal(version->dot, write->versions[0].dot)) {
             siblings[write->beside_count++] = version->dot;
             no_ttl = no_ttl && version->expiry_ms == 0;
         }

@@ -96,6 +96,22 @@ static void complete_read(struct coordinator *coordinator, struct request *reque
     }
 }
 
+/* Fail an operation on strings if `object` shows a collection, and then return true. No write-back
+ * is needed: a transaction has written the head, so W replicas hold it or its intent. */
+static bool refuse_collection(struct coordinator *coordinator, struct request *request,
+                              const struct object *object, uint64_t sequence)
+{
+    const struct version *winner =
+        op_needs_string(&request->op) ? object_winner(object, request->wall_ms) : NULL;
+
+    if (winner == NULL || !version_is_head(winner)) {
+        return false;
+    }
+    request->outcome = OUTCOME_WRONG_TYPE;
+    replicate_reply_when_durable(coordinator, request, sequence);
+    return true;
+}
+
 static void start_write(struct coordinator *coordinator, struct request *request,
                         const struct query_result *found)
 {
@@ -112,7 +128,8 @@ void decide_request(struct coordinator *coordinator, struct request *request,
     request_move(coordinator, request, REQUEST_DECIDING);
     if (!operation->unmerged) {
         merge_responses(coordinator, request, &found);
-        if (!hooks_before_decision(coordinator, request, &found)) {
+        if (!hooks_before_decision(coordinator, request, &found) ||
+            refuse_collection(coordinator, request, &found.merged.object, local->sequence)) {
             return;
         }
     }
@@ -146,6 +163,9 @@ void decide_single_phase(struct coordinator *coordinator, struct request *reques
         return;
     }
     request_move(coordinator, request, REQUEST_DECIDING);
+    if (refuse_collection(coordinator, request, local->object, local->sequence)) {
+        return;
+    }
     if (!request_is_causal(request)) { /* A causal write names the versions that it replaces. */
         const struct dotset *dots = &coordinator->vnodes->partitions[request->partition].clock;
         const struct merge_own own = {

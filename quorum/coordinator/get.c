@@ -33,7 +33,7 @@ static bool is_plain(const struct object *object)
     const struct version *only = object->versions;
 
     return object->versions_count == 0 ||
-           (object->versions_count == 1 && only->kind <= VERSION_STRING &&
+           (object->versions_count == 1 && only->kind <= VERSION_VALUE &&
             (only->flags & (VERSION_CAUSAL | VERSION_TTL_UPDATE)) == 0);
 }
 
@@ -58,10 +58,11 @@ void get_fill_result(struct coordinator *coordinator, struct request *request,
     result->expiry_ms = object_expiry(&merged->object, winner);
     result->timestamp = winner->timestamp;
     result->dot = winner->dot;
+    result->type = winner->type;
     if (request->op.kind == OP_GET || request->op.want_old) {
         struct version shown = *winner;
         (void)object_visible_value(&merged->object, request->wall_ms, &request->arena, &shown);
         result->value = arena_copy_bytes(&request->arena, shown.payload);
-        result->large = shown.kind == VERSION_STRING && (shown.flags & VERSION_LARGE) != 0;
+        result->large = shown.kind == VERSION_VALUE && (shown.flags & VERSION_LARGE) != 0;
     }
 }

@@ -115,7 +115,7 @@ struct version put_new_version(struct coordinator *coordinator, const struct req
     };
 
     if (op->kind == OP_SET || op->kind == OP_CAUSAL_SET) {
-        version.kind = VERSION_STRING;
+        version.kind = VERSION_VALUE;
         version.flags = op->large ? VERSION_LARGE : 0;
         version.expiry_ms = op->expiry_ms;
         version.payload = op->value;

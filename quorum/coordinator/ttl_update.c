@@ -32,15 +32,16 @@ static bool conditions_hold(const struct op *op, const struct merged *merged, in
     return later && earlier;
 }
 
-/* Return true if the key has live values from different writes. One TTL cannot cover them all. */
+/* Return true if the key has live values from different writes. One TTL cannot cover them all. A
+ * collection hides the causal values that rank below it. */
 static bool has_siblings(const struct request *request, const struct merged *merged)
 {
     const struct version *winner = merged_winner(merged, request->wall_ms);
 
     ASSERT(winner != NULL); /* conditions_hold has found it. */
-    for (uint32_t i = 0; i < merged->object.versions_count; i++) {
+    for (uint32_t i = 0; i < merged->object.versions_count && !version_is_head(winner); i++) {
         const struct version *version = &merged->object.versions[i];
-        if (version->kind == VERSION_STRING && winner->kind == VERSION_STRING &&
+        if (version->kind == VERSION_VALUE && winner->kind == VERSION_VALUE &&
             !version_is_gone(version, request->wall_ms) &&
             !dot_equal(version_origin(version), version_origin(winner))) {
             return true;

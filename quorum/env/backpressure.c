@@ -34,7 +34,7 @@ bool disk_space_refuses(const struct env *env, const struct message *message)
         ASSERT(count > 0);
         /* A transaction is admitted by the replica that issues its intent, and must then finish. */
         bool small =
-            written->kind != VERSION_STRING || (written->flags & VERSION_TRANSACTIONAL) != 0;
+            written->kind != VERSION_VALUE || (written->flags & VERSION_TRANSACTIONAL) != 0;
         return !disk_space_here(env, small);
     }
     return message->type == MESSAGE_REPAIR && !disk_space_here(env, true);

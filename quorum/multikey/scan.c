@@ -48,6 +48,7 @@ static void scan_request_free(struct key_scans *scans, struct scan_request *requ
     arena_release(&request->arena);
     arena_release(&request->page_arena);
     mem_free(request->keys);
+    mem_free(request->types);
     mem_free(request);
 }
 
@@ -58,6 +59,7 @@ void key_scans_release(struct key_scans *scans)
         arena_release(&request->arena);
         arena_release(&request->page_arena);
         mem_free(request->keys);
+        mem_free(request->types);
         mem_free(request);
     }
     map_release(&scans->requests);
@@ -78,6 +80,7 @@ static void finish(struct key_scans *scans, struct scan_request *request, enum o
         .slot = (uint16_t)MIN(request->position >> 32, (uint64_t)SLOTS_COUNT - 1),
         .waited_ms = (uint32_t)((env->now.ns - request->start_ns) / 1000000),
         .keys = request->keys,
+        .types = request->types,
         .keys_count = request->keys_count,
         .position_next = request->position,
         .after = request->last,
@@ -205,13 +208,15 @@ void key_scan_start(struct key_scans *scans, const struct list_query *query, uin
 
 /* -- Merging a page. */
 
-static void keys_add(struct scan_request *request, struct bytes user)
+static void keys_add(struct scan_request *request, struct bytes user, uint8_t type)
 {
     if (request->keys_count == request->keys_capacity) {
         request->keys_capacity = MAX(64U, request->keys_capacity * 2);
         request->keys =
             mem_resize(request->keys, request->keys_capacity * sizeof(request->keys[0]));
+        request->types = mem_resize(request->types, request->keys_capacity);
     }
+    request->types[request->keys_count] = type;
     request->keys[request->keys_count++] = arena_copy_bytes(&request->arena, user);
     request->keys_bytes += user.size;
 }
@@ -222,7 +227,7 @@ static void page_end(struct key_scans *scans, struct scan_request *request)
     ASSERT(request->verify_next == request->candidates_count);
     for (uint32_t i = 0; i < request->candidates_count; i++) {
         if (request->candidates[i].accepted) {
-            keys_add(request, request->candidates[i].user);
+            keys_add(request, request->candidates[i].user, request->candidates[i].type);
         }
     }
     if (request->last.size > 0) {
@@ -268,6 +273,7 @@ static void on_verified(void *context, uint64_t token, const struct op_result *r
         return;
     }
     request->candidates[index].accepted = result->found;
+    request->candidates[index].type = result->type;
     if (--request->verifying == 0) {
         page_verify(scans, request);
     }
@@ -364,7 +370,8 @@ static void page_merge(struct key_scans *scans, struct scan_request *request)
                     .position = item->position,
                     .live = item->live,
                     .full_copies = item->live && (request->joining >> i & 1) == 0,
-                    .deleted = !item->live,
+                    .disputed = !item->live,
+                    .type = item->type,
                 };
             }
         }
@@ -375,7 +382,8 @@ static void page_merge(struct key_scans *scans, struct scan_request *request)
         if (last != NULL && bytes_equal(last->user, request->candidates[i].user)) {
             last->live += request->candidates[i].live;
             last->full_copies += request->candidates[i].full_copies;
-            last->deleted = last->deleted || request->candidates[i].deleted;
+            last->disputed |=
+                request->candidates[i].disputed || last->type != request->candidates[i].type;
         } else {
             request->candidates[kept++] = request->candidates[i];
         }
@@ -384,7 +392,7 @@ static void page_merge(struct key_scans *scans, struct scan_request *request)
     unsigned full_copies = request->targets_count - (unsigned)__builtin_popcount(request->joining);
     for (uint32_t i = 0; i < kept; i++) {
         struct scan_candidate *candidate = &request->candidates[i];
-        candidate->accepted = candidate->full_copies >= full_copies && !candidate->deleted;
+        candidate->accepted = candidate->full_copies >= full_copies && !candidate->disputed;
     }
     page_verify(scans, request);
 }

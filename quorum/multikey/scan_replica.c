@@ -94,7 +94,8 @@ static uint32_t list_record(struct key_scans *scans, const struct quorum_scanned
     struct env *env = scans->env;
     struct object object;
 
-    items[0] = items[1] = (struct message_listed){user, key_position(entry->key), true};
+    items[0] = items[1] =
+        (struct message_listed){user, key_position(entry->key), true, VALUE_STRING};
     if (object_decode(entry->value, entry->key, &env->step, &object) != OK) {
         return 1;
     }
@@ -103,7 +104,9 @@ static uint32_t list_record(struct key_scans *scans, const struct quorum_scanned
         return 2;
     }
     range_tombstone_apply(scans->vnodes, entry->key, &object, false);
-    items[0].live = object_winner(&object, env->now.wall_ms) != NULL;
+    const struct version *winner = object_winner(&object, env->now.wall_ms);
+    items[0].live = winner != NULL;
+    items[0].type = winner != NULL ? winner->type : VALUE_STRING;
     return 1;
 }
 

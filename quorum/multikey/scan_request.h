@@ -22,7 +22,8 @@ struct scan_candidate {
     uint64_t position;
     unsigned live;        /* The number of replicas on which the key is live. */
     unsigned full_copies; /* The number of those that are not joining. */
-    bool deleted;         /* A replica lists the key as deleted. */
+    bool disputed;        /* A replica lists the key as deleted, or the types differ. */
+    uint8_t type;         /* enum value_type. */
     bool accepted;        /* The key belongs in the result. */
 };
 
@@ -37,6 +38,7 @@ struct scan_request {
     /* The result so far. */
     uint64_t position; /* All keys before this position are in `keys`. */
     struct bytes *keys;
+    uint8_t *types; /* The enum value_type of each key. */
     uint32_t keys_count, keys_capacity;
     size_t keys_bytes;
     struct bytes last; /* The lowest `last` of the replicas' pages. */

@@ -32,6 +32,12 @@ bool blob_ref_is_valid(bool large, struct bytes payload)
     return !large || blob_ref_decode(payload, &ref);
 }
 
+bool blob_value_is_valid(uint8_t type, bool large, struct bytes payload)
+{
+    return type == VALUE_STRING ? blob_ref_is_valid(large, payload)
+                                : type < VALUE_TYPES_COUNT && !large;
+}
+
 bool version_blob(const struct version *version, struct blob_ref *out)
 {
     struct bytes payload = version->payload;
@@ -40,7 +46,7 @@ bool version_blob(const struct version *version, struct blob_ref *out)
     if (intent) { /* The value is at the end of its payload. */
         payload = (struct bytes){payload.data + payload.size - BLOB_REF_SIZE, BLOB_REF_SIZE};
     }
-    return (version->flags & VERSION_LARGE) != 0 && (version->kind == VERSION_STRING || intent) &&
+    return (version->flags & VERSION_LARGE) != 0 && (version->kind == VERSION_VALUE || intent) &&
            !version->payload_absent && blob_ref_decode(payload, out);
 }
 

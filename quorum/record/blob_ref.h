@@ -29,6 +29,9 @@ struct blob_ref {
 
 /* Return false if `large` is set and `payload` is not an encoded reference. */
 bool blob_ref_is_valid(bool large, struct bytes payload);
+/* Return true if `type` is an enum value_type, and a `large` value is a string with a valid
+ * reference. */
+bool blob_value_is_valid(uint8_t type, bool large, struct bytes payload);
 /* Encode the key (`name`) and value (`head`) of a large value's record in the meta family. `whole`
  * means that all chunks are stored. `key` is the hash of the key that refers to the value. */
 void blob_head_encode(const struct blob_ref *ref, uint16_t partition, bool whole, uint64_t key,

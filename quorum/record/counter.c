@@ -25,10 +25,10 @@ bool counter_is_hidden(const struct object *object, const struct version *counte
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
         bool gone = version_is_gone(version, wall_ms);
-        if (version->kind <= VERSION_STRING && gone && version->timestamp >= counter->timestamp) {
+        if (version->kind <= VERSION_VALUE && gone && version->timestamp >= counter->timestamp) {
             return true;
         }
-        has_value = has_value || (version->kind == VERSION_STRING && !gone);
+        has_value = has_value || (version->kind == VERSION_VALUE && !gone);
         has_ttl = has_ttl || (version->kind == VERSION_COUNTER_TTL && !gone);
         if (version->kind == VERSION_COUNTER_TTL && gone) {
             end = MAX(end, ttl_end(version));
@@ -53,7 +53,7 @@ bool counter_ttl_has_expired(const struct object *object, const struct version *
 {
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
-        if (version->kind == VERSION_STRING && !version_is_gone(version, wall_ms)) {
+        if (version->kind == VERSION_VALUE && !version_is_gone(version, wall_ms)) {
             return false;
         }
     }
@@ -84,7 +84,7 @@ int64_t object_due(const struct object *object, int64_t wall_ms, int64_t drift_m
         }
         /* A counter that is past its expiry time is being deleted or has a new TTL. */
         int64_t at_ms = version->expiry_ms + drift_ms;
-        if (version->kind <= VERSION_STRING || at_ms > wall_ms) {
+        if (version->kind <= VERSION_VALUE || at_ms > wall_ms) {
             due_ms = MIN(due_ms, at_ms);
         }
     }
@@ -97,7 +97,7 @@ const struct version *object_winner(const struct object *object, int64_t wall_ms
 
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
-        if (version->kind <= VERSION_STRING) {
+        if (version->kind <= VERSION_VALUE) {
             bool live = !version_is_gone(version, wall_ms);
             if (live && (winner == NULL || version_compare_rank(version, winner) > 0)) {
                 winner = version;
@@ -168,7 +168,7 @@ bool object_visible_value(const struct object *object, int64_t wall_ms, struct a
     }
     *out = *winner;
     out->expiry_ms = object_expiry(object, winner);
-    for (uint32_t i = 0; i < object->versions_count; i++) {
+    for (uint32_t i = 0; i < object->versions_count && !version_is_head(winner); i++) {
         if (!is_visible_counter(object, &object->versions[i], wall_ms)) {
             continue;
         }

@@ -5,7 +5,7 @@
 #include "quorum/record/key.h"
 #include "ring/slot.h"
 
-enum { INTENT_SOLE = 1, INTENT_LIVE = 2, DOT_SIZE = 16 };
+enum { INTENT_SOLE = 1, INTENT_LIVE = 2, INTENT_TYPE_SHIFT = 4, DOT_SIZE = 16 };
 
 struct bytes intent_encode(const struct intent *intent, struct arena *arena)
 {
@@ -15,9 +15,10 @@ struct bytes intent_encode(const struct intent *intent, struct arena *arena)
 
     ASSERT(intent->replaced.size % DOT_SIZE == 0);
     ASSERT(intent->live || intent->value.size == 0);
+    ASSERT(intent->live || intent->type == VALUE_STRING);
     decision_name_encode(&intent->decision, &out);
-    buf_put_u8(&out,
-               (uint8_t)((intent->sole ? INTENT_SOLE : 0) | (intent->live ? INTENT_LIVE : 0)));
+    buf_put_u8(&out, (uint8_t)((intent->sole ? INTENT_SOLE : 0) | (intent->live ? INTENT_LIVE : 0) |
+                               intent->type << INTENT_TYPE_SHIFT));
     buf_put_be64(&out, (uint64_t)intent->expiry_ms);
     buf_put_varint(&out, intent->replaced.size / DOT_SIZE);
     buf_put_bytes(&out, intent->replaced);
@@ -42,6 +43,8 @@ bool intent_decode(const struct version *version, struct intent *out)
     struct intent intent = {.decision = decision_name_decode(&in)};
     uint8_t flags = reader_u8(&in);
 
+    intent.type = flags >> INTENT_TYPE_SHIFT;
+    flags &= (1U << INTENT_TYPE_SHIFT) - 1;
     intent.sole = (flags & INTENT_SOLE) != 0;
     intent.live = (flags & INTENT_LIVE) != 0;
     intent.expiry_ms = (int64_t)reader_be64(&in);
@@ -52,8 +55,9 @@ bool intent_decode(const struct version *version, struct intent *out)
     }
     intent.replaced = reader_bytes(&in, (size_t)count * DOT_SIZE);
     intent.value = reader_bytes(&in, reader_left(&in));
-    if (!dots_are_valid(intent.replaced) || (!intent.live && intent.value.size > 0) ||
-        !blob_ref_is_valid((version->flags & VERSION_LARGE) != 0, intent.value)) {
+    bool has_contents = intent.value.size > 0 || intent.type != VALUE_STRING;
+    if (!dots_are_valid(intent.replaced) || (!intent.live && has_contents) ||
+        !blob_value_is_valid(intent.type, (version->flags & VERSION_LARGE) != 0, intent.value)) {
         return false;
     }
     *out = intent;

@@ -5,8 +5,10 @@
  *
  *     decision name | flags u8 | expiry i64 | count varint | replaced dots, 16 bytes each | value
  *
+ * Bits 4 to 7 of the flags are the type of the value.
+ *
  * A decision (rule 11) is one internal record. It holds the highest promise (VERSION_PROMISE) and
- * the highest accepted proposal (VERSION_STRING), or a tombstone. The model keeps them under two
+ * the highest accepted proposal (VERSION_VALUE), or a tombstone. The model keeps them under two
  * keys; one record lets a replica vote on both at once. A ballot is the rank of such a version: its
  * timestamp is sequence << 24 | round, and the dot of the promise tells proposers apart. */
 #pragma once
@@ -34,6 +36,7 @@ struct intent {
     int64_t expiry_ms;     /* Unix ms; 0: never. */
     struct bytes replaced; /* The causal versions that a commit replaces: actor, counter, be64. */
     struct bytes value;
+    uint8_t type; /* enum value_type; VALUE_STRING for a delete. */
 };
 
 /* Return the payload of an intent, allocated from `arena`. */

@@ -171,7 +171,7 @@ static struct object held_of(const struct object *all, const struct response *re
 bool version_is_persistent(const struct version *version)
 {
     return version->expiry_ms == 0 &&
-           (version->kind == VERSION_STRING || version->kind == VERSION_COUNTER);
+           (version->kind == VERSION_VALUE || version->kind == VERSION_COUNTER);
 }
 
 /* Return true if a trusted denial makes `version` obsolete. Record untrusted denials in `out`. */

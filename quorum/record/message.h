@@ -85,7 +85,8 @@ struct message_key {
 struct message_listed {
     struct bytes user; /* The key as the client sent it. */
     uint64_t position;
-    bool live; /* False if the replica has no live value for the key. */
+    bool live;    /* False if the replica has no live value for the key. */
+    uint8_t type; /* The enum value_type of a live value. */
 };
 
 /* The query phase: asks a replica what it holds of `key`. */

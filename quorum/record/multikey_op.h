@@ -24,6 +24,7 @@ struct list_result {
     uint16_t slot;
     uint32_t waited_ms;
     const struct bytes *keys; /* The keys as clients know them. */
+    const uint8_t *types;     /* The enum value_type of each key. */
     uint32_t keys_count;
     uint64_t position_next; /* Equal to `position_end` when the range is complete. */
     /* Not empty if the first position has more keys than fit in a page (their hashes collide). The

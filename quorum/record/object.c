@@ -7,7 +7,7 @@
 
 #include <string.h>
 
-enum { OBJECT_FORMAT = 1, VERSION_SIZE_MIN = 8 + 1 + 8 + 8 + 1 + 1 + 1 };
+enum { OBJECT_FORMAT = 1, TYPE_SHIFT = 4, VERSION_SIZE_MIN = 8 + 1 + 8 + 8 + 1 + 1 + 1 };
 
 struct dot version_origin(const struct version *version)
 {
@@ -36,6 +36,35 @@ int version_compare_rank(const struct version *a, const struct version *b)
 bool version_deletes(const struct version *version)
 {
     return version->kind == VERSION_TOMBSTONE || version->kind == VERSION_RANGE_TOMBSTONE;
+}
+
+bool version_is_head(const struct version *version)
+{
+    return version->type != VALUE_STRING;
+}
+
+void version_make_tombstone(struct version *version)
+{
+    ASSERT(version->kind <= VERSION_VALUE);
+    version->kind = VERSION_TOMBSTONE;
+    version->type = VALUE_STRING;
+    version->payload = (struct bytes){NULL, 0};
+    version->payload_size = 0;
+    version->expiry_ms = 0;
+}
+
+uint8_t version_kind_byte(const struct version *version)
+{
+    return (uint8_t)(version->type << TYPE_SHIFT | version->kind);
+}
+
+bool version_set_kind_byte(struct version *version, uint8_t byte)
+{
+    version->kind = byte & ((1U << TYPE_SHIFT) - 1);
+    version->type = byte >> TYPE_SHIFT;
+    return !version_is_head(version) ||
+           (version->type < VALUE_TYPES_COUNT && version->kind == VERSION_VALUE &&
+            (version->flags & (VERSION_CAUSAL | VERSION_LARGE)) == 0);
 }
 
 bool version_is_gone(const struct version *version, int64_t wall_ms)
@@ -90,7 +119,7 @@ const struct version *object_top(const struct object *object)
 
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
-        if (version->kind <= VERSION_STRING &&
+        if (version->kind <= VERSION_VALUE &&
             (top == NULL || version_compare_rank(version, top) > 0)) {
             top = version;
         }
@@ -310,7 +339,7 @@ static bool explains(const struct version *held, const struct version *version)
     }
     if (version->kind == VERSION_COUNTER) {
         return held->timestamp > version->timestamp ||
-               (held->timestamp == version->timestamp && held->kind != VERSION_STRING);
+               (held->timestamp == version->timestamp && held->kind != VERSION_VALUE);
     }
     return (version->flags & VERSION_CAUSAL) != 0 || version_compare_rank(held, version) > 0;
 }
@@ -397,12 +426,9 @@ unsigned object_expire(struct object *object, int64_t before_ms, struct arena *a
 
     for (uint32_t i = 0; i < object->versions_count; i++) {
         struct version *version = &object->versions[i];
-        if (version->kind == VERSION_STRING && version->expiry_ms != 0 &&
+        if (version->kind == VERSION_VALUE && version->expiry_ms != 0 &&
             version->expiry_ms <= before_ms) {
-            version->kind = VERSION_TOMBSTONE;
-            version->payload = (struct bytes){NULL, 0};
-            version->payload_size = 0;
-            version->expiry_ms = 0;
+            version_make_tombstone(version);
             expired++;
         }
     }
@@ -421,7 +447,7 @@ void version_encode(const struct version *version, struct buf *out)
     buf_put_varint(out, version->dot.counter);
     buf_put_be64(out, version->timestamp);
     buf_put_be64(out, (uint64_t)version->expiry_ms);
-    buf_put_u8(out, version->kind);
+    buf_put_u8(out, version_kind_byte(version));
     buf_put_u8(out, version->flags);
     if (version->flags & VERSION_TTL_UPDATE) {
         ASSERT(version->touches > 0 || (version->flags & VERSION_TRANSACTIONAL) != 0);
@@ -469,8 +495,9 @@ void version_decode(struct reader *in, struct version *version)
     version->timestamp = reader_be64(in);
     in->failed = in->failed || version->timestamp > TIMESTAMP_MAX;
     version->expiry_ms = (int64_t)reader_be64(in);
-    version->kind = reader_u8(in);
+    uint8_t kind = reader_u8(in);
     version->flags = reader_u8(in);
+    in->failed = !version_set_kind_byte(version, kind) || in->failed;
     if (version->flags & VERSION_TTL_UPDATE) {
         version->origin = dot_decode(in);
         version->touches = reader_varint(in);

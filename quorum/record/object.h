@@ -10,9 +10,10 @@
  * of TTL updates, dot). A TTL update therefore ranks just above the version that it replaces, and
  * below every later or concurrent SET. The expiry time of a version never changes.
  *
- *     record:  format u8 = 1 | checksum u64 | count varint | versions | count varint | residual
- * dots version: dot | timestamp u64 | expiry i64 | kind u8 | flags u8 | TTL updates only: origin
- * dot, touches varint | payload length varint | payload dot:     actor u64 | counter varint
+ *     record   format u8 = 1 | checksum u64 | count varint | versions | count varint | dots
+ *     version  dot | timestamp u64 | expiry i64 | type and kind u8 | flags u8
+ *              | for a TTL update: origin dot, touches varint | payload length varint | payload
+ *     dot      actor u64 | counter varint
  *
  * The checksum is XXH3-64 over the encoded key and the rest of the record.
  *
@@ -22,10 +23,11 @@
 #include "base/arena.h"
 #include "base/bytes.h"
 #include "quorum/record/dotset.h"
+#include "quorum/record/value_type.h"
 
 enum version_kind {
-    VERSION_TOMBSTONE = 0, /* The key was deleted or has expired. */
-    VERSION_STRING = 1,
+    VERSION_TOMBSTONE = 0,   /* The key was deleted or has expired. */
+    VERSION_VALUE = 1,       /* A string, or the head of a collection. */
     VERSION_COUNTER = 2,     /* One actor's running sum: counter.h. */
     VERSION_COUNTER_TTL = 3, /* The TTL of a key that has only counters: counter.h. */
     VERSION_INTENT = 4,      /* A write of an undecided transaction; see quorum/record/intent.h. */
@@ -50,6 +52,7 @@ struct version {
     uint64_t timestamp; /* Hybrid: unix ms << 16 | logical. */
     int64_t expiry_ms;  /* Unix ms; 0: never. */
     uint8_t kind, flags;
+    uint8_t type; /* enum value_type. Only a VERSION_VALUE has another than VALUE_STRING. */
     /* The payload was omitted, in a read response or in a replicated TTL update. */
     bool payload_absent;
     uint64_t touches;      /* The number of TTL updates since the origin. */
@@ -71,6 +74,16 @@ int version_compare_rank(const struct version *a, const struct version *b);
 struct dot version_origin(const struct version *version);
 /* Return true for a tombstone or a range tombstone. */
 bool version_deletes(const struct version *version);
+/* Return true if the version is the head of a collection. */
+bool version_is_head(const struct version *version);
+/* Turn a value into a tombstone with the same dot and rank. */
+void version_make_tombstone(struct version *version);
+/* Return the byte that stands for the kind (bits 0 to 3) and the type (bits 4 to 7) of a version,
+ * on disk and on the wire. */
+uint8_t version_kind_byte(const struct version *version);
+/* Set the kind and the type from such a byte. The flags must be set. Return false for an unknown
+ * type, and for a head that is no plain value: causal, large, or of another kind. */
+MUST_CHECK bool version_set_kind_byte(struct version *version, uint8_t byte);
 /* Return true if the version is a delete or has expired at `wall_ms` (Unix ms). */
 bool version_is_gone(const struct version *version, int64_t wall_ms);
 

@@ -6,3 +6,9 @@ bool op_is_write(enum op_kind kind)
     return kind == OP_SET || kind == OP_DEL || kind == OP_CAUSAL_SET || kind == OP_CAUSAL_DEL ||
            kind == OP_EXPIRE || kind == OP_INCREMENT || kind == OP_DELETE_EXPIRED;
 }
+
+bool op_needs_string(const struct op *op)
+{
+    return op->string_only || op->kind == OP_INCREMENT || op->kind == OP_CAUSAL_GET ||
+           op->kind == OP_CAUSAL_SET || op->kind == OP_CAUSAL_DEL;
+}

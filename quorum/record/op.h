@@ -43,6 +43,7 @@ struct op {
     bool sloppy;      /* A one-round write may count hints on fallbacks toward W. */
     bool keep_expiry; /* SET ... KEEPTTL: keep the expiry time of the replaced version. */
     bool want_old;    /* SET ... GET, GETEX: the result carries the old value. */
+    bool string_only; /* A write that fails with OUTCOME_WRONG_TYPE if it finds a collection. */
     uint8_t touch;    /* OP_EXPIRE: flags of enum touch. */
     bool is_float;    /* OP_INCREMENT: the command is INCRBYFLOAT. */
     bool large;       /* `value` is an encoded struct blob_ref. */
@@ -67,10 +68,11 @@ enum outcome {
     OUTCOME_TOO_MANY_SIBLINGS, /* The write would exceed the sibling limit. */
     OUTCOME_DISK_FULL,         /* The coordinator or too many replicas lack disk space. */
     OUTCOME_SIBLINGS,          /* A TTL update found concurrent siblings. */
-    OUTCOME_NOT_INTEGER,       /* This and the following: errors of OP_INCREMENT. */
+    OUTCOME_NOT_INTEGER,       /* This and the next three: errors of OP_INCREMENT. */
     OUTCOME_OVERFLOW,
     OUTCOME_NOT_FLOAT,
     OUTCOME_NOT_FINITE,
+    OUTCOME_WRONG_TYPE, /* An operation on strings found a collection. */
 };
 
 /* One replica in the result of OP_EXPLAIN. */
@@ -90,6 +92,7 @@ struct op_result {
     bool valueless; /* GET: the key has only counters, which add to an older value. */
     bool found;     /* GET, SET ... GET, DEL: a live value existed. */
     bool large;     /* `value` is an encoded struct blob_ref. */
+    uint8_t type;   /* The enum value_type of the value found. */
     uint16_t slot;
     uint16_t partition;
     uint64_t epoch;      /* The partition's epoch. */
@@ -111,3 +114,6 @@ struct op_result {
 
 /* Return true if an operation of this kind may change the key. */
 bool op_is_write(enum op_kind kind);
+/* Return true if the operation fails on a collection: an increment, a causal operation, or a write
+ * with `string_only`. OP_GET returns a value of any type. */
+bool op_needs_string(const struct op *op);

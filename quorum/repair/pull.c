@@ -202,7 +202,7 @@ static bool may_lack(const struct message *response, const struct message_key *k
     const struct version *only = key->versions;
 
     return response->pull_response.may_lack && !MUTANT(suspect_replica_trusted) &&
-           (key->versions_count != 1 || only->kind > VERSION_STRING ||
+           (key->versions_count != 1 || only->kind > VERSION_VALUE ||
             (only->flags & VERSION_CAUSAL) != 0);
 }
 

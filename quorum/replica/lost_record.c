@@ -66,7 +66,7 @@ void lost_record_check(struct health *health, uint16_t partition, const struct o
                        const struct version *versions, uint32_t count, bool sure)
 {
     for (uint32_t i = 0; i < count; i++) {
-        if ((versions[i].flags & VERSION_CAUSAL) != 0 && versions[i].kind == VERSION_STRING &&
+        if ((versions[i].flags & VERSION_CAUSAL) != 0 && versions[i].kind == VERSION_VALUE &&
             was_here(health, partition, object, versions[i].dot)) {
             health_suspect_loss(health, partition, sure && versions[i].expiry_ms == 0);
         }

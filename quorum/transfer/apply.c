@@ -173,7 +173,7 @@ static void restore_tombstones(struct transfers *transfers, const struct transfe
     for (uint32_t i = 0; i < theirs->versions_count; i++) {
         struct version version = theirs->versions[i];
         bool ends = version.kind == VERSION_TOMBSTONE ||
-                    (version.kind == VERSION_STRING && version.expiry_ms != 0);
+                    (version.kind == VERSION_VALUE && version.expiry_ms != 0);
         if (!ends || (version.flags & (VERSION_CAUSAL | VERSION_IMPLIED)) != 0 ||
             rank_compare(rank_of(&version), known) <= 0) {
             continue;
@@ -183,10 +183,7 @@ static void restore_tombstones(struct transfers *transfers, const struct transfe
         (void)dotset_add(&only, version.dot);
         object_prune_residual(object, &only);
         dotset_release(&only);
-        version.kind = VERSION_TOMBSTONE;
-        version.payload = (struct bytes){NULL, 0};
-        version.payload_size = 0;
-        version.expiry_ms = 0;
+        version_make_tombstone(&version);
         (void)object_insert(object, &(struct dotset){0}, &version, &transfers->env->step);
     }
 }

@@ -8,7 +8,7 @@
 #include "quorum/record/key.h"
 
 enum { CALL_LIVE = 1, CALL_BLIND = 2, CALL_SOLE = 4, CALL_FLAGS = 7 };
-enum { REPLY_LIVE = 1, REPLY_LARGE = 2, REPLY_SIBLINGS = 4, REPLY_STALE = 8, REPLY_FLAGS = 15 };
+enum { REPLY_LIVE = 1, REPLY_LARGE = 2, REPLY_SIBLINGS = 4, REPLY_STALE = 8, REPLY_TYPE_SHIFT = 4 };
 enum { HEAD_SIZE_MAX = 96 };
 
 static bool has_stamp(enum txn_call_kind kind)
@@ -44,8 +44,9 @@ static struct version version_of(const struct txn_record *write)
     }
     return (struct version){.dot = {0, 1},
                             .expiry_ms = write->expiry_ms,
-                            .kind = VERSION_STRING,
+                            .kind = VERSION_VALUE,
                             .flags = write->large ? VERSION_LARGE : 0,
+                            .type = write->type,
                             .payload_size = write->value.size,
                             .payload = write->value};
 }
@@ -89,17 +90,18 @@ static bool decode_write(const struct message_txn_call *body, struct txn_access 
 {
     const struct version *version = body->versions;
 
-    if (body->versions_count != 1 || version->kind > VERSION_STRING || version->payload_absent) {
+    if (body->versions_count != 1 || version->kind > VERSION_VALUE || version->payload_absent) {
         return false;
     }
     access->writes = true;
-    if (version->kind == VERSION_STRING) {
+    if (version->kind == VERSION_VALUE) {
         access->write = (struct txn_record){.live = true,
+                                            .type = version->type,
                                             .large = (version->flags & VERSION_LARGE) != 0,
                                             .value = version->payload,
                                             .expiry_ms = version->expiry_ms};
     }
-    return blob_ref_is_valid(access->write.large, access->write.value);
+    return blob_value_is_valid(access->write.type, access->write.large, access->write.value);
 }
 
 bool txn_call_decode(const struct message *message, uint64_t now_ns, struct txn_call *out)
@@ -149,7 +151,7 @@ void txn_reply_send(struct env *env, struct txn_caller caller, const struct txn_
     buf_put_u8(&body,
                (uint8_t)((record->live ? REPLY_LIVE : 0) | (record->large ? REPLY_LARGE : 0) |
                          (record->has_siblings ? REPLY_SIBLINGS : 0) |
-                         (reply->stale ? REPLY_STALE : 0)));
+                         (reply->stale ? REPLY_STALE : 0) | record->type << REPLY_TYPE_SHIFT));
     buf_put_be16(&body, reply->blocker);
     buf_put_be64(&body, reply->dot.actor);
     buf_put_be64(&body, reply->dot.counter);
@@ -171,6 +173,7 @@ bool txn_reply_decode(const struct message *message, struct txn_reply *out)
         .blocker = reader_be16(&in),
         .stale = (flags & REPLY_STALE) != 0,
         .record = {.live = (flags & REPLY_LIVE) != 0,
+                   .type = flags >> REPLY_TYPE_SHIFT,
                    .large = (flags & REPLY_LARGE) != 0,
                    .has_siblings = (flags & REPLY_SIBLINGS) != 0},
     };
@@ -181,9 +184,8 @@ bool txn_reply_decode(const struct message *message, struct txn_reply *out)
     reply.record.stamp = txn_stamp_decode(&in);
     reply.record.expiry_ms = (int64_t)reader_be64(&in);
     reply.record.value = reader_bytes(&in, reader_left(&in));
-    if (in.failed || outcome >= TXN_UNCERTAIN || flags > REPLY_FLAGS ||
-        reply.dot.counter > DOT_COUNTER_MAX ||
-        !blob_ref_is_valid(reply.record.large, reply.record.value)) {
+    if (in.failed || outcome >= TXN_UNCERTAIN || reply.dot.counter > DOT_COUNTER_MAX ||
+        !blob_value_is_valid(reply.record.type, reply.record.large, reply.record.value)) {
         return false;
     }
     *out = reply;

@@ -388,6 +388,7 @@ static struct item item_of(const struct txn_access *access, struct arena *arena)
     item.access.writes = access->writes;
     if (access->writes && write->live) {
         item.access.write = (struct txn_record){.live = true,
+                                                .type = write->type,
                                                 .large = write->large,
                                                 .value = arena_copy_bytes(arena, write->value),
                                                 .expiry_ms = write->expiry_ms};

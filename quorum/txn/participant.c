@@ -158,7 +158,7 @@ static struct bytes causal_dots(const struct object *object, struct arena *arena
 
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
-        if (version->kind == VERSION_STRING && (version->flags & VERSION_CAUSAL) != 0) {
+        if (version->kind == VERSION_VALUE && (version->flags & VERSION_CAUSAL) != 0) {
             be64_set(dots + size, version->dot.actor);
             be64_set(dots + size + 8, version->dot.counter);
             size += sizeof(struct dot);
@@ -205,9 +205,13 @@ static void serve_intend(struct txn_op *op, const struct object *object)
         finish(op, admitted != TXN_COMMITTED ? admitted : TXN_CONFLICT);
         return;
     }
-    const struct intent intent = {
-        service->call.decision,          service->call.sole, write->live, write->expiry_ms,
-        causal_dots(object, &env->step), write->value};
+    const struct intent intent = {.decision = service->call.decision,
+                                  .sole = service->call.sole,
+                                  .live = write->live,
+                                  .expiry_ms = write->expiry_ms,
+                                  .replaced = causal_dots(object, &env->step),
+                                  .value = write->value,
+                                  .type = write->type};
     struct version version = {.kind = VERSION_INTENT,
                               .flags = write->large ? VERSION_LARGE : 0,
                               .payload = intent_encode(&intent, &op->arena)};

@@ -143,7 +143,7 @@ static void on_accepted(struct txn_op *op, const struct object *object)
 
 static void send_proposal(struct proposer *proposer, const struct object *object)
 {
-    struct version version = {.kind = VERSION_STRING, .payload = proposer->proposal.value};
+    struct version version = {.kind = VERSION_VALUE, .payload = proposer->proposal.value};
     struct rank rank = proposer->ballot;
 
     rank.touches = 1;
@@ -157,7 +157,7 @@ static const struct version *later_proposal(const struct version *latest,
                                             const struct version *versions, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
-        if (versions[i].kind == VERSION_STRING &&
+        if (versions[i].kind == VERSION_VALUE &&
             (latest == NULL || version_compare_rank(&versions[i], latest) > 0)) {
             latest = &versions[i];
         }

@@ -11,7 +11,7 @@ static bool contributes(const struct object *object, const struct version *versi
     if (version->kind == VERSION_COUNTER) {
         return !counter_is_hidden(object, version, wall_ms);
     }
-    return (version->kind == VERSION_STRING || version->kind == VERSION_COUNTER_TTL) &&
+    return (version->kind == VERSION_VALUE || version->kind == VERSION_COUNTER_TTL) &&
            !version_is_gone(version, wall_ms) && !dot_equal(version->dot, winner->dot);
 }
 
@@ -26,7 +26,8 @@ struct txn_record txn_record_of(struct bytes key, const struct object *object, i
     }
     ASSERT(!shown.payload_absent);
     record.live = true;
-    record.large = shown.kind == VERSION_STRING && (shown.flags & VERSION_LARGE) != 0;
+    record.type = shown.type;
+    record.large = shown.kind == VERSION_VALUE && (shown.flags & VERSION_LARGE) != 0;
     record.value = shown.payload;
     record.expiry_ms = shown.expiry_ms;
     record.stamp = (struct txn_stamp){shown.timestamp, version_origin(&shown), shown.touches, 0};
@@ -37,7 +38,7 @@ struct txn_record txn_record_of(struct bytes key, const struct object *object, i
             be64_set(dot, version->dot.actor);
             be64_set(dot + 8, version->dot.counter);
             record.stamp.others += hash_xxh3((struct bytes){dot, sizeof(dot)});
-            record.has_siblings |= version->kind == VERSION_STRING &&
+            record.has_siblings |= version->kind == VERSION_VALUE && !version_is_head(&shown) &&
                                    !dot_equal(version_origin(version), record.stamp.origin);
         }
     }

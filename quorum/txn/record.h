@@ -3,11 +3,11 @@
 
 #include "base/bytes.h"
 #include "quorum/record/dotset.h"
+#include "quorum/record/value_type.h"
 
 struct arena;
 struct object;
 
-enum { TXN_TYPE_STRING = 0 };
 enum { TXN_STAMP_SIZE = 40 };
 
 /* The identity of a key's value. Every committed write changes it. All absent keys have the zero
@@ -24,7 +24,7 @@ struct txn_record {
     /* False if the key is absent, deleted or expired. A caller that treats a live record as
      * expired by its own clock must clear this field before it commits. */
     bool live;
-    uint8_t type;       /* Always TXN_TYPE_STRING. */
+    uint8_t type;       /* enum value_type. */
     bool large;         /* `value` is an encoded struct blob_ref. */
     bool has_siblings;  /* Causal writes have left several values; `value` is the newest. */
     struct bytes value; /* Convergent counters are returned as their sum. */

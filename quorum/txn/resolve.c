@@ -14,8 +14,9 @@ static struct version committed_version(const struct object *object, const struc
 {
     const struct version *top = object_top(object);
     struct version version = {
-        .kind = intent->live ? VERSION_STRING : VERSION_TOMBSTONE,
+        .kind = intent->live ? VERSION_VALUE : VERSION_TOMBSTONE,
         .flags = held->flags & VERSION_LARGE,
+        .type = intent->type,
         .expiry_ms = intent->expiry_ms,
         .payload = intent->value,
     };
@@ -27,7 +28,8 @@ static struct version committed_version(const struct object *object, const struc
     if (outranked) {
         version =
             (struct version){.kind = top->kind,
-                             .flags = top->kind == VERSION_STRING ? top->flags & VERSION_LARGE : 0,
+                             .flags = top->kind == VERSION_VALUE ? top->flags & VERSION_LARGE : 0,
+                             .type = top->type,
                              .expiry_ms = top->expiry_ms,
                              .payload = top->payload};
     }

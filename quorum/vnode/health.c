@@ -252,7 +252,7 @@ bool health_may_lack(const struct health *health, uint16_t partition, const stru
         }
     }
     return health_is_unverified(health, partition) &&
-           (object->versions_count != 1 || only->kind > VERSION_STRING);
+           (object->versions_count != 1 || only->kind > VERSION_VALUE);
 }
 
 void health_set_verified(struct health *health, uint16_t partition)

@@ -89,7 +89,7 @@ struct content summary_checksum(struct bytes key, const struct object *object)
                              version->dot.counter,
                              version->timestamp,
                              (uint64_t)version->expiry_ms,
-                             (uint64_t)version->kind << 8 | version->flags};
+                             (uint64_t)version_kind_byte(version) << 8 | version->flags};
         struct bytes head = {(const uint8_t *)parts, sizeof(parts)};
         uint64_t hash = hash_seeded(version->payload, hash_xxh3(head));
         content.all += hash;
@@ -132,7 +132,7 @@ static struct key_state state_of(struct bytes key, const struct object *object)
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
         state.live =
-            state.live || version->kind == VERSION_STRING || version->kind == VERSION_COUNTER;
+            state.live || version->kind == VERSION_VALUE || version->kind == VERSION_COUNTER;
         state.end_ms = MAX(state.end_ms, capped_expiry(version->expiry_ms));
     }
     state.live = state.live && !key_is_internal(key);

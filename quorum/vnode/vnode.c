@@ -76,17 +76,13 @@ static void drop_obsolete(struct object *object, struct dot dot, struct arena *a
     const struct version *held = object_find(object, dot);
     bool plain = held != NULL && (held->flags & (VERSION_CAUSAL | VERSION_IMPLIED)) == 0;
     bool stays = plain && (held->kind == VERSION_TOMBSTONE ||
-                           (held->kind == VERSION_STRING && held->expiry_ms != 0));
+                           (held->kind == VERSION_VALUE && held->expiry_ms != 0));
 
     if (!stays || MUTANT(txn_join_drops_tombstone) || MUTANT(repair_drops_tombstone)) {
         object_drop(object, dot, arena);
         return;
     }
-    struct version *version = &object->versions[held - object->versions];
-    version->kind = VERSION_TOMBSTONE;
-    version->payload = (struct bytes){NULL, 0};
-    version->payload_size = 0;
-    version->expiry_ms = 0;
+    version_make_tombstone(&object->versions[held - object->versions]);
 }
 
 bool vnode_repair(const struct vnode *vnode, struct object *object, const struct version *versions,

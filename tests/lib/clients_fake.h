@@ -279,7 +279,9 @@ static inline int fake_by_position(const void *a, const void *b)
 
 static inline void fake_list(struct fake *fake, const struct list_query *query, uint64_t token)
 {
-    struct list_result result = {.outcome = fake->outcome, .position_next = query->position_end};
+    static const uint8_t STRINGS[FAKE_KEYS_MAX] = {VALUE_STRING};
+    struct list_result result = {
+        .outcome = fake->outcome, .types = STRINGS, .position_next = query->position_end};
     struct fake_value *sorted[FAKE_KEYS_MAX];
     struct bytes keys[FAKE_KEYS_MAX];
     unsigned count = 0;
@@ -437,7 +439,7 @@ static inline void fake_load(void *context, uint32_t index, struct bytes key)
 /* Return the status that fake->txn_status or fake->outcome gives to a transaction. */
 static inline enum txn_status fake_txn_status(const struct fake *fake, const struct txn_view *view)
 {
-    static const enum txn_status STATUSES[OUTCOME_NOT_FINITE + 1] = {
+    static const enum txn_status STATUSES[OUTCOME_WRONG_TYPE + 1] = {
         [OUTCOME_NO_QUORUM] = TXN_STATUS_NO_QUORUM,
         [OUTCOME_UNCERTAIN] = TXN_STATUS_UNCERTAIN,
         [OUTCOME_BUSY] = TXN_STATUS_BUSY,

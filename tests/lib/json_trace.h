@@ -84,7 +84,7 @@ static inline struct version version_of(struct dot dot, const json_t *value, con
     struct version version = {
         .dot = dot,
         .timestamp = (uint64_t)json_integer_value(hlc),
-        .kind = json_is_null(value) ? VERSION_TOMBSTONE : VERSION_STRING,
+        .kind = json_is_null(value) ? VERSION_TOMBSTONE : VERSION_VALUE,
         .flags = json_is_true(plain) ? 0 : VERSION_CAUSAL,
     };
 

@@ -195,6 +195,7 @@ static const char *format_outcome(enum outcome outcome)
         [OUTCOME_OVERFLOW] = "overflow",
         [OUTCOME_NOT_FLOAT] = "not a float",
         [OUTCOME_NOT_FINITE] = "not finite",
+        [OUTCOME_WRONG_TYPE] = "wrong type",
     };
 
     return text[outcome];

@@ -67,6 +67,11 @@ static inline struct bytes some_ref(struct maker *maker)
     return (struct bytes){data, BLOB_REF_SIZE};
 }
 
+static inline uint8_t some_type(struct maker *maker)
+{
+    return (uint8_t)prng_below(&maker->prng, VALUE_TYPES_COUNT);
+}
+
 /* `absent`: some have no payload, only its size. */
 static inline struct version *some_versions(struct maker *maker, uint32_t count, bool absent)
 {
@@ -89,6 +94,10 @@ static inline struct version *some_versions(struct maker *maker, uint32_t count,
             versions[i].flags |= VERSION_LARGE;
             versions[i].payload = some_ref(maker);
             versions[i].payload_size = BLOB_REF_SIZE;
+        }
+        if (versions[i].kind == VERSION_VALUE &&
+            (versions[i].flags & (VERSION_CAUSAL | VERSION_LARGE)) == 0) {
+            versions[i].type = some_type(maker);
         }
         if (versions[i].flags & VERSION_TTL_UPDATE) {
             versions[i].origin = some_dot(maker);
@@ -133,6 +142,7 @@ static inline struct op some_op(struct maker *maker)
         .sloppy = prng_chance(&maker->prng, 2),
         .keep_expiry = prng_chance(&maker->prng, 2),
         .want_old = prng_chance(&maker->prng, 2),
+        .string_only = prng_chance(&maker->prng, 2),
         .r = (uint8_t)prng_below(&maker->prng, REPLICA_SET_MAX + 1),
         .w = (uint8_t)prng_below(&maker->prng, REPLICA_SET_MAX + 1),
         .timeout_ms = (uint32_t)prng_below(&maker->prng, 60001),
@@ -150,7 +160,7 @@ static inline struct op some_op(struct maker *maker)
 static inline struct op_result some_result(struct maker *maker)
 {
     struct op_result result = {
-        .outcome = (enum outcome)prng_below(&maker->prng, OUTCOME_NOT_FINITE + 1),
+        .outcome = (enum outcome)prng_below(&maker->prng, OUTCOME_WRONG_TYPE + 1),
         .found = prng_chance(&maker->prng, 2),
         .needed = (uint8_t)some(maker),
         .got = (uint8_t)some(maker),
@@ -166,6 +176,7 @@ static inline struct op_result some_result(struct maker *maker)
     };
 
     result.large = prng_chance(&maker->prng, 4);
+    result.type = result.large ? VALUE_STRING : some_type(maker);
     result.value = result.large ? some_ref(maker) : result.value;
     result.siblings = some_versions(maker, result.siblings_count, false);
     result.context = some_context(maker, &result.context_count);
@@ -223,8 +234,9 @@ static inline struct message_listed *some_listed(struct maker *maker, uint32_t *
     struct message_listed *listed = ARENA_ARRAY(maker->arena, struct message_listed, *count);
 
     for (uint32_t i = 0; i < *count; i++) {
-        listed[i] = (struct message_listed){some_bytes(maker, prng_below(&maker->prng, 50)),
-                                            number(maker), prng_chance(&maker->prng, 2)};
+        listed[i] =
+            (struct message_listed){some_bytes(maker, prng_below(&maker->prng, 50)), number(maker),
+                                    prng_chance(&maker->prng, 2), some_type(maker)};
     }
     return listed;
 }

@@ -37,7 +37,7 @@ static void on_getex(struct call *call, uint32_t part, const struct op_result *r
 
     ASSERT(part == 0);
     outcome_record_write(call, result);
-    if (outcome_check(&reply, result, call->variant == 0)) {
+    if (outcome_check_string(&reply, result, call->variant == 0)) {
         if (!result->found) {
             reply_null(&reply);
         } else if (call->variant == 0) {
@@ -68,6 +68,7 @@ enum run run_getex(struct invocation *in)
                : request.unit != EXPIRY_NONE && op.expiry_ms <= now_ms ? TOUCH_ENDS
                                                                        : 0;
     op.want_old = true;
+    op.string_only = op.kind == OP_EXPIRE;
     in->call->on_op = on_getex;
     operation_start(in->call, 0, &op);
     return RUN_STARTED;

@@ -176,11 +176,13 @@ static void on_part(struct call *call, uint32_t index, const struct op_result *r
     fanout->in_flight--;
     part->outcome = result->outcome;
     part->found = result->found;
+    part->type = result->type;
     count_timeout(call, result);
     if (call->writes) {
         outcome_record_write(call, result);
     }
-    if (result->outcome == OUTCOME_DONE && fanout->keep_values && result->found) {
+    if (result->outcome == OUTCOME_DONE && fanout->keep_values && result->found &&
+        result->type == VALUE_STRING) {
         keep_value(call, part, result);
     }
     if (part->outcome != OUTCOME_DONE) {

@@ -138,7 +138,7 @@ static void take_keys(struct call *call, const struct list_result *result)
         scan->on_page(call, result);
         return;
     }
-    if (scan->kind == KEY_SCAN_COUNT || scan->no_type || result->keys_count == 0) {
+    if (scan->kind == KEY_SCAN_COUNT || result->keys_count == 0) {
         return;
     }
     if (scan->kind == KEY_SCAN_RANDOM) {
@@ -148,6 +148,9 @@ static void take_keys(struct call *call, const struct list_result *result)
     uint64_t budget = GLOB_STEPS;
     for (uint32_t i = 0; i < result->keys_count && !scan->over_budget; i++) {
         struct bytes key = result->keys[i];
+        if ((scan->skipped_types >> result->types[i] & 1) != 0) {
+            continue;
+        }
         enum glob_result match =
             scan->all_keys ? GLOB_MATCH : glob_match(scan->pattern, key, &budget);
         scan->over_budget = match == GLOB_OVER_BUDGET;
@@ -406,6 +409,17 @@ static bool parse_cursor(struct bytes text, uint64_t *out)
     return true;
 }
 
+/* Return a bit for each enum value_type whose name is not `name`. */
+static unsigned types_other_than(struct bytes name)
+{
+    unsigned types = 0;
+
+    for (unsigned type = 0; type < VALUE_TYPES_COUNT; type++) {
+        types |= (unsigned)!bytes_match_option(name, value_type_name(type)) << type;
+    }
+    return types;
+}
+
 /* Parse [MATCH pattern] [COUNT count] [TYPE type]. Return false after replying with an error. */
 static bool scan_options(struct invocation *in, struct key_scan *scan)
 {
@@ -426,7 +440,7 @@ static bool scan_options(struct invocation *in, struct key_scan *scan)
         } else if (bytes_match_option(word, "MATCH") && has_value) {
             set_pattern(scan, value);
         } else if (bytes_match_option(word, "TYPE") && has_value) {
-            scan->no_type = !bytes_match_option(value, "string");
+            scan->skipped_types = types_other_than(value);
         } else {
             invocation_syntax_error(in);
             return false;

@@ -26,11 +26,11 @@ struct key_scan {
         KEY_SCAN_SLOT,   /* CLUSTER GETKEYSINSLOT */
         KEY_SCAN_DIGEST  /* DEBUG DIGEST */
     } kind;
-    bool all_keys; /* No pattern filters the keys. */
-    bool no_type;  /* SCAN's TYPE names a type that no key has. */
-    bool pumping;  /* key_scan_pump is running. */
-    bool listing;  /* A page request is in flight. */
-    bool paused;   /* `on_page` is still processing a page. */
+    bool all_keys;          /* No pattern filters the keys. */
+    unsigned skipped_types; /* SCAN TYPE: a bit for each enum value_type that is left out. */
+    bool pumping;           /* key_scan_pump is running. */
+    bool listing;           /* A page request is in flight. */
+    bool paused;            /* `on_page` is still processing a page. */
     bool finished;
     bool over_budget;            /* Matching the pattern exceeded its work limit. */
     bool redrawn;                /* RANDOMKEY has made its second draw, inside one slot. */

@@ -75,7 +75,7 @@ static void on_end_mget(struct call *call)
     if (!fanout_read_failed(call, &reply)) {
         reply_array(&reply, fanout->parts_count);
         for (uint32_t i = 0; i < fanout->parts_count; i++) {
-            if (fanout->parts[i].found) {
+            if (fanout->parts[i].found && fanout->parts[i].type == VALUE_STRING) {
                 reply_bulk(&reply, fanout->parts[i].value);
             } else {
                 reply_null(&reply);

@@ -13,7 +13,11 @@ static void on_end_lcs(struct call *call)
         command_args_unpack(&call->clients->arena, buf_bytes(&call->args), &argc);
 
     if (!fanout_read_failed(call, &reply)) {
-        lcs_reply(&reply, argv, argc, parts[0].value, parts[1].value);
+        if (parts[0].type == VALUE_STRING && parts[1].type == VALUE_STRING) {
+            lcs_reply(&reply, argv, argc, parts[0].value, parts[1].value);
+        } else {
+            reply_error(&reply, "ERR The specified keys must contain string values");
+        }
     }
     call_finish(call);
 }

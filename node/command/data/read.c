@@ -23,8 +23,10 @@ static void apply_to(const struct call *call, const struct txn_value *value, str
 static void on_read(struct call *call, uint32_t part, const struct op_result *result)
 {
     struct reply reply = call_reply(call);
-    const struct txn_value value = {
-        .large = result->large, .bytes = result->value, .expiry_ms = result->expiry_ms};
+    const struct txn_value value = {.type = result->type,
+                                    .large = result->large,
+                                    .bytes = result->value,
+                                    .expiry_ms = result->expiry_ms};
 
     ASSERT(part == 0);
     if (outcome_check(&reply, result, false)) {

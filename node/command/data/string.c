@@ -15,7 +15,7 @@ static void on_get(struct call *call, uint32_t part, const struct op_result *res
     struct reply reply = call_reply(call);
 
     ASSERT(part == 0);
-    if (outcome_check(&reply, result, false)) {
+    if (outcome_check_string(&reply, result, false)) {
         if (result->found) {
             reply_bulk(&reply, result->value);
         } else {
@@ -74,7 +74,7 @@ enum run run_set(struct invocation *in)
     op.value = in->argv[request.value_index];
     op.large = large_argument_is_reference(in->session, request.value_index);
     op.keep_expiry = request.keep_expiry;
-    op.want_old = request.get;
+    op.want_old = op.string_only = request.get;
     if (!expiry_parse(&in->reply, in->command, request.unit, request.expiry,
                       in->clients->now.wall_ms, &op.expiry_ms) ||
         !data_check_size(&in->reply, in->clients->options, op.value.size)) {

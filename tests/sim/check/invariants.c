@@ -80,7 +80,7 @@ static void note_new(struct sim *sim, unsigned node, struct bytes key,
      * exempt. */
     bool own = version->dot.actor >> ACTOR_RANDOM_BITS == clone_member(sim, node) + 1 &&
                (version->flags & (VERSION_TTL_UPDATE | VERSION_TRANSACTIONAL)) == 0 &&
-               version->kind <= VERSION_STRING;
+               version->kind <= VERSION_VALUE;
     if (own && !key_is_decision(key) && version->timestamp <= sim->nodes[node].applied_max &&
         !is_expired_counter(sim, hash_xxh3(key), version)) {
         sim_fail(sim, CHECK_DOT,

@@ -156,7 +156,7 @@ static void check_kept(struct sim *sim, unsigned node, uint64_t key_hash, struct
     state->shows = false;
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
-        if (version->kind == VERSION_STRING && (version->flags & VERSION_CAUSAL) == 0 &&
+        if (version->kind == VERSION_VALUE && (version->flags & VERSION_CAUSAL) == 0 &&
             version->expiry_ms == 0) {
             state->shows = true;
             state->value = version->dot;

@@ -343,9 +343,9 @@ static void set_parts(struct message *message, const struct message_key *state,
 TEST(a_message_without_a_required_field_is_rejected)
 {
     struct dotset clock = {0};
-    const struct version value = {.dot = {1, 1}, .kind = VERSION_STRING};
+    const struct version value = {.dot = {1, 1}, .kind = VERSION_VALUE};
     const struct version no_payload = {
-        .dot = {1, 1}, .kind = VERSION_STRING, .payload_absent = true, .payload_size = 5};
+        .dot = {1, 1}, .kind = VERSION_VALUE, .payload_absent = true, .payload_size = 5};
     const struct message_clock told = {.clock = clock};
     struct arena arena;
 

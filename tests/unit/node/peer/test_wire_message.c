@@ -29,8 +29,9 @@ static bool versions_equal(const struct version *a, const struct version *b, uin
     for (uint32_t i = 0; same && i < a_count; i++) {
         same = dot_equal(a[i].dot, b[i].dot) && a[i].timestamp == b[i].timestamp &&
                a[i].expiry_ms == b[i].expiry_ms && a[i].kind == b[i].kind &&
-               a[i].flags == b[i].flags && dot_equal(a[i].origin, b[i].origin) &&
-               a[i].touches == b[i].touches && a[i].payload_absent == b[i].payload_absent &&
+               a[i].type == b[i].type && a[i].flags == b[i].flags &&
+               dot_equal(a[i].origin, b[i].origin) && a[i].touches == b[i].touches &&
+               a[i].payload_absent == b[i].payload_absent &&
                a[i].payload_size == b[i].payload_size && bytes_equal(a[i].payload, b[i].payload);
     }
     return same;
@@ -50,8 +51,9 @@ static bool context_equal(const struct seen_dot *a, const struct seen_dot *b, ui
 static bool op_equal(const struct op *a, const struct op *b)
 {
     return a->kind == b->kind && a->one_round == b->one_round && a->sloppy == b->sloppy &&
-           a->keep_expiry == b->keep_expiry && a->want_old == b->want_old && a->r == b->r &&
-           a->w == b->w && a->timeout_ms == b->timeout_ms && a->waited_ms == b->waited_ms &&
+           a->keep_expiry == b->keep_expiry && a->want_old == b->want_old &&
+           a->string_only == b->string_only && a->r == b->r && a->w == b->w &&
+           a->timeout_ms == b->timeout_ms && a->waited_ms == b->waited_ms &&
            a->expiry_ms == b->expiry_ms && a->large == b->large &&
            bytes_equal(a->value, b->value) &&
            context_equal(a->context, b->context, a->context_count, b->context_count);
@@ -59,10 +61,11 @@ static bool op_equal(const struct op *a, const struct op *b)
 
 static bool result_equal(const struct op_result *a, const struct op_result *b)
 {
-    bool same = a->outcome == b->outcome && a->found == b->found && a->needed == b->needed &&
-                a->got == b->got && a->fallbacks == b->fallbacks && a->waited_ms == b->waited_ms &&
-                a->removed == b->removed && a->expiry_ms == b->expiry_ms &&
-                a->timestamp == b->timestamp && dot_equal(a->dot, b->dot) && a->large == b->large &&
+    bool same = a->outcome == b->outcome && a->found == b->found && a->type == b->type &&
+                a->needed == b->needed && a->got == b->got && a->fallbacks == b->fallbacks &&
+                a->waited_ms == b->waited_ms && a->removed == b->removed &&
+                a->expiry_ms == b->expiry_ms && a->timestamp == b->timestamp &&
+                dot_equal(a->dot, b->dot) && a->large == b->large &&
                 bytes_equal(a->value, b->value) &&
                 versions_equal(a->siblings, b->siblings, a->siblings_count, b->siblings_count) &&
                 context_equal(a->context, b->context, a->context_count, b->context_count) &&
@@ -120,7 +123,7 @@ static bool listed_equal(const struct message_listed *a, const struct message_li
 
     for (uint32_t i = 0; same && i < a_count; i++) {
         same = bytes_equal(a[i].user, b[i].user) && a[i].position == b[i].position &&
-               a[i].live == b[i].live;
+               a[i].live == b[i].live && a[i].type == b[i].type;
     }
     return same;
 }

@@ -165,12 +165,12 @@ TEST(rf_get_shows_siblings_and_a_context_that_rf_set_takes)
     char line[4096];
     fake->siblings[0] = (struct version){.dot = {.actor = 0xabc, .counter = 7},
                                          .timestamp = (uint64_t)1700000000000 << 16 | 3,
-                                         .kind = VERSION_STRING,
+                                         .kind = VERSION_VALUE,
                                          .expiry_ms = fake->now.wall_ms + 500,
                                          .payload = BYTES_LITERAL("one")};
     fake->siblings[1] = (struct version){.dot = {.actor = 0xabd, .counter = 2},
                                          .timestamp = (uint64_t)1600000000000 << 16,
-                                         .kind = VERSION_STRING,
+                                         .kind = VERSION_VALUE,
                                          .payload = BYTES_LITERAL("two")};
     fake->siblings_count = 2;
     for (unsigned i = 0; i < 2; i++) {

@@ -243,7 +243,7 @@ static bool is_complete_after_restart(void)
 TEST(a_fetched_value_is_complete_only_after_its_sync)
 {
     uint8_t ref[BLOB_REF_SIZE];
-    struct version version = {.kind = VERSION_STRING,
+    struct version version = {.kind = VERSION_VALUE,
                               .flags = VERSION_LARGE,
                               .payload = {ref, sizeof(ref)},
                               .payload_size = sizeof(ref)};
@@ -303,7 +303,7 @@ TEST(no_batch_depends_on_unsynced_metadata)
 {
     const struct bytes key = BYTES_LITERAL("\0\0 any key");
     uint8_t ref[BLOB_REF_SIZE];
-    struct version version = {.kind = VERSION_STRING,
+    struct version version = {.kind = VERSION_VALUE,
                               .flags = VERSION_LARGE,
                               .payload = {ref, sizeof(ref)},
                               .payload_size = sizeof(ref)};

@@ -164,7 +164,7 @@ static struct version respond_with_other_version(struct fixture *f)
     const struct version version = {
         .dot = {.actor = 2ULL << 44, .counter = 1},
         .timestamp = (uint64_t)(WALL_MS + 3600000) << 16,
-        .kind = VERSION_STRING,
+        .kind = VERSION_VALUE,
         .payload = bytes_of("other"),
         .payload_size = 5,
     };

@@ -135,12 +135,12 @@ END_TEST
 TEST(a_key_shows_its_value_plus_all_counters)
 {
     struct arena arena;
-    struct version set = version_at(1, 1, VERSION_STRING, 50, "10");
+    struct version set = version_at(1, 1, VERSION_VALUE, 50, "10");
     struct version a = version_at(2, 1, VERSION_COUNTER, 50, "3");
     struct version b = version_at(3, 1, VERSION_COUNTER, 50, "-1");
     struct version later = version_at(2, 2, VERSION_COUNTER, 50, "5");
     struct version deleted = version_at(4, 1, VERSION_TOMBSTONE, 60, "");
-    struct version word = version_at(4, 1, VERSION_STRING, 60, "word");
+    struct version word = version_at(4, 1, VERSION_VALUE, 60, "word");
 
     arena_init(&arena, 4096);
     ck_assert_str_eq(shown((struct version[]){set}, 1, &arena), "10");
@@ -156,7 +156,7 @@ END_TEST
 TEST(counters_end_with_their_value)
 {
     struct arena arena;
-    struct version set = version_at(1, 1, VERSION_STRING, 50, "10");
+    struct version set = version_at(1, 1, VERSION_VALUE, 50, "10");
     struct version counter = version_at(2, 1, VERSION_COUNTER, 50, "3");
     struct version fresh = version_at(3, 1, VERSION_COUNTER, 70, "1");
     struct object object = {.versions = (struct version[]){set, counter}, .versions_count = 2};
@@ -182,7 +182,7 @@ TEST(an_increment_adds_to_the_sum_of_its_own_actor)
 {
     struct arena arena;
     struct version versions[] = {
-        version_at(1, 1, VERSION_STRING, 50, "10"),
+        version_at(1, 1, VERSION_VALUE, 50, "10"),
         version_at(2, 7, VERSION_COUNTER, 50, "3"),
         version_at(3, 1, VERSION_COUNTER, 50, "-1"),
     };
@@ -216,7 +216,7 @@ TEST(an_expired_counter_ttl_ends_all_earlier_counters)
     struct version a = version_at(2, 1, VERSION_COUNTER, 50, "3");
     struct version unseen = version_at(3, 1, VERSION_COUNTER, 70, "1");
     struct version after = version_at(4, 1, VERSION_COUNTER, (uint64_t)NOW_MS << 16, "7");
-    struct version set = version_at(5, 1, VERSION_STRING, 60, "20");
+    struct version set = version_at(5, 1, VERSION_VALUE, 60, "20");
     struct object object = {.versions = &a, .versions_count = 1};
     struct version ttl, next;
 

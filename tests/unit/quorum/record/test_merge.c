@@ -29,7 +29,7 @@ static struct version version_of(uint64_t actor, uint64_t timestamp, unsigned ki
     return (struct version){
         .dot = {actor, 1},
         .timestamp = timestamp,
-        .kind = kind & 2 ? VERSION_TOMBSTONE : VERSION_STRING,
+        .kind = kind & 2 ? VERSION_TOMBSTONE : VERSION_VALUE,
         .flags = kind & 1,
     };
 }
@@ -64,7 +64,7 @@ static unsigned ranked(const struct config *config, unsigned bits)
             top = top && !((bits >> other & 1) && higher);
         }
         bool causal = config->versions[dot].flags == VERSION_CAUSAL &&
-                      config->versions[dot].kind == VERSION_STRING;
+                      config->versions[dot].kind == VERSION_VALUE;
         stays |= (bits >> dot & 1 & (unsigned)(top || causal)) << dot;
     }
     return stays;
@@ -222,7 +222,7 @@ static bool agrees(const struct config *config, const struct merged *merged)
         bool twice = (had.counts & bit) != 0;
         had.counts |= twice ? ~0U : bit;
         const struct version *version = &merged->object.versions[i];
-        if (version->kind == VERSION_STRING &&
+        if (version->kind == VERSION_VALUE &&
             (top == NULL || version_compare_rank(version, top) > 0)) {
             top = version;
         }

@@ -16,8 +16,8 @@ static bool write_is_complete(const struct version *versions, uint32_t count)
 
 TEST(a_write_needs_a_version_with_its_payload)
 {
-    const struct version whole = {.kind = VERSION_STRING};
-    const struct version bare = {.kind = VERSION_STRING, .payload_absent = true};
+    const struct version whole = {.kind = VERSION_VALUE};
+    const struct version bare = {.kind = VERSION_VALUE, .payload_absent = true};
 
     ck_assert(write_is_complete(&whole, 1));
     ck_assert(!write_is_complete(&bare, 1));
@@ -27,8 +27,8 @@ TEST(a_write_needs_a_version_with_its_payload)
 TEST(only_the_first_version_of_a_ttl_update_may_omit_its_payload)
 {
     struct version versions[2] = {
-        {.kind = VERSION_STRING, .flags = VERSION_TTL_UPDATE, .payload_absent = true},
-        {.kind = VERSION_STRING, .flags = VERSION_TTL_UPDATE},
+        {.kind = VERSION_VALUE, .flags = VERSION_TTL_UPDATE, .payload_absent = true},
+        {.kind = VERSION_VALUE, .flags = VERSION_TTL_UPDATE},
     };
 
     ck_assert(write_is_complete(versions, 2));

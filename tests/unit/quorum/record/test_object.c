@@ -19,7 +19,7 @@ static struct version version_of(unsigned kind, uint64_t actor, uint64_t counter
     struct version version = {
         .dot = {actor, counter},
         .timestamp = timestamp,
-        .kind = kind & DELETED ? VERSION_TOMBSTONE : VERSION_STRING,
+        .kind = kind & DELETED ? VERSION_TOMBSTONE : VERSION_VALUE,
         .flags = kind & CAUSAL,
     };
 
@@ -84,7 +84,7 @@ static bool must_stay(const struct version versions[WORLD], unsigned index)
         top = top && (i == index || version_compare_rank(&versions[i], &versions[index]) < 0);
     }
     return top ||
-           (versions[index].flags == VERSION_CAUSAL && versions[index].kind == VERSION_STRING);
+           (versions[index].flags == VERSION_CAUSAL && versions[index].kind == VERSION_VALUE);
 }
 
 static void order_of(unsigned number, unsigned count, unsigned order[])
@@ -288,7 +288,7 @@ TEST(an_expired_version_is_a_tombstone_with_the_same_rank)
     struct object alone = object_clone(&object, &arena);
     ck_assert_uint_eq(object_expire(&alone, 1000, &arena), 1);
     ck_assert_uint_eq(object_expire(&alone, 1000, &arena), 0);
-    ck_assert_int_eq(object.versions[0].kind, VERSION_STRING); /* The original is unchanged. */
+    ck_assert_int_eq(object.versions[0].kind, VERSION_VALUE); /* The original is unchanged. */
     struct version tombstone = version_of(CAUSAL | DELETED, 1, 1, 5);
     ck_assert(version_equal(&alone.versions[0], &tombstone));
     /* A sibling of higher rank supersedes the tombstone. */
@@ -528,7 +528,43 @@ TEST(a_record_with_a_timestamp_beyond_the_maximum_is_malformed)
     arena_release(&arena);
 }
 
-UNIT_MAIN(a_record_with_a_timestamp_beyond_the_maximum_is_malformed,
+TEST(only_a_plain_value_can_have_a_type)
+{
+    static const struct {
+        uint8_t kind, flags, type;
+        enum err result;
+    } CASES[] = {
+        {VERSION_VALUE, 0, VALUE_STREAM, OK},
+        {VERSION_VALUE, 0, VALUE_TYPES_COUNT, ERR_MALFORMED},
+        {VERSION_VALUE, VERSION_LARGE, VALUE_HASH, ERR_MALFORMED},
+        {VERSION_VALUE, VERSION_CAUSAL, VALUE_HASH, ERR_MALFORMED},
+        {VERSION_COUNTER, 0, VALUE_HASH, ERR_MALFORMED},
+        {VERSION_TOMBSTONE, 0, VALUE_HASH, ERR_MALFORMED},
+    };
+    struct arena arena;
+
+    arena_init(&arena, 4096);
+    for (size_t i = 0; i < ARRAY_COUNT(CASES); i++) {
+        struct version version = {.dot = {1, 1},
+                                  .expiry_ms = 5,
+                                  .kind = CASES[i].kind,
+                                  .flags = CASES[i].flags,
+                                  .type = CASES[i].type};
+        struct object object = {.versions = &version, .versions_count = 1}, back;
+        struct buf record = encoded(&object);
+        ck_assert_int_eq(object_decode(buf_bytes(&record), key, &arena, &back), CASES[i].result);
+        if (CASES[i].result == OK) {
+            ck_assert_int_eq(back.versions[0].type, CASES[i].type);
+            ck_assert_uint_eq(object_expire(&back, 5, &arena), 1);
+            ck_assert(!version_is_head(&back.versions[0]));
+        }
+        buf_release(&record);
+    }
+    arena_release(&arena);
+}
+
+UNIT_MAIN(only_a_plain_value_can_have_a_type,
+          a_record_with_a_timestamp_beyond_the_maximum_is_malformed,
           the_order_of_inserts_and_replacements_does_not_matter,
           only_causal_values_and_the_highest_rank_stay,
           a_version_that_is_known_is_not_inserted_again,

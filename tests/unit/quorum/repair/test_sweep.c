@@ -64,7 +64,7 @@ static void put_keys(struct arena *arena, int64_t expiry_ms, struct quorum_scann
     for (unsigned i = 0, n = 0; i < KEYS; n++) {
         struct version version = {.dot = {1ULL << 44, i + 1},
                                   .timestamp = 1,
-                                  .kind = VERSION_STRING,
+                                  .kind = VERSION_VALUE,
                                   .expiry_ms = expiry_ms};
         struct object object = {.versions = &version, .versions_count = 1};
         struct buf record;

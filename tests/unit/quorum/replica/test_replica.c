@@ -175,7 +175,7 @@ TEST(a_ttl_update_without_payload_needs_the_value)
     const struct version update = {.dot = {PEER_ACTOR, 2},
                                    .timestamp = peer_write(1, "one").timestamp,
                                    .expiry_ms = INT64_MAX / 2,
-                                   .kind = VERSION_STRING,
+                                   .kind = VERSION_VALUE,
                                    .flags = VERSION_TTL_UPDATE,
                                    .payload_absent = true,
                                    .touches = 1,

@@ -126,7 +126,7 @@ static inline struct version peer_write(uint64_t counter, const char *value)
 {
     return (struct version){.dot = {PEER_ACTOR, counter},
                             .timestamp = 1000 * counter,
-                            .kind = VERSION_STRING,
+                            .kind = VERSION_VALUE,
                             .payload = bytes_of(value),
                             .payload_size = bytes_of(value).size};
 }

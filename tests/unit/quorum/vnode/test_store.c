@@ -180,7 +180,7 @@ TEST(a_range_tombstone_hides_the_keys_of_its_database_only)
     ck_assert_uint_eq(hidden.versions->flags, VERSION_IMPLIED);
     ck_assert(!commit_may_reveal(store->commit, sequence));
     ck_assert(store_is_stale(store, fixture.key));
-    ck_assert_uint_eq(cached(other, &sequence).versions->kind, VERSION_STRING);
+    ck_assert_uint_eq(cached(other, &sequence).versions->kind, VERSION_VALUE);
     ck_assert(!store_is_stale(store, other));
     fixture_release(&fixture);
 }

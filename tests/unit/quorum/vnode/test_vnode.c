@@ -84,7 +84,7 @@ static void make_write(struct schedule *schedule, int index)
     delta->version = (struct version){
         .dot = vnode_next_dot(&replica->partition, 1 + schedule->nodes[index]),
         .timestamp = replica->hlc + 1,
-        .kind = kind == DEL ? VERSION_TOMBSTONE : VERSION_STRING,
+        .kind = kind == DEL ? VERSION_TOMBSTONE : VERSION_VALUE,
         .flags = kind == CAUSAL_SET || kind == CAUSAL_BLIND ? VERSION_CAUSAL : 0,
     };
     ck_assert(apply(replica, delta, schedule->arena));
@@ -288,7 +288,7 @@ TEST(counters_of_an_actor_have_no_gaps)
 
 TEST(read_repair_keeps_the_dot_set_and_reports_changes)
 {
-    struct version one = version_at(1, 1, VERSION_STRING), two = version_at(2, 1, VERSION_STRING);
+    struct version one = version_at(1, 1, VERSION_VALUE), two = version_at(2, 1, VERSION_VALUE);
     struct version both[2] = {one, two};
     struct vnode partition;
     struct object object;
@@ -317,7 +317,7 @@ TEST(read_repair_keeps_the_dot_set_and_reports_changes)
 TEST(read_repair_never_drops_a_tombstone)
 {
     static const enum version_kind KINDS[] = {VERSION_TOMBSTONE, VERSION_RANGE_TOMBSTONE,
-                                              VERSION_STRING};
+                                              VERSION_VALUE};
 
     for (size_t i = 0; i < ARRAY_COUNT(KINDS); i++) {
         struct version held = version_at(1, 1, KINDS[i]);
@@ -329,7 +329,7 @@ TEST(read_repair_never_drops_a_tombstone)
         arena_init(&arena, 4096);
         ck_assert(vnode_apply(&partition, &object, &held, NULL, 0, &arena));
         bool taken = vnode_repair(&partition, &object, NULL, 0, &held.dot, 1, &arena);
-        ck_assert_int_eq(taken, KINDS[i] == VERSION_STRING);
+        ck_assert_int_eq(taken, KINDS[i] == VERSION_VALUE);
         ck_assert_int_eq(object_find(&object, held.dot) == NULL, taken);
         vnode_release(&partition);
         arena_release(&arena);
@@ -342,7 +342,7 @@ TEST(read_repair_never_drops_a_tombstone)
 static void check_tombstone_gc(unsigned reported, unsigned has, unsigned more)
 {
     struct version gone = version_at(3, 1, VERSION_TOMBSTONE);
-    struct version kept = version_at(2, 1, VERSION_STRING);
+    struct version kept = version_at(2, 1, VERSION_VALUE);
     struct vnode partition;
     struct object object;
     struct arena arena;
