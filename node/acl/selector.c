@@ -487,8 +487,6 @@ enum acl_denial acl_selector_check(const struct acl_selector *selector,
                                    uint32_t argc, uint32_t *at, uint64_t *budget)
 {
     bool always = (command->traits & COMMAND_NO_AUTH) != 0;
-    uint32_t first = 0;
-    uint32_t step = 0;
     uint32_t last;
 
     if (!selector->any_command && !always) {
@@ -498,9 +496,10 @@ enum acl_denial acl_selector_check(const struct acl_selector *selector,
             return ACL_DENIED_COMMAND;
         }
     }
-    uint32_t count = selector->any_key ? 0 : command_keys(command, argv, argc, &first, &step);
+    struct command_keys keys = command_keys(command, argv, argc);
+    uint32_t count = selector->any_key ? 0 : keys.count;
     for (uint32_t i = 0; i < count && strcmp(command->key_flags, "not_key") != 0; i++) {
-        *at = first + i * step;
+        *at = command_key_index(&keys, i);
         if (!allows_key(selector, argv[*at], access_of(command_key_flags(command, argv, argc, i)),
                         budget)) {
             return ACL_DENIED_KEY;

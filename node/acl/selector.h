@@ -8,7 +8,7 @@
 
 #include "node/acl/acl.h"
 
-enum { ACL_COMMAND_IDS_MAX = 640, ACL_CATEGORIES = 21 };
+enum { ACL_COMMAND_IDS_MAX = 896, ACL_CATEGORIES = 21 };
 
 /* The permissions on a key, as bit flags. */
 enum acl_access { ACL_READ = 1, ACL_WRITE = 2 };

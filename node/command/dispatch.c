@@ -99,13 +99,13 @@ static bool look_up(struct invocation *in)
 /* Check the size of each key, and in cluster mode that all keys have the same slot. */
 static bool check_keys(struct invocation *in)
 {
-    uint32_t first = 0, step = 0;
-    uint32_t count = command_keys(in->command, in->argv, in->argc, &first, &step);
+    struct command_keys keys = command_keys(in->command, in->argv, in->argc);
+    uint32_t count = keys.count;
     bool needs_one_slot = in->session->listener_mode == LISTENER_CLUSTER && count > 1;
-    unsigned slot = needs_one_slot ? slot_of(in->argv[first]) : 0;
+    unsigned slot = needs_one_slot ? slot_of(in->argv[command_key_index(&keys, 0)]) : 0;
 
     for (uint32_t i = 0; i < count; i++) {
-        struct bytes key = in->argv[first + i * step];
+        struct bytes key = in->argv[command_key_index(&keys, i)];
         if (key.size > KEY_USER_MAX) {
             reply_error_printf(&in->reply, "ERR key is longer than %d bytes", KEY_USER_MAX);
             return false;
@@ -117,7 +117,8 @@ static bool check_keys(struct invocation *in)
     }
     in->keyed = count == 1;
     if (in->keyed) {
-        in->key = key_encode(&in->clients->arena, in->session->database, in->argv[first]);
+        in->key = key_encode(&in->clients->arena, in->session->database,
+                             in->argv[command_key_index(&keys, 0)]);
     }
     in->exclusive = has_trait(in, COMMAND_EXCLUSIVE | COMMAND_SCRIPT | COMMAND_OTHER_DATABASE) ||
                     count > 1 || in->consistency.token.size > 0;

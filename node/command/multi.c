@@ -174,13 +174,12 @@ struct survey {
 
 static bool check_slot(struct invocation *in, int *slot)
 {
-    uint32_t first, step;
+    struct command_keys keys = command_keys(in->command, in->argv, in->argc);
 
-    if (in->session->listener_mode != LISTENER_CLUSTER ||
-        command_keys(in->command, in->argv, in->argc, &first, &step) == 0) {
+    if (in->session->listener_mode != LISTENER_CLUSTER || keys.count == 0) {
         return true;
     }
-    int own = (int)slot_of(in->argv[first]);
+    int own = (int)slot_of(in->argv[command_key_index(&keys, 0)]);
     if (*slot >= 0 && *slot != own) {
         reply_error(&in->reply, "CROSSSLOT Keys in request don't hash to the same slot");
         return false;
@@ -198,7 +197,6 @@ static bool survey_queue(const struct invocation *exec, struct survey *survey)
     *survey = (struct survey){.slot = -1, .waiter = *exec};
     while (cursor_next(&cursor)) {
         struct invocation *in = &cursor.in;
-        uint32_t first, step;
         if (!is_in_program(in->command)) {
             continue;
         }
@@ -213,7 +211,7 @@ static bool survey_queue(const struct invocation *exec, struct survey *survey)
         }
         if (in->command->apply == NULL ||
             (!options_has_transactions(in->clients->options, cursor.database) &&
-             command_keys(in->command, in->argv, in->argc, &first, &step) > 0)) {
+             command_keys(in->command, in->argv, in->argc).count > 0)) {
             survey->misfit = in->command;
             survey->misfit_database = cursor.database;
         }

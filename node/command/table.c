@@ -49,8 +49,8 @@
  *     name, arity, traits, flags, ACL categories, first key, last key, key step, key flags, tips,
  *     since, group,
  *     summary,
- *     syntax, handler, variant, and for a command that transactions can run, its pure function
- *     and the flags of its further keys
+ *     syntax, handler, variant, and for a command that transactions can run, its pure function,
+ *     the flags of its further keys, and `.keys` if their positions depend on the arguments
  *
  * Clients route by arity, flags and key positions, so these match Redis 7.0.15. The summary says
  * what the command does in Ringfort. */
@@ -70,7 +70,7 @@ enum {
     EXPENSIVE = COMMAND_EXPENSIVE,
     NEEDS_PEERS = COMMAND_NEEDS_PEERS,
     NO_AUTH = COMMAND_NO_AUTH,
-    SCRIPT = COMMAND_SCRIPT | COMMAND_NUMKEYS,
+    SCRIPT = COMMAND_SCRIPT,
     SUBSCRIBER = COMMAND_SUBSCRIBER,
 };
 

@@ -130,10 +130,8 @@ static void add_command(struct transact *transact, const struct invocation *in, 
                         const uint32_t *large_indexes, uint32_t large_count)
 {
     unsigned traits = in->command->traits;
-    uint32_t first = 0, step = 0;
-    uint32_t count = command_accesses_data(in->command)
-                         ? command_keys(in->command, in->argv, in->argc, &first, &step)
-                         : 0;
+    struct command_keys keys = command_keys(in->command, in->argv, in->argc);
+    uint32_t count = command_accesses_data(in->command) ? keys.count : 0;
 
     if (large_count == 0) {
         (void)program_add(&transact->program, database, in->argv, in->argc, 0);
@@ -148,7 +146,7 @@ static void add_command(struct transact *transact, const struct invocation *in, 
     transact->writes = transact->writes || (traits & COMMAND_WRITE) != 0;
     transact->has_script = transact->has_script || (traits & COMMAND_SCRIPT) != 0;
     for (uint32_t i = 0; i < count; i++) {
-        add_key(transact, database, in->argv[first + i * step]);
+        add_key(transact, database, in->argv[command_key_index(&keys, i)]);
         if ((traits & COMMAND_RESETS_IDLE) != 0 && !in->session->mode.no_touch) {
             access_time_record(in->clients, database,
                                key_position(keys_of(transact)[keys_count(transact) - 1]));
@@ -522,9 +520,8 @@ static void store_large_values(struct transact *transact, const struct invocatio
 enum run run_transaction(struct invocation *in)
 {
     struct call *call = in->call;
-    uint32_t first, step;
     /* A command without keys, such as SCRIPT LOAD, works in any database. */
-    bool has_keys = command_keys(in->command, in->argv, in->argc, &first, &step) > 0;
+    bool has_keys = command_keys(in->command, in->argv, in->argc).count > 0;
 
     if (has_keys && !options_has_transactions(in->clients->options, call->database)) {
         data_reply_no_transactions(&in->reply, "ERR", in->command->name, call->database);

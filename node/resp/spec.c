@@ -146,23 +146,122 @@ bool command_arity_fits(const struct command *command, uint32_t argc)
     return command->arity >= 0 ? argc == required_args(command) : argc >= required_args(command);
 }
 
-uint32_t command_keys(const struct command *command, const struct bytes *argv, uint32_t argc,
-                      uint32_t *first, uint32_t *step)
+uint32_t command_options_index(const struct command *command)
 {
-    if ((command->traits & COMMAND_NUMKEYS) != 0) {
-        int64_t count = 0;
-        *first = 3;
-        *step = 1;
-        bool is_valid = argc > 3 && bytes_to_i64(argv[2], &count) && count > 0 && count <= argc - 3;
-        return is_valid ? (uint32_t)count : 0;
+    /* XREAD and XREADGROUP require STREAMS, a key and an ID after their options. */
+    return required_args(command) - (command->keys == KEYS_AFTER_STREAMS ? 3 : 0);
+}
+
+static struct command_keys key_range(uint32_t first, uint32_t count, uint32_t step)
+{
+    return (struct command_keys){.count = count, .first = first, .step = step};
+}
+
+/* Add the key at `index`, unless that is 0. */
+static void add_single_key(struct command_keys *keys, uint32_t index)
+{
+    if (index != 0) {
+        ASSERT(keys->singles_count < ARRAY_COUNT(keys->singles));
+        keys->singles[keys->singles_count++] = index;
+        keys->count++;
     }
-    if (command->first == 0 || (uint32_t)command->first >= argc) {
-        return 0;
+}
+
+static struct command_keys fixed_keys(const struct command *command, uint32_t argc)
+{
+    uint32_t first = (uint32_t)command->first;
+    uint32_t step = (uint32_t)command->step;
+
+    if (first == 0 || first >= argc) {
+        return key_range(0, 0, 0);
     }
     uint32_t last = command->last >= 0 ? (uint32_t)command->last : argc - (uint32_t)-command->last;
-    *first = (uint32_t)command->first;
-    *step = (uint32_t)command->step;
-    return last < *first ? 0 : (last - *first) / *step + 1;
+    return key_range(first, last < first ? 0 : (last - first) / step + 1, step);
+}
+
+/* Find the keys that follow their number, which is argument `at`. */
+static struct command_keys counted_keys(const struct bytes *argv, uint32_t argc, uint32_t at)
+{
+    int64_t count = 0;
+    bool is_valid = at < argc && bytes_to_i64(argv[at], &count) && count > 0 && count < argc - at;
+
+    return key_range(at + 1, is_valid ? (uint32_t)count : 0, 1);
+}
+
+/* Return the number of values that follow an option of XREAD, SORT or GEORADIUS. Values must be
+ * skipped, because a group, a pattern or a key may be named like an option. */
+static uint32_t option_values_count(struct bytes option)
+{
+    static const char *const WITH_ONE[] = {"BLOCK", "BY", "COUNT", "GET", "STORE", "STOREDIST"};
+
+    for (size_t i = 0; i < ARRAY_COUNT(WITH_ONE); i++) {
+        if (bytes_match_option(option, WITH_ONE[i])) {
+            return 1;
+        }
+    }
+    return bytes_match_option(option, "GROUP") || bytes_match_option(option, "LIMIT") ? 2 : 0;
+}
+
+static struct command_keys stream_keys(const struct bytes *argv, uint32_t argc)
+{
+    for (uint32_t at = 1; at < argc; at += 1 + option_values_count(argv[at])) {
+        if (bytes_match_option(argv[at], "STREAMS")) {
+            return key_range(at + 1, (argc - at - 1) / 2, 1);
+        }
+    }
+    return key_range(0, 0, 0);
+}
+
+/* Return the index of the value of the last option `name`, or 0 if there is none. */
+static uint32_t find_option_value(const struct command *command, const struct bytes *argv,
+                                  uint32_t argc, const char *name)
+{
+    uint32_t found = 0;
+
+    for (uint32_t at = command_options_index(command); at + 1 < argc;
+         at += 1 + option_values_count(argv[at])) {
+        found = bytes_match_option(argv[at], name) ? at + 1 : found;
+    }
+    return found;
+}
+
+struct command_keys command_keys(const struct command *command, const struct bytes *argv,
+                                 uint32_t argc)
+{
+    struct command_keys keys = {.count = 0};
+
+    switch (command->keys) {
+    case KEYS_FIXED:
+        return fixed_keys(command, argc);
+    case KEYS_COUNT_AT_1:
+        return counted_keys(argv, argc, 1);
+    case KEYS_COUNT_AT_2:
+        return counted_keys(argv, argc, 2);
+    case KEYS_DESTINATION_AND_COUNT:
+        keys = counted_keys(argv, argc, 2);
+        add_single_key(&keys, keys.count > 0 ? 1 : 0);
+        break;
+    case KEYS_AFTER_STREAMS:
+        return stream_keys(argv, argc);
+    case KEYS_SORT:
+    case KEYS_GEORADIUS:
+        add_single_key(&keys, 1);
+        if ((command->traits & COMMAND_WRITE) != 0) {
+            add_single_key(&keys, find_option_value(command, argv, argc, "STORE"));
+        }
+        if (command->keys == KEYS_GEORADIUS) {
+            add_single_key(&keys, find_option_value(command, argv, argc, "STOREDIST"));
+        }
+        break;
+    }
+    return keys;
+}
+
+uint32_t command_key_index(const struct command_keys *keys, uint32_t key)
+{
+    ASSERT(key < keys->count);
+    return key < keys->singles_count ? keys->singles[key]
+                                     : keys->first + (key - keys->singles_count) * keys->step;
 }
 
 /* Return true if a BITFIELD request has only GET and OVERFLOW. */

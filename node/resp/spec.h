@@ -51,7 +51,6 @@ enum command_trait {
     COMMAND_MONITOR_AFTER = 1 << 24, /* MONITOR shows the command after it has run, as in Redis. */
 
     /* Transactions. */
-    COMMAND_NUMKEYS = 1 << 25, /* Argument 2 is the number of keys, which follow it. */
     /* EVAL, FCALL and their kin: may use undeclared keys, and checks the user's permissions for
      * each command that it calls. Such a command also has COMMAND_READ or COMMAND_WRITE. */
     COMMAND_SCRIPT = 1 << 26,
@@ -59,11 +58,22 @@ enum command_trait {
     COMMAND_NO_SLOWLOG = 1 << 28,     /* EXEC: SLOWLOG shows the queued commands instead. */
 };
 
+/* How the keys of a request are found among its arguments. */
+enum key_layout {
+    KEYS_FIXED,                 /* By `first`, `last` and `step` of struct command. */
+    KEYS_COUNT_AT_1,            /* Argument 1 is the number of keys, which follow it: ZUNION. */
+    KEYS_COUNT_AT_2,            /* Argument 2 is the number of keys, which follow it: EVAL. */
+    KEYS_DESTINATION_AND_COUNT, /* Argument 1, then as for KEYS_COUNT_AT_2: ZUNIONSTORE. */
+    KEYS_AFTER_STREAMS,         /* The first half of the arguments after STREAMS: XREAD. */
+    KEYS_SORT,                  /* Argument 1, and for a write the argument of STORE. */
+    KEYS_GEORADIUS,             /* Argument 1, and the arguments of STORE and STOREDIST. */
+};
+
 enum {
     /* Limits for COMMAND_EXPENSIVE. COMMAND DOCS with a million names would produce gigabytes. */
     COMMAND_EXPENSIVE_ARGS_MAX = 1024,
     COMMAND_EXPENSIVE_BYTES_MAX = 64 * 1024,
-    COMMAND_INDEX_SIZE = 1024,
+    COMMAND_INDEX_SIZE = 2048,
 };
 
 /* The result of a command's handler. */
@@ -103,6 +113,14 @@ struct command {
     /* Run the command inside a transaction. NULL if it cannot be part of one. */
     enum data_status (*apply)(struct data_call *);
     const char *other_key_flags; /* If not NULL: the flags of all keys but the first. */
+    enum key_layout keys;
+};
+
+/* The keys of one request: first those at `singles`, then a range of evenly spaced arguments. */
+struct command_keys {
+    uint32_t count; /* All keys. */
+    uint32_t singles[3], singles_count;
+    uint32_t first, step; /* The range. */
 };
 
 struct command_table {
@@ -143,10 +161,16 @@ bool command_arity_fits(const struct command *command, uint32_t argc);
 /* Return true if the command reads or writes stored data. */
 bool command_accesses_data(const struct command *command);
 
-/* Return the number of keys in a request of `argc` arguments. If there are any, key i is argument
- * `*first + i * *step`. With COMMAND_NUMKEYS, an invalid number counts as 0. */
-uint32_t command_keys(const struct command *command, const struct bytes *argv, uint32_t argc,
-                      uint32_t *first, uint32_t *step);
+/* Find the keys of a request whose arity fits. A request with an invalid number of keys, or without
+ * STREAMS, has none. Of a repeated STORE option, the last one counts, as it does for the command.
+ */
+struct command_keys command_keys(const struct command *command, const struct bytes *argv,
+                                 uint32_t argc);
+/* Return the index among the arguments of key number `key`, which must be below keys->count. */
+uint32_t command_key_index(const struct command_keys *keys, uint32_t key);
+/* Return the index of the first argument that can be an option of XREAD or GEORADIUS and their
+ * variants. */
+uint32_t command_options_index(const struct command *command);
 /* Return the flags of key number `key` of a request, as COMMAND GETKEYSANDFLAGS reports them. The
  * flags of SET and BITFIELD depend on their options. The command must have keys. */
 const char *command_key_flags(const struct command *command, const struct bytes *argv,

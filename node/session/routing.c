@@ -400,12 +400,11 @@ bool routing_redirect(struct invocation *in)
     bool is_leaving = hold_is_draining(in->clients) ||
                       (view->members_count > 0 && view->members[view->self].status == MEMBER_GONE);
     bool hands_over = is_leaving || is_refresh_due(in);
-    uint32_t first, step;
-    if ((!hands_over && view->lost == 0) || view->place == NULL ||
-        command_keys(in->command, in->argv, in->argc, &first, &step) == 0) {
+    struct command_keys keys = command_keys(in->command, in->argv, in->argc);
+    if ((!hands_over && view->lost == 0) || view->place == NULL || keys.count == 0) {
         return false;
     }
-    unsigned slot = slot_of(in->argv[first]);
+    unsigned slot = slot_of(in->argv[command_key_index(&keys, 0)]);
     int target = -1;
     if (hands_over) {
         if (!is_leaving && waits_for_foreign_slot(session, view, slot)) {

@@ -86,16 +86,15 @@ static bool check_script_call(struct data_call *call)
 static bool check_keys(struct data_call *call)
 {
     const struct data_context *context = call->context;
-    uint32_t first = 0, step = 0;
-    uint32_t count = command_keys(call->command, call->argv, call->argc, &first, &step);
+    struct command_keys keys = command_keys(call->command, call->argv, call->argc);
 
-    for (uint32_t i = 0; i < count; i++) {
-        if (call->argv[first + i * step].size > KEY_USER_MAX) {
+    for (uint32_t i = 0; i < keys.count; i++) {
+        if (call->argv[command_key_index(&keys, i)].size > KEY_USER_MAX) {
             reply_error_printf(call->reply, "ERR key is longer than %d bytes", KEY_USER_MAX);
             return false;
         }
     }
-    if (count > 0 && command_accesses_data(call->command) &&
+    if (keys.count > 0 && command_accesses_data(call->command) &&
         !options_has_transactions(context->host.options, context->database)) {
         data_reply_no_transactions(call->reply, "ERR", call->command->name, context->database);
         return false;

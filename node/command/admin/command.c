@@ -65,59 +65,86 @@ static void reply_words(struct reply *reply, const char *words, const char *pref
     }
 }
 
-/* Begin a key specification. The caller appends the `spec` of find_keys. */
-static void begin_key_spec(struct reply *reply, const char *flags, int first, const char *type)
+/* Reply with `field` of a key specification, up to the `count` pairs of its "spec". */
+static void begin_spec_field(struct reply *reply, const char *field, const char *type,
+                             unsigned count)
+{
+    reply_bulk_text(reply, field);
+    reply_map(reply, 2);
+    reply_bulk_text(reply, "type");
+    reply_bulk_text(reply, type);
+    reply_bulk_text(reply, "spec");
+    reply_map(reply, count);
+}
+
+static void reply_named_integer(struct reply *reply, const char *name, int64_t value)
+{
+    reply_bulk_text(reply, name);
+    reply_integer(reply, value);
+}
+
+static void begin_key_spec(struct reply *reply, const char *flags)
 {
     reply_map(reply, 3);
     reply_bulk_text(reply, "flags");
     reply_set(reply, count_words(flags));
     reply_words(reply, flags, "", false);
-    reply_bulk_text(reply, "begin_search");
-    reply_map(reply, 2);
-    reply_bulk_text(reply, "type");
-    reply_bulk_text(reply, "index");
-    reply_bulk_text(reply, "spec");
-    reply_map(reply, 1);
-    reply_bulk_text(reply, "index");
-    reply_integer(reply, first);
-    reply_bulk_text(reply, "find_keys");
-    reply_map(reply, 2);
-    reply_bulk_text(reply, "type");
-    reply_bulk_text(reply, type);
-    reply_bulk_text(reply, "spec");
 }
 
-static void reply_key_number(struct reply *reply, const char *flags)
+static void reply_find_range(struct reply *reply, int last, int step, int limit)
 {
-    begin_key_spec(reply, flags, 2, "keynum");
-    reply_map(reply, 3);
-    reply_bulk_text(reply, "keynumidx");
-    reply_integer(reply, 0);
-    reply_bulk_text(reply, "firstkey");
-    reply_integer(reply, 1);
-    reply_bulk_text(reply, "keystep");
-    reply_integer(reply, 1);
+    begin_spec_field(reply, "find_keys", "range", 3);
+    reply_named_integer(reply, "lastkey", last);
+    reply_named_integer(reply, "keystep", step);
+    reply_named_integer(reply, "limit", limit);
 }
 
 static void reply_key_range(struct reply *reply, const char *flags, int first, int last, int step)
 {
-    begin_key_spec(reply, flags, first, "range");
-    reply_map(reply, 3);
-    reply_bulk_text(reply, "lastkey");
-    reply_integer(reply, last < 0 ? last : last - first);
-    reply_bulk_text(reply, "keystep");
-    reply_integer(reply, step);
-    reply_bulk_text(reply, "limit");
-    reply_integer(reply, 0);
+    begin_key_spec(reply, flags);
+    begin_spec_field(reply, "begin_search", "index", 1);
+    reply_named_integer(reply, "index", first);
+    reply_find_range(reply, last < 0 ? last : last - first, step, 0);
 }
 
-static void reply_key_spec(struct reply *reply, const struct command *command)
+/* Specify the keys that follow their number, which is argument `index`. */
+static void reply_counted_keys(struct reply *reply, const char *flags, int index)
+{
+    begin_key_spec(reply, flags);
+    begin_spec_field(reply, "begin_search", "index", 1);
+    reply_named_integer(reply, "index", index);
+    begin_spec_field(reply, "find_keys", "keynum", 3);
+    reply_named_integer(reply, "keynumidx", 0);
+    reply_named_integer(reply, "firstkey", 1);
+    reply_named_integer(reply, "keystep", 1);
+}
+
+/* Specify the key after `keyword`, or the first half of all arguments after STREAMS. */
+static void reply_keyword_keys(struct reply *reply, const struct command *command,
+                               const char *keyword)
+{
+    bool is_half = command->keys == KEYS_AFTER_STREAMS;
+
+    begin_key_spec(reply, is_half ? command->key_flags : command->other_key_flags);
+    begin_spec_field(reply, "begin_search", "keyword", 2);
+    reply_bulk_text(reply, "keyword");
+    reply_bulk_text(reply, keyword);
+    reply_named_integer(reply, "startfrom", command_options_index(command));
+    reply_find_range(reply, is_half ? -1 : 0, 1, is_half ? 2 : 0);
+}
+
+/* Specify keys that a client can find only with COMMAND GETKEYS, or not at all. */
+static void reply_unknown_keys(struct reply *reply, const char *flags)
+{
+    begin_key_spec(reply, flags);
+    begin_spec_field(reply, "begin_search", "unknown", 0);
+    begin_spec_field(reply, "find_keys", "unknown", 0);
+}
+
+static void reply_fixed_keys(struct reply *reply, const struct command *command)
 {
     if (command->key_flags == NULL) {
         reply_set(reply, 0);
-    } else if ((command->traits & COMMAND_NUMKEYS) != 0) {
-        reply_set(reply, 1);
-        reply_key_number(reply, command->key_flags);
     } else if (command->other_key_flags == NULL) {
         reply_set(reply, 1);
         reply_key_range(reply, command->key_flags, command->first, command->last, command->step);
@@ -125,6 +152,43 @@ static void reply_key_spec(struct reply *reply, const struct command *command)
         reply_set(reply, 2);
         reply_key_range(reply, command->key_flags, command->first, command->first, 1);
         reply_key_range(reply, command->other_key_flags, command->first + 1, command->last, 1);
+    }
+}
+
+static void reply_key_spec(struct reply *reply, const struct command *command)
+{
+    switch (command->keys) {
+    case KEYS_FIXED:
+        reply_fixed_keys(reply, command);
+        break;
+    case KEYS_COUNT_AT_1:
+    case KEYS_COUNT_AT_2:
+        reply_set(reply, 1);
+        reply_counted_keys(reply, command->key_flags, command->keys == KEYS_COUNT_AT_1 ? 1 : 2);
+        break;
+    case KEYS_DESTINATION_AND_COUNT:
+        reply_set(reply, 2);
+        reply_key_range(reply, command->key_flags, 1, 1, 1);
+        reply_counted_keys(reply, command->other_key_flags, 2);
+        break;
+    case KEYS_AFTER_STREAMS:
+        reply_set(reply, 1);
+        reply_keyword_keys(reply, command, "STREAMS");
+        break;
+    case KEYS_SORT:
+        reply_set(reply, command->other_key_flags == NULL ? 2 : 3);
+        reply_key_range(reply, command->key_flags, 1, 1, 1);
+        reply_unknown_keys(reply, command->key_flags); /* BY and GET. */
+        if (command->other_key_flags != NULL) {
+            reply_unknown_keys(reply, command->other_key_flags);
+        }
+        break;
+    case KEYS_GEORADIUS:
+        reply_set(reply, 3);
+        reply_key_range(reply, command->key_flags, 1, 1, 1);
+        reply_keyword_keys(reply, command, "STORE");
+        reply_keyword_keys(reply, command, "STOREDIST");
+        break;
     }
 }
 
@@ -274,8 +338,6 @@ enum run run_command_getkeys(struct invocation *in)
 {
     struct invocation inner = *in;
     bool with_flags = in->command->variant == 1;
-    uint32_t first = 0;
-    uint32_t step = 0;
 
     inner.argv += 2;
     inner.argc -= 2;
@@ -299,17 +361,21 @@ enum run run_command_getkeys(struct invocation *in)
         reply_error(&in->reply, "ERR Invalid number of arguments specified for command");
         return RUN_REPLIED;
     }
-    uint32_t count = command_keys(command, inner.argv, inner.argc, &first, &step);
-    reply_array(&in->reply, count);
-    for (uint32_t i = 0; i < count; i++) {
+    struct command_keys keys = command_keys(command, inner.argv, inner.argc);
+    if (keys.count == 0 && !command_has_word(command->flags, BYTES_LITERAL("no_mandatory_keys"))) {
+        reply_error(&in->reply, "ERR Invalid arguments specified for command");
+        return RUN_REPLIED;
+    }
+    reply_array(&in->reply, keys.count);
+    for (uint32_t i = 0; i < keys.count; i++) {
         if (with_flags) {
             const char *flags = command_key_flags(command, inner.argv, inner.argc, i);
             reply_array(&in->reply, 2);
-            reply_bulk(&in->reply, inner.argv[first + i * step]);
+            reply_bulk(&in->reply, inner.argv[command_key_index(&keys, i)]);
             reply_set(&in->reply, count_words(flags));
             reply_words(&in->reply, flags, "", false);
         } else {
-            reply_bulk(&in->reply, inner.argv[first + i * step]);
+            reply_bulk(&in->reply, inner.argv[command_key_index(&keys, i)]);
         }
     }
     return RUN_REPLIED;

@@ -21,8 +21,10 @@ TEST(each_group_of_the_table_is_sorted_and_complete)
         ck_assert(command->arity != 0);
         ck_assert(command->run != NULL || parent);
         ck_assert((command->first == 0) == (command->step == 0));
-        ck_assert((command->first == 0 && (command->traits & COMMAND_NUMKEYS) == 0) ==
+        ck_assert((command->first == 0 && command->keys == KEYS_FIXED) ==
                   (command->key_flags == NULL));
+        ck_assert((command->keys != KEYS_FIXED) ==
+                  command_has_word(command->flags, BYTES_LITERAL("movablekeys")));
         ck_assert(command->summary[0] != '\0');
         ck_assert(command->since[0] != '\0');
         ck_assert(command->group[0] != '\0');

@@ -2,6 +2,8 @@
 #include "node/resp/spec.h"
 #include "tests/lib/unit.h"
 
+#include <string.h>
+
 static const struct command ROWS[] = {
     {.name = "client", .arity = -2, .traits = COMMAND_CONTAINER},
     {.name = "client|id", .arity = 2},
@@ -30,15 +32,56 @@ TEST(lookup_ignores_case_and_resolves_subcommands)
 }
 END_TEST
 
+/* Check that the keys of `request` are `expected`. Each word in both is followed by a space. */
+static void expect_keys(struct command command, const char *request, const char *expected)
+{
+    struct bytes argv[16];
+    uint32_t argc = 0;
+
+    for (const char *at = request; *at != '\0'; at += argv[argc++].size + 1) {
+        argv[argc] = (struct bytes){(const uint8_t *)at, strcspn(at, " ")};
+    }
+    struct command_keys keys = command_keys(&command, argv, argc);
+    char found[64] = "";
+    for (uint32_t i = 0; i < keys.count; i++) {
+        struct bytes key = argv[command_key_index(&keys, i)];
+        strncat(found, (const char *)key.data, key.size + 1);
+    }
+    ck_assert_str_eq(found, expected);
+}
+
 TEST(keys_are_counted_from_first_last_and_step)
 {
-    uint32_t first = 0, step = 0;
+    expect_keys(ROWS[2], "mset a 1 b 2 c 3 ", "a b c ");
+    expect_keys(ROWS[2], "mset ", "");
+    expect_keys(ROWS[1], "client id ", "");
+}
+END_TEST
 
-    ck_assert_uint_eq(command_keys(&ROWS[2], NULL, 7, &first, &step), 3);
-    ck_assert_uint_eq(first, 1);
-    ck_assert_uint_eq(step, 2);
-    ck_assert_uint_eq(command_keys(&ROWS[2], NULL, 1, &first, &step), 0);
-    ck_assert_uint_eq(command_keys(&ROWS[1], NULL, 2, &first, &step), 0);
+TEST(keys_follow_a_valid_count)
+{
+    const struct command store = {.keys = KEYS_DESTINATION_AND_COUNT};
+
+    expect_keys((struct command){.keys = KEYS_COUNT_AT_1}, "lmpop 2 a b left ", "a b ");
+    expect_keys((struct command){.keys = KEYS_COUNT_AT_2}, "eval s 1 a b ", "a ");
+    expect_keys(store, "zunionstore d 2 a b ", "d a b ");
+    expect_keys(store, "zunionstore d 3 a b ", "");
+    expect_keys(store, "zunionstore d -1 a ", "");
+}
+END_TEST
+
+TEST(the_value_of_an_option_is_not_taken_for_a_keyword)
+{
+    const struct command read = {.arity = -7, .keys = KEYS_AFTER_STREAMS};
+    const struct command sort = {.arity = -2, .traits = COMMAND_WRITE, .keys = KEYS_SORT};
+    const struct command geo = {.arity = -5, .traits = COMMAND_WRITE, .keys = KEYS_GEORADIUS};
+
+    expect_keys(read, "xreadgroup group streams streams streams a b 0 0 ", "a b ");
+    expect_keys(read, "xreadgroup group g c count 1 a ", "");
+    expect_keys(sort, "sort store by store get x ", "store ");
+    expect_keys(sort, "sort a store b store c store ", "a c ");
+    expect_keys(geo, "georadiusbymember a store 1 m store storedist storedist b ",
+                "a storedist b ");
 }
 END_TEST
 
@@ -72,4 +115,5 @@ TEST(packed_arguments_are_restored_exactly)
 END_TEST
 
 UNIT_MAIN(lookup_ignores_case_and_resolves_subcommands, keys_are_counted_from_first_last_and_step,
+          keys_follow_a_valid_count, the_value_of_an_option_is_not_taken_for_a_keyword,
           traits_refer_to_the_required_arguments, packed_arguments_are_restored_exactly)
