@@ -36,6 +36,9 @@ OPTIONS = {"enable-debug-command": "yes", "request-timeout-ms": 20000, "sync": "
            "script-max-time-ms": 30000, "txn-max-time-ms": 60000}
 # These units start their own servers, which server.py provides.
 OWN = ("unit/auth", "unit/acl", "unit/acl-v2", "unit/limits")
+# Ringfort does not have Redis's encodings of collections, and CONFIG SET of their thresholds has no
+# effect. Only these units, which are about strings, check OBJECT ENCODING.
+CHECK_ENCODING = ("unit/type/string", "unit/type/incr", "unit/bitops")
 RESULT = re.compile(r"\[(ok|err|skip|ignore|exception)\]: (.*)")
 
 
@@ -93,6 +96,8 @@ def run_unit(source, port, unit, *more):
     where = ["--clients", "1"] if unit in OWN else ["--host", "127.0.0.1", "--port", str(port)]
     # --durable continues after a test raises an error.
     command = ["./runtest", *where, "--durable", "--dont-clean", "--single", unit, *more]
+    if unit not in CHECK_ENCODING:
+        command.append("--ignore-encoding")
     try:
         said = run(command, UNIT_S, check_status=False, cwd=source)
     except subprocess.TimeoutExpired as expired:
