@@ -158,7 +158,7 @@ static struct bytes causal_dots(const struct object *object, struct arena *arena
 
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
-        if (version->kind == VERSION_STRING && (version->flags & VERSION_CAUSAL) != 0) {
+        if (version->kind == VERSION_VALUE && (version->flags & VERSION_CAUSAL) != 0) {
             be64_set(dots + size, version->dot.actor);
             be64_set(dots + size + 8, version->dot.counter);
             size += sizeof(struct dot);
@@ -205,9 +205,13 @@ static void serve_intend(struct txn_op *op, const struct object *object)
         finish(op, admitted != TXN_COMMITTED ? admitted : TXN_CONFLICT);
         return;
     }
-    const struct intent intent = {
-        service->call.decision,          service->call.sole, write->live, write->expiry_ms,
-        causal_dots(object, &env->step), write->value};
+    const struct intent intent = {.decision = service->call.decision,
+                                  .sole = service->call.sole,
+                                  .live = write->live,
+                                  .expiry_ms = write->expiry_ms,
+                                  .replaced = causal_dots(object, &env->step),
+                                  .value = write->value,
+                                  .type = write->type};
     struct version version = {.kind = VERSION_INTENT,
                               .flags = write->large ? VERSION_LARGE : 0,
                               .payload = intent_encode(&intent, &op->arena)};
@@ -344,9 +348,10 @@ static void serve_decision(struct txn_participant *participant, struct txn_calle
 static bool is_overloaded(const struct txn_participant *participant, enum txn_call_kind kind)
 {
     size_t most = MAX(4 * (size_t)participant->env->options.requests_max, (size_t)OPS_MIN);
+    bool begins = kind <= TXN_CALL_CONFIRM || kind == TXN_CALL_REFRESH;
 
-    return kind <= TXN_CALL_CONFIRM && (participant->ops->by_id.count >= most ||
-                                        participant->watches->by_id.count >= TXN_WATCHES_MAX);
+    return begins && (participant->ops->by_id.count >= most ||
+                      participant->watches->by_id.count >= TXN_WATCHES_MAX);
 }
 
 void txn_participant_serve(void *context, struct txn_caller caller, const struct txn_call *call)
@@ -371,6 +376,8 @@ void txn_participant_serve(void *context, struct txn_caller caller, const struct
         finish(op, TXN_BUSY);
     } else if (call->kind == TXN_CALL_READ) {
         txn_op_load(op, serve_read);
+    } else if (call->kind == TXN_CALL_REFRESH) {
+        txn_op_round(op, TXN_ROUND_READ, NULL, serve_read);
     } else if (call->kind == TXN_CALL_INTEND) {
         txn_op_load(op, serve_intend);
     } else if (call->kind == TXN_CALL_CONFIRM) {
