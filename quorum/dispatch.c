@@ -134,6 +134,9 @@ static void dispatch(struct quorum *quorum, uint16_t from, const struct message 
     case MESSAGE_TXN_FORWARD:
     case MESSAGE_TXN_RESULT:
     case MESSAGE_TXN_RESERVE:
+    case MESSAGE_SUBSCRIBE:
+    case MESSAGE_UNSUBSCRIBE:
+    case MESSAGE_NOTIFY:
     case MESSAGE_END:
         return;
     }
@@ -145,7 +148,11 @@ void message_dispatch(void *context, uint16_t from, const struct message *messag
 
     ASSERT(from < quorum->env.options.members_count);
     ASSERT(message->partition < quorum->env.options.partitions_count);
-    if ((message->epoch == quorum->env.replicas[message->partition].epoch ||
+    if (message->type == MESSAGE_NOTIFY) { /* Subscriptions are valid in any epoch. */
+        subscriber_on_message(&quorum->subscriber, from, message);
+    } else if (message->type == MESSAGE_SUBSCRIBE || message->type == MESSAGE_UNSUBSCRIBE) {
+        notifier_on_message(&quorum->notifier, from, message);
+    } else if ((message->epoch == quorum->env.replicas[message->partition].epoch ||
          fence_passes(&quorum->fence, from, message)) &&
         actor_fence_passes(&quorum->fence, from, message) &&
         blob_message_is_ready(&quorum->blobs, from, message)) {
@@ -164,6 +171,9 @@ static bool message_is_valid(const struct quorum *quorum, const struct message *
     case MESSAGE_REPAIR:
     case MESSAGE_TXN_CALL:
     case MESSAGE_FORWARD:
+    case MESSAGE_SUBSCRIBE:
+    case MESSAGE_UNSUBSCRIBE:
+    case MESSAGE_NOTIFY:
         return partition_of_key(&quorum->env, message->key) == message->partition;
     case MESSAGE_WRITE:
         return message->write.versions_count >= 1 &&

@@ -25,6 +25,8 @@ static void member_changed(struct quorum *quorum, uint16_t member, bool live, bo
         blobs_on_member(&quorum->blobs, member, fresh);
         scrub_on_member_live(&quorum->scrub, member, fresh);
         readiness_on_live(&quorum->vnode.readiness, member);
+        notifier_on_member_live(&quorum->notifier, member);
+        subscriber_on_member_live(&quorum->subscriber, member);
     }
     anti_entropy_on_member(&quorum->anti_entropy, member, live);
     reroute_on_member(&quorum->coordinator, member, live, fresh);
@@ -53,6 +55,9 @@ void quorum_on_member(struct quorum *quorum, struct now now, uint16_t member, en
         member_changed(quorum, member, live, fresh);
     } else if (reach == REACH_DOWN) { /* The member was suspect. */
         transfer_send_on_member(&quorum->transfers, member, false, false);
+    }
+    if (reach == REACH_DOWN) {
+        notifier_on_member_down(&quorum->notifier, member);
     }
     reroute_retry_suspect_waits(&quorum->coordinator);
     txn_scheduler_on_member(&quorum->scheduler, member, changed && fresh);

@@ -9,6 +9,8 @@
 #include "quorum/env/env.h"
 #include "quorum/multikey/dbsize.h"
 #include "quorum/multikey/scan.h"
+#include "quorum/notify/notifier.h"
+#include "quorum/notify/subscriber.h"
 #include "quorum/repair/exchange.h"
 #include "quorum/repair/orphan.h"
 #include "quorum/repair/sweep.h"
@@ -27,6 +29,8 @@
 struct quorum {
     struct env env;
     struct vnode_layer vnode;
+    struct notifier notifier;
+    struct subscriber subscriber;
     struct blobs blobs;
     struct fence fence;
     struct replica replica;

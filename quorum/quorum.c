@@ -37,6 +37,8 @@ struct quorum *quorum_new(const struct quorum_options *options)
 
     env_init(&quorum->env, options, (struct dispatcher){message_dispatch, quorum});
     vnode_layer_init(&quorum->vnode, &quorum->env);
+    notifier_init(&quorum->notifier, &quorum->vnode.vnodes);
+    subscriber_init(&quorum->subscriber, &quorum->vnode.vnodes);
     blobs_init(&quorum->blobs, &quorum->vnode);
     fence_init(&quorum->fence, &quorum->vnode);
     replica_init(&quorum->replica, &quorum->vnode);
@@ -76,6 +78,8 @@ void quorum_free(struct quorum *quorum)
     hints_release(&quorum->hints);
     fence_release(&quorum->fence);
     blobs_release(&quorum->blobs);
+    subscriber_release(&quorum->subscriber);
+    notifier_release(&quorum->notifier);
     vnode_layer_release(&quorum->vnode);
     env_release(&quorum->env);
     mem_free(quorum);

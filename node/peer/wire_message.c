@@ -145,6 +145,11 @@ static const struct binding LAYOUTS[MESSAGE_END][FIELDS_MAX] = {
     [MESSAGE_TXN_FORWARD] = {VALUE(FIELD_CHUNK, txn_schedule.body)},
     [MESSAGE_TXN_RESULT] = {VALUE(FIELD_CHUNK, txn_schedule.body)},
     [MESSAGE_TXN_RESERVE] = {VALUE(FIELD_CHUNK, txn_schedule.body)},
+    [MESSAGE_SUBSCRIBE] = {VALUE(FIELD_KEY, key), VALUE(FIELD_POSITION, subscription.changes)},
+    [MESSAGE_UNSUBSCRIBE] = {VALUE(FIELD_KEY, key)},
+    [MESSAGE_NOTIFY] = {VALUE(FIELD_KEY, key),
+                        VALUE(FIELD_POSITION, subscription.changes),
+                        VALUE(FIELD_CHUNK, subscription.rank)},
 };
 /* clang-format on */
 

@@ -74,4 +74,6 @@ struct quorum_io {
     void (*behind)(void *context, uint16_t member, uint16_t partition, uint64_t epoch);
     /* The local copy of a key has expired. */
     void (*expired)(void *context, struct bytes key);
+    /* A key of quorum_subscribe may have changed. */
+    void (*key_changed)(void *context, struct bytes key);
 };

@@ -201,6 +201,9 @@ static void copy_request_body(struct message *copy, struct arena *arena)
     case MESSAGE_TXN_RESERVE:
         copy->txn_schedule.body = arena_copy_bytes(arena, copy->txn_schedule.body);
         return;
+    case MESSAGE_NOTIFY:
+        copy->subscription.rank = arena_copy_bytes(arena, copy->subscription.rank);
+        return;
     case MESSAGE_TXN_REPLY:
         copy->txn_reply.body = arena_copy_bytes(arena, copy->txn_reply.body);
         return;
@@ -405,6 +408,9 @@ bool message_is_complete(const struct message *message)
     case MESSAGE_FORWARD:
     case MESSAGE_TXN_CALL:
     case MESSAGE_RESULT:
+    case MESSAGE_SUBSCRIBE:
+    case MESSAGE_UNSUBSCRIBE:
+    case MESSAGE_NOTIFY:
         return keyed;
     case MESSAGE_WRITE:
         return keyed && write_is_complete(&message->write);

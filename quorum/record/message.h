@@ -40,6 +40,9 @@ enum message_type {
     MESSAGE_TXN_FORWARD,
     MESSAGE_TXN_RESULT,
     MESSAGE_TXN_RESERVE,
+    MESSAGE_SUBSCRIBE,
+    MESSAGE_UNSUBSCRIBE,
+    MESSAGE_NOTIFY,
     MESSAGE_END, /* One past the last type. */
 };
 
@@ -296,6 +299,12 @@ struct message_txn_schedule {
     struct bytes body;
 };
 
+/* A subscription to the changes of `key`, whose id is `request`: notify/subscriber.h. */
+struct message_subscription {
+    uint64_t changes;  /* The replica's count of changes. SUBSCRIBE repeats the last one, or 0. */
+    struct bytes rank; /* NOTIFY: the rank of the new value if a transaction wrote it, or empty. */
+};
+
 /* Only the member of the union that belongs to `type` is valid. */
 struct message {
     enum message_type type;
@@ -335,6 +344,7 @@ struct message {
         struct message_txn_call txn_call;                       /* MESSAGE_TXN_CALL */
         struct message_txn_reply txn_reply;                     /* MESSAGE_TXN_REPLY */
         struct message_txn_schedule txn_schedule; /* MESSAGE_TXN_FORWARD, _RESULT, _RESERVE */
+        struct message_subscription subscription; /* MESSAGE_SUBSCRIBE, MESSAGE_NOTIFY */
     };
 };
 

@@ -9,7 +9,7 @@
 struct object;
 struct vnodes;
 
-enum { VNODE_OBSERVERS_MAX = 12 };
+enum { VNODE_OBSERVERS_MAX = 16 };
 
 /* Any callback may be NULL. All arguments are borrowed. */
 struct vnode_observer {

@@ -99,6 +99,12 @@ static void on_expired(void *context, struct bytes key)
     ((struct txn_cluster_node *)context)->cluster->expired_count++;
 }
 
+static void on_key_changed(void *context, struct bytes key)
+{
+    (void)key;
+    ((struct txn_cluster_node *)context)->changes_count++;
+}
+
 static void on_done(void *context, uint64_t token, const struct op_result *result)
 {
     struct txn_cluster_node *node = context;
@@ -154,7 +160,8 @@ struct txn_cluster *txn_cluster_new(uint16_t count, uint8_t n, uint8_t r, uint8_
                    .put = on_put,
                    .log = on_log,
                    .done = on_done,
-                   .expired = on_expired},
+                   .key_changed = on_key_changed,
+.expired = on_expired},
         };
         *node = (struct txn_cluster_node){.cluster = cluster, .index = i};
         node->records = ARENA_ARRAY(&cluster->arena, struct quorum_scanned, RECORDS_MAX);

@@ -27,6 +27,7 @@ struct txn_cluster_node {
     bool paused;                    /* Its timers do not run. */
     struct quorum_scanned *records; /* The data family, sorted. */
     size_t records_count;
+    unsigned changes_count; /* Calls of io.key_changed. */
 };
 
 /* The result of an operation or a transaction. It lives as long as the cluster. */

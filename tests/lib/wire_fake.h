@@ -396,6 +396,15 @@ static inline void fill_body(struct maker *maker, struct message *message)
     case MESSAGE_TXN_REPLY:
         message->txn_reply.body = some_bytes(maker, some(maker));
         return;
+    case MESSAGE_NOTIFY:
+        message->subscription.rank = some_bytes(maker, some(maker));
+        /* fall through */
+    case MESSAGE_SUBSCRIBE:
+        message->subscription.changes = number(maker);
+        /* fall through */
+    case MESSAGE_UNSUBSCRIBE:
+        message->key = some_key(maker);
+        return;
     case MESSAGE_END:
         return;
     }

@@ -256,6 +256,11 @@ static bool body_equal(const struct message *a, const struct message *b)
         return bytes_equal(a->txn_schedule.body, b->txn_schedule.body);
     case MESSAGE_TXN_REPLY:
         return bytes_equal(a->txn_reply.body, b->txn_reply.body);
+    case MESSAGE_SUBSCRIBE:
+    case MESSAGE_UNSUBSCRIBE:
+    case MESSAGE_NOTIFY:
+        return a->subscription.changes == b->subscription.changes &&
+ bytes_equal(a->subscription.rank, b->subscription.rank);
     case MESSAGE_END:
         break;
     }

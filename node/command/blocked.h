@@ -1,0 +1,35 @@
+/* node/command/blocked.h - runs the commands that can block their client, such as BLPOP.
+ *
+ *     first attempt --nothing--> waiting <--nothing, or no effect--+
+ *          |                      |   +---- key changed ----> attempt
+ *          v                      v                              |
+ *        reply     timeout, CLIENT UNBLOCK, shutdown           reply
+ *
+ * Each attempt is an ordinary transaction (node/types/blocking.h), and wait_queue.h decides when
+ * one starts. A waiting call is exclusive and has no operation in flight. Whatever ends a wait
+ * during an attempt takes effect only if that attempt finds nothing. If the client has disconnected
+ * during an attempt that took elements, they are put back. Pure. */
+#pragma once
+
+#include "node/session/env.h"
+
+/* Create clients->blocked and clients->wait_queues. */
+void blocked_init(struct clients *clients);
+/* Free both. All sessions must have been detached. */
+void blocked_release(struct clients *clients);
+
+/* Run a checked request whose command has COMMAND_BLOCKING, outside MULTI. The errors are those of
+ * run_transaction, -BUSY if the node waits for too many keys, and -UNBLOCKED. */
+enum run run_blocking(struct invocation *in);
+/* CLIENT UNBLOCK id [TIMEOUT|ERROR]: end the wait of a client of this node, and reply with 1. Reply
+ * with 0 if there is no such client or if it is not blocked. */
+enum run run_client_unblock(struct invocation *in);
+/* End the wait of a blocked session whose calls have just been detached. */
+void blocked_on_close(struct session *session);
+/* End all waits with an error, because the node is shutting down. */
+void blocked_drain(struct clients *clients);
+
+/* Return when blocked_on_timer is next due, or UINT64_MAX. */
+uint64_t blocked_deadline_ns(const struct clients *clients);
+/* End the waits whose timeout has passed, and run the timers of the wait queues. */
+void blocked_on_timer(struct clients *clients);
