@@ -117,3 +117,9 @@ char *arena_printf(struct arena *arena, const char *format, ...)
     va_end(arguments);
     return text;
 }
+
+struct buf arena_buf(struct arena *arena, size_t size_max)
+{
+    return (struct buf){
+        .data = arena_alloc(arena, size_max), .capacity = size_max, .size_max = size_max};
+}

@@ -33,5 +33,7 @@ void *arena_copy(struct arena *arena, const void *data, size_t size);
 struct bytes arena_copy_bytes(struct arena *arena, struct bytes bytes);
 /* Return a formatted, NUL-terminated string that lives in the arena. */
 char *arena_printf(struct arena *arena, const char *format, ...) PRINTF_LIKE(2, 3);
+/* Return an empty buffer of fixed capacity `size_max` in the arena. It must not be released. */
+struct buf arena_buf(struct arena *arena, size_t size_max);
 
 #define ARENA_ARRAY(arena, type, count) ((type *)arena_alloc((arena), sizeof(type) * (count)))

@@ -29,6 +29,7 @@
 #include "node/session/pubsub.h"
 #include "node/session/routing.h"
 #include "node/session/session.h"
+#include "node/types/runner.h"
 
 enum { ARENA_BLOCK_SIZE = 64 * 1024, SAMPLE_NS = 1000 * 1000 * 1000 };
 
@@ -86,6 +87,7 @@ struct clients *clients_new(struct options *options, const struct clients_io *io
     clients->scripts = scripts_new(
         &(struct scripts_io){.clock_ns = io->clock_ns, .log = log_for_script, .context = clients},
         hash_seeded(BYTES_LITERAL("math.random"), seed));
+    clients->runners = runners_new();
     command_stats_init(clients);
     dispatch_init(clients);
     access_time_init(clients);
@@ -108,6 +110,7 @@ void clients_free(struct clients *clients)
     access_time_release(clients);
     dispatch_release(clients);
     command_stats_release(clients);
+    runners_free(clients->runners);
     scripts_free(clients->scripts);
     large_argument_release(clients);
     large_value_release(clients);

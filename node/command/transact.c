@@ -563,6 +563,7 @@ enum txn_execution transact_execute(struct clients *clients, struct bytes progra
         .index = &clients->index,
         .acl = clients->acl,
         .scripts = clients->scripts,
+        .runners = clients->runners,
         .subscribers_count = subscribers_count,
         .context = clients,
     };

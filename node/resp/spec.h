@@ -86,14 +86,6 @@ enum run {
  * batches them. */
 enum coalesce_kind { COALESCE_NONE, COALESCE_SET, COALESCE_GET, COALESCE_INCR, COALESCE_TXN };
 
-/* The result of a data command (node/types/data.h). */
-enum data_status {
-    DATA_DONE,       /* One reply, which may be an error, has been appended. */
-    DATA_NOT_LOADED, /* A record is being loaded. Repeat the command, or the program, later. */
-    DATA_ABORT, /* The transaction has failed and writes nothing. The caller must end at once. */
-    DATA_YIELD, /* Call the command again later; its writes and its partial reply are kept. */
-};
-
 struct data_call;
 struct invocation;
 
@@ -111,7 +103,7 @@ struct command {
     enum run (*run)(struct invocation *);
     uint8_t variant; /* Distinguishes commands that share a handler. */
     /* Run the command inside a transaction. NULL if it cannot be part of one. */
-    enum data_status (*apply)(struct data_call *);
+    void (*apply)(struct data_call *);
     const char *other_key_flags; /* If not NULL: the flags of all keys but the first. */
     enum key_layout keys;
 };

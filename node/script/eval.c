@@ -256,37 +256,37 @@ static int script_flush(lua_State *lua)
     return 0;
 }
 
-enum data_status apply_eval(struct data_call *call)
+void apply_eval(struct data_call *call)
 {
-    return scripts_run(call, eval);
+    scripts_run(call, eval);
 }
 
-enum data_status apply_evalsha(struct data_call *call)
+void apply_evalsha(struct data_call *call)
 {
-    return scripts_run(call, evalsha);
+    scripts_run(call, evalsha);
 }
 
-enum data_status apply_script_load(struct data_call *call)
+void apply_script_load(struct data_call *call)
 {
-    return scripts_run(call, script_load);
+    scripts_run(call, script_load);
 }
 
-enum data_status apply_script_exists(struct data_call *call)
+void apply_script_exists(struct data_call *call)
 {
-    return scripts_run(call, script_exists);
+    scripts_run(call, script_exists);
 }
 
-enum data_status apply_script_flush(struct data_call *call)
+void apply_script_flush(struct data_call *call)
 {
     if (call->argc > 3 || (call->argc == 3 && !bytes_match_option(call->argv[2], "SYNC") &&
                            !bytes_match_option(call->argv[2], "ASYNC"))) {
-        return data_reply_error(call, "ERR SCRIPT FLUSH only support SYNC|ASYNC option");
+        reply_error(call->reply, "ERR SCRIPT FLUSH only support SYNC|ASYNC option");
+        return;
     }
-    return scripts_run(call, script_flush);
+    scripts_run(call, script_flush);
 }
 
-enum data_status apply_script_kill(struct data_call *call)
+void apply_script_kill(struct data_call *call)
 {
     scripts_kill(call->context->host.scripts, call->command->variant == 1, call->reply);
-    return DATA_DONE;
 }

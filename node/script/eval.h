@@ -13,14 +13,14 @@
 enum { EVAL_INDEX_MAX = 256, EVAL_INDEX_IMPLICIT_MAX = 32 };
 
 /* EVAL and EVAL_RO script numkeys [key ...] [arg ...]. EVAL also stores the script. */
-enum data_status apply_eval(struct data_call *call);
+void apply_eval(struct data_call *call);
 /* EVALSHA and EVALSHA_RO sha1 numkeys [key ...] [arg ...]. */
-enum data_status apply_evalsha(struct data_call *call);
+void apply_evalsha(struct data_call *call);
 /* SCRIPT LOAD script: compile and store a script, and reply with its SHA-1. */
-enum data_status apply_script_load(struct data_call *call);
+void apply_script_load(struct data_call *call);
 /* SCRIPT EXISTS sha1 ...: reply with 1 for each stored script, and 0 for the others. */
-enum data_status apply_script_exists(struct data_call *call);
+void apply_script_exists(struct data_call *call);
 /* SCRIPT FLUSH [ASYNC|SYNC]: delete all scripts. */
-enum data_status apply_script_flush(struct data_call *call);
+void apply_script_flush(struct data_call *call);
 /* SCRIPT KILL, and with variant 1 FUNCTION KILL, inside MULTI: see scripts_kill. */
-enum data_status apply_script_kill(struct data_call *call);
+void apply_script_kill(struct data_call *call);

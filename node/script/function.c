@@ -340,42 +340,42 @@ static int function_stats(lua_State *lua)
     return 0;
 }
 
-enum data_status apply_fcall(struct data_call *call)
+void apply_fcall(struct data_call *call)
 {
-    return scripts_run(call, fcall);
+    scripts_run(call, fcall);
 }
 
-enum data_status apply_function_load(struct data_call *call)
+void apply_function_load(struct data_call *call)
 {
-    return scripts_run(call, function_load);
+    scripts_run(call, function_load);
 }
 
-enum data_status apply_function_delete(struct data_call *call)
+void apply_function_delete(struct data_call *call)
 {
-    return scripts_run(call, function_delete);
+    scripts_run(call, function_delete);
 }
 
-enum data_status apply_function_flush(struct data_call *call)
+void apply_function_flush(struct data_call *call)
 {
-    return scripts_run(call, function_flush);
+    scripts_run(call, function_flush);
 }
 
-enum data_status apply_function_list(struct data_call *call)
+void apply_function_list(struct data_call *call)
 {
-    return scripts_run(call, function_list);
+    scripts_run(call, function_list);
 }
 
-enum data_status apply_function_stats(struct data_call *call)
+void apply_function_stats(struct data_call *call)
 {
-    return scripts_run(call, function_stats);
+    scripts_run(call, function_stats);
 }
 
-enum data_status apply_function_dump(struct data_call *call)
+void apply_function_dump(struct data_call *call)
 {
-    return scripts_run(call, function_dump);
+    scripts_run(call, function_dump);
 }
 
-enum data_status apply_function_restore(struct data_call *call)
+void apply_function_restore(struct data_call *call)
 {
-    return scripts_run(call, function_restore);
+    scripts_run(call, function_restore);
 }

@@ -6,18 +6,18 @@
 #include "node/types/data.h"
 
 /* FCALL and FCALL_RO function numkeys [key ...] [arg ...]. */
-enum data_status apply_fcall(struct data_call *call);
+void apply_fcall(struct data_call *call);
 /* FUNCTION LOAD [REPLACE] code: store a library, and reply with its name. */
-enum data_status apply_function_load(struct data_call *call);
+void apply_function_load(struct data_call *call);
 /* FUNCTION DELETE library: delete a library and its functions. */
-enum data_status apply_function_delete(struct data_call *call);
+void apply_function_delete(struct data_call *call);
 /* FUNCTION FLUSH [ASYNC|SYNC]: delete all libraries. */
-enum data_status apply_function_flush(struct data_call *call);
+void apply_function_flush(struct data_call *call);
 /* FUNCTION LIST [LIBRARYNAME pattern] [WITHCODE]: describe the libraries. */
-enum data_status apply_function_list(struct data_call *call);
+void apply_function_list(struct data_call *call);
 /* FUNCTION STATS: report this node's oldest busy function, and count the libraries. */
-enum data_status apply_function_stats(struct data_call *call);
+void apply_function_stats(struct data_call *call);
 /* FUNCTION DUMP: reply with all libraries in Redis's format. */
-enum data_status apply_function_dump(struct data_call *call);
+void apply_function_dump(struct data_call *call);
 /* FUNCTION RESTORE payload [FLUSH|APPEND|REPLACE]: store all libraries of a payload, or none. */
-enum data_status apply_function_restore(struct data_call *call);
+void apply_function_restore(struct data_call *call);

@@ -70,18 +70,12 @@ static bool execute(lua_State *lua)
                              .read_only = run->read_only,
                              .reply = &run->call_reply};
     const char *error = read_arguments(lua, &call);
-    enum data_status status;
 
     if (error != NULL) {
         return return_error(lua, error);
     }
     buf_clear(call.reply->buf);
-    while ((status = data_execute(&call)) == DATA_NOT_LOADED) {
-        vm_wait(lua);
-    }
-    if (status != DATA_DONE) {
-        vm_fail(lua);
-    }
+    data_execute(&call);
     vm_charge(lua, 512);
     lua_settop(lua, 0); /* The arguments may fill the whole stack of a C function. */
     convert_to_lua(lua, buf_bytes(call.reply->buf));

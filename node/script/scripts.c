@@ -17,7 +17,6 @@ struct execution {
     struct scripts *scripts; /* NULL after scripts_free. */
     struct vm *vm;           /* NULL until the command has started. */
     struct buf output, call_output;
-    uint8_t database; /* The caller's database, which SELECT in a script does not change. */
     bool killable, killed;
 };
 
@@ -27,8 +26,8 @@ struct scripts {
     struct execution *active[ACTIVE_MAX]; /* Oldest first. */
     struct vm *idle[IDLE_MAX];
     unsigned active_count, idle_count;
-    /* The execution time since the last DATA_YIELD. Many short scripts in one batch or one MULTI
-     * must not block the node either. */
+    /* The execution time since a script was last suspended. Many short scripts in one batch or one
+     * MULTI must not block the node either. */
     uint64_t unyielded_ns;
 };
 
@@ -109,7 +108,6 @@ static struct execution *run_new(const struct data_call *call)
     run->shared.reply = (struct reply){.buf = &run->output, .resp = call->reply->resp};
     run->shared.call_reply = (struct reply){.buf = &run->call_output, .resp = 2};
     run->shared.read_only = (call->command->traits & COMMAND_WRITE) == 0;
-    run->database = call->context->database;
     arena_init(&run->shared.arena, 1024);
     buf_init(&run->output, SIZE_MAX / 2);
     buf_init(&run->call_output, SIZE_MAX / 2);
@@ -166,50 +164,53 @@ static const char *abort_reason(struct execution *run, enum vm_status status)
     return "ERR the Lua interpreter has failed; nothing was applied";
 }
 
-static enum data_status run_finish(struct execution *run, struct data_call *call,
-                                   enum vm_status status)
+/* Run the task for one time slice, if it has an interpreter or can get one. */
+static enum vm_status run_slice(struct execution *run, const struct data_call *call,
+                                int (*task)(struct lua_State *))
 {
     struct data_context *context = call->context;
-    struct bytes output = buf_bytes(&run->output);
+    const struct data_suspender own = context->suspender;
 
-    context->database = run->database;
-    if (context->abort_error.size > 0 || txn_view_status(context->view) != TXN_STATUS_DONE) {
-        return DATA_ABORT;
+    if (run->killed) {
+        return VM_FAILED;
     }
-    if (status != VM_FINISHED) {
-        return data_abort(context, bytes_of(abort_reason(run, status)));
+    if (run->vm == NULL && !run_start(run, call, task)) {
+        return VM_WAITING;
     }
-    if (call->reply->buf->size + output.size > context->host.options->client_output_max_bytes) {
-        return data_abort(context, BYTES_LITERAL("ERR the reply is larger than "
-                                                 "client-output-max-bytes; nothing was applied"));
-    }
-    ASSERT(output.size > 0);
-    buf_put_bytes(call->reply->buf, output);
-    return DATA_DONE;
+    uint64_t used_ns = vm_used_ns(run->vm);
+    context->suspender = (struct data_suspender){vm_suspend, run->vm};
+    enum vm_status status = vm_resume(run->vm);
+    context->suspender = own;
+    context->host.scripts->unyielded_ns += vm_used_ns(run->vm) - used_ns;
+    return status;
 }
 
-enum data_status scripts_run(struct data_call *call, int (*task)(struct lua_State *lua))
+void scripts_run(struct data_call *call, int (*task)(struct lua_State *lua))
 {
     struct data_context *context = call->context;
-    struct scripts *scripts = context->host.scripts;
-    struct execution *run =
-        context->suspended.state != NULL ? context->suspended.state : run_new(call);
-    enum vm_status status = run->killed ? VM_FAILED : VM_WAITING;
+    struct execution *run = run_new(call);
+    uint8_t database = context->database; /* SELECT in a script does not change the caller's. */
+    enum vm_status status;
 
-    if (!run->killed && (run->vm != NULL || run_start(run, call, task))) {
-        uint64_t used_ns = vm_used_ns(run->vm);
-        status = vm_resume(run->vm);
-        scripts->unyielded_ns += vm_used_ns(run->vm) - used_ns;
+    context->cleanup = (struct txn_continuation){run, run_free};
+    while ((status = run_slice(run, call, task)) == VM_WAITING || status == VM_PREEMPTED ||
+           data_has_failed(context)) {
+        context->host.scripts->unyielded_ns = 0;
+        data_suspend(context);
     }
-    if (status == VM_WAITING || status == VM_PREEMPTED) {
-        scripts->unyielded_ns = 0;
-        context->suspended = (struct txn_continuation){run, run_free};
-        return DATA_YIELD;
+    if (status != VM_FINISHED) {
+        data_abort(context, bytes_of(abort_reason(run, status)));
     }
-    context->suspended = (struct txn_continuation){0};
-    enum data_status result = run_finish(run, call, status);
+    if (call->reply->buf->size + run->output.size >
+        context->host.options->client_output_max_bytes) {
+        data_abort(context, BYTES_LITERAL("ERR the reply is larger than client-output-max-bytes; "
+                                          "nothing was applied"));
+    }
+    ASSERT(run->output.size > 0);
+    buf_put_bytes(call->reply->buf, buf_bytes(&run->output));
+    context->database = database;
+    context->cleanup = (struct txn_continuation){0};
     run_free(run);
-    return result;
 }
 
 /* ---- Busy scripts ---- */

@@ -2,8 +2,7 @@
  *
  * EVAL, FCALL, SCRIPT and FUNCTION are data commands (node/types/data.h). Each runs as a task of an
  * interpreter (vm.h), which is suspended when a record is not loaded and when its time slice ends.
- * The command then returns DATA_YIELD, and the node serves other clients. Tasks can therefore be
- * written as sequential code. A suspended command keeps its interpreter.
+ * The command is then suspended too, and keeps its interpreter while the node serves other clients.
  *
  * Scripts and libraries are records of an internal database, so they are replicated like any key.
  * An interpreter caches their compiled code by SHA-1. Pure. */
@@ -49,10 +48,9 @@ struct scripts *scripts_new(const struct scripts_io *io, uint64_t seed);
 void scripts_free(struct scripts *scripts);
 /* Return the current use of resources. */
 struct scripts_stats scripts_stats(const struct scripts *scripts);
-/* Start or continue `call`, whose work is done by `task`. Return DATA_DONE with the task's reply,
- * DATA_YIELD, or DATA_ABORT if the task exceeded script-max-time-ms or script-max-memory-bytes or
- * was killed, or if the transaction has failed. */
-enum data_status scripts_run(struct data_call *call, int (*task)(struct lua_State *lua));
+/* Run `call`, whose work is done by `task`, and append the task's reply. Abort the transaction if
+ * the task exceeds script-max-time-ms or script-max-memory-bytes, or is killed. */
+void scripts_run(struct data_call *call, int (*task)(struct lua_State *lua));
 /* Return the oldest script or function that has used more than one time slice, or NULL. Set
  * `*duration_ms` to its execution time. */
 const struct script_run *scripts_find_busy(const struct scripts *scripts, bool is_function,

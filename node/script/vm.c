@@ -233,10 +233,15 @@ void vm_adopt_coroutine(lua_State *coroutine)
     lua_sethook(coroutine, on_instructions, LUA_MASKCOUNT, HOOK_INTERVAL_MIN);
 }
 
+void vm_suspend(void *vm)
+{
+    ASSERT(((struct vm *)vm)->interruptible);
+    suspend(vm, VM_WAITING);
+}
+
 void vm_wait(lua_State *lua)
 {
-    ASSERT(vm_of(lua)->interruptible);
-    suspend(vm_of(lua), VM_WAITING);
+    vm_suspend(vm_of(lua));
 }
 
 void vm_fail(lua_State *lua)

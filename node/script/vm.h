@@ -65,6 +65,8 @@ void vm_charge(struct lua_State *lua, size_t work);
 void vm_adopt_coroutine(struct lua_State *coroutine);
 /* Suspend the task with VM_WAITING. */
 void vm_wait(struct lua_State *lua);
+/* Suspend the task like vm_wait. `vm` is its struct vm. */
+void vm_suspend(void *vm);
 /* Abort the task with VM_FAILED. */
 NORETURN void vm_fail(struct lua_State *lua);
 /* Abort the task with VM_OUT_OF_MEMORY if a buffer of `size` bytes exceeds the memory limit. */

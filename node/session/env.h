@@ -80,6 +80,7 @@ struct clients {
 
     /* Modules in node/script/, node/info/ and node/command/. */
     struct scripts *scripts;
+    struct runners *runners;
     struct command_stats *command_stats;
     struct dispatcher *dispatcher;
     struct access_time *access_times;

@@ -132,7 +132,7 @@ static bool run_field(struct reply *reply, const struct field *field, struct byt
     return next != old;
 }
 
-enum data_status apply_bitfield(struct data_call *call)
+void apply_bitfield(struct data_call *call)
 {
     struct field field = {.overflow = OVERFLOW_WRAP};
     uint64_t size = 0; /* The bytes that the writes need. */
@@ -141,25 +141,26 @@ enum data_status apply_bitfield(struct data_call *call)
 
     for (uint32_t at = 2; at < call->argc; count += field.action != FIELD_OVERFLOW) {
         if (!parse_field(call, &at, &field)) {
-            return DATA_DONE;
+            return;
         }
         if (field.action == FIELD_SET || field.action == FIELD_INCRBY) {
             size = MAX(size, (field.offset + field.width + 7) / 8);
         }
     }
     if (size > 0 && call->command->variant == 1) {
-        return data_reply_error(call, "ERR BITFIELD_RO only supports the GET subcommand");
+        reply_error(call->reply, "ERR BITFIELD_RO only supports the GET subcommand");
+        return;
     }
     if (!data_check_size(call->reply, call->context->host.options, size)) {
-        return DATA_DONE;
+        return;
     }
-    enum data_status status =
-        data_get(call, call->argv[1], DATA_CONTENTS | (size == 0 ? DATA_LOOKUP : 0U), &key);
-    if (status != DATA_DONE) {
-        return status;
+    if (!data_get_string(call, call->argv[1], DATA_CONTENTS | (size == 0 ? DATA_LOOKUP : 0U),
+                         &key)) {
+        return;
     }
     bool changed = size > key.value.bytes.size;
-    uint8_t *data = size == 0 ? NULL : string_copy_padded(key.value.bytes, size, &key.value.bytes);
+    uint8_t *data =
+        size == 0 ? NULL : string_copy_padded(call, key.value.bytes, size, &key.value.bytes);
     reply_array(call->reply, count);
     field.overflow = OVERFLOW_WRAP;
     for (uint32_t at = 2; at < call->argc && parse_field(call, &at, &field);) {
@@ -172,6 +173,4 @@ enum data_status apply_bitfield(struct data_call *call)
         data_put(call, &key);
         data_notify(call, NOTIFY_STRING, "setbit", &key);
     }
-    mem_free(data);
-    return DATA_DONE;
 }

@@ -6,4 +6,4 @@
 /* BITFIELD key [GET type offset | SET type offset value | INCRBY type offset increment | OVERFLOW
  * WRAP|SAT|FAIL] ...: reply with one result for each GET, SET and INCRBY. The variant 1 is
  * BITFIELD_RO, which accepts only GET. After a syntax error nothing is written. */
-enum data_status apply_bitfield(struct data_call *call);
+void apply_bitfield(struct data_call *call);

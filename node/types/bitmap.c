@@ -34,45 +34,47 @@ void bitmap_set(uint8_t *data, uint64_t offset, bool bit)
     data[offset / 8] = (uint8_t)(bit ? data[offset / 8] | mask : data[offset / 8] & ~mask);
 }
 
-enum data_status apply_getbit(struct data_call *call)
+void apply_getbit(struct data_call *call)
 {
     struct data_key key;
     uint64_t offset;
 
     if (!bitmap_parse_offset(call->reply, call->argv[2], 0, &offset)) {
-        return DATA_DONE;
+        return;
     }
-    enum data_status status = data_get(call, call->argv[1], DATA_LOOKUP | DATA_CONTENTS, &key);
+    if (!data_get_string(call, call->argv[1], DATA_LOOKUP | DATA_CONTENTS, &key)) {
+        return;
+    }
     reply_integer(call->reply, bitmap_get(key.value.bytes, offset));
-    return status;
 }
 
-enum data_status apply_setbit(struct data_call *call)
+void apply_setbit(struct data_call *call)
 {
     struct data_key key;
     uint64_t offset;
     int64_t bit;
 
     if (!bitmap_parse_offset(call->reply, call->argv[2], 0, &offset)) {
-        return DATA_DONE;
+        return;
     }
     if (!bytes_to_i64(call->argv[3], &bit) || (bit != 0 && bit != 1)) {
-        return data_reply_error(call, "ERR bit is not an integer or out of range");
+        reply_error(call->reply, "ERR bit is not an integer or out of range");
+        return;
     }
     if (!data_check_size(call->reply, call->context->host.options, offset / 8 + 1)) {
-        return DATA_DONE;
+        return;
     }
-    enum data_status status = data_get(call, call->argv[1], DATA_CONTENTS, &key);
+    if (!data_get_string(call, call->argv[1], DATA_CONTENTS, &key)) {
+        return;
+    }
     bool old = bitmap_get(key.value.bytes, offset);
-    if (status == DATA_DONE && (old != (bit == 1) || offset / 8 >= key.value.bytes.size)) {
-        uint8_t *data = string_copy_padded(key.value.bytes, offset / 8 + 1, &key.value.bytes);
+    if (old != (bit == 1) || offset / 8 >= key.value.bytes.size) {
+        uint8_t *data = string_copy_padded(call, key.value.bytes, offset / 8 + 1, &key.value.bytes);
         bitmap_set(data, offset, bit == 1);
         data_put(call, &key);
-        mem_free(data);
         data_notify(call, NOTIFY_STRING, "setbit", &key);
     }
     reply_integer(call->reply, old);
-    return status;
 }
 
 /* ---- BITCOUNT, BITPOS ---- */
@@ -134,67 +136,77 @@ static bool resolve_range(struct bytes value, bool in_bits, int64_t *first, int6
 }
 
 /* As in Redis, the range of BITCOUNT and BITPOS is checked only if the key exists. */
-enum data_status apply_bitcount(struct data_call *call)
+void apply_bitcount(struct data_call *call)
 {
     int64_t first = 0, last = -1;
     bool in_bits = false;
     struct data_key key;
-    enum data_status status = data_get(call, call->argv[1], DATA_LOOKUP | DATA_CONTENTS, &key);
 
-    if (status != DATA_DONE || !key.found) {
+    if (!data_get_string(call, call->argv[1], DATA_LOOKUP | DATA_CONTENTS, &key)) {
+        return;
+    }
+    if (!key.found) {
         reply_integer(call->reply, 0);
-        return status;
+        return;
     }
     if (call->argc == 3 || call->argc > 5) {
-        return data_reply_error(call, ERROR_SYNTAX);
+        reply_error(call->reply, ERROR_SYNTAX);
+        return;
     }
     if (call->argc > 2 && (!data_parse_i64(call->reply, call->argv[2], &first) ||
                            !data_parse_i64(call->reply, call->argv[3], &last))) {
-        return DATA_DONE;
+        return;
     }
     if (first < 0 && last < 0 && first > last) {
-        return data_reply_integer(call, 0);
+        reply_integer(call->reply, 0);
+        return;
     }
     if (call->argc == 5 && !parse_unit(call, call->argv[4], &in_bits)) {
-        return DATA_DONE;
+        return;
     }
     if (!resolve_range(key.value.bytes, in_bits, &first, &last)) {
-        return data_reply_integer(call, 0);
+        reply_integer(call->reply, 0);
+        return;
     }
-    return data_reply_integer(call, count_bits(key.value.bytes, (uint64_t)first, (uint64_t)last));
+    reply_integer(call->reply, count_bits(key.value.bytes, (uint64_t)first, (uint64_t)last));
 }
 
-enum data_status apply_bitpos(struct data_call *call)
+void apply_bitpos(struct data_call *call)
 {
     int64_t bit, first = 0, last = -1;
     bool in_bits = false;
     struct data_key key;
 
     if (!data_parse_i64(call->reply, call->argv[2], &bit)) {
-        return DATA_DONE;
+        return;
     }
     if (bit != 0 && bit != 1) {
-        return data_reply_error(call, "ERR The bit argument must be 1 or 0.");
+        reply_error(call->reply, "ERR The bit argument must be 1 or 0.");
+        return;
     }
-    enum data_status status = data_get(call, call->argv[1], DATA_LOOKUP | DATA_CONTENTS, &key);
-    if (status != DATA_DONE || !key.found) {
+    if (!data_get_string(call, call->argv[1], DATA_LOOKUP | DATA_CONTENTS, &key)) {
+        return;
+    }
+    if (!key.found) {
         reply_integer(call->reply, -bit);
-        return status;
+        return;
     }
     if (call->argc > 6) {
-        return data_reply_error(call, ERROR_SYNTAX);
+        reply_error(call->reply, ERROR_SYNTAX);
+        return;
     }
     if ((call->argc > 3 && !data_parse_i64(call->reply, call->argv[3], &first)) ||
         (call->argc > 5 && !parse_unit(call, call->argv[5], &in_bits)) ||
         (call->argc > 4 && !data_parse_i64(call->reply, call->argv[4], &last))) {
-        return DATA_DONE;
+        return;
     }
     if (!resolve_range(key.value.bytes, in_bits, &first, &last)) {
-        return data_reply_integer(call, -1);
+        reply_integer(call->reply, -1);
+        return;
     }
     int64_t at = find_bit(key.value.bytes, (uint64_t)first, (uint64_t)last, bit == 1);
     /* Without an end, the bits past the value count as 0. */
-    return data_reply_integer(call, at < 0 && bit == 0 && call->argc <= 4 ? last + 1 : at);
+    reply_integer(call->reply, at < 0 && bit == 0 && call->argc <= 4 ? last + 1 : at);
 }
 
 /* ---- BITOP ---- */
@@ -216,21 +228,21 @@ static void combine(enum bit_operator operation, uint8_t *result, size_t size, s
     }
 }
 
-/* Return the result of `size` bytes, which the caller frees. The operands must be loaded. */
+/* Return the result of `size` bytes. */
 static uint8_t *combine_all(struct data_call *call, enum bit_operator operation, size_t size)
 {
-    uint8_t *result = mem_alloc_zero(1, size);
+    uint8_t *result = arena_alloc_zero(data_arena(call), size);
 
     for (uint32_t i = 3; i < call->argc; i++) {
-        struct data_key key;
-        (void)data_get(call, call->argv[i], 0, &key);
+        struct data_key key = data_get(call, call->argv[i], 0);
+        data_charge(call, (uint32_t)(size / 64));
         combine(i == 3 && operation == BITOP_AND ? BITOP_OR : operation, result, size,
                 key.value.bytes);
     }
     return result;
 }
 
-enum data_status apply_bitop(struct data_call *call)
+void apply_bitop(struct data_call *call)
 {
     enum { WORK_BYTES_MAX = 256 * 1024 * 1024 };
     static const char *const NAMES[] = {"AND", "OR", "XOR", "NOT"};
@@ -242,33 +254,33 @@ enum data_status apply_bitop(struct data_call *call)
         operation++;
     }
     if (operation == BITOP_COUNT) {
-        return data_reply_error(call, ERROR_SYNTAX);
+        reply_error(call->reply, ERROR_SYNTAX);
+        return;
     }
     if (operation == BITOP_NOT && call->argc != 4) {
-        return data_reply_error(call, "ERR BITOP NOT must be called with a single source key.");
+        reply_error(call->reply, "ERR BITOP NOT must be called with a single source key.");
+        return;
     }
-    enum data_status status = data_load(call, 2, 1);
-    for (uint32_t i = 3; i < call->argc && status == DATA_DONE; i++) {
-        status = data_get(call, call->argv[i], DATA_LOOKUP | DATA_CONTENTS, &key);
+    for (uint32_t i = 3; i < call->argc; i++) {
+        if (!data_get_string(call, call->argv[i], DATA_LOOKUP | DATA_CONTENTS, &key)) {
+            return;
+        }
         size = MAX(size, key.value.bytes.size);
     }
-    status = status == DATA_DONE ? data_get(call, call->argv[2], 0, &key) : status;
-    if (status != DATA_DONE) {
-        return status;
-    }
+    key = data_get(call, call->argv[2], 0);
     if (size > WORK_BYTES_MAX / (call->argc - 3)) {
-        return data_reply_error(call, "ERR BITOP would block the node: the number of keys times "
-                                      "the size of the longest value must be at most 256 MB");
+        reply_error(call->reply, "ERR BITOP would block the node: the number of keys times "
+                                 "the size of the longest value must be at most 256 MB");
+        return;
     }
     if (size > 0) {
         uint8_t *result = combine_all(call, operation, size);
         key.value = (struct txn_value){.type = VALUE_STRING, .bytes = {result, size}};
         data_put(call, &key);
-        mem_free(result);
         data_notify(call, NOTIFY_STRING, "set", &key);
     } else if (key.found) {
         data_delete(call, &key);
         data_notify(call, NOTIFY_GENERIC, "del", &key);
     }
-    return data_reply_integer(call, (int64_t)size);
+    reply_integer(call->reply, (int64_t)size);
 }

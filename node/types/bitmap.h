@@ -15,12 +15,12 @@ bool bitmap_get(struct bytes value, uint64_t offset);
 void bitmap_set(uint8_t *data, uint64_t offset, bool bit);
 
 /* GETBIT key offset: reply with the bit. */
-enum data_status apply_getbit(struct data_call *call);
+void apply_getbit(struct data_call *call);
 /* SETBIT key offset bit: reply with the previous bit. */
-enum data_status apply_setbit(struct data_call *call);
+void apply_setbit(struct data_call *call);
 /* BITCOUNT key [start end [BYTE|BIT]]: reply with the number of 1 bits. */
-enum data_status apply_bitcount(struct data_call *call);
+void apply_bitcount(struct data_call *call);
 /* BITPOS key bit [start [end [BYTE|BIT]]]: reply with the offset of the first such bit, or -1. */
-enum data_status apply_bitpos(struct data_call *call);
+void apply_bitpos(struct data_call *call);
 /* BITOP AND|OR|XOR|NOT destination key ...: store the result, and reply with its size. */
-enum data_status apply_bitop(struct data_call *call);
+void apply_bitop(struct data_call *call);

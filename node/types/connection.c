@@ -27,7 +27,7 @@ bool connection_parse_database(struct reply *reply, struct bytes text, bool clus
     return false;
 }
 
-enum data_status apply_select(struct data_call *call)
+void apply_select(struct data_call *call)
 {
     struct data_context *context = call->context;
 
@@ -35,38 +35,36 @@ enum data_status apply_select(struct data_call *call)
                                   &context->database)) {
         reply_ok(call->reply);
     }
-    return DATA_DONE;
 }
 
-enum data_status apply_ping(struct data_call *call)
+void apply_ping(struct data_call *call)
 {
     if (call->argc > 2) {
-        return data_reply_error(call, "ERR wrong number of arguments for 'ping' command");
+        reply_error(call->reply, "ERR wrong number of arguments for 'ping' command");
+        return;
     }
     if (call->argc == 2) {
-        return apply_echo(call);
+        apply_echo(call);
+        return;
     }
     reply_simple(call->reply, "PONG");
-    return DATA_DONE;
 }
 
-enum data_status apply_echo(struct data_call *call)
+void apply_echo(struct data_call *call)
 {
     reply_bulk(call->reply, call->argv[1]);
-    return DATA_DONE;
 }
 
-enum data_status apply_time(struct data_call *call)
+void apply_time(struct data_call *call)
 {
     int64_t ms = call->context->now_ms;
 
     reply_array(call->reply, 2);
     reply_bulk_u64(call->reply, (uint64_t)(ms / 1000));
     reply_bulk_u64(call->reply, (uint64_t)(ms % 1000 * 1000));
-    return DATA_DONE;
 }
 
-enum data_status apply_publish(struct data_call *call)
+void apply_publish(struct data_call *call)
 {
     const struct data_host *host = &call->context->host;
     bool is_shard = call->command->variant == CHANNEL_SHARD;
@@ -74,13 +72,13 @@ enum data_status apply_publish(struct data_call *call)
     if (call->argv[1].size > KEY_USER_MAX) {
         reply_error_printf(call->reply, "ERR the channel name is longer than %d bytes",
                            KEY_USER_MAX);
-        return DATA_DONE;
+        return;
     }
     effects_add(call->context->effects, &(struct side_effect){.kind = EFFECT_PUBLISH,
                                                               .tag = is_shard,
                                                               .number = !call->from_script,
                                                               .first = call->argv[1],
                                                               .second = call->argv[2]});
-    return data_reply_integer(
-        call, (int64_t)host->subscribers_count(host->context, is_shard, call->argv[1]));
+    reply_integer(call->reply,
+                  (int64_t)host->subscribers_count(host->context, is_shard, call->argv[1]));
 }

@@ -9,13 +9,13 @@ bool connection_parse_database(struct reply *reply, struct bytes text, bool clus
                                uint8_t *database);
 
 /* SELECT index: change the database for the rest of the script. */
-enum data_status apply_select(struct data_call *call);
+void apply_select(struct data_call *call);
 /* PING [message]: reply with PONG or the message. */
-enum data_status apply_ping(struct data_call *call);
+void apply_ping(struct data_call *call);
 /* ECHO message: reply with the message. */
-enum data_status apply_echo(struct data_call *call);
+void apply_echo(struct data_call *call);
 /* TIME: reply with the time of the transaction. */
-enum data_status apply_time(struct data_call *call);
+void apply_time(struct data_call *call);
 /* PUBLISH and SPUBLISH channel message: publish after the commit. A script gets the number of the
  * channel's subscribers on the executing node. A channel above KEY_USER_MAX bytes is an error. */
-enum data_status apply_publish(struct data_call *call);
+void apply_publish(struct data_call *call);

@@ -5,8 +5,11 @@
 #include "quorum/record/blob_ref.h"
 #include "quorum/record/key.h"
 
+#include <setjmp.h>
+
 /* A value that is not stored in chunks is replicated in one message, which delays all others. */
 enum { UNCHUNKED_SIZE_MAX = 8 * 1024 * 1024 };
+enum { SLICE_WORK = 32 * 1024 }; /* The units of data_charge in about 2 ms. */
 
 /* ---- Checks: each returns false after writing an error reply ---- */
 
@@ -125,136 +128,234 @@ static void record_call(const struct data_call *call, enum effect_call outcome, 
     buf_release(&args);
 }
 
-static enum data_status abort_at_size_limit(struct data_context *context)
-{
-    return data_abort(context,
-                      BYTES_LITERAL("ERR the reply is larger than client-output-max-bytes; "
-                                    "ask for fewer keys at a time"));
-}
-
-enum data_status data_execute(struct data_call *call)
+/* Abort the transaction if the replies and the side effects, with `more` bytes, are too large. */
+static void check_output_size(struct data_call *call, size_t more)
 {
     struct data_context *context = call->context;
-    struct buf *replies = call->reply->buf, *effects = context->effects;
-    const struct data_context before = *context;
-    size_t reply_start = replies->size, effects_start = effects == NULL ? 0 : effects->size;
-    enum data_status status = DATA_DONE;
-    /* A suspended script has passed the checks, and may have selected another database since. */
-    bool resumes = !call->from_script && context->suspended.state != NULL;
+    size_t size = call->reply->buf->size + (context->effects == NULL ? 0 : context->effects->size);
+
+    if (context->view != NULL && size + more > context->host.options->client_output_max_bytes) {
+        data_abort(context, BYTES_LITERAL("ERR the reply is larger than client-output-max-bytes; "
+                                          "ask for fewer keys or elements at a time"));
+    }
+}
+
+void data_execute(struct data_call *call)
+{
+    struct data_context *context = call->context;
+    struct buf *replies = call->reply->buf;
+    size_t reply_start = replies->size;
+    uint8_t database = context->database;
 
     ASSERT(call->argc > 0);
     ASSERT(context->view != NULL);
-    if (!look_up(call) || (call->from_script && !check_script_call(call)) ||
-        !(resumes || check_keys(call))) {
-        record_call(call, EFFECT_CALL_REJECTED, before.database);
-    } else if ((status = call->command->apply(call)) == DATA_DONE) {
+    if (!look_up(call) || (call->from_script && !check_script_call(call)) || !check_keys(call)) {
+        record_call(call, EFFECT_CALL_REJECTED, database);
+    } else {
+        arena_reset(context->scratch);
+        call->command->apply(call);
         bool failed = replies->size > reply_start && replies->data[reply_start] == '-';
-        record_call(call, failed ? EFFECT_CALL_FAILED : EFFECT_CALL_OK, before.database);
+        record_call(call, failed ? EFFECT_CALL_FAILED : EFFECT_CALL_OK, database);
     }
-    if (txn_view_status(context->view) != TXN_STATUS_DONE ||
-        context->abort_error.size > before.abort_error.size) {
-        return DATA_ABORT;
-    }
-    if (status == DATA_NOT_LOADED) {
-        replies->size = reply_start;
-        context->hits = before.hits;
-        context->misses = before.misses;
-        if (effects != NULL) {
-            effects->size = effects_start;
-        }
-    }
-    size_t size = replies->size + (effects == NULL ? 0 : effects->size);
-    return status != DATA_ABORT && size > context->host.options->client_output_max_bytes
-               ? abort_at_size_limit(context)
-               : status;
+    data_charge(call, 8);
 }
 
-enum data_status data_abort(struct data_context *context, struct bytes error)
+static void leave_fetched(void *state)
+{
+    longjmp(*(jmp_buf *)state, 1);
+}
+
+bool data_execute_fetched(struct data_call *call)
+{
+    size_t reply_start = call->reply->buf->size;
+    jmp_buf start;
+
+    ASSERT(call->context->view == NULL);
+    call->context->suspender = (struct data_suspender){leave_fetched, &start};
+    if (setjmp(start) != 0) {
+        call->reply->buf->size = reply_start;
+        return false;
+    }
+    call->command->apply(call);
+    return true;
+}
+
+/* ---- Suspending ---- */
+
+bool data_has_failed(const struct data_context *context)
+{
+    return context->abort_error.size > 0 ||
+           (context->view != NULL && txn_view_status(context->view) != TXN_STATUS_DONE);
+}
+
+void data_suspend(struct data_context *context)
+{
+    context->work = 0;
+    context->suspender.suspend(context->suspender.state);
+    ASSERT(!data_has_failed(context));
+}
+
+void data_abort(struct data_context *context, struct bytes error)
 {
     ASSERT(error.size > 0);
     context->abort_error = arena_copy_bytes(context->arena, error);
-    return DATA_ABORT;
+    for (;;) {
+        data_suspend(context);
+    }
+}
+
+struct txn_view *data_view(struct data_context *context)
+{
+    if (context->view == NULL) {
+        data_suspend(context);
+    }
+    return context->view;
+}
+
+void data_charge(struct data_call *call, uint32_t units)
+{
+    struct data_context *context = call->context;
+
+    check_output_size(call, 0);
+    context->work += MIN(units, (uint32_t)SLICE_WORK);
+    if (context->work < SLICE_WORK && !data_has_failed(context)) {
+        return;
+    }
+    /* Decoded pages and intermediate results take a few times the bytes of the records. */
+    if (context->scratch->used / 4 > context->host.options->txn.bytes_max) {
+        data_abort(context, BYTES_LITERAL("ERR the command needs more memory than four times "
+                                          "txn-max-bytes; nothing was applied"));
+    }
+    data_suspend(context);
+}
+
+struct arena *data_arena(const struct data_call *call)
+{
+    return call->context->scratch;
+}
+
+uint64_t data_random(struct data_call *call)
+{
+    return txn_view_random(data_view(call->context));
 }
 
 /* ---- Keys ---- */
 
-static enum data_status abort_at_large_value(struct data_call *call)
+static NORETURN void abort_at_large_value(struct data_call *call)
 {
-    return data_abort(call->context,
-                      bytes_of(arena_printf(call->context->arena,
-                                            "ERR '%s' cannot use a value of large-value-bytes or "
-                                            "more in a transaction; nothing was applied",
-                                            call->command->name)));
+    data_abort(call->context,
+               bytes_of(arena_printf(data_arena(call),
+                                     "ERR '%s' cannot use a value of large-value-bytes or more in "
+                                     "a transaction; nothing was applied",
+                                     call->command->name)));
 }
 
-enum data_status data_get_in(struct data_call *call, uint8_t database, struct bytes name,
-                             unsigned access, struct data_key *key)
+static struct bytes encoded_key(struct data_call *call, uint8_t database, struct bytes name)
+{
+    ASSERT(name.size <= KEY_USER_MAX);
+    return key_encode(data_arena(call), database, name);
+}
+
+struct data_key data_get_in(struct data_call *call, uint8_t database, struct bytes name,
+                            unsigned access)
 {
     struct data_context *context = call->context;
+    struct data_key key = {.name = name, .database = database};
+    enum txn_get got = TXN_GET_ABSENT;
 
-    *key = (struct data_key){.name = name, .database = database};
-    if (context->view == NULL) {
-        key->found = context->fetched != NULL;
-        key->value = key->found ? *context->fetched : key->value;
-        return DATA_DONE;
+    if (context->view == NULL && bytes_equal(name, call->argv[call->command->first])) {
+        key.found = context->fetched != NULL;
+        key.value = key.found ? *context->fetched : key.value;
+        return key;
     }
-    enum txn_get got =
-        txn_view_get(context->view, txn_view_key(context->view, database, name), &key->value);
-    if (got == TXN_GET_NOT_LOADED || got == TXN_GET_FAILED) {
-        return got == TXN_GET_FAILED ? DATA_ABORT : DATA_NOT_LOADED;
-    }
-    key->found = got == TXN_GET_FOUND;
-    if ((access & DATA_LOOKUP) != 0) {
-        context->hits += key->found;
-        context->misses += !key->found;
-        if (!key->found) {
-            data_notify(call, NOTIFY_MISS, "keymiss", key);
+    if (name.size <= KEY_USER_MAX) { /* SORT makes names of any size. */
+        struct bytes encoded = encoded_key(call, database, name);
+        while ((got = txn_view_get(data_view(context), encoded, &key.value)) ==
+                   TXN_GET_NOT_LOADED ||
+               got == TXN_GET_FAILED) {
+            data_suspend(context);
         }
     }
-    return key->value.large && (access & DATA_CONTENTS) != 0 ? abort_at_large_value(call)
-                                                             : DATA_DONE;
-}
-
-enum data_status data_get(struct data_call *call, struct bytes name, unsigned access,
-                          struct data_key *key)
-{
-    return data_get_in(call, call->context->database, name, access, key);
-}
-
-enum data_status data_load(struct data_call *call, uint32_t first, uint32_t step)
-{
-    enum data_status status = DATA_DONE;
-
-    for (uint32_t i = first; i < call->argc && status != DATA_ABORT; i += step) {
-        struct data_key key;
-        enum data_status got = data_get(call, call->argv[i], 0, &key);
-        status = got == DATA_DONE ? status : got;
+    key.found = got == TXN_GET_FOUND;
+    if ((access & DATA_LOOKUP) != 0) {
+        context->hits += key.found;
+        context->misses += !key.found;
+        if (!key.found) {
+            data_notify(call, NOTIFY_MISS, "keymiss", &key);
+        }
     }
-    return status;
+    if (key.value.large && (access & DATA_CONTENTS) != 0) {
+        abort_at_large_value(call);
+    }
+    data_charge(call, 4);
+    return key;
 }
 
-enum data_status data_get_for_overwrite(struct data_call *call, struct bytes name,
-                                        struct data_key *key)
+struct data_key data_get(struct data_call *call, struct bytes name, unsigned access)
+{
+    return data_get_in(call, call->context->database, name, access);
+}
+
+bool data_get_string(struct data_call *call, struct bytes name, unsigned access,
+                     struct data_key *key)
+{
+    *key = data_get(call, name, access);
+    if (key->value.type != VALUE_STRING) {
+        reply_error(call->reply, ERROR_WRONG_TYPE);
+        return false;
+    }
+    return true;
+}
+
+void data_prefetch(struct data_call *call, struct bytes name)
+{
+    struct txn_view *view = data_view(call->context);
+    struct txn_value ignored;
+
+    if (name.size <= KEY_USER_MAX) { /* Unlike txn_view_prefetch, this counts toward the limits. */
+        (void)txn_view_peek(view, encoded_key(call, call->context->database, name), &ignored);
+    }
+    data_charge(call, 4);
+}
+
+struct data_key data_get_for_overwrite(struct data_call *call, struct bytes name)
 {
     if ((call->context->notify_events & NOTIFY_NEW) != 0) {
-        return data_get(call, name, 0, key);
+        return data_get(call, name, 0);
     }
-    *key = (struct data_key){.name = name, .database = call->context->database};
-    return DATA_DONE;
+    return (struct data_key){.name = name, .database = call->context->database};
+}
+
+static void check_unchunked_size(struct data_call *call, const struct txn_value *value,
+                                 const char *error)
+{
+    if (value->bytes.size > UNCHUNKED_SIZE_MAX &&
+        value->bytes.size >= call->context->host.options->large_value_bytes) {
+        data_abort(call->context, bytes_of(error));
+    }
+}
+
+void data_put_record(struct data_call *call, struct bytes key, const struct txn_value *value)
+{
+    check_unchunked_size(
+        call, value, "ERR an element of a collection can have at most 8 MB; nothing was applied");
+    (void)txn_view_rewrite(data_view(call->context), key, value);
+    data_charge(call, 4);
 }
 
 void data_put(struct data_call *call, const struct data_key *key)
 {
-    struct txn_view *view = call->context->view;
+    struct bytes encoded = encoded_key(call, key->database, key->name);
 
-    if (key->value.bytes.size > UNCHUNKED_SIZE_MAX &&
-        key->value.bytes.size >= call->context->host.options->large_value_bytes) {
-        (void)data_abort(call->context,
-                         BYTES_LITERAL("ERR a value above 8 MB must be written by SET or MSET, "
-                                       "outside MULTI and scripts; nothing was applied"));
-        return;
+    if (key->value.type != VALUE_STRING) {
+        data_put_record(call, encoded, &key->value);
+    } else {
+        check_unchunked_size(call, &key->value,
+                             "ERR a value above 8 MB must be written by SET or MSET, outside MULTI "
+                             "and scripts; nothing was applied");
+        (void)txn_view_put(data_view(call->context), encoded, &key->value);
+        data_charge(call, 4 + (uint32_t)(key->value.bytes.size / 256));
     }
-    (void)txn_view_put(view, txn_view_key(view, key->database, key->name), &key->value);
     if (!key->found) {
         data_notify(call, NOTIFY_NEW, "new", key);
     }
@@ -262,9 +363,8 @@ void data_put(struct data_call *call, const struct data_key *key)
 
 void data_delete(struct data_call *call, const struct data_key *key)
 {
-    struct txn_view *view = call->context->view;
-
-    (void)txn_view_delete(view, txn_view_key(view, key->database, key->name));
+    (void)txn_view_delete(data_view(call->context), encoded_key(call, key->database, key->name));
+    data_charge(call, 4);
 }
 
 void data_notify(struct data_call *call, enum notify_class class, const char *event,
@@ -288,15 +388,16 @@ uint64_t data_value_size(const struct txn_value *value)
 
 /* ---- Replies and arguments ---- */
 
-enum data_status data_reply_value(struct data_call *call, const struct data_key *key)
+void data_reply_value(struct data_call *call, const struct data_key *key)
 {
     struct data_context *context = call->context;
     struct buf *out = call->reply->buf;
 
+    ASSERT(key->value.type == VALUE_STRING);
     if (!key->found) {
         reply_null(call->reply);
     } else if (key->value.large && call->from_script) {
-        return abort_at_large_value(call);
+        abort_at_large_value(call);
     } else if (key->value.large) {
         effects_add(context->effects,
                     &(struct side_effect){.kind = EFFECT_LARGE_VALUE,
@@ -304,25 +405,10 @@ enum data_status data_reply_value(struct data_call *call, const struct data_key 
                                           .first = key->value.bytes,
                                           .second = key->name});
         buf_put_bytes(out, BYTES_LITERAL(EFFECT_PLACEHOLDER));
-    } else if (context->view != NULL &&
-               out->size + key->value.bytes.size > context->host.options->client_output_max_bytes) {
-        return abort_at_size_limit(context);
     } else {
+        check_output_size(call, key->value.bytes.size);
         reply_bulk(call->reply, key->value.bytes);
     }
-    return DATA_DONE;
-}
-
-enum data_status data_reply_integer(struct data_call *call, int64_t value)
-{
-    reply_integer(call->reply, value);
-    return DATA_DONE;
-}
-
-enum data_status data_reply_error(struct data_call *call, const char *text)
-{
-    reply_error(call->reply, text);
-    return DATA_DONE;
 }
 
 bool data_parse_i64(struct reply *reply, struct bytes text, int64_t *out)

@@ -2,21 +2,20 @@
 
 #include "node/resp/rdb.h"
 
-enum data_status apply_dump(struct data_call *call)
+void apply_dump(struct data_call *call)
 {
     struct data_key key;
     struct buf dump;
-    enum data_status status = data_get(call, call->argv[1], DATA_LOOKUP | DATA_CONTENTS, &key);
+    key = data_get(call, call->argv[1], DATA_LOOKUP | DATA_CONTENTS);
 
     if (!key.found) {
         reply_null(call->reply);
-        return status;
+        return;
     }
     buf_init(&dump, key.value.bytes.size + RDB_OVERHEAD_MAX);
     rdb_encode(key.value.bytes, &dump);
     reply_bulk(call->reply, buf_bytes(&dump));
     buf_release(&dump);
-    return status;
 }
 
 bool dump_restore_replaces(const struct bytes *argv, uint32_t argc)
@@ -104,16 +103,13 @@ bool dump_parse_restore(const struct data_call *call, const struct options *opti
     return error == NULL;
 }
 
-enum data_status apply_restore(struct data_call *call)
+void apply_restore(struct data_call *call)
 {
     const struct data_context *context = call->context;
     struct data_key key;
     struct buf text;
-    enum data_status status = data_get(call, call->argv[1], 0, &key);
 
-    if (status != DATA_DONE) {
-        return status;
-    }
+    key = data_get(call, call->argv[1], 0);
     bool is_busy = key.found && !dump_restore_replaces(call->argv, call->argc);
     if (dump_parse_restore(call, context->host.options, context->now_ms, is_busy, &text,
                            &key.value)) {
@@ -128,5 +124,4 @@ enum data_status apply_restore(struct data_call *call)
         reply_ok(call->reply);
     }
     buf_release(&text);
-    return DATA_DONE;
 }

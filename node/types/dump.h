@@ -14,7 +14,7 @@ bool dump_parse_restore(const struct data_call *call, const struct options *opti
                         bool is_busy, struct buf *text, struct txn_value *value);
 
 /* DUMP key: reply with the serialized value, or null. */
-enum data_status apply_dump(struct data_call *call);
+void apply_dump(struct data_call *call);
 /* RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME s] [FREQ n]. An existing key without
  * REPLACE, a damaged payload and a type other than string are errors. */
-enum data_status apply_restore(struct data_call *call);
+void apply_restore(struct data_call *call);

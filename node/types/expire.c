@@ -155,72 +155,66 @@ static bool conditions_hold(uint8_t touch, int64_t old_ms, int64_t new_ms)
            ((touch & TOUCH_LT) == 0 || new_ms < old_ms);
 }
 
-enum data_status apply_expire(struct data_call *call)
+void apply_expire(struct data_call *call)
 {
     struct data_key key;
     int64_t expiry_ms;
     uint8_t touch;
 
     if (!expire_parse(call, call->context->now_ms, &touch, &expiry_ms)) {
-        return DATA_DONE;
+        return;
     }
-    enum data_status status = data_get(call, call->argv[1], 0, &key);
+    key = data_get(call, call->argv[1], 0);
     bool changes = key.found && conditions_hold(touch, key.value.expiry_ms, expiry_ms);
     if (changes) {
         set_expiry(call, &key, expiry_ms);
     }
     reply_integer(call->reply, changes);
-    return status;
 }
 
-enum data_status apply_persist(struct data_call *call)
+void apply_persist(struct data_call *call)
 {
-    struct data_key key;
-    enum data_status status = data_get(call, call->argv[1], 0, &key);
+    struct data_key key = data_get(call, call->argv[1], 0);
 
     reply_integer(call->reply, remove_expiry(call, &key));
-    return status;
 }
 
-enum data_status apply_getex(struct data_call *call)
+void apply_getex(struct data_call *call)
 {
     struct getex_request request;
     struct data_key key;
     int64_t expiry_ms = 0;
 
     if (!expire_parse_getex(call->argv, call->argc, &request)) {
-        return data_reply_error(call, ERROR_SYNTAX);
+        reply_error(call->reply, ERROR_SYNTAX);
+        return;
     }
-    enum data_status status = data_get(call, call->argv[1], DATA_LOOKUP, &key);
     /* As in Redis, an invalid time is an error only if the key exists. */
-    if (status != DATA_DONE ||
+    if (!data_get_string(call, call->argv[1], DATA_LOOKUP, &key) ||
         (key.found && !expiry_parse(call->reply, call->command, request.unit, request.expiry,
                                     call->context->now_ms, &expiry_ms))) {
-        return status;
+        return;
     }
-    status = data_reply_value(call, &key);
+    data_reply_value(call, &key);
     if (key.found && request.unit != EXPIRY_NONE) {
         set_expiry(call, &key, expiry_ms);
     } else if (request.persist) {
         (void)remove_expiry(call, &key);
     }
-    return status;
 }
 
-enum data_status apply_ttl(struct data_call *call)
+void apply_ttl(struct data_call *call)
 {
     uint8_t variant = call->command->variant;
-    struct data_key key;
-    enum data_status status = data_get(call, call->argv[1], DATA_LOOKUP, &key);
+    struct data_key key = data_get(call, call->argv[1], DATA_LOOKUP);
     int64_t ms = key.value.expiry_ms;
 
     if (ms == 0) {
         reply_integer(call->reply, key.found ? -1 : -2);
-        return status;
+        return;
     }
     if ((variant & EXPIRE_AT) == 0) {
         ms = ms > call->context->now_ms ? ms - call->context->now_ms : 0;
     }
     reply_integer(call->reply, (variant & EXPIRE_IN_MS) != 0 ? ms : ms / 1000 + (ms % 1000 >= 500));
-    return status;
 }

@@ -33,11 +33,11 @@ bool expire_parse_getex(const struct bytes *argv, uint32_t argc, struct getex_re
 
 /* EXPIRE, PEXPIRE, EXPIREAT and PEXPIREAT key time [NX|XX|GT|LT]: reply with 1 if the TTL was set,
  * else 0. A time in the past deletes the key. */
-enum data_status apply_expire(struct data_call *call);
+void apply_expire(struct data_call *call);
 /* PERSIST key: remove the TTL. Reply with 1 if the key had one, else 0. */
-enum data_status apply_persist(struct data_call *call);
+void apply_persist(struct data_call *call);
 /* GETEX key [EX|PX|EXAT|PXAT time | PERSIST]: reply with the value or null, and change the TTL. */
-enum data_status apply_getex(struct data_call *call);
+void apply_getex(struct data_call *call);
 /* TTL, PTTL, EXPIRETIME and PEXPIRETIME key: reply with the time, -1 without a TTL, or -2 without a
  * key. */
-enum data_status apply_ttl(struct data_call *call);
+void apply_ttl(struct data_call *call);

@@ -1,5 +1,6 @@
 #include "node/types/keyspace.h"
 
+#include "node/types/collection.h"
 #include "node/types/connection.h"
 
 #define ERROR_SAME_OBJECT "ERR source and destination objects are the same"
@@ -9,14 +10,12 @@ enum {
     SHARED_INTEGERS = 10000 /* Redis shares one object for each smaller integer. */
 };
 
-enum data_status apply_del(struct data_call *call)
+void apply_del(struct data_call *call)
 {
-    enum data_status status = data_load(call, 1, 1);
     int64_t count = 0;
 
-    for (uint32_t i = 1; i < call->argc && status == DATA_DONE; i++) {
-        struct data_key key;
-        status = data_get(call, call->argv[i], 0, &key);
+    for (uint32_t i = 1; i < call->argc; i++) {
+        struct data_key key = data_get(call, call->argv[i], 0);
         if (key.found) {
             data_delete(call, &key);
             data_notify(call, NOTIFY_GENERIC, "del", &key);
@@ -24,30 +23,23 @@ enum data_status apply_del(struct data_call *call)
         }
     }
     reply_integer(call->reply, count);
-    return status;
 }
 
-enum data_status apply_exists(struct data_call *call)
+void apply_exists(struct data_call *call)
 {
-    enum data_status status = data_load(call, 1, 1);
     int64_t count = 0;
 
-    for (uint32_t i = 1; i < call->argc && status == DATA_DONE; i++) {
-        struct data_key key;
-        status = data_get(call, call->argv[i], DATA_LOOKUP, &key);
-        count += key.found;
+    for (uint32_t i = 1; i < call->argc; i++) {
+        count += data_get(call, call->argv[i], DATA_LOOKUP).found;
     }
     reply_integer(call->reply, count);
-    return status;
 }
 
-enum data_status apply_type(struct data_call *call)
+void apply_type(struct data_call *call)
 {
-    struct data_key key;
-    enum data_status status = data_get(call, call->argv[1], DATA_LOOKUP, &key);
+    struct data_key key = data_get(call, call->argv[1], DATA_LOOKUP);
 
     reply_simple(call->reply, key.found ? "string" : "none");
-    return status;
 }
 
 /* ---- OBJECT ---- */
@@ -69,10 +61,9 @@ int64_t keyspace_references(struct bytes value)
     return shared ? INT32_MAX : 1;
 }
 
-enum data_status apply_object(struct data_call *call)
+void apply_object(struct data_call *call)
 {
-    struct data_key key;
-    enum data_status status = data_get(call, call->argv[2], 0, &key);
+    struct data_key key = data_get(call, call->argv[2], 0);
 
     if (!key.found) {
         reply_null(call->reply);
@@ -86,53 +77,42 @@ enum data_status apply_object(struct data_call *call)
                     "Please note that when switching between policies at runtime LRU and LFU data "
                     "will take some time to adjust.");
     }
-    return status;
 }
 
 /* ---- RENAME, COPY, MOVE ---- */
 
-/* Read argv[1] into `source`, and the key that `target` names. Both are requested together. */
-static enum data_status get_both(struct data_call *call, unsigned access, struct data_key *source,
-                                 struct data_key *target)
+/* Read argv[1] into `source`, and give `target` its value. Return true if the target exists. Redis
+ * replaces the target by a new key, so `found` stays false and "new" is always published. */
+static bool get_both(struct data_call *call, unsigned access, struct data_key *source,
+                     struct data_key *target)
 {
-    enum data_status first = data_get(call, call->argv[1], access | DATA_CONTENTS, source);
-    enum data_status second = data_get_in(call, target->database, target->name, 0, target);
-
-    return first == DATA_DONE || second == DATA_ABORT ? second : first;
-}
-
-/* Redis replaces the target by a new key, so "new" is always published. */
-static void put_copy(struct data_call *call, const struct data_key *source, struct data_key *target)
-{
-    target->found = false;
+    *source = data_get(call, call->argv[1], access | DATA_CONTENTS);
     target->value = source->value;
-    data_put(call, target);
+    return data_get_in(call, target->database, target->name, 0).found;
 }
 
-enum data_status apply_rename(struct data_call *call)
+void apply_rename(struct data_call *call)
 {
     bool only_new = call->command->variant == 1;
     struct data_key source, target = {.name = call->argv[2], .database = call->context->database};
-    enum data_status status = get_both(call, 0, &source, &target);
 
-    if (status != DATA_DONE) {
-        return status;
-    }
+    bool exists = get_both(call, 0, &source, &target);
     if (!source.found) {
-        return data_reply_error(call, "ERR no such key");
+        reply_error(call->reply, "ERR no such key");
+        return;
     }
-    bool renames = !bytes_equal(source.name, target.name) && !(only_new && target.found);
+    bool renames = !bytes_equal(source.name, target.name) && !(only_new && exists);
     if (renames) {
-        put_copy(call, &source, &target);
+        collection_put_moved(call, &target);
         data_delete(call, &source);
         data_notify(call, NOTIFY_GENERIC, "rename_from", &source);
         data_notify(call, NOTIFY_GENERIC, "rename_to", &target);
     }
     if (only_new) {
-        return data_reply_integer(call, renames);
+        reply_integer(call->reply, renames);
+        return;
     }
     reply_ok(call->reply);
-    return DATA_DONE;
 }
 
 /* Return true if the target's database has transactions. Otherwise reply with an error. */
@@ -145,7 +125,7 @@ static bool check_target(struct data_call *call, const struct data_key *target)
     return true;
 }
 
-enum data_status apply_copy(struct data_call *call)
+void apply_copy(struct data_call *call)
 {
     const struct data_context *context = call->context;
     struct data_key source, target = {.name = call->argv[2], .database = context->database};
@@ -155,56 +135,58 @@ enum data_status apply_copy(struct data_call *call)
         if (bytes_match_option(call->argv[i], "REPLACE")) {
             replace = true;
         } else if (!bytes_match_option(call->argv[i], "DB") || i + 1 == call->argc) {
-            return data_reply_error(call, ERROR_SYNTAX);
+            reply_error(call->reply, ERROR_SYNTAX);
+            return;
         } else if (!connection_parse_database(call->reply, call->argv[++i], false,
                                               &target.database)) {
-            return DATA_DONE;
+            return;
         }
     }
     if (context->cluster_mode && target.database != 0) {
-        return data_reply_error(call,
-                                "ERR Copying to another database is not allowed in cluster mode");
+        reply_error(call->reply, "ERR Copying to another database is not allowed in cluster mode");
+        return;
     }
     if (target.database == context->database && bytes_equal(call->argv[1], target.name)) {
-        return data_reply_error(call, ERROR_SAME_OBJECT);
+        reply_error(call->reply, ERROR_SAME_OBJECT);
+        return;
     }
     if (!check_target(call, &target)) {
-        return DATA_DONE;
+        return;
     }
-    enum data_status status = get_both(call, DATA_LOOKUP, &source, &target);
-    bool copies = status == DATA_DONE && source.found && (replace || !target.found);
+    bool exists = get_both(call, DATA_LOOKUP, &source, &target);
+    bool copies = source.found && (replace || !exists);
     if (copies) {
-        put_copy(call, &source, &target);
+        collection_put_copied(call, &source, &target);
         data_notify(call, NOTIFY_GENERIC, "copy_to", &target);
     }
     reply_integer(call->reply, copies);
-    return status;
 }
 
-enum data_status apply_move(struct data_call *call)
+void apply_move(struct data_call *call)
 {
     struct data_key source, target = {.name = call->argv[1]};
 
     if (call->context->cluster_mode) {
-        return data_reply_error(call, "ERR MOVE is not allowed in cluster mode");
+        reply_error(call->reply, "ERR MOVE is not allowed in cluster mode");
+        return;
     }
     if (!connection_parse_database(call->reply, call->argv[2], false, &target.database)) {
-        return DATA_DONE;
+        return;
     }
     if (target.database == call->context->database) {
-        return data_reply_error(call, ERROR_SAME_OBJECT);
+        reply_error(call->reply, ERROR_SAME_OBJECT);
+        return;
     }
     if (!check_target(call, &target)) {
-        return DATA_DONE;
+        return;
     }
-    enum data_status status = get_both(call, 0, &source, &target);
-    bool moves = status == DATA_DONE && source.found && !target.found;
+    bool exists = get_both(call, 0, &source, &target);
+    bool moves = source.found && !exists;
     if (moves) {
-        put_copy(call, &source, &target);
+        collection_put_moved(call, &target);
         data_delete(call, &source);
         data_notify(call, NOTIFY_GENERIC, "move_from", &source);
         data_notify(call, NOTIFY_GENERIC, "move_to", &target);
     }
     reply_integer(call->reply, moves);
-    return status;
 }

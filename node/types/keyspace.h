@@ -16,17 +16,17 @@ const char *keyspace_encoding(struct bytes value);
 int64_t keyspace_references(struct bytes value);
 
 /* DEL and UNLINK key ...: delete keys and reply with the number that existed. */
-enum data_status apply_del(struct data_call *call);
+void apply_del(struct data_call *call);
 /* EXISTS and TOUCH key ...: count the keys that exist, including repetitions. */
-enum data_status apply_exists(struct data_call *call);
+void apply_exists(struct data_call *call);
 /* TYPE key: reply with "string" or "none". */
-enum data_status apply_type(struct data_call *call);
+void apply_type(struct data_call *call);
 /* OBJECT ENCODING, FREQ and REFCOUNT key: reply with the property, or with null. FREQ is an error
  * for an existing key. */
-enum data_status apply_object(struct data_call *call);
+void apply_object(struct data_call *call);
 /* RENAME key newkey, and with the variant 1 RENAMENX. A missing key is an error. */
-enum data_status apply_rename(struct data_call *call);
+void apply_rename(struct data_call *call);
 /* COPY source destination [DB index] [REPLACE]: reply with 1 if the value was copied, else 0. */
-enum data_status apply_copy(struct data_call *call);
+void apply_copy(struct data_call *call);
 /* MOVE key index: reply with 1 if the key was moved to that database, else 0. */
-enum data_status apply_move(struct data_call *call);
+void apply_move(struct data_call *call);

@@ -153,16 +153,14 @@ void lcs_reply(struct reply *reply, const struct bytes *argv, uint32_t argc, str
     reply_lcs(&options, reply, a, b);
 }
 
-enum data_status apply_lcs(struct data_call *call)
+void apply_lcs(struct data_call *call)
 {
-    struct data_key a, b;
-    enum data_status status = data_get(call, call->argv[1], DATA_LOOKUP | DATA_CONTENTS, &a);
+    struct data_key a = data_get(call, call->argv[1], DATA_LOOKUP | DATA_CONTENTS);
+    struct data_key b = data_get(call, call->argv[2], DATA_LOOKUP | DATA_CONTENTS);
 
-    if (status == DATA_DONE) {
-        status = data_get(call, call->argv[2], DATA_LOOKUP | DATA_CONTENTS, &b);
-    }
-    if (status == DATA_DONE) {
+    if (a.value.type != VALUE_STRING || b.value.type != VALUE_STRING) {
+        reply_error(call->reply, "ERR The specified keys must contain string values");
+    } else {
         lcs_reply(call->reply, call->argv, call->argc, a.value.bytes, b.value.bytes);
     }
-    return status;
 }

@@ -8,4 +8,4 @@
 void lcs_reply(struct reply *reply, const struct bytes *argv, uint32_t argc, struct bytes a,
                struct bytes b);
 /* LCS key1 key2 [LEN] [IDX] [MINMATCHLEN n] [WITHMATCHLEN]. A missing key is an empty string. */
-enum data_status apply_lcs(struct data_call *call);
+void apply_lcs(struct data_call *call);

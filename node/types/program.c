@@ -1,12 +1,12 @@
 #include "node/types/program.h"
 
 #include "node/types/effects.h"
+#include "node/types/runner.h"
 #include "quorum/record/blob_ref.h"
 #include "quorum/record/key.h"
 
 enum { FLAG_CLUSTER_MODE = 1, FLAG_MONITORED = 2 };
 enum { LARGE_MARKED = UINT8_MAX }; /* In place of the index of the large argument. */
-enum { SLICE_COMMANDS = 4096 };    /* A longer program yields to the event loop. */
 
 #define ERROR_MALFORMED                                                                            \
     "ERR the coordinating node cannot decode the transaction; nothing was applied"
@@ -96,27 +96,31 @@ bool program_next_watch(struct reader *in, struct program_watch *watch)
 struct execution {
     struct data_context context;
     struct reader commands; /* The commands that have not started. */
-    struct data_call call;  /* The command that has started, if `argc` is not 0. */
+    struct bytes watches;
+    struct runner *runner;
+    struct data_call call; /* The running command. */
     struct reply reply;
     struct buf effects;
     size_t outcome_at; /* The offset of the outcome in the output. */
-    uint32_t done_count;
+    bool watch_changed;
 };
 
 static void release_execution(void *state)
 {
     struct execution *execution = state;
-    const struct txn_continuation *suspended = &execution->context.suspended;
+    const struct txn_continuation *cleanup = &execution->context.cleanup;
 
-    if (suspended->release != NULL && suspended->state != NULL) {
-        suspended->release(suspended->state);
+    if (cleanup->release != NULL) {
+        cleanup->release(cleanup->state);
+    }
+    if (execution->runner != NULL) {
+        runner_release(execution->runner);
     }
     buf_release(&execution->effects);
 }
 
-/* Decode the header, and begin the output. Return the watches. */
-static struct bytes begin_execution(struct execution *execution, struct bytes program,
-                                    struct buf *output)
+/* Decode the header, and begin the output. */
+static void begin_execution(struct execution *execution, struct bytes program, struct buf *output)
 {
     struct data_context *context = &execution->context;
     struct reader in = reader_of(program);
@@ -130,32 +134,34 @@ static struct bytes begin_execution(struct execution *execution, struct bytes pr
     context->monitored = (flags & FLAG_MONITORED) != 0;
     context->notify_events = reader_be32(&in);
     context->user = effects_read_string(&in);
-    struct bytes watches = effects_read_string(&in);
+    execution->watches = effects_read_string(&in);
     in.failed = in.failed || (execution->reply.resp != 2 && execution->reply.resp != 3) ||
                 flags > (FLAG_CLUSTER_MODE | FLAG_MONITORED);
     execution->commands = in;
-    return watches;
 }
 
-/* Set `*changed` if a watched key no longer has its stamp. */
-static enum data_status check_watches(struct data_context *context, struct bytes watches,
-                                      bool *changed)
+static bool is_pending(enum txn_get got)
+{
+    return got == TXN_GET_NOT_LOADED || got == TXN_GET_FAILED;
+}
+
+/* Return true if a watched key no longer has its stamp. */
+static bool has_watch_changed(struct data_context *context, struct bytes watches)
 {
     struct reader in = reader_of(watches);
-    enum data_status status = DATA_DONE;
     struct program_watch watch;
+    bool unchanged = true;
 
-    while (program_next_watch(&in, &watch)) {
+    while (unchanged && program_next_watch(&in, &watch)) {
         struct bytes key = txn_view_key(context->view, watch.database, watch.key);
-        bool unchanged = true;
-        enum txn_get got = txn_view_check_stamp(context->view, key, &watch.stamp, &unchanged);
-        if (got == TXN_GET_FAILED) {
-            return DATA_ABORT;
+        while (is_pending(txn_view_check_stamp(context->view, key, &watch.stamp, &unchanged))) {
+            data_suspend(context);
         }
-        status = got == TXN_GET_NOT_LOADED ? DATA_NOT_LOADED : status;
-        *changed = *changed || !unchanged;
     }
-    return in.failed ? data_abort(context, BYTES_LITERAL(ERROR_MALFORMED)) : status;
+    if (in.failed) {
+        data_abort(context, BYTES_LITERAL(ERROR_MALFORMED));
+    }
+    return !unchanged;
 }
 
 /* Decode the next command, and begin its result. Return false if it is malformed. */
@@ -214,26 +220,21 @@ static void end_command(struct execution *execution)
     effects_put_string(output, buf_bytes(&execution->effects));
     buf_clear(&execution->effects);
     context->hits = context->misses = 0;
-    execution->call.argc = 0;
-    execution->done_count++;
 }
 
-static enum data_status run_commands(struct execution *execution)
+/* The task of the runner. */
+static void run_program(void *state)
 {
-    while (execution->call.argc > 0 || !reader_done(&execution->commands)) {
-        if (execution->call.argc == 0 && !begin_command(execution)) {
-            return data_abort(&execution->context, BYTES_LITERAL(ERROR_MALFORMED));
+    struct execution *execution = state;
+
+    execution->watch_changed = has_watch_changed(&execution->context, execution->watches);
+    while (!execution->watch_changed && !reader_done(&execution->commands)) {
+        if (!begin_command(execution)) {
+            data_abort(&execution->context, BYTES_LITERAL(ERROR_MALFORMED));
         }
-        enum data_status status = data_execute(&execution->call);
-        if (status != DATA_DONE) {
-            return status;
-        }
+        data_execute(&execution->call);
         end_command(execution);
-        if (execution->done_count % SLICE_COMMANDS == 0) {
-            return DATA_YIELD;
-        }
     }
-    return DATA_DONE;
 }
 
 static enum txn_execution end_without_results(const struct execution *execution,
@@ -251,8 +252,6 @@ enum txn_execution program_execute(const struct data_host *host, struct bytes pr
                                    struct txn_view *view, struct buf *output)
 {
     struct execution *execution = txn_view_continuation(view);
-    enum data_status status = DATA_DONE;
-    bool changed = false;
 
     if (execution == NULL) {
         execution = arena_alloc_zero(txn_view_arena(view), sizeof(*execution));
@@ -261,52 +260,50 @@ enum txn_execution program_execute(const struct data_host *host, struct bytes pr
                                                    .arena = txn_view_arena(view),
                                                    .now_ms = txn_view_now_ms(view),
                                                    .effects = &execution->effects};
-        buf_init(&execution->effects, SIZE_MAX / 2); /* data_execute bounds the size. */
+        buf_init(&execution->effects, SIZE_MAX / 2); /* data_charge bounds the size. */
         txn_view_set_continuation(view, (struct txn_continuation){execution, release_execution});
-        struct bytes watches = begin_execution(execution, program, output);
-        status = check_watches(&execution->context, watches, &changed);
+        begin_execution(execution, program, output);
+    }
+    struct data_context *context = &execution->context;
+    if (execution->runner == NULL) {
+        execution->runner = runner_acquire(host->runners, run_program, execution);
+        if (execution->runner == NULL) {
+            return TXN_EXECUTION_YIELD;
+        }
+        context->scratch = runner_arena(execution->runner);
+        context->suspender = (struct data_suspender){runner_suspend, execution->runner};
     }
     execution->reply.buf = output;
-    if (status == DATA_DONE && changed) {
-        return end_without_results(execution, PROGRAM_WATCH_CHANGED);
-    }
-    switch (status == DATA_DONE ? run_commands(execution) : status) {
-    case DATA_DONE:
-        return TXN_EXECUTION_DONE;
-    case DATA_NOT_LOADED: /* The work of earlier commands, or of a script, is kept. */
-        return execution->done_count == 0 && execution->context.suspended.state == NULL
-                   ? TXN_EXECUTION_NEEDS_RECORDS
-                   : TXN_EXECUTION_YIELD;
-    case DATA_YIELD:
+    if (!runner_resume(execution->runner) && !data_has_failed(context)) {
         return TXN_EXECUTION_YIELD;
-    case DATA_ABORT:
-        break;
     }
-    if (execution->context.abort_error.size == 0) { /* The view has failed, and has the reason. */
-        (void)data_abort(&execution->context, BYTES_LITERAL("ERR the transaction has failed"));
+    runner_release(execution->runner); /* The view lives on until the commit has ended. */
+    execution->runner = NULL;
+    if (!data_has_failed(context)) {
+        return execution->watch_changed ? end_without_results(execution, PROGRAM_WATCH_CHANGED)
+                                        : TXN_EXECUTION_DONE;
+    }
+    if (context->abort_error.size == 0) { /* The view has failed, and has the reason. */
+        context->abort_error = BYTES_LITERAL("ERR the transaction has failed");
     }
     return end_without_results(execution, PROGRAM_ABORTED);
 }
 
-enum data_status apply_watch(struct data_call *call)
+void apply_watch(struct data_call *call)
 {
     struct data_context *context = call->context;
     struct buf *out = call->reply->buf;
-    enum data_status status = DATA_DONE;
 
     buf_printf(out, "$%zu\r\n", (size_t)(call->argc - 1) * TXN_STAMP_SIZE);
     for (uint32_t i = 1; i < call->argc; i++) {
         struct bytes key = txn_view_key(context->view, context->database, call->argv[i]);
         struct txn_stamp stamp = {.timestamp = 0};
-        enum txn_get got = txn_view_stamp(context->view, key, &stamp);
-        if (got == TXN_GET_FAILED) {
-            return DATA_ABORT;
+        while (is_pending(txn_view_stamp(context->view, key, &stamp))) {
+            data_suspend(context);
         }
-        status = got == TXN_GET_NOT_LOADED ? DATA_NOT_LOADED : status;
         txn_stamp_encode(&stamp, out);
     }
     buf_put_bytes(out, BYTES_LITERAL("\r\n"));
-    return status;
 }
 
 /* ---- Decoding an output ---- */

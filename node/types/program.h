@@ -73,7 +73,7 @@ bool program_next_watch(struct reader *in, struct program_watch *watch);
 enum txn_execution program_execute(const struct data_host *host, struct bytes program,
                                    struct txn_view *view, struct buf *output);
 /* WATCH key ...: reply with a bulk string of the keys' stamps. The client never sees this reply. */
-enum data_status apply_watch(struct data_call *call);
+void apply_watch(struct data_call *call);
 
 /* Decode an output, with pointers into `bytes`. Return false if it is malformed, which includes an
  * invalid effect and a reply that is not exactly one RESP value. */

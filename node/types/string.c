@@ -55,18 +55,14 @@ bool string_parse_set(const struct command *command, const struct bytes *argv, u
     return parse_set_options(argv, argc, request);
 }
 
-/* Set `*equal` to whether a key has the value `expected`. */
-static enum data_status compare_value(struct data_call *call, struct data_key *key,
-                                      struct bytes expected, bool *equal)
+/* Return true if a string has the value `expected`. */
+static bool has_value(struct data_call *call, const struct data_key *key, struct bytes expected)
 {
-    *equal = key->found && !key->value.large && bytes_equal(key->value.bytes, expected);
-    if (key->value.large && data_value_size(&key->value) == expected.size) {
-        return data_get(call, key->name, DATA_CONTENTS, key);
-    }
-    return DATA_DONE;
+    return key->found && data_value_size(&key->value) == expected.size &&
+           bytes_equal(data_get(call, key->name, DATA_CONTENTS).value.bytes, expected);
 }
 
-enum data_status apply_set(struct data_call *call)
+void apply_set(struct data_call *call)
 {
     const struct data_context *context = call->context;
     struct set_request request;
@@ -74,28 +70,28 @@ enum data_status apply_set(struct data_call *call)
     struct data_key key;
 
     if (!string_parse_set(call->command, call->argv, call->argc, &request)) {
-        return data_reply_error(call, ERROR_SYNTAX);
+        reply_error(call->reply, ERROR_SYNTAX);
+        return;
     }
     value.bytes = call->argv[request.value_index];
     value.large = call->large_index == request.value_index;
     if (!expiry_parse(call->reply, call->command, request.unit, request.expiry, context->now_ms,
                       &value.expiry_ms) ||
         !data_check_size(call->reply, context->host.options, value.bytes.size)) {
-        return DATA_DONE;
+        return;
     }
-    bool reads = request.condition != SET_ALWAYS || request.get || request.keep_expiry;
-    enum data_status status =
-        reads ? data_get(call, call->argv[1], request.get ? DATA_LOOKUP : 0, &key)
-              : data_get_for_overwrite(call, call->argv[1], &key);
-    bool writes = request.condition == SET_ALWAYS || key.found == (request.condition == SET_XX);
-    if (status == DATA_DONE && request.condition == SET_IFEQ) {
-        status = compare_value(call, &key, request.expected, &writes);
+    if (!request.get && request.condition != SET_IFEQ) {
+        key = request.condition != SET_ALWAYS || request.keep_expiry
+                  ? data_get(call, call->argv[1], 0)
+                  : data_get_for_overwrite(call, call->argv[1]);
+    } else if (!data_get_string(call, call->argv[1], request.get ? DATA_LOOKUP : 0, &key)) {
+        return;
     }
-    if (status != DATA_DONE) {
-        return status;
-    }
+    bool writes = request.condition == SET_IFEQ ? has_value(call, &key, request.expected)
+                                                : request.condition == SET_ALWAYS ||
+                                                      key.found == (request.condition == SET_XX);
     if (request.get) {
-        status = data_reply_value(call, &key);
+        data_reply_value(call, &key);
     } else if (call->command->variant == SET_SETNX) {
         reply_integer(call->reply, writes);
     } else if (writes) {
@@ -103,7 +99,7 @@ enum data_status apply_set(struct data_call *call)
     } else {
         reply_null(call->reply);
     }
-    if (writes && status == DATA_DONE) {
+    if (writes) {
         value.expiry_ms = request.keep_expiry ? key.value.expiry_ms : value.expiry_ms;
         key.value = value;
         data_put(call, &key);
@@ -112,34 +108,30 @@ enum data_status apply_set(struct data_call *call)
             data_notify(call, NOTIFY_GENERIC, "expire", &key);
         }
     }
-    return status;
 }
 
-enum data_status apply_mset(struct data_call *call)
+void apply_mset(struct data_call *call)
 {
     bool only_new = call->command->variant == 1;
-    bool reads = only_new || (call->context->notify_events & NOTIFY_NEW) != 0;
-    struct data_key key;
 
     if (call->argc % 2 == 0) {
         reply_error_printf(call->reply, "ERR wrong number of arguments for '%s' command",
                            call->command->name);
-        return DATA_DONE;
+        return;
     }
     for (uint32_t i = 2; i < call->argc; i += 2) {
         if (!data_check_size(call->reply, call->context->host.options, call->argv[i].size)) {
-            return DATA_DONE;
+            return;
         }
     }
-    enum data_status status = reads ? data_load(call, 1, 2) : DATA_DONE;
-    for (uint32_t i = 1; only_new && i < call->argc && status == DATA_DONE; i += 2) {
-        status = data_get(call, call->argv[i], 0, &key);
-        if (key.found) {
-            return data_reply_integer(call, 0);
+    for (uint32_t i = 1; only_new && i < call->argc; i += 2) {
+        if (data_get(call, call->argv[i], 0).found) {
+            reply_integer(call->reply, 0);
+            return;
         }
     }
-    for (uint32_t i = 1; i < call->argc && status == DATA_DONE; i += 2) {
-        status = data_get_for_overwrite(call, call->argv[i], &key);
+    for (uint32_t i = 1; i < call->argc; i += 2) {
+        struct data_key key = data_get_for_overwrite(call, call->argv[i]);
         key.value = (struct txn_value){.type = VALUE_STRING, .bytes = call->argv[i + 1]};
         key.value.large = call->is_large != NULL && call->is_large[i + 1];
         data_put(call, &key);
@@ -150,42 +142,43 @@ enum data_status apply_mset(struct data_call *call)
     } else {
         reply_ok(call->reply);
     }
-    return status;
 }
 
 /* ---- Reads ---- */
 
-enum data_status apply_get(struct data_call *call)
+void apply_get(struct data_call *call)
 {
     struct data_key key;
-    enum data_status status = data_get(call, call->argv[1], DATA_LOOKUP, &key);
 
-    return status == DATA_DONE ? data_reply_value(call, &key) : status;
-}
-
-enum data_status apply_mget(struct data_call *call)
-{
-    enum data_status status = data_load(call, 1, 1);
-
-    reply_array(call->reply, call->argc - 1);
-    for (uint32_t i = 1; i < call->argc && status == DATA_DONE; i++) {
-        struct data_key key;
-        status = data_get(call, call->argv[i], DATA_LOOKUP, &key);
-        status = status == DATA_DONE ? data_reply_value(call, &key) : status;
+    if (data_get_string(call, call->argv[1], DATA_LOOKUP, &key)) {
+        data_reply_value(call, &key);
     }
-    return status;
 }
 
-enum data_status apply_strlen(struct data_call *call)
+void apply_mget(struct data_call *call)
+{
+    reply_array(call->reply, call->argc - 1);
+    for (uint32_t i = 1; i < call->argc; i++) {
+        struct data_key key = data_get(call, call->argv[i], DATA_LOOKUP);
+        if (key.value.type == VALUE_STRING) {
+            data_reply_value(call, &key);
+        } else {
+            reply_null(call->reply);
+        }
+    }
+}
+
+void apply_strlen(struct data_call *call)
 {
     struct data_key key;
-    enum data_status status = data_get(call, call->argv[1], DATA_LOOKUP, &key);
 
+    if (!data_get_string(call, call->argv[1], DATA_LOOKUP, &key)) {
+        return;
+    }
     reply_integer(call->reply, (int64_t)data_value_size(&key.value));
-    return status;
 }
 
-enum data_status apply_getrange(struct data_call *call)
+void apply_getrange(struct data_call *call)
 {
     struct bytes range = {NULL, 0};
     struct data_key key;
@@ -193,67 +186,71 @@ enum data_status apply_getrange(struct data_call *call)
 
     if (!data_parse_i64(call->reply, call->argv[2], &first) ||
         !data_parse_i64(call->reply, call->argv[3], &last)) {
-        return DATA_DONE;
+        return;
     }
-    enum data_status status = data_get(call, call->argv[1], DATA_LOOKUP | DATA_CONTENTS, &key);
+    if (!data_get_string(call, call->argv[1], DATA_LOOKUP | DATA_CONTENTS, &key)) {
+        return;
+    }
     bool is_backwards = first < 0 && last < 0 && first > last;
     if (!is_backwards && data_clamp_range(&first, &last, (int64_t)key.value.bytes.size)) {
         range = (struct bytes){key.value.bytes.data + first, (size_t)(last - first + 1)};
     }
     reply_bulk(call->reply, range);
-    return status;
 }
 
-enum data_status apply_digest(struct data_call *call)
+void apply_digest(struct data_call *call)
 {
     struct data_key key;
-    enum data_status status = data_get(call, call->argv[1], DATA_LOOKUP | DATA_CONTENTS, &key);
 
+    if (!data_get_string(call, call->argv[1], DATA_LOOKUP | DATA_CONTENTS, &key)) {
+        return;
+    }
     if (key.found) {
-        reply_bulk_text(call->reply, arena_printf(call->context->arena, "%016" PRIx64,
-                                                  hash_xxh3(key.value.bytes)));
+        reply_bulk_text(call->reply,
+                        arena_printf(data_arena(call), "%016" PRIx64, hash_xxh3(key.value.bytes)));
     } else {
         reply_null(call->reply);
     }
-    return status;
 }
 
 /* ---- Deletes ---- */
 
-enum data_status apply_getdel(struct data_call *call)
+void apply_getdel(struct data_call *call)
 {
     struct data_key key;
-    enum data_status status = data_get(call, call->argv[1], DATA_LOOKUP, &key);
 
-    status = status == DATA_DONE ? data_reply_value(call, &key) : status;
-    if (status == DATA_DONE && key.found) {
+    if (!data_get_string(call, call->argv[1], DATA_LOOKUP, &key)) {
+        return;
+    }
+    data_reply_value(call, &key);
+    if (key.found) {
         data_delete(call, &key);
         data_notify(call, NOTIFY_GENERIC, "del", &key);
     }
-    return status;
 }
 
-enum data_status apply_delifeq(struct data_call *call)
+void apply_delifeq(struct data_call *call)
 {
     struct data_key key;
-    bool equal = false;
-    enum data_status status = data_get(call, call->argv[1], 0, &key);
 
-    status = status == DATA_DONE ? compare_value(call, &key, call->argv[2], &equal) : status;
+    if (!data_get_string(call, call->argv[1], 0, &key)) {
+        return;
+    }
+    bool equal = has_value(call, &key, call->argv[2]);
     if (equal) {
         data_delete(call, &key);
         data_notify(call, NOTIFY_GENERIC, "del", &key);
     }
     reply_integer(call->reply, equal);
-    return status;
 }
 
 /* ---- Updates ---- */
 
-uint8_t *string_copy_padded(struct bytes value, size_t size, struct bytes *copy)
+uint8_t *string_copy_padded(const struct data_call *call, struct bytes value, size_t size,
+                            struct bytes *copy)
 {
     size = MAX(size, value.size);
-    uint8_t *data = mem_alloc_zero(1, size + 1);
+    uint8_t *data = arena_alloc_zero(data_arena(call), size + 1);
 
     if (value.size > 0) {
         memcpy(data, value.data, value.size);
@@ -263,48 +260,52 @@ uint8_t *string_copy_padded(struct bytes value, size_t size, struct bytes *copy)
 }
 
 /* Write `part` at `offset` of a key's value, and reply with the new size. */
-static enum data_status write_range(struct data_call *call, struct data_key *key, uint64_t offset,
-                                    struct bytes part)
+static void write_range(struct data_call *call, struct data_key *key, uint64_t offset,
+                        struct bytes part)
 {
     if (!data_check_size(call->reply, call->context->host.options, offset + part.size)) {
-        return DATA_DONE;
+        return;
     }
-    uint8_t *data = string_copy_padded(key->value.bytes, offset + part.size, &key->value.bytes);
+    uint8_t *data =
+        string_copy_padded(call, key->value.bytes, offset + part.size, &key->value.bytes);
     if (part.size > 0) {
         memcpy(data + offset, part.data, part.size);
     }
     data_put(call, key);
-    mem_free(data);
     data_notify(call, NOTIFY_STRING, call->command->name, key);
-    return data_reply_integer(call, (int64_t)key->value.bytes.size);
+    reply_integer(call->reply, (int64_t)key->value.bytes.size);
 }
 
-enum data_status apply_append(struct data_call *call)
+void apply_append(struct data_call *call)
 {
     struct data_key key;
-    enum data_status status = data_get(call, call->argv[1], DATA_CONTENTS, &key);
 
-    return status == DATA_DONE ? write_range(call, &key, key.value.bytes.size, call->argv[2])
-                               : status;
+    if (!data_get_string(call, call->argv[1], DATA_CONTENTS, &key)) {
+        return;
+    }
+    write_range(call, &key, key.value.bytes.size, call->argv[2]);
 }
 
-enum data_status apply_setrange(struct data_call *call)
+void apply_setrange(struct data_call *call)
 {
     struct data_key key;
     int64_t offset;
 
     if (!data_parse_i64(call->reply, call->argv[2], &offset)) {
-        return DATA_DONE;
+        return;
     }
     if (offset < 0) {
-        return data_reply_error(call, "ERR offset is out of range");
+        reply_error(call->reply, "ERR offset is out of range");
+        return;
     }
-    enum data_status status = data_get(call, call->argv[1], DATA_CONTENTS, &key);
-    if (status != DATA_DONE) {
-        return status;
+    if (!data_get_string(call, call->argv[1], DATA_CONTENTS, &key)) {
+        return;
     }
-    return call->argv[3].size == 0 ? data_reply_integer(call, (int64_t)key.value.bytes.size)
-                                   : write_range(call, &key, (uint64_t)offset, call->argv[3]);
+    if (call->argv[3].size == 0) {
+        reply_integer(call->reply, (int64_t)key.value.bytes.size);
+    } else {
+        write_range(call, &key, (uint64_t)offset, call->argv[3]);
+    }
 }
 
 bool string_parse_increment(const struct command *command, const struct bytes *argv,
@@ -334,7 +335,7 @@ bool string_parse_increment(const struct command *command, const struct bytes *a
     return true;
 }
 
-enum data_status apply_incr(struct data_call *call)
+void apply_incr(struct data_call *call)
 {
     static const char *const ERRORS[] = {
         [NUMBER_NOT_INTEGER] = ERROR_NOT_INTEGER,
@@ -342,17 +343,16 @@ enum data_status apply_incr(struct data_call *call)
         [NUMBER_NOT_FLOAT] = "ERR value is not a valid float",
         [NUMBER_NOT_FINITE] = "ERR increment would produce NaN or Infinity",
     };
-    struct arena *arena = call->context->arena;
+    struct arena *arena = data_arena(call);
     bool is_float = call->command->variant == COUNT_INCRBYFLOAT;
     struct bytes amount;
     struct data_key key;
 
     if (!string_parse_increment(call->command, call->argv, arena, call->reply, &amount)) {
-        return DATA_DONE;
+        return;
     }
-    enum data_status status = data_get(call, call->argv[1], 0, &key);
-    if (status != DATA_DONE) {
-        return status;
+    if (!data_get_string(call, call->argv[1], 0, &key)) {
+        return;
     }
     struct bytes old = !key.found        ? BYTES_LITERAL("0")
                        : key.value.large ? BYTES_LITERAL("") /* No number is that long. */
@@ -361,16 +361,17 @@ enum data_status apply_incr(struct data_call *call)
                                   ? number_increment_float(old, amount, arena, &key.value.bytes)
                                   : number_increment(old, amount, arena, &key.value.bytes);
     if (error != NUMBER_OK) {
-        return data_reply_error(call, ERRORS[error]);
+        reply_error(call->reply, ERRORS[error]);
+        return;
     }
     data_put(call, &key);
     data_notify(call, NOTIFY_STRING, is_float ? "incrbyfloat" : "incrby", &key);
     if (is_float) {
         reply_bulk(call->reply, key.value.bytes);
-        return DATA_DONE;
+        return;
     }
     int64_t sum = 0;
     bool is_integer = bytes_to_i64(key.value.bytes, &sum);
     ASSERT(is_integer);
-    return data_reply_integer(call, sum);
+    reply_integer(call->reply, sum);
 }

@@ -32,31 +32,32 @@ bool string_parse_increment(const struct command *command, const struct bytes *a
                             struct arena *arena, struct reply *reply, struct bytes *amount);
 
 /* SET key value [NX | XX | IFEQ old] [GET] [expiry | KEEPTTL], SETEX, PSETEX, SETNX and GETSET. */
-enum data_status apply_set(struct data_call *call);
+void apply_set(struct data_call *call);
 /* MSET and MSETNX key value ...: write all keys, or with MSETNX none if one of them exists. */
-enum data_status apply_mset(struct data_call *call);
+void apply_mset(struct data_call *call);
 /* GET key: reply with the value or null. */
-enum data_status apply_get(struct data_call *call);
+void apply_get(struct data_call *call);
 /* MGET key ...: reply with each value or null. */
-enum data_status apply_mget(struct data_call *call);
+void apply_mget(struct data_call *call);
 /* GETDEL key: reply with the value or null, and delete the key. */
-enum data_status apply_getdel(struct data_call *call);
+void apply_getdel(struct data_call *call);
 /* DELIFEQ key value: delete the key if it has this value. Reply with 1 or 0. */
-enum data_status apply_delifeq(struct data_call *call);
+void apply_delifeq(struct data_call *call);
 /* STRLEN key: reply with the size of the value, or 0. */
-enum data_status apply_strlen(struct data_call *call);
+void apply_strlen(struct data_call *call);
 /* GETRANGE key start end: reply with the bytes of an inclusive range. */
-enum data_status apply_getrange(struct data_call *call);
+void apply_getrange(struct data_call *call);
 /* APPEND key value: extend or create the value, and reply with its size. */
-enum data_status apply_append(struct data_call *call);
+void apply_append(struct data_call *call);
 /* SETRANGE key offset value: overwrite bytes, padding with zeros, and reply with the size. */
-enum data_status apply_setrange(struct data_call *call);
+void apply_setrange(struct data_call *call);
 /* INCR, DECR, INCRBY, DECRBY and INCRBYFLOAT: add to a number and reply with the result. A
  * non-numeric argument or value, or an overflow, is an error. */
-enum data_status apply_incr(struct data_call *call);
+void apply_incr(struct data_call *call);
 /* DIGEST key (Redis 8.4): reply with the value's XXH3 hash in hexadecimal, or with null. */
-enum data_status apply_digest(struct data_call *call);
+void apply_digest(struct data_call *call);
 
 /* Return a copy of `value` that is padded with zeros to at least `size` bytes, and set `*copy` to
- * all of it. The caller frees the result with mem_free. */
-uint8_t *string_copy_padded(struct bytes value, size_t size, struct bytes *copy);
+ * all of it. The memory is from data_arena. */
+uint8_t *string_copy_padded(const struct data_call *call, struct bytes value, size_t size,
+                            struct bytes *copy);

@@ -60,6 +60,13 @@ bool key_is_decision(struct bytes key)
            key.data[KEY_PREFIX_SIZE + 1] == KEY_TAG_DECISION;
 }
 
+bool key_is_page(struct bytes key)
+{
+    return key.size == KEY_PAGE_SIZE && key.data[2] == KEY_DATABASE_PAGES &&
+           key.data[KEY_PREFIX_SIZE] == 16 && key.data[KEY_PREFIX_SIZE + 17] == KEY_TAG_PAGE &&
+           key_has_slot(key) && be16_at(key.data + KEY_PREFIX_SIZE + 1) == key_slot(key);
+}
+
 bool key_is_internal(struct bytes key)
 {
     return key.size > KEY_PREFIX_SIZE && key.data[2] > KEY_DATABASE_ALL;
@@ -81,8 +88,10 @@ enum err key_decode(struct bytes key, struct key_parts *out)
     bool string_with_subkey = parts.tag == KEY_TAG_STRING && parts.subkey.size > 0;
     bool range_tombstone = key_is_range_tombstone(key) && parts.slot < SLOTS_COUNT &&
                            parts.hash == 0 && parts.database <= KEY_DATABASE_ALL;
-    bool placed = parts.slot == slot_of(parts.user) && parts.hash == key_hash(parts.user) &&
-                  parts.tag != KEY_TAG_RANGE_TOMBSTONE;
+    bool in_its_slot =
+        parts.database == KEY_DATABASE_PAGES ? key_is_page(key) : parts.slot == slot_of(parts.user);
+    bool placed =
+        in_its_slot && parts.hash == key_hash(parts.user) && parts.tag != KEY_TAG_RANGE_TOMBSTONE;
     bool decision = key_is_decision(key) && parts.slot < SLOTS_COUNT;
     if (in.failed || string_with_subkey || !(decision || range_tombstone || placed)) {
         return ERR_MALFORMED;

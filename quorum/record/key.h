@@ -5,9 +5,9 @@
  * Integers are big-endian, so keys sort by slot and a partition is one range. The first 7 bytes are
  * the storage engine's prefix. Slot and hash form the SCAN cursor.
  *
- * Tag 0 is a string. Tag 1 is the range tombstone of a database in the partition that begins at the
- * slot; its hash is 0 and its key is empty. Other tags, with a subkey, are reserved for elements of
- * collections. Pure. */
+ * Tag 0 is a client's key. Tag 1 is the range tombstone of a database in the partition that begins
+ * at the slot; its hash is 0 and its key is empty. Tag 2 is the decision of a transaction, and tag
+ * 3 is a page of a collection (page.h). Pure. */
 #pragma once
 
 #include "base/arena.h"
@@ -21,6 +21,9 @@ enum {
     KEY_TAG_DECISION =
         2, /* The subkey is the coordinator u16 and an id u64; hash and key are empty. */
     KEY_DECISION_SIZE = KEY_PREFIX_SIZE + 12,
+    KEY_TAG_PAGE = 3,
+    KEY_PAGE_SIZE = KEY_PREFIX_SIZE + 26,
+    KEY_DATABASE_PAGES = 254,
     KEY_DATABASE_DECISIONS = 255,
     KEY_DATABASE_ALL = 16, /* The database of FLUSHALL's range tombstone. */
     KEY_USER_MAX = 60 * 1024
@@ -44,6 +47,8 @@ struct bytes key_encode_range_tombstone(struct arena *arena, uint8_t database, u
 bool key_is_range_tombstone(struct bytes key);
 /* Return true for the key of a transaction's decision (quorum/record/intent.h). */
 bool key_is_decision(struct bytes key);
+/* Return true for the key of a page of a collection (quorum/record/page.h). */
+bool key_is_page(struct bytes key);
 /* Return true for a key of a database above KEY_DATABASE_ALL. Clients cannot see such keys: they
  * are not scanned, counted or flushed, and they cause no keyspace events. */
 bool key_is_internal(struct bytes key);

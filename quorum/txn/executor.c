@@ -66,11 +66,14 @@ static bool may_start_load(const struct txn_executor *executor)
 
 static void start_load(struct txn_executor *executor, uint32_t index)
 {
+    const struct txn_view_entry *entry = txn_view_entry(executor->view, index);
+
     ASSERT(may_start_load(executor));
     executor->loads_budget--;
     executor->loads_in_flight++;
-    txn_read(executor->protocol, txn_view_entry(executor->view, index)->base.key,
-             deadline_ns(executor, 0), (struct txn_read_waiter){on_read, executor, index});
+    (entry->wants_latest ? txn_read_latest
+                         : txn_read)(executor->protocol, entry->base.key, deadline_ns(executor, 0),
+                                     (struct txn_read_waiter){on_read, executor, index});
 }
 
 static void on_record_needed(void *context, uint32_t index, struct bytes key)
@@ -382,6 +385,7 @@ void txn_executor_init(struct txn_executor *executor, struct env *env,
     const struct txn_view_options options = {
         .now_ms = env->now.wall_ms,
         .hash_seed = env->options.hash_seed,
+        .prng = &env->prng,
         .keys_max = env->options.txn_keys_max,
         .bytes_max = env->options.txn_bytes_max,
         .load = on_record_needed,

@@ -177,7 +177,8 @@ static void decode_keys_and_programs(struct txn_job *job, struct reader *in)
     for (uint32_t left = get_number(in, UINT32_MAX); left > 0 && !in->failed; left--) {
         struct bytes key = get_string(in);
         struct key_parts parts;
-        in->failed = in->failed || key_decode(key, &parts) != OK || parts.tag != KEY_TAG_STRING;
+        in->failed = in->failed || key_decode(key, &parts) != OK ||
+                     (parts.tag != KEY_TAG_STRING && !key_is_page(key));
         if (!in->failed) {
             txn_job_add_key(job, key);
             job->size += key.size;

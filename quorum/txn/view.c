@@ -204,7 +204,7 @@ static bool use(struct txn_view *view, struct bytes key, uint32_t *index)
 
 /* -- For programs. */
 
-static enum txn_get read_entry(struct txn_view *view, struct bytes key, uint32_t *index)
+static enum txn_get peek_entry(struct txn_view *view, struct bytes key, uint32_t *index)
 {
     if (!use(view, key, index)) {
         return TXN_GET_FAILED;
@@ -221,15 +221,33 @@ static enum txn_get read_entry(struct txn_view *view, struct bytes key, uint32_t
     if (!entry->loaded) {
         return TXN_GET_NOT_LOADED;
     }
-    if (!entry->read) {
-        log_change(view, *index, false /* is_write */);
-        entry->read = true;
-    }
     if (entry->read_by != view->program && !charge(view, entry->base.value.size)) {
         return TXN_GET_FAILED;
     }
     entry->read_by = view->program;
     return entry->base.live ? TXN_GET_FOUND : TXN_GET_ABSENT;
+}
+
+static enum txn_get read_entry(struct txn_view *view, struct bytes key, uint32_t *index)
+{
+    enum txn_get found = peek_entry(view, key, index);
+
+    if ((found == TXN_GET_FOUND || found == TXN_GET_ABSENT) && !view->entries[*index].written &&
+        !view->entries[*index].read) {
+        log_change(view, *index, false /* is_write */);
+        view->entries[*index].read = true;
+    }
+    return found;
+}
+
+static struct txn_value value_of(const struct txn_view_entry *entry)
+{
+    const struct txn_record *base = &entry->base;
+
+    ASSERT(entry->written ? entry->live : base->live);
+    return entry->written
+               ? entry->value
+               : (struct txn_value){base->type, base->large, base->value, base->expiry_ms};
 }
 
 enum txn_get txn_view_get(struct txn_view *view, struct bytes key, struct txn_value *value)
@@ -238,13 +256,31 @@ enum txn_get txn_view_get(struct txn_view *view, struct bytes key, struct txn_va
     enum txn_get found = read_entry(view, key, &index);
 
     if (found == TXN_GET_FOUND) {
-        const struct txn_view_entry *entry = &view->entries[index];
-        const struct txn_record *base = &entry->base;
-        *value = entry->written
-                     ? entry->value
-                     : (struct txn_value){base->type, base->large, base->value, base->expiry_ms};
+        *value = value_of(&view->entries[index]);
     }
     return found;
+}
+
+enum txn_get txn_view_peek(struct txn_view *view, struct bytes key, struct txn_value *value)
+{
+    uint32_t index = 0;
+    enum txn_get found = peek_entry(view, key, &index);
+
+    if (found == TXN_GET_FOUND) {
+        *value = value_of(&view->entries[index]);
+    }
+    return found;
+}
+
+void txn_view_reload(struct txn_view *view, struct bytes key)
+{
+    uint32_t index = index_of(view, key);
+    struct txn_view_entry *entry = &view->entries[index];
+
+    if (entry->loaded && !entry->read && !entry->written && !entry->wants_latest) {
+        entry->requested = entry->loaded = false;
+        entry->wants_latest = true;
+    }
 }
 
 enum txn_get txn_view_stamp(struct txn_view *view, struct bytes key, struct txn_stamp *stamp)
@@ -280,8 +316,24 @@ enum txn_get txn_view_check_stamp(struct txn_view *view, struct bytes key,
     return found;
 }
 
+/* Make `value` the buffered write of an entry. Its bytes must belong to the view. */
+static bool write_entry(struct txn_view *view, uint32_t index, const struct txn_value *value)
+{
+    struct txn_view_entry *entry = &view->entries[index];
+
+    if (!entry->written && entry->read_by == view->program && entry->base.live &&
+        entry->base.has_siblings) {
+        return fail(view, TXN_STATUS_SIBLINGS);
+    }
+    log_change(view, index, true /* is_write */);
+    entry->written = entry->live = true;
+    entry->value = *value;
+    return true;
+}
+
 bool txn_view_put(struct txn_view *view, struct bytes key, const struct txn_value *value)
 {
+    struct txn_value copy = *value;
     uint32_t index = 0;
 
     if (has_expired(view, value->expiry_ms)) {
@@ -290,16 +342,38 @@ bool txn_view_put(struct txn_view *view, struct bytes key, const struct txn_valu
     if (!use(view, key, &index) || !charge(view, sizeof(struct change) + value->bytes.size)) {
         return false;
     }
-    struct txn_view_entry *entry = &view->entries[index];
-    if (!entry->written && entry->read_by == view->program && entry->base.live &&
-        entry->base.has_siblings) {
-        return fail(view, TXN_STATUS_SIBLINGS);
+    copy.bytes = arena_copy_bytes(&view->arena, value->bytes);
+    return write_entry(view, index, &copy);
+}
+
+bool txn_view_rewrite(struct txn_view *view, struct bytes key, const struct txn_value *value)
+{
+    struct txn_value copy = *value;
+    size_t size = value->bytes.size;
+    uint32_t index = 0;
+
+    if (has_expired(view, value->expiry_ms)) {
+        return txn_view_delete(view, key);
     }
-    log_change(view, index, true /* is_write */);
-    entry->written = entry->live = true;
-    entry->value = *value;
-    entry->value.bytes = arena_copy_bytes(&view->arena, value->bytes);
-    return true;
+    if (!use(view, key, &index) || !charge(view, sizeof(struct change))) {
+        return false;
+    }
+    struct txn_view_entry *entry = &view->entries[index];
+    bool is_first = entry->buffer_of != view->program;
+    if (is_first || size > entry->buffer_size) {
+        size_t buffer_size = is_first ? size : size + size / 2;
+        if (!charge(view, buffer_size)) {
+            return false;
+        }
+        entry->buffer = arena_alloc(&view->arena, buffer_size);
+        entry->buffer_size = buffer_size;
+        entry->buffer_of = view->program;
+    }
+    if (size > 0) {
+        memmove(entry->buffer, value->bytes.data, size);
+    }
+    copy.bytes.data = entry->buffer;
+    return write_entry(view, index, &copy);
 }
 
 bool txn_view_delete(struct txn_view *view, struct bytes key)
@@ -335,6 +409,12 @@ struct bytes txn_view_key(struct txn_view *view, uint8_t database, struct bytes 
 int64_t txn_view_now_ms(const struct txn_view *view)
 {
     return view->options.now_ms;
+}
+
+uint64_t txn_view_random(struct txn_view *view)
+{
+    ASSERT(view->options.prng != NULL);
+    return prng_next(view->options.prng);
 }
 
 struct arena *txn_view_arena(struct txn_view *view)

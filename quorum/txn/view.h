@@ -9,6 +9,7 @@
  * that it returns stays valid until the program ends. Pure. */
 #pragma once
 
+#include "base/prng.h"
 #include "quorum/record/txn_request.h"
 #include "quorum/txn/record.h"
 
@@ -45,10 +46,21 @@ struct bytes txn_view_key(struct txn_view *view, uint8_t database, struct bytes 
 /* Read a key. `*value` is set only for TXN_GET_FOUND. An expired key is absent, and a key with
  * causal siblings shows its newest value. */
 enum txn_get txn_view_get(struct txn_view *view, struct bytes key, struct txn_value *value);
+/* Read a key like txn_view_get, but do not have the commit validate it. The value can be stale, so
+ * the program must be able to tell from a validated record whether it is the right one. */
+enum txn_get txn_view_peek(struct txn_view *view, struct bytes key, struct txn_value *value);
+/* Discard a loaded copy that was only peeked at, so that the key is next loaded from a quorum. Do
+ * nothing if the key has been read, written or reloaded. */
+void txn_view_reload(struct txn_view *view, struct bytes key);
+/* Start to load the record of `key` unless it has been requested, without counting it as read. */
+void txn_view_prefetch(struct txn_view *view, struct bytes key);
 /* Set a key, which need not have been read. A value that has already expired deletes the key.
  * Return false if the transaction has failed: at a limit, or because the program has read the key
  * and the key has causal siblings. The program should then end at once. */
 bool txn_view_put(struct txn_view *view, struct bytes key, const struct txn_value *value);
+/* Set a key like txn_view_put, and reuse the memory of the program's previous txn_view_rewrite of
+ * it. That value becomes invalid, and only growth counts toward the limit. */
+bool txn_view_rewrite(struct txn_view *view, struct bytes key, const struct txn_value *value);
 /* Delete a key, which need not have been read. Return false if the transaction has failed. */
 bool txn_view_delete(struct txn_view *view, struct bytes key);
 /* Read the stamp of a key, for WATCH. `*stamp` is set for TXN_GET_FOUND and TXN_GET_ABSENT. A
@@ -60,6 +72,8 @@ enum txn_get txn_view_check_stamp(struct txn_view *view, struct bytes key,
                                   const struct txn_stamp *stamp, bool *unchanged);
 /* Return the time of the transaction in Unix ms. It does not change during an execution. */
 int64_t txn_view_now_ms(const struct txn_view *view);
+/* Return 64 random bits. */
+uint64_t txn_view_random(struct txn_view *view);
 /* Return scratch memory that lives at least as long as the execution. */
 struct arena *txn_view_arena(struct txn_view *view);
 /* Return TXN_STATUS_DONE, or the reason why the running program has failed. */
@@ -74,6 +88,7 @@ void *txn_view_continuation(const struct txn_view *view);
 struct txn_view_options {
     int64_t now_ms;
     uint64_t hash_seed;
+    struct prng *prng;  /* Borrowed. May be NULL if no program calls txn_view_random. */
     uint32_t keys_max;  /* Distinct keys of one program; 0: no limit. */
     uint64_t bytes_max; /* Bytes that one program reads and writes; 0: no limit. */
     /* Called once for each record that is needed. The owner answers with txn_view_supply or
@@ -92,9 +107,13 @@ struct txn_view_entry {
     uint32_t used_by;        /* The number of the last program that used the key. */
     uint32_t read_by;        /* The number of the last program that read the key. */
     enum txn_status failure; /* Why the record could not be loaded; else TXN_STATUS_DONE. */
+    uint8_t *buffer;         /* The memory of txn_view_rewrite, if `buffer_of` is this program. */
+    size_t buffer_size;
+    uint32_t buffer_of;
     bool requested, loaded;
-    bool read;    /* A program depends on `base`, which must therefore be validated. */
-    bool written; /* A program has set (`live`) or deleted the key. */
+    bool wants_latest; /* The owner must load the record from a quorum. */
+    bool read;         /* A program depends on `base`, which must therefore be validated. */
+    bool written;      /* A program has set (`live`) or deleted the key. */
     bool live;
 };
 
@@ -116,8 +135,6 @@ bool txn_view_wrote_since(const struct txn_view *view, struct txn_savepoint save
 /* Return true if the running program asked for the stamp of a key that an earlier program has
  * written. That stamp exists only after the commit, so the program must run in a later view. */
 bool txn_view_must_defer(const struct txn_view *view);
-/* Request the record of `key` unless it has been requested, without counting it as read. */
-void txn_view_prefetch(struct txn_view *view, struct bytes key);
 /* Store a copy of the loaded record of `record->key`, which must not have been supplied yet. */
 void txn_view_supply(struct txn_view *view, const struct txn_record *record);
 /* Record that entry `index` cannot be loaded. A program that reads it fails with `status`. */

@@ -461,9 +461,11 @@ static inline enum txn_status fake_execute(struct fake *fake, struct bytes progr
 {
     struct fake_txn txn = {.fake = fake};
     enum txn_execution end;
+    struct prng prng;
 
+    prng_init(&prng, program.size);
     txn.view = txn_view_new(&(struct txn_view_options){
-        .now_ms = fake->now.wall_ms, .load = fake_load, .context = &txn});
+        .now_ms = fake->now.wall_ms, .prng = &prng, .load = fake_load, .context = &txn});
     do {
         end = clients_txn_execute(fake->clients, fake->now, program, txn.view, output);
     } while (end == TXN_EXECUTION_YIELD);

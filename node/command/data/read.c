@@ -5,32 +5,39 @@
 #include "node/session/outcome.h"
 #include "node/types/bitmap.h"
 
-/* Run the pure function of `call` over `value`, which is NULL for a missing key. */
-static void apply_to(const struct call *call, const struct txn_value *value, struct reply *reply)
+bool read_apply(const struct call *call, const struct op_result *result, struct reply *reply)
 {
     struct clients *clients = call->clients;
+    const struct txn_value value = {.type = result->type,
+                                    .large = result->large,
+                                    .bytes = result->value,
+                                    .expiry_ms = result->expiry_ms};
     struct data_context context = {.host.options = clients->options,
-                                   .fetched = value,
+                                   .fetched = result->found ? &value : NULL,
                                    .arena = &clients->arena,
+                                   .scratch = &clients->arena,
+                                   .database = call->database,
                                    .now_ms = clients->now.wall_ms};
     struct data_call data = {.context = &context, .command = call->command, .reply = reply};
 
     data.argv = command_args_unpack(&clients->arena, buf_bytes(&call->args), &data.argc);
-    enum data_status status = call->command->apply(&data);
-    ASSERT(status == DATA_DONE);
+    return data_execute_fetched(&data);
+}
+
+static void apply_to_missing_key(const struct call *call, struct reply *reply)
+{
+    bool is_done = read_apply(call, &(struct op_result){.found = false}, reply);
+
+    ASSERT(is_done);
 }
 
 static void on_read(struct call *call, uint32_t part, const struct op_result *result)
 {
     struct reply reply = call_reply(call);
-    const struct txn_value value = {.type = result->type,
-                                    .large = result->large,
-                                    .bytes = result->value,
-                                    .expiry_ms = result->expiry_ms};
 
     ASSERT(part == 0);
-    if (outcome_check(&reply, result, false)) {
-        apply_to(call, result->found ? &value : NULL, &reply);
+    if (outcome_check(&reply, result, false) && !read_apply(call, result, &reply)) {
+        reply_error(&reply, "ERR the value is malformed; delete or overwrite the key");
     }
     call_finish(call);
 }
@@ -42,7 +49,8 @@ static bool has_invalid_arguments(const struct call *call)
     bool failed = false;
 
     buf_init(&ignored, CLIENTS_BUF_SIZE_MAX);
-    apply_to(call, NULL, &(struct reply){.buf = &ignored, .resp = call->resp, .failed = &failed});
+    apply_to_missing_key(call,
+                         &(struct reply){.buf = &ignored, .resp = call->resp, .failed = &failed});
     buf_release(&ignored);
     return failed;
 }
@@ -51,7 +59,7 @@ enum run run_read(struct invocation *in)
 {
     invocation_keep_args(in);
     if (in->argc > 2 && has_invalid_arguments(in->call)) {
-        apply_to(in->call, NULL, &in->reply);
+        apply_to_missing_key(in->call, &in->reply);
         return RUN_REPLIED;
     }
     return operation_read_key(in, on_read);

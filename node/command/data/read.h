@@ -6,6 +6,10 @@
 
 #include "node/session/env.h"
 
+/* Run the pure function of `call`, whose arguments were kept, over the result of a successful read.
+ * Return false, without a reply, if the function needs a transaction. */
+MUST_CHECK bool read_apply(const struct call *call, const struct op_result *result,
+                           struct reply *reply);
 /* Run a command that needs the whole value. */
 enum run run_read(struct invocation *in);
 /* Run a command that needs no bytes of a large value, such as TTL or STRLEN. */

@@ -4,6 +4,7 @@
 
 #include "node/command/table.h"
 #include "node/script/eval.h"
+#include "node/types/runner.h"
 #include "tests/lib/unit.h"
 
 struct fixture {
@@ -47,6 +48,7 @@ static struct fixture *fixture_new(bool loads_on_demand)
     f->context = (struct data_context){
         .host = {.options = &f->options,
                  .index = &f->index,
+                 .runners = runners_new(),
                  .scripts = scripts_new(&(struct scripts_io){.log = on_log, .context = f}, 1)},
         .view = txn_view_new(&(struct txn_view_options){
             .now_ms = 1000, .load = loads_on_demand ? on_load : NULL, .context = f}),
@@ -58,39 +60,70 @@ static struct fixture *fixture_new(bool loads_on_demand)
 static void fixture_free(struct fixture *f)
 {
     scripts_free(f->context.host.scripts);
+    runners_free(f->context.host.runners);
     txn_view_free(f->context.view);
     arena_release(&f->arena);
     buf_release(&f->output);
     mem_free(f);
 }
 
-static enum data_status step(struct fixture *f, const struct bytes *argv, uint32_t argc)
-{
-    struct reply reply = {.buf = &f->output, .resp = f->resp};
+/* A command that has started. */
+struct started {
+    struct data_context context;
+    struct reply reply;
+    struct data_call call;
+    struct runner *runner;
+};
 
-    return data_execute(
-        &(struct data_call){.context = &f->context, .argv = argv, .argc = argc, .reply = &reply});
+static void execute(void *call)
+{
+    data_execute(call);
+}
+
+static struct started *start(struct fixture *f, const struct bytes *argv, uint32_t argc)
+{
+    struct started *s = mem_alloc_zero(1, sizeof(*s));
+
+    s->runner = runner_acquire(f->context.host.runners, execute, &s->call);
+    s->context = f->context;
+    s->context.scratch = runner_arena(s->runner);
+    s->context.suspender = (struct data_suspender){runner_suspend, s->runner};
+    s->reply = (struct reply){.buf = &f->output, .resp = f->resp};
+    s->call =
+        (struct data_call){.context = &s->context, .argv = argv, .argc = argc, .reply = &s->reply};
+    return s;
+}
+
+static void abandon(struct started *s)
+{
+    if (s->context.cleanup.release != NULL) {
+        s->context.cleanup.release(s->context.cleanup.state);
+    }
+    runner_release(s->runner);
+    mem_free(s);
 }
 
 /* Run a command to its end. Return its reply with spaces for line ends, or "abort" and the error. A
  * record that is loaded on demand is absent. */
-static const char *run_bytes(struct fixture *f, const struct bytes *argv, uint32_t argc)
+static const char *finish(struct fixture *f, struct started *s)
 {
-    struct txn_savepoint start = txn_view_begin(f->context.view);
-    enum data_status status;
+    struct txn_savepoint savepoint = txn_view_begin(f->context.view);
 
     buf_clear(&f->output);
-    f->context.abort_error = (struct bytes){0};
-    for (f->yields_count = 0; (status = step(f, argv, argc)) == DATA_YIELD; f->yields_count++) {
+    for (f->yields_count = 0; !runner_resume(s->runner) && !data_has_failed(&s->context);
+         f->yields_count++) {
         if (f->wanted.size > 0) {
             txn_view_supply(f->context.view, &(struct txn_record){.key = f->wanted});
             f->wanted.size = 0;
         }
     }
-    if (status == DATA_ABORT) {
-        txn_view_rollback(f->context.view, start, false);
-        return arena_printf(&f->arena, "abort %.*s", (int)f->context.abort_error.size,
-                            (const char *)f->context.abort_error.data);
+    const struct data_context context = s->context;
+    abandon(s);
+    f->context.database = context.database;
+    if (data_has_failed(&context)) {
+        txn_view_rollback(f->context.view, savepoint, false);
+        return arena_printf(&f->arena, "abort %.*s", (int)context.abort_error.size,
+                            (const char *)context.abort_error.data);
     }
     char *text = arena_alloc_zero(&f->arena, f->output.size), *to = text;
     for (size_t i = 0; i + 2 < f->output.size; i++) {
@@ -99,6 +132,11 @@ static const char *run_bytes(struct fixture *f, const struct bytes *argv, uint32
         }
     }
     return text;
+}
+
+static const char *run_bytes(struct fixture *f, const struct bytes *argv, uint32_t argc)
+{
+    return finish(f, start(f, argv, argc));
 }
 
 static const char *run_words(struct fixture *f, const char *const *words)
@@ -351,20 +389,18 @@ TEST(other_scripts_run_beside_a_busy_script_until_it_is_killed)
     struct fixture *f = fixture_new(false);
 
     expect_part("idle", RUN(f, "SCRIPT", "KILL"), "-NOTBUSY");
-    ck_assert_int_eq(step(f, argv, 3), DATA_YIELD);
-    struct txn_continuation busy = f->context.suspended;
-    f->context.suspended = (struct txn_continuation){0};
+    struct started *busy = start(f, argv, 3);
+    ck_assert(!runner_resume(busy->runner));
     ck_assert_str_eq(EVAL(f, "return 1"), ":1");
     expect_part("function", RUN(f, "FUNCTION", "KILL"), "-NOTBUSY");
     ck_assert_str_eq(RUN(f, "SCRIPT", "KILL"), "+OK");
-    f->context.suspended = busy;
-    ck_assert_str_eq(run_bytes(f, argv, 3), "abort ERR Script killed by user with SCRIPT KILL...");
+    ck_assert_str_eq(finish(f, busy), "abort ERR Script killed by user with SCRIPT KILL...");
 
     /* A suspended script may outlive the pool. */
-    ck_assert_int_eq(step(f, argv, 3), DATA_YIELD);
-    busy = f->context.suspended;
+    busy = start(f, argv, 3);
+    ck_assert(!runner_resume(busy->runner));
     fixture_free(f);
-    busy.release(busy.state);
+    abandon(busy);
 }
 
 /* A clock that advances by one time slice whenever it is read. */

@@ -3,114 +3,8 @@
  * tests/compat/differential compares the replies of the commands with those of redis-server. */
 #include "base/prng.h"
 #include "node/acl/acl.h"
-#include "node/command/table.h"
-#include "node/types/effects.h"
-#include "node/types/program.h"
 #include "quorum/record/blob_ref.h"
-#include "tests/lib/unit.h"
-
-struct world {
-    struct options options;
-    struct command_index index;
-    struct data_host host;
-    struct txn_view *view;
-    struct buf program, output, text;
-};
-
-static uint64_t no_subscribers(const void *context, bool is_shard, struct bytes channel)
-{
-    MAYBE(context == NULL || is_shard || channel.size == 0);
-    return 0;
-}
-
-static struct world *world_new(void)
-{
-    struct world *world = mem_alloc_zero(1, sizeof(*world));
-
-    options_init(&world->options);
-    command_index_init(&world->index, &COMMAND_TABLE);
-    world->host = (struct data_host){
-        .options = &world->options, .index = &world->index, .subscribers_count = no_subscribers};
-    world->view = txn_view_new(&(struct txn_view_options){.now_ms = 1000000});
-    buf_init(&world->program, 1 << 20);
-    buf_init(&world->output, 1 << 30);
-    buf_init(&world->text, 1 << 20);
-    return world;
-}
-
-static void world_free(struct world *world)
-{
-    txn_view_free(world->view);
-    buf_release(&world->program);
-    buf_release(&world->output);
-    buf_release(&world->text);
-    mem_free(world);
-}
-
-/* Split the first command of `line` into `argv`, and return its number of arguments. */
-static uint32_t split(const char **line, struct bytes argv[16])
-{
-    uint32_t argc = 0;
-
-    for (char end = ' '; end == ' '; *line += end != '\0') {
-        size_t size = strcspn(*line, " ;");
-        argv[argc++] = (struct bytes){(const uint8_t *)*line, size};
-        *line += size;
-        end = **line;
-    }
-    return argc;
-}
-
-/* Encode commands that are separated by ';'. */
-static void compile(struct world *world, const char *line)
-{
-    buf_clear(&world->program);
-    program_begin(&world->program, &(struct program_header){.resp = 2, .notify_events = ~0U});
-    while (*line != '\0') {
-        struct bytes argv[16];
-        uint32_t argc = split(&line, argv);
-        (void)program_add(&world->program, 0, argv, argc, 0);
-    }
-}
-
-static struct program_output execute(struct world *world)
-{
-    struct program_output output;
-
-    (void)txn_view_begin(world->view);
-    buf_clear(&world->output);
-    (void)program_execute(&world->host, buf_bytes(&world->program), world->view, &world->output);
-    ck_assert(program_output_parse(buf_bytes(&world->output), &output));
-    return output;
-}
-
-/* Return the replies with spaces for CRLF, each followed by its events in brackets. */
-static const char *run(struct world *world, const char *line)
-{
-    compile(world, line);
-    struct program_output output = execute(world);
-    struct reader in = reader_of(output.body);
-    struct program_result result;
-    struct side_effect effect;
-
-    buf_clear(&world->text);
-    while (output.outcome == PROGRAM_RAN && program_next_result(&in, &result)) {
-        for (size_t i = 0; i < result.reply.size; i++) {
-            uint8_t byte = result.reply.data[i];
-            if (byte != '\r') {
-                buf_put_u8(&world->text, byte == '\n' ? ' ' : byte == 0 ? '.' : byte);
-            }
-        }
-        for (struct reader effects = reader_of(result.effects); effects_next(&effects, &effect);) {
-            if (effect.kind == EFFECT_EVENT) {
-                buf_printf(&world->text, "[%.*s]", (int)effect.first.size, effect.first.data);
-            }
-        }
-    }
-    buf_put_bytes(&world->text, output.outcome == PROGRAM_ABORTED ? output.body : bytes_of(""));
-    buf_put_u8(&world->text, 0);
-    return (const char *)world->text.data;
-}
+#include "tests/lib/types_world.h"
 
 TEST(commands_give_their_replies_and_events)
 {
@@ -136,7 +30,7 @@ TEST(commands_give_their_replies_and_events)
     };
     for (size_t i = 0; i < ARRAY_COUNT(CASES); i++) {
         struct world *world = world_new();
-        ck_assert_str_eq(run(world, CASES[i][0]), CASES[i][1]);
+        ck_assert_str_eq(world_run(world, CASES[i][0]), CASES[i][1]);
         world_free(world);
     }
 }
@@ -152,10 +46,10 @@ TEST(a_large_value_keeps_its_reference_and_cannot_be_edited)
     ck_assert(
         txn_view_put(world->view, txn_view_key(world->view, 0, bytes_of("a")),
                      &(struct txn_value){.large = true, .bytes = {reference, BLOB_REF_SIZE}}));
-    ck_assert_str_eq(run(world, "EXPIRE a 5;STRLEN a;DELIFEQ a x;GET a"),
+    ck_assert_str_eq(world_run(world, "EXPIRE a 5;STRLEN a;DELIFEQ a x;GET a"),
                      ":1 [expire]:1048576 :0 $0  ");
-    ck_assert_ptr_nonnull(strstr(run(world, "APPEND a x"), "large-value-bytes"));
-    ck_assert_ptr_nonnull(strstr(run(world, "RENAME a b"), "large-value-bytes"));
+    ck_assert_ptr_nonnull(strstr(world_run(world, "APPEND a x"), "large-value-bytes"));
+    ck_assert_ptr_nonnull(strstr(world_run(world, "RENAME a b"), "large-value-bytes"));
     world_free(world);
 }
 END_TEST
@@ -174,25 +68,28 @@ TEST(a_call_from_a_script_is_checked)
     };
     struct world *world = world_new();
     struct acl *acl = acl_new(&COMMAND_TABLE, "");
+    struct arena scratch;
 
+    arena_init(&scratch, 256);
     ck_assert(acl_load(acl, bytes_of("user u on nopass ~k* +@all -del"), &world->text));
     world->host.acl = acl;
     for (size_t i = 0; i < ARRAY_COUNT(CASES); i++) {
         struct data_context context = {
-            .host = world->host, .view = world->view, .user = bytes_of("u")};
+            .host = world->host, .view = world->view, .scratch = &scratch, .user = bytes_of("u")};
         struct reply reply = {.buf = &world->output, .resp = 2};
-        struct bytes argv[16];
+        struct bytes argv[WORLD_ARGS_MAX];
         const char *line = CASES[i][0];
         struct data_call call = {.context = &context,
                                  .argv = argv,
-                                 .argc = split(&line, argv),
+                                 .argc = world_split(&line, argv),
                                  .from_script = true,
                                  .read_only = true,
                                  .reply = &reply};
         buf_clear(&world->output);
-        ck_assert_int_eq(data_execute(&call), DATA_DONE);
+        data_execute(&call);
         ck_assert_msg(memcmp(world->output.data, CASES[i][1], strlen(CASES[i][1])) == 0, "%zu", i);
     }
+    arena_release(&scratch);
     acl_free(acl);
     world_free(world);
 }
@@ -208,11 +105,11 @@ TEST(damaged_programs_and_outputs_are_rejected_or_harmless)
     for (unsigned i = 0; i < 3000; i++) {
         struct world *world = world_new();
         struct program_output output;
-        compile(world, "MSET a 1 b 2;INCR a;MGET a b c;PUBLISH c m;COPY a c;WATCH d");
+        world_compile(world, "MSET a 1 b 2;INCR a;MGET a b c;PUBLISH c m;COPY a c;WATCH d");
         world->program.data[prng_below(&prng, world->program.size)] =
             (uint8_t)prng_below(&prng, 256);
         world->program.size -= i % 4 == 0 ? prng_below(&prng, world->program.size) : 0;
-        aborted += execute(world).outcome == PROGRAM_ABORTED;
+        aborted += world_execute(world).outcome == PROGRAM_ABORTED;
         world->output.data[prng_below(&prng, world->output.size)] ^= 0x41;
         rejected += !program_output_parse(buf_bytes(&world->output), &output);
         world_free(world);

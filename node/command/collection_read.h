@@ -1,0 +1,10 @@
+/* node/command/collection_read.h - a lone read of one collection.
+ *
+ * The command runs over the head that a quorum read returns, which is all of a small collection. A
+ * command that needs a page becomes a transaction. */
+#pragma once
+
+#include "node/session/env.h"
+
+/* Run a command that reads one key with collection_open, such as HGET. */
+enum run run_collection_read(struct invocation *in);

@@ -1,0 +1,40 @@
+/* quorum/record/page.h - the records of a collection, as far as replication must know them.
+ *
+ * The key of a collection holds its head. A small collection is only its head. A large one also has
+ * pages, which are ordinary records of an internal database and are written by the transaction that
+ * writes the head. The pages carry the collection's id, which is never used again.
+ *
+ *     head         0 | contents, or  1 | id | contents
+ *     id           slot u16 | 14 random bytes
+ *     page key     slot u16 | KEY_DATABASE_PAGES | hash u32 | 16 | id | KEY_TAG_PAGE | number u64
+ *     descriptor   database u8 | the name of the key that holds the head
+ *
+ * The descriptor is page 0. DEL, SET, expiry and FLUSHALL end a collection by replacing only its
+ * head. The pages are garbage once the key that the descriptor names has no head with their id.
+ * Pure. */
+#pragma once
+
+#include "base/arena.h"
+#include "base/bytes.h"
+
+enum { COLLECTION_ID_SIZE = 16, PAGE_DESCRIPTOR = 0 };
+
+struct collection_id {
+    uint8_t bytes[COLLECTION_ID_SIZE];
+};
+
+/* Return the id of a collection whose pages are in `slot`. Both numbers must be random. */
+struct collection_id collection_id_make(uint16_t slot, uint64_t random_a, uint64_t random_b);
+/* Return the key of a page, allocated from `arena`. */
+struct bytes page_key(struct arena *arena, const struct collection_id *id, uint64_t number);
+/* Return true if `key` is the key of a page, and set `*id` and `*number`. */
+bool page_key_parse(struct bytes key, struct collection_id *id, uint64_t *number);
+/* Append the start of a head. `id` is NULL for a collection without pages. */
+void page_head_begin(struct buf *out, const struct collection_id *id);
+/* Read the start of a head. Return true and set `*id` if the collection has pages. Malformed input
+ * sets `in->failed` and gives false. */
+bool page_head_read(struct reader *in, struct collection_id *id);
+/* Return the value of a descriptor, allocated from `arena`. */
+struct bytes page_descriptor_encode(struct arena *arena, uint8_t database, struct bytes name);
+/* Decode a descriptor, with `*name` pointing into it. Return false if it is malformed. */
+MUST_CHECK bool page_descriptor_decode(struct bytes value, uint8_t *database, struct bytes *name);
