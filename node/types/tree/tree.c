@@ -427,6 +427,8 @@ static bool fit_together(struct tree *tree, const struct tree_node *parent, uint
     return is_within(size, count, 3);
 }
 
+static void merge_if_underfull(struct tree *tree, struct tree_node *parent, uint32_t index);
+
 /* Move the entries of child `index` + 1 into child `index`. */
 static void merge_children(struct tree *tree, struct tree_node *parent, uint32_t index)
 {
@@ -437,6 +439,7 @@ static void merge_children(struct tree *tree, struct tree_node *parent, uint32_t
     tree_node_splice(left, tree->arena, left_count, 0, right->entries, right->count);
     if (left->level > 0) {
         left->entries[left_count].key = parent->entries[index + 1].key;
+        merge_if_underfull(tree, left, left_count); /* Two of the children are now neighbors. */
     }
     tree_node_update(left);
     remove_page(tree, parent->entries[index + 1].child);
