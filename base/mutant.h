@@ -264,12 +264,12 @@
     X(txn_delete_early, "a decision stays until its intents are resolved")
 
 /* The guards of key notifications. tests/unit/quorum/notify/test_notify.c kills these mutants. */
-#define MUTANT_NOTIFY_LIST(X) \
-    X(notify_subscribe_once, "SUBSCRIBE is repeated until the replica responds") \
-    X(notify_once, "NOTIFY is repeated until it is acknowledged") \
-    X(notify_any_ack_counts, "only the current count of changes acknowledges a NOTIFY") \
-    X(notify_old_id_counts, "a NOTIFY of an earlier subscription is ignored") \
-    X(notify_no_resubscribe, "a node subscribes again at a replica that becomes live") \
+#define MUTANT_NOTIFY_LIST(X)                                                                      \
+    X(notify_subscribe_once, "SUBSCRIBE is repeated until the replica responds")                   \
+    X(notify_once, "NOTIFY is repeated until it is acknowledged")                                  \
+    X(notify_any_ack_counts, "only the current count of changes acknowledges a NOTIFY")            \
+    X(notify_old_id_counts, "a NOTIFY of an earlier subscription is ignored")                      \
+    X(notify_no_resubscribe, "a node subscribes again at a replica that becomes live")             \
     X(notify_replicas_ignored, "a node subscribes at the new replicas of a partition")
 
 enum mutant {

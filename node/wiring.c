@@ -2,6 +2,7 @@
 
 #include "quorum/maintenance.h"
 #include "quorum/membership.h"
+#include "quorum/subscription.h"
 #include "quorum/transaction.h"
 
 #include <string.h>
@@ -337,6 +338,11 @@ static void io_expired(void *context, struct bytes key)
     clients_on_expired(node_of(context)->clients, env_of(context)->now, key);
 }
 
+static void io_key_changed(void *context, struct bytes key)
+{
+    clients_on_key_changed(node_of(context)->clients, env_of(context)->now, key);
+}
+
 static struct quorum_io quorum_io_of(struct node *node)
 {
     return (struct quorum_io){
@@ -357,6 +363,7 @@ static struct quorum_io quorum_io_of(struct node *node)
         .listed = io_listed,
         .counted = io_counted,
         .expired = io_expired,
+        .key_changed = io_key_changed,
     };
 }
 
@@ -469,6 +476,16 @@ static void client_txn_start(void *context, const struct txn_request *request, u
     quorum_txn_start(client_quorum(context), env_of(context)->now, request, token);
 }
 
+static bool client_subscribe(void *context, struct bytes key)
+{
+    return quorum_subscribe(client_quorum(context), env_of(context)->now, key);
+}
+
+static void client_unsubscribe(void *context, struct bytes key)
+{
+    quorum_unsubscribe(client_quorum(context), env_of(context)->now, key);
+}
+
 static void client_list(void *context, const struct list_query *query, uint64_t token)
 {
     quorum_scan_keys(client_quorum(context), env_of(context)->now, query, token);
@@ -555,6 +572,8 @@ void wiring_create_clients(struct node *node, uint64_t seed)
         .pause = client_pause,
         .start = client_start,
         .txn_start = client_txn_start,
+        .subscribe = client_subscribe,
+        .unsubscribe = client_unsubscribe,
         .quorum = client_quorum,
         .list = client_list,
         .count = client_count,

@@ -153,9 +153,9 @@ void message_dispatch(void *context, uint16_t from, const struct message *messag
     } else if (message->type == MESSAGE_SUBSCRIBE || message->type == MESSAGE_UNSUBSCRIBE) {
         notifier_on_message(&quorum->notifier, from, message);
     } else if ((message->epoch == quorum->env.replicas[message->partition].epoch ||
-         fence_passes(&quorum->fence, from, message)) &&
-        actor_fence_passes(&quorum->fence, from, message) &&
-        blob_message_is_ready(&quorum->blobs, from, message)) {
+                fence_passes(&quorum->fence, from, message)) &&
+               actor_fence_passes(&quorum->fence, from, message) &&
+               blob_message_is_ready(&quorum->blobs, from, message)) {
         dispatch(quorum, from, message);
     }
 }

@@ -24,7 +24,7 @@ struct blocked_call {
     struct call *call;
     struct waiter waiter;
     struct heap_item timeout;
-    enum ending ending; /* Takes effect when the attempt in flight has found nothing. */
+    enum ending ending;        /* Takes effect when the attempt in flight has found nothing. */
     uint64_t waiting_since_ns; /* By clients_read_clock. */
 };
 
@@ -133,7 +133,8 @@ static void begin_wait(struct blocked_call *blocked, const struct blocking_reque
         buf_clear(&call->args);
         command_args_pack(&call->args, request->argv, request->argc);
     }
-    if (request->timeout_ms > 0 && request->timeout_ms < (UINT64_MAX - call->started_ns) / NS_PER_MS) {
+    if (request->timeout_ms > 0 &&
+        request->timeout_ms < (UINT64_MAX - call->started_ns) / NS_PER_MS) {
         heap_insert(&clients->blocked->timeouts, &blocked->timeout,
                     call->started_ns + request->timeout_ms * NS_PER_MS);
     }

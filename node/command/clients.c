@@ -6,10 +6,12 @@
 #include "node/command/admin/config.h"
 #include "node/command/admin/latency.h"
 #include "node/command/admin/slowlog.h"
+#include "node/command/blocked.h"
 #include "node/command/data/access_time.h"
 #include "node/command/dispatch.h"
 #include "node/command/table.h"
 #include "node/command/transact.h"
+#include "node/command/wait_queue.h"
 #include "node/info/command_stats.h"
 #include "node/info/metrics.h"
 #include "node/script/scripts.h"
@@ -62,8 +64,10 @@ struct clients *clients_new(struct options *options, const struct clients_io *io
 
     clients->options = options;
     clients->io = *io;
-    clients->hooks = (struct session_hooks){
-        .execute = dispatch_execute, .resume = dispatch_resume, .on_done = dispatch_on_done};
+    clients->hooks = (struct session_hooks){.execute = dispatch_execute,
+                                            .resume = dispatch_resume,
+                                            .on_done = dispatch_on_done,
+                                            .on_blocked_close = blocked_on_close};
     clients->commands = &COMMAND_TABLE;
     clients->now = now;
     clients->started_ns = now.ns;
@@ -90,6 +94,7 @@ struct clients *clients_new(struct options *options, const struct clients_io *io
     clients->runners = runners_new();
     command_stats_init(clients);
     dispatch_init(clients);
+    blocked_init(clients);
     access_time_init(clients);
     config_state_init(clients);
     return clients;
@@ -103,6 +108,7 @@ void clients_free(struct clients *clients)
     }
     sessions_free_closed(clients);
 
+    blocked_release(clients);
     latency_monitor_release(clients);
     acl_log_release(clients);
     slowlog_release(clients);
@@ -164,8 +170,11 @@ static void enter(struct clients *clients, struct now now)
 static void leave(struct clients *clients)
 {
     if (clients->depth == 1) {
-        pipeline_run_ready(clients);
-        limits_evict(clients);
+        (void)wait_queues_run(clients); /* Blocked clients come before new commands. */
+        do {
+            pipeline_run_ready(clients);
+            limits_evict(clients);
+        } while (wait_queues_run(clients));
         output_flush(clients);
         sessions_free_closed(clients);
         arena_reset(&clients->arena);
@@ -297,6 +306,13 @@ void clients_on_txn(struct clients *clients, struct now now, uint64_t token,
     }
 }
 
+void clients_on_key_changed(struct clients *clients, struct now now, struct bytes key)
+{
+    enter(clients, now);
+    wait_queues_on_change(clients, key);
+    leave(clients);
+}
+
 enum txn_execution clients_txn_execute(struct clients *clients, struct now now,
                                        struct bytes program, struct txn_view *view,
                                        struct buf *output)
@@ -364,7 +380,7 @@ uint64_t clients_deadline_ns(const struct clients *clients)
         calls_deadline_ns(clients),          large_value_deadline_ns(clients),
         large_argument_deadline_ns(clients), hold_deadline_ns(clients),
         routing_deadline_ns(clients),        limits_deadline_ns(clients),
-        login_deadline_ns(clients),
+        login_deadline_ns(clients),          blocked_deadline_ns(clients),
     };
     uint64_t earliest_ns = UINT64_MAX;
     for (size_t i = 0; i < ARRAY_COUNT(deadlines_ns); i++) {
@@ -384,6 +400,7 @@ void clients_on_timer(struct clients *clients, struct now now)
     routing_on_timer(clients);
     limits_on_timer(clients);
     login_on_timer(clients);
+    blocked_on_timer(clients);
     leave(clients);
 }
 
@@ -410,6 +427,7 @@ void clients_drain(struct clients *clients, struct now now, bool was_serving)
     routing_drain(clients);
     calls_wake(clients, UINT64_MAX);
     large_value_drain(clients);
+    blocked_drain(clients);
     leave(clients);
 }
 

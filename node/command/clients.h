@@ -60,6 +60,8 @@ void clients_on_op(struct clients *clients, struct now now, uint64_t token,
 /* Deliver the result of clients_io.txn_start. */
 void clients_on_txn(struct clients *clients, struct now now, uint64_t token,
                     const struct txn_result *result);
+/* Handle the report that a key of clients_io.subscribe may have changed. `key` is borrowed. */
+void clients_on_key_changed(struct clients *clients, struct now now, struct bytes key);
 /* Run a transaction's program, which may come from any node: see quorum_io.txn_execute. The call
  * may be nested in clients_io.txn_start, and uses no session. */
 enum txn_execution clients_txn_execute(struct clients *clients, struct now now,

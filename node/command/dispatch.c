@@ -5,6 +5,7 @@
 #include "node/command/admin/latency.h"
 #include "node/command/admin/monitor.h"
 #include "node/command/admin/slowlog.h"
+#include "node/command/blocked.h"
 #include "node/command/data/access_time.h"
 #include "node/command/multi.h"
 #include "node/command/transact.h"
@@ -370,6 +371,14 @@ void dispatch_announce(struct invocation *in)
     in->call->writes = has_trait(in, COMMAND_WRITE);
 }
 
+static enum run run_command(struct invocation *in)
+{
+    if (has_trait(in, COMMAND_BLOCKING)) {
+        return run_blocking(in);
+    }
+    return transact_is_needed(in) ? run_transaction(in) : in->command->run(in);
+}
+
 static void run_handler(struct invocation *in)
 {
     struct call *call = in->call;
@@ -377,8 +386,7 @@ static void run_handler(struct invocation *in)
 
     dispatch_announce(in);
     in->reply = call_reply(call);
-    if (!resolve_consistency(in) ||
-        (transact_is_needed(in) ? run_transaction(in) : in->command->run(in)) == RUN_REPLIED) {
+    if (!resolve_consistency(in) || run_command(in) == RUN_REPLIED) {
         call_finish(call);
     }
     if (is_monitored && has_trait(in, COMMAND_MONITOR_AFTER)) {

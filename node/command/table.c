@@ -19,6 +19,7 @@
 #include "node/command/admin/server.h"
 #include "node/command/admin/slowlog.h"
 #include "node/command/admin/syntax.h"
+#include "node/command/blocked.h"
 #include "node/command/collection_read.h"
 #include "node/command/data/causal.h"
 #include "node/command/data/counter.h"
@@ -43,6 +44,7 @@
 #include "node/types/expire.h"
 #include "node/types/keyspace.h"
 #include "node/types/lcs.h"
+#include "node/types/list.h"
 #include "node/types/string.h"
 
 /* Each table_*.h holds the rows of one group. The columns are the fields of struct command:
@@ -66,6 +68,7 @@ enum {
     SET = WRITE | COMMAND_SEES_VALUE | COMMAND_COALESCE_SET | COMMAND_LARGE_VALUE,
     INCR = WRITE | COMMAND_SEES_VALUE | COMMAND_COALESCE_INCR,
     INCR_FLOAT = WRITE | COMMAND_SEES_VALUE, /* A floating-point sum depends on the order. */
+    BLOCKING = COMMAND_BLOCKING | COMMAND_EXCLUSIVE,
     CONTAINER = COMMAND_CONTAINER,
     EXCLUSIVE = COMMAND_EXCLUSIVE,
     EXPENSIVE = COMMAND_EXPENSIVE,
@@ -82,6 +85,7 @@ static const struct command ROWS[] = {
 #include "node/command/table_cluster.h"
 #include "node/command/table_connection.h"
 #include "node/command/table_generic.h"
+#include "node/command/table_list.h"
 #include "node/command/table_pubsub.h"
 #include "node/command/table_ringfort.h"
 #include "node/command/table_scripting.h"

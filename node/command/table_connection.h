@@ -88,7 +88,7 @@
      "", run_client_trackinginfo, 0},
     {"client|unblock", -3, 0, "admin noscript loading stale", "admin slow dangerous connection", 0,
      0, 0, NULL, "", "5.0.0", "connection",
-     "Returns 0, because no command blocks.",
+     "Ends the wait of a blocked client of this node.",
      "client-id:integer [timeout_error<=timeout:TIMEOUT|=error:ERROR>]", run_client_unblock, 0},
     {"client|unpause", 2, 0, "admin noscript loading stale", "admin slow dangerous connection", 0,
      0, 0, NULL, "", "6.2.0", "connection",

@@ -92,4 +92,4 @@
      "2.2.0", "list",
      "Adds elements at the right end of an existing list.",
      "key:key element:string...", run_transaction, LIST_RIGHT | LIST_IF_EXISTS, apply_list_push},
-/* clang-format on */
+    /* clang-format on */

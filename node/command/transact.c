@@ -5,6 +5,7 @@
 #include "node/acl/acl.h"
 #include "node/command/data/access_time.h"
 #include "node/command/result.h"
+#include "node/command/wait_queue.h"
 #include "node/session/admission.h"
 #include "node/session/guarantees.h"
 #include "node/session/invocation.h"
@@ -22,8 +23,9 @@ struct transact {
     struct call *call;
     struct arena arena; /* The keys and the token. */
     struct buf program;
-    struct buf keys;    /* The declared keys, encoded: an array of struct bytes. */
-    struct buf results; /* The results after publishing. */
+    struct buf keys;              /* The declared keys, encoded: an array of struct bytes. */
+    struct buf results;           /* The results after publishing. */
+    struct program_header header; /* Without the user and the watches. */
     struct bytes token;
     uint64_t fingerprint; /* A hash of the user and the commands; 0 without a token. */
     uint64_t stream;
@@ -35,6 +37,8 @@ struct transact {
     bool writes, has_script;
     bool is_restricted; /* The user has ACL rules, which only this node knows. */
     void (*on_end)(struct call *, const struct bytes *);
+    void (*on_refused)(struct call *); /* See transact_retry. */
+    void *owner;
 };
 
 static uint32_t keys_count(const struct transact *transact)
@@ -91,7 +95,8 @@ static struct bytes acl_name_of(const struct acl_user *user)
     return user->name.size > 0 ? user->name : BYTES_LITERAL(" ");
 }
 
-struct transact *transact_new(const struct invocation *in, struct bytes watches)
+static struct transact *create(const struct invocation *in, struct bytes watches,
+                               enum attempt attempt)
 {
     const struct session *session = in->session;
     struct transact *transact = mem_alloc_zero(1, sizeof(*transact));
@@ -111,19 +116,27 @@ struct transact *transact_new(const struct invocation *in, struct bytes watches)
         transact->token = arena_copy_bytes(&transact->arena, in->consistency.token);
         transact->fingerprint = hash_seeded(session->user->name, session->resp);
     }
-    program_begin(&transact->program,
-                  &(struct program_header){
-                      .resp = session->resp,
-                      .cluster_mode = session->listener_mode == LISTENER_CLUSTER,
-                      .monitored = sessions_monitors_count(in->clients) > 0,
-                      .notify_events = keyspace_events_enabled(in->clients),
-                      .user = acl_name_of(session->user),
-                      .watches = watches,
-                  });
+    struct program_header header = {
+        .resp = session->resp,
+        .cluster_mode = session->listener_mode == LISTENER_CLUSTER,
+        .monitored = sessions_monitors_count(in->clients) > 0,
+        .notify_events = keyspace_events_enabled(in->clients),
+        .reports_writes = !wait_queues_are_empty(in->clients),
+        .attempt = attempt,
+    };
+    transact->header = header;
+    header.user = acl_name_of(session->user);
+    header.watches = watches;
+    program_begin(&transact->program, &header);
     while (program_next_watch(&watched, &watch)) {
         add_key(transact, watch.database, watch.key);
     }
     return transact;
+}
+
+struct transact *transact_new(const struct invocation *in, struct bytes watches)
+{
+    return create(in, watches, ATTEMPT_NONE);
 }
 
 static void add_command(struct transact *transact, const struct invocation *in, uint8_t database,
@@ -252,15 +265,36 @@ static void update_guarantees(const struct transact *transact)
     }
 }
 
+/* Return true for a failure that had no effect and whose cause may pass. */
+static bool is_temporary(enum txn_status status)
+{
+    return status == TXN_STATUS_NO_QUORUM || status == TXN_STATUS_NO_ROOM ||
+           status == TXN_STATUS_BUSY || status == TXN_STATUS_UNREADABLE ||
+           status == TXN_STATUS_TIME_LIMIT;
+}
+
+static void on_waiters_served(struct call *call)
+{
+    struct transact *transact = call->state;
+    struct bytes results = buf_bytes(&transact->results);
+
+    transact->on_end(call, &results);
+}
+
 static void on_result(struct call *call, const struct txn_result *result)
 {
     struct transact *transact = call->state;
     struct clients *clients = call->clients;
     uint32_t elapsed_ms = (uint32_t)((clients->now.ns - call->started_ns) / 1000000);
     struct program_output output;
-    bool has_results = check_result(transact, result, &output);
+    bool is_retry = transact->header.attempt == ATTEMPT_RETRY;
 
     admission_on_result(clients, elapsed_ms);
+    if (is_retry && is_temporary(result->status)) {
+        transact->on_refused(call);
+        return;
+    }
+    bool has_results = check_result(transact, result, &output);
     call->timed_out =
         (result->status == TXN_STATUS_NO_QUORUM || result->status == TXN_STATUS_TIME_LIMIT) &&
         call->consistency.waited_ms + elapsed_ms >= call->consistency.timeout_ms;
@@ -276,10 +310,28 @@ static void on_result(struct call *call, const struct txn_result *result)
     update_guarantees(transact);
     struct bytes results =
         result->replayed ? output.body : result_publish(call, output.body, &transact->results);
-    transact->on_end(call, &results);
+    if (is_retry || !wait_queues_on_write(call, results, on_waiters_served)) {
+        transact->on_end(call, &results);
+    } else if (transact->results.size == 0) {
+        buf_put_bytes(&transact->results, results);
+    }
 }
 
 /* ---- Starting ---- */
+
+static struct txn_request request_of(const struct transact *transact)
+{
+    return (struct txn_request){
+        .program = buf_bytes(&transact->program),
+        .keys = keys_of(transact),
+        .keys_count = keys_count(transact),
+        .token = transact->token,
+        .stream = transact->stream,
+        .timeout_ms = transact->call->consistency.timeout_ms,
+        .read_only = !transact->writes && transact->token.size == 0,
+        .local = transact->has_script && transact->is_restricted,
+    };
+}
 
 static void submit(struct transact *transact)
 {
@@ -289,18 +341,8 @@ static void submit(struct transact *transact)
     if (transact->stream != 0 && call->session != NULL) {
         key_order_share(call);
     }
-    operation_transact(call,
-                       &(struct txn_request){
-                           .program = buf_bytes(&transact->program),
-                           .keys = keys_of(transact),
-                           .keys_count = keys_count(transact),
-                           .token = transact->token,
-                           .stream = transact->stream,
-                           .timeout_ms = call->consistency.timeout_ms,
-                           .read_only = !transact->writes && transact->token.size == 0,
-                           .local = transact->has_script && transact->is_restricted,
-                       },
-                       on_result);
+    struct txn_request request = request_of(transact);
+    operation_transact(call, &request, on_result);
 }
 
 /* A write of this session with a low W may be missing from the replicas that the transaction reads.
@@ -432,9 +474,8 @@ static void end_store(struct transact *transact)
         return;
     }
     if (transact->store_failure.outcome == OUTCOME_DONE) {
-        transact_start(transact, on_lone_end);
+        transact_start(transact, transact->on_end);
     } else {
-        transact->on_end = on_lone_end;
         on_op(transact->call, 0, &transact->store_failure);
     }
 }
@@ -517,7 +558,8 @@ static void store_large_values(struct transact *transact, const struct invocatio
     }
 }
 
-enum run run_transaction(struct invocation *in)
+static enum run run_lone(struct invocation *in, void *owner,
+                         void (*on_end)(struct call *, const struct bytes *))
 {
     struct call *call = in->call;
     /* A command without keys, such as SCRIPT LOAD, works in any database. */
@@ -532,18 +574,86 @@ enum run run_transaction(struct invocation *in)
     if (!transact_check_options(in) || !check_large_values(in, large_indexes, large_count)) {
         return RUN_REPLIED;
     }
-    struct transact *transact = transact_new(in, BYTES_LITERAL(""));
+    struct transact *transact =
+        create(in, BYTES_LITERAL(""), owner != NULL ? ATTEMPT_FIRST : ATTEMPT_NONE);
+    transact->owner = owner;
+    transact->on_end = on_end;
     if (large_count > 0) {
         transact->large_offsets = ARENA_ARRAY(&transact->arena, size_t, large_count);
     }
     add_command(transact, in, call->database, large_indexes, large_count);
     transact->stream = in->keyed && !in->exclusive ? in->session->number : 0;
     if (large_count == 0) {
-        transact_start(transact, on_lone_end);
+        transact_start(transact, on_end);
     } else {
         store_large_values(transact, in, large_indexes, large_count);
     }
     return RUN_STARTED;
+}
+
+enum run run_transaction(struct invocation *in)
+{
+    return run_lone(in, NULL, on_lone_end);
+}
+
+/* ---- Blocking commands ---- */
+
+enum run transact_first_attempt(struct invocation *in, void *owner,
+                                void (*on_end)(struct call *, const struct bytes *))
+{
+    ASSERT(owner != NULL);
+    return run_lone(in, owner, on_end);
+}
+
+/* Replace the program by one packed command, and return the request that runs it. */
+static struct txn_request rebuild(struct call *call, struct bytes command, enum attempt attempt)
+{
+    struct transact *transact = call->state;
+    uint32_t argc;
+    const struct bytes *argv = command_args_unpack(&call->clients->arena, command, &argc);
+
+    transact->header.attempt = attempt;
+    transact->header.reports_writes = !wait_queues_are_empty(call->clients);
+    transact->header.notify_events = keyspace_events_enabled(call->clients);
+    buf_clear(&transact->program);
+    program_begin(&transact->program, &transact->header);
+    (void)program_add(&transact->program, call->database, argv, argc, 0);
+    program_set_fingerprint(&transact->program, transact->fingerprint);
+    buf_clear(&transact->results); /* `command` may point into this buffer. */
+    call->started_ns = call->clients->now.ns;
+    return request_of(transact);
+}
+
+void transact_retry(struct call *call, struct bytes command, struct bytes key,
+                    void (*on_refused)(struct call *))
+{
+    struct txn_request request = rebuild(call, command, ATTEMPT_RETRY);
+
+    ((struct transact *)call->state)->on_refused = on_refused;
+    request.keys = &key;
+    request.keys_count = 1;
+    request.stream = UINT64_MAX; /* No session has this number. */
+    request.local = true;        /* The death of another coordinator would make it uncertain. */
+    operation_transact(call, &request, on_result);
+}
+
+void transact_follow_up(struct call *call, struct bytes command,
+                        void (*on_end)(struct call *, const struct bytes *))
+{
+    struct txn_request request = rebuild(call, command, ATTEMPT_NONE);
+
+    ((struct transact *)call->state)->on_end = on_end;
+    operation_transact(call, &request, on_result);
+}
+
+void *transact_owner(const struct call *call)
+{
+    return ((const struct transact *)call->state)->owner;
+}
+
+bool transact_has_token(const struct call *call)
+{
+    return ((const struct transact *)call->state)->token.size > 0;
 }
 
 /* ---- Executing ---- */

@@ -33,6 +33,24 @@ void transact_add(struct transact *transact, const struct invocation *in, uint8_
 void transact_start(struct transact *transact,
                     void (*on_end)(struct call *call, const struct bytes *results));
 
+/* ---- For blocking commands (blocked.h). `on_end` is as for transact_start. ---- */
+
+/* Like run_transaction, but the command may ask to block, and `on_end` handles the result. */
+enum run transact_first_attempt(struct invocation *in, void *owner,
+                                void (*on_end)(struct call *, const struct bytes *results));
+/* Make another attempt with `command`, which is in the format of command_args_pack. Attempts for
+ * the same encoded `key` run in order, on this node. If one fails without effect and may succeed
+ * later, `on_refused` is called instead of `on_end`, and no reply is written. */
+void transact_retry(struct call *call, struct bytes command, struct bytes key,
+                    void (*on_refused)(struct call *));
+/* Run another packed `command` on the keys of a call whose last attempt has ended. */
+void transact_follow_up(struct call *call, struct bytes command,
+                        void (*on_end)(struct call *, const struct bytes *results));
+/* Return the `owner` of transact_first_attempt. */
+void *transact_owner(const struct call *call);
+/* Return true if the call's transaction has an idempotency token. */
+bool transact_has_token(const struct call *call);
+
 /* Execute a program for any node; see clients_txn_execute. */
 enum txn_execution transact_execute(struct clients *clients, struct bytes program,
                                     struct txn_view *view, struct buf *output);

@@ -14,9 +14,6 @@ static const struct {
 } UNSUPPORTED[] = {
     {"exchanges of whole databases are", " swapdb "},
     {"script debugging sessions are", " script "},
-    {"lists are",
-     " blmove blmpop blpop brpop brpoplpush lindex linsert llen lmove lmpop lpop lpos lpush lpushx "
-     "lrange lrem lset ltrim rpop rpoplpush rpush rpushx "},
     {"hashes are",
      " hdel hexists hget hgetall hincrby hincrbyfloat hkeys hlen hmget hmset hrandfield hscan hset "
      "hsetnx hstrlen hvals "},

@@ -245,7 +245,8 @@ static void release_hold(struct delay_hold *hold)
 
 static struct delay_hold *oldest_hold(const struct wait_queue *queue)
 {
-    return list_empty(&queue->holds) ? NULL : CONTAINER_OF(queue->holds.next, struct delay_hold, link);
+    return list_empty(&queue->holds) ? NULL
+                                     : CONTAINER_OF(queue->holds.next, struct delay_hold, link);
 }
 
 static bool is_satisfied(const struct wait_queue *queue, const struct delay_hold *hold)

@@ -163,6 +163,11 @@ struct clients_io {
     void (*start)(void *context, const struct op *op, uint64_t token);
     /* Start a transaction. The answer is clients_on_txn. */
     void (*txn_start)(void *context, const struct txn_request *request, uint64_t token);
+    /* Subscribe to the changes of an encoded key; see quorum_subscribe. The reports arrive through
+     * clients_on_key_changed. Return false if there are too many subscriptions. */
+    bool (*subscribe)(void *context, struct bytes key);
+    /* End a subscription. */
+    void (*unsubscribe)(void *context, struct bytes key);
     /* Return the quorum layer, for access to large values. If NULL, every value is small. */
     struct quorum *(*quorum)(void *context);
     /* Fetch a page of keys. */

@@ -119,18 +119,19 @@ void redis_sections_put_clients(struct clients *clients, struct buf *out)
                sessions_count(clients), clients->options->max_clients);
     size_t input_max = 0;
     uint64_t output_max = 0;
-    unsigned blocked = 0; /* Only CLIENT PAUSE blocks a client. */
+    unsigned blocked = 0, timed = 0;
     LIST_FOR (item, sessions_all(clients)) {
         const struct session *session = CONTAINER_OF(item, struct session, link);
-        blocked += session->block == BLOCK_PAUSE;
+        blocked += session->block == BLOCK_PAUSE || session->wait.call != NULL;
+        timed += session->wait.has_timeout;
         input_max = MAX(input_max, session->input.buf.capacity);
         output_max = MAX(output_max, session->calls.held_bytes + session->output.unread_bytes);
     }
     buf_printf(out,
                "client_recent_max_input_buffer:%zu\r\nclient_recent_max_output_buffer:%llu\r\n",
                input_max, (ull)output_max);
-    buf_printf(out, "blocked_clients:%u\r\ntracking_clients:0\r\nclients_in_timeout_table:0\r\n",
-               blocked);
+    buf_printf(out, "blocked_clients:%u\r\ntracking_clients:0\r\nclients_in_timeout_table:%u\r\n",
+               blocked, timed);
     buf_printf(out, "paused_clients:%u\r\npeak_clients:%u\r\n", sessions_paused_count(clients),
                clients->stats.clients_peak);
 }

@@ -56,6 +56,7 @@ enum command_trait {
     COMMAND_SCRIPT = 1 << 26,
     COMMAND_OTHER_DATABASE = 1 << 27, /* MOVE: also uses its key in another database. */
     COMMAND_NO_SLOWLOG = 1 << 28,     /* EXEC: SLOWLOG shows the queued commands instead. */
+    COMMAND_BLOCKING = 1 << 29,       /* May wait for a key to change (node/types/blocking.h). */
 };
 
 /* How the keys of a request are found among its arguments. */

@@ -26,6 +26,8 @@ struct session_hooks {
     void (*resume)(struct call *call);
     /* Record a call whose command has run and whose reply is complete. */
     void (*on_done)(struct call *call);
+    /* End the wait of a blocked session that is being closed. Its calls have been detached. */
+    void (*on_blocked_close)(struct session *session);
 };
 
 /* Counters for INFO. CONFIG RESETSTAT resets them. */
@@ -83,6 +85,8 @@ struct clients {
     struct runners *runners;
     struct command_stats *command_stats;
     struct dispatcher *dispatcher;
+    struct blocked *blocked;
+    struct wait_queues *wait_queues;
     struct access_time *access_times;
     struct config_state *config;
     struct slowlog *slowlog;               /* NULL until it is first used. */

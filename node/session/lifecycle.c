@@ -62,7 +62,7 @@ void lifecycle_reset(struct session *session)
 void lifecycle_close_after_replies(struct session *session)
 {
     session->closing = true;
-    if (session->calls.count == 0 && !session->closed) {
+    if ((session->calls.count == 0 || session->wait.call != NULL) && !session->closed) {
         lifecycle_close(session);
     }
 }
@@ -81,6 +81,9 @@ void lifecycle_detach(struct session *session)
 {
     ASSERT(!session->closed);
     calls_detach(session);
+    if (session->wait.call != NULL) {
+        session->clients->hooks.on_blocked_close(session);
+    }
     output_detach(session);
     admission_detach(session);
     login_detach(session);

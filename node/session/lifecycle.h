@@ -15,7 +15,8 @@ void lifecycle_open(struct clients *clients, uint64_t id, enum listener_mode lis
                     const char *address);
 /* Undo all commands that change the state of a connection, as RESET does. */
 void lifecycle_reset(struct session *session);
-/* Stop parsing requests, and close the connection once every call has been answered. */
+/* Stop parsing requests, and close the connection once every call has been answered. The
+ * connection of a blocked client is closed at once. */
 void lifecycle_close_after_replies(struct session *session);
 /* Send the buffered replies and close an open connection now. Running calls continue silently. */
 void lifecycle_close(struct session *session);

@@ -53,6 +53,9 @@ static void fail(struct session *session, const char *message)
     reply_error_printf(&reply, "ERR %s", message);
     session->closing = true;
     call_finish(call);
+    if (session->wait.call != NULL) { /* The earlier reply may never come. */
+        lifecycle_close(session);
+    }
 }
 
 static bool is_full(const struct session *session)
@@ -262,8 +265,9 @@ static void schedule(struct session *session)
     } else if (block == BLOCK_PEERS) {
         session_enqueue(session, SESSIONS_PUBLISHING);
     }
-    session_pause_reading(session, block == BLOCK_FULL || is_backed_up ||
-                                       large_argument_is_throttled(session));
+    bool must_pause = block == BLOCK_FULL || is_backed_up || large_argument_is_throttled(session);
+    /* The socket of a blocked client is always read, so that a disconnection is noticed. */
+    session_pause_reading(session, must_pause && session->wait.call == NULL);
     session_update_memory(session);
     if (session->input.ended && block == BLOCK_NONE && !session->closing) {
         lifecycle_close_after_replies(session); /* Any remaining input is an incomplete request. */
@@ -319,8 +323,10 @@ void pipeline_on_end(struct session *session)
 {
     bool gave_up = session->clients->now.ns - session->input.read_ns >= GIVE_UP_NS;
 
-    /* redis-server also closes a paused client. A delayed AUTH gives up its place in the queue. */
-    if (gave_up || session->block == BLOCK_PAUSE || session->block == BLOCK_LOGIN) {
+    /* redis-server also closes a blocked or paused client. A delayed AUTH gives up its place in the
+     * queue. */
+    if (gave_up || session->wait.call != NULL || session->block == BLOCK_PAUSE ||
+        session->block == BLOCK_LOGIN) {
         lifecycle_close_after_replies(session);
         return;
     }

@@ -85,6 +85,12 @@ struct session_last_write {
     uint8_t fallbacks;      /* Acknowledgements from fallback nodes. */
 };
 
+/* The wait of a blocked client, as in BLPOP. Written by node/command/blocked.c. */
+struct session_wait {
+    struct blocked_call *call; /* NULL unless the client waits. That call is its only one. */
+    bool has_timeout;
+};
+
 /* Switches that commands set and RESET clears. */
 struct session_mode {
     bool no_evict, no_touch;    /* CLIENT NO-EVICT, CLIENT NO-TOUCH */
@@ -115,6 +121,7 @@ struct session {
     struct session_input input;
     struct session_calls calls;
     struct session_last_write last_write;
+    struct session_wait wait;
     struct session_output output;
     struct session_login login;
     struct session_admission admission;

@@ -79,14 +79,15 @@ void blocking_wait(struct data_call *call, const struct blocking_request *reques
     command_args_pack(&packed, request->keys, request->keys_count);
     size_t size = packed.size;
     command_args_pack(&packed, request->argv, request->argc);
-    effects_add(call->context->effects,
-                &(struct side_effect){
-                    .kind = EFFECT_BLOCK,
-                    .tag = (uint8_t)(request->type | (request->is_independent ? TAG_INDEPENDENT : 0)),
-                    .number = request->timeout_ms,
-                    .first = {packed.data, size},
-                    .second = {packed.data + size, packed.size - size},
-                });
+    effects_add(
+        call->context->effects,
+        &(struct side_effect){
+            .kind = EFFECT_BLOCK,
+            .tag = (uint8_t)(request->type | (request->is_independent ? TAG_INDEPENDENT : 0)),
+            .number = request->timeout_ms,
+            .first = {packed.data, size},
+            .second = {packed.data + size, packed.size - size},
+        });
     buf_release(&packed);
     txn_view_set_provisional(call->context->view);
 }

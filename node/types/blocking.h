@@ -33,7 +33,10 @@ MUST_CHECK bool blocking_parse_seconds(struct data_call *call, struct bytes text
 /* Parse an integer timeout in ms, with the errors of blocking_parse_seconds. */
 MUST_CHECK bool blocking_parse_ms(struct data_call *call, struct bytes text, uint64_t *timeout_ms);
 
-/* Ask to block the client. The request is copied. Writes of the attempt are committed as usual. */
+/* Return true if the command runs alone, outside MULTI and scripts, and can block its client. */
+bool blocking_may_wait(const struct data_call *call);
+/* Ask to block the client, unless blocking_may_wait is false. The request is copied. Writes of the
+ * attempt are committed as usual. */
 void blocking_wait(struct data_call *call, const struct blocking_request *request);
 /* Return true if the client is blocked already, so that this is not the command's first attempt.
  * XREADGROUP then ends the wait with an error if its key or its group no longer exists. */
@@ -42,6 +45,15 @@ bool blocking_is_retry(const struct data_call *call);
  * skip such a key and go on waiting, where their first attempt would reply with WRONGTYPE. */
 bool blocking_skips_key(struct data_call *call, struct bytes name, enum value_type type);
 
+/* Name the command that puts back what this attempt has taken. That command runs if the client has
+ * disconnected meanwhile. The arguments are copied, and blocking_may_wait must be true. */
+void blocking_set_undo(struct data_call *call, const struct bytes *argv, uint32_t argc);
+
+/* Buffer an EFFECT_WRITTEN for each list, sorted set and stream that the program has written. */
+void blocking_report_writes(struct data_context *context);
+/* Return the command of blocking_set_undo in the format of command_args_pack, or an empty string.
+ * The result points into `effects`. */
+struct bytes blocking_find_undo(struct bytes effects);
 /* Decode the request in the effects of a command, with arrays in `arena` and strings that point
  * into `effects`. Return false if there is none, or if it is malformed. */
 bool blocking_find_request(struct bytes effects, struct arena *arena,

@@ -38,6 +38,9 @@ struct data_suspender {
     void *state;
 };
 
+/* The role of a program that is one blocking command (blocking.h). The numbers are on the wire. */
+enum attempt { ATTEMPT_NONE, ATTEMPT_FIRST, ATTEMPT_RETRY };
+
 /* The state that the commands of one program share. */
 struct data_context {
     struct data_host host;
@@ -51,6 +54,7 @@ struct data_context {
     struct bytes user; /* The ACL user whose permissions apply in scripts; empty: unrestricted. */
     bool cluster_mode; /* The client uses the cluster-mode listener. */
     bool monitored;    /* The client's node shows the commands of scripts to MONITOR. */
+    enum attempt attempt;
     uint32_t notify_events;   /* The enum notify_class bits that are published. */
     uint64_t hits, misses;    /* Key lookups of the running command, for INFO. */
     struct buf *effects;      /* Side effects of the running command; NULL discards them. */

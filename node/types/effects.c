@@ -50,6 +50,7 @@ static bool is_valid(const struct side_effect *effect)
         return effect->tag <= 1;
     case EFFECT_HITS:
     case EFFECT_MISSES:
+    case EFFECT_WRITTEN:
         return true;
     case EFFECT_CALL:
         return effect->tag <= EFFECT_CALL_REJECTED && effect->number < QUORUM_DATABASES &&
@@ -58,6 +59,9 @@ static bool is_valid(const struct side_effect *effect)
         return effect->tag >= ACL_DENIED_COMMAND && effect->tag <= ACL_DENIED_CHANNEL;
     case EFFECT_LARGE_VALUE:
         return blob_ref_decode(effect->first, &ref);
+    case EFFECT_BLOCK:
+    case EFFECT_UNDO:
+        return is_packed_arguments(effect->first) && is_packed_arguments(effect->second);
     case EFFECT_KINDS_COUNT:
         break;
     }

@@ -21,6 +21,12 @@ enum side_effect_kind {
     /* The reply has EFFECT_PLACEHOLDER at offset `number`, which stands for a large value. first:
      * the encoded struct blob_ref; second: the key. */
     EFFECT_LARGE_VALUE,
+    /* The client is to block (blocking.h). tag: the type, and 128 if independent; number: the
+     * timeout in ms; first: the group and the keys, packed; second: the command to retry, packed.
+     */
+    EFFECT_BLOCK,
+    EFFECT_UNDO,    /* second: the packed command that reverses a blocking pop. */
+    EFFECT_WRITTEN, /* first: an encoded key for which clients may be waiting. */
     EFFECT_KINDS_COUNT,
 };
 

@@ -1,11 +1,13 @@
 #include "node/types/program.h"
 
+#include "node/types/blocking.h"
 #include "node/types/effects.h"
 #include "node/types/runner.h"
 #include "quorum/record/blob_ref.h"
 #include "quorum/record/key.h"
 
-enum { FLAG_CLUSTER_MODE = 1, FLAG_MONITORED = 2 };
+enum { FLAG_CLUSTER_MODE = 1, FLAG_MONITORED = 2, FLAG_REPORTS_WRITES = 4 };
+enum { ATTEMPT_SHIFT = 3 };        /* The higher bits of the flags are an enum attempt. */
 enum { LARGE_MARKED = UINT8_MAX }; /* In place of the index of the large argument. */
 
 #define ERROR_MALFORMED                                                                            \
@@ -19,7 +21,9 @@ void program_begin(struct buf *program, const struct program_header *header)
     buf_put_be64(program, 0);
     buf_put_u8(program, header->resp);
     buf_put_u8(program, (uint8_t)((header->cluster_mode ? FLAG_CLUSTER_MODE : 0) |
-                                  (header->monitored ? FLAG_MONITORED : 0)));
+                                  (header->monitored ? FLAG_MONITORED : 0) |
+                                  (header->reports_writes ? FLAG_REPORTS_WRITES : 0) |
+                                  (int)header->attempt << ATTEMPT_SHIFT));
     buf_put_be32(program, header->notify_events);
     effects_put_string(program, header->user);
     effects_put_string(program, header->watches);
@@ -102,7 +106,7 @@ struct execution {
     struct reply reply;
     struct buf effects;
     size_t outcome_at; /* The offset of the outcome in the output. */
-    bool watch_changed;
+    bool watch_changed, reports_writes;
 };
 
 static void release_execution(void *state)
@@ -132,11 +136,13 @@ static void begin_execution(struct execution *execution, struct bytes program, s
     uint8_t flags = reader_u8(&in);
     context->cluster_mode = (flags & FLAG_CLUSTER_MODE) != 0;
     context->monitored = (flags & FLAG_MONITORED) != 0;
+    context->attempt = (enum attempt)(flags >> ATTEMPT_SHIFT);
+    execution->reports_writes = (flags & FLAG_REPORTS_WRITES) != 0;
     context->notify_events = reader_be32(&in);
     context->user = effects_read_string(&in);
     execution->watches = effects_read_string(&in);
     in.failed = in.failed || (execution->reply.resp != 2 && execution->reply.resp != 3) ||
-                flags > (FLAG_CLUSTER_MODE | FLAG_MONITORED);
+                context->attempt > ATTEMPT_RETRY;
     execution->commands = in;
 }
 
@@ -216,6 +222,9 @@ static void end_command(struct execution *execution)
     if (context->misses > 0) {
         effects_add(context->effects,
                     &(struct side_effect){.kind = EFFECT_MISSES, .number = context->misses});
+    }
+    if (execution->reports_writes && reader_done(&execution->commands)) {
+        blocking_report_writes(context);
     }
     effects_put_string(output, buf_bytes(&execution->effects));
     buf_clear(&execution->effects);

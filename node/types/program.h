@@ -20,6 +20,8 @@
 struct program_header {
     uint8_t resp;
     bool cluster_mode, monitored; /* See struct data_context. */
+    bool reports_writes; /* The client's node has blocked clients, and wants EFFECT_WRITTEN. */
+    enum attempt attempt;
     uint32_t notify_events;
     struct bytes user;
     struct bytes watches; /* The output of program_add_watch. */

@@ -225,7 +225,7 @@ static void on_change(void *context, struct bytes key, const struct object *befo
     if (old == NULL || new == NULL ? old == new : rank_compare(rank_of(old), rank_of(new)) == 0) {
         return;
     }
-    bool is_committed = new != NULL && (new->flags & VERSION_TRANSACTIONAL) != 0;
+    bool is_committed = new != NULL && (new->flags &VERSION_TRANSACTIONAL) != 0;
     for (; entry != NULL; entry = entry->next) {
         if (bytes_equal(entry->key, key)) {
             count_change(notifier, entry, is_committed ? new : NULL);

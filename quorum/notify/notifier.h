@@ -12,6 +12,7 @@
 #include "base/list.h"
 #include "base/map.h"
 #include "quorum/record/message.h"
+#include "ring/configuration.h"
 
 struct env;
 struct vnodes;

@@ -148,8 +148,7 @@ struct bytes number_subtract(struct bytes a, struct bytes b, struct arena *arena
 
 /* -- Floats. */
 
-/* Parse a float. Like Redis, reject leading white space, NaN, overflow and underflow to zero. */
-static bool float_parse(struct bytes text, struct arena *arena, long double *out)
+bool number_parse_float(struct bytes text, struct arena *arena, long double *out)
 {
     char *end;
 
@@ -194,7 +193,7 @@ bool number_of(struct bytes text, struct arena *arena, struct bytes *out)
         *out = text;
         return true;
     }
-    if (!float_parse(text, arena, &value) || isinf(value)) {
+    if (!number_parse_float(text, arena, &value) || isinf(value)) {
         return false;
     }
     *out = float_text(value, arena);
@@ -223,7 +222,7 @@ enum number_error number_increment_float(struct bytes value, struct bytes amount
 {
     long double old, add;
 
-    if (!float_parse(value, arena, &old) || !float_parse(amount, arena, &add)) {
+    if (!number_parse_float(value, arena, &old) || !number_parse_float(amount, arena, &add)) {
         return NUMBER_NOT_FLOAT;
     }
     if (isnan(old + add) || isinf(old + add)) {

@@ -32,3 +32,6 @@ enum number_error number_increment(struct bytes value, struct bytes amount, stru
  * NUMBER_NOT_FLOAT for an invalid operand, and NUMBER_NOT_FINITE for an infinite or NaN sum. */
 enum number_error number_increment_float(struct bytes value, struct bytes amount,
                                          struct arena *arena, struct bytes *out);
+/* Parse a float, with scratch memory from `arena`. Like Redis, return false for leading white
+ * space, NaN, overflow, and underflow to zero. */
+bool number_parse_float(struct bytes text, struct arena *arena, long double *out);

@@ -220,7 +220,8 @@ static void record_result(struct txn_executor *executor, struct txn_job *job,
     if (execution == TXN_EXECUTION_ABORT) {
         txn_view_rollback(executor->view, executor->program_start, true /* keep_reads */);
     }
-    if (program->status == TXN_STATUS_DONE && program->token.size > 0 && !program->replayed) {
+    if (program->status == TXN_STATUS_DONE && program->token.size > 0 && !program->replayed &&
+        !txn_view_is_provisional(executor->view)) {
         program->status =
             store_token(executor, program, txn_job_result(job, executor->program).output);
     }

@@ -34,7 +34,7 @@ struct txn_view {
     uint32_t program; /* Its number, from 1. */
     uint64_t bytes;
     enum txn_status status;
-    bool must_defer;
+    bool must_defer, is_provisional;
     struct txn_continuation continuation;
 };
 
@@ -450,6 +450,7 @@ struct txn_savepoint txn_view_begin(struct txn_view *view)
     view->bytes = 0;
     view->status = TXN_STATUS_DONE;
     view->must_defer = false;
+    view->is_provisional = false;
     return (struct txn_savepoint){view->changes_count};
 }
 
@@ -487,6 +488,16 @@ bool txn_view_wrote_since(const struct txn_view *view, struct txn_savepoint save
         }
     }
     return false;
+}
+
+void txn_view_set_provisional(struct txn_view *view)
+{
+    view->is_provisional = true;
+}
+
+bool txn_view_is_provisional(const struct txn_view *view)
+{
+    return view->is_provisional;
 }
 
 bool txn_view_must_defer(const struct txn_view *view)

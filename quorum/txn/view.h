@@ -78,6 +78,9 @@ uint64_t txn_view_random(struct txn_view *view);
 struct arena *txn_view_arena(struct txn_view *view);
 /* Return TXN_STATUS_DONE, or the reason why the running program has failed. */
 enum txn_status txn_view_status(const struct txn_view *view);
+/* Mark the output of the running program as provisional: the request will be repeated, so the
+ * output is not stored under its token. */
+void txn_view_set_provisional(struct txn_view *view);
 /* Attach state to the execution, which must not have any yet. */
 void txn_view_set_continuation(struct txn_view *view, struct txn_continuation continuation);
 /* Return the attached state, or NULL in the first call of an execution. */
@@ -135,6 +138,8 @@ bool txn_view_wrote_since(const struct txn_view *view, struct txn_savepoint save
 /* Return true if the running program asked for the stamp of a key that an earlier program has
  * written. That stamp exists only after the commit, so the program must run in a later view. */
 bool txn_view_must_defer(const struct txn_view *view);
+/* Return true if the running program has called txn_view_set_provisional. */
+bool txn_view_is_provisional(const struct txn_view *view);
 /* Store a copy of the loaded record of `record->key`, which must not have been supplied yet. */
 void txn_view_supply(struct txn_view *view, const struct txn_record *record);
 /* Record that entry `index` cannot be loaded. A program that reads it fails with `status`. */

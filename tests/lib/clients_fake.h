@@ -83,6 +83,7 @@ struct fake {
     struct txn_request last_txn;    /* The last transaction. Its borrowed fields are invalid. */
     enum txn_status txn_status;     /* If set: the status of every transaction. */
     struct buf token, token_output; /* The last idempotency token, and its output. */
+    unsigned subscriptions;
     uint8_t needed, got;
     struct version siblings[8];
     uint32_t siblings_count;
@@ -526,6 +527,19 @@ static inline void fake_io_txn_start(void *context, const struct txn_request *re
     pending->op.value = fake_copy(request->program);
 }
 
+static inline bool fake_io_subscribe(void *context, struct bytes key)
+{
+    ck_assert(key.size > 0);
+    ((struct fake *)context)->subscriptions++;
+    return true;
+}
+
+static inline void fake_io_unsubscribe(void *context, struct bytes key)
+{
+    ck_assert(key.size > 0);
+    ck_assert(((struct fake *)context)->subscriptions-- > 0);
+}
+
 /* Report fake->elsewhere remote subscribers for each channel. */
 static inline void fake_io_listeners(void *context, const struct subscribers_query *query,
                                      uint64_t token)
@@ -706,6 +720,8 @@ static inline void fake_start(struct fake *fake)
         .list = fake_io_list,
         .count = fake_io_count,
         .txn_start = fake_io_txn_start,
+        .subscribe = fake_io_subscribe,
+        .unsubscribe = fake_io_unsubscribe,
         .count_subscribers = fake_io_listeners,
         .view = fake_io_view,
         .verify = fake_io_verify,

@@ -325,6 +325,16 @@ static void format_txn(struct world *world, struct buf *out, const struct messag
     case MESSAGE_TXN_FORWARD:
         buf_printf(out, "coordinate a transaction");
         return;
+    case MESSAGE_SUBSCRIBE:
+    case MESSAGE_NOTIFY:
+        buf_printf(out, "%s %s, change %llu",
+                   message->type == MESSAGE_NOTIFY ? "notify of" : "subscribe to",
+                   format_key(world, message->key),
+                   (unsigned long long)message->subscription.changes);
+        return;
+    case MESSAGE_UNSUBSCRIBE:
+        buf_printf(out, "unsubscribe from %s", format_key(world, message->key));
+        return;
     case MESSAGE_TXN_RESULT:
         buf_printf(out, "result of the forwarded transaction");
         return;
@@ -357,6 +367,9 @@ static void format_message(struct world *world, struct buf *out, const struct me
     case MESSAGE_TXN_FORWARD:
     case MESSAGE_TXN_RESULT:
     case MESSAGE_TXN_RESERVE:
+    case MESSAGE_SUBSCRIBE:
+    case MESSAGE_UNSUBSCRIBE:
+    case MESSAGE_NOTIFY:
         format_txn(world, out, message);
         return;
     case MESSAGE_HINT:

@@ -161,7 +161,7 @@ struct txn_cluster *txn_cluster_new(uint16_t count, uint8_t n, uint8_t r, uint8_
                    .log = on_log,
                    .done = on_done,
                    .key_changed = on_key_changed,
-.expired = on_expired},
+                   .expired = on_expired},
         };
         *node = (struct txn_cluster_node){.cluster = cluster, .index = i};
         node->records = ARENA_ARRAY(&cluster->arena, struct quorum_scanned, RECORDS_MAX);

@@ -144,7 +144,7 @@ static bool client_is_of_type(const struct session *session, struct bytes type)
 void client_describe(struct buf *out, struct session *session)
 {
     uint64_t now_ns = session->clients->now.ns;
-    bool blocked = session->block == BLOCK_PAUSE;
+    bool blocked = session->block == BLOCK_PAUSE || session->wait.call != NULL;
     bool listens = pubsub_is_subscriber(session);
     bool no_flags = !session->mode.no_evict && !session->mode.no_touch && !session->mode.monitor &&
                     !blocked && !listens && session->transaction == NULL && !session->mode.readonly;
@@ -340,7 +340,7 @@ enum run run_client_reply(struct invocation *in)
     return RUN_REPLIED;
 }
 
-/* ---- CLIENT KILL, CLIENT UNBLOCK ---- */
+/* ---- CLIENT KILL ---- */
 
 struct kill {
     struct bytes address, local, type; /* NULL data matches any client. */
@@ -446,24 +446,6 @@ enum run run_client_kill(struct invocation *in)
     }
     if (kills_self) {
         lifecycle_close_after_replies(in->session);
-    }
-    return RUN_REPLIED;
-}
-
-enum run run_client_unblock(struct invocation *in)
-{
-    int64_t number;
-
-    if (in->argc > 4) {
-        return invocation_subcommand_error(in);
-    }
-    if (in->argc == 4 && !bytes_match_option(in->argv[3], "TIMEOUT") &&
-        !bytes_match_option(in->argv[3], "ERROR")) {
-        reply_error(&in->reply, "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
-        return RUN_REPLIED;
-    }
-    if (invocation_parse_i64(in, in->argv[2], &number)) {
-        reply_integer(&in->reply, 0);
     }
     return RUN_REPLIED;
 }

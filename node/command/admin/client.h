@@ -39,8 +39,6 @@ enum run run_client_reply(struct invocation *in);
 /* CLIENT KILL ip:port, or CLIENT KILL filter value ...: close the matching connections. The first
  * form replies with OK, or with an error if none matches; the second replies with their number. */
 enum run run_client_kill(struct invocation *in);
-/* CLIENT UNBLOCK id [TIMEOUT|ERROR]: reply with 0, because no command blocks. */
-enum run run_client_unblock(struct invocation *in);
 /* CLIENT TRACKING ON|OFF [option ...]: accept only OFF. A node cannot send invalidations, because
  * it does not see writes made through other nodes. */
 enum run run_client_tracking(struct invocation *in);

@@ -260,7 +260,7 @@ static bool body_equal(const struct message *a, const struct message *b)
     case MESSAGE_UNSUBSCRIBE:
     case MESSAGE_NOTIFY:
         return a->subscription.changes == b->subscription.changes &&
- bytes_equal(a->subscription.rank, b->subscription.rank);
+               bytes_equal(a->subscription.rank, b->subscription.rank);
     case MESSAGE_END:
         break;
     }

@@ -24,7 +24,8 @@ static unsigned messages_count;
 
 static bool is_notification(const struct envelope *envelope)
 {
-    return envelope->message->type >= MESSAGE_SUBSCRIBE && envelope->message->type <= MESSAGE_NOTIFY;
+    return envelope->message->type >= MESSAGE_SUBSCRIBE &&
+           envelope->message->type <= MESSAGE_NOTIFY;
 }
 
 #define FILTER(name, condition, then)                                                              \
@@ -241,8 +242,9 @@ TEST(a_delete_and_a_flush_are_reported)
     (void)push(&world);
     partition_slots(&world.quorum->env, world.partition, &slot, &end);
     struct bytes all = key_encode_range_tombstone(&world.cluster->arena, 0, (uint16_t)slot);
-    ck_assert(txn_cluster_start(world.cluster, world.replicas[0],
-                                (struct op){.kind = OP_DEL, .key = all})->ok);
+    ck_assert(
+        txn_cluster_start(world.cluster, world.replicas[0], (struct op){.kind = OP_DEL, .key = all})
+            ->ok);
     ck_assert_uint_gt(reports(&world, 1), 0);
     txn_cluster_free(world.cluster);
 }
