@@ -66,6 +66,7 @@ fuzzer(peer fuzz_node)
 fuzzer(signed fuzz_node)
 set(MUTATIONS 3000) # Each input gets a new Lua interpreter.
 fuzzer(script rf_node_pure)
+fuzzer(sketch rf_node_pure)
 set(MUTATIONS 20000)
 
 # Negative test: the fuzzer must find a parser bug that depends on where the stream is split.

@@ -6,6 +6,7 @@
     one       a single node
     three     three nodes, with all commands sent to one of them
     spread    three nodes, with each command sent to a different node
+    types     three nodes, with scenarios for each data type (scenarios.py); --only names the types
     alone     connection and server commands
     cluster   cluster mode, compared with a single-node Redis Cluster
 
@@ -26,6 +27,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "..", "e2e", "lib"))
 
 import alone  # pylint: disable=wrong-import-position
+import scenarios  # pylint: disable=wrong-import-position
 from accepted import Accepted, read  # pylint: disable=wrong-import-position
 from cluster import (Cluster, Failed, check, count, main, run,  # pylint: disable=wrong-import-position
                      start_redis, stop, wait_until)
@@ -52,7 +54,8 @@ WALKS = {"keys", "scan", "randomkey"}
 OPTIONS = {"sync": "os", "request-timeout-ms": 20000, "partitions": 32}
 IN_MEMORY = "/dev/shm"
 ALONE_MOST = 100000   # Command limit for the slow TALKS modes when all modes run.
-MODES = {"one": 1, "three": 3, "spread": 3, "alone": 1, "cluster": 1}
+MODES = {"one": 1, "three": 3, "spread": 3, "types": 3, "alone": 1, "cluster": 1}
+TYPES_PART = 10       # When all modes run, the unpipelined mode "types" gets this fraction of the commands.
 TALKS = {"alone", "cluster"}  # See alone.py.
 
 
@@ -216,7 +219,7 @@ class World:
 
     def __init__(self, given, accepted, redis, cluster):
         self.theirs = [redis]
-        self.ours = [node.port for node in cluster][:None if given.mode == "spread" else 1]
+        self.ours = [node.port for node in cluster][:None if given.mode in ("spread", "types") else 1]
         if given.mode == "cluster":
             self.ours = [cluster[0].cluster_port]
         self.accepted = accepted
@@ -404,6 +407,7 @@ def body():
     for mode in [given.mode] if given.mode else MODES:
         given.mode = mode
         commands = min(given.commands // len(TALKS), ALONE_MOST) if everything and mode in TALKS else given.commands
+        commands = max(commands // TYPES_PART, 1) if everything and mode == "types" else commands
         random.seed(given.seed)
         with tempfile.TemporaryDirectory(prefix="ringfort-differ-") as directory, \
                 Cluster(given.ringfort, MODES[mode], OPTIONS) as cluster:
@@ -416,7 +420,7 @@ def body():
                                "the Redis Cluster serves")
                 begin = time.monotonic()
                 world = World(given, accepted, port, cluster)
-                how = alone.compare if mode in TALKS else compare
+                how = alone.compare if mode in TALKS else scenarios.compare if mode == "types" else compare
                 done, found = how(world, commands, given.seconds)
             finally:
                 stop(process)
@@ -425,7 +429,7 @@ def body():
         print(f"{mode}: {done} commands in {time.monotonic() - begin:.0f} s, {len(found)} differences; "
               f"--seed {given.seed} --commands {commands} --mode {mode}", flush=True)
         count("commands_compared_with_redis", done)
-        check(done < ENOUGH or mode in TALKS or not world.not_done,
+        check(done < ENOUGH or how is not compare or not world.not_done,
               f"each command has worked at least once in Redis, but not {sorted(world.not_done)}")
     if everything:
         print(f"{total:,} random commands, {failed} differences from redis-server; --seed {given.seed} "

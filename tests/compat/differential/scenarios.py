@@ -1,0 +1,109 @@
+"""Runs the scenarios of the data types: each file grammar_TYPE.py has a function scenario(pair).
+
+The general grammar picks keys of any type, so its collections stay small. A scenario starts with an
+empty database, builds collections of all sizes, and sends random commands that fit them. It can
+also check replies that are random or that depend on Redis's encodings.
+"""
+
+import glob
+import importlib
+import os
+import random
+import socket
+
+from resp import encode, parse, quoted
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+WAIT_S = 300
+SHOWN = 12  # Commands printed before a difference.
+
+
+class Differs(Exception):
+    """The two servers disagree."""
+
+
+def plain(value):
+    """Return a parsed reply without its type bytes, as nested lists."""
+    return [plain(item) for item in value[1]] if isinstance(value[1], list) else value[1]
+
+
+def as_words(words):
+    return [word if isinstance(word, bytes) else str(word).encode() for word in words]
+
+
+class Connection:
+    """A connection to one server."""
+
+    def __init__(self, port):
+        self.socket = socket.create_connection(("127.0.0.1", port), WAIT_S)
+        self.file = self.socket.makefile("rb")
+
+    def read(self):
+        line = self.file.readline()
+        if not line:
+            raise Differs("a server closed the connection")
+        if line[:1] in b"+-:,#_(" or int(line[1:]) < 0:
+            return line
+        if line[:1] in b"$=!":
+            return line + self.file.read(int(line[1:]) + 2)
+        return line + b"".join(self.read() for _ in range(int(line[1:]) * (2 if line[:1] == b"%" else 1)))
+
+    def __call__(self, *words):
+        """Send a command, whose words may be text or numbers. Return the reply as (type, value)."""
+        self.socket.sendall(encode(as_words(words)))
+        return parse(self.read())[0]
+
+    def close(self):
+        self.file.close()
+        self.socket.close()
+
+
+class Pair:
+    """The connections `theirs` to Redis and `ours` to Ringfort, and the commands sent to both."""
+
+    def __init__(self, world):
+        self.theirs, self.ours = Connection(world.theirs[0]), Connection(random.choice(world.ours))
+        self.protocol = random.choice([2, 3])
+        self.history = []
+        self.both("HELLO", self.protocol)
+        self.same("FLUSHALL")
+
+    def both(self, *words):
+        """Send a command to both servers. Return Redis's reply and Ringfort's."""
+        self.history.append(as_words(words))
+        return self.theirs(*words), self.ours(*words)
+
+    def same(self, *words, view=lambda reply: reply):
+        """Send a command, and require replies for which `view` is equal. Return Ringfort's, plain."""
+        theirs, ours = self.both(*words)
+        self.require(view(theirs) == view(ours), theirs, ours)
+        return plain(ours)
+
+    @staticmethod
+    def require(holds, theirs, ours):
+        """Report a difference unless `holds`."""
+        if not holds:
+            raise Differs(f"  redis: {str(theirs)[:300]}\n  ours:  {str(ours)[:300]}")
+
+
+def compare(world, commands, _seconds):
+    """Run all scenarios in turn, at least once each. Return (commands compared, differences)."""
+    names = sorted(os.path.basename(path)[:-3] for path in glob.glob(os.path.join(HERE, "grammar_*.py")))
+    names = [name for name in names if not world.only or name[len("grammar_"):] in world.only]
+    done, found = 0, []
+    while names and done < commands and not found:
+        for name in names:
+            pair = Pair(world)
+            try:
+                importlib.import_module(name).scenario(pair)
+            except Differs as difference:
+                print(f"--- RESP{pair.protocol}, {name}.py:")
+                for words in pair.history[-SHOWN:]:
+                    print("  " + " ".join(map(quoted, words))[:200])
+                print(difference, flush=True)
+                found.append(pair.history)
+            finally:
+                pair.theirs.close()
+                pair.ours.close()
+            done += len(pair.history)
+    return done, found
