@@ -41,8 +41,11 @@
 #include "node/types/connection.h"
 #include "node/types/dump.h"
 #include "node/types/expire.h"
+#include "node/types/hash.h"
+#include "node/types/hyperloglog.h"
 #include "node/types/keyspace.h"
 #include "node/types/lcs.h"
+#include "node/types/set.h"
 #include "node/types/string.h"
 
 /* Each table_*.h holds the rows of one group. The columns are the fields of struct command:
@@ -82,10 +85,13 @@ static const struct command ROWS[] = {
 #include "node/command/table_cluster.h"
 #include "node/command/table_connection.h"
 #include "node/command/table_generic.h"
+#include "node/command/table_hash.h"
+#include "node/command/table_hyperloglog.h"
 #include "node/command/table_pubsub.h"
 #include "node/command/table_ringfort.h"
 #include "node/command/table_scripting.h"
 #include "node/command/table_server.h"
+#include "node/command/table_set.h"
 #include "node/command/table_string.h"
 #include "node/command/table_transactions.h"
 };

@@ -6,6 +6,7 @@
      "2.8.9", "hyperloglog",
      "Adds elements to a HyperLogLog and tells whether it changed.",
      "key:key [element:string...]", run_transaction, 0, apply_pfadd},
+    /* PFCOUNT writes its cached estimate, and like a delete it needs no additional disk space. */
     {"pfcount", -2, DELETE, "readonly", "read hyperloglog slow", 1, -1, 1, "RW access", "", "2.8.9",
      "hyperloglog",
      "Estimates the number of different elements in HyperLogLogs.",

@@ -17,12 +17,6 @@ static const struct {
     {"lists are",
      " blmove blmpop blpop brpop brpoplpush lindex linsert llen lmove lmpop lpop lpos lpush lpushx "
      "lrange lrem lset ltrim rpop rpoplpush rpush rpushx "},
-    {"hashes are",
-     " hdel hexists hget hgetall hincrby hincrbyfloat hkeys hlen hmget hmset hrandfield hscan hset "
-     "hsetnx hstrlen hvals "},
-    {"sets are",
-     " sadd scard sdiff sdiffstore sinter sintercard sinterstore sismember smembers smismember "
-     "smove spop srandmember srem sscan sunion sunionstore "},
     {"sorted sets are",
      " bzmpop bzpopmax bzpopmin zadd zcard zcount zdiff zdiffstore zincrby zinter zintercard "
      "zinterstore zlexcount zmpop zmscore zpopmax zpopmin zrandmember zrange zrangebylex "
@@ -33,7 +27,6 @@ static const struct {
      "xrevrange xsetid xtrim "},
     {"geo commands are", " geoadd geodist geohash geopos georadius georadius_ro georadiusbymember "
                          "georadiusbymember_ro geosearch geosearchstore "},
-    {"HyperLogLogs are", " pfadd pfcount pfdebug pfmerge pfselftest "},
     {"the lists, sets and sorted sets that SORT needs are", " sort sort_ro "},
 };
 

@@ -22,7 +22,8 @@ void apply_hsetnx(struct data_call *call);
 void apply_hdel(struct data_call *call);
 /* HINCRBY key field increment: reply with the sum. A non-integer or an overflow is an error. */
 void apply_hincrby(struct data_call *call);
-/* HINCRBYFLOAT key field increment: reply with the sum. Anything but a finite number is an error. */
+/* HINCRBYFLOAT key field increment: reply with the sum. Anything but a finite number is an error.
+ */
 void apply_hincrbyfloat(struct data_call *call);
 /* HGET key field: reply with the value or null. */
 void apply_hget(struct data_call *call);

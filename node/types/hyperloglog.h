@@ -7,7 +7,8 @@
 
 #include "node/types/data.h"
 
-/* PFADD key [element ...]: reply with 1 if the key is new or a register has changed, otherwise 0. */
+/* PFADD key [element ...]: reply with 1 if the key is new or a register has changed, otherwise 0.
+ */
 void apply_pfadd(struct data_call *call);
 /* PFCOUNT key ...: reply with the estimated size of the union. For a single key, the estimate is
  * cached in the value, which is a write. */

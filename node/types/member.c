@@ -367,17 +367,11 @@ void member_random(struct data_call *call, const struct member_type *type)
 /* Return `sequence varint | value`. */
 static struct bytes encode_stored(struct data_call *call, uint64_t sequence, struct bytes value)
 {
-    uint8_t *data = arena_alloc(data_arena(call), VARINT_SIZE_MAX + value.size);
-    size_t size = 0;
+    struct buf out = arena_buf(data_arena(call), VARINT_SIZE_MAX + value.size);
 
-    for (; sequence >= 0x80; sequence >>= 7) {
-        data[size++] = (uint8_t)(sequence | 0x80);
-    }
-    data[size++] = (uint8_t)sequence;
-    if (value.size > 0) {
-        memcpy(data + size, value.data, value.size);
-    }
-    return (struct bytes){data, size + value.size};
+    buf_put_varint(&out, sequence);
+    buf_put_bytes(&out, value);
+    return buf_bytes(&out);
 }
 
 static uint64_t sequence_of(struct bytes stored)

@@ -153,8 +153,8 @@ struct sketch_run sketch_read_run(struct reader *in)
                                    .count = (uint16_t)(first % VALUE_RUN_MAX + 1)};
     }
     if ((first & LONG_RUN) != 0) {
-        return (struct sketch_run){.count = (uint16_t)((first - LONG_RUN) * 256 + reader_u8(in) + 1),
-                                   .is_long = true};
+        return (struct sketch_run){
+            .count = (uint16_t)((first - LONG_RUN) * 256 + reader_u8(in) + 1), .is_long = true};
     }
     return (struct sketch_run){.count = (uint16_t)(first + 1)};
 }
@@ -209,7 +209,8 @@ static size_t encode_sparse(const uint8_t *registers, uint8_t *string)
 
     for (size_t first = 0, count; first < SKETCH_REGISTERS; first += count) {
         uint8_t value = registers[first];
-        size_t end = value == 0 ? SKETCH_REGISTERS : MIN(first + VALUE_RUN_MAX, (size_t)SKETCH_REGISTERS);
+        size_t end =
+            value == 0 ? SKETCH_REGISTERS : MIN(first + VALUE_RUN_MAX, (size_t)SKETCH_REGISTERS);
         count = 1;
         while (first + count < end && registers[first + count] == value) {
             count++;

@@ -53,6 +53,6 @@ MUST_CHECK bool sketch_decode_header(struct sketch *sketch, struct bytes string)
 MUST_CHECK bool sketch_decode_registers(struct sketch *sketch, struct bytes string);
 /* Read a run of the sparse encoding. A truncated run sets `in->failed`. */
 struct sketch_run sketch_read_run(struct reader *in);
-/* Return the string, allocated from `arena`. A sparse sketch is encoded densely if it has a register
- * above 32 or would take more than 3,000 bytes. */
+/* Return the string, allocated from `arena`. A sparse sketch is encoded densely if it has a
+ * register above 32 or would take more than 3,000 bytes. */
 struct bytes sketch_encode(const struct sketch *sketch, struct arena *arena);

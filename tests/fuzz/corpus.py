@@ -600,6 +600,14 @@ def seeds_script():
     seed("script", 3, b'{"a":[1,2.5,"\\u00e9\\"",null,true],"b":{}}')
 
 
+def seeds_sketch():
+    sparse, dense = b"HYLL\x01" + bytes(10) + b"\x80", b"HYLL" + bytes(12)
+    for runs in (b"\x7f\xff", b"\x7f\xfa\x00\xff", b"\x7f\xff\x80", b"\x7f", b"", b"\x3f" * 256, b"\x83" * 4096):
+        seed("sketch", compact(sparse + runs))
+    for registers in (bytes(12288), b"\xff" * 12288, b"\xf3\x3c\xcf" * 8 + b"\x41" * 12264, bytes(12287)):
+        seed("sketch", compact(dense + registers))
+
+
 def main():
     for name, write in sorted(globals().items()):
         if name.startswith("seeds_"):

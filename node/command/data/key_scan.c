@@ -7,6 +7,7 @@
 #include "node/session/operation.h"
 #include "node/session/outcome.h"
 #include "node/session/routing.h"
+#include "node/types/member.h"
 #include "ring/slot.h"
 
 #include <stdio.h>
@@ -388,27 +389,6 @@ enum run run_keys(struct invocation *in)
     return RUN_STARTED;
 }
 
-/* Parse a cursor as strtoul(3) does in Redis: a NUL byte ends it, a sign is allowed, and an empty
- * string is 0. */
-static bool parse_cursor(struct bytes text, uint64_t *out)
-{
-    size_t at = text.size > 0 && (text.data[0] == '-' || text.data[0] == '+') ? 1 : 0;
-    uint64_t value = 0;
-
-    if (at == 1 && (text.size == 1 || text.data[1] == 0)) {
-        return false;
-    }
-    for (size_t i = at; i < text.size && text.data[i] != 0; i++) {
-        uint8_t digit = (uint8_t)(text.data[i] - '0');
-        if (digit > 9 || value > (UINT64_MAX - digit) / 10) {
-            return false;
-        }
-        value = value * 10 + digit;
-    }
-    *out = at == 1 && text.data[0] == '-' ? 0 - value : value;
-    return true;
-}
-
 /* Return a bit for each enum value_type whose name is not `name`. */
 static unsigned types_other_than(struct bytes name)
 {
@@ -453,8 +433,7 @@ enum run run_scan(struct invocation *in)
 {
     uint64_t cursor;
 
-    if (!parse_cursor(in->argv[1], &cursor)) {
-        reply_error(&in->reply, "ERR invalid cursor");
+    if (!member_parse_cursor(&in->reply, in->argv[1], &cursor)) {
         return RUN_REPLIED;
     }
     struct key_scan *scan = key_scan_new(in, KEY_SCAN_PAGE);

@@ -83,6 +83,9 @@ def make_harmless(words):
         words[2] = b"%d" % PAUSE_MAX
     if name in GROWING:
         words[1:] = [b"1000" if word.isdigit() and 1000 < int(word) < 2**32 else word for word in words[1:]]
+    if name.endswith((b"RANDFIELD", b"RANDMEMBER")) and len(words) > 2 and words[2][:1] == b"-" \
+            and words[2][1:].isdigit() and 1000 < int(words[2][1:]) < 2**63:
+        words[2] = b"-1000"
     for i in range(1, len(words)):
         if name == b"COPY" and words[i - 1].upper() == b"DB" and words[i].isdigit() and int(words[i]) < 16:
             words[i] = b"16"  # The other databases belong to other connections; transactions.py copies to one.
