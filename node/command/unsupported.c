@@ -14,12 +14,6 @@ static const struct {
 } UNSUPPORTED[] = {
     {"exchanges of whole databases are", " swapdb "},
     {"script debugging sessions are", " script "},
-    {"hashes are",
-     " hdel hexists hget hgetall hincrby hincrbyfloat hkeys hlen hmget hmset hrandfield hscan hset "
-     "hsetnx hstrlen hvals "},
-    {"sets are",
-     " sadd scard sdiff sdiffstore sinter sintercard sinterstore sismember smembers smismember "
-     "smove spop srandmember srem sscan sunion sunionstore "},
     {"sorted sets are",
      " bzmpop bzpopmax bzpopmin zadd zcard zcount zdiff zdiffstore zincrby zinter zintercard "
      "zinterstore zlexcount zmpop zmscore zpopmax zpopmin zrandmember zrange zrangebylex "
@@ -30,7 +24,6 @@ static const struct {
      "xrevrange xsetid xtrim "},
     {"geo commands are", " geoadd geodist geohash geopos georadius georadius_ro georadiusbymember "
                          "georadiusbymember_ro geosearch geosearchstore "},
-    {"HyperLogLogs are", " pfadd pfcount pfdebug pfmerge pfselftest "},
     {"the lists, sets and sorted sets that SORT needs are", " sort sort_ro "},
 };
 
