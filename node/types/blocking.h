@@ -36,7 +36,8 @@ MUST_CHECK bool blocking_parse_ms(struct data_call *call, struct bytes text, uin
 /* Return true if the command runs alone, outside MULTI and scripts, and can block its client. */
 bool blocking_may_wait(const struct data_call *call);
 /* Ask to block the client, unless blocking_may_wait is false. The request is copied. Writes of the
- * attempt are committed as usual. */
+ * attempt are committed as usual; a retry must not always write its own keys, because that would
+ * cause the next retry. */
 void blocking_wait(struct data_call *call, const struct blocking_request *request);
 /* Return true if the client is blocked already, so that this is not the command's first attempt.
  * XREADGROUP then ends the wait with an error if its key or its group no longer exists. */
