@@ -38,6 +38,7 @@ struct fake_value {
     size_t key_size, value_size;
     int64_t expiry_ms;
     uint64_t timestamp;
+    uint8_t type;
 };
 
 /* An operation, list or count that has not been answered. */
@@ -84,6 +85,7 @@ struct fake {
     enum txn_status txn_status;     /* If set: the status of every transaction. */
     struct buf token, token_output; /* The last idempotency token, and its output. */
     unsigned subscriptions;
+    bool is_provisional; /* Of the last transaction's output. */
     uint8_t needed, got;
     struct version siblings[8];
     uint32_t siblings_count;
@@ -197,6 +199,7 @@ static inline void fake_write(struct fake *fake, const struct op *op, struct fak
     }
     mem_free(value->value);
     value->value = NULL;
+    value->type = VALUE_STRING;
     if (op->kind == OP_SET || op->kind == OP_CAUSAL_SET || op->kind == OP_INCREMENT) {
         struct bytes copy = fake_copy(op->value);
         value->value = (uint8_t *)(uintptr_t)copy.data;
@@ -252,6 +255,7 @@ static inline void fake_do(struct fake *fake, const struct op *op, uint64_t toke
         result.found = true;
         result.expiry_ms = value->expiry_ms;
         result.timestamp = value->timestamp;
+        result.type = value->type;
         result.removed = 1;
         old = fake_copy((struct bytes){value->value, value->value_size});
         result.value = old;
@@ -431,6 +435,7 @@ static inline void fake_load(void *context, uint32_t index, struct bytes key)
     MAYBE(index == 0);
     if (record.live) {
         record.value = (struct bytes){value->value, value->value_size};
+        record.type = value->type;
         record.expiry_ms = value->expiry_ms;
         record.stamp.timestamp = value->timestamp;
     }
@@ -472,6 +477,7 @@ static inline enum txn_status fake_execute(struct fake *fake, struct bytes progr
     } while (end == TXN_EXECUTION_YIELD);
     ck_assert(end != TXN_EXECUTION_NEEDS_RECORDS);
     enum txn_status status = fake_txn_status(fake, txn.view);
+    fake->is_provisional = txn_view_is_provisional(txn.view);
     for (uint32_t i = 0; i < txn_view_count(txn.view); i++) {
         const struct txn_view_entry *entry = txn_view_entry(txn.view, i);
         if (entry->written && status == TXN_STATUS_DONE && end == TXN_EXECUTION_DONE) {
@@ -480,6 +486,7 @@ static inline enum txn_status fake_execute(struct fake *fake, struct bytes progr
                             .value = entry->value.bytes,
                             .expiry_ms = entry->value.expiry_ms};
             fake_write(fake, &op, fake_find(fake, op.key));
+            fake_find(fake, op.key)->type = entry->value.type;
         }
     }
     txn_view_free(txn.view);
@@ -499,7 +506,7 @@ static inline void fake_transact(struct fake *fake, struct bytes program, struct
     } else {
         result.status = fake_execute(fake, program, &output);
     }
-    if (id.size > 0 && result.status == TXN_STATUS_DONE) {
+    if (id.size > 0 && result.status == TXN_STATUS_DONE && !fake->is_provisional) {
         buf_clear(&fake->token);
         buf_clear(&fake->token_output);
         buf_put_bytes(&fake->token, id);

@@ -5,6 +5,7 @@ arguments, repeated options, malformed numbers, and empty or binary keys.
 """
 
 import random
+import re
 
 from resp import encode, encode_inline
 
@@ -65,6 +66,9 @@ AHEAD = {b"EX", b"PX"}  # Options followed by a relative time.
 AHEAD_SECOND = {b"SETEX", b"PSETEX", b"EXPIRE", b"PEXPIRE", b"RESTORE"}
 
 PAUSE_MAX = 3
+# The position of the timeout in each command that can block.
+BLOCKING = {b"BLPOP": -1, b"BRPOP": -1, b"BLMOVE": -1, b"BRPOPLPUSH": -1, b"BLMPOP": 1, b"BZPOPMIN": -1, b"BZPOPMAX": -1,
+            b"BZMPOP": 1}
 GROWING = {b"SETRANGE", b"SETBIT", b"BITFIELD"}
 
 
@@ -81,6 +85,8 @@ def make_harmless(words):
     name = words[0].upper()
     if name == b"CLIENT" and len(words) > 2 and words[2].isdigit() and PAUSE_MAX < int(words[2]) < 2**63 - 2**60:
         words[2] = b"%d" % PAUSE_MAX
+    if name in BLOCKING and len(words) > 2 and re.match(rb"\+?\d|-0$", words[BLOCKING[name]]):
+        words[BLOCKING[name]] = b"0.001"
     if name in GROWING:
         words[1:] = [b"1000" if word.isdigit() and 1000 < int(word) < 2**32 else word for word in words[1:]]
     if name.endswith((b"RANDFIELD", b"RANDMEMBER")) and len(words) > 2 and words[2][:1] == b"-" \

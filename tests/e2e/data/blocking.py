@@ -1,0 +1,84 @@
+#!/usr/bin/python3 -B
+"""Blocking commands on four nodes: wake-ups across nodes, order, and the death of other nodes."""
+
+import os
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from cluster import Cluster, arguments, check, check_equal, encode, main, run_claims, wait_until
+
+KEYS = [f"queue:{number}".encode() for number in range(12)]  # Each node is no replica of some.
+
+
+def blocked_count(node):
+    with node.connect(60) as connection:
+        return int(connection.info("clients")["blocked_clients"])
+
+
+def block(node, *command):
+    """Return a connection that is blocked in `command`."""
+    before, connection = blocked_count(node), node.connect(60)
+    connection.send(encode(*command))
+    wait_until(lambda: blocked_count(node) > before, "the client blocks")
+    return connection
+
+
+def waiters_of_one_node_are_served_in_order(cluster):
+    waiters = [block(cluster[0], "BLPOP", "other", "jobs", 0) for _ in range(12)]
+    waiters.pop(0).close()
+    wait_until(lambda: blocked_count(cluster[0]) == 11, "the closed connection is noticed")
+    check_equal(cluster[1].connect(60).call("RPUSH", "jobs", *range(11)), 11, "the length")
+    check_equal([waiter.read()[1] for waiter in waiters], [b"%d" % number for number in range(11)], "the elements")
+
+
+def each_element_goes_to_one_client(cluster):
+    waiters = [block(node, "BLMOVE", "in", "out", "LEFT", "RIGHT", 0) for node in cluster for _ in range(3)]
+    pusher = cluster[0].connect(60)
+    for number in range(len(waiters)):
+        pusher.call("EVAL", "return redis.call('rpush', 'in', ARGV[1])", 0, number)
+    check_equal(sorted(int(waiter.read()) for waiter in waiters), list(range(len(waiters))), "the elements")
+    check_equal([pusher.call("LLEN", "in"), pusher.call("LLEN", "out")], [0, len(waiters)], "the lengths")
+
+
+def a_token_returns_the_element_again(cluster):
+    command = ["RF.WITH", "TOKEN", "pop-1", "BLPOP", "once", 0]
+    waiter, other = block(cluster[0], *command), cluster[1].connect(60)
+    other.call("RPUSH", "once", "a", "b")
+    check_equal([waiter.read(), other.call(*command)], [[b"once", b"a"]] * 2, "the replies")
+    check_equal(other.call("LRANGE", "once", 0, -1), [b"b"], "the rest")
+
+
+def waiting_survives_the_death_of_other_nodes(cluster):
+    waiters = [block(cluster[0], "BRPOP", key, 0) for key in KEYS]
+    for node in (cluster[1], cluster[2]):  # Some keys have no quorum now.
+        node.kill()
+    cluster[1].start()
+    cluster[1].wait_serving()
+    wait_until(lambda: cluster[1].live_count() == 3, "the restarted node is connected")
+    pusher = cluster[1].connect(60)
+    for key in KEYS:
+        wait_until(lambda key=key: pusher.call("LPUSH", key, key) == 1, "the push succeeds")
+    cluster[1].kill()  # The pushes may not have been resolved yet.
+    cluster[2].start()
+    check_equal([waiter.read() for waiter in waiters], [[key, key] for key in KEYS], "the elements")
+
+
+def a_shutdown_ends_the_wait(cluster):
+    waiter = block(cluster[0], "BLPOP", "nothing", 0)
+    cluster[0].terminate()
+    check(waiter.read().startswith("UNBLOCKED this node is shutting down"), "the error")
+
+
+def body():
+    with Cluster(arguments().ringfort, nodes=4, options={"txn-max-time-ms": 60000, "request-timeout-ms": 10000}) as cluster:
+        cluster.wait_all_live()
+        run_claims([
+            waiters_of_one_node_are_served_in_order,
+            each_element_goes_to_one_client,
+            a_token_returns_the_element_again,
+            waiting_survives_the_death_of_other_nodes,
+            a_shutdown_ends_the_wait,
+        ], cluster)
+
+
+main(body)

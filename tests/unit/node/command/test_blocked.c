@@ -1,0 +1,266 @@
+/* tests/unit/node/command/test_blocked.c - lists and blocked clients, on a fake node.
+ *
+ * Client 1 pushes and inspects. The clients from 2 on block. */
+#include "tests/lib/clients_fake.h"
+
+#define POPPED(element) "*2\r\n$1\r\nk\r\n$1\r\n" element "\r\n"
+
+static void block(struct fake *fake, uint64_t client, const char *line)
+{
+    fake->now.ns++;
+    fake_open(fake, client, LISTENER_STANDALONE);
+    expect_of(fake, client, line, "");
+}
+
+static void report_change(struct fake *fake, const char *name)
+{
+    clients_on_key_changed(fake->clients, fake->now, key_encode(&fake->kept, 0, bytes_of(name)));
+}
+
+/* Run a command as if it came through another node, so that no waiter learns of it. */
+static void write_elsewhere(struct fake *fake, const char *line)
+{
+    struct fake *other = fake_ready(LISTENER_STANDALONE);
+
+    (void)fake_ask(other, 1, line);
+    for (unsigned i = 0; i < other->values_count; i++) {
+        const struct fake_value *value = &other->values[i];
+        struct op op = {.kind = OP_SET,
+                        .key = {value->key, value->key_size},
+                        .value = {value->value, value->value_size}};
+        fake_write(fake, &op, fake_find(fake, op.key));
+        fake_find(fake, op.key)->type = value->type;
+    }
+    fake_free(other);
+}
+
+static void pass_ms(struct fake *fake, uint64_t ms)
+{
+    fake->now.ns += ms * 1000000;
+    if (clients_deadline_ns(fake->clients) <= fake->now.ns) {
+        clients_on_timer(fake->clients, fake->now);
+    }
+}
+
+/* Return a fake in which client 2 has an attempt in flight. `write` has changed k elsewhere. */
+static struct fake *during_attempt(const char *command, const char *write)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    block(fake, 2, command);
+    write_elsewhere(fake, write);
+    fake->later = true;
+    report_change(fake, "k");
+    ck_assert_uint_eq(fake->pending_count, 1);
+    return fake;
+}
+
+TEST(list_commands_count_indexes_from_both_ends)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    expect(fake, "RPUSH k a b a c a", ":5\r\n");
+    expect(fake, "LPOS k a RANK -2 COUNT 0", "*2\r\n:2\r\n:0\r\n");
+    expect(fake, "LPOS k a RANK -2 MAXLEN 2", "$-1\r\n");
+    expect(fake, "LREM k -2 a", ":2\r\n");
+    expect(fake, "LINSERT k AFTER b x", ":4\r\n");
+    expect(fake, "LSET k -5 y", "-ERR index out of range\r\n");
+    expect(fake, "LINDEX k -9223372036854775808", "$-1\r\n");
+    expect(fake, "LMOVE k k LEFT RIGHT", "$1\r\na\r\n");
+    expect(fake, "LRANGE k -100 -5", "*0\r\n");
+    expect(fake, "LTRIM k 1 -2", "+OK\r\n");
+    expect(fake, "RPOP k 9", "*2\r\n$1\r\nc\r\n$1\r\nx\r\n");
+    expect(fake, "EXISTS k", ":0\r\n");
+    fake_free(fake);
+}
+
+TEST(a_change_costs_one_failed_attempt_however_many_clients_wait)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    for (uint64_t client = 2; client < 102; client++) {
+        block(fake, client, "BLPOP k 0");
+    }
+    ck_assert_uint_eq(fake->subscriptions, 1);
+    ck_assert_uint_eq(clients_deadline_ns(fake->clients), UINT64_MAX);
+    fake->transactions = 0;
+    report_change(fake, "k");
+    ck_assert_uint_eq(fake->transactions, 1);
+    fake_free(fake);
+}
+
+TEST(a_burst_is_served_in_order_and_in_growing_rounds)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    for (uint64_t client = 2; client < 7; client++) {
+        block(fake, client, "BLPOP j k 0");
+    }
+    write_elsewhere(fake, "RPUSH k 2 3 4 5 6");
+    fake->later = true;
+    report_change(fake, "k");
+    fake_answer(fake, 0);
+    ck_assert_uint_eq(fake->pending_count, 4);
+    fake_answer_all(fake);
+    for (uint64_t client = 2; client < 7; client++) {
+        ck_assert_str_eq(fake_read(fake, client),
+                         arena_printf(&fake->kept, POPPED("%u"), (unsigned)client));
+    }
+    ck_assert_uint_eq(fake->subscriptions, 0);
+    fake_free(fake);
+}
+
+TEST(a_change_during_an_attempt_causes_another_attempt)
+{
+    struct fake *fake = during_attempt("BLPOP k 0", "SET k text");
+
+    report_change(fake, "k");
+    ck_assert_uint_eq(fake->pending_count, 1);
+    fake_answer(fake, 0);
+    write_elsewhere(fake, "RPUSH k a");
+    fake_answer(fake, 0);
+    ck_assert_str_eq(fake_read(fake, 2), POPPED("a"));
+    fake_free(fake);
+}
+
+TEST(a_push_is_answered_after_a_chain_of_waiters_is_served)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    block(fake, 2, "BRPOPLPUSH i j 0");
+    block(fake, 3, "BRPOPLPUSH j k 0");
+    block(fake, 4, "BRPOPLPUSH k i 0");
+    fake->later = true;
+    fake_send(fake, 1, "RPUSH i a\r\n");
+    for (unsigned i = 0; i < 4; i++) {
+        ck_assert_str_eq(fake_read(fake, 1), "");
+        fake_answer(fake, 0);
+    }
+    ck_assert_str_eq(fake_read(fake, 1), ":1\r\n");
+    ck_assert_str_eq(fake_read(fake, 4), "$1\r\na\r\n");
+    fake_free(fake);
+}
+
+TEST(a_stalled_attempt_delays_a_push_for_a_limited_time)
+{
+    for (unsigned waits = 0; waits < 2; waits++) {
+        struct fake *fake = during_attempt("BLPOP k 0", "PING");
+        fake_send(fake, 1, "RPUSH k a\r\n");
+        fake_answer(fake, 1);
+        pass_ms(fake, waits * fake->options.request_timeout_ms / 4);
+        ck_assert_str_eq(fake_read(fake, 1), waits ? ":1\r\n" : "");
+        fake_free(fake);
+    }
+}
+
+TEST(a_timeout_or_an_unblock_waits_for_the_attempt_in_flight)
+{
+    for (unsigned i = 0; i < 4; i++) {
+        struct fake *fake = during_attempt("BLPOP k 1", i < 2 ? "RPUSH k a" : "PING");
+        if (i % 2 == 0) {
+            pass_ms(fake, 1000);
+        } else {
+            expect(fake, "CLIENT UNBLOCK 2", ":1\r\n");
+        }
+        ck_assert_str_eq(fake_read(fake, 2), "");
+        fake_answer(fake, 0);
+        ck_assert_str_eq(fake_read(fake, 2), i < 2 ? POPPED("a") : "*-1\r\n");
+        fake_free(fake);
+    }
+}
+
+TEST(elements_taken_for_a_disconnected_client_are_put_back)
+{
+    struct fake *fake = during_attempt("BLMPOP 0 1 k RIGHT COUNT 2", "RPUSH k a b c");
+
+    clients_on_ended(fake->clients, fake->now, 2);
+    ck_assert(fake->of[2].closed);
+    fake_answer_all(fake);
+    fake->later = false;
+    expect(fake, "LRANGE k 0 -1", "*3\r\n$1\r\na\r\n$1\r\nb\r\n$1\r\nc\r\n");
+    fake_free(fake);
+}
+
+TEST(a_client_that_leaves_during_its_first_attempt_does_not_wait)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    fake->later = true;
+    block(fake, 2, "BLPOP k 0");
+    clients_on_ended(fake->clients, fake->now, 2);
+    fake_answer_all(fake);
+    ck_assert(fake->of[2].closed);
+    ck_assert_uint_eq(fake->subscriptions, 0);
+    fake_free(fake);
+}
+
+TEST(a_refused_attempt_is_repeated_and_an_uncertain_one_is_reported)
+{
+    struct fake *fake = during_attempt("BLPOP k 0", "RPUSH k a");
+
+    fake->txn_status = TXN_STATUS_NO_QUORUM;
+    fake_answer_all(fake);
+    ck_assert_str_eq(fake_read(fake, 2), "");
+    fake->txn_status = TXN_STATUS_UNCERTAIN;
+    pass_ms(fake, 100);
+    fake_answer_all(fake);
+    ck_assert_ptr_nonnull(strstr(fake_read(fake, 2), "-UNCERTAIN"));
+    fake_free(fake);
+}
+
+TEST(a_blocked_client_holds_its_pipeline_and_is_neither_idle_nor_slow)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    block(fake, 2, "BLPOP k 10");
+    for (unsigned i = 0; i < 20000; i++) { /* More than a session normally buffers. */
+        fake_send(fake, 2, i == 0 ? "PING\r\n" : "    \r\n");
+    }
+    ck_assert(!fake->of[2].paused);
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "CLIENT LIST"), "flags=b"));
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "INFO clients"), "blocked_clients:1\r\n"));
+    expect(fake, "CONFIG SET timeout 2", "+OK\r\n");
+    pass_ms(fake, 9000);
+    ck_assert_str_eq(fake_read(fake, 2), "");
+    pass_ms(fake, 1000);
+    ck_assert_str_eq(fake_read(fake, 2), "*-1\r\n+PONG\r\n");
+    expect_of(fake, 2, "SLOWLOG LEN", ":0\r\n");
+    fake_free(fake);
+}
+
+TEST(no_attempt_starts_during_a_pause)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    block(fake, 2, "BLPOP k 0");
+    expect(fake, "CLIENT PAUSE 1000 WRITE", "+OK\r\n");
+    write_elsewhere(fake, "RPUSH k a");
+    report_change(fake, "k");
+    pass_ms(fake, 900);
+    ck_assert_str_eq(fake_read(fake, 2), "");
+    pass_ms(fake, 100);
+    ck_assert_str_eq(fake_read(fake, 2), POPPED("a"));
+    fake_free(fake);
+}
+
+TEST(a_command_inside_multi_does_not_block)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    fake_send(fake, 1, "MULTI\r\nBLPOP k 0\r\nBRPOPLPUSH k j 0\r\nEXEC\r\n");
+    ck_assert_str_eq(fake_read(fake, 1), "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n*-1\r\n$-1\r\n");
+    fake_free(fake);
+}
+
+UNIT_MAIN(list_commands_count_indexes_from_both_ends,
+          a_change_costs_one_failed_attempt_however_many_clients_wait,
+          a_burst_is_served_in_order_and_in_growing_rounds,
+          a_change_during_an_attempt_causes_another_attempt,
+          a_push_is_answered_after_a_chain_of_waiters_is_served,
+          a_stalled_attempt_delays_a_push_for_a_limited_time,
+          a_timeout_or_an_unblock_waits_for_the_attempt_in_flight,
+          elements_taken_for_a_disconnected_client_are_put_back,
+          a_client_that_leaves_during_its_first_attempt_does_not_wait,
+          a_refused_attempt_is_repeated_and_an_uncertain_one_is_reported,
+          a_blocked_client_holds_its_pipeline_and_is_neither_idle_nor_slow,
+          no_attempt_starts_during_a_pause, a_command_inside_multi_does_not_block)
