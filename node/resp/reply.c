@@ -170,6 +170,11 @@ void reply_double(struct reply *reply, double value)
     char text[40];
 
     snprintf(text, sizeof(text), "%.17g", value);
+    reply_double_text(reply, text);
+}
+
+void reply_double_text(struct reply *reply, const char *text)
+{
     if (reply->resp >= 3) {
         buf_printf(reply->buf, ",%s\r\n", text);
     } else {

@@ -56,6 +56,8 @@ void reply_null_array(struct reply *reply);
 void reply_bool(struct reply *reply, bool value);
 /* Append a double with 17 significant digits, which is a bulk string in RESP2. */
 void reply_double(struct reply *reply, double value);
+/* Append a double that the caller has formatted. */
+void reply_double_text(struct reply *reply, const char *text);
 /* Append a decimal integer of any length, which is a bulk string in RESP2. */
 void reply_big_number(struct reply *reply, const char *digits);
 /* Append human-readable text as a verbatim string, which is a bulk string in RESP2. */
