@@ -29,7 +29,6 @@ struct request {
     uint64_t limit; /* ZINTERCARD stops at this many members; 0: no limit. */
 };
 
-/* Members in the order of their element keys. */
 struct result {
     struct zset_entry *entries; /* NULL for OUTPUT_COUNT. */
     size_t count;
@@ -167,6 +166,12 @@ static double weighted_score(const struct input *input, struct bytes stored)
     return input->weight * (input->has_scores ? zset_decode_score(input->collection, stored) : 1);
 }
 
+static struct zset_entry entry_of(const struct input *input, struct element element)
+{
+    return (struct zset_entry){member_name(input->collection, element.key),
+                               zero_if_nan(weighted_score(input, element.value))};
+}
+
 /* Look up the element key of the first input's member in the other inputs. Return true if the
  * member belongs to the intersection or difference, and aggregate its scores into `*score`. */
 static bool probe_others(const struct request *request, struct bytes key, double *score)
@@ -203,8 +208,7 @@ static struct result filter_first(struct data_call *call, const struct request *
     struct collection_iterator iterator =
         collection_iterate(first->collection, 0, first->count, false);
     while (collection_next(&iterator, &element)) {
-        struct zset_entry entry = {member_name(first->collection, element.key),
-                                   zero_if_nan(weighted_score(first, element.value))};
+        struct zset_entry entry = entry_of(first, element);
         data_charge(call, request->inputs_count - 1);
         if (!probe_others(request, element.key, &entry.score)) {
             continue;
@@ -226,6 +230,7 @@ static int compare_members(const void *a, const void *b)
     return bytes_compare(left->member, right->member);
 }
 
+/* Compute a union. The sort is stable, so scores are aggregated in the order of the inputs. */
 static struct result merge_all(struct data_call *call, const struct request *request)
 {
     size_t total = 0;
@@ -234,7 +239,6 @@ static struct result merge_all(struct data_call *call, const struct request *req
     for (uint32_t i = 0; i < request->inputs_count; i++) {
         total += request->inputs[i].count;
     }
-    /* Until they are merged, the entries hold element keys instead of members. */
     struct zset_entry *entries = ARENA_ARRAY(data_arena(call), struct zset_entry, total);
     size_t count = 0;
     for (uint32_t i = 0; i < request->inputs_count; i++) {
@@ -246,7 +250,7 @@ static struct result merge_all(struct data_call *call, const struct request *req
             collection_iterate(input->collection, 0, input->count, false);
         while (collection_next(&iterator, &element)) {
             entries[count++] =
-                (struct zset_entry){element.key, zero_if_nan(weighted_score(input, element.value))};
+                entry_of(input, element);
         }
     }
     merge_sort(call, entries, total, sizeof(*entries), compare_members);
@@ -256,7 +260,6 @@ static struct result merge_all(struct data_call *call, const struct request *req
         for (; i < total && bytes_equal(entries[i].member, entry.member); i++) {
             entry.score = aggregate_scores(request->aggregate, entry.score, entries[i].score);
         }
-        entry.member = member_name(request->inputs[request->inputs_count - 1].collection, entry.member);
         entries[count++] = entry;
         data_charge(call, 1);
     }

@@ -2,8 +2,8 @@
  *
  * An input may also be a set, whose members have the score 1, or a missing key. Sets and sorted
  * sets store their members under the same element keys (node/types/member.h), so all inputs have
- * the same order. A union merges them. An intersection or a difference reads one input and looks
- * its members up in the others, which visits each of their pages at most once.
+ * the same order. An intersection or a difference reads one input and looks its members up in the
+ * others, which visits each of their pages at most once. A union sorts the members of all inputs.
  *
  * The errors of each command are an invalid number of keys, WRONGTYPE, and an invalid option or
  * weight. Pure. */

@@ -1,0 +1,67 @@
+"""Scenario for geospatial commands, also near the poles and the antimeridian."""
+
+import random
+
+SIZES = [2, 40, 1500]
+STEPS = 100
+BATCH = 500
+LATITUDE_MAX = 85.05112878
+UNITS = {"m": 1, "km": 1000, "ft": 0.3048, "mi": 1609.34}
+METRES_PER_DEGREE = 111000
+
+
+def maybe(*words):
+    return list(words) if random.random() < 0.4 else []
+
+
+class Region:
+    """Draws positions around one point, and commands for a key whose members lie there."""
+
+    def __init__(self):
+        self.longitude = random.choice([random.uniform(-180, 180), 0, 180])
+        self.latitude = random.choice([random.uniform(-85, 85), random.uniform(-85, 85), 0, 84, -84])
+        self.degrees = random.choice([0.001, 0.1, 5, 180])
+        self.size = random.choice(SIZES)
+
+    def point(self):
+        latitude = self.latitude + random.uniform(-1, 1) * self.degrees
+        if abs(latitude) > LATITUDE_MAX:
+            latitude = random.uniform(-LATITUDE_MAX, LATITUDE_MAX)
+        return [(self.longitude + random.uniform(-1, 1) * self.degrees + 180) % 360 - 180, latitude]
+
+    def member(self):
+        return f"place{random.randrange(self.size + 1)}"
+
+    def lengths(self, count):
+        """Return `count` lengths and their unit."""
+        unit = random.choice(list(UNITS))
+        return [self.degrees * METRES_PER_DEGREE / UNITS[unit] * 2 ** random.uniform(-6, 2) for _ in range(count)] + [unit]
+
+    def search(self):
+        order = maybe(random.choice(["ASC", "DESC"])) + maybe("COUNT", random.choice([1, 5, 100]), *maybe("ANY"))
+        details = maybe("WITHDIST") + maybe("WITHHASH") + maybe("WITHCOORD")
+        center = random.choice([["FROMMEMBER", self.member()], ["FROMLONLAT", *self.point()]])
+        shape = random.choice([["BYRADIUS", *self.lengths(1)], ["BYBOX", *self.lengths(2)]])
+        name = "GEORADIUSBYMEMBER" if center[0] == "FROMMEMBER" else "GEORADIUS"
+        circle = ["places", *center[1:], *self.lengths(1), *order]
+        return random.choice([
+            ["GEOSEARCH", "places", *center, *shape, *order, *details],
+            ["GEOSEARCHSTORE", "found", "places", *center, *shape, *order, *maybe("STOREDIST")],
+            [name + random.choice(["", "_RO"]), *circle, *details],
+            [name, *circle, random.choice(["STORE", "STOREDIST"]), "found"]])
+
+    def other(self):
+        return random.choice([
+            ["GEOADD", "places", *maybe(random.choice(["NX", "XX"])), *maybe("CH"), *self.point(), self.member()],
+            ["GEODIST", "places", self.member(), self.member(), *maybe(random.choice(list(UNITS)))],
+            [random.choice(["GEOPOS", "GEOHASH"]), "places", self.member(), self.member()],
+            ["ZRANGE", "found", 0, -1, "WITHSCORES"]])
+
+
+def scenario(pair):
+    region = Region()
+    for first in range(0, region.size, BATCH):
+        numbers = range(first, min(first + BATCH, region.size))
+        pair.same("GEOADD", "places", *[word for number in numbers for word in (*region.point(), f"place{number}")])
+    for _ in range(STEPS):
+        pair.same(*random.choice([region.search, region.other])())
