@@ -44,6 +44,12 @@
 #include "node/types/keyspace.h"
 #include "node/types/lcs.h"
 #include "node/types/string.h"
+#include "node/types/zset/combine.h"
+#include "node/types/zset/geo.h"
+#include "node/types/zset/geo_search.h"
+#include "node/types/zset/members.h"
+#include "node/types/zset/pop.h"
+#include "node/types/zset/range.h"
 
 /* Each table_*.h holds the rows of one group. The columns are the fields of struct command:
  *
@@ -82,10 +88,12 @@ static const struct command ROWS[] = {
 #include "node/command/table_cluster.h"
 #include "node/command/table_connection.h"
 #include "node/command/table_generic.h"
+#include "node/command/table_geo.h"
 #include "node/command/table_pubsub.h"
 #include "node/command/table_ringfort.h"
 #include "node/command/table_scripting.h"
 #include "node/command/table_server.h"
+#include "node/command/table_sorted_set.h"
 #include "node/command/table_string.h"
 #include "node/command/table_transactions.h"
 };

@@ -23,16 +23,9 @@ static const struct {
     {"sets are",
      " sadd scard sdiff sdiffstore sinter sintercard sinterstore sismember smembers smismember "
      "smove spop srandmember srem sscan sunion sunionstore "},
-    {"sorted sets are",
-     " bzmpop bzpopmax bzpopmin zadd zcard zcount zdiff zdiffstore zincrby zinter zintercard "
-     "zinterstore zlexcount zmpop zmscore zpopmax zpopmin zrandmember zrange zrangebylex "
-     "zrangebyscore zrangestore zrank zrem zremrangebylex zremrangebyrank zremrangebyscore "
-     "zrevrange zrevrangebylex zrevrangebyscore zrevrank zscan zscore zunion zunionstore "},
     {"streams are",
      " xack xadd xautoclaim xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup "
      "xrevrange xsetid xtrim "},
-    {"geo commands are", " geoadd geodist geohash geopos georadius georadius_ro georadiusbymember "
-                         "georadiusbymember_ro geosearch geosearchstore "},
     {"HyperLogLogs are", " pfadd pfcount pfdebug pfmerge pfselftest "},
     {"the lists, sets and sorted sets that SORT needs are", " sort sort_ro "},
 };

@@ -28,6 +28,7 @@ enum debug_command_option { DEBUG_COMMAND_NO, DEBUG_COMMAND_YES, DEBUG_COMMAND_L
 enum notify_class {
     NOTIFY_GENERIC = 1,
     NOTIFY_STRING = 2,
+    NOTIFY_ZSET = 1 << 5,
     NOTIFY_EXPIRED = 1 << 6,
     NOTIFY_ALL = (1 << 10) - 1, /* The letter A: every class below NOTIFY_NEW. */
     NOTIFY_NEW = 1 << 10,

@@ -21,9 +21,8 @@ static void merge_runs(struct data_call *call, struct pass *pass, size_t start)
     size_t left = start, right = middle;
 
     for (size_t out = start; out < end; out += pass->item_size) {
-        bool takes_left =
-            right == end ||
-            (left < middle && pass->compare(pass->from + left, pass->from + right) <= 0);
+        bool takes_left = right == end || (left < middle && pass->compare(pass->from + left,
+                                                                          pass->from + right) <= 0);
         size_t *taken = takes_left ? &left : &right;
         memcpy(pass->to + out, pass->from + *taken, pass->item_size);
         *taken += pass->item_size;

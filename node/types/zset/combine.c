@@ -249,8 +249,7 @@ static struct result merge_all(struct data_call *call, const struct request *req
         struct collection_iterator iterator =
             collection_iterate(input->collection, 0, input->count, false);
         while (collection_next(&iterator, &element)) {
-            entries[count++] =
-                entry_of(input, element);
+            entries[count++] = entry_of(input, element);
         }
     }
     merge_sort(call, entries, total, sizeof(*entries), compare_members);

@@ -253,8 +253,8 @@ static struct matches find_matches(struct data_call *call, const struct search *
     for (unsigned i = 0; i < cells_count && matches.count < enough; i++) {
         uint64_t first = zset_count_below(search->source, cells[i].min, false);
         uint64_t end = zset_count_below(search->source, cells[i].end, false);
-        struct zset_iterator iterator =
-            zset_iterate(search->source, (struct zset_range){first, MAX(first, end) - first}, false);
+        struct zset_iterator iterator = zset_iterate(
+            search->source, (struct zset_range){first, MAX(first, end) - first}, false);
         struct match match;
         while (matches.count < enough && zset_next(&iterator, &match.entry)) {
             struct geo_point point = geohash_decode(match.entry.score);

@@ -142,5 +142,5 @@ TEST(any_score_is_a_valid_position)
 END_TEST
 
 UNIT_MAIN(scores_sort_as_numbers_and_ties_as_strings, only_changes_publish_events,
-          both_indexes_follow_a_model_across_pages,
-          a_few_small_cells_cover_every_point_of_a_circle, any_score_is_a_valid_position)
+          both_indexes_follow_a_model_across_pages, a_few_small_cells_cover_every_point_of_a_circle,
+          any_score_is_a_valid_position)
