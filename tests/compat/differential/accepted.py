@@ -13,6 +13,7 @@ Each line is `COMMAND, COMMAND [... WORD] | HOW | REASON`. HOW is one of:
     says TEXT     Ringfort may reply TEXT instead (`*` matches anything)
     any order     the replies have the same elements in any order
     other prose   the replies match except for descriptive fields such as "summary"
+    unsigned zero Ringfort may reply 0 where Redis replies -0
     within N      numbers differ by at most N
     same type     both replies are errors, or both have the same type
 """
@@ -47,6 +48,11 @@ def without_prose(value):
     return kind, [without_prose(item) for i, item in enumerate(items) if i - i % 2 not in names]
 
 
+def without_zero_sign(data):
+    """A raw reply with 0 in place of each -0."""
+    return data.replace(b"$2\r\n-0\r\n", b"$1\r\n0\r\n").replace(b",-0\r\n", b",0\r\n")
+
+
 def all_in_order(data):
     """Apply in_order to a reply and the pushes that accompany it."""
     return sorted((in_order(parse(one)[0]) for one in split(data)), key=repr)
@@ -63,7 +69,8 @@ class Line:
         self.says = re.compile(fnmatch.translate(self.how[5:]).encode(), re.DOTALL) \
             if self.how.startswith("says ") else None
         self.within = int(self.how[7:]) if self.how.startswith("within ") else None
-        if not (self.says or self.within or self.how in ("not sent", "alone", "any order", "other prose", "same type")):
+        if not (self.says or self.within or self.how in ("not sent", "alone", "any order", "other prose", "same type",
+                                                          "unsigned zero")):
             raise ValueError(f"accepted.txt: what is '{self.how}'?")
         self.used = 0
 
@@ -80,6 +87,8 @@ class Line:
             return self.says.match(ours.rstrip(b"\r\n")) is not None
         if self.how == "same type":
             return theirs[:1] == ours[:1] != b"-"
+        if self.how == "unsigned zero":
+            return without_zero_sign(theirs) == without_zero_sign(ours)
         (their_type, their), (our_type, our) = parse(theirs)[0], parse(ours)[0]
         if their_type != our_type:
             return False

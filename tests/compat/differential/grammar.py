@@ -44,13 +44,15 @@ CHANNELS = [b"", b"news", b"a", b"{t}1", b"{t}2", b"x\0y", b"*"]
 PARAMETERS = [b"maxclients", b"slowlog-*", b"databases", b"nosuch", b"*-policy", b"TIMEOUT", b"[a-b]*", b"", b"requirepass",
               b"save", b"appendonly", b"*max-listpack*"]
 POOLS = {"key": KEYS, "string": VALUES, "integer": NUMBERS, "double": FRACTIONS, "pattern": PATTERNS, "unix-time": TIMES}
-# Values for arguments that are recognized by name.
+BOUNDS = [b"-", b"+", b"[", b"(", b"[f", b"(f", b"[h", b"(x", b"+x", b"0", b"-1", b"2", b"(1", b"-inf", b"+inf", b"(inf", b"nan"]
+# Values for arguments that are recognized by name, or by name and type.
 NAMED = {"seconds": SECONDS, "milliseconds": MILLISECONDS, "ttl": MILLISECONDS, "field": FIELDS, "member": FIELDS,
          "element": FIELDS, "pivot": FIELDS, "operation": [b"AND", b"or", b"XOR", b"NOT", b"nand"],
          "encoding": [b"u1", b"u8", b"i8", b"i5", b"u63", b"i64", b"i63", b"u32", b"u64", b"i0", b"I8", b"x"],
          "offset": [*NUMBERS, b"#0", b"#1", b"#3", b"#-1", b"#"], "yes/no": [b"yes", b"no", b"x"],
          "count": [b"0", b"1", b"2", b"3", b"5", b"10", b"-1", b"-3", b"100", b"abc", b"1.5"],
          "numkeys": [b"1", b"1", b"2", b"2", b"0", b"3", b"-1", b"abc"],
+         **{(name, "string"): BOUNDS for name in ("min", "max", "start", "stop")},
          # Arguments of server and connection commands.
          "category": CATEGORIES, "categoryname": CATEGORIES, "command-name": COMMANDS, "command": COMMANDS,
          "channel": CHANNELS, "shardchannel": CHANNELS, "message": VALUES, "parameter": PARAMETERS,
@@ -102,7 +104,7 @@ class Argument:
         self.multiple = "multiple" in flags
         self.token_each_time = "multiple_token" in flags
         self.parts = [Argument(part, pools) for part in doc.get("arguments", [])]
-        self.pool = pools.get(doc["name"]) or pools.get(self.kind)
+        self.pool = pools.get((doc["name"], self.kind)) or pools.get(doc["name"]) or pools.get(self.kind)
 
     def add_to(self, words):
         times = random.randint(1, MEMBERS_MAX) if self.multiple and random.random() < 0.6 else 1
