@@ -5,8 +5,10 @@
 #include "node/command/admin/latency.h"
 #include "node/command/admin/monitor.h"
 #include "node/command/admin/slowlog.h"
+#include "node/command/collection_read.h"
 #include "node/command/data/access_time.h"
 #include "node/command/multi.h"
+#include "node/command/order.h"
 #include "node/command/transact.h"
 #include "node/command/unsupported.h"
 #include "node/info/command_stats.h"
@@ -284,6 +286,9 @@ enum session_block dispatch_wait_reason(struct invocation *in)
     if (in->exclusive && session->calls.count > 0) {
         return BLOCK_IDLE;
     }
+    if (order_must_wait(in, in->order)) {
+        return BLOCK_ORDER;
+    }
     if (has_password && login_must_wait(session)) {
         return BLOCK_LOGIN;
     }
@@ -301,13 +306,15 @@ enum session_block dispatch_wait_reason(struct invocation *in)
 static void defer(struct invocation *in, const struct bytes *argv, uint32_t argc)
 {
     uint64_t position = key_position(in->key);
-    enum coalesce_kind kind = in->has_options          ? COALESCE_NONE
-                              : transact_is_needed(in) ? COALESCE_TXN
-                                                       : command_coalesce_kind(in->command, argc);
+    enum coalesce_kind kind = in->has_options || transact_is_needed(in) ? COALESCE_NONE
+                              : in->command->run == run_collection_read
+                                  ? COALESCE_TXN
+                                  : command_coalesce_kind(in->command, argc);
 
     if (key_order_reserve(in->session, position)) {
         struct call *call = call_new(in->session, in->command);
         key_order_hold(call, position);
+        key_order_enter(call, in->order);
         key_order_defer(call, kind, argv, argc);
     }
 }
@@ -377,8 +384,9 @@ static void run_handler(struct invocation *in)
 
     dispatch_announce(in);
     in->reply = call_reply(call);
-    if (!resolve_consistency(in) ||
-        (transact_is_needed(in) ? run_transaction(in) : in->command->run(in)) == RUN_REPLIED) {
+    if (!resolve_consistency(in) || (transact_is_streamed(call) || transact_is_needed(in)
+                                         ? run_transaction(in)
+                                         : in->command->run(in)) == RUN_REPLIED) {
         call_finish(call);
     }
     if (is_monitored && has_trait(in, COMMAND_MONITOR_AFTER)) {
@@ -398,6 +406,7 @@ static void start_call(struct invocation *in)
             access_time_record(in->clients, session->database, position);
         }
     }
+    key_order_enter(in->call, in->order);
     if (in->exclusive) {
         call_set_exclusive(in->call);
     }
@@ -423,19 +432,14 @@ static bool close_if_http(struct session *session, struct bytes name)
 /* Return true if a request must wait for an earlier call on its key. */
 static bool is_behind_key(const struct invocation *in)
 {
-    uint64_t position = in->keyed ? key_position(in->key) : 0;
-
-    if (!in->keyed || !key_order_is_held(in->session, position)) {
-        return false;
-    }
-    /* A large value is stored before its transaction starts, and a session with guarantees may have
-     * to read first. Later calls must wait for both, which key_order_is_shared ensures. */
-    return !key_order_is_shared(in->session, position) || !transact_is_needed(in);
+    return in->keyed && in->order < ORDER_JOINED &&
+           key_order_is_held(in->session, key_position(in->key));
 }
 
 /* Run, defer or block a request. `argv` is the whole request, including any RF.WITH. */
 static void execute_checked(struct invocation *in, const struct bytes *argv, uint32_t argc)
 {
+    in->order = order_classify(in);
     in->session->block = dispatch_wait_reason(in);
     if (in->session->block != BLOCK_NONE) {
         return;

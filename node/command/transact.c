@@ -286,9 +286,6 @@ static void submit(struct transact *transact)
     struct call *call = transact->call;
 
     program_set_fingerprint(&transact->program, transact->fingerprint);
-    if (transact->stream != 0 && call->session != NULL) {
-        key_order_share(call);
-    }
     operation_transact(call,
                        &(struct txn_request){
                            .program = buf_bytes(&transact->program),
@@ -359,6 +356,11 @@ void transact_start(struct transact *transact,
 
 /* ---- A lone command ---- */
 
+bool transact_is_streamed(const struct call *call)
+{
+    return call->key.order >= ORDER_JOINED || call->key.kind == COALESCE_TXN;
+}
+
 bool transact_is_needed(const struct invocation *in)
 {
     const struct command *command = in->command;
@@ -378,8 +380,8 @@ bool transact_is_needed(const struct invocation *in)
     if (command->apply == apply_restore) {
         return !dump_restore_replaces(in->argv, in->argc);
     }
-    return is_offered && ((command->traits & COMMAND_WRITE) != 0 ||
-                          (!in->keyed && !in->call->consistency.one_round));
+    bool is_weak = in->call != NULL && in->call->consistency.one_round;
+    return is_offered && ((command->traits & COMMAND_WRITE) != 0 || (!in->keyed && !is_weak));
 }
 
 /* Add the stamps in the reply of apply_watch to the session's watches. */
@@ -537,7 +539,7 @@ enum run run_transaction(struct invocation *in)
         transact->large_offsets = ARENA_ARRAY(&transact->arena, size_t, large_count);
     }
     add_command(transact, in, call->database, large_indexes, large_count);
-    transact->stream = in->keyed && !in->exclusive ? in->session->number : 0;
+    transact->stream = transact_is_streamed(call) ? in->session->number : 0;
     if (large_count == 0) {
         transact_start(transact, on_lone_end);
     } else {

@@ -82,8 +82,8 @@ enum run {
     RUN_STARTED, /* A callback finishes the call, and may have done so already. */
 };
 
-/* Calls of the kind COALESCE_TXN are not merged here: each is a transaction, and the scheduler
- * batches them. */
+/* COALESCE_TXN is for reads of one collection that have waited for their key. They are not merged
+ * here: each becomes a transaction, and the scheduler batches them. */
 enum coalesce_kind { COALESCE_NONE, COALESCE_SET, COALESCE_GET, COALESCE_INCR, COALESCE_TXN };
 
 struct data_call;

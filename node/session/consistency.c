@@ -179,3 +179,11 @@ bool consistency_parse(struct invocation *in, uint32_t *at, bool for_session,
     }
     return true;
 }
+
+bool consistency_is_default(const struct session *session)
+{
+    const struct consistency_request *saved = &session->consistency;
+
+    return saved->r == 0 && saved->w == 0 && saved->mode == REQUESTED_DEFAULT &&
+           saved->sloppy == SLOPPY_DEFAULT;
+}

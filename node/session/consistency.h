@@ -38,6 +38,8 @@ struct consistency_options {
  * asks for a sloppy quorum outside the `quorum` mode. */
 bool consistency_resolve(const struct session *session, const struct consistency_request *request,
                          struct consistency_options *options, struct reply *reply);
+/* Return true if RF.CONSISTENCY SET has changed nothing for the session. */
+bool consistency_is_default(const struct session *session);
 /* Parse [R n] [W n] [CONSISTENCY mode] [SLOPPY yes|no] [TIMEOUT ms] [TOKEN id] into `request`, from
  * argument
  * `*at` up to the first other argument, and advance `*at`. With `for_session`, TIMEOUT and TOKEN

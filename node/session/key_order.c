@@ -28,18 +28,19 @@ bool key_order_is_held(const struct session *session, uint64_t position)
     return newest_holder(session, position) != NULL;
 }
 
-/* A call starts only after all older calls on its key have, so the newest holder decides. */
-bool key_order_is_shared(const struct session *session, uint64_t position)
+/* A call enters the stream only after all plain calls on its key, so the newest holder decides. */
+bool key_order_is_streamed(const struct session *session, uint64_t position)
 {
     const struct call *call = newest_holder(session, position);
 
-    return call != NULL && call->key.shared;
+    return call != NULL && call->key.order >= ORDER_JOINED;
 }
 
-void key_order_share(struct call *call)
+void key_order_enter(struct call *call, enum call_order order)
 {
-    ASSERT(call->key.held);
-    call->key.shared = true;
+    ASSERT(call->key.order == ORDER_NONE);
+    call->key.order = order;
+    call->session->keys.counts[order] += order != ORDER_NONE;
 }
 
 void key_order_hold(struct call *call, uint64_t position)
@@ -144,6 +145,11 @@ void key_order_release(struct call *call)
     struct session *session = call->session;
     struct call_key *key = &call->key;
 
+    if (key->order != ORDER_NONE && --session->keys.counts[key->order] == 0 &&
+        session->block == BLOCK_ORDER) {
+        session_enqueue(session, SESSIONS_READY);
+    }
+    key->order = ORDER_NONE;
     if (!key->held) {
         return;
     }
@@ -155,7 +161,8 @@ void key_order_release(struct call *call)
     if (session->keys.deferred_count > 0) {
         wake_successors(session, call);
     }
-    if (session->block == BLOCK_KEY && session->keys.blocked_position == key->position) {
+    if ((session->block == BLOCK_KEY || session->block == BLOCK_ORDER) &&
+        session->keys.blocked_position == key->position) {
         session_enqueue(session, SESSIONS_READY);
     }
 }

@@ -19,9 +19,9 @@ struct txn_request {
     /* If not empty: the idempotency token, of at most TXN_TOKEN_SIZE_MAX bytes. A later request
      * with the same token is not executed and returns the output of the first one. */
     struct bytes token;
-    /* If not 0: identifies a connection. Requests with the same stream and the same single declared
-     * key are applied in the order in which they were started, and share their rounds. Any other
-     * requests that are in flight together may be applied in any order. */
+    /* If not 0: identifies a connection. Requests with the same stream are applied in the order in
+     * which they were started, and share their rounds. Any other requests that are in flight
+     * together may be applied in any order. */
     uint64_t stream;
     uint32_t timeout_ms; /* The time that one attempt waits for replicas. */
     bool read_only;      /* The program never writes, so its outcome is never UNCERTAIN. */

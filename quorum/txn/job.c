@@ -77,12 +77,27 @@ static void add_program(struct txn_job *job, struct bytes code, struct bytes tok
     job->size += code.size + token.size;
 }
 
+/* Return true if `key` is among the first `count` keys of the job. */
+static bool has_key(const struct txn_job *job, uint32_t count, struct bytes key)
+{
+    uint64_t hash = count == 0 ? 0 : hash_xxh3(key);
+
+    ASSERT(count <= job->keys_count);
+    while (count > 0 &&
+           (job->keys[count - 1].hash != hash || !bytes_equal(job->keys[count - 1].key, key))) {
+        count--;
+    }
+    return count > 0;
+}
+
 void txn_job_append(struct txn_job *job, const struct txn_request *request, uint64_t id)
 {
+    uint32_t known_count = job->keys_count;
+
     ASSERT(!job->sealed);
-    if (job->programs_count == 0) {
-        job->read_only = true;
-        for (uint32_t i = 0; i < request->keys_count; i++) {
+    job->read_only = job->read_only || job->programs_count == 0;
+    for (uint32_t i = 0; i < request->keys_count; i++) {
+        if (!has_key(job, known_count, request->keys[i])) {
             txn_job_add_key(job, request->keys[i]);
             job->size += request->keys[i].size;
         }

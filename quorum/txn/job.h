@@ -63,7 +63,7 @@ struct txn_job {
     struct list link;         /* In the list that corresponds to `state`. */
     struct list all;          /* In the list of all jobs. */
     struct timer timer;       /* Set while the job is queued, forwarded or suspended. */
-    uint64_t stream;          /* The hash of the stream and the key; 0: none. */
+    uint64_t stream;          /* txn_request.stream. */
     struct txn_job *follower; /* The next job of the stream. */
     bool sealed;              /* The job has run or was forwarded, and takes no more programs. */
     bool runs_first;          /* The job reads stamps, so it must precede the writes of a batch. */
@@ -83,8 +83,8 @@ struct txn_job_reply {
 struct txn_job *txn_job_new(void);
 /* Free a job that is in no list and whose timer is not set. */
 void txn_job_free(struct txn_job *job);
-/* Append a copy of the request's program. The first request also supplies the job's keys and
- * settings. The key of a token is added to the keys. */
+/* Append a copy of the request's program, of the keys that the job lacks, and of its token's key.
+ */
 void txn_job_append(struct txn_job *job, const struct txn_request *request, uint64_t id);
 /* Add a copy of `key` to the job's keys. */
 void txn_job_add_key(struct txn_job *job, struct bytes key);

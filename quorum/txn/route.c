@@ -4,8 +4,6 @@
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 
-enum { JOB_KEYS_MAX = 256 }; /* A job with more keys is not forwarded. */
-
 static const uint64_t ROUTE_TTL_NS = 1000000000;
 
 void txn_routes_init(struct txn_routes *routes, struct env *env)
@@ -32,7 +30,7 @@ void txn_routes_learn(struct txn_routes *routes, uint64_t hash, uint16_t member)
 
 void txn_routes_learn_job(struct txn_routes *routes, const struct txn_job *job, uint16_t member)
 {
-    for (uint32_t i = 0; job->keys_count <= JOB_KEYS_MAX && i < job->keys_count; i++) {
+    for (uint32_t i = 0; job->keys_count <= TXN_ROUTE_KEYS_MAX && i < job->keys_count; i++) {
         txn_routes_learn(routes, job->keys[i].hash, member);
     }
 }
@@ -70,7 +68,7 @@ uint16_t txn_routes_lookup(const struct txn_routes *routes, uint64_t hash)
 bool txn_route_may_forward(const struct txn_job *job)
 {
     return !job->local && job->hops < TXN_ROUTE_HOPS_MAX && job->size <= TXN_ROUTE_SIZE_MAX &&
-           job->keys_count <= JOB_KEYS_MAX;
+           job->keys_count <= TXN_ROUTE_KEYS_MAX;
 }
 
 /* Return the first other replica of a partition that accepts jobs and whose disk is at most as full

@@ -13,6 +13,7 @@ struct env;
 enum {
     TXN_ROUTE_HOPS_MAX = 3,
     TXN_ROUTE_SIZE_MAX = 256 * 1024, /* A larger job or output does not travel between nodes. */
+    TXN_ROUTE_KEYS_MAX = 256,        /* A job with more keys is not forwarded. */
     TXN_ROUTE_SLOTS = 4096,
 };
 

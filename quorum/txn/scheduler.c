@@ -449,22 +449,14 @@ static enum txn_status admit(const struct txn_scheduler *scheduler,
     return TXN_STATUS_DONE;
 }
 
-/* Return the identity of the request's stream and key, or 0 if the request need not be ordered. */
-static uint64_t stream_of(const struct env *env, const struct txn_request *request)
-{
-    if (request->stream == 0 || request->keys_count != 1) {
-        return 0;
-    }
-    return hash_seeded(request->keys[0], env->options.hash_seed ^ request->stream) | 1;
-}
-
+/* A batch is indexed by the keys of its jobs, so a job that is queued takes no further programs. */
 static bool can_append(const struct txn_job *job, const struct txn_request *request)
 {
     ASSERT(job->follower == NULL);
-    ASSERT(request->keys_count == 1);
-    return !job->sealed && job->programs_count < TXN_JOB_PROGRAMS_MAX &&
-           job->size + request->program.size <= STREAM_JOB_SIZE_MAX && request->token.size == 0 &&
-           job->keys_count == 1 && bytes_equal(job->keys[0].key, request->keys[0]);
+    return !job->sealed && (job->state == TXN_JOB_HELD || job->state == TXN_JOB_INCOMING) &&
+           job->programs_count < TXN_JOB_PROGRAMS_MAX && request->token.size == 0 &&
+           job->size + txn_request_size(request) <= STREAM_JOB_SIZE_MAX &&
+           job->keys_count + request->keys_count <= TXN_ROUTE_KEYS_MAX;
 }
 
 void txn_scheduler_start(struct txn_scheduler *scheduler, const struct txn_request *request,
@@ -478,12 +470,13 @@ void txn_scheduler_start(struct txn_scheduler *scheduler, const struct txn_reque
         deliver(env, id, &(struct txn_result){.status = refusal});
         return;
     }
-    uint64_t stream = stream_of(env, request);
+    uint64_t stream = request->stream;
     struct txn_job *last = stream != 0 ? map_get(&scheduler->streams, stream) : NULL;
     if (last != NULL && can_append(last, request)) {
+        scheduler->bytes -= last->size;
         txn_job_append(last, request, id);
         scheduler->programs_count++;
-        scheduler->bytes += request->program.size;
+        scheduler->bytes += last->size;
         return;
     }
     struct txn_job *job = txn_job_new();

@@ -101,13 +101,7 @@ TEST(pipelined_transactions_on_one_key_start_together_and_keep_their_order)
     fake->later = true;
     fake_send(fake, 1,
               "INCR a\r\nAPPEND a 0\r\nINCR a\r\nSET a 5\r\nINCR a\r\nDECRBY a 2\r\nGET a\r\n");
-    ck_assert_uint_eq(fake->pending_count, 3);
-    for (unsigned i = 0; i < 3; i++) {
-        fake_answer(fake, 0);
-    }
-    ck_assert_uint_eq(fake->pending_count, 1);
-    fake_answer(fake, 0);
-    ck_assert_uint_eq(fake->pending_count, 2);
+    ck_assert_uint_eq(fake->pending_count, 7);
     fake_answer_all(fake);
     ck_assert_str_eq(fake_read(fake, 1), ":1\r\n:2\r\n:11\r\n+OK\r\n:6\r\n:4\r\n$1\r\n4\r\n");
     fake_free(fake);
