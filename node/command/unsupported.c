@@ -17,16 +17,9 @@ static const struct {
     {"lists are",
      " blmove blmpop blpop brpop brpoplpush lindex linsert llen lmove lmpop lpop lpos lpush lpushx "
      "lrange lrem lset ltrim rpop rpoplpush rpush rpushx "},
-    {"hashes are",
-     " hdel hexists hget hgetall hincrby hincrbyfloat hkeys hlen hmget hmset hrandfield hscan hset "
-     "hsetnx hstrlen hvals "},
-    {"sets are",
-     " sadd scard sdiff sdiffstore sinter sintercard sinterstore sismember smembers smismember "
-     "smove spop srandmember srem sscan sunion sunionstore "},
     {"streams are",
      " xack xadd xautoclaim xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup "
      "xrevrange xsetid xtrim "},
-    {"HyperLogLogs are", " pfadd pfcount pfdebug pfmerge pfselftest "},
     {"the lists, sets and sorted sets that SORT needs are", " sort sort_ro "},
 };
 
