@@ -87,6 +87,7 @@ void quorum_on_resume(struct quorum *quorum, struct now now, uint64_t paused_ns)
     env_enter(&quorum->env, now);
     env_on_resume(&quorum->env);
     reroute_on_resume(&quorum->coordinator, paused_ns);
+    txn_protocol_on_resume(&quorum->txn, paused_ns);
     txn_scheduler_on_resume(&quorum->scheduler, paused_ns);
     key_scans_on_resume(&quorum->key_scans, paused_ns);
     dbsize_on_resume(&quorum->dbsize, paused_ns);
@@ -149,6 +150,7 @@ void quorum_serve(struct quorum *quorum, struct now now)
     env_enter(&quorum->env, now);
     if (!quorum->env.serving) {
         add_background_tasks(quorum);
+        txn_absences_serve(&quorum->txn.absences);
     }
     env_serve(&quorum->env);
     sweep_serve(&quorum->sweep);

@@ -55,6 +55,7 @@ enum {
 };
 
 static void scan_start(struct sweep *sweep, uint32_t slot, uint32_t slot_end, bool counting);
+static void load_key(struct sweep *sweep, struct bytes key, bool is_indexing);
 
 void sweep_init(struct sweep *sweep, struct vnode_layer *layer, struct blobs *blobs,
                 struct coordinator *coordinator)
@@ -247,10 +248,11 @@ static void sweep_entry(struct sweep *sweep, const struct quorum_scanned *entry)
         COVERAGE_MARK(residual_ttl, sweep->counting && due < INT64_MAX && object.residual_count);
         sweep_schedule_slot(sweep->schedule, key_slot(entry->key), due);
     }
+    /* The intent index needs these records. A later scan repeats a load that has failed. */
+    bool is_transactional = intent_is_present(&object) || key_is_decision(entry->key);
     if (stale || expired_now || object_has_tombstone(&object) || object.residual_count > 0 ||
-        (sweep->counting && (intent_is_present(&object) || key_is_decision(entry->key))) ||
-        object_has_hidden(&object, wall_clock_ms(env))) {
-        sweep_key(sweep, entry->key);
+        is_transactional || object_has_hidden(&object, wall_clock_ms(env))) {
+        load_key(sweep, entry->key, sweep->counting && is_transactional);
     }
     if (sweep->counting && summary_count_scanned(sweep->summary, entry->key, &object, hidden)) {
         blob_on_referenced(sweep->blobs, entry->key, &object);
@@ -288,6 +290,13 @@ static uint64_t pause_ns(const struct sweep *sweep)
     return (late ? SWEEP_LATE_MS + sweep->retries / DELETES_PER_MS : SWEEP_PERIOD_MS) * 1000000ULL;
 }
 
+static void check_indexed(struct sweep *sweep)
+{
+    if (sweep->indexing == 0 && summary_is_complete(sweep->summary)) {
+        intent_index_set_complete(sweep->intents);
+    }
+}
+
 static void sweep_on_scan(void *context, uint64_t id, enum err err,
                           const struct quorum_scanned *entries, size_t entries_count, bool more)
 {
@@ -320,6 +329,7 @@ static void sweep_on_scan(void *context, uint64_t id, enum err err,
         if (next == SLOTS_COUNT) {
             blob_on_all_found(sweep->blobs);
             vnodes_notify_counted(sweep->vnodes);
+            check_indexed(sweep);
         }
     } else {
         summary_on_swept(sweep->summary, sweep->slot, next);
@@ -453,6 +463,7 @@ void sweep_on_timer(void *context)
 void sweep_serve(struct sweep *sweep)
 {
     sweep->idle_ns = sweep->env->now.ns;
+    intent_index_serve(sweep->intents);
 }
 
 static void on_load(void *context, const struct load_waiter *waiter, struct bytes key, enum err err)
@@ -461,21 +472,33 @@ static void on_load(void *context, const struct load_waiter *waiter, struct byte
     struct object object;
     uint64_t sequence;
 
-    (void)waiter;
     if (err == OK && store_peek(sweep->store, key, &object, &sequence)) {
         clean_key(sweep, key, &object);
     } else {
         sweep_retry_key(sweep, key);
     }
+    if (waiter->id != 0) {
+        ASSERT(sweep->indexing > 0);
+        sweep->indexing--;
+        check_indexed(sweep);
+    }
 }
 
-void sweep_key(struct sweep *sweep, struct bytes key)
+/* `is_indexing` means that the intent index is not complete without this record. */
+static void load_key(struct sweep *sweep, struct bytes key, bool is_indexing)
 {
-    const struct load_waiter waiter = {.on_load = on_load, .context = sweep};
+    const struct load_waiter waiter = {.on_load = on_load, .context = sweep, .id = is_indexing};
     struct object object;
     uint64_t sequence;
 
     if (store_load(sweep->store, key, waiter, &object, &sequence) == LOAD_READY) {
         clean_key(sweep, key, &object);
+    } else {
+        sweep->indexing += is_indexing;
     }
+}
+
+void sweep_key(struct sweep *sweep, struct bytes key)
+{
+    load_key(sweep, key, false /* is_indexing */);
 }

@@ -43,10 +43,11 @@ struct sweep {
     uint32_t retries;    /* The keys that the scan has scheduled for another attempt. */
     struct buf from_key; /* Where the scan, or its continuation, begins. */
 
-    uint32_t cursor;  /* The slot at which the search for due slots continues. */
-    uint32_t gap;     /* How many slots that are not due one scan may bridge. */
-    int64_t wall_ms;  /* The wall clock at the previous step. */
-    uint64_t idle_ns; /* When the sweep last found nothing to do. */
+    uint32_t indexing; /* The intents and decisions that the first pass is still loading. */
+    uint32_t cursor;   /* The slot at which the search for due slots continues. */
+    uint32_t gap;      /* How many slots that are not due one scan may bridge. */
+    int64_t wall_ms;   /* The wall clock at the previous step. */
+    uint64_t idle_ns;  /* When the sweep last found nothing to do. */
 };
 
 /* Initialize the sweep. All arguments must outlive it. */

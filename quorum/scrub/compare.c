@@ -29,6 +29,7 @@
 #include "quorum/scrub/verdict.h"
 #include "quorum/transfer/transfer.h"
 #include "quorum/vnode/health.h"
+#include "quorum/vnode/intent_index.h"
 #include "quorum/vnode/layer.h"
 #include "quorum/vnode/observer.h"
 #include "quorum/vnode/quarantine.h"
@@ -121,7 +122,7 @@ static int64_t expiry_margin_ms(const struct scrub *scrub)
 
 /* Write one COMPARABLE_* byte for each slot from `first` to before `end`. A slot that is not
  * counted yet, or is being swept, is not comparable. If a value in it expires around `latest_ms`,
- * only its persistent values are. */
+ * or if it holds a decision, only its persistent values are. */
 static void comparable_slots(const struct scrub *scrub, uint32_t first, uint32_t end,
                              int64_t latest_ms, uint8_t *out)
 {
@@ -133,9 +134,10 @@ static void comparable_slots(const struct scrub *scrub, uint32_t first, uint32_t
     for (uint32_t slot = first; slot < end; slot++) {
         bool known = slot < scrub->summary->first_pass && scrub->schedule->swept[slot] == SWEPT &&
                      (slot < scanned || slot >= scrub->sweep->slot_end);
-        *out++ = !known                                       ? COMPARABLE_NONE
-                 : scrub->schedule->due_ms[slot] > settled_ms ? COMPARABLE_ALL
-                                                              : COMPARABLE_PERSISTENT;
+        /* Decisions are in the first slot of their partition. */
+        bool settled = scrub->schedule->due_ms[slot] > settled_ms &&
+                       (slot > first || !intent_index_has_decision(scrub->sweep->intents, slot));
+        *out++ = !known ? COMPARABLE_NONE : settled ? COMPARABLE_ALL : COMPARABLE_PERSISTENT;
     }
 }
 

@@ -12,7 +12,8 @@
 
 enum {
     HEDGE_NS = 300000000, /* A call that may be repeated then goes to another replica too. */
-    RETRY_NS = 20000000,  /* The pause after all replicas have refused a call. */
+    DECIDE_HEDGE_NS = 1000000000, /* A second proposer disturbs the first, so it starts late. */
+    RETRY_NS = 20000000,          /* The pause after all replicas have refused a call. */
 };
 
 struct pending {
@@ -33,7 +34,8 @@ struct txn_reply txn_reply_of(enum txn_outcome outcome)
 
 static bool is_pinned(enum txn_call_kind kind)
 {
-    return kind == TXN_CALL_VALIDATE || kind == TXN_CALL_UNWATCH || kind == TXN_CALL_ABORT;
+    return kind == TXN_CALL_VALIDATE || kind == TXN_CALL_UNWATCH || kind == TXN_CALL_ABORT ||
+           kind == TXN_CALL_INQUIRE;
 }
 
 static bool is_repeatable(enum txn_call_kind kind)
@@ -59,13 +61,16 @@ static uint16_t next_target(const struct txn_calls *calls, const struct pending 
     const struct replica_list *replicas = &env->replicas[partition];
     uint16_t best = QUORUM_MEMBER_NONE;
     int best_score = -1;
+    /* All nodes recover a decision at the same replica, so that proposers do not compete. */
+    bool prefers_self = pending->call.kind != TXN_CALL_DECIDE;
 
     if (is_pinned(pending->call.kind) || pending->tried_count == ARRAY_COUNT(pending->tried)) {
         return QUORUM_MEMBER_NONE;
     }
     for (unsigned i = 0; i < replicas->count; i++) {
         uint16_t member = replicas->members[i];
-        int score = ((int)i == replicas->self) + 2 * !replica_is_joining(env, partition, i) +
+        int score = (prefers_self && (int)i == replicas->self) +
+                    2 * !replica_is_joining(env, partition, i) +
                     4 * (member == env->options.self || !env->members[member].stops);
         if (score > best_score && replica_is_ready(calls->vnodes, partition, i) &&
             !was_tried(pending, member)) {
@@ -80,6 +85,7 @@ static void finish(struct txn_calls *calls, struct pending *pending, const struc
 {
     struct txn_call_waiter waiter = pending->waiter;
 
+    ASSERT(reply->outcome != TXN_UNCERTAIN);
     timer_cancel(&calls->env->timers, &pending->timer);
     (void)map_remove(&calls->by_id, pending->id);
     mem_free(pending);
@@ -134,11 +140,13 @@ static void send_to(struct txn_calls *calls, struct pending *pending, uint16_t m
 {
     struct env *env = calls->env;
     bool hedges = is_repeatable(pending->call.kind);
+    uint64_t hedge_ns = pending->call.kind == TXN_CALL_DECIDE ? DECIDE_HEDGE_NS : HEDGE_NS;
 
+    ASSERT(member_is_live(env, member));
     ASSERT(pending->tried_count < ARRAY_COUNT(pending->tried));
     pending->target = pending->tried[pending->tried_count++] = member;
     timer_set(&env->timers, &pending->timer,
-              MIN(until_ns(calls, pending), hedges ? env->now.ns + HEDGE_NS : UINT64_MAX));
+              MIN(until_ns(calls, pending), hedges ? env->now.ns + hedge_ns : UINT64_MAX));
     if (member == env->options.self) {
         calls->server.serve(calls->server.context, (struct txn_caller){member, pending->id},
                             &pending->call);
@@ -174,6 +182,7 @@ void txn_call_start(struct txn_calls *calls, const struct txn_call *call, uint16
     uint8_t *copy = (uint8_t *)(pending + 1);
 
     ASSERT(call->kind < TXN_CALL_KINDS);
+    ASSERT(call->kind != TXN_CALL_INTEND || call->access.writes);
     *pending = (struct pending){.timer = {.fire = on_timer, .context = calls},
                                 .id = env_next_id(env),
                                 .call = *call,
@@ -260,6 +269,7 @@ static struct pending **in_order(struct txn_calls *calls)
     MAP_FOR (i, &calls->by_id) {
         all[count++] = calls->by_id.slots[i].value;
     }
+    ASSERT(count == calls->by_id.count);
     qsort(all, count, sizeof(all[0]), compare_ids);
     return all;
 }
@@ -268,6 +278,7 @@ void txn_calls_on_lost(struct txn_calls *calls, uint16_t member)
 {
     struct pending **all = in_order(calls);
 
+    ASSERT(member != calls->env->options.self);
     for (size_t i = 0; i < calls->by_id.count; i++) {
         if (all[i]->target == member) {
             all[i]->target = QUORUM_MEMBER_NONE;
@@ -276,10 +287,18 @@ void txn_calls_on_lost(struct txn_calls *calls, uint16_t member)
     }
 }
 
+void txn_calls_on_resume(struct txn_calls *calls, uint64_t paused_ns)
+{
+    MAP_FOR (i, &calls->by_id) {
+        ((struct pending *)calls->by_id.slots[i].value)->call.deadline_ns += paused_ns;
+    }
+}
+
 void txn_calls_drain(struct txn_calls *calls)
 {
     struct pending **all = in_order(calls);
 
+    ASSERT(calls->env->drain_ns != UINT64_MAX);
     for (size_t i = 0; i < calls->by_id.count; i++) {
         timer_set(&calls->env->timers, &all[i]->timer,
                   MIN(all[i]->timer.item.key, calls->env->drain_ns));

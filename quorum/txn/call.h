@@ -21,7 +21,7 @@ enum txn_call_kind {
     TXN_CALL_UNWATCH,  /* End a watch. */
     TXN_CALL_COMMIT,   /* Rules 14 and 16: commit an intent, until W replicas know it is gone. */
     TXN_CALL_ABORT,    /* Rule 14: abort an intent. */
-    TXN_CALL_INQUIRE,  /* Return a decision; TXN_CONFLICT while its coordinator is preparing it. */
+    TXN_CALL_INQUIRE,  /* Ask a coordinator for its decision. TXN_CONFLICT: it has none. */
     TXN_CALL_DECIDE,   /* Rules 12 and 15: return a decision, by Paxos with the empty set. */
     TXN_CALL_REFRESH,  /* Return the replica's copy after it has merged a quorum read. */
     TXN_CALL_KINDS,
@@ -41,10 +41,14 @@ struct txn_reply {
     enum txn_outcome outcome;
     uint16_t member;  /* The replica that replied. */
     uint16_t blocker; /* The coordinator of an intent that was met, or QUORUM_MEMBER_NONE. */
-    bool stale;       /* TXN_CONFLICT: the key has changed or has an intent. */
-    struct dot dot;   /* INTEND: the intent, whatever the outcome; zero if none was issued. */
-    uint64_t watch;   /* CONFIRM. */
-    struct txn_record record; /* READ, REFRESH: without its key. INQUIRE, DECIDE: the decision. */
+    /* TXN_CONFLICT: the key has changed or has an intent. INQUIRE: the coordinator no longer works
+     * on the transaction. */
+    bool stale;
+    struct dot dot; /* INTEND: the intent, whatever the outcome; zero if none was issued. */
+    uint64_t watch; /* CONFIRM. */
+    /* READ: without its key. INQUIRE, DECIDE: `value` is the decision, and `live` is false if the
+     * decision has been deleted. */
+    struct txn_record record;
 };
 
 /* The address of a reply. */
@@ -79,9 +83,9 @@ void txn_calls_init(struct txn_calls *calls, struct vnodes *vnodes, struct txn_s
 /* Free all calls without a callback. */
 void txn_calls_release(struct txn_calls *calls);
 /* Make a copy of `call` at a replica of its key, first at `member` unless that is
- * QUORUM_MEMBER_NONE. VALIDATE, UNWATCH and ABORT go to `member` only. If a replica is lost and no
- * other can take over, the outcome is TXN_CONFLICT while the partition may have a quorum.
- * `waiter.on_reply` may be NULL. */
+ * QUORUM_MEMBER_NONE. VALIDATE, UNWATCH, ABORT and INQUIRE go to `member` only. If a replica is
+ * lost and no other can take over, the outcome is TXN_CONFLICT while the partition may have a
+ * quorum. `waiter.on_reply` may be NULL. */
 void txn_call_start(struct txn_calls *calls, const struct txn_call *call, uint16_t member,
                     struct txn_call_waiter waiter);
 /* Return a reply with `outcome` and no other content. */
@@ -93,5 +97,7 @@ void txn_call_reply(struct txn_calls *calls, struct txn_caller caller,
 void txn_calls_on_message(struct txn_calls *calls, uint16_t from, const struct message *message);
 /* Handle the loss of the connection to `member`. */
 void txn_calls_on_lost(struct txn_calls *calls, uint16_t member);
+/* Extend all deadlines by the length of a pause of this process. */
+void txn_calls_on_resume(struct txn_calls *calls, uint64_t paused_ns);
 /* Make all calls end by the deadline of the graceful shutdown that has begun. */
 void txn_calls_drain(struct txn_calls *calls);

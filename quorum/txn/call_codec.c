@@ -9,7 +9,7 @@
 
 enum { CALL_LIVE = 1, CALL_BLIND = 2, CALL_SOLE = 4, CALL_FLAGS = 7 };
 enum { REPLY_LIVE = 1, REPLY_LARGE = 2, REPLY_SIBLINGS = 4, REPLY_STALE = 8, REPLY_TYPE_SHIFT = 4 };
-enum { HEAD_SIZE_MAX = 96 };
+enum { HEAD_SIZE_MAX = 104 };
 
 static bool has_stamp(enum txn_call_kind kind)
 {
@@ -158,6 +158,7 @@ void txn_reply_send(struct env *env, struct txn_caller caller, const struct txn_
     buf_put_be64(&body, reply->watch);
     txn_stamp_encode(&record->stamp, &body);
     buf_put_be64(&body, (uint64_t)record->expiry_ms);
+    buf_put_be64(&body, (uint64_t)record->collected_ms);
     buf_put_bytes(&body, record->value);
     struct message message = {
         .type = MESSAGE_TXN_REPLY, .request = caller.id, .txn_reply.body = buf_bytes(&body)};
@@ -183,6 +184,7 @@ bool txn_reply_decode(const struct message *message, struct txn_reply *out)
     reply.watch = reader_be64(&in);
     reply.record.stamp = txn_stamp_decode(&in);
     reply.record.expiry_ms = (int64_t)reader_be64(&in);
+    reply.record.collected_ms = (int64_t)reader_be64(&in);
     reply.record.value = reader_bytes(&in, reader_left(&in));
     if (in.failed || outcome >= TXN_UNCERTAIN || reply.dot.counter > DOT_COUNTER_MAX ||
         !blob_value_is_valid(reply.record.type, reply.record.large, reply.record.value)) {

@@ -14,6 +14,8 @@
 #include "quorum/txn/paxos.h"
 #include "quorum/txn/protocol.h"
 #include "quorum/vnode/layer.h"
+#include "quorum/vnode/status.h"
+#include "ring/slot.h"
 
 static const uint64_t MS = 1000000;
 
@@ -24,7 +26,7 @@ enum {
     CALLS_MAX = 256,                 /* In flight for one transaction. */
     ITEMS_PER_RUN = 1024,            /* Calls that end at once must not hold up the event loop. */
     RESOLVE_TIMEOUT_MS = 2000,       /* Of each call after the decision. */
-    DECIDE_RETRY_MS = 50,
+    DECIDE_TICK_MS = 50,             /* Between looks at a decision that is not known yet. */
     STALE_MANY = 4, /* With this many stale keys, the keys that were not reached are refreshed. */
 };
 
@@ -42,7 +44,7 @@ struct transaction {
     struct txn_attempt attempt;
     struct txn_protocol *protocol;
     struct txn_commit_waiter waiter;
-    uint64_t deadline_ns;
+    uint64_t timeout_ns; /* From the start to the deadline. */
     struct item *items;
     uint32_t count;
     struct txn_decision *decision; /* NULL if the transaction writes nothing. */
@@ -51,6 +53,7 @@ struct transaction {
     uint32_t next;      /* The first item that the phase has not reached. */
     uint32_t in_flight; /* The weight of the calls. */
     bool advancing;     /* A reply arrived while a call was being started. */
+    bool agreeing;      /* DECIDING: a proposal or a call is in flight. */
     bool replied;
     bool unresolved; /* W replicas may not know that some committed intent is gone. */
     uint32_t *stale;
@@ -215,7 +218,7 @@ static void call_item(struct transaction *txn, uint32_t index)
         .watch = item->watch,
         .deadline_ns = txn->phase == RESOLVING
                            ? txn->protocol->env->now.ns + RESOLVE_TIMEOUT_MS * MS
-                           : txn->deadline_ns,
+                           : txn->attempt.deadline_ns,
     };
 
     if (call.kind == TXN_CALL_KINDS) {
@@ -245,60 +248,108 @@ static void enter(struct transaction *txn, enum phase phase)
     }
 }
 
+static uint16_t decision_partition(const struct transaction *txn)
+{
+    return (uint16_t)slot_partition(txn->decision->name.slot,
+                                    txn->protocol->env->options.partitions_count);
+}
+
+static uint64_t decide_until_ns(const struct transaction *txn)
+{
+    return txn->attempt.deadline_ns + TXN_DECIDE_OVERTIME_MS * MS;
+}
+
 static void decided(struct transaction *txn, enum txn_outcome outcome)
 {
-    struct env *env = txn->protocol->env;
-
+    ASSERT(txn->phase == DECIDING);
+    ASSERT(!txn->agreeing);
     txn->result.outcome = outcome;
-    txn->result.partition = partition_of_key(env, decision_key(&txn->decision->name, &env->step));
+    txn->result.partition = decision_partition(txn);
     enter(txn, RESOLVING);
     advance(txn);
 }
 
-/* Rule 13: after a proposal, the empty set may mean that the transaction has committed and that its
- * decision is deleted already. */
+/* Rule 13: the empty set is an abort only if the decision cannot have been deleted after a commit.
+ * After a failure, the next tick tries again. */
 static void on_learned(void *context, uint64_t token, const struct txn_reply *reply)
 {
     struct transaction *txn = context;
-    struct env *env = txn->protocol->env;
-    uint64_t retry_ns = env->now.ns + DECIDE_RETRY_MS * MS;
 
     (void)token;
-    if (reply->outcome == TXN_COMMITTED) {
-        bool ours = bytes_equal(reply->record.value, buf_bytes(&txn->decision->value));
-        decided(txn, ours                        ? TXN_COMMITTED
-                     : MUTANT(txn_abort_trusted) ? TXN_CONFLICT
-                                                 : TXN_UNCERTAIN);
-    } else if (retry_ns < txn->deadline_ns && env->drain_ns == UINT64_MAX) {
-        timer_set(&env->timers, &txn->attempt.timer, retry_ns);
-    } else {
-        decided(txn, TXN_UNCERTAIN);
+    ASSERT(txn->agreeing);
+    txn->agreeing = false;
+    if (reply->outcome != TXN_COMMITTED) {
+        return;
     }
+    bool ours = bytes_equal(reply->record.value, buf_bytes(&txn->decision->value));
+    bool aborted = MUTANT(txn_abort_trusted) ||
+                   (reply->record.live && reply->record.value.size == 0 &&
+                    txn_decision_is_intact(&txn->protocol->decisions, txn->decision));
+    decided(txn, ours ? TXN_COMMITTED : aborted ? TXN_CONFLICT : TXN_UNCERTAIN);
 }
 
-static void learn(void *context, struct timer *timer)
+/* This node runs Paxos itself if it can, because it holds the proposal. */
+static void learn(struct transaction *txn)
 {
-    struct transaction *txn = context;
+    struct txn_protocol *protocol = txn->protocol;
+    bool is_ready = txn_ops_is_ready(&protocol->ops, decision_partition(txn));
     const struct txn_call call = {
         .kind = TXN_CALL_DECIDE,
-        .access.read.key = decision_key(&txn->decision->name, &txn->protocol->env->step),
+        .access.read.key = decision_key(&txn->decision->name, &protocol->env->step),
         .decision = txn->decision->name,
-        .deadline_ns = txn->deadline_ns,
+        .deadline_ns = decide_until_ns(txn),
     };
 
-    ASSERT(timer == &txn->attempt.timer);
-    txn_call_start(&txn->protocol->calls, &call, QUORUM_MEMBER_NONE,
+    ASSERT(!txn->agreeing);
+    txn->agreeing = true;
+    txn_call_start(&protocol->calls, &call,
+                   is_ready ? protocol->env->options.self : QUORUM_MEMBER_NONE,
                    (struct txn_call_waiter){on_learned, txn, 0});
 }
 
-static void on_proposed(void *context, uint16_t member, uint64_t token, enum txn_outcome outcome,
-                        struct bytes value)
+/* Replicas that are live but slow are no reason to give up. Once the quorum has been missing for a
+ * whole timeout, the caller gets TXN_UNCERTAIN, and other nodes may recover the transaction. */
+static void on_decide_tick(struct transaction *txn)
+{
+    struct txn_attempt *attempt = &txn->attempt;
+    struct env *env = txn->protocol->env;
+
+    ASSERT(txn->phase == DECIDING);
+    if (vnode_has_quorum(txn->protocol->calls.vnodes, decision_partition(txn))) {
+        attempt->give_up_ns = env->now.ns + txn->timeout_ns;
+    }
+    uint64_t until_ns = MIN(MAX(attempt->give_up_ns, attempt->deadline_ns), decide_until_ns(txn));
+    bool gives_up = txn->replied || env->now.ns >= MIN(until_ns, env->drain_ns);
+    if (gives_up && !txn->agreeing) {
+        decided(txn, TXN_UNCERTAIN);
+        return;
+    }
+    timer_set(&env->timers, &attempt->timer,
+              MIN(env->now.ns + DECIDE_TICK_MS * MS, gives_up ? UINT64_MAX : env->drain_ns));
+    if (gives_up && !txn->replied) {
+        const struct txn_commit_result result = {.outcome = TXN_UNCERTAIN,
+                                                 .blocker = QUORUM_MEMBER_NONE,
+                                                 .partition = decision_partition(txn)};
+        txn->replied = true;
+        txn_decision_abandon(txn->decision);
+        txn->waiter.on_done(txn->waiter.context, txn->waiter.token, &result);
+    } else if (!txn->agreeing) {
+        learn(txn);
+    }
+}
+
+static void on_proposed(void *context, uint16_t member, uint64_t token,
+                        const struct txn_paxos_result *result)
 {
     struct transaction *txn = context;
+    struct env *env = txn->protocol->env;
+    enum txn_outcome outcome = result->outcome;
 
-    (void)member, (void)token, (void)value;
-    if (outcome == TXN_UNCERTAIN && txn->protocol->env->now.ns < txn->deadline_ns) {
-        learn(txn, &txn->attempt.timer);
+    (void)member, (void)token;
+    ASSERT(txn->agreeing);
+    txn->agreeing = false;
+    if (outcome == TXN_UNCERTAIN) {
+        timer_set(&env->timers, &txn->attempt.timer, env->now.ns);
     } else {
         /* The next attempt may find a better partition for its decision. */
         decided(txn,
@@ -310,6 +361,7 @@ static void propose(struct transaction *txn)
 {
     struct txn_protocol *protocol = txn->protocol;
 
+    ASSERT(txn->result.outcome == TXN_COMMITTED);
     for (uint32_t i = 0; i < txn->count; i++) {
         if (txn->items[i].access.writes) {
             txn_decision_add(txn->decision, txn->items[i].access.read.key, txn->items[i].dot);
@@ -319,9 +371,12 @@ static void propose(struct transaction *txn)
         .name = txn->decision->name,
         .value = buf_bytes(&txn->decision->value),
         .watch = txn->decision->watch,
-        .deadline_ns = txn->deadline_ns,
+        .deadline_ns = decide_until_ns(txn),
         .waiter = {.on_done = on_proposed, .context = txn},
     };
+    txn->agreeing = true;
+    timer_set(&protocol->env->timers, &txn->attempt.timer,
+              protocol->env->now.ns + DECIDE_TICK_MS * MS);
     txn_paxos_propose(&protocol->ops, &protocol->watches, &proposal);
 }
 
@@ -368,6 +423,7 @@ static void advance(struct transaction *txn)
                 txn_decision_end(&txn->protocol->decisions, txn->decision,
                                  !txn->unresolved && txn->result.outcome != TXN_UNCERTAIN);
             }
+            ASSERT(txn->replied);
             attempt_free(&txn->attempt);
             return;
         }
@@ -387,8 +443,9 @@ static void on_timer(void *context, struct timer *timer)
 {
     struct transaction *txn = context;
 
+    ASSERT(timer == &txn->attempt.timer);
     if (txn->phase == DECIDING) {
-        learn(txn, timer);
+        on_decide_tick(txn);
     } else {
         advance(txn);
     }
@@ -423,8 +480,7 @@ static void begin_decision(struct transaction *txn, struct bytes first_key)
     int partition = txn_decisions_partition(&protocol->decisions, preferred);
 
     if (partition >= 0) {
-        txn->decision =
-            txn_decision_begin(&protocol->decisions, (uint16_t)partition, txn->deadline_ns);
+        txn->decision = txn_decision_begin(&protocol->decisions, (uint16_t)partition);
     } else {
         txn->result.outcome = TXN_NO_QUORUM;
         txn->result.partition = preferred;
@@ -452,7 +508,8 @@ void txn_commit(struct txn_protocol *protocol, const struct txn_access *accesses
     txn->attempt.timer = (struct timer){.fire = on_timer, .context = txn};
     txn->protocol = protocol;
     txn->waiter = waiter;
-    txn->deadline_ns = deadline_ns;
+    txn->attempt.deadline_ns = deadline_ns;
+    txn->timeout_ns = deadline_ns - MIN(deadline_ns, protocol->env->now.ns);
     txn->count = count;
     txn->items = ARENA_ARRAY(arena, struct item, count);
     txn->stale = ARENA_ARRAY(arena, uint32_t, count);

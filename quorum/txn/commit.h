@@ -14,6 +14,9 @@
 
 struct txn_protocol;
 
+/* A commit that has proposed its decision may outlast its deadline by this much. */
+enum { TXN_DECIDE_OVERTIME_MS = 5000 };
+
 enum txn_outcome {
     TXN_COMMITTED,  /* For txn_read: the record was read. */
     TXN_CONFLICT,   /* Not applied. A new attempt, with records that are read again, may succeed. */
@@ -79,7 +82,11 @@ void txn_read_latest(struct txn_protocol *protocol, struct bytes key, uint64_t d
                      struct txn_read_waiter waiter);
 /* Apply all writes atomically if all records that were read are still current. A set without
  * writes is validated, and an empty set commits at once. The accesses are copied. After
- * TXN_COMMITTED, txn_read on this node normally returns the new records at once. */
+ * TXN_COMMITTED, txn_read on this node normally returns the new records at once.
+ *
+ * The deadline ends the preparation. A decision that has been proposed is awaited for as long as a
+ * quorum of its replicas is live, up to TXN_DECIDE_OVERTIME_MS longer. A pause of this process
+ * extends both limits. */
 void txn_commit(struct txn_protocol *protocol, const struct txn_access *accesses, uint32_t count,
                 uint64_t deadline_ns, struct txn_commit_waiter waiter);
 /* Return true if this node can commit writes, which requires it to be a ready replica of some

@@ -96,8 +96,7 @@ static struct txn_decision *decision_new(struct txn_decisions *decisions, uint16
     return decision;
 }
 
-struct txn_decision *txn_decision_begin(struct txn_decisions *decisions, uint16_t partition,
-                                        uint64_t deadline_ns)
+struct txn_decision *txn_decision_begin(struct txn_decisions *decisions, uint16_t partition)
 {
     struct list *idle = &decisions->idle[partition];
     struct txn_decision *decision = list_empty(idle)
@@ -105,13 +104,14 @@ struct txn_decision *txn_decision_begin(struct txn_decisions *decisions, uint16_
                                         : CONTAINER_OF(idle->next, struct txn_decision, link);
 
     ASSERT(!decision->in_use);
+    ASSERT(decision->name.sequence < DECISION_SEQUENCE_MAX);
     list_remove(&decision->link);
     timer_cancel(&decisions->env->timers, &decision->timer);
     decision->name.sequence++;
     decision->in_use = true;
-    decision->known = false;
+    decision->known = decision->abandoned = false;
     struct bytes key = decision_key(&decision->name, &decisions->env->step);
-    decision->watch = txn_watch_begin(decisions->watches, key, RANK_BOTTOM, deadline_ns);
+    decision->watch = txn_watch_begin(decisions->watches, key, RANK_BOTTOM, UINT64_MAX);
     return decision;
 }
 
@@ -120,9 +120,31 @@ const struct txn_decision *txn_decision_find(const struct txn_decisions *decisio
 {
     const struct txn_decision *decision = map_get(&decisions->by_id, name->id);
 
-    return decision != NULL && decision->in_use && decision_name_equal(&decision->name, name)
-               ? decision
-               : NULL;
+    if (decision == NULL || !decision->in_use || !decision_name_equal(&decision->name, name)) {
+        return NULL;
+    }
+    return decision->known || !decision->abandoned ? decision : NULL;
+}
+
+void txn_decision_abandon(struct txn_decision *decision)
+{
+    ASSERT(decision->in_use);
+    ASSERT(!decision->known);
+    decision->abandoned = true;
+}
+
+/* A tombstone is collected only once every replica has stored it, and this node is one of them. */
+bool txn_decision_is_intact(const struct txn_decisions *decisions,
+                            const struct txn_decision *decision)
+{
+    uint32_t partition =
+        slot_partition(decision->name.slot, decisions->env->options.partitions_count);
+    struct rank highest;
+
+    ASSERT(decision->in_use);
+    return txn_ops_is_ready(decisions->ops, (uint16_t)partition) &&
+           txn_watch_highest(decisions->watches, decision->watch, &highest) &&
+           highest.timestamp < decision_ballot(&decision->name, DECISION_ROUND_DELETED);
 }
 
 void txn_decision_add(struct txn_decision *decision, struct bytes key, struct dot dot)

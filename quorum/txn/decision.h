@@ -19,6 +19,7 @@ struct txn_decision {
     struct decision_name name;
     uint64_t watch; /* Rule 12: on the record, from before the first intent. */
     bool in_use;
+    bool abandoned;   /* The coordinator has lost its quorum, so others may recover this use. */
     bool written;     /* Some use of the record has made a proposal. */
     bool known;       /* The outcome of this use is `value`. */
     struct buf value; /* The intents that commit: paxos.h. */
@@ -39,14 +40,19 @@ void txn_decisions_init(struct txn_decisions *decisions, struct txn_ops *ops,
 void txn_decisions_release(struct txn_decisions *decisions);
 /* Return a partition that can hold a decision of this node, `preferred` if possible, or -1. */
 int txn_decisions_partition(const struct txn_decisions *decisions, uint16_t preferred);
-/* Begin a new use of a record in `partition`, and watch the record until `deadline_ns`. */
-struct txn_decision *txn_decision_begin(struct txn_decisions *decisions, uint16_t partition,
-                                        uint64_t deadline_ns);
-/* Return the decision `name` if it is in use on this node, else NULL. */
+/* Begin a new use of a record in `partition`, and watch the record. */
+struct txn_decision *txn_decision_begin(struct txn_decisions *decisions, uint16_t partition);
+/* Return the decision `name` if this node is working on it or knows its outcome, else NULL. */
 const struct txn_decision *txn_decision_find(const struct txn_decisions *decisions,
                                              const struct decision_name *name);
 /* Add an intent to the value that will be proposed. */
 void txn_decision_add(struct txn_decision *decision, struct bytes key, struct dot dot);
+/* Stop keeping recovery away from a decision whose outcome is unknown. */
+void txn_decision_abandon(struct txn_decision *decision);
+/* Rule 13. Return true if no replica can have collected the decision's tombstone since the use
+ * began, so that Paxos cannot have chosen a second value. */
+bool txn_decision_is_intact(const struct txn_decisions *decisions,
+                            const struct txn_decision *decision);
 /* Record the outcome: the proposed value if `committed`, else the empty set. */
 void txn_decision_settle(struct txn_decision *decision, bool committed);
 /* End the use. `resolved` means that W replicas know each committed intent to be gone; otherwise

@@ -6,6 +6,7 @@
 #include "quorum/blob/fetch.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
+#include "quorum/txn/absence.h"
 #include "quorum/txn/decision.h"
 #include "quorum/txn/paxos.h"
 #include "quorum/txn/resolve.h"
@@ -37,6 +38,7 @@ static void finish(struct txn_op *op, enum txn_outcome outcome)
     struct service *service = service_of(op);
     struct txn_participant *participant = service->participant;
 
+    ASSERT(service->reply.dot.counter == 0 || service->call.kind == TXN_CALL_INTEND);
     txn_watch_end(participant->watches, service->call.watch);
     if (outcome != TXN_COMMITTED) {
         txn_watch_end(participant->watches, service->reply.watch);
@@ -74,13 +76,26 @@ static bool shows_at(const struct service *service, const struct object *object,
     return txn_record_same(&record, &service->call.access.read);
 }
 
+/* Any absence is as good as another for the commit, but WATCH needs the latest delete. */
+static bool has_later_delete(const struct service *service, const struct object *object)
+{
+    const struct txn_record *read = &service->call.access.read;
+    struct txn_record record = {.key = service->op.key};
+
+    if (read->live) {
+        return false;
+    }
+    txn_absences_describe(service->participant->absences, object, &record);
+    return txn_record_has_later_delete(&record, &read->stamp);
+}
+
 /* After a round: an expired value must have expired by the time that the replicas were sent, and a
  * live value must be live by every time that they have reported. */
 static bool is_current(const struct service *service, const struct object *object)
 {
     int64_t now_ms = service->participant->env->now.wall_ms;
 
-    return shows_at(service, object, now_ms) &&
+    return shows_at(service, object, now_ms) && !has_later_delete(service, object) &&
            (service->op.wall_ms == now_ms || shows_at(service, object, service->op.wall_ms));
 }
 
@@ -91,6 +106,9 @@ static void serve_read(struct txn_op *op, const struct object *object)
 
     *record = txn_record_of(op->key, object, op->ops->env->now.wall_ms, &op->arena);
     record->value = arena_copy_bytes(&op->arena, record->value); /* The caller may write the key. */
+    if (!record->live) {
+        txn_absences_describe(service->participant->absences, object, record);
+    }
     (void)is_blocked(service, object);
     finish(op, TXN_COMMITTED);
 }
@@ -103,6 +121,7 @@ static struct rank highest_seen(const struct txn_op *op, const struct object *ob
 {
     struct rank highest = rank_highest(object->versions, object->versions_count);
 
+    ASSERT(op->round == TXN_ROUND_INTENT);
     for (unsigned i = 0; i < op->ops->env->replicas[op->partition].count; i++) {
         highest =
             rank_max(highest, rank_highest(op->answers[i].versions, op->answers[i].versions_count));
@@ -119,6 +138,7 @@ static void on_intent_acked(struct txn_op *op, const struct object *object)
     bool same = rank_compare(highest, service->rank) < 0 &&
                 (is_current(service, object) || MUTANT(txn_value_below_watermark));
 
+    ASSERT(service->reply.dot.counter != 0);
     if (rivals || !(same || MUTANT(txn_versions_ignored)) ||
         object_find(object, service->reply.dot) == NULL) {
         conflict(op);
@@ -147,6 +167,7 @@ static struct rank intent_rank(const struct txn_op *op, const struct object *obj
         }
     }
     rank.touches++;
+    ASSERT(rank_compare(rank, RANK_BOTTOM) > 0);
     return rank;
 }
 
@@ -193,6 +214,7 @@ static void serve_intend(struct txn_op *op, const struct object *object)
     struct txn_access *access = &service->call.access;
     const struct txn_record *write = &access->write;
 
+    ASSERT(access->writes);
     if (access->blind) {
         access->read = txn_record_of(op->key, object, env->now.wall_ms, &env->step);
     }
@@ -243,6 +265,7 @@ static void on_confirm_read(struct txn_op *op, const struct object *object)
         conflict(op);
         return;
     }
+    ASSERT(service->reply.watch == 0);
     if (!service->call.sole) {
         service->reply.watch = txn_watch_begin(
             service->participant->watches, op->key,
@@ -278,8 +301,9 @@ static void on_resolved(struct txn_op *op, const struct object *object)
     finish(op, TXN_COMMITTED);
 }
 
-/* Rules 14 and 16. */
-static void serve_commit(struct txn_op *op, const struct object *object)
+/* Commit the intent, or tell the other replicas that it is gone. Return false, without an effect,
+ * if this replica does not know the intent. */
+static bool commit_intent(struct txn_op *op, const struct object *object)
 {
     struct service *service = service_of(op);
     const struct vnode_layer *layer = op->ops->layer;
@@ -290,8 +314,7 @@ static void serve_commit(struct txn_op *op, const struct object *object)
     struct message *write = txn_resolve(op, object, dot, true);
 
     if (write == NULL && !known) {
-        finish(op, TXN_NO_QUORUM); /* Another replica has the intent. */
-        return;
+        return false;
     }
     if (write == NULL) { /* The intent is resolved here; the others may not know that yet. */
         write = txn_op_repair(op, object);
@@ -299,6 +322,32 @@ static void serve_commit(struct txn_op *op, const struct object *object)
         write->repair.obsolete_count = 1;
     }
     txn_op_round(op, TXN_ROUND_ACKS, write, on_resolved);
+    return true;
+}
+
+/* A read quorum includes a replica that has stored the intent. If none knows its dot, the intent
+ * was resolved, and rebuilds have since dropped the dot. Once W replicas have the version that the
+ * read has found, an abort of a remaining copy of the intent loses nothing (rule 15). */
+static void on_commit_read(struct txn_op *op, const struct object *object)
+{
+    if (commit_intent(op, object)) {
+        return;
+    }
+    struct message *repair = txn_op_repair(op, object);
+    if (repair->repair.versions_count == 0) {
+        finish(op, TXN_COMMITTED);
+    } else {
+        txn_op_round(op, TXN_ROUND_ACKS, repair, on_resolved);
+    }
+}
+
+/* Rules 14 and 16. */
+static void serve_commit(struct txn_op *op, const struct object *object)
+{
+    ASSERT(service_of(op)->call.dot.counter != 0);
+    if (!commit_intent(op, object)) {
+        txn_op_round(op, TXN_ROUND_READ, NULL, on_commit_read);
+    }
 }
 
 static void serve_abort(struct txn_op *op, const struct object *object)
@@ -313,29 +362,36 @@ static void serve_abort(struct txn_op *op, const struct object *object)
 
 /* -- Decisions. */
 
-static void on_learned(void *context, uint16_t member, uint64_t id, enum txn_outcome outcome,
-                       struct bytes value)
+static void serve_inquire(struct txn_participant *participant, struct txn_caller caller,
+                          const struct txn_call *call)
+{
+    const struct txn_decision *ours = txn_decision_find(participant->decisions, &call->decision);
+    /* Resolving many intents takes long, and every replica would repeat the work. */
+    bool answers = ours != NULL && ours->known && ours->value.size <= INQUIRY_VALUE_MAX;
+    struct txn_reply reply = txn_reply_of(answers ? TXN_COMMITTED : TXN_CONFLICT);
+
+    reply.stale = ours == NULL;
+    if (answers) {
+        reply.record = (struct txn_record){.live = true, .value = buf_bytes(&ours->value)};
+    }
+    txn_call_reply(participant->calls, caller, &reply);
+}
+
+static void on_learned(void *context, uint16_t member, uint64_t id,
+                       const struct txn_paxos_result *result)
 {
     struct txn_participant *participant = context;
-    struct txn_reply reply = txn_reply_of(outcome);
+    struct txn_reply reply = txn_reply_of(result->outcome);
 
-    reply.record.value = value;
+    ASSERT(result->outcome != TXN_CONFLICT);
+    reply.record.live = result->outcome == TXN_COMMITTED && !result->deleted;
+    reply.record.value = result->value;
     txn_call_reply(participant->calls, (struct txn_caller){member, id}, &reply);
 }
 
-static void serve_decision(struct txn_participant *participant, struct txn_caller caller,
-                           const struct txn_call *call)
+static void serve_decide(struct txn_participant *participant, struct txn_caller caller,
+                         const struct txn_call *call)
 {
-    const struct txn_decision *ours = txn_decision_find(participant->decisions, &call->decision);
-
-    if (ours != NULL && call->kind == TXN_CALL_INQUIRE) {
-        /* Resolving many intents takes long, and every replica would repeat the work. */
-        bool answers = ours->known && ours->value.size <= INQUIRY_VALUE_MAX;
-        struct bytes value = answers ? buf_bytes(&ours->value) : (struct bytes){NULL, 0};
-        on_learned(participant, caller.member, caller.id, answers ? TXN_COMMITTED : TXN_CONFLICT,
-                   value);
-        return;
-    }
     const struct txn_proposal proposal = {
         .name = call->decision,
         .deadline_ns = call->deadline_ns,
@@ -360,7 +416,7 @@ void txn_participant_serve(void *context, struct txn_caller caller, const struct
 
     env_note_request(participant->env);
     if (call->kind == TXN_CALL_INQUIRE || call->kind == TXN_CALL_DECIDE) {
-        serve_decision(participant, caller, call);
+        (call->kind == TXN_CALL_INQUIRE ? serve_inquire : serve_decide)(participant, caller, call);
         return;
     }
     struct service *service = txn_op_new(participant->ops, sizeof(*service), call->access.read.key,

@@ -7,6 +7,7 @@
 #include "quorum/txn/call.h"
 
 struct blobs;
+struct txn_absences;
 struct txn_decisions;
 struct txn_ops;
 struct txn_watches;
@@ -16,6 +17,7 @@ struct txn_participant {
     struct blobs *blobs;
     struct txn_ops *ops;
     struct txn_watches *watches;
+    struct txn_absences *absences;
     struct txn_calls *calls;
     struct txn_decisions *decisions;
 };

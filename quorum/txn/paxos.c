@@ -7,15 +7,28 @@
 #include "quorum/txn/round.h"
 #include "quorum/txn/watch.h"
 
-enum { BACKOFF_NS = 20000000, DELETE_TIMEOUT_MS = 5000 };
+enum {
+    BACKOFF_MIN_NS = 20000000,
+    BACKOFF_ROUNDS = 4, /* The first backoff spans this many rounds; a rival needs two. */
+    BACKOFF_DOUBLINGS_MAX = 3,
+    DELETE_TIMEOUT_MS = 5000,
+};
+
+/* A further caller of txn_paxos_learn that waits for a proposer. */
+struct follower {
+    struct follower *next;
+    struct txn_paxos_waiter waiter;
+};
 
 struct proposer {
     struct txn_op op;
     struct txn_watches *watches;
     struct txn_proposal proposal;
     bool is_coordinator; /* The ballot is 0, and the watch belongs to the caller. */
-    bool proposed;
+    bool proposed, finished;
+    struct follower *followers;
     unsigned attempts;
+    uint64_t round_began_ns;
     struct rank ballot;
     struct rank highest; /* Of all votes. */
 };
@@ -46,14 +59,19 @@ bool txn_chosen_next(struct reader *in, struct txn_chosen *out)
     return !in->failed;
 }
 
-static void finish(struct proposer *proposer, enum txn_outcome outcome, struct bytes value)
+static void finish(struct proposer *proposer, struct txn_paxos_result result)
 {
-    const struct txn_paxos_waiter *waiter = &proposer->proposal.waiter;
+    const struct follower first = {proposer->followers, proposer->proposal.waiter};
 
+    ASSERT(!proposer->finished);
+    ASSERT(!result.deleted || result.value.size == 0);
+    proposer->finished = true;
     if (!proposer->is_coordinator) {
         txn_watch_end(proposer->watches, proposer->proposal.watch);
     }
-    waiter->on_done(waiter->context, waiter->member, waiter->token, outcome, value);
+    for (const struct follower *at = &first; at != NULL; at = at->next) {
+        at->waiter.on_done(at->waiter.context, at->waiter.member, at->waiter.token, &result);
+    }
     txn_op_free(&proposer->op);
 }
 
@@ -63,7 +81,7 @@ static void fail(struct txn_op *op, enum txn_outcome outcome)
     bool uncertain = proposer->is_coordinator && proposer->proposed;
 
     ASSERT(outcome != TXN_COMMITTED);
-    finish(proposer, uncertain ? TXN_UNCERTAIN : outcome, (struct bytes){NULL, 0});
+    finish(proposer, (struct txn_paxos_result){.outcome = uncertain ? TXN_UNCERTAIN : outcome});
 }
 
 /* A proposal ranks directly above the promise of its ballot. */
@@ -80,6 +98,7 @@ static bool count_votes(struct proposer *proposer)
     struct dot dot = op->write->write.versions[0].dot;
     bool granted = true;
 
+    ASSERT(op->round == TXN_ROUND_VOTE);
     for (unsigned i = 0; i < op->ops->env->replicas[op->partition].count; i++) {
         const struct response *vote = &op->answers[i];
         bool spoken;
@@ -113,15 +132,19 @@ static bool is_deleted(const struct proposer *proposer)
            decision_ballot(&proposer->proposal.name, DECISION_ROUND_DELETED);
 }
 
+/* The backoff grows with the duration of a round. With slow disks, a fixed one would let proposers
+ * preempt each other for ever. */
 static void retry(struct proposer *proposer)
 {
-    uint64_t span_ns = (uint64_t)BACKOFF_NS << MIN(proposer->attempts, 4U);
+    uint64_t round_ns = proposer->op.ops->env->now.ns - proposer->round_began_ns;
+    uint64_t span_ns = MAX((uint64_t)BACKOFF_MIN_NS, BACKOFF_ROUNDS * round_ns)
+                       << MIN(proposer->attempts, (unsigned)BACKOFF_DOUBLINGS_MAX);
 
     proposer->attempts++;
     if (proposer->is_coordinator) {
         fail(&proposer->op, TXN_CONFLICT);
     } else if (is_deleted(proposer)) {
-        finish(proposer, TXN_COMMITTED, (struct bytes){NULL, 0});
+        finish(proposer, (struct txn_paxos_result){.outcome = TXN_COMMITTED, .deleted = true});
     } else {
         txn_op_load_later(&proposer->op, prng_below(&proposer->op.ops->env->prng, span_ns),
                           attempt);
@@ -134,8 +157,10 @@ static void on_accepted(struct txn_op *op, const struct object *object)
 
     /* Our own vote was cast when the proposal was issued. */
     (void)object;
+    ASSERT(proposer->proposed);
     if (count_votes(proposer)) {
-        finish(proposer, TXN_COMMITTED, proposer->proposal.value);
+        finish(proposer, (struct txn_paxos_result){.outcome = TXN_COMMITTED,
+                                                   .value = proposer->proposal.value});
     } else {
         retry(proposer);
     }
@@ -146,9 +171,11 @@ static void send_proposal(struct proposer *proposer, const struct object *object
     struct version version = {.kind = VERSION_VALUE, .payload = proposer->proposal.value};
     struct rank rank = proposer->ballot;
 
+    ASSERT(rank.touches == 0);
     rank.touches = 1;
     rank_assign(&version, rank);
     proposer->proposed = true;
+    proposer->round_began_ns = proposer->op.ops->env->now.ns;
     txn_op_round(&proposer->op, TXN_ROUND_VOTE,
                  txn_op_issue(&proposer->op, object, version, NULL, 0), on_accepted);
 }
@@ -191,9 +218,10 @@ static void attempt(struct txn_op *op, const struct object *object)
     struct txn_proposal *proposal = &proposer->proposal;
     struct rank own = rank_highest(object->versions, object->versions_count);
 
+    ASSERT(!proposer->is_coordinator);
     proposer->highest = rank_max(proposer->highest, own);
     if (is_deleted(proposer)) {
-        finish(proposer, TXN_COMMITTED, (struct bytes){NULL, 0});
+        finish(proposer, (struct txn_paxos_result){.outcome = TXN_COMMITTED, .deleted = true});
         return;
     }
     uint64_t ballot = MAX(proposer->highest.timestamp, decision_ballot(&proposal->name, 0)) + 1;
@@ -208,6 +236,7 @@ static void attempt(struct txn_op *op, const struct object *object)
     const struct version promise = {.kind = VERSION_PROMISE, .timestamp = ballot};
     struct message *write = txn_op_issue(op, object, promise, NULL, 0);
     proposer->ballot = rank_of(write->write.versions);
+    proposer->round_began_ns = op->ops->env->now.ns;
     txn_op_round(op, TXN_ROUND_VOTE, write, on_promised);
 }
 
@@ -216,6 +245,8 @@ static void propose_first(struct txn_op *op, const struct object *object)
     struct proposer *proposer = CONTAINER_OF(op, struct proposer, op);
     enum txn_outcome admitted = txn_op_admit(op, true);
 
+    ASSERT(proposer->is_coordinator);
+    ASSERT(!proposer->proposed);
     if (!is_unchallenged(proposer, object) && !MUTANT(txn_late_commit)) {
         fail(op, TXN_CONFLICT);
     } else if (admitted != TXN_COMMITTED) {
@@ -250,11 +281,32 @@ void txn_paxos_propose(struct txn_ops *ops, struct txn_watches *watches,
     txn_op_load(&proposer->op, propose_first);
 }
 
+/* Return the operation that is learning the decision `name` on this node, or NULL. */
+static struct proposer *find_learner(struct txn_ops *ops, const struct decision_name *name)
+{
+    LIST_FOR (link, &ops->all) {
+        struct txn_op *op = CONTAINER_OF(link, struct txn_op, link);
+        struct proposer *proposer = op->fail == fail ? CONTAINER_OF(op, struct proposer, op) : NULL;
+        if (proposer != NULL && !proposer->is_coordinator && !proposer->finished &&
+            decision_name_equal(&proposer->proposal.name, name)) {
+            return proposer;
+        }
+    }
+    return NULL;
+}
+
 void txn_paxos_learn(struct txn_ops *ops, struct txn_watches *watches,
                      const struct txn_proposal *proposal)
 {
+    struct proposer *learner = find_learner(ops, &proposal->name);
+
     ASSERT(proposal->watch == 0);
-    txn_op_load(&proposer_new(ops, watches, proposal)->op, attempt);
+    if (learner == NULL) {
+        txn_op_load(&proposer_new(ops, watches, proposal)->op, attempt);
+        return;
+    }
+    const struct follower follower = {learner->followers, proposal->waiter};
+    learner->followers = arena_copy(&learner->op.arena, &follower, sizeof(follower));
 }
 
 struct deleter {

@@ -19,11 +19,18 @@ struct txn_chosen {
     struct dot dot;
 };
 
-/* `on_done` is called once, possibly before the call that starts the operation returns. `value` is
- * borrowed, and is valid only with TXN_COMMITTED. */
+/* The result of a proposal. */
+struct txn_paxos_result {
+    enum txn_outcome outcome;
+    bool deleted;       /* TXN_COMMITTED: the decision has been deleted, and `value` is empty. */
+    struct bytes value; /* TXN_COMMITTED: the chosen value. */
+};
+
+/* `on_done` is called once, possibly before the call that starts the operation returns. The result
+ * is borrowed. */
 struct txn_paxos_waiter {
-    void (*on_done)(void *context, uint16_t member, uint64_t token, enum txn_outcome outcome,
-                    struct bytes value);
+    void (*on_done)(void *context, uint16_t member, uint64_t token,
+                    const struct txn_paxos_result *result);
     void *context;
     uint16_t member;
     uint64_t token;
@@ -41,8 +48,9 @@ struct txn_proposal {
  * chosen, and TXN_UNCERTAIN if it may be. With any other outcome nothing was proposed. */
 void txn_paxos_propose(struct txn_ops *ops, struct txn_watches *watches,
                        const struct txn_proposal *proposal);
-/* Learn the chosen value, and choose the empty set if there is none. A deleted decision is the
- * empty set too. The outcome is TXN_COMMITTED, TXN_NO_QUORUM or TXN_UNREADABLE. */
+/* Learn the chosen value, and choose the empty set if there is none. Concurrent calls for one
+ * decision share the first one's proposer and deadline. The outcome is TXN_COMMITTED, TXN_NO_QUORUM
+ * or TXN_UNREADABLE. */
 void txn_paxos_learn(struct txn_ops *ops, struct txn_watches *watches,
                      const struct txn_proposal *proposal);
 /* Rule 16: delete a decision whose intents W replicas know to be gone. If this node is not a ready

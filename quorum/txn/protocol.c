@@ -11,6 +11,7 @@ void txn_protocol_init(struct txn_protocol *protocol, struct vnode_layer *layer,
     protocol->env = layer->env;
     list_init(&protocol->attempts);
     txn_watches_init(&protocol->watches, &layer->vnodes);
+    txn_absences_init(&protocol->absences, &layer->vnodes);
     txn_ops_init(&protocol->ops, layer, blobs, fence);
     txn_calls_init(&protocol->calls, &layer->vnodes,
                    (struct txn_server){txn_participant_serve, &protocol->participant});
@@ -20,6 +21,7 @@ void txn_protocol_init(struct txn_protocol *protocol, struct vnode_layer *layer,
         .blobs = blobs,
         .ops = &protocol->ops,
         .watches = &protocol->watches,
+        .absences = &protocol->absences,
         .calls = &protocol->calls,
         .decisions = &protocol->decisions,
     };
@@ -36,6 +38,7 @@ void txn_protocol_release(struct txn_protocol *protocol)
     txn_decisions_release(&protocol->decisions);
     txn_calls_release(&protocol->calls);
     txn_ops_release(&protocol->ops);
+    txn_absences_release(&protocol->absences);
     txn_watches_release(&protocol->watches);
 }
 
@@ -46,6 +49,19 @@ void txn_protocol_on_member(struct txn_protocol *protocol, uint16_t member, bool
     if (!live) {
         txn_calls_on_lost(&protocol->calls, member);
     }
+}
+
+void txn_protocol_on_resume(struct txn_protocol *protocol, uint64_t paused_ns)
+{
+    ASSERT(paused_ns > 0);
+    LIST_FOR (link, &protocol->attempts) {
+        struct txn_attempt *attempt = CONTAINER_OF(link, struct txn_attempt, link);
+        attempt->deadline_ns += paused_ns;
+        attempt->give_up_ns += paused_ns;
+    }
+    txn_calls_on_resume(&protocol->calls, paused_ns);
+    txn_ops_on_resume(&protocol->ops, paused_ns);
+    txn_watches_on_resume(&protocol->watches, paused_ns);
 }
 
 bool txn_protocol_is_idle(const struct txn_protocol *protocol)

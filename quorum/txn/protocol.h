@@ -4,9 +4,11 @@
  *     call.h          steps at replicas, local or remote    decision.h   the coordinator's records
  *     participant.h   those steps                           paxos.h      agreement on a decision
  *     round.h         quorum rounds on one key              watch.h      changes between two reads
+ *     absence.h       collected tombstones, for WATCH
  */
 #pragma once
 
+#include "quorum/txn/absence.h"
 #include "quorum/txn/call.h"
 #include "quorum/txn/decision.h"
 #include "quorum/txn/participant.h"
@@ -18,6 +20,7 @@
 struct txn_protocol {
     struct env *env;
     struct txn_watches watches;
+    struct txn_absences absences;
     struct txn_ops ops;
     struct txn_calls calls;
     struct txn_decisions decisions;
@@ -31,6 +34,8 @@ struct txn_attempt {
     struct list link;
     struct timer timer;
     struct arena arena;
+    uint64_t deadline_ns; /* txn_commit: the end of the preparation. */
+    uint64_t give_up_ns;  /* txn_commit: a decision without a live quorum is awaited until then. */
 };
 
 struct txn_protocol_stats {
@@ -46,6 +51,8 @@ void txn_protocol_init(struct txn_protocol *protocol, struct vnode_layer *layer,
 void txn_protocol_release(struct txn_protocol *protocol);
 /* Handle a change in the reachability of `member`. */
 void txn_protocol_on_member(struct txn_protocol *protocol, uint16_t member, bool live);
+/* Extend all deadlines by the length of a pause of this process. */
+void txn_protocol_on_resume(struct txn_protocol *protocol, uint64_t paused_ns);
 /* Return true if no transaction and no step of one is in flight on this node. */
 bool txn_protocol_is_idle(const struct txn_protocol *protocol);
 /* Return the current statistics. */

@@ -3,6 +3,9 @@
 
 #include "base/hash.h"
 #include "quorum/record/counter.h"
+#include "quorum/record/rank.h"
+
+static const uint64_t ABSENT = 1ULL << 63; /* In `others` of a stamp. */
 
 /* Return true if `version` is part of the key's value although it is not the winner. */
 static bool contributes(const struct object *object, const struct version *version,
@@ -42,12 +45,50 @@ struct txn_record txn_record_of(struct bytes key, const struct object *object, i
                                    !dot_equal(version_origin(version), record.stamp.origin);
         }
     }
+    record.stamp.others &= ~ABSENT;
     return record;
 }
 
 bool txn_record_same(const struct txn_record *a, const struct txn_record *b)
 {
     return a->live == b->live && (!a->live || txn_stamp_equal(&a->stamp, &b->stamp));
+}
+
+static bool is_collected_since(const struct txn_record *record, const struct txn_stamp *stamp)
+{
+    ASSERT((stamp->others & ABSENT) != 0);
+    return record->collected_ms >= (int64_t)(stamp->others & ~ABSENT);
+}
+
+static struct rank rank_in(const struct txn_stamp *stamp)
+{
+    return (struct rank){stamp->timestamp, stamp->origin, stamp->touches};
+}
+
+bool txn_record_has_later_delete(const struct txn_record *record, const struct txn_stamp *stamp)
+{
+    ASSERT(!record->live);
+    /* A value that only the caller's clock has expired is not collected. */
+    bool is_stored = (record->stamp.others & ABSENT) == 0;
+
+    return (stamp->others & ABSENT) != 0 && (is_stored || is_collected_since(record, stamp)) &&
+           rank_compare(rank_in(&record->stamp), rank_in(stamp)) > 0;
+}
+
+bool txn_record_is_unchanged(const struct txn_record *record, const struct txn_stamp *stamp)
+{
+    if (record->live || (stamp->others & ABSENT) == 0) {
+        return record->live && txn_stamp_equal(&record->stamp, stamp);
+    }
+    bool is_unknown = record->stamp.timestamp == 0 && record->collected_ms != 0 &&
+                      is_collected_since(record, stamp);
+    return !is_unknown && !txn_record_has_later_delete(record, stamp);
+}
+
+struct txn_stamp txn_stamp_absent(const struct txn_stamp *stamp, int64_t wall_ms)
+{
+    return (struct txn_stamp){stamp->timestamp, stamp->origin, stamp->touches,
+                              ABSENT | (uint64_t)MAX(wall_ms, 0)};
 }
 
 bool txn_stamp_equal(const struct txn_stamp *a, const struct txn_stamp *b)

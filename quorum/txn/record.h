@@ -10,13 +10,15 @@ struct object;
 
 enum { TXN_STAMP_SIZE = 40 };
 
-/* The identity of a key's value. Every committed write changes it. All absent keys have the zero
- * stamp, because tombstones are collected at different times on different replicas. */
+/* The identity of a key's value. Every committed write changes it. The stamp of an absent key
+ * holds the rank of its last delete, or zero if that is unknown, and the time of the read. */
 struct txn_stamp {
     uint64_t timestamp; /* The rank of the value: timestamp, origin and touches. */
     struct dot origin;
     uint64_t touches;
-    uint64_t others; /* A hash of the dots of counters and siblings; 0 if there are none. */
+    /* A hash of the dots of counters and siblings, or 0 if there are none. For an absent key: the
+     * top bit, and the time in Unix ms. */
+    uint64_t others;
 };
 
 struct txn_record {
@@ -30,6 +32,8 @@ struct txn_record {
     struct bytes value; /* Convergent counters are returned as their sum. */
     int64_t expiry_ms;  /* Unix ms; 0: never. */
     struct txn_stamp stamp;
+    /* An absent key: the tombstone was collected at this Unix ms at the latest (absence.h). */
+    int64_t collected_ms;
 };
 
 /* Return what `object`, the record of `key`, shows at `wall_ms`. Intents are ignored. The value is
@@ -38,6 +42,12 @@ struct txn_record txn_record_of(struct bytes key, const struct object *object, i
                                 struct arena *arena);
 /* Return true if both records are absent, or if both are live and have the same stamp. */
 bool txn_record_same(const struct txn_record *a, const struct txn_record *b);
+/* Return true if `record`, which is absent, shows a later delete than `stamp`, an absent key's. */
+bool txn_record_has_later_delete(const struct txn_record *record, const struct txn_stamp *stamp);
+/* Return true if the key of `record` has certainly not been written since it had `stamp`. */
+bool txn_record_is_unchanged(const struct txn_record *record, const struct txn_stamp *stamp);
+/* Return the stamp of a key that is absent at `wall_ms`, with the rank of `stamp`. */
+struct txn_stamp txn_stamp_absent(const struct txn_stamp *stamp, int64_t wall_ms);
 /* Return true if both stamps are equal. */
 bool txn_stamp_equal(const struct txn_stamp *a, const struct txn_stamp *b);
 /* Append the TXN_STAMP_SIZE bytes of a stamp. */

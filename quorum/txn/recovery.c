@@ -17,12 +17,13 @@ static const uint64_t MS = 1000000;
 
 enum {
     PERIOD_MS = 50,         /* Between looks at the index. */
-    INTENT_AGE_MS = 250,    /* An older intent is recovered, even if its coordinator is live. */
+    INTENT_AGE_MS = 250,    /* The live coordinator of an older intent is asked about it. */
     DECISION_AGE_MS = 3000, /* An older decision is deleted; by each further replica a second later.
                              */
     RETRY_MS = 200,         /* After an inquiry without an outcome. */
     UNREADY_MS = 1000,      /* Between looks at an entry of a vnode that is not ready. */
     TIMEOUT_MS = 2000,      /* Of each step. */
+    DECIDE_TIMEOUT_MS = 5000, /* Paxos needs two durable rounds, and may have to back off. */
     PERIOD_MAX_MS = 500,
     INTENTS_PER_MS = 200,
     INQUIRIES_MAX = 1024,
@@ -97,9 +98,38 @@ static void on_decision(void *context, uint64_t token, const struct txn_reply *r
     uint64_t now_ns = recovery->env->now.ns;
 
     (void)token;
+    ASSERT(!inquiry->known);
+    ASSERT(inquiry->until_ns == UINT64_MAX);
     inquiry->known = reply->outcome == TXN_COMMITTED && inquiry_learn(inquiry, reply->record.value);
     inquiry->until_ns = now_ns + (inquiry->known ? TIMEOUT_MS : RETRY_MS) * MS;
     recovery->next_ns = inquiry->known ? now_ns : recovery->next_ns;
+}
+
+static struct txn_call call_about(const struct inquiry *inquiry, enum txn_call_kind kind,
+                                  uint64_t timeout_ms)
+{
+    struct env *env = inquiry->recovery->env;
+
+    return (struct txn_call){.kind = kind,
+                             .access.read.key = decision_key(&inquiry->name, &env->step),
+                             .decision = inquiry->name,
+                             .deadline_ns = env->now.ns + timeout_ms * MS};
+}
+
+static void on_inquired(void *context, uint64_t token, const struct txn_reply *reply)
+{
+    struct inquiry *inquiry = context;
+    const struct env *env = inquiry->recovery->env;
+    uint16_t coordinator = inquiry->name.member;
+    bool is_gone = coordinator >= env->options.members_count || !member_is_live(env, coordinator);
+
+    if (reply->outcome == TXN_COMMITTED || !(reply->stale || is_gone)) {
+        on_decision(inquiry, token, reply);
+        return;
+    }
+    const struct txn_call call = call_about(inquiry, TXN_CALL_DECIDE, DECIDE_TIMEOUT_MS);
+    txn_call_start(inquiry->recovery->calls, &call, QUORUM_MEMBER_NONE,
+                   (struct txn_call_waiter){on_decision, inquiry, 0});
 }
 
 static uint64_t hash_of(const struct decision_name *name)
@@ -119,7 +149,6 @@ static struct inquiry *find_inquiry(const struct txn_recovery *recovery,
 
 static void inquire(struct txn_recovery *recovery, const struct decision_name *name)
 {
-    struct env *env = recovery->env;
     uint64_t hash = hash_of(name);
 
     if (recovery->inquiries.count >= INQUIRIES_MAX || map_get(&recovery->inquiries, hash) != NULL) {
@@ -131,12 +160,9 @@ static void inquire(struct txn_recovery *recovery, const struct decision_name *n
     arena_init(&inquiry->arena, 256);
     list_push_back(&recovery->all, &inquiry->link);
     (void)map_set(&recovery->inquiries, hash, inquiry);
-    const struct txn_call call = {.kind = TXN_CALL_INQUIRE,
-                                  .access.read.key = decision_key(name, &env->step),
-                                  .decision = *name,
-                                  .deadline_ns = env->now.ns + TIMEOUT_MS * MS};
+    const struct txn_call call = call_about(inquiry, TXN_CALL_INQUIRE, TIMEOUT_MS);
     txn_call_start(recovery->calls, &call, name->member,
-                   (struct txn_call_waiter){on_decision, inquiry, 0});
+                   (struct txn_call_waiter){on_inquired, inquiry, 0});
 }
 
 /* -- Intents. */
@@ -195,6 +221,8 @@ static void on_committed(void *context, uint64_t token, const struct txn_reply *
     struct inquiry *inquiry = context;
 
     (void)token;
+    ASSERT(inquiry->calling);
+    ASSERT(inquiry->finished < inquiry->chosen_count);
     inquiry->calling = false;
     inquiry->until_ns = inquiry->recovery->env->now.ns + TIMEOUT_MS * MS;
     inquiry->finished += reply->outcome == TXN_COMMITTED;
@@ -209,6 +237,7 @@ static void finish_decision(struct inquiry *inquiry)
     struct txn_recovery *recovery = inquiry->recovery;
     bool advanced = !inquiry->calling;
 
+    ASSERT(inquiry->known);
     inquiry->stepping = true;
     while (advanced && inquiry->finished < inquiry->chosen_count && !MUTANT(txn_delete_early)) {
         uint32_t at = inquiry->finished;

@@ -1,8 +1,9 @@
 /* quorum/txn/recovery.h - finishes transactions whose coordinators have not (rules 15 and 16).
  *
  * Every replica looks at the intents and decisions that it has held for too long, whether or not a
- * request waits for them. It first asks the coordinator, which may only be slow. If the coordinator
- * does not answer or no longer knows the transaction, a replica of the decision runs Paxos. */
+ * request waits for them. It first asks the coordinator, which may only be slow. A replica of the
+ * decision runs Paxos only if the coordinator is suspect or down, or no longer works on the
+ * transaction. The time that a live coordinator takes is never a reason. */
 #pragma once
 
 #include "base/list.h"

@@ -303,7 +303,7 @@ static void round_send(struct txn_op *op)
         .type = MESSAGE_READ,
         .partition = op->partition,
         .request = op->id,
-        .question = 1,
+        .question = (uint8_t)(1 + op->ticks % UINT8_MAX),
         .key = op->key,
         .read = {op->dots, op->dots_count, wall_clock_reported_ms(env), .want_payloads = true},
     };
@@ -625,6 +625,13 @@ void txn_ops_on_member(struct txn_ops *ops, uint16_t member)
         struct txn_op *op = CONTAINER_OF(link, struct txn_op, link);
         int replica = replica_index(ops->env, op->partition, member);
         op->sent &= replica >= 0 ? ~(1U << replica) : UINT32_MAX;
+    }
+}
+
+void txn_ops_on_resume(struct txn_ops *ops, uint64_t paused_ns)
+{
+    LIST_FOR (link, &ops->all) {
+        CONTAINER_OF(link, struct txn_op, link)->deadline_ns += paused_ns;
     }
 }
 

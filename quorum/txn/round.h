@@ -84,6 +84,8 @@ bool txn_ops_on_message(struct txn_ops *ops, uint16_t from, const struct message
 bool txn_ops_on_ack(struct txn_ops *ops, uint16_t from, uint64_t id);
 /* Handle a change in the reachability of `member`: what it was sent may be lost. */
 void txn_ops_on_member(struct txn_ops *ops, uint16_t member);
+/* Extend all deadlines by the length of a pause of this process. */
+void txn_ops_on_resume(struct txn_ops *ops, uint64_t paused_ns);
 
 /* Return a zeroed struct of `size` bytes that begins with an operation on a copy of `key`. */
 void *txn_op_new(struct txn_ops *ops, size_t size, struct bytes key, uint64_t deadline_ns,

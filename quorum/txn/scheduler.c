@@ -157,6 +157,11 @@ static bool reroutes(struct txn_scheduler *scheduler, struct txn_job *job)
             return false;
         }
     }
+    /* A job that was taken back from a peer may be forwarded again. */
+    if (job->forward_id != 0 && job->origin == QUORUM_MEMBER_NONE &&
+        env->now.ns < job->suspects_until_ns) {
+        job->local = false;
+    }
     if (job->origin != QUORUM_MEMBER_NONE || job->read_only || !txn_route_may_forward(job) ||
         at_ns >= MIN(job->deadline_ns, env->drain_ns) || txn_can_coordinate(scheduler->protocol) ||
         job->programs[0].partition >= env->options.partitions_count ||
@@ -223,7 +228,8 @@ static void arm(struct txn_scheduler *scheduler, struct txn_job *job)
 
     ASSERT(job->state == TXN_JOB_QUEUED || job->state == TXN_JOB_FORWARDED);
     if (job->state == TXN_JOB_FORWARDED) {
-        at_ns += (uint64_t)job->timeout_ms * NS_PER_MS + txn_allowance_ns(job->keys_count);
+        at_ns += ((uint64_t)job->timeout_ms + TXN_DECIDE_OVERTIME_MS) * NS_PER_MS +
+                 txn_allowance_ns(job->keys_count);
     }
     timer_set(&scheduler->env->timers, &job->timer, MIN(at_ns, scheduler->env->drain_ns));
 }
@@ -337,7 +343,11 @@ void txn_scheduler_on_member(struct txn_scheduler *scheduler, uint16_t member, b
     /* The timers do the work, because a result may start other requests. */
     LIST_FOR (item, &scheduler->forwarded) {
         struct txn_job *job = CONTAINER_OF(item, struct txn_job, link);
-        if (job->target != member || (peer->live && !reconnected)) {
+        if (job->target != member) {
+            continue;
+        }
+        if (peer->live && !reconnected) {
+            arm(scheduler, job); /* The peer was only slow. */
             continue;
         }
         /* A suspect peer may still answer, and only its answer avoids UNCERTAIN. */

@@ -252,7 +252,7 @@ enum txn_get txn_view_stamp(struct txn_view *view, struct bytes key, struct txn_
     uint32_t index = 0;
     enum txn_get found = read_entry(view, key, &index);
 
-    if (found == TXN_GET_FOUND && view->entries[index].written) {
+    if ((found == TXN_GET_FOUND || found == TXN_GET_ABSENT) && view->entries[index].written) {
         view->must_defer = true;
         fail(view, TXN_STATUS_BUSY);
         return TXN_GET_FAILED;
@@ -260,7 +260,7 @@ enum txn_get txn_view_stamp(struct txn_view *view, struct bytes key, struct txn_
     if (found == TXN_GET_FOUND) {
         *stamp = view->entries[index].base.stamp;
     } else if (found == TXN_GET_ABSENT) {
-        *stamp = (struct txn_stamp){0};
+        *stamp = txn_stamp_absent(&view->entries[index].base.stamp, view->options.now_ms);
     }
     return found;
 }
@@ -271,11 +271,9 @@ enum txn_get txn_view_check_stamp(struct txn_view *view, struct bytes key,
     uint32_t index = 0;
     enum txn_get found = read_entry(view, key, &index);
 
-    if (found == TXN_GET_FOUND) {
+    if (found == TXN_GET_FOUND || found == TXN_GET_ABSENT) {
         const struct txn_view_entry *entry = &view->entries[index];
-        *unchanged = !entry->written && txn_stamp_equal(&entry->base.stamp, stamp);
-    } else if (found == TXN_GET_ABSENT) {
-        *unchanged = txn_stamp_equal(&(struct txn_stamp){0}, stamp);
+        *unchanged = !entry->written && txn_record_is_unchanged(&entry->base, stamp);
     }
     return found;
 }

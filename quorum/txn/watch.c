@@ -38,7 +38,9 @@ uint64_t txn_watch_begin(struct txn_watches *watches, struct bytes key, struct r
     };
     watch->next = map_set(&watches->by_key, watch->hash, watch);
     (void)map_set(&watches->by_id, watch->id, watch);
-    timer_set(&watches->env->timers, &watch->timer, until_ns);
+    if (until_ns != UINT64_MAX) {
+        timer_set(&watches->env->timers, &watch->timer, until_ns);
+    }
     return watch->id;
 }
 
@@ -49,6 +51,7 @@ bool txn_watch_highest(const struct txn_watches *watches, uint64_t id, struct ra
     if (watch == NULL || watch->invalid) {
         return false;
     }
+    ASSERT(rank_compare(watch->highest, watch->first) >= 0);
     *highest = watch->highest;
     return true;
 }
@@ -77,14 +80,26 @@ void txn_watch_end(struct txn_watches *watches, uint64_t id)
     if (chain != NULL) {
         (void)map_set(&watches->by_key, watch->hash, chain);
     }
+    ASSERT(watches->by_key.count <= watches->by_id.count);
     timer_cancel(&watches->env->timers, &watch->timer);
     mem_free(watch);
+}
+
+void txn_watches_on_resume(struct txn_watches *watches, uint64_t paused_ns)
+{
+    MAP_FOR (i, &watches->by_id) {
+        struct timer *timer = &((struct watch *)watches->by_id.slots[i].value)->timer;
+        if (timer->item.place != 0) {
+            timer_set(&watches->env->timers, timer, timer->item.key + paused_ns);
+        }
+    }
 }
 
 static void invalidate_partition(void *context, uint16_t partition)
 {
     struct txn_watches *watches = context;
 
+    ASSERT(partition < watches->env->options.partitions_count);
     MAP_FOR (i, &watches->by_id) {
         struct watch *watch = watches->by_id.slots[i].value;
         watch->invalid |= partition_of_key(watches->env, watch->key) == partition;

@@ -23,7 +23,8 @@ struct txn_watches {
 void txn_watches_init(struct txn_watches *watches, struct vnodes *vnodes);
 /* Free all watches. */
 void txn_watches_release(struct txn_watches *watches);
-/* Watch `key`, whose highest rank is `rank`, until `until_ns`. Return the watch's id, never 0. */
+/* Watch `key`, whose highest rank is `rank`, until `until_ns`, which may be UINT64_MAX. Return the
+ * watch's id, never 0. */
 uint64_t txn_watch_begin(struct txn_watches *watches, struct bytes key, struct rank rank,
                          uint64_t until_ns);
 /* Return true if the watch is valid, and set `highest` to the highest rank since it began. */
@@ -32,3 +33,5 @@ bool txn_watch_highest(const struct txn_watches *watches, uint64_t id, struct ra
 bool txn_watch_is_unchanged(const struct txn_watches *watches, uint64_t id, struct bytes key);
 /* End a watch. An unknown id is ignored. */
 void txn_watch_end(struct txn_watches *watches, uint64_t id);
+/* Extend all watches by the length of a pause of this process. */
+void txn_watches_on_resume(struct txn_watches *watches, uint64_t paused_ns);

@@ -6,6 +6,7 @@
 #include "quorum/env/placement.h"
 #include "quorum/record/key.h"
 #include "quorum/vnode/commit.h"
+#include "quorum/vnode/observer.h"
 #include "quorum/vnode/vnodes.h"
 
 struct rank gc_watermark_of(const struct vnodes *vnodes, uint16_t partition)
@@ -45,6 +46,7 @@ void gc_watermark_on_collected(struct vnodes *vnodes, struct bytes key, const st
         if (object_find(after, before->versions[i].dot) == NULL) {
             gc_watermark_raise(vnodes, partition_of_key(vnodes->env, key),
                                rank_of(&before->versions[i]));
+            vnodes_notify_collected(vnodes, key, &before->versions[i]);
         }
     }
 }

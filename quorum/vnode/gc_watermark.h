@@ -14,7 +14,8 @@ struct vnodes;
 struct rank gc_watermark_of(const struct vnodes *vnodes, uint16_t partition);
 /* Raise the watermark to at least `rank`, and write it into the open batch. */
 void gc_watermark_raise(struct vnodes *vnodes, uint16_t partition, struct rank rank);
-/* Raise the watermark over the versions of `key` that tombstone GC has removed from `before`. */
+/* Raise the watermark over the versions of `key` that tombstone GC has removed from `before`,
+ * and notify the observers. */
 void gc_watermark_on_collected(struct vnodes *vnodes, struct bytes key, const struct object *before,
                                const struct object *after);
 /* Restore a stored watermark. Return ERR_MALFORMED if the partition or the value is invalid. */

@@ -48,12 +48,21 @@ struct intent_index {
     struct list ready; /* Waits that have ended, and whose waiters `timer` will call. */
     size_t waits_count;
     struct timer timer;
+    bool complete;     /* The first sweep has ended, or is no longer waited for. */
+    struct list early; /* The waits of range tombstones from before then. */
+    struct timer start_timer;
 };
 
 /* Initialize an empty index, which observes `vnodes` from now on. */
 void intent_index_init(struct intent_index *index, struct vnodes *vnodes);
 /* Free all memory. Waiters are dropped without a callback. */
 void intent_index_release(struct intent_index *index);
+/* Record that the first sweep begins. Range tombstones wait for it for a limited time. */
+void intent_index_serve(struct intent_index *index);
+/* Record that the first sweep has noted all stored intents. */
+void intent_index_set_complete(struct intent_index *index);
+/* Return true if a decision in `slot` is open. */
+bool intent_index_has_decision(const struct intent_index *index, uint32_t slot);
 /* Bring the entries of `key` up to date with `object`, its current record. */
 void intent_index_note(struct intent_index *index, struct bytes key, const struct object *object);
 /* Return true if an intent whose serial number is at most `serial` is still unresolved. */
@@ -65,7 +74,8 @@ void intent_index_postpone(struct intent_entry *entry, uint64_t until_ns);
  * already, the waiter is never called and its request times out. */
 bool intent_index_wait(struct intent_index *index, struct bytes key, struct intent_waiter waiter);
 /* Rule 5. As intent_index_wait, for the intents of multi-key transactions that rank below the
- * versions of `write`, a replicated write or a read repair. */
+ * versions of `write`, a replicated write or a read repair. A range tombstone first waits until
+ * the index is complete. */
 bool intent_index_wait_below(struct intent_index *index, const struct message *write,
                              struct intent_waiter waiter);
 /* Return true if a key that the range tombstone `key` covers has an intent below `rank`. */

@@ -44,6 +44,17 @@ void vnodes_notify_discard(const struct vnodes *vnodes, struct bytes key,
     }
 }
 
+void vnodes_notify_collected(const struct vnodes *vnodes, struct bytes key,
+                             const struct version *version)
+{
+    for (unsigned i = 0; i < vnodes->observers_count; i++) {
+        const struct vnode_observer *observer = &vnodes->observers[i];
+        if (observer->on_collected != NULL) {
+            observer->on_collected(observer->context, key, version);
+        }
+    }
+}
+
 void vnodes_notify_replicas(const struct vnodes *vnodes, uint16_t partition)
 {
     ASSERT(partition < vnodes->env->options.partitions_count);

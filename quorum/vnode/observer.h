@@ -7,9 +7,10 @@
 #include "base/err.h"
 
 struct object;
+struct version;
 struct vnodes;
 
-enum { VNODE_OBSERVERS_MAX = 12 };
+enum { VNODE_OBSERVERS_MAX = 16 };
 
 /* Any callback may be NULL. All arguments are borrowed. */
 struct vnode_observer {
@@ -21,6 +22,8 @@ struct vnode_observer {
     void (*on_load)(void *context, struct bytes key, const struct object *object);
     /* A quarantined record is rewritten from the cache, or deleted if `cached` is NULL. */
     void (*on_discard)(void *context, struct bytes key, const struct object *cached);
+    /* Tombstone GC has removed `version` from a record. */
+    void (*on_collected)(void *context, struct bytes key, const struct version *version);
     /* The partition has a new epoch, with new replicas. */
     void (*on_replicas)(void *context, uint16_t partition);
     /* The replica with this index has lost data: its earlier reports are void. */
@@ -47,6 +50,8 @@ void vnodes_notify_change(const struct vnodes *vnodes, struct bytes key,
 void vnodes_notify_load(const struct vnodes *vnodes, struct bytes key, const struct object *object);
 void vnodes_notify_discard(const struct vnodes *vnodes, struct bytes key,
                            const struct object *cached);
+void vnodes_notify_collected(const struct vnodes *vnodes, struct bytes key,
+                             const struct version *version);
 void vnodes_notify_replicas(const struct vnodes *vnodes, uint16_t partition);
 void vnodes_notify_replica_reset(const struct vnodes *vnodes, uint16_t partition, unsigned replica);
 void vnodes_notify_caught_up(const struct vnodes *vnodes, uint16_t partition);

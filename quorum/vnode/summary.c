@@ -93,7 +93,7 @@ struct content summary_checksum(struct bytes key, const struct object *object)
         struct bytes head = {(const uint8_t *)parts, sizeof(parts)};
         uint64_t hash = hash_seeded(version->payload, hash_xxh3(head));
         content.all += hash;
-        content.lasting += version->expiry_ms == 0 ? hash : 0;
+        content.lasting += version->expiry_ms == 0 && !key_is_decision(key) ? hash : 0;
     }
     return content;
 }

@@ -17,7 +17,9 @@ struct sweep_schedule;
 struct vnodes;
 
 /* An order-independent checksum: the sum of the hashes of values and counters. `lasting` omits the
- * versions with a TTL, on which replicas with different wall clocks may disagree. */
+ * versions with a TTL, on which replicas with different wall clocks may disagree. It also omits
+ * decisions: a late ballot stays on a replica that has collected the decision's tombstone, and not
+ * on the others. */
 struct content {
     uint64_t all, lasting;
 };

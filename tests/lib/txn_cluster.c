@@ -121,6 +121,7 @@ struct txn_cluster *txn_cluster_new(uint16_t count, uint8_t n, uint8_t r, uint8_
     place_init(&cluster->place, MEMBERS, count, TXN_CLUSTER_PARTITIONS, n, NULL);
     cluster->count = count;
     cluster->now_ns = 1000 * MS;
+    cluster->timeout_ms = TIMEOUT_MS;
     cluster->queue = ARENA_ARRAY(&cluster->arena, struct txn_cluster_event, TXN_CLUSTER_QUEUE_MAX);
     cluster->parked = ARENA_ARRAY(&cluster->arena, struct envelope, TXN_CLUSTER_QUEUE_MAX);
     for (uint16_t i = 0; i < count; i++) {
@@ -271,15 +272,35 @@ void txn_cluster_filter(struct txn_cluster *cluster,
     txn_cluster_run(cluster, 0);
 }
 
+void txn_cluster_deliver_parked(struct txn_cluster *cluster)
+{
+    for (size_t i = 0; i < cluster->parked_count; i++) {
+        const struct envelope *envelope = &cluster->parked[i];
+        struct quorum *quorum = cluster->nodes[envelope->to].quorum;
+        if (quorum != NULL) {
+            quorum_on_message(quorum, txn_cluster_now(cluster), envelope->from, envelope->message);
+        }
+    }
+    cluster->parked_count = 0;
+    txn_cluster_run(cluster, 0);
+}
+
+void txn_cluster_set_reach(struct txn_cluster *cluster, uint16_t node, enum reach reach)
+{
+    for (uint16_t i = 0; i < cluster->count; i++) {
+        if (i != node && cluster->nodes[i].quorum != NULL) {
+            quorum_on_member(cluster->nodes[i].quorum, txn_cluster_now(cluster), node, reach,
+                             false);
+        }
+    }
+}
+
 void txn_cluster_kill(struct txn_cluster *cluster, uint16_t node, bool noticed)
 {
     quorum_free(cluster->nodes[node].quorum);
     cluster->nodes[node].quorum = NULL;
-    for (uint16_t i = 0; i < cluster->count && noticed; i++) {
-        if (cluster->nodes[i].quorum != NULL) {
-            quorum_on_member(cluster->nodes[i].quorum, txn_cluster_now(cluster), node, REACH_DOWN,
-                             false);
-        }
+    if (noticed) {
+        txn_cluster_set_reach(cluster, node, REACH_DOWN);
     }
 }
 
@@ -342,7 +363,7 @@ const struct outcome_of *txn_cluster_commit(struct txn_cluster *cluster, uint16_
     struct quorum *quorum = cluster->nodes[node].quorum;
 
     env_enter(&quorum->env, txn_cluster_now(cluster));
-    txn_commit(&quorum->txn, accesses, count, cluster->now_ns + TIMEOUT_MS * MS,
+    txn_commit(&quorum->txn, accesses, count, cluster->now_ns + cluster->timeout_ms * MS,
                (struct txn_commit_waiter){on_txn_done, outcome, 0});
     env_leave(&quorum->env);
     txn_cluster_run(cluster, 0);

@@ -43,6 +43,7 @@ struct txn_cluster {
     struct txn_cluster_node nodes[TXN_CLUSTER_MAX];
     uint16_t count;
     uint64_t now_ns;
+    uint32_t timeout_ms; /* Of txn_cluster_commit; at first a minute. */
     enum fate (*filter)(const struct txn_cluster *cluster, const struct envelope *envelope);
     struct txn_cluster_event *queue; /* Messages and disk reads, in order. */
     size_t queue_first, queue_end;
@@ -62,8 +63,12 @@ void txn_cluster_run(struct txn_cluster *cluster, uint32_t ms);
 /* Pass the parked messages through `filter`, which replaces the current one. NULL delivers all. */
 void txn_cluster_filter(struct txn_cluster *cluster,
                         enum fate (*filter)(const struct txn_cluster *, const struct envelope *));
+/* Deliver the parked messages without the filter, which still applies to later ones. */
+void txn_cluster_deliver_parked(struct txn_cluster *cluster);
 /* Stop a node for good. The others notice that at once if `noticed`, and else never. */
 void txn_cluster_kill(struct txn_cluster *cluster, uint16_t node, bool noticed);
+/* Tell all other nodes how `node` can be reached. */
+void txn_cluster_set_reach(struct txn_cluster *cluster, uint16_t node, enum reach reach);
 /* Return the stored key of `name` in database 0. */
 struct bytes txn_cluster_key(struct txn_cluster *cluster, const char *name);
 /* Start a plain operation, and run until nothing happens at the current time. */
@@ -72,7 +77,7 @@ const struct outcome_of *txn_cluster_start(struct txn_cluster *cluster, uint16_t
 /* Call txn_read, and run until nothing happens at the current time. */
 const struct outcome_of *txn_cluster_read(struct txn_cluster *cluster, uint16_t node,
                                           struct bytes key);
-/* Call txn_commit with a timeout of a minute, and run until nothing happens at the current time. */
+/* Call txn_commit, and run until nothing happens at the current time. */
 const struct outcome_of *txn_cluster_commit(struct txn_cluster *cluster, uint16_t node,
                                             const struct txn_access *accesses, uint32_t count);
 /* Return the number of intents, decision records and tombstones on the disks of the live nodes. */

@@ -3,8 +3,12 @@
  * Each scenario returns true if the protocol behaved correctly. It must do so as it is, and must
  * not with the mutant whose guard the scenario needs. N = 3 and R = W = 2. */
 #include "base/mutant.h"
+#include "quorum/dispatch.h"
 #include "quorum/env/placement.h"
+#include "quorum/membership.h"
+#include "quorum/quorum.h"
 #include "quorum/recovery.h"
+#include "quorum/txn/paxos.h"
 #include "quorum/vnode/gc_watermark.h"
 
 #include "tests/lib/txn_cluster.h"
@@ -142,6 +146,7 @@ static bool a_commit_survives_its_coordinator(struct txn_cluster *cluster)
     txn_cluster_kill(cluster, A, false);
     txn_cluster_filter(cluster, NULL);
     const struct outcome_of *read = get(cluster, B, "x");
+    txn_cluster_set_reach(cluster, A, REACH_SUSPECT);
     txn_cluster_run(cluster, 1000);
     return shows(read, "1");
 }
@@ -233,6 +238,9 @@ static bool a_recovered_transaction_cannot_commit_later(struct txn_cluster *clus
     txn_cluster_filter(cluster, a_is_stuck_on_y);
     const struct outcome_of *txn =
         commit_two(cluster, A, writes(cluster, A, "x", "1"), reads(cluster, A, "y"));
+    txn_cluster_set_reach(cluster, A, REACH_SUSPECT);
+    txn_cluster_run(cluster, 1000);
+    txn_cluster_set_reach(cluster, A, REACH_LIVE);
     txn_cluster_run(cluster, 10000);
     ck_assert_uint_eq(txn_cluster_leftovers(cluster), 0);
     txn_cluster_filter(cluster, NULL);
@@ -245,8 +253,10 @@ static bool a_deleted_decision_is_uncertain(struct txn_cluster *cluster)
     txn_cluster_filter(cluster, park_decisions);
     const struct outcome_of *txn = update(cluster, A, "x", "1");
     txn_cluster_filter(cluster, deafen_a);
+    txn_cluster_set_reach(cluster, A, REACH_SUSPECT);
     txn_cluster_run(cluster, 10000);
     ck_assert(shows(peek(cluster, B, "x"), "1"));
+    txn_cluster_set_reach(cluster, A, REACH_LIVE);
     txn_cluster_filter(cluster, NULL);
     txn_cluster_run(cluster, 2000);
     return txn->outcome == TXN_UNCERTAIN;
@@ -389,6 +399,241 @@ TEST(a_transfer_stores_a_tombstone_that_is_already_covered)
     txn_cluster_free(cluster);
 }
 
+/* -- Slow nodes. */
+
+FILTER(park_a, e->from == A || e->to == A, FATE_PARK)
+FILTER(park_decisions_of_a, is_about_decision(e) && (e->from == A || e->to == A), FATE_PARK)
+
+/* Return a transaction of A, with a timeout of a second, whose proposal has not arrived. */
+static const struct outcome_of *propose_slowly(struct txn_cluster *cluster)
+{
+    cluster->timeout_ms = 1000;
+    txn_cluster_filter(cluster, park_decisions_of_a);
+    return update(cluster, A, "x", "1");
+}
+
+TEST(a_slow_coordinator_commits_after_its_deadline)
+{
+    struct txn_cluster *cluster = txn_cluster_new(3, 3, 2, 2);
+    const struct outcome_of *txn = propose_slowly(cluster);
+
+    txn_cluster_run(cluster, 5000);
+    ck_assert(!txn->done);
+    txn_cluster_filter(cluster, NULL);
+
+    ck_assert(txn->ok);
+    ck_assert_uint_eq(txn_protocol_stats(protocol_of(cluster, B)).recoveries, 0);
+    txn_cluster_free(cluster);
+}
+
+TEST(a_coordinator_that_was_suspected_learns_of_its_abort)
+{
+    struct txn_cluster *cluster = txn_cluster_new(3, 3, 2, 2);
+    const struct outcome_of *txn = propose_slowly(cluster);
+
+    txn_cluster_set_reach(cluster, A, REACH_SUSPECT);
+    txn_cluster_run(cluster, 200);
+    ck_assert(shows(get(cluster, B, "x"), NULL));
+    txn_cluster_set_reach(cluster, A, REACH_LIVE);
+    txn_cluster_filter(cluster, NULL);
+    txn_cluster_run(cluster, 200);
+
+    ck_assert(txn->done);
+    ck_assert_int_eq(txn->outcome, TXN_CONFLICT);
+    txn_cluster_free(cluster);
+}
+
+TEST(a_coordinator_without_a_quorum_gives_up_and_frees_its_keys)
+{
+    struct txn_cluster *cluster = txn_cluster_new(3, 3, 2, 2);
+    const struct outcome_of *txn = propose_slowly(cluster);
+
+    for (uint16_t node = B; node <= C; node++) {
+        quorum_on_member(cluster->nodes[A].quorum, txn_cluster_now(cluster), node, REACH_SUSPECT,
+                         false);
+    }
+    txn_cluster_run(cluster, 1100);
+    ck_assert_int_eq(txn->outcome, TXN_UNCERTAIN);
+    txn_cluster_filter(cluster, NULL);
+    txn_cluster_run(cluster, 500);
+
+    ck_assert(get(cluster, B, "x")->ok);
+    txn_cluster_free(cluster);
+}
+
+TEST(a_pause_extends_the_deadline_of_a_commit)
+{
+    struct txn_cluster *cluster = txn_cluster_new(3, 3, 2, 2);
+
+    cluster->timeout_ms = 1000;
+    txn_cluster_filter(cluster, park_a);
+    const struct outcome_of *txn =
+        commit_two(cluster, A, writes(cluster, A, "x", "1"), reads(cluster, A, "y"));
+    cluster->nodes[A].paused = true;
+    txn_cluster_run(cluster, 20000);
+    cluster->nodes[A].paused = false;
+    quorum_on_resume(cluster->nodes[A].quorum, txn_cluster_now(cluster), 20000 * 1000000ULL);
+    txn_cluster_run(cluster, 100);
+    txn_cluster_filter(cluster, NULL);
+
+    ck_assert(txn->ok);
+    txn_cluster_free(cluster);
+}
+
+TEST(recovery_ends_although_every_round_is_slow)
+{
+    struct txn_cluster *cluster = txn_cluster_new(5, 5, 3, 3);
+
+    txn_cluster_filter(cluster, drop_resolutions);
+    ck_assert(update(cluster, A, "x", "1")->ok);
+    txn_cluster_kill(cluster, A, true);
+    txn_cluster_filter(cluster, park_decisions);
+    for (unsigned round = 0; round < 20; round++) {
+        txn_cluster_run(cluster, 150);
+        txn_cluster_deliver_parked(cluster);
+    }
+
+    ck_assert(shows(peek(cluster, B, "x"), "1"));
+    txn_cluster_free(cluster);
+}
+
+/* -- Cleanup. */
+
+/* Deliver a replicated write of a decision's record to all nodes. */
+static void write_decision(struct txn_cluster *cluster, const struct decision_name *name,
+                           const struct version *version)
+{
+    struct env *env = &cluster->nodes[A].quorum->env;
+    struct bytes key = decision_key(name, &cluster->arena);
+    uint16_t partition = partition_of_key(env, key);
+    const struct message write = {.type = MESSAGE_WRITE,
+                                  .partition = partition,
+                                  .epoch = env->replicas[partition].epoch,
+                                  .key = key,
+                                  .write = {.versions = version, .versions_count = 1}};
+
+    for (uint16_t node = A; node <= C; node++) {
+        quorum_on_message(cluster->nodes[node].quorum, txn_cluster_now(cluster), node == A ? B : A,
+                          &write);
+    }
+}
+
+TEST(a_decision_is_deleted_although_no_replica_knows_its_intent)
+{
+    struct txn_cluster *cluster = txn_cluster_new(3, 3, 2, 2);
+    const struct decision_name name = {.member = A, .sequence = 1, .id = 1};
+    struct version proposal = {.dot = {1ULL << 44 | 9, 1}, .kind = VERSION_VALUE};
+    struct buf value;
+
+    ck_assert(set(cluster, A, "x", "1")->ok);
+    buf_init(&value, SIZE_MAX);
+    txn_chosen_encode(&(struct txn_chosen){txn_cluster_key(cluster, "x"), {1ULL << 44 | 8, 5}},
+                      &value);
+    proposal.payload = buf_bytes(&value);
+    proposal.payload_size = value.size;
+    rank_assign(&proposal, (struct rank){decision_ballot(&name, 0), RANK_BOTTOM.origin, 1});
+    write_decision(cluster, &name, &proposal);
+    txn_cluster_run(cluster, 100);
+    ck_assert_uint_eq(txn_cluster_leftovers(cluster), 3);
+    txn_cluster_run(cluster, 10000);
+
+    ck_assert_uint_eq(txn_cluster_leftovers(cluster), 0);
+    ck_assert(shows(get(cluster, B, "x"), "1"));
+    buf_release(&value);
+    txn_cluster_free(cluster);
+}
+
+/* -- WATCH of an absent key. */
+
+static bool is_unchanged(struct txn_cluster *cluster, uint16_t node, struct txn_stamp stamp)
+{
+    return txn_record_is_unchanged(&peek(cluster, node, "x")->record, &stamp);
+}
+
+TEST(a_watch_sees_a_key_that_came_and_went_also_after_tombstone_gc)
+{
+    struct txn_cluster *cluster = txn_cluster_new(3, 3, 2, 2);
+    struct txn_stamp stamp = peek(cluster, A, "x")->record.stamp;
+
+    ck_assert(update(cluster, B, "x", "1")->ok && update(cluster, B, "x", NULL)->ok);
+    ck_assert(!is_unchanged(cluster, C, stamp));
+    txn_cluster_run(cluster, 5000);
+
+    ck_assert_uint_eq(txn_cluster_leftovers(cluster), 0);
+    ck_assert(!is_unchanged(cluster, A, stamp) && !is_unchanged(cluster, C, stamp));
+    txn_cluster_free(cluster);
+}
+
+TEST(a_watch_ignores_tombstone_gc_and_deletes_of_other_keys)
+{
+    struct txn_cluster *cluster = txn_cluster_new(3, 3, 2, 2);
+
+    collect_on_a(cluster, "x");
+    struct txn_stamp at_a = peek(cluster, A, "x")->record.stamp;
+    struct txn_stamp at_b = peek(cluster, B, "x")->record.stamp;
+    ck_assert(is_unchanged(cluster, B, at_a) && is_unchanged(cluster, A, at_b));
+    txn_cluster_filter(cluster, NULL);
+    ck_assert(set(cluster, A, "{x}y", "1")->ok && set(cluster, A, "{x}y", NULL)->ok);
+    txn_cluster_run(cluster, 5000);
+
+    ck_assert_uint_eq(txn_cluster_leftovers(cluster), 0);
+    ck_assert(is_unchanged(cluster, B, at_a) && is_unchanged(cluster, A, at_b));
+    txn_cluster_free(cluster);
+}
+
+TEST(a_watch_fails_at_a_replica_that_has_forgotten_its_tombstones)
+{
+    struct txn_cluster *cluster = txn_cluster_new(3, 3, 2, 2);
+    struct txn_stamp stamp = peek(cluster, A, "x")->record.stamp;
+
+    txn_cluster_filter(cluster, c_never_collects);
+    ck_assert(set(cluster, A, "x", "1")->ok && set(cluster, A, "x", NULL)->ok);
+    txn_cluster_run(cluster, 2000);
+    quorum_on_data_loss(cluster->nodes[C].quorum, txn_cluster_now(cluster), 1);
+    txn_cluster_run(cluster, 5000);
+
+    ck_assert(!is_unchanged(cluster, C, stamp));
+    ck_assert(is_unchanged(cluster, C, peek(cluster, A, "x")->record.stamp));
+    txn_cluster_free(cluster);
+}
+
+TEST(a_read_of_an_absent_key_conflicts_with_a_delete_that_its_replica_missed)
+{
+    struct txn_cluster *cluster = txn_cluster_new(3, 3, 2, 2);
+    const struct txn_access access = reads(cluster, C, "x");
+
+    txn_cluster_filter(cluster, c_misses_x);
+    ck_assert(set(cluster, A, "x", "1")->ok && set(cluster, A, "x", NULL)->ok);
+    txn_cluster_filter(cluster, NULL);
+
+    ck_assert_int_eq(txn_cluster_commit(cluster, C, &access, 1)->outcome, TXN_CONFLICT);
+    ck_assert(!is_unchanged(cluster, C, access.read.stamp));
+    txn_cluster_free(cluster);
+}
+
+TEST(a_flush_waits_until_the_first_sweep_has_found_the_intents)
+{
+    struct txn_cluster *cluster = txn_cluster_new(1, 1, 1, 1);
+    struct quorum *quorum = cluster->nodes[A].quorum;
+    uint32_t slot, end;
+
+    partition_slots(&quorum->env, partition_of_key(&quorum->env, txn_cluster_key(cluster, "x")),
+                    &slot, &end);
+    ck_assert(set(cluster, A, "x", "1")->ok);
+    ck_assert(quorum->vnode.intents.complete);
+    quorum->vnode.intents.complete = false; /* As after a start. */
+    struct bytes all = key_encode_range_tombstone(&cluster->arena, 0, (uint16_t)slot);
+    const struct outcome_of *flush =
+        txn_cluster_start(cluster, A, (struct op){.kind = OP_DEL, .key = all});
+    txn_cluster_run(cluster, 100);
+    ck_assert(!flush->done);
+    intent_index_set_complete(&quorum->vnode.intents);
+    txn_cluster_run(cluster, 0);
+
+    ck_assert(flush->ok);
+    txn_cluster_free(cluster);
+}
+
 TEST(the_protocol_passes_every_scenario)
 {
     ck_assert_uint_eq(run_all(false, true), 0);
@@ -401,4 +646,14 @@ TEST(every_mutant_fails_its_scenario)
 
 UNIT_MAIN(the_protocol_passes_every_scenario, every_mutant_fails_its_scenario,
           a_key_is_created_above_the_watermark_while_a_flush_is_held,
-          a_transfer_stores_a_tombstone_that_is_already_covered)
+          a_transfer_stores_a_tombstone_that_is_already_covered,
+          a_slow_coordinator_commits_after_its_deadline,
+          a_coordinator_that_was_suspected_learns_of_its_abort,
+          a_coordinator_without_a_quorum_gives_up_and_frees_its_keys,
+          a_pause_extends_the_deadline_of_a_commit, recovery_ends_although_every_round_is_slow,
+          a_decision_is_deleted_although_no_replica_knows_its_intent,
+          a_watch_sees_a_key_that_came_and_went_also_after_tombstone_gc,
+          a_watch_ignores_tombstone_gc_and_deletes_of_other_keys,
+          a_watch_fails_at_a_replica_that_has_forgotten_its_tombstones,
+          a_read_of_an_absent_key_conflicts_with_a_delete_that_its_replica_missed,
+          a_flush_waits_until_the_first_sweep_has_found_the_intents)
