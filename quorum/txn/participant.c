@@ -82,7 +82,7 @@ static bool has_later_delete(const struct service *service, const struct object 
     const struct txn_record *read = &service->call.access.read;
     struct txn_record record = {.key = service->op.key};
 
-    if (read->live) {
+    if (read->live || MUTANT(txn_watch_ignored)) {
         return false;
     }
     txn_absences_describe(service->participant->absences, object, &record);

@@ -37,11 +37,12 @@ TEST(a_transaction_commits_through_any_node_and_leaves_nothing_behind)
 
 TEST(the_keys_of_a_dead_coordinator_are_usable_within_a_second)
 {
-    for (unsigned noticed = 0; noticed < 2; noticed++) {
+    for (enum reach reach = REACH_DOWN; reach <= REACH_SUSPECT; reach++) {
         struct txn_cluster *cluster = txn_cluster_new(3, 3, 2, 2);
         txn_cluster_filter(cluster, drop_decisions_of_a);
         (void)commit_two(cluster, A, writes(cluster, A, "x", "1"), writes(cluster, A, "y", "1"));
-        txn_cluster_kill(cluster, A, noticed);
+        txn_cluster_kill(cluster, A, false);
+        txn_cluster_set_reach(cluster, A, reach);
         ck_assert_uint_eq(update(cluster, B, "x", "2")->blocker, A);
 
         txn_cluster_run(cluster, 1000);
@@ -182,9 +183,9 @@ TEST(a_truncated_or_extended_call_is_rejected)
 
     for (unsigned kind = 0; kind < TXN_CALL_KINDS; kind++) {
         call.kind = (enum txn_call_kind)kind;
-        if (kind == TXN_CALL_INQUIRE) {
-            call.access.read.key = decision_key(&call.decision, &cluster->arena);
-        }
+        call.access.read.key = kind == TXN_CALL_INQUIRE || kind == TXN_CALL_DECIDE
+                                   ? decision_key(&call.decision, &cluster->arena)
+                                   : txn_cluster_key(cluster, "x");
         txn_call_send(env, B, 1, &call);
         cluster->filter = park_calls;
         txn_cluster_run(cluster, 0);

@@ -239,9 +239,9 @@ static bool a_recovered_transaction_cannot_commit_later(struct txn_cluster *clus
     const struct outcome_of *txn =
         commit_two(cluster, A, writes(cluster, A, "x", "1"), reads(cluster, A, "y"));
     txn_cluster_set_reach(cluster, A, REACH_SUSPECT);
-    txn_cluster_run(cluster, 1000);
+    txn_cluster_run(cluster, 6000);
     txn_cluster_set_reach(cluster, A, REACH_LIVE);
-    txn_cluster_run(cluster, 10000);
+    txn_cluster_run(cluster, 4000);
     ck_assert_uint_eq(txn_cluster_leftovers(cluster), 0);
     txn_cluster_filter(cluster, NULL);
     txn_cluster_run(cluster, 2000);
