@@ -17,6 +17,7 @@ static const struct {
     {"lists are",
      " blmove blmpop blpop brpop brpoplpush lindex linsert llen lmove lmpop lpop lpos lpush lpushx "
      "lrange lrem lset ltrim rpop rpoplpush rpush rpushx "},
+    {"blocking pops are", " bzmpop bzpopmax bzpopmin "},
     {"streams are",
      " xack xadd xautoclaim xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup "
      "xrevrange xsetid xtrim "},

@@ -1,6 +1,5 @@
 #include "node/types/zset/pop.h"
 
-#include "node/types/blocking.h"
 #include "node/types/zset/zset.h"
 
 /* How each member and its score appear in a reply. */
@@ -11,8 +10,6 @@ struct pop {
     uint32_t keys_count;
     bool takes_max;
     uint64_t count; /* The most members to remove. */
-    bool blocks;
-    uint64_t timeout_ms;
 };
 
 /* Parse an integer of at least `min`, or reply with `error` and return false. */
@@ -55,23 +52,12 @@ static void pop_members(struct data_call *call, struct collection *zset, bool ta
 static struct collection *open_first(struct data_call *call, const struct pop *pop)
 {
     for (uint32_t i = 0; i < pop->keys_count; i++) {
-        if (pop->blocks && blocking_skips_key(call, pop->keys[i], VALUE_ZSET)) {
-            continue;
-        }
         struct collection *zset = collection_open(call, pop->keys[i], VALUE_ZSET, 0);
         if (zset == NULL || zset_count(zset) > 0) {
             return zset;
         }
     }
     reply_null_array(call->reply);
-    if (pop->blocks) {
-        blocking_wait(call, &(struct blocking_request){
-                                .keys = pop->keys,
-                                .keys_count = pop->keys_count,
-                                .type = VALUE_ZSET,
-                                .timeout_ms = pop->timeout_ms,
-                            });
-    }
     return NULL;
 }
 
@@ -96,21 +82,6 @@ void apply_zpop(struct data_call *call)
     count = MIN(count, zset_count(zset));
     reply_array(call->reply, format == PAIRS_NESTED ? count : 2 * count);
     pop_members(call, zset, call->command->variant == 1, count, format);
-}
-
-void apply_bzpop(struct data_call *call)
-{
-    struct pop pop = {.keys = call->argv + 1, .keys_count = call->argc - 2, .blocks = true};
-
-    if (!blocking_parse_seconds(call, call->argv[call->argc - 1], &pop.timeout_ms)) {
-        return;
-    }
-    struct collection *zset = open_first(call, &pop);
-    if (zset != NULL) {
-        reply_array(call->reply, 3);
-        reply_bulk(call->reply, collection_key(zset)->name);
-        pop_members(call, zset, call->command->variant == 1, 1, PAIRS_FLAT);
-    }
 }
 
 /* Parse the arguments of ZMPOP, which start at `at`. Return false after replying with an error. */
@@ -148,10 +119,9 @@ static bool parse_zmpop(struct data_call *call, uint32_t at, struct pop *pop)
 
 void apply_zmpop(struct data_call *call)
 {
-    struct pop pop = {.count = 1, .blocks = call->command->variant == 1};
+    struct pop pop = {.count = 1};
 
-    if (!parse_zmpop(call, pop.blocks ? 2 : 1, &pop) ||
-        (pop.blocks && !blocking_parse_seconds(call, call->argv[1], &pop.timeout_ms))) {
+    if (!parse_zmpop(call, 1, &pop)) {
         return;
     }
     struct collection *zset = open_first(call, &pop);

@@ -89,9 +89,7 @@ def member_command():
         [random.choice(["ZSCORE", "ZRANK", "ZREVRANK"]), key, member()],
         ["ZCARD", key],
         ["ZPOP" + end, key, *maybe(count)],
-        ["ZMPOP", 2, "missing", key, end, *maybe("COUNT", count)],
-        ["BZMPOP", 0.01, 2, "missing", key, end, *maybe("COUNT", count)],
-        ["BZPOP" + end, "missing", key, 0.01]])
+        ["ZMPOP", 2, "missing", key, end, *maybe("COUNT", count)]])
 
 
 def check_unordered(pair, key):
