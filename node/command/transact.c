@@ -338,9 +338,6 @@ static void submit(struct transact *transact)
     struct call *call = transact->call;
 
     program_set_fingerprint(&transact->program, transact->fingerprint);
-    if (transact->stream != 0 && call->session != NULL) {
-        key_order_share(call);
-    }
     struct txn_request request = request_of(transact);
     operation_transact(call, &request, on_result);
 }
@@ -401,6 +398,11 @@ void transact_start(struct transact *transact,
 
 /* ---- A lone command ---- */
 
+bool transact_is_streamed(const struct call *call)
+{
+    return call->key.order >= ORDER_JOINED || call->key.kind == COALESCE_TXN;
+}
+
 bool transact_is_needed(const struct invocation *in)
 {
     const struct command *command = in->command;
@@ -420,8 +422,8 @@ bool transact_is_needed(const struct invocation *in)
     if (command->apply == apply_restore) {
         return !dump_restore_replaces(in->argv, in->argc);
     }
-    return is_offered && ((command->traits & COMMAND_WRITE) != 0 ||
-                          (!in->keyed && !in->call->consistency.one_round));
+    bool is_weak = in->call != NULL && in->call->consistency.one_round;
+    return is_offered && ((command->traits & COMMAND_WRITE) != 0 || (!in->keyed && !is_weak));
 }
 
 /* Add the stamps in the reply of apply_watch to the session's watches. */
@@ -582,7 +584,7 @@ static enum run run_lone(struct invocation *in, void *owner,
         transact->large_offsets = ARENA_ARRAY(&transact->arena, size_t, large_count);
     }
     add_command(transact, in, call->database, large_indexes, large_count);
-    transact->stream = in->keyed && !in->exclusive ? in->session->number : 0;
+    transact->stream = transact_is_streamed(call) ? in->session->number : 0;
     if (large_count == 0) {
         transact_start(transact, on_end);
     } else {
@@ -632,8 +634,8 @@ void transact_retry(struct call *call, struct bytes command, struct bytes key,
     ((struct transact *)call->state)->on_refused = on_refused;
     request.keys = &key;
     request.keys_count = 1;
-    request.stream = UINT64_MAX; /* No session has this number. */
-    request.local = true;        /* The death of another coordinator would make it uncertain. */
+    request.stream = hash_seeded(key, call->clients->seed) | 1ULL << 63; /* No session's number. */
+    request.local = true; /* The death of another coordinator would make it uncertain. */
     operation_transact(call, &request, on_result);
 }
 

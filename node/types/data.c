@@ -136,7 +136,7 @@ static void check_output_size(struct data_call *call, size_t more)
 
     if (context->view != NULL && size + more > context->host.options->client_output_max_bytes) {
         data_abort(context, BYTES_LITERAL("ERR the reply is larger than client-output-max-bytes; "
-                                          "ask for fewer keys or elements at a time"));
+                                          "ask for fewer keys at a time"));
     }
 }
 
