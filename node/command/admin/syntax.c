@@ -106,9 +106,9 @@ static struct argument argument_of(struct bytes item)
         at = find_last_colon(item); /* A name may contain a colon: "ip:port:string". */
         out.name = cut(item, 0, at);
         out.type = cut(item, at + 1, item.size);
-        if (bytes_equal(out.type, BYTES_LITERAL("key1"))) {
+        if (out.type.size == 4 && memcmp(out.type.data, "key", 3) == 0) {
+            out.key_spec = out.type.data[3] - '0';
             out.type = BYTES_LITERAL("key");
-            out.key_spec = 1;
         }
         return out;
     }

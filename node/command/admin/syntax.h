@@ -12,7 +12,8 @@
  *     suffix = ["..." | "+++"]                    repeatable; "+++" repeats the keyword too
  *              ["@" version] ["!" version]        since; deprecated since
  *
- * The type key1 is a key of the second key specification. Malformed syntax fails an assertion. */
+ * The types key1 and key2 are keys of the second and third key specification. Malformed syntax
+ * fails an assertion. */
 #pragma once
 
 #include "node/session/env.h"
