@@ -14,7 +14,7 @@ if(PYTHON3)
   add_custom_command(OUTPUT ${SEEDS}/stamp
     COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/corpus.py ${SEEDS}
     COMMAND ${CMAKE_COMMAND} -E touch ${SEEDS}/stamp
-    DEPENDS corpus.py)
+    DEPENDS corpus.py ../compat/differential/rdb.py)
   add_custom_target(fuzz_seeds ALL DEPENDS ${SEEDS}/stamp)
 endif()
 
@@ -57,6 +57,7 @@ fuzzer(context rf_node_pure)
 fuzzer(config rf_node)
 fuzzer(record rf_node_pure)
 fuzzer(gossip rf_node_pure)
+fuzzer(rdb rf_node_pure)
 
 # Starting a node per input takes about a millisecond, mostly for the expiry table.
 set(MUTATIONS 1000)

@@ -8,6 +8,11 @@ import itertools
 import os
 import sys
 
+sys.dont_write_bytecode = True
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "compat", "differential"))
+
+import rdb  # pylint: disable=wrong-import-position
+
 SEEDS = {}
 RUNS = 4  # Option bit of fuzz_resp: the input is run-length encoded.
 
@@ -598,6 +603,11 @@ def seeds_script():
     for pattern in (b"(a*)(.-)%1", b"^%s*(%w+)$", b"%b()", b"%f[%w]%w+", b"[^]%-a-c]?()", b"((a)|[", b"%"):
         seed("script", 2, pattern, 0, b" aab (c(d)e) aa]")
     seed("script", 3, b'{"a":[1,2.5,"\\u00e9\\"",null,true],"b":{}}')
+
+
+def seeds_rdb():
+    for body in rdb.VALID + rdb.MALFORMED + [newer for newer, _ in rdb.NEWER]:
+        seed("rdb", body)
 
 
 def main():
