@@ -40,7 +40,17 @@ enum run run_collection_read(struct invocation *in)
         data_reply_no_transactions(&in->reply, "ERR", in->command->name, in->call->database);
         return RUN_REPLIED;
     }
-    invocation_keep_args(in);
+    return run_value_inspect(in);
+}
+
+enum run run_value_inspect(struct invocation *in)
+{
     in->call->value_use = VALUE_UNUSED; /* A head is never stored in chunks. */
+    return run_value_read(in);
+}
+
+enum run run_value_read(struct invocation *in)
+{
+    invocation_keep_args(in);
     return operation_read_key(in, on_read);
 }

@@ -198,7 +198,7 @@
     {"memory|usage", -3, READ | COMMAND_NO_LOOKUP, "readonly", "read slow", 2, 2, 1, "RO", "",
      "4.0.0", "server",
      "Estimates the bytes that a key takes when it is cached.",
-     "key:key [SAMPLES=count:integer]", run_memory_usage, 0},
+     "key:key [SAMPLES=count:integer]", run_value_inspect, 0, apply_memory_usage},
     {"module", -2, CONTAINER, "", "slow", 0, 0, 0, NULL, "", "4.0.0", "server",
      "Exists for compatibility. Ringfort does not load modules.",
      "", NULL, 0},

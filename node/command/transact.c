@@ -13,7 +13,7 @@
 #include "node/session/large_value.h"
 #include "node/session/operation.h"
 #include "node/session/outcome.h"
-#include "node/types/dump.h"
+#include "node/types/generic/dump.h"
 #include "node/types/string.h"
 
 enum { LARGE_VALUES_MAX = 1024 }; /* Of one command. They are stored in parallel. */
@@ -147,7 +147,8 @@ static void add_command(struct transact *transact, const struct invocation *in, 
     transact->has_script = transact->has_script || (traits & COMMAND_SCRIPT) != 0;
     for (uint32_t i = 0; i < count; i++) {
         add_key(transact, database, in->argv[command_key_index(&keys, i)]);
-        if ((traits & COMMAND_RESETS_IDLE) != 0 && !in->session->mode.no_touch) {
+        if ((traits & COMMAND_WRITE) != 0 || /* A transaction does not advance the timestamp. */
+ ((traits & COMMAND_RESETS_IDLE) != 0 && !in->session->mode.no_touch)) {
             access_time_record(in->clients, database,
                                key_position(keys_of(transact)[keys_count(transact) - 1]));
         }
@@ -376,7 +377,7 @@ bool transact_is_needed(const struct invocation *in)
                (set.condition != SET_ALWAYS || (is_offered && (set.get || set.keep_expiry)));
     }
     if (command->apply == apply_restore) {
-        return !dump_restore_replaces(in->argv, in->argc);
+        return !dump_restore_is_plain(in->argv, in->argc);
     }
     return is_offered && ((command->traits & COMMAND_WRITE) != 0 ||
                           (!in->keyed && !in->call->consistency.one_round));
@@ -555,6 +556,11 @@ static uint64_t subscribers_count(const void *context, bool is_shard, struct byt
     return pubsub_count(clients->pubsub, is_shard ? CHANNEL_SHARD : CHANNEL_NAME, channel);
 }
 
+static int64_t idle_s(const void *context, struct bytes key, int64_t written_ms)
+{
+    return access_time_idle_s(context, key_database(key), key_position(key), written_ms);
+}
+
 enum txn_execution transact_execute(struct clients *clients, struct bytes program,
                                     struct txn_view *view, struct buf *output)
 {
@@ -565,6 +571,7 @@ enum txn_execution transact_execute(struct clients *clients, struct bytes progra
         .scripts = clients->scripts,
         .runners = clients->runners,
         .subscribers_count = subscribers_count,
+        .idle_s = idle_s,
         .context = clients,
     };
 

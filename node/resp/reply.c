@@ -129,6 +129,20 @@ void reply_bulk(struct reply *reply, struct bytes value)
     buf_put(reply->buf, "\r\n", 2);
 }
 
+void reply_wrap_bulk(struct reply *reply, size_t start)
+{
+    struct buf *out = reply->buf;
+    size_t size = out->size - start;
+    char head[32];
+    size_t head_size = (size_t)snprintf(head, sizeof(head), "$%zu\r\n", size);
+
+    ASSERT(start <= out->size);
+    (void)buf_reserve(out, head_size);
+    memmove(out->data + start + head_size, out->data + start, size);
+    memcpy(out->data + start, head, head_size);
+    buf_put_bytes(out, BYTES_LITERAL("\r\n"));
+}
+
 void reply_bulk_text(struct reply *reply, const char *text)
 {
     reply_bulk(reply, bytes_of(text));

@@ -1,7 +1,7 @@
 #include "node/script/function.h"
 
 #include "node/resp/glob.h"
-#include "node/resp/rdb.h"
+#include "node/types/rdb/payload.h"
 #include "node/script/catalog.h"
 #include "node/script/sandbox.h"
 #include "node/script/vm.h"
@@ -113,16 +113,16 @@ static int function_flush(lua_State *lua)
 static bool read_payload(lua_State *lua, struct bytes payload, struct catalog *catalog)
 {
     struct script_run *run = script_run_of(lua);
-    size_t size_max = run->context->host.options->script_max_memory_bytes;
-    struct reader in;
-    struct bytes code;
+    struct rdb_input in = {.arena = &run->arena, .size_max = run->context->host.options->script_max_memory_bytes};
+    struct rdb_text text = {0};
 
-    if (!rdb_open(payload, &in)) {
+    if (!rdb_payload_open(payload, &in.reader)) {
         reply_error(&run->reply, "ERR DUMP payload version or checksum are wrong");
         return false;
     }
-    while (reader_left(&in) > 0) {
-        enum rdb_result result = rdb_read_library(&in, size_max, vm_scratch(lua), &code);
+    while (reader_left(&in.reader) > 0) {
+        struct bytes code = rdb_payload_read_library(&in, &text);
+        enum rdb_result result = rdb_status(&in);
         if (result != RDB_OK) {
             reply_error(&run->reply, result == RDB_UNSUPPORTED_TYPE
                                          ? "ERR given type is not a function"
@@ -192,10 +192,10 @@ static int function_dump(lua_State *lua)
     struct buf *out = vm_scratch(lua);
 
     for (uint32_t i = 0; i < catalog.count; i++) {
-        rdb_put_library(out, catalog_code(lua, &catalog.libraries[i]));
+        rdb_payload_put_library(out, catalog_code(lua, &catalog.libraries[i]));
         vm_check_size(lua, out->size);
     }
-    rdb_put_footer(out);
+    rdb_payload_seal(out, 0);
     reply_bulk(&script_run_of(lua)->reply, buf_bytes(out));
     return 0;
 }

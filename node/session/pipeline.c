@@ -1,7 +1,7 @@
 #include "node/session/pipeline.h"
 
 #include "base/refbuf.h"
-#include "node/resp/rdb.h"
+#include "node/types/rdb/payload.h"
 #include "node/session/admission.h"
 #include "node/session/call.h"
 #include "node/session/coalesce.h"

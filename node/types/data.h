@@ -29,6 +29,8 @@ struct data_host {
     struct runners *runners; /* The fibers on which programs run. */
     /* Return the number of this node's subscribers of a channel. */
     uint64_t (*subscribers_count)(const void *context, bool is_shard, struct bytes channel);
+    /* Return the seconds since this node saw the encoded key used, or since `written_ms`. */
+    int64_t (*idle_s)(const void *context, struct bytes key, int64_t written_ms);
     const void *context;
 };
 

@@ -5,11 +5,6 @@
 
 #define ERROR_SAME_OBJECT "ERR source and destination objects are the same"
 
-enum {
-    EMBEDDED_SIZE_MAX = 44, /* Redis encodes longer strings as "raw". */
-    SHARED_INTEGERS = 10000 /* Redis shares one object for each smaller integer. */
-};
-
 void apply_del(struct data_call *call)
 {
     int64_t count = 0;
@@ -39,44 +34,7 @@ void apply_type(struct data_call *call)
 {
     struct data_key key = data_get(call, call->argv[1], DATA_LOOKUP);
 
-    reply_simple(call->reply, key.found ? "string" : "none");
-}
-
-/* ---- OBJECT ---- */
-
-const char *keyspace_encoding(struct bytes value)
-{
-    int64_t number;
-
-    return bytes_to_i64(value, &number)      ? "int"
-           : value.size <= EMBEDDED_SIZE_MAX ? "embstr"
-                                             : "raw";
-}
-
-int64_t keyspace_references(struct bytes value)
-{
-    int64_t number;
-    bool shared = bytes_to_i64(value, &number) && number >= 0 && number < SHARED_INTEGERS;
-
-    return shared ? INT32_MAX : 1;
-}
-
-void apply_object(struct data_call *call)
-{
-    struct data_key key = data_get(call, call->argv[2], 0);
-
-    if (!key.found) {
-        reply_null(call->reply);
-    } else if (call->command->variant == OBJECT_ENCODING) {
-        reply_bulk_text(call->reply, key.value.large ? "raw" : keyspace_encoding(key.value.bytes));
-    } else if (call->command->variant == OBJECT_REFCOUNT) {
-        reply_integer(call->reply, key.value.large ? 1 : keyspace_references(key.value.bytes));
-    } else {
-        reply_error(call->reply,
-                    "ERR An LFU maxmemory policy is not selected, access frequency not tracked. "
-                    "Please note that when switching between policies at runtime LRU and LFU data "
-                    "will take some time to adjust.");
-    }
+    reply_simple(call->reply, key.found ? value_type_name(key.value.type) : "none");
 }
 
 /* ---- RENAME, COPY, MOVE ---- */

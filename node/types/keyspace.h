@@ -6,24 +6,12 @@
 
 #include "node/types/data.h"
 
-/* The variants of apply_object. IDLETIME needs the node's access times, and has no such function.
- */
-enum object_subcommand { OBJECT_ENCODING, OBJECT_FREQ, OBJECT_REFCOUNT };
-
-/* Return the encoding that Redis would use for a string: "int", "embstr" or "raw". */
-const char *keyspace_encoding(struct bytes value);
-/* Return the reference count that Redis would report for a string. */
-int64_t keyspace_references(struct bytes value);
-
 /* DEL and UNLINK key ...: delete keys and reply with the number that existed. */
 void apply_del(struct data_call *call);
 /* EXISTS and TOUCH key ...: count the keys that exist, including repetitions. */
 void apply_exists(struct data_call *call);
-/* TYPE key: reply with "string" or "none". */
+/* TYPE key: reply with the name of the type, or "none". */
 void apply_type(struct data_call *call);
-/* OBJECT ENCODING, FREQ and REFCOUNT key: reply with the property, or with null. FREQ is an error
- * for an existing key. */
-void apply_object(struct data_call *call);
 /* RENAME key newkey, and with the variant 1 RENAMENX. A missing key is an error. */
 void apply_rename(struct data_call *call);
 /* COPY source destination [DB index] [REPLACE]: reply with 1 if the value was copied, else 0. */

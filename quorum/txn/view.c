@@ -390,6 +390,15 @@ bool txn_view_delete(struct txn_view *view, struct bytes key)
     return true;
 }
 
+int64_t txn_view_written_ms(struct txn_view *view, struct bytes key)
+{
+    uint32_t found = find(view, key, hash_seeded(key, view->options.hash_seed));
+
+    ASSERT(found != 0);
+    const struct txn_view_entry *entry = &view->entries[found - 1];
+    return entry->written ? view->options.now_ms : (int64_t)(entry->base.stamp.timestamp >> 16);
+}
+
 struct bytes txn_view_key(struct txn_view *view, uint8_t database, struct bytes user)
 {
     struct arena scratch;

@@ -9,7 +9,7 @@
  * - memory use is linear in the bytes received. */
 #include "base/hash.h"
 #include "node/resp/parser.h"
-#include "node/resp/rdb.h"
+#include "node/types/rdb/payload.h"
 #include "quorum/record/key.h"
 #include "quorum/record/object.h"
 #include "storage/memory.h"

@@ -25,6 +25,12 @@ static inline uint64_t no_subscribers(const void *context, bool is_shard, struct
     return 0;
 }
 
+static inline int64_t never_idle(const void *context, struct bytes key, int64_t written_ms)
+{
+    MAYBE(context == NULL || key.size == 0 || written_ms == 0);
+    return 0;
+}
+
 static inline struct world *world_new(void)
 {
     struct world *world = mem_alloc_zero(1, sizeof(*world));
@@ -34,7 +40,8 @@ static inline struct world *world_new(void)
     world->host = (struct data_host){.options = &world->options,
                                      .index = &world->index,
                                      .runners = runners_new(),
-                                     .subscribers_count = no_subscribers};
+                                     .idle_s = never_idle,
+.subscribers_count = no_subscribers};
     prng_init(&world->prng, 1);
     world->view = txn_view_new(&(struct txn_view_options){.now_ms = 1000000, .prng = &world->prng});
     buf_init(&world->program, 1 << 28);

@@ -1,6 +1,7 @@
 #include "node/command/admin/debug.h"
 
 #include "node/command/admin/debug_digest.h"
+#include "node/command/admin/debug_dump.h"
 #include "node/command/admin/help.h"
 #include "node/command/data/object.h"
 #include "node/config/address.h"
@@ -8,6 +9,9 @@
 #include "node/session/invocation.h"
 #include "node/session/operation.h"
 #include "node/session/outcome.h"
+#include "node/types/generic/object.h"
+#include "node/types/rdb/object.h"
+#include "node/types/rdb/payload.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -159,19 +163,72 @@ static bool debug_may_read(struct invocation *in)
     return consistency_resolve(in->session, &in->consistency, &in->call->consistency, &in->reply);
 }
 
-static void on_object(struct call *call, uint32_t part, const struct op_result *result)
+/* call->numbers[0] is the idle time. `payload_size` is that of DUMP. */
+static void reply_object(struct call *call, struct bytes encoding, int64_t references, size_t payload_size)
+{
+    const size_t frame = 1 + 2 + 8; /* DUMP's type, version and checksum bytes. */
+    struct reply reply = call_reply(call);
+    long long idle = call->numbers[0];
+
+    reply_simple(&reply, arena_printf(&call->clients->arena,
+             "Value at:0x0 refcount:%lld encoding:%.*s serializedlength:%zu lru:%lld "
+             "lru_seconds_idle:%lld",
+             (long long)references, (int)MIN(encoding.size, (size_t)16), (const char *)encoding.data, payload_size - frame,
+             (call->clients->now.wall_ms / 1000 - idle) & 0xffffff, idle));
+    call_finish(call);
+}
+
+static void fail_object(struct call *call, const char *error)
 {
     struct reply reply = call_reply(call);
 
-    ASSERT(part == 0);
-    if (outcome_check(&reply, result, false)) {
-        if (!result->found) {
-            reply_error(&reply, "ERR no such key");
-        } else {
-            object_reply_debug_line(&reply, call, result);
-        }
-    }
+    reply_error(&reply, error);
     call_finish(call);
+}
+
+static void on_object_dump(struct call *call, const struct txn_result *result)
+{
+    struct debug_dump dump;
+
+    if (!debug_dump_parse(result, &dump)) {
+        fail_object(call, ERROR_DEBUG_DUMP);
+    } else if (!dump.found) {
+        fail_object(call, "ERR no such key");
+    } else {
+        reply_object(call, dump.encoding, 1, dump.payload.size);
+    }
+}
+
+static size_t string_payload_size(struct bytes value)
+{
+    struct buf payload;
+
+    buf_init(&payload, value.size + RDB_OVERHEAD_MAX);
+    rdb_object_put_type(&payload, VALUE_STRING);
+    rdb_put_string(&payload, value);
+    rdb_payload_seal(&payload, 0);
+    size_t size = payload.size;
+    buf_release(&payload);
+    return size;
+}
+
+static void on_object(struct call *call, uint32_t part, const struct op_result *result)
+{
+    ASSERT(part == 0);
+    call->numbers[0] = object_idle_s(call, result);
+    if (result->outcome != OUTCOME_DONE) {
+        struct reply reply = call_reply(call);
+        (void)outcome_check(&reply, result, false);
+        call_finish(call);
+    } else if (!result->found) {
+        fail_object(call, "ERR no such key");
+    } else if (result->type == VALUE_STRING) {
+        reply_object(call, bytes_of(object_string_encoding(result->value)), object_string_references(result->value), string_payload_size(result->value));
+    } else {
+        uint32_t argc;
+        const struct bytes *argv = command_args_unpack(&call->clients->arena, buf_bytes(&call->args), &argc);
+        debug_dump_start(call, call->database, argv[2], on_object_dump);
+    }
 }
 
 static enum run debug_object(struct invocation *in)
@@ -183,6 +240,7 @@ static enum run debug_object(struct invocation *in)
     }
     struct bytes key = key_encode(&in->clients->arena, in->session->database, user);
     struct op op = operation_for_key(in->call, OP_GET, key);
+    invocation_keep_args(in);
     in->call->on_op = on_object;
     in->call->key.position = key_position(key); /* For the idle time. */
     operation_start(in->call, 0, &op);

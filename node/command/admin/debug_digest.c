@@ -1,59 +1,49 @@
 #include "node/command/admin/debug_digest.h"
 
-#include "base/hash.h"
+#include "node/command/admin/debug_dump.h"
 #include "node/command/data/fanout.h"
 #include "node/command/data/key_scan.h"
 #include "node/session/invocation.h"
 #include "node/session/operation.h"
 #include "node/session/outcome.h"
+#include "node/types/generic/digest.h"
 
 #include <stdio.h>
 #include <string.h>
 
-enum { DIGEST_SIZE = 20, READS_MAX = 16 };
+enum { READS_MAX = 16 };
 
-static void state_add(uint8_t digest[DIGEST_SIZE], struct bytes bytes)
+enum { DUMP_FAILED = 1 }; /* call->variant: a collection could not be read. */
+
+static void read_next_values(struct call *call);
+
+/* Begin the digest of a key. For DEBUG DIGEST, it includes the name. */
+static void begin_key(const struct call *call, const struct fanout_part *part, uint8_t digest[DIGEST_SIZE])
 {
-    uint8_t hash[DIGEST_SIZE];
-
-    hash_sha1(bytes, hash);
-    for (size_t i = 0; i < DIGEST_SIZE; i++) {
-        digest[i] ^= hash[i];
+    memset(digest, 0, DIGEST_SIZE);
+    if (call->scan != NULL) {
+        digest_chain(digest, part->user);
     }
 }
 
-static void state_chain(uint8_t digest[DIGEST_SIZE], struct bytes bytes)
+/* Keep the digest of a key for the reply, or add it to that of all databases. */
+static void end_key(struct call *call, struct fanout_part *part, uint8_t digest[DIGEST_SIZE])
 {
-    uint8_t both[DIGEST_SIZE];
+    struct key_scan *scan = call->scan;
 
-    memcpy(both, digest, DIGEST_SIZE);
-    state_add(both, bytes);
-    hash_sha1((struct bytes){both, DIGEST_SIZE}, digest);
-}
-
-static void chain_value(uint8_t digest[DIGEST_SIZE], const struct op_result *result)
-{
-    static const uint8_t STRING[4];
-
-    state_chain(digest, (struct bytes){STRING, sizeof(STRING)});
-    state_chain(digest, result->value);
-    if (result->expiry_ms != 0) {
-        state_add(digest, BYTES_LITERAL("!!expire!!"));
+    if (part->expires) {
+        digest_add(digest, BYTES_LITERAL("!!expire!!"));
     }
-}
-
-static void add_key(struct key_scan *scan, struct bytes user, const struct op_result *result)
-{
-    const uint8_t database[4] = {0, 0, 0, scan->database};
-    uint8_t digest[DIGEST_SIZE] = {0};
-
+    if (scan == NULL) {
+        part->value = arena_copy_bytes(&call->fanout->arena, (struct bytes){digest, DIGEST_SIZE});
+        return;
+    }
     if (!scan->digest_has_database) {
+        const uint8_t database[4] = {0, 0, 0, scan->database};
         scan->digest_has_database = true;
-        state_chain(scan->digest, (struct bytes){database, sizeof(database)});
+        digest_chain(scan->digest, (struct bytes){database, sizeof(database)});
     }
-    state_chain(digest, user);
-    chain_value(digest, result);
-    state_add(scan->digest, (struct bytes){digest, DIGEST_SIZE});
+    digest_add(scan->digest, (struct bytes){digest, DIGEST_SIZE});
 }
 
 static void digest_reply(struct reply *reply, const uint8_t digest[20])
@@ -70,16 +60,59 @@ static void reply_values(struct call *call)
 {
     struct fanout *fanout = call->fanout;
     struct reply reply = call_reply(call);
+    static const uint8_t MISSING[DIGEST_SIZE];
 
-    if (fanout->failed) {
+    if (call->variant == DUMP_FAILED) {
+        reply_error(&reply, ERROR_DEBUG_DUMP);
+    } else if (fanout->failed) {
         outcome_check(&reply, &fanout->first_failure, false);
     } else {
         reply_array(&reply, fanout->parts_count);
         for (uint32_t i = 0; i < fanout->parts_count; i++) {
-            digest_reply(&reply, fanout->parts[i].value.data);
+            struct bytes digest = fanout->parts[i].value;
+            digest_reply(&reply, digest.size > 0 ? digest.data : MISSING);
         }
     }
     call_finish(call);
+}
+
+static void on_dump(struct call *call, const struct txn_result *result)
+{
+    struct fanout *fanout = call->fanout;
+    struct fanout_part *part = &fanout->parts[call->numbers[0]++];
+    uint8_t digest[DIGEST_SIZE];
+    struct debug_dump dump;
+
+    fanout->in_flight--;
+    begin_key(call, part, digest);
+    if (!debug_dump_parse(result, &dump) ||
+        (dump.found && !digest_chain_payload(digest, dump.payload, &fanout->arena))) {
+        call->variant = DUMP_FAILED;
+        fanout->failed = true;
+        if (call->scan != NULL) {
+            call->scan->error = ERROR_DEBUG_DUMP;
+        }
+    } else if (dump.found) {
+        end_key(call, part, digest);
+    }
+    read_next_values(call);
+}
+
+/* After all quorum reads, read the collections that they have found, one at a time.
+ * call->numbers[0] is the index of the next part. */
+static void read_next_collection(struct call *call)
+{
+    struct fanout *fanout = call->fanout;
+
+    while (fanout->in_flight == 0 && call->numbers[0] < fanout->parts_count && !fanout->failed && call->session != NULL) {
+        const struct fanout_part *part = &fanout->parts[call->numbers[0]];
+        if (part->type == VALUE_STRING) {
+            call->numbers[0]++;
+        } else {
+            fanout->in_flight++;
+            debug_dump_start(call, key_database(part->key), part->user, on_dump);
+        }
+    }
 }
 
 /* Read the next values, at most READS_MAX at a time because they may be large. */
@@ -97,6 +130,7 @@ static void read_next_values(struct call *call)
         fanout->in_flight++;
         operation_start(call, fanout->next++, &op);
     }
+    read_next_collection(call);
     fanout->pumping = false;
     if (call->scan != NULL) {
         call->scan->paused = fanout->in_flight > 0;
@@ -114,19 +148,18 @@ static void on_value(struct call *call, uint32_t index, const struct op_result *
     ASSERT(index < fanout->parts_count);
     ASSERT(fanout->in_flight > 0);
     fanout->in_flight--;
+    part->type = result->type;
+    part->expires = result->expiry_ms != 0;
     if (result->outcome != OUTCOME_DONE) {
         fanout_fail(fanout, result->outcome, result);
         if (call->scan != NULL) {
             key_scan_fail(call->scan, result);
         }
-    } else if (call->scan == NULL) {
-        uint8_t digest[DIGEST_SIZE] = {0};
-        if (result->found) {
-            chain_value(digest, result);
-        }
-        part->value = arena_copy_bytes(&fanout->arena, (struct bytes){digest, DIGEST_SIZE});
-    } else if (result->found) {
-        add_key(call->scan, part->user, result);
+    } else if (result->found && result->type == VALUE_STRING) {
+        uint8_t digest[DIGEST_SIZE];
+        begin_key(call, part, digest);
+        digest_chain_string(digest, result->value);
+        end_key(call, part, digest);
     }
     read_next_values(call);
 }
@@ -142,6 +175,7 @@ static void digest_page(struct call *call, const struct list_result *page)
     fanout->parts = arena_alloc_zero(&fanout->arena, sizeof(*fanout->parts) * page->keys_count);
     fanout->parts_count = page->keys_count;
     fanout->next = 0;
+    call->numbers[0] = 0;
     for (uint32_t i = 0; i < page->keys_count; i++) {
         fanout->parts[i].key = key_encode(&fanout->arena, scan->database, page->keys[i]);
         fanout->parts[i].user = arena_copy_bytes(&fanout->arena, page->keys[i]);

@@ -2,52 +2,8 @@
 
 #include "node/session/invocation.h"
 #include "node/session/limits.h"
-#include "node/session/operation.h"
-#include "node/session/outcome.h"
 
 #include <string.h>
-
-enum {
-    KEY_OVERHEAD =
-        96 /* Bytes for the record, the version, the cache entry and their index slots. */
-};
-
-static void on_usage(struct call *call, uint32_t part, const struct op_result *result)
-{
-    struct reply reply = call_reply(call);
-
-    ASSERT(part == 0);
-    if (outcome_check(&reply, result, false)) {
-        if (result->found) {
-            uint64_t size = KEY_OVERHEAD + call->reply_key_size + result->value.size;
-            reply_integer(&reply, (int64_t)size);
-        } else {
-            reply_null(&reply);
-        }
-    }
-    call_finish(call);
-}
-
-enum run run_memory_usage(struct invocation *in)
-{
-    for (uint32_t i = 3; i < in->argc; i += 2) {
-        int64_t samples;
-        if (!bytes_match_option(in->argv[i], "SAMPLES") || i + 1 == in->argc) {
-            return invocation_syntax_error(in);
-        }
-        if (!invocation_parse_i64(in, in->argv[i + 1], &samples)) {
-            return RUN_REPLIED;
-        }
-        if (samples < 0) {
-            return invocation_syntax_error(in);
-        }
-    }
-    struct op op = operation_for_request(in, OP_GET);
-    in->call->on_op = on_usage;
-    in->call->reply_key_size = in->key.size;
-    operation_start(in->call, 0, &op);
-    return RUN_STARTED;
-}
 
 enum run run_memory_doctor(struct invocation *in)
 {

@@ -5,9 +5,6 @@
 
 #include "node/session/env.h"
 
-/* MEMORY USAGE key [SAMPLES count]: estimate the bytes that the key takes in the cache, or reply
- * with null. SAMPLES has no effect. */
-enum run run_memory_usage(struct invocation *in);
 /* MEMORY DOCTOR: summarize this node's memory use as text. */
 enum run run_memory_doctor(struct invocation *in);
 /* MEMORY PURGE: reply with OK and do nothing, as Redis does without jemalloc. */

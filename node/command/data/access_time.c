@@ -4,7 +4,7 @@
 
 enum { ENTRIES_COUNT = 32768 };
 
-/* When a key was last read through this node. */
+/* When a key was last used through this node. */
 struct access_time {
     uint32_t tag, at_s;
 };
@@ -35,10 +35,12 @@ void access_time_record(struct clients *clients, uint8_t database, uint64_t posi
     *entry = (struct access_time){tag, (uint32_t)(clients->now.wall_ms / 1000)};
 }
 
-uint32_t access_time_find(const struct clients *clients, uint8_t database, uint64_t position)
+int64_t access_time_idle_s(const struct clients *clients, uint8_t database, uint64_t position, int64_t written_ms)
 {
     uint32_t tag;
     const struct access_time *entry = entry_of(clients, database, position, &tag);
+    int64_t used_ms = MAX(written_ms, entry->tag == tag ? entry->at_s * (int64_t)1000 : 0);
+    int64_t uptime_ms = (int64_t)((clients->now.ns - clients->started_ns) / 1000000);
 
-    return entry->tag == tag ? entry->at_s : 0;
+    return MIN(MAX(clients->now.wall_ms - used_ms, (int64_t)0), uptime_ms) / 1000;
 }

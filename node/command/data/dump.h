@@ -1,7 +1,7 @@
-/* node/command/data/dump.h - RESTORE with REPLACE, which is a plain write. */
+/* node/command/data/dump.h - RESTORE of a string with REPLACE, which is a plain write. */
 #pragma once
 
 #include "node/session/env.h"
 
-/* RESTORE key ttl payload REPLACE [options]. The errors are those of dump_parse_restore. */
+/* RESTORE key ttl payload REPLACE [options]. The errors are those of dump_parse_plain_restore. */
 enum run run_restore(struct invocation *in);

@@ -22,6 +22,7 @@ struct fanout_part {
     struct bytes value; /* The value to write (MSET), or the value read (MGET). */
     enum outcome outcome;
     bool found;
+    bool expires; /* DEBUG DIGEST: the value has a TTL. */
     uint8_t type; /* The enum value_type that was found. Only a string is kept in `value`. */
 };
 

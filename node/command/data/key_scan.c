@@ -146,14 +146,14 @@ static void take_keys(struct call *call, const struct list_result *result)
         return;
     }
     uint64_t budget = GLOB_STEPS;
-    for (uint32_t i = 0; i < result->keys_count && !scan->over_budget; i++) {
+    for (uint32_t i = 0; i < result->keys_count && scan->error == NULL; i++) {
         struct bytes key = result->keys[i];
         if ((scan->skipped_types >> result->types[i] & 1) != 0) {
             continue;
         }
         enum glob_result match =
             scan->all_keys ? GLOB_MATCH : glob_match(scan->pattern, key, &budget);
-        scan->over_budget = match == GLOB_OVER_BUDGET;
+        scan->error = match == GLOB_OVER_BUDGET ? ERROR_PATTERN_COST : NULL;
         if (match == GLOB_MATCH && is_in_buckets(call, key)) {
             scan->matched++;
             reply_bulk(&found, key);
@@ -220,7 +220,7 @@ static bool should_stop(struct call *call)
 {
     struct key_scan *scan = call->scan;
 
-    if (call->session == NULL || scan->failure.outcome != OUTCOME_DONE || scan->over_budget ||
+    if (call->session == NULL || scan->failure.outcome != OUTCOME_DONE || scan->error != NULL ||
         scan->found.size > call->clients->options->client_output_max_bytes) {
         return true;
     }
@@ -301,8 +301,8 @@ static void reply_result(struct call *call)
 
     if (scan->failure.outcome != OUTCOME_DONE) {
         outcome_check(&reply, &scan->failure, false);
-    } else if (scan->over_budget) {
-        reply_error(&reply, ERROR_PATTERN_COST);
+    } else if (scan->error != NULL) {
+        reply_error(&reply, scan->error);
     } else if (scan->found.size > call->clients->options->client_output_max_bytes) {
         reply_error(&reply, "ERR the reply is larger than client-output-max-bytes; use SCAN");
     } else if (scan->kind == KEY_SCAN_DIGEST) {

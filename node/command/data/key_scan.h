@@ -32,7 +32,6 @@ struct key_scan {
     bool listing;           /* A page request is in flight. */
     bool paused;            /* `on_page` is still processing a page. */
     bool finished;
-    bool over_budget;            /* Matching the pattern exceeded its work limit. */
     bool redrawn;                /* RANDOMKEY has made its second draw, inside one slot. */
     struct buf after;            /* The last key read, if a page ended inside `position`. */
     uint32_t bucket, bucket_end; /* The buckets of `position` that this SCAN returns. */
@@ -50,6 +49,7 @@ struct key_scan {
     void (*on_page)(struct call *, const struct list_result *page);
     void (*put_reply)(struct reply *, const uint8_t digest[20]);
     struct op_result failure; /* The failure that ended the scan, unless OUTCOME_DONE. */
+    const char *error; /* If not NULL: the error that has ended the scan. */
 };
 
 /* Free the call's scan. This is the call's on_free function. */

@@ -4,8 +4,7 @@
 
 #include "node/session/env.h"
 
-/* Reply with the line of DEBUG OBJECT for a value that was found at `call->position`. */
-void object_reply_debug_line(struct reply *reply, const struct call *call,
-                             const struct op_result *result);
+/* Return the idle time in seconds of a value that was found at `call->key.position`. */
+int64_t object_idle_s(const struct call *call, const struct op_result *result);
 /* OBJECT IDLETIME key: reply with the seconds since the last access, or with null. */
 enum run run_object_idletime(struct invocation *in);

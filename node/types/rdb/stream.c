@@ -240,6 +240,9 @@ void rdb_stream_read(struct rdb_input *input, unsigned format, const struct rdb_
     for (uint64_t left = rdb_read_count(input, 1); left > 0 && !input->reader.failed; left--) {
         read_node(&decoder);
     }
+    if (sink->summary == NULL) {
+        return;
+    }
     read_summary(&decoder);
     for (uint64_t left = rdb_read_count(input, 1); left > 0 && !input->reader.failed; left--) {
         read_group(&decoder);

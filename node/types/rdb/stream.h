@@ -56,7 +56,8 @@ struct rdb_stream_pending {
 
 /* Receives a stream: its entries in ascending order, the summary, and then each group, followed by
  * each of its consumers with that consumer's pending entries. Arguments are valid during the call.
- * A function that returns false reports a duplicate name, which is RDB_MALFORMED. */
+ * A function that returns false reports a duplicate name, which is RDB_MALFORMED. A sink that wants
+ * only the entries leaves the other functions NULL, and decoding then ends after the entries. */
 struct rdb_stream_sink {
     void (*entry)(void *context, const struct rdb_stream_entry *entry);
     void (*summary)(void *context, const struct rdb_stream_summary *summary);

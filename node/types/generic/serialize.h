@@ -1,0 +1,17 @@
+/* node/types/generic/serialize.h - converts between collections and RDB objects.
+ *
+ * This module connects the codec (node/types/rdb/object.h) to the data types. All memory comes from
+ * data_arena. Pure. */
+#pragma once
+
+#include "node/types/collection.h"
+#include "node/types/rdb/object.h"
+
+/* Append the type byte and the body of a collection to `out`. The elements of a small collection
+ * keep the order in which clients see them. */
+void serialize_collection(struct data_call *call, struct collection *collection, struct buf *out);
+/* Decode the body of an object into `collection`, which must be empty and have the type of
+ * `type_byte`. The results are those of rdb_object_read. After RDB_OK the collection has been
+ * saved, without a keyspace event other than "new"; otherwise nothing has been written. */
+MUST_CHECK enum rdb_result serialize_restore(struct data_call *call, struct collection *collection,
+                                             uint8_t type_byte, struct rdb_input *input);
