@@ -51,7 +51,7 @@ OF_DATA = {"string", "generic", "bitmap", "hash", "set", "sorted-set", "list", "
 # These commands query every partition and block the pipeline, so they are sent rarely.
 WALKS = {"keys", "scan", "randomkey"}
 # A long timeout tolerates a busy machine, and few partitions keep KEYS fast.
-OPTIONS = {"sync": "os", "request-timeout-ms": 20000, "partitions": 32}
+OPTIONS = {"sync": "os", "request-timeout-ms": 20000, "partitions": 32, "enable-debug-command": "yes"}
 IN_MEMORY = "/dev/shm"
 ALONE_MOST = 100000   # Command limit for the slow TALKS modes when all modes run.
 MODES = {"one": 1, "three": 3, "spread": 3, "types": 3, "alone": 1, "cluster": 1}
@@ -412,7 +412,8 @@ def body():
         with tempfile.TemporaryDirectory(prefix="ringfort-differ-") as directory, \
                 Cluster(given.ringfort, MODES[mode], OPTIONS) as cluster:
             cluster_mode = ["--cluster-enabled", "yes"] if mode == "cluster" else []
-            process, port = start_redis(directory, "--rdbcompression", "no", *cluster_mode)
+            process, port = start_redis(directory, "--rdbcompression", "no", "--enable-debug-command", "yes",
+                                        *cluster_mode)
             try:
                 if cluster_mode:
                     run(["redis-cli", "-p", str(port), "cluster", "addslotsrange", "0", "16383"])

@@ -83,6 +83,8 @@ def generic_commands(pair, kind):
                   ["BITPOS", 1], ["LCS", "string"], ["MGET", "string"], ["EXISTS"], ["TTL"]):
         pair.same(words[0], "first", *words[1:])
     pair.same("OBJECT", "ENCODING", "second")
+    pair.same("DEBUG", "DIGEST-VALUE", "first", "missing", "second")
+    pair.same("DEBUG", "DIGEST")
     pair.same("SCAN", 0, "COUNT", 1000, "TYPE", kind, "MATCH", "[fs][ie]*", view=lambda reply: sorted(plain(reply)[1]))
     pair.same("SET", "first", "new", "GET")
     pair.same("SET", "first", "new")
@@ -113,4 +115,8 @@ def scenario(pair):
             round_trip(pair, kind)
     finally:
         pair.theirs("CONFIG", "SET", "rdbcompression", "no")
+    for item in ITEMS + rdb.LONG:
+        pair.same("SET", "key", item)
+        pair.same("DUMP", "key")
+    pair.same("DEL", "key")
     other_encodings(pair)
