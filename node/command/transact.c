@@ -148,7 +148,7 @@ static void add_command(struct transact *transact, const struct invocation *in, 
     for (uint32_t i = 0; i < count; i++) {
         add_key(transact, database, in->argv[command_key_index(&keys, i)]);
         if ((traits & COMMAND_WRITE) != 0 || /* A transaction does not advance the timestamp. */
- ((traits & COMMAND_RESETS_IDLE) != 0 && !in->session->mode.no_touch)) {
+            ((traits & COMMAND_RESETS_IDLE) != 0 && !in->session->mode.no_touch)) {
             access_time_record(in->clients, database,
                                key_position(keys_of(transact)[keys_count(transact) - 1]));
         }

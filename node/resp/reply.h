@@ -44,7 +44,8 @@ void reply_error_with_argument(struct reply *reply, const char *before, struct b
 void reply_integer(struct reply *reply, int64_t value);
 /* Append a copy of `value` as a bulk string. */
 void reply_bulk(struct reply *reply, struct bytes value);
-/* Turn the bytes that the caller has appended to the buffer from offset `start` on into a bulk string. */
+/* Turn the bytes that the caller has appended to the buffer from offset `start` on into a bulk
+ * string. */
 void reply_wrap_bulk(struct reply *reply, size_t start);
 /* Append a C string as a bulk string. */
 void reply_bulk_text(struct reply *reply, const char *text);

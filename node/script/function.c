@@ -1,10 +1,10 @@
 #include "node/script/function.h"
 
 #include "node/resp/glob.h"
-#include "node/types/rdb/payload.h"
 #include "node/script/catalog.h"
 #include "node/script/sandbox.h"
 #include "node/script/vm.h"
+#include "node/types/rdb/payload.h"
 
 #include <lua.h>
 #include <stdio.h>
@@ -113,7 +113,8 @@ static int function_flush(lua_State *lua)
 static bool read_payload(lua_State *lua, struct bytes payload, struct catalog *catalog)
 {
     struct script_run *run = script_run_of(lua);
-    struct rdb_input in = {.arena = &run->arena, .size_max = run->context->host.options->script_max_memory_bytes};
+    struct rdb_input in = {.arena = &run->arena,
+                           .size_max = run->context->host.options->script_max_memory_bytes};
     struct rdb_text text = {0};
 
     if (!rdb_payload_open(payload, &in.reader)) {

@@ -1,7 +1,6 @@
 #include "node/session/pipeline.h"
 
 #include "base/refbuf.h"
-#include "node/types/rdb/payload.h"
 #include "node/session/admission.h"
 #include "node/session/call.h"
 #include "node/session/coalesce.h"
@@ -13,6 +12,7 @@
 #include "node/session/login.h"
 #include "node/session/output.h"
 #include "node/session/session.h"
+#include "node/types/rdb/payload.h"
 
 enum {
     RETAINED_BYTES = 4096, /* Memory that an empty input buffer keeps. */

@@ -7,6 +7,7 @@
 #include "node/command/table.h"
 #include "node/types/generic/digest.h"
 #include "node/types/program.h"
+#include "node/types/rdb/object.h"
 #include "node/types/rdb/payload.h"
 #include "node/types/runner.h"
 #include "tests/fuzz/fuzz.h"
@@ -14,7 +15,8 @@
 enum { INPUT_SIZE_MAX = 32 * 1024, OUTPUT_SIZE_MAX = 1 << 30 };
 
 /* The marks after the first are in the order of enum value_type. */
-const char *const FUZZ_MARKS[] = {"refused", "string", "list", "set", "zset", "hash", "stream", NULL};
+const char *const FUZZ_MARKS[] = {"refused", "string", "list",   "set",
+                                  "zset",    "hash",   "stream", NULL};
 
 struct world {
     struct data_host host;
@@ -34,7 +36,8 @@ static struct bytes run(struct world *world, const struct bytes *argv, uint32_t 
     buf_init(&encoded, OUTPUT_SIZE_MAX);
     program_begin(&program, &(struct program_header){.resp = 2});
     (void)program_add(&program, 0, argv, argc, 0);
-    while (program_execute(&world->host, buf_bytes(&program), world->view, &encoded) == TXN_EXECUTION_YIELD) {
+    while (program_execute(&world->host, buf_bytes(&program), world->view, &encoded) ==
+           TXN_EXECUTION_YIELD) {
     }
     ASSERT(program_output_parse(buf_bytes(&encoded), &output));
     struct reader results = reader_of(output.body);
@@ -51,7 +54,8 @@ static struct bytes run(struct world *world, const struct bytes *argv, uint32_t 
 
 static bool restore(struct world *world, struct bytes payload)
 {
-    const struct bytes argv[] = {bytes_of("RESTORE"), bytes_of("key"), bytes_of("0"), payload, bytes_of("REPLACE")};
+    const struct bytes argv[] = {bytes_of("RESTORE"), bytes_of("key"), bytes_of("0"), payload,
+                                 bytes_of("REPLACE")};
 
     return bytes_equal(run(world, argv, ARRAY_COUNT(argv)), BYTES_LITERAL("+OK\r\n"));
 }

@@ -41,7 +41,7 @@ static inline struct world *world_new(void)
                                      .index = &world->index,
                                      .runners = runners_new(),
                                      .idle_s = never_idle,
-.subscribers_count = no_subscribers};
+                                     .subscribers_count = no_subscribers};
     prng_init(&world->prng, 1);
     world->view = txn_view_new(&(struct txn_view_options){.now_ms = 1000000, .prng = &world->prng});
     buf_init(&world->program, 1 << 28);

@@ -164,17 +164,21 @@ static bool debug_may_read(struct invocation *in)
 }
 
 /* call->numbers[0] is the idle time. `payload_size` is that of DUMP. */
-static void reply_object(struct call *call, struct bytes encoding, int64_t references, size_t payload_size)
+static void reply_object(struct call *call, struct bytes encoding, int64_t references,
+                         size_t payload_size)
 {
     const size_t frame = 1 + 2 + 8; /* DUMP's type, version and checksum bytes. */
     struct reply reply = call_reply(call);
     long long idle = call->numbers[0];
 
-    reply_simple(&reply, arena_printf(&call->clients->arena,
-             "Value at:0x0 refcount:%lld encoding:%.*s serializedlength:%zu lru:%lld "
-             "lru_seconds_idle:%lld",
-             (long long)references, (int)MIN(encoding.size, (size_t)16), (const char *)encoding.data, payload_size - frame,
-             (call->clients->now.wall_ms / 1000 - idle) & 0xffffff, idle));
+    reply_simple(
+        &reply,
+        arena_printf(&call->clients->arena,
+                     "Value at:0x0 refcount:%lld encoding:%.*s serializedlength:%zu lru:%lld "
+                     "lru_seconds_idle:%lld",
+                     (long long)references, (int)MIN(encoding.size, (size_t)16),
+                     (const char *)encoding.data, payload_size - frame,
+                     (call->clients->now.wall_ms / 1000 - idle) & 0xffffff, idle));
     call_finish(call);
 }
 
@@ -223,10 +227,12 @@ static void on_object(struct call *call, uint32_t part, const struct op_result *
     } else if (!result->found) {
         fail_object(call, "ERR no such key");
     } else if (result->type == VALUE_STRING) {
-        reply_object(call, bytes_of(object_string_encoding(result->value)), object_string_references(result->value), string_payload_size(result->value));
+        reply_object(call, bytes_of(object_string_encoding(result->value)),
+                     object_string_references(result->value), string_payload_size(result->value));
     } else {
         uint32_t argc;
-        const struct bytes *argv = command_args_unpack(&call->clients->arena, buf_bytes(&call->args), &argc);
+        const struct bytes *argv =
+            command_args_unpack(&call->clients->arena, buf_bytes(&call->args), &argc);
         debug_dump_start(call, call->database, argv[2], on_object_dump);
     }
 }

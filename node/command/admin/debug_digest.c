@@ -18,7 +18,8 @@ enum { DUMP_FAILED = 1 }; /* call->variant: a collection could not be read. */
 static void read_next_values(struct call *call);
 
 /* Begin the digest of a key. For DEBUG DIGEST, it includes the name. */
-static void begin_key(const struct call *call, const struct fanout_part *part, uint8_t digest[DIGEST_SIZE])
+static void begin_key(const struct call *call, const struct fanout_part *part,
+                      uint8_t digest[DIGEST_SIZE])
 {
     memset(digest, 0, DIGEST_SIZE);
     if (call->scan != NULL) {
@@ -104,7 +105,8 @@ static void read_next_collection(struct call *call)
 {
     struct fanout *fanout = call->fanout;
 
-    while (fanout->in_flight == 0 && call->numbers[0] < fanout->parts_count && !fanout->failed && call->session != NULL) {
+    while (fanout->in_flight == 0 && call->numbers[0] < fanout->parts_count && !fanout->failed &&
+           call->session != NULL) {
         const struct fanout_part *part = &fanout->parts[call->numbers[0]];
         if (part->type == VALUE_STRING) {
             call->numbers[0]++;

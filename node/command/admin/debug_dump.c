@@ -18,8 +18,11 @@ void debug_dump_start(struct call *call, uint8_t database, struct bytes name,
     (void)program_add(&program, database, encoding, ARRAY_COUNT(encoding), 0);
     (void)program_add(&program, database, dump, ARRAY_COUNT(dump), 0);
     operation_transact(call,
-                       &(struct txn_request){.program = buf_bytes(&program), .keys = &key, .keys_count = 1,
-                                             .timeout_ms = call->consistency.timeout_ms, .read_only = true},
+                       &(struct txn_request){.program = buf_bytes(&program),
+                                             .keys = &key,
+                                             .keys_count = 1,
+                                             .timeout_ms = call->consistency.timeout_ms,
+                                             .read_only = true},
                        on_result);
     buf_release(&program);
 }
@@ -28,7 +31,8 @@ void debug_dump_start(struct call *call, uint8_t database, struct bytes name,
 static struct bytes read_bulk(struct reader *results)
 {
     struct program_result result;
-    bool is_bulk = program_next_result(results, &result) && result.reply.size > 0 && result.reply.data[0] == '$';
+    bool is_bulk = program_next_result(results, &result) && result.reply.size > 0 &&
+                   result.reply.data[0] == '$';
     const uint8_t *newline = is_bulk ? memchr(result.reply.data, '\n', result.reply.size) : NULL;
 
     if (newline == NULL) {

@@ -35,7 +35,8 @@ void access_time_record(struct clients *clients, uint8_t database, uint64_t posi
     *entry = (struct access_time){tag, (uint32_t)(clients->now.wall_ms / 1000)};
 }
 
-int64_t access_time_idle_s(const struct clients *clients, uint8_t database, uint64_t position, int64_t written_ms)
+int64_t access_time_idle_s(const struct clients *clients, uint8_t database, uint64_t position,
+                           int64_t written_ms)
 {
     uint32_t tag;
     const struct access_time *entry = entry_of(clients, database, position, &tag);

@@ -17,4 +17,5 @@ void access_time_release(struct clients *clients);
 void access_time_record(struct clients *clients, uint8_t database, uint64_t position);
 /* Return the seconds since the latest of a key's recorded use, `written_ms` (Unix ms) and the start
  * of this node. */
-int64_t access_time_idle_s(const struct clients *clients, uint8_t database, uint64_t position, int64_t written_ms);
+int64_t access_time_idle_s(const struct clients *clients, uint8_t database, uint64_t position,
+                           int64_t written_ms);

@@ -8,7 +8,9 @@
 enum run run_restore(struct invocation *in)
 {
     struct clients *clients = in->clients;
-    struct data_context context = {.host.options = clients->options, .scratch = &clients->arena, .now_ms = clients->now.wall_ms};
+    struct data_context context = {.host.options = clients->options,
+                                   .scratch = &clients->arena,
+                                   .now_ms = clients->now.wall_ms};
     struct data_call data = invocation_as_data_call(in);
     struct txn_value value;
 

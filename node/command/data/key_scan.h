@@ -49,7 +49,7 @@ struct key_scan {
     void (*on_page)(struct call *, const struct list_result *page);
     void (*put_reply)(struct reply *, const uint8_t digest[20]);
     struct op_result failure; /* The failure that ended the scan, unless OUTCOME_DONE. */
-    const char *error; /* If not NULL: the error that has ended the scan. */
+    const char *error;        /* If not NULL: the error that has ended the scan. */
 };
 
 /* Free the call's scan. This is the call's on_free function. */

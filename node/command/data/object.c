@@ -7,7 +7,8 @@
 
 int64_t object_idle_s(const struct call *call, const struct op_result *result)
 {
-    return access_time_idle_s(call->clients, call->database, call->key.position, (int64_t)(result->timestamp >> 16));
+    return access_time_idle_s(call->clients, call->database, call->key.position,
+                              (int64_t)(result->timestamp >> 16));
 }
 
 static void on_idletime(struct call *call, uint32_t part, const struct op_result *result)

@@ -57,7 +57,8 @@ static bool on_element(void *context, const struct rdb_element *element)
     } else if (value->type == VALUE_SET) {
         digest_add(value->digest, element->name);
     } else {
-        (void)snprintf(score, sizeof(score), "%.17g", element->score + 0.0); /* -0 is stored as 0. */
+        (void)snprintf(score, sizeof(score), "%.17g",
+                       element->score + 0.0); /* -0 is stored as 0. */
         digest_chain(pair, element->name);
         digest_chain(pair, value->type == VALUE_HASH ? element->value : bytes_of(score));
         digest_add(value->digest, (struct bytes){pair, sizeof(pair)});

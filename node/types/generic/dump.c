@@ -122,7 +122,8 @@ static enum rdb_result open_payload(const struct data_call *call, struct restore
 {
     struct bytes payload = call->argv[3];
 
-    restore->body = (struct rdb_input){.arena = data_arena(call), .size_max = call->context->host.options->max_value_bytes};
+    restore->body = (struct rdb_input){.arena = data_arena(call),
+                                       .size_max = call->context->host.options->max_value_bytes};
     if (!rdb_payload_open(payload, &restore->body.reader)) {
         return RDB_BAD_CHECKSUM;
     }
@@ -142,7 +143,8 @@ static bool parse_restore(const struct data_call *call, bool is_busy, struct res
 
     if (error == NULL) {
         error = is_busy ? "BUSYKEY Target key name already exists."
-                        : parse_ttl(call->argv[2], absolute, call->context->now_ms, &restore->expiry_ms);
+                        : parse_ttl(call->argv[2], absolute, call->context->now_ms,
+                                    &restore->expiry_ms);
     }
     if (error != NULL) {
         reply_error(call->reply, error);
@@ -151,12 +153,14 @@ static bool parse_restore(const struct data_call *call, bool is_busy, struct res
     return check_result(call->reply, open_payload(call, restore));
 }
 
-static bool read_string(const struct data_call *call, struct restore *restore, struct txn_value *value)
+static bool read_string(const struct data_call *call, struct restore *restore,
+                        struct txn_value *value)
 {
     struct rdb_text text = {0};
 
     ASSERT(restore->type == VALUE_STRING);
-    *value = (struct txn_value){.bytes = rdb_read_string(&restore->body, &text), .expiry_ms = restore->expiry_ms};
+    *value = (struct txn_value){.bytes = rdb_read_string(&restore->body, &text),
+                                .expiry_ms = restore->expiry_ms};
     return check_result(call->reply, rdb_status(&restore->body));
 }
 
@@ -182,12 +186,14 @@ static bool write_value(struct data_call *call, struct restore *restore, struct 
     }
     struct collection *collection = collection_create(call, key.name, restore->type);
     collection_set_expiry(collection, restore->expiry_ms);
-    return check_result(call->reply, serialize_restore(call, collection, restore->type_byte, &restore->body));
+    return check_result(call->reply,
+                        serialize_restore(call, collection, restore->type_byte, &restore->body));
 }
 
 /* A value that has already expired is only checked. It is written, so that it replaces the old
  * value, but no client learns of it. */
-static bool write_expired_value(struct data_call *call, struct restore *restore, struct data_key key)
+static bool write_expired_value(struct data_call *call, struct restore *restore,
+                                struct data_key key)
 {
     uint32_t events = call->context->notify_events;
 
@@ -210,7 +216,8 @@ void apply_restore(struct data_call *call)
         return;
     }
     if (key.found) { /* Redis deletes the old key first. */
-        data_notify(call, has_expired ? NOTIFY_GENERIC : NOTIFY_NEW, has_expired ? "del" : "new", &key);
+        data_notify(call, has_expired ? NOTIFY_GENERIC : NOTIFY_NEW, has_expired ? "del" : "new",
+                    &key);
     }
     if (!has_expired) {
         data_notify(call, NOTIFY_GENERIC, "restore", &key);

@@ -37,7 +37,8 @@ int64_t object_string_references(struct bytes value)
     return shared ? INT32_MAX : 1;
 }
 
-static bool member_is_compact(struct collection *collection, enum value_type type, struct element member)
+static bool member_is_compact(struct collection *collection, enum value_type type,
+                              struct element member)
 {
     struct bytes name = member_name(collection, member.key);
     int64_t number;
@@ -46,7 +47,8 @@ static bool member_is_compact(struct collection *collection, enum value_type typ
         return bytes_to_i64(name, &number);
     }
     return name.size <= LISTPACK_ITEM_SIZE_MAX &&
-           (type == VALUE_ZSET || member_value(collection, member.value).size <= LISTPACK_ITEM_SIZE_MAX);
+           (type == VALUE_ZSET ||
+            member_value(collection, member.value).size <= LISTPACK_ITEM_SIZE_MAX);
 }
 
 /* Return true if Redis would keep a hash, set or sorted set in a listpack or an intset. */
@@ -88,7 +90,8 @@ static int64_t idle_s(struct data_call *call, const struct data_key *key)
     const struct data_host *host = &call->context->host;
     struct bytes encoded = key_encode(data_arena(call), key->database, key->name);
 
-    return host->idle_s(host->context, encoded, txn_view_written_ms(data_view(call->context), encoded));
+    return host->idle_s(host->context, encoded,
+                        txn_view_written_ms(data_view(call->context), encoded));
 }
 
 void apply_object(struct data_call *call)

@@ -42,7 +42,8 @@ static void put_members(struct data_call *call, struct collection *collection,
 
     rdb_put_length(out, collection_count(collection));
     while (member_next(&all, &member)) {
-        const struct rdb_element element = {.name = member.key, .value = member_value(collection, member.value)};
+        const struct rdb_element element = {.name = member.key,
+                                            .value = member_value(collection, member.value)};
         rdb_object_put_element(out, type->type, &element);
     }
 }
@@ -68,7 +69,8 @@ static void put_entries(struct stream *stream, struct buf *out)
 
     rdb_stream_put_nodes_count(out, stream->length);
     while (stream_next(&all, &entry)) {
-        node[count++] = (struct rdb_stream_entry){id_to_rdb(entry.id), entry.strings, entry.strings_count / 2};
+        node[count++] =
+            (struct rdb_stream_entry){id_to_rdb(entry.id), entry.strings, entry.strings_count / 2};
         if (count == RDB_STREAM_NODE_ENTRIES) {
             rdb_stream_put_node(out, node, count);
             count = 0;
@@ -98,10 +100,14 @@ static void put_group(const struct group *group, struct buf *out)
     uint64_t consumers_count = group_consumers_count(group);
     struct group_pending pending;
 
-    rdb_stream_put_group(out, &(struct rdb_stream_group){.name = group->name, .last_id = id_to_rdb(group->last_id), .entries_read = group->entries_read});
+    rdb_stream_put_group(out, &(struct rdb_stream_group){.name = group->name,
+                                                         .last_id = id_to_rdb(group->last_id),
+                                                         .entries_read = group->entries_read});
     rdb_put_length(out, group_pending_count(group, NULL));
     while (group_pending_next(&all, &pending)) {
-        rdb_stream_put_pending(out, &(struct rdb_stream_pending){id_to_rdb(pending.id), pending.delivered_ms, pending.deliveries_count});
+        rdb_stream_put_pending(out, &(struct rdb_stream_pending){id_to_rdb(pending.id),
+                                                                 pending.delivered_ms,
+                                                                 pending.deliveries_count});
     }
     rdb_put_length(out, consumers_count);
     for (uint64_t i = 0; i < consumers_count; i++) {
@@ -166,7 +172,8 @@ static bool add_element(void *context, const struct rdb_element *element)
     case VALUE_SET:
         return set_add(builder->call, collection, element->name);
     case VALUE_ZSET:
-        return zset_put(builder->call, collection, (struct zset_entry){element->name, element->score});
+        return zset_put(builder->call, collection,
+                        (struct zset_entry){element->name, element->score});
     default:
         ASSERT(type_of(collection) == VALUE_HASH);
         return member_put(builder->call, collection, element->name, element->value);
@@ -185,7 +192,9 @@ static void add_entry(void *context, const struct rdb_stream_entry *entry)
         rdb_fail(builder->input, RDB_TOO_LARGE);
         return;
     }
-    bool is_appended = stream_append(builder->stream, &(struct stream_entry){id_from_rdb(entry->id), entry->strings, (uint32_t)(2 * entry->fields_count)});
+    bool is_appended = stream_append(builder->stream,
+                                     &(struct stream_entry){id_from_rdb(entry->id), entry->strings,
+                                                            (uint32_t)(2 * entry->fields_count)});
     ASSERT(is_appended); /* The decoder has checked the order. */
 }
 
@@ -193,7 +202,9 @@ static void set_summary(void *context, const struct rdb_stream_summary *summary)
 {
     struct builder *builder = context;
 
-    (void)rdb_require(builder->input, stream_set_history(builder->stream, id_from_rdb(summary->last_id), summary->entries_added, id_from_rdb(summary->deleted_id)));
+    (void)rdb_require(builder->input,
+                      stream_set_history(builder->stream, id_from_rdb(summary->last_id),
+                                         summary->entries_added, id_from_rdb(summary->deleted_id)));
 }
 
 static bool add_group(void *context, const struct rdb_stream_group *group)
@@ -217,14 +228,19 @@ static bool add_consumer(void *context, const struct rdb_stream_consumer *consum
     struct builder *builder = context;
 
     builder->consumer = arena_copy_bytes(data_arena(builder->call), consumer->name);
-    return group_consumer_put(&builder->group, &(struct group_consumer){builder->consumer, consumer->seen_ms});
+    return group_consumer_put(&builder->group,
+                              &(struct group_consumer){builder->consumer, consumer->seen_ms});
 }
 
 static void add_pending(void *context, const struct rdb_stream_pending *pending)
 {
     struct builder *builder = context;
 
-    (void)group_pending_put(&builder->group, &(struct group_pending){.id = id_from_rdb(pending->id), .consumer = builder->consumer, .delivered_ms = pending->delivered_ms, .deliveries_count = pending->deliveries});
+    (void)group_pending_put(&builder->group,
+                            &(struct group_pending){.id = id_from_rdb(pending->id),
+                                                    .consumer = builder->consumer,
+                                                    .delivered_ms = pending->delivered_ms,
+                                                    .deliveries_count = pending->deliveries});
 }
 
 enum rdb_result serialize_restore(struct data_call *call, struct collection *collection,

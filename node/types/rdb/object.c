@@ -148,7 +148,8 @@ static void read_packed(struct decoder *decoder)
 {
     struct rdb_input *input = decoder->input;
     enum value_type type = decoder->encoding->type;
-    struct rdb_packed packed = rdb_packed_open(decoder->encoding->packing, rdb_read_string(input, &decoder->name));
+    struct rdb_packed packed =
+        rdb_packed_open(decoder->encoding->packing, rdb_read_string(input, &decoder->name));
     struct rdb_item name, value;
 
     while (!input->reader.failed && rdb_packed_next(&packed, &name)) {
@@ -168,7 +169,8 @@ static void read_packed(struct decoder *decoder)
 
 static void read_quicklist_node(struct decoder *decoder)
 {
-    uint64_t kind = decoder->type_byte == TYPE_QUICKLIST_2 ? rdb_read_length(decoder->input) : NODE_PACKED;
+    uint64_t kind =
+        decoder->type_byte == TYPE_QUICKLIST_2 ? rdb_read_length(decoder->input) : NODE_PACKED;
 
     if (kind == NODE_PLAIN) {
         read_element(decoder);
@@ -189,7 +191,8 @@ static void read_each(struct decoder *decoder, void (*read)(struct decoder *deco
 enum rdb_result rdb_object_read(struct rdb_input *input, uint8_t type_byte,
                                 const struct rdb_sink *sink, void *context)
 {
-    struct decoder decoder = {.input = input, .type_byte = type_byte, .sink = sink, .context = context};
+    struct decoder decoder = {
+        .input = input, .type_byte = type_byte, .sink = sink, .context = context};
     enum value_type type;
 
     if (!rdb_object_type(type_byte, &type)) {
@@ -223,7 +226,7 @@ enum rdb_result rdb_object_read(struct rdb_input *input, uint8_t type_byte,
 void rdb_object_put_type(struct buf *out, enum value_type type)
 {
     static const uint8_t WRITTEN[VALUE_TYPES_COUNT] = {
-        [VALUE_STRING] = TYPE_STRING, [VALUE_LIST] = TYPE_LIST, [VALUE_SET] = TYPE_SET,
+        [VALUE_STRING] = TYPE_STRING,    [VALUE_LIST] = TYPE_LIST, [VALUE_SET] = TYPE_SET,
         [VALUE_ZSET] = TYPE_ZSET_BINARY, [VALUE_HASH] = TYPE_HASH, [VALUE_STREAM] = TYPE_STREAM_2,
     };
 
@@ -231,7 +234,8 @@ void rdb_object_put_type(struct buf *out, enum value_type type)
     buf_put_u8(out, WRITTEN[type]);
 }
 
-void rdb_object_put_element(struct buf *out, enum value_type type, const struct rdb_element *element)
+void rdb_object_put_element(struct buf *out, enum value_type type,
+                            const struct rdb_element *element)
 {
     ASSERT(type != VALUE_STREAM);
     rdb_put_string(out, element->name);

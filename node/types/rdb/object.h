@@ -39,4 +39,5 @@ MUST_CHECK enum rdb_result rdb_object_read(struct rdb_input *input, uint8_t type
  * elements, followed by the elements. */
 void rdb_object_put_type(struct buf *out, enum value_type type);
 /* Append an element of an object that is no stream. */
-void rdb_object_put_element(struct buf *out, enum value_type type, const struct rdb_element *element);
+void rdb_object_put_element(struct buf *out, enum value_type type,
+                            const struct rdb_element *element);

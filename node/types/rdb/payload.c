@@ -48,8 +48,9 @@ static uint64_t read_footer(struct bytes payload, size_t back, unsigned size)
 
 bool rdb_payload_open(struct bytes payload, struct reader *contents)
 {
-    if (payload.size < FOOTER_SIZE || read_footer(payload, CHECKSUM_SIZE, CHECKSUM_SIZE) !=
-        crc64((struct bytes){payload.data, payload.size - CHECKSUM_SIZE})) {
+    if (payload.size < FOOTER_SIZE ||
+        read_footer(payload, CHECKSUM_SIZE, CHECKSUM_SIZE) !=
+            crc64((struct bytes){payload.data, payload.size - CHECKSUM_SIZE})) {
         return false;
     }
     *contents = reader_of((struct bytes){payload.data, payload.size - FOOTER_SIZE});

@@ -1,6 +1,6 @@
 /* node/types/rdb/payload.h - the framing of the payloads of DUMP and FUNCTION DUMP.
  *
- *     payload    contents | RDB version u16 | CRC-64/Jones of all earlier bytes u64  (little-endian)
+ *     payload    contents | RDB version u16 | CRC-64/Jones of all earlier bytes u64 (little-endian)
  *     contents   an object (object.h), or for each library of functions: 0xf5 | code string
  *
  * Redis rejects the payloads of a newer RDB version. This decoder accepts every type that it knows

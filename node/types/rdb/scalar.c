@@ -148,7 +148,8 @@ static struct bytes read_lzf(struct rdb_input *input, struct rdb_text *text)
         rdb_fail(input, RDB_TOO_LARGE);
     }
     if (input->reader.failed ||
-        !rdb_require(input, lzf_decompress(compressed, rdb_text_reserve(input, text, size), size))) {
+        !rdb_require(input,
+                     lzf_decompress(compressed, rdb_text_reserve(input, text, size), size))) {
         return (struct bytes){NULL, 0};
     }
     return (struct bytes){text->data, size};
@@ -160,8 +161,10 @@ struct bytes rdb_read_string(struct rdb_input *input, struct rdb_text *text)
 
     if (first >= ENCODING_I8 && first <= ENCODING_I32) {
         int64_t number = rdb_read_signed(&input->reader, 1U << (first - ENCODING_I8));
-        return input->reader.failed ? (struct bytes){NULL, 0}
-                   : rdb_format_integer(number, rdb_text_reserve(input, text, RDB_INTEGER_TEXT_SIZE));
+        return input->reader.failed
+                   ? (struct bytes){NULL, 0}
+                   : rdb_format_integer(number,
+                                        rdb_text_reserve(input, text, RDB_INTEGER_TEXT_SIZE));
     }
     if (first == ENCODING_LZF) {
         return read_lzf(input, text);

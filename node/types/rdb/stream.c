@@ -70,7 +70,8 @@ static size_t take_fields_count(struct rdb_packed *node)
 {
     int64_t count = rdb_packed_take_integer(node);
 
-    node->reader.failed |= count < 1 || (uint64_t)count > reader_left(&node->reader) / ITEM_SIZE_MIN;
+    node->reader.failed |=
+        count < 1 || (uint64_t)count > reader_left(&node->reader) / ITEM_SIZE_MIN;
     return node->reader.failed ? 0 : (size_t)count;
 }
 
@@ -85,13 +86,17 @@ static const struct bytes *take_strings(struct decoder *decoder, struct rdb_pack
         rdb_fail(decoder->input, RDB_TOO_LARGE);
         return NULL;
     }
-    struct bytes *strings = rdb_text_reserve(decoder->input, &decoder->strings, count * sizeof(*strings));
-    char *digits = rdb_text_reserve(decoder->input, &decoder->digits, count * RDB_INTEGER_TEXT_SIZE);
+    struct bytes *strings =
+        rdb_text_reserve(decoder->input, &decoder->strings, count * sizeof(*strings));
+    char *digits =
+        rdb_text_reserve(decoder->input, &decoder->digits, count * RDB_INTEGER_TEXT_SIZE);
 
     for (size_t i = 0; i < count; i++) {
         struct rdb_item item;
         rdb_packed_take(i % 2 == 0 ? fields : node, &item);
-        strings[i] = item.is_integer ? rdb_format_integer(item.integer, digits + i * RDB_INTEGER_TEXT_SIZE) : item.string;
+        strings[i] = item.is_integer
+                         ? rdb_format_integer(item.integer, digits + i * RDB_INTEGER_TEXT_SIZE)
+                         : item.string;
     }
     return strings;
 }
@@ -109,7 +114,8 @@ static void read_entry(struct decoder *decoder, struct rdb_packed *node, struct 
     entry.id.sequence += (uint64_t)rdb_packed_take_integer(node);
     entry.fields_count = same_fields ? master->fields_count : take_fields_count(node);
     entry.strings = take_strings(decoder, same_fields ? &fields : node, node, entry.fields_count);
-    size_t items = ENTRY_HEAD_ITEMS + (same_fields ? entry.fields_count : 1 + 2 * entry.fields_count);
+    size_t items =
+        ENTRY_HEAD_ITEMS + (same_fields ? entry.fields_count : 1 + 2 * entry.fields_count);
     bool is_valid = rdb_packed_take_integer(node) == (int64_t)items &&
                     (flags & ~(ENTRY_DELETED | ENTRY_SAME_FIELDS)) == 0;
     if (!rdb_require(decoder->input, is_valid && !node->reader.failed)) {
@@ -162,7 +168,8 @@ static void read_summary(struct decoder *decoder)
         summary.entries_added = rdb_read_length(input);
     }
     if (rdb_require(input, summary.length == decoder->seen.length &&
-                               summary.entries_added >= summary.length && summary.entries_added <= INT64_MAX &&
+                               summary.entries_added >= summary.length &&
+                               summary.entries_added <= INT64_MAX &&
                                id_compare(summary.last_id, decoder->seen.last_id) >= 0)) {
         decoder->sink->summary(decoder->context, &summary);
     }
@@ -187,7 +194,8 @@ static void read_pending_entries(struct decoder *decoder)
 
 static int pending_compare(const void *id, const void *pending)
 {
-    return id_compare(*(const struct rdb_stream_id *)id, ((const struct pending *)pending)->entry.id);
+    return id_compare(*(const struct rdb_stream_id *)id,
+                      ((const struct pending *)pending)->entry.id);
 }
 
 /* Return the number of the consumer's pending entries. */
@@ -201,10 +209,12 @@ static uint64_t read_consumer(struct decoder *decoder)
         (void)reader_bytes(&input->reader, TIME_SIZE); /* Redis 7.0 has no active time. */
     }
     uint64_t count = rdb_read_count(input, ID_SIZE);
-    (void)rdb_require(input, !input->reader.failed && decoder->sink->consumer(decoder->context, &consumer));
+    (void)rdb_require(input, !input->reader.failed &&
+                                 decoder->sink->consumer(decoder->context, &consumer));
     for (uint64_t i = 0; i < count; i++) {
         const struct rdb_stream_id id = read_binary_id(&input->reader);
-        struct pending *pending = bsearch(&id, decoder->pending, decoder->pending_count, sizeof(*pending), pending_compare);
+        struct pending *pending = bsearch(&id, decoder->pending, decoder->pending_count,
+                                          sizeof(*pending), pending_compare);
         if (!rdb_require(input, pending != NULL && !pending->has_consumer)) {
             break;
         }
@@ -217,7 +227,8 @@ static uint64_t read_consumer(struct decoder *decoder)
 static void read_group(struct decoder *decoder)
 {
     struct rdb_input *input = decoder->input;
-    struct rdb_stream_group group = {.name = rdb_read_string(input, &decoder->text), .is_legacy = decoder->format < 2};
+    struct rdb_stream_group group = {.name = rdb_read_string(input, &decoder->text),
+                                     .is_legacy = decoder->format < 2};
     uint64_t assigned = 0;
 
     group.last_id = read_id(input);

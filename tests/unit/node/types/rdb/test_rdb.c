@@ -126,7 +126,9 @@ static bool print_element(void *text, const struct rdb_element *element)
 {
     buf_put_bytes(text, element->name);
     if (element->value.size > 0 || element->score != 0) {
-        buf_printf(text, "=%.*s/%g", (int)element->value.size, element->value.size > 0 ? (const char *)element->value.data : "", element->score);
+        buf_printf(text, "=%.*s/%g", (int)element->value.size,
+                   element->value.size > 0 ? (const char *)element->value.data : "",
+                   element->score);
     }
     buf_put_u8(text, ' ');
     return true;
@@ -170,9 +172,11 @@ static void print_pending(void *text, const struct rdb_stream_pending *pending)
 }
 
 /* Decode a payload into words, and set `*value` to them without the last space. */
-static enum rdb_result decode_within(struct bytes dump, size_t size_max, struct buf *text, struct bytes *value)
+static enum rdb_result decode_within(struct bytes dump, size_t size_max, struct buf *text,
+                                     struct bytes *value)
 {
-    static const struct rdb_sink SINK = {print_element, {print_entry, print_summary, print_group, print_consumer, print_pending}};
+    static const struct rdb_sink SINK = {
+        print_element, {print_entry, print_summary, print_group, print_consumer, print_pending}};
     struct arena arena;
     struct rdb_input input = {.arena = &arena, .size_max = size_max};
 
@@ -337,7 +341,8 @@ TEST(collections_are_read_and_every_truncation_is_malformed)
     for (size_t i = 0; i < ARRAY_COUNT(COLLECTIONS); i++) {
         const struct bytes whole = {(const uint8_t *)COLLECTIONS[i].dump, COLLECTIONS[i].size};
         ck_assert_int_eq(decode(whole, &text, &value), RDB_OK);
-        ck_assert_msg(bytes_equal(value, bytes_of(COLLECTIONS[i].value)), "%.*s", (int)value.size, value.data);
+        ck_assert_msg(bytes_equal(value, bytes_of(COLLECTIONS[i].value)), "%.*s", (int)value.size,
+                      value.data);
         for (size_t size = 0; size < whole.size - 10; size++) {
             buf_clear(&dump);
             buf_put(&dump, whole.data, size);
@@ -383,6 +388,7 @@ TEST(a_listpack_of_many_and_long_items_survives)
 }
 END_TEST
 
-UNIT_MAIN(collections_are_read_and_every_truncation_is_malformed, a_listpack_of_many_and_long_items_survives, dumps_of_redis_are_read, strings_of_newer_servers_are_read,
-          values_are_dumped_as_redis_dumps_them, strings_of_all_lengths_survive,
-          corrupt_dumps_are_rejected_or_read_within_bounds)
+UNIT_MAIN(collections_are_read_and_every_truncation_is_malformed,
+          a_listpack_of_many_and_long_items_survives, dumps_of_redis_are_read,
+          strings_of_newer_servers_are_read, values_are_dumped_as_redis_dumps_them,
+          strings_of_all_lengths_survive, corrupt_dumps_are_rejected_or_read_within_bounds)
