@@ -77,6 +77,14 @@ def round_trip(pair, kind):
     pair.same("DEL", "first", "second", "string")
 
 
+def keys_of_type(server, kind):
+    cursor, keys = None, set()
+    while cursor != b"0":
+        cursor, page = plain(server("SCAN", cursor or 0, "TYPE", kind))
+        keys.update(page)
+    return keys
+
+
 def generic_commands(pair, kind):
     pair.same("SET", "string", "abc")
     for words in (["GET"], ["GETEX"], ["GETEX", "PERSIST"], ["GETRANGE", 0, 1], ["STRLEN"], ["GETBIT", 1], ["BITCOUNT"],
@@ -85,7 +93,9 @@ def generic_commands(pair, kind):
     pair.same("OBJECT", "ENCODING", "second")
     pair.same("DEBUG", "DIGEST-VALUE", "first", "missing", "second")
     pair.same("DEBUG", "DIGEST")
-    pair.same("SCAN", 0, "COUNT", 1000, "TYPE", kind, "MATCH", "[fs][ie]*", view=lambda reply: sorted(plain(reply)[1]))
+    for wanted in (kind.upper(), "string", "other"):
+        expected, found = keys_of_type(pair.theirs, wanted), keys_of_type(pair.ours, wanted)
+        pair.require(expected == found, expected, found)
     pair.same("SET", "first", "new", "GET")
     pair.same("SET", "first", "new")
     pair.same("GET", "first")

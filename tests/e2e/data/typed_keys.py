@@ -1,0 +1,82 @@
+#!/usr/bin/python3 -B
+"""Collections under the commands that Redis does not have or cannot compare: causal commands,
+one-round reads, `quorum` databases, and the reports of OBJECT, MEMORY USAGE and DEBUG."""
+
+import os
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from cluster import Cluster, arguments, check, check_equal, main, run_claims
+
+WRONG_TYPE = "WRONGTYPE Operation against a key holding the wrong kind of value"
+ONE_ROUND = ("RF.WITH", "CONSISTENCY", "quorum", "R", 3)
+
+
+def string_commands_refuse_a_collection_on_every_node(cluster):
+    with cluster[0].connect() as client:
+        check_equal(client.call("HSET", "h", "f", "v"), 1, "HSET")
+        check_equal(client.call("RF.WITH", "R", 3, "W", 3, "TYPE", "h"), "hash", "TYPE, which repairs all replicas")
+    for node in cluster:
+        with node.connect() as client:
+            for words in (("RF.GET", "h"), ("RF.SET", "h", "v"), ("RF.DEL", "h"), (*ONE_ROUND, "GET", "h")):
+                check_equal(client.call(*words), WRONG_TYPE, words)
+            check_equal(client.pipeline([("GET", "h")] * 20), [WRONG_TYPE] * 20, "coalesced GETs")
+            check_equal(client.call(*ONE_ROUND, "MGET", "h", "missing"), [None, None], "one-round MGET")
+            check_equal(client.call(*ONE_ROUND, "LCS", "h", "missing"),
+                        "ERR The specified keys must contain string values", "one-round LCS")
+            check_equal(client.call("HGET", "h", "f"), b"v", "the hash is unchanged")
+
+
+def a_large_collection_is_described_in_every_context(cluster):
+    questions = [("OBJECT", "ENCODING", "z"), ("MEMORY", "USAGE", "z"), ("OBJECT", "REFCOUNT", "z"), ("DUMP", "z")]
+    script = "return redis.call(unpack(ARGV))"
+    with cluster[0].connect() as client:
+        client.call("ZADD", "z", *[word for i in range(100) for word in (i, b"%060d" % i)])
+        alone = [client.call(*words) for words in questions]
+        check(alone[0] == b"listpack" and 12000 < alone[1] < 30000, f"the encoding and the size: {alone[:2]}")
+        *queued, idle = client.pipeline([("MULTI",), *questions, ("OBJECT", "IDLETIME", "z"), ("EXEC",)])[-1]
+        check_equal(queued, alone, "in MULTI")
+        check_equal([client.call("EVAL", script, 0, *words) for words in questions], alone, "in scripts")
+        check(0 <= idle < 420 and 0 <= client.call("OBJECT", "IDLETIME", "z") < 420, "the idle time")
+        line = client.call("DEBUG", "OBJECT", "z")
+        check(f"encoding:listpack serializedlength:{len(alone[3]) - 11} " in line, line)
+
+
+def a_collection_expires_with_an_event(cluster):
+    with cluster[0].connect() as client, cluster[1].connect(60) as listener:
+        listener.call("SUBSCRIBE", "__keyevent@0__:expired")
+        client.pipeline([("MULTI",), ("SADD", "s", *range(2000)), ("PEXPIRE", "s", 1000), ("EXEC",)])
+        check_equal(listener.read()[2], b"s", "the event")
+        check_equal(client.call("TYPE", "s"), "none", "TYPE")
+
+
+def a_database_that_became_quorum_keeps_its_collections_intact(cluster):
+    cluster.stop()
+    cluster.options["db.0.consistency"] = "quorum"
+    cluster.start()
+    cluster.wait_all_live()
+    with cluster[0].connect() as client:
+        payload = client.call("DUMP", "h")
+        for words in (("HGET", "h", "f"), ("HSET", "new", "f", "v"), ("RESTORE", "new", 0, payload, "REPLACE")):
+            check("consistency = linearizable" in client.call(*words), f"{words[0]} names the setting")
+        for words in (("INCR", "h"), ("INCRBYFLOAT", "h", 1), ("SET", "h", "v", "GET"), ("GETEX", "h", "EX", 1)):
+            check_equal(client.call(*words), WRONG_TYPE, words)
+        check_equal(client.call("EXPIRE", "h", 1000), 1, "EXPIRE")
+        check_equal(client.call("DUMP", "h"), payload, "the hash after a TTL update")
+        check_equal(client.pipeline([("SET", "h", "v"), ("GET", "h")]), ["OK", b"v"], "SET replaces the hash")
+
+
+def body():
+    options = {"enable-debug-command": "yes", "notify-keyspace-events": "Ex", "request-timeout-ms": 10000}
+    with Cluster(arguments().ringfort, options=options) as cluster:
+        cluster.wait_all_live()
+        run_claims([
+            string_commands_refuse_a_collection_on_every_node,
+            a_large_collection_is_described_in_every_context,
+            a_collection_expires_with_an_event,
+            a_database_that_became_quorum_keeps_its_collections_intact,
+        ], cluster)
+
+
+if __name__ == "__main__":
+    main(body)
