@@ -99,8 +99,10 @@ static bool next_value(const struct field *field, int64_t old, int64_t *next)
     int64_t min = field->is_signed ? -max - 1 : 0;
     bool wrapped =
         __builtin_add_overflow(field->action == FIELD_SET ? 0 : old, field->operand, next);
-    /* Redis converts the operand of an unsigned SET to an unsigned number. */
-    bool is_huge = field->action == FIELD_SET && !field->is_signed && field->operand < 0;
+    /* In Redis, SET treats some negative operands as too large: all for an unsigned field, and for
+     * a signed one those whose distance from the maximum exceeds 63 bits. */
+    bool is_huge =
+        field->action == FIELD_SET && field->operand < (field->is_signed ? max - INT64_MAX : 0);
     bool is_above = is_huge || (wrapped ? field->operand > 0 : *next > max);
 
     if (!wrapped && *next >= min && *next <= max) {

@@ -22,6 +22,8 @@ TEST(commands_give_their_replies_and_events)
          ":0 [new][setbit]:1 :1 [keymiss][new][set]:0 [keymiss][del]$1 @ "},
         {"BITFIELD a SET i8 0 127 INCRBY i8 0 1 OVERFLOW SAT INCRBY i8 0 -1",
          "*3 :0 :-128 :-128 [new][setbit]"},
+        {"BITFIELD a OVERFLOW SAT SET i8 0 -9223372036854775681 SET i8 0 -200 GET i8 0",
+         "*3 :0 :127 :-128 [new][setbit]"},
         {"SETEX a 5 1;RENAME a b;COPY b c;RENAMENX b c;TTL c;MOVE c 1;EXISTS c",
          "+OK [new][set][expire]+OK [new][rename_from][rename_to]:1 [new][copy_to]:0 :5 "
          ":1 [new][move_from][move_to]:0 [keymiss]"},
