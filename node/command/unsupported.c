@@ -17,16 +17,10 @@ static const struct {
     {"lists are",
      " blmove blmpop blpop brpop brpoplpush lindex linsert llen lmove lmpop lpop lpos lpush lpushx "
      "lrange lrem lset ltrim rpop rpoplpush rpush rpushx "},
-    {"sorted sets are",
-     " bzmpop bzpopmax bzpopmin zadd zcard zcount zdiff zdiffstore zincrby zinter zintercard "
-     "zinterstore zlexcount zmpop zmscore zpopmax zpopmin zrandmember zrange zrangebylex "
-     "zrangebyscore zrangestore zrank zrem zremrangebylex zremrangebyrank zremrangebyscore "
-     "zrevrange zrevrangebylex zrevrangebyscore zrevrank zscan zscore zunion zunionstore "},
+    {"blocking pops are", " bzmpop bzpopmax bzpopmin "},
     {"streams are",
      " xack xadd xautoclaim xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup "
      "xrevrange xsetid xtrim "},
-    {"geo commands are", " geoadd geodist geohash geopos georadius georadius_ro georadiusbymember "
-                         "georadiusbymember_ro geosearch geosearchstore "},
     {"the lists, sets and sorted sets that SORT needs are", " sort sort_ro "},
 };
 

@@ -157,6 +157,11 @@ static bool reroutes(struct txn_scheduler *scheduler, struct txn_job *job)
             return false;
         }
     }
+    /* A job that was taken back from a peer may be forwarded again. */
+    if (job->forward_id != 0 && job->origin == QUORUM_MEMBER_NONE &&
+        env->now.ns < job->suspects_until_ns) {
+        job->local = false;
+    }
     if (job->origin != QUORUM_MEMBER_NONE || job->read_only || !txn_route_may_forward(job) ||
         at_ns >= MIN(job->deadline_ns, env->drain_ns) || txn_can_coordinate(scheduler->protocol) ||
         job->programs[0].partition >= env->options.partitions_count ||
@@ -223,7 +228,8 @@ static void arm(struct txn_scheduler *scheduler, struct txn_job *job)
 
     ASSERT(job->state == TXN_JOB_QUEUED || job->state == TXN_JOB_FORWARDED);
     if (job->state == TXN_JOB_FORWARDED) {
-        at_ns += (uint64_t)job->timeout_ms * NS_PER_MS + txn_allowance_ns(job->keys_count);
+        at_ns += ((uint64_t)job->timeout_ms + TXN_DECIDE_OVERTIME_MS) * NS_PER_MS +
+                 txn_allowance_ns(job->keys_count);
     }
     timer_set(&scheduler->env->timers, &job->timer, MIN(at_ns, scheduler->env->drain_ns));
 }
@@ -337,7 +343,11 @@ void txn_scheduler_on_member(struct txn_scheduler *scheduler, uint16_t member, b
     /* The timers do the work, because a result may start other requests. */
     LIST_FOR (item, &scheduler->forwarded) {
         struct txn_job *job = CONTAINER_OF(item, struct txn_job, link);
-        if (job->target != member || (peer->live && !reconnected)) {
+        if (job->target != member) {
+            continue;
+        }
+        if (peer->live && !reconnected) {
+            arm(scheduler, job); /* The peer was only slow. */
             continue;
         }
         /* A suspect peer may still answer, and only its answer avoids UNCERTAIN. */
@@ -449,22 +459,14 @@ static enum txn_status admit(const struct txn_scheduler *scheduler,
     return TXN_STATUS_DONE;
 }
 
-/* Return the identity of the request's stream and key, or 0 if the request need not be ordered. */
-static uint64_t stream_of(const struct env *env, const struct txn_request *request)
-{
-    if (request->stream == 0 || request->keys_count != 1) {
-        return 0;
-    }
-    return hash_seeded(request->keys[0], env->options.hash_seed ^ request->stream) | 1;
-}
-
+/* A batch is indexed by the keys of its jobs, so a job that is queued takes no further programs. */
 static bool can_append(const struct txn_job *job, const struct txn_request *request)
 {
     ASSERT(job->follower == NULL);
-    ASSERT(request->keys_count == 1);
-    return !job->sealed && job->programs_count < TXN_JOB_PROGRAMS_MAX &&
-           job->size + request->program.size <= STREAM_JOB_SIZE_MAX && request->token.size == 0 &&
-           job->keys_count == 1 && bytes_equal(job->keys[0].key, request->keys[0]);
+    return !job->sealed && (job->state == TXN_JOB_HELD || job->state == TXN_JOB_INCOMING) &&
+           job->programs_count < TXN_JOB_PROGRAMS_MAX && request->token.size == 0 &&
+           job->size + txn_request_size(request) <= STREAM_JOB_SIZE_MAX &&
+           job->keys_count + request->keys_count <= TXN_ROUTE_KEYS_MAX;
 }
 
 void txn_scheduler_start(struct txn_scheduler *scheduler, const struct txn_request *request,
@@ -478,12 +480,13 @@ void txn_scheduler_start(struct txn_scheduler *scheduler, const struct txn_reque
         deliver(env, id, &(struct txn_result){.status = refusal});
         return;
     }
-    uint64_t stream = stream_of(env, request);
+    uint64_t stream = request->stream;
     struct txn_job *last = stream != 0 ? map_get(&scheduler->streams, stream) : NULL;
     if (last != NULL && can_append(last, request)) {
+        scheduler->bytes -= last->size;
         txn_job_append(last, request, id);
         scheduler->programs_count++;
-        scheduler->bytes += request->program.size;
+        scheduler->bytes += last->size;
         return;
     }
     struct txn_job *job = txn_job_new();
