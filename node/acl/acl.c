@@ -547,6 +547,22 @@ enum acl_denial acl_check(const struct acl_user *user, const struct command *com
     return denial;
 }
 
+bool acl_may_read_all_keys(const struct acl_user *user, const struct command *command,
+                           const struct bytes *argv, uint32_t argc)
+{
+    uint64_t budget = GLOB_STEPS;
+    uint32_t at;
+
+    LIST_FOR (item, &user->selectors) {
+        const struct acl_selector *selector = CONTAINER_OF(item, struct acl_selector, link);
+        if (acl_selector_reads_all_keys(selector) &&
+            acl_selector_check(selector, command, argv, argc, &at, &budget) == ACL_ALLOWED) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool acl_may_subscribe(const struct acl_user *user, struct bytes channel, bool is_pattern,
                        uint64_t *budget)
 {

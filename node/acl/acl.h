@@ -79,6 +79,10 @@ bool acl_load(struct acl *acl, struct bytes text, struct buf *error);
 /* Check a request. If a key or channel is denied, `*at` is its index in `argv`. */
 enum acl_denial acl_check(const struct acl_user *user, const struct command *command,
                           const struct bytes *argv, uint32_t argc, uint32_t *at);
+/* Return whether one selector allows the request and may also read every key. SORT requires this
+ * for patterns, whose keys are not known in advance. */
+bool acl_may_read_all_keys(const struct acl_user *user, const struct command *command,
+                           const struct bytes *argv, uint32_t argc);
 /* Return whether the user may subscribe to a channel, or to a pattern, which must equal one in
  * the rules. Matching consumes `*budget` (node/resp/glob.h); the result is false if the budget
  * runs out. */

@@ -451,6 +451,18 @@ static uint32_t access_of(const char *flags)
     return (strstr(flags, "access") != NULL ? ACL_READ : 0U) | (writes ? ACL_WRITE : 0U);
 }
 
+bool acl_selector_reads_all_keys(const struct acl_selector *selector)
+{
+    struct acl_entry entry = {0};
+
+    while (acl_next_entry(&selector->keys, &entry)) {
+        if ((entry.tag & ACL_READ) != 0 && bytes_equal(entry.text, BYTES_LITERAL("*"))) {
+            return true;
+        }
+    }
+    return selector->any_key;
+}
+
 bool acl_selector_allows_channel(const struct acl_selector *selector, struct bytes channel,
                                  bool is_pattern, uint64_t *budget)
 {

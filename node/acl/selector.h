@@ -51,6 +51,8 @@ enum acl_error acl_selector_apply(struct acl_selector *selector, struct bytes ru
 enum acl_denial acl_selector_check(const struct acl_selector *selector,
                                    const struct command *command, const struct bytes *argv,
                                    uint32_t argc, uint32_t *at, uint64_t *budget);
+/* Return whether the selector has a rule such as `~*` or `%R~*`. */
+bool acl_selector_reads_all_keys(const struct acl_selector *selector);
 /* Return whether the selector allows a channel or pattern; see acl_may_subscribe. */
 bool acl_selector_allows_channel(const struct acl_selector *selector, struct bytes channel,
                                  bool is_pattern, uint64_t *budget);

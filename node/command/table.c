@@ -46,6 +46,7 @@
 #include "node/types/keyspace.h"
 #include "node/types/lcs.h"
 #include "node/types/set.h"
+#include "node/types/sort/sort.h"
 #include "node/types/string.h"
 #include "node/types/zset/combine.h"
 #include "node/types/zset/geo.h"

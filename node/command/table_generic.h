@@ -108,6 +108,18 @@
      "Lists the keys in pages. Start with cursor 0 and stop when 0 is returned.",
      "cursor:integer [MATCH=pattern:pattern] [COUNT=count:integer] [TYPE=type:string@6.0.0]",
      run_scan, 0},
+    {"sort", -2, WRITE | EXCLUSIVE, "write denyoom movablekeys",
+     "write set sortedset list slow dangerous", 1, 1, 1, "RO access", "", "1.0.0", "generic",
+     "Sorts a list, set or sorted set, and returns or stores the result.",
+     "key:key [BY=pattern:pattern1] [LIMIT=offset_count(offset:integer count:integer)] "
+     "[GET=pattern:pattern1+++] [order<=asc:ASC|=desc:DESC>] [=sorting:ALPHA] "
+     "[STORE=destination:key2]", run_transaction, 0, apply_sort, "OW update", .keys = KEYS_SORT},
+    {"sort_ro", -2, ACCESS | EXCLUSIVE, "readonly movablekeys",
+     "read set sortedset list slow dangerous", 1, 1, 1, "RO access", "", "7.0.0", "generic",
+     "Sorts like SORT, without the option STORE.",
+     "key:key [BY=pattern:pattern1] [LIMIT=offset_count(offset:integer count:integer)] "
+     "[GET=pattern:pattern1+++] [order<=asc:ASC|=desc:DESC>] [=sorting:ALPHA]", run_transaction, 0,
+     apply_sort, .keys = KEYS_SORT},
     {"touch", -2, ACCESS, "readonly fast", "keyspace read fast", 1, -1, 1, "RO",
      "request_policy:multi_shard response_policy:agg_sum", "3.2.1", "generic",
      "Counts how many of the given keys exist, and resets their idle time.",

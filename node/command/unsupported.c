@@ -21,7 +21,6 @@ static const struct {
     {"streams are",
      " xack xadd xautoclaim xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup "
      "xrevrange xsetid xtrim "},
-    {"the lists, sets and sorted sets that SORT needs are", " sort sort_ro "},
 };
 
 /* Redis's replication commands, which do not apply to Ringfort. */

@@ -2,8 +2,6 @@
 
 #include "node/types/sketch.h"
 
-#include <stdio.h>
-
 enum {
     SKETCH_WORK = 256, /* The units of data_charge for one pass over the registers. */
     RUN_TEXT_MAX = 8,  /* The longest text of a run in PFDEBUG DECODE is "Z:16384 ". */
@@ -144,19 +142,21 @@ void apply_pfmerge(struct data_call *call)
 /* Reply with the runs of a sparse string, even if they are too few or too many. */
 static void reply_runs(struct data_call *call, struct bytes string)
 {
-    char *text = arena_alloc(data_arena(call), string.size * RUN_TEXT_MAX);
+    struct buf text = arena_buf(data_arena(call), string.size * RUN_TEXT_MAX);
     struct reader in = reader_of(string);
-    size_t size = 0;
 
     reader_bytes(&in, SKETCH_HEADER_SIZE);
     while (reader_left(&in) > 0) {
         struct sketch_run run = sketch_read_run(&in);
-        char *at = text + size;
-        size += (size_t)(run.value > 0 ? sprintf(at, "v:%u,%u ", run.value, run.count)
-                                       : sprintf(at, "%c:%u ", run.is_long ? 'Z' : 'z', run.count));
+        const char *space = text.size > 0 ? " " : "";
+        if (run.value > 0) {
+            buf_printf(&text, "%sv:%u,%u", space, run.value, run.count);
+        } else {
+            buf_printf(&text, "%s%c:%u", space, run.is_long ? 'Z' : 'z', run.count);
+        }
         data_charge(call, 1);
     }
-    reply_bulk(call->reply, (struct bytes){(const uint8_t *)text, size > 0 ? size - 1 : 0});
+    reply_bulk(call->reply, buf_bytes(&text));
 }
 
 /* Run PFDEBUG TODENSE, or GETREG if `show_registers` is set. */

@@ -106,9 +106,10 @@ static struct argument argument_of(struct bytes item)
         at = find_last_colon(item); /* A name may contain a colon: "ip:port:string". */
         out.name = cut(item, 0, at);
         out.type = cut(item, at + 1, item.size);
-        if (bytes_equal(out.type, BYTES_LITERAL("key1"))) {
-            out.type = BYTES_LITERAL("key");
-            out.key_spec = 1;
+        uint8_t last = item.data[item.size - 1];
+        if (last >= '1' && last <= '9') {
+            out.type.size--;
+            out.key_spec = last - '0';
         }
         return out;
     }
@@ -123,7 +124,7 @@ static struct argument argument_of(struct bytes item)
 static void reply_argument(struct reply *reply, struct bytes item)
 {
     struct argument argument = argument_of(item);
-    bool key = bytes_equal(argument.type, BYTES_LITERAL("key"));
+    bool key = bytes_equal(argument.type, BYTES_LITERAL("key")) || argument.key_spec > 0;
     unsigned flags = (unsigned)argument.optional + argument.multiple + argument.multiple_token;
 
     reply_map(reply, 2U + key + (argument.token.size > 0) + (argument.since.size > 0) +

@@ -12,7 +12,8 @@
  *     suffix = ["..." | "+++"]                    repeatable; "+++" repeats the keyword too
  *              ["@" version] ["!" version]        since; deprecated since
  *
- * The type key1 is a key of the second key specification. Malformed syntax fails an assertion. */
+ * A digit after a type, as in key1, is the index of its key specification, which is otherwise 0.
+ * Malformed syntax fails an assertion. */
 #pragma once
 
 #include "node/session/env.h"
