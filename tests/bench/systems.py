@@ -6,12 +6,29 @@ import shlex
 import shutil
 import sys
 import tempfile
+import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
 
-from cluster import Cluster, Connection, reserve_ports, run, spawn, start_redis, stop, wait_until  # noqa: E402
+from cluster import (Cluster, Connection, cpu_seconds, reserve_ports, run, spawn, start_redis, stop,  # noqa: E402
+                     wait_until)
 
 REDIS_OPTIONS = ["--save", "", "--appendonly", "yes", "--auto-aof-rewrite-percentage", "0"]
+QUIET_WINDOW_S = 0.5
+QUIET_PART = 0.03   # Fraction of one core below which a system counts as idle.
+QUIET_S_MAX = 20
+
+
+def wait_quiet(system):
+    """Wait until the system's processes have been idle long enough for its counters to settle."""
+    pids = system.pids()
+    deadline = time.monotonic() + QUIET_S_MAX
+    quiet_windows = 0
+    while quiet_windows < system.quiet_windows and time.monotonic() < deadline:
+        before = cpu_seconds(pids)
+        time.sleep(QUIET_WINDOW_S)  # This sleep is the measurement window.
+        used = cpu_seconds(pids) - before
+        quiet_windows = quiet_windows + 1 if used <= QUIET_PART * QUIET_WINDOW_S * len(pids) else 0
 
 
 class Ringfort:
