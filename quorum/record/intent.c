@@ -1,6 +1,7 @@
 /* quorum/record/intent.c - the stored forms of write intents and of transaction decisions. */
 #include "quorum/record/intent.h"
 
+#include "base/hash.h"
 #include "quorum/record/blob_ref.h"
 #include "quorum/record/key.h"
 #include "ring/slot.h"
@@ -106,6 +107,13 @@ bool decision_name_equal(const struct decision_name *a, const struct decision_na
 {
     return a->slot == b->slot && a->member == b->member && a->sequence == b->sequence &&
            a->id == b->id;
+}
+
+uint64_t decision_name_hash(const struct decision_name *name)
+{
+    const uint64_t parts[2] = {name->id, (uint64_t)name->member << 32 | name->sequence};
+
+    return hash_xxh3((struct bytes){(const uint8_t *)parts, sizeof(parts)});
 }
 
 struct bytes decision_key(const struct decision_name *name, struct arena *arena)

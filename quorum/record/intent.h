@@ -54,6 +54,8 @@ void decision_name_encode(const struct decision_name *name, struct buf *out);
 struct decision_name decision_name_decode(struct reader *in);
 /* Return true if both names are equal. */
 bool decision_name_equal(const struct decision_name *a, const struct decision_name *b);
+/* Return a hash of a name. */
+uint64_t decision_name_hash(const struct decision_name *name);
 /* Return the key of a decision's record, allocated from `arena`. */
 struct bytes decision_key(const struct decision_name *name, struct arena *arena);
 /* Return true if `object` is a decision record that is not deleted, and set `out` to its latest

@@ -11,20 +11,18 @@
 #include "base/mutant.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
-#include "quorum/txn/paxos.h"
 #include "quorum/txn/protocol.h"
 #include "quorum/vnode/layer.h"
 
 static const uint64_t MS = 1000000;
 
 enum {
-    CALL_BYTES = 16 * 1024,
+    CALL_BYTES = 4 * 1024,
     DECISION_SIZE_MIN = 1024 * 1024, /* A frame holds this much, or a value of the maximum size. */
     DECISION_ENTRY_SIZE = 16,        /* Beside the key. */
-    CALLS_MAX = 256,                 /* In flight for one transaction. */
+    CALLS_MAX = 1024,                /* In flight for one transaction. */
     ITEMS_PER_RUN = 1024,            /* Calls that end at once must not hold up the event loop. */
     RESOLVE_TIMEOUT_MS = 2000,       /* Of each call after the decision. */
-    DECIDE_RETRY_MS = 50,
     STALE_MANY = 4, /* With this many stale keys, the keys that were not reached are refreshed. */
 };
 
@@ -46,6 +44,8 @@ struct transaction {
     struct item *items;
     uint32_t count;
     struct txn_decision *decision; /* NULL if the transaction writes nothing. */
+    struct txn_decision_waiter prepared;
+    uint16_t first_partition; /* Of the first written key. */
 
     enum phase phase;
     uint32_t next;      /* The first item that the phase has not reached. */
@@ -240,89 +240,28 @@ static void enter(struct transaction *txn, enum phase phase)
     ASSERT(txn->in_flight == 0);
     txn->phase = phase;
     txn->next = 0;
-    if (phase == RESOLVING && txn->decision != NULL && txn->result.outcome != TXN_UNCERTAIN) {
-        txn_decision_settle(txn->decision, txn->result.outcome == TXN_COMMITTED);
-    }
 }
 
-static void decided(struct transaction *txn, enum txn_outcome outcome)
+static void on_decided(struct txn_decision_waiter *waiter, enum txn_outcome outcome)
 {
-    struct env *env = txn->protocol->env;
+    struct transaction *txn = CONTAINER_OF(waiter, struct transaction, prepared);
 
+    ASSERT(txn->phase == DECIDING);
     txn->result.outcome = outcome;
-    txn->result.partition = partition_of_key(env, decision_key(&txn->decision->name, &env->step));
+    txn->result.partition = txn->first_partition;
     enter(txn, RESOLVING);
     advance(txn);
 }
 
-/* Rule 13: after a proposal, the empty set may mean that the transaction has committed and that its
- * decision is deleted already. */
-static void on_learned(void *context, uint64_t token, const struct txn_reply *reply)
-{
-    struct transaction *txn = context;
-    struct env *env = txn->protocol->env;
-    uint64_t retry_ns = env->now.ns + DECIDE_RETRY_MS * MS;
-
-    (void)token;
-    if (reply->outcome == TXN_COMMITTED) {
-        bool ours = bytes_equal(reply->record.value, buf_bytes(&txn->decision->value));
-        decided(txn, ours                        ? TXN_COMMITTED
-                     : MUTANT(txn_abort_trusted) ? TXN_CONFLICT
-                                                 : TXN_UNCERTAIN);
-    } else if (retry_ns < txn->deadline_ns && env->drain_ns == UINT64_MAX) {
-        timer_set(&env->timers, &txn->attempt.timer, retry_ns);
-    } else {
-        decided(txn, TXN_UNCERTAIN);
-    }
-}
-
-static void learn(void *context, struct timer *timer)
-{
-    struct transaction *txn = context;
-    const struct txn_call call = {
-        .kind = TXN_CALL_DECIDE,
-        .access.read.key = decision_key(&txn->decision->name, &txn->protocol->env->step),
-        .decision = txn->decision->name,
-        .deadline_ns = txn->deadline_ns,
-    };
-
-    ASSERT(timer == &txn->attempt.timer);
-    txn_call_start(&txn->protocol->calls, &call, QUORUM_MEMBER_NONE,
-                   (struct txn_call_waiter){on_learned, txn, 0});
-}
-
-static void on_proposed(void *context, uint16_t member, uint64_t token, enum txn_outcome outcome,
-                        struct bytes value)
-{
-    struct transaction *txn = context;
-
-    (void)member, (void)token, (void)value;
-    if (outcome == TXN_UNCERTAIN && txn->protocol->env->now.ns < txn->deadline_ns) {
-        learn(txn, &txn->attempt.timer);
-    } else {
-        /* The next attempt may find a better partition for its decision. */
-        decided(txn,
-                outcome == TXN_NO_QUORUM || outcome == TXN_UNREADABLE ? TXN_CONFLICT : outcome);
-    }
-}
-
 static void propose(struct transaction *txn)
 {
-    struct txn_protocol *protocol = txn->protocol;
-
     for (uint32_t i = 0; i < txn->count; i++) {
         if (txn->items[i].access.writes) {
             txn_decision_add(txn->decision, txn->items[i].access.read.key, txn->items[i].dot);
         }
     }
-    const struct txn_proposal proposal = {
-        .name = txn->decision->name,
-        .value = buf_bytes(&txn->decision->value),
-        .watch = txn->decision->watch,
-        .deadline_ns = txn->deadline_ns,
-        .waiter = {.on_done = on_proposed, .context = txn},
-    };
-    txn_paxos_propose(&protocol->ops, &protocol->watches, &proposal);
+    txn->prepared.on_decided = on_decided;
+    txn_decision_wait(txn->decision, &txn->prepared);
 }
 
 /* -- The phases. */
@@ -365,8 +304,7 @@ static void advance(struct transaction *txn)
         bool good = txn->result.outcome == TXN_COMMITTED;
         if (txn->phase == RESOLVING) {
             if (txn->decision != NULL) {
-                txn_decision_end(&txn->protocol->decisions, txn->decision,
-                                 !txn->unresolved && txn->result.outcome != TXN_UNCERTAIN);
+                txn_decision_leave(txn->decision, !txn->unresolved);
             }
             attempt_free(&txn->attempt);
             return;
@@ -378,6 +316,9 @@ static void advance(struct transaction *txn)
             propose(txn);
         } else {
             enter(txn, RESOLVING);
+            if (txn->decision != NULL) {
+                txn_decision_withdraw(txn->decision);
+            }
         }
     }
     txn->advancing = false;
@@ -387,11 +328,8 @@ static void on_timer(void *context, struct timer *timer)
 {
     struct transaction *txn = context;
 
-    if (txn->phase == DECIDING) {
-        learn(txn, timer);
-    } else {
-        advance(txn);
-    }
+    ASSERT(timer == &txn->attempt.timer);
+    advance(txn);
 }
 
 static struct item item_of(const struct txn_access *access, struct arena *arena)
@@ -415,19 +353,26 @@ static struct item item_of(const struct txn_access *access, struct arena *arena)
     return item;
 }
 
-/* Rule 12: the decision is watched before the first intent is issued. */
-static void begin_decision(struct transaction *txn, struct bytes first_key)
+static void join_decision(struct transaction *txn)
 {
     struct txn_protocol *protocol = txn->protocol;
-    uint16_t preferred = partition_of_key(protocol->env, first_key);
-    int partition = txn_decisions_partition(&protocol->decisions, preferred);
+    const struct txn_access *first = NULL;
+    uint64_t size = 0;
 
-    if (partition >= 0) {
-        txn->decision =
-            txn_decision_begin(&protocol->decisions, (uint16_t)partition, txn->deadline_ns);
-    } else {
+    for (uint32_t i = 0; i < txn->count; i++) {
+        const struct txn_access *access = &txn->items[i].access;
+        size += DECISION_ENTRY_SIZE + access->read.key.size + access->write.value.size;
+        first = first == NULL && access->writes ? access : first;
+    }
+    if (first == NULL || txn->result.outcome != TXN_COMMITTED) {
+        return;
+    }
+    txn->first_partition = partition_of_key(protocol->env, first->read.key);
+    txn->decision =
+        txn_decision_join(&protocol->decisions, txn->first_partition, size, txn->deadline_ns);
+    if (txn->decision == NULL) {
         txn->result.outcome = TXN_NO_QUORUM;
-        txn->result.partition = preferred;
+        txn->result.partition = txn->first_partition;
     }
 }
 
@@ -464,10 +409,8 @@ void txn_commit(struct txn_protocol *protocol, const struct txn_access *accesses
     }
     for (uint32_t i = 0; i < count; i++) {
         txn->items[i] = item_of(&accesses[i], arena);
-        if (accesses[i].writes && txn->decision == NULL && txn->result.outcome == TXN_COMMITTED) {
-            begin_decision(txn, accesses[i].read.key);
-        }
     }
+    join_decision(txn);
     advance(txn);
 }
 

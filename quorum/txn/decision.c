@@ -1,8 +1,10 @@
-/* quorum/txn/decision.c - the decision records that this node uses as a coordinator. */
+/* quorum/txn/decision.c - the coordinator's side of a decision, from its name to its outcome. */
 #include "quorum/txn/decision.h"
 
+#include "base/mutant.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
+#include "quorum/txn/call.h"
 #include "quorum/txn/paxos.h"
 #include "quorum/txn/round.h"
 #include "quorum/txn/watch.h"
@@ -10,19 +12,31 @@
 #include "quorum/vnode/status.h"
 #include "ring/slot.h"
 
-enum { IDLE_NS = 1000000000, VALUE_KEEP_SIZE = 1024 };
+enum {
+    IDLE_NS = 1000000000,
+    LEARN_RETRY_NS = 50000000,
+    SLOW_MIN_NS = 20000000,  /* Prepared transactions wait this long for the others, */
+    SLOW_TIMES = 3,          /* plus this multiple of the time that the first one took. */
+    UNSHARED_NS = 250000000, /* Covers the retry of a transaction that was left out. */
+    SHARED_SIZE_MAX = 32 * 1024,
+    VALUE_KEEP_SIZE = 1024,
+};
+
+static void on_timer(void *context, struct timer *timer);
 
 void txn_decisions_init(struct txn_decisions *decisions, struct txn_ops *ops,
-                        struct txn_watches *watches)
+                        struct txn_watches *watches, struct txn_calls *calls)
 {
     uint32_t partitions = ops->env->options.partitions_count;
 
-    *decisions = (struct txn_decisions){.env = ops->env, .ops = ops, .watches = watches};
+    *decisions =
+        (struct txn_decisions){.env = ops->env, .ops = ops, .watches = watches, .calls = calls};
     map_init(&decisions->by_id);
-    decisions->idle = mem_alloc(partitions * sizeof(decisions->idle[0]));
+    decisions->pools = mem_alloc_zero(partitions, sizeof(decisions->pools[0]));
     for (uint32_t i = 0; i < partitions; i++) {
-        list_init(&decisions->idle[i]);
+        list_init(&decisions->pools[i].idle);
     }
+    memset(decisions->homes, 0xff, sizeof(decisions->homes));
 }
 
 void txn_decisions_release(struct txn_decisions *decisions)
@@ -33,25 +47,36 @@ void txn_decisions_release(struct txn_decisions *decisions)
         mem_free(decision);
     }
     map_release(&decisions->by_id);
-    mem_free(decisions->idle);
+    mem_free(decisions->pools);
+}
+
+/* -- The choice of a partition. */
+
+static bool is_available(const struct txn_decisions *decisions, uint16_t partition)
+{
+    return txn_ops_is_ready(decisions->ops, partition) &&
+           vnode_has_quorum(&decisions->ops->layer->vnodes, partition);
+}
+
+/* A new epoch or a rebuild would interrupt a decision. */
+static bool is_settled(const struct txn_decisions *decisions, uint16_t partition)
+{
+    return decisions->env->replicas[partition].old == 0 &&
+           !health_is_unverified(&decisions->ops->layer->health, partition);
 }
 
 int txn_decisions_partition(const struct txn_decisions *decisions, uint16_t preferred)
 {
-    const struct vnode_layer *layer = decisions->ops->layer;
     uint32_t count = decisions->env->options.partitions_count;
     int fallback = -1;
 
     ASSERT(preferred < count);
     for (uint32_t i = 0; i < count; i++) {
         uint16_t partition = (uint16_t)((preferred + i) % count);
-        if (!txn_ops_is_ready(decisions->ops, partition) ||
-            !vnode_has_quorum(&layer->vnodes, partition)) {
+        if (!is_available(decisions, partition)) {
             continue;
         }
-        /* A new epoch or a rebuild would interrupt the decision. */
-        if (decisions->env->replicas[partition].old == 0 &&
-            !health_is_unverified(&layer->health, partition)) {
+        if (is_settled(decisions, partition)) {
             return partition;
         }
         fallback = fallback < 0 ? partition : fallback;
@@ -59,60 +84,125 @@ int txn_decisions_partition(const struct txn_decisions *decisions, uint16_t pref
     return fallback;
 }
 
-static void decision_free(struct txn_decisions *decisions, struct txn_decision *decision)
+/* Return the partition that holds the decisions of all partitions with the replicas of `partition`.
+ * A decision on other replicas could block a key whose own replicas are all available. */
+static uint16_t home_of(struct txn_decisions *decisions, uint16_t partition)
 {
-    list_remove(&decision->link);
-    (void)map_remove(&decisions->by_id, decision->name.id);
-    buf_release(&decision->value);
-    mem_free(decision);
-}
+    const struct env *env = decisions->env;
+    const struct replica_list *replicas = &env->replicas[partition];
+    uint32_t hash = 0;
 
-static void retire(void *context, struct timer *timer)
-{
-    struct txn_decisions *decisions = context;
-    struct txn_decision *decision = CONTAINER_OF(timer, struct txn_decision, timer);
-
-    ASSERT(!decision->in_use);
-    if (decision->written) {
-        txn_paxos_delete(decisions->ops, &decision->name);
+    for (unsigned i = 0; i < replicas->count; i++) {
+        uint32_t number = replicas->members[i] + 1U;
+        hash += number * number * number; /* The order of the replicas does not matter. */
     }
-    decision_free(decisions, decision);
+    uint16_t *home = &decisions->homes[hash % TXN_DECISION_SETS];
+    bool serves = *home < env->options.partitions_count &&
+                  env->replicas[*home].count == replicas->count && is_available(decisions, *home) &&
+                  is_settled(decisions, *home);
+    for (unsigned i = 0; i < replicas->count && serves; i++) {
+        serves = replica_index(env, *home, replicas->members[i]) >= 0;
+    }
+    *home = serves ? *home : partition;
+    return *home;
 }
+
+/* -- Records. */
 
 static struct txn_decision *decision_new(struct txn_decisions *decisions, uint16_t partition)
 {
     struct env *env = decisions->env;
     struct txn_decision *decision = mem_alloc_zero(1, sizeof(*decision));
 
-    decision->timer = (struct timer){.fire = retire, .context = decisions};
+    decision->decisions = decisions;
+    decision->timer = (struct timer){.fire = on_timer, .context = decision};
+    decision->partition = partition;
     decision->name = (struct decision_name){
         .slot = (uint16_t)slot_partition_first(partition, env->options.partitions_count),
         .member = env->options.self,
         .id = env_next_id(env),
     };
     list_init(&decision->link);
+    list_init(&decision->waiters);
     buf_init(&decision->value, SIZE_MAX);
     (void)map_set(&decisions->by_id, decision->name.id, decision);
     return decision;
 }
 
-struct txn_decision *txn_decision_begin(struct txn_decisions *decisions, uint16_t partition,
-                                        uint64_t deadline_ns)
+static void decision_free(struct txn_decision *decision)
 {
-    struct list *idle = &decisions->idle[partition];
+    ASSERT(decision->users == 0);
+    list_remove(&decision->link);
+    (void)map_remove(&decision->decisions->by_id, decision->name.id);
+    buf_release(&decision->value);
+    mem_free(decision);
+}
+
+static void retire(struct txn_decision *decision)
+{
+    ASSERT(decision->state == TXN_DECISION_IDLE);
+    if (decision->written) {
+        txn_paxos_delete(decision->decisions->ops, &decision->name);
+    }
+    decision_free(decision);
+}
+
+/* Rule 12: the record is watched before the first intent is issued. */
+static struct txn_decision *begin(struct txn_decisions *decisions, uint16_t partition,
+                                  uint64_t deadline_ns)
+{
+    struct env *env = decisions->env;
+    struct list *idle = &decisions->pools[partition].idle;
     struct txn_decision *decision = list_empty(idle)
                                         ? decision_new(decisions, partition)
                                         : CONTAINER_OF(idle->next, struct txn_decision, link);
 
-    ASSERT(!decision->in_use);
+    ASSERT(decision->state == TXN_DECISION_IDLE);
     list_remove(&decision->link);
-    timer_cancel(&decisions->env->timers, &decision->timer);
+    timer_cancel(&env->timers, &decision->timer);
     decision->name.sequence++;
-    decision->in_use = true;
-    decision->known = false;
-    struct bytes key = decision_key(&decision->name, &decisions->env->step);
-    decision->watch = txn_watch_begin(decisions->watches, key, RANK_BOTTOM, deadline_ns);
+    decision->state = TXN_DECISION_PREPARING;
+    decision->began_ns = env->now.ns;
+    decision->deadline_ns = deadline_ns;
+    decision->sequence = decisions->ops->layer->commit.sequence;
+    decision->size = 0;
+    decision->watch = txn_watch_begin(decisions->watches, decision_key(&decision->name, &env->step),
+                                      RANK_BOTTOM, deadline_ns);
     return decision;
+}
+
+/* Transactions whose intents are in one storage batch are prepared at about the same time. They
+ * share the deadline of the first, so theirs must be close to it. */
+static bool can_join(const struct txn_decision *decision, uint64_t size, uint64_t deadline_ns)
+{
+    const struct txn_decisions *decisions = decision->decisions;
+    uint64_t now_ns = decisions->env->now.ns;
+    uint64_t first_ns = MIN(deadline_ns, decision->deadline_ns);
+    uint64_t apart_ns = MAX(deadline_ns, decision->deadline_ns) - first_ns;
+
+    ASSERT(decision->state == TXN_DECISION_PREPARING);
+    return decision->sequence == decisions->ops->layer->commit.sequence &&
+           decision->size + size <= SHARED_SIZE_MAX && now_ns >= decisions->shared_from_ns &&
+           first_ns > now_ns && apart_ns <= (first_ns - now_ns) / 16;
+}
+
+struct txn_decision *txn_decision_join(struct txn_decisions *decisions, uint16_t preferred,
+                                       uint64_t size, uint64_t deadline_ns)
+{
+    int available = txn_decisions_partition(decisions, preferred);
+
+    if (available < 0) {
+        return NULL;
+    }
+    uint16_t partition = home_of(decisions, (uint16_t)available);
+    struct txn_decision **open = &decisions->pools[partition].open;
+    if (*open == NULL || !can_join(*open, size, deadline_ns)) {
+        *open = begin(decisions, partition, deadline_ns);
+    }
+    (*open)->size += size;
+    (*open)->users++;
+    (*open)->preparing++;
+    return *open;
 }
 
 const struct txn_decision *txn_decision_find(const struct txn_decisions *decisions,
@@ -120,42 +210,191 @@ const struct txn_decision *txn_decision_find(const struct txn_decisions *decisio
 {
     const struct txn_decision *decision = map_get(&decisions->by_id, name->id);
 
-    return decision != NULL && decision->in_use && decision_name_equal(&decision->name, name)
+    return decision != NULL && decision->users > 0 && decision_name_equal(&decision->name, name)
                ? decision
                : NULL;
 }
 
-void txn_decision_add(struct txn_decision *decision, struct bytes key, struct dot dot)
+void txn_decision_leave(struct txn_decision *decision, bool resolved)
 {
-    ASSERT(!decision->known);
-    txn_chosen_encode(&(struct txn_chosen){key, dot}, &decision->value);
-    decision->written = true;
-}
+    struct txn_decisions *decisions = decision->decisions;
+    struct env *env = decisions->env;
 
-void txn_decision_settle(struct txn_decision *decision, bool committed)
-{
-    ASSERT(decision->in_use);
-    decision->known = true;
-    if (!committed) {
-        buf_clear(&decision->value);
+    ASSERT(decision->users > decision->preparing);
+    decision->unresolved |= !resolved;
+    if (--decision->users > 0) {
+        return;
+    }
+    ASSERT(decision->state >= TXN_DECISION_KNOWN);
+    txn_watch_end(decisions->watches, decision->watch);
+    if (decision->unresolved || decision->state == TXN_DECISION_UNKNOWN) {
+        decision_free(decision);
+        return;
+    }
+    decision->state = TXN_DECISION_IDLE;
+    buf_clear_shrink(&decision->value, VALUE_KEEP_SIZE);
+    if (decision->name.sequence == DECISION_SEQUENCE_MAX) {
+        retire(decision);
+    } else {
+        list_push_front(&decisions->pools[decision->partition].idle, &decision->link);
+        timer_set(&env->timers, &decision->timer, env->now.ns + IDLE_NS);
     }
 }
 
-void txn_decision_end(struct txn_decisions *decisions, struct txn_decision *decision, bool resolved)
-{
-    struct env *env = decisions->env;
+/* -- The outcome. */
 
-    ASSERT(decision->in_use);
-    decision->in_use = false;
-    txn_watch_end(decisions->watches, decision->watch);
-    buf_clear_shrink(&decision->value, VALUE_KEEP_SIZE);
-    if (!resolved) {
-        decision_free(decisions, decision);
-    } else if (decision->name.sequence == DECISION_SEQUENCE_MAX) {
-        retire(decisions, &decision->timer);
+static void decided(struct txn_decision *decision, enum txn_outcome outcome)
+{
+    ASSERT(decision->state == TXN_DECISION_PROPOSED);
+    decision->state = outcome == TXN_UNCERTAIN ? TXN_DECISION_UNKNOWN : TXN_DECISION_KNOWN;
+    if (outcome != TXN_COMMITTED) {
+        buf_clear(&decision->value);
+    }
+    decision->users++; /* The waiters may leave at once. */
+    while (!list_empty(&decision->waiters)) {
+        struct txn_decision_waiter *waiter =
+            CONTAINER_OF(decision->waiters.next, struct txn_decision_waiter, link);
+        list_remove(&waiter->link);
+        waiter->on_decided(waiter, outcome);
+    }
+    txn_decision_leave(decision, true /* resolved */);
+}
+
+/* Rule 13: after a proposal, the empty set may mean that the transactions have committed and that
+ * their decision is deleted already. */
+static void on_learned(void *context, uint64_t token, const struct txn_reply *reply)
+{
+    struct txn_decision *decision = context;
+    struct env *env = decision->decisions->env;
+    uint64_t retry_ns = env->now.ns + LEARN_RETRY_NS;
+
+    (void)token;
+    if (reply->outcome == TXN_COMMITTED) {
+        bool ours = bytes_equal(reply->record.value, buf_bytes(&decision->value));
+        decided(decision, ours                        ? TXN_COMMITTED
+                          : MUTANT(txn_abort_trusted) ? TXN_CONFLICT
+                                                      : TXN_UNCERTAIN);
+    } else if (retry_ns < decision->deadline_ns && env->drain_ns == UINT64_MAX) {
+        timer_set(&env->timers, &decision->timer, retry_ns);
     } else {
-        uint32_t partition = slot_partition(decision->name.slot, env->options.partitions_count);
-        list_push_front(&decisions->idle[partition], &decision->link);
-        timer_set(&env->timers, &decision->timer, env->now.ns + IDLE_NS);
+        decided(decision, TXN_UNCERTAIN);
+    }
+}
+
+static void learn(struct txn_decision *decision)
+{
+    const struct txn_call call = {
+        .kind = TXN_CALL_DECIDE,
+        .access.read.key = decision_key(&decision->name, &decision->decisions->env->step),
+        .decision = decision->name,
+        .deadline_ns = decision->deadline_ns,
+    };
+
+    ASSERT(decision->state == TXN_DECISION_PROPOSED);
+    txn_call_start(decision->decisions->calls, &call, QUORUM_MEMBER_NONE,
+                   (struct txn_call_waiter){on_learned, decision, 0});
+}
+
+static void on_proposed(void *context, uint16_t member, uint64_t token, enum txn_outcome outcome,
+                        struct bytes value)
+{
+    struct txn_decision *decision = context;
+
+    (void)member, (void)token, (void)value;
+    if (outcome == TXN_UNCERTAIN && decision->decisions->env->now.ns < decision->deadline_ns) {
+        learn(decision);
+    } else {
+        /* The next attempt may find a better partition for its decision. */
+        decided(decision,
+                outcome == TXN_NO_QUORUM || outcome == TXN_UNREADABLE ? TXN_CONFLICT : outcome);
+    }
+}
+
+static void close_to_newcomers(struct txn_decision *decision)
+{
+    struct txn_decision **open = &decision->decisions->pools[decision->partition].open;
+
+    *open = *open == decision ? NULL : *open;
+}
+
+/* Propose the intents of the prepared transactions, and leave out all others. */
+static void propose(struct txn_decision *decision)
+{
+    struct txn_decisions *decisions = decision->decisions;
+    const struct txn_proposal proposal = {
+        .name = decision->name,
+        .value = buf_bytes(&decision->value),
+        .watch = decision->watch,
+        .deadline_ns = decision->deadline_ns,
+        .waiter = {.on_done = on_proposed, .context = decision},
+    };
+
+    ASSERT(decision->state == TXN_DECISION_PREPARING);
+    close_to_newcomers(decision);
+    timer_cancel(&decisions->env->timers, &decision->timer);
+    decision->state = TXN_DECISION_PROPOSED;
+    if (list_empty(&decision->waiters)) {
+        decided(decision, TXN_CONFLICT);
+    } else {
+        decision->written = true;
+        txn_paxos_propose(decisions->ops, decisions->watches, &proposal);
+    }
+}
+
+static void on_timer(void *context, struct timer *timer)
+{
+    struct txn_decision *decision = context;
+
+    ASSERT(timer == &decision->timer);
+    if (decision->state == TXN_DECISION_IDLE) {
+        retire(decision);
+    } else if (decision->state == TXN_DECISION_PREPARING) {
+        decision->decisions->shared_from_ns = decision->decisions->env->now.ns + UNSHARED_NS;
+        propose(decision);
+    } else {
+        learn(decision);
+    }
+}
+
+void txn_decision_add(struct txn_decision *decision, struct bytes key, struct dot dot)
+{
+    ASSERT(decision->preparing > 0);
+    if (decision->state == TXN_DECISION_PREPARING) {
+        txn_chosen_encode(&(struct txn_chosen){key, dot}, &decision->value);
+    }
+}
+
+void txn_decision_withdraw(struct txn_decision *decision)
+{
+    ASSERT(decision->preparing > 0);
+    decision->preparing--;
+    if (decision->state != TXN_DECISION_PREPARING) {
+        /* The retry gets a decision of its own, so a slow transaction does not starve. */
+        decision->decisions->shared_from_ns = decision->decisions->env->now.ns + UNSHARED_NS;
+    } else if (decision->preparing == 0) {
+        propose(decision);
+    }
+}
+
+void txn_decision_wait(struct txn_decision *decision, struct txn_decision_waiter *waiter)
+{
+    struct env *env = decision->decisions->env;
+
+    ASSERT(waiter->on_decided != NULL);
+    if (decision->state != TXN_DECISION_PREPARING) {
+        txn_decision_withdraw(decision);
+        waiter->on_decided(waiter, TXN_CONFLICT);
+        return;
+    }
+    if (list_empty(&decision->waiters) && decision->preparing > 1) {
+        /* The wait leaves at least half of the remaining time to the proposal. */
+        uint64_t left_ns = decision->deadline_ns - MIN(decision->deadline_ns, env->now.ns);
+        uint64_t wait_ns = SLOW_MIN_NS + SLOW_TIMES * (env->now.ns - decision->began_ns);
+        close_to_newcomers(decision);
+        timer_set(&env->timers, &decision->timer, env->now.ns + MIN(wait_ns, left_ns / 2));
+    }
+    list_push_back(&decision->waiters, &waiter->link);
+    if (--decision->preparing == 0) {
+        propose(decision);
     }
 }

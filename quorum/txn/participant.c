@@ -330,7 +330,7 @@ static void serve_decision(struct txn_participant *participant, struct txn_calle
 
     if (ours != NULL && call->kind == TXN_CALL_INQUIRE) {
         /* Resolving many intents takes long, and every replica would repeat the work. */
-        bool answers = ours->known && ours->value.size <= INQUIRY_VALUE_MAX;
+        bool answers = ours->state == TXN_DECISION_KNOWN && ours->value.size <= INQUIRY_VALUE_MAX;
         struct bytes value = answers ? buf_bytes(&ours->value) : (struct bytes){NULL, 0};
         on_learned(participant, caller.member, caller.id, answers ? TXN_COMMITTED : TXN_CONFLICT,
                    value);

@@ -14,7 +14,7 @@ void txn_protocol_init(struct txn_protocol *protocol, struct vnode_layer *layer,
     txn_ops_init(&protocol->ops, layer, blobs, fence);
     txn_calls_init(&protocol->calls, &layer->vnodes,
                    (struct txn_server){txn_participant_serve, &protocol->participant});
-    txn_decisions_init(&protocol->decisions, &protocol->ops, &protocol->watches);
+    txn_decisions_init(&protocol->decisions, &protocol->ops, &protocol->watches, &protocol->calls);
     protocol->participant = (struct txn_participant){
         .env = layer->env,
         .blobs = blobs,

@@ -1,7 +1,6 @@
 /* quorum/txn/recovery.c - finishes transactions whose coordinators have not. */
 #include "quorum/txn/recovery.h"
 
-#include "base/hash.h"
 #include "base/mutant.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
@@ -21,10 +20,8 @@ enum {
     DECISION_AGE_MS = 3000, /* An older decision is deleted; by each further replica a second later.
                              */
     RETRY_MS = 200,         /* After an inquiry without an outcome. */
-    UNREADY_MS = 1000,      /* Between looks at an entry of a vnode that is not ready. */
-    TIMEOUT_MS = 2000,      /* Of each step. */
-    PERIOD_MAX_MS = 500,
-    INTENTS_PER_MS = 200,
+    DECISION_RETRY_MS = 1000, /* Between attempts to delete a decision. */
+    TIMEOUT_MS = 2000,        /* Of each step. */
     INQUIRIES_MAX = 1024,
     RESOLVING_MAX = 256,
 };
@@ -102,17 +99,10 @@ static void on_decision(void *context, uint64_t token, const struct txn_reply *r
     recovery->next_ns = inquiry->known ? now_ns : recovery->next_ns;
 }
 
-static uint64_t hash_of(const struct decision_name *name)
-{
-    const uint64_t parts[2] = {name->id, (uint64_t)name->member << 32 | name->sequence};
-
-    return hash_xxh3((struct bytes){(const uint8_t *)parts, sizeof(parts)});
-}
-
 static struct inquiry *find_inquiry(const struct txn_recovery *recovery,
                                     const struct decision_name *name)
 {
-    struct inquiry *inquiry = map_get(&recovery->inquiries, hash_of(name));
+    struct inquiry *inquiry = map_get(&recovery->inquiries, decision_name_hash(name));
 
     return inquiry != NULL && decision_name_equal(&inquiry->name, name) ? inquiry : NULL;
 }
@@ -120,7 +110,7 @@ static struct inquiry *find_inquiry(const struct txn_recovery *recovery,
 static void inquire(struct txn_recovery *recovery, const struct decision_name *name)
 {
     struct env *env = recovery->env;
-    uint64_t hash = hash_of(name);
+    uint64_t hash = decision_name_hash(name);
 
     if (recovery->inquiries.count >= INQUIRIES_MAX || map_get(&recovery->inquiries, hash) != NULL) {
         return;
@@ -253,32 +243,69 @@ static bool is_due(const struct txn_recovery *recovery, const struct intent_entr
            !member_is_live(env, coordinator);
 }
 
-static void walk(struct txn_recovery *recovery, struct list *entries, uint64_t retry_ms)
+/* The entries that one walk acts on. */
+struct worklist {
+    struct due *items;
+    size_t count, room;
+};
+
+/* Add `entry` to the list if it needs work. Return true if the entry was postponed, and false if
+ * the other intents of its decision need no visit either. */
+static bool visit(struct txn_recovery *recovery, struct intent_entry *entry, uint64_t retry_ms,
+                  struct worklist *work)
 {
     struct env *env = recovery->env;
-    size_t room = RESOLVING_MAX - recovery->resolving, count = 0;
-    struct due *due = ARENA_ARRAY(&env->step, struct due, RESOLVING_MAX);
 
-    for (struct list *link = entries->next; link != entries && count < room; link = link->next) {
-        struct intent_entry *entry = CONTAINER_OF(link, struct intent_entry, link);
-        if (!is_due(recovery, entry)) {
-            continue;
-        }
-        if (!txn_ops_is_ready(recovery->ops, entry->partition)) {
-            intent_index_postpone(entry, env->now.ns + UNREADY_MS * MS);
-            continue;
-        }
-        const struct inquiry *inquiry = find_inquiry(recovery, &entry->decision);
-        bool waits = inquiry != NULL ? !inquiry->known : recovery->inquiries.count >= INQUIRIES_MAX;
-        if (inquiry != NULL && inquiry->known) {
-            intent_index_postpone(entry, env->now.ns + retry_ms * MS);
-        }
-        if (!waits) {
-            due[count++] = (struct due){{arena_copy_bytes(&env->step, entry->key), entry->dot},
-                                        entry->decision};
+    if (work->count == work->room || !is_due(recovery, entry)) {
+        return false;
+    }
+    if (!txn_ops_is_ready(recovery->ops, entry->partition)) {
+        intent_index_postpone(entry, env->now.ns + retry_ms * MS);
+        return true;
+    }
+    struct inquiry *inquiry = find_inquiry(recovery, &entry->decision);
+    if (inquiry != NULL ? !inquiry->known : recovery->inquiries.count >= INQUIRIES_MAX) {
+        return false;
+    }
+    work->items[work->count++] =
+        (struct due){{arena_copy_bytes(&env->step, entry->key), entry->dot}, entry->decision};
+    if (inquiry != NULL) {
+        inquiry->until_ns = MAX(inquiry->until_ns, env->now.ns + TIMEOUT_MS * MS);
+        intent_index_postpone(entry, env->now.ns + retry_ms * MS);
+    }
+    return inquiry != NULL;
+}
+
+/* A transaction whose outcome is unknown costs one visit, however many intents it has. */
+static void collect_intents(struct txn_recovery *recovery, struct worklist *work)
+{
+    LIST_FOR (link, &recovery->index->groups) {
+        struct list *entries = &CONTAINER_OF(link, struct intent_group, link)->entries;
+        bool proceeds = true;
+        while (proceeds) {
+            proceeds = visit(recovery, CONTAINER_OF(entries->next, struct intent_entry, group_link),
+                             RETRY_MS, work);
         }
     }
-    for (size_t i = 0; i < count; i++) {
+}
+
+static void collect_decisions(struct txn_recovery *recovery, struct worklist *work)
+{
+    LIST_FOR (link, &recovery->index->decisions) {
+        (void)visit(recovery, CONTAINER_OF(link, struct intent_entry, link), DECISION_RETRY_MS,
+                    work);
+    }
+}
+
+static void walk(struct txn_recovery *recovery,
+                 void (*collect)(struct txn_recovery *recovery, struct worklist *work))
+{
+    struct env *env = recovery->env;
+    struct due *due = ARENA_ARRAY(&env->step, struct due, RESOLVING_MAX);
+    struct worklist work = {.items = due, .room = RESOLVING_MAX - recovery->resolving};
+
+    collect(recovery, &work);
+    for (size_t i = 0; i < work.count; i++) {
         struct inquiry *inquiry = find_inquiry(recovery, &due[i].name);
         if (inquiry == NULL) {
             inquire(recovery, &due[i].name);
@@ -288,7 +315,7 @@ static void walk(struct txn_recovery *recovery, struct list *entries, uint64_t r
             finish_decision(inquiry);
         }
     }
-    if (count == RESOLVING_MAX) {
+    if (work.count == RESOLVING_MAX) {
         recovery->next_ns = MIN(recovery->next_ns, env->now.ns + MS);
     }
 }
@@ -298,18 +325,15 @@ void txn_recovery_on_timer(void *context)
     struct txn_recovery *recovery = context;
     uint64_t now_ns = recovery->env->now.ns;
 
-    /* A walk visits every intent, so the intents of a very large transaction make walks rarer. */
-    recovery->next_ns =
-        now_ns +
-        MAX(PERIOD_MS, MIN(recovery->index->intents_count / INTENTS_PER_MS, PERIOD_MAX_MS)) * MS;
+    recovery->next_ns = now_ns + PERIOD_MS * MS;
     LIST_FOR_SAFE (link, after, &recovery->all) {
         struct inquiry *inquiry = CONTAINER_OF(link, struct inquiry, link);
         if (inquiry->until_ns <= now_ns) {
             inquiry_free(inquiry);
         }
     }
-    walk(recovery, &recovery->index->intents, RETRY_MS);
-    walk(recovery, &recovery->index->decisions, UNREADY_MS);
+    walk(recovery, collect_intents);
+    walk(recovery, collect_decisions);
 }
 
 uint64_t txn_recovery_deadline_ns(const void *context)

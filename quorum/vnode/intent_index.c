@@ -86,6 +86,32 @@ static void on_timer(void *context, struct timer *timer)
     }
 }
 
+static void join_group(struct intent_index *index, struct intent_entry *entry)
+{
+    uint64_t hash = decision_name_hash(&entry->decision);
+    struct intent_group *group = map_get(&index->by_decision, hash);
+
+    if (group == NULL) {
+        group = mem_alloc(sizeof(*group));
+        group->hash = hash;
+        list_init(&group->entries);
+        list_push_back(&index->groups, &group->link);
+        (void)map_set(&index->by_decision, hash, group);
+    }
+    entry->group = group;
+    list_push_back(&group->entries, &entry->group_link);
+}
+
+static void leave_group(struct intent_index *index, struct intent_entry *entry)
+{
+    list_remove(&entry->group_link);
+    if (list_empty(&entry->group->entries)) {
+        (void)map_remove(&index->by_decision, entry->group->hash);
+        list_remove(&entry->group->link);
+        mem_free(entry->group);
+    }
+}
+
 /* The waiters run from the timer, because a record is being saved now. */
 static void entry_free(struct intent_index *index, struct intent_entry *entry)
 {
@@ -94,7 +120,10 @@ static void entry_free(struct intent_index *index, struct intent_entry *entry)
         list_push_back(&index->ready, link);
         timer_set(&index->env->timers, &index->timer, index->env->now.ns);
     }
-    index->intents_count -= entry->dot.counter != 0;
+    if (entry->group != NULL) {
+        leave_group(index, entry);
+        index->intents_count--;
+    }
     list_remove(&entry->link);
     mem_free(entry);
 }
@@ -133,6 +162,7 @@ static void add_intent(struct intent_index *index, struct bytes key, const struc
         entry->dot = version->dot;
         entry->rank = rank_of(version);
         entry->sole = intent.sole;
+        join_group(index, entry);
         index->intents_count++;
     }
 }
@@ -186,6 +216,10 @@ bool intent_index_has_older(const struct intent_index *index, uint64_t serial)
 void intent_index_postpone(struct intent_entry *entry, uint64_t until_ns)
 {
     entry->retry_ns = until_ns;
+    if (entry->group != NULL) {
+        list_remove(&entry->group_link);
+        list_push_back(&entry->group->entries, &entry->group_link);
+    }
 }
 
 static bool wait_for(struct intent_index *index, const struct filter *filter,
@@ -266,6 +300,8 @@ void intent_index_init(struct intent_index *index, struct vnodes *vnodes)
     *index =
         (struct intent_index){.env = vnodes->env, .timer = {.fire = on_timer, .context = index}};
     map_init(&index->by_key);
+    map_init(&index->by_decision);
+    list_init(&index->groups);
     list_init(&index->intents);
     list_init(&index->decisions);
     list_init(&index->ready);
@@ -292,6 +328,10 @@ void intent_index_release(struct intent_index *index)
             entry = next;
         }
     }
+    LIST_FOR_SAFE (link, after, &index->groups) {
+        mem_free(CONTAINER_OF(link, struct intent_group, link));
+    }
     waits_free(&index->ready);
+    map_release(&index->by_decision);
     map_release(&index->by_key);
 }

@@ -15,10 +15,19 @@ struct env;
 struct message;
 struct vnodes;
 
+/* The intents whose decisions have one hash, which are almost always those of one decision. */
+struct intent_group {
+    struct list link;
+    struct list entries; /* Oldest first, except that a postponed entry moves to the end. */
+    uint64_t hash;
+};
+
 /* An intent, or a decision record that is not deleted. */
 struct intent_entry {
     struct list link;
-    struct intent_entry *next; /* The next entry with the same key hash. */
+    struct intent_entry *next;  /* The next entry with the same key hash. */
+    struct intent_group *group; /* NULL for a decision record. */
+    struct list group_link;
     struct list waits;
     uint64_t serial; /* Increases from entry to entry. */
     struct bytes key;
@@ -43,6 +52,8 @@ struct intent_index {
     struct env *env;
     struct map by_key;
     struct list intents, decisions; /* Oldest first. */
+    struct map by_decision;
+    struct list groups; /* Oldest first. */
     size_t intents_count;
     uint64_t serial;
     struct list ready; /* Waits that have ended, and whose waiters `timer` will call. */
@@ -58,7 +69,7 @@ void intent_index_release(struct intent_index *index);
 void intent_index_note(struct intent_index *index, struct bytes key, const struct object *object);
 /* Return true if an intent whose serial number is at most `serial` is still unresolved. */
 bool intent_index_has_older(const struct intent_index *index, uint64_t serial);
-/* Keep recovery away from `entry` until `until_ns`. */
+/* Keep recovery away from `entry` until `until_ns`, and move it to the end of its group. */
 void intent_index_postpone(struct intent_entry *entry, uint64_t until_ns);
 /* Rule 6. Return false if `key` has no intent. Otherwise call `waiter` once the intents that it has
  * now are gone. The key of a range tombstone stands for all keys that it covers. If too many wait

@@ -335,8 +335,8 @@ static void on_txn_done(void *context, uint64_t token, const struct txn_commit_r
                                    .blocker = result->blocker};
 }
 
-const struct outcome_of *txn_cluster_commit(struct txn_cluster *cluster, uint16_t node,
-                                            const struct txn_access *accesses, uint32_t count)
+const struct outcome_of *txn_cluster_begin_commit(struct txn_cluster *cluster, uint16_t node,
+                                                  const struct txn_access *accesses, uint32_t count)
 {
     struct outcome_of *outcome = arena_alloc_zero(&cluster->arena, sizeof(*outcome));
     struct quorum *quorum = cluster->nodes[node].quorum;
@@ -345,6 +345,14 @@ const struct outcome_of *txn_cluster_commit(struct txn_cluster *cluster, uint16_
     txn_commit(&quorum->txn, accesses, count, cluster->now_ns + TIMEOUT_MS * MS,
                (struct txn_commit_waiter){on_txn_done, outcome, 0});
     env_leave(&quorum->env);
+    return outcome;
+}
+
+const struct outcome_of *txn_cluster_commit(struct txn_cluster *cluster, uint16_t node,
+                                            const struct txn_access *accesses, uint32_t count)
+{
+    const struct outcome_of *outcome = txn_cluster_begin_commit(cluster, node, accesses, count);
+
     txn_cluster_run(cluster, 0);
     return outcome;
 }

@@ -72,6 +72,10 @@ const struct outcome_of *txn_cluster_start(struct txn_cluster *cluster, uint16_t
 /* Call txn_read, and run until nothing happens at the current time. */
 const struct outcome_of *txn_cluster_read(struct txn_cluster *cluster, uint16_t node,
                                           struct bytes key);
+/* Call txn_commit with a timeout of a minute, and deliver nothing yet. */
+const struct outcome_of *txn_cluster_begin_commit(struct txn_cluster *cluster, uint16_t node,
+                                                  const struct txn_access *accesses,
+                                                  uint32_t count);
 /* Call txn_commit with a timeout of a minute, and run until nothing happens at the current time. */
 const struct outcome_of *txn_cluster_commit(struct txn_cluster *cluster, uint16_t node,
                                             const struct txn_access *accesses, uint32_t count);

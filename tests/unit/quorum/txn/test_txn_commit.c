@@ -165,6 +165,72 @@ TEST(flushall_waits_for_intents_and_spares_internal_keys)
     txn_cluster_free(cluster);
 }
 
+/* Begin a transaction on each of x, y and z at A, in one storage batch. */
+static void begin_three(struct txn_cluster *cluster, const struct txn_access accesses[3],
+                        const struct outcome_of *outcomes[3])
+{
+    for (unsigned i = 0; i < 3; i++) {
+        outcomes[i] = txn_cluster_begin_commit(cluster, A, &accesses[i], 1);
+    }
+    txn_cluster_run(cluster, 0);
+    ck_assert_uint_eq(cluster->nodes[A].quorum->txn.decisions.by_id.count, 1);
+}
+
+TEST(transactions_that_share_a_decision_fail_separately)
+{
+    struct txn_cluster *cluster = txn_cluster_new(3, 3, 2, 2);
+    const struct txn_access accesses[] = {
+        writes(cluster, A, "x", "1"), writes(cluster, A, "y", "1"), writes(cluster, A, "z", "1")};
+    const struct outcome_of *outcomes[3];
+
+    ck_assert(set(cluster, B, "y", "plain")->ok);
+    txn_cluster_filter(cluster, drop_resolutions);
+    begin_three(cluster, accesses, outcomes);
+    ck_assert(outcomes[0]->ok && outcomes[2]->ok);
+    ck_assert_int_eq(outcomes[1]->outcome, TXN_CONFLICT);
+
+    txn_cluster_kill(cluster, A, true /* noticed */);
+    txn_cluster_filter(cluster, NULL);
+    txn_cluster_run(cluster, 1000);
+    ck_assert(shows(get(cluster, B, "x"), "1") && shows(get(cluster, C, "z"), "1"));
+    ck_assert(shows(get(cluster, B, "y"), "plain"));
+    txn_cluster_free(cluster);
+}
+
+static enum fate park_responses_about_y(const struct txn_cluster *cluster,
+                                        const struct envelope *envelope)
+{
+    struct key_parts parts;
+    const struct message *message = envelope->message;
+
+    (void)cluster;
+    return message->type == MESSAGE_READ && key_decode(message->key, &parts) == OK &&
+                   bytes_equal(parts.user, bytes_of("y"))
+               ? FATE_PARK
+               : FATE_DELIVER;
+}
+
+TEST(a_slow_transaction_is_left_out_of_a_shared_decision)
+{
+    struct txn_cluster *cluster = txn_cluster_new(3, 3, 2, 2);
+    const struct txn_access accesses[] = {
+        writes(cluster, A, "x", "1"), writes(cluster, A, "y", "1"), writes(cluster, A, "z", "1")};
+    const struct outcome_of *outcomes[3];
+
+    txn_cluster_filter(cluster, park_responses_about_y);
+    begin_three(cluster, accesses, outcomes);
+    txn_cluster_run(cluster, 30);
+    ck_assert(outcomes[0]->ok && !outcomes[1]->done && outcomes[2]->ok);
+
+    txn_cluster_filter(cluster, NULL);
+    ck_assert_int_eq(outcomes[1]->outcome, TXN_CONFLICT);
+    ck_assert(shows(get(cluster, B, "x"), "1") && shows(get(cluster, B, "y"), NULL));
+    ck_assert(update(cluster, A, "y", "2")->ok);
+    txn_cluster_run(cluster, 60000);
+    ck_assert_uint_eq(txn_cluster_leftovers(cluster), 0);
+    txn_cluster_free(cluster);
+}
+
 static enum fate park_calls(const struct txn_cluster *cluster, const struct envelope *envelope)
 {
     (void)cluster;
@@ -301,7 +367,9 @@ TEST(random_transfers_keep_the_sum)
     }
 }
 
-UNIT_MAIN(a_transaction_commits_through_any_node_and_leaves_nothing_behind,
+UNIT_MAIN(transactions_that_share_a_decision_fail_separately,
+          a_slow_transaction_is_left_out_of_a_shared_decision,
+          a_transaction_commits_through_any_node_and_leaves_nothing_behind,
           the_keys_of_a_dead_coordinator_are_usable_within_a_second,
           a_slow_coordinator_is_not_aborted, a_decision_that_does_not_fit_in_a_frame_is_refused,
           counters_are_read_as_their_sum_and_replaced, a_write_replaces_siblings,
