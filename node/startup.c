@@ -83,6 +83,9 @@ static void load_configuration(struct node *node, struct bytes encoded)
         return;
     }
     topology_restore(&node->topology, &configuration, encoded, (uint16_t)self);
+    if (node->env.state == NODE_STOPPED) {
+        return;
+    }
     use_initial_addresses(node);
     link_on_listening(&node->links, OK); /* The shell opens the port if there is a configuration. */
     wiring_create_quorum(node, node->startup.hash_seed);
@@ -173,6 +176,15 @@ static void load_cluster(struct node *node, struct bytes record)
     }
 }
 
+/* Configuration 1 is not stored, so its consistency levels have their own record. They are binding
+ * once the node has stored its cluster, whose record sorts before this one. */
+static void load_consistency(struct node *node, struct bytes record)
+{
+    if (record.size == 2 && identity_has_cluster(&node->identity)) {
+        topology_adopt_consistency(&node->topology, be16_at(record.data));
+    }
+}
+
 static bool is_named(struct bytes name, const char *text)
 {
     return bytes_equal(name, bytes_of(text));
@@ -191,6 +203,8 @@ static void load_meta(struct node *node, struct bytes name, struct bytes value)
         return;
     } else if (is_named(name, NODE_CONFIGURATION_RECORD)) {
         load_configuration(node, value);
+    } else if (is_named(name, "consistency")) {
+        load_consistency(node, value);
     } else if (is_named(name, PAXOS_RECORD)) {
         paxos_load(&node->paxos, value);
     } else if (is_named(name, ACTOR_GC_RECORD)) {
@@ -239,8 +253,11 @@ static void store_identity(struct node *node)
 {
     static const uint8_t format[1] = {NODE_FORMAT_VERSION};
     struct node_env *env = &node->env;
+    uint8_t consistency[2];
 
+    be16_set(consistency, node->topology.latest.quorum_databases);
     node_env_put_meta(env, BYTES_LITERAL("format"), format, sizeof(format));
+    node_env_put_meta(env, BYTES_LITERAL("consistency"), consistency, sizeof(consistency));
     identity_store_node_id(&node->identity);
     node_env_put_meta(env, BYTES_LITERAL("name"), env->options.node_name,
                       strlen(env->options.node_name));

@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-enum { FORMAT_FIRST = 1, FORMAT_BASELINE = 2, FORMAT = 3 };
+enum { FORMAT_FIRST = 1, FORMAT_BASELINE = 2, FORMAT_GENERATIONS = 3, FORMAT = 4 };
 
 void configuration_init(struct configuration *configuration, unsigned members_count,
                         uint32_t partitions_count)
@@ -187,7 +187,7 @@ static void put_set(struct buf *out, const struct configured_set *set)
 
 void configuration_encode(const struct configuration *configuration, struct buf *out)
 {
-    buf_put_u8(out, FORMAT);
+    buf_put_u8(out, configuration->has_consistency ? FORMAT : FORMAT_GENERATIONS);
     buf_put_be64(out, configuration->number);
     buf_put(out, configuration->cluster_id, 16);
     buf_put(out, configuration->bootstrap_hash, 16);
@@ -203,6 +203,9 @@ void configuration_encode(const struct configuration *configuration, struct buf 
     buf_put_be16(out, configuration->generation);
     buf_put_be16(out, configuration->closed);
     buf_put_be64(out, configuration->closed_number);
+    if (configuration->has_consistency) {
+        buf_put_be16(out, configuration->quorum_databases);
+    }
     buf_put_be16(out, configuration->members_count);
     buf_put_be32(out, configuration->partitions_count);
     for (unsigned i = 0; i < configuration->members_count; i++) {
@@ -368,6 +371,8 @@ static bool get_head(struct reader *in, uint8_t *format, struct configuration *h
         head->closed = reader_be16(in);
         head->closed_number = reader_be64(in);
     }
+    head->has_consistency = *format > FORMAT_GENERATIONS;
+    head->quorum_databases = head->has_consistency ? reader_be16(in) : 0;
     head->members_count = reader_be16(in);
     head->partitions_count = reader_be32(in);
     if (in->failed || *format == 0 || *format > FORMAT || head->number == 0 ||

@@ -1,4 +1,4 @@
-/* ring/configuration.h - the cluster configuration: members, N, R, W and the partition table.
+/* ring/configuration.h - the cluster configuration: members, N, R, W, consistency and placement.
  *
  * Configurations are numbered. The voters of configuration e choose configuration e + 1 through
  * Paxos (ring/paxos.h). A configuration holds everything that must be identical on all nodes. Each
@@ -77,8 +77,10 @@ struct configuration {
     uint8_t bootstrap_hash[16]; /* Hash of the options that the cluster was bootstrapped with. */
     uint8_t n, r, w;
     struct configured_replication settled; /* N, R and W before the current change began. */
-    bool paused;     /* Rebalancing is paused: no move starts or copies data. */
-    uint32_t copies; /* Vnodes that are still to be copied. */
+    uint16_t quorum_databases; /* Bit i: database i has consistency = quorum. It never changes. */
+    bool has_consistency;      /* False if an older format has left `quorum_databases` unknown. */
+    bool paused;               /* Rebalancing is paused: no move starts or copies data. */
+    uint32_t copies;           /* Vnodes that are still to be copied. */
     uint32_t grants; /* Count of applied requests other than joins, leaves and removals. */
     uint16_t generation, closed; /* Current and oldest open actor generation (ring/generation.h). */
     uint64_t closed_number;      /* The configuration that last advanced `closed`. */
@@ -97,7 +99,7 @@ void configuration_release(struct configuration *configuration);
 void configuration_copy(struct configuration *copy, const struct configuration *from,
                         unsigned more);
 
-/* Append the encoding of `configuration`, in the newest format, to `out`. */
+/* Append the encoding of `configuration` to `out`, in the newest format if `has_consistency`. */
 void configuration_encode(const struct configuration *configuration, struct buf *out);
 /* Decode any supported format. The caller releases *out. Return ERR_MALFORMED, leaving *out
  * untouched, if the input is truncated, exceeds a limit or is inconsistent. */

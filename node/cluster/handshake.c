@@ -224,8 +224,8 @@ static const char *member_problem(const struct handshake *handshake, const struc
         return "its max-value-bytes differs: use the same value on all members";
     }
     if (hello->transactional != options_transactional_databases(&handshake->env->options)) {
-        return "its databases have other consistency levels: use the same consistency and db.N "
-               "options on all members";
+        return "its databases have other consistency levels: use the consistency and db.N "
+               "options that the cluster was created with";
     }
     return NULL;
 }

@@ -62,6 +62,8 @@ void topology_init(struct topology *topology)
     first->n = (uint8_t)options->n;
     first->r = (uint8_t)options->r;
     first->w = (uint8_t)options->w;
+    first->quorum_databases = options_quorum_databases(options);
+    first->has_consistency = true;
     for (unsigned i = 0; i < members->count; i++) {
         struct configured_member *member = &first->members[i];
         member->ring = ring[i] = members->items[i].ring;
@@ -196,6 +198,42 @@ static void set_quorum_options(struct topology *topology)
     options->n = topology->latest.n;
     options->r = topology->latest.r;
     options->w = topology->latest.w;
+}
+
+void topology_adopt_consistency(struct topology *topology, uint16_t quorum_databases)
+{
+    struct node_env *env = topology->env;
+    unsigned changed = options_quorum_databases(&env->options) ^ quorum_databases;
+    struct buf text;
+
+    topology->latest.quorum_databases = quorum_databases;
+    topology->latest.has_consistency = true;
+    if (changed == 0) {
+        return;
+    }
+    unsigned first = (unsigned)__builtin_ctz(changed);
+    const char *level = (quorum_databases >> first & 1) != 0 ? "quorum" : "linearizable";
+    buf_init(&text, SIZE_MAX);
+    if (options_set_quorum_databases(&env->options, quorum_databases, &text) == OK) {
+        node_env_log(env, LOG_WARNING,
+                     "the consistency options differ from the values that the cluster was created "
+                     "with, which override them: database %u has consistency %s",
+                     first, level);
+    } else {
+        node_env_fatal(env,
+                       "the cluster was created with other consistency options, which do not suit "
+                       "this node's db.N.r and db.N.w: use the cluster's options (%.*s)",
+                       (int)text.size, text.data);
+    }
+    buf_release(&text);
+}
+
+/* A configuration in an older format takes the consistency levels from the options. */
+static void adopt_latest_consistency(struct topology *topology)
+{
+    topology_adopt_consistency(topology, topology->latest.has_consistency
+                                             ? topology->latest.quorum_databases
+                                             : options_quorum_databases(&topology->env->options));
 }
 
 void topology_apply(struct topology *topology)
@@ -371,6 +409,7 @@ bool topology_learn(struct topology *topology, struct bytes encoded)
     }
     log_changes(topology, &next);
     replace(topology, &next, encoded, false /* at_startup */);
+    adopt_latest_consistency(topology);
     update_members(topology);
     topology_store(topology);
     if (topology->identity->phase == PHASE_EMPTY) {
@@ -428,6 +467,7 @@ void topology_restore(struct topology *topology, const struct configuration *con
     topology->effective = topology->latest.number - 1; /* Until the peers report otherwise. */
     topology->env->options.partitions = topology->latest.partitions_count;
     set_quorum_options(topology);
+    adopt_latest_consistency(topology);
     identity_set_bootstrap_hash(topology->identity, topology->latest.bootstrap_hash);
     member_table_assign(topology->members, &topology->latest, self);
     link_add_members(topology->links, 0);

@@ -54,6 +54,10 @@ void topology_release(struct topology *topology);
  * The module takes ownership of the configuration; `encoded` is its encoding. */
 void topology_restore(struct topology *topology, const struct configuration *configuration,
                       struct bytes encoded, uint16_t self);
+/* Make the node use the cluster's consistency levels, where bit i means that database i has
+ * consistency = quorum. Other options are overridden with a warning. The error is fatal if a
+ * database that becomes linearizable has quorums that do not overlap. */
+void topology_adopt_consistency(struct topology *topology, uint16_t quorum_databases);
 /* Note that the restored configuration came from `ringfort join` and is not on disk yet. */
 void topology_mark_unstored(struct topology *topology);
 /* Give a new quorum layer the replica sets of the partitions that have never moved. */

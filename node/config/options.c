@@ -478,6 +478,38 @@ static enum err check_database(const struct options *options, unsigned index, st
     return ERR_INVALID;
 }
 
+uint16_t options_quorum_databases(const struct options *options)
+{
+    unsigned mask = 0;
+
+    for (unsigned i = 0; i < OPTIONS_DATABASES_COUNT; i++) {
+        const struct options_database *own = &options->databases[i];
+        enum consistency mode = own->consistency_set ? own->consistency : options->consistency;
+        mask |= (unsigned)(mode == CONSISTENCY_QUORUM) << i;
+    }
+    return (uint16_t)mask;
+}
+
+enum err options_set_quorum_databases(struct options *options, uint16_t mask, struct buf *error)
+{
+    unsigned changed = options_quorum_databases(options) ^ mask;
+    enum err err = OK;
+
+    _Static_assert(OPTIONS_DATABASES_COUNT == 16, "the mask has a bit for each database");
+    if (mask == 0 || mask == UINT16_MAX) {
+        options->consistency = mask == 0 ? CONSISTENCY_LINEARIZABLE : CONSISTENCY_QUORUM;
+    }
+    for (unsigned i = 0; i < OPTIONS_DATABASES_COUNT; i++) {
+        struct options_database *own = &options->databases[i];
+        own->consistency = (mask >> i & 1) != 0 ? CONSISTENCY_QUORUM : CONSISTENCY_LINEARIZABLE;
+        own->consistency_set = own->consistency_set || own->consistency != options->consistency;
+        if (err == OK && (changed >> i & 1) != 0) {
+            err = check_database(options, i, error);
+        }
+    }
+    return err;
+}
+
 bool options_has_transactions(const struct options *options, unsigned database)
 {
     ASSERT(database < OPTIONS_DATABASES_COUNT);

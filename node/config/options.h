@@ -195,6 +195,12 @@ bool options_has_password(const struct options *options);
 /* Return whether writes to database `index` use a sloppy quorum. That requires consistency quorum,
  * and sloppy-quorum for the database or else for the node. */
 bool options_database_sloppy(const struct options *options, unsigned index);
+/* Return a mask with bit i set if database i has consistency = quorum. */
+uint16_t options_quorum_databases(const struct options *options);
+/* Give consistency = quorum to the databases in `mask`, and linearizable to all others. Return
+ * ERR_INVALID, with a message in `error`, if a database that changes has an unsuitable R or W. */
+MUST_CHECK enum err options_set_quorum_databases(struct options *options, uint16_t mask,
+                                                 struct buf *error);
 /* Return true if `database` offers transactions: it has consistency = linearizable, and its R and W
  * are at least those of the node, which overlap. */
 bool options_has_transactions(const struct options *options, unsigned database);

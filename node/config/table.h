@@ -128,7 +128,8 @@ static const struct option OPTIONS[] = {
     {"w", KIND_NUMBER, FIELD(w), 1, OPTIONS_N_MAX, "2", NULL,
      "Number of replicas that must acknowledge a write."},
     {"consistency", KIND_CHOICE, FIELD(consistency), 0, 0, "linearizable", CONSISTENCIES,
-     "Consistency level. With quorum, a request takes one round trip and the last write wins."},
+     "Consistency level. With quorum, a request takes one round trip and the last write wins. It "
+     "cannot be changed after the cluster is created."},
     {"sloppy-quorum", KIND_SWITCH, FIELD(sloppy_quorum), 0, 0, "no", NULL,
      "With consistency quorum: let fallback nodes acknowledge writes for replicas that are down "
      "(hinted handoff)."},

@@ -6,6 +6,7 @@
 * A node that was removed while it was down reports this and exits.
 * A single node grows into a cluster and shrinks again without errors for cluster-mode clients.
 * The first node rejoins its cluster after losing its data directory.
+* The consistency of each database survives restarts and joins with other options.
 """
 
 import logging
@@ -432,10 +433,48 @@ def a_wiped_first_node_is_found_by_its_cluster(binary):
             shutil.rmtree(root, ignore_errors=True)
 
 
+def check_only_database_3_is_quorum(node):
+    with Connection(node.port) as connection:
+        for database in (0, 3, 5):
+            connection.call("SELECT", database)
+            reply = connection.call("SETNX", "key", "value")
+            check_equal(isinstance(reply, int), database != 3, f"SETNX works in database {database}: {reply}")
+
+
+def nodes_adopt_the_consistency_of_their_cluster(binary):
+    root = tempfile.mkdtemp(prefix="ringfort-e2e-")
+    base = reserve_ports()
+    nodes = [Alone(binary, root, base, 1, more=["--db.3.consistency", "quorum"])]
+
+    def restart_first(*more):
+        stop(nodes[0].process)
+        nodes[0] = Alone(binary, root, base, 1, more=more)
+
+    try:
+        wait_members(nodes)
+        restart_first("--db.5.consistency", "quorum", "--db.5.r", "1", "--db.5.w", "1")
+        check(nodes[0].process.wait(20) != 0, "database 5 is not linearizable with R = W = 1")
+        check("created with other consistency options" in read_text(nodes[0].log), tail(nodes[0].log))
+        restart_first("--consistency", "quorum")
+        wait_members(nodes)
+        check("database 0 has consistency linearizable" in read_text(nodes[0].log), tail(nodes[0].log))
+        nodes.append(Alone(binary, root, base, 2, nodes[0]))
+        wait_members(nodes)
+        restart_first()
+        wait_members(nodes)
+        for node in nodes:
+            check_only_database_3_is_quorum(node)
+    finally:
+        for node in nodes:
+            stop(node.process)
+        shutil.rmtree(root, ignore_errors=True)
+
+
 def body():
     given = arguments()
     run_claims([cluster_clients_see_no_errors_during_membership_changes,
-                a_wiped_first_node_is_found_by_its_cluster], given.ringfort)
+                a_wiped_first_node_is_found_by_its_cluster,
+                nodes_adopt_the_consistency_of_their_cluster], given.ringfort)
     with Cluster(given.ringfort, 4, OPTIONS) as left:
         right = Cluster(given.ringfort, 4, OPTIONS)
         right.base = left.base + 4

@@ -14,6 +14,8 @@ static void make(struct configuration *made, struct prng *prng, unsigned members
     made->r = made->w = 2;
     made->settled = (struct configured_replication){5, 3, 3};
     made->paused = prng_chance(prng, 2);
+    made->has_consistency = prng_chance(prng, 2);
+    made->quorum_databases = made->has_consistency ? (uint16_t)prng_next(prng) : 0;
     made->copies = (uint32_t)prng_below(prng, 100);
     made->generation = 1 + (uint16_t)prng_below(prng, CONFIGURATION_GENERATION_MAX);
     made->closed = (uint16_t)(made->generation - prng_below(prng, 2));
@@ -57,6 +59,7 @@ TEST(a_configuration_round_trips)
         ck_assert(bytes_equal(buf_bytes(&one), buf_bytes(&two)));
         ck_assert_uint_eq(read.number, made.number);
         ck_assert_uint_eq(read.generation, made.generation);
+        ck_assert_uint_eq(read.quorum_databases, made.quorum_databases);
         ck_assert_uint_eq(read.closed, made.closed);
         ck_assert_uint_eq(read.closed_number, made.closed_number);
         ck_assert_uint_eq(read.partitions[3].epoch, made.partitions[3].epoch);
@@ -163,6 +166,7 @@ TEST(format_1_decodes_with_no_change_in_progress)
     ck_assert_uint_eq(read.members[0].settled, 4);
     ck_assert_uint_eq(read.settled.n, 3);
     ck_assert(!read.paused);
+    ck_assert(!read.has_consistency);
     ck_assert_uint_eq(read.partitions[0].epoch, 7);
     configuration_release(&read);
     buf_release(&bytes);
