@@ -273,6 +273,7 @@ enum session_block dispatch_wait_reason(struct invocation *in)
     struct session *session = in->session;
     bool has_password = has_trait(in, COMMAND_PASSWORD) ||
                         (has_trait(in, COMMAND_PASSWORD_OPTION) && in->argc >= 5);
+    size_t published_size = session->subscriptions.transaction_size;
 
     if (in->must_hold) {
         hold_schedule_retry(in->clients);
@@ -289,6 +290,12 @@ enum session_block dispatch_wait_reason(struct invocation *in)
     }
     if (has_trait(in, COMMAND_PUBLISH) &&
         !pubsub_may_publish(session, in->argv[1].size + in->argv[2].size)) {
+        return BLOCK_PEERS;
+    }
+    /* A transaction's messages are known only after its commit, and cannot wait then. The session's
+     * next transaction waits instead, until the links have room for as many bytes again. */
+    if ((has_trait(in, COMMAND_SCRIPT) || session->transaction != NULL) && published_size > 0 &&
+        !pubsub_may_publish(session, published_size)) {
         return BLOCK_PEERS;
     }
     if (command_accesses_data(in->command) && !admission_try(session)) {

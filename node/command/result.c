@@ -19,8 +19,14 @@ static uint32_t publish_message(struct call *call, const struct side_effect *eff
     struct publication publication = {.kind = effect->tag == 1 ? CHANNEL_SHARD : CHANNEL_NAME,
                                       .channel = effect->first,
                                       .message = effect->second};
+    size_t size = effect->first.size + effect->second.size;
 
-    if (effect->first.size + effect->second.size > PUBLICATION_LARGE_SIZE) {
+    if (call->session != NULL) {
+        /* Small messages share a window, so their sum must not pass for a large message. */
+        size_t *total = &call->session->subscriptions.transaction_size;
+        *total = MAX(MAX(*total, size), MIN(*total + size, (size_t)PUBLICATION_LARGE_SIZE));
+    }
+    if (size > PUBLICATION_LARGE_SIZE) {
         struct buf copy;
         buf_init(&copy, effect->second.size + 1);
         buf_put_bytes(&copy, effect->second);
@@ -58,6 +64,9 @@ struct bytes result_publish(struct call *call, struct bytes results, struct buf 
     const uint8_t *copied = results.data; /* The results before this address are in `copy`. */
     struct program_result result;
 
+    if (call->session != NULL) {
+        call->session->subscriptions.transaction_size = 0;
+    }
     for (const uint8_t *start = in.at; program_next_result(&in, &result); start = in.at) {
         int64_t receivers = publish_effects(call, result.effects);
         if (receivers >= 0) {
