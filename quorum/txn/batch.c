@@ -186,12 +186,10 @@ static void reserve(struct txn_batch *batch, uint64_t backoff_ns)
 {
     const struct txn_executor *attempt = &batch->attempt;
     struct env *env = batch->batches->env;
-    uint32_t all_max = batch->conflicts >= RESERVE_ALL_AFTER_CONFLICTS ? TXN_RESERVATION_KEYS_MAX
-                                                                       : RESERVE_ALL_KEYS_MAX;
-    bool all = attempt->accessed_count <= all_max;
+    bool all = attempt->accessed_count <= RESERVE_ALL_KEYS_MAX ||
+               batch->conflicts >= RESERVE_ALL_AFTER_CONFLICTS;
     uint32_t kept = all ? 0 : batch->reserved_count;
-    uint32_t added =
-        MIN(all ? attempt->accessed_count : attempt->stale_count, TXN_RESERVATION_KEYS_MAX - kept);
+    uint32_t added = all ? attempt->accessed_count : attempt->stale_count;
 
     ASSERT(attempt->outcome == TXN_CONFLICT);
     env->stats.scheduler.reservations += batch->reserved == NULL;

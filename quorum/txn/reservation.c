@@ -1,16 +1,19 @@
 /* quorum/txn/reservation.c - active reservations, and the plain writes that wait for them.
  *
- * The body of MESSAGE_TXN_RESERVE is started_ms be64, hold_ms be32, and one be64 for each key. */
+ * The body of MESSAGE_TXN_RESERVE is started_ms be64, hold_ms be32, keys_count be32,
+ * first be32, and one be64 for each key of the part. */
 #include "quorum/txn/reservation.h"
 
 #include "base/hash.h"
 #include "quorum/env/env.h"
 #include "quorum/env/send.h"
+#include "quorum/txn/executor.h"
 
 #include <stdlib.h>
 
 enum {
-    ACTIVE_MAX = 256, /* Further reservations are ignored until some have ended. */
+    ACTIVE_MAX = 256,      /* Further reservations are ignored until some have ended. */
+    PART_KEYS_MAX = 65536, /* Half of the smallest frame. */
     HOLD_MAX_MS = 2000,
     NS_PER_MS = 1000000,
 };
@@ -27,7 +30,8 @@ struct delayed_write {
     struct arena arena;
     struct op op;
     struct op_waiter waiter;
-    uint64_t hash, since_ns, until_ns;
+    uint64_t hash, since_ns;
+    uint64_t until_ns; /* Without the extension of a large reservation. */
 };
 
 static int compare_hashes(const void *a, const void *b)
@@ -44,14 +48,29 @@ static bool covers(const struct active *active, uint64_t hash)
                    compare_hashes) != NULL;
 }
 
-static bool is_reserved(const struct txn_reservations *reservations, uint64_t hash)
+/* Return the time that `keys_count` keys add to a reservation, which is 0 unless it is large. */
+static uint32_t extension_ms_of(uint32_t keys_count)
 {
+    return keys_count > TXN_RESERVATION_SMALL_MAX
+               ? (uint32_t)(txn_allowance_ns(keys_count) / NS_PER_MS)
+               : 0;
+}
+
+/* Return the time until which `hash` is reserved against a write that would otherwise wait until
+ * `until_ns`, or 0 if it is not reserved. */
+static uint64_t delayed_until_ns(const struct txn_reservations *reservations, uint64_t hash,
+                                 uint64_t until_ns)
+{
+    uint64_t latest_ns = 0;
+
     LIST_FOR (item, &reservations->active) {
-        if (covers(CONTAINER_OF(item, struct active, link), hash)) {
-            return true;
+        const struct active *active = CONTAINER_OF(item, struct active, link);
+        if (covers(active, hash)) {
+            uint64_t extension_ms = extension_ms_of(active->reservation.keys_count);
+            latest_ns = MAX(latest_ns, until_ns + extension_ms * NS_PER_MS);
         }
     }
-    return false;
+    return latest_ns;
 }
 
 static void remove_active(struct txn_reservations *reservations, struct active *active)
@@ -96,8 +115,9 @@ static void on_timer(void *context, struct timer *timer)
     }
     LIST_FOR_SAFE (item, after, &reservations->writes) {
         struct delayed_write *write = CONTAINER_OF(item, struct delayed_write, link);
-        if (write->until_ns > now_ns && is_reserved(reservations, write->hash)) {
-            wake_at(reservations, write->until_ns);
+        uint64_t until_ns = delayed_until_ns(reservations, write->hash, write->until_ns);
+        if (until_ns > now_ns && reservations->env->drain_ns == UINT64_MAX) {
+            wake_at(reservations, until_ns);
             continue;
         }
         uint64_t waited_ms = (MIN(now_ns, write->until_ns) - write->since_ns) / NS_PER_MS;
@@ -133,10 +153,10 @@ static void apply(struct txn_reservations *reservations, const struct txn_reserv
     uint64_t now_ns = reservations->env->now.ns;
     size_t size = reservation->hashes_count * sizeof(uint64_t);
 
-    ASSERT(reservation->hashes_count <= TXN_RESERVATION_KEYS_MAX);
+    ASSERT(reservation->hashes_count <= PART_KEYS_MAX);
     LIST_FOR_SAFE (item, after, &reservations->active) {
         struct active *old = CONTAINER_OF(item, struct active, link);
-        if (old->reservation.member == reservation->member &&
+        if (reservation->first == 0 && old->reservation.member == reservation->member &&
             old->reservation.id == reservation->id) {
             remove_active(reservations, old);
             wake_at(reservations, now_ns);
@@ -148,7 +168,9 @@ static void apply(struct txn_reservations *reservations, const struct txn_reserv
     struct active *active = mem_alloc(sizeof(*active) + size);
     active->reservation = *reservation;
     active->reservation.hashes = active->hashes;
-    active->until_ns = now_ns + MIN(reservation->hold_ms, (uint64_t)HOLD_MAX_MS) * NS_PER_MS;
+    uint64_t hold_ms =
+        MIN(reservation->hold_ms, (uint64_t)HOLD_MAX_MS) + extension_ms_of(reservation->keys_count);
+    active->until_ns = now_ns + hold_ms * NS_PER_MS;
     memcpy(active->hashes, reservation->hashes, size);
     qsort(active->hashes, reservation->hashes_count, sizeof(uint64_t), compare_hashes);
     list_push_back(&reservations->active, &active->link);
@@ -156,8 +178,20 @@ static void apply(struct txn_reservations *reservations, const struct txn_reserv
     wake_at(reservations, active->until_ns);
 }
 
-void txn_reservations_announce(struct txn_reservations *reservations,
-                               const struct txn_reservation *reservation)
+void txn_reservations_on_lost(struct txn_reservations *reservations, uint16_t member)
+{
+    ASSERT(member < reservations->env->options.members_count);
+    LIST_FOR_SAFE (item, after, &reservations->active) {
+        struct active *active = CONTAINER_OF(item, struct active, link);
+        if (active->reservation.member == member) {
+            remove_active(reservations, active);
+            wake_at(reservations, reservations->env->now.ns);
+        }
+    }
+}
+
+static void announce_part(struct txn_reservations *reservations,
+                          const struct txn_reservation *reservation)
 {
     struct env *env = reservations->env;
     struct buf body;
@@ -167,6 +201,8 @@ void txn_reservations_announce(struct txn_reservations *reservations,
     buf_init(&body, SIZE_MAX);
     buf_put_be64(&body, (uint64_t)reservation->started_ms);
     buf_put_be32(&body, reservation->hold_ms);
+    buf_put_be32(&body, reservation->keys_count);
+    buf_put_be32(&body, reservation->first);
     for (uint32_t i = 0; i < reservation->hashes_count; i++) {
         buf_put_be64(&body, reservation->hashes[i]);
     }
@@ -183,6 +219,21 @@ void txn_reservations_announce(struct txn_reservations *reservations,
     buf_release(&body);
 }
 
+void txn_reservations_announce(struct txn_reservations *reservations,
+                               const struct txn_reservation *reservation)
+{
+    struct txn_reservation part = *reservation;
+
+    part.keys_count = reservation->hashes_count;
+    part.first = 0;
+    do {
+        part.hashes = reservation->hashes + part.first;
+        part.hashes_count = MIN(part.keys_count - part.first, (uint32_t)PART_KEYS_MAX);
+        announce_part(reservations, &part);
+        part.first += part.hashes_count;
+    } while (part.first < part.keys_count);
+}
+
 struct txn_reservation txn_reservations_on_message(struct txn_reservations *reservations,
                                                    uint16_t from, const struct message *message)
 {
@@ -192,8 +243,10 @@ struct txn_reservation txn_reservations_on_message(struct txn_reservations *rese
     ASSERT(message->type == MESSAGE_TXN_RESERVE);
     reservation.started_ms = (int64_t)reader_be64(&in);
     reservation.hold_ms = reader_be32(&in);
+    reservation.keys_count = reader_be32(&in);
+    reservation.first = reader_be32(&in);
     size_t count = reader_left(&in) / sizeof(uint64_t);
-    if (in.failed || reader_left(&in) % sizeof(uint64_t) != 0 || count > TXN_RESERVATION_KEYS_MAX) {
+    if (in.failed || reader_left(&in) % sizeof(uint64_t) != 0 || count > PART_KEYS_MAX) {
         return reservation;
     }
     uint64_t *hashes = ARENA_ARRAY(&reservations->env->step, uint64_t, count);
@@ -216,7 +269,8 @@ bool txn_reservations_delay_write(struct txn_reservations *reservations, const s
         return false;
     }
     uint64_t hash = hash_xxh3(op->key);
-    if (!is_reserved(reservations, hash)) {
+    uint64_t until_ns = env->now.ns + (uint64_t)(op->timeout_ms / 4) * NS_PER_MS;
+    if (delayed_until_ns(reservations, hash, until_ns) == 0) {
         return false;
     }
     struct delayed_write *write = mem_alloc(sizeof(*write));
@@ -225,7 +279,7 @@ bool txn_reservations_delay_write(struct txn_reservations *reservations, const s
         .waiter = waiter,
         .hash = hash,
         .since_ns = env->now.ns,
-        .until_ns = env->now.ns + (uint64_t)(op->timeout_ms / 4) * NS_PER_MS,
+        .until_ns = until_ns,
     };
     arena_init(&write->arena, 256);
     write->op.key = arena_copy_bytes(&write->arena, op->key);
@@ -237,6 +291,14 @@ bool txn_reservations_delay_write(struct txn_reservations *reservations, const s
     env->stats.scheduler.writes_delayed++;
     wake_at(reservations, write->until_ns);
     return true;
+}
+
+void txn_reservations_drain(struct txn_reservations *reservations)
+{
+    ASSERT(reservations->env->drain_ns != UINT64_MAX);
+    if (reservations->writes_count > 0) {
+        wake_at(reservations, reservations->env->now.ns);
+    }
 }
 
 bool txn_reservations_block(const struct txn_reservations *reservations, const struct txn_job *job,

@@ -5,15 +5,16 @@
  * then delays the plain writes of its own clients, and its younger transactions, on those keys.
  *
  * A reservation is advisory and is kept only in memory. It ends when its holder releases it or
- * after a short time, and a plain write is delayed by at most a quarter of its timeout. Safety
- * never depends on a reservation. */
+ * after a short time, and a plain write is delayed by at most a quarter of its timeout. A large
+ * reservation extends both limits by the time that its keys add to a commit. Safety never depends
+ * on a reservation. */
 #pragma once
 
 #include "base/list.h"
 #include "quorum/coordinator/request.h"
 #include "quorum/txn/job.h"
 
-enum { TXN_RESERVATION_KEYS_MAX = 4096 };
+enum { TXN_RESERVATION_SMALL_MAX = 256 }; /* More keys make a reservation large. */
 
 /* A reservation as it is announced. */
 struct txn_reservation {
@@ -22,7 +23,10 @@ struct txn_reservation {
     int64_t started_ms;     /* Unix ms at which the oldest job of the holder's batch began. */
     uint32_t hold_ms;       /* The duration; 0 releases the reservation. */
     const uint64_t *hashes; /* Of the keys, as in struct txn_key. */
-    uint32_t hashes_count;  /* At most TXN_RESERVATION_KEYS_MAX. */
+    uint32_t hashes_count;
+    /* A large reservation is sent and kept in parts. These fields are set by this module. */
+    uint32_t keys_count; /* Of all parts. */
+    uint32_t first;      /* The index of hashes[0] among them. */
 };
 
 /* The functions through which delayed work continues. */
@@ -45,6 +49,8 @@ void txn_reservations_init(struct txn_reservations *reservations, struct env *en
                            struct txn_reservation_hooks hooks);
 /* Free all memory. Delayed writes are dropped without a callback. */
 void txn_reservations_release(struct txn_reservations *reservations);
+/* End the reservations of a member that is no longer reachable. */
+void txn_reservations_on_lost(struct txn_reservations *reservations, uint16_t member);
 /* Apply a copy of this node's own reservation, and send it to all live members. */
 void txn_reservations_announce(struct txn_reservations *reservations,
                                const struct txn_reservation *reservation);
@@ -55,6 +61,8 @@ struct txn_reservation txn_reservations_on_message(struct txn_reservations *rese
 /* If `op` writes a reserved key, keep a copy for hooks.start_write and return true. */
 bool txn_reservations_delay_write(struct txn_reservations *reservations, const struct op *op,
                                   struct op_waiter waiter);
+/* Start all delayed writes soon, because a graceful shutdown has begun. */
+void txn_reservations_drain(struct txn_reservations *reservations);
 /* Return true if another node has reserved a key of `job` for a transaction that began before
  * `started_ms`. The member index breaks a tie. */
 bool txn_reservations_block(const struct txn_reservations *reservations, const struct txn_job *job,

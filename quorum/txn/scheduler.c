@@ -334,6 +334,9 @@ void txn_scheduler_on_member(struct txn_scheduler *scheduler, uint16_t member, b
     const struct member *peer = &env->members[member];
 
     resubmit_suspended(scheduler);
+    if (!peer->live || reconnected) {
+        txn_reservations_on_lost(&scheduler->reservations, member);
+    }
     /* The timers do the work, because a result may start other requests. */
     LIST_FOR (item, &scheduler->forwarded) {
         struct txn_job *job = CONTAINER_OF(item, struct txn_job, link);
@@ -557,7 +560,9 @@ void txn_scheduler_on_message(struct txn_scheduler *scheduler, uint16_t from,
     } else {
         struct txn_reservation reservation =
             txn_reservations_on_message(&scheduler->reservations, from, message);
-        for (uint32_t i = 0; i < reservation.hashes_count; i++) {
+        /* The keys of a large reservation would displace all other routes. */
+        bool is_small = reservation.keys_count <= TXN_RESERVATION_SMALL_MAX;
+        for (uint32_t i = 0; is_small && i < reservation.hashes_count; i++) {
             txn_routes_learn(&scheduler->routes, reservation.hashes[i], from);
         }
     }
@@ -606,6 +611,7 @@ void txn_scheduler_drain(struct txn_scheduler *scheduler)
 
     ASSERT(drain_ns != UINT64_MAX);
     resubmit_suspended(scheduler);
+    txn_reservations_drain(&scheduler->reservations);
     LIST_FOR (item, &scheduler->jobs) {
         struct txn_job *job = CONTAINER_OF(item, struct txn_job, all);
         job->deadline_ns = MIN(job->deadline_ns, drain_ns);

@@ -78,6 +78,7 @@ static struct {
     struct outcome_of_request results[RESULTS_MAX];
     unsigned started, finished;
     unsigned executions, commits, commits_in_flight, reads, reads_in_flight, reads_in_flight_max;
+    unsigned wide_keys, commit_ms; /* WIDE_KEYS and COMMIT_MS unless a test changes them. */
     bool slow_reads, loses_results;
     enum txn_outcome failure; /* Of every commit that touches `failing_key`. */
     char failing_key;
@@ -164,7 +165,7 @@ void txn_read_latest(struct txn_protocol *protocol, struct bytes key, uint64_t d
 void txn_commit(struct txn_protocol *protocol, const struct txn_access *accesses, uint32_t count,
                 uint64_t deadline_ns, struct txn_commit_waiter waiter)
 {
-    struct event *event = add_event(self_of(protocol), (uint64_t)COMMIT_MS * MS);
+    struct event *event = add_event(self_of(protocol), (uint64_t)world.commit_ms * MS);
 
     (void)deadline_ns;
     world.commits_in_flight++;
@@ -245,7 +246,7 @@ static inline enum txn_execution execute(void *context, struct bytes program, st
 
     (void)context;
     world.executions++;
-    for (uint32_t i = 0; i < (verb == 'm' ? WIDE_KEYS : program.size - 1); i++) {
+    for (uint32_t i = 0; i < (verb == 'm' ? world.wide_keys : program.size - 1); i++) {
         struct bytes key =
             verb == 'm' ? wide_key(txn_view_arena(view), i) : letter_key((char)program.data[i + 1]);
         struct txn_value value = {0};
@@ -303,6 +304,8 @@ static inline void world_init(uint8_t n)
 
     memset(&world, 0, sizeof(world));
     arena_init(&world.arena, 65536);
+    world.wide_keys = WIDE_KEYS;
+    world.commit_ms = COMMIT_MS;
     list_init(&world.events);
     place_init(&world.place, members, NODES, 1024, n, NULL);
     for (uint16_t i = 0; i < NODES; i++) {

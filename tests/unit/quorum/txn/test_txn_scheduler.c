@@ -187,6 +187,32 @@ TEST(a_transaction_commits_beside_a_stream_of_plain_writes)
     world_release();
 }
 
+TEST(a_large_slow_transaction_commits_beside_plain_writes_of_all_its_keys)
+{
+    uint64_t versions = 0;
+    unsigned writes = 0;
+
+    world_init(3);
+    world.wide_keys = 5000;
+    world.commit_ms = TIMEOUT_MS / 2;
+    const struct outcome_of_request *result =
+        start_request(1, (struct txn_request){.program = bytes_of("m")});
+    for (; !result->done; writes++) {
+        const struct op set = {.kind = OP_SET,
+                               .key = wide_key(&world.arena, world.wide_keys - 1 - writes),
+                               .timeout_ms = TIMEOUT_MS};
+        txn_scheduler_start_op(&world.nodes[writes % NODES].scheduler, &set, (struct op_waiter){0});
+        run_ms(20);
+    }
+    ck_assert_int_eq(result->status, TXN_STATUS_DONE);
+    ck_assert_uint_le(retries(), 5);
+    for (uint32_t i = 0; i < world.wide_keys; i++) {
+        versions += cell_of(wide_key(&world.arena, i))->version;
+    }
+    ck_assert_uint_eq(versions, writes); /* No delayed write is lost. */
+    world_release();
+}
+
 TEST(a_job_that_cannot_move_commits_beside_a_hot_key_elsewhere)
 {
     world_init(3);
@@ -408,7 +434,8 @@ TEST(loading_stops_when_the_declared_keys_exceed_the_size_limit)
     world_release();
 }
 
-UNIT_MAIN(a_node_with_a_full_disk_forwards_its_writes,
+UNIT_MAIN(a_large_slow_transaction_commits_beside_plain_writes_of_all_its_keys,
+          a_node_with_a_full_disk_forwards_its_writes,
           a_job_waits_for_a_suspect_replica_until_its_timeout,
           waiting_jobs_commit_together_in_arrival_order,
           jobs_without_common_keys_commit_in_parallel,
