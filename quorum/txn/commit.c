@@ -40,7 +40,6 @@ struct transaction {
     struct txn_attempt attempt;
     struct txn_protocol *protocol;
     struct txn_commit_waiter waiter;
-    uint64_t deadline_ns;
     struct item *items;
     uint32_t count;
     struct txn_decision *decision; /* NULL if the transaction writes nothing. */
@@ -215,7 +214,7 @@ static void call_item(struct transaction *txn, uint32_t index)
         .watch = item->watch,
         .deadline_ns = txn->phase == RESOLVING
                            ? txn->protocol->env->now.ns + RESOLVE_TIMEOUT_MS * MS
-                           : txn->deadline_ns,
+                           : txn->attempt.deadline_ns,
     };
 
     if (call.kind == TXN_CALL_KINDS) {
@@ -253,14 +252,27 @@ static void on_decided(struct txn_decision_waiter *waiter, enum txn_outcome outc
     advance(txn);
 }
 
+static void on_abandoned(struct txn_decision_waiter *waiter)
+{
+    struct transaction *txn = CONTAINER_OF(waiter, struct transaction, prepared);
+    const struct txn_commit_result result = {
+        .outcome = TXN_UNCERTAIN, .blocker = QUORUM_MEMBER_NONE, .partition = txn->first_partition};
+
+    ASSERT(!txn->replied);
+    txn->replied = true;
+    txn->waiter.on_done(txn->waiter.context, txn->waiter.token, &result);
+}
+
 static void propose(struct transaction *txn)
 {
+    ASSERT(txn->result.outcome == TXN_COMMITTED);
     for (uint32_t i = 0; i < txn->count; i++) {
         if (txn->items[i].access.writes) {
             txn_decision_add(txn->decision, txn->items[i].access.read.key, txn->items[i].dot);
         }
     }
-    txn->prepared.on_decided = on_decided;
+    txn->prepared =
+        (struct txn_decision_waiter){.on_decided = on_decided, .on_abandoned = on_abandoned};
     txn_decision_wait(txn->decision, &txn->prepared);
 }
 
@@ -306,6 +318,7 @@ static void advance(struct transaction *txn)
             if (txn->decision != NULL) {
                 txn_decision_leave(txn->decision, !txn->unresolved);
             }
+            ASSERT(txn->replied);
             attempt_free(&txn->attempt);
             return;
         }
@@ -368,8 +381,7 @@ static void join_decision(struct transaction *txn)
         return;
     }
     txn->first_partition = partition_of_key(protocol->env, first->read.key);
-    txn->decision =
-        txn_decision_join(&protocol->decisions, txn->first_partition, size, txn->deadline_ns);
+    txn->decision = txn_decision_join(&protocol->decisions, txn->first_partition, size);
     if (txn->decision == NULL) {
         txn->result.outcome = TXN_NO_QUORUM;
         txn->result.partition = txn->first_partition;
@@ -397,7 +409,7 @@ void txn_commit(struct txn_protocol *protocol, const struct txn_access *accesses
     txn->attempt.timer = (struct timer){.fire = on_timer, .context = txn};
     txn->protocol = protocol;
     txn->waiter = waiter;
-    txn->deadline_ns = deadline_ns;
+    txn->attempt.deadline_ns = deadline_ns;
     txn->count = count;
     txn->items = ARENA_ARRAY(arena, struct item, count);
     txn->stale = ARENA_ARRAY(arena, uint32_t, count);

@@ -14,7 +14,7 @@
 
 enum {
     IDLE_NS = 1000000000,
-    LEARN_RETRY_NS = 50000000,
+    TICK_NS = 50000000,      /* Between looks at a proposal whose outcome is not known yet. */
     SLOW_MIN_NS = 20000000,  /* Prepared transactions wait this long for the others, */
     SLOW_TIMES = 3,          /* plus this multiple of the time that the first one took. */
     UNSHARED_NS = 250000000, /* Covers the retry of a transaction that was left out. */
@@ -48,6 +48,17 @@ void txn_decisions_release(struct txn_decisions *decisions)
     }
     map_release(&decisions->by_id);
     mem_free(decisions->pools);
+}
+
+void txn_decisions_on_resume(struct txn_decisions *decisions, uint64_t paused_ns)
+{
+    ASSERT(paused_ns > 0);
+    MAP_FOR (i, &decisions->by_id) {
+        struct txn_decision *decision = decisions->by_id.slots[i].value;
+        decision->began_ns = MIN(decision->began_ns + paused_ns, decisions->env->now.ns);
+        decision->deadline_ns += paused_ns;
+        decision->give_up_ns += paused_ns;
+    }
 }
 
 /* -- The choice of a partition. */
@@ -158,6 +169,7 @@ static struct txn_decision *begin(struct txn_decisions *decisions, uint16_t part
                                         : CONTAINER_OF(idle->next, struct txn_decision, link);
 
     ASSERT(decision->state == TXN_DECISION_IDLE);
+    ASSERT(decision->name.sequence < DECISION_SEQUENCE_MAX);
     list_remove(&decision->link);
     timer_cancel(&env->timers, &decision->timer);
     decision->name.sequence++;
@@ -165,9 +177,10 @@ static struct txn_decision *begin(struct txn_decisions *decisions, uint16_t part
     decision->began_ns = env->now.ns;
     decision->deadline_ns = deadline_ns;
     decision->sequence = decisions->ops->layer->commit.sequence;
-    decision->size = 0;
+    decision->size = decision->give_up_ns = 0;
+    decision->abandoned = false;
     decision->watch = txn_watch_begin(decisions->watches, decision_key(&decision->name, &env->step),
-                                      RANK_BOTTOM, deadline_ns);
+                                      RANK_BOTTOM, UINT64_MAX);
     return decision;
 }
 
@@ -210,9 +223,10 @@ const struct txn_decision *txn_decision_find(const struct txn_decisions *decisio
 {
     const struct txn_decision *decision = map_get(&decisions->by_id, name->id);
 
-    return decision != NULL && decision->users > 0 && decision_name_equal(&decision->name, name)
-               ? decision
-               : NULL;
+    if (decision == NULL || decision->users == 0 || !decision_name_equal(&decision->name, name)) {
+        return NULL;
+    }
+    return decision->state == TXN_DECISION_KNOWN || !decision->abandoned ? decision : NULL;
 }
 
 void txn_decision_leave(struct txn_decision *decision, bool resolved)
@@ -246,6 +260,9 @@ void txn_decision_leave(struct txn_decision *decision, bool resolved)
 static void decided(struct txn_decision *decision, enum txn_outcome outcome)
 {
     ASSERT(decision->state == TXN_DECISION_PROPOSED);
+    ASSERT(!decision->agreeing);
+    timer_cancel(&decision->decisions->env->timers, &decision->timer);
+    decision->abandoned |= outcome == TXN_UNCERTAIN;
     decision->state = outcome == TXN_UNCERTAIN ? TXN_DECISION_UNKNOWN : TXN_DECISION_KNOWN;
     if (outcome != TXN_COMMITTED) {
         buf_clear(&decision->value);
@@ -260,49 +277,105 @@ static void decided(struct txn_decision *decision, enum txn_outcome outcome)
     txn_decision_leave(decision, true /* resolved */);
 }
 
-/* Rule 13: after a proposal, the empty set may mean that the transactions have committed and that
- * their decision is deleted already. */
+static uint64_t decide_until_ns(const struct txn_decision *decision)
+{
+    return decision->deadline_ns + TXN_DECIDE_OVERTIME_MS * (uint64_t)1000000;
+}
+
+/* Return true if no replica can have collected the decision's tombstone since the use began, so
+ * that Paxos cannot have chosen a second value. A tombstone is collected only once every replica
+ * has stored it, and this node is one of them. */
+static bool is_intact(const struct txn_decision *decision)
+{
+    struct rank highest;
+
+    ASSERT(decision->users > 0);
+    return txn_ops_is_ready(decision->decisions->ops, decision->partition) &&
+           txn_watch_highest(decision->decisions->watches, decision->watch, &highest) &&
+           highest.timestamp < decision_ballot(&decision->name, DECISION_ROUND_DELETED);
+}
+
+/* Rule 13: the empty set is an abort only if the decision cannot have been deleted after a commit.
+ * After a failure, the next tick tries again. */
 static void on_learned(void *context, uint64_t token, const struct txn_reply *reply)
 {
     struct txn_decision *decision = context;
-    struct env *env = decision->decisions->env;
-    uint64_t retry_ns = env->now.ns + LEARN_RETRY_NS;
 
     (void)token;
-    if (reply->outcome == TXN_COMMITTED) {
-        bool ours = bytes_equal(reply->record.value, buf_bytes(&decision->value));
-        decided(decision, ours                        ? TXN_COMMITTED
-                          : MUTANT(txn_abort_trusted) ? TXN_CONFLICT
-                                                      : TXN_UNCERTAIN);
-    } else if (retry_ns < decision->deadline_ns && env->drain_ns == UINT64_MAX) {
-        timer_set(&env->timers, &decision->timer, retry_ns);
-    } else {
-        decided(decision, TXN_UNCERTAIN);
+    ASSERT(decision->agreeing);
+    decision->agreeing = false;
+    if (reply->outcome != TXN_COMMITTED) {
+        return;
     }
+    bool ours = bytes_equal(reply->record.value, buf_bytes(&decision->value));
+    bool aborted = MUTANT(txn_abort_trusted) ||
+                   (reply->record.live && reply->record.value.size == 0 && is_intact(decision));
+    decided(decision, ours ? TXN_COMMITTED : aborted ? TXN_CONFLICT : TXN_UNCERTAIN);
 }
 
+/* This node runs Paxos itself if it can, because it holds the proposal. */
 static void learn(struct txn_decision *decision)
 {
+    struct txn_decisions *decisions = decision->decisions;
+    bool is_ready = txn_ops_is_ready(decisions->ops, decision->partition);
     const struct txn_call call = {
         .kind = TXN_CALL_DECIDE,
-        .access.read.key = decision_key(&decision->name, &decision->decisions->env->step),
+        .access.read.key = decision_key(&decision->name, &decisions->env->step),
         .decision = decision->name,
-        .deadline_ns = decision->deadline_ns,
+        .deadline_ns = decide_until_ns(decision),
     };
 
-    ASSERT(decision->state == TXN_DECISION_PROPOSED);
-    txn_call_start(decision->decisions->calls, &call, QUORUM_MEMBER_NONE,
+    ASSERT(!decision->agreeing);
+    decision->agreeing = true;
+    txn_call_start(decisions->calls, &call,
+                   is_ready ? decisions->env->options.self : QUORUM_MEMBER_NONE,
                    (struct txn_call_waiter){on_learned, decision, 0});
 }
 
-static void on_proposed(void *context, uint16_t member, uint64_t token, enum txn_outcome outcome,
-                        struct bytes value)
+/* Replicas that are live but slow are no reason to give up. Once the quorum has been missing for a
+ * whole timeout, the clients get TXN_UNCERTAIN, and other nodes may recover the transactions. */
+static void on_tick(struct txn_decision *decision)
+{
+    struct env *env = decision->decisions->env;
+    uint64_t timeout_ns = decision->deadline_ns - MIN(decision->deadline_ns, decision->began_ns);
+
+    ASSERT(decision->state == TXN_DECISION_PROPOSED);
+    if (vnode_has_quorum(&decision->decisions->ops->layer->vnodes, decision->partition)) {
+        decision->give_up_ns = env->now.ns + timeout_ns;
+    }
+    uint64_t until_ns =
+        MIN(MAX(decision->give_up_ns, decision->deadline_ns), decide_until_ns(decision));
+    bool gives_up = decision->abandoned || env->now.ns >= MIN(until_ns, env->drain_ns);
+    if (gives_up && !decision->agreeing) {
+        decided(decision, TXN_UNCERTAIN);
+        return;
+    }
+    timer_set(&env->timers, &decision->timer,
+              MIN(env->now.ns + TICK_NS, gives_up ? UINT64_MAX : env->drain_ns));
+    if (gives_up && !decision->abandoned) {
+        decision->abandoned = true;
+        LIST_FOR (link, &decision->waiters) {
+            struct txn_decision_waiter *waiter =
+                CONTAINER_OF(link, struct txn_decision_waiter, link);
+            waiter->on_abandoned(waiter);
+        }
+    } else if (!decision->agreeing) {
+        learn(decision);
+    }
+}
+
+static void on_proposed(void *context, uint16_t member, uint64_t token,
+                        const struct txn_paxos_result *result)
 {
     struct txn_decision *decision = context;
+    struct env *env = decision->decisions->env;
+    enum txn_outcome outcome = result->outcome;
 
-    (void)member, (void)token, (void)value;
-    if (outcome == TXN_UNCERTAIN && decision->decisions->env->now.ns < decision->deadline_ns) {
-        learn(decision);
+    (void)member, (void)token;
+    ASSERT(decision->agreeing);
+    decision->agreeing = false;
+    if (outcome == TXN_UNCERTAIN) {
+        timer_set(&env->timers, &decision->timer, env->now.ns);
     } else {
         /* The next attempt may find a better partition for its decision. */
         decided(decision,
@@ -325,18 +398,18 @@ static void propose(struct txn_decision *decision)
         .name = decision->name,
         .value = buf_bytes(&decision->value),
         .watch = decision->watch,
-        .deadline_ns = decision->deadline_ns,
+        .deadline_ns = decide_until_ns(decision),
         .waiter = {.on_done = on_proposed, .context = decision},
     };
 
     ASSERT(decision->state == TXN_DECISION_PREPARING);
     close_to_newcomers(decision);
-    timer_cancel(&decisions->env->timers, &decision->timer);
+    timer_set(&decisions->env->timers, &decision->timer, decisions->env->now.ns + TICK_NS);
     decision->state = TXN_DECISION_PROPOSED;
     if (list_empty(&decision->waiters)) {
         decided(decision, TXN_CONFLICT);
     } else {
-        decision->written = true;
+        decision->written = decision->agreeing = true;
         txn_paxos_propose(decisions->ops, decisions->watches, &proposal);
     }
 }
@@ -352,7 +425,7 @@ static void on_timer(void *context, struct timer *timer)
         decision->decisions->shared_from_ns = decision->decisions->env->now.ns + UNSHARED_NS;
         propose(decision);
     } else {
-        learn(decision);
+        on_tick(decision);
     }
 }
 
@@ -387,11 +460,10 @@ void txn_decision_wait(struct txn_decision *decision, struct txn_decision_waiter
         return;
     }
     if (list_empty(&decision->waiters) && decision->preparing > 1) {
-        /* The wait leaves at least half of the remaining time to the proposal. */
-        uint64_t left_ns = decision->deadline_ns - MIN(decision->deadline_ns, env->now.ns);
         uint64_t wait_ns = SLOW_MIN_NS + SLOW_TIMES * (env->now.ns - decision->began_ns);
         close_to_newcomers(decision);
-        timer_set(&env->timers, &decision->timer, env->now.ns + MIN(wait_ns, left_ns / 2));
+        timer_set(&env->timers, &decision->timer,
+                  MIN(env->now.ns + wait_ns, decision->deadline_ns));
     }
     list_push_back(&decision->waiters, &waiter->link);
     if (--decision->preparing == 0) {

@@ -33,18 +33,21 @@ enum txn_decision_state {
 
 struct txn_decision {
     struct txn_decisions *decisions;
-    /* IDLE: deletes the record. PREPARING: ends the wait for slow transactions. PROPOSED: repeats
-     * the attempt to learn the outcome. */
+    /* IDLE: deletes the record. PREPARING: ends the wait for slow transactions. PROPOSED: looks
+     * at the progress of the agreement. */
     struct timer timer;
     struct list link; /* In the idle list of its partition. */
     struct decision_name name;
     uint16_t partition;
     enum txn_decision_state state;
     bool written;     /* Some use of the record has made a proposal. */
+    bool agreeing;    /* PROPOSED: a proposal or a call is in flight. */
+    bool abandoned;   /* The coordinator has lost its quorum, so others may recover this use. */
     bool unresolved;  /* W replicas may not know that some committed intent is gone. */
     uint64_t watch;   /* Rule 12: on the record, from before the first intent. */
     struct buf value; /* The intents that commit: paxos.h. */
     uint64_t began_ns, deadline_ns;
+    uint64_t give_up_ns; /* A proposal without a live quorum is awaited until then. */
     uint64_t sequence;   /* The storage batch that was open when the decision began. */
     uint64_t size;       /* The bytes of the keys and values of its transactions. */
     uint32_t users;      /* The transactions that have joined and not left. */
@@ -53,10 +56,12 @@ struct txn_decision {
 };
 
 /* A prepared transaction. `on_decided` is called once, possibly before txn_decision_wait returns,
- * with TXN_COMMITTED, TXN_UNCERTAIN, or the reason why nothing was proposed. */
+ * with TXN_COMMITTED, TXN_UNCERTAIN, or the reason why nothing was proposed. `on_abandoned` may
+ * come first: the outcome is overdue, and the client is to get TXN_UNCERTAIN. */
 struct txn_decision_waiter {
     struct list link;
     void (*on_decided)(struct txn_decision_waiter *waiter, enum txn_outcome outcome);
+    void (*on_abandoned)(struct txn_decision_waiter *waiter);
 };
 
 /* The records of one partition. */
@@ -83,9 +88,11 @@ void txn_decisions_init(struct txn_decisions *decisions, struct txn_ops *ops,
                         struct txn_watches *watches, struct txn_calls *calls);
 /* Free all memory, without a callback. Recovery deletes the records later. */
 void txn_decisions_release(struct txn_decisions *decisions);
+/* Extend all deadlines by the length of a pause of this process. */
+void txn_decisions_on_resume(struct txn_decisions *decisions, uint64_t paused_ns);
 /* Return a partition that can hold a decision of this node, `preferred` if possible, or -1. */
 int txn_decisions_partition(const struct txn_decisions *decisions, uint16_t preferred);
-/* Return the decision `name` if it is in use on this node, else NULL. */
+/* Return the decision `name` if this node is working on it or knows its outcome, else NULL. */
 const struct txn_decision *txn_decision_find(const struct txn_decisions *decisions,
                                              const struct decision_name *name);
 /* Return the decision for a transaction with `size` bytes of keys and values, on the replicas of
