@@ -381,7 +381,8 @@ static void join_decision(struct transaction *txn)
         return;
     }
     txn->first_partition = partition_of_key(protocol->env, first->read.key);
-    txn->decision = txn_decision_join(&protocol->decisions, txn->first_partition, size);
+    txn->decision = txn_decision_join(&protocol->decisions, txn->first_partition, size,
+                                      txn->attempt.deadline_ns);
     if (txn->decision == NULL) {
         txn->result.outcome = TXN_NO_QUORUM;
         txn->result.partition = txn->first_partition;
