@@ -329,7 +329,7 @@ static void format_txn(struct world *world, struct buf *out, const struct messag
         buf_printf(out, "result of the forwarded transaction");
         return;
     case MESSAGE_TXN_RESERVE:
-        buf_printf(out, message->txn_schedule.body.size > 12 ? "reserve keys" : "release the keys");
+        buf_printf(out, message->txn_schedule.body.size > 20 ? "reserve keys" : "release the keys");
         return;
     case MESSAGE_TXN_CALL:
         buf_printf(out, "transaction: %s %s", STEPS[message->txn_call.body.data[0]],
