@@ -81,16 +81,6 @@ bool transact_check_options(struct invocation *in)
     return true;
 }
 
-/* Return the name under which a script's calls are checked. The empty name disables the checks, so
- * a user with that name gets one that no user can have, and is denied every call. */
-static struct bytes acl_name_of(const struct acl_user *user)
-{
-    if (user->unrestricted) {
-        return BYTES_LITERAL("");
-    }
-    return user->name.size > 0 ? user->name : BYTES_LITERAL(" ");
-}
-
 struct transact *transact_new(const struct invocation *in, struct bytes watches)
 {
     const struct session *session = in->session;
@@ -117,7 +107,8 @@ struct transact *transact_new(const struct invocation *in, struct bytes watches)
                       .cluster_mode = session->listener_mode == LISTENER_CLUSTER,
                       .monitored = sessions_monitors_count(in->clients) > 0,
                       .notify_events = keyspace_events_enabled(in->clients),
-                      .user = acl_name_of(session->user),
+                      .restricted = transact->is_restricted,
+                      .user = transact->is_restricted ? session->user->name : BYTES_LITERAL(""),
                       .watches = watches,
                   });
     while (program_next_watch(&watched, &watch)) {

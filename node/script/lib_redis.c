@@ -112,10 +112,10 @@ static int redis_acl_check_cmd(lua_State *lua)
     }
     vm_charge(lua, 512);
     const struct acl_user *user =
-        context->user.size > 0 ? acl_find(context->host.acl, context->user) : NULL;
+        context->restricted ? acl_find(context->host.acl, context->user) : NULL;
     lua_pushboolean(lua, user != NULL
                              ? acl_check(user, command, call.argv, call.argc, &at) == ACL_ALLOWED
-                             : context->user.size == 0);
+                             : !context->restricted);
     return 1;
 }
 

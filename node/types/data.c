@@ -52,7 +52,7 @@ static bool check_permissions(struct data_call *call)
     struct data_context *context = call->context;
     uint32_t at = 0;
 
-    if (context->user.size == 0) {
+    if (!context->restricted) {
         return true;
     }
     /* The user is looked up each time, because it may be deleted while a script is suspended. */

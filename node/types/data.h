@@ -48,7 +48,8 @@ struct data_context {
     struct arena *scratch; /* Memory that data_execute resets before each command. */
     int64_t now_ms;        /* The time of the transaction in Unix ms. */
     uint8_t database;  /* Changed by SELECT in a script, and set again for each queued command. */
-    struct bytes user; /* The ACL user whose permissions apply in scripts; empty: unrestricted. */
+    bool restricted;   /* The permissions of `user` apply in scripts. */
+    struct bytes user; /* The name of an ACL user. */
     bool cluster_mode; /* The client uses the cluster-mode listener. */
     bool monitored;    /* The client's node shows the commands of scripts to MONITOR. */
     uint32_t notify_events;   /* The enum notify_class bits that are published. */

@@ -5,7 +5,7 @@
 #include "quorum/record/blob_ref.h"
 #include "quorum/record/key.h"
 
-enum { FLAG_CLUSTER_MODE = 1, FLAG_MONITORED = 2 };
+enum { FLAG_CLUSTER_MODE = 1, FLAG_MONITORED = 2, FLAG_RESTRICTED = 4 };
 enum { LARGE_MARKED = UINT8_MAX }; /* In place of the index of the large argument. */
 
 #define ERROR_MALFORMED                                                                            \
@@ -19,7 +19,8 @@ void program_begin(struct buf *program, const struct program_header *header)
     buf_put_be64(program, 0);
     buf_put_u8(program, header->resp);
     buf_put_u8(program, (uint8_t)((header->cluster_mode ? FLAG_CLUSTER_MODE : 0) |
-                                  (header->monitored ? FLAG_MONITORED : 0)));
+                                  (header->monitored ? FLAG_MONITORED : 0) |
+                                  (header->restricted ? FLAG_RESTRICTED : 0)));
     buf_put_be32(program, header->notify_events);
     effects_put_string(program, header->user);
     effects_put_string(program, header->watches);
@@ -133,10 +134,11 @@ static void begin_execution(struct execution *execution, struct bytes program, s
     context->cluster_mode = (flags & FLAG_CLUSTER_MODE) != 0;
     context->monitored = (flags & FLAG_MONITORED) != 0;
     context->notify_events = reader_be32(&in);
+    context->restricted = (flags & FLAG_RESTRICTED) != 0;
     context->user = effects_read_string(&in);
     execution->watches = effects_read_string(&in);
     in.failed = in.failed || (execution->reply.resp != 2 && execution->reply.resp != 3) ||
-                flags > (FLAG_CLUSTER_MODE | FLAG_MONITORED);
+                flags > (FLAG_CLUSTER_MODE | FLAG_MONITORED | FLAG_RESTRICTED);
     execution->commands = in;
 }
 

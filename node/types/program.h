@@ -19,7 +19,7 @@
 
 struct program_header {
     uint8_t resp;
-    bool cluster_mode, monitored; /* See struct data_context. */
+    bool cluster_mode, monitored, restricted; /* See struct data_context. */
     uint32_t notify_events;
     struct bytes user;
     struct bytes watches; /* The output of program_add_watch. */

@@ -74,8 +74,11 @@ TEST(a_call_from_a_script_is_checked)
     ck_assert(acl_load(acl, bytes_of("user u on nopass ~k* +@all -del"), &world->text));
     world->host.acl = acl;
     for (size_t i = 0; i < ARRAY_COUNT(CASES); i++) {
-        struct data_context context = {
-            .host = world->host, .view = world->view, .scratch = &scratch, .user = bytes_of("u")};
+        struct data_context context = {.host = world->host,
+                                       .view = world->view,
+                                       .scratch = &scratch,
+                                       .restricted = true,
+                                       .user = bytes_of("u")};
         struct reply reply = {.buf = &world->output, .resp = 2};
         struct bytes argv[WORLD_ARGS_MAX];
         const char *line = CASES[i][0];
