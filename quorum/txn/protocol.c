@@ -15,7 +15,7 @@ void txn_protocol_init(struct txn_protocol *protocol, struct vnode_layer *layer,
     txn_ops_init(&protocol->ops, layer, blobs, fence);
     txn_calls_init(&protocol->calls, &layer->vnodes,
                    (struct txn_server){txn_participant_serve, &protocol->participant});
-    txn_decisions_init(&protocol->decisions, &protocol->ops, &protocol->watches);
+    txn_decisions_init(&protocol->decisions, &protocol->ops, &protocol->watches, &protocol->calls);
     protocol->participant = (struct txn_participant){
         .env = layer->env,
         .blobs = blobs,
@@ -57,8 +57,8 @@ void txn_protocol_on_resume(struct txn_protocol *protocol, uint64_t paused_ns)
     LIST_FOR (link, &protocol->attempts) {
         struct txn_attempt *attempt = CONTAINER_OF(link, struct txn_attempt, link);
         attempt->deadline_ns += paused_ns;
-        attempt->give_up_ns += paused_ns;
     }
+    txn_decisions_on_resume(&protocol->decisions, paused_ns);
     txn_calls_on_resume(&protocol->calls, paused_ns);
     txn_ops_on_resume(&protocol->ops, paused_ns);
     txn_watches_on_resume(&protocol->watches, paused_ns);

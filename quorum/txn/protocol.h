@@ -35,7 +35,6 @@ struct txn_attempt {
     struct timer timer;
     struct arena arena;
     uint64_t deadline_ns; /* txn_commit: the end of the preparation. */
-    uint64_t give_up_ns;  /* txn_commit: a decision without a live quorum is awaited until then. */
 };
 
 struct txn_protocol_stats {
