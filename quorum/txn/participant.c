@@ -367,7 +367,8 @@ static void serve_inquire(struct txn_participant *participant, struct txn_caller
 {
     const struct txn_decision *ours = txn_decision_find(participant->decisions, &call->decision);
     /* Resolving many intents takes long, and every replica would repeat the work. */
-    bool answers = ours != NULL && ours->known && ours->value.size <= INQUIRY_VALUE_MAX;
+    bool answers =
+        ours != NULL && ours->state == TXN_DECISION_KNOWN && ours->value.size <= INQUIRY_VALUE_MAX;
     struct txn_reply reply = txn_reply_of(answers ? TXN_COMMITTED : TXN_CONFLICT);
 
     reply.stale = ours == NULL;
