@@ -29,6 +29,8 @@ struct data_host {
     struct runners *runners; /* The fibers on which programs run. */
     /* Return the number of this node's subscribers of a channel. */
     uint64_t (*subscribers_count)(const void *context, bool is_shard, struct bytes channel);
+    /* Return the seconds since this node saw the encoded key used, or since `written_ms`. */
+    int64_t (*idle_s)(const void *context, struct bytes key, int64_t written_ms);
     const void *context;
 };
 
@@ -51,7 +53,8 @@ struct data_context {
     struct arena *scratch; /* Memory that data_execute resets before each command. */
     int64_t now_ms;        /* The time of the transaction in Unix ms. */
     uint8_t database;  /* Changed by SELECT in a script, and set again for each queued command. */
-    struct bytes user; /* The ACL user whose permissions apply in scripts; empty: unrestricted. */
+    bool restricted;   /* The permissions of `user` apply in scripts. */
+    struct bytes user; /* The name of an ACL user. */
     bool cluster_mode; /* The client uses the cluster-mode listener. */
     bool monitored;    /* The client's node shows the commands of scripts to MONITOR. */
     enum attempt attempt;

@@ -6,8 +6,8 @@
 #include "quorum/record/blob_ref.h"
 #include "quorum/record/key.h"
 
-enum { FLAG_CLUSTER_MODE = 1, FLAG_MONITORED = 2, FLAG_REPORTS_WRITES = 4 };
-enum { ATTEMPT_SHIFT = 3 };        /* The higher bits of the flags are an enum attempt. */
+enum { FLAG_CLUSTER_MODE = 1, FLAG_MONITORED = 2, FLAG_RESTRICTED = 4, FLAG_REPORTS_WRITES = 8 };
+enum { ATTEMPT_SHIFT = 4 };        /* The higher bits of the flags are an enum attempt. */
 enum { LARGE_MARKED = UINT8_MAX }; /* In place of the index of the large argument. */
 
 #define ERROR_MALFORMED                                                                            \
@@ -22,6 +22,7 @@ void program_begin(struct buf *program, const struct program_header *header)
     buf_put_u8(program, header->resp);
     buf_put_u8(program, (uint8_t)((header->cluster_mode ? FLAG_CLUSTER_MODE : 0) |
                                   (header->monitored ? FLAG_MONITORED : 0) |
+                                  (header->restricted ? FLAG_RESTRICTED : 0) |
                                   (header->reports_writes ? FLAG_REPORTS_WRITES : 0) |
                                   (int)header->attempt << ATTEMPT_SHIFT));
     buf_put_be32(program, header->notify_events);
@@ -139,6 +140,7 @@ static void begin_execution(struct execution *execution, struct bytes program, s
     context->attempt = (enum attempt)(flags >> ATTEMPT_SHIFT);
     execution->reports_writes = (flags & FLAG_REPORTS_WRITES) != 0;
     context->notify_events = reader_be32(&in);
+    context->restricted = (flags & FLAG_RESTRICTED) != 0;
     context->user = effects_read_string(&in);
     execution->watches = effects_read_string(&in);
     in.failed = in.failed || (execution->reply.resp != 2 && execution->reply.resp != 3) ||

@@ -11,22 +11,18 @@
 #include "base/mutant.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
-#include "quorum/txn/paxos.h"
 #include "quorum/txn/protocol.h"
 #include "quorum/vnode/layer.h"
-#include "quorum/vnode/status.h"
-#include "ring/slot.h"
 
 static const uint64_t MS = 1000000;
 
 enum {
-    CALL_BYTES = 16 * 1024,
+    CALL_BYTES = 4 * 1024,
     DECISION_SIZE_MIN = 1024 * 1024, /* A frame holds this much, or a value of the maximum size. */
     DECISION_ENTRY_SIZE = 16,        /* Beside the key. */
-    CALLS_MAX = 256,                 /* In flight for one transaction. */
+    CALLS_MAX = 1024,                /* In flight for one transaction. */
     ITEMS_PER_RUN = 1024,            /* Calls that end at once must not hold up the event loop. */
     RESOLVE_TIMEOUT_MS = 2000,       /* Of each call after the decision. */
-    DECIDE_TICK_MS = 50,             /* Between looks at a decision that is not known yet. */
     STALE_MANY = 4, /* With this many stale keys, the keys that were not reached are refreshed. */
 };
 
@@ -44,16 +40,16 @@ struct transaction {
     struct txn_attempt attempt;
     struct txn_protocol *protocol;
     struct txn_commit_waiter waiter;
-    uint64_t timeout_ns; /* From the start to the deadline. */
     struct item *items;
     uint32_t count;
     struct txn_decision *decision; /* NULL if the transaction writes nothing. */
+    struct txn_decision_waiter prepared;
+    uint16_t first_partition; /* Of the first written key. */
 
     enum phase phase;
     uint32_t next;      /* The first item that the phase has not reached. */
     uint32_t in_flight; /* The weight of the calls. */
     bool advancing;     /* A reply arrived while a call was being started. */
-    bool agreeing;      /* DECIDING: a proposal or a call is in flight. */
     bool replied;
     bool unresolved; /* W replicas may not know that some committed intent is gone. */
     uint32_t *stale;
@@ -243,141 +239,41 @@ static void enter(struct transaction *txn, enum phase phase)
     ASSERT(txn->in_flight == 0);
     txn->phase = phase;
     txn->next = 0;
-    if (phase == RESOLVING && txn->decision != NULL && txn->result.outcome != TXN_UNCERTAIN) {
-        txn_decision_settle(txn->decision, txn->result.outcome == TXN_COMMITTED);
-    }
 }
 
-static uint16_t decision_partition(const struct transaction *txn)
+static void on_decided(struct txn_decision_waiter *waiter, enum txn_outcome outcome)
 {
-    return (uint16_t)slot_partition(txn->decision->name.slot,
-                                    txn->protocol->env->options.partitions_count);
-}
+    struct transaction *txn = CONTAINER_OF(waiter, struct transaction, prepared);
 
-static uint64_t decide_until_ns(const struct transaction *txn)
-{
-    return txn->attempt.deadline_ns + TXN_DECIDE_OVERTIME_MS * MS;
-}
-
-static void decided(struct transaction *txn, enum txn_outcome outcome)
-{
     ASSERT(txn->phase == DECIDING);
-    ASSERT(!txn->agreeing);
     txn->result.outcome = outcome;
-    txn->result.partition = decision_partition(txn);
+    txn->result.partition = txn->first_partition;
     enter(txn, RESOLVING);
     advance(txn);
 }
 
-/* Rule 13: the empty set is an abort only if the decision cannot have been deleted after a commit.
- * After a failure, the next tick tries again. */
-static void on_learned(void *context, uint64_t token, const struct txn_reply *reply)
+static void on_abandoned(struct txn_decision_waiter *waiter)
 {
-    struct transaction *txn = context;
+    struct transaction *txn = CONTAINER_OF(waiter, struct transaction, prepared);
+    const struct txn_commit_result result = {
+        .outcome = TXN_UNCERTAIN, .blocker = QUORUM_MEMBER_NONE, .partition = txn->first_partition};
 
-    (void)token;
-    ASSERT(txn->agreeing);
-    txn->agreeing = false;
-    if (reply->outcome != TXN_COMMITTED) {
-        return;
-    }
-    bool ours = bytes_equal(reply->record.value, buf_bytes(&txn->decision->value));
-    bool aborted = MUTANT(txn_abort_trusted) ||
-                   (reply->record.live && reply->record.value.size == 0 &&
-                    txn_decision_is_intact(&txn->protocol->decisions, txn->decision));
-    decided(txn, ours ? TXN_COMMITTED : aborted ? TXN_CONFLICT : TXN_UNCERTAIN);
-}
-
-/* This node runs Paxos itself if it can, because it holds the proposal. */
-static void learn(struct transaction *txn)
-{
-    struct txn_protocol *protocol = txn->protocol;
-    bool is_ready = txn_ops_is_ready(&protocol->ops, decision_partition(txn));
-    const struct txn_call call = {
-        .kind = TXN_CALL_DECIDE,
-        .access.read.key = decision_key(&txn->decision->name, &protocol->env->step),
-        .decision = txn->decision->name,
-        .deadline_ns = decide_until_ns(txn),
-    };
-
-    ASSERT(!txn->agreeing);
-    txn->agreeing = true;
-    txn_call_start(&protocol->calls, &call,
-                   is_ready ? protocol->env->options.self : QUORUM_MEMBER_NONE,
-                   (struct txn_call_waiter){on_learned, txn, 0});
-}
-
-/* Replicas that are live but slow are no reason to give up. Once the quorum has been missing for a
- * whole timeout, the caller gets TXN_UNCERTAIN, and other nodes may recover the transaction. */
-static void on_decide_tick(struct transaction *txn)
-{
-    struct txn_attempt *attempt = &txn->attempt;
-    struct env *env = txn->protocol->env;
-
-    ASSERT(txn->phase == DECIDING);
-    if (vnode_has_quorum(txn->protocol->calls.vnodes, decision_partition(txn))) {
-        attempt->give_up_ns = env->now.ns + txn->timeout_ns;
-    }
-    uint64_t until_ns = MIN(MAX(attempt->give_up_ns, attempt->deadline_ns), decide_until_ns(txn));
-    bool gives_up = txn->replied || env->now.ns >= MIN(until_ns, env->drain_ns);
-    if (gives_up && !txn->agreeing) {
-        decided(txn, TXN_UNCERTAIN);
-        return;
-    }
-    timer_set(&env->timers, &attempt->timer,
-              MIN(env->now.ns + DECIDE_TICK_MS * MS, gives_up ? UINT64_MAX : env->drain_ns));
-    if (gives_up && !txn->replied) {
-        const struct txn_commit_result result = {.outcome = TXN_UNCERTAIN,
-                                                 .blocker = QUORUM_MEMBER_NONE,
-                                                 .partition = decision_partition(txn)};
-        txn->replied = true;
-        txn_decision_abandon(txn->decision);
-        txn->waiter.on_done(txn->waiter.context, txn->waiter.token, &result);
-    } else if (!txn->agreeing) {
-        learn(txn);
-    }
-}
-
-static void on_proposed(void *context, uint16_t member, uint64_t token,
-                        const struct txn_paxos_result *result)
-{
-    struct transaction *txn = context;
-    struct env *env = txn->protocol->env;
-    enum txn_outcome outcome = result->outcome;
-
-    (void)member, (void)token;
-    ASSERT(txn->agreeing);
-    txn->agreeing = false;
-    if (outcome == TXN_UNCERTAIN) {
-        timer_set(&env->timers, &txn->attempt.timer, env->now.ns);
-    } else {
-        /* The next attempt may find a better partition for its decision. */
-        decided(txn,
-                outcome == TXN_NO_QUORUM || outcome == TXN_UNREADABLE ? TXN_CONFLICT : outcome);
-    }
+    ASSERT(!txn->replied);
+    txn->replied = true;
+    txn->waiter.on_done(txn->waiter.context, txn->waiter.token, &result);
 }
 
 static void propose(struct transaction *txn)
 {
-    struct txn_protocol *protocol = txn->protocol;
-
     ASSERT(txn->result.outcome == TXN_COMMITTED);
     for (uint32_t i = 0; i < txn->count; i++) {
         if (txn->items[i].access.writes) {
             txn_decision_add(txn->decision, txn->items[i].access.read.key, txn->items[i].dot);
         }
     }
-    const struct txn_proposal proposal = {
-        .name = txn->decision->name,
-        .value = buf_bytes(&txn->decision->value),
-        .watch = txn->decision->watch,
-        .deadline_ns = decide_until_ns(txn),
-        .waiter = {.on_done = on_proposed, .context = txn},
-    };
-    txn->agreeing = true;
-    timer_set(&protocol->env->timers, &txn->attempt.timer,
-              protocol->env->now.ns + DECIDE_TICK_MS * MS);
-    txn_paxos_propose(&protocol->ops, &protocol->watches, &proposal);
+    txn->prepared =
+        (struct txn_decision_waiter){.on_decided = on_decided, .on_abandoned = on_abandoned};
+    txn_decision_wait(txn->decision, &txn->prepared);
 }
 
 /* -- The phases. */
@@ -420,8 +316,7 @@ static void advance(struct transaction *txn)
         bool good = txn->result.outcome == TXN_COMMITTED;
         if (txn->phase == RESOLVING) {
             if (txn->decision != NULL) {
-                txn_decision_end(&txn->protocol->decisions, txn->decision,
-                                 !txn->unresolved && txn->result.outcome != TXN_UNCERTAIN);
+                txn_decision_leave(txn->decision, !txn->unresolved);
             }
             ASSERT(txn->replied);
             attempt_free(&txn->attempt);
@@ -434,6 +329,9 @@ static void advance(struct transaction *txn)
             propose(txn);
         } else {
             enter(txn, RESOLVING);
+            if (txn->decision != NULL) {
+                txn_decision_withdraw(txn->decision);
+            }
         }
     }
     txn->advancing = false;
@@ -444,11 +342,7 @@ static void on_timer(void *context, struct timer *timer)
     struct transaction *txn = context;
 
     ASSERT(timer == &txn->attempt.timer);
-    if (txn->phase == DECIDING) {
-        on_decide_tick(txn);
-    } else {
-        advance(txn);
-    }
+    advance(txn);
 }
 
 static struct item item_of(const struct txn_access *access, struct arena *arena)
@@ -472,18 +366,26 @@ static struct item item_of(const struct txn_access *access, struct arena *arena)
     return item;
 }
 
-/* Rule 12: the decision is watched before the first intent is issued. */
-static void begin_decision(struct transaction *txn, struct bytes first_key)
+static void join_decision(struct transaction *txn)
 {
     struct txn_protocol *protocol = txn->protocol;
-    uint16_t preferred = partition_of_key(protocol->env, first_key);
-    int partition = txn_decisions_partition(&protocol->decisions, preferred);
+    const struct txn_access *first = NULL;
+    uint64_t size = 0;
 
-    if (partition >= 0) {
-        txn->decision = txn_decision_begin(&protocol->decisions, (uint16_t)partition);
-    } else {
+    for (uint32_t i = 0; i < txn->count; i++) {
+        const struct txn_access *access = &txn->items[i].access;
+        size += DECISION_ENTRY_SIZE + access->read.key.size + access->write.value.size;
+        first = first == NULL && access->writes ? access : first;
+    }
+    if (first == NULL || txn->result.outcome != TXN_COMMITTED) {
+        return;
+    }
+    txn->first_partition = partition_of_key(protocol->env, first->read.key);
+    txn->decision = txn_decision_join(&protocol->decisions, txn->first_partition, size,
+                                      txn->attempt.deadline_ns);
+    if (txn->decision == NULL) {
         txn->result.outcome = TXN_NO_QUORUM;
-        txn->result.partition = preferred;
+        txn->result.partition = txn->first_partition;
     }
 }
 
@@ -509,7 +411,6 @@ void txn_commit(struct txn_protocol *protocol, const struct txn_access *accesses
     txn->protocol = protocol;
     txn->waiter = waiter;
     txn->attempt.deadline_ns = deadline_ns;
-    txn->timeout_ns = deadline_ns - MIN(deadline_ns, protocol->env->now.ns);
     txn->count = count;
     txn->items = ARENA_ARRAY(arena, struct item, count);
     txn->stale = ARENA_ARRAY(arena, uint32_t, count);
@@ -521,10 +422,8 @@ void txn_commit(struct txn_protocol *protocol, const struct txn_access *accesses
     }
     for (uint32_t i = 0; i < count; i++) {
         txn->items[i] = item_of(&accesses[i], arena);
-        if (accesses[i].writes && txn->decision == NULL && txn->result.outcome == TXN_COMMITTED) {
-            begin_decision(txn, accesses[i].read.key);
-        }
     }
+    join_decision(txn);
     advance(txn);
 }
 
