@@ -137,7 +137,7 @@ def dump_and_restore_interoperate_with_redis(cluster, redis):
                 check_equal(other.call("GET", "travels"), value, "what has travelled")
         theirs.call("HSET", "hash", "a", "b")
         reply = ours.call("RESTORE", "hash", "0", theirs.call("DUMP", "hash"), "REPLACE")
-        check("accepts only strings" in str(reply), f"RESTORE of a hash: {reply}")
+        check_equal((reply, ours.call("HGET", "hash", "a")), ("OK", b"b"), "RESTORE of a hash")
         check_equal(ours.call("RESTORE", "fresh", "0", dump), "OK", "RESTORE without REPLACE")
         reply = ours.call("RESTORE", "fresh", "0", dump)
         check(str(reply).startswith("BUSYKEY"), f"RESTORE of an existing key: {reply}")

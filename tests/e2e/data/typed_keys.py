@@ -50,31 +50,27 @@ def a_collection_expires_with_an_event(cluster):
         check_equal(client.call("TYPE", "s"), "none", "TYPE")
 
 
-def a_database_that_became_quorum_keeps_its_collections_intact(cluster):
-    cluster.stop()
-    cluster.options["db.0.consistency"] = "quorum"
-    cluster.start()
-    cluster.wait_all_live()
+def no_collection_enters_a_quorum_database(cluster):
     with cluster[0].connect() as client:
         payload = client.call("DUMP", "h")
-        for words in (("HGET", "h", "f"), ("HSET", "new", "f", "v"), ("RESTORE", "new", 0, payload, "REPLACE")):
-            check("consistency = linearizable" in client.call(*words), f"{words[0]} names the setting")
-        for words in (("INCR", "h"), ("INCRBYFLOAT", "h", 1), ("SET", "h", "v", "GET"), ("GETEX", "h", "EX", 1)):
-            check_equal(client.call(*words), WRONG_TYPE, words)
-        check_equal(client.call("EXPIRE", "h", 1000), 1, "EXPIRE")
-        check_equal(client.call("DUMP", "h"), payload, "the hash after a TTL update")
-        check_equal(client.pipeline([("SET", "h", "v"), ("GET", "h")]), ["OK", b"v"], "SET replaces the hash")
+        for words in (("COPY", "h", "h", "DB", 1), ("MOVE", "h", 1), ("SELECT", 1), ("HGET", "h", "f"),
+                      ("HSET", "h", "f", "v"), ("RESTORE", "h", 0, payload, "REPLACE")):
+            reply = client.call(*words)
+            check(words[0] == "SELECT" or "consistency = linearizable" in str(reply),
+                  f"{words[0]} names the setting: {reply}")
+        check_equal(client.call("TYPE", "h"), "none", "TYPE")
 
 
 def body():
-    options = {"enable-debug-command": "yes", "notify-keyspace-events": "Ex", "request-timeout-ms": 10000}
+    options = {"enable-debug-command": "yes", "notify-keyspace-events": "Ex", "request-timeout-ms": 10000,
+               "db.1.consistency": "quorum"}
     with Cluster(arguments().ringfort, options=options) as cluster:
         cluster.wait_all_live()
         run_claims([
             string_commands_refuse_a_collection_on_every_node,
             a_large_collection_is_described_in_every_context,
             a_collection_expires_with_an_event,
-            a_database_that_became_quorum_keeps_its_collections_intact,
+            no_collection_enters_a_quorum_database,
         ], cluster)
 
 
