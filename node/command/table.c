@@ -43,6 +43,11 @@
 #include "node/types/expire.h"
 #include "node/types/keyspace.h"
 #include "node/types/lcs.h"
+#include "node/types/stream/entries.h"
+#include "node/types/stream/pending.h"
+#include "node/types/stream/read.h"
+#include "node/types/stream/xgroup.h"
+#include "node/types/stream/xinfo.h"
 #include "node/types/string.h"
 
 /* Each table_*.h holds the rows of one group. The columns are the fields of struct command:
@@ -86,6 +91,7 @@ static const struct command ROWS[] = {
 #include "node/command/table_ringfort.h"
 #include "node/command/table_scripting.h"
 #include "node/command/table_server.h"
+#include "node/command/table_stream.h"
 #include "node/command/table_string.h"
 #include "node/command/table_transactions.h"
 };

@@ -28,9 +28,6 @@ static const struct {
      "zinterstore zlexcount zmpop zmscore zpopmax zpopmin zrandmember zrange zrangebylex "
      "zrangebyscore zrangestore zrank zrem zremrangebylex zremrangebyrank zremrangebyscore "
      "zrevrange zrevrangebylex zrevrangebyscore zrevrank zscan zscore zunion zunionstore "},
-    {"streams are",
-     " xack xadd xautoclaim xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup "
-     "xrevrange xsetid xtrim "},
     {"geo commands are", " geoadd geodist geohash geopos georadius georadius_ro georadiusbymember "
                          "georadiusbymember_ro geosearch geosearchstore "},
     {"HyperLogLogs are", " pfadd pfcount pfdebug pfmerge pfselftest "},

@@ -29,6 +29,7 @@ enum notify_class {
     NOTIFY_GENERIC = 1,
     NOTIFY_STRING = 2,
     NOTIFY_EXPIRED = 1 << 6,
+    NOTIFY_STREAM = 1 << 8,
     NOTIFY_ALL = (1 << 10) - 1, /* The letter A: every class below NOTIFY_NEW. */
     NOTIFY_NEW = 1 << 10,
     NOTIFY_KEYSPACE = 1 << 11,
@@ -130,6 +131,7 @@ struct options {
     uint64_t pubsub_max_bytes;
     uint32_t script_max_time_ms;
     uint64_t script_max_memory_bytes;
+    uint32_t stream_node_max_entries;
     uint64_t pubsub_output_max_bytes, pubsub_output_soft_bytes;
     uint32_t pubsub_output_soft_ms;
     uint32_t requests_max;

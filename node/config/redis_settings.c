@@ -15,7 +15,6 @@ static const struct redis_setting SETTINGS[] = {
     {"list-max-listpack-size", "list-max-ziplist-size", "-2", SETTING_INT32, INT32_MIN},
     {"set-max-intset-entries", NULL, "512", SETTING_INT64, 0},
     {"stream-node-max-bytes", NULL, "4096", SETTING_MEMORY, 0},
-    {"stream-node-max-entries", NULL, "100", SETTING_INT64, 0},
     {"zset-max-listpack-entries", "zset-max-ziplist-entries", "128", SETTING_INT64, 0},
     {"zset-max-listpack-value", "zset-max-ziplist-value", "64", SETTING_MEMORY, 0},
     {"activerehashing", NULL, "yes", SETTING_BOOL, 0},

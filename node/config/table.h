@@ -227,6 +227,8 @@ static const struct option OPTIONS[] = {
      "A Lua script or function that executes for longer is aborted, and writes nothing."},
     {"script-max-memory-bytes", KIND_SIZE, FIELD(script_max_memory_bytes), MB, GB, "64mb", NULL,
      "A Lua script or function that needs more memory is aborted, and writes nothing."},
+    {"stream-node-max-entries", KIND_NUMBER, FIELD(stream_node_max_entries), 1, 1000000, "100",
+     NULL, "Approximate trimming of a stream removes entries in blocks of this size."},
     {"txn-max-keys", KIND_NUMBER, FIELD(txn.keys_max), 1, 100000000, "1000000", NULL,
      "Maximum number of keys that one transaction reads or writes."},
     {"txn-max-bytes", KIND_SIZE, FIELD(txn.bytes_max), KB, 16 * GB, "256mb", NULL,

@@ -115,6 +115,14 @@ void reply_error_with_argument(struct reply *reply, const char *before, struct b
     buf_release(&text);
 }
 
+void reply_subcommand_syntax_error(struct reply *reply, const char *container,
+                                   struct bytes subcommand)
+{
+    reply_error_printf(
+        reply, "ERR unknown subcommand or wrong number of arguments for '%.*s'. Try %s HELP.",
+        (int)MIN(subcommand.size, (size_t)128), (const char *)subcommand.data, container);
+}
+
 void reply_integer(struct reply *reply, int64_t value)
 {
     bool negative = value < 0;
@@ -201,6 +209,26 @@ void reply_verbatim(struct reply *reply, struct bytes text)
 void reply_array(struct reply *reply, size_t count)
 {
     put_number_line(reply->buf, '*', count, false);
+}
+
+void reply_array_since(struct reply *reply, size_t start, size_t count)
+{
+    size_t end = reply->buf->size;
+
+    reply_array(reply, count);
+    reply_move_back(reply, end, start);
+}
+
+void reply_move_back(struct reply *reply, size_t from, size_t to)
+{
+    uint8_t *data = reply->buf->data, moved[128];
+    size_t size = reply->buf->size - from;
+
+    ASSERT(to <= from);
+    ASSERT(size <= sizeof(moved));
+    memcpy(moved, data + from, size);
+    memmove(data + to + size, data + to, from - to);
+    memcpy(data + to, moved, size);
 }
 
 void reply_map(struct reply *reply, size_t count)

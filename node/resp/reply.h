@@ -40,6 +40,9 @@ void reply_error_bytes(struct reply *reply, struct bytes text);
 /* Append an error that quotes a client's argument up to its first NUL, as Redis does. */
 void reply_error_with_argument(struct reply *reply, const char *before, struct bytes argument,
                                const char *after);
+/* Append Redis's error for invalid arguments of `subcommand`. `container` is in upper case. */
+void reply_subcommand_syntax_error(struct reply *reply, const char *container,
+                                   struct bytes subcommand);
 /* Append an integer. */
 void reply_integer(struct reply *reply, int64_t value);
 /* Append a copy of `value` as a bulk string. */
@@ -62,6 +65,11 @@ void reply_big_number(struct reply *reply, const char *digits);
 void reply_verbatim(struct reply *reply, struct bytes text);
 /* Start an array. The caller appends `count` elements. */
 void reply_array(struct reply *reply, size_t count);
+/* Make an array of the `count` elements that were appended since the buffer had `start` bytes. */
+void reply_array_since(struct reply *reply, size_t start, size_t count);
+/* Move the bytes from offset `from` on, at most 128, back to offset `to`. A header that depends on
+ * the elements after it can thus be appended after them. */
+void reply_move_back(struct reply *reply, size_t from, size_t to);
 /* Start a map, which is a flat array in RESP2. The caller appends `count` key-value pairs. */
 void reply_map(struct reply *reply, size_t count);
 /* Start a set, which is an array in RESP2. The caller appends `count` elements. */

@@ -56,11 +56,8 @@ enum run invocation_syntax_error(struct invocation *in)
 enum run invocation_subcommand_error(struct invocation *in)
 {
     ASSERT(in->argc > 1);
-    reply_error_printf(&in->reply,
-                       "ERR unknown subcommand or wrong number of arguments for '%.*s'. Try %s "
-                       "HELP.",
-                       invocation_quoted_size(in->argv[1], 128), (const char *)in->argv[1].data,
-                       invocation_container_name(in, in->command));
+    reply_subcommand_syntax_error(&in->reply, invocation_container_name(in, in->command),
+                                  in->argv[1]);
     return RUN_REPLIED;
 }
 

@@ -35,6 +35,7 @@ static const char *const CHANGEABLE[] = {
     "slowlog-max-len",
     "pubsub-max-bytes",
     "script-max-time-ms",
+    "stream-node-max-entries",
     "script-max-memory-bytes",
     "maxmemory-clients",
     "notify-keyspace-events",

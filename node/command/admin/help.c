@@ -88,6 +88,7 @@ static const char *group_title(const char *group)
                   {"pubsub", "Publish and subscribe"},
                   {"scripting", "Scripting"},
                   {"server", "Server"},
+                  {"stream", "Streams"},
                   {"string", "Strings"}};
 
     for (size_t i = 0; i < ARRAY_COUNT(TITLES); i++) {

@@ -81,6 +81,8 @@ def make_harmless(words):
     name = words[0].upper()
     if name == b"CLIENT" and len(words) > 2 and words[2].isdigit() and PAUSE_MAX < int(words[2]) < 2**63 - 2**60:
         words[2] = b"%d" % PAUSE_MAX
+    if name == b"XADD":  # A generated ID depends on the server's clock.
+        words[2:] = [b"50-*" if word == b"*" else word for word in words[2:]]
     if name in GROWING:
         words[1:] = [b"1000" if word.isdigit() and 1000 < int(word) < 2**32 else word for word in words[1:]]
     for i in range(1, len(words)):

@@ -1,0 +1,17 @@
+/* node/types/stream/pending.h - the commands that list, acknowledge and claim pending entries.
+ *
+ * Each function replies as Redis 7.0 does (node/types/data.h). A claim that finds nothing to claim
+ * or to remove writes nothing. Pure. */
+#pragma once
+
+#include "node/types/data.h"
+
+/* XACK key group ID ... */
+void apply_xack(struct data_call *call);
+/* XPENDING key group [[IDLE ms] start end count [consumer]] */
+void apply_xpending(struct data_call *call);
+/* XCLAIM key group consumer min-idle-time ID ... [IDLE ms] [TIME unix-ms] [RETRYCOUNT count]
+ * [FORCE] [JUSTID] [LASTID ID] */
+void apply_xclaim(struct data_call *call);
+/* XAUTOCLAIM key group consumer min-idle-time start [COUNT count] [JUSTID] */
+void apply_xautoclaim(struct data_call *call);
