@@ -46,6 +46,7 @@
 #include "node/types/keyspace.h"
 #include "node/types/lcs.h"
 #include "node/types/set.h"
+#include "node/types/sort/sort.h"
 #include "node/types/stream/entries.h"
 #include "node/types/stream/pending.h"
 #include "node/types/stream/read.h"

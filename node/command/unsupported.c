@@ -18,7 +18,6 @@ static const struct {
      " blmove blmpop blpop brpop brpoplpush lindex linsert llen lmove lmpop lpop lpos lpush lpushx "
      "lrange lrem lset ltrim rpop rpoplpush rpush rpushx "},
     {"blocking pops are", " bzmpop bzpopmax bzpopmin "},
-    {"the lists, sets and sorted sets that SORT needs are", " sort sort_ro "},
 };
 
 /* Redis's replication commands, which do not apply to Ringfort. */
