@@ -1,0 +1,132 @@
+"""DUMP and RESTORE of all types, from Redis to Ringfort and back, and the generic commands."""
+
+import random
+
+import rdb
+from scenarios import as_words, plain
+
+ITEMS = as_words(rdb.INTEGERS + rdb.STRINGS)
+SCORES = ["0", "-1", "1.5", "1e300", "-inf", "inf", "4503599627370497", "5e-324"]
+
+
+def contents(server, key):
+    """Return everything that a client can observe of a value, apart from the order of members."""
+    kind = plain(server("TYPE", key))
+    if kind == b"hash":
+        fields = sorted(plain(server("HKEYS", key)))
+        return kind, fields, server("HMGET", key, *fields)
+    if kind == b"set":
+        return kind, sorted(plain(server("SMEMBERS", key)))
+    if kind == b"stream":
+        info = plain(server("XINFO", "STREAM", key, "FULL", "COUNT", 0))
+        return kind, [pair for pair in zip(info[::2], info[1::2]) if not pair[0].startswith(b"radix")]
+    return kind, server(*{b"list": ["LRANGE", key, 0, -1], b"zset": ["ZRANGE", key, 0, -1, "WITHSCORES"]}
+                        .get(kind, ["GET", key]))
+
+
+def fill_stream(server, key, items):
+    """Add entries with the same and with other fields, deleted entries, and groups."""
+    server("MULTI")
+    for number, item in enumerate(items):
+        fields = ["a", item, "b", number] if random.random() < 0.8 else [item, "other"]
+        server("XADD", key, f"{1 + number**3}-{random.choice([0, 5, 2**64 - 1])}", *fields)
+    server("EXEC")
+    ids = [entry[0] for entry in plain(server("XRANGE", key, "-", "+"))]
+    for group in ["g", "12", ""][:random.randrange(4)]:
+        server("XGROUP", "CREATE", key, group, random.choice(["0", "0", "$"]))
+        server("XGROUP", "CREATECONSUMER", key, group, "idle")
+        for consumer in random.choices(["x", "y", "7"], k=4):
+            server("XREADGROUP", "GROUP", group, consumer, "COUNT", random.randint(1, 70), "STREAMS", key, ">")
+        server("XACK", key, group, *random.choices(ids, k=3))
+    if random.random() < 0.7:
+        server("XDEL", key, *random.choices(ids, k=3))
+
+
+def fill(server, kind, key):
+    size = random.choice([1, 3, 30, 100, 101, 600])
+    pool = random.choice([as_words(range(-300, 300)), as_words(rdb.INTEGERS), ITEMS, ITEMS + rdb.LONG])
+    items = random.choices(pool, k=min(size, 30)) + as_words(range(size - 30))
+    if kind == "stream":
+        fill_stream(server, key, items)
+    elif kind == "string":
+        server("SET", key, items[0])
+    elif kind == "hash":
+        server("HSET", key, *[word for item in items for word in (item, random.choice(ITEMS))])
+    elif kind == "zset":
+        server("ZADD", key, *[word for item in items for word in (random.choice(SCORES), item)])
+    else:
+        server("RPUSH" if kind == "list" else "SADD", key, *items)
+
+
+def restore_in_both(pair, key, payload):
+    pair.same("RESTORE", key, 0, payload, *random.choice([[], ["REPLACE"]]))
+    expected, found = contents(pair.theirs, key), contents(pair.ours, key)
+    pair.require(expected == found, expected, found)
+    return found
+
+
+def round_trip(pair, kind):
+    source = random.choice([pair.theirs, pair.ours])
+    fill(source, kind, "source")
+    original = contents(source, "source")
+    first = restore_in_both(pair, "first", plain(source("DUMP", "source")))
+    second = restore_in_both(pair, "second", plain(pair.ours("DUMP", "first")))
+    pair.require(original == first == second, original, second)
+    pair.both("DEL", "source")
+    generic_commands(pair, kind)
+    pair.same("DEL", "first", "second", "string")
+
+
+def keys_of_type(server, kind):
+    cursor, keys = None, set()
+    while cursor != b"0":
+        cursor, page = plain(server("SCAN", cursor or 0, "TYPE", kind))
+        keys.update(page)
+    return keys
+
+
+def generic_commands(pair, kind):
+    pair.same("SET", "string", "abc")
+    for words in (["GET"], ["GETEX"], ["GETEX", "PERSIST"], ["GETRANGE", 0, 1], ["STRLEN"], ["GETBIT", 1], ["BITCOUNT"],
+                  ["BITPOS", 1], ["LCS", "string"], ["MGET", "string"], ["EXISTS"], ["TTL"]):
+        pair.same(words[0], "first", *words[1:])
+    pair.same("OBJECT", "ENCODING", "second")
+    pair.same("DEBUG", "DIGEST-VALUE", "first", "missing", "second")
+    pair.same("DEBUG", "DIGEST")
+    for wanted in (kind.upper(), "string", "other"):
+        expected, found = keys_of_type(pair.theirs, wanted), keys_of_type(pair.ours, wanted)
+        pair.require(expected == found, expected, found)
+    pair.same("SET", "first", "new", "GET")
+    pair.same("SET", "first", "new")
+    pair.same("GET", "first")
+
+
+def other_encodings(pair):
+    for body in rdb.VALID:
+        restore_in_both(pair, "key", rdb.seal(body))
+        pair.same("DEL", "key")
+    for newer, older in rdb.NEWER:
+        pair.theirs("RESTORE", "key", 0, rdb.seal(older))
+        pair.ours("RESTORE", "key", 0, rdb.seal(newer, 11))
+        expected, found = contents(pair.theirs, "key"), contents(pair.ours, "key")
+        pair.require(expected == found, expected, found)
+        pair.same("DEL", "key")
+    pair.same("SET", "key", "kept")
+    for body in rdb.MALFORMED:
+        reply = plain(pair.ours("RESTORE", "key", 0, rdb.seal(body), "REPLACE"))
+        pair.require(reply == b"ERR Bad data format", body, reply)
+    pair.same("GET", "key")
+
+
+def scenario(pair):
+    pair.theirs("CONFIG", "SET", "rdbcompression", "yes")
+    try:
+        for kind in ["string", "list", "set", "zset", "hash", "stream"]:
+            round_trip(pair, kind)
+    finally:
+        pair.theirs("CONFIG", "SET", "rdbcompression", "no")
+    for item in ITEMS + rdb.LONG:
+        pair.same("SET", "key", item)
+        pair.same("DUMP", "key")
+    pair.same("DEL", "key")
+    other_encodings(pair)
