@@ -15,9 +15,6 @@ static const struct {
     {"exchanges of whole databases are", " swapdb "},
     {"script debugging sessions are", " script "},
     {"blocking pops are", " bzmpop bzpopmax bzpopmin "},
-    {"streams are",
-     " xack xadd xautoclaim xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup "
-     "xrevrange xsetid xtrim "},
 };
 
 /* Redis's replication commands, which do not apply to Ringfort. */

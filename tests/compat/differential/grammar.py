@@ -89,6 +89,8 @@ def make_harmless(words):
         words[2] = b"%d" % PAUSE_MAX
     if name in BLOCKING and len(words) > 2 and re.match(rb"\+?\d|-0$", words[BLOCKING[name]]):
         words[BLOCKING[name]] = b"0.001"
+    if name == b"XADD":  # A generated ID depends on the server's clock.
+        words[2:] = [b"50-*" if word == b"*" else word for word in words[2:]]
     if name in GROWING:
         words[1:] = [b"1000" if word.isdigit() and 1000 < int(word) < 2**32 else word for word in words[1:]]
     if name.endswith((b"RANDFIELD", b"RANDMEMBER")) and len(words) > 2 and words[2][:1] == b"-" \

@@ -162,6 +162,7 @@ static bool a_subscription_follows_its_partition(struct world *world)
 
     (void)subscribe(world);
     sets.epoch++;
+    sets.fallbacks_count = 0;
     sets.old = sets.new;
     sets.new.members[2] = world->subscriber;
     for (uint16_t i = 0; i < world->cluster->count; i++) {
