@@ -398,10 +398,10 @@ static inline void fill_body(struct maker *maker, struct message *message)
         return;
     case MESSAGE_NOTIFY:
         message->subscription.rank = some_bytes(maker, some(maker));
-        /* fall through */
+        __attribute__((fallthrough));
     case MESSAGE_SUBSCRIBE:
         message->subscription.changes = number(maker);
-        /* fall through */
+        __attribute__((fallthrough));
     case MESSAGE_UNSUBSCRIBE:
         message->key = some_key(maker);
         return;
