@@ -1,8 +1,10 @@
 #include "node/types/stream/read.h"
 
+#include "node/types/blocking.h"
 #include "node/types/stream/group.h"
 
 enum {
+    WOKEN_COUNT_DEFAULT = 1000, /* As in Redis: the COUNT of a client that has had to wait. */
     /* A consumer that polls its empty history is marked as seen only this often, because that is a
      * replicated write. */
     SEEN_RESOLUTION_MS = 1000,
@@ -16,7 +18,8 @@ struct read_request {
     bool uses_group; /* The command is XREADGROUP. */
     const struct bytes *group, *consumer;
     uint64_t count_max; /* Per stream. */
-    bool no_ack;
+    bool may_block, no_ack;
+    uint64_t timeout_ms;
     const struct bytes *keys; /* Points into the arguments; the IDs follow the keys. */
     uint32_t keys_count;
     struct stream_id *after; /* For each key: the ID after which to read, or UNDELIVERED. */
@@ -30,7 +33,7 @@ static bool refuse(struct data_call *call, const char *error)
     return false;
 }
 
-static bool parse_block(struct read_request *request)
+static bool parse_block(struct read_request *request, struct bytes timeout)
 {
     struct data_call *call = request->call;
 
@@ -39,7 +42,8 @@ static bool parse_block(struct read_request *request)
                                   " command is not allowed with BLOCK option from scripts");
         return false;
     }
-    return refuse(call, "ERR the BLOCK option is not in Ringfort yet");
+    request->may_block = true;
+    return blocking_parse_ms(call, timeout, &request->timeout_ms);
 }
 
 /* Parse the option at argument `*at`, and leave `*at` at its last argument. */
@@ -50,7 +54,7 @@ static bool parse_option(struct read_request *request, uint32_t *at)
     uint32_t left = call->argc - *at - 1;
 
     if (left > 0 && bytes_match_option(word, "BLOCK")) {
-        return parse_block(request);
+        return parse_block(request, call->argv[++*at]);
     }
     if (left > 0 && bytes_match_option(word, "COUNT")) {
         int64_t count = 0;
@@ -93,7 +97,7 @@ static bool parse_options(struct read_request *request)
         return refuse(call, ERROR_SYNTAX);
     }
     if (request->count_max == 0) {
-        request->count_max = UINT64_MAX;
+        request->count_max = blocking_is_retry(call) ? WOKEN_COUNT_DEFAULT : UINT64_MAX;
     }
     return request->group != NULL || !request->uses_group ||
            refuse(call, "ERR Missing GROUP option for XREADGROUP");
@@ -110,13 +114,15 @@ static bool prepare_stream(struct read_request *request, uint32_t index)
     struct data_call *call = request->call;
     struct bytes text = id_argument(request, index);
 
-    struct stream *stream = stream_open(call, request->keys[index], DATA_LOOKUP);
-    if (stream == NULL) {
-        return false;
-    }
-    if (bytes_match_option(text, "$")) {
-        request->after[index] = stream->last_id;
-        return true;
+    if (!blocking_skips_key(call, request->keys[index], VALUE_STREAM)) {
+        struct stream *stream = stream_open(call, request->keys[index], DATA_LOOKUP);
+        if (stream == NULL) {
+            return false;
+        }
+        if (bytes_match_option(text, "$")) {
+            request->after[index] = stream->last_id;
+            return true;
+        }
     }
     if (bytes_match_option(text, ">")) {
         return refuse(call, "ERR The > ID can be specified only when calling XREADGROUP using the "
@@ -132,11 +138,18 @@ static bool prepare_group(struct read_request *request, uint32_t index)
     struct bytes key = request->keys[index], text = id_argument(request, index);
     struct group group;
 
+    if (blocking_skips_key(call, key, VALUE_STREAM)) {
+        return refuse(call, "UNBLOCKED the stream key no longer exists");
+    }
     struct stream *stream = stream_open(call, key, DATA_LOOKUP);
     if (stream == NULL) {
         return false;
     }
     if (!group_find(stream, *request->group, &group)) {
+        if (blocking_is_retry(call)) {
+            return refuse(call,
+                          "NOGROUP the consumer group this client was blocked on no longer exists");
+        }
         group_reply_missing(stream, *request->group, " in XREADGROUP with GROUP option");
         return false;
     }
@@ -248,6 +261,9 @@ static bool serve(const struct read_request *request, uint32_t index)
     struct group group;
     uint64_t first;
 
+    if (blocking_skips_key(request->call, request->keys[index], VALUE_STREAM)) {
+        return false;
+    }
     /* Redis counts this second lookup as a hit or miss too. */
     struct stream *stream = stream_open(request->call, request->keys[index], DATA_LOOKUP);
     ASSERT(stream != NULL);
@@ -262,6 +278,37 @@ static bool serve(const struct read_request *request, uint32_t index)
 }
 
 /* ---- The commands ---- */
+
+/* Return a copy of XREAD's arguments with the resolved IDs. */
+static const struct bytes *resolved_arguments(const struct read_request *request)
+{
+    struct data_call *call = request->call;
+    struct arena *arena = data_arena(call);
+    struct bytes *argv = arena_copy(arena, call->argv, call->argc * sizeof(*argv));
+    struct bytes *ids = argv + call->argc - request->keys_count;
+
+    for (uint32_t i = 0; i < request->keys_count; i++) {
+        ids[i] = stream_id_format(request->after[i], arena_alloc(arena, STREAM_ID_TEXT_SIZE));
+    }
+    return argv;
+}
+
+static void wait_for_entries(const struct read_request *request)
+{
+    struct blocking_request wait = {.keys = request->keys,
+                                    .keys_count = request->keys_count,
+                                    .type = VALUE_STREAM,
+                                    .timeout_ms = request->timeout_ms,
+                                    .is_independent = !request->uses_group};
+
+    if (request->uses_group) {
+        wait.group = *request->group;
+    } else {
+        wait.argv = resolved_arguments(request);
+        wait.argc = request->call->argc;
+    }
+    blocking_wait(request->call, &wait);
+}
 
 static void read_streams(struct read_request *request)
 {
@@ -285,6 +332,9 @@ static void read_streams(struct read_request *request)
     }
     if (served == 0) {
         reply_null_array(reply);
+        if (request->may_block) {
+            wait_for_entries(request);
+        }
         return;
     }
     size_t end = reply->buf->size;

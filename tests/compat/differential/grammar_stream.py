@@ -89,7 +89,7 @@ class Streams:
 
     def read(self, ids):
         keys = [self.key() for _ in range(random.choice([1, 1, 2, 3]))]
-        return [*maybe("COUNT", self.count(), chance=0.85), "STREAMS", *keys,
+        return [*maybe("COUNT", self.count(), chance=0.85), *maybe("BLOCK", 1, chance=0.1), "STREAMS", *keys,
                 *(random.choice([*ids, self.id()]) for _ in keys)]
 
     def claim_options(self):

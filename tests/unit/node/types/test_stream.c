@@ -1,5 +1,6 @@
 /* tests/unit/node/types/test_stream.c - the properties of streams that a comparison with Redis
  * cannot show: clocks, writes, costs and corrupt records. */
+#include "node/types/blocking.h"
 #include "tests/lib/types_world.h"
 
 #define EXPECT(world, line, replies) ck_assert_str_eq(world_run(world, line), replies)
@@ -61,9 +62,9 @@ END_TEST
 
 TEST(a_command_that_changes_nothing_writes_nothing)
 {
-    static const char *const IDLE[] = {"XREAD STREAMS s $",
-                                       "XREADGROUP GROUP g a STREAMS s >",
-                                       "XREADGROUP GROUP g newcomer STREAMS s >",
+    static const char *const IDLE[] = {"XREAD BLOCK 0 STREAMS s $",
+                                       "XREADGROUP GROUP g a BLOCK 0 STREAMS s >",
+                                       "XREADGROUP GROUP g newcomer BLOCK 0 STREAMS s >",
                                        "XREADGROUP GROUP g a STREAMS s 3",
                                        "XAUTOCLAIM s g b 1000 0",
                                        "XCLAIM s g b 1000 1 2 9",
@@ -81,6 +82,28 @@ TEST(a_command_that_changes_nothing_writes_nothing)
     for (size_t i = 0; i < ARRAY_COUNT(IDLE); i++) {
         ck_assert_msg(!writes(world, IDLE[i]), "%s", IDLE[i]);
     }
+    world_free(world);
+}
+END_TEST
+
+TEST(a_blocked_xread_repeats_with_the_id_that_it_first_saw)
+{
+    struct world *world = world_new();
+    struct program_result result;
+    struct blocking_request request;
+    struct arena arena;
+
+    arena_init(&arena, 1024);
+    fill(world, 3);
+    world_compile(world, "XREAD BLOCK 50 STREAMS s none $ $");
+    struct reader in = reader_of(world_execute(world).body);
+    ck_assert(program_next_result(&in, &result));
+    ck_assert(blocking_find_request(result.effects, &arena, &request));
+    ck_assert_uint_eq(request.timeout_ms, 50);
+    ck_assert_uint_eq(request.argc, 8);
+    ck_assert(bytes_equal(request.argv[6], BYTES_LITERAL("3-0")));
+    ck_assert(bytes_equal(request.argv[7], BYTES_LITERAL("0-0")));
+    arena_release(&arena);
     world_free(world);
 }
 END_TEST
@@ -162,6 +185,7 @@ END_TEST
 UNIT_MAIN(generated_ids_increase_while_the_clock_is_behind,
           a_stream_without_entries_keeps_its_key_and_its_last_id,
           a_command_that_changes_nothing_writes_nothing,
+          a_blocked_xread_repeats_with_the_id_that_it_first_saw,
           operations_use_few_records_however_many_entries_are_pending,
           approximate_trimming_removes_whole_nodes_up_to_the_limit,
           a_damaged_record_never_crashes_a_command)
