@@ -245,9 +245,12 @@ void txn_decision_leave(struct txn_decision *decision, bool resolved)
         decision_free(decision);
         return;
     }
+    /* A large transaction may have taken so long that recovery is waiting for its record, and would
+     * commit every intent once more. */
+    bool is_large = decision->value.size > SHARED_SIZE_MAX;
     decision->state = TXN_DECISION_IDLE;
     buf_clear_shrink(&decision->value, VALUE_KEEP_SIZE);
-    if (decision->name.sequence == DECISION_SEQUENCE_MAX) {
+    if (is_large || decision->name.sequence == DECISION_SEQUENCE_MAX) {
         retire(decision);
     } else {
         list_push_front(&decisions->pools[decision->partition].idle, &decision->link);

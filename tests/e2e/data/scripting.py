@@ -60,6 +60,8 @@ def acls_apply_inside_scripts(cluster):
     nameless = cluster[0].connect(60)
     nameless.call("AUTH", "", "secret")
     check("can't run" in nameless.call("EVAL", "return redis.call('get', 'app:1')", 0), "a user with an empty name")
+    cluster[0].connect(60).call("ACL", "SETUSER", "", "+get", "~absent")
+    check_equal(nameless.call("EVAL", "return redis.call('get', 'absent')", 0), None, "a permitted call of that user")
 
 
 def code_works_on_all_nodes_after_a_restart(cluster):
