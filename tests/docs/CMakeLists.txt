@@ -9,6 +9,9 @@ add_test(NAME docs_coverage_negative COMMAND ${python} ${here}/coverage.py --neg
 
 if(TARGET ringfort)
   add_test(NAME docs_generated COMMAND ${here}/generate.sh $<TARGET_FILE:ringfort> --check)
+  add_test(NAME docs_recipes COMMAND ${python} ${here}/recipes.py $<TARGET_FILE:ringfort>)
+  set_tests_properties(docs_recipes PROPERTIES TIMEOUT 420)
+  waits(12 docs_recipes)
 
   # One test for each page that has a console block.
   file(GLOB_RECURSE pages CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/docs/*.md)

@@ -1,0 +1,102 @@
+#!/usr/bin/python3 -B
+"""Runs the recipes of docs/recipes on three nodes, and checks their results: recipes.py RINGFORT.
+
+All recipes begin on the first node, which is killed while each of them has a request in flight. Their clients also
+discard every third reply, so that requests which were applied are certain to be repeated.
+"""
+
+import collections
+import importlib
+import itertools
+import pathlib
+import re
+import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import redis
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+RECIPES = ROOT / "docs/recipes"
+sys.path[:0] = [str(ROOT / "tests/e2e/lib"), str(RECIPES)]
+from client import Client
+from cluster import START_S, Cluster, arguments, check, check_equal, count, main, run
+
+KILL_AT_REQUEST = 2  # No reply has been discarded yet, so the client still uses the first node.
+DISCARD_EVERY = 3
+WORDS = collections.Counter(re.findall("[a-z]+", " ".join(path.read_text() for path in RECIPES.glob("*.py")).lower()))
+
+# A function stands for all values that it accepts.
+EXPECTED = {
+    "lock": {"fencing tokens": [1, 2], "Bob writes": True, "Ann writes": False, "Ann releases": False,
+             "Bob releases": True, "value": "Bob's report"},
+    "election": {"terms": [1, 2], "the old leader writes": False, "the old leader renews": False,
+                 "the new leader writes": True, "log": ["first leader", "second leader"]},
+    "payment": {"receipts": ["declined"] * 2 + ["paid"] * 3, "duplicates got the same receipt": True,
+                "balances": ["100", "900"]},
+    "outbox": {"orders": list("01234567"), "events delivered": list("01234567"), "events left": 0},
+    "replay": {"by position": list(range(9)), "by timestamp": [2, 5, 8, 1, 4, 7, 0, 3, 6]},
+    "rate_limiter": {"admitted of a burst of 30": 20, "seconds for 5 requests": lambda seconds: seconds >= 0.6},
+    "word_count": {"totals": WORDS},
+    "discovery": {"at first": ["a:80", "b:80", "c:80"], "after b has left and c has crashed": ["a:80"]},
+    "cart": {"siblings": lambda siblings: siblings >= 2, "items": ["bread", "eggs", "tea"]},
+}
+
+
+class UnluckyClient(Client):
+    """A client that loses replies. With a barrier, it waits there between one request and its reply."""
+
+    def __init__(self, addresses, database=0, barrier=None):
+        super().__init__(addresses, database)
+        self.barrier = barrier
+        self.requests = itertools.count(1)
+
+    def send(self, pool, commands):
+        number = next(self.requests)
+        if self.barrier and number == KILL_AT_REQUEST:
+            connection = pool.get_connection("PING")
+            connection.send_packed_command(connection.pack_commands(commands))
+            self.barrier.wait(START_S)
+            connection.disconnect()
+            raise redis.ConnectionError("the node was killed")
+        reply = super().send(pool, commands)
+        if number % DISCARD_EVERY == 0:
+            raise redis.ConnectionError("the reply was discarded")
+        return reply
+
+
+class ClientWithoutTokens(UnluckyClient):
+    once = UnluckyClient.call
+
+
+def check_recipe(name, addresses, barrier):
+    recipe = importlib.import_module(name)
+    result = recipe.main(UnluckyClient(addresses, getattr(recipe, "DATABASE", 0), barrier))
+    check_equal(list(result), list(EXPECTED[name]), f"{name}: the names of the results")
+    for key, expected in EXPECTED[name].items():
+        if callable(expected):
+            check(expected(result[key]), f"{name}: {key}: got {result[key]}")
+        else:
+            check_equal(result[key], expected, f"{name}: {key}")
+    print(f"ok {name}", flush=True)
+
+
+def body():
+    check_equal({path.stem for path in RECIPES.glob("*.py")}, {"client", *EXPECTED}, "the recipes")
+    with Cluster(arguments().ringfort, options={"db.15.consistency": "quorum"}) as cluster:
+        addresses = [f"127.0.0.1:{node.port}" for node in cluster]
+        barrier = threading.Barrier(len(EXPECTED), action=cluster[0].kill)
+        with ThreadPoolExecutor(len(EXPECTED)) as pool:
+            for future in [pool.submit(check_recipe, name, addresses, barrier) for name in EXPECTED]:
+                future.result()
+        check(not cluster[0].is_serving(), "the first node is dead")
+
+        result = importlib.import_module("replay").main(ClientWithoutTokens(addresses[1:]))
+        check(len(result["by position"]) > 9, "without tokens, the discarded replies cause duplicates")
+        output = run([sys.executable, "-B", RECIPES / "cart.py", *addresses])
+        check("items: ['bread', 'eggs', 'tea']" in output, f"a recipe runs as a script: {output}")
+    count("recipes", len(EXPECTED))
+
+
+if __name__ == "__main__":
+    main(body)
