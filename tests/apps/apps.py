@@ -1,0 +1,110 @@
+#!/usr/bin/python3 -B
+"""Runs unmodified applications against three nodes.
+
+A case is a file in tests/apps/cases. It receives HOST:PORT of each node as its arguments, exits with status 0 if its
+checks pass, and prints a summary as its last line. A case is skipped if its language is unavailable, unless --only
+names it.
+"""
+
+import argparse
+import contextlib
+import os
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
+from cluster import Cluster, Connection, Failed, check_equal, count, main, read_text, start_redis, stop, tail
+from kill import kill_each_node
+from programs import HERE, Installation, Unavailable, process_group
+
+CASE_S = 180  # The deadline only detects a hang.
+BENCHMARKS = ["bullmq_jobs", "sidekiq_jobs"]
+BENCHMARK_ROUNDS = 3
+
+
+def run_case(command, log, ports, jobs):
+    """Delete all keys, run one case, and return its summary."""
+    with Connection(ports[0], 60) as connection:
+        check_equal(connection.pipeline([["FLUSHALL"], ["SCRIPT", "FLUSH"]]), ["OK", "OK"], "deleting all data")
+    addresses = [f"127.0.0.1:{port}" for port in ports]
+    with tempfile.TemporaryDirectory() as scratch:
+        with process_group(command + addresses, log, {"TMPDIR": scratch, "JOBS": str(jobs)}, cwd=scratch) as case:
+            try:
+                check_equal(case.wait(CASE_S), 0, "the exit status")
+            except subprocess.TimeoutExpired:
+                raise Failed(f"not finished after {CASE_S} s") from None
+    return read_text(log).splitlines()[-1]
+
+
+def compare_with_redis(command, log, ports, jobs):
+    """Run a case alternately on the nodes and on one durable redis-server, and return the median rates."""
+    with tempfile.TemporaryDirectory() as directory:
+        server, port = start_redis(directory, "--appendonly", "yes", "--appendfsync", "always")
+        try:
+            rounds = [[float(run_case(command, log, target, jobs).split()[0]) for target in (ports, [port])]
+                      for _ in range(BENCHMARK_ROUNDS)]
+        finally:
+            stop(server)
+    ringfort, redis = map(statistics.median, zip(*rounds))
+    return f"Ringfort {ringfort:.0f} jobs/s, redis-server {redis:.0f} jobs/s, ratio {ringfort / redis:.2f}"
+
+
+def parse_arguments():
+    """Return the options, and the scripts that they select."""
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("ringfort", type=os.path.abspath, help="the server program")
+    parser.add_argument("directory", type=os.path.abspath, help="where libraries are installed and logs are kept")
+    parser.add_argument("--ports", type=lambda text: [int(port) for port in text.split(",")], metavar="PORT,...",
+                        help="use a running cluster on 127.0.0.1, and DELETE ALL ITS KEYS")
+    parser.add_argument("--only", nargs="+", metavar="NAME", help="run only these cases")
+    parser.add_argument("--jobs", type=int, default=500, help="the number of jobs for BullMQ and Sidekiq (default 500)")
+    mode = parser.add_mutually_exclusive_group()
+    mode.add_argument("--kill", action="store_true", help="kill and restart each node under the job queues")
+    mode.add_argument("--beside-redis", action="store_true",
+                      help="compare jobs per second with one redis-server that has `appendfsync always`")
+    given = parser.parse_args()
+    if given.kill and given.ports:
+        parser.error("--kill starts its own nodes, so it cannot be combined with --ports")
+
+    scripts = {path.stem: path for path in sorted((HERE / ("queues" if given.kill else "cases")).glob("*.*"))}
+    known = BENCHMARKS if given.beside_redis else list(scripts)
+    for name in given.only or []:
+        if name not in known:
+            parser.error(f"unknown case '{name}'; the cases are: {' '.join(known)}")
+    return given, [scripts[name] for name in given.only or known]
+
+
+def run_script(script, installation, test, may_skip):
+    """Call test(command, log) for one script. Print and return the outcome: ok, skipped or FAILED."""
+    log, begin = installation.new_log(script.stem), time.monotonic()
+    try:
+        outcome, summary = "ok", test(installation.command(script), log)
+    except Unavailable as problem:
+        outcome, summary = "skipped" if may_skip else "FAILED", problem
+    except Failed as problem:
+        outcome, summary = "FAILED", f"{problem}\n  {log} ends with:\n{tail(log)}"
+    print(f"{outcome:7} {script.stem:22} {time.monotonic() - begin:5.1f} s  {summary}", flush=True)
+    return outcome
+
+
+def body():
+    given, scripts = parse_arguments()
+    installation = Installation(given.directory)
+    with contextlib.nullcontext() if given.ports else Cluster(given.ringfort) as cluster:
+        ports = given.ports or [node.port for node in cluster]
+
+        def test(command, log):
+            if given.kill:
+                return kill_each_node(command, log, cluster)
+            return (compare_with_redis if given.beside_redis else run_case)(command, log, ports, given.jobs)
+        outcomes = [run_script(script, installation, test, not given.only) for script in scripts]
+    count("applications", outcomes.count("ok"))
+    print(f"{outcomes.count('ok')} passed, {outcomes.count('FAILED')} failed, {outcomes.count('skipped')} skipped")
+    sys.exit("FAILED" in outcomes)
+
+
+if __name__ == "__main__":
+    main(body)
