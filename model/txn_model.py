@@ -10,14 +10,15 @@ Q is max(R, W). To *merge* is to store another replica's response in the local r
     its resolution removes it.
  2. A tombstone is removed only by a higher version or by the replica's own garbage collection, never by anti-entropy or
     a merge, and never while its record holds an intent.
- 3. A replica's *GC watermark* is the highest rank that it has collected in the partition. A partition transfer copies it.
+ 3. A replica's *GC watermark* is the highest rank that it has collected in the partition. A partition transfer copies
+    the watermark of one replica, and stores that replica's tombstones even if another has reported them as obsolete.
  4. SET ranks above intents too, and replaces none.
  5. SET and read repair merge their W acknowledgments, and wait until the intents *below* their version are resolved.
     They need not wait for a single-key transaction.
  6. GET merges R responses, waits until the intents that it then holds are resolved, takes the highest version, and
     repairs it unless W responses held it.
  7. A transaction executes on any replica's copy. For each written key, a replica that holds exactly what was read, and
-    no intent, issues an intent directly above its highest version, or above its GC watermark if it has no version.
+    no intent, issues an intent directly above its highest version, and above its GC watermark if it has no value.
  8. The issuer merges Q acknowledgments. The key is *prepared* if the record then shows no other intent, the same value
     and no higher rank.
  9. A key that is only read is confirmed by a GET. The replica *watches* the key, in memory, from then on.
@@ -28,8 +29,8 @@ Q is max(R, W). To *merge* is to store another replica's response in the local r
     the version just sent and nothing higher.
 12. A proposer watches both keys from its start (the coordinator: before any intent), and proposes only if it saw nothing
     higher. If its own copy or any vote shows the decision as deleted, the result is the empty set.
-13. A coordinator that has proposed and then learns the empty set, or nothing, reports an uncertain outcome. It may retry
-    only what it has not proposed.
+13. A coordinator that has proposed may retry only if Paxos chooses the empty set and its watch has not seen the decision
+    deleted. If it learns of a deletion, or learns nothing, it reports an uncertain outcome.
 14. A replica that holds an intent resolves it with a write that replaces it. On commit, the write is a copy (new dot,
     same rank) of the higher of the intent and the replica's highest version.
 15. Any replica may recover an intent, by Paxos with the empty set. A result that does not name the intent may mean that
@@ -40,7 +41,8 @@ Q is max(R, W). To *merge* is to store another replica's response in the local r
     tombstone. A GET reports a value as expired only after it has sent that time to Q replicas. Rules 8 and 10 fail if
     the value that was read has expired since. An expired version is collected only when every replica has reported a
     time after its expiry.
-18. FLUSHALL acts on a partition as one DEL of every key, under rules 4 and 5. It removes no intent and no decision.
+18. FLUSHALL acts on a partition as one DEL of every key, under rules 4 and 5. It removes no intent and no decision. A
+    replica may keep its range tombstone for long, and a key without a version then shows a tombstone of that rank.
 19. While a replica set changes, every quorum is a quorum of both the old and the new set, and no tombstone is collected.
     A round fails if the epoch changes during it. A new replica coordinates nothing until it has copied every key and the
     GC watermark of the old replicas.
@@ -69,6 +71,10 @@ VOLATILE = "~"  # Marks the text of a value that has a TTL, for the checker.
 # decision: only in an intent: (partition, slot, sequence number).
 # single:   only in an intent: the transaction has no other key.
 Version = namedtuple("Version", "rank value expiry decision single", defaults=(INFINITE, None, False))
+
+
+class Deleted(frozenset):
+    """The empty set that stands for a deleted decision."""
 
 
 def highest(record):
@@ -108,6 +114,7 @@ class Replica:
         self.log = {}  # dot -> key; also serves as the version vector.
         self.covered = defaultdict(frozenset)  # key -> every dot of the key that this replica has seen.
         self.watermark = LOWEST
+        self.range_tombstone = None  # The rank of the last FLUSHALL.
         self.watches = defaultdict(list)
         self.reports = {}  # replica -> (its version vector, its time)
 
@@ -189,6 +196,15 @@ class Replica:
         self.log.update(log)
         self.node.hlc = max(self.node.hlc, hlc)
 
+    def restore_tombstones(self, records):
+        """Store the tombstones of the replica that supplies the GC watermark, although they may be covered (rule 3)."""
+        for key, (held, _) in records.items():
+            dot, v = highest(held)
+            is_missing = dot and v.value is None and v.rank > max(self.highest(key).rank, self.watermark)
+            if key in KEYS and is_missing and "covered_tombstone_dropped" not in MUTANTS:
+                self.covered[key] -= {dot}
+                self.insert(key, dot, v)
+
     def collect(self):
         """Remove the tombstones that every replica has reported, once all reported writes are applied (rules 2, 3)."""
         reports = [self.reports.get(peer) for peer in self.peers]
@@ -254,6 +270,8 @@ class Protocol:
         def apply(peer):
             for write in writes:
                 peer.apply(*write)
+            if step == "flush":
+                peer.range_tombstone = max(peer.range_tombstone or LOWEST, version.rank)
 
         return (yield from self.replicate(r, keys, version.rank, apply, step))
 
@@ -286,7 +304,10 @@ class Protocol:
         dot, base = (True, seen) if trusts_reader else highest(r.store[key])
         if r.intents(key) or base.value != seen.value or (seen.value and base.rank != seen.rank):
             return None
-        below = base.rank if dot else r.watermark
+        implied = None if dot else r.range_tombstone
+        below = base.rank if base.value else max(implied or base.rank, r.watermark)
+        if implied and "flush_hides_watermark" in MUTANTS:
+            below = implied
         rank = (r.node.hlc + 1, r.node.actor, r.node.dots) if "fresh_rank" in MUTANTS else below[:2] + (below[2] + 1,)
         expiry = seen.expiry if value and VOLATILE in value else INFINITE
         write = r.issue(key, Version(rank, value, expiry, decision, single))
@@ -363,7 +384,9 @@ class Protocol:
         chosen = frozenset(intent for _, intents in prepared.values() for intent in intents if not is_preempted)
         if chosen and not (yield from self.phase(home, decision, "accept", ballot, chosen, watch)):
             chosen = yield from self.paxos(home, decision)
-            if chosen is None or not (chosen or "trust_abort" in MUTANTS):
+            is_intact = watch.rank < (decision[2], INFINITE, 0) or "abort_unwatched" in MUTANTS
+            is_aborted = (is_intact and not isinstance(chosen, Deleted)) or "trust_abort" in MUTANTS
+            if chosen is None or not (chosen or is_aborted):
                 return [op for op in ops if op not in prepared]
         self.reply({op: result for op, (result, _) in prepared.items() if chosen})
         self.spawn(node, self.finish(home, decision, chosen, issued))
@@ -395,7 +418,7 @@ class Protocol:
             if (value and "skip_accept" in MUTANTS) or (yield from self.phase(r, decision, "accept", ballot, value, watch)):
                 return value
         # A failed watch proves nothing about the decision.
-        return frozenset() if deleted <= watch.rank < (INFINITE,) else None
+        return Deleted() if deleted <= watch.rank < (INFINITE,) else None
 
     # -- Resolving and cleaning up.
 
@@ -461,11 +484,13 @@ class Protocol:
         for source in sources:
             log, watermark = dict(source.log), source.watermark
             for key in list(source.store):
-                joining.join({key: source.response(key)}, {}, source.node.hlc, source.node.time)
+                chunk = {key: source.response(key)}
+                joining.join(chunk, {}, source.node.hlc, source.node.time)
+                joining.restore_tombstones(chunk if source is sources[-1] else {})
                 yield self.sleep
             joining.join({}, log, source.node.hlc, source.node.time)
-            if "watermark_not_copied" not in MUTANTS:
-                joining.watermark = max(joining.watermark, watermark)
+        if "watermark_not_copied" not in MUTANTS:
+            joining.watermark = watermark
         peers.remove(leaving)
         peers.epoch, peers.joining, peers.leaving = peers.epoch + 1, None, None
         del leaving.node.replicas[partition]

@@ -6,11 +6,14 @@ names the partitions of x, y and z, followed by these steps:
 
     2 append xy/x       node 2 starts a request that reads x and y and writes x
     hold P, release P   hold back, or deliver, the messages whose "step sender>receiver" matches the pattern P
+    drop P              as release, but lose all messages that are held back
     exchange 0          run anti-entropy in partition 0
     collect 0 12        the replicas of partition 0 exchange version vectors; nodes 1 and 2 collect tombstones
     join 0 1 2          in partition 0, node 1 receives an anti-entropy response from node 2
     clean 2 x           node 2 recovers its intent on x ("accept": it recovers and deletes a decision)
     tick 1, crash 1, wipe 1   the time of node 1 advances; the node crashes; it loses its disk
+    0 flush 0           node 0 flushes partition 0
+    move 0 3 0          in partition 0, a new replica on node 3 replaces the one on node 0
     wait                all timeouts fire
 
 Whatever a scenario leaves open is random. A scenario must pass on every seed, and fail on some seed with its mutant.
@@ -20,6 +23,7 @@ Whatever a scenario leaves open is random. A scenario must pass on every seed, a
 
 import re
 import sys
+from types import SimpleNamespace
 
 from txn_model import KEYS, MUTANTS, advance_time
 from txn_world import World
@@ -33,6 +37,11 @@ SCENARIOS = {
     "merge_drops_tombstone,and_raises_watermark": "00; hold set 1>; 1 set y; 2 del x; collect 0 1; hold read 0>2; 0 get x; hold intent 0>1;"
                                               "hold resolve 0>1; hold resolve call 0>1; 0 setnx y",
     "watermark_not_copied": "0; 0 set x; 0 del x; collect 0 01; wipe 0; hold intent 0>2; 0 setnx x; 2 get x",
+    "flush_hides_watermark": "0; 0 flush 0; 0 set x; 0 del x; collect 0 0; hold intent 0>2; 0 setnx x; 2 get x",
+    "covered_tombstone_dropped": "0; 0 set x; 0 del x; collect 0 01; move 0 3 0; wait; hold intent 3>2; hold (intend|peek) call 3>[12];"
+                                 "3 setnx x; 2 get x",
+    "abort_unwatched": "21; hold accept ack .>0; 0 append xy; clean 2 x; clean 2 y; clean 2 accept; exchange 0; collect 0 012;"
+                       "drop accept ack .>0; wait",
     "any_issuer": "0; 0 set x; hold intend call; 0 append x; 1 del x; collect 0 012; release intend call",
     "only_above_base": "00; 0 del y; collect 0 0; hold (intent|resolve|resolve call) .>0; 1 setnx x; 0 setnx x",
     "cheap_first_read": "02; hold set 4>; 4 set y; hold read 4>; 4 get xy/; 0 set x; release read 4>",
@@ -109,7 +118,8 @@ class Scenario(World):
         number = int(arguments[0]) if arguments and arguments[0].isdigit() else None
         if command == "hold":
             self.hold(self.patterns + [" ".join(arguments)])
-        elif command == "release":
+        elif command in ("release", "drop"):
+            self.held = self.held if command == "release" else []
             self.hold([pattern for pattern in self.patterns if pattern != " ".join(arguments)])
         elif command == "exchange":
             self.exchange(self.partitions[number], True, 0)
@@ -131,6 +141,11 @@ class Scenario(World):
             advance_time(self.nodes[number], self.nodes[number].time + 1)
         elif command in ("crash", "wipe"):
             self.crash(self.nodes[number], command == "wipe")
+        elif command == "move":
+            target, leaving = (self.nodes[int(index)] for index in arguments[1:])
+            self.spawn(SimpleNamespace(run_id=0), self.move(number, target, leaving.replicas[number]))
+        elif arguments[:1] == ["flush"]:
+            self.spawn(self.nodes[int(command)], self.flush(self.nodes[int(command)], int(arguments[1])))
         elif command != "wait":
             keys, slash, written = arguments[1].partition("/")
             op = self.record(arguments[0], list(keys), list(written if slash or arguments[0] == "get" else keys))
