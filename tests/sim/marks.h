@@ -135,6 +135,7 @@
     X(LIST_COMMITTED, "transaction on lists committed")                                            \
     X(TRANSFER_COMMITTED, "transfer between accounts committed")                                   \
     X(WATCH_FAILED, "EXEC found a watched key changed")                                            \
+    X(TOKEN_REPEATED, "token returned its first reply again")                                      \
     X(LARGE_VALUE, "large value stored in chunks")                                                 \
     X(CHUNK_FETCHED, "chunk of a large value fetched from another node")
 

@@ -10,8 +10,17 @@ enum {
     ELEMENT_SIZE = 5, /* Four digits and a comma. */
     AMOUNT_MAX = 100,
     BALANCE_BIAS = 1 << 30, /* Makes every balance a positive audit value. */
-    WORDS_MAX = 1 + 2 * COMMAND_KEYS_MAX,
+    WORDS_MAX = 7 + 3 * COMMAND_KEYS_MAX,
+    TOKEN_CLOCK_SPREAD_MAX_MS = 10000,
 };
+
+/* Run the commands in ARGV, three words each. Only the first key is declared. */
+static const char SCRIPT[] = "local replies = {} "
+                             "for i = 1, #ARGV, 3 do "
+                             "  local last = ARGV[i] == 'GET' and i + 1 or i + 2 "
+                             "  replies[#replies + 1] = redis.call(unpack(ARGV, i, last)) "
+                             "end "
+                             "return replies";
 
 /* One command under construction. */
 struct words {
@@ -115,18 +124,87 @@ static void begin_txn(struct sim *sim, struct serial_txn *txn, struct command *c
     command->ops[0] = serial_add(&sim->transactions.history, txn);
 }
 
-static void send_op(struct sim *sim, struct sim_client *client, const struct command *command,
-                    const struct serial_op *op)
+static void add_op_words(struct sim *sim, struct words *words, const struct serial_op *op,
+                         bool is_padded)
 {
     static const char *const NAMES[] = {
         [SERIAL_READ] = "GET", [SERIAL_APPEND] = "APPEND", [SERIAL_REPLACE] = "SET"};
+    add_word(words, NAMES[op->kind]);
+    add_word(words, sim->workload.keys[op->key].name);
+    if (op->kind != SERIAL_READ || is_padded) {
+        add_element(words, op->element);
+    }
+}
+
+/* Send the operations of the transaction of `command`, other than its watched reads. */
+static void send_ops(struct sim *sim, struct sim_client *client, const struct command *command,
+                     enum sim_form form)
+{
+    const struct serial_txn *txn = &sim->transactions.history.txns[command->ops[0]];
     struct words words = {0};
-    add_word(&words, NAMES[op->kind]);
-    add_word(&words, sim->workload.keys[op->key].name);
-    if (op->kind != SERIAL_READ) {
-        add_element(&words, op->element);
+
+    if (command->has_token) {
+        add_word(&words, "RF.WITH");
+        add_word(&words, "TOKEN");
+        add_number(&words, (int64_t)command->ops[0]);
+    }
+    if (form == FORM_MULTI) {
+        send_word(sim, client, COMMAND_OK, "MULTI");
+        add_word(&words, "EXEC");
+    } else if (form == FORM_SCRIPT) {
+        add_word(&words, "EVAL");
+        add_word(&words, SCRIPT);
+        add_number(&words, 1);
+        add_word(&words, sim->workload.keys[txn->ops[0].key].name);
+    }
+    for (uint64_t i = command->marker; i < txn->ops_count; i++) {
+        struct words queued = {0};
+        add_op_words(sim, form == FORM_MULTI ? &queued : &words, &txn->ops[i], form == FORM_SCRIPT);
+        if (form == FORM_MULTI) {
+            client_send(sim, client, &(struct command){.kind = COMMAND_QUEUED}, queued.items,
+                        queued.count);
+        }
     }
     client_send(sim, client, command, words.items, words.count);
+}
+
+/* Give some requests a token, unless a clock or a disk may end the token early. */
+static void draw_token(struct sim *sim, const struct sim_client *client, struct command *command,
+                       enum sim_form form)
+{
+    struct sim_transactions *transactions = &sim->transactions;
+    const struct swarm *swarm = &sim->swarm;
+
+    command->has_token = command->marker == 0 && !swarm->faults[FAULT_CLOCK] &&
+                         !swarm->faults[FAULT_SILENT_LOSS] && !swarm->faults[FAULT_CLONE] &&
+                         swarm->wall_spread_ms < TOKEN_CLOCK_SPREAD_MAX_MS &&
+                         prng_chance(&sim->prng, 4);
+    if (command->has_token) {
+        transactions->tokens[transactions->tokens_count++ % SIM_TOKENS_MAX] = (struct sim_token){
+            (uint32_t)command->ops[0], form, client->resp3, client->listener_mode};
+    }
+}
+
+/* Repeat a recent request that has a token, whether it is in flight, has failed or has succeeded.
+ */
+static void send_repetition(struct sim *sim, struct sim_client *client)
+{
+    const struct sim_transactions *transactions = &sim->transactions;
+    unsigned count = MIN(transactions->tokens_count, (unsigned)SIM_TOKENS_MAX);
+
+    if (count == 0) {
+        return;
+    }
+    uint64_t age = prng_below(&sim->prng, 1 + prng_below(&sim->prng, count));
+    const struct sim_token *token =
+        &transactions->tokens[(transactions->tokens_count - 1 - age) % SIM_TOKENS_MAX];
+    const struct command command = {.kind = token->form == FORM_LONE ? COMMAND_LIST_ONE
+                                                                     : COMMAND_LIST_EXEC,
+                                    .ops[0] = token->txn,
+                                    .has_token = true};
+    if (token->resp3 == client->resp3 && token->listener_mode == client->listener_mode) {
+        send_ops(sim, client, &command, token->form);
+    }
 }
 
 static void send_lone(struct sim *sim, struct sim_client *client, enum serial_kind kind,
@@ -136,24 +214,31 @@ static void send_lone(struct sim *sim, struct sim_client *client, enum serial_ki
     struct serial_txn txn = {0};
     add_op(sim, &txn, kind, key);
     begin_txn(sim, &txn, &command);
-    send_op(sim, client, &command, &txn.ops[0]);
+    if (kind == SERIAL_APPEND) {
+        draw_token(sim, client, &command, FORM_LONE);
+    }
+    send_ops(sim, client, &command, FORM_LONE);
 }
 
-/* Send MULTI, up to four operations and EXEC. `txn` holds the watched reads, if there are any. */
+/* Send up to four operations, in MULTI or in a script. `txn` holds the watched reads, if there are
+ * any. */
 static void send_exec(struct sim *sim, struct sim_client *client, struct serial_txn *txn)
 {
     struct command command = {.kind = COMMAND_LIST_EXEC, .marker = txn->ops_count};
+    bool is_script = txn->ops_count == 0 && prng_chance(&sim->prng, 4);
+    bool writes = false;
+
     for (uint64_t left = 1 + prng_below(&sim->prng, 4); left > 0; left--) {
         struct command one = {0};
         pick_keys(sim, KEY_LIST, 1, &one);
         add_op(sim, txn, draw_kind(sim, one.keys[0]), one.keys[0]);
+        writes = writes || txn->ops[txn->ops_count - 1].kind != SERIAL_READ;
     }
     begin_txn(sim, txn, &command);
-    send_word(sim, client, COMMAND_OK, "MULTI");
-    for (uint64_t i = command.marker; i < txn->ops_count; i++) {
-        send_op(sim, client, &(struct command){.kind = COMMAND_QUEUED}, &txn->ops[i]);
+    if (writes) {
+        draw_token(sim, client, &command, is_script ? FORM_SCRIPT : FORM_MULTI);
     }
-    client_send(sim, client, &command, &BYTES_LITERAL("EXEC"), 1);
+    send_ops(sim, client, &command, is_script ? FORM_SCRIPT : FORM_MULTI);
 }
 
 /* Send MGET of some lists, or MSET of those that may be replaced. */
@@ -183,8 +268,10 @@ static void send_many(struct sim *sim, struct sim_client *client, bool write)
 
 static void send_lists(struct sim *sim, struct sim_client *client, unsigned key)
 {
-    uint64_t what = prng_below(&sim->prng, 10);
-    if (what < 4) {
+    uint64_t what = prng_below(&sim->prng, 11);
+    if (what == 10) {
+        send_repetition(sim, client);
+    } else if (what < 4) {
         send_lone(sim, client, draw_kind(sim, key), key);
     } else if (what < 8) {
         send_exec(sim, client, &(struct serial_txn){0});
@@ -222,7 +309,7 @@ static bool lists_done(struct sim *sim, const struct command *command,
                        const struct resp_value *reply)
 {
     struct serial_txn *txn = &sim->transactions.history.txns[command->ops[0]];
-    bool is_array = reply->type == RESP_ARRAY;
+    bool is_array = reply->type == RESP_ARRAY, is_repetition = txn->status == SERIAL_COMMITTED;
 
     if (command->marker > 0 && reply->type == RESP_NIL) {
         sim_mark(sim, MARK_WATCH_FAILED);
@@ -235,10 +322,16 @@ static bool lists_done(struct sim *sim, const struct command *command,
         return false;
     }
     for (uint64_t i = command->marker; i < txn->ops_count; i++) {
+        uint32_t length = txn->ops[i].length;
         if (!take_result(sim, &txn->ops[i],
-                         is_array ? &reply->items[i - command->marker] : reply)) {
+                         is_array ? &reply->items[i - command->marker] : reply) ||
+            (is_repetition && txn->ops[i].length != length)) {
             return false;
         }
+    }
+    if (is_repetition) { /* It has returned the first reply. */
+        sim_mark(sim, MARK_TOKEN_REPEATED);
+        return true;
     }
     sim_mark(sim, MARK_LIST_COMMITTED);
     txn->status = SERIAL_COMMITTED;
@@ -373,7 +466,12 @@ void transactions_on_error(struct sim *sim, struct sim_client *client,
 {
     bool of_lists = command->kind == COMMAND_LIST_ONE || command->kind == COMMAND_LIST_MANY ||
                     command->kind == COMMAND_LIST_EXEC;
-    if (of_lists && refused) {
+    bool is_set = command->kind == COMMAND_LIST_ONE &&
+                  sim->transactions.history.txns[command->ops[0]].ops[0].kind == SERIAL_REPLACE;
+    if (!refused && !is_set && sim->swarm.only_slow) {
+        sim_fail(sim, CHECK_CLEAN, "client %u: n%u replied -UNCERTAIN, but nodes are only slow",
+                 client->index, client->node + 1);
+    } else if (of_lists && refused && !command->has_token) {
         sim->transactions.history.txns[command->ops[0]].status = SERIAL_ABORTED;
     } else if (command->kind == COMMAND_WATCHED_MGET) {
         sim->transactions.watches[client->index].conn = 0;

@@ -1,7 +1,8 @@
 /* tests/sim/check/transactions.h - the workload of multi-key transactions, and its checks.
  *
- * List keys get APPEND, GET, SET, MGET and MSET, alone and inside MULTI, with and without WATCH.
- * Their history must be strictly serializable (tests/lib/serial.h). Account keys get transfers,
+ * List keys get APPEND, GET, SET, MGET and MSET, alone and inside MULTI, with and without WATCH,
+ * and in Lua scripts. Some requests carry a token, and any client may repeat those. The
+ * history must be strictly serializable (tests/lib/serial.h). Account keys get transfers,
  * which keep the total at zero, and every MGET of all accounts must return that total. */
 #pragma once
 
@@ -14,7 +15,23 @@ struct sim_watch {
     bool confirmed; /* WATCH has succeeded. */
 };
 
+/* How the operations of a transaction on lists are sent. */
+enum sim_form { FORM_LONE, FORM_MULTI, FORM_SCRIPT };
+
+/* A request with a token, which is the index of its transaction. A repetition must come from a
+ * connection of the same kind. */
+struct sim_token {
+    uint32_t txn;
+    enum sim_form form;
+    bool resp3;
+    enum listener_mode listener_mode;
+};
+
+enum { SIM_TOKENS_MAX = 16 };
+
 struct sim_transactions {
+    struct sim_token tokens[SIM_TOKENS_MAX]; /* Ring buffer of the latest ones. */
+    unsigned tokens_count;
     struct serial_history history;
     struct sim_watch watches[CLIENTS_MAX];
     char unbalanced[200]; /* Describes the first MGET with a wrong total, or is empty. */

@@ -648,6 +648,71 @@ static void profile_recovery(struct swarm *swarm, struct prng *prng, bool any_sh
     swarm->clock_exchange_ms = 50;
 }
 
+/* Run transactions on lists, or on keys that are often deleted, in `load_ms` with `faults`. */
+static void busy_transactions(struct swarm *swarm, struct prng *prng, bool any_shape,
+                              uint32_t faults, uint64_t load_ms)
+{
+    static const struct shape SHAPES[] = {{3, 3, 2, 2}, {3, 3, 2, 2}, {5, 3, 2, 2}, {5, 5, 3, 3}};
+    if (any_shape) {
+        swarm->shape = SHAPES[prng_below(prng, ARRAY_COUNT(SHAPES))];
+    }
+    bool deletes = prng_chance(prng, 3);
+    only_keys(swarm, deletes ? KEY_PLAIN : KEY_LIST, 2 + (unsigned)prng_below(prng, 3));
+    only_faults(swarm, faults);
+    busy_partition(swarm, load_ms);
+    swarm->partitions = deletes ? 1 : 8;
+    swarm->multi_percent = deletes ? 30 : 0;
+    swarm->one_slot = false;
+    swarm->cluster_mode_percent = swarm->raised_percent = 0;
+    swarm->delete_percent = 50;
+    swarm->down_max = 1;
+    swarm->clock_exchange_ms = 20;
+}
+
+static void profile_isolation(struct swarm *swarm, struct prng *prng, bool any_shape)
+{
+    busy_transactions(swarm, prng, any_shape, 1U << FAULT_STALL, 3000);
+    swarm->write_percent = 40;
+    swarm->faults_gap_ns = (3 + prng_below(prng, 15)) * MS;
+    swarm->outage_ns = (10 + prng_below(prng, 60)) * MS;
+    swarm->net = swarm->client_net = (struct delay){20 * US, 200 * US, 1, 0};
+    swarm->disk_sync = (struct delay){100 * US, MS, 30, 10};
+}
+
+static void profile_ballots(struct swarm *swarm, struct prng *prng, bool any_shape)
+{
+    busy_transactions(swarm, prng, any_shape, 1U << FAULT_STALL | 1U << FAULT_RESET, 6000);
+    swarm->faults_gap_ns = (8 + prng_below(prng, 30)) * MS;
+    swarm->outage_ns = (30 + prng_below(prng, 150)) * MS;
+    swarm->net = (struct delay){50 * US, MS, 30, 10};
+    swarm->disk_sync = (struct delay){100 * US, 5 * MS, 10, 5};
+}
+
+static void profile_outages(struct swarm *swarm, struct prng *prng, bool any_shape)
+{
+    busy_transactions(swarm, prng, any_shape,
+                      1U << FAULT_PAUSE | (uint32_t)prng_below(prng, 2) << FAULT_STALL, 25000);
+    swarm->think_ns /= 3;
+    swarm->faults_gap_ns = (200 + prng_below(prng, 600)) * MS;
+    swarm->outage_ns = 5000 * MS;
+    swarm->net = (struct delay){MS, 10 * MS, 1, 0};
+    swarm->disk_sync = (struct delay){5 * MS, 40 * MS, 1, 0};
+    swarm->clock_exchange_ms = 200;
+}
+
+static void profile_overload(struct swarm *swarm, struct prng *prng, bool any_shape)
+{
+    busy_transactions(swarm, prng, any_shape, 0, 20000);
+    only_keys(swarm, KEY_LIST, 4);
+    swarm->one_slot = false;
+    swarm->only_slow = true;
+    swarm->request_timeout_ms = 500;
+    swarm->peer_alive_ms = 1000;
+    swarm->net = (struct delay){100 * US, 5 * MS, 20, 50};
+    swarm->disk_sync = (struct delay){5 * MS, 60 * MS, 15, 10};
+    swarm->clock_exchange_ms = 200;
+}
+
 static const struct {
     const char *name;
     void (*apply)(struct swarm *swarm, struct prng *prng, bool any_shape);
@@ -681,6 +746,10 @@ static const struct {
     [PROFILE_ACTOR_GC] = {"retire", profile_actor_gc},
     [PROFILE_MSETS] = {"msets", profile_msets},
     [PROFILE_TRANSACTIONS] = {"transactions", profile_transactions},
+    [PROFILE_ISOLATION] = {"isolation", profile_isolation},
+    [PROFILE_BALLOTS] = {"ballots", profile_ballots},
+    [PROFILE_OUTAGES] = {"outages", profile_outages},
+    [PROFILE_OVERLOAD] = {"overload", profile_overload},
     [PROFILE_RECOVERY] = {"recovery", profile_recovery},
 };
 

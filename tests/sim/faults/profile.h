@@ -40,6 +40,10 @@ enum profile {
     PROFILE_ACTOR_GC,        /* Power failures create unused actors, and actor GC runs early. */
     PROFILE_MSETS,           /* Multi-key commands run at both consistency levels under faults. */
     PROFILE_TRANSACTIONS,    /* Multi-key transactions run under the generated faults. */
+    PROFILE_ISOLATION,       /* Short stalls reorder the rounds of transactions and plain writes. */
+    PROFILE_BALLOTS,         /* Connections break while decisions are being agreed. */
+    PROFILE_OUTAGES,         /* Nodes are away for so long that decisions are deleted meanwhile. */
+    PROFILE_OVERLOAD,        /* Disks are so slow that commits outlast their timeout. */
     PROFILE_RECOVERY,        /* Coordinators of transactions fail or are cut off all the time. */
     PROFILES_COUNT,
 };

@@ -255,7 +255,7 @@ static void draw_transactions(struct swarm *swarm, enum profile profile)
 {
     struct prng prng;
     prng_init(&prng, swarm->seed ^ 0x54584e53ULL);
-    swarm->replace_percent = (unsigned)PICK(&prng, 0, 10, 40);
+    swarm->replace_percent = profile == PROFILE_ISOLATION ? 70 : (unsigned)PICK(&prng, 0, 10, 40);
     if (profile == PROFILE_RANDOM && swarm->once_max == ONCE_MAX && percent(&prng, 40)) {
         swarm->keys[KEY_LIST] = 2 + (unsigned)prng_below(&prng, 4);
         swarm->keys[KEY_ACCOUNT] = (unsigned)PICK(&prng, 0, 3, 4);

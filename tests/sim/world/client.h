@@ -66,6 +66,7 @@ struct command {
     size_t ops[COMMAND_KEYS_MAX];    /* Index into the key's history. */
     uint64_t marker;                 /* The number to echo, or the kind of a TTL command. */
     bool must_fail;                  /* An -ERR reply is expected. */
+    bool has_token;                  /* The request may be repeated. */
     uint64_t sent_ns;
 };
 
