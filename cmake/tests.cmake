@@ -78,6 +78,8 @@ add_test(NAME topology_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/mode
 add_test(NAME topology_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/topology_model.py --mutants)
 add_test(NAME rebuild_lock_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/rebuild_lock_model.py)
 add_test(NAME rebuild_lock_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/rebuild_lock_model.py --mutants)
+add_test(NAME notify_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/notify_model.py)
+add_test(NAME notify_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/notify_model.py --mutants)
 add_test(NAME actor_gc_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/actor_gc_model.py)
 add_test(NAME actor_gc_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/actor_gc_model.py --mutants)
 add_test(NAME expiry_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/expiry_model.py 4000)
@@ -124,6 +126,7 @@ target_sources(rf_mutants INTERFACE $<TARGET_OBJECTS:rf_mutant_files>)
 target_compile_definitions(rf_mutants INTERFACE RINGFORT_MUTANTS)
 target_link_libraries(rf_mutants INTERFACE rf_testlib rf_node_pure rf_storage_memory m)
 target_link_libraries(test_txn_scenarios PRIVATE rf_mutants)
+target_link_libraries(test_notify PRIVATE rf_mutants)
 
 # The simulator runs production code against a simulated network, disk and clock. ringfort-sim-mutants
 # is the same program with the mutants of base/mutant.h, which it enables one at a time.

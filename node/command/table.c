@@ -19,6 +19,7 @@
 #include "node/command/admin/server.h"
 #include "node/command/admin/slowlog.h"
 #include "node/command/admin/syntax.h"
+#include "node/command/blocked.h"
 #include "node/command/collection_read.h"
 #include "node/command/data/causal.h"
 #include "node/command/data/counter.h"
@@ -46,8 +47,14 @@
 #include "node/types/hyperloglog.h"
 #include "node/types/keyspace.h"
 #include "node/types/lcs.h"
+#include "node/types/list.h"
 #include "node/types/set.h"
 #include "node/types/sort/sort.h"
+#include "node/types/stream/entries.h"
+#include "node/types/stream/pending.h"
+#include "node/types/stream/read.h"
+#include "node/types/stream/xgroup.h"
+#include "node/types/stream/xinfo.h"
 #include "node/types/string.h"
 #include "node/types/zset/combine.h"
 #include "node/types/zset/geo.h"
@@ -77,6 +84,7 @@ enum {
     SET = WRITE | COMMAND_SEES_VALUE | COMMAND_COALESCE_SET | COMMAND_LARGE_VALUE,
     INCR = WRITE | COMMAND_SEES_VALUE | COMMAND_COALESCE_INCR,
     INCR_FLOAT = WRITE | COMMAND_SEES_VALUE, /* A floating-point sum depends on the order. */
+    BLOCKING = COMMAND_BLOCKING | COMMAND_EXCLUSIVE,
     CONTAINER = COMMAND_CONTAINER,
     EXCLUSIVE = COMMAND_EXCLUSIVE,
     EXPENSIVE = COMMAND_EXPENSIVE,
@@ -96,12 +104,14 @@ static const struct command ROWS[] = {
 #include "node/command/table_geo.h"
 #include "node/command/table_hash.h"
 #include "node/command/table_hyperloglog.h"
+#include "node/command/table_list.h"
 #include "node/command/table_pubsub.h"
 #include "node/command/table_ringfort.h"
 #include "node/command/table_scripting.h"
 #include "node/command/table_server.h"
 #include "node/command/table_set.h"
 #include "node/command/table_sorted_set.h"
+#include "node/command/table_stream.h"
 #include "node/command/table_string.h"
 #include "node/command/table_transactions.h"
 };

@@ -99,6 +99,12 @@ static void on_expired(void *context, struct bytes key)
     ((struct txn_cluster_node *)context)->cluster->expired_count++;
 }
 
+static void on_key_changed(void *context, struct bytes key)
+{
+    (void)key;
+    ((struct txn_cluster_node *)context)->changes_count++;
+}
+
 static void on_done(void *context, uint64_t token, const struct op_result *result)
 {
     struct txn_cluster_node *node = context;
@@ -155,6 +161,7 @@ struct txn_cluster *txn_cluster_new(uint16_t count, uint8_t n, uint8_t r, uint8_
                    .put = on_put,
                    .log = on_log,
                    .done = on_done,
+                   .key_changed = on_key_changed,
                    .expired = on_expired},
         };
         *node = (struct txn_cluster_node){.cluster = cluster, .index = i};
