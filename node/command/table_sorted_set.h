@@ -2,6 +2,21 @@
  *
  * This file is part of the initializer in node/command/table.c, which describes the columns. */
 /* clang-format off */
+    {"bzmpop", -5, DELETE | BLOCKING, "write blocking movablekeys",
+     "write sortedset slow blocking", 0, 0, 0, "RW access delete", "", "7.0.0", "sorted-set",
+     "Runs ZMPOP, and blocks while all keys are missing.",
+     "timeout:double numkeys:integer key:key... where<=min:MIN|=max:MAX> [COUNT=count:integer]",
+     run_transaction, 1, apply_zmpop, .keys = KEYS_COUNT_AT_2},
+    {"bzpopmax", -3, DELETE | BLOCKING, "write noscript blocking fast",
+     "write sortedset fast blocking", 1, -2, 1, "RW access delete", "", "5.0.0", "sorted-set",
+     "Takes the highest member of the first existing key, and blocks while there is none.",
+     "key:key... timeout:double",
+     run_transaction, 1, apply_bzpop},
+    {"bzpopmin", -3, DELETE | BLOCKING, "write noscript blocking fast",
+     "write sortedset fast blocking", 1, -2, 1, "RW access delete", "", "5.0.0", "sorted-set",
+     "Takes the lowest member of the first existing key, and blocks while there is none.",
+     "key:key... timeout:double",
+     run_transaction, 0, apply_bzpop},
     {"zadd", -4, WRITE, "write denyoom fast", "write sortedset fast", 1, 1, 1, "RW update", "",
      "1.2.0", "sorted-set",
      "Adds members to a sorted set, or changes their scores.",

@@ -17,7 +17,6 @@ static const struct {
     {"lists are",
      " blmove blmpop blpop brpop brpoplpush lindex linsert llen lmove lmpop lpop lpos lpush lpushx "
      "lrange lrem lset ltrim rpop rpoplpush rpush rpushx "},
-    {"blocking pops are", " bzmpop bzpopmax bzpopmin "},
 };
 
 /* Redis's replication commands, which do not apply to Ringfort. */

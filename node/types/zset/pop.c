@@ -1,5 +1,6 @@
 #include "node/types/zset/pop.h"
 
+#include "node/types/blocking.h"
 #include "node/types/zset/zset.h"
 
 /* How each member and its score appear in a reply. */
@@ -10,6 +11,8 @@ struct pop {
     uint32_t keys_count;
     bool takes_max;
     uint64_t count; /* The most members to remove. */
+    bool blocks;
+    uint64_t timeout_ms;
 };
 
 /* Parse an integer of at least `min`, or reply with `error` and return false. */
@@ -24,6 +27,24 @@ static bool parse_count(struct data_call *call, struct bytes text, int64_t min, 
     }
     *count = (uint64_t)value;
     return true;
+}
+
+/* Name the ZADD that restores `range` if the blocked client turns out to have disconnected. */
+static void set_undo(struct data_call *call, struct collection *zset, struct zset_range range)
+{
+    struct bytes *argv = ARENA_ARRAY(data_arena(call), struct bytes, 3 + 2 * range.count);
+    struct zset_iterator iterator = zset_iterate(zset, range, false);
+    struct zset_entry entry;
+    uint32_t argc = 0;
+
+    argv[argc++] = BYTES_LITERAL("ZADD");
+    argv[argc++] = collection_key(zset)->name;
+    argv[argc++] = BYTES_LITERAL("NX");
+    while (zset_next(&iterator, &entry)) {
+        argv[argc++] = bytes_of(arena_printf(data_arena(call), "%.17g", entry.score));
+        argv[argc++] = entry.member;
+    }
+    blocking_set_undo(call, argv, argc);
 }
 
 /* Remove `count` members, which must exist, and append them to the array that the caller began. */
@@ -42,6 +63,9 @@ static void pop_members(struct data_call *call, struct collection *zset, bool ta
         reply_double(call->reply, entry.score);
     }
     if (count > 0) {
+        if (blocking_may_wait(call)) {
+            set_undo(call, zset, range);
+        }
         zset_remove_range(call, zset, range);
         collection_save(zset, NOTIFY_ZSET, takes_max ? "zpopmax" : "zpopmin");
     }
@@ -52,12 +76,23 @@ static void pop_members(struct data_call *call, struct collection *zset, bool ta
 static struct collection *open_first(struct data_call *call, const struct pop *pop)
 {
     for (uint32_t i = 0; i < pop->keys_count; i++) {
+        if (pop->blocks && blocking_skips_key(call, pop->keys[i], VALUE_ZSET)) {
+            continue;
+        }
         struct collection *zset = collection_open(call, pop->keys[i], VALUE_ZSET, 0);
         if (zset == NULL || zset_count(zset) > 0) {
             return zset;
         }
     }
     reply_null_array(call->reply);
+    if (pop->blocks) {
+        blocking_wait(call, &(struct blocking_request){
+                                .keys = pop->keys,
+                                .keys_count = pop->keys_count,
+                                .type = VALUE_ZSET,
+                                .timeout_ms = pop->timeout_ms,
+                            });
+    }
     return NULL;
 }
 
@@ -82,6 +117,21 @@ void apply_zpop(struct data_call *call)
     count = MIN(count, zset_count(zset));
     reply_array(call->reply, format == PAIRS_NESTED ? count : 2 * count);
     pop_members(call, zset, call->command->variant == 1, count, format);
+}
+
+void apply_bzpop(struct data_call *call)
+{
+    struct pop pop = {.keys = call->argv + 1, .keys_count = call->argc - 2, .blocks = true};
+
+    if (!blocking_parse_seconds(call, call->argv[call->argc - 1], &pop.timeout_ms)) {
+        return;
+    }
+    struct collection *zset = open_first(call, &pop);
+    if (zset != NULL) {
+        reply_array(call->reply, 3);
+        reply_bulk(call->reply, collection_key(zset)->name);
+        pop_members(call, zset, call->command->variant == 1, 1, PAIRS_FLAT);
+    }
 }
 
 /* Parse the arguments of ZMPOP, which start at `at`. Return false after replying with an error. */
@@ -119,9 +169,10 @@ static bool parse_zmpop(struct data_call *call, uint32_t at, struct pop *pop)
 
 void apply_zmpop(struct data_call *call)
 {
-    struct pop pop = {.count = 1};
+    struct pop pop = {.count = 1, .blocks = call->command->variant == 1};
 
-    if (!parse_zmpop(call, 1, &pop)) {
+    if (!parse_zmpop(call, pop.blocks ? 2 : 1, &pop) ||
+        (pop.blocks && !blocking_parse_seconds(call, call->argv[1], &pop.timeout_ms))) {
         return;
     }
     struct collection *zset = open_first(call, &pop);

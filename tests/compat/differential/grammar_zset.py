@@ -89,7 +89,9 @@ def member_command():
         [random.choice(["ZSCORE", "ZRANK", "ZREVRANK"]), key, member()],
         ["ZCARD", key],
         ["ZPOP" + end, key, *maybe(count)],
-        ["ZMPOP", 2, "missing", key, end, *maybe("COUNT", count)]])
+        ["ZMPOP", 2, "missing", key, end, *maybe("COUNT", count)],
+        ["BZMPOP", 0.01, 2, "missing", key, end, *maybe("COUNT", count)],
+        ["BZPOP" + end, "missing", key, 0.01]])
 
 
 def check_unordered(pair, key):
