@@ -51,6 +51,12 @@ enum run run_value_inspect(struct invocation *in)
 
 enum run run_value_read(struct invocation *in)
 {
+    /* A command of arity 3, such as HGET or LINDEX, checks nothing before it asks for its key. */
+    bool checks_arguments = in->argc > 2 && in->command->arity != 3;
+
     invocation_keep_args(in);
+    if (checks_arguments && read_rejects_arguments(in)) {
+        return RUN_REPLIED;
+    }
     return operation_read_key(in, on_read);
 }

@@ -266,6 +266,7 @@ struct data_key data_get_in(struct data_call *call, uint8_t database, struct byt
     if (context->view == NULL && bytes_equal(name, call->argv[call->command->first])) {
         key.found = context->fetched != NULL;
         key.value = key.found ? *context->fetched : key.value;
+        context->misses += !key.found;
         return key;
     }
     if (name.size <= KEY_USER_MAX) { /* SORT makes names of any size. */

@@ -5,7 +5,9 @@
 #include "node/session/outcome.h"
 #include "node/types/bitmap.h"
 
-bool read_apply(const struct call *call, const struct op_result *result, struct reply *reply)
+/* Do the work of read_apply. Set `has_missed` if the function asked for a key that is absent. */
+static bool apply(const struct call *call, const struct op_result *result, struct reply *reply,
+                  bool *has_missed)
 {
     struct clients *clients = call->clients;
     const struct txn_value value = {.type = result->type,
@@ -21,14 +23,16 @@ bool read_apply(const struct call *call, const struct op_result *result, struct 
     struct data_call data = {.context = &context, .command = call->command, .reply = reply};
 
     data.argv = command_args_unpack(&clients->arena, buf_bytes(&call->args), &data.argc);
-    return data_execute_fetched(&data);
+    bool is_done = data_execute_fetched(&data);
+    *has_missed = context.misses > 0;
+    return is_done;
 }
 
-static void apply_to_missing_key(const struct call *call, struct reply *reply)
+bool read_apply(const struct call *call, const struct op_result *result, struct reply *reply)
 {
-    bool is_done = read_apply(call, &(struct op_result){.found = false}, reply);
+    bool has_missed;
 
-    ASSERT(is_done);
+    return apply(call, result, reply, &has_missed);
 }
 
 static void on_read(struct call *call, uint32_t part, const struct op_result *result)
@@ -42,24 +46,23 @@ static void on_read(struct call *call, uint32_t part, const struct op_result *re
     call_finish(call);
 }
 
-/* Return true if the request is an error even for a missing key. It then needs no read. */
-static bool has_invalid_arguments(const struct call *call)
+bool read_rejects_arguments(struct invocation *in)
 {
+    const struct op_result missing = {.found = false};
     struct buf ignored;
-    bool failed = false;
+    bool failed = false, has_missed;
+    struct reply trial = {.buf = &ignored, .resp = in->call->resp, .failed = &failed};
 
     buf_init(&ignored, CLIENTS_BUF_SIZE_MAX);
-    apply_to_missing_key(call,
-                         &(struct reply){.buf = &ignored, .resp = call->resp, .failed = &failed});
+    bool is_done = apply(in->call, &missing, &trial, &has_missed);
     buf_release(&ignored);
-    return failed;
+    return is_done && failed && !has_missed && read_apply(in->call, &missing, &in->reply);
 }
 
 enum run run_read(struct invocation *in)
 {
     invocation_keep_args(in);
-    if (in->argc > 2 && has_invalid_arguments(in->call)) {
-        apply_to_missing_key(in->call, &in->reply);
+    if (in->argc > 2 && read_rejects_arguments(in)) {
         return RUN_REPLIED;
     }
     return operation_read_key(in, on_read);

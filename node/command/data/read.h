@@ -10,6 +10,9 @@
  * Return false, without a reply, if the function needs a transaction. */
 MUST_CHECK bool read_apply(const struct call *call, const struct op_result *result,
                            struct reply *reply);
+/* If the pure function of `in`, whose arguments were kept, fails before it asks for its key, reply
+ * with that error and return true. Such a request needs no read and counts as no lookup. */
+MUST_CHECK bool read_rejects_arguments(struct invocation *in);
 /* Run a command that needs the whole value. */
 enum run run_read(struct invocation *in);
 /* Run a command that needs no bytes of a large value, such as TTL or STRLEN. */

@@ -67,7 +67,7 @@ def parse(data, at=0):
         items.append(item)
     if kind == b"%":
         return dict(zip(items[::2], items[1::2])), at
-    return (sorted(items, key=repr) if kind == b"~" else items), at
+    return (sorted(items, key=lambda item: repr(without_prose(item))) if kind == b"~" else items), at
 
 
 def ask3(port, *args):
