@@ -16,7 +16,6 @@
 
 enum {
     RETRY_DELAY_MS = 10,       /* The delay before a retry. */
-    INTENT_WAIT_MS = 200,      /* How long a count waits for earlier transactions. */
     SAMPLE_PARTITIONS_MIN = 2, /* An estimate needs this many fully counted partitions. */
 };
 
@@ -204,8 +203,7 @@ void dbsize_start(struct dbsize *dbsize, uint32_t timeout_ms, uint64_t token)
     request->token = token;
     request->deadline_ns = dbsize->env->now.ns + (uint64_t)timeout_ms * 1000000;
     request->intent_serial = dbsize->intents->serial;
-    request->intent_deadline_ns =
-        dbsize->env->now.ns + (uint64_t)MIN(timeout_ms / 2, (uint32_t)INTENT_WAIT_MS) * 1000000;
+    request->intent_deadline_ns = dbsize->env->now.ns + (uint64_t)(timeout_ms / 2) * 1000000;
     (void)map_set(&dbsize->all, request->id, request);
     start_attempt(dbsize, request);
 }
