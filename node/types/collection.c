@@ -14,6 +14,7 @@
 enum {
     PAGE_VERSION_SIZE = 8,
     PAGE_WORK = 64,  /* The units of data_charge for decoding or encoding a page. */
+    SEARCH_WORK = 2, /* The units for finding an element. */
     CHANGE_WORK = 8, /* The units for changing an element. */
 };
 
@@ -279,16 +280,17 @@ void collection_set_header(struct collection *collection, struct bytes header)
 
 /* ---- Elements ---- */
 
-static void charge_change(struct collection *collection, size_t size)
+/* Charge `units`, and more for `size` bytes that are hashed, compared or copied. */
+static void charge(struct collection *collection, uint32_t units, size_t size)
 {
-    data_charge(collection->call, CHANGE_WORK + (uint32_t)(size * PAGE_WORK / TREE_PAGE_SIZE));
+    data_charge(collection->call, units + (uint32_t)(size * PAGE_WORK / TREE_PAGE_SIZE));
 }
 
 bool collection_get(struct collection *collection, struct bytes key, struct bytes *value)
 {
     uint64_t rank;
 
-    data_charge(collection->call, 2);
+    charge(collection, SEARCH_WORK, key.size);
     if (!tree_find(collection->tree, key, &rank)) {
         return false;
     }
@@ -300,7 +302,7 @@ bool collection_get(struct collection *collection, struct bytes key, struct byte
 
 bool collection_put(struct collection *collection, struct bytes key, struct bytes value)
 {
-    charge_change(collection, key.size + value.size);
+    charge(collection, CHANGE_WORK, key.size + value.size);
     return tree_put(collection->tree, (struct element){key, value});
 }
 
@@ -309,6 +311,7 @@ bool collection_remove(struct collection *collection, struct bytes key)
     uint64_t rank;
     bool found = tree_find(collection->tree, key, &rank);
 
+    charge(collection, SEARCH_WORK, key.size);
     collection_remove_range(collection, rank, found);
     return found;
 }
@@ -317,7 +320,7 @@ uint64_t collection_rank(struct collection *collection, struct bytes key)
 {
     uint64_t rank;
 
-    data_charge(collection->call, 2);
+    charge(collection, SEARCH_WORK, key.size);
     (void)tree_find(collection->tree, key, &rank);
     return rank;
 }
@@ -330,19 +333,19 @@ struct element collection_at(struct collection *collection, uint64_t rank)
 
 void collection_insert_at(struct collection *collection, uint64_t rank, struct bytes value)
 {
-    charge_change(collection, value.size);
+    charge(collection, CHANGE_WORK, value.size);
     tree_insert_at(collection->tree, rank, (struct element){.value = value});
 }
 
 void collection_set_at(struct collection *collection, uint64_t rank, struct bytes value)
 {
-    charge_change(collection, value.size);
+    charge(collection, CHANGE_WORK, value.size);
     tree_set_at(collection->tree, rank, value);
 }
 
 void collection_remove_range(struct collection *collection, uint64_t first, uint64_t count)
 {
-    charge_change(collection, 0);
+    charge(collection, CHANGE_WORK, 0);
     tree_remove_range(collection->tree, first, count);
 }
 
@@ -398,7 +401,7 @@ void collection_put_copied(struct data_call *call, const struct data_key *from,
     struct collection *copy = collection_new(call, to, from->value.type);
     struct collection_iterator all = collection_iterate(source, 0, collection_count(source), false);
     while (collection_next(&all, &element)) {
-        charge_change(copy, element.key.size + element.value.size);
+        charge(copy, CHANGE_WORK, element.key.size + element.value.size);
         tree_insert_at(copy->tree, tree_count(copy->tree), element);
     }
     copy->header = source->header;

@@ -9,7 +9,8 @@
 
 /* A value that is not stored in chunks is replicated in one message, which delays all others. */
 enum { UNCHUNKED_SIZE_MAX = 8 * 1024 * 1024 };
-enum { SLICE_WORK = 32 * 1024 }; /* The units of data_charge in about 2 ms. */
+enum { SLICE_WORK = 32 * 1024 };        /* The units of data_charge in about 2 ms. */
+enum { ARENA_LIMIT_MIN = 1024 * 1024 }; /* Enough for small keys, whatever txn-max-bytes is. */
 
 /* ---- Checks: each returns false after writing an error reply ---- */
 
@@ -134,7 +135,7 @@ static void check_output_size(struct data_call *call, size_t more)
     struct data_context *context = call->context;
     size_t size = call->reply->buf->size + (context->effects == NULL ? 0 : context->effects->size);
 
-    if (context->view != NULL && size + more > context->host.options->client_output_max_bytes) {
+    if (size + more > context->host.options->client_output_max_bytes) {
         data_abort(context, BYTES_LITERAL("ERR the reply is larger than client-output-max-bytes; "
                                           "ask for fewer keys at a time"));
     }
@@ -212,21 +213,36 @@ struct txn_view *data_view(struct data_context *context)
     return context->view;
 }
 
+/* Abort the transaction if data_arena, with `more` bytes, is too large. Decoded pages and
+ * intermediate results take a few times the bytes of the records. */
+static void check_arena_size(struct data_call *call, uint64_t more)
+{
+    struct data_context *context = call->context;
+    uint64_t size_max = MAX(4 * context->host.options->txn.bytes_max, (uint64_t)ARENA_LIMIT_MIN);
+
+    if (context->scratch->used + more > size_max) {
+        data_abort(context, BYTES_LITERAL("ERR the command needs more memory than four times "
+                                          "txn-max-bytes; nothing was applied"));
+    }
+}
+
 void data_charge(struct data_call *call, uint32_t units)
 {
     struct data_context *context = call->context;
 
     check_output_size(call, 0);
+    check_arena_size(call, 0);
     context->work += MIN(units, (uint32_t)SLICE_WORK);
-    if (context->work < SLICE_WORK && !data_has_failed(context)) {
-        return;
+    if (context->work >= SLICE_WORK || data_has_failed(context)) {
+        data_suspend(context);
     }
-    /* Decoded pages and intermediate results take a few times the bytes of the records. */
-    if (context->scratch->used / 4 > context->host.options->txn.bytes_max) {
-        data_abort(context, BYTES_LITERAL("ERR the command needs more memory than four times "
-                                          "txn-max-bytes; nothing was applied"));
-    }
-    data_suspend(context);
+}
+
+void *data_alloc_array(struct data_call *call, uint64_t count, size_t item_size)
+{
+    ASSERT(item_size > 0);
+    check_arena_size(call, MIN(count, INT64_MAX / item_size) * item_size);
+    return arena_alloc(data_arena(call), count * item_size);
 }
 
 struct arena *data_arena(const struct data_call *call)

@@ -147,6 +147,10 @@ void data_reply_value(struct data_call *call, const struct data_key *key);
 struct txn_view *data_view(struct data_context *context);
 /* Return memory that lives until the command ends. */
 struct arena *data_arena(const struct data_call *call);
+/* Allocate `count` items in data_arena, for an array whose size depends on the size of a
+ * collection. If data_arena would outgrow its limit, abort the transaction instead. */
+void *data_alloc_array(struct data_call *call, uint64_t count, size_t item_size);
+
 /* Return 64 random bits. */
 uint64_t data_random(struct data_call *call);
 /* Count `units` of work, each about one element. Yield to other clients after each time slice, and

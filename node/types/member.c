@@ -164,7 +164,7 @@ static struct member_list scan_large(struct data_call *call, struct collection *
         collection_fail_corrupt(collection);
     }
     scan->cursor = end == total ? 0 : scan->cursor;
-    struct member_list list = {ARENA_ARRAY(data_arena(call), struct element, end - first), 0};
+    struct member_list list = {data_alloc_array(call, end - first, sizeof(struct element)), 0};
     struct member_iterator members = {
         .large = collection_iterate(collection, first, end - first, false)};
     for (struct element member; member_next(&members, &member);) {
@@ -306,8 +306,9 @@ static bool rank_set_add(uint64_t *slots, size_t slots_count, uint64_t rank)
 static void reply_distinct(const struct sample *sample, uint64_t count, uint64_t total)
 {
     size_t slots_count = 2 * count;
-    uint64_t *slots = arena_alloc_zero(data_arena(sample->call), slots_count * sizeof(*slots));
+    uint64_t *slots = data_alloc_array(sample->call, slots_count, sizeof(*slots));
 
+    memset(slots, 0, slots_count * sizeof(*slots));
     for (uint64_t last = total - count; last < total; last++) {
         uint64_t rank = member_random_below(sample->call, last + 1);
         if (!rank_set_add(slots, slots_count, rank)) {

@@ -40,7 +40,7 @@ void merge_sort(struct data_call *call, void *items, size_t count, size_t item_s
     }
     struct pass pass = {
         .from = items,
-        .to = arena_alloc(data_arena(call), count * item_size),
+        .to = data_alloc_array(call, count, item_size),
         .size = count * item_size,
         .item_size = item_size,
         .compare = compare,

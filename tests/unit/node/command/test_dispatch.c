@@ -373,6 +373,8 @@ TEST(a_reply_of_mget_is_bounded)
     expect(fake, "MGET a a",
            "-ERR the reply is larger than client-output-max-bytes; "
            "ask for fewer keys at a time\r\n");
+    expect(fake, "HSET h f aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa", ":1\r\n");
+    expect_prefix(fake, "HMGET h f f f f", "-ERR the reply is larger than client-output-max-bytes");
     fake_free(fake);
 }
 END_TEST

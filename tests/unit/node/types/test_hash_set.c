@@ -5,6 +5,7 @@
 #include "base/hash.h"
 #include "tests/lib/types_world.h"
 
+#include <setjmp.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -152,8 +153,67 @@ TEST(an_endless_sample_ends_at_the_reply_limit)
 }
 END_TEST
 
+/* Append `count` copies of `text`. */
+static void repeat(struct buf *line, const char *text, unsigned count)
+{
+    while (count-- > 0) {
+        buf_put_bytes(line, bytes_of(text));
+    }
+}
+
+static const char *run_line(struct world *world, struct buf *line)
+{
+    buf_put_u8(line, 0);
+    const char *result = world_run(world, (const char *)line->data);
+    buf_clear(line);
+    return result;
+}
+
+TEST(a_repeated_operand_ends_at_the_memory_limit)
+{
+    struct world *world = world_new();
+    struct buf line;
+
+    buf_init(&line, SIZE_MAX);
+    world->options.txn.bytes_max = 1024 * 1024;
+    repeat(&line, "SADD s ", 1);
+    repeat(&line, "x", 50000);
+    ck_assert_str_eq(run_line(world, &line), ":1 [new][sadd]");
+    repeat(&line, "SUNION", 1);
+    repeat(&line, " s", 200);
+    ck_assert_ptr_nonnull(strstr(run_line(world, &line), "txn-max-bytes"));
+    buf_release(&line);
+    world_free(world);
+}
+END_TEST
+
+static void leave(void *state)
+{
+    longjmp(*(jmp_buf *)state, 1);
+}
+
+TEST(an_array_beyond_the_memory_limit_is_not_allocated)
+{
+    struct world *world = world_new();
+    static struct arena arena;
+    static jmp_buf start;
+    struct data_context context = {
+        .host = world->host, .arena = &arena, .scratch = &arena, .suspender = {leave, &start}};
+
+    arena_init(&arena, 1024);
+    if (setjmp(start) == 0) {
+        (void)data_alloc_array(&(struct data_call){.context = &context}, UINT64_MAX / 8 + 1, 8);
+        ck_abort();
+    }
+    ck_assert_uint_lt(arena.used, 1024);
+    arena_release(&arena);
+    world_free(world);
+}
+END_TEST
+
 UNIT_MAIN(commands_give_their_replies_and_events,
           small_collections_are_in_insertion_or_numeric_order,
           a_scan_returns_each_lasting_member_once_while_the_set_changes,
           members_with_the_same_hash_are_scanned_together, random_members_are_uniform,
-          an_endless_sample_ends_at_the_reply_limit)
+          an_endless_sample_ends_at_the_reply_limit, a_repeated_operand_ends_at_the_memory_limit,
+          an_array_beyond_the_memory_limit_is_not_allocated)
