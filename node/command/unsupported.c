@@ -14,7 +14,6 @@ static const struct {
 } UNSUPPORTED[] = {
     {"exchanges of whole databases are", " swapdb "},
     {"script debugging sessions are", " script "},
-    {"blocking pops are", " bzmpop bzpopmax bzpopmin "},
 };
 
 /* Redis's replication commands, which do not apply to Ringfort. */
