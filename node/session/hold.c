@@ -86,10 +86,10 @@ bool hold_is_paused(const struct clients *clients, const struct command *command
     if (hold->pause_until_ns == 0 || (command->traits & COMMAND_NO_PAUSE) != 0) {
         return false;
     }
-    /* Only the executing node reads a script's flags, so every script that could write waits. */
-    bool script_may_write =
-        (command->traits & COMMAND_SCRIPT) != 0 && (command->traits & COMMAND_WRITE) != 0;
-    return hold->pause_all || script_may_write || (command->traits & COMMAND_PUBLISH) != 0 ||
+    /* Scripts and PFCOUNT can change their keys without the flag "write". Only the executing node
+     * reads a script's own flags, so every script that could write waits. */
+    bool may_write = command->key_flags != NULL && strstr(command->key_flags, "RW") != NULL;
+    return hold->pause_all || may_write || (command->traits & COMMAND_PUBLISH) != 0 ||
            strstr(command->flags, "write") != NULL;
 }
 
