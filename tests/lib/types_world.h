@@ -17,6 +17,7 @@ struct world {
     struct prng prng;
     struct txn_view *view;
     struct buf program, output, text;
+    enum attempt attempt; /* A test sets this to run a blocking command as a lone call. */
 };
 
 static inline uint64_t no_subscribers(const void *context, bool is_shard, struct bytes channel)
@@ -79,7 +80,8 @@ static inline uint32_t world_split(const char **line, struct bytes argv[WORLD_AR
 static inline void world_compile(struct world *world, const char *line)
 {
     buf_clear(&world->program);
-    program_begin(&world->program, &(struct program_header){.resp = 2, .notify_events = ~0U});
+    program_begin(&world->program, &(struct program_header){
+                                       .resp = 2, .notify_events = ~0U, .attempt = world->attempt});
     while (*line != '\0') {
         struct bytes argv[WORLD_ARGS_MAX];
         uint32_t argc = world_split(&line, argv);

@@ -163,7 +163,8 @@ def run_suite():
                 whole += 1
                 continue
             more = [] if given.again else ["--skipfile", SKIPPED]
-            if unit == "unit/scripting":  # One group calls a DEBUG subcommand outside any test that could be skipped.
+            # One group of each unit calls DEBUG or sets appendfsync outside any test that could be skipped.
+            if unit in ("unit/scripting", "unit/type/stream-cgroups"):
                 more += ["--tags", "-needs:debug"]
             results = run_unit(source, port, unit, *mode, *more)
             totals.update(result for result, _, _ in results)

@@ -95,6 +95,7 @@ TEST(a_blocked_xread_repeats_with_the_id_that_it_first_saw)
 
     arena_init(&arena, 1024);
     fill(world, 3);
+    world->attempt = ATTEMPT_FIRST;
     world_compile(world, "XREAD BLOCK 50 STREAMS s none $ $");
     struct reader in = reader_of(world_execute(world).body);
     ck_assert(program_next_result(&in, &result));
@@ -104,6 +105,21 @@ TEST(a_blocked_xread_repeats_with_the_id_that_it_first_saw)
     ck_assert(bytes_equal(request.argv[6], BYTES_LITERAL("3-0")));
     ck_assert(bytes_equal(request.argv[7], BYTES_LITERAL("0-0")));
     arena_release(&arena);
+    world_free(world);
+}
+END_TEST
+
+TEST(a_lost_key_or_group_ends_the_wait_of_xreadgroup_but_not_of_xread)
+{
+    struct world *world = world_new();
+
+    world_run(world, "XADD s 1 f v;SET text x");
+    world->attempt = ATTEMPT_RETRY;
+    EXPECT(world, "XREADGROUP GROUP g a BLOCK 0 STREAMS s >",
+           "-NOGROUP the consumer group this client was blocked on no longer exists ");
+    EXPECT(world, "XREADGROUP GROUP g a BLOCK 0 STREAMS text >",
+           "-UNBLOCKED the stream key no longer exists ");
+    EXPECT(world, "XREAD BLOCK 0 STREAMS text 0", "*-1 ");
     world_free(world);
 }
 END_TEST
@@ -186,6 +202,7 @@ UNIT_MAIN(generated_ids_increase_while_the_clock_is_behind,
           a_stream_without_entries_keeps_its_key_and_its_last_id,
           a_command_that_changes_nothing_writes_nothing,
           a_blocked_xread_repeats_with_the_id_that_it_first_saw,
+          a_lost_key_or_group_ends_the_wait_of_xreadgroup_but_not_of_xread,
           operations_use_few_records_however_many_entries_are_pending,
           approximate_trimming_removes_whole_nodes_up_to_the_limit,
           a_damaged_record_never_crashes_a_command)
