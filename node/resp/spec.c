@@ -216,10 +216,10 @@ static struct command_keys stream_keys(const struct bytes *argv, uint32_t argc)
 static uint32_t find_option_value(const struct command *command, const struct bytes *argv,
                                   uint32_t argc, const char *name)
 {
-    uint32_t found = 0;
+    /* Like Redis, this also takes the unit of GEORADIUS, argument 5, for a possible option. */
+    uint32_t first = command_options_index(command), found = 0;
 
-    for (uint32_t at = command_options_index(command); at + 1 < argc;
-         at += 1 + option_values_count(argv[at])) {
+    for (uint32_t at = MIN(first, 5U); at + 1 < argc; at += 1 + option_values_count(argv[at])) {
         found = bytes_match_option(argv[at], name) ? at + 1 : found;
     }
     return found;
