@@ -9,6 +9,7 @@
 
 /* A value that is not stored in chunks is replicated in one message, which delays all others. */
 enum { UNCHUNKED_SIZE_MAX = 8 * 1024 * 1024 };
+enum { RECORD_LIMIT_MIN = 256 * 1024 }; /* A full page fits, whatever max-value-bytes is. */
 enum { SLICE_WORK = 32 * 1024 };        /* The units of data_charge in about 2 ms. */
 enum { ARENA_LIMIT_MIN = 1024 * 1024 }; /* Enough for small keys, whatever txn-max-bytes is. */
 
@@ -354,6 +355,12 @@ static void check_unchunked_size(struct data_call *call, const struct txn_value 
 
 void data_put_record(struct data_call *call, struct bytes key, const struct txn_value *value)
 {
+    /* The sizes of a peer's frames and of a disk read are derived from max-value-bytes. */
+    if (value->bytes.size >
+        MAX(call->context->host.options->max_value_bytes, (uint64_t)RECORD_LIMIT_MIN)) {
+        data_abort(call->context, BYTES_LITERAL("ERR an element of a collection must be smaller "
+                                                "than max-value-bytes; nothing was applied"));
+    }
     check_unchunked_size(
         call, value, "ERR an element of a collection can have at most 8 MB; nothing was applied");
     (void)txn_view_rewrite(data_view(call->context), key, value);

@@ -187,6 +187,24 @@ TEST(a_repeated_operand_ends_at_the_memory_limit)
 }
 END_TEST
 
+TEST(a_field_and_its_value_together_must_fit_into_a_frame)
+{
+    struct world *world = world_new();
+    struct buf line;
+
+    buf_init(&line, SIZE_MAX);
+    world->options.max_value_bytes = 300000;
+    repeat(&line, "HSET h ", 1);
+    repeat(&line, "ffffffffff", 20000);
+    repeat(&line, " ", 1);
+    repeat(&line, "vvvvvvvvvv", 20000);
+    ck_assert_ptr_nonnull(strstr(run_line(world, &line), "max-value-bytes"));
+    ck_assert_str_eq(world_run(world, "EXISTS h"), ":0 [keymiss]");
+    buf_release(&line);
+    world_free(world);
+}
+END_TEST
+
 static void leave(void *state)
 {
     longjmp(*(jmp_buf *)state, 1);
@@ -216,4 +234,5 @@ UNIT_MAIN(commands_give_their_replies_and_events,
           a_scan_returns_each_lasting_member_once_while_the_set_changes,
           members_with_the_same_hash_are_scanned_together, random_members_are_uniform,
           an_endless_sample_ends_at_the_reply_limit, a_repeated_operand_ends_at_the_memory_limit,
+          a_field_and_its_value_together_must_fit_into_a_frame,
           an_array_beyond_the_memory_limit_is_not_allocated)
