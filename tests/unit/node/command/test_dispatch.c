@@ -72,6 +72,10 @@ TEST(every_command_answers_arbitrary_arguments)
         buf_printf(&in, "\r\n");
         fake_send_bytes(fake, 1, buf_bytes(&in));
         fake_answer_all(fake);
+        if ((command->traits & COMMAND_BLOCKING) != 0) {
+            fake->now.ns += 1000000000; /* The only valid timeout among the arguments. */
+            clients_on_timer(fake->clients, fake->now);
+        }
         ck_assert(clients_are_idle(fake->clients));
         ck_assert_msg(fake->of[1].out.size > 0 || fake->of[1].closed, "%.*s", (int)in.size,
                       in.data);
