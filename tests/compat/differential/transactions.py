@@ -53,6 +53,11 @@ def ask(connection, words):
             pass
 
 
+def are_both_aborts(words, theirs, ours):
+    """Return whether an EXEC had a failed WATCH and keys of several slots. Redis reports the former, Ringfort the latter."""
+    return words == [b"EXEC"] and theirs in (b"*-1\r\n", b"_\r\n") and ours.startswith(b"-CROSSSLOT")
+
+
 def compare(world, draw):
     """Run one session on both servers. Return the number of commands, and whether all replies were the same."""
     steps = draw_session(world, draw)
@@ -64,7 +69,7 @@ def compare(world, draw):
             ask(first, [b"HELLO", protocol])
             replies.append([ask((first, second)[client], words) for client, words in steps])
     for number, (theirs, ours) in enumerate(zip(*replies)):
-        if theirs != ours:
+        if theirs != ours and not are_both_aborts(steps[number][1], theirs, ours):
             print(f"--- RESP{protocol.decode()}, transactions:")
             for client, words in steps[max(0, number - 2 * QUEUED_MAX):number + 1]:
                 print(f"  client {client}: " + " ".join(map(quoted, words))[:200])

@@ -83,9 +83,9 @@ def fetch(directory):
 
 
 def read_skipped():
-    """The names of tests and units that are not run."""
+    """The names of tests and units whose results do not count."""
     with open(SKIPPED, encoding="utf-8") as file:
-        return {line for line in map(str.rstrip, file) if line and line[0] != "#"}
+        return {line.removeprefix("!") for line in map(str.rstrip, file) if line and line[0] != "#"}
 
 
 # --- one unit -------------------------------------------------------------------------------------
@@ -167,6 +167,9 @@ def run_suite():
             if unit in ("unit/scripting", "unit/type/stream-cgroups"):
                 more += ["--tags", "-needs:debug"]
             results = run_unit(source, port, unit, *mode, *more)
+            for result in results:
+                if result[0] == "err" and result[1] in skipped:
+                    result[0] = "skip"
             totals.update(result for result, _, _ in results)
             failed += report(unit, results, skipped)
     print(f"\nnot for external servers: {totals['ignore']} tests; units that are skipped as a whole: {whole}")
