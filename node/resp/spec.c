@@ -212,15 +212,18 @@ static struct command_keys stream_keys(const struct bytes *argv, uint32_t argc)
     return key_range(0, 0, 0);
 }
 
-/* Return the index of the value of the last option `name`, or 0 if there is none. */
-static uint32_t find_option_value(const struct command *command, const struct bytes *argv,
-                                  uint32_t argc, const char *name)
+/* Return the index of the key that is written: that of the last STORE or STOREDIST, or 0. */
+static uint32_t find_destination(const struct command *command, const struct bytes *argv,
+                                 uint32_t argc)
 {
     /* Like Redis, this also takes the unit of GEORADIUS, argument 5, for a possible option. */
     uint32_t first = command_options_index(command), found = 0;
 
     for (uint32_t at = MIN(first, 5U); at + 1 < argc; at += 1 + option_values_count(argv[at])) {
-        found = bytes_match_option(argv[at], name) ? at + 1 : found;
+        bool stores =
+            bytes_match_option(argv[at], "STORE") ||
+            (command->keys == KEYS_GEORADIUS && bytes_match_option(argv[at], "STOREDIST"));
+        found = stores ? at + 1 : found;
     }
     return found;
 }
@@ -247,10 +250,7 @@ struct command_keys command_keys(const struct command *command, const struct byt
     case KEYS_GEORADIUS:
         add_single_key(&keys, 1);
         if ((command->traits & COMMAND_WRITE) != 0) {
-            add_single_key(&keys, find_option_value(command, argv, argc, "STORE"));
-        }
-        if (command->keys == KEYS_GEORADIUS) {
-            add_single_key(&keys, find_option_value(command, argv, argc, "STOREDIST"));
+            add_single_key(&keys, find_destination(command, argv, argc));
         }
         break;
     }
