@@ -50,6 +50,9 @@
     X(session_counts_unchecked, "a read includes the increments its session saw")                  \
     X(session_queries_all, "a session queries only as many replicas as it needs")                  \
     X(stop_spins, "no timer is due while the clean-shutdown record is being synced")               \
+    /* Collections. */                                                                             \
+    X(page_gc_no_pass, "a pass finds the pages that no event has led to")                          \
+    X(page_gc_no_queue, "a head that is dropped leads to its pages within seconds")                \
     /* MSET. */                                                                                    \
     X(mset_partial_ok, "MSET returns OK only if every key was written")                            \
     /* Causal writes and siblings. */                                                              \
@@ -263,6 +266,16 @@
     X(txn_no_reread, "recovery reads a quorum before it aborts an intent")                         \
     X(txn_delete_early, "a decision stays until its intents are resolved")
 
+/* Mutants of the page collector, after those of model/collection_model.py
+ * (tests/unit/quorum/repair/test_page_gc.c). */
+#define MUTANT_PAGE_GC_LIST(X)                                                                     \
+    X(page_gc_descriptor_unvalidated, "a descriptor is deleted only if it is unchanged")           \
+    X(page_gc_head_unvalidated, "the absence of a head is validated")                              \
+    X(page_gc_head_not_confirmed, "a linearizable read confirms the value that replaced a head")   \
+    X(page_gc_expired_head_kept, "an expired head is deleted with its descriptor")                 \
+    X(page_gc_jump_ignored, "a head that a clock jump hides keeps its pages")                      \
+    X(page_gc_absence_unvalidated, "pages are deleted only if their descriptor is absent")
+
 enum mutant {
     MUTANT_none,
 #define X(name, guard) MUTANT_##name,
@@ -270,7 +283,7 @@ enum mutant {
 #undef X
         MUTANTS_END, /* The end of MUTANT_LIST. */
 #define X(name, guard) MUTANT_##name,
-    MUTANT_DISK_LIST(X) MUTANT_GOSSIP_LIST(X) MUTANT_TXN_LIST(X)
+    MUTANT_DISK_LIST(X) MUTANT_GOSSIP_LIST(X) MUTANT_TXN_LIST(X) MUTANT_PAGE_GC_LIST(X)
 #undef X
 };
 

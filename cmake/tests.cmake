@@ -124,6 +124,7 @@ target_sources(rf_mutants INTERFACE $<TARGET_OBJECTS:rf_mutant_files>)
 target_compile_definitions(rf_mutants INTERFACE RINGFORT_MUTANTS)
 target_link_libraries(rf_mutants INTERFACE rf_testlib rf_node_pure rf_storage_memory m)
 target_link_libraries(test_txn_scenarios PRIVATE rf_mutants)
+target_link_libraries(test_page_gc PRIVATE rf_mutants)
 
 # The simulator runs production code against a simulated network, disk and clock. ringfort-sim-mutants
 # is the same program with the mutants of base/mutant.h, which it enables one at a time.

@@ -377,6 +377,7 @@ void wiring_create_quorum(struct node *node, uint64_t hash_seed)
         .transfer_bytes_per_second = options->transfer_bytes_per_second,
         .scrub_bytes_per_second = options->scrub_bytes_per_second,
         .scrub_period_s = options->scrub_period_s,
+        .page_gc_period_s = options->page_gc_period_s,
         .value_max_bytes = options->max_value_bytes,
         .blob_bytes_per_second = options->large_bytes_per_second,
         .hint_bytes_max = options->hint_bytes_max,

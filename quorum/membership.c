@@ -30,6 +30,7 @@ static void member_changed(struct quorum *quorum, uint16_t member, bool live, bo
     reroute_on_member(&quorum->coordinator, member, live, fresh);
     reroute_end_stranded(&quorum->coordinator);
     txn_protocol_on_member(&quorum->txn, member, live);
+    page_gc_on_member(&quorum->page_gc);
     key_scans_on_member(&quorum->key_scans, member, live);
     dbsize_on_member(&quorum->dbsize, member, live);
     transfer_on_member(&quorum->transfers, member, live, fresh);

@@ -11,6 +11,7 @@
 #include "quorum/multikey/scan.h"
 #include "quorum/repair/exchange.h"
 #include "quorum/repair/orphan.h"
+#include "quorum/repair/page_gc.h"
 #include "quorum/repair/sweep.h"
 #include "quorum/replica/epoch_fence.h"
 #include "quorum/replica/hint_store.h"
@@ -38,6 +39,7 @@ struct quorum {
     struct dbsize dbsize;
     struct store_epochs store_epochs;
     struct transfers transfers;
+    struct page_gc page_gc;
     struct sweep sweep;
     struct orphan_scan orphan_scan;
     struct anti_entropy anti_entropy;

@@ -48,7 +48,9 @@ struct quorum *quorum_new(const struct quorum_options *options)
     dbsize_init(&quorum->dbsize, &quorum->vnode);
     store_epochs_init(&quorum->store_epochs, &quorum->vnode, &quorum->coordinator);
     transfers_init(&quorum->transfers, &quorum->vnode, &quorum->store_epochs);
-    sweep_init(&quorum->sweep, &quorum->vnode, &quorum->blobs, &quorum->coordinator);
+    page_gc_init(&quorum->page_gc, &quorum->vnode, &quorum->coordinator, &quorum->txn);
+    sweep_init(&quorum->sweep, &quorum->vnode, &quorum->blobs, &quorum->coordinator,
+               &quorum->page_gc);
     orphan_scan_init(&quorum->orphan_scan, &quorum->vnode, &quorum->coordinator);
     anti_entropy_init(&quorum->anti_entropy, &quorum->vnode, &quorum->transfers, &quorum->sweep,
                       &quorum->orphan_scan);
@@ -67,6 +69,7 @@ void quorum_free(struct quorum *quorum)
     anti_entropy_release(&quorum->anti_entropy);
     orphan_scan_release(&quorum->orphan_scan);
     sweep_release(&quorum->sweep);
+    page_gc_release(&quorum->page_gc);
     transfers_release(&quorum->transfers);
     dbsize_release(&quorum->dbsize);
     key_scans_release(&quorum->key_scans);

@@ -38,6 +38,7 @@ void quorum_stats(const struct quorum *quorum, struct quorum_stats *out)
     out->txn_recoveries = txn.recoveries;
     out->txn_intents = txn.intents;
     out->txn_oldest_intent_ms = txn.oldest_intent_ms;
+    out->page_gc.pending = page_gc_pending(&quorum->page_gc);
     out->cache_hits = quorum->vnode.store.cache.hits;
     out->cache_misses = quorum->vnode.store.cache.misses;
     out->cache_bytes = quorum->vnode.store.cache.bytes;

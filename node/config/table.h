@@ -251,6 +251,8 @@ static const struct option OPTIONS[] = {
      NULL, "Maximum rate at which scrubbing reads stored data to detect corruption."},
     {"scrub-period-s", KIND_NUMBER, FIELD(scrub_period_s), 1, 31536000, "86400", NULL,
      "Time between the starts of two scrubs."},
+    {"page-gc-period-s", KIND_NUMBER, FIELD(page_gc_period_s), 1, 31536000, "600", NULL,
+     "Pause between two searches for the leftover pages of deleted collections."},
     {"hint-bytes-max", KIND_SIZE, FIELD(hint_bytes_max), KB, 1024 * GB, "256mb", NULL,
      "Maximum size of the hints that this node stores for other nodes. Further hints are refused."},
     {"hint-bytes-per-second", KIND_SIZE, FIELD(hint_bytes_per_second), 64 * KB, 16 * GB, "10mb",

@@ -16,7 +16,15 @@ struct scheduler_stats {
     uint64_t reservations, writes_delayed;
 };
 
+/* The counters of the page collector. */
+struct page_gc_stats {
+    uint64_t collections_checked, collections_ended, pages_deleted;
+    uint64_t passes, failures;
+    uint64_t pending; /* The collections that are queued or are being reclaimed. */
+};
+
 struct quorum_stats {
+    struct page_gc_stats page_gc;
     struct scheduler_stats scheduler;
     uint64_t txn_recoveries, txn_intents, txn_oldest_intent_ms; /* See struct txn_protocol_stats. */
     uint64_t ttl_ms[QUORUM_DATABASES]; /* The mean TTL of the local keys that have one. */

@@ -21,6 +21,7 @@ struct quorum_options {
     uint64_t hint_bytes_max, hint_bytes_per_second;
     uint64_t scrub_bytes_per_second; /* The read rate of the scrub. */
     uint32_t scrub_period_s;         /* The time between the starts of two scrubs. */
+    uint32_t page_gc_period_s;       /* The pause between two passes of the page collector. */
     uint32_t max_clock_drift_ms, hedge_ms, requests_max, siblings_max, clock_exchange_ms;
     uint64_t txn_bytes_max; /* The limits of one transaction, and the TTL of a token. */
     uint32_t txn_keys_max, txn_time_max_ms, txn_token_ttl_s;

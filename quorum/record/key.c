@@ -122,3 +122,13 @@ struct bytes key_at_slot(struct arena *arena, uint32_t slot)
     be16_set(data, (uint16_t)slot);
     return (struct bytes){data, 2};
 }
+
+struct bytes key_at_database(struct arena *arena, uint16_t slot, uint8_t database)
+{
+    ASSERT(slot < SLOTS_COUNT);
+    uint8_t *data = arena_alloc(arena, 3);
+
+    be16_set(data, slot);
+    data[2] = database;
+    return (struct bytes){data, 3};
+}

@@ -62,3 +62,5 @@ uint64_t key_position(struct bytes key);
 /* Return a lower bound for the keys of `slot`, allocated from `arena`. SLOTS_COUNT gives an upper
  * bound for all keys. */
 struct bytes key_at_slot(struct arena *arena, uint32_t slot);
+/* Return a lower bound for the keys of `database` in `slot`, allocated from `arena`. */
+struct bytes key_at_database(struct arena *arena, uint16_t slot, uint8_t database);

@@ -13,6 +13,7 @@
 #include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/range_scan.h"
+#include "quorum/repair/page_gc.h"
 #include "quorum/vnode/commit.h"
 #include "quorum/vnode/gc_watermark.h"
 #include "quorum/vnode/handoff_state.h"
@@ -57,7 +58,7 @@ enum {
 static void scan_start(struct sweep *sweep, uint32_t slot, uint32_t slot_end, bool counting);
 
 void sweep_init(struct sweep *sweep, struct vnode_layer *layer, struct blobs *blobs,
-                struct coordinator *coordinator)
+                struct coordinator *coordinator, struct page_gc *page_gc)
 {
     *sweep = (struct sweep){
         .env = layer->env,
@@ -71,6 +72,7 @@ void sweep_init(struct sweep *sweep, struct vnode_layer *layer, struct blobs *bl
         .intents = &layer->intents,
         .blobs = blobs,
         .coordinator = coordinator,
+        .page_gc = page_gc,
     };
     buf_init(&sweep->from_key, SIZE_MAX);
 }
@@ -108,7 +110,7 @@ static bool has_value(const struct object *object)
 static void sweep_retry_key(struct sweep *sweep, struct bytes key)
 {
     sweep->retries++;
-    sweep_schedule_retry(sweep->schedule, key_slot(key), key_slot(key) + 1U);
+    sweep_schedule_retry_key(sweep->schedule, key);
 }
 
 /* Delete the counters of an expired value with a quorum write. Only the first ready replica does
@@ -227,6 +229,9 @@ static void sweep_entry(struct sweep *sweep, const struct quorum_scanned *entry)
     struct object object;
 
     ASSERT(sweep->scan_id != 0);
+    if (sweep->counting && key_is_page(entry->key)) {
+        page_gc_on_page_found(sweep->page_gc, key_slot(entry->key));
+    }
     if (entry->key.size <= KEY_PREFIX_SIZE ||
         object_decode(entry->value, entry->key, &env->step, &object) != OK) {
         sweep_corrupt(sweep, entry->key);
@@ -288,6 +293,20 @@ static uint64_t pause_ns(const struct sweep *sweep)
     return (late ? SWEEP_LATE_MS + sweep->retries / DELETES_PER_MS : SWEEP_PERIOD_MS) * 1000000ULL;
 }
 
+/* Set the key at which the scan continues after `last`. */
+static void continue_after(struct sweep *sweep, struct bytes last)
+{
+    ASSERT(sweep->from_key.size == 0);
+    if (!sweep->counting && key_is_page(last) &&
+        !sweep_schedule_wants_pages(sweep->schedule, key_slot(last))) {
+        buf_put_bytes(&sweep->from_key,
+                      key_at_database(&sweep->env->step, key_slot(last), KEY_DATABASE_PAGES + 1));
+    } else { /* Appending a zero byte gives the next possible key. */
+        buf_put_bytes(&sweep->from_key, last);
+        buf_put_u8(&sweep->from_key, 0);
+    }
+}
+
 static void sweep_on_scan(void *context, uint64_t id, enum err err,
                           const struct quorum_scanned *entries, size_t entries_count, bool more)
 {
@@ -308,10 +327,8 @@ static void sweep_on_scan(void *context, uint64_t id, enum err err,
     buf_clear(&sweep->from_key);
     uint32_t next = sweep->slot_end;
     if (more && entries_count > 0) {
-        /* Continue after the last key. Appending a zero byte gives the next possible key. */
         const struct bytes last = entries[entries_count - 1].key;
-        buf_put_bytes(&sweep->from_key, last);
-        buf_put_u8(&sweep->from_key, 0);
+        continue_after(sweep, last);
         next = key_slot(last);
         covered = last;
     }

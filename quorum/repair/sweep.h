@@ -3,7 +3,8 @@
  *
  * The sweep scans the local records in the background. Its first pass visits every slot, to count
  * the keys and compute the checksums. Afterwards it visits a slot only when a value in it has
- * expired (allowing for clock drift) or a range tombstone must be applied to it. */
+ * expired (allowing for clock drift) or a range tombstone must be applied to it. Such a visit skips
+ * the pages of collections, which neither expire nor are flushed. */
 #pragma once
 
 #include "base/bytes.h"
@@ -15,6 +16,7 @@ struct env;
 struct health;
 struct intent_index;
 struct orphan_set;
+struct page_gc;
 struct store;
 struct summary;
 struct sweep_schedule;
@@ -34,6 +36,7 @@ struct sweep {
     struct intent_index *intents;
     struct blobs *blobs;
     struct coordinator *coordinator;
+    struct page_gc *page_gc;
 
     /* The scan in flight. */
     uint64_t scan_id; /* 0: there is none. */
@@ -51,7 +54,7 @@ struct sweep {
 
 /* Initialize the sweep. All arguments must outlive it. */
 void sweep_init(struct sweep *sweep, struct vnode_layer *layer, struct blobs *blobs,
-                struct coordinator *coordinator);
+                struct coordinator *coordinator, struct page_gc *page_gc);
 /* Free the sweep's memory. */
 void sweep_release(struct sweep *sweep);
 /* Return when sweep_on_timer must run next. `context` is the struct sweep. */

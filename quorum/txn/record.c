@@ -22,6 +22,11 @@ struct txn_record txn_record_of(struct bytes key, const struct object *object, i
     struct version shown;
 
     if (!object_visible_value(object, wall_ms, arena, &shown)) {
+        for (uint32_t i = 0; i < object->versions_count; i++) {
+            if (object->versions[i].kind == VERSION_VALUE) {
+                record.expiry_ms = MAX(record.expiry_ms, object->versions[i].expiry_ms);
+            }
+        }
         return record;
     }
     ASSERT(!shown.payload_absent);

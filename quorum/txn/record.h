@@ -28,7 +28,8 @@ struct txn_record {
     bool large;         /* `value` is an encoded struct blob_ref. */
     bool has_siblings;  /* Causal writes have left several values; `value` is the newest. */
     struct bytes value; /* Convergent counters are returned as their sum. */
-    int64_t expiry_ms;  /* Unix ms; 0: never. */
+    /* Unix ms; 0: never. If the key is not live: that of an expired value that is still stored. */
+    int64_t expiry_ms;
     struct txn_stamp stamp;
 };
 

@@ -22,8 +22,10 @@ void sweep_schedule_init(struct sweep_schedule *schedule, struct vnodes *vnodes)
     *schedule = (struct sweep_schedule){.env = vnodes->env, .vnodes = vnodes};
     schedule->due_ms = mem_alloc(SLOTS_COUNT * sizeof(schedule->due_ms[0]));
     schedule->swept = mem_alloc_zero(SLOTS_COUNT, 1);
+    schedule->pages_wanted = mem_alloc_zero(SLOTS_COUNT, sizeof(bool));
+    schedule->pages_due_ms = mem_alloc(SLOTS_COUNT * sizeof(schedule->pages_due_ms[0]));
     for (uint32_t i = 0; i < SLOTS_COUNT; i++) {
-        schedule->due_ms[i] = INT64_MAX;
+        schedule->due_ms[i] = schedule->pages_due_ms[i] = INT64_MAX;
     }
     schedule->earliest_ms = INT64_MAX;
 }
@@ -32,6 +34,8 @@ void sweep_schedule_release(struct sweep_schedule *schedule)
 {
     mem_free(schedule->due_ms);
     mem_free(schedule->swept);
+    mem_free(schedule->pages_due_ms);
+    mem_free(schedule->pages_wanted);
 }
 
 void sweep_schedule_slot(struct sweep_schedule *schedule, uint32_t slot, int64_t due_ms)
@@ -42,6 +46,30 @@ void sweep_schedule_slot(struct sweep_schedule *schedule, uint32_t slot, int64_t
         schedule->earliest_ms = MIN(schedule->earliest_ms, due_ms);
         ASSERT(schedule->earliest_ms <= schedule->due_ms[slot]);
     }
+}
+
+/* Make `slot` due with its pages. */
+static void schedule_pages(struct sweep_schedule *schedule, uint32_t slot, int64_t due_ms)
+{
+    sweep_schedule_slot(schedule, slot, due_ms);
+    schedule->pages_due_ms[slot] = MIN(schedule->pages_due_ms[slot], due_ms);
+}
+
+void sweep_schedule_retry_key(struct sweep_schedule *schedule, struct bytes key)
+{
+    int64_t due_ms = wall_clock_ms(schedule->env) + RETRY_MS;
+
+    if (key_is_page(key)) {
+        schedule_pages(schedule, key_slot(key), due_ms);
+    } else {
+        sweep_schedule_slot(schedule, key_slot(key), due_ms);
+    }
+}
+
+bool sweep_schedule_wants_pages(const struct sweep_schedule *schedule, uint16_t slot)
+{
+    ASSERT(slot < SLOTS_COUNT);
+    return schedule->pages_wanted[slot];
 }
 
 bool object_has_tombstone(const struct object *object)
@@ -74,14 +102,16 @@ void sweep_schedule_tombstone(struct sweep_schedule *schedule, struct bytes key,
     if (partition->tombstones.size < TOMBSTONES_NOTED_MAX) {
         vnode_note_tombstone(partition, key, fresh);
     } else {
-        sweep_schedule_slot(schedule, key_slot(key), wall_clock_ms(schedule->env) + RETRY_MS);
+        sweep_schedule_retry_key(schedule, key);
     }
 }
 
 void sweep_schedule_on_clock_set_back(struct sweep_schedule *schedule)
 {
     for (uint32_t i = 0; i < SLOTS_COUNT; i++) {
-        if (schedule->due_ms[i] != INT64_MAX) {
+        if (schedule->pages_due_ms[i] != INT64_MAX) {
+            schedule_pages(schedule, i, wall_clock_ms(schedule->env));
+        } else if (schedule->due_ms[i] != INT64_MAX) {
             sweep_schedule_slot(schedule, i, wall_clock_ms(schedule->env));
         }
     }
@@ -104,7 +134,11 @@ uint32_t sweep_schedule_take(struct sweep_schedule *schedule, uint32_t slot, uin
     ASSERT(slot < SLOTS_COUNT);
     for (; slot < SLOTS_COUNT && slot <= end + gap; slot++) {
         if (is_due(schedule, slot, wall_ms)) {
-            schedule->due_ms[slot] = INT64_MAX;
+            if (schedule->pages_due_ms[slot] <= wall_ms) {
+                schedule->pages_due_ms[slot] = INT64_MAX;
+                schedule->pages_wanted[slot] = true;
+            }
+            schedule->due_ms[slot] = schedule->pages_due_ms[slot];
             end = slot + 1;
         }
     }
@@ -134,7 +168,7 @@ void sweep_schedule_partition(struct sweep_schedule *schedule, uint16_t partitio
 
     partition_slots(schedule->env, partition, &slot, &end);
     for (; slot < end; slot++) {
-        sweep_schedule_slot(schedule, slot, wall_clock_ms(schedule->env));
+        schedule_pages(schedule, slot, wall_clock_ms(schedule->env));
     }
 }
 
@@ -197,6 +231,7 @@ bool sweep_schedule_finish(struct sweep_schedule *schedule, uint32_t slot, uint3
     ASSERT(slot <= end);
     ASSERT(end <= SLOTS_COUNT);
     for (; slot < end; slot++) {
+        schedule->pages_wanted[slot] = false;
         if (schedule->swept[slot] == SWEEPING) {
             schedule->swept[slot] = SWEPT;
             any = true;

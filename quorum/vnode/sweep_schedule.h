@@ -24,6 +24,10 @@ struct sweep_schedule {
     uint8_t *swept;      /* By slot: enum swept. */
     int64_t earliest_ms; /* No slot is due earlier, so an idle node need not search. */
     uint64_t next_ns;    /* When the sweep runs next; UINT64_MAX while its scan is in flight. */
+
+    /* The pages of a slot can be many, so they are read only on their own account. */
+    int64_t *pages_due_ms; /* By slot, and never before `due_ms`. */
+    bool *pages_wanted;    /* By slot: the pages were due, and no scan has finished since. */
 };
 
 /* Initialize with no slot due. */
@@ -54,6 +58,10 @@ uint32_t sweep_schedule_take(struct sweep_schedule *schedule, uint32_t slot, uin
 void sweep_schedule_unswept(struct sweep_schedule *schedule, uint16_t slot);
 /* Schedule the slots [slot, slot_end), which could not be processed, for a later attempt. */
 void sweep_schedule_retry(struct sweep_schedule *schedule, uint32_t slot, uint32_t slot_end);
+/* Schedule the slot of a key that could not be processed for a later attempt. */
+void sweep_schedule_retry_key(struct sweep_schedule *schedule, struct bytes key);
+/* Return true if a scan of `slot` must read the pages of collections. */
+bool sweep_schedule_wants_pages(const struct sweep_schedule *schedule, uint16_t slot);
 /* Set when the sweep runs next. UINT64_MAX means that its scan is in flight. */
 void sweep_schedule_set_next(struct sweep_schedule *schedule, uint64_t at_ns);
 /* Return the first slot that is due, searching cyclically from `start`, or SLOTS_COUNT if none is.

@@ -19,7 +19,8 @@ struct txn_cluster_event {
 
 struct now txn_cluster_now(const struct txn_cluster *cluster)
 {
-    return (struct now){cluster->now_ns, 1750000000000 + (int64_t)(cluster->now_ns / MS)};
+    return (struct now){cluster->now_ns,
+                        1750000000000 + cluster->wall_offset_ms + (int64_t)(cluster->now_ns / MS)};
 }
 
 static void push(struct txn_cluster *cluster, struct txn_cluster_event event)
@@ -60,12 +61,17 @@ static void on_read(void *context, uint64_t id, int family, struct bytes key)
 
 static size_t lower_bound(const struct txn_cluster_node *node, struct bytes key)
 {
-    size_t at = 0;
+    size_t low = 0, high = node->records_count;
 
-    while (at < node->records_count && bytes_compare(node->records[at].key, key) < 0) {
-        at++;
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        if (bytes_compare(node->records[middle].key, key) < 0) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
     }
-    return at;
+    return low;
 }
 
 static void on_put(void *context, int family, struct bytes key, const struct bytes *value)
@@ -141,6 +147,7 @@ struct txn_cluster *txn_cluster_new(uint16_t count, uint8_t n, uint8_t r, uint8_
             .value_max_bytes = 1 << 20,
             .scrub_bytes_per_second = 1 << 20,
             .scrub_period_s = 86400,
+            .page_gc_period_s = 60,
             .max_clock_drift_ms = 100,
             .hedge_ms = 10,
             .requests_max = 1024,

@@ -43,6 +43,7 @@ struct txn_cluster {
     struct txn_cluster_node nodes[TXN_CLUSTER_MAX];
     uint16_t count;
     uint64_t now_ns;
+    int64_t wall_offset_ms; /* Added to the wall clocks of all nodes. */
     enum fate (*filter)(const struct txn_cluster *cluster, const struct envelope *envelope);
     struct txn_cluster_event *queue; /* Messages and disk reads, in order. */
     size_t queue_first, queue_end;
