@@ -51,6 +51,11 @@
     X(session_queries_all, "a session queries only as many replicas as it needs")                  \
     X(stop_spins, "no timer is due while the clean-shutdown record is being synced")               \
     /* Collections. */                                                                             \
+    X(page_version_unchecked, "a page must have the version that its parent names")                \
+    X(page_mismatch_trusted, "a page is validated before it is reported as corrupt")               \
+    X(page_not_removed, "a page that leaves its tree is deleted")                                  \
+    X(page_descriptor_kept, "RENAME rewrites the descriptor")                                      \
+    X(page_copy_shared, "COPY gives the new key its own pages")                                    \
     X(page_gc_no_pass, "a pass finds the pages that no event has led to")                          \
     X(page_gc_no_queue, "a head that is dropped leads to its pages within seconds")                \
     /* MSET. */                                                                                    \

@@ -8,6 +8,7 @@
  * the transaction has to validate only the head. */
 #include "node/types/collection.h"
 
+#include "base/mutant.h"
 #include "quorum/record/key.h"
 #include "quorum/record/page.h"
 
@@ -54,7 +55,7 @@ static bool peek_page(struct data_context *context, struct bytes key, uint64_t v
         data_suspend(context);
     }
     if (got == TXN_GET_ABSENT || value.bytes.size < PAGE_VERSION_SIZE ||
-        be64_at(value.bytes.data) != version) {
+        (be64_at(value.bytes.data) != version && !MUTANT(page_version_unchecked))) {
         return false;
     }
     *contents =
@@ -75,7 +76,9 @@ static struct bytes read_page(void *state, uint64_t page, uint64_t version)
             /* The head is stale, or the page was not yet resolved. The validation of both then
              * fails, and the transaction is repeated. Only real corruption reaches the client. */
             struct txn_value ignored;
-            (void)txn_view_get(context->view, key, &ignored);
+            if (!MUTANT(page_mismatch_trusted)) {
+                (void)txn_view_get(context->view, key, &ignored);
+            }
             collection_fail_corrupt(collection);
         }
     }
@@ -105,7 +108,9 @@ static void remove_page(void *state, uint64_t page)
 {
     struct collection *collection = state;
 
-    (void)txn_view_delete(collection->call->context->view, key_of_page(collection, page));
+    if (!MUTANT(page_not_removed)) {
+        (void)txn_view_delete(collection->call->context->view, key_of_page(collection, page));
+    }
     data_charge(collection->call, 1);
 }
 
@@ -379,7 +384,8 @@ void collection_put_moved(struct data_call *call, const struct data_key *to)
     struct reader in = reader_of(to->value.bytes);
     struct collection_id id;
 
-    if (to->value.type != VALUE_STRING && page_head_read(&in, &id)) {
+    if (to->value.type != VALUE_STRING && page_head_read(&in, &id) &&
+        !MUTANT(page_descriptor_kept)) {
         write_descriptor(call, &id, to);
     }
     data_put(call, to);
@@ -390,7 +396,7 @@ void collection_put_copied(struct data_call *call, const struct data_key *from,
 {
     struct element element;
 
-    if (from->value.type == VALUE_STRING) {
+    if (from->value.type == VALUE_STRING || MUTANT(page_copy_shared)) {
         data_put(call, to);
         return;
     }

@@ -135,6 +135,9 @@
     X(LIST_COMMITTED, "transaction on lists committed")                                            \
     X(TRANSFER_COMMITTED, "transfer between accounts committed")                                   \
     X(WATCH_FAILED, "EXEC found a watched key changed")                                            \
+    X(COLLECTION_COMMITTED, "transaction on collections committed")                                \
+    X(TREE_DEEP, "collection has inner pages")                                                     \
+    X(PAGES_COLLECTED, "pages of a deleted collection collected")                                  \
     X(LARGE_VALUE, "large value stored in chunks")                                                 \
     X(CHUNK_FETCHED, "chunk of a large value fetched from another node")
 

@@ -128,6 +128,7 @@ static void begin(struct sim *sim, const struct sim_run_options *options)
     replica_moves_init(sim);
     workload_init(sim);
     transactions_init(sim);
+    collections_init(sim);
     clients_init(sim);
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         node_init(sim, i);
@@ -152,6 +153,7 @@ static void end(struct sim *sim)
     clients_release(sim);
     workload_release(sim);
     transactions_release(sim);
+    collections_release(sim);
     hints_sim_release(sim);
     replica_moves_release(sim);
     invariants_release(sim);

@@ -10,6 +10,7 @@
 #include "base/heap.h"
 #include "base/map.h"
 #include "node/node.h"
+#include "tests/sim/check/collections.h"
 #include "tests/sim/check/hints.h"
 #include "tests/sim/check/invariants.h"
 #include "tests/sim/check/transactions.h"
@@ -96,6 +97,7 @@ struct sim {
     struct sim_clients clients;
     struct sim_workload workload;
     struct sim_transactions transactions;
+    struct sim_collections collections;
     struct sim_invariants invariants;
     struct sim_hints hints;
     struct {

@@ -171,6 +171,11 @@ void workload_on_silent_loss(struct sim *sim, unsigned node, struct bytes stored
     for (unsigned i = 0; i < sim->workload.keys_count && key_is_decision(stored); i++) {
         sim->workload.keys[i].missed |= sim->workload.keys[i].database == sim->swarm.database;
     }
+    if (key_is_decision(stored) || key_is_page(stored) ||
+        key_database(stored) == collections_database(sim)) {
+        sim->collections.missed |=
+            key_is_decision(stored) || !others_keep(sim, node, &(struct sim_key){0}, stored);
+    }
     if (key != NULL) {
         key->missed = key->missed || !others_keep(sim, node, key, stored);
         key->silently_lost = true;
@@ -474,6 +479,11 @@ static void send_one(struct sim *sim, struct sim_client *client)
     bool write = percent(&sim->prng, swarm->write_percent);
     if (percent(&sim->prng, swarm->odd_percent)) {
         send_odd(sim, client);
+        return;
+    }
+    if (swarm->collection_percent > 0 && client->listener_mode == LISTENER_STANDALONE &&
+        percent(&sim->prng, swarm->collection_percent)) {
+        collections_send(sim, client);
         return;
     }
     if (swarm->flush_percent > 0 && client->listener_mode == LISTENER_STANDALONE &&

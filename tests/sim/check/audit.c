@@ -32,7 +32,7 @@ static unsigned database_of(const struct sim *sim, unsigned step)
 void audit_on_wake(struct sim *sim, struct sim_client *client)
 {
     unsigned node = client->index - CLIENTS_AUDIT, key = next_key(sim, node);
-    if (client->count > 0) {
+    if (client->count > 0 || collections_send_audit(sim, client)) {
         return;
     }
     if (key < sim->workload.keys_count) {
@@ -126,8 +126,8 @@ void audit_on_reply(struct sim *sim, struct sim_client *client, const struct com
         sim->workload.listed[node]++;
         return;
     }
-    if (command->kind == COMMAND_DBSIZE) {
-        return; /* See audit_on_size. */
+    if (command->kind == COMMAND_DBSIZE || command->kind == COMMAND_COLLECTION_AUDIT) {
+        return; /* See audit_on_size and collections_on_reply. */
     }
     key->audited[node] = true;
     if (key->class == KEY_CAUSAL) {
@@ -149,7 +149,7 @@ static bool audit_done(const struct sim *sim)
             return false;
         }
     }
-    return true;
+    return collections_are_audited(sim);
 }
 
 /* Check that all nodes returned the same value for each key. This holds only after convergence,

@@ -137,6 +137,7 @@ void check_run(struct sim *sim)
     if (!sim->clone.made) { /* Disjoint quorums can commit conflicting transactions. */
         transactions_check(sim);
     }
+    collections_check(sim);
     for (unsigned i = 0; i < sim->workload.keys_count && sim->failed == CHECK_NONE; i++) {
         const struct sim_key *key = &sim->workload.keys[i];
         if (key->missed) {

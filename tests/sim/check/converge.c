@@ -11,6 +11,7 @@
 #include "quorum/record/object.h"
 #include "quorum/stats.h"
 #include "tests/sim/check/blobs.h"
+#include "tests/sim/check/pages.h"
 #include "tests/sim/sim.h"
 
 enum {
@@ -314,7 +315,7 @@ bool invariants_converged(struct sim *sim, char *detail, size_t detail_size)
         }
     }
     return blobs_are_referenced(sim, detail, detail_size) &&
-           logs_are_empty(sim, detail, detail_size) &&
+           pages_are_exact(sim, detail, detail_size) && logs_are_empty(sim, detail, detail_size) &&
            nothing_was_rebuilt(sim, detail, detail_size) &&
            clocks_are_short(sim, detail, detail_size) &&
            quorums_are_reported(sim, detail, detail_size);

@@ -682,6 +682,7 @@ static const struct {
     [PROFILE_MSETS] = {"msets", profile_msets},
     [PROFILE_TRANSACTIONS] = {"transactions", profile_transactions},
     [PROFILE_RECOVERY] = {"recovery", profile_recovery},
+    [PROFILE_COLLECTIONS] = {"collections", profile_transactions}, /* See draw_collections. */
 };
 
 const char *profile_name(enum profile profile)

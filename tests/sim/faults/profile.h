@@ -41,6 +41,7 @@ enum profile {
     PROFILE_MSETS,           /* Multi-key commands run at both consistency levels under faults. */
     PROFILE_TRANSACTIONS,    /* Multi-key transactions run under the generated faults. */
     PROFILE_RECOVERY,        /* Coordinators of transactions fail or are cut off all the time. */
+    PROFILE_COLLECTIONS,     /* Large collections meet the faults that the seed generates. */
     PROFILES_COUNT,
 };
 

@@ -276,6 +276,19 @@ static void draw_flush(struct swarm *swarm, enum profile profile)
     }
 }
 
+/* Add collections to one run in eight. Without faults, the page collector must not need a pass. */
+static void draw_collections(struct swarm *swarm, enum profile profile)
+{
+    struct prng prng;
+    prng_init(&prng, swarm->seed ^ 0x5041474553ULL);
+    swarm->page_gc_period_s = swarm->faults_any ? (uint32_t)PICK(&prng, 5, 15) : 3600;
+    if (profile == PROFILE_COLLECTIONS ||
+        (profile == PROFILE_RANDOM && swarm->flush_percent == 0 && prng_chance(&prng, 8))) {
+        swarm->collection_percent = profile == PROFILE_COLLECTIONS ? 90 : 30;
+        swarm->large_value_bytes = 1 << 20; /* A page is never stored in chunks. */
+    }
+}
+
 /* Allow silent loss only if a majority of the replicas can always identify the faulty one. */
 static void limit_silent_loss(struct swarm *swarm)
 {
@@ -426,6 +439,7 @@ void swarm_draw(struct swarm *swarm, const struct swarm_options *options)
     draw_transactions(swarm, profile);
     draw_large_values(swarm, profile);
     draw_flush(swarm, profile);
+    draw_collections(swarm, profile);
     limit_silent_loss(swarm);
     draw_leaving(swarm);
     draw_clone(swarm, profile);

@@ -85,9 +85,10 @@ struct swarm {
     uint64_t load_ns;  /* Duration of the fault phase. */
     uint64_t think_ns; /* Mean pause between a client's commands. */
     unsigned write_percent, delete_percent, multi_percent, odd_percent, raised_percent;
-    unsigned ttl_percent;     /* TTL commands on plain keys. */
-    unsigned flush_percent;   /* Nonzero only if all keys are KEY_PLAIN or KEY_EXPIRY. */
-    unsigned replace_percent; /* Writes of list keys that are SET or MSET. */
+    unsigned ttl_percent;        /* TTL commands on plain keys. */
+    unsigned flush_percent;      /* Nonzero only if all keys are KEY_PLAIN or KEY_EXPIRY. */
+    unsigned replace_percent;    /* Writes of list keys that are SET or MSET. */
+    unsigned collection_percent; /* Commands on lists, sets, hashes and sorted sets. */
     unsigned value_big_one_in;
     unsigned context_none_percent, context_stale_percent;
     unsigned cluster_mode_percent, resp3_percent;
@@ -122,7 +123,7 @@ struct swarm {
     bool secret;
     uint64_t moves_gap_ns; /* Mean time between replica set changes; 0 for none. */
     bool log_small;        /* The dot log is small, so partition transfers are needed. */
-    uint32_t transfer_chunk_keys;
+    uint32_t transfer_chunk_keys, page_gc_period_s;
     uint32_t actor_gc_threshold; /* Unused actors allowed before actor GC; 0 disables actor GC. */
 };
 

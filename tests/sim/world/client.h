@@ -50,9 +50,12 @@ enum command_kind {
     COMMAND_LIST_ONE,  /* GET, APPEND or SET outside MULTI. */
     COMMAND_LIST_MANY, /* MGET or MSET. */
     COMMAND_LIST_EXEC,
-    COMMAND_TRANSFER, /* The EXEC of a transfer. */
-    COMMAND_TOTAL,    /* MGET of all accounts. */
-    COMMAND_BALANCE,  /* GET of one account. */
+    COMMAND_TRANSFER,   /* The EXEC of a transfer. */
+    COMMAND_TOTAL,      /* MGET of all accounts. */
+    COMMAND_BALANCE,    /* GET of one account. */
+    COMMAND_COLLECTION, /* This kind and the next two: check/collections.h. */
+    COMMAND_COLLECTION_FLUSH,
+    COMMAND_COLLECTION_AUDIT,
     COMMAND_CAUSAL_GET,
     COMMAND_CAUSAL_SET,
     COMMAND_CAUSAL_DEL,

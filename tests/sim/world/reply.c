@@ -76,6 +76,11 @@ static void fail_invalid_reply(struct sim *sim, const struct sim_client *client,
              reply->text.size > 0 ? (const char *)reply->text.data : "");
 }
 
+static bool is_about_collections(const struct command *command)
+{
+    return command->kind >= COMMAND_COLLECTION && command->kind <= COMMAND_COLLECTION_AUDIT;
+}
+
 static void on_error(struct sim *sim, struct sim_client *client, const struct command *command,
                      const struct resp_value *reply)
 {
@@ -93,6 +98,12 @@ static void on_error(struct sim *sim, struct sim_client *client, const struct co
     sim->workload.unknown += !refused;
     if (command->kind >= COMMAND_CAUSAL_GET) {
         causal_on_error(sim, command, refused);
+        return;
+    }
+    if (is_about_collections(command)) {
+        if (refused) {
+            collections_on_refused(sim, command);
+        }
         return;
     }
     if (command->kind >= COMMAND_QUEUED) {
@@ -329,8 +340,10 @@ static bool on_success(struct sim *sim, struct sim_client *client, const struct 
 static void take(struct sim *sim, struct sim_client *client, const struct command *command,
                  const struct resp_value *reply)
 {
-    if (reply->type != RESP_ERROR) {
-        if (!on_success(sim, client, command, reply)) {
+    bool of_collections = is_about_collections(command);
+    if (reply->type != RESP_ERROR || (of_collections && collections_is_result(sim, reply))) {
+        if (of_collections ? !collections_on_reply(sim, command, reply)
+                           : !on_success(sim, client, command, reply)) {
             fail_invalid_reply(sim, client, command, reply);
             return;
         }

@@ -28,6 +28,10 @@ static struct txn_cluster *cluster_of(uint16_t count)
         env->replicas[partition_of_key(env, txn_cluster_key(cluster, "a"))].members;
 
     first = members[0], second = members[1], third = members[2];
+    for (uint16_t i = 0; i < count; i++) {
+        quorum_observe_wall_clock(cluster->nodes[i].quorum, txn_cluster_now(cluster),
+                                  txn_cluster_now(cluster).wall_ms);
+    }
     return cluster;
 }
 
@@ -290,7 +294,8 @@ TEST(more_page_tombstones_than_the_queue_holds_are_collected)
 static enum fate third_misses_writes(const struct txn_cluster *cluster, const struct envelope *e)
 {
     (void)cluster;
-    return e->to == third && e->message->type != MESSAGE_READ_RESPONSE ? FATE_DROP : FATE_DELIVER;
+    bool responds = e->message->type == MESSAGE_READ_RESPONSE || e->message->type == MESSAGE_ACKS;
+    return e->to == third && !responds ? FATE_DROP : FATE_DELIVER;
 }
 
 TEST(a_replica_that_missed_many_pages_needs_one_more_attempt)
@@ -302,7 +307,9 @@ TEST(a_replica_that_missed_many_pages_needs_one_more_attempt)
     ck_assert(put_pages(cluster, second, &id, 800)->ok);
 
     ck_assert_int_eq(put_pages(cluster, third, &id, 800)->outcome, TXN_CONFLICT);
-    ck_assert(put_pages(cluster, third, &id, 800)->ok);
+    const struct outcome_of *again = put_pages(cluster, third, &id, 800);
+    ck_assert(again->done);
+    ck_assert_int_eq(again->outcome, TXN_COMMITTED);
     txn_cluster_free(cluster);
 }
 
@@ -410,10 +417,6 @@ static bool the_clocks_jump_and_are_corrected(struct txn_cluster *cluster)
 {
     const struct collection_id id = create(cluster, "a", 2, 600000);
 
-    for (uint16_t i = 0; i < cluster->count; i++) {
-        quorum_observe_wall_clock(cluster->nodes[i].quorum, txn_cluster_now(cluster),
-                                  txn_cluster_now(cluster).wall_ms);
-    }
     cluster->wall_offset_ms = 3600000;
     ck_assert(shows(peek(cluster, first, "a"), NULL));
     start_reclaim(cluster, &id);

@@ -1,0 +1,158 @@
+/* tests/sim/check/pages.c - checks that the stored pages are exactly those of the live collections.
+ */
+#include "tests/sim/check/pages.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/hash.h"
+#include "node/types/tree/node.h"
+#include "quorum/record/key.h"
+#include "quorum/record/object.h"
+#include "quorum/record/page.h"
+#include "tests/sim/sim.h"
+
+struct stored {
+    struct bytes key, value;
+    bool is_used;
+};
+
+/* The records of all nodes, by the hashes of their keys. */
+struct census {
+    struct sim *sim;
+    struct arena arena;
+    struct map heads, pages;
+    const char *problem;
+    uint64_t page; /* The page that has the problem. */
+};
+
+static void count_node(struct census *census, unsigned node)
+{
+    const struct storage_range range = {
+        .family = STORAGE_DATA, .entries_max = 1 << 20, .bytes_max = 256 << 20};
+    struct storage_entry *entries = NULL;
+    size_t count = 0;
+    bool more = false;
+    enum err err = storage_scan(census->sim->nodes[node].storage, &range, &census->arena, &entries,
+                                &count, &more);
+
+    ASSERT(err == OK && !more);
+    for (size_t i = 0; i < count; i++) {
+        struct object object;
+        err = object_decode(entries[i].value, entries[i].key, &census->arena, &object);
+        const struct version *top = err == OK ? object_top(&object) : NULL;
+        if (top != NULL && (version_is_head(top) || key_is_page(entries[i].key))) {
+            const struct stored stored = {entries[i].key, top->payload, false};
+            (void)map_set(version_is_head(top) ? &census->heads : &census->pages,
+                          hash_xxh3(stored.key),
+                          arena_copy(&census->arena, &stored, sizeof(stored)));
+        }
+    }
+}
+
+/* Return a page and mark it as used, or note the problem and return NULL. */
+static const struct stored *use_page(struct census *census, const struct collection_id *id,
+                                     uint64_t number)
+{
+    struct stored *page = map_get(&census->pages, hash_xxh3(page_key(&census->arena, id, number)));
+
+    census->page = number;
+    if (page == NULL || page->is_used) {
+        census->problem = page == NULL ? "is missing" : "is used twice";
+        return NULL;
+    }
+    page->is_used = true;
+    return page;
+}
+
+/* Visit the pages below the node that `in` holds. */
+static void walk(struct census *census, const struct collection_id *id, struct reader *in)
+{
+    const struct tree_node *node = tree_node_decode(in, &census->arena);
+
+    if (node == NULL) {
+        census->problem = "is malformed";
+        return;
+    }
+    if (node->level > 1) {
+        sim_mark(census->sim, MARK_TREE_DEEP);
+    }
+    for (uint32_t i = 0; node->level > 0 && i < node->count && census->problem == NULL; i++) {
+        const struct tree_child *child = node->entries[i].child;
+        const struct stored *page = use_page(census, id, child->page);
+        struct reader contents = reader_of(page != NULL ? page->value : (struct bytes){NULL, 0});
+        if (reader_be64(&contents) == child->version) {
+            walk(census, id, &contents);
+        } else if (page != NULL) {
+            census->problem = "has another version than its parent names";
+        }
+    }
+}
+
+static void check_head(struct census *census, const struct stored *head,
+                       const struct key_parts *key)
+{
+    struct reader in = reader_of(head->value);
+    struct collection_id id;
+
+    if (!page_head_read(&in, &id)) {
+        return;
+    }
+    const struct stored *descriptor = use_page(census, &id, PAGE_DESCRIPTOR);
+    if (descriptor != NULL &&
+        !bytes_equal(descriptor->value,
+                     page_descriptor_encode(&census->arena, key->database, key->user))) {
+        census->problem = "names another key";
+    }
+    (void)reader_bytes(&in, reader_varint(&in)); /* The header. */
+    (void)reader_varint(&in);                    /* The version. */
+    (void)reader_varint(&in);                    /* The next page number. */
+    walk(census, &id, &in);
+}
+
+static bool check_census(struct census *census, char *detail, size_t detail_size)
+{
+    size_t unused = 0;
+
+    MAP_FOR (i, &census->heads) {
+        const struct stored *head = census->heads.slots[i].value;
+        struct key_parts key;
+        enum err err = key_decode(head->key, &key);
+        ASSERT(err == OK);
+        check_head(census, head, &key);
+        if (census->problem != NULL) {
+            (void)snprintf(detail, detail_size, "page %" PRIu64 " of key %.*s %s", census->page,
+                           (int)key.user.size, (const char *)key.user.data, census->problem);
+            return false;
+        }
+    }
+    MAP_FOR (i, &census->pages) {
+        unused += !((const struct stored *)census->pages.slots[i].value)->is_used;
+    }
+    if (unused > 0) {
+        (void)snprintf(detail, detail_size, "%zu stored pages belong to no collection", unused);
+    }
+    return unused == 0;
+}
+
+bool pages_are_exact(struct sim *sim, char *detail, size_t detail_size)
+{
+    struct census census = {.sim = sim};
+
+    if (sim->collections.pairs_count == 0 || !collections_are_guaranteed(sim)) {
+        return true;
+    }
+    arena_init(&census.arena, 65536);
+    map_init(&census.heads);
+    map_init(&census.pages);
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        if (!member_has_left(sim, i)) {
+            count_node(&census, i);
+        }
+    }
+    bool exact = check_census(&census, detail, detail_size);
+    map_release(&census.heads);
+    map_release(&census.pages);
+    arena_release(&census.arena);
+    return exact;
+}

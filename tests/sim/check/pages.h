@@ -1,0 +1,13 @@
+/* tests/sim/check/pages.h - checks that the stored pages are exactly those of the live collections.
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+
+struct sim;
+
+/* Return true if every stored head has its descriptor and all pages of its tree, in the versions
+ * that the tree names, and if no other page is stored. Otherwise describe a difference in `detail`.
+ * The replicas must have converged. */
+bool pages_are_exact(struct sim *sim, char *detail, size_t detail_size);
