@@ -56,6 +56,7 @@ enum {
 };
 
 static void scan_start(struct sweep *sweep, uint32_t slot, uint32_t slot_end, bool counting);
+static void load_key(struct sweep *sweep, struct bytes key, bool is_indexing);
 
 void sweep_init(struct sweep *sweep, struct vnode_layer *layer, struct blobs *blobs,
                 struct coordinator *coordinator, struct page_gc *page_gc)
@@ -252,10 +253,11 @@ static void sweep_entry(struct sweep *sweep, const struct quorum_scanned *entry)
         COVERAGE_MARK(residual_ttl, sweep->counting && due < INT64_MAX && object.residual_count);
         sweep_schedule_slot(sweep->schedule, key_slot(entry->key), due);
     }
+    /* The intent index needs these records. A later scan repeats a load that has failed. */
+    bool is_transactional = intent_is_present(&object) || key_is_decision(entry->key);
     if (stale || expired_now || object_has_tombstone(&object) || object.residual_count > 0 ||
-        (sweep->counting && (intent_is_present(&object) || key_is_decision(entry->key))) ||
-        object_has_hidden(&object, wall_clock_ms(env))) {
-        sweep_key(sweep, entry->key);
+        is_transactional || object_has_hidden(&object, wall_clock_ms(env))) {
+        load_key(sweep, entry->key, sweep->counting && is_transactional);
     }
     if (sweep->counting && summary_count_scanned(sweep->summary, entry->key, &object, hidden)) {
         blob_on_referenced(sweep->blobs, entry->key, &object);
@@ -307,6 +309,13 @@ static void continue_after(struct sweep *sweep, struct bytes last)
     }
 }
 
+static void check_indexed(struct sweep *sweep)
+{
+    if (sweep->indexing == 0 && summary_is_complete(sweep->summary)) {
+        intent_index_set_complete(sweep->intents);
+    }
+}
+
 static void sweep_on_scan(void *context, uint64_t id, enum err err,
                           const struct quorum_scanned *entries, size_t entries_count, bool more)
 {
@@ -337,6 +346,7 @@ static void sweep_on_scan(void *context, uint64_t id, enum err err,
         if (next == SLOTS_COUNT) {
             blob_on_all_found(sweep->blobs);
             vnodes_notify_counted(sweep->vnodes);
+            check_indexed(sweep);
         }
     } else {
         summary_on_swept(sweep->summary, sweep->slot, next);
@@ -470,6 +480,7 @@ void sweep_on_timer(void *context)
 void sweep_serve(struct sweep *sweep)
 {
     sweep->idle_ns = sweep->env->now.ns;
+    intent_index_serve(sweep->intents);
 }
 
 static void on_load(void *context, const struct load_waiter *waiter, struct bytes key, enum err err)
@@ -478,21 +489,33 @@ static void on_load(void *context, const struct load_waiter *waiter, struct byte
     struct object object;
     uint64_t sequence;
 
-    (void)waiter;
     if (err == OK && store_peek(sweep->store, key, &object, &sequence)) {
         clean_key(sweep, key, &object);
     } else {
         sweep_retry_key(sweep, key);
     }
+    if (waiter->id != 0) {
+        ASSERT(sweep->indexing > 0);
+        sweep->indexing--;
+        check_indexed(sweep);
+    }
 }
 
-void sweep_key(struct sweep *sweep, struct bytes key)
+/* `is_indexing` means that the intent index is not complete without this record. */
+static void load_key(struct sweep *sweep, struct bytes key, bool is_indexing)
 {
-    const struct load_waiter waiter = {.on_load = on_load, .context = sweep};
+    const struct load_waiter waiter = {.on_load = on_load, .context = sweep, .id = is_indexing};
     struct object object;
     uint64_t sequence;
 
     if (store_load(sweep->store, key, waiter, &object, &sequence) == LOAD_READY) {
         clean_key(sweep, key, &object);
+    } else {
+        sweep->indexing += is_indexing;
     }
+}
+
+void sweep_key(struct sweep *sweep, struct bytes key)
+{
+    load_key(sweep, key, false /* is_indexing */);
 }
