@@ -269,8 +269,10 @@ static void on_change(void *context, struct bytes key, const struct object *befo
     if (page_key_parse(key, &id, &number)) {
         note_slot(gc, key_slot(key));
         plan_pass(gc, period_ms(gc));
-        /* A local reclaim that deletes the descriptor goes on to the pages by itself. */
-        if (number == PAGE_DESCRIPTOR && has_value(before) && !has_value(after) &&
+        /* A new descriptor counts too: its transaction may also have replaced the head, which is
+         * then never stored. A local reclaim that deletes a descriptor goes on to the pages by
+         * itself. */
+        if (number == PAGE_DESCRIPTOR && has_value(before) != has_value(after) &&
             !page_reclaims_has(&gc->reclaims, &id)) {
             enqueue(gc, &id, partition_of_key(gc->env, key));
         }

@@ -1,11 +1,11 @@
 /* quorum/repair/page_gc.h - the page collector: finds the collections that may have ended.
  *
  * DEL, SET, expiry and FLUSHALL replace only the head of a collection (quorum/record/page.h). A
- * replica that drops a head or a descriptor queues the collection's id, and the responsible replica
- * passes the id to page_reclaim.h a second later. The queue is bounded and is lost in a crash, so a
- * pass also visits all local collections, with one seek for each. A pass runs every
- * `page-gc-period-s`, and soon after anything that may have lost an id. A node without pages does
- * no work. Pure. */
+ * replica that drops a head, or adds or drops a descriptor, queues the collection's id, and the
+ * responsible replica passes the id to page_reclaim.h a second later. The queue is bounded and is
+ * lost in a crash, so a pass also visits all local collections, with one seek for each. A pass runs
+ * every `page-gc-period-s`, and soon after anything that may have lost an id. A node without pages
+ * does no work. Pure. */
 #pragma once
 
 #include "quorum/repair/page_reclaim.h"

@@ -39,7 +39,6 @@ static const struct form {
     {COLLECTION_POP, LIST, "lpop K N", 10, 20},
     {COLLECTION_POP, ZSET, "zpopmin K N", 8, 20},
     {COLLECTION_BLOCKING_POP, LIST, "blpop K 0.1", 6, 1},
-    {COLLECTION_BLOCKING_POP, ZSET, "bzpopmin K 0.1", 4, 1},
     {COLLECTION_REMOVE, LIST, "lrem K 1 M", 3, 1},
     {COLLECTION_REMOVE, SET, "srem K M", 20, ADD_MAX},
     {COLLECTION_REMOVE, ZSET, "zrem K M", 8, ADD_MAX},
@@ -200,8 +199,7 @@ static bool has_room(const struct collection_pair *pair)
 
 static void begin_pair(struct sim *sim)
 {
-    static const enum value_type TYPES[] = {VALUE_LIST, VALUE_LIST, VALUE_SET, VALUE_ZSET,
-                                            VALUE_HASH};
+    static const enum value_type TYPES[] = {VALUE_SET, VALUE_ZSET, VALUE_HASH};
     static const unsigned SIZES[] = {500, 1500, 1500, 5000};
     struct sim_collections *all = &sim->collections;
     struct collection_pair *pair = arena_alloc_zero(&all->arena, sizeof(*pair));

@@ -185,6 +185,21 @@ TEST(the_pages_follow_a_head_that_was_renamed_to_other_nodes)
     txn_cluster_free(cluster);
 }
 
+TEST(a_collection_whose_head_was_never_stored_is_collected)
+{
+    struct txn_cluster *cluster = cluster_of(3);
+    const struct collection_id id = new_id(cluster, "a");
+
+    ck_assert(put_pages(cluster, second, &id, 3)->ok);
+    ck_assert(commit_two(cluster, second, writes(cluster, second, "a", NULL),
+                         put_descriptor(cluster, &id, "a"))
+                  ->ok);
+    txn_cluster_run(cluster, PROMPT_MS);
+
+    ck_assert_uint_eq(pages_on(cluster, third), 0);
+    txn_cluster_free(cluster);
+}
+
 TEST(another_replica_goes_on_when_the_collecting_one_dies)
 {
     struct txn_cluster *cluster = cluster_of(3);
@@ -456,6 +471,7 @@ TEST(each_scenario_passes_and_fails_with_its_mutant)
 
 UNIT_MAIN(one_replica_deletes_the_pages_soon_after_the_head_has_gone,
           the_pages_follow_a_head_that_was_renamed_to_other_nodes,
+          a_collection_whose_head_was_never_stored_is_collected,
           another_replica_goes_on_when_the_collecting_one_dies,
           pages_are_deleted_while_the_disks_are_too_full_for_writes,
           a_pass_costs_per_collection_and_finds_pages_without_a_descriptor,
