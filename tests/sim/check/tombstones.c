@@ -217,8 +217,8 @@ void tombstones_on_change(struct sim *sim, unsigned node, struct bytes key,
     enum sync_reason reason = quorum_sync_reason(quorum, partition);
     bool rebuilds =
         reason == SYNC_CORRUPT || (reason == SYNC_DATA_LOSS && sim->swarm.faults[FAULT_CORRUPTION]);
-    if (rebuilds ||
-        sim->swarm.flush_percent > 0) { /* FLUSHDB deletes keys without a dot per key. */
+    if (rebuilds || sim->swarm.flush_percent + sim->collections.flushes_count >
+                        0) { /* FLUSHDB deletes keys without a dot per key. */
         state->shows = false;
     }
     check_kept(sim, node, key_hash, state, object);
@@ -238,7 +238,7 @@ void tombstones_on_change(struct sim *sim, unsigned node, struct bytes key,
         }
     }
     /* FLUSHDB also removes tombstones, without leaving a version of this key. */
-    bool cleared = sim->swarm.flush_percent > 0;
+    bool cleared = sim->swarm.flush_percent + sim->collections.flushes_count > 0;
     if (state->held && !still && !outranked && collected && !cleared) {
         check_collection(sim, node, partition, key_hash, state, object);
         state->collected = true;

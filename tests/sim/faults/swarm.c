@@ -286,6 +286,8 @@ static void draw_collections(struct swarm *swarm, enum profile profile)
         (profile == PROFILE_RANDOM && swarm->flush_percent == 0 && prng_chance(&prng, 8))) {
         swarm->collection_percent = profile == PROFILE_COLLECTIONS ? 90 : 30;
         swarm->large_value_bytes = 1 << 20; /* A page is never stored in chunks. */
+        /* The pages of one transaction must fit in the queue of a peer connection. */
+        swarm->peer_queue_max_bytes = MAX(swarm->peer_queue_max_bytes, 1ULL << 20);
     }
 }
 

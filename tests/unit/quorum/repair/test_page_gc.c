@@ -75,7 +75,9 @@ static const struct outcome_of *put_pages(struct txn_cluster *cluster, uint16_t 
         accesses[i] = put(page_key(&cluster->arena, id, i + 1), VALUE_STRING, bytes_of("page"));
     }
     const struct outcome_of *outcome = txn_cluster_commit(cluster, node, accesses, count);
-    txn_cluster_run(cluster, 1);
+    for (unsigned ms = 0; ms < 100 && !outcome->done; ms++) {
+        txn_cluster_run(cluster, 1);
+    }
     return outcome;
 }
 
