@@ -5,6 +5,7 @@
 #include "node/command/admin/latency.h"
 #include "node/command/admin/monitor.h"
 #include "node/command/admin/slowlog.h"
+#include "node/command/blocked.h"
 #include "node/command/collection_read.h"
 #include "node/command/data/access_time.h"
 #include "node/command/multi.h"
@@ -384,6 +385,15 @@ void dispatch_announce(struct invocation *in)
     in->call->writes = has_trait(in, COMMAND_WRITE);
 }
 
+static enum run run_command(struct invocation *in)
+{
+    if (has_trait(in, COMMAND_BLOCKING)) {
+        return run_blocking(in);
+    }
+    bool is_transaction = transact_is_streamed(in->call) || transact_is_needed(in);
+    return is_transaction ? run_transaction(in) : in->command->run(in);
+}
+
 static void run_handler(struct invocation *in)
 {
     struct call *call = in->call;
@@ -391,9 +401,7 @@ static void run_handler(struct invocation *in)
 
     dispatch_announce(in);
     in->reply = call_reply(call);
-    if (!resolve_consistency(in) || (transact_is_streamed(call) || transact_is_needed(in)
-                                         ? run_transaction(in)
-                                         : in->command->run(in)) == RUN_REPLIED) {
+    if (!resolve_consistency(in) || run_command(in) == RUN_REPLIED) {
         call_finish(call);
     }
     if (is_monitored && has_trait(in, COMMAND_MONITOR_AFTER)) {

@@ -199,7 +199,8 @@ static bool has_room(const struct collection_pair *pair)
 
 static void begin_pair(struct sim *sim)
 {
-    static const enum value_type TYPES[] = {VALUE_SET, VALUE_ZSET, VALUE_HASH};
+    static const enum value_type TYPES[] = {VALUE_LIST, VALUE_LIST, VALUE_SET, VALUE_ZSET,
+                                            VALUE_HASH};
     static const unsigned SIZES[] = {500, 1500, 1500, 5000};
     struct sim_collections *all = &sim->collections;
     struct collection_pair *pair = arena_alloc_zero(&all->arena, sizeof(*pair));
