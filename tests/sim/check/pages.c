@@ -22,6 +22,7 @@ struct census {
     struct sim *sim;
     struct arena arena;
     struct map heads, pages;
+    struct map expiring; /* The keys that have a value with a TTL. */
     const char *problem;
     uint64_t page; /* The page that has the problem. */
 };
@@ -41,6 +42,9 @@ static void count_node(struct census *census, unsigned node)
         struct object object;
         err = object_decode(entries[i].value, entries[i].key, &census->arena, &object);
         const struct version *top = err == OK ? object_top(&object) : NULL;
+        if (top != NULL && top->expiry_ms != 0) {
+            (void)map_set(&census->expiring, hash_xxh3(entries[i].key), census);
+        }
         if (top != NULL && (version_is_head(top) || key_is_page(entries[i].key))) {
             const struct stored stored = {entries[i].key, top->payload, false};
             (void)map_set(version_is_head(top) ? &census->heads : &census->pages,
@@ -110,6 +114,24 @@ static void check_head(struct census *census, const struct stored *head,
     walk(census, &id, &in);
 }
 
+/* Return true if the collector may be waiting: a page's descriptor names a key whose value has
+ * expired by some clocks, but which active expiry has not yet deleted. */
+static bool awaits_expiry(struct census *census, const struct stored *page)
+{
+    struct collection_id id;
+    uint64_t number;
+    uint8_t database;
+    struct bytes name;
+    const struct stored *descriptor =
+        page_key_parse(page->key, &id, &number)
+            ? map_get(&census->pages, hash_xxh3(page_key(&census->arena, &id, PAGE_DESCRIPTOR)))
+            : NULL;
+
+    return descriptor != NULL && page_descriptor_decode(descriptor->value, &database, &name) &&
+           map_get(&census->expiring, hash_xxh3(key_encode(&census->arena, database, name))) !=
+               NULL;
+}
+
 static bool check_census(struct census *census, char *detail, size_t detail_size)
 {
     size_t unused = 0;
@@ -127,7 +149,8 @@ static bool check_census(struct census *census, char *detail, size_t detail_size
         }
     }
     MAP_FOR (i, &census->pages) {
-        unused += !((const struct stored *)census->pages.slots[i].value)->is_used;
+        const struct stored *page = census->pages.slots[i].value;
+        unused += !page->is_used && !awaits_expiry(census, page);
     }
     if (unused > 0) {
         (void)snprintf(detail, detail_size, "%zu stored pages belong to no collection", unused);
@@ -145,6 +168,7 @@ bool pages_are_exact(struct sim *sim, char *detail, size_t detail_size)
     arena_init(&census.arena, 65536);
     map_init(&census.heads);
     map_init(&census.pages);
+    map_init(&census.expiring);
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         if (!member_has_left(sim, i)) {
             count_node(&census, i);
@@ -153,6 +177,7 @@ bool pages_are_exact(struct sim *sim, char *detail, size_t detail_size)
     bool exact = check_census(&census, detail, detail_size);
     map_release(&census.heads);
     map_release(&census.pages);
+    map_release(&census.expiring);
     arena_release(&census.arena);
     return exact;
 }

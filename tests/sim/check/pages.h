@@ -9,5 +9,6 @@ struct sim;
 
 /* Return true if every stored head has its descriptor and all pages of its tree, in the versions
  * that the tree names, and if no other page is stored. Otherwise describe a difference in `detail`.
- * The replicas must have converged. */
+ * The former pages of a key with a TTL may stay until that key is deleted. The replicas must have
+ * converged. */
 bool pages_are_exact(struct sim *sim, char *detail, size_t detail_size);
