@@ -751,6 +751,7 @@ static const struct {
     [PROFILE_OUTAGES] = {"outages", profile_outages},
     [PROFILE_OVERLOAD] = {"overload", profile_overload},
     [PROFILE_RECOVERY] = {"recovery", profile_recovery},
+    [PROFILE_COLLECTIONS] = {"collections", profile_transactions}, /* See draw_collections. */
 };
 
 const char *profile_name(enum profile profile)

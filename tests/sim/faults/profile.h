@@ -45,6 +45,7 @@ enum profile {
     PROFILE_OUTAGES,         /* Nodes are away for so long that decisions are deleted meanwhile. */
     PROFILE_OVERLOAD,        /* Disks are so slow that commits outlast their timeout. */
     PROFILE_RECOVERY,        /* Coordinators of transactions fail or are cut off all the time. */
+    PROFILE_COLLECTIONS,     /* Large collections meet the faults that the seed generates. */
     PROFILES_COUNT,
 };
 
