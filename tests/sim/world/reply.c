@@ -35,6 +35,7 @@ static enum refusal classify(struct sim *sim, const struct command *command,
         {"MOVED", REFUSAL_CERTAIN, MARK_REPLY_OTHER},     /* The slot has moved. */
         {"EXECABORT", REFUSAL_CERTAIN, MARK_REPLY_OTHER}, /* A queued command was refused. */
         {"CROSSSLOT", REFUSAL_CERTAIN, MARK_REPLY_OTHER},
+        {"UNBLOCKED", REFUSAL_CERTAIN, MARK_REPLY_OTHER}, /* The node is shutting down. */
     };
     for (size_t i = 0; i < ARRAY_COUNT(ERRORS); i++) {
         if (resp_is_error(reply, ERRORS[i].prefix)) {
