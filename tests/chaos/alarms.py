@@ -5,11 +5,13 @@ is as hard to find as a real bug. A function marked @lie returns True if the che
 """
 
 import copy
+import math
 import os
 
 from audit import (Finding, check_linearizable, check_phases, disagreement, judge_causal, judge_counter,
                    judge_member)
 from client import OK, REFUSED
+from collection_checks import ListTransaction, check_list_history, check_no_pages, check_queue, check_sets
 from records import Members
 from transactions import check_holds, check_ids, check_totals
 
@@ -28,6 +30,7 @@ class Evidence:
         self.chaos = run.chaos
         self.load = run.load
         self.checker = run.audit.checker
+        self.pages = run.audit.pages
         self.rows = run.load.rows()
 
     def history_is_refused(self, histories):
@@ -213,6 +216,72 @@ def an_id_is_returned_twice(evidence):
 def a_transfer_is_half_visible(evidence):
     """An MGET shows one side of a transfer."""
     return is_rejected(check_totals, [*evidence.load.transactions.totals, (1, "n1")])
+
+
+def list_history_with(evidence, *transactions):
+    return [*evidence.load.collections.history, *transactions]
+
+
+def an_append(evidence):
+    """Return an acknowledged transaction and its append, which is not the first of its list."""
+    return next((one, append) for one in evidence.load.collections.history for append in one.appends
+                if append[2] is not None and append[2] > 1)
+
+
+@lie
+def a_list_read_is_stale(evidence):
+    """A read misses an append that was acknowledged before the read began."""
+    one, (name, _, length) = an_append(evidence)
+    stale = ListTransaction(one.answered + 1, one.answered + 2, [], [(name, length - 1, [])])
+    return is_rejected(check_list_history, list_history_with(evidence, stale))
+
+
+@lie
+def an_append_is_overwritten(evidence):
+    """Two appends return the same length."""
+    one, (name, _, length) = an_append(evidence)
+    return is_rejected(check_list_history, list_history_with(evidence, one._replace(appends=[(name, "x", length)])))
+
+
+@lie
+def two_transactions_miss_each_other(evidence):
+    """Each of two concurrent transactions appends to the list that the other reads as empty."""
+    return is_rejected(check_list_history, list_history_with(
+        evidence, ListTransaction(0, 1, [("x", "1", 1)], [("y", 0, [])]),
+        ListTransaction(0, math.inf, [("y", "2", 1)], [("x", 0, [])])))
+
+
+@lie
+def an_element_is_delivered_twice(evidence):
+    """BRPOP returns an element that BLMOVE has returned."""
+    queue = copy.deepcopy(evidence.load.collections.queue)
+    queue.popped.append(queue.moved[0][1])
+    return is_rejected(check_queue, queue)
+
+
+@lie
+def a_queue_loses_elements(evidence):
+    """More acknowledged elements are missing than uncertain pops can explain."""
+    queue = copy.deepcopy(evidence.load.collections.queue)
+    queue.pushed.update({f"lost-{number}": OK for number in range(len(queue.uncertain) + 1)})
+    return is_rejected(check_queue, queue)
+
+
+@lie
+def a_set_loses_a_member(evidence):
+    """One acknowledged member is in neither set."""
+    records = evidence.load.collections
+    places = records.places()
+    contents = {key: [member for member in places if next(iter(places[member])) == key] for key in records.set_keys}
+    lost = next(member for member in places if None not in places[member])
+    contents[next(iter(places[lost]))].remove(lost)
+    return is_rejected(lambda found, finding: check_sets(places, found, finding), contents)
+
+
+@lie
+def pages_are_not_collected(evidence):
+    """The nodes store as many pages after the last DEL as before it."""
+    return is_rejected(check_no_pages, evidence.pages)
 
 
 def inject_all(run):

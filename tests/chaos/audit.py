@@ -7,12 +7,16 @@ The audit has three steps:
 3. All keys must converge, including those with uncertain writes.
 """
 
+import math
 import os
 import subprocess
 import time
 
 from base import Error, Failed, fields, shown
 from client import OK, outcome_of
+from collection_checks import ListTransaction, check_list_history, check_no_pages, check_queue, check_sets
+from collection_load import names_of, unpadded
+from finding import Finding
 from records import Members, history_text
 from transactions import check_holds, check_ids, check_totals, total_of
 from workload import elements_of
@@ -20,29 +24,6 @@ from workload import elements_of
 CONVERGE_S = 30
 BATCH = 200
 READER = 1000  # First client number used for the audit's own register reads.
-SHOWN_MAX = 5
-
-
-class Finding:
-    """The result of one check: its description, the number of items checked, and the violations."""
-
-    def __init__(self, message):
-        self.message = message
-        self.looked = 0
-        self.objections = []
-
-    def object(self, message):
-        self.objections.append(message)
-
-    def is_passed(self):
-        """A check passes only if it examined at least one item."""
-        return self.looked > 0 and not self.objections
-
-    def lines(self):
-        verdict = "ok" if self.is_passed() else "FAILED" if self.looked else "FAILED: nothing was checked"
-        yield f"{verdict:6} {self.message}: {self.looked} checked, {len(self.objections)} violations"
-        for objection in self.objections[:SHOWN_MAX]:
-            yield "       " + objection.replace("\n", "\n       ")
 
 
 # --- convergence
@@ -192,6 +173,65 @@ def judge_counter(counter, number, where, finding):
         finding.object(f"{counter.key} {where} {problem}")
 
 
+# --- collections
+
+
+def audit_lists(records, nodes, finding):
+    """Append a read of every list that was created to the history, and check the history."""
+    created = sorted(records.lists | records.deleted)
+    for node in nodes:
+        for name in created:
+            (invoked, answered, first), (_, _, second) = read_all(node, [("LRANGE", key, 0, -1) for key in names_of(name)])
+            elements = list(map(unpadded, first + second))
+            if not elements and name not in records.deleted:
+                finding.object(f"{name} was never deleted, but is missing through {node.name}")
+            records.history.append(ListTransaction(invoked, answered, [], [(name, len(elements) or math.inf, elements)]))
+    check_list_history(records.history, finding)
+
+
+def audit_queue(records, node, finding):
+    for key in records.queue_keys:
+        (_, _, values), = read_all(node, [("LRANGE", key, 0, -1)])
+        records.queue.stored += [(key, unpadded(value)) for value in values]
+    check_queue(records.queue, finding)
+
+
+def audit_sets(records, nodes, finding):
+    for node in nodes:
+        answers = read_all(node, [("SMEMBERS", key) for key in records.set_keys])
+        contents = {key: list(map(unpadded, values)) for key, (_, _, values) in zip(records.set_keys, answers)}
+        check_sets(records.places(), contents, finding)
+
+
+def count_pages(program, nodes):
+    """Return {node name: the number of pages in its store}."""
+    counts = {}
+    for node in nodes:
+        for _ in range(5):  # A compaction can remove a file while count_pages opens the store.
+            result = subprocess.run([program, os.path.join(node.directory, "store")], capture_output=True, text=True,
+                                    check=False, timeout=300)
+            if result.returncode == 0:
+                break
+        else:
+            raise Failed(f"count_pages cannot read the store of {node.name}: {result.stderr}")
+        counts[node.name] = int(result.stdout)
+    return counts
+
+
+def audit_pages(records, nodes, program, finding):
+    """Delete all collections and wait for the page collector. Return the earlier page counts."""
+    before = count_pages(program, nodes)
+    finding.looked += sum(before.values())
+    read_all(nodes[0], [("DEL", key) for key in records.keys()])
+    deadline = time.monotonic() + CONVERGE_S
+    counts = before
+    while any(counts.values()) and time.monotonic() < deadline:
+        time.sleep(1.5)  # The collector starts a second after a DEL, and counting is expensive.
+        counts = count_pages(program, nodes)
+    check_no_pages(counts, finding)
+    return before
+
+
 # --- histories and phases
 
 
@@ -233,6 +273,7 @@ class Audit:
         self.chaos, self.load, self.checker = chaos, load, checker
         self.findings = []
         self.converged_s = 0.0
+        self.pages = {}  # The pages of each node before the collections were deleted.
 
     def finding(self, message):
         self.findings.append(Finding(message))
@@ -260,6 +301,8 @@ class Audit:
         audit_counters(load, nodes, self.finding("every acknowledged increment counts exactly once (every node)"))
         if load.transactions:
             self.check_transactions(load.transactions, nodes)
+        if load.collections:
+            self.check_collections(load.collections, nodes)
         converge(nodes[-1], self.all_keys(), self.finding("replicas hold the same versions of every key (RF.EXPLAIN)"))
         check_linearizable(load.registers.histories, self.checker, self.history_path(), self.finding(
             "SET, GET and DEL are linearizable (check_history)"))
@@ -272,6 +315,14 @@ class Audit:
         check_holds(records.holds, self.finding("the lock never had two holders"))
         check_ids(records.ids, self.finding("INCR returned unique, increasing ids"))
         check_totals(records.totals, self.finding("transfers kept the total of the accounts"))
+
+    def check_collections(self, records, nodes):
+        audit_lists(records, nodes, self.finding("transactions on lists are strictly serializable"))
+        audit_queue(records, nodes[-1], self.finding("the queue delivered each element at most once and lost none"))
+        self.findings.append(records.set_finding)
+        audit_sets(records, nodes, records.set_finding)
+        self.pages = audit_pages(records, nodes, os.path.join(os.path.dirname(self.checker), "count_pages"),
+                                 self.finding("no page of a deleted collection is left (count_pages)"))
 
     def history_path(self):
         return os.path.join(self.chaos.cluster.directory, "history")

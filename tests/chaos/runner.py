@@ -41,14 +41,15 @@ def own_cluster(binary, count, needs, options, checker, spares=0):
                    skew_library=library if "clocks" in needs else None, spares=spares)
 
 
-def run_script(script, cluster, seed, phase_s, checker, how, again, calm_s=None, transactions=True):
+def run_script(script, cluster, seed, phase_s, checker, how, again, calm_s=None, transactions=True,
+               collections=False):
     """Run a script on a started cluster. Failed and OSError are reported in Run.failure, not
     raised."""
     run = Run(script, seed, how)
     run.again = again
     timeout = 3.0
     run.load = Load(cluster.nodes, seed, cluster.password, timeout, prefix=f"chaos:{secrets.token_hex(4)}:",
-                    transactions=transactions)
+                    transactions=transactions, collections=collections)
     run.chaos = chaos = Chaos(cluster, run.load, seed, phase_s)
     chaos.calm_s = calm_s or phase_s
     run.audit = Audit(chaos, run.load, checker)

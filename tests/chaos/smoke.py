@@ -20,7 +20,8 @@ from scripts import SCRIPTS  # noqa: E402
 
 SEED = 20
 PHASE_S = 2.5
-CALM_S = 1  # The first script uses PHASE_S instead, because the negative tests need its records.
+# The first script uses PHASE_S instead and adds the collection workloads, for the negative tests.
+CALM_S = 1
 # Anti-entropy visits 64 partitions per second, so a small partition count converges sooner.
 OPTIONS = {"partitions": 32, "request-timeout-ms": 500, "cache-bytes": "16mb"}
 # Scripts grouped by the cluster that they share: plain, with a proxy, and with clock skew.
@@ -41,7 +42,7 @@ def run_groups(binary, checker):
             for name in names:
                 again = f"./dev chaos --size 3 --seed {SEED} --phase {PHASE_S} {name}"
                 run = run_script(SCRIPTS[name], cluster, SEED, PHASE_S, checker, "3 nodes, smoke", again,
-                                 calm_s=CALM_S if runs else PHASE_S)
+                                 calm_s=CALM_S if runs else PHASE_S, collections=not runs)
                 print("\n".join(run.lines()) + "\n", flush=True)
                 runs.append(run)
                 if name == "isolate-one":

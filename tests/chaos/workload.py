@@ -11,6 +11,7 @@ import time
 
 from base import Failed, fields
 from client import OK, UNCERTAIN, UNREACHED, Session
+from collection_load import Collections
 from records import Causal, Counter, Members, Registers, Sequence
 from transactions import Transactions, total_of
 
@@ -209,7 +210,7 @@ class Client(threading.Thread):
 class Load:
     """All clients of a run."""
 
-    def __init__(self, nodes, seed, password="", timeout=3.0, prefix="", transactions=True):
+    def __init__(self, nodes, seed, password="", timeout=3.0, prefix="", transactions=True, collections=False):
         self.nodes = nodes
         self.seed = seed
         self.password = password
@@ -224,19 +225,21 @@ class Load:
         homes = [home for home in range(len(nodes)) for _ in range(HOMES_PER_NODE)]
         homes += [None] * ROAMERS
         self.clients = [Client(self, number, home) for number, home in enumerate(homes)]
+        self.collections = Collections(self, len(homes)) if collections else None
+        self.threads = self.clients + (self.collections.clients if collections else [])
 
     def start(self):
-        for client in self.clients:
+        for client in self.threads:
             client.start()
 
     def stop(self):
         """Stop all clients. Afterwards every request has an outcome."""
         self.stopping.set()
-        for client in self.clients:
+        for client in self.threads:
             client.join(4 * self.timeout + 10)
             if client.is_alive():
                 raise Failed(f"client {client.number} did not stop: a request is blocked without a timeout")
-        for client in self.clients:
+        for client in self.threads:
             if client.failure is not None:
                 raise client.failure
 
