@@ -208,7 +208,8 @@ TYPES = {  # The fields of each message type, with the valid values from FIELDS.
     16: [1, 2, 3], 17: [1, 4, 5], 18: [1, 2, 5], 19: [1, 2, 5], 20: [6], 21: [7], 22: [8], 23: [8],
     24: [8, 9, 10, 11], 25: [1, 13], 26: [1, 14], 27: [15, 16, 17, 18], 28: [15, 19], 29: [20], 30: [21],
     31: [22], 32: [1, 12, 23], 33: [1, 8, 10, 11], 34: [1, 2, 5, 25, 29], 35: [11, 12, 16], 36: [16, 21],
-    37: [15, 27], 38: [15, 27, 28], 39: [27], 40: [7, 27], 41: [1, 5, 28], 42: [28],
+    37: [15, 27], 38: [15, 27, 28], 39: [27], 40: [7, 27], 41: [1, 5, 28], 42: [28], 43: [28], 44: [28], 45: [28],
+    46: [1, 15], 47: [1], 48: [1, 15, 28],
 }
 BODIES = [b"", b"\x80", b"\x90", b"\xc0", b"\x81", b"\x81\x01", b"\xdf\xff\xff\xff\xff", b"\xdd\xff\xff\xff\xff",
           b"\x81\x05\xdd\x7f\xff\xff\xff", b"\x81\x01\xc6\xff\xff\xff\xff", b"\x81\x01\xdb\x7f\xff\xff\xff",
@@ -504,7 +505,8 @@ ANSWERS = 1
 
 def said(kind, fields, flags=0):
     body = fields if isinstance(fields, bytes) else pack(fields)
-    return bytes([0x1f if kind == PIECE else kind if kind < 31 else 0x70 + kind - 31, flags]) + len(body).to_bytes(2, "big") + body
+    return bytes([0x1f if kind == PIECE else kind if kind < 31 else 0x70 + kind - 31 if kind < 47 else 0xc0 + kind - 47,
+                  flags]) + len(body).to_bytes(2, "big") + body
 
 
 def seeds_peer():
@@ -608,6 +610,25 @@ def seeds_script():
 def seeds_rdb():
     for body in rdb.VALID + rdb.MALFORMED + [newer for newer, _ in rdb.NEWER]:
         seed("rdb", body)
+
+
+def seeds_collection():
+    def edit(record, offset, removed, inserted):
+        return bytes([record]) + offset.to_bytes(2, "big") + bytes([removed, len(inserted)]) + inserted
+
+    def packed(*words):
+        args = b"".join(len(word).to_bytes(4, "big") + word for word in words)
+        return varint(len(args)) + args
+
+    for mode in range(10):
+        seed("collection", mode)
+        seed("collection", mode, edit(0, 0, 255, b"\x00\x00\x01\x01\x00\x01\x00\x01x"))
+        for record, offsets in ((0, range(1, 90, 7)), (2, range(8, 20, 3)))[:1 + mode % 2]:
+            for offset in offsets:
+                seed("collection", mode, edit(record, offset, 1, b"\x01"))
+                seed("collection", mode, edit(record, offset, 1, varint(BIG)))
+    for kind, tag in ((7, 1), (7, 0x85), (7, 0x7f), (8, 0), (9, 0)):
+        seed("collection", 10, kind, tag, varint(500), packed(b"group", b"key"), packed(b"LPUSH", b"key", b"x"))
 
 
 def seeds_sketch():

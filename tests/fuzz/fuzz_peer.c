@@ -9,7 +9,8 @@
  *     40..5f  time advances by 1 to 32 steps of 20 ms
  *     60..6f  the connection closes and n1 reconnects
  *     70..7f  a frame as above, of type 1f..2e
- *     80..ff  raw bytes, preceded by a two-byte size
+ *     c0..cf  a frame as above, of type 2f..3e
+ *     others  raw bytes, preceded by a two-byte size
  *
  * If the first byte is 2, n1 adds fields to its HELLO and signs it: a count, then the fields.
  *
@@ -325,6 +326,9 @@ static void put_asked(uint8_t *data, size_t size, uint64_t asked)
 /* Map a script byte to a frame type. Two values stand for types beyond the quorum range. */
 static uint8_t type_of(uint8_t what)
 {
+    if (what >= 0xc0) {
+        return (uint8_t)(what - 0xc0 + 0x2f);
+    }
     if (what >= 0x70) {
         return (uint8_t)(what - 0x70 + 0x1f);
     }
@@ -405,7 +409,7 @@ static void play(struct scene *scene, struct bytes script)
 
     while (reader_left(&in) > 0 && !in.failed) {
         uint8_t what = reader_u8(&in);
-        bool is_frame = what < 0x20 || (what >= 0x70 && what < 0x80);
+        bool is_frame = what < 0x20 || what >> 4 == 0x7 || what >> 4 == 0xc;
         if (!is_frame) {
             say_pending(scene);
         }
