@@ -212,6 +212,19 @@ struct txn_view *data_view(struct data_context *context)
     return context->view;
 }
 
+/* Abort the transaction unless data_arena may grow by `count` items. */
+static void check_memory(struct data_context *context, uint64_t count, size_t item_size)
+{
+    /* Decoded pages and intermediate results take a few times the bytes of the records. */
+    uint64_t size_max = 4 * (uint64_t)context->host.options->txn.bytes_max;
+    uint64_t used = context->scratch->used;
+
+    if (used > size_max || count > (size_max - used) / item_size) {
+        data_abort(context, BYTES_LITERAL("ERR the command needs more memory than four times "
+                                          "txn-max-bytes; nothing was applied"));
+    }
+}
+
 void data_charge(struct data_call *call, uint32_t units)
 {
     struct data_context *context = call->context;
@@ -221,17 +234,19 @@ void data_charge(struct data_call *call, uint32_t units)
     if (context->work < SLICE_WORK && !data_has_failed(context)) {
         return;
     }
-    /* Decoded pages and intermediate results take a few times the bytes of the records. */
-    if (context->scratch->used / 4 > context->host.options->txn.bytes_max) {
-        data_abort(context, BYTES_LITERAL("ERR the command needs more memory than four times "
-                                          "txn-max-bytes; nothing was applied"));
-    }
+    check_memory(context, 0, 1);
     data_suspend(context);
 }
 
 struct arena *data_arena(const struct data_call *call)
 {
     return call->context->scratch;
+}
+
+void *data_array(struct data_call *call, uint64_t count, size_t item_size)
+{
+    check_memory(call->context, count, item_size);
+    return arena_alloc(data_arena(call), count * item_size);
 }
 
 uint64_t data_random(struct data_call *call)

@@ -147,6 +147,9 @@ void data_reply_value(struct data_call *call, const struct data_key *key);
 struct txn_view *data_view(struct data_context *context);
 /* Return memory that lives until the command ends. */
 struct arena *data_arena(const struct data_call *call);
+/* Return an array from data_arena, for a `count` that comes from a stored collection. Abort the
+ * transaction, as data_charge does, if the array would exceed the limit of data_arena. */
+void *data_array(struct data_call *call, uint64_t count, size_t item_size);
 /* Return 64 random bits. */
 uint64_t data_random(struct data_call *call);
 /* Count `units` of work, each about one element. Yield to other clients after each time slice, and

@@ -92,7 +92,7 @@ static void pop_to_reply(struct data_call *call, struct collection *list, bool r
     uint64_t first = right ? collection_count(list) - count : 0;
     struct collection_iterator iterator = collection_iterate(list, first, count, right);
     struct bytes *undo =
-        blocking_may_wait(call) ? ARENA_ARRAY(data_arena(call), struct bytes, count + 2) : NULL;
+        blocking_may_wait(call) ? data_array(call, count + 2, sizeof(struct bytes)) : NULL;
     struct element element;
 
     for (uint64_t i = 0; collection_next(&iterator, &element); i++) {

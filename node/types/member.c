@@ -164,7 +164,7 @@ static struct member_list scan_large(struct data_call *call, struct collection *
         collection_fail_corrupt(collection);
     }
     scan->cursor = end == total ? 0 : scan->cursor;
-    struct member_list list = {ARENA_ARRAY(data_arena(call), struct element, end - first), 0};
+    struct member_list list = {data_array(call, end - first, sizeof(struct element)), 0};
     struct member_iterator members = {
         .large = collection_iterate(collection, first, end - first, false)};
     for (struct element member; member_next(&members, &member);) {

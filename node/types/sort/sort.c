@@ -279,7 +279,7 @@ static struct items read_elements(struct data_call *call, const struct data_key 
                                   struct collection *source, uint64_t first, size_t count,
                                   bool backward)
 {
-    struct items items = {arena_alloc(data_arena(call), count * sizeof(struct item)), 0};
+    struct items items = {data_array(call, count, sizeof(struct item)), 0};
     uint64_t rank = backward ? count_elements(source, key->value.type) - first - count : first;
     struct element element;
 

@@ -203,7 +203,7 @@ static struct result filter_first(struct data_call *call, const struct request *
         return result;
     }
     if (request->output != OUTPUT_COUNT) {
-        result.entries = ARENA_ARRAY(data_arena(call), struct zset_entry, first->count);
+        result.entries = data_array(call, first->count, sizeof(*result.entries));
     }
     struct collection_iterator iterator =
         collection_iterate(first->collection, 0, first->count, false);
@@ -239,7 +239,7 @@ static struct result merge_all(struct data_call *call, const struct request *req
     for (uint32_t i = 0; i < request->inputs_count; i++) {
         total += request->inputs[i].count;
     }
-    struct zset_entry *entries = ARENA_ARRAY(data_arena(call), struct zset_entry, total);
+    struct zset_entry *entries = data_array(call, total, sizeof(*entries));
     size_t count = 0;
     for (uint32_t i = 0; i < request->inputs_count; i++) {
         const struct input *input = &request->inputs[i];

@@ -189,7 +189,7 @@ void zset_remove_range(struct data_call *call, struct collection *zset, struct z
         collection_remove_range(zset, 0, collection_count(zset));
         return;
     }
-    struct bytes *members = ARENA_ARRAY(data_arena(call), struct bytes, range.count);
+    struct bytes *members = data_array(call, range.count, sizeof(*members));
     struct zset_iterator iterator = zset_iterate(zset, range, false);
     struct zset_entry entry;
     for (uint64_t i = 0; zset_next(&iterator, &entry); i++) {
