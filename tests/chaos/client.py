@@ -1,7 +1,7 @@
 """Client connections, and the classification of each request's outcome.
 
     OK           the request succeeded
-    REFUSED      the reply guarantees that nothing was applied (-TRYAGAIN, -BUSY, -LOADING)
+    REFUSED      the reply guarantees that nothing was applied (such as -TRYAGAIN or -BUSY)
     UNCERTAIN    the reply was -UNCERTAIN, or a timeout or disconnect prevented a reply
     UNREACHED    the connection failed, so nothing was sent
 
@@ -18,7 +18,7 @@ OK, REFUSED, UNCERTAIN, UNREACHED = "ok", "refused", "uncertain", "unreached"
 OUTCOMES = (OK, REFUSED, UNCERTAIN, UNREACHED)
 
 # Errors that guarantee that nothing was applied. Any other error but -UNCERTAIN fails the test.
-REFUSALS = ("TRYAGAIN", "BUSY", "LOADING", "EXECABORT")
+REFUSALS = ("TRYAGAIN", "BUSY", "LOADING", "EXECABORT", "UNBLOCKED")
 FULL = "too many siblings"
 
 
