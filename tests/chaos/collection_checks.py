@@ -44,7 +44,7 @@ def add_list_order(graph, history, positions):
     steps = collections.defaultdict(lambda: collections.defaultdict(list))
     for number, transaction in enumerate(history):
         for name, element, _ in transaction.appends:
-            if (name, element) in positions and (element != DELETED or transaction.answered < math.inf):
+            if (name, element) in positions:
                 steps[name][positions[name, element], "append"].append(number)
         for name, length, _ in transaction.reads:
             steps[name][length, "read"].append(number)
