@@ -9,7 +9,9 @@
 
 /* A value that is not stored in chunks is replicated in one message, which delays all others. */
 enum { UNCHUNKED_SIZE_MAX = 8 * 1024 * 1024 };
-enum { SLICE_WORK = 32 * 1024 }; /* The units of data_charge in about 2 ms. */
+enum { RECORD_LIMIT_MIN = 256 * 1024 }; /* A full page fits, whatever max-value-bytes is. */
+enum { SLICE_WORK = 32 * 1024 };        /* The units of data_charge in about 2 ms. */
+enum { ARENA_LIMIT_MIN = 1024 * 1024 }; /* Enough for small keys, whatever txn-max-bytes is. */
 
 /* ---- Checks: each returns false after writing an error reply ---- */
 
@@ -134,7 +136,7 @@ static void check_output_size(struct data_call *call, size_t more)
     struct data_context *context = call->context;
     size_t size = call->reply->buf->size + (context->effects == NULL ? 0 : context->effects->size);
 
-    if (context->view != NULL && size + more > context->host.options->client_output_max_bytes) {
+    if (size + more > context->host.options->client_output_max_bytes) {
         data_abort(context, BYTES_LITERAL("ERR the reply is larger than client-output-max-bytes; "
                                           "ask for fewer keys at a time"));
     }
@@ -212,14 +214,14 @@ struct txn_view *data_view(struct data_context *context)
     return context->view;
 }
 
-/* Abort the transaction unless data_arena may grow by `count` items. */
-static void check_memory(struct data_context *context, uint64_t count, size_t item_size)
+/* Abort the transaction if data_arena, with `more` bytes, is too large. Decoded pages and
+ * intermediate results take a few times the bytes of the records. */
+static void check_arena_size(struct data_call *call, uint64_t more)
 {
-    /* Decoded pages and intermediate results take a few times the bytes of the records. */
-    uint64_t size_max = 4 * (uint64_t)context->host.options->txn.bytes_max;
-    uint64_t used = context->scratch->used;
+    struct data_context *context = call->context;
+    uint64_t size_max = MAX(4 * context->host.options->txn.bytes_max, (uint64_t)ARENA_LIMIT_MIN);
 
-    if (used > size_max || count > (size_max - used) / item_size) {
+    if (context->scratch->used + more > size_max) {
         data_abort(context, BYTES_LITERAL("ERR the command needs more memory than four times "
                                           "txn-max-bytes; nothing was applied"));
     }
@@ -230,23 +232,23 @@ void data_charge(struct data_call *call, uint32_t units)
     struct data_context *context = call->context;
 
     check_output_size(call, 0);
+    check_arena_size(call, 0);
     context->work += MIN(units, (uint32_t)SLICE_WORK);
-    if (context->work < SLICE_WORK && !data_has_failed(context)) {
-        return;
+    if (context->work >= SLICE_WORK || data_has_failed(context)) {
+        data_suspend(context);
     }
-    check_memory(context, 0, 1);
-    data_suspend(context);
+}
+
+void *data_alloc_array(struct data_call *call, uint64_t count, size_t item_size)
+{
+    ASSERT(item_size > 0);
+    check_arena_size(call, MIN(count, INT64_MAX / item_size) * item_size);
+    return arena_alloc(data_arena(call), count * item_size);
 }
 
 struct arena *data_arena(const struct data_call *call)
 {
     return call->context->scratch;
-}
-
-void *data_array(struct data_call *call, uint64_t count, size_t item_size)
-{
-    check_memory(call->context, count, item_size);
-    return arena_alloc(data_arena(call), count * item_size);
 }
 
 uint64_t data_random(struct data_call *call)
@@ -281,6 +283,7 @@ struct data_key data_get_in(struct data_call *call, uint8_t database, struct byt
     if (context->view == NULL && bytes_equal(name, call->argv[call->command->first])) {
         key.found = context->fetched != NULL;
         key.value = key.found ? *context->fetched : key.value;
+        context->misses += !key.found;
         return key;
     }
     if (name.size <= KEY_USER_MAX) { /* SORT makes names of any size. */
@@ -352,6 +355,12 @@ static void check_unchunked_size(struct data_call *call, const struct txn_value 
 
 void data_put_record(struct data_call *call, struct bytes key, const struct txn_value *value)
 {
+    /* The sizes of a peer's frames and of a disk read are derived from max-value-bytes. */
+    if (value->bytes.size >
+        MAX(call->context->host.options->max_value_bytes, (uint64_t)RECORD_LIMIT_MIN)) {
+        data_abort(call->context, BYTES_LITERAL("ERR an element of a collection must be smaller "
+                                                "than max-value-bytes; nothing was applied"));
+    }
     check_unchunked_size(
         call, value, "ERR an element of a collection can have at most 8 MB; nothing was applied");
     (void)txn_view_rewrite(data_view(call->context), key, value);

@@ -39,6 +39,7 @@ static const struct form {
     {COLLECTION_POP, LIST, "lpop K N", 10, 20},
     {COLLECTION_POP, ZSET, "zpopmin K N", 8, 20},
     {COLLECTION_BLOCKING_POP, LIST, "blpop K 0.1", 6, 1},
+    {COLLECTION_BLOCKING_POP, ZSET, "bzpopmin K 0.1", 4, 1},
     {COLLECTION_REMOVE, LIST, "lrem K 1 M", 3, 1},
     {COLLECTION_REMOVE, SET, "srem K M", 20, ADD_MAX},
     {COLLECTION_REMOVE, ZSET, "zrem K M", 8, ADD_MAX},

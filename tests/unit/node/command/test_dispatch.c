@@ -72,6 +72,10 @@ TEST(every_command_answers_arbitrary_arguments)
         buf_printf(&in, "\r\n");
         fake_send_bytes(fake, 1, buf_bytes(&in));
         fake_answer_all(fake);
+        if ((command->traits & COMMAND_BLOCKING) != 0) {
+            fake->now.ns += 1000000000; /* The only valid timeout among the arguments. */
+            clients_on_timer(fake->clients, fake->now);
+        }
         ck_assert(clients_are_idle(fake->clients));
         ck_assert_msg(fake->of[1].out.size > 0 || fake->of[1].closed, "%.*s", (int)in.size,
                       in.data);
@@ -84,9 +88,9 @@ END_TEST
 TEST(an_unsupported_redis_command_gets_a_reason)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
-    expect(fake, "LPUSH k v",
-           "-ERR unknown command 'LPUSH': lists are not in Ringfort " RINGFORT_VERSION
-           " yet, see docs/clients/redis-compatibility.md\r\n");
+    expect(fake, "SWAPDB 0 1",
+           "-ERR unknown command 'SWAPDB': exchanges of whole databases are not in "
+           "Ringfort " RINGFORT_VERSION " yet, see docs/clients/redis-compatibility.md\r\n");
     expect(fake, "script debug yes",
            "-ERR unknown subcommand 'debug': script debugging sessions are not in "
            "Ringfort " RINGFORT_VERSION " yet, see docs/clients/redis-compatibility.md\r\n");
@@ -373,6 +377,8 @@ TEST(a_reply_of_mget_is_bounded)
     expect(fake, "MGET a a",
            "-ERR the reply is larger than client-output-max-bytes; "
            "ask for fewer keys at a time\r\n");
+    expect(fake, "HSET h f aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa", ":1\r\n");
+    expect_prefix(fake, "HMGET h f f f f", "-ERR the reply is larger than client-output-max-bytes");
     fake_free(fake);
 }
 END_TEST
