@@ -32,7 +32,7 @@ static bool parse_count(struct data_call *call, struct bytes text, int64_t min, 
 /* Name the ZADD that restores `range` if the blocked client turns out to have disconnected. */
 static void set_undo(struct data_call *call, struct collection *zset, struct zset_range range)
 {
-    struct bytes *argv = ARENA_ARRAY(data_arena(call), struct bytes, 3 + 2 * range.count);
+    struct bytes *argv = data_alloc_array(call, 3 + 2 * range.count, sizeof(*argv));
     struct zset_iterator iterator = zset_iterate(zset, range, false);
     struct zset_entry entry;
     uint32_t argc = 0;
