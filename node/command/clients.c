@@ -88,10 +88,10 @@ struct clients *clients_new(struct options *options, const struct clients_io *io
     calls_init(clients);
     large_value_init(clients);
     large_argument_init(clients);
-    clients->scripts = scripts_new(
+    clients->programs.scripts = scripts_new(
         &(struct scripts_io){.clock_ns = io->clock_ns, .log = log_for_script, .context = clients},
         hash_seeded(BYTES_LITERAL("math.random"), seed));
-    clients->runners = runners_new();
+    clients->programs.runners = runners_new();
     command_stats_init(clients);
     dispatch_init(clients);
     blocked_init(clients);
@@ -116,8 +116,8 @@ void clients_free(struct clients *clients)
     access_time_release(clients);
     dispatch_release(clients);
     command_stats_release(clients);
-    runners_free(clients->runners);
-    scripts_free(clients->scripts);
+    runners_free(clients->programs.runners);
+    scripts_free(clients->programs.scripts);
     large_argument_release(clients);
     large_value_release(clients);
     operation_abandon_all(clients);

@@ -81,8 +81,10 @@ struct clients {
     struct large_arguments *large_arguments;
 
     /* Modules in node/script/, node/info/ and node/command/. */
-    struct scripts *scripts;
-    struct runners *runners;
+    struct {
+        struct scripts *scripts;
+        struct runners *runners;
+    } programs; /* The interpreters and fibers on which transactions run. */
     struct command_stats *command_stats;
     struct dispatcher *dispatcher;
     struct blocked *blocked;
