@@ -45,7 +45,7 @@ struct txn_cluster {
     uint16_t count;
     uint64_t now_ns;
     int64_t wall_offset_ms; /* Added to the wall clocks of all nodes. */
-    uint32_t timeout_ms; /* Of txn_cluster_commit; at first a minute. */
+    uint32_t timeout_ms;    /* Of txn_cluster_commit; at first a minute. */
     enum fate (*filter)(const struct txn_cluster *cluster, const struct envelope *envelope);
     struct txn_cluster_event *queue; /* Messages and disk reads, in order. */
     size_t queue_first, queue_end;
