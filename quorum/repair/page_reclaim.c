@@ -19,7 +19,6 @@
 #include "quorum/coordinator/request.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
-#include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/range_scan.h"
 #include "quorum/txn/commit.h"
@@ -294,12 +293,12 @@ static void get_head(struct page_reclaim *reclaim)
     coordinator_start(reclaim->all->coordinator, &op, (struct op_waiter){on_head_got, reclaim, 0});
 }
 
-/* Return true if active expiry would not yet delete a value that has expired at `expiry_ms`. After
- * a jump of the clocks, that takes minutes, and the value returns if the clocks are corrected. */
-static bool may_return(const struct env *env, int64_t expiry_ms)
+/* Return true for an expired value that active expiry has not yet deleted. Active expiry publishes
+ * the key's "expired" event. After a jump of the clocks it waits for minutes, and the value returns
+ * if the clocks are corrected. */
+static bool awaits_expiry(const struct txn_record *head)
 {
-    return expiry_ms != 0 && expiry_ms > wall_clock_ms(env) - env->options.max_clock_drift_ms &&
-           !MUTANT(page_gc_jump_ignored);
+    return !head->live && head->expiry_ms != 0 && !MUTANT(page_gc_jump_ignored);
 }
 
 static void on_head_read(void *context, uint64_t token, const struct txn_read_result *result)
@@ -308,8 +307,7 @@ static void on_head_read(void *context, uint64_t token, const struct txn_read_re
     const struct txn_record *head = &result->record;
 
     (void)token;
-    if (result->outcome != TXN_COMMITTED ||
-        (!head->live && may_return(reclaim->all->env, head->expiry_ms))) {
+    if (result->outcome != TXN_COMMITTED || awaits_expiry(head)) {
         retry(reclaim);
     } else if (!head->live) {
         schedule(reclaim, delete_descriptor_and_key, 0);

@@ -45,7 +45,9 @@ def a_large_collection_is_described_in_every_context(cluster):
 def a_collection_expires_with_an_event(cluster):
     with cluster[0].connect() as client, cluster[1].connect(60) as listener:
         listener.call("SUBSCRIBE", "__keyevent@0__:expired")
-        client.pipeline([("MULTI",), ("SADD", "s", *range(2000)), ("PEXPIRE", "s", 1000), ("EXEC",)])
+        # The page collector looks at a new collection after a second, and must not take the event away.
+        client.call("SADD", "s", *range(2000))
+        client.call("PEXPIRE", "s", 900)
         check_equal(listener.read()[2], b"s", "the event")
         check_equal(client.call("TYPE", "s"), "none", "TYPE")
 

@@ -82,6 +82,8 @@ static const struct limits {
     {"scrub-period-s", "86400", 1, 31536000},
     {"page-gc-period-s", "600", 1, 31536000},
     {"script-max-time-ms", "5000", 1, 3600000},
+    {"page-gc-period-s", "600", 1, 31536000},
+    {"stream-node-max-entries", "100", 1, 1000000},
     {"txn-max-keys", "1000000", 1, 100000000},
     {"txn-max-time-ms", "10000", 10, 3600000},
     {"txn-token-ttl-s", "600", 1, 2592000},

@@ -285,7 +285,11 @@ static const struct shape shapes[] = {
      OP,
      false,
      {ARRAY, 13, 6, TRUE, TRUE, TRUE, 7, 7, 1000, 0, TEXT, ARRAY, 2, 5, 1, TRUE, 0, FALSE, END}},
-    {"a listed key", LISTED, true, {ARRAY, 3, TEXT, 9, TRUE, END}},
+    {"a listed key", LISTED, true, {ARRAY, 4, TEXT, 9, TRUE, VALUE_HASH, END}},
+    {"a listed key of an unknown type",
+     LISTED,
+     false,
+     {ARRAY, 4, TEXT, 9, TRUE, VALUE_TYPES_COUNT, END}},
     {"a listed key without its state", LISTED, false, {ARRAY, 2, TEXT, 9, END}},
     {"a field of tomorrow", 99, true, {ARRAY, 2, TEXT, ARRAY, 1, ARRAY, 1, 5, END}},
     {"a field of tomorrow that is cut off", 99, false, {ARRAY, 2, TEXT, END}},
@@ -373,6 +377,9 @@ TEST(a_message_without_a_required_field_is_rejected)
             case MESSAGE_FORWARD:
             case MESSAGE_RESULT:
             case MESSAGE_TXN_CALL:
+            case MESSAGE_SUBSCRIBE:
+            case MESSAGE_UNSUBSCRIBE:
+            case MESSAGE_NOTIFY:
                 whole = key;
                 break;
             case MESSAGE_WRITE:

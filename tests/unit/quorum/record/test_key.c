@@ -150,8 +150,9 @@ TEST(any_change_except_to_database_or_tag_is_refused)
                 enum err err = key_decode((struct bytes){data, key.size}, &parts);
                 /* A range tombstone has no hash. */
                 bool range_tombstone = at == key.size - 1 && value == KEY_TAG_RANGE_TOMBSTONE;
-                if (err !=
-                    ((free && !range_tombstone) || value == key.data[at] ? OK : ERR_MALFORMED)) {
+                bool page = at == 2 && value == KEY_DATABASE_PAGES; /* A page has another form. */
+                bool valid = (free && !range_tombstone && !page) || value == key.data[at];
+                if (err != (valid ? OK : ERR_MALFORMED)) {
                     ck_abort_msg("byte %zu of a key of %zu as %u", at, size, value);
                 }
             }
