@@ -226,7 +226,10 @@ void tombstones_on_change(struct sim *sim, unsigned node, struct bytes key,
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
         still = still || dot_equal(version->dot, state->dot);
-        outranked = outranked || is_below(state->rank, rank_of(version));
+        /* Two replicas that abort one intent write tombstones that differ only in their dots. */
+        outranked =
+            outranked || is_below(state->rank, rank_of(version)) ||
+            (version->kind == VERSION_TOMBSTONE && !is_below(rank_of(version), state->rank));
         if (state->collected && !rebuilds && state->epoch == epoch &&
             (version->flags & VERSION_CAUSAL) == 0 &&
             !is_held_by_one_clone(sim, partition, invariants_dot(sim, partition, version->dot)) &&
