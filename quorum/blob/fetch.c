@@ -130,7 +130,7 @@ static void cancel_requests(struct blobs *blobs, struct blob *blob)
     blob->request_id = 0;
 }
 
-/* Stop for now, because no member can be asked. Only a stored, incomplete value is retried. */
+/* Stop fetching, because no member can be asked. Only a stored, incomplete value is retried. */
 static void give_up(struct blobs *blobs, struct blob *blob)
 {
     ASSERT(blob->fetching);

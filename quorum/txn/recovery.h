@@ -20,7 +20,7 @@ struct txn_recovery {
     struct txn_calls *calls;
 
     struct map inquiries; /* By the hash of the decision's name. */
-    struct list all;      /* The same inquiries, oldest first. */
+    struct list all;      /* All inquiries, oldest first. */
     size_t resolving;     /* The intents that are being resolved. */
     uint64_t next_ns;     /* The index is not looked at before then. */
     uint64_t recovered;   /* The number of intents that were resolved here. */
