@@ -40,6 +40,26 @@ def each_element_goes_to_one_client(cluster):
     check_equal([pusher.call("LLEN", "in"), pusher.call("LLEN", "out")], [0, len(waiters)], "the lengths")
 
 
+def streams_and_sorted_sets_wake_waiters_on_all_nodes(cluster):
+    pusher = cluster[0].connect(60)
+    pusher.call("XGROUP", "CREATE", "log", "group", "$", "MKSTREAM")
+    readers = [block(node, "XREAD", "BLOCK", 0, "STREAMS", "log", "$") for node in cluster]
+    consumers = [block(node, "XREADGROUP", "GROUP", "group", number, "COUNT", 1, "BLOCK", 0, "STREAMS", "log", ">")
+                 for number, node in enumerate(cluster)]
+    poppers = [block(node, "BZPOPMIN", "ranks", 0) for node in cluster]
+    ids = [pusher.call("XADD", "log", "*", "field", number) for number in range(len(consumers))]
+    for entry_id in ids:
+        pusher.call("ZADD", "ranks", 1, entry_id)
+
+    def first_id(waiter):
+        [[_, entries]] = waiter.read()
+        return entries[0][0]
+
+    check_equal([first_id(reader) for reader in readers], ids[:1] * len(readers), "every XREAD gets the first entry")
+    check_equal(sorted(map(first_id, consumers)), sorted(ids), "each entry goes to one consumer")
+    check_equal(sorted(popper.read()[1] for popper in poppers), sorted(ids), "each member goes to one client")
+
+
 def a_token_returns_the_element_again(cluster):
     command = ["RF.WITH", "TOKEN", "pop-1", "BLPOP", "once", 0]
     waiter, other = block(cluster[0], *command), cluster[1].connect(60)
@@ -75,6 +95,7 @@ def body():
         run_claims([
             waiters_of_one_node_are_served_in_order,
             each_element_goes_to_one_client,
+            streams_and_sorted_sets_wake_waiters_on_all_nodes,
             a_token_returns_the_element_again,
             waiting_survives_the_death_of_other_nodes,
             a_shutdown_ends_the_wait,
