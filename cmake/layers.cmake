@@ -73,7 +73,7 @@ target_include_directories(rf_node PRIVATE ${CMAKE_BINARY_DIR})
 
 if(NODE_MAIN_FILES)
   add_executable(ringfort ${NODE_MAIN_FILES})
-  target_link_libraries(ringfort PRIVATE rf_node)
+  target_link_libraries(ringfort PRIVATE rf_node ${ALLOCATOR})
   target_compile_options(ringfort PRIVATE ${HARDENING})
   target_link_options(ringfort PRIVATE ${HARDENING_LINK})
 endif()

@@ -13,6 +13,12 @@ pkg_check_modules(JANSSON IMPORTED_TARGET jansson) # Optional: only one test nee
 find_path(MSGPACK_INCLUDE msgpack.h REQUIRED)
 find_library(MSGPACK_LIBRARY NAMES msgpackc msgpack-c REQUIRED)
 
+# The shipped program uses jemalloc (node/io/memory_budget.c). Sanitizers bring their own allocator.
+if(NOT CMAKE_C_FLAGS MATCHES "-fsanitize")
+  find_library(JEMALLOC NAMES libjemalloc_pic.a REQUIRED)
+  set(ALLOCATOR "$<LINK_LIBRARY:WHOLE_ARCHIVE,${JEMALLOC}>")
+endif()
+
 # RocksDB and its compression libraries are linked statically. A write then costs a third less CPU
 # than with the shared library, and the program does not need RocksDB at run time.
 add_library(rocksdb_static INTERFACE)

@@ -144,7 +144,11 @@ static void on_scan(struct node *node, const struct event_disk_scan *scan)
 
 static void on_stats(struct node *node, const struct shell_stats *stats)
 {
+    uint64_t budget = node->env.options.cache_bytes;
+
     node->env.shell = *stats;
+    /* The record cache gets what the block cache leaves of the budget, and at least half. */
+    quorum_set_cache_bytes(node->env.quorum, budget - MIN(stats->storage.cache_bytes, budget / 2));
     capacity_on_stats(&node->capacity);
     disk_space_on_stats(&node->disk_space);
 }

@@ -378,7 +378,7 @@ void wiring_create_quorum(struct node *node, uint64_t hash_seed)
         .w = (uint8_t)options->w,
         .partitions_count = options->partitions,
         .hash_seed = hash_seed,
-        .cache_bytes = options->cache_bytes / 2, /* The other half is RocksDB's block cache. */
+        .cache_bytes = options->cache_bytes / 2, /* Until the first EVENT_STATS. */
         .log_partition_max_bytes = options->log_partition_max_bytes,
         .transfer_chunk_keys = options->transfer_chunk_keys,
         .transfer_bytes_per_second = options->transfer_bytes_per_second,

@@ -287,6 +287,11 @@ void quorum_set_write_stall(struct quorum *quorum, enum write_stall write_stall)
     write_stall_set(&quorum->env, write_stall);
 }
 
+void quorum_set_cache_bytes(struct quorum *quorum, uint64_t bytes)
+{
+    cache_set_limit(&quorum->vnode.store.cache, bytes);
+}
+
 void quorum_observe_wall_clock(struct quorum *quorum, struct now now, int64_t common_ms)
 {
     env_set_now(&quorum->env, now);

@@ -67,6 +67,8 @@ void quorum_on_resume(struct quorum *quorum, struct now now, uint64_t paused_ns)
 uint64_t quorum_deadline_ns(const struct quorum *quorum);
 /* Record whether the storage engine currently delays or stops writes. */
 void quorum_set_write_stall(struct quorum *quorum, enum write_stall write_stall);
+/* Set the size limit of the record cache, in bytes. A lower limit takes effect gradually. */
+void quorum_set_cache_bytes(struct quorum *quorum, uint64_t bytes);
 /* Return the sequence number of the open batch. Its writes are durable once quorum_on_durable
  * reports that number. */
 uint64_t quorum_sequence(const struct quorum *quorum);

@@ -242,6 +242,14 @@ static enum err get(struct storage *storage, enum storage_family family, struct 
     return buf_append(value, bytes.data, bytes.size);
 }
 
+static void get_many(struct storage *storage, enum storage_family family,
+                     struct storage_read *reads, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        reads[i].err = get(storage, family, reads[i].key, STORAGE_TIER_ALL, &reads[i].value);
+    }
+}
+
 /* Return whether `record` is beyond the end of the range. */
 static bool is_past(const struct storage_range *range, const struct memory_record *record)
 {
@@ -327,6 +335,7 @@ static void memory_close(struct storage *storage)
 
 static const struct storage_functions memory_functions = {
     .get = get,
+    .get_many = get_many,
     .put = put,
     .del = del,
     .commit = commit,

@@ -78,6 +78,36 @@ static enum err get(struct storage *storage, enum storage_family family, struct 
     return err;
 }
 
+static void get_many(struct storage *storage, enum storage_family family,
+                     struct storage_read *reads, size_t reads_count)
+{
+    struct rocks *rocks = rocks_of(storage);
+    const char *keys[STORAGE_READS_MAX] = {0};
+    size_t key_sizes[STORAGE_READS_MAX] = {0};
+    rocksdb_pinnableslice_t *slices[STORAGE_READS_MAX];
+    char *statuses[STORAGE_READS_MAX];
+
+    count(&rocks->counters.gets, reads_count);
+    for (size_t i = 0; i < reads_count; i++) {
+        keys[i] = (const char *)reads[i].key.data;
+        key_sizes[i] = reads[i].key.size;
+    }
+    rocksdb_batched_multi_get_cf(rocks->db.handle, rocks->read_all, rocks->db.families[family],
+                                 reads_count, keys, key_sizes, slices, statuses, false);
+    for (size_t i = 0; i < reads_count; i++) {
+        if (statuses[i] != NULL) {
+            reads[i].err = rocks_failure_on_read(&rocks->failures, "get", statuses[i]);
+        } else if (slices[i] == NULL) {
+            reads[i].err = ERR_NOT_FOUND;
+        } else {
+            size_t size = 0;
+            const char *data = rocksdb_pinnableslice_value(slices[i], &size);
+            reads[i].err = buf_append(&reads[i].value, data, size);
+            rocksdb_pinnableslice_destroy(slices[i]);
+        }
+    }
+}
+
 static void put(struct storage *storage, enum storage_family family, struct bytes key,
                 struct bytes value)
 {
@@ -311,9 +341,10 @@ static void stats(struct storage *storage, struct storage_stats *out)
         .compactions_failed = atomic_load(&rocks->compactions_failed),
         .write_stopped = property(rocks, STORAGE_DATA, "rocksdb.is-write-stopped") != 0,
         .write_delayed_rate = property(rocks, STORAGE_DATA, "rocksdb.actual-delayed-write-rate"),
-        .memory_bytes = rocksdb_cache_get_usage(rocks->db.cache),
+        .cache_bytes = rocksdb_cache_get_usage(rocks->db.cache),
         .unflushed_bytes = property(rocks, STORAGE_DATA, "rocksdb.cur-size-all-mem-tables"),
     };
+    out->memory_bytes = out->cache_bytes;
     for (enum storage_family family = 0; family < STORAGE_FAMILIES_COUNT; family++) {
         out->disk_bytes += property(rocks, family, "rocksdb.live-sst-files-size");
         out->memory_bytes += property(rocks, family, "rocksdb.cur-size-all-mem-tables") +
@@ -340,6 +371,7 @@ static void rocks_close(struct storage *storage)
 
 static const struct storage_functions rocks_functions = {
     .get = get,
+    .get_many = get_many,
     .put = put,
     .del = del,
     .commit = commit,
@@ -368,6 +400,9 @@ enum err rocks_open(const struct rocks_options *options, struct storage **out, s
     rocks->read_memory = rocksdb_readoptions_create();
     rocksdb_readoptions_set_verify_checksums(rocks->read_all, 1);
     rocksdb_readoptions_set_verify_checksums(rocks->read_memory, 1);
+    /* The block cache holds only index and filter blocks. Keys are hashed, so the neighbours of a
+     * record are unrelated, and the node's record cache makes better use of the memory. */
+    rocksdb_readoptions_set_fill_cache(rocks->read_all, 0);
     rocksdb_readoptions_set_read_tier(rocks->read_memory, BLOCK_CACHE_TIER);
     rocks->write = rocksdb_writeoptions_create();
     rocksdb_writeoptions_set_sync(rocks->write, 0);

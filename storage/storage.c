@@ -10,6 +10,15 @@ enum err storage_get(struct storage *storage, enum storage_family family, struct
     return storage->functions->get(storage, family, key, tier, value);
 }
 
+void storage_get_many(struct storage *storage, enum storage_family family,
+                      struct storage_read *reads, size_t count)
+{
+    ASSERT(family < STORAGE_FAMILIES_COUNT);
+    ASSERT(count > 0);
+    ASSERT(count <= STORAGE_READS_MAX);
+    storage->functions->get_many(storage, family, reads, count);
+}
+
 void storage_put(struct storage *storage, enum storage_family family, struct bytes key,
                  struct bytes value)
 {

@@ -38,6 +38,15 @@ struct storage_entry {
     struct bytes key, value;
 };
 
+/* One key of storage_get_many. */
+struct storage_read {
+    struct bytes key;
+    struct buf value; /* The value is appended. */
+    enum err err;     /* The result, as for storage_get. */
+};
+
+enum { STORAGE_READS_MAX = 32 }; /* RocksDB processes this many keys together. */
+
 struct storage_range {
     enum storage_family family;
     struct bytes from;  /* First key, inclusive. */
@@ -59,6 +68,7 @@ struct storage_stats {
     uint64_t disk_bytes;         /* Live SST bytes. */
     uint64_t unflushed_bytes;    /* Size of the STORAGE_DATA memtables. */
     uint64_t memory_bytes;       /* Memtables, block cache and index blocks. */
+    uint64_t cache_bytes;        /* The part of memory_bytes that is in the block cache. */
     bool write_stopped;          /* RocksDB has stopped writes. */
     uint64_t write_delayed_rate; /* Write rate limit in bytes per second; 0 if not throttled. */
 };
@@ -69,6 +79,7 @@ struct storage;
 struct storage_functions {
     enum err (*get)(struct storage *, enum storage_family, struct bytes key, enum storage_tier,
                     struct buf *value);
+    void (*get_many)(struct storage *, enum storage_family, struct storage_read *, size_t count);
     void (*put)(struct storage *, enum storage_family, struct bytes key, struct bytes value);
     void (*del)(struct storage *, enum storage_family, struct bytes key);
     enum err (*commit)(struct storage *);
@@ -89,6 +100,10 @@ struct storage {
  * full). */
 MUST_CHECK enum err storage_get(struct storage *storage, enum storage_family family,
                                 struct bytes key, enum storage_tier tier, struct buf *value);
+/* Read 1 to STORAGE_READS_MAX keys from STORAGE_TIER_ALL, at a lower cost than separate calls of
+ * storage_get. Each key has its own result. */
+void storage_get_many(struct storage *storage, enum storage_family family,
+                      struct storage_read *reads, size_t count);
 /* Add a put to the open batch, copying `key` and `value`. The put is invisible until the commit. */
 void storage_put(struct storage *storage, enum storage_family family, struct bytes key,
                  struct bytes value);

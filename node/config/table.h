@@ -191,7 +191,7 @@ static const struct option OPTIONS[] = {
     {"max-request-bytes", KIND_SIZE, FIELD(max_request_bytes), KB, GB, "128mb", NULL,
      "Maximum size of a command with all its arguments."},
     {"cache-bytes", KIND_SIZE, FIELD(cache_bytes), MB, 1024 * GB, "auto", NULL,
-     "Memory for caches; half of it is the RocksDB block cache. auto uses an eighth of the usable "
+     "Memory for the record cache and RocksDB's indexes. auto uses an eighth of the usable "
      "memory."},
     {"write-buffer-bytes", KIND_SIZE, FIELD(write_buffer_bytes), 64 * KB, GB, "32mb", NULL,
      "Size of a RocksDB memtable."},

@@ -45,7 +45,7 @@ static const char MEMORY[] =
     "maxmemory_human:0B maxmemory_policy:noeviction allocator_frag_ratio:1.00 "
     "allocator_frag_bytes:0 rss_overhead_ratio:1.00 rss_overhead_bytes:0 "
     "mem_not_counted_for_evict:0 mem_replication_backlog:0 mem_total_replication_buffers:0 "
-    "mem_clients_slaves:0 mem_cluster_links:0 mem_aof_buffer:0 mem_allocator:libc "
+    "mem_clients_slaves:0 mem_cluster_links:0 mem_aof_buffer:0 mem_allocator:jemalloc "
     "active_defrag_running:0 lazyfree_pending_objects:0 lazyfreed_objects:0";
 
 /* Append space-separated fields, one per line. */

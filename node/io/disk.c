@@ -9,7 +9,9 @@
 enum {
     RECORD_SLACK = 1024 * 1024,
     SCAN_ARENA_SIZE = 64 * 1024,
-    READ_ARENA_SIZE = 64, /* Small, because it holds one key and thousands may be in flight. */
+    READ_ARENA_SIZE = 64,   /* Per key. Thousands of reads may be in flight. */
+    READ_TASK_NS = 1000000, /* The intended duration of a task that reads records. */
+    READ_NS_WEIGHT = 8,     /* A task contributes 1/8 to the moving average of the read time. */
 };
 
 static const uint64_t COMPACTION_LOG_NS = (uint64_t)60 * 1000000000;
@@ -20,12 +22,15 @@ struct disk_task {
     struct list link; /* In scans_waiting or tasks_waiting. */
     uv_work_cb on_work;
     uv_after_work_cb on_done;
-    uint64_t id;
+    uint64_t id; /* The id of a scan. */
     enum storage_family family;
-    struct bytes key; /* The key of a read, in `arena`. */
+    /* The arrays of a read task, and its keys, are in `arena`. */
+    struct storage_read *reads;
+    uint64_t *read_ids;
+    size_t reads_count, reads_max;
+    uint64_t took_ns;
     struct storage_range range;
     struct arena arena;
-    struct buf value;
     struct storage_entry *entries;
     size_t entries_count;
     bool more;
@@ -298,15 +303,13 @@ static void sync_main(void *context)
 
 /* --- Reads and scans -------------------------------------------------------------------------- */
 
-static struct disk_task *task_new(struct disk *disk, uint64_t id, size_t arena_size)
+static struct disk_task *task_new(struct disk *disk, size_t arena_size)
 {
     struct disk_task *task = mem_alloc_zero(1, sizeof(*task));
     task->disk = disk;
-    task->id = id;
     task->work.data = task;
     list_init(&task->link);
     arena_init(&task->arena, arena_size);
-    buf_init(&task->value, disk->value_max);
     return task;
 }
 
@@ -345,8 +348,10 @@ static void task_finished(struct disk *disk)
 
 static void task_free(struct disk_task *task)
 {
+    for (size_t i = 0; i < task->reads_count; i++) {
+        buf_release(&task->reads[i].value);
+    }
     arena_release(&task->arena);
-    buf_release(&task->value);
     mem_free(task);
 }
 
@@ -360,40 +365,71 @@ static void read_work(uv_work_t *work)
 {
     struct disk_task *task = work->data;
     struct disk *disk = task->disk;
+    struct storage_read *first = &task->reads[0];
+    uint64_t began_ns = uv_hrtime();
 
-    task->err =
-        task->family == STORAGE_BLOB
-            ? blob_files_read(&disk->files, task->key, &task->value)
-            : storage_get(disk->storage, task->family, task->key, STORAGE_TIER_ALL, &task->value);
+    if (task->family == STORAGE_BLOB) {
+        first->err = blob_files_read(&disk->files, first->key, &first->value);
+    } else {
+        storage_get_many(disk->storage, task->family, task->reads, task->reads_count);
+    }
+    task->took_ns = uv_hrtime() - began_ns;
+}
+
+/* Deliver the results of a read task, and free it. */
+static void read_deliver(struct disk_task *task)
+{
+    for (size_t i = 0; i < task->reads_count; i++) {
+        struct event event = {.type = EVENT_DISK_READ,
+                              .disk_read = {.id = task->read_ids[i],
+                                            .err = read_result(task->reads[i].err),
+                                            .value = buf_bytes(&task->reads[i].value)}};
+        loop_event(task->disk->loop, &event);
+    }
+    task_free(task);
 }
 
 static void read_done(uv_work_t *work, int status)
 {
     struct disk_task *task = work->data;
+    struct disk *disk = task->disk;
+
     ASSERT(status == 0); /* Nothing is ever cancelled. */
-    struct event event = {.type = EVENT_DISK_READ,
-                          .disk_read = {.id = task->id,
-                                        .err = read_result(task->err),
-                                        .value = buf_bytes(&task->value)}};
-    task_finished(task->disk);
-    loop_event(task->disk->loop, &event);
-    task_free(task);
+    if (task->family != STORAGE_BLOB) {
+        uint64_t each_ns = MIN(task->took_ns / task->reads_count, (uint64_t)READ_TASK_NS);
+        disk->read_ns = (disk->read_ns * (READ_NS_WEIGHT - 1) + each_ns) / READ_NS_WEIGHT;
+    }
+    task_finished(disk);
+    read_deliver(task);
 }
 
-static struct disk_task *read_new(struct disk *disk, uint64_t id, enum storage_family family,
-                                  struct bytes key)
+/* Create a task for up to `reads_max` keys. */
+static struct disk_task *read_new(struct disk *disk, enum storage_family family, size_t reads_max)
 {
-    struct disk_task *task = task_new(disk, id, READ_ARENA_SIZE);
+    size_t each = sizeof(struct storage_read) + sizeof(uint64_t) + READ_ARENA_SIZE;
+    struct disk_task *task = task_new(disk, reads_max * each);
 
     task->family = family;
-    task->key = arena_copy_bytes(&task->arena, key);
+    task->reads_max = reads_max;
+    task->reads = ARENA_ARRAY(&task->arena, struct storage_read, reads_max);
+    task->read_ids = ARENA_ARRAY(&task->arena, uint64_t, reads_max);
     return task;
+}
+
+static void read_add(struct disk_task *task, uint64_t id, struct bytes key)
+{
+    ASSERT(task->reads_count < task->reads_max);
+    struct storage_read *read = &task->reads[task->reads_count];
+    *read = (struct storage_read){.key = arena_copy_bytes(&task->arena, key)};
+    buf_init(&read->value, task->disk->value_max);
+    task->read_ids[task->reads_count++] = id;
 }
 
 static void chunk_read_enqueue(struct disk *disk, uint64_t id, struct bytes key)
 {
-    struct disk_task *task = read_new(disk, id, STORAGE_BLOB, key);
+    struct disk_task *task = read_new(disk, STORAGE_BLOB, 1);
 
+    read_add(task, id, key);
     if (disk->chunks_count == DISK_CHUNK_READS_MAX) { /* The loop is not keeping up. */
         task_start(task, read_work, read_done);
         return;
@@ -413,14 +449,35 @@ void disk_read_chunk(struct disk *disk)
     disk->chunks_count--;
     disk->tasks_count--;
     loop_again(disk->loop);
-    if (blob_files_read_cached(&disk->files, task->key, &task->value) != OK) {
+    if (blob_files_read_cached(&disk->files, task->reads[0].key, &task->reads[0].value) == OK) {
+        read_deliver(task);
+    } else {
         task_start(task, read_work, read_done);
-        return;
     }
-    struct event event = {.type = EVENT_DISK_READ,
-                          .disk_read = {.id = task->id, .value = buf_bytes(&task->value)}};
-    loop_event(disk->loop, &event);
-    task_free(task);
+}
+
+void disk_start_reads(struct disk *disk)
+{
+    if (disk->misses != NULL) {
+        task_start(disk->misses, read_work, read_done);
+        disk->misses = NULL;
+    }
+}
+
+/* Answer a read from the store's caches. Return false if that needs the disk. */
+static bool read_from_memory(struct disk *disk, uint64_t id, enum storage_family family,
+                             struct bytes key)
+{
+    struct deferred_event *later = loop_defer_event(disk->loop, EVENT_DISK_READ, disk->value_max);
+    enum err err = storage_get(disk->storage, family, key, STORAGE_TIER_MEMORY, &later->value);
+
+    if (err == ERR_WOULD_BLOCK) {
+        loop_cancel_deferred(disk->loop);
+        return false;
+    }
+    later->event.disk_read.id = id;
+    later->event.disk_read.err = read_result(err);
+    return true;
 }
 
 void disk_read(struct disk *disk, uint64_t id, enum storage_family family, struct bytes key)
@@ -434,15 +491,21 @@ void disk_read(struct disk *disk, uint64_t id, enum storage_family family, struc
         chunk_read_enqueue(disk, id, key);
         return;
     }
-    struct deferred_event *later = loop_defer_event(disk->loop, EVENT_DISK_READ, disk->value_max);
-    enum err err = storage_get(disk->storage, family, key, STORAGE_TIER_MEMORY, &later->value);
-    if (err != ERR_WOULD_BLOCK) {
-        later->event.disk_read.id = id;
-        later->event.disk_read.err = read_result(err);
+    if (disk->misses != NULL &&
+        (disk->misses->family != family || disk->misses->reads_count == disk->misses->reads_max)) {
+        disk_start_reads(disk);
+    }
+    /* A failed lookup in memory costs half a read. Once a task is needed anyway and the disk is
+     * fast, further keys join the task without that lookup. */
+    bool is_fast = disk->read_ns <= READ_TASK_NS / STORAGE_READS_MAX;
+    if ((disk->misses == NULL || !is_fast) && read_from_memory(disk, id, family, key)) {
         return;
     }
-    loop_cancel_deferred(disk->loop);
-    task_start(read_new(disk, id, family, key), read_work, read_done);
+    if (disk->misses == NULL) {
+        size_t reads_max = is_fast ? STORAGE_READS_MAX : MAX(READ_TASK_NS / disk->read_ns, 1);
+        disk->misses = read_new(disk, family, reads_max);
+    }
+    read_add(disk->misses, id, key);
 }
 
 static void scan_work(uv_work_t *work)
@@ -474,7 +537,8 @@ static void scan_start(struct disk_task *task)
 
 void disk_scan(struct disk *disk, uint64_t id, const struct storage_range *range)
 {
-    struct disk_task *task = task_new(disk, id, SCAN_ARENA_SIZE);
+    struct disk_task *task = task_new(disk, SCAN_ARENA_SIZE);
+    task->id = id;
     task->range = *range;
     task->range.from = arena_copy_bytes(&task->arena, range->from);
     task->range.to = arena_copy_bytes(&task->arena, range->to);
@@ -509,7 +573,7 @@ void disk_check(struct disk *disk, const struct storage_stats *stats)
 
 bool disk_is_idle(const struct disk *disk)
 {
-    return disk->tasks_count == 0;
+    return disk->tasks_count == 0 && disk->misses == NULL;
 }
 
 /* --- Startup and shutdown --------------------------------------------------------------------- */

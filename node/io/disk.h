@@ -9,8 +9,11 @@
  * After each sync, and before EVENT_DURABLE, the thread writes the commit marker. It syncs the
  * marker within commit-marker-sync-ms.
  *
- * A read that misses the store's caches, and every scan, goes to libuv's thread pool. At most
- * DISK_RUNNING_MAX run at once, because libuv delivers all completions before it polls sockets.
+ * The loop never waits for the disk to read. Scans and the reads that miss the store's caches go to
+ * libuv's thread pool. The reads of one loop iteration share a task, because a task costs more than
+ * a read from the page cache. A task reads its keys one after another, so the slower the disk, the
+ * fewer keys it gets. At most DISK_RUNNING_MAX tasks run at once, because libuv delivers all
+ * completions before it polls sockets.
  *
  * The first failed commit or sync ends the process, because RocksDB may report success afterwards
  * although its log has a gap. After a full disk the process restarts (see ballast.h). */
@@ -24,7 +27,7 @@
 #include "node/io/loop.h"
 #include "node/io/wake.h"
 
-enum { DISK_RUNNING_MAX = 64, DISK_CHUNK_READS_MAX = 16, DISK_SLOW_MS = 1000 };
+enum { DISK_RUNNING_MAX = 16, DISK_CHUNK_READS_MAX = 16, DISK_SLOW_MS = 1000 };
 
 struct disk {
     struct loop *loop;
@@ -38,9 +41,11 @@ struct disk {
     bool is_batch_open;                            /* There are writes since the last commit. */
     uint64_t committed;                            /* Sequence of the last commit. */
     uint64_t reported;                             /* Sequence of the last EVENT_DURABLE. */
-    unsigned tasks_count;                          /* Reads and scans in flight. */
+    unsigned tasks_count;                          /* Tasks in flight. */
     unsigned running_count;                        /* Tasks in libuv's thread pool. */
     struct list tasks_waiting;                     /* Tasks that wait for the thread pool. */
+    struct disk_task *misses;                      /* Reads for disk_start_reads(), or NULL. */
+    uint64_t read_ns;                              /* Moving average of a worker's time per key. */
     struct list chunks_waiting; /* Chunk reads that wait for disk_read_chunk(). */
     unsigned chunks_count;
     struct list scans_waiting;   /* Scans that wait for the open batch to be committed. */
@@ -71,9 +76,11 @@ void disk_put(struct disk *disk, const struct effect_disk_put *effect);
 void disk_delete(struct disk *disk, enum storage_family family, struct bytes key);
 /* Commit the open batch. EVENT_DURABLE follows, and may cover later commits too. */
 void disk_commit(struct disk *disk, uint64_t sequence, const struct commit_marker *commit_marker);
-/* Read a record. EVENT_DISK_READ follows, in this loop iteration if the record is cached. In
+/* Read a record. EVENT_DISK_READ follows, perhaps only after disk_start_reads(). In
  * STORAGE_BLOB, a key that is only a value id syncs that value and yields ERR_NOT_FOUND. */
 void disk_read(struct disk *disk, uint64_t id, enum storage_family family, struct bytes key);
+/* Hand the reads that disk_read() has collected to a worker. Call before the loop blocks. */
+void disk_start_reads(struct disk *disk);
 /* Read one of the requested chunks. Call at the end of each loop iteration: a chunk costs as much
  * as several small requests, so one per iteration keeps their latency low. */
 void disk_read_chunk(struct disk *disk);

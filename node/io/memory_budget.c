@@ -1,8 +1,7 @@
 #include "node/io/memory_budget.h"
 #include "node/io/ballast.h"
-#include "node/io/process.h"
 
-#include <malloc.h>
+#include <jemalloc/jemalloc.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/resource.h>
@@ -18,11 +17,11 @@ enum {
     OUTPUT_DIVISOR = 4, /* The output of one connection. */
     PEER_QUEUE_DIVISOR = 16,
     REQUEST_BYTES = MEGABYTE, /* Per admitted request, whose value has up to large-value-bytes. */
-    KEPT_DIVISOR = 16,        /* The allocator may keep this fraction unused. */
-    KEPT_MAX = 64 * MEGABYTE, /* The upper bound of that amount. */
-    CHECK_NS = 900000000,
-    IDLE_US = 100000, /* A process with less CPU time per check is idle. */
 };
+
+/* jemalloc reads its options from this symbol. Unused pages return to the operating system within
+ * two seconds, even if the node is idle and allocates nothing. */
+const char *malloc_conf = "dirty_decay_ms:2000,background_thread:true,max_background_threads:1";
 
 /* Return the number in a file, or UINT64_MAX if there is none, as for "max". */
 static uint64_t number_in(const char *directory, const char *name)
@@ -120,12 +119,11 @@ static uint64_t lowered(uint64_t value, uint64_t initial, uint64_t part)
     return value == initial ? MIN(value, part) : value;
 }
 
-void memory_budget_init(struct memory_budget *memory_budget, struct options *options)
+void memory_budget_init(struct options *options)
 {
     struct options *initial = mem_alloc(sizeof(*initial));
     uint64_t memory = usable_bytes();
 
-    *memory_budget = (struct memory_budget){.memory_bytes = memory};
     options_init(initial);
     if (options->cache_bytes == OPTIONS_AUTO) {
         options->cache_bytes = memory_budget_cache_bytes(1);
@@ -145,56 +143,14 @@ void memory_budget_init(struct memory_budget *memory_budget, struct options *opt
     mem_free(initial);
 }
 
-void memory_budget_log(const struct memory_budget *memory_budget, const struct options *options,
-                       struct log *log)
+void memory_budget_log(const struct options *options, struct log *log)
 {
     log_line(log, LOG_INFO,
              "usable memory is %llu MB: cache-bytes %llu MB, write-buffer-bytes %llu KB, "
              "maxmemory-clients %llu MB, admitted-requests-max %u",
-             (unsigned long long)memory_budget->memory_bytes / MEGABYTE,
+             (unsigned long long)usable_bytes() / MEGABYTE,
              (unsigned long long)options->cache_bytes / MEGABYTE,
              (unsigned long long)options->write_buffer_bytes / 1024,
              (unsigned long long)options->clients_max_bytes / MEGABYTE,
              options->admitted_requests_max);
-}
-
-/* Return the resident memory that is not in use, which the allocator mostly holds. The resident
- * size alone does not fall when a burst of requests ends. */
-static uint64_t unused_bytes(const struct shell_stats *stats, uint64_t used_bytes)
-{
-    uint64_t used = used_bytes + stats->storage.memory_bytes;
-
-    return stats->resident_bytes - MIN(used, stats->resident_bytes);
-}
-
-bool memory_budget_should_trim(struct memory_budget *memory_budget, const struct shell_stats *stats,
-                               uint64_t used_bytes, uint64_t now_ns)
-{
-    uint64_t cpu_us = stats->cpu_user_us + stats->cpu_system_us;
-    uint64_t step = MIN(memory_budget->memory_bytes / KEPT_DIVISOR, (uint64_t)KEPT_MAX);
-    uint64_t unused = unused_bytes(stats, used_bytes);
-
-    if (now_ns - memory_budget->checked_ns < CHECK_NS) {
-        return false;
-    }
-    bool is_idle = cpu_us - memory_budget->cpu_us < IDLE_US;
-    bool is_scarce = stats->resident_bytes > memory_budget->memory_bytes / 2;
-    memory_budget->checked_ns = now_ns;
-    memory_budget->cpu_us = cpu_us;
-    memory_budget->kept_bytes = MIN(memory_budget->kept_bytes, unused);
-    return unused > memory_budget->kept_bytes + step && (is_idle || is_scarce);
-}
-
-void memory_budget_trim(struct memory_budget *memory_budget, const struct shell_stats *stats,
-                        uint64_t now_ns)
-{
-    struct shell_stats after = *stats;
-
-    if (memory_budget_should_trim(memory_budget, stats, mem_used(), now_ns)) {
-#ifdef __GLIBC__
-        (void)malloc_trim(0);
-#endif
-        process_stats(&after);
-        memory_budget->kept_bytes = unused_bytes(&after, mem_used());
-    }
 }

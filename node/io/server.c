@@ -38,7 +38,6 @@ struct server {
     struct http http;
     struct datadir datadir;
     struct disk disk;
-    struct memory_budget memory_budget;
     const char *corruption; /* What the core could not read while loading, or NULL. */
     struct buf joined;      /* The cluster configuration received by joining. */
     struct node *node;
@@ -340,6 +339,7 @@ static void end_batches(struct server *server)
     if (server->unchecked_bytes > space_check_bytes(server->options)) {
         on_second(&server->second); /* A fast writer can fill the disk within a second. */
     }
+    disk_start_reads(&server->disk);
 }
 
 /* Serve the peers during a long iteration, so that their pings and acknowledgements are timely and
@@ -356,6 +356,7 @@ static void on_iteration_end(void *context)
     struct server *server = context;
     end_batches(server);
     disk_read_chunk(&server->disk);
+    disk_start_reads(&server->disk);
     if (server->is_stopped) {
         start_stop_timeout(server);
         if (disk_is_idle(&server->disk)) {
@@ -397,7 +398,6 @@ static void on_second(uv_timer_t *handle)
     }
     disk_stats(&server->disk, &stats.storage);
     disk_check(&server->disk, &stats.storage);
-    memory_budget_trim(&server->memory_budget, &stats, server->loop.now_ns);
     stats.syncs = stats.storage.syncs;
     struct event event = {.type = EVENT_STATS, .stats = &stats};
     server->unchecked_bytes = 0;
@@ -457,7 +457,7 @@ static void log_start(struct server *server)
 {
     const struct options *options = server->options;
     bool has_peers = server->peers.is_listening;
-    memory_budget_log(&server->memory_budget, server->options, &server->log);
+    memory_budget_log(server->options, &server->log);
     log_line(&server->log, LOG_INFO, "ringfort %s, pid %d: clients on %s%s%s%s%s, data in %s",
              RINGFORT_VERSION, (int)getpid(),
              options->client_listen[0] == '\0' ? "no port" : options->client_listen,
@@ -509,7 +509,7 @@ int server_run(struct options *options)
     struct server *server = mem_alloc_zero(1, sizeof(*server));
     server->options = options;
     server->deadline_ns = UINT64_MAX;
-    memory_budget_init(&server->memory_budget, options);
+    memory_budget_init(options);
     log_init(&server->log, options);
     unsigned open_max = process_fit_files(&server->log, options);
     if (open_max == 0) {

@@ -22,6 +22,11 @@ void cache_init(struct cache *cache, uint64_t bytes_max, uint64_t seed)
     *cache = (struct cache){.bytes_max = bytes_max, .seed = seed};
 }
 
+void cache_set_limit(struct cache *cache, uint64_t bytes_max)
+{
+    cache->bytes_max = bytes_max;
+}
+
 void cache_release(struct cache *cache)
 {
     for (size_t i = 0; i < cache->capacity; i++) {

@@ -33,6 +33,8 @@ struct cache {
 
 /* Initialize an empty cache that aims to use at most `bytes_max` bytes. */
 void cache_init(struct cache *cache, uint64_t bytes_max, uint64_t seed);
+/* Change `bytes_max`. Later calls of cache_put evict the excess. */
+void cache_set_limit(struct cache *cache, uint64_t bytes_max);
 /* Free all entries. */
 void cache_release(struct cache *cache);
 /* Return the entry for `key`, or NULL. The entry is valid until the next cache_put. */

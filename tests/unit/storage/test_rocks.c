@@ -364,11 +364,13 @@ START_TEST(memory_tier_misses_only_uncached_keys)
                      ERR_WOULD_BLOCK);
     contract_expect(storage, bytes_of("a"), "1");
     buf_clear(&buf);
+    /* A read leaves no data block in the cache. The filter answers for an absent key. */
     ck_assert_int_eq(storage_get(storage, STORAGE_DATA, bytes_of("a"), STORAGE_TIER_MEMORY, &buf),
-                     OK);
-    ck_assert(bytes_equal(buf_bytes(&buf), bytes_of("1")));
+                     ERR_WOULD_BLOCK);
+    ck_assert_int_eq(storage_get(storage, STORAGE_DATA, bytes_of("b"), STORAGE_TIER_MEMORY, &buf),
+                     ERR_NOT_FOUND);
     storage_stats(storage, &stats);
-    ck_assert_uint_eq(stats.gets_missed_memory, 1);
+    ck_assert_uint_eq(stats.gets_missed_memory, 2);
     buf_release(&buf);
     storage_close(storage);
 }
@@ -424,17 +426,25 @@ static int change_files(const char *part, void (*change)(const char *path))
     return changed;
 }
 
-static void flip_a_third_in(const char *path)
+static off_t flip_permille; /* The position in the file for flip_a_bit. */
+
+static void flip_a_bit(const char *path)
 {
     struct stat status;
     uint8_t byte;
     int fd = open(path, O_RDWR);
     ck_assert_int_ge(fd, 0);
     ck_assert_int_eq(fstat(fd, &status), 0);
-    ck_assert_int_eq(pread(fd, &byte, 1, status.st_size / 3), 1);
+    ck_assert_int_eq(pread(fd, &byte, 1, status.st_size * flip_permille / 1000), 1);
     byte ^= 0x10;
-    ck_assert_int_eq(pwrite(fd, &byte, 1, status.st_size / 3), 1);
+    ck_assert_int_eq(pwrite(fd, &byte, 1, status.st_size * flip_permille / 1000), 1);
     close(fd);
+}
+
+static void flip_a_third_in(const char *path)
+{
+    flip_permille = 333;
+    flip_a_bit(path);
 }
 
 static void unlink_path(const char *path)
@@ -490,6 +500,46 @@ static uint64_t expect_batches(struct storage *storage, uint64_t first)
     arena_release(&arena);
     return next;
 }
+
+/* Read one key from each of STORAGE_READS_MAX batches. Return how many reads failed. */
+static unsigned get_many_of_batches(struct storage *storage)
+{
+    uint8_t keys[STORAGE_READS_MAX][9];
+    struct storage_read reads[STORAGE_READS_MAX];
+    unsigned failed = 0;
+
+    for (size_t i = 0; i < STORAGE_READS_MAX; i++) {
+        reads[i].key = numbered_key(STORAGE_READS_MAX - 1 - i, 0, keys[i]);
+        buf_init(&reads[i].value, 1024);
+    }
+    storage_get_many(storage, STORAGE_DATA, reads, STORAGE_READS_MAX);
+    for (size_t i = 0; i < STORAGE_READS_MAX; i++) {
+        ck_assert(reads[i].err == OK || reads[i].err == ERR_CORRUPT);
+        ck_assert(reads[i].err != OK || be64_at(reads[i].value.data) == be64_at(keys[i]));
+        failed += reads[i].err != OK;
+        buf_release(&reads[i].value);
+    }
+    return failed;
+}
+
+START_TEST(get_many_never_reports_a_damaged_key_as_absent)
+{
+    unsigned failed = 0;
+    struct storage *storage = open_store();
+    for (uint64_t batch = 0; batch < STORAGE_READS_MAX; batch++) {
+        ck_assert_int_eq(commit_batch(storage, batch), OK);
+    }
+    ck_assert_int_eq(rocks_compact(storage), OK);
+    for (flip_permille = 0; flip_permille < 1000; flip_permille += 2) {
+        ck_assert_int_eq(change_files(".sst", flip_a_bit), 1);
+        failed += get_many_of_batches(storage);
+        ck_assert_int_eq(change_files(".sst", flip_a_bit), 1);
+    }
+    ck_assert_uint_gt(failed, 0);
+    ck_assert_uint_eq(get_many_of_batches(storage), 0);
+    storage_close(storage);
+}
+END_TEST
 
 START_TEST(bad_block_is_reported_and_never_a_short_answer)
 {
@@ -822,6 +872,7 @@ int main(void)
     tcase_add_test(rest, memory_tier_misses_only_uncached_keys);
     tcase_add_test(rest, memory_tier_reports_a_miss_for_unopened_tables);
     tcase_add_test(rest, bad_block_is_reported_and_never_a_short_answer);
+    tcase_add_test(rest, get_many_never_reports_a_damaged_key_as_absent);
     tcase_add_test(rest, absent_store_is_refused_unless_it_may_be_made);
     tcase_add_test(rest, file_in_place_of_the_directory_is_refused);
     tcase_add_test(rest, directory_without_permission_is_refused);

@@ -9,7 +9,7 @@
 
 #include "tests/lib/unit.h"
 
-enum { EVENTS_MAX = 3 * DISK_RUNNING_MAX };
+enum { EVENTS_MAX = 2 * DISK_RUNNING_MAX * STORAGE_READS_MAX };
 
 /* A fake store that records its calls. The key "here" is cached and the key "cold" is not. */
 struct noting_store {
@@ -55,6 +55,14 @@ static enum err store_get(struct storage *storage, enum storage_family family, s
     }
     buf_put_bytes(value, key);
     return OK;
+}
+
+static void store_get_many(struct storage *storage, enum storage_family family,
+                           struct storage_read *reads, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        reads[i].err = store_get(storage, family, reads[i].key, STORAGE_TIER_ALL, &reads[i].value);
+    }
 }
 
 static void store_put(struct storage *storage, enum storage_family family, struct bytes key,
@@ -125,6 +133,7 @@ static void store_close(struct storage *storage)
 
 static const struct storage_functions STORE = {
     .get = store_get,
+    .get_many = store_get_many,
     .put = store_put,
     .del = store_delete,
     .commit = store_commit,
@@ -161,6 +170,7 @@ static void on_iteration_end(void *context)
         at_first_iteration = NULL;
         first();
     }
+    disk_start_reads(&disk);
     struct event *later;
     while ((later = loop_next_deferred(&loop)) != NULL) {
         struct event event = *later;
@@ -319,15 +329,33 @@ static void reads(void)
     disk_read(&disk, 2, STORAGE_DATA, BYTES_LITERAL("cold"));
     disk_read(&disk, 3, STORAGE_DATA, BYTES_LITERAL("none"));
     disk_read(&disk, 4, STORAGE_DATA, BYTES_LITERAL("huge"));
+    disk_start_reads(&disk);
+    ck_assert_uint_eq(disk.tasks_count, 1);
 }
 
-TEST(reads_from_memory_come_in_order_and_before_those_of_workers)
+static void reads_from_a_slow_disk(void)
+{
+    disk.read_ns = 1000000;
+    disk_read(&disk, 1, STORAGE_DATA, BYTES_LITERAL("cold"));
+    disk_read(&disk, 2, STORAGE_DATA, BYTES_LITERAL("cold"));
+    disk_read(&disk, 3, STORAGE_DATA, BYTES_LITERAL("here"));
+    disk_start_reads(&disk);
+    ck_assert_uint_eq(disk.tasks_count, 2);
+}
+
+TEST(a_slow_disk_gets_one_task_per_miss_and_delays_no_cached_read)
+{
+    run(reads_from_a_slow_disk, 3);
+    ck_assert_uint_eq(events[0].disk_read.id, 3);
+}
+
+TEST(reads_after_the_first_miss_share_its_task)
 {
     static const struct {
         uint64_t id;
         enum err err;
         const char *value;
-    } EXPECTED[] = {{1, OK, "here"}, {3, ERR_NOT_FOUND, ""}, {4, ERR_CORRUPT, ""}, {2, OK, "cold"}};
+    } EXPECTED[] = {{1, OK, "here"}, {2, OK, "cold"}, {3, ERR_NOT_FOUND, ""}, {4, ERR_CORRUPT, ""}};
 
     run(reads, 4);
     ck_assert_uint_eq(events_count, 4);
@@ -346,9 +374,10 @@ static void many_reads(void)
     for (uint64_t id = 0; id < EVENTS_MAX - 1; id++) {
         disk_read(&disk, id, STORAGE_DATA, BYTES_LITERAL("cold"));
     }
+    disk_start_reads(&disk);
     ck_assert_uint_lt((mem_used() - before) / (EVENTS_MAX - 1), 2048);
     ck_assert_uint_eq(disk.running_count, DISK_RUNNING_MAX);
-    ck_assert_uint_eq(disk.tasks_count, EVENTS_MAX - 1);
+    ck_assert_uint_eq(disk.tasks_count, 2 * DISK_RUNNING_MAX);
 }
 
 /* libuv delivers all completions in one callback before it polls the sockets. */
@@ -463,8 +492,9 @@ UNIT_MAIN(a_commit_is_reported_once_it_was_synced, a_slow_commit_is_logged,
           one_sync_covers_all_commits_since_the_previous_one,
           a_commit_is_reported_without_a_sync_when_sync_is_os,
           an_empty_commit_after_synced_ones_is_reported_at_once,
-          an_empty_commit_never_overtakes_a_full_one,
-          reads_from_memory_come_in_order_and_before_those_of_workers,
-          the_number_of_running_reads_is_bounded, a_scan_sees_the_batch_that_precedes_it,
+          an_empty_commit_never_overtakes_a_full_one, reads_after_the_first_miss_share_its_task,
+          the_number_of_running_reads_is_bounded,
+          a_slow_disk_gets_one_task_per_miss_and_delays_no_cached_read,
+          a_scan_sees_the_batch_that_precedes_it,
           a_large_value_is_deleted_only_after_its_removal_is_synced,
           the_first_failed_commit_or_sync_ends_the_process)
