@@ -574,7 +574,7 @@ struct listen_rule {
     bool guarded;
 };
 
-/* The HTTP pages show no keys or values, so they can be opened separately. */
+/* HTTP can be opened separately, because it serves keys to other hosts only with a password. */
 static bool may_be_open(const struct options *options, const struct listen_rule *rule)
 {
     return options->allow_open == ALLOW_OPEN_YES ||

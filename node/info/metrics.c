@@ -144,7 +144,7 @@ unsigned metrics_http_get(struct clients *clients, struct bytes path, struct buf
         return 200;
     }
     buf_printf(
-        out,
-        "not found; the paths are /, /healthz, /readyz, /metrics, /status.json and /ring.svg\n");
+        out, "not found; the paths are /, /healthz, /readyz, /metrics, /status.json, /ring.svg and "
+             "/v1/keys/KEY\n");
     return 404;
 }

@@ -1,88 +1,376 @@
 #include "node/io/http.h"
 
+#include "node/http/routes.h"
 #include "node/io/socket.h"
 
 #include <microhttpd.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
-enum { CONNECTIONS_MAX = 64, IDLE_S = 10, MEMORY_MAX = 16 * 1024, BACKLOG = 1024, ROUNDS_MAX = 16 };
-/* libmicrohttpd accepts up to 10 connections before it closes those that were shut down. */
-_Static_assert(CONNECTIONS_MAX + 10 < HTTP_FILES_MAX, "the listener never stops accepting");
+enum {
+    IDLE_S = 10,
+    WAIT_MAX_MS = 120 * 1000, /* For replies. It exceeds every request-timeout-ms. */
+    MEMORY_MAX = 16 * 1024,   /* The request line and the headers of one connection. */
+    BODY_MAX = 8 * 1024 * 1024,
+    REPLY_MAX = BODY_MAX + 64 * 1024,
+    BUFFERED_MAX = 8 * BODY_MAX, /* Bodies and replies of all requests together. */
+    BACKLOG = 1024,
+    ROUNDS_MAX = 16,
+};
+
+/* This bit distinguishes the ids of HTTP sessions from those of TCP clients. */
+static const uint64_t SESSION_BIT = 1ULL << 62;
 
 struct http_connection {
     struct list link; /* In http->connections, until the connection is shut down. */
     int fd;
+    bool is_suspended;
 };
 
-/* cmake/embed.cmake generates this from node/info/dashboard.html. */
-static const uint8_t DASHBOARD[] = {
-#include "node/dashboard.inc"
+struct request {
+    struct exchange exchange;
+    struct http *http;
+    struct MHD_Connection *handle;
+    struct http_connection *connection;
+    struct list link;     /* In http->waiting or http->ready, while the connection is suspended. */
+    uint64_t session;     /* The id of the open session, or 0. */
+    uint64_t deadline_ms; /* End of the wait for replies, in uv_now() time. */
+    size_t reply_bytes;   /* Size of the replies that are held. */
+    bool has_body;        /* The headers have been processed, so the next calls deliver the body. */
+    bool is_handled;      /* The handler has been called. */
 };
 
-static const char *type_of(const char *path)
+/* ---- The session of a request ---- */
+
+static void close_session(struct request *request)
 {
-    size_t size = strlen(path);
+    struct http *http = request->http;
 
-    return strcmp(path, "/") == 0                              ? "text/html; charset=utf-8"
-           : size > 5 && strcmp(path + size - 5, ".json") == 0 ? "application/json"
-           : size > 4 && strcmp(path + size - 4, ".svg") == 0  ? "image/svg+xml"
-                                                               : "text/plain; version=0.0.4";
+    if (request->session != 0) {
+        (void)map_remove(&http->sessions, request->session);
+        loop_defer_event(http->loop, EVENT_CLIENT_CLOSED, 1)->event.client_closed.id =
+            request->session;
+        loop_again(http->loop);
+        request->session = 0;
+    }
 }
 
-static enum MHD_Result respond(struct MHD_Connection *connection, unsigned status, const char *type,
-                               struct bytes page)
+/* Have http_flush() continue a suspended request. */
+static void make_ready(struct request *request)
 {
-    struct MHD_Response *response = MHD_create_response_from_buffer(
-        page.size, (void *)(uintptr_t)page.data, MHD_RESPMEM_MUST_COPY);
+    if (request->connection->is_suspended) {
+        list_remove(&request->link);
+        list_push_back(&request->http->ready, &request->link);
+        loop_again(request->http->loop);
+    }
+}
 
+/* Respond to a request whose replies will not arrive. */
+static void abandon(struct request *request, const char *reason)
+{
+    bool may_have_written = request->is_handled && !exchange_is_read(&request->exchange);
+
+    exchange_fail(&request->exchange, may_have_written ? 504 : 503,
+                  may_have_written ? "UNCERTAIN" : "TRYAGAIN", reason);
+    make_ready(request);
+}
+
+/* Pass the queued commands to the session, which the first call opens. */
+static void send_commands(struct request *request)
+{
+    struct http *http = request->http;
+    struct exchange *exchange = &request->exchange;
+
+    http->buffered_bytes -= request->reply_bytes;
+    request->reply_bytes = 0;
+    request->deadline_ms = uv_now(&http->loop->uv) + WAIT_MAX_MS;
+    list_push_back(&http->waiting, &request->link);
+    if (request->session == 0 && exchange->reader != NULL) {
+        exchange_fail(exchange, 503, "TRYAGAIN", "the session was closed; nothing was applied");
+        make_ready(request);
+        return;
+    }
+    if (request->session == 0) {
+        request->session = SESSION_BIT | ++http->sessions_opened;
+        (void)map_set(&http->sessions, request->session, request);
+        loop_event(http->loop,
+                   &(struct event){
+                       .type = EVENT_CLIENT_OPEN,
+                       .client_open = {request->session, LISTENER_STANDALONE, exchange->address}});
+    }
+    loop_event(http->loop,
+               &(struct event){.type = EVENT_CLIENT_BYTES,
+                               .client_bytes = {request->session, buf_bytes(&exchange->commands)}});
+    buf_release(&exchange->commands);
+}
+
+static void fail_busy(struct exchange *exchange)
+{
+    exchange_fail(exchange, 503, "BUSY", "too many HTTP requests in flight; nothing was applied");
+}
+
+static void on_session_output(struct request *request, struct bytes bytes)
+{
+    struct http *http = request->http;
+    struct exchange *exchange = &request->exchange;
+    bool is_value = request->reply_bytes + bytes.size > MEMORY_MAX; /* Only reads return values. */
+
+    if (exchange->status != 0) {
+        return;
+    }
+    if (request->reply_bytes + bytes.size > REPLY_MAX) {
+        exchange_fail(exchange, 413, "TOOLARGE", "the value exceeds 8 MB; use a Redis client");
+    } else if (is_value && http->buffered_bytes + bytes.size > BUFFERED_MAX) {
+        fail_busy(exchange);
+    } else {
+        request->reply_bytes += bytes.size;
+        http->buffered_bytes += bytes.size;
+        if (!exchange_feed(exchange, bytes)) {
+            return;
+        }
+    }
+    make_ready(request);
+}
+
+static void on_session_closed(struct request *request)
+{
+    struct exchange *exchange = &request->exchange;
+
+    (void)map_remove(&request->http->sessions, request->session);
+    request->session = 0;
+    if (exchange->next != NULL && exchange->replies_count < exchange->commands_count) {
+        abandon(request, "the node closed the session before it replied");
+    }
+}
+
+bool http_execute(struct http *http, const struct effect *effect)
+{
+    if (effect->type == EFFECT_HTTP_RESPONSE) {
+        http->page_status = effect->http_response.status;
+        buf_put_bytes(http->page, effect->http_response.body);
+        return true;
+    }
+    uint64_t id = effect->type == EFFECT_CLIENT_SEND    ? effect->client_send.id
+                  : effect->type == EFFECT_CLIENT_PAUSE ? effect->client_pause.id
+                                                        : effect->client_close.id;
+    if ((id & SESSION_BIT) == 0) {
+        return false;
+    }
+    struct request *request = map_get(&http->sessions, id);
+    if (request != NULL && effect->type == EFFECT_CLIENT_SEND) {
+        on_session_output(request, effect->client_send.bytes);
+    } else if (request != NULL && effect->type == EFFECT_CLIENT_CLOSE) {
+        on_session_closed(request);
+    }
+    return true;
+}
+
+static unsigned get_page(void *context, struct bytes path, struct buf *out)
+{
+    struct http *http = context;
+
+    http->page_status = 0;
+    http->page = out;
+    loop_event(http->loop, &(struct event){.type = EVENT_HTTP_REQUEST, .http_request = {path}});
+    return http->page_status;
+}
+
+/* ---- Requests ---- */
+
+/* If the exchange awaits replies, suspend its connection, send the commands and return true. */
+static bool suspend(struct request *request)
+{
+    struct http *http = request->http;
+
+    if (request->exchange.next != NULL && http->suspended_count >= http->connections_max / 4 * 3) {
+        fail_busy(&request->exchange);
+    }
+    if (request->exchange.next == NULL) {
+        return false;
+    }
+    MHD_suspend_connection(request->handle);
+    request->connection->is_suspended = true;
+    http->suspended_count++;
+    send_commands(request);
+    return true;
+}
+
+static void resume(struct request *request)
+{
+    list_remove(&request->link);
+    request->connection->is_suspended = false;
+    request->http->suspended_count--;
+    MHD_resume_connection(request->handle);
+}
+
+static enum MHD_Result respond(struct request *request)
+{
+    const struct exchange *exchange = &request->exchange;
+    /* The exchange outlives the transmission of its response. */
+    struct MHD_Response *response = MHD_create_response_from_buffer(
+        exchange->response.size, exchange->response.data, MHD_RESPMEM_PERSISTENT);
+
+    close_session(request);
     if (response == NULL) {
         return MHD_NO;
     }
-    (void)MHD_add_response_header(response, "Content-Type", type);
+    if (exchange->content_type != NULL) {
+        (void)MHD_add_response_header(response, "Content-Type", exchange->content_type);
+    }
     (void)MHD_add_response_header(response, "Cache-Control", "no-store");
-    enum MHD_Result result = MHD_queue_response(connection, status, response);
+    (void)MHD_add_response_header(response, "X-Content-Type-Options", "nosniff");
+    for (unsigned i = 0; i < exchange->response_headers_count; i++) {
+        (void)MHD_add_response_header(response, exchange->response_headers[i].name,
+                                      exchange->response_headers[i].value);
+    }
+    enum MHD_Result result = MHD_queue_response(request->handle, exchange->status, response);
     MHD_destroy_response(response);
     return result;
 }
 
-static enum MHD_Result on_request(void *context, struct MHD_Connection *connection, const char *url,
-                                  const char *method, const char *version, const char *upload,
-                                  size_t *upload_size, void **request)
+static enum MHD_Result add_field(void *context, enum MHD_ValueKind kind, const char *name,
+                                 const char *value)
 {
-    static char begun;
-    struct http *http = context;
-
-    MAYBE(version != NULL);
-    MAYBE(upload != NULL);
-    if (strcmp(method, "GET") != 0 && strcmp(method, "HEAD") != 0) {
-        *upload_size = 0;
-        return respond(connection, MHD_HTTP_METHOD_NOT_ALLOWED, type_of(""),
-                       BYTES_LITERAL("GET or HEAD\n"));
-    }
-    if (*request == NULL) { /* The first call comes with the headers; a reply must wait. */
-        *request = &begun;
-        return MHD_YES;
-    }
-    if (strcmp(url, "/") == 0) {
-        return respond(connection, MHD_HTTP_OK, type_of(url),
-                       (struct bytes){DASHBOARD, sizeof(DASHBOARD)});
-    }
-    struct event event = {.type = EVENT_HTTP_REQUEST, .http_request = {.path = bytes_of(url)}};
-    http->status = 0;
-    loop_event(http->loop, &event);
-    if (http->status == 0) { /* The core is stopping. */
-        return respond(connection, MHD_HTTP_SERVICE_UNAVAILABLE, type_of(""),
-                       BYTES_LITERAL("stopping\n"));
-    }
-    return respond(connection, http->status,
-                   http->status == MHD_HTTP_OK ? type_of(url) : type_of(""),
-                   buf_bytes(&http->page));
+    (kind == MHD_HEADER_KIND ? exchange_add_header
+                             : exchange_add_parameter)(context, name, value == NULL ? "" : value);
+    return MHD_YES;
 }
 
-/* A new connection beyond the limit displaces the oldest one, so that idle, slow and persistent
- * connections cannot keep a health probe out. */
+/* Return true if a body of `size` bytes is allowed. Otherwise set the response. */
+static bool check_body_size(struct exchange *exchange, uint64_t size)
+{
+    uint64_t limit = MIN((uint64_t)BODY_MAX, exchange->host->options->max_value_bytes);
+
+    if (size > limit) {
+        exchange_fail(exchange, 413, "TOOLARGE",
+                      arena_printf(&exchange->arena, "the body exceeds %llu bytes",
+                                   (unsigned long long)limit));
+    }
+    return size <= limit;
+}
+
+static struct request *request_new(struct http *http, struct MHD_Connection *handle,
+                                   const char *method, const char *path)
+{
+    struct request *request = mem_alloc_zero(1, sizeof(*request));
+    struct exchange *exchange = &request->exchange;
+    char address[64];
+
+    request->http = http;
+    request->handle = handle;
+    request->connection =
+        MHD_get_connection_info(handle, MHD_CONNECTION_INFO_SOCKET_CONTEXT)->socket_context;
+    list_init(&request->link);
+    if (!list_empty(&request->connection->link)) {
+        list_remove(&request->connection->link);
+        list_push_back(&http->connections, &request->connection->link);
+    }
+    loop_address_text(
+        MHD_get_connection_info(handle, MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr, address);
+    exchange_init(exchange, &http->host, method, path, address);
+    (void)MHD_get_connection_values(handle, MHD_HEADER_KIND, add_field, exchange);
+    (void)MHD_get_connection_values(handle, MHD_GET_ARGUMENT_KIND, add_field, exchange);
+    const char *length = exchange_header(exchange, "Content-Length");
+    if (length == NULL || check_body_size(exchange, strtoull(length, NULL, 10))) {
+        routes_on_headers(exchange);
+    }
+    return request;
+}
+
+/* Only a request that has authenticated may occupy memory. Other bodies are read and discarded. */
+static void on_body(struct request *request, struct bytes bytes)
+{
+    struct exchange *exchange = &request->exchange;
+
+    if (exchange->status != 0 || request->session == 0 ||
+        !check_body_size(exchange, exchange->body.size + bytes.size)) {
+        return;
+    }
+    if (request->http->buffered_bytes + bytes.size > BUFFERED_MAX) {
+        fail_busy(exchange);
+        return;
+    }
+    request->http->buffered_bytes += bytes.size;
+    buf_put_bytes(&exchange->body, bytes);
+}
+
+/* libmicrohttpd calls this function with the headers, with each part of the body, and at the end of
+ * the request. It repeats a call that has suspended the connection. */
+static enum MHD_Result on_request(void *context, struct MHD_Connection *handle, const char *path,
+                                  const char *method, const char *version, const char *upload,
+                                  size_t *upload_size, void **state)
+{
+    MAYBE(version != NULL);
+    if (*state == NULL) {
+        *state = request_new(context, handle, method, path);
+    }
+    struct request *request = *state;
+    struct exchange *exchange = &request->exchange;
+    if (*upload_size > 0) {
+        on_body(request, (struct bytes){(const uint8_t *)upload, *upload_size});
+        *upload_size = 0;
+        return MHD_YES;
+    }
+    if (request->has_body && exchange->status == 0) {
+        request->is_handled = true;
+        routes_on_request(exchange);
+    }
+    if (suspend(request)) {
+        return MHD_YES;
+    }
+    /* A response before the end of the request closes the connection, and a client that is still
+     * sending would miss it. Only a client that waits for "100 Continue" is answered early. */
+    if (request->has_body ||
+        (exchange->status != 0 && exchange_header(exchange, "Expect") != NULL)) {
+        return respond(request);
+    }
+    request->has_body = true;
+    return MHD_YES;
+}
+
+static void on_completed(void *context, struct MHD_Connection *handle, void **state,
+                         enum MHD_RequestTerminationCode code)
+{
+    struct http *http = context;
+    struct request *request = *state;
+
+    MAYBE(handle != NULL);
+    MAYBE(code == MHD_REQUEST_TERMINATED_COMPLETED_OK);
+    if (request != NULL) {
+        ASSERT(list_empty(&request->link));
+        close_session(request);
+        http->buffered_bytes -= request->reply_bytes + request->exchange.body.size;
+        exchange_release(&request->exchange);
+        mem_free(request);
+        *state = NULL;
+    }
+}
+
+/* The exchange decodes percent escapes itself, because a key may contain a NUL byte. */
+static size_t keep_escapes(void *context, struct MHD_Connection *handle, char *text)
+{
+    MAYBE(context == NULL);
+    MAYBE(handle != NULL);
+    return strlen(text);
+}
+
+/* ---- Connections ---- */
+
+static void displace_connection(struct http *http)
+{
+    LIST_FOR (item, &http->connections) {
+        struct http_connection *it = CONTAINER_OF(item, struct http_connection, link);
+        if (!it->is_suspended) {
+            (void)shutdown(it->fd, SHUT_RDWR); /* libmicrohttpd sees the end and closes it. */
+            list_remove(&it->link);
+            http->connections_count--;
+            return;
+        }
+    }
+}
+
 static void on_connection(void *context, struct MHD_Connection *connection, void **socket_context,
                           enum MHD_ConnectionNotificationCode code)
 {
@@ -95,53 +383,86 @@ static void on_connection(void *context, struct MHD_Connection *connection, void
         mem_free(it);
         return;
     }
-    if (http->connections_count == CONNECTIONS_MAX) {
-        it = CONTAINER_OF(http->connections.next, struct http_connection, link);
-        (void)shutdown(it->fd, SHUT_RDWR); /* libmicrohttpd sees the end and closes the socket. */
-        list_remove(&it->link);
-        http->connections_count--;
+    if (http->connections_count >= http->connections_max) {
+        displace_connection(http);
     }
-    *socket_context = it = mem_alloc(sizeof(*it));
+    *socket_context = it = mem_alloc_zero(1, sizeof(*it));
     it->fd = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
     list_push_back(&http->connections, &it->link);
     http->connections_count++;
 }
 
-void http_respond(struct http *http, unsigned status, struct bytes page)
+static void run_daemon(struct http *http)
 {
-    http->status = status;
-    buf_clear(&http->page);
-    buf_put_bytes(&http->page, page);
+    MHD_UNSIGNED_LONG_LONG wait_ms = 0;
+
+    for (int i = 0; i < ROUNDS_MAX && MHD_run(http->daemon) == MHD_YES; i++) {
+        if (MHD_get_timeout(http->daemon, &wait_ms) != MHD_YES || wait_ms > 0) {
+            http->has_work = false;
+            return;
+        }
+    }
+    http->has_work = true;
+    loop_again(http->loop);
+}
+
+void http_flush(struct http *http)
+{
+    struct list batch; /* Replies that arrive during this call wait for the next commit. */
+
+    list_init(&batch);
+    LIST_FOR_SAFE (item, after, &http->ready) {
+        list_remove(item);
+        list_push_back(&batch, item);
+    }
+    while (!list_empty(&batch)) {
+        struct request *request = CONTAINER_OF(batch.next, struct request, link);
+        list_remove(&request->link);
+        if (request->exchange.next != NULL) {
+            exchange_continue(&request->exchange);
+        }
+        if (request->exchange.next != NULL) {
+            send_commands(request);
+        } else {
+            resume(request);
+            http->has_work = true;
+        }
+    }
+    if (http->has_work) {
+        run_daemon(http);
+    }
 }
 
 void http_tick(struct http *http)
 {
-    MHD_UNSIGNED_LONG_LONG wait_ms = 0;
-
-    if (http->daemon == NULL) {
-        return;
-    }
-    for (int i = 0; i < ROUNDS_MAX && MHD_run(http->daemon) == MHD_YES; i++) {
-        if (MHD_get_timeout(http->daemon, &wait_ms) != MHD_YES || wait_ms > 0) {
-            break; /* No work is pending. */
+    LIST_FOR_SAFE (item, after, &http->waiting) {
+        struct request *request = CONTAINER_OF(item, struct request, link);
+        if (request->deadline_ms <= uv_now(&http->loop->uv)) {
+            abandon(request, "the command got no reply in time");
         }
     }
+    http->has_work = http->daemon != NULL;
 }
 
 static void on_ready(uv_poll_t *poll, int status, int events)
 {
     MAYBE(status == 0);
     MAYBE(events != 0);
-    http_tick(poll->data);
+    run_daemon(poll->data);
 }
 
-void http_init(struct http *http, struct loop *loop, struct log *log)
+void http_init(struct http *http, struct loop *loop, struct log *log, const struct options *options,
+               unsigned connections_max)
 {
     memset(http, 0, sizeof(*http));
     http->loop = loop;
     http->log = log;
+    http->host = (struct exchange_host){.options = options, .page = get_page, .context = http};
+    http->connections_max = connections_max;
     list_init(&http->connections);
-    buf_init(&http->page, SIZE_MAX);
+    list_init(&http->waiting);
+    list_init(&http->ready);
+    map_init(&http->sessions);
 }
 
 /* Return a listening socket, or -1 with a libuv error in `*result`. */
@@ -179,8 +500,10 @@ enum err http_listen(struct http *http, const char *address)
     int fd = open_socket(http->loop, address, &result);
     if (fd >= 0) {
         http->daemon = MHD_start_daemon(
-            MHD_USE_EPOLL, 0, NULL, NULL, on_request, http, MHD_OPTION_LISTEN_SOCKET, fd,
-            MHD_OPTION_CONNECTION_LIMIT, (unsigned)HTTP_FILES_MAX, MHD_OPTION_NOTIFY_CONNECTION,
+            MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME, 0, NULL, NULL, on_request, http,
+            MHD_OPTION_LISTEN_SOCKET, fd, MHD_OPTION_CONNECTION_LIMIT,
+            http->connections_max + HTTP_FILES_MORE, MHD_OPTION_NOTIFY_COMPLETED, on_completed,
+            http, MHD_OPTION_UNESCAPE_CALLBACK, keep_escapes, NULL, MHD_OPTION_NOTIFY_CONNECTION,
             on_connection, http, MHD_OPTION_CONNECTION_TIMEOUT, (unsigned)IDLE_S,
             MHD_OPTION_CONNECTION_MEMORY_LIMIT, (size_t)MEMORY_MAX, MHD_OPTION_END);
         result = http->daemon == NULL ? UV_ENOMEM : 0;
@@ -200,11 +523,16 @@ enum err http_listen(struct http *http, const char *address)
 
 void http_close(struct http *http)
 {
+    /* libmicrohttpd cannot stop while a connection is suspended. */
+    while (http->suspended_count > 0) {
+        struct list *first = list_empty(&http->ready) ? http->waiting.next : http->ready.next;
+        resume(CONTAINER_OF(first, struct request, link));
+    }
     if (http->daemon != NULL) {
         uv_poll_stop(&http->poll);
         uv_close((uv_handle_t *)&http->poll, NULL);
         MHD_stop_daemon(http->daemon);
         http->daemon = NULL;
     }
-    buf_release(&http->page);
+    map_release(&http->sessions);
 }

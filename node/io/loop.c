@@ -582,14 +582,13 @@ void stream_close(struct stream *stream)
     uv_close((uv_handle_t *)&stream->tcp, on_stream_closed);
 }
 
-/* Format an address, showing an IPv4-mapped address as IPv4. */
-static void address_text(const struct sockaddr_storage *address, char text[64])
+void loop_address_text(const struct sockaddr *address, char text[64])
 {
     const struct sockaddr_in6 *v6 = (const struct sockaddr_in6 *)address;
     const struct sockaddr_in *v4 = (const struct sockaddr_in *)address;
     char host[48];
 
-    if (address->ss_family != AF_INET6) {
+    if (address->sa_family != AF_INET6) {
         uv_ip4_name(v4, host, sizeof(host));
         snprintf(text, 64, "%s:%u", host, ntohs(v4->sin_port));
         return;
@@ -607,7 +606,7 @@ void stream_address(const struct stream *stream, char text[64])
 
     snprintf(text, 64, "%s", "unknown");
     if (uv_tcp_getpeername(&stream->tcp, (struct sockaddr *)&address, &size) == 0) {
-        address_text(&address, text);
+        loop_address_text((const struct sockaddr *)&address, text);
     }
 }
 
@@ -618,6 +617,6 @@ void stream_local_address(const struct stream *stream, char text[64])
 
     snprintf(text, 64, "%s", "unknown");
     if (uv_tcp_getsockname(&stream->tcp, (struct sockaddr *)&address, &size) == 0) {
-        address_text(&address, text);
+        loop_address_text((const struct sockaddr *)&address, text);
     }
 }

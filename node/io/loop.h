@@ -172,6 +172,8 @@ void stream_read_now(struct stream *stream);
 void stream_end(struct stream *stream);
 /* Close now and discard the output. Idempotent. */
 void stream_close(struct stream *stream);
+/* Write an IP address and its port. An IPv4-mapped address is shown as IPv4. */
+void loop_address_text(const struct sockaddr *address, char text[64]);
 /* Write the remote address, such as "127.0.0.1:51234" or "[::1]:51234", or "unknown". */
 void stream_address(const struct stream *stream, char text[64]);
 /* Write the local address in the format of stream_address(). */

@@ -74,18 +74,18 @@ void process_stats(struct shell_stats *stats)
     stats->cpu_system_us = timeval_us(usage.ru_stime);
 }
 
-unsigned process_fit_files(struct log *log, struct options *options)
+unsigned process_fit_files(struct log *log, struct options *options, unsigned *http_max)
 {
-    rlim_t reserved = FILES_OWN + BLOB_FILES_OPEN_MAX + HTTP_FILES_MAX + PEER_UNAUTHENTICATED_MAX +
-                      FILES_PEERS_MORE + FILES_CLIENTS_MORE +
+    rlim_t reserved = FILES_OWN + BLOB_FILES_OPEN_MAX + HTTP_CONNECTIONS_MIN + HTTP_FILES_MORE +
+                      PEER_UNAUTHENTICATED_MAX + FILES_PEERS_MORE + FILES_CLIENTS_MORE +
                       4 * (rlim_t)MAX(options->members_count, MEMBERS_MORE);
     rlim_t needed =
         MAX(reserved + TABLES_MAX + options->max_clients, (rlim_t)TABLES_MAX * TABLES_DIVISOR);
     struct rlimit limit;
 
     getrlimit(RLIMIT_NOFILE, &limit);
-    if (limit.rlim_cur < needed) {
-        limit.rlim_cur = MIN(needed, limit.rlim_max);
+    if (limit.rlim_cur < needed + HTTP_CONNECTIONS_MAX) {
+        limit.rlim_cur = MIN(needed + HTTP_CONNECTIONS_MAX, limit.rlim_max);
         (void)setrlimit(RLIMIT_NOFILE, &limit);
         getrlimit(RLIMIT_NOFILE, &limit);
     }
@@ -108,6 +108,8 @@ unsigned process_fit_files(struct log *log, struct options *options)
                  (unsigned long long)limit.rlim_cur, (unsigned long long)needed);
         options->max_clients = (uint32_t)clients_max;
     }
+    *http_max = (unsigned)MIN(HTTP_CONNECTIONS_MIN + clients_max - options->max_clients,
+                              (rlim_t)HTTP_CONNECTIONS_MAX);
     return options->max_clients + FILES_CLIENTS_MORE;
 }
 

@@ -10,8 +10,9 @@ void process_boot_id(uint8_t out[16]);
 void process_stats(struct shell_stats *stats);
 /* Raise the limit of open files as far as needed and allowed, and lower `max_clients` and
  * `table_files_max` to what fits. Return the number of descriptors for client connections, or 0
- * after logging that the limit is too low for a node. */
-unsigned process_fit_files(struct log *log, struct options *options);
+ * after logging that the limit is too low for a node. `*http_max` receives the number of HTTP
+ * connections that fit. */
+unsigned process_fit_files(struct log *log, struct options *options, unsigned *http_max);
 /* Return the monotonic time in milliseconds. */
 uint64_t process_now_ms(void);
 /* Block for `ms` milliseconds, or until a signal arrives. Not for use in the event loop. */

@@ -116,7 +116,10 @@ static void execute(struct server *server, const struct effect *effect)
     case EFFECT_CLIENT_SEND:
     case EFFECT_CLIENT_CLOSE:
     case EFFECT_CLIENT_PAUSE:
-        client_set_execute(&server->clients, effect);
+    case EFFECT_HTTP_RESPONSE:
+        if (!http_execute(&server->http, effect)) {
+            client_set_execute(&server->clients, effect);
+        }
         break;
     case EFFECT_PEER_LISTEN:
         peers_on_listen(server, effect->peer_listen.only_if_free);
@@ -136,9 +139,6 @@ static void execute(struct server *server, const struct effect *effect)
         } else {
             peer_set_end(&server->peers, effect->peer_close.id);
         }
-        break;
-    case EFFECT_HTTP_RESPONSE:
-        http_respond(&server->http, effect->http_response.status, effect->http_response.body);
         break;
     case EFFECT_DISK_READ:
     case EFFECT_DISK_SCAN:
@@ -260,7 +260,7 @@ static void create_node(struct server *server)
 {
     server->node = node_new(server->options);
     node_set_clock(server->node, uv_hrtime);
-    server->clients.options = node_options(server->node);
+    server->clients.options = server->http.host.options = node_options(server->node);
 }
 
 static void start_node(struct server *server)
@@ -355,6 +355,7 @@ static void on_iteration_end(void *context)
 {
     struct server *server = context;
     end_batches(server);
+    http_flush(&server->http);
     disk_read_chunk(&server->disk);
     if (server->is_stopped) {
         start_stop_timeout(server);
@@ -511,7 +512,8 @@ int server_run(struct options *options)
     server->deadline_ns = UINT64_MAX;
     memory_budget_init(&server->memory_budget, options);
     log_init(&server->log, options);
-    unsigned open_max = process_fit_files(&server->log, options);
+    unsigned http_max;
+    unsigned open_max = process_fit_files(&server->log, options, &http_max);
     if (open_max == 0) {
         mem_free(server);
         return 1;
@@ -524,7 +526,7 @@ int server_run(struct options *options)
                   4 * OPTIONS_MEMBERS_MAX /* Dialed, accepted, and those being replaced. */ +
                       PEER_UNAUTHENTICATED_MAX + 16 /* Being closed. */);
     udp_init(&server->udp, loop, &server->log, &server->peers.resolver);
-    http_init(&server->http, loop, &server->log);
+    http_init(&server->http, loop, &server->log, options, http_max);
     buf_init(&server->joined, SIZE_MAX);
     /* Open the ports first, so that a port conflict leaves the store untouched. A single-node store
      * needs no peer port, unless its stored configuration shows that it is part of a cluster. */

@@ -1,0 +1,111 @@
+#include "node/http/access.h"
+
+#include "node/config/address.h"
+
+#include <openssl/evp.h>
+#include <strings.h>
+
+/* Return true if a browser has sent the request for a page of another origin. */
+static bool is_cross_origin(const struct exchange *exchange)
+{
+    const char *site = exchange_header(exchange, "Sec-Fetch-Site");
+    const char *origin = exchange_header(exchange, "Origin");
+    const char *host = exchange_header(exchange, "Host");
+    const char *authority = origin == NULL ? NULL : strstr(origin, "://");
+
+    if (site != NULL) { /* "none" means that the user has typed the address. */
+        return strcmp(site, "same-origin") != 0 && strcmp(site, "none") != 0;
+    }
+    return origin != NULL &&
+           (authority == NULL || host == NULL || strcasecmp(authority + strlen("://"), host) != 0);
+}
+
+/* Return true if the Host header is missing, an IP address or localhost. Any other name may have
+ * been pointed at this machine by DNS rebinding. */
+static bool names_this_machine(struct exchange *exchange)
+{
+    const char *header = exchange_header(exchange, "Host");
+    char host[128];
+    uint16_t port;
+
+    if (header == NULL) {
+        return true;
+    }
+    bool is_valid = address_parse(header, host, &port) ||
+                    address_parse(arena_printf(&exchange->arena, "%s:80", header), host, &port);
+    return is_valid && (address_is_loopback(host) || !address_is_hostname(host));
+}
+
+static bool is_protected(struct exchange *exchange)
+{
+    const struct options *options = exchange->host->options;
+    char host[128];
+    uint16_t port;
+
+    if (options_has_password(options) || options->allow_open == ALLOW_OPEN_YES) {
+        return false;
+    }
+    return !address_parse(exchange->address, host, &port) || !address_is_loopback(host) ||
+           !names_this_machine(exchange);
+}
+
+/* Decode "Basic base64(user:password)". Return false if the header has another form. */
+static bool parse_basic(struct arena *arena, const char *header, struct bytes *user,
+                        struct bytes *password)
+{
+    if (strncasecmp(header, "Basic ", strlen("Basic ")) != 0) {
+        return false;
+    }
+    const char *encoded = header + strlen("Basic ");
+    size_t size = strlen(encoded);
+    uint8_t *decoded = arena_alloc(arena, size + 1);
+    int decoded_size = EVP_DecodeBlock(decoded, (const uint8_t *)encoded, (int)size);
+
+    for (; size > 0 && encoded[size - 1] == '='; size--) {
+        decoded_size--; /* OpenSSL counts the padding. */
+    }
+    const uint8_t *colon = decoded_size > 0 ? memchr(decoded, ':', (size_t)decoded_size) : NULL;
+    if (colon == NULL) {
+        return false;
+    }
+    *user = (struct bytes){decoded, (size_t)(colon - decoded)};
+    *password = (struct bytes){colon + 1, (size_t)decoded_size - user->size - 1};
+    return true;
+}
+
+static void on_auth(struct exchange *exchange, redisReply *const *replies)
+{
+    (void)exchange_check(exchange, replies[0]);
+}
+
+/* The probe has succeeded unless authentication is required. The user need not be allowed PING. */
+static void on_probe(struct exchange *exchange, redisReply *const *replies)
+{
+    if (replies[0]->type == REDIS_REPLY_ERROR &&
+        strncmp(replies[0]->str, "NOPERM ", strlen("NOPERM ")) != 0) {
+        (void)exchange_check(exchange, replies[0]);
+    }
+}
+
+void access_authenticate(struct exchange *exchange)
+{
+    const char *header = exchange_header(exchange, "Authorization");
+    struct bytes user, password;
+
+    if (is_cross_origin(exchange)) {
+        exchange_fail(exchange, 403, "DENIED", "requests from other web sites are not accepted");
+    } else if (is_protected(exchange)) {
+        exchange_fail(exchange, 403, "DENIED",
+                      "this node has no password, so it serves keys only to its own machine, as "
+                      "localhost or by IP address; set requirepass, or allow-open yes");
+    } else if (header == NULL) {
+        exchange_command(exchange, 1, &BYTES_LITERAL("PING"));
+        exchange_await(exchange, on_probe);
+    } else if (!parse_basic(&exchange->arena, header, &user, &password)) {
+        exchange_fail(exchange, 401, "NOAUTH", "only Basic authentication is supported");
+    } else {
+        user = user.size == 0 ? BYTES_LITERAL("default") : user;
+        exchange_command(exchange, 3, (struct bytes[]){BYTES_LITERAL("AUTH"), user, password});
+        exchange_await(exchange, on_auth);
+    }
+}

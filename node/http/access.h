@@ -1,0 +1,15 @@
+/* node/http/access.h - decides whether an HTTP request may run commands, and as which user.
+ *
+ * The user and password come from Basic authentication (RFC 7617), and the session checks them as
+ * it checks AUTH. A request without credentials runs as "default" if that user needs no password.
+ *
+ * A browser sends requests on behalf of any web page, with remembered credentials. A request from
+ * another origin is therefore refused. A node without a password serves only loopback clients, and
+ * only under a host name that an attacker's DNS server cannot control, unless allow-open is yes. */
+#pragma once
+
+#include "node/http/exchange.h"
+
+/* Set the response to 401 or 403, or start the authentication of the exchange's session. If that
+ * succeeds, the exchange ends up without a response and without awaited replies. */
+void access_authenticate(struct exchange *exchange);
