@@ -30,8 +30,8 @@ set(STORAGE_ROCKS_FILES ${STORAGE_FILES})
 list(FILTER STORAGE_ROCKS_FILES INCLUDE REGEX "/rocks[^/]*$")
 list(FILTER STORAGE_FILES EXCLUDE REGEX "/rocks[^/]*$")
 
-# node/io and node/cli are the shell, which uses the operating system. The rest of node/ is pure.
-file(GLOB NODE_SHELL_FILES CONFIGURE_DEPENDS node/io/*.c node/cli/*.c)
+# node/tls, node/io and node/cli are the shell, which uses the operating system. The rest of node/ is pure.
+file(GLOB NODE_SHELL_FILES CONFIGURE_DEPENDS node/tls/*.c node/io/*.c node/cli/*.c)
 set(NODE_PURE_FILES ${NODE_FILES})
 list(REMOVE_ITEM NODE_PURE_FILES ${NODE_SHELL_FILES})
 set(NODE_MAIN_FILES ${NODE_SHELL_FILES})
@@ -61,7 +61,7 @@ folder_library(rf_node_pure FILES ${NODE_PURE_FILES}
   LINK rf_quorum rf_gossip rf_ring rf_base PkgConfig::LUA m)
 folder_library(rf_node FILES ${NODE_SHELL_FILES}
   LINK rf_node_pure rf_storage_rocks PkgConfig::UV PkgConfig::INIH PkgConfig::HIREDIS
-       PkgConfig::MICROHTTPD)
+       PkgConfig::MICROHTTPD OpenSSL::SSL)
 
 # Embed the dashboard page in the program.
 add_custom_command(OUTPUT ${CMAKE_BINARY_DIR}/node/dashboard.inc

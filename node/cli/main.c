@@ -7,6 +7,7 @@
 #include "node/cli/repair.h"
 #include "node/cli/server.h"
 #include "node/cli/status.h"
+#include "node/cli/target.h"
 #include "node/command/admin/help.h"
 #include "node/command/table.h"
 #include "node/config/options.h"
@@ -41,9 +42,8 @@ static const struct subcommand SUBCOMMANDS[] = {
      "other options are passed to every node; see `ringfort help server`. Ctrl-C stops all nodes."},
     {"status", status_main, "status [-h HOST] [-p PORT] [--json] [--wait [SECONDS]]",
      "Show the state of the cluster as one node sees it.",
-     "Queries the node at HOST (default 127.0.0.1) and PORT (default 6379). If the node requires a "
-     "password, put it in the environment variable REDISCLI_AUTH or use --password-file FILE. "
-     "RINGFORT_USER selects an ACL user.\n"
+     "Queries the node at HOST (default 127.0.0.1) and PORT (default 6379). `ringfort --help` "
+     "lists the flags for TLS and for logging in.\n"
      "The exit status is 0 if the node is ready and every partition has a quorum, 3 if not, and 1 "
      "if the node returned no status. A node is ready when it has caught up with its peers and "
      "counts in the quorums of all its partitions.\n"
@@ -169,8 +169,16 @@ static void print_help(void)
            "  ringfort help commands|config [--markdown]\n"
            "      List the Redis commands, or the options.\n"
            "  ringfort --version\n\n"
-           "Subcommands that query a node read its password from --password-file FILE or\n"
-           "from the environment variable REDISCLI_AUTH.\n"
+           "Every subcommand that connects to a node takes these flags, or the environment\n"
+           "variables beside them:\n"
+           "  --user NAME            RINGFORT_USER      The ACL user.\n"
+           "  --password-file FILE   RINGFORT_PASSWORD  The password; also REDISCLI_AUTH.\n"
+           "  --tls                  RINGFORT_TLS       Connect with TLS.\n"
+           "  --cacert FILE          RINGFORT_CACERT    The authorities to trust.\n"
+           "  --cert FILE            RINGFORT_CERT      The client certificate.\n"
+           "  --key FILE             RINGFORT_KEY       Its private key.\n"
+           "  --sni NAME             RINGFORT_SNI       The name in the node's certificate.\n"
+           "  --insecure             RINGFORT_INSECURE  Do not verify that certificate.\n\n"
            "Exit status: 0 success, 1 failure, 2 bad usage, 3 not ready (status only).\n");
 }
 
@@ -277,35 +285,6 @@ static void keep_standard_files(void)
     }
 }
 
-/* Remove `--password-file FILE` from the arguments, and put the password into REDISCLI_AUTH for
- * target_connect(). Return false after printing an error. */
-static bool take_password_file(const struct subcommand *subcommand, int *count, char **arguments)
-{
-    char password[OPTIONS_TEXT_MAX];
-    struct buf error;
-    int at = 0;
-
-    while (at < *count - 1 && strcmp(arguments[at], "--password-file") != 0) {
-        at++;
-    }
-    if (at >= *count - 1) {
-        return true;
-    }
-    buf_init(&error, 8192);
-    bool is_ok =
-        config_file_read_password("--password-file", arguments[at + 1], password, &error) == OK;
-    if (is_ok) {
-        setenv("REDISCLI_AUTH", password, 1);
-        *count -= 2;
-        memmove(arguments + at, arguments + at + 2, (size_t)(*count - at + 1) * sizeof(*arguments));
-    } else {
-        fprintf(stderr, "ringfort %s: %.*s\n", subcommand->name, (int)error.size,
-                (const char *)error.data);
-    }
-    buf_release(&error);
-    return is_ok;
-}
-
 /* Return false after printing an error if an argument looks like a password option. The error for
  * an unknown option would print the password. */
 static bool check_no_password(const struct subcommand *subcommand, int count, char **arguments)
@@ -331,8 +310,8 @@ static int run_subcommand(const struct subcommand *subcommand, int count, char *
         strstr(subcommand->usage, "--KEY VALUE") != NULL; /* Nodes use requirepass-file. */
     struct arena arena;
 
-    if (!runs_node && (!take_password_file(subcommand, &count, arguments) ||
-                       !check_no_password(subcommand, count, arguments))) {
+    if (!target_take_flags(subcommand->name, &count, arguments) ||
+        (!runs_node && !check_no_password(subcommand, count, arguments))) {
         return 2;
     }
     arena_init(&arena, 1024);

@@ -54,14 +54,7 @@ static bool parse(struct request *request, int count, char **arguments)
 
     request->args[request->count++] = subcommand->command;
     for (int i = 0; i < count; i++) {
-        bool has_value = i + 1 < count;
-        if (strcmp(arguments[i], "-h") == 0 && has_value) {
-            request->target.host = arguments[++i];
-        } else if (strcmp(arguments[i], "-p") == 0 && has_value) {
-            if (!target_set_port(&request->target, arguments[++i])) {
-                return false;
-            }
-        } else if (strcmp(arguments[i], "--plan") == 0) {
+        if (strcmp(arguments[i], "--plan") == 0) {
             request->plan_only = true;
         } else if (strcmp(arguments[i], "--force") == 0 && subcommand->left == PARTITIONS) {
             request->force = true;
@@ -88,16 +81,16 @@ static bool parse(struct request *request, int count, char **arguments)
 /* --- Progress --------------------------------------------------------------------------------- */
 
 struct progress {
-    redisContext *redis;
+    struct redis_client *redis;
     long long left, began; /* The current count, and the count when the estimate started. */
     time_t began_at, printed_at;
     bool paused, waits;
 };
 
 /* Print the lines of RF.STATUS that start with either prefix. Return whether there were any. */
-static bool print_status_lines(redisContext *redis, const char *prefix, const char *other)
+static bool print_status_lines(struct redis_client *redis, const char *prefix, const char *other)
 {
-    redisReply *reply = redisCommand(redis, "RF.STATUS");
+    redisReply *reply = redis_client_command(redis, "RF.STATUS");
     bool found = false;
 
     for (char *line = reply == NULL ? NULL : reply->str, *end; line != NULL; line = end) {
@@ -211,17 +204,18 @@ static int on_reply(const struct request *request, const redisReply *reply,
 
 static int run(const struct subcommand *subcommand, int count, char **arguments)
 {
-    struct request request = {.subcommand = subcommand, .target = target_default(subcommand->name)};
+    struct request request = {.subcommand = subcommand};
     struct progress progress = {.left = -1};
     int status = -1;
 
-    if (!parse(&request, count, arguments)) {
+    if (!target_parse(&request.target, subcommand->name, &count, arguments) ||
+        !parse(&request, count, arguments)) {
         return 2;
     }
-    redisContext *redis = target_connect(&request.target);
+    struct redis_client *redis = target_connect(&request.target);
     progress.redis = redis;
     while (redis != NULL && status < 0) {
-        redisReply *reply = redisCommandArgv(redis, request.count, request.args, NULL);
+        redisReply *reply = redis_client_command_argv(redis, request.count, request.args);
         if (reply == NULL) {
             fprintf(stderr, "ringfort %s: %s:%d gave no answer: %s%s\n", subcommand->name,
                     request.target.host, request.target.port, redis_client_error(redis),
@@ -241,7 +235,7 @@ static int run(const struct subcommand *subcommand, int count, char **arguments)
             process_sleep_ms(POLL_MS);
         }
     }
-    redisFree(redis);
+    redis_client_free(redis);
     return status < 0 ? 1 : status;
 }
 

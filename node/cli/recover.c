@@ -24,7 +24,6 @@ static bool recover_parse(struct recover *recover, int count, char **arguments)
 {
     for (int i = 0; i < count; i++) {
         const char *value = i + 1 < count ? arguments[i + 1] : "";
-        uint64_t port;
         if (strcmp(arguments[i], "--i-accept-data-loss") == 0) {
             recover->is_accepted = true;
             continue;
@@ -35,11 +34,6 @@ static bool recover_parse(struct recover *recover, int count, char **arguments)
         }
         if (strcmp(arguments[i], "--data-dir") == 0 && value[0] != '\0') {
             recover->directory = value;
-        } else if (strcmp(arguments[i], "-h") == 0 && value[0] != '\0') {
-            recover->target.host = value;
-        } else if (strcmp(arguments[i], "-p") == 0 && parse_digits(value, strlen(value), &port) &&
-                   port >= 1 && port <= UINT16_MAX) {
-            recover->target.port = (int)port;
         } else {
             fprintf(stderr,
                     "ringfort recover: unexpected argument '%s'; see ringfort help recover\n",
@@ -60,18 +54,20 @@ static bool recover_parse(struct recover *recover, int count, char **arguments)
 
 static int recover_members(const struct recover *recover)
 {
-    redisContext *redis = target_connect(&recover->target);
+    struct redis_client *redis = target_connect(&recover->target);
     const char *command[] = {"RF.RECOVER", "I-ACCEPT-DATA-LOSS"};
 
     if (redis == NULL) {
         return 1;
     }
-    redisReply *reply = redisCommandArgv(redis, recover->is_accepted ? 2 : 1, command, NULL);
+    redisReply *reply = redis_client_command_argv(redis, recover->is_accepted ? 2 : 1, command);
     bool is_ok = reply != NULL && reply->type == REDIS_REPLY_STRING;
     bool none_lost = is_ok && strncmp(reply->str, "lost: none\n", 11) == 0;
     if (!is_ok) {
         fprintf(stderr, "ringfort recover: %s:%d: %s\n", recover->target.host, recover->target.port,
-                reply == NULL || reply->str == NULL ? redis_client_error(redis) : reply->str);
+                reply == NULL        ? redis_client_error(redis)
+                : reply->str != NULL ? reply->str
+                                     : "an unexpected reply");
     } else if (none_lost) { /* For example, after a restore from a backup. */
         printf("%s", reply->str);
         if (recover->is_accepted) {
@@ -97,7 +93,7 @@ static int recover_members(const struct recover *recover)
                reply->str, recover->target.host, recover->target.port);
     }
     freeReplyObject(reply);
-    redisFree(redis);
+    redis_client_free(redis);
     return is_ok ? 0 : 1;
 }
 
@@ -236,9 +232,10 @@ static int recover_run(struct recover *recover)
 
 int recover_main(int count, char **arguments)
 {
-    struct recover recover = {.target = target_default("recover")};
+    struct recover recover = {0};
 
-    if (!recover_parse(&recover, count, arguments)) {
+    if (!target_parse(&recover.target, "recover", &count, arguments) ||
+        !recover_parse(&recover, count, arguments)) {
         return 2;
     }
     return recover.directory == NULL ? recover_members(&recover) : recover_run(&recover);

@@ -27,7 +27,7 @@ struct progress {
 
 static const char *flag_name(unsigned index)
 {
-    static const char *const FLAGS[] = {"-h", "-p", "--slots", "--key", "--rebuild", "--help"};
+    static const char *const FLAGS[] = {"--slots", "--key", "--rebuild", "--help"};
     return index < ARRAY_COUNT(FLAGS) ? FLAGS[index] : NULL;
 }
 
@@ -46,20 +46,13 @@ static bool parse_slots(struct repair *repair, const char *text)
 /* Return false after printing an error. */
 static bool parse_value(struct repair *repair, const char *flag, const char *value)
 {
-    if (strcmp(flag, "-h") == 0) {
-        repair->target.host = value;
-    } else if (strcmp(flag, "--key") == 0) {
+    if (strcmp(flag, "--key") == 0) {
         repair->key = value;
         repair->first = repair->last = slot_of(bytes_of(value));
-    } else if (strcmp(flag, "--slots") == 0) {
-        if (!parse_slots(repair, value)) {
-            fprintf(stderr,
-                    "ringfort repair: --slots must be SLOT or FIRST-LAST, 0 to %d, not '%s'\n",
-                    SLOTS_COUNT - 1, value);
-            return false;
-        }
-    } else {
-        return target_set_port(&repair->target, value);
+    } else if (!parse_slots(repair, value)) {
+        fprintf(stderr, "ringfort repair: --slots must be SLOT or FIRST-LAST, 0 to %d, not '%s'\n",
+                SLOTS_COUNT - 1, value);
+        return false;
     }
     return true;
 }
@@ -103,11 +96,11 @@ static long long field(const redisReply *map, const char *name)
 }
 
 /* Send `command` for the selected slots and return its reply, or NULL after printing an error. */
-static redisReply *send_command(const struct repair *repair, redisContext *redis,
+static redisReply *send_command(const struct repair *repair, struct redis_client *redis,
                                 const char *command)
 {
-    redisReply *reply = redisCommand(redis, "%s %lld %lld", command, (long long)repair->first,
-                                     (long long)repair->last);
+    redisReply *reply = redis_client_command(redis, "%s %lld %lld", command,
+                                             (long long)repair->first, (long long)repair->last);
     if (reply == NULL || reply->type == REDIS_REPLY_ERROR) {
         fprintf(stderr, "ringfort repair: %s:%d: %s\n", repair->target.host, repair->target.port,
                 reply == NULL ? redis_client_error(redis) : reply->str);
@@ -117,7 +110,8 @@ static redisReply *send_command(const struct repair *repair, redisContext *redis
     return reply;
 }
 
-static bool fetch_progress(const struct repair *repair, redisContext *redis, struct progress *out)
+static bool fetch_progress(const struct repair *repair, struct redis_client *redis,
+                           struct progress *out)
 {
     redisReply *reply = send_command(repair, redis, "RF.VERIFY");
     if (reply == NULL) {
@@ -138,8 +132,8 @@ static bool fetch_progress(const struct repair *repair, redisContext *redis, str
 
 /* Poll until the node has read and rebuilt all partitions and has then compared them with the other
  * replicas. Return false after printing an error. */
-static bool watch(const struct repair *repair, redisContext *redis, struct progress *progress,
-                  long long partitions)
+static bool watch(const struct repair *repair, struct redis_client *redis,
+                  struct progress *progress, long long partitions)
 {
     long long idle_since = 0;
     struct progress printed = {.reading = -1};
@@ -167,7 +161,7 @@ static bool watch(const struct repair *repair, redisContext *redis, struct progr
     }
 }
 
-static int repair_run(const struct repair *repair, redisContext *redis)
+static int repair_run(const struct repair *repair, struct redis_client *redis)
 {
     struct progress progress;
     long long begun = (long long)process_now_ms();
@@ -202,16 +196,17 @@ static int repair_run(const struct repair *repair, redisContext *redis)
 
 int repair_main(int count, char **arguments)
 {
-    struct repair repair = {.target = target_default("repair"), .last = SLOTS_COUNT - 1};
+    struct repair repair = {.last = SLOTS_COUNT - 1};
 
-    if (!repair_parse(&repair, count, arguments)) {
+    if (!target_parse(&repair.target, "repair", &count, arguments) ||
+        !repair_parse(&repair, count, arguments)) {
         return 2;
     }
-    redisContext *redis = target_connect(&repair.target);
+    struct redis_client *redis = target_connect(&repair.target);
     if (redis == NULL) {
         return 1;
     }
     int status = repair_run(&repair, redis);
-    redisFree(redis);
+    redis_client_free(redis);
     return status;
 }

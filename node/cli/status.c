@@ -31,7 +31,6 @@ static bool status_parse(struct status *status, int count, char **arguments)
 {
     for (int i = 0; i < count; i++) {
         const char *flag = arguments[i];
-        bool is_host = strcmp(flag, "-h") == 0;
         if (strcmp(flag, "--json") == 0) {
             status->format = "JSON";
             continue;
@@ -46,29 +45,17 @@ static bool status_parse(struct status *status, int count, char **arguments)
                  parse_digits(arguments[i + 1], strlen(arguments[i + 1]), &status->wait_s);
             continue;
         }
-        if (!is_host && strcmp(flag, "-p") != 0) {
-            const char *nearest = parse_suggest(flag, flag_name);
-            fprintf(stderr, "ringfort %s: unknown option '%s'%s%s%s\n", status->target.subcommand,
-                    flag, nearest == NULL ? "; see ringfort help " : "; did you mean ",
-                    nearest == NULL ? status->target.subcommand : nearest,
-                    nearest == NULL ? "" : "?");
-            return false;
-        }
-        if (++i == count) {
-            fprintf(stderr, "ringfort %s: %s needs a value\n", status->target.subcommand, flag);
-            return false;
-        }
-        if (is_host) {
-            status->target.host = arguments[i];
-        } else if (!target_set_port(&status->target, arguments[i])) {
-            return false;
-        }
+        const char *nearest = parse_suggest(flag, flag_name);
+        fprintf(stderr, "ringfort %s: unknown option '%s'%s%s%s\n", status->target.subcommand, flag,
+                nearest == NULL ? "; see ringfort help " : "; did you mean ",
+                nearest == NULL ? status->target.subcommand : nearest, nearest == NULL ? "" : "?");
+        return false;
     }
     return true;
 }
 
 /* Print the text of a reply. Return false after printing an error. */
-static bool print_reply(const struct status *status, redisContext *redis, redisReply *reply)
+static bool print_reply(const struct status *status, struct redis_client *redis, redisReply *reply)
 {
     if (reply == NULL) {
         fprintf(stderr, "ringfort %s: %s:%d gave no answer: %s\n", status->target.subcommand,
@@ -80,8 +67,8 @@ static bool print_reply(const struct status *status, redisContext *redis, redisR
                 status->target.host, status->target.port,
                 reply->str == NULL ? "an unexpected reply" : reply->str,
                 reply->str != NULL && strncmp(reply->str, "NOAUTH", 6) == 0
-                    ? " Set REDISCLI_AUTH to the password and, for an ACL user, RINGFORT_USER to "
-                      "the name."
+                    ? " Use --password-file or REDISCLI_AUTH and, for an ACL user, --user or "
+                      "RINGFORT_USER."
                     : "");
         return false;
     }
@@ -108,12 +95,12 @@ static int query_once(const struct status *status, bool may_retry)
     if (may_retry && !target_is_up(&status->target)) {
         return -1;
     }
-    redisContext *redis = target_connect(&status->target);
+    struct redis_client *redis = target_connect(&status->target);
     if (redis == NULL) {
         return 1;
     }
     const char *command[] = {status->command, status->format};
-    redisReply *reply = redisCommandArgv(redis, status->format == NULL ? 1 : 2, command, NULL);
+    redisReply *reply = redis_client_command_argv(redis, status->format == NULL ? 1 : 2, command);
     bool not_ready = status->checks_health && reply != NULL && reply->type == REDIS_REPLY_STRING &&
                      !is_healthy(status, reply->str);
     int exit_status = -1;
@@ -121,16 +108,17 @@ static int query_once(const struct status *status, bool may_retry)
         exit_status = !print_reply(status, redis, reply) ? 1 : not_ready ? EXIT_NOT_READY : 0;
     }
     freeReplyObject(reply);
-    redisFree(redis);
+    redis_client_free(redis);
     return exit_status;
 }
 
-static int query(struct status *status, int count, char **arguments)
+static int query(struct status *status, const char *name, int count, char **arguments)
 {
     uint64_t began_ms = process_now_ms();
     int exit_status;
 
-    if (!status_parse(status, count, arguments)) {
+    if (!target_parse(&status->target, name, &count, arguments) ||
+        !status_parse(status, count, arguments)) {
         return 2;
     }
     while ((exit_status =
@@ -142,14 +130,12 @@ static int query(struct status *status, int count, char **arguments)
 
 int status_main(int count, char **arguments)
 {
-    struct status status = {
-        .command = "RF.STATUS", .target = target_default("status"), .checks_health = true};
-    return query(&status, count, arguments);
+    struct status status = {.command = "RF.STATUS", .checks_health = true};
+    return query(&status, "status", count, arguments);
 }
 
 int ring_main(int count, char **arguments)
 {
-    struct status status = {
-        .command = "RF.RING", .target = target_default("ring"), .has_svg = true};
-    return query(&status, count, arguments);
+    struct status status = {.command = "RF.RING", .has_svg = true};
+    return query(&status, "ring", count, arguments);
 }

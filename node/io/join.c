@@ -13,7 +13,6 @@
 #include <string.h>
 
 enum {
-    TIMEOUT_S = 3,
     POLL_MS = 100,
     RETRY_MS = 500, /* The delay if no member answers. */
     LOG_EVERY = 20, /* Attempts between two log lines. */
@@ -26,28 +25,21 @@ struct contacts {
     unsigned count, current;
 };
 
-/* Connect and log in. Return NULL with a message in `error` on failure. */
-static redisContext *connect_to(const char *host, int port, const char *password, char *error,
-                                size_t size)
+/* Connect and log in, by default with this node's own client password. Return NULL with a message
+ * in `error` on failure. */
+static struct redis_client *connect_to(const char *host, int port, const struct options *options,
+                                       char *error, size_t size)
 {
-    const struct timeval timeout = {.tv_sec = TIMEOUT_S};
-    redisContext *redis = redis_client_dial(host, port, TIMEOUT_S);
+    struct redis_client_options how = redis_client_options_from_environment();
 
-    if (redis == NULL || redis->err != 0) {
-        snprintf(error, size, "%s", redis == NULL ? "out of memory" : redis->errstr);
-        redisFree(redis);
-        return NULL;
+    if (options->requirepass[0] != '\0' && (how.user == NULL || how.password == NULL)) {
+        how.password = options->requirepass;
     }
-    redisSetTimeout(redis, timeout);
-    if (password != NULL && password[0] != '\0') {
-        redisReply *reply = redis_client_auth(redis, password);
-        bool is_ok = reply != NULL && reply->type != REDIS_REPLY_ERROR;
-        snprintf(error, size, "%s", reply == NULL ? redis_client_error(redis) : reply->str);
-        freeReplyObject(reply);
-        if (!is_ok) {
-            redisFree(redis);
-            return NULL;
-        }
+    struct redis_client *redis = redis_client_connect(host, port, &how);
+    if (redis_client_error(redis) != NULL) {
+        snprintf(error, size, "%s", redis_client_error(redis));
+        redis_client_free(redis);
+        return NULL;
     }
     return redis;
 }
@@ -66,7 +58,8 @@ static void sign_join(const struct options *options, const char *address,
     secret_sign_join(options, SECRET_OWN, &join, proof);
 }
 
-static redisReply *send_join(redisContext *redis, const struct options *options, bool plan_only)
+static redisReply *send_join(struct redis_client *redis, const struct options *options,
+                             bool plan_only)
 {
     const char *command[9] = {"RF.JOIN", options->node_name,
                               options->advertise_peer[0] != '\0' ? options->advertise_peer
@@ -95,7 +88,7 @@ static redisReply *send_join(redisContext *redis, const struct options *options,
         command[count++] = "PROOF";
         command[count++] = proof;
     }
-    return redisCommandArgv(redis, count, command, NULL);
+    return redis_client_command_argv(redis, count, command);
 }
 
 static void contacts_init(struct contacts *contacts, const struct options *options)
@@ -112,11 +105,11 @@ static void contacts_init(struct contacts *contacts, const struct options *optio
 
 /* Learn the client addresses of all members from RF.STATUS JSON. If the member does not answer,
  * `contacts` is unchanged. */
-static void learn_contacts(redisContext *redis, const struct options *options,
+static void learn_contacts(struct redis_client *redis, const struct options *options,
                            struct contacts *contacts)
 {
     static const char NAME[] = "\"client\":\"";
-    redisReply *reply = redis == NULL ? NULL : redisCommand(redis, "RF.STATUS JSON");
+    redisReply *reply = redis == NULL ? NULL : redis_client_command(redis, "RF.STATUS JSON");
     bool has_status = reply != NULL && reply->type == REDIS_REPLY_STRING;
     const char *at = has_status ? strstr(reply->str, NAME) : NULL;
 
@@ -147,7 +140,7 @@ static redisReply *try_contact(const struct options *options, struct contacts *c
     bool is_address = address_parse(contacts->addresses[contacts->current], host, &port);
 
     ASSERT(is_address);
-    redisContext *redis = connect_to(host, port, options->requirepass, error, size);
+    struct redis_client *redis = connect_to(host, port, options, error, size);
     if (refresh_contacts) {
         learn_contacts(redis, options, contacts);
         contacts->current %= contacts->count;
@@ -156,7 +149,7 @@ static redisReply *try_contact(const struct options *options, struct contacts *c
     if (reply == NULL && redis != NULL) {
         snprintf(error, size, "%s", redis_client_error(redis));
     }
-    redisFree(redis);
+    redis_client_free(redis);
     if (reply == NULL) {
         contacts->current = (contacts->current + 1) % contacts->count;
     }
@@ -210,21 +203,22 @@ bool join_plan(const struct options *options, struct buf *text)
     struct contacts contacts;
     char host[128], error[256] = "";
     uint16_t port = 0;
-    redisContext *redis = NULL;
+    struct redis_client *redis = NULL;
 
     contacts_init(&contacts, options);
     for (unsigned i = 0; i < contacts.count && redis == NULL; i++) {
         bool is_address = address_parse(contacts.addresses[i], host, &port);
         ASSERT(is_address);
-        redis = connect_to(host, port, options->requirepass, error, sizeof(error));
+        redis = connect_to(host, port, options, error, sizeof(error));
     }
     redisReply *reply = send_join(redis, options, true /* plan_only */);
     bool is_plan = reply != NULL && reply->type == REDIS_REPLY_STRING;
     buf_printf(text, "%s",
                reply != NULL && reply->str != NULL ? reply->str
                : redis == NULL                     ? error
+               : reply != NULL                     ? "an unexpected reply"
                                                    : redis_client_error(redis));
     freeReplyObject(reply);
-    redisFree(redis);
+    redis_client_free(redis);
     return is_plan;
 }

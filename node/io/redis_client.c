@@ -1,50 +1,469 @@
 #include "node/io/redis_client.h"
 
+#include "node/tls/session.h"
+
+#include <arpa/inet.h>
 #include <errno.h>
 #include <hiredis/hiredis.h>
 #include <netdb.h>
+#include <netinet/tcp.h>
+#include <poll.h>
+#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/socket.h>
+#include <unistd.h>
 
-redisContext *redis_client_dial(const char *host, int port, int timeout_s)
+enum {
+    DEFAULT_TIMEOUT_MS = 3000,
+    READ_SIZE = 64 * 1024,
+    FEED_SIZE = 8 * 1024, /* hiredis moves its whole buffer after each kilobyte that it parses. */
+};
+
+struct redis_client {
+    int fd; /* Non-blocking; -1 if not connected. */
+    int timeout_ms;
+    struct tls_session *tls; /* NULL without TLS. */
+    redisReader *reader;
+    struct buf queued; /* Plaintext that has not been moved to `sending`. */
+    struct buf sending;
+    size_t sent;      /* Bytes of `sending` that the kernel has accepted. */
+    struct buf input; /* Plaintext. */
+    size_t consumed;  /* Bytes of `input` that have gone to `reader` or to the caller. */
+    bool has_received, was_refused;
+    char error[TLS_ERROR_SIZE]; /* Empty until the connection fails. */
+};
+
+static const char *variable(const char *name)
+{
+    const char *value = getenv(name);
+    return value != NULL && value[0] != '\0' ? value : NULL;
+}
+
+static bool variable_is_on(const char *name)
+{
+    const char *value = variable(name);
+    return value != NULL && strcmp(value, "0") != 0 && strcmp(value, "no") != 0 &&
+           strcmp(value, "false") != 0;
+}
+
+struct redis_client_options redis_client_options_from_environment(void)
+{
+    const char *password = variable("RINGFORT_PASSWORD");
+    struct redis_client_options options = {
+        .user = variable("RINGFORT_USER"),
+        .password = password != NULL ? password : variable("REDISCLI_AUTH"),
+        .tls = {.ca_file = variable("RINGFORT_CACERT"),
+                .cert_file = variable("RINGFORT_CERT"),
+                .key_file = variable("RINGFORT_KEY"),
+                .is_insecure = variable_is_on("RINGFORT_INSECURE")},
+        .server_name = variable("RINGFORT_SNI"),
+        .timeout_ms = DEFAULT_TIMEOUT_MS,
+    };
+    options.uses_tls = variable_is_on("RINGFORT_TLS") || options.tls.ca_file != NULL ||
+                       options.tls.cert_file != NULL || options.tls.key_file != NULL ||
+                       options.tls.is_insecure || options.server_name != NULL;
+    return options;
+}
+
+/* Record the first failure, and return false. */
+static bool fail(struct redis_client *client, const char *prefix, const char *reason)
+{
+    if (client->error[0] == '\0') {
+        snprintf(client->error, sizeof(client->error), "%s%s", prefix, reason);
+    }
+    return false;
+}
+
+static bool fail_closed(struct redis_client *client)
+{
+    return fail(client, "the connection was closed",
+                client->has_received ? ""
+                : client->tls == NULL
+                    ? ": is this the node's client port (client-listen), and does it need --tls?"
+                    : ": is this the node's client port (client-listen), and does it use TLS?");
+}
+
+/* --- Moving bytes ----------------------------------------------------------------------------- */
+
+static bool has_output(const struct redis_client *client)
+{
+    return client->queued.size > 0 || client->sending.size > 0;
+}
+
+static bool write_some(struct redis_client *client)
+{
+    if (client->sending.size == 0 && client->queued.size > 0) {
+        if (client->tls == NULL) {
+            struct buf empty = client->sending;
+            client->sending = client->queued;
+            client->queued = empty;
+        } else if (!tls_session_send(client->tls, buf_bytes(&client->queued), &client->sending)) {
+            return fail(client, "TLS failed: ", tls_session_error(client->tls));
+        }
+        buf_clear(&client->queued);
+    }
+    if (client->sending.size == 0) {
+        return true;
+    }
+    ssize_t size = send(client->fd, client->sending.data + client->sent,
+                        client->sending.size - client->sent, MSG_NOSIGNAL);
+    if (size < 0) { /* After a reset, the next read finds the alert or reply that explains it. */
+        return errno == EAGAIN || errno == EINTR || errno == EPIPE || errno == ECONNRESET ||
+               fail(client, "", strerror(errno));
+    }
+    client->sent += (size_t)size;
+    if (client->sent == client->sending.size) {
+        buf_clear(&client->sending);
+        client->sent = 0;
+    }
+    return true;
+}
+
+static bool decrypt(struct redis_client *client, struct bytes bytes)
+{
+    enum tls_status status =
+        tls_session_receive(client->tls, bytes, &client->input, &client->sending);
+
+    if (status == TLS_FAILED) {
+        client->was_refused = !client->has_received;
+        (void)write_some(client); /* The alert tells the server why. */
+        return fail(client, "TLS failed: ", tls_session_error(client->tls));
+    }
+    return true; /* After TLS_CLOSED, the end of the TCP stream follows. */
+}
+
+static bool read_some(struct redis_client *client)
+{
+    uint8_t bytes[READ_SIZE];
+    ssize_t size = recv(client->fd, bytes, sizeof(bytes), 0);
+
+    if (size == 0 || (size < 0 && errno == ECONNRESET)) {
+        return fail_closed(client);
+    }
+    if (size < 0) {
+        return errno == EAGAIN || errno == EINTR || fail(client, "", strerror(errno));
+    }
+    if (client->consumed > client->input.size / 2) {
+        buf_consume(&client->input, client->consumed);
+        client->consumed = 0;
+    }
+    if (client->tls == NULL) {
+        buf_put(&client->input, bytes, (size_t)size);
+    } else if (!decrypt(client, (struct bytes){bytes, (size_t)size})) {
+        return false;
+    }
+    client->has_received = client->has_received || client->input.size > 0;
+    return true;
+}
+
+bool redis_client_transfer(struct redis_client *client)
+{
+    return client->error[0] == '\0' && write_some(client) && read_some(client);
+}
+
+struct pollfd redis_client_pollfd(const struct redis_client *client)
+{
+    return (struct pollfd){.fd = client->fd,
+                           .events = has_output(client) ? POLLIN | POLLOUT : POLLIN};
+}
+
+/* Wait until the socket is ready, and transfer what is possible. */
+static bool wait_and_transfer(struct redis_client *client)
+{
+    struct pollfd ready = redis_client_pollfd(client);
+
+    if (client->error[0] != '\0') {
+        return false;
+    }
+    if (poll(&ready, 1, client->timeout_ms) == 0) {
+        bool in_handshake = client->tls != NULL && !tls_session_is_established(client->tls);
+        return fail(client, "the host accepts connections, but the node does not reply ",
+                    in_handshake ? "(does it use TLS, or is the process paused?)"
+                                 : "(is the process paused?)");
+    }
+    return write_some(client) && ((ready.revents & ~POLLOUT) == 0 || read_some(client));
+}
+
+bool redis_client_flush(struct redis_client *client)
+{
+    bool is_ok = client->error[0] == '\0' && write_some(client);
+
+    while (is_ok && has_output(client)) {
+        is_ok = wait_and_transfer(client);
+    }
+    return is_ok;
+}
+
+/* --- Connecting ------------------------------------------------------------------------------- */
+
+static bool is_loopback(const struct addrinfo *address)
+{
+    const struct sockaddr_in *v4 = (const void *)address->ai_addr;
+    const struct sockaddr_in6 *v6 = (const void *)address->ai_addr;
+
+    return address->ai_family == AF_INET ? ntohl(v4->sin_addr.s_addr) >> 24 == IN_LOOPBACKNET
+                                         : IN6_IS_ADDR_LOOPBACK(&v6->sin6_addr);
+}
+
+/* Set client->fd and return 0, or return an errno value. */
+static int dial_address(struct redis_client *client, const struct addrinfo *to, const char *source)
+{
+    static const int on = 1;
+    struct sockaddr_in from = {.sin_family = AF_INET};
+    int fd = socket(to->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+
+    if (fd < 0) {
+        return errno;
+    }
+    if (source != NULL && to->ai_family == AF_INET && is_loopback(to) &&
+        inet_pton(AF_INET, source, &from.sin_addr) == 1) {
+        (void)bind(fd, (const struct sockaddr *)&from, sizeof(from)); /* Any source will do. */
+    }
+    int error = connect(fd, to->ai_addr, to->ai_addrlen) == 0 ? 0 : errno;
+    if (error == EINPROGRESS) {
+        struct pollfd ready = {.fd = fd, .events = POLLOUT};
+        socklen_t size = sizeof(error);
+        error = ETIMEDOUT;
+        if (poll(&ready, 1, client->timeout_ms) > 0) {
+            (void)getsockopt(fd, SOL_SOCKET, SO_ERROR, &error, &size);
+        }
+    }
+    if (error != 0) {
+        (void)close(fd);
+        return error;
+    }
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
+    client->fd = fd;
+    return 0;
+}
+
+static bool dial(struct redis_client *client, const char *host, int port, const char *source,
+                 bool *is_local)
 {
     const struct addrinfo hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM};
-    const struct timeval timeout = {.tv_sec = timeout_s};
     struct addrinfo *found = NULL;
-    redisContext *redis = NULL;
+    char service[16];
 
-    if (getaddrinfo(host, NULL, &hints, &found) != 0) {
-        return redisConnectWithTimeout(host, port, timeout); /* hiredis reports the failure. */
+    snprintf(service, sizeof(service), "%d", port);
+    int error = getaddrinfo(host, service, &hints, &found);
+    if (error != 0) {
+        return fail(client, "", gai_strerror(error));
     }
-    for (const struct addrinfo *it = found; it != NULL && (redis == NULL || redis->err != 0);
-         it = it->ai_next) {
-        char numeric[NI_MAXHOST] = "";
-        (void)getnameinfo(it->ai_addr, it->ai_addrlen, numeric, sizeof(numeric), NULL, 0,
-                          NI_NUMERICHOST);
-        redisFree(redis);
-        redis = redisConnectWithTimeout(numeric, port, timeout);
+    for (const struct addrinfo *it = found; it != NULL && client->fd < 0; it = it->ai_next) {
+        error = dial_address(client, it, source);
+        *is_local = is_loopback(it);
     }
     freeaddrinfo(found);
-    return redis;
+    return error == 0 || fail(client, "", strerror(error));
 }
 
-struct redisReply *redis_client_auth(struct redisContext *redis, const char *password)
+static bool handshake(struct redis_client *client, const struct tls_client_options *options,
+                      const char *server_name)
 {
-    const char *user = getenv("RINGFORT_USER");
-    bool is_named = user != NULL && user[0] != '\0';
+    struct ssl_ctx_st *context = tls_context_new_client(options, client->error);
 
-    return redisCommand(redis, "AUTH %s %s", is_named ? user : "default", password);
+    if (context == NULL) {
+        client->was_refused = true;
+        return false;
+    }
+    client->tls = tls_session_connect(context, server_name);
+    tls_context_free(context);
+    bool is_ok = decrypt(client, (struct bytes){0});
+    while (is_ok && !tls_session_is_established(client->tls)) {
+        is_ok = wait_and_transfer(client);
+    }
+    return is_ok && redis_client_flush(client);
 }
 
-const char *redis_client_error(const redisContext *redis)
+static void log_in(struct redis_client *client, const char *user, const char *password)
 {
-    return strcmp(redis->errstr, strerror(EAGAIN)) == 0
-               ? "the host accepts connections, but the node does not reply (is the process "
-                 "paused?)"
-           : redis->err == REDIS_ERR_EOF
-               ? "the connection was closed: is this the node's client port (client-listen)?"
-               : redis->errstr;
+    redisReply *reply =
+        redis_client_command(client, "AUTH %s %s", user != NULL ? user : "default", password);
+
+    if (reply != NULL && reply->type == REDIS_REPLY_ERROR) {
+        client->was_refused = !redis_client_is_retryable(reply);
+        (void)fail(client, "the password was refused: ", reply->str);
+    }
+    freeReplyObject(reply);
+}
+
+struct redis_client *redis_client_connect(const char *host, int port,
+                                          const struct redis_client_options *options)
+{
+    struct redis_client *client = mem_alloc_zero(1, sizeof(*client));
+    bool is_local = false;
+
+    client->fd = -1;
+    client->timeout_ms = options->timeout_ms;
+    client->reader = redisReaderCreate();
+    ASSERT(client->reader != NULL);
+    buf_init(&client->queued, SIZE_MAX);
+    buf_init(&client->sending, SIZE_MAX);
+    buf_init(&client->input, SIZE_MAX);
+    bool is_ok = dial(client, host, port, options->loopback_source, &is_local);
+    if (is_ok && options->uses_tls) {
+        const char *name = options->server_name;
+        is_ok = handshake(client, &options->tls, name != NULL || is_local ? name : host);
+    }
+    if (is_ok && options->password != NULL) {
+        log_in(client, options->user, options->password);
+    }
+    return client;
+}
+
+void redis_client_free(struct redis_client *client)
+{
+    if (client == NULL) {
+        return;
+    }
+    if (client->tls != NULL && client->error[0] == '\0' && !has_output(client)) {
+        tls_session_end(client->tls, &client->sending);
+        (void)write_some(client);
+    }
+    if (client->fd >= 0) {
+        (void)close(client->fd);
+    }
+    tls_session_free(client->tls);
+    redisReaderFree(client->reader);
+    buf_release(&client->queued);
+    buf_release(&client->sending);
+    buf_release(&client->input);
+    mem_free(client);
+}
+
+const char *redis_client_error(const struct redis_client *client)
+{
+    return client->error[0] != '\0' ? client->error : NULL;
+}
+
+bool redis_client_was_refused(const struct redis_client *client)
+{
+    return client->was_refused;
+}
+
+void redis_client_set_timeout(struct redis_client *client, int timeout_ms)
+{
+    client->timeout_ms = timeout_ms;
+}
+
+/* --- Commands and replies --------------------------------------------------------------------- */
+
+/* Append a line such as "*3\r\n". buf_printf() would dominate the cost of a bulk load. */
+static void put_header(struct buf *out, char type, size_t number)
+{
+    char line[24], *at = line + sizeof(line);
+
+    *--at = '\n';
+    *--at = '\r';
+    do {
+        *--at = (char)('0' + number % 10);
+        number /= 10;
+    } while (number > 0);
+    *--at = type;
+    buf_put(out, at, (size_t)(line + sizeof(line) - at));
+}
+
+static void put_argument(struct buf *out, struct bytes argument)
+{
+    put_header(out, '$', argument.size);
+    buf_put_bytes(out, argument);
+    buf_put(out, "\r\n", 2);
+}
+
+void redis_client_append(struct redis_client *client, size_t count, const struct bytes *arguments)
+{
+    put_header(&client->queued, '*', count);
+    for (size_t i = 0; i < count; i++) {
+        put_argument(&client->queued, arguments[i]);
+    }
+}
+
+void redis_client_append_raw(struct redis_client *client, struct bytes bytes)
+{
+    buf_put_bytes(&client->queued, bytes);
+}
+
+static struct bytes take_input(struct redis_client *client, size_t size_max)
+{
+    size_t size = MIN(client->input.size - client->consumed, size_max);
+
+    if (size == 0) {
+        return (struct bytes){0};
+    }
+    client->consumed += size;
+    return (struct bytes){client->input.data + client->consumed - size, size};
+}
+
+redisReply *redis_client_take_reply(struct redis_client *client)
+{
+    void *reply = NULL;
+
+    while (redisReaderGetReply(client->reader, &reply) == REDIS_OK) {
+        struct bytes more = reply == NULL ? take_input(client, FEED_SIZE) : (struct bytes){0};
+        if (more.size == 0) {
+            return reply;
+        }
+        (void)redisReaderFeed(client->reader, (const char *)more.data, more.size);
+    }
+    (void)fail(client, "the reply is not in the Redis protocol: ", client->reader->errstr);
+    return NULL;
+}
+
+struct bytes redis_client_take_raw(struct redis_client *client, size_t size_max)
+{
+    redisReader *reader = client->reader;
+    size_t size = MIN(reader->len - reader->pos, size_max);
+
+    if (size == 0) {
+        return take_input(client, size_max);
+    }
+    reader->pos += size; /* The reader was fed more than its last reply. */
+    return (struct bytes){(const uint8_t *)reader->buf + reader->pos - size, size};
+}
+
+redisReply *redis_client_read_reply(struct redis_client *client)
+{
+    redisReply *reply = redis_client_take_reply(client);
+
+    while (reply == NULL && wait_and_transfer(client)) {
+        reply = redis_client_take_reply(client);
+    }
+    return reply;
+}
+
+struct bytes redis_client_read_raw(struct redis_client *client, size_t size_max)
+{
+    struct bytes bytes = redis_client_take_raw(client, size_max);
+
+    ASSERT(size_max > 0);
+    while (bytes.size == 0 && wait_and_transfer(client)) {
+        bytes = redis_client_take_raw(client, size_max);
+    }
+    return bytes;
+}
+
+redisReply *redis_client_command(struct redis_client *client, const char *format, ...)
+{
+    char *command = NULL;
+    va_list arguments;
+
+    va_start(arguments, format);
+    int size = redisvFormatCommand(&command, format, arguments);
+    va_end(arguments);
+    ASSERT(size > 0);
+    buf_put(&client->queued, command, (size_t)size);
+    redisFreeCommand(command);
+    return redis_client_read_reply(client);
+}
+
+redisReply *redis_client_command_argv(struct redis_client *client, int count,
+                                      const char *const *arguments)
+{
+    put_header(&client->queued, '*', (size_t)count);
+    for (int i = 0; i < count; i++) {
+        put_argument(&client->queued, bytes_of(arguments[i]));
+    }
+    return redis_client_read_reply(client);
 }
 
 bool redis_client_is_retryable(const redisReply *reply)

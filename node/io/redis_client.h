@@ -1,21 +1,81 @@
-/* node/io/redis_client.h - blocking connections to the client port of a node, based on hiredis.
+/* node/io/redis_client.h - a client connection to a node or a Redis server, with or without TLS.
  *
- * The subcommands use them, and so does a joining node before its event loop starts. */
+ * The subcommands use it, and so does a joining node before its event loop starts. Replies are
+ * parsed by hiredis, and the caller frees them with freeReplyObject(). The socket is this module's
+ * own, because hiredis 0.14 has no TLS.
+ *
+ * A call waits for at most the timeout without progress. The first failure is final: all later
+ * calls fail too, and redis_client_error() explains why. A connection reads while it waits to
+ * write, so a pipeline of any size cannot deadlock; the caller bounds the commands in flight. */
 #pragma once
 
-#include <stdbool.h>
+#include "base/bytes.h"
+#include "node/tls/context.h"
 
-struct redisContext;
+struct pollfd;
 struct redisReply;
+struct redis_client;
 
-/* Connect to the first address of `host` that accepts within `timeout_s` seconds. The caller frees
- * the result, which is NULL or has `err` set on failure. */
-struct redisContext *redis_client_dial(const char *host, int port, int timeout_s);
-/* Send AUTH for the user in the environment variable RINGFORT_USER, or for "default". The caller
- * frees the reply, which is NULL if the connection failed. */
-struct redisReply *redis_client_auth(struct redisContext *redis, const char *password);
-/* Explain why a command got no reply. The text is valid as long as the connection. */
-const char *redis_client_error(const struct redisContext *redis);
+/* The strings are borrowed until redis_client_connect() returns, and NULL if they are not set. */
+struct redis_client_options {
+    const char *user; /* NULL for the default user. */
+    const char *password;
+    bool uses_tls;
+    struct tls_client_options tls;
+    /* The name for which the server's certificate must be valid. By default that is the host,
+     * unless it has a loopback address, which certificates rarely list. */
+    const char *server_name;
+    const char *loopback_source; /* The source address of a connection to 127.0.0.0/8. */
+    int timeout_ms;              /* -1 waits forever. */
+};
+
+/* Return the options in the environment: RINGFORT_USER, RINGFORT_PASSWORD or REDISCLI_AUTH,
+ * RINGFORT_TLS, RINGFORT_CACERT, RINGFORT_CERT, RINGFORT_KEY, RINGFORT_SNI and RINGFORT_INSECURE.
+ * Each of the last five implies TLS. The timeout is three seconds. */
+struct redis_client_options redis_client_options_from_environment(void);
+
+/* Connect to the first address of `host` that accepts, perform the TLS handshake, and log in if
+ * there is a password. Never returns NULL: check redis_client_error(), and free the result. */
+struct redis_client *redis_client_connect(const char *host, int port,
+                                          const struct redis_client_options *options);
+/* Close the connection, discarding unsent commands. NULL is allowed. */
+void redis_client_free(struct redis_client *client);
+/* Return why the connection has failed, or NULL if it has not. */
+const char *redis_client_error(const struct redis_client *client);
+/* Return whether the failure is one that retrying cannot cure: a certificate or the password was
+ * refused, or a file cannot be used. */
+bool redis_client_was_refused(const struct redis_client *client);
+/* Change the timeout. -1 waits forever. */
+void redis_client_set_timeout(struct redis_client *client, int timeout_ms);
+
+/* Send a command in hiredis's format (%s, %b, %d...), and return the next reply or NULL. */
+struct redisReply *redis_client_command(struct redis_client *client, const char *format, ...);
+/* Send a command of `count` strings, and return the next reply or NULL. */
+struct redisReply *redis_client_command_argv(struct redis_client *client, int count,
+                                             const char *const *arguments);
+
+/* Queue a command of `count` binary-safe arguments, which are copied. */
+void redis_client_append(struct redis_client *client, size_t count, const struct bytes *arguments);
+/* Queue bytes that are already in the Redis protocol. */
+void redis_client_append_raw(struct redis_client *client, struct bytes bytes);
+/* Wait until the kernel has accepted everything queued. Return false on failure. */
+MUST_CHECK bool redis_client_flush(struct redis_client *client);
+/* Send what is queued, and wait for the next reply. Return NULL on failure. */
+struct redisReply *redis_client_read_reply(struct redis_client *client);
+/* Send what is queued, wait for input, and return up to `size_max` bytes that follow the last
+ * reply, unparsed. They are valid until the next call. The result is empty on failure. */
+struct bytes redis_client_read_raw(struct redis_client *client, size_t size_max);
+
+/* Return what to pass to poll(2), for a caller that drives several connections. Before polling,
+ * the caller takes replies until redis_client_take_reply() returns NULL. */
+struct pollfd redis_client_pollfd(const struct redis_client *client);
+/* Write and read what is possible without waiting. Return false on failure. */
+MUST_CHECK bool redis_client_transfer(struct redis_client *client);
+/* Return the next reply that has been read completely, or NULL. Makes no system call. */
+struct redisReply *redis_client_take_reply(struct redis_client *client);
+/* Like redis_client_read_raw(), but only for bytes that have been read. Makes no system call. */
+struct bytes redis_client_take_raw(struct redis_client *client, size_t size_max);
+
 /* Return whether a membership command should be repeated after this reply: NULL, nil (the members
  * have not agreed yet), -LOADING or -TRYAGAIN. */
 bool redis_client_is_retryable(const struct redisReply *reply);
