@@ -1,0 +1,30 @@
+# The regression gate on instruction counts; see gate.py.
+find_path(CALLGRIND_INCLUDE valgrind/callgrind.h)
+if(NOT CALLGRIND_INCLUDE OR RINGFORT_FUZZ)
+  return()
+endif()
+add_executable(instructions main.c cluster.c)
+if(NOT CMAKE_C_FLAGS MATCHES "-fsanitize=address")
+  # Other presets build the program for profiling only, because their counts differ from the recorded ones.
+  target_link_libraries(instructions PRIVATE rf_node_pure rf_storage_memory)
+  return()
+endif()
+
+# Valgrind cannot run code that is built with AddressSanitizer, so the core is compiled a second time.
+# Folders that take no part in SET, GET or HSET are not optimised, which shortens the build.
+set(files ${BASE_FILES} ${RING_FILES} ${GOSSIP_FILES} ${QUORUM_FILES} ${STORAGE_FILES} ${NODE_PURE_FILES})
+set(cold ${files})
+list(FILTER cold INCLUDE REGEX
+  "/(gossip|storage|quorum/(scrub|transfer|repair)|node/(cluster|config|identity|info|script|command/admin|types/(generic|rdb|sort|stream|zset)))/[^/]*$")
+set_source_files_properties(${cold} PROPERTIES COMPILE_OPTIONS -O0)
+add_library(unsanitized_core STATIC ${files})
+target_compile_options(unsanitized_core PUBLIC -O2 -g0 -fno-sanitize=all -w)
+target_link_options(unsanitized_core PUBLIC -fno-sanitize=all)
+target_link_libraries(unsanitized_core PUBLIC ${BASE_LIBRARIES} PkgConfig::LUA m)
+target_link_libraries(instructions PRIVATE unsanitized_core)
+
+string(REGEX MATCH "^[0-9]+" compiler_major ${CMAKE_C_COMPILER_VERSION})
+file(WRITE ${CMAKE_CURRENT_BINARY_DIR}/toolchain.txt "${CMAKE_SYSTEM_PROCESSOR} ${CMAKE_C_COMPILER_ID} ${compiler_major}\n")
+set(gate ${MODEL_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/gate.py $<TARGET_FILE:instructions>)
+add_test(NAME instructions COMMAND ${gate})
+add_test(NAME instructions_negative COMMAND ${gate} --negative)
