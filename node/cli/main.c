@@ -1,5 +1,6 @@
 /* node/cli/main.c - the entry point of the `ringfort` program, with the table of subcommands and
  * their help. */
+#include "node/cli/bench.h"
 #include "node/cli/demo.h"
 #include "node/cli/join.h"
 #include "node/cli/members.h"
@@ -67,6 +68,20 @@ static const struct subcommand SUBCOMMANDS[] = {
      "is no other replica, --rebuild discards the records that cannot be read.\n"
      "If a replica is down, the comparison waits for it for up to a minute. The exit status is 0 "
      "if all replicas are identical afterwards."},
+    {"bench", bench_main, "bench [-h HOST] [-p PORT] [--rate N] [--duration SECONDS] [OPTION ...]",
+     "Generate load, and measure throughput and latency.",
+     "Sends GETs and SETs to a node or a Redis server, or to each of --nodes HOST:PORT,... Every "
+     "key starts with --prefix (default ringfort-bench:). --preload first writes every key, "
+     "--preload-from N starts at key number N, and --cleanup deletes the keys at the end.\n"
+     "Workload: --reads PERCENT (default 50), --keys N (100000), --value-size BYTES (100), and "
+     "--distribution uniform or zipf, with --zipf-exponent X (0.99). --command 'HSET __key__ "
+     "__number__ __value__' sends that command instead; the word ; separates several commands.\n"
+     "Load: each of --connections N (50) sends --pipeline N (1) requests and waits for the "
+     "replies. With --rate N, requests are sent at N per second regardless of the replies, and "
+     "latency counts from the time when a request was due.\n"
+     "The run ends after --duration SECONDS (10), after --requests N, or on Ctrl-C. A connection "
+     "is closed if a reply takes longer than --timeout SECONDS (10). --json prints the results as "
+     "JSON, and --quiet hides the progress. The exit status is 1 if any request failed."},
     {"join", join_main, "join HOST:PORT[,HOST:PORT...] [--plan] [-c FILE] [--KEY VALUE ...]",
      "Run a node that joins a running cluster.",
      "Runs one node, like `ringfort server --join HOST:PORT`. HOST:PORT is the client address of "

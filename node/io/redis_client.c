@@ -156,6 +156,11 @@ static bool read_some(struct redis_client *client)
     return true;
 }
 
+bool redis_client_send(struct redis_client *client)
+{
+    return client->error[0] == '\0' && write_some(client);
+}
+
 bool redis_client_transfer(struct redis_client *client)
 {
     return client->error[0] == '\0' && write_some(client) && read_some(client);

@@ -69,6 +69,8 @@ struct bytes redis_client_read_raw(struct redis_client *client, size_t size_max)
 /* Return what to pass to poll(2), for a caller that drives several connections. Before polling,
  * the caller takes replies until redis_client_take_reply() returns NULL. */
 struct pollfd redis_client_pollfd(const struct redis_client *client);
+/* Write what is possible without waiting. Return false on failure. */
+MUST_CHECK bool redis_client_send(struct redis_client *client);
 /* Write and read what is possible without waiting. Return false on failure. */
 MUST_CHECK bool redis_client_transfer(struct redis_client *client);
 /* Return the next reply that has been read completely, or NULL. Makes no system call. */

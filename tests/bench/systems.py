@@ -1,8 +1,10 @@
-"""Starts and stops the systems that `./dev bench` compares."""
+"""Starts and stops the systems that the benchmarks compare.
+
+Every system has `ports`, `version`, pids() and close(). All of them sync a write before they reply.
+"""
 
 import os
 import re
-import shlex
 import shutil
 import sys
 import tempfile
@@ -10,56 +12,66 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
 
-from cluster import (Cluster, Connection, cpu_seconds, reserve_ports, run, spawn, start_redis, stop,  # noqa: E402
-                     wait_until)
+from cluster import Cluster, Connection, reserve_ports, run, spawn, stop, wait_until  # noqa: E402
 
-REDIS_OPTIONS = ["--save", "", "--appendonly", "yes", "--auto-aof-rewrite-percentage", "0"]
-QUIET_WINDOW_S = 0.5
-QUIET_PART = 0.03   # Fraction of one core below which a system counts as idle.
-QUIET_S_MAX = 20
+QUIET_WINDOW_S = 0.1
+QUIET_FRACTION = 0.05  # The share of one core below which a process counts as idle.
 
 
-def wait_quiet(system):
-    """Wait until the system's processes have been idle long enough for its counters to settle."""
-    pids = system.pids()
-    deadline = time.monotonic() + QUIET_S_MAX
-    quiet_windows = 0
-    while quiet_windows < system.quiet_windows and time.monotonic() < deadline:
-        before = cpu_seconds(pids)
+def cpu_seconds(system):
+    """Return the user and system time of all processes of a system, to the nanosecond."""
+    # This is the clock id that clock_getcpuclockid(3) returns on Linux.
+    return sum(time.clock_gettime(~pid << 3 | 2) for pid in system.pids())
+
+
+def wait_quiet(system, seconds_max=20):
+    """Wait until a system has finished its background work, such as compaction."""
+    deadline = time.monotonic() + seconds_max
+    while time.monotonic() < deadline:
+        before = cpu_seconds(system)
         time.sleep(QUIET_WINDOW_S)  # This sleep is the measurement window.
-        used = cpu_seconds(pids) - before
-        quiet_windows = quiet_windows + 1 if used <= QUIET_PART * QUIET_WINDOW_S * len(pids) else 0
+        if cpu_seconds(system) - before <= QUIET_FRACTION * QUIET_WINDOW_S * len(system.pids()):
+            return
+
+
+def ask(port, *command):
+    """Return a server's reply, or None if the server does not listen yet."""
+    try:
+        with Connection(port) as connection:
+            return connection.call(*command)
+    except OSError:
+        return None
 
 
 class Ringfort:
-    """Three nodes; clients talk to the first."""
+    """A `ringfort demo`, which has default settings apart from `options`."""
 
-    quiet_windows = 3  # INFO updates its process counters once per second.
-
-    def __init__(self, name, binary, options, workloads):
-        self.name = name
-        self.workloads = workloads
-        self.cluster = Cluster(binary, options=options)
-        self.cluster.start()
-        self.cluster.wait_all_live()
-        self.port = self.cluster[0].port
-        self.command = shlex.join(["ringfort"] + self.cluster.command()[1:])
-        with self.cluster[0].connect() as connection:
-            self.command += f" (cache-bytes {connection.call('CONFIG', 'GET', 'cache-bytes')[1].decode()} per node)"
+    def __init__(self, binary, options=None, nodes=3):
+        self.cluster = Cluster(binary, nodes, options)
         self.version = run([binary, "--version"]).split()[1]
+        try:
+            self.start()
+        except BaseException:
+            self.cluster.clean_up()
+            raise
+        self.ports = [node.port for node in self.cluster]
+
+    def start(self):
+        self.cluster.start()
+        for node in self.cluster:
+            run([self.cluster.binary, "status", "-p", str(node.port), "--wait", "120"], seconds=150)
+
+    def restart(self, options):
+        """Restart all nodes with other options. The data is kept."""
+        self.cluster.stop()
+        self.cluster.options = options
+        self.start()
+
+    def cache_bytes(self):
+        return ask(self.ports[0], "CONFIG", "GET", "cache-bytes")[1].decode()
 
     def pids(self):
         return [node.pid for node in self.cluster]
-
-    def counters(self):
-        """Growing counters of INFO, summed over the nodes."""
-        total = {}
-        for node in self.cluster:
-            with node.connect() as connection:
-                for name, text in connection.info().items():
-                    if re.fullmatch(r"\d+", text):
-                        total[name] = total.get(name, 0) + int(text)
-        return total
 
     def close(self):
         try:
@@ -68,64 +80,25 @@ class Ringfort:
             self.cluster.clean_up()
 
 
-class Redis:
-    """One redis-server with an append-only file."""
+class Servers:
+    """Processes of one program, each with its own port, directory and configuration file."""
 
-    quiet_windows = 1
-
-    def __init__(self, fsync, workloads):
-        self.name = f"redis {fsync}"
-        self.workloads = workloads
+    def __init__(self, program):
+        self.program = program
+        self.version = re.search(r"\d+\.\d+\.\d+", run([program, "--version"]))[0]
         self.directory = tempfile.mkdtemp(prefix="ringfort-bench-")
-        options = REDIS_OPTIONS + ["--appendfsync", fsync]
-        self.command = shlex.join(["redis-server"] + options)
-        self.process, self.port = start_redis(self.directory, *options)
-        self.version = re.search(r"v=(\S+)", run(["redis-server", "--version"]))[1]
+        self.processes, self.ports = [], []
 
-    def pids(self):
-        return [self.process.pid]
-
-    def counters(self):
-        return {}
-
-    def close(self):
-        try:
-            stop(self.process)
-        finally:
-            shutil.rmtree(self.directory, ignore_errors=True)
-
-
-class Kvrocks:
-    """A master and two asynchronous replicas. The master replies after syncing its own disk."""
-
-    quiet_windows = 1
-    counters = staticmethod(dict)
-
-    def __init__(self, workloads):
-        self.name = "kvrocks"
-        self.workloads = workloads
-        self.directory = tempfile.mkdtemp(prefix="ringfort-bench-")
-        self.processes = []
-        self.port, *replicas = ports = [reserve_ports() for _ in range(3)]
-        self.command = "kvrocks, rocksdb.write_options.sync yes, and two replicas"
-        self.version = re.search(r"([0-9]+[.][0-9.]+)", run(["kvrocks", "--version"]))[1]
-        for port in ports:
-            self.start(port, f"slaveof 127.0.0.1 {self.port}\n" if port in replicas else "")
-        wait_until(lambda: self.linked() == len(replicas), "its replicas follow")
-
-    def start(self, port, more):
+    def start(self, flags, settings):
+        """Start one more server. `flags` precede the path of its configuration file."""
+        port = reserve_ports()
         home = os.path.join(self.directory, str(port))
         os.mkdir(home)
         with open(os.path.join(home, "conf"), "w", encoding="utf-8") as file:
-            file.write(f"bind 127.0.0.1\nport {port}\ndir {home}\nrocksdb.write_options.sync yes\n{more}")
-        self.processes.append(spawn(["kvrocks", "-c", os.path.join(home, "conf")], os.path.join(home, "log")))
-
-    def linked(self):
-        try:
-            with Connection(self.port) as connection:
-                return int(connection.info("replication").get("connected_slaves", 0))
-        except OSError:
-            return 0
+            file.write("\n".join(["bind 127.0.0.1", f"port {port}", f"dir {home}", *settings, ""]))
+        self.processes.append(spawn([self.program, *flags, file.name], os.path.join(home, "log")))
+        self.ports.append(port)
+        wait_until(lambda: ask(port, "PING") == "PONG", f"{self.program} answers; see {home}/log")
 
     def pids(self):
         return [process.pid for process in self.processes]
@@ -136,3 +109,23 @@ class Kvrocks:
                 stop(process)
         finally:
             shutil.rmtree(self.directory, ignore_errors=True)
+
+
+class Redis(Servers):
+    """One redis-server or valkey-server with an append-only file, which is never rewritten."""
+
+    def __init__(self, program):
+        super().__init__(program)
+        self.start([], ['save ""', "appendonly yes", "appendfsync always", "auto-aof-rewrite-percentage 0"])
+
+
+class Kvrocks(Servers):
+    """A master and two asynchronous replicas. The master replies after syncing its own disk."""
+
+    def __init__(self):
+        super().__init__("kvrocks")
+        for replica in (False, True, True):
+            self.start(["-c"], ["rocksdb.write_options.sync yes",
+                                *([f"slaveof 127.0.0.1 {self.ports[0]}"] if replica else [])])
+        wait_until(lambda: b"connected_slaves:2" in ask(self.ports[0], "INFO", "replication"),
+                   "the replicas of Kvrocks are connected")

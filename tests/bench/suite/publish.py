@@ -1,0 +1,59 @@
+"""Generates the figures in the documents from docs/benchmarks.json, so that none is typed by hand.
+
+The text between `<!-- bench:NAME -->` and `<!-- /bench -->` in a page belongs to this module.
+"""
+
+import re
+
+from cluster import check
+
+from . import plots, results, tables
+
+PUBLISHED = results.ROOT / "docs/benchmarks.json"
+ROUNDS_MIN = 3
+
+
+def image(name, folder):
+    return f"![{plots.TITLES[name]}]({folder}/{plots.file_name(name)})"
+
+
+def fill(path, blocks):
+    """Return the text of a page, with `blocks` ({name: Markdown}) between their markers."""
+    text = path.read_text()
+    for name, block in blocks.items():
+        found = re.search(rf"<!-- bench:{name} -->\n(.*?)<!-- /bench -->", text, re.DOTALL)
+        check(found, f"{path} lacks the markers of bench:{name}")
+        text = f"{text[:found.start(1)]}{block}\n{text[found.end(1):]}"
+    return text
+
+
+def generated_files(runs):
+    """Return {path: text} for every file that shows figures of `runs`."""
+    files = {results.ROOT / "docs/images" / name: text for name, text in plots.all_plots(runs).items()}
+    page, readme = results.ROOT / "docs/benchmarks.md", results.ROOT / "README.md"
+    files[page] = fill(page, {name: (image(name, "images") + "\n\n" if name in plots.TITLES else "") +
+                              tables.section(name, run) for name, run in runs.items()})
+    if "default" in runs and "latency" in runs:
+        files[readme] = fill(readme, {"summary": f"{tables.summary(runs['default'])}\n\n{image('latency', 'docs/images')}"})
+    return files
+
+
+def publish(runs):
+    """Merge `runs` into the published results, and regenerate the documents."""
+    for name, run in runs.items():
+        check(run.conditions["rounds"] >= ROUNDS_MIN, f"the section {name} has fewer than {ROUNDS_MIN} rounds")
+    merged = {**results.read(PUBLISHED), **runs}
+    check(merged, "there are no results: run ./dev bench first")
+    files = generated_files(merged)
+    results.write(PUBLISHED, merged)
+    for path, text in files.items():
+        path.write_text(text)
+        print(f"wrote {path.relative_to(results.ROOT)}")
+
+
+def verify():
+    """Fail unless the documents show exactly the published results."""
+    runs = results.read(PUBLISHED)
+    check(runs, f"{PUBLISHED} has no results")
+    for path, text in generated_files(runs).items():
+        check(path.exists() and path.read_text() == text, f"{path} differs from {PUBLISHED}: run ./dev bench --publish")

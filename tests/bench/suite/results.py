@@ -1,0 +1,60 @@
+"""Reads and writes the result file, which maps the name of each section to its latest run.
+
+A run has the conditions (date, commit, machine, rounds, seconds) and one row per case. A row has
+the figures of every round: cpu_us per request, rate, failed, and p50, p99 and p99.9 in milliseconds.
+"""
+
+import datetime
+import json
+import os
+import pathlib
+import platform
+import re
+import statistics
+import subprocess
+
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+
+
+class Run:
+    """One section of the result file."""
+
+    def __init__(self, entry):
+        self.conditions = entry
+        self.rows = entry["rows"]
+
+    def distinct(self, field):
+        """Return the values of a field of the rows, in their order, without repetitions or None."""
+        return list(dict.fromkeys(row[field] for row in self.rows if row[field] is not None))
+
+    def row(self, system, workload=None, x=None):
+        """Return the first row that matches. Without `workload`, any row of `system` matches."""
+        return next(row for row in self.rows if row["system"] == system and
+                    (workload is None or (row["workload"], row["x"]) == (workload, x)))
+
+    def median(self, system, workload, x=None, figure="cpu_us"):
+        return statistics.median(figures[figure] for figures in self.row(system, workload, x)["rounds"])
+
+
+def conditions(given):
+    """Describe the machine, the source and the settings of a run that starts now."""
+    model = re.search(r"model name\s*: (.*)", pathlib.Path("/proc/cpuinfo").read_text())
+    memory_gb = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / 2**30
+    commit = subprocess.run("git rev-parse --short HEAD", shell=True, cwd=ROOT, text=True, capture_output=True,
+                            check=False).stdout.strip()
+    return {"date": datetime.date.today().isoformat(), "commit": commit or "unknown",
+            "machine": f"{os.cpu_count()} cores of {model[1] if model else platform.machine()}, {memory_gb:.0f} GB",
+            "rounds": given.rounds, "seconds": given.seconds}
+
+
+def read(path):
+    """Return {section: Run}, which is empty if the file does not exist."""
+    return {name: Run(entry) for name, entry in json.loads(path.read_text()).items()} if path.exists() else {}
+
+
+def write(path, runs):
+    """Replace the file atomically. The figures of a round share one line."""
+    text = json.dumps({name: run.conditions for name, run in runs.items()}, indent=1)
+    text = re.sub(r"\{[^{}\[]*\}", lambda found: json.dumps(json.loads(found[0])), text)
+    path.with_suffix(".tmp").write_text(text + "\n")
+    path.with_suffix(".tmp").replace(path)
