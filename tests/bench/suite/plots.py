@@ -1,7 +1,7 @@
 """Turns the results of a section into its plot."""
 
 from .sections import REDIS, RINGFORT
-from .svg import Axis, draw
+from .svg import Axis, choose_ticks, draw
 
 NAMES = {RINGFORT: "Ringfort, 3 replicas", REDIS: "redis-server, 1 node"}
 TITLES = {
@@ -27,7 +27,9 @@ def plot(name, run):
     if name == "latency":
         panels = {figure: {label: [(median(system, "mix", x, "rate"), median(system, "mix", x, figure)) for x in xs]
                            for system, label in NAMES.items()} for figure in ("p50", "p99", "p99.9")}
-        return draw(TITLES[name], panels, Axis("Requests per second"), Axis("Milliseconds", logarithmic=True))
+        axis = Axis("Milliseconds", logarithmic=True)
+        latencies = [y for series in panels.values() for line in series.values() for _, y in line]
+        return draw(TITLES[name], panels, Axis("Requests per second"), axis._replace(ticks=choose_ticks(axis, latencies)))
     panels = {workload: {label: [(x, median(system, workload, x)) for x in xs] for system, label in NAMES.items()}
               for workload in run.distinct("workload")}
     return draw(TITLES[name], panels, Axis(VARIABLES[name], logarithmic=name != "nodes", ticks=xs),

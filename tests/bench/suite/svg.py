@@ -71,7 +71,7 @@ def draw(title, panels, x_axis, y_axis):
                 f"<title>{escape(title)}</title>", '<rect width="100%" height="100%" fill="#fff"/>',
                 text(12, 24, title, "start", ' font-size="14" font-weight="bold"')]
     for index, name in enumerate(next(iter(panels.values()))):
-        x = WIDTH - 280 + 150 * index
+        x = WIDTH - 310 + 155 * index
         elements += [f'<circle cx="{x}" cy="20" r="5" fill="{COLOURS[index]}"/>', text(x + 10, 24, name, "start")]
     width = WIDTH / len(panels)
     for index, (name, series) in enumerate(panels.items()):

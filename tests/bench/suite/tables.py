@@ -55,7 +55,8 @@ def systems_table(run, cell):
 def summary(run):
     """Return the table of default settings with a short caption, for the README."""
     return (f"CPU time per operation over all server processes, with **default settings** and "
-            f"{run.rows[0]['keys']:,} keys of 100 bytes. `-P` is the pipeline depth.\n\n"
+            f"{run.rows[0]['keys']:,} keys of 100 bytes. `-P` is the pipeline depth. "
+            "[Benchmarks](docs/benchmarks.md) has more results, and `ringfort bench` measures your own cluster.\n\n"
             + systems_table(run, lambda system, workload: cost(run, system, workload)))
 
 
