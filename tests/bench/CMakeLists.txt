@@ -4,9 +4,7 @@ if(TARGET ringfort)
   add_test(NAME bench_smoke
     COMMAND ${E2E_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/run --only default latency --no-peers --keys 1000
             --rounds 1 --seconds 0.05 --ringfort $<TARGET_FILE:ringfort> --out ${CMAKE_CURRENT_BINARY_DIR}/smoke)
-  if(EXISTS ${CMAKE_SOURCE_DIR}/docs/benchmarks.json)
-    add_test(NAME bench_published COMMAND ${E2E_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/run --verify)
-  endif()
+  add_test(NAME bench_published COMMAND ${E2E_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/run --verify)
   add_test(NAME bench_large_smoke
     COMMAND ${E2E_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/large --seconds 1 --rounds 1 --rate 50
             --connections 2 --size 300000 --ringfort $<TARGET_FILE:ringfort>)

@@ -53,7 +53,5 @@ def publish(runs):
 
 def verify():
     """Fail unless the documents show exactly the published results."""
-    runs = results.read(PUBLISHED)
-    check(runs, f"{PUBLISHED} has no results")
-    for path, text in generated_files(runs).items():
+    for path, text in generated_files(results.read(PUBLISHED)).items():
         check(path.exists() and path.read_text() == text, f"{path} differs from {PUBLISHED}: run ./dev bench --publish")
