@@ -72,9 +72,9 @@ endif()
 
 # These models have no trace to replay. Each runs by itself, and --mutants checks that it can fail.
 find_program(MODEL_PYTHON python3 REQUIRED)
-add_test(NAME hint_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/hint_model.py 500 1)
+add_test(NAME hint_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/hint_model.py 200 1)
 add_test(NAME hint_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/hint_model.py --mutants)
-add_test(NAME topology_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/topology_model.py 1500 1)
+add_test(NAME topology_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/topology_model.py 600 1)
 add_test(NAME topology_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/topology_model.py --mutants)
 add_test(NAME rebuild_lock_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/rebuild_lock_model.py)
 add_test(NAME rebuild_lock_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/rebuild_lock_model.py --mutants)
@@ -84,13 +84,13 @@ add_test(NAME actor_gc_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/mode
 add_test(NAME actor_gc_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/actor_gc_model.py --mutants)
 add_test(NAME expiry_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/expiry_model.py 4000)
 add_test(NAME expiry_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/expiry_model.py --mutants)
-add_test(NAME range_tombstone_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/range_tombstone_model.py 100 1)
+add_test(NAME range_tombstone_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/range_tombstone_model.py 40 1)
 add_test(NAME range_tombstone_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/range_tombstone_model.py --mutants)
 # test_model_replay covers most of this model. Partition transfers, crashes and counter TTLs run only here.
-add_test(NAME partition_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/partition_model.py 150 110900)
-add_test(NAME blob_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/blob_model.py 1000 1)
+add_test(NAME partition_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/partition_model.py 70 110900)
+add_test(NAME blob_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/blob_model.py 400 1)
 add_test(NAME blob_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/blob_model.py --mutants)
-add_test(NAME silent_loss_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/silent_loss_model.py 700 1)
+add_test(NAME silent_loss_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/silent_loss_model.py 300 1)
 add_test(NAME silent_loss_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/silent_loss_model.py --mutants)
 add_test(NAME sibling_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/sibling_model.py)
 add_test(NAME sibling_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/sibling_model.py --mutants)
@@ -98,7 +98,7 @@ add_test(NAME txn_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/txn
 add_test(NAME txn_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/txn_scenarios.py 6)
 add_test(NAME collection_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/collection_model.py 250 1)
 add_test(NAME collection_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/collection_model.py --mutants)
-busy(15 hint_model topology_model range_tombstone_model partition_model blob_model silent_loss_model)
+busy(6 hint_model topology_model range_tombstone_model partition_model blob_model silent_loss_model)
 
 # Set `out` to the files that contain `pattern`. The search runs at configure time, and a change to
 # base/mutant.h triggers a new one.

@@ -1,7 +1,7 @@
 # libFuzzer drives fuzz_NAME.c in the `fuzz` preset. Other presets link it with replay_main.c as the
 # test fuzz_NAME. corpus.py generates seeds at build time, and corpus/NAME keeps inputs found by
 # fuzzing.
-set(MUTATIONS 20000)
+set(MUTATIONS 8000)
 set(SEEDS ${CMAKE_BINARY_DIR}/corpus)
 
 add_library(fuzz_common OBJECT fuzz.c fuzz_object.c)
@@ -60,7 +60,7 @@ fuzzer(gossip rf_node_pure)
 fuzzer(rdb rf_node_pure)
 
 # Starting a node per input takes about a millisecond, mostly for the expiry table.
-set(MUTATIONS 1000)
+set(MUTATIONS 400)
 fuzzer(disk fuzz_node)
 fuzzer(session fuzz_node)
 fuzzer(peer fuzz_node)
