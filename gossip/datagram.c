@@ -7,15 +7,6 @@
 
 static const uint8_t MAGIC[4] = {'R', 'F', 'G', '1'};
 
-static void mac_of(const struct datagram_key *key, struct bytes text, uint8_t out[32])
-{
-    if (key->secret.size > 0) {
-        hash_hmac_sha256(key->secret, text, out);
-    } else {
-        hash_siphash128(text, key->cluster_id, out);
-    }
-}
-
 void datagram_begin(struct buf *out, const struct datagram_key *key,
                     const struct datagram *datagram)
 {
@@ -38,16 +29,16 @@ void datagram_begin(struct buf *out, const struct datagram_key *key,
 
 void datagram_seal(struct buf *out, const struct datagram_key *key)
 {
-    uint8_t mac[32];
+    uint8_t checksum[DATAGRAM_MAC_SIZE];
 
-    mac_of(key, buf_bytes(out), mac);
-    buf_put(out, mac, DATAGRAM_MAC_SIZE);
+    hash_siphash128(buf_bytes(out), key->cluster_id, checksum);
+    buf_put(out, checksum, DATAGRAM_MAC_SIZE);
     ASSERT(out->size <= DATAGRAM_SIZE_MAX);
 }
 
 enum err datagram_get(struct bytes in, const struct datagram_key *key, struct datagram *out)
 {
-    uint8_t mac[32];
+    uint8_t checksum[DATAGRAM_MAC_SIZE];
 
     if (in.size < DATAGRAM_HEADER_SIZE + DATAGRAM_MAC_SIZE || in.size > DATAGRAM_SIZE_MAX ||
         memcmp(in.data, MAGIC, sizeof(MAGIC)) != 0 ||
@@ -55,13 +46,8 @@ enum err datagram_get(struct bytes in, const struct datagram_key *key, struct da
         return ERR_MALFORMED;
     }
     struct bytes text = {in.data, in.size - DATAGRAM_MAC_SIZE};
-    mac_of(key, text, mac);
-    bool is_authentic = hash_equal(mac, text.data + text.size, DATAGRAM_MAC_SIZE);
-    if (!is_authentic && key->accept.size > 0) {
-        hash_hmac_sha256(key->accept, text, mac);
-        is_authentic = hash_equal(mac, text.data + text.size, DATAGRAM_MAC_SIZE);
-    }
-    if (!is_authentic) {
+    hash_siphash128(text, key->cluster_id, checksum);
+    if (memcmp(checksum, text.data + text.size, sizeof(checksum)) != 0) {
         return ERR_CORRUPT;
     }
     struct reader reader = reader_of(text);

@@ -13,11 +13,11 @@
  *         73  subject's node id        16  the member that is being probed
  *         89  address               1 + n  PING: the sender's; relayed ACK: the subject's
  *             rumors             variable
- *        end  MAC                      16
+ *        end  checksum                 16
  *
- * The MAC is HMAC-SHA256 (RFC 2104) of the cluster secret, truncated to 128 bits. Without a secret
- * it is SipHash keyed by the cluster id, which only detects corruption. The run ids and the
- * sequence number defeat replays. The limit of 1,400 bytes avoids IP fragmentation. Pure. */
+ * The checksum is SipHash keyed by the cluster id, which only detects corruption. If the cluster
+ * has a secret, the caller encrypts and authenticates each datagram; the run ids and the sequence
+ * number then defeat replays. The limit of 1,400 bytes avoids IP fragmentation. Pure. */
 #pragma once
 
 #include "base/bytes.h"
@@ -50,17 +50,16 @@ struct datagram {
 
 struct datagram_key {
     uint8_t cluster_id[16];
-    struct bytes secret; /* Borrowed. Empty if the cluster has no secret. */
-    struct bytes accept; /* A second secret accepted during rotation, or empty. */
 };
 
 /* Write the header into the empty buffer `out`, ignoring datagram->rumors. The caller appends
  * rumors up to DATAGRAM_SIZE_MAX - DATAGRAM_MAC_SIZE bytes and then calls datagram_seal. */
 void datagram_begin(struct buf *out, const struct datagram_key *key,
                     const struct datagram *datagram);
-/* Append the MAC, which completes the datagram. */
+/* Append the checksum, which completes the datagram. */
 void datagram_seal(struct buf *out, const struct datagram_key *key);
-/* Authenticate and decode a datagram, except for its rumors. *out points into `in`. Return
- * ERR_CORRUPT for a wrong MAC, or ERR_MALFORMED for invalid input or another cluster's datagram. */
+/* Verify and decode a datagram, except for its rumors. *out points into `in`. Return
+ * ERR_CORRUPT for a wrong checksum, or ERR_MALFORMED for invalid input or another cluster's
+ * datagram. */
 MUST_CHECK enum err datagram_get(struct bytes in, const struct datagram_key *key,
                                  struct datagram *out);

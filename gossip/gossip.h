@@ -44,7 +44,7 @@ struct gossip_io {
 };
 
 struct gossip_options {
-    struct datagram_key key;     /* The secrets must outlive the gossip instance. */
+    struct datagram_key key;
     const struct roster *roster; /* Borrowed. Report changes with gossip_add and gossip_remove. */
     uint16_t self;
     uint64_t incarnation; /* This process's first incarnation, from rumor_incarnation. */

@@ -119,6 +119,8 @@ static bool on_control_frame(struct node *node, struct connection *connection,
     case WIRE_BOOTSTRAP:
         bootstrap_on_frame(&node->bootstrap, connection, frame->body);
         return true;
+    case WIRE_REMOVED: /* on_member_frame() handles a well-formed one. */
+        return false;
     case WIRE_ROLLBACK:
         peer_record_on_rollback(&node->records, member, frame->body);
         return true;
@@ -169,8 +171,7 @@ static bool on_member_frame(struct node *node, struct connection *connection,
     if (frame->hlc <= timestamp_limit(node->env.now.wall_ms)) {
         quorum_observe_hlc(node->env.quorum, frame->hlc);
     }
-    if (frame->type == WIRE_REMOVED) {
-        removed_on_notice(&node->removed, frame->body);
+    if (frame->type == WIRE_REMOVED && removed_on_notice(&node->removed, frame->body)) {
         return false;
     }
     if (is_message || !on_control_frame(node, connection, frame)) {

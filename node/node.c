@@ -17,6 +17,12 @@ void node_set_clock(struct node *node, uint64_t (*clock_ns)(void))
     node->clock_ns = clock_ns;
 }
 
+void node_set_tls_loader(struct node *node, struct tls_loader loader)
+{
+    ASSERT(node->clients == NULL);
+    node->tls_loader = loader;
+}
+
 void node_free(struct node *node)
 {
     wiring_release(node);

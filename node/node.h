@@ -15,6 +15,7 @@
 #pragma once
 
 #include "node/config/options.h"
+#include "node/config/tls_options.h"
 #include "node/env/event.h"
 
 struct node;
@@ -25,6 +26,8 @@ struct node *node_new(const struct options *options);
 /* Give the node a monotonic clock in nanoseconds, before its first event. The clock times commands
  * and makes long pipelines yield; the protocol never reads it. The default is the events' time. */
 void node_set_clock(struct node *node, uint64_t (*clock_ns)(void));
+/* Give the node the means to load certificates for CONFIG SET, before its first event. */
+void node_set_tls_loader(struct node *node, struct tls_loader loader);
 /* Free a node in any state. No effects are emitted. */
 void node_free(struct node *node);
 /* Handle one event. The event's time must not be earlier than that of the previous event. */

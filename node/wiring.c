@@ -591,6 +591,7 @@ void wiring_create_clients(struct node *node, uint64_t seed)
         .log = client_log,
         .stop = client_stop,
         .clock_ns = node->clock_ns,
+        .tls_loader = node->tls_loader,
     };
 
     ASSERT(node->clients == NULL);

@@ -58,6 +58,7 @@ struct node {
     /* The client side; NULL before EVENT_START. */
     struct clients *clients;
     uint64_t (*clock_ns)(void); /* See node_set_clock. */
+    struct tls_loader tls_loader;
 
     /* node/ */
     struct frames frames;

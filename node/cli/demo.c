@@ -416,12 +416,25 @@ static bool wait_until_serving(struct demo *demo, bool *interrupted)
 
 /* --- Output ----------------------------------------------------------------------------------- */
 
+/* Return the flags that redis-cli and the subcommands need, with placeholders for the files. */
+static const char *tls_flags(const struct options_tls *tls)
+{
+    bool needs_cert = tls->ca_cert_file[0] != '\0' && tls->auth_clients == TLS_AUTH_YES;
+
+    return tls->cert_file[0] == '\0' ? ""
+           : needs_cert              ? " --tls --cacert CA --cert CERT --key KEY"
+                                     : " --tls --cacert CA";
+}
+
 static void print_banner(const struct demo *demo, uint64_t took_ms)
 {
     const struct options *options = demo->config.options;
     bool is_alone = demo->config.nodes_count == 1;
     unsigned last = demo->config.nodes_count;
-    const char *auth = options->requirepass[0] == '\0' ? "" : " -a PASSWORD";
+    bool has_password = options->requirepass[0] != '\0';
+    const char *tls = tls_flags(&options->tls), *scheme = options->tls.http ? "https" : "http";
+    char auth[64];
+    snprintf(auth, sizeof(auth), "%s%s", tls, has_password ? " -a PASSWORD" : "");
     printf("%u node%s ready after %.1f s, with N=%u replicas per key, R=%u and W=%u. Data is in "
            "%s\n\n",
            last, is_alone ? " is" : "s are", (double)took_ms / 1000,
@@ -430,9 +443,9 @@ static void print_banner(const struct demo *demo, uint64_t took_ms)
     printf("  node  pid      clients          cluster clients  peers            status page\n");
     for (unsigned i = 0; i < last; i++) {
         unsigned port = demo->config.port + i;
-        printf("  n%-4u %-8d 127.0.0.1:%-6u 127.0.0.1:%-6u 127.0.0.1:%-6u http://127.0.0.1:%u\n",
+        printf("  n%-4u %-8d 127.0.0.1:%-6u 127.0.0.1:%-6u 127.0.0.1:%-6u %s://127.0.0.1:%u\n",
                i + 1, (int)demo->nodes[i].pid, port, port + DEMO_CLUSTER_PORT,
-               port + DEMO_PEER_PORT, port + DEMO_HTTP_PORT);
+               port + DEMO_PEER_PORT, scheme, port + DEMO_HTTP_PORT);
     }
     printf("\nIn another terminal:\n  redis-cli -p %u%s set greeting hello\n", demo->config.port,
            auth);
@@ -441,8 +454,8 @@ static void print_banner(const struct demo *demo, uint64_t took_ms)
         printf("  kill -9 %d\n", (int)demo->nodes[last - 1].pid);
         printf("  redis-cli -p %u%s get greeting\n", demo->config.port, auth);
     }
-    printf("  %s%s status -p %u\n\nCtrl-C stops all nodes.\n",
-           auth[0] == '\0' ? "" : "REDISCLI_AUTH=PASSWORD ", demo->program, demo->config.port);
+    printf("  %s%s status -p %u%s\n\nCtrl-C stops all nodes.\n",
+           has_password ? "REDISCLI_AUTH=PASSWORD " : "", demo->program, demo->config.port, tls);
 }
 
 /* Print `text`, quoted for a shell if necessary. */

@@ -2,6 +2,7 @@
 
 #include "node/config/parse.h"
 #include "node/io/config_file.h"
+#include "node/io/redis_client.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -127,6 +128,11 @@ bool demo_config_parse(struct demo_config *config, int count, char **arguments)
         if (!parse_one(config, argument + 2, value)) {
             return false;
         }
+    }
+    if (redis_client_options_from_environment().uses_tls &&
+        !demo_config_has(config, "tls-cert-file")) {
+        fprintf(stderr, "ringfort demo: --tls needs --tls-cert-file and --tls-key-file\n");
+        return false;
     }
     /* R and W default to a majority of the replicas. */
     struct options *options = config->options;

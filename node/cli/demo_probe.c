@@ -2,6 +2,8 @@
 
 #include "node/config/parse.h"
 #include "node/io/process.h"
+#include "node/io/redis_client.h"
+#include "node/tls/session.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -25,6 +27,8 @@ static void probe_close(struct demo_probe *probe, const char *reason)
         close(probe->fd);
         redisReaderFree(probe->reader);
     }
+    tls_session_free(probe->tls);
+    probe->tls = NULL;
     probe->fd = -1;
     probe->reader = NULL;
     probe->is_connected = false;
@@ -45,22 +49,40 @@ static void probe_open(struct demo_probe *probe)
 }
 
 /* One send() is enough, because a few kilobytes always fit into an idle socket. */
-static void probe_write(struct demo_probe *probe, struct bytes bytes)
+static void probe_write_raw(struct demo_probe *probe, struct bytes bytes)
 {
-    if (send(probe->fd, bytes.data, bytes.size, MSG_NOSIGNAL) != (ssize_t)bytes.size) {
+    if (bytes.size > 0 &&
+        send(probe->fd, bytes.data, bytes.size, MSG_NOSIGNAL) != (ssize_t)bytes.size) {
         probe_close(probe, "the connection broke");
     }
 }
 
+static void probe_write(struct demo_probe *probe, struct bytes bytes)
+{
+    struct buf records;
+
+    buf_init(&records, SIZE_MAX);
+    if (probe->tls == NULL) {
+        probe_write_raw(probe, bytes);
+    } else if (tls_session_send(probe->tls, bytes, &records)) {
+        probe_write_raw(probe, buf_bytes(&records));
+    } else {
+        probe_close(probe, tls_session_error(probe->tls));
+    }
+    buf_release(&records);
+}
+
 static void probe_send(struct demo_probe *probe)
 {
+    struct redis_client_options login = redis_client_options_of_node(probe->options);
+    const char *user = login.user != NULL ? login.user : "default";
     struct buf out;
-    buf_init(&out, 16 * 1024);
-    const char *password = probe->options->requirepass;
+    buf_init(&out, SIZE_MAX);
     probe->answers_left = 1 + PROBE_KEYS;
     probe->refused = false;
-    if (password[0] != '\0') {
-        buf_printf(&out, "*2\r\n$4\r\nAUTH\r\n$%zu\r\n%s\r\n", strlen(password), password);
+    if (login.password != NULL && (login.user != NULL || probe->options->requirepass[0] != '\0')) {
+        buf_printf(&out, "*3\r\n$4\r\nAUTH\r\n$%zu\r\n%s\r\n$%zu\r\n%s\r\n", strlen(user), user,
+                   strlen(login.password), login.password);
         probe->answers_left++;
     }
     buf_printf(&out, "PING\r\n");
@@ -109,18 +131,58 @@ static void probe_on_reply(struct demo_probe *probe, const redisReply *reply)
     }
 }
 
+/* Pass input through the TLS session to the reader. The commands follow the handshake. */
+static void probe_decrypt(struct demo_probe *probe, struct bytes input)
+{
+    bool was_established = tls_session_is_established(probe->tls);
+    struct buf plaintext, output;
+
+    buf_init(&plaintext, SIZE_MAX);
+    buf_init(&output, SIZE_MAX);
+    if (tls_session_receive(probe->tls, input, &plaintext, &output) == TLS_FAILED) {
+        probe_close(probe, tls_session_error(probe->tls));
+    } else {
+        (void)redisReaderFeed(probe->reader, (const char *)plaintext.data, plaintext.size);
+        probe_write_raw(probe, buf_bytes(&output));
+    }
+    if (probe->tls != NULL && !was_established && tls_session_is_established(probe->tls)) {
+        probe_send(probe);
+    }
+    buf_release(&plaintext);
+    buf_release(&output);
+}
+
+static void probe_start_tls(struct demo_probe *probe)
+{
+    struct tls_client_options options = redis_client_options_of_node(probe->options).tls;
+    char error[TLS_ERROR_SIZE];
+
+    options.is_insecure = true; /* The node is a child process on the loopback interface. */
+    if (probe->context == NULL) {
+        probe->context = tls_context_new_client(&options, error);
+    }
+    if (probe->context == NULL) {
+        probe_close(probe, error);
+        return;
+    }
+    probe->tls = tls_session_connect(probe->context, NULL);
+    probe->answers_left = 1; /* An attempt is in progress. */
+    probe_decrypt(probe, (struct bytes){0});
+}
+
 static void probe_read(struct demo_probe *probe)
 {
-    char bytes[8192];
+    uint8_t bytes[8192];
     ssize_t size = recv(probe->fd, bytes, sizeof(bytes), MSG_DONTWAIT);
     if (size <= 0) {
         probe_close(probe, size == 0 ? "the node closed the connection" : strerror(errno));
         return;
     }
     void *reply = NULL;
-    if (redisReaderFeed(probe->reader, bytes, (size_t)size) != REDIS_OK) {
-        probe_close(probe, "the reply is not in the Redis protocol");
-        return;
+    if (probe->tls != NULL) {
+        probe_decrypt(probe, (struct bytes){bytes, (size_t)size});
+    } else { /* The reader reports its errors below. */
+        (void)redisReaderFeed(probe->reader, (const char *)bytes, (size_t)size);
     }
     while (probe->reader != NULL && probe->answers_left > 0) {
         if (redisReaderGetReply(probe->reader, &reply) != REDIS_OK) {
@@ -149,7 +211,11 @@ void demo_probe_on_ready(struct demo_probe *probe)
         return;
     }
     probe->is_connected = true;
-    probe_send(probe);
+    if (probe->options->tls.cert_file[0] != '\0') {
+        probe_start_tls(probe);
+    } else {
+        probe_send(probe);
+    }
 }
 
 void demo_probe_init(struct demo_probe *probe, unsigned port, struct options *options)
@@ -174,4 +240,6 @@ uint64_t demo_probe_prepare(struct demo_probe *probe, struct pollfd *out)
 void demo_probe_release(struct demo_probe *probe)
 {
     probe_close(probe, "");
+    tls_context_free(probe->context);
+    probe->context = NULL;
 }

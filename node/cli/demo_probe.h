@@ -8,6 +8,8 @@
 
 struct pollfd;
 struct redisReader;
+struct ssl_ctx_st;
+struct tls_session;
 
 struct demo_probe {
     bool serves;      /* The result: the node has answered every command. */
@@ -20,10 +22,12 @@ struct demo_probe {
     bool refused;      /* A reply of the current attempt was an error. */
     uint64_t retry_ms; /* Monotonic time of the next attempt. */
     struct redisReader *reader;
+    struct ssl_ctx_st *context; /* NULL until a connection has needed TLS. */
+    struct tls_session *tls;    /* NULL unless the connection uses TLS. */
 };
 
-/* Prepare a probe of 127.0.0.1:port. The probe borrows `options`: it takes the password from them,
- * and on success stores the cluster's n, r and w in them. */
+/* Prepare a probe of 127.0.0.1:port. The probe borrows `options`: it takes the password and the TLS
+ * files from them, and on success stores the cluster's n, r and w in them. */
 void demo_probe_init(struct demo_probe *probe, unsigned port, struct options *options);
 /* Start an attempt if one is due, and fill in what to poll. Return the monotonic time in
  * milliseconds of the next attempt, or UINT64_MAX if none is scheduled. */

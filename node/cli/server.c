@@ -2,6 +2,7 @@
 
 #include "node/io/ballast.h"
 #include "node/io/config_file.h"
+#include "node/io/redis_client.h"
 #include "node/io/server.h"
 
 #include <stdio.h>
@@ -20,6 +21,13 @@ bool server_load_options(const char *subcommand, struct options *options, int co
     } else {
         fprintf(stderr, "ringfort %s: %.*s\n", subcommand, (int)error.size,
                 (const char *)error.data);
+    }
+    if (is_ok && redis_client_options_from_environment().uses_tls &&
+        options->tls.cert_file[0] == '\0') {
+        fprintf(stderr,
+                "ringfort %s: warning: --tls applies to connections that this node opens; its "
+                "listeners use TLS only with tls-cert-file\n",
+                subcommand);
     }
     buf_release(&error);
     return is_ok;

@@ -29,16 +29,13 @@ static void send_cluster(struct bootstrap *bootstrap, struct connection *connect
 {
     const struct identity *identity = bootstrap->identity;
     const struct member_table *members = bootstrap->members;
-    uint8_t key[sizeof(identity->token_key)];
     struct buf body;
 
     ASSERT(identity->phase >= PHASE_STORED);
-    memcpy(key, identity->token_key, sizeof(key));
-    peer_auth_mask_key(&connection->auth, true /* sends */, key);
     buf_init(&body, SIZE_MAX);
     pack_map(&body, 5);
     pack_u64(&body, FIELD_KEY);
-    pack_bin(&body, (struct bytes){key, sizeof(key)});
+    pack_bin(&body, (struct bytes){identity->token_key, sizeof(identity->token_key)});
     pack_u64(&body, FIELD_CLUSTER_ID);
     pack_bin(&body, (struct bytes){identity->cluster_id, sizeof(identity->cluster_id)});
     pack_u64(&body, FIELD_BOOTSTRAP_HASH);
@@ -97,7 +94,8 @@ static bool decode_cluster(const struct bootstrap *bootstrap, struct bytes body,
         }
     }
     return unpack_done(&in) && info->cluster_id.size == 16 &&
-           info->key.size == PEER_AUTH_KEY_SIZE && info->ids_count == members_count &&
+           info->key.size == sizeof(bootstrap->identity->token_key) &&
+           info->ids_count == members_count &&
            info->store_epochs[bootstrap->members->self] < UINT32_MAX &&
            bytes_equal(info->bootstrap_hash,
                        (struct bytes){bootstrap->identity->bootstrap_hash, 16});
@@ -155,7 +153,6 @@ void bootstrap_on_frame(struct bootstrap *bootstrap, struct connection *connecti
     struct identity *identity = bootstrap->identity;
     const char *from = member_table_name(bootstrap->members, connection->member);
     uint16_t self = bootstrap->members->self;
-    uint8_t key[PEER_AUTH_KEY_SIZE];
     struct cluster_info info;
 
     ASSERT(connection->state == CONNECTION_ESTABLISHED);
@@ -164,9 +161,7 @@ void bootstrap_on_frame(struct bootstrap *bootstrap, struct connection *connecti
         return;
     }
     bool id_changes = memcmp(identity->node_id, info.ids[self].data, NODE_ID_SIZE) != 0;
-    memcpy(key, info.key.data, sizeof(key));
-    peer_auth_mask_key(&connection->auth, false /* sends */, key);
-    identity_adopt_cluster(identity, info.cluster_id.data, key);
+    identity_adopt_cluster(identity, info.cluster_id.data, info.key.data);
     for (uint16_t i = 0; i < bootstrap->members->count; i++) {
         member_table_set_id(bootstrap->members, i, info.ids[i].data);
     }

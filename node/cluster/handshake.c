@@ -11,8 +11,6 @@ enum {
     REFUSALS_PERIOD_MS = 60000,
 };
 
-static const char WRONG_SECRET[] = "it does not know the secret (secret-file differs)";
-
 /* Copy `text` as a string, truncating it if necessary. */
 static void copy_text(char *out, size_t capacity, struct bytes text)
 {
@@ -58,7 +56,6 @@ static void send_hello(struct handshake *handshake, struct connection *connectio
     struct buf body;
 
     ASSERT(connection->dialed || connection->state == CONNECTION_GREETED);
-    peer_auth_draw_nonce(&connection->auth);
     own_cluster_ip(handshake, connection->local_ip, cluster_ip);
     struct hello hello = {
         .cluster_name = bytes_of(env->options.cluster_name),
@@ -66,7 +63,6 @@ static void send_hello(struct handshake *handshake, struct connection *connectio
         .cluster_id = {identity->cluster_id, has_cluster ? sizeof(identity->cluster_id) : 0},
         .node_name = bytes_of(env->options.node_name),
         .node_id = {identity->node_id, NODE_ID_SIZE},
-        .nonce = {connection->auth.nonce, PEER_AUTH_NONCE_SIZE},
         .cluster_ip = bytes_of(cluster_ip),
         .boot = identity->boot,
         .actor = handshake->actor->id,
@@ -83,20 +79,10 @@ static void send_hello(struct handshake *handshake, struct connection *connectio
     for (enum node_address i = 0; i < ADDRESSES_COUNT; i++) {
         hello.advertise[i] = bytes_of(node_env_address(env, i));
     }
-    buf_init(&body, PEER_AUTH_FRAME_SIZE_MAX);
+    buf_init(&body, CONNECTION_HANDSHAKE_FRAME_MAX);
     hello_encode(&hello, &body);
-    uint64_t tag = peer_auth_sign_hello(&connection->auth, buf_bytes(&body));
-    link_send_request(handshake->links, connection, WIRE_HELLO, tag, buf_bytes(&body));
+    link_send_frame(handshake->links, connection, WIRE_HELLO, buf_bytes(&body));
     buf_release(&body);
-}
-
-static void send_proof(struct handshake *handshake, struct connection *connection)
-{
-    uint8_t mac[SECRET_MAC_SIZE];
-
-    ASSERT(connection->state == CONNECTION_GREETED);
-    peer_auth_sign_proof(&connection->auth, mac);
-    link_send_frame(handshake->links, connection, WIRE_PROOF, (struct bytes){mac, sizeof(mac)});
 }
 
 void handshake_on_opened(struct handshake *handshake, struct connection *connection)
@@ -124,50 +110,29 @@ static void log_refusal(struct node_env *env, struct refusal_limit *limit, const
     }
 }
 
-/* Refuse a peer whose HELLO had a valid tag. */
 static void refuse(struct handshake *handshake, struct connection *connection, const char *reason)
 {
-    uint64_t tag = peer_auth_sign_refusal(&connection->auth, bytes_of(reason));
-
     log_refusal(handshake->env, &handshake->refusals, connection->address, reason);
-    link_send_request(handshake->links, connection, WIRE_REFUSED, tag, bytes_of(reason));
-    link_close(handshake->links, connection);
-}
-
-/* The header of this refusal is empty. A tag would let the peer test guesses of the secret offline,
- * and the other fields would reveal this node's state. */
-static void refuse_unauthenticated(struct handshake *handshake, struct connection *connection)
-{
-    log_refusal(handshake->env, &handshake->unauthenticated_refusals, connection->address,
-                WRONG_SECRET);
-    connection_put_frame(connection, &(struct frame){.type = WIRE_REFUSED}, bytes_of(WRONG_SECRET));
+    link_send_frame(handshake->links, connection, WIRE_REFUSED, bytes_of(reason));
     link_close(handshake->links, connection);
 }
 
 void handshake_on_refused(struct handshake *handshake, struct connection *connection,
                           const struct frame *frame)
 {
-    bool is_authentic = peer_auth_verify_refusal(&connection->auth, frame->body, frame->request);
     char reason[sizeof(handshake->peers[0].refusal)];
 
     ASSERT(frame->type == WIRE_REFUSED);
-    if (connection->member == MEMBER_NONE || (!is_authentic && !connection->dialed)) {
+    if (connection->member == MEMBER_NONE) {
         link_close(handshake->links, connection);
         return;
     }
     struct handshake_peer *peer = &handshake->peers[connection->member];
-    const char *name = member_table_name(handshake->members, connection->member);
-    copy_text(reason, sizeof(reason), is_authentic ? frame->body : bytes_of(WRONG_SECRET));
+    copy_text(reason, sizeof(reason), frame->body);
     if (strcmp(peer->refusal, reason) != 0) {
         memcpy(peer->refusal, reason, sizeof(reason));
-        if (is_authentic) {
-            node_env_log(handshake->env, LOG_WARNING, "%s refused this node: %s", name, reason);
-        } else {
-            node_env_log(handshake->env, LOG_WARNING,
-                         "the process at %s, the address of %s, refused this node without proving "
-                         "that it knows the secret: check that secret-file is the same on both",
-                         connection->address, name);
-        }
+        node_env_log(handshake->env, LOG_WARNING, "%s refused this node: %s",
+                     member_table_name(handshake->members, connection->member), reason);
     }
     link_close(handshake->links, connection);
 }
@@ -243,7 +208,7 @@ static const char *hello_problem(const struct handshake *handshake,
     if (member < 0) {
         return "its node-name is not among the members";
     }
-    /* A former member may continue, and is notified once it has authenticated. */
+    /* A former member may continue, and is notified at the end of the handshake. */
     if (!member_table_has_left(handshake->members, (uint16_t)member)) {
         problem = member_problem(handshake, hello, (uint16_t)member);
     }
@@ -261,42 +226,35 @@ static bool is_reverse_dial(const struct handshake *handshake, const struct conn
            !member_table_has_left(handshake->members, member);
 }
 
-static void on_hello(struct handshake *handshake, struct connection *connection,
+/* Return whether the HELLO was accepted. Otherwise the connection has been closed. */
+static bool on_hello(struct handshake *handshake, struct connection *connection,
                      const struct frame *frame)
 {
     struct hello hello;
 
-    if (!peer_auth_verify_hello(&connection->auth, frame->body, frame->request)) {
-        refuse_unauthenticated(handshake, connection);
-        return;
-    }
     if (connection->state != CONNECTION_OPENED ||
         !hello_decode(frame->body, &handshake->env->step, &hello)) {
         link_close(handshake->links, connection);
-        return;
+        return false;
     }
-    peer_auth_on_hello(&connection->auth, frame->body, hello.nonce);
     int index = member_table_find(handshake->members, hello.node_name);
     const char *problem = hello_problem(handshake, connection, &hello, index);
     if (problem != NULL &&
         (connection->dialed || !rejoin_is_candidate(handshake->rejoin, &hello))) {
         refuse(handshake, connection, problem);
-        return;
+        return false;
     }
     uint16_t member = problem == NULL ? (uint16_t)index : (uint16_t)MEMBER_NONE;
     if (member != MEMBER_NONE && is_reverse_dial(handshake, connection, member) &&
         !duplicate_is_possible(handshake->duplicates, member, hello.run_id)) {
         link_close(handshake->links, connection);
-        return;
+        return false;
     }
-    connection_greet(connection, member);
-    if (!connection->dialed) {
-        send_hello(handshake, connection);
-        send_proof(handshake, connection);
-    }
+    connection_greet(connection, member, frame->body);
+    return true;
 }
 
-/* -- PROOF. */
+/* -- Admission. */
 
 static void record_hello(struct handshake *handshake, const struct connection *connection,
                          const struct hello *hello)
@@ -360,11 +318,11 @@ static void establish(struct handshake *handshake, struct connection *connection
     bootstrap_step(handshake->bootstrap);
 }
 
-static void on_authenticated(struct handshake *handshake, struct connection *connection)
+static void on_accepted(struct handshake *handshake, struct connection *connection)
 {
     struct arena *arena = &handshake->env->step;
     /* The connection's copy of the HELLO is freed before this function is done with the fields. */
-    struct bytes body = arena_copy_bytes(arena, buf_bytes(&connection->auth.peer_hello));
+    struct bytes body = arena_copy_bytes(arena, buf_bytes(&connection->hello));
     struct hello hello;
 
     bool is_valid = hello_decode(body, arena, &hello);
@@ -383,31 +341,20 @@ static void on_authenticated(struct handshake *handshake, struct connection *con
     }
 }
 
-static void on_proof(struct handshake *handshake, struct connection *connection, struct bytes proof)
-{
-    if (connection->state != CONNECTION_GREETED || proof.size != SECRET_MAC_SIZE) {
-        link_close(handshake->links, connection);
-        return;
-    }
-    if (!peer_auth_verify_proof(&connection->auth, proof)) {
-        refuse_unauthenticated(handshake, connection);
-        return;
-    }
-    if (connection->dialed) {
-        send_proof(handshake, connection);
-    }
-    on_authenticated(handshake, connection);
-}
-
 void handshake_on_frame(struct handshake *handshake, struct connection *connection,
                         const struct frame *frame)
 {
     ASSERT(connection->state < CONNECTION_ESTABLISHED);
-    if (frame->type == WIRE_HELLO) {
-        on_hello(handshake, connection, frame);
-    } else if (frame->type == WIRE_PROOF) {
-        on_proof(handshake, connection, frame->body);
-    } else {
+    if (frame->type == WIRE_ACCEPT && connection->state == CONNECTION_GREETED) {
+        on_accepted(handshake, connection);
+    } else if (frame->type != WIRE_HELLO) {
         link_close(handshake->links, connection);
+    } else if (!on_hello(handshake, connection, frame)) {
+        return;
+    } else if (connection->dialed) {
+        link_send_frame(handshake->links, connection, WIRE_ACCEPT, (struct bytes){NULL, 0});
+        on_accepted(handshake, connection);
+    } else {
+        send_hello(handshake, connection);
     }
 }

@@ -2,12 +2,13 @@
  *
  *     dialer                      acceptor
  *     HELLO   ---------------->   same cluster and options? If not, REFUSED with the reason
- *             <----------------   HELLO, PROOF
- *     PROOF   ---------------->
+ *             <----------------   HELLO
+ *     ACCEPT  ---------------->   or REFUSED
  *
- * node/peer/auth.h describes the proofs. A HELLO changes nothing until its proof has arrived. Each
- * side then checks that the peer is still a member (removed.h), has no duplicate (duplicate.h), and
- * has not rolled back (peer_record.h), and establishes the connection. */
+ * With a secret, the shell has authenticated the connection before the first frame
+ * (node/io/peer.h). The acceptor waits for ACCEPT, because a HELLO may have been queued while it
+ * was paused. Each side then checks that the peer is still a member (removed.h), has no duplicate
+ * (duplicate.h), and has not rolled back (peer_record.h), and establishes the connection. */
 #pragma once
 
 #include "node/cluster/bootstrap.h"
@@ -45,13 +46,13 @@ struct handshake {
     struct bootstrap *bootstrap;
 
     char local_ip[48]; /* The local end of the latest connection to a member; "" if unknown. */
-    struct refusal_limit refusals, unauthenticated_refusals;
+    struct refusal_limit refusals;
     struct handshake_peer peers[CONFIGURATION_MEMBERS_MAX];
 };
 
 /* Send the HELLO on a new connection if this node has dialed it. */
 void handshake_on_opened(struct handshake *handshake, struct connection *connection);
-/* Handle a frame on a connection that is not authenticated yet. The connection is closed if the
+/* Handle a frame on a connection that is not established yet. The connection is closed if the
  * frame is unexpected or the peer is refused. */
 void handshake_on_frame(struct handshake *handshake, struct connection *connection,
                         const struct frame *frame);

@@ -107,8 +107,6 @@ static void start(struct liveness *liveness, uint64_t incarnation)
     const struct identity *identity = liveness->identity;
     struct node_env *env = liveness->env;
     struct gossip_options options = {
-        .key.secret = {env->options.secret, env->options.secret_size},
-        .key.accept = {env->options.accept_secret, env->options.accept_secret_size},
         .roster = &liveness->roster,
         .self = liveness->members->self,
         .incarnation = incarnation,

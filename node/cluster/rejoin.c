@@ -41,12 +41,9 @@ bool rejoin_is_listening(const struct rejoin *rejoin)
 }
 
 /* This node does not know the cluster id yet, so the datagram may name any cluster. */
-static bool is_authentic(const struct options *options, struct bytes bytes)
+static bool is_probe(struct bytes bytes)
 {
-    struct datagram_key key = {
-        .secret = {options->secret, options->secret_size},
-        .accept = {options->accept_secret, options->accept_secret_size},
-    };
+    struct datagram_key key;
     struct datagram datagram;
 
     if (bytes.size < DATAGRAM_HEADER_SIZE) {
@@ -59,7 +56,7 @@ static bool is_authentic(const struct options *options, struct bytes bytes)
 void rejoin_on_datagram(struct rejoin *rejoin, struct bytes datagram)
 {
     if (rejoin->env->state == NODE_BOOTSTRAPPING && rejoin->identity->phase == PHASE_EMPTY &&
-        !rejoin->was_probed && is_authentic(&rejoin->env->options, datagram)) {
+        !rejoin->was_probed && is_probe(datagram)) {
         rejoin->was_probed = true;
         rejoin->wait_until_ns = node_env_after_ns(rejoin->env, PROBED_WAIT_MS);
     }

@@ -8,12 +8,14 @@ enum { LINGER_MS = 5000 };
 
 void removed_notify(struct removed *removed, struct connection *connection)
 {
-    ASSERT(connection->auth.secret != SECRET_UNKNOWN);
+    ASSERT(connection->state == CONNECTION_GREETED);
     ASSERT(member_table_has_left(removed->members, connection->member));
     node_env_log(removed->env, LOG_WARNING, "refused %s at %s: it has left the cluster",
                  member_table_name(removed->members, connection->member), connection->address);
-    link_send_frame(removed->links, connection, WIRE_REMOVED,
-                    bytes_of(node_env_address(removed->env, ADDRESS_CLIENT)));
+    const char *body = arena_printf(&removed->env->step, "%s %s",
+                                    member_table_name(removed->members, connection->member),
+                                    node_env_address(removed->env, ADDRESS_CLIENT));
+    link_send_frame(removed->links, connection, WIRE_REMOVED, bytes_of(body));
     link_close(removed->links, connection);
 }
 
@@ -45,15 +47,22 @@ void removed_on_left(struct removed *removed)
     }
 }
 
-void removed_on_notice(struct removed *removed, struct bytes client_address)
+bool removed_on_notice(struct removed *removed, struct bytes body)
 {
     enum member_status status = removed->topology->latest.members[removed->members->self].status;
+    struct bytes name = bytes_of(removed->env->options.node_name);
+    struct reader in = reader_of(body);
 
+    if (!bytes_equal(reader_bytes(&in, name.size), name) || reader_u8(&in) != ' ') {
+        return false;
+    }
+    struct bytes client_address = reader_bytes(&in, reader_left(&in));
     if (status == MEMBER_LEAVING || status == MEMBER_GONE) {
         removed_on_left(removed); /* The sender has learned the final configuration first. */
     } else {
         removed_fail(removed, client_address);
     }
+    return true;
 }
 
 bool removed_should_stop(const struct removed *removed)

@@ -20,9 +20,10 @@ struct removed {
 
 /* Send WIRE_REMOVED to an authenticated former member, and close the connection. */
 void removed_notify(struct removed *removed, struct connection *connection);
-/* Handle WIRE_REMOVED, whose body is the sender's client address. A node that was leaving stops
- * gracefully; for any other node the frame is a fatal error. */
-void removed_on_notice(struct removed *removed, struct bytes client_address);
+/* Handle WIRE_REMOVED, whose body is this node's name, a space and the sender's client address. A
+ * node that was leaving stops gracefully; for any other node the frame is a fatal error. Return
+ * false, and do nothing, if the body is malformed. */
+MUST_CHECK bool removed_on_notice(struct removed *removed, struct bytes body);
 /* Stop with a fatal error that explains how to rejoin through `client_address`, which may be
  * empty. */
 void removed_fail(struct removed *removed, struct bytes client_address);

@@ -3,6 +3,7 @@
 #include "node/config/address.h"
 #include "node/config/parse.h"
 #include "node/config/table.h"
+#include "node/config/tls_options.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -287,7 +288,9 @@ enum err options_set(struct options *options, const char *key, const char *value
         }
         return ERR_NOT_FOUND;
     }
-    return set(options, option, value, error);
+    enum err err = set(options, option, value, error);
+    options->tls.has_auth_clients |= err == OK && strcmp(key, "tls-auth-clients") == 0;
+    return err;
 }
 
 void options_init(struct options *options)
@@ -691,5 +694,5 @@ enum err options_check(const struct options *options, struct buf *error)
         buf_printf(error, "max-request-bytes must not be smaller than max-value-bytes");
         return ERR_INVALID;
     }
-    return check_members(options, error);
+    return tls_options_check(options, error) == OK ? check_members(options, error) : ERR_INVALID;
 }

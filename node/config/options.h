@@ -42,6 +42,14 @@ enum notify_class {
 };
 enum log_format { LOG_FORMAT_TEXT, LOG_FORMAT_JSON };
 
+struct options_tls {
+    char cert_file[OPTIONS_TEXT_MAX]; /* "" if the client listeners do not use TLS. */
+    char key_file[OPTIONS_TEXT_MAX], ca_cert_file[OPTIONS_TEXT_MAX];
+    enum tls_auth_option { TLS_AUTH_YES, TLS_AUTH_NO, TLS_AUTH_OPTIONAL } auth_clients;
+    bool has_auth_clients; /* tls-auth-clients was set, and is not merely the default. */
+    bool http;
+};
+
 struct options_member {
     char name[64], address[128], rack[64];
     unsigned weight;
@@ -93,6 +101,7 @@ struct options {
     char accept_secret_file[OPTIONS_TEXT_MAX];
     uint8_t accept_secret[OPTIONS_SECRET_MAX];
     size_t accept_secret_size;
+    struct options_tls tls;
     char users_file[OPTIONS_TEXT_MAX];
     char users[16 * 1024]; /* Content of users_file, read by the shell. */
     enum default_user {

@@ -4,7 +4,8 @@
  * A MAC is HMAC-SHA256(secret, label | text) (RFC 2104). The label names the purpose, and no label
  * is a prefix of another, so a MAC made for one purpose is useless for any other. A node signs with
  * the secret of `secret-file` and also accepts that of `accept-secret-file`, which lets an operator
- * rotate the secret. Without `secret-file` the secret is empty. Pure. */
+ * rotate the secret. node/tls/psk.h derives its keys in the same way. Without `secret-file` the
+ * secret is empty. Pure. */
 #pragma once
 
 #include "base/bytes.h"

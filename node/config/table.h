@@ -53,6 +53,7 @@ static const char *const DATABASE_CONSISTENCIES[] = {"default", "linearizable", 
 static const char *const SLOPPIES[] = {"default", "yes", "no", NULL};
 static const char *const SYNCS[] = {"always", "interval", "os", NULL};
 static const char *const ALLOW_OPENS[] = {"no", "http", "yes", NULL};
+static const char *const TLS_AUTHS[] = {"yes", "no", "optional", NULL};
 static const char *const LOG_LEVELS[] = {"debug", "info", "warning", "error", NULL};
 static const char *const DEBUG_COMMANDS[] = {"no", "yes", "local", NULL};
 static const char *const LOG_FORMATS[] = {"text", "json", NULL};
@@ -146,9 +147,22 @@ static const struct option OPTIONS[] = {
     {"max-clock-drift-ms", KIND_NUMBER, FIELD(max_clock_drift_ms), 1, 60000, "500", NULL,
      "Largest tolerated difference between the clocks of two nodes."},
     {"secret-file", KIND_TEXT, FIELD(secret_file), 0, 0, "", NULL,
-     "File with the secret that nodes use to authenticate each other."},
+     "File with the secret that authenticates and encrypts the traffic between nodes."},
     {"accept-secret-file", KIND_TEXT, FIELD(accept_secret_file), 0, 0, "", NULL,
      "File with a second secret that this node accepts while the secret is rotated."},
+    {"tls-cert-file", KIND_TEXT, FIELD(tls.cert_file), 0, 0, "", NULL,
+     "PEM file with the node's certificate and its chain. If it is set, client-listen and "
+     "cluster-listen accept only TLS. The TLS files are reloaded when they change."},
+    {"tls-key-file", KIND_TEXT, FIELD(tls.key_file), 0, 0, "", NULL,
+     "PEM file with the unencrypted private key of tls-cert-file."},
+    {"tls-ca-cert-file", KIND_TEXT, FIELD(tls.ca_cert_file), 0, 0, "", NULL,
+     "PEM file with the authorities that sign the certificates of clients, and of the members that "
+     "this node joins."},
+    {"tls-auth-clients", KIND_CHOICE, FIELD(tls.auth_clients), 0, 0, "yes", TLS_AUTHS,
+     "With tls-ca-cert-file: whether clients must present a certificate. With optional, a "
+     "certificate is verified if there is one."},
+    {"tls-http", KIND_SWITCH, FIELD(tls.http), 0, 0, "no", NULL,
+     "Serve HTTPS on http-listen, with the same certificate and verification of clients."},
     {"requirepass", KIND_SECRET, FIELD(requirepass), 0, 0, "", NULL,
      "Password that clients must send with AUTH."},
     {"requirepass-file", KIND_TEXT, FIELD(requirepass_file), 0, 0, "", NULL,

@@ -6,6 +6,7 @@
 
 #include "base/eta.h"
 #include "gossip/gossip.h"
+#include "node/config/tls_options.h"
 #include "node/env/event.h"
 #include "quorum/quorum.h"
 #include "quorum/stats.h"
@@ -196,4 +197,5 @@ struct clients_io {
     /* Begin a graceful shutdown. */
     void (*stop)(void *context);
     uint64_t (*clock_ns)(void); /* See node_set_clock. May be NULL. */
+    struct tls_loader tls_loader;
 };

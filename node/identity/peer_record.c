@@ -148,7 +148,7 @@ bool peer_record_check(struct peer_records *records, struct connection *connecti
      * cluster would then ignore everything that this process sends. */
     bool is_superseded = record->known && claimed->run_id != 0 && claimed->epoch < epoch;
 
-    ASSERT(connection->auth.secret != SECRET_UNKNOWN);
+    ASSERT(connection->state == CONNECTION_GREETED);
     COVERAGE_MARK(hello_with_stale_store_epoch, is_superseded && !is_rollback);
     if (is_rollback || (is_superseded && !MUTANT(rollback_undetected))) {
         send_rollback(records, connection, epoch);

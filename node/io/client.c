@@ -13,12 +13,16 @@ enum {
     BACKLOG_DIVISOR = 4, /* All backlogs may use this fraction of maxmemory-clients. */
     BACKLOG_CHECK_MS = 100,
     BACKLOG_TIMEOUTS = 60, /* A stuck client is closed after this many request timeouts. */
+    HANDSHAKE_TIMEOUT_MS = 10000,
+    HANDSHAKES_MIN = 16, /* TLS handshakes in progress, if file descriptors are scarce. */
+    HANDSHAKES_MAX = 1024,
 };
 
 struct client {
     struct stream stream;
     struct client_set *set;
     uint64_t id;
+    enum listener_mode listener_mode;
     char address[64];
     struct list closing_link; /* In set->closing. */
     bool is_paused;           /* The core has paused reading. */
@@ -328,16 +332,20 @@ static void closing_remove(struct client *client)
     list_remove(&client->closing_link);
 }
 
+static size_t files_used(const struct client_set *set)
+{
+    return set->clients.count + set->closing_count + set->handshakes.count;
+}
+
 /* Close lingering connections if descriptors run short. The core limits only open connections, and
  * those that it has closed linger for STREAM_END_MS. */
 static void close_lingering(struct client_set *set)
 {
-    if (set->clients.count + set->closing_count < set->open_max) {
+    if (files_used(set) < set->open_max) {
         return;
     }
     loop_slice(set->loop); /* Their last replies are written first. */
-    for (int pass = 0; pass < 2 && set->clients.count + set->closing_count >= set->open_max;
-         pass++) {
+    for (int pass = 0; pass < 2 && files_used(set) >= set->open_max; pass++) {
         LIST_FOR_SAFE (item, after, &set->closing) {
             struct client *client = CONTAINER_OF(item, struct client, closing_link);
             if (pass == 1 || stream_pending(&client->stream) == 0) {
@@ -361,6 +369,20 @@ static void on_released(struct stream *stream)
 static const struct stream_callbacks STREAM_CALLBACKS = {on_bytes, on_broken, on_eof, on_drained,
                                                          on_released};
 
+/* Pass a connection to the core. */
+static void client_open(struct stream *stream)
+{
+    struct client *client = client_of(stream);
+    struct client_set *set = client->set;
+    struct event event = {.type = EVENT_CLIENT_OPEN,
+                          .client_open = {.id = client->id,
+                                          .listener_mode = client->listener_mode,
+                                          .address = client->address}};
+
+    (void)map_set(&set->clients, client->id, client);
+    loop_event(set->loop, &event);
+}
+
 static void on_accept(uv_stream_t *handle, int status)
 {
     struct client_set *set = handle->data;
@@ -374,6 +396,7 @@ static void on_accept(uv_stream_t *handle, int status)
     struct client *client = mem_alloc_zero(1, sizeof(*client));
     client->set = set;
     client->id = set->id_next++;
+    client->listener_mode = listener_mode;
     backlog_init(client);
     list_init(&client->closing_link);
     stream_init(&client->stream, set->loop, &STREAM_CALLBACKS,
@@ -385,14 +408,16 @@ static void on_accept(uv_stream_t *handle, int status)
         stream_close(&client->stream);
         return;
     }
-    stream_address(&client->stream, client->address);
-    (void)map_set(&set->clients, client->id, client);
-    stream_start(&client->stream);
-    struct event event = {.type = EVENT_CLIENT_OPEN,
-                          .client_open = {.id = client->id,
-                                          .listener_mode = listener_mode,
-                                          .address = client->address}};
-    loop_event(set->loop, &event);
+    socket_remote_address(&client->stream, client->address);
+    if (set->certificate != NULL) {
+        size_t spare =
+            set->open_max - MIN(set->clients.count + HANDSHAKES_MIN, (size_t)set->open_max);
+        tls_queue_add(&set->handshakes, &client->stream, set->certificate->context,
+                      (unsigned)MIN(HANDSHAKES_MIN + spare, (size_t)HANDSHAKES_MAX));
+    } else {
+        stream_start(&client->stream);
+        client_open(&client->stream);
+    }
     close_lingering(set);
 }
 
@@ -408,12 +433,18 @@ void client_set_init(struct client_set *set, struct loop *loop, struct log *log,
     map_init(&set->clients);
     list_init(&set->closing);
     backlog_set_init(set);
+    tls_queue_init(&set->handshakes, loop, log,
+                   (struct tls_queue_options){.kind = "client",
+                                              .timeout_ms = HANDSHAKE_TIMEOUT_MS,
+                                              .on_established = client_open});
 }
 
-enum err client_set_listen(struct client_set *set)
+enum err client_set_listen(struct client_set *set, const struct certificate *certificate)
 {
     const char *const keys[] = {"client-listen", "cluster-listen"};
     const char *const addresses[] = {set->options->client_listen, set->options->cluster_listen};
+
+    set->certificate = certificate;
     for (int listener_mode = LISTENER_STANDALONE; listener_mode <= LISTENER_CLUSTER;
          listener_mode++) {
         if (addresses[listener_mode][0] == '\0') {
@@ -511,6 +542,7 @@ void client_set_execute(struct client_set *set, const struct effect *effect)
 
 void client_set_unlisten(struct client_set *set)
 {
+    tls_queue_clear(&set->handshakes);
     for (size_t i = 0; i < ARRAY_COUNT(set->listeners); i++) {
         if (set->listeners[i].is_open) {
             set->listeners[i].is_open = false;
@@ -522,6 +554,7 @@ void client_set_unlisten(struct client_set *set)
 void client_set_close(struct client_set *set)
 {
     client_set_unlisten(set);
+    tls_queue_close(&set->handshakes);
     uv_close((uv_handle_t *)&set->backlog_timer, NULL);
     MAP_FOR (i, &set->clients) {
         struct client *client = set->clients.slots[i].value;

@@ -14,6 +14,8 @@
 #include "base/map.h"
 #include "node/io/log.h"
 #include "node/io/loop.h"
+#include "node/io/tls_queue.h"
+#include "node/tls/certificate.h"
 
 struct client_set {
     struct loop *loop;
@@ -27,6 +29,8 @@ struct client_set {
     unsigned open_count, open_max; /* Connections, including those that are closing. */
     struct list closing; /* Connections that the core has closed gracefully, oldest first. */
     unsigned closing_count;
+    const struct certificate *certificate; /* NULL without TLS. */
+    struct tls_queue handshakes;           /* Connections that the core does not know yet. */
     struct client_listener {
         uv_tcp_t tcp;
         bool is_open;
@@ -37,8 +41,10 @@ struct client_set {
  * connections and must exceed the number of clients that the core admits. */
 void client_set_init(struct client_set *set, struct loop *loop, struct log *log,
                      const struct options *options, unsigned open_max);
-/* Listen on client-listen and cluster-listen. Return OK, or ERR_IO after logging an error. */
-MUST_CHECK enum err client_set_listen(struct client_set *set);
+/* Listen on client-listen and cluster-listen, with TLS unless `certificate`, which is borrowed, is
+ * NULL. Return OK, or ERR_IO after logging an error. */
+MUST_CHECK enum err client_set_listen(struct client_set *set,
+                                      const struct certificate *certificate);
 /* Execute an EFFECT_CLIENT_* effect. An unknown id is ignored, since the client may have just
  * left. */
 void client_set_execute(struct client_set *set, const struct effect *effect);

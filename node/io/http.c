@@ -267,7 +267,7 @@ static struct request *request_new(struct http *http, struct MHD_Connection *han
         list_remove(&request->connection->link);
         list_push_back(&http->connections, &request->connection->link);
     }
-    loop_address_text(
+    socket_address_text(
         MHD_get_connection_info(handle, MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr, address);
     exchange_init(exchange, &http->host, method, path, address);
     (void)MHD_get_connection_values(handle, MHD_HEADER_KIND, add_field, exchange);
@@ -490,17 +490,38 @@ static int open_socket(struct loop *loop, const char *address, int *result)
     return fd;
 }
 
-enum err http_listen(struct http *http, const char *address)
+/* Take over the plaintext side of an HTTPS connection. */
+static void serve_decrypted(void *context, int fd, const struct sockaddr_storage *address)
+{
+    struct http *http = context;
+    socklen_t size =
+        address->ss_family == AF_INET6 ? sizeof(struct sockaddr_in6) : sizeof(struct sockaddr_in);
+
+    /* On failure libmicrohttpd closes `fd`, which ends the connection. */
+    (void)MHD_add_connection(http->daemon, fd, (const struct sockaddr *)address, size);
+    http->has_work = true;
+}
+
+enum err http_listen(struct http *http, const char *address, const struct certificate *certificate)
 {
     int result = 0;
 
     if (address[0] == '\0') {
         return OK;
     }
-    int fd = open_socket(http->loop, address, &result);
-    if (fd >= 0) {
+    int fd = MHD_INVALID_SOCKET;
+    if (certificate == NULL) {
+        fd = open_socket(http->loop, address, &result);
+    } else {
+        result = https_listen(&http->https, http->loop, http->log, address,
+                              (struct https_options){certificate,
+                                                     http->connections_max + HTTP_FILES_MORE / 2,
+                                                     http, serve_decrypted});
+    }
+    if (result == 0) {
+        unsigned flags = certificate == NULL ? 0 : MHD_USE_NO_LISTEN_SOCKET;
         http->daemon = MHD_start_daemon(
-            MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME, 0, NULL, NULL, on_request, http,
+            flags | MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME, 0, NULL, NULL, on_request, http,
             MHD_OPTION_LISTEN_SOCKET, fd, MHD_OPTION_CONNECTION_LIMIT,
             http->connections_max + HTTP_FILES_MORE, MHD_OPTION_NOTIFY_COMPLETED, on_completed,
             http, MHD_OPTION_UNESCAPE_CALLBACK, keep_escapes, NULL, MHD_OPTION_NOTIFY_CONNECTION,
@@ -534,5 +555,6 @@ void http_close(struct http *http)
         MHD_stop_daemon(http->daemon);
         http->daemon = NULL;
     }
+    https_close(&http->https);
     map_release(&http->sessions);
 }

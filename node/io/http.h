@@ -11,6 +11,7 @@
 
 #include "base/map.h"
 #include "node/http/exchange.h"
+#include "node/io/https.h"
 #include "node/io/log.h"
 #include "node/io/loop.h"
 
@@ -28,6 +29,7 @@ struct http {
     struct log *log;
     struct exchange_host host;
     struct MHD_Daemon *daemon; /* NULL if HTTP is off. */
+    struct https https;
     uv_poll_t poll;
     bool has_work;           /* libmicrohttpd must run even if no socket is ready. */
     struct list connections; /* Least recently used first. */
@@ -44,8 +46,10 @@ struct http {
 /* Initialise a server that does not listen yet. All pointers are borrowed. */
 void http_init(struct http *http, struct loop *loop, struct log *log, const struct options *options,
                unsigned connections_max);
-/* Listen on `address`, unless it is empty. Return OK, or ERR_IO after logging an error. */
-MUST_CHECK enum err http_listen(struct http *http, const char *address);
+/* Listen on `address`, unless it is empty, with TLS unless `certificate`, which is borrowed, is
+ * NULL. Return OK, or ERR_IO after logging an error. */
+MUST_CHECK enum err http_listen(struct http *http, const char *address,
+                                const struct certificate *certificate);
 /* Execute EFFECT_HTTP_RESPONSE, or an EFFECT_CLIENT_* effect for the session of a request. Return
  * false, and do nothing, if the effect is for a TCP client. */
 bool http_execute(struct http *http, const struct effect *effect);

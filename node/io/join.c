@@ -25,16 +25,12 @@ struct contacts {
     unsigned count, current;
 };
 
-/* Connect and log in, by default with this node's own client password. Return NULL with a message
+/* Connect and log in. Return NULL with a message
  * in `error` on failure. */
 static struct redis_client *connect_to(const char *host, int port, const struct options *options,
                                        char *error, size_t size)
 {
-    struct redis_client_options how = redis_client_options_from_environment();
-
-    if (options->requirepass[0] != '\0' && (how.user == NULL || how.password == NULL)) {
-        how.password = options->requirepass;
-    }
+    struct redis_client_options how = redis_client_options_of_node(options);
     struct redis_client *redis = redis_client_connect(host, port, &how);
     if (redis_client_error(redis) != NULL) {
         snprintf(error, size, "%s", redis_client_error(redis));

@@ -30,6 +30,13 @@ struct log {
     struct log_recent recent[LOG_RECENT_COUNT];
 };
 
+/* A limit of ten lines per minute, for warnings that anybody on the network can cause. A zeroed
+ * struct is ready for use. */
+struct log_limit {
+    uint64_t until_ms; /* The end of the current minute. */
+    unsigned count;    /* The lines written in that minute. */
+};
+
 /* Set up logging to standard error with the level, format and node name of `options`. */
 void log_init(struct log *log, const struct options *options);
 /* Write one line; control characters and invalid UTF-8 become '?', and text beyond LOG_LINE_MAX is
@@ -38,6 +45,9 @@ void log_line(struct log *log, enum log_level level, const char *format, ...) PR
 /* Write a line like log_line(), but never suppress it as a repetition. Use this for changes of
  * state, whose order matters. */
 void log_change(struct log *log, enum log_level level, const char *format, ...) PRINTF_LIKE(3, 4);
+/* Write a warning like log_line(). Beyond `limit`, the line has the level LOG_DEBUG. */
+void log_limited(struct log *log, struct log_limit *limit, const char *format, ...)
+    PRINTF_LIKE(3, 4);
 /* Write the counts of suppressed lines whose second has passed, or with `all` every count. Call
  * about once a second, and with `all` before exiting. */
 void log_tick(struct log *log, bool all);

@@ -1,8 +1,8 @@
-/* node/io/loop.h - the libuv event loop, with its clock, its deadline and its TCP streams.
+/* node/io/loop.h - the libuv event loop, with its clock and its deadline.
  *
  * In each iteration, libuv's callbacks pass events to on_event, which executes their effects. Then
- * on_iteration_end runs, and the output of the iteration leaves with one write per stream. All
- * callbacks run in the thread of loop_run().
+ * on_iteration_end runs, and the output of the iteration leaves with one write per stream
+ * (stream.h). All callbacks run in the thread of loop_run().
  *
  * One poll can produce thousands of callbacks, which take seconds on a busy machine. The loop
  * therefore divides them into slices and calls on_slice after LOOP_SLICE_MS. If on_slice takes
@@ -10,13 +10,11 @@
 #pragma once
 
 #include "base/list.h"
-#include "base/refbuf.h"
 #include "node/env/event.h"
 
 #include <uv.h> /* Last: it defines MIN and MAX unless base/ already has. */
 
 struct loop;
-struct stream;
 
 struct loop_callbacks {
     void *context;
@@ -55,6 +53,8 @@ struct loop {
     uint64_t iterations;                    /* Number of iterations started. */
     uint64_t slice_ns_max;                  /* Duration of the longest slice so far. */
     uint64_t syscalls_read, syscalls_write; /* System calls on streams. */
+    uint64_t handshakes_ns;                 /* Time spent on TLS handshakes in this iteration. */
+    struct buf plaintext;                   /* The decrypted input; shared by all streams. */
     uint8_t *read_buffer;                   /* Shared by all streams. */
 };
 
@@ -96,85 +96,10 @@ struct event *loop_next_deferred(struct loop *loop);
 void loop_deadline(struct loop *loop, uint64_t deadline_ns);
 /* Return whether the process was paused until recently, so that input may be stale. */
 bool loop_was_paused(struct loop *loop);
+/* Read the clocks again if they are stale, so that input which arrived during a pause does not get
+ * a timestamp from before it. */
+void loop_refresh_clock(struct loop *loop);
 /* Run another iteration without blocking in the poll. */
 void loop_again(struct loop *loop);
 /* Write the pending output of all streams. */
 void loop_flush(struct loop *loop);
-
-struct stream_callbacks {
-    /* Input has arrived; `bytes` is borrowed for the call. */
-    void (*on_bytes)(struct stream *stream, struct bytes bytes);
-    /* The connection was closed or has failed. Called once, and not after stream_end() or
-     * stream_close(). The user must call stream_close(). */
-    void (*on_broken)(struct stream *stream, const char *reason);
-    /* The other side has shut down its sending half. The user calls stream_end() after its last
-     * output. If this is NULL, on_broken is called instead. */
-    void (*on_eof)(struct stream *stream);
-    /* stream_pending() has decreased. Never called while effects are executed. */
-    void (*on_drained)(struct stream *stream);
-    /* The stream is closed, and its memory may be freed. */
-    void (*on_released)(struct stream *stream);
-};
-
-/* Output that refers to a refcounted buffer instead of being copied. */
-struct stream_part {
-    struct list link;
-    struct refbuf *share;
-    struct bytes bytes;
-};
-
-/* A TCP connection, embedded in the struct of its user. */
-struct stream {
-    uv_tcp_t tcp;
-    struct loop *loop;
-    const struct stream_callbacks *callbacks;
-    struct list parts; /* Output that has not been passed to libuv yet. */
-    size_t parts_size;
-    struct buf out;                   /* Copied output that follows `parts`. */
-    struct buf writing;               /* The copied output that `write` is sending. */
-    struct stream_part *writing_part; /* The part that `write` is sending, or NULL. */
-    uv_write_t write;
-    uv_shutdown_t shutdown;
-    struct list flush_link, closing_link;
-    uint64_t closing_ms;     /* Deadline of a closing stream, in uv_now() time. */
-    uint64_t read_iteration; /* The iteration of the last read. */
-    bool is_reading, is_writing, is_closing, is_shut, is_broken, is_closed;
-    bool has_eof; /* The other side has shut down its sending half. */
-};
-
-/* Initialise an unconnected stream; the caller then accepts or connects stream->tcp. `out_max`
- * limits the unsent bytes. */
-void stream_init(struct stream *stream, struct loop *loop, const struct stream_callbacks *callbacks,
-                 size_t out_max);
-/* Enable TCP_NODELAY and keepalive on a connected stream, and start reading. */
-void stream_start(struct stream *stream);
-/* Copy `bytes` to the output, which is written by loop_flush(). Return ERR_TOO_LARGE, and queue
- * nothing, if the output would exceed its limit. A broken or closing stream discards the bytes. */
-MUST_CHECK enum err stream_send(struct stream *stream, struct bytes bytes);
-/* Send like stream_send(), but take a reference to the buffer that contains `bytes` instead of
- * copying them. */
-MUST_CHECK enum err stream_send_shared(struct stream *stream, struct refbuf *share,
-                                       struct bytes bytes);
-/* Change the limit of unsent bytes. */
-void stream_limit(struct stream *stream, size_t out_max);
-/* Return the bytes of output that the kernel has not accepted yet. */
-size_t stream_pending(const struct stream *stream);
-/* Return the memory held by unsent output. A shared buffer is divided equally among its users. */
-size_t stream_memory(const struct stream *stream);
-/* Start or stop reading. */
-void stream_read(struct stream *stream, bool on);
-/* Read up to LOOP_READ_NOW_SIZE bytes without waiting for the next poll, unless reading is
- * stopped. */
-void stream_read_now(struct stream *stream);
-/* Close gracefully: send the output, then wait for the other side to close, for at most
- * STREAM_END_MS in total. Input is read and discarded, because closing with unread input would
- * reset the connection and could lose the last reply. */
-void stream_end(struct stream *stream);
-/* Close now and discard the output. Idempotent. */
-void stream_close(struct stream *stream);
-/* Write an IP address and its port. An IPv4-mapped address is shown as IPv4. */
-void loop_address_text(const struct sockaddr *address, char text[64]);
-/* Write the remote address, such as "127.0.0.1:51234" or "[::1]:51234", or "unknown". */
-void stream_address(const struct stream *stream, char text[64]);
-/* Write the local address in the format of stream_address(). */
-void stream_local_address(const struct stream *stream, char text[64]);

@@ -1,6 +1,8 @@
 #include "node/io/peer.h"
 
 #include "node/io/socket.h"
+#include "node/tls/context.h"
+#include "node/tls/psk.h"
 
 #include <fcntl.h>
 #include <netinet/tcp.h>
@@ -14,11 +16,13 @@ enum { USER_TIMEOUT_FACTOR = 4 };
 /* Closing connections that may stay open while new ones are accepted. */
 enum { CLOSING_MAX = 16 };
 
+enum { HANDSHAKE_TIMEOUT_MS = 2000 };
+
 struct peer {
     struct stream stream;
     struct peer_set *set;
     uint64_t id;
-    bool is_blocked, is_closing;
+    bool is_blocked, is_closing, has_input;
     struct list closing_link;
     char address[128];
 };
@@ -49,15 +53,33 @@ static struct peer *peer_of(struct stream *stream)
 
 static void on_bytes(struct stream *stream, struct bytes bytes)
 {
-    struct event event = {.type = EVENT_PEER_BYTES,
-                          .peer_bytes = {.id = peer_of(stream)->id, .bytes = bytes}};
+    struct peer *peer = peer_of(stream);
+    struct event event = {.type = EVENT_PEER_BYTES, .peer_bytes = {.id = peer->id, .bytes = bytes}};
+
+    if (!peer->has_input && stream->tls == NULL && tls_is_record(bytes)) {
+        log_limited(peer->set->log, &peer->set->handshakes.failures,
+                    "refused peer %s: it uses TLS, but this node has no secret-file",
+                    peer->address);
+    }
+    peer->has_input = true;
     loop_event(stream->loop, &event);
 }
 
 static void on_broken(struct stream *stream, const char *reason)
 {
     struct peer *peer = peer_of(stream);
-    log_line(peer->set->log, LOG_DEBUG, "peer connection %s: %s", peer->address, reason);
+    struct peer_set *set = peer->set;
+
+    if (stream->tls != NULL && tls_session_error(stream->tls) != NULL) {
+        log_limited(set->log, &set->tls_failures, "closed the TLS connection with peer %s: %s",
+                    peer->address, reason);
+    } else if (stream->tls != NULL && !tls_session_is_established(stream->tls)) {
+        log_limited(set->log, &set->tls_failures,
+                    "peer %s ended the TLS handshake (%s): check that it has a secret-file",
+                    peer->address, reason);
+    } else {
+        log_line(set->log, LOG_DEBUG, "peer connection %s: %s", peer->address, reason);
+    }
     (void)map_remove(&peer->set->peers, peer->id);
     struct event event = {.type = EVENT_PEER_CLOSED, .peer_closed = {.id = peer->id}};
     loop_event(stream->loop, &event);
@@ -123,15 +145,19 @@ static void set_user_timeout(struct peer *peer)
 static void peer_opened(struct peer *peer, uint16_t member)
 {
     (void)map_set(&peer->set->peers, peer->id, peer);
-    stream_start(&peer->stream);
     set_user_timeout(peer);
     char local[64];
-    stream_local_address(&peer->stream, local);
+    socket_local_address(&peer->stream, local);
     struct event event = {
         .type = EVENT_PEER_OPEN,
         .peer_open = {
             .id = peer->id, .member = member, .address = peer->address, .local_address = local}};
     loop_event(peer->set->loop, &event);
+}
+
+static void on_handshake_done(struct stream *stream)
+{
+    peer_opened(peer_of(stream), MEMBER_NONE);
 }
 
 static void on_accept(uv_stream_t *handle, int status)
@@ -155,10 +181,15 @@ static void on_accept(uv_stream_t *handle, int status)
         return;
     }
     char address[64];
-    stream_address(&peer->stream, address);
+    socket_remote_address(&peer->stream, address);
     snprintf(peer->address, sizeof(peer->address), "%s", address);
-    peer_opened(peer, MEMBER_NONE);
-    /* libuv accepts the whole backlog before it reads: a member's HELLO must not wait for that. */
+    if (set->tls != NULL) {
+        tls_queue_add(&set->handshakes, &peer->stream, set->tls, PEER_UNAUTHENTICATED_MAX);
+    } else {
+        stream_start(&peer->stream);
+        peer_opened(peer, MEMBER_NONE);
+    }
+    /* libuv accepts the whole backlog before it reads: a member must not wait for that. */
     stream_read_now(&peer->stream);
 }
 
@@ -193,6 +224,12 @@ static void dial_end(struct dial *dial, const char *failure)
     list_remove(&dial->link);
     uv_close((uv_handle_t *)&dial->deadline, on_deadline_closed);
     if (failure == NULL) {
+        struct ssl_ctx_st *tls = dial->set->tls;
+        if (tls != NULL) { /* The core's handshake timeout also covers the TLS handshake. */
+            stream_start_tls(&dial->peer->stream, tls_session_connect(tls, NULL), NULL);
+        } else {
+            stream_start(&dial->peer->stream);
+        }
         peer_opened(dial->peer, dial->member);
         return;
     }
@@ -300,6 +337,12 @@ void peer_set_init(struct peer_set *set, struct loop *loop, struct log *log,
     list_init(&set->dials);
     resolver_init(&set->resolver, loop, on_resolved, set);
     list_init(&set->closing);
+    set->tls = options->secret_size > 0 ? psk_context_new(options) : NULL;
+    tls_queue_init(&set->handshakes, loop, log,
+                   (struct tls_queue_options){.kind = "peer",
+                                              .timeout_ms = HANDSHAKE_TIMEOUT_MS,
+                                              .is_urgent = true,
+                                              .on_established = on_handshake_done});
 }
 
 enum err peer_set_listen(struct peer_set *set)
@@ -389,6 +432,9 @@ void peer_set_close(struct peer_set *set)
         dial_end(CONTAINER_OF(set->dials.next, struct dial, link), "this node is stopping");
     }
     resolver_close(&set->resolver);
+    tls_queue_close(&set->handshakes);
+    tls_context_free(set->tls);
+    set->tls = NULL;
     MAP_FOR (i, &set->peers) {
         struct peer *peer = set->peers.slots[i].value;
         stream_close(&peer->stream);

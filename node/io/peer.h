@@ -1,5 +1,8 @@
 /* node/io/peer.h - TCP connections to other nodes, dialed and accepted, with bounded send queues.
  *
+ * With a secret, every connection uses TLS (node/tls/psk.h), so the core receives bytes only from
+ * processes that know the secret, and nothing that the core sends reaches any other.
+ *
  * When a queue exceeds peer-queue-max-bytes, the core receives EVENT_PEER_BLOCKED and drops the
  * messages that anti-entropy can replace. At twice that size the connection is closed. Functions
  * ignore an unknown connection id, since the connection may have just closed. */
@@ -9,6 +12,7 @@
 #include "node/io/log.h"
 #include "node/io/loop.h"
 #include "node/io/resolver.h"
+#include "node/io/tls_queue.h"
 
 enum { PEER_CONNECT_MS = 1000 };
 
@@ -23,6 +27,9 @@ struct peer_set {
     unsigned closing_count;
     uint64_t id_next;
     unsigned open_count, open_max; /* Connections, both accepted and dialed. */
+    struct ssl_ctx_st *tls;        /* NULL without a secret. */
+    struct tls_queue handshakes;   /* Accepted connections that the core does not know yet. */
+    struct log_limit tls_failures;
     uv_tcp_t listener;
     bool is_listening;
 };

@@ -76,16 +76,19 @@ void process_stats(struct shell_stats *stats)
 
 unsigned process_fit_files(struct log *log, struct options *options, unsigned *http_max)
 {
-    rlim_t reserved = FILES_OWN + BLOB_FILES_OPEN_MAX + HTTP_CONNECTIONS_MIN + HTTP_FILES_MORE +
-                      PEER_UNAUTHENTICATED_MAX + FILES_PEERS_MORE + FILES_CLIENTS_MORE +
+    rlim_t http_each = options->tls.http ? HTTPS_FILES_EACH : 1;
+    rlim_t reserved = FILES_OWN + BLOB_FILES_OPEN_MAX +
+                      http_each * (HTTP_CONNECTIONS_MIN + HTTP_FILES_MORE) +
+                      (options->tls.http ? HTTPS_HANDSHAKES_MAX : 0) + PEER_UNAUTHENTICATED_MAX +
+                      FILES_PEERS_MORE + FILES_CLIENTS_MORE +
                       4 * (rlim_t)MAX(options->members_count, MEMBERS_MORE);
     rlim_t needed =
         MAX(reserved + TABLES_MAX + options->max_clients, (rlim_t)TABLES_MAX * TABLES_DIVISOR);
     struct rlimit limit;
 
     getrlimit(RLIMIT_NOFILE, &limit);
-    if (limit.rlim_cur < needed + HTTP_CONNECTIONS_MAX) {
-        limit.rlim_cur = MIN(needed + HTTP_CONNECTIONS_MAX, limit.rlim_max);
+    if (limit.rlim_cur < needed + http_each * HTTP_CONNECTIONS_MAX) {
+        limit.rlim_cur = MIN(needed + http_each * HTTP_CONNECTIONS_MAX, limit.rlim_max);
         (void)setrlimit(RLIMIT_NOFILE, &limit);
         getrlimit(RLIMIT_NOFILE, &limit);
     }
@@ -108,8 +111,9 @@ unsigned process_fit_files(struct log *log, struct options *options, unsigned *h
                  (unsigned long long)limit.rlim_cur, (unsigned long long)needed);
         options->max_clients = (uint32_t)clients_max;
     }
-    *http_max = (unsigned)MIN(HTTP_CONNECTIONS_MIN + clients_max - options->max_clients,
-                              (rlim_t)HTTP_CONNECTIONS_MAX);
+    *http_max =
+        (unsigned)MIN(HTTP_CONNECTIONS_MIN + (clients_max - options->max_clients) / http_each,
+                      (rlim_t)HTTP_CONNECTIONS_MAX);
     return options->max_clients + FILES_CLIENTS_MORE;
 }
 

@@ -1,5 +1,6 @@
 #include "node/io/redis_client.h"
 
+#include "node/config/options.h"
 #include "node/tls/session.h"
 
 #include <arpa/inet.h>
@@ -65,6 +66,26 @@ struct redis_client_options redis_client_options_from_environment(void)
     return options;
 }
 
+struct redis_client_options redis_client_options_of_node(const struct options *options)
+{
+    struct redis_client_options out = redis_client_options_from_environment();
+    const struct options_tls *tls = &options->tls;
+
+    if (options->requirepass[0] != '\0' && (out.user == NULL || out.password == NULL)) {
+        out.password = options->requirepass;
+    }
+    out.uses_tls = out.uses_tls || tls->cert_file[0] != '\0';
+    if (out.tls.ca_file == NULL && tls->ca_cert_file[0] != '\0') {
+        out.tls.ca_file = tls->ca_cert_file;
+    }
+    if (out.tls.cert_file == NULL && tls->cert_file[0] != '\0') {
+        out.tls.cert_file = tls->cert_file;
+        out.tls.key_file = tls->key_file;
+        out.tls.trusts_own_cert = true;
+    }
+    return out;
+}
+
 /* Record the first failure, and return false. */
 static bool fail(struct redis_client *client, const char *prefix, const char *reason)
 {
@@ -127,7 +148,11 @@ static bool decrypt(struct redis_client *client, struct bytes bytes)
     if (status == TLS_FAILED) {
         client->was_refused = !client->has_received;
         (void)write_some(client); /* The alert tells the server why. */
-        return fail(client, "TLS failed: ", tls_session_error(client->tls));
+        return fail(client,
+                    tls_session_rejected_certificate(client->tls)
+                        ? "the server's certificate was not accepted (see --cacert and --sni): "
+                        : "TLS failed: ",
+                    tls_session_error(client->tls));
     }
     return true; /* After TLS_CLOSED, the end of the TCP stream follows. */
 }

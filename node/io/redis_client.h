@@ -12,6 +12,7 @@
 #include "base/bytes.h"
 #include "node/tls/context.h"
 
+struct options;
 struct pollfd;
 struct redisReply;
 struct redis_client;
@@ -33,6 +34,10 @@ struct redis_client_options {
  * RINGFORT_TLS, RINGFORT_CACERT, RINGFORT_CERT, RINGFORT_KEY, RINGFORT_SNI and RINGFORT_INSECURE.
  * Each of the last five implies TLS. The timeout is three seconds. */
 struct redis_client_options redis_client_options_from_environment(void);
+/* Return the options with which the node that has `options` connects to another member: those of
+ * the environment, completed by the node's own client password and TLS files, which are
+ * borrowed. */
+struct redis_client_options redis_client_options_of_node(const struct options *options);
 
 /* Connect to the first address of `host` that accepts, perform the TLS handshake, and log in if
  * there is a password. Never returns NULL: check redis_client_error(), and free the result. */

@@ -12,6 +12,7 @@
 #include "node/io/peer.h"
 #include "node/io/process.h"
 #include "node/io/socket.h"
+#include "node/io/tls_reload.h"
 #include "node/io/udp.h"
 #include "node/node.h"
 
@@ -36,13 +37,14 @@ struct server {
     struct peer_set peers;
     struct udp udp;
     struct http http;
+    struct tls_reload tls;
     struct datadir datadir;
     struct disk disk;
     struct memory_budget memory_budget;
     const char *corruption; /* What the core could not read while loading, or NULL. */
     struct buf joined;      /* The cluster configuration received by joining. */
     struct node *node;
-    uv_signal_t signals[2];
+    uv_signal_t signals[3];
     uv_timer_t second, stop_timeout;
     uint64_t deadline_ns;
     bool is_stepping;
@@ -260,6 +262,7 @@ static void create_node(struct server *server)
 {
     server->node = node_new(server->options);
     node_set_clock(server->node, uv_hrtime);
+    node_set_tls_loader(server->node, (struct tls_loader){tls_reload_with, &server->tls});
     server->clients.options = server->http.host.options = node_options(server->node);
 }
 
@@ -386,6 +389,7 @@ static void on_second(uv_timer_t *handle)
     struct server *server = handle->data;
     log_tick(&server->log, false /* all */);
     http_tick(&server->http);
+    tls_reload_tick(&server->tls);
     struct shell_stats stats = {.syscalls_read = server->loop.syscalls_read,
                                 .syscalls_write = server->loop.syscalls_write,
                                 .slice_us_max = server->loop.slice_ns_max / 1000};
@@ -412,6 +416,10 @@ static void on_signal(uv_signal_t *handle, int number)
     struct server *server = handle->data;
     const char *name = number == SIGINT ? "SIGINT" : "SIGTERM";
     uint64_t now_ns = uv_hrtime();
+    if (number == SIGHUP) {
+        tls_reload_now(&server->tls);
+        return;
+    }
     if (server->signal_ns != 0 &&
         now_ns - server->signal_ns >= (uint64_t)SECOND_SIGNAL_MS * 1000000) {
         log_fatal(&server->log, "received %s again: exiting now, the next start will recover",
@@ -442,6 +450,7 @@ static void server_finish(struct server *server)
     for (size_t i = 0; i < ARRAY_COUNT(server->signals); i++) {
         uv_close((uv_handle_t *)&server->signals[i], NULL);
     }
+    signal(SIGHUP, SIG_IGN); /* libuv has restored the default action. */
     uv_close((uv_handle_t *)&server->second, NULL);
     uv_close((uv_handle_t *)&server->stop_timeout, NULL);
     loop_release(&server->loop);
@@ -475,7 +484,7 @@ static void log_start(struct server *server)
 
 static void server_start(struct server *server)
 {
-    static const int numbers[] = {SIGTERM, SIGINT};
+    static const int numbers[] = {SIGTERM, SIGINT, SIGHUP};
     uv_loop_t *uv = &server->loop.uv;
     log_start(server);
     join_if_needed(server); /* A signal during the join simply ends the process. */
@@ -499,12 +508,26 @@ static int prepare_rejoin(const struct server *server, struct options *options)
     return SERVER_RESTART;
 }
 
+/* Return false after logging an error. */
+static bool open_ports(struct server *server, bool has_peers)
+{
+    const struct options *options = server->options;
+    const struct certificate *certificate =
+        options->tls.cert_file[0] != '\0' ? &server->tls.certificate : NULL;
+
+    return tls_reload_init(&server->tls, &server->log, options) &&
+           client_set_listen(&server->clients, certificate) == OK &&
+           (!has_peers || peers_listen(server) == OK) &&
+           http_listen(&server->http, options->http_listen,
+                       options->tls.http ? certificate : NULL) == OK;
+}
+
 int server_run(struct options *options)
 {
     umask(077);
     signal(SIGPIPE, SIG_IGN);
-    /* Ignore SIGHUP, as Redis does. It arrives when a terminal closes, and when a process group
-     * with a stopped member is orphaned. */
+    /* SIGHUP never stops the node, as in Redis. It arrives when a terminal closes, and when a
+     * process group with a stopped member is orphaned. */
     signal(SIGHUP, SIG_IGN);
     signal(SIGXFSZ, SIG_IGN); /* A file size limit then shows as a failed write. */
     struct server *server = mem_alloc_zero(1, sizeof(*server));
@@ -525,16 +548,14 @@ int server_run(struct options *options)
     peer_set_init(&server->peers, loop, &server->log, options,
                   4 * OPTIONS_MEMBERS_MAX /* Dialed, accepted, and those being replaced. */ +
                       PEER_UNAUTHENTICATED_MAX + 16 /* Being closed. */);
-    udp_init(&server->udp, loop, &server->log, &server->peers.resolver);
+    udp_init(&server->udp, loop, &server->log, options, &server->peers.resolver);
     http_init(&server->http, loop, &server->log, options, http_max);
     buf_init(&server->joined, SIZE_MAX);
     /* Open the ports first, so that a port conflict leaves the store untouched. A single-node store
      * needs no peer port, unless its stored configuration shows that it is part of a cluster. */
     bool has_peers = options->members_count > 0 || options->join[0] != '\0';
     int status = 1;
-    if (client_set_listen(&server->clients) == OK && (!has_peers || peers_listen(server) == OK) &&
-        http_listen(&server->http, options->http_listen) == OK &&
-        datadir_open(&server->datadir, &server->log, options) &&
+    if (open_ports(server, has_peers) && datadir_open(&server->datadir, &server->log, options) &&
         (has_peers || !knows_cluster(server) || peers_listen(server) == OK)) {
         disk_init(&server->disk, loop, &server->log, options, server->datadir.storage,
                   &server->datadir.file, server->datadir.shm);
@@ -555,6 +576,7 @@ int server_run(struct options *options)
             ballast_retry_start();
         }
     }
+    tls_reload_release(&server->tls);
     buf_release(&server->joined);
     mem_free(server);
     return status;

@@ -82,3 +82,42 @@ int socket_listen(struct loop *loop, uv_tcp_t *listener, const char *address,
     }
     return result != 0 ? result : uv_listen((uv_stream_t *)listener, LISTEN_BACKLOG, on_accept);
 }
+
+void socket_address_text(const struct sockaddr *address, char text[64])
+{
+    const struct sockaddr_in6 *v6 = (const struct sockaddr_in6 *)address;
+    const struct sockaddr_in *v4 = (const struct sockaddr_in *)address;
+    char host[48];
+
+    if (address->sa_family != AF_INET6) {
+        uv_ip4_name(v4, host, sizeof(host));
+        snprintf(text, 64, "%s:%u", host, ntohs(v4->sin_port));
+        return;
+    }
+    uv_ip6_name(v6, host, sizeof(host));
+    bool is_v4 = IN6_IS_ADDR_V4MAPPED(&v6->sin6_addr);
+    snprintf(text, 64, is_v4 ? "%s:%u" : "[%s]:%u", host + (is_v4 ? strlen("::ffff:") : 0),
+             ntohs(v6->sin6_port));
+}
+
+void socket_remote_address(const struct stream *stream, char text[64])
+{
+    struct sockaddr_storage address;
+    int size = sizeof(address);
+
+    snprintf(text, 64, "%s", "unknown");
+    if (uv_tcp_getpeername(&stream->tcp, (struct sockaddr *)&address, &size) == 0) {
+        socket_address_text((const struct sockaddr *)&address, text);
+    }
+}
+
+void socket_local_address(const struct stream *stream, char text[64])
+{
+    struct sockaddr_storage address;
+    int size = sizeof(address);
+
+    snprintf(text, 64, "%s", "unknown");
+    if (uv_tcp_getsockname(&stream->tcp, (struct sockaddr *)&address, &size) == 0) {
+        socket_address_text((const struct sockaddr *)&address, text);
+    }
+}

@@ -1,9 +1,10 @@
-/* node/io/socket.h - resolves and binds listening addresses.
+/* node/io/socket.h - resolves, binds and formats socket addresses.
  *
- * An address is host:port. A name lookup blocks, so these functions are meant for startup. */
+ * An address is host:port. A name lookup blocks, so the functions that take one are meant for
+ * startup. */
 #pragma once
 
-#include "node/io/loop.h"
+#include "node/io/stream.h"
 
 /* Resolve `address` to the first result that belongs to this host. Return 0 or a libuv error. */
 int socket_resolve_local(struct loop *loop, const char *address, struct sockaddr_storage *out);
@@ -12,3 +13,9 @@ bool socket_is_free(struct loop *loop, const char *address);
 /* Bind `listener` to `address` and start listening. Return 0 or a libuv error. */
 int socket_listen(struct loop *loop, uv_tcp_t *listener, const char *address,
                   uv_connection_cb on_accept);
+/* Write an IP address and its port. An IPv4-mapped address is shown as IPv4. */
+void socket_address_text(const struct sockaddr *address, char text[64]);
+/* Write the remote address, such as "127.0.0.1:51234" or "[::1]:51234", or "unknown". */
+void socket_remote_address(const struct stream *stream, char text[64]);
+/* Write the local address in the format of socket_remote_address(). */
+void socket_local_address(const struct stream *stream, char text[64]);

@@ -1,6 +1,7 @@
 #include "node/io/udp.h"
 
 #include "node/io/socket.h"
+#include "node/tls/psk.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -30,23 +31,29 @@ static void on_datagram(uv_udp_t *handle, ssize_t size, const uv_buf_t *buffer,
                         const struct sockaddr *from, unsigned flags)
 {
     struct udp *udp = handle->data;
+    uint8_t plaintext[UDP_SIZE_MAX];
     char address[80];
 
     if (size <= 0 || from == NULL || (flags & UV_UDP_PARTIAL) != 0) {
         return; /* No datagram, a transient error, or a truncated datagram. */
     }
+    struct bytes bytes = {(const uint8_t *)buffer->base, (size_t)size};
+    if (udp->options->secret_size > 0) {
+        bytes = psk_open_datagram(udp->options, bytes, plaintext);
+    }
     address_text(from, address);
-    struct event event = {
-        .type = EVENT_PEER_UDP,
-        .peer_udp = {.address = address, .bytes = {(const uint8_t *)buffer->base, (size_t)size}}};
+    /* The core counts the empty datagram that stands for a forged one as refused. */
+    struct event event = {.type = EVENT_PEER_UDP, .peer_udp = {.address = address, .bytes = bytes}};
     loop_event(udp->loop, &event);
 }
 
-void udp_init(struct udp *udp, struct loop *loop, struct log *log, struct resolver *resolver)
+void udp_init(struct udp *udp, struct loop *loop, struct log *log, const struct options *options,
+              struct resolver *resolver)
 {
     memset(udp, 0, sizeof(*udp));
     udp->loop = loop;
     udp->log = log;
+    udp->options = options;
     udp->resolver = resolver;
 }
 
@@ -74,12 +81,17 @@ enum err udp_listen(struct udp *udp, const char *address)
 
 void udp_send(struct udp *udp, const char *address, struct bytes bytes)
 {
-    uv_buf_t buffer = uv_buf_init((char *)bytes.data, (unsigned)bytes.size);
+    uint8_t sealed[UDP_SIZE_MAX];
     struct resolved found;
 
     if (!udp->is_open) {
         return;
     }
+    ASSERT(bytes.size + PSK_DATAGRAM_OVERHEAD <= sizeof(sealed));
+    if (udp->options->secret_size > 0) {
+        bytes = psk_seal_datagram(udp->options, bytes, sealed);
+    }
+    uv_buf_t buffer = uv_buf_init((char *)bytes.data, (unsigned)bytes.size);
     resolver_find(udp->resolver, address, RESOLVER_SEND, &found);
     for (unsigned i = 0; i < found.count; i++) {
         (void)uv_udp_try_send(&udp->socket, &buffer, 1,

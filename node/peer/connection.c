@@ -26,8 +26,8 @@ struct connection *connection_new(struct node_env *env, const struct event_peer_
     connection->dialed = event->member != MEMBER_NONE;
     connection->opened_ns = connection->received_ns = env->now.ns;
     set_local_ip(connection, event->local_address);
-    peer_auth_init(&connection->auth, env, connection->dialed);
-    buf_init(&connection->in, PEER_AUTH_FRAME_SIZE_MAX);
+    buf_init(&connection->hello, CONNECTION_HANDSHAKE_FRAME_MAX);
+    buf_init(&connection->in, CONNECTION_HANDSHAKE_FRAME_MAX);
     buf_init(&connection->out, SIZE_MAX);
     (void)snprintf(connection->address, sizeof(connection->address), "%s",
                    event->address != NULL ? event->address : "?");
@@ -38,21 +38,22 @@ void connection_free(struct connection *connection)
 {
     buf_release(&connection->in);
     buf_release(&connection->out);
-    peer_auth_release(&connection->auth);
+    buf_release(&connection->hello);
     mem_free(connection);
 }
 
-void connection_greet(struct connection *connection, uint16_t member)
+void connection_greet(struct connection *connection, uint16_t member, struct bytes hello)
 {
     ASSERT(connection->state == CONNECTION_OPENED);
     ASSERT(!connection->dialed || member == connection->member);
     connection->state = CONNECTION_GREETED;
     connection->member = member;
+    buf_put_bytes(&connection->hello, hello);
 }
 
 void connection_identify(struct connection *connection, uint64_t run_id, struct bytes peer_address)
 {
-    ASSERT(connection->auth.secret != SECRET_UNKNOWN);
+    ASSERT(connection->state == CONNECTION_GREETED);
     connection->run_id = run_id;
     (void)snprintf(connection->peer_address, sizeof(connection->peer_address), "%.*s",
                    (int)peer_address.size, peer_address.data);
@@ -61,13 +62,12 @@ void connection_identify(struct connection *connection, uint64_t run_id, struct 
 void connection_move(struct connection *connection, enum connection_state state,
                      size_t frame_size_max)
 {
-    ASSERT(connection->auth.secret != SECRET_UNKNOWN);
     ASSERT(connection->member != MEMBER_NONE);
     ASSERT(connection->state >= CONNECTION_GREETED);
     ASSERT(state > connection->state);
     connection->state = state;
     connection->in.size_max = frame_size_max;
-    peer_auth_release(&connection->auth);
+    buf_release(&connection->hello);
 }
 
 void connection_set_blocked(struct connection *connection, bool blocked)

@@ -1,20 +1,22 @@
 /* node/peer/connection.h - the state and the buffers of one TCP connection to a peer.
  *
- *     OPENED --valid HELLO--> GREETED --valid PROOF--> ESTABLISHED
- *                                |                         |
- *                                +--------> HELD <---------+   (duplicate node id)
+ *     OPENED --valid HELLO--> GREETED --both sides accept--> ESTABLISHED
+ *                                |                               |
+ *                                +-----------> HELD <------------+   (duplicate node id)
  *
  * link.h owns the connections of a node. */
 #pragma once
 
-#include "node/peer/auth.h"
+#include "node/env/env.h"
 #include "node/peer/wire.h"
+
+enum { CONNECTION_HANDSHAKE_FRAME_MAX = 2048 }; /* The largest frame of a handshake, in bytes. */
 
 enum connection_state {
     CONNECTION_OPENED,
     CONNECTION_GREETED,
     CONNECTION_ESTABLISHED,
-    CONNECTION_HELD, /* Authenticated, but kept out of service; see node/identity/duplicate.h. */
+    CONNECTION_HELD, /* Accepted, but kept out of service; see node/identity/duplicate.h. */
 };
 
 struct connection {
@@ -22,8 +24,8 @@ struct connection {
     enum connection_state state;
     uint16_t member; /* MEMBER_NONE on an accepted connection until a HELLO names a member. */
     bool dialed;
-    bool blocked; /* The shell's send queue is full. */
-    struct peer_auth auth;
+    bool blocked;           /* The shell's send queue is full. */
+    struct buf hello;       /* The body of the peer's HELLO, in the state CONNECTION_GREETED. */
     uint64_t run_id;        /* Of the peer's process; 0 if unknown. */
     char peer_address[128]; /* The peer address that the process advertises. */
     char address[64];       /* The remote end of the socket. */
@@ -37,11 +39,12 @@ struct connection {
 struct connection *connection_new(struct node_env *env, const struct event_peer_open *event);
 /* Free a connection and its unsent output. */
 void connection_free(struct connection *connection);
-/* Record a valid HELLO from `member`, which is MEMBER_NONE for a node of an unknown cluster. */
-void connection_greet(struct connection *connection, uint16_t member);
-/* Record the run id and the advertised peer address of the authenticated process. */
+/* Store the body of a valid HELLO from `member`, which is MEMBER_NONE for a node of an unknown
+ * cluster. */
+void connection_greet(struct connection *connection, uint16_t member, struct bytes hello);
+/* Record the run id and the advertised peer address of the peer's process. */
 void connection_identify(struct connection *connection, uint64_t run_id, struct bytes peer_address);
-/* Move an authenticated connection to CONNECTION_ESTABLISHED or CONNECTION_HELD, after which it
+/* Move a greeted connection to CONNECTION_ESTABLISHED or CONNECTION_HELD, after which it
  * accepts frames of up to `frame_size_max` bytes. */
 void connection_move(struct connection *connection, enum connection_state state,
                      size_t frame_size_max);

@@ -92,9 +92,7 @@ void link_send_request(struct links *links, struct connection *connection, enum 
         .hlc = quorum_hlc(links->env->quorum),
     };
 
-    /* A process learns nothing from this node before it has sent a HELLO with a valid tag. */
-    ASSERT(connection->auth.peer_hello.size > 0 || connection->state >= CONNECTION_ESTABLISHED ||
-           type == WIRE_HELLO);
+    ASSERT(connection->state >= CONNECTION_GREETED || type == WIRE_HELLO || type == WIRE_REFUSED);
     connection_put_frame(connection, &frame, body);
     connection->sent_ns = links->env->now.ns;
 }

@@ -1,5 +1,7 @@
 #include "node/tls/context.h"
 
+#include "node/config/options.h"
+
 #include <errno.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
@@ -8,7 +10,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* Write "the WHAT PATH PROBLEM" to `error`, and return false. */
+enum { TICKET_LIFETIME_S = 300 };
+
+/* Write "WHAT PATH PROBLEM" to `error`, and return false. */
 static bool fail(char error[TLS_ERROR_SIZE], const char *what, const char *path,
                  const char *problem)
 {
@@ -109,6 +113,31 @@ SSL_CTX *tls_context_new_client(const struct tls_client_options *options,
         SSL_CTX_free(context);
         return NULL;
     }
+    return context;
+}
+
+SSL_CTX *tls_context_new_server(const struct options_tls *options, char error[TLS_ERROR_SIZE])
+{
+    static const unsigned char NAME[] = "ringfort";
+    SSL_CTX *context = context_new(TLS_server_method());
+    const struct file ca = {"tls-ca-cert-file", options->ca_cert_file};
+
+    if (!load_identity(context, (struct file){"tls-cert-file", options->cert_file},
+                       (struct file){"tls-key-file", options->key_file}, error) ||
+        (ca.path[0] != '\0' && !load_authorities(context, ca, error))) {
+        SSL_CTX_free(context);
+        return NULL;
+    }
+    if (ca.path[0] != '\0' && options->auth_clients != TLS_AUTH_NO) {
+        int required = options->auth_clients == TLS_AUTH_YES ? SSL_VERIFY_FAIL_IF_NO_PEER_CERT : 0;
+        SSL_CTX_set_verify(context, SSL_VERIFY_PEER | required, NULL);
+    }
+    /* Resumption uses only tickets, which take no memory. Their key belongs to the context, so a
+     * reload invalidates them. */
+    SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
+    SSL_CTX_set_session_id_context(context, NAME, sizeof(NAME));
+    SSL_CTX_set_num_tickets(context, 1);
+    SSL_CTX_set_timeout(context, TICKET_LIFETIME_S);
     return context;
 }
 

@@ -7,6 +7,7 @@
 
 #include "base/base.h"
 
+struct options_tls;
 struct ssl_ctx_st;
 
 enum { TLS_ERROR_SIZE = 1024 };
@@ -21,6 +22,10 @@ struct tls_client_options {
 
 /* Return a context for clients, or NULL with a message in `error` if a file cannot be used. */
 struct ssl_ctx_st *tls_context_new_client(const struct tls_client_options *options,
+                                          char error[TLS_ERROR_SIZE]);
+/* Return a context for a node's listeners, or NULL with a message in `error` if a file cannot be
+ * used. Clients are asked for a certificate only if there is a tls-ca-cert-file. */
+struct ssl_ctx_st *tls_context_new_server(const struct options_tls *options,
                                           char error[TLS_ERROR_SIZE]);
 /* Drop the caller's reference. NULL is allowed. */
 void tls_context_free(struct ssl_ctx_st *context);

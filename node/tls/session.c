@@ -6,11 +6,16 @@
 
 enum { RECORD_ALERT = 21, RECORD_HANDSHAKE = 22 }; /* Content types (RFC 8446 section 5.1). */
 
+/* OpenSSL does not renew keys by itself, and AES-GCM is safe for 2^24.5 records under one key (RFC
+ * 8446 section 5.5). A busy peer connection sends that many within an hour. */
+enum { RECORDS_PER_KEY = 1 << 22 };
+
 struct tls_session {
     SSL *ssl;
     struct bytes input; /* What OpenSSL has yet to read in the current call. */
     struct buf *output; /* Where OpenSSL writes in the current call. */
     const char *error;  /* NULL until the session fails. */
+    size_t records;     /* Sent under the current key. */
     bool has_input, is_established;
 };
 
@@ -108,12 +113,27 @@ void tls_session_free(struct tls_session *session)
     }
 }
 
+static bool uses_secret(const SSL *ssl)
+{
+    return SSL_CTX_get_app_data(SSL_get_SSL_CTX(ssl)) != NULL; /* See psk.c. */
+}
+
 /* Explain the failures that an operator can correct, and use OpenSSL's text for the others. */
 static const char *describe_failure(const SSL *ssl, unsigned long code)
 {
-    switch (ERR_GET_LIB(code) == ERR_LIB_SSL ? ERR_GET_REASON(code) : 0) {
+    int reason = ERR_GET_LIB(code) == ERR_LIB_SSL ? ERR_GET_REASON(code) : 0;
+
+    if (uses_secret(ssl) &&
+        (reason == SSL_R_NO_SUITABLE_SIGNATURE_ALGORITHM || reason == SSL_R_NO_SHARED_CIPHER ||
+         reason == SSL_R_BINDER_DOES_NOT_VERIFY || reason == SSL_R_SSLV3_ALERT_HANDSHAKE_FAILURE)) {
+        return "the two sides do not have the same secret-file";
+    }
+    switch (reason) {
     case SSL_R_CERTIFICATE_VERIFY_FAILED:
         return X509_verify_cert_error_string(SSL_get_verify_result(ssl));
+    case SSL_R_DECRYPTION_FAILED_OR_BAD_RECORD_MAC:
+    case SSL_R_WRONG_VERSION_NUMBER:
+        return "the data was modified or injected in transit";
     case SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE:
         return "the client sent no certificate (tls-auth-clients)";
     case SSL_R_TLSV13_ALERT_CERTIFICATE_REQUIRED:
@@ -158,13 +178,20 @@ static enum tls_status read_records(struct tls_session *session, struct buf *pla
     return TLS_OK;
 }
 
+bool tls_is_record(struct bytes first)
+{
+    return first.size > 0 && (first.data[0] == RECORD_HANDSHAKE || first.data[0] == RECORD_ALERT);
+}
+
 enum tls_status tls_session_receive(struct tls_session *session, struct bytes input,
                                     struct buf *plaintext, struct buf *output)
 {
     if (!session->has_input && input.size > 0) {
         session->has_input = true;
-        if (input.data[0] != RECORD_HANDSHAKE && input.data[0] != RECORD_ALERT) {
-            session->error = "the other side does not use TLS";
+        if (!tls_is_record(input)) {
+            session->error = uses_secret(session->ssl)
+                                 ? "the other side does not use TLS, so it has no secret-file"
+                                 : "the other side does not use TLS";
         }
     }
     if (session->error != NULL) {
@@ -186,6 +213,12 @@ bool tls_session_send(struct tls_session *session, struct bytes plaintext, struc
 
     ASSERT(session->is_established);
     session->output = output;
+    session->records += plaintext.size / TLS_RECORD_SIZE + 1;
+    if (session->records >= RECORDS_PER_KEY && SSL_version(session->ssl) == TLS1_3_VERSION) {
+        session->records = 0;
+        (void)SSL_key_update(session->ssl, SSL_KEY_UPDATE_NOT_REQUESTED);
+        ERR_clear_error();
+    }
     if (session->error == NULL && plaintext.size > 0 &&
         SSL_write_ex(session->ssl, plaintext.data, plaintext.size, &size) != 1) {
         session->error = describe_failure(session->ssl, ERR_peek_last_error());
@@ -208,8 +241,18 @@ bool tls_session_is_established(const struct tls_session *session)
     return session->is_established;
 }
 
+bool tls_session_rejected_certificate(const struct tls_session *session)
+{
+    return SSL_get_verify_mode(session->ssl) != SSL_VERIFY_NONE &&
+           SSL_get_verify_result(session->ssl) != X509_V_OK;
+}
+
+bool tls_session_has_input(const struct tls_session *session)
+{
+    return session->has_input;
+}
+
 const char *tls_session_error(const struct tls_session *session)
 {
-    ASSERT(session->error != NULL);
     return session->error;
 }

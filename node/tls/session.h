@@ -25,6 +25,8 @@ struct tls_session *tls_session_accept(struct ssl_ctx_st *context);
  * certificate must be valid for that host name or IP address. The handshake begins with the first
  * tls_session_receive(), whose input may be empty. */
 struct tls_session *tls_session_connect(struct ssl_ctx_st *context, const char *server_name);
+/* Return whether the first bytes of a connection look like a TLS record. */
+bool tls_is_record(struct bytes first);
 /* Free the session. NULL is allowed. */
 void tls_session_free(struct tls_session *session);
 /* Consume all of `input`. Append the data of complete records to `plaintext`, and handshake
@@ -39,5 +41,9 @@ MUST_CHECK bool tls_session_send(struct tls_session *session, struct bytes plain
 void tls_session_end(struct tls_session *session, struct buf *output);
 /* Return whether the handshake has been completed. */
 bool tls_session_is_established(const struct tls_session *session);
-/* Return why the session has failed. The text is static. */
+/* Return whether this side has rejected the other side's certificate. */
+bool tls_session_rejected_certificate(const struct tls_session *session);
+/* Return whether the other side has sent anything. */
+bool tls_session_has_input(const struct tls_session *session);
+/* Return why the session has failed, or NULL if it has not. The text is static. */
 const char *tls_session_error(const struct tls_session *session);

@@ -1,9 +1,9 @@
 /* tests/fuzz/fuzz_gossip.c - sends arbitrary datagrams to a gossiping node.
  *
- * The first byte selects the mode. 0: a raw datagram; 1: a datagram to which a valid MAC is added;
- * 2: a member's messages in valid envelopes, each with a length byte, a kind byte, a subject byte
- * and rumors. Time advances between messages. Properties:
- * - a sender without the secret changes nothing and gets no response;
+ * The first byte selects the mode. 0: a raw datagram; 1: a datagram to which a valid checksum is
+ * added; 2: a member's messages in valid envelopes, each with a length byte, a kind byte, a subject
+ * byte and rumors. Time advances between messages. Properties:
+ * - a datagram with a wrong checksum changes nothing and gets no response;
  * - the node always considers itself alive, and its incarnation never decreases;
  * - every datagram sent is well-formed and at most 1,400 bytes, and every probe ends. */
 #include "gossip/gossip.h"
@@ -48,7 +48,7 @@ static void on_send(void *context, uint16_t member, const char *address, struct 
 static void begin(struct fuzz_gossip *it)
 {
     *it = (struct fuzz_gossip){
-        .key = {.cluster_id = "cluster of fuzz", .secret = BYTES_LITERAL("secret of fuzz")},
+        .key = {.cluster_id = "cluster of fuzz"},
         .now_ns = 1000000000,
         .incarnation = rumor_incarnation(0, 1),
     };

@@ -1,7 +1,7 @@
 /* tests/fuzz/fuzz_peer.c - fuzzes a node's peer connection while a client sends commands.
  *
  * The node is n2 of two members, and the input plays n1. If the first byte is 0, the rest is the
- * stream of an unauthenticated peer. If it is 1, n1 authenticates and then follows a script:
+ * stream of a process that is no member. If it is 1, n1 connects and then follows a script:
  *
  *     00..1f  a frame of this type: a flags byte, a two-byte size and the body;
  *             1f is a chunk of a published message
@@ -12,16 +12,16 @@
  *     c0..cf  a frame as above, of type 2f..3e
  *     others  raw bytes, preceded by a two-byte size
  *
- * If the first byte is 2, n1 adds fields to its HELLO and signs it: a count, then the fields.
+ * If the first byte is 2, n1 adds fields to its HELLO: a count, then the fields.
  *
  * Properties:
  * - no message crashes the node, and every client command gets one well-formed reply;
  * - the hybrid logical clock stays within its limit;
- * - an unauthenticated peer changes nothing, learns nothing and uses little memory;
+ * - a process that is no member changes nothing, receives at most a refusal, and uses little
+ * memory;
  * - the result does not depend on how the stream is split. */
 #include "base/hash.h"
 #include "base/pack.h"
-#include "node/config/secret.h"
 #include "node/peer/wire.h"
 #include "node/peer/wire_message.h"
 #include "quorum/record/timestamp.h"
@@ -49,7 +49,6 @@ enum {
     FLAGS_END_OF_TIME = 14, /* Its clock is about to wrap around. */
     STRANGER_MEMORY_MAX = 16 * 1024,
     ID_SIZE = 16,
-    MAC_SIZE = 32,
 };
 
 enum mark {
@@ -72,8 +71,7 @@ struct scene {
     struct prng prng;
     struct buf heard;   /* Frames sent by the node. */
     struct buf pending; /* Bytes that n1 sends in its next write. */
-    uint8_t bootstrap_hash[ID_SIZE], their_id[ID_SIZE], their_nonce[ID_SIZE];
-    struct buf their_hello;
+    uint8_t bootstrap_hash[ID_SIZE], their_id[ID_SIZE];
     struct bytes more_fields; /* Extra HELLO fields: a count, then the fields. */
     uint16_t question;        /* Identifies the node's last query. */
     uint64_t asked;           /* Id of the node's last request. */
@@ -83,7 +81,7 @@ struct scene {
     bool hello_heard;
 };
 
-static const uint8_t OWN_ID[] = "the fuzzing node", NONCE[] = "nonce of n1 here",
+static const uint8_t OWN_ID[] = "the fuzzing node", TOKEN_KEY[] = "signs the tokens",
                      CLUSTER[] = "cluster of two..";
 
 static const struct options *options_of(void)
@@ -98,8 +96,6 @@ static const struct options *options_of(void)
         ASSERT(options_set(&options, "node-name", "n2", &words) == OK);
         ASSERT(options_set(&options, "initial-members", "n1@h:1,n2@h:2", &words) == OK);
         ASSERT(options.partitions == PARTITIONS);
-        memcpy(options.secret, "sixteen letters!", 16);
-        options.secret_size = 16;
         buf_release(&words);
         made = true;
     }
@@ -116,10 +112,7 @@ static void hear_hello(struct scene *scene, const struct frame *frame)
     struct unpack in = unpack_of(frame->body, &arena);
     for (uint32_t left = unpack_map(&in); left > 0 && !in.failed; left--) {
         uint64_t field = unpack_u64(&in);
-        uint8_t *to = field == 2    ? scene->bootstrap_hash
-                      : field == 5  ? scene->their_id
-                      : field == 11 ? scene->their_nonce
-                                    : NULL;
+        uint8_t *to = field == 2 ? scene->bootstrap_hash : field == 5 ? scene->their_id : NULL;
         if (to != NULL) {
             struct bytes value = unpack_bin(&in);
             ASSERT(value.size == ID_SIZE);
@@ -129,8 +122,6 @@ static void hear_hello(struct scene *scene, const struct frame *frame)
         }
     }
     ASSERT(unpack_done(&in));
-    buf_clear(&scene->their_hello);
-    buf_put_bytes(&scene->their_hello, frame->body);
     scene->hello_heard = true;
     arena_release(&arena);
 }
@@ -218,14 +209,12 @@ static void pack_text(struct buf *body, uint64_t field, const void *data, size_t
 static void put_hello(struct buf *out, struct buf *body, const struct scene *scene)
 {
     struct reader more = reader_of(scene->more_fields);
-    uint8_t mac[SECRET_MAC_SIZE];
 
-    pack_map(body, 9U + reader_u8(&more));
+    pack_map(body, 8U + reader_u8(&more));
     pack_text(body, 1, "ringfort", 8);
     pack_text(body, 2, scene->bootstrap_hash, ID_SIZE);
     pack_text(body, 4, "n1", 2);
     pack_text(body, 5, OWN_ID, ID_SIZE);
-    pack_text(body, 11, NONCE, ID_SIZE);
     pack_u64(body, 10);
     pack_u64(body, 1);
     pack_u64(body, 12);
@@ -235,25 +224,7 @@ static void put_hello(struct buf *out, struct buf *body, const struct scene *sce
     pack_u64(body, 22);
     pack_u64(body, options_transactional_databases(options_of()));
     buf_put_bytes(body, reader_bytes(&more, reader_left(&more)));
-    secret_sign(options_of(), SECRET_OWN, "hello", buf_bytes(body), mac);
-    put_frame(
-        out, &(struct frame){.type = WIRE_HELLO, .request = be64_at(mac), .body = buf_bytes(body)});
-}
-
-static void put_proof(struct buf *out, const struct buf *own_hello, const struct scene *scene)
-{
-    const struct options *options = options_of();
-    uint8_t mac[MAC_SIZE];
-    struct buf text;
-
-    buf_init(&text, SIZE_MAX);
-    buf_put_bytes(&text, BYTES_LITERAL("dialer"));
-    buf_put(&text, NONCE, ID_SIZE);
-    buf_put(&text, scene->their_nonce, ID_SIZE);
-    buf_put_bytes(&text, buf_bytes(own_hello));
-    hash_hmac_sha256((struct bytes){options->secret, options->secret_size}, buf_bytes(&text), mac);
-    put_frame(out, &(struct frame){.type = WIRE_PROOF, .body = {mac, sizeof(mac)}});
-    buf_release(&text);
+    put_frame(out, &(struct frame){.type = WIRE_HELLO, .body = buf_bytes(body)});
 }
 
 static void put_form(struct buf *out, const struct scene *scene)
@@ -262,7 +233,7 @@ static void put_form(struct buf *out, const struct scene *scene)
 
     buf_init(&body, SIZE_MAX);
     pack_map(&body, 4);
-    pack_text(&body, 5, NONCE, ID_SIZE); /* Any bytes decrypt to some key. */
+    pack_text(&body, 5, TOKEN_KEY, ID_SIZE);
     pack_text(&body, 1, CLUSTER, ID_SIZE);
     pack_text(&body, 2, scene->bootstrap_hash, ID_SIZE);
     pack_u64(&body, 3);
@@ -292,7 +263,7 @@ static void learn_genesis(struct scene *scene)
     storage_close(storage);
 }
 
-/* Send HELLO, then queue the proof and the bootstrap messages for the next write. */
+/* Send HELLO, then queue ACCEPT and the bootstrap messages for the next write. */
 static void join(struct scene *scene)
 {
     struct buf *out = &scene->pending, own_hello;
@@ -303,7 +274,7 @@ static void join(struct scene *scene)
     put_hello(out, &own_hello, scene);
     say_pending(scene);
     ASSERT(scene->hello_heard || scene->more_fields.size > 0);
-    put_proof(out, &own_hello, scene);
+    put_frame(out, &(struct frame){.type = WIRE_ACCEPT});
     put_ping(out, 1);
     put_form(out, scene);
     put_ping(out, 2);
@@ -356,8 +327,8 @@ static void say_frame(struct scene *scene, uint8_t type, struct reader *in)
     if ((flags & FLAGS_END_OF_TIME) == FLAGS_END_OF_TIME) {
         frame.hlc = UINT64_MAX - 1;
     }
-    /* A node correctly exits when told that it was removed. */
-    if (type != WIRE_REMOVED) {
+    /* A node correctly exits after a well-formed notice that it was removed. */
+    if (type != WIRE_REMOVED || body.size < 3 || memcmp(exact, "n2 ", 3) != 0) {
         put_frame(&scene->pending, &frame);
         fuzz_mark(MARK_FRAME);
     }
@@ -443,7 +414,6 @@ static void scene_init(struct scene *scene, bool cut)
     prng_init(&scene->prng, 7);
     buf_init(&scene->heard, SIZE_MAX);
     buf_init(&scene->pending, SIZE_MAX);
-    buf_init(&scene->their_hello, SIZE_MAX);
     fuzz_node_start(&scene->node, options_of(), scene->storage, NULL, 0);
     ASSERT(!scene->node.fatal);
 }
@@ -454,7 +424,6 @@ static void scene_release(struct scene *scene)
     storage_close(scene->storage);
     buf_release(&scene->heard);
     buf_release(&scene->pending);
-    buf_release(&scene->their_hello);
 }
 
 /* Run the script, let every timeout expire, and check the client's replies. */
@@ -509,7 +478,7 @@ static void check_member(struct bytes script, struct bytes more_fields)
     scene_release(&whole);
 }
 
-/* Check that an unauthenticated peer changes nothing. */
+/* Check that a process that is no member changes nothing. */
 static void check_unauthenticated(struct bytes stream)
 {
     struct scene scene;
@@ -531,7 +500,6 @@ static void check_unauthenticated(struct bytes stream)
         ASSERT(wire_next(told, SIZE_MAX, &refusal, &used) == OK);
         ASSERT(used == told.size);
         ASSERT(refusal.type == WIRE_REFUSED);
-        ASSERT(refusal.request == 0 && refusal.hlc == 0 && refusal.flags == 0);
     }
     buf_release(&scene.node.peers[PEER].out);
     ASSERT(mem_used() <= before + STRANGER_MEMORY_MAX);

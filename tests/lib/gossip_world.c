@@ -210,7 +210,6 @@ void gossip_world_start(struct gossip_world *world, uint16_t number)
 {
     struct gossip_node *node = &world->nodes[number];
     struct gossip_options options = {
-        .key = {.secret = bytes_of(world->secret)},
         .roster = &world->roster,
         .self = number,
         .incarnation = rumor_incarnation(0, ++node->boot),
@@ -259,7 +258,6 @@ void gossip_world_init(struct gossip_world *world, uint16_t count, uint64_t seed
         .latency_min_us = 100,
         .latency_max_us = 2000,
         .push_at_ns = PUSH_MS * (uint64_t)GOSSIP_MS,
-        .secret = "a secret",
         .cluster = "one cluster",
         .timing = TIMING_DEFAULTS,
         .watched = ROSTER_NONE,

@@ -35,7 +35,7 @@ struct gossip_world {
     bool pushes; /* Every 30 s, each node exchanges its full state with a random peer. */
     uint64_t push_at_ns;
     /* Settings for nodes that start later. */
-    const char *secret, *cluster;
+    const char *cluster;
     struct gossip_timing timing; /* Initially TIMING_DEFAULTS. */
     /* Optional hook for each datagram. Returning false drops the datagram. */
     bool (*on_send)(struct gossip_world *world, uint16_t from, uint16_t to, struct bytes datagram);

@@ -76,7 +76,6 @@ static void init_process(struct world *world, unsigned index)
     struct world_node *node = &world->nodes[index];
 
     (void)snprintf(node->address, sizeof(node->address), "10.0.0.%u:8379", index + 1);
-    (void)snprintf(node->secret, sizeof(node->secret), "the secret");
     node->storage = memory_new();
     node->deadline_ns = UINT64_MAX;
     node->sync_ns = 2 * MS;
@@ -405,11 +404,6 @@ static bool do_property(struct world *world, const struct line *line, unsigned n
     struct world_node *it = &world->nodes[node];
     int64_t value;
 
-    if (line_is(line, "secret", 3) && line->words[2].size < sizeof(it->secret)) {
-        (void)snprintf(it->secret, sizeof(it->secret), "%.*s", (int)line->words[2].size,
-                       (const char *)line->words[2].data);
-        return true;
-    }
     if (line_is(line, "sync", 3) && number_of(line->words[2], 0, 100000, &value)) {
         print_line(world, "a sync of %s takes %lld ms", it->name, (long long)value);
         it->sync_ns = (uint64_t)value * MS;

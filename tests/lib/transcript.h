@@ -29,7 +29,6 @@
  *     pause n2 3000             pause the process, as with SIGSTOP
  *     busy n2 7                 set the duration of each event loop iteration
  *     skew n2 -300              set the wall clock offset
- *     secret n2 TEXT            set the cluster secret for the node's next start
  *     older n3                  emulate a version without SUBSCRIBERS and REFUSE_UNREADABLE
  *     clone n2                  start a clone, n2', from a copy of the data directory
  *

@@ -442,8 +442,8 @@ static const char *format_frame(const struct world *world, const struct frame *f
     switch (frame->type) {
     case WIRE_HELLO:
         return world->show_hello ? "hello" : NULL;
-    case WIRE_PROOF:
-        return world->show_hello ? "the proof that I know the secret" : NULL;
+    case WIRE_ACCEPT:
+        return world->show_hello ? "accept" : NULL;
     case WIRE_REFUSED:
         return arena_printf(arena, "refused: %.*s", (int)frame->body.size,
                             (const char *)frame->body.data);

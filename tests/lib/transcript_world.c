@@ -222,8 +222,6 @@ void world_start(struct world *world, unsigned index)
                        index + 1);
     }
     options->gossip.probe_ms = 0;
-    options->secret_size = strlen(node->secret);
-    memcpy(options->secret, node->secret, options->secret_size);
     node->boot++;
     node->committed = node->durable = node->syncing = 0;
     node->turn_open = node->serving = false;

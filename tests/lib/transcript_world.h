@@ -54,8 +54,8 @@ struct world_client {
 struct world_node {
     struct node *core; /* NULL while the node is down. */
     struct storage *storage;
-    char name[8], member[8], address[24], secret[32]; /* `member` is the node-name option. */
-    struct storage *copy;                             /* Backup of the store, or NULL. */
+    char name[8], member[8], address[24]; /* `member` is the node-name option. */
+    struct storage *copy;                 /* Backup of the store, or NULL. */
     struct commit_marker copied_marker;
     uint64_t boot, deadline_ns, sync_ns, scan_ns, read_ns;
     uint64_t turn_ns;  /* Events are handled at multiples of this time, or at once if 0. */

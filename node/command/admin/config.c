@@ -17,7 +17,8 @@ static const struct {
     const char *name, *key;
 } ALIASES[] = {{"maxclients", "max-clients"}, {"dir", "data-dir"}};
 
-/* The options that CONFIG SET can change. The code reads them at every use and keeps no copy. */
+/* The options that CONFIG SET can change. The code reads them at every use and keeps no copy,
+ * except for the tls-* options, which apply_tls() passes to the shell. */
 static const char *const CHANGEABLE[] = {
     "max-clients",
     "max-value-bytes",
@@ -43,6 +44,10 @@ static const char *const CHANGEABLE[] = {
     "latency-tracking",
     "latency-tracking-info-percentiles",
     "timeout",
+    "tls-cert-file",
+    "tls-key-file",
+    "tls-ca-cert-file",
+    "tls-auth-clients",
 };
 
 struct config_state {
@@ -449,6 +454,34 @@ static bool check_names(struct invocation *in)
     return true;
 }
 
+/* Load the certificate again if the command names a tls-* option, even with its current value.
+ * Return false after replying with an error. */
+static bool apply_tls(struct invocation *in, const struct options_tls *tls, struct buf *error)
+{
+    const struct tls_loader *loader = &in->clients->io.tls_loader;
+    bool is_on = in->clients->options->tls.cert_file[0] != '\0';
+    const char *name = NULL;
+
+    for (uint32_t i = 2; i < in->argc && name == NULL; i += 2) {
+        const char *key = lower_text(&in->clients->arena, in->argv[i]);
+        name = strncmp(key, "tls-", 4) == 0 ? key : NULL;
+    }
+    if (name == NULL) {
+        return true;
+    }
+    if (is_on != (tls->cert_file[0] != '\0')) {
+        refuse_set(in, name, "turning TLS on or off requires a restart");
+        return false;
+    }
+    if (is_on && loader->load != NULL && !loader->load(loader->context, tls, error)) {
+        refuse_set(in, name,
+                   arena_printf(&in->clients->arena, "Unable to update TLS configuration: %.*s",
+                                (int)error->size, (const char *)error->data));
+        return false;
+    }
+    return true;
+}
+
 enum run run_config_set(struct invocation *in)
 {
     enum { PAIRS_MAX = 64 };
@@ -476,7 +509,7 @@ enum run run_config_set(struct invocation *in)
                            (const char *)error.data);
         ok = false;
     }
-    if (ok) {
+    if (ok && apply_tls(in, &changed->options.tls, &error)) {
         audit_log_command(in);
         if (has_changed) {
             acl_set_password(in->clients->acl,

@@ -108,7 +108,6 @@ static void measure(uint16_t members, const struct arguments *arguments, struct 
 
     gossip_world_init(&world, members, arguments->seed);
     world.pushes = true;
-    world.secret = ""; /* HMACs would dominate the CPU time. */
     gossip_world_start_all(&world);
     gossip_world_run(&world, 60000);
     measure_calm(&world, line, arguments->calm_s);

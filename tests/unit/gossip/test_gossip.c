@@ -300,18 +300,16 @@ TEST(replayed_datagrams_change_nothing)
     end();
 }
 
-TEST(non_members_and_other_clusters_are_ignored)
+TEST(other_clusters_are_ignored)
 {
-    for (unsigned i = 0; i < 2; i++) {
-        begin(3, 14);
-        *(i == 0 ? &world.secret : &world.cluster) = "another one";
-        gossip_world_start(&world, 2);
-        gossip_world_run(&world, 60000);
-        ck_assert_int_eq(gossip_world_state(&world, 0, 2), RUMOR_DEAD);
-        ck_assert_uint_gt(stats_of(0).refused, 5);
-        ck_assert_uint_gt(stats_of(2).refused, 5);
-        end();
-    }
+    begin(3, 14);
+    world.cluster = "another one";
+    gossip_world_start(&world, 2);
+    gossip_world_run(&world, 60000);
+    ck_assert_int_eq(gossip_world_state(&world, 0, 2), RUMOR_DEAD);
+    ck_assert_uint_gt(stats_of(0).refused, 5);
+    ck_assert_uint_gt(stats_of(2).refused, 5);
+    end();
 }
 
 /* Try every point of a round, including its end. */
@@ -379,5 +377,5 @@ UNIT_MAIN(each_member_sends_as_much_in_small_groups_as_in_large_ones,
           one_accuser_never_kills_among_three_members, gossip_recovers_after_a_network_partition,
           a_member_that_starts_again_is_alive_at_once, members_that_start_together_find_each_other,
           a_graceful_shutdown_is_announced, replayed_datagrams_change_nothing,
-          non_members_and_other_clusters_are_ignored, members_can_be_added_and_removed_at_any_time,
+          other_clusters_are_ignored, members_can_be_added_and_removed_at_any_time,
           the_suspicion_timeout_follows_its_option, local_health_is_capped_by_its_option)

@@ -187,60 +187,35 @@ static void write_message(struct buf *out, const struct datagram_key *key,
     datagram_seal(out, key);
 }
 
-TEST(both_secrets_are_accepted_during_rotation)
-{
-    struct datagram_key old = {.cluster_id = "one cluster", .secret = bytes_of("the old one")};
-    struct datagram_key new = {.cluster_id = "one cluster", .secret = bytes_of("the new one")};
-    struct roster roster;
-    struct datagram in;
-    struct buf out;
-
-    roster_init(&roster, 3);
-    for (uint16_t i = 0; i < 3; i++) {
-        ck_assert(roster_add(&roster, i, IDS[i]));
-    }
-    write_message(&out, &new, &roster);
-    ck_assert_int_eq(datagram_get(buf_bytes(&out), &old, &in), ERR_CORRUPT);
-    old.accept = new.secret;
-    ck_assert_int_eq(datagram_get(buf_bytes(&out), &old, &in), OK);
-    out.data[out.size - 1] ^= 1;
-    ck_assert_int_eq(datagram_get(buf_bytes(&out), &old, &in), ERR_CORRUPT);
-    buf_release(&out);
-    roster_release(&roster);
-}
-
 TEST(a_datagram_round_trips_and_any_changed_byte_is_rejected)
 {
-    static const char *const SECRETS[] = {"", "a secret"};
     struct roster roster;
     roster_init(&roster, 3);
     for (uint16_t i = 0; i < 3; i++) {
         ck_assert(roster_add(&roster, i, IDS[i]));
     }
-    for (unsigned i = 0; i < 2; i++) {
-        struct datagram_key key = {.cluster_id = "one cluster", .secret = bytes_of(SECRETS[i])};
-        struct datagram in;
-        struct rumor rumor;
-        struct buf out;
-        write_message(&out, &key, &roster);
-        ck_assert_int_eq(datagram_get(buf_bytes(&out), &key, &in), OK);
-        ck_assert_uint_eq(in.incarnation + in.run_id + in.to_run_id + in.sequence + in.number, 65);
-        ck_assert(bytes_equal(in.address, BYTES_LITERAL("127.0.0.1:8001")));
-        struct reader reader = reader_of(in.rumors);
-        ck_assert(rumor_get(&reader, &roster, &rumor));
-        ck_assert(reader_done(&reader));
-        ck_assert_uint_eq(rumor.member, 2);
-        ck_assert_uint_eq(rumor.accusers[0], 1);
-        for (size_t at = 0; at < out.size; at++) {
-            out.data[at] ^= 1;
-            ck_assert_int_ne(datagram_get(buf_bytes(&out), &key, &in), OK);
-            out.data[at] ^= 1;
-            ck_assert_int_ne(datagram_get((struct bytes){out.data, at}, &key, &in), OK);
-        }
-        key.cluster_id[0]++;
+    struct datagram_key key = {.cluster_id = "one cluster"};
+    struct datagram in;
+    struct rumor rumor;
+    struct buf out;
+    write_message(&out, &key, &roster);
+    ck_assert_int_eq(datagram_get(buf_bytes(&out), &key, &in), OK);
+    ck_assert_uint_eq(in.incarnation + in.run_id + in.to_run_id + in.sequence + in.number, 65);
+    ck_assert(bytes_equal(in.address, BYTES_LITERAL("127.0.0.1:8001")));
+    struct reader reader = reader_of(in.rumors);
+    ck_assert(rumor_get(&reader, &roster, &rumor));
+    ck_assert(reader_done(&reader));
+    ck_assert_uint_eq(rumor.member, 2);
+    ck_assert_uint_eq(rumor.accusers[0], 1);
+    for (size_t at = 0; at < out.size; at++) {
+        out.data[at] ^= 1;
         ck_assert_int_ne(datagram_get(buf_bytes(&out), &key, &in), OK);
-        buf_release(&out);
+        out.data[at] ^= 1;
+        ck_assert_int_ne(datagram_get((struct bytes){out.data, at}, &key, &in), OK);
     }
+    key.cluster_id[0]++;
+    ck_assert_int_ne(datagram_get(buf_bytes(&out), &key, &in), OK);
+    buf_release(&out);
     roster_release(&roster);
 }
 
@@ -265,5 +240,4 @@ UNIT_MAIN(merging_is_idempotent_and_commutative, merging_is_associative,
           no_accusation_can_exhaust_the_incarnations, the_least_transmitted_rumor_is_sent_first,
           a_suspicion_shortens_with_each_independent_accuser,
           poor_local_health_extends_the_timeouts,
-          a_datagram_round_trips_and_any_changed_byte_is_rejected,
-          both_secrets_are_accepted_during_rotation, an_id_belongs_to_one_member)
+          a_datagram_round_trips_and_any_changed_byte_is_rejected, an_id_belongs_to_one_member)

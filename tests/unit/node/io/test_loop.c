@@ -1,6 +1,6 @@
 /* tests/unit/node/io/test_loop.c - streams over a socket pair: batched writes, bounded queues and
  * graceful closing. */
-#include "node/io/loop.h"
+#include "node/io/stream.h"
 
 #include <string.h>
 #include <sys/socket.h>

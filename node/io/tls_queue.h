@@ -1,0 +1,42 @@
+/* node/io/tls_queue.h - the accepted connections of a listener that are in their TLS handshake.
+ *
+ * The user of a stream sees the connection only after a successful handshake. Until then the queue
+ * bounds it in time and number: at the limit, a new connection displaces one from the host that has
+ * the most, so a flood displaces its own connections. A failed handshake closes the stream, whose
+ * user then receives only on_released. */
+#pragma once
+
+#include "node/io/log.h"
+#include "node/io/stream.h"
+
+enum { TLS_QUEUE_HOST_BUCKETS = 256 };
+
+struct tls_queue_options {
+    const char *kind; /* What connects, for the log: "client" or "peer". */
+    uint64_t timeout_ms;
+    bool is_urgent; /* See struct stream_handshake. */
+    /* A handshake has succeeded. The stream is reading, and its first input follows. */
+    void (*on_established)(struct stream *stream);
+};
+
+struct tls_queue {
+    struct log *log;
+    struct tls_queue_options options;
+    struct list handshakes; /* Oldest first. */
+    unsigned count;
+    unsigned host_counts[TLS_QUEUE_HOST_BUCKETS]; /* Handshakes by the hash of the remote host. */
+    uv_timer_t timer;
+    struct log_limit failures;
+};
+
+/* Initialise an empty queue. `loop` and `log` are borrowed. */
+void tls_queue_init(struct tls_queue *queue, struct loop *loop, struct log *log,
+                    struct tls_queue_options options);
+/* Start the server side of a handshake on an accepted stream, in place of stream_start(). Other
+ * handshakes are ended so that at most `count_max` (> 0) remain. */
+void tls_queue_add(struct tls_queue *queue, struct stream *stream, struct ssl_ctx_st *context,
+                   unsigned count_max);
+/* Close all streams that are in the queue. */
+void tls_queue_clear(struct tls_queue *queue);
+/* Clear the queue and close its timer. Call before loop_release(). */
+void tls_queue_close(struct tls_queue *queue);
