@@ -34,7 +34,7 @@ LIBRARIES = (
     (r"msgpack(\.h|/)", ("base/pack.c", "node/script/lib_msgpack.c")),
     (r"lua[a-z-]*\.h|lauxlib\.h", ("node/script/",)),
     (r"rocksdb/", ("storage/rocks.c", "storage/rocks_")),
-    (r"xxhash\.h|openssl/", ("base/hash.c", "node/http/")),
+    (r"xxhash\.h|openssl/", ("base/hash.c", "node/http/", "node/tls/")),
     (r"(uv|ini|hiredis|microhttpd)(\.h|/)", ("node/bench/", "node/http/", "node/io/", "node/cli/")),
 )
 BANNED = {

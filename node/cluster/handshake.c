@@ -56,6 +56,7 @@ static void send_hello(struct handshake *handshake, struct connection *connectio
     struct buf body;
 
     ASSERT(connection->dialed || connection->state == CONNECTION_GREETED);
+    node_env_random(env, connection->nonce, sizeof(connection->nonce));
     own_cluster_ip(handshake, connection->local_ip, cluster_ip);
     struct hello hello = {
         .cluster_name = bytes_of(env->options.cluster_name),
@@ -63,6 +64,7 @@ static void send_hello(struct handshake *handshake, struct connection *connectio
         .cluster_id = {identity->cluster_id, has_cluster ? sizeof(identity->cluster_id) : 0},
         .node_name = bytes_of(env->options.node_name),
         .node_id = {identity->node_id, NODE_ID_SIZE},
+        .nonce = {connection->nonce, sizeof(connection->nonce)},
         .cluster_ip = bytes_of(cluster_ip),
         .boot = identity->boot,
         .actor = handshake->actor->id,
@@ -226,8 +228,9 @@ static bool is_reverse_dial(const struct handshake *handshake, const struct conn
            !member_table_has_left(handshake->members, member);
 }
 
-/* Return whether the HELLO was accepted. Otherwise the connection has been closed. */
-static bool on_hello(struct handshake *handshake, struct connection *connection,
+static void on_accepted(struct handshake *handshake, struct connection *connection);
+
+static void on_hello(struct handshake *handshake, struct connection *connection,
                      const struct frame *frame)
 {
     struct hello hello;
@@ -235,23 +238,28 @@ static bool on_hello(struct handshake *handshake, struct connection *connection,
     if (connection->state != CONNECTION_OPENED ||
         !hello_decode(frame->body, &handshake->env->step, &hello)) {
         link_close(handshake->links, connection);
-        return false;
+        return;
     }
     int index = member_table_find(handshake->members, hello.node_name);
     const char *problem = hello_problem(handshake, connection, &hello, index);
     if (problem != NULL &&
         (connection->dialed || !rejoin_is_candidate(handshake->rejoin, &hello))) {
         refuse(handshake, connection, problem);
-        return false;
+        return;
     }
     uint16_t member = problem == NULL ? (uint16_t)index : (uint16_t)MEMBER_NONE;
     if (member != MEMBER_NONE && is_reverse_dial(handshake, connection, member) &&
         !duplicate_is_possible(handshake->duplicates, member, hello.run_id)) {
         link_close(handshake->links, connection);
-        return false;
+        return;
     }
     connection_greet(connection, member, frame->body);
-    return true;
+    if (connection->dialed) {
+        link_send_frame(handshake->links, connection, WIRE_ACCEPT, hello.nonce);
+        on_accepted(handshake, connection);
+    } else {
+        send_hello(handshake, connection);
+    }
 }
 
 /* -- Admission. */
@@ -345,16 +353,12 @@ void handshake_on_frame(struct handshake *handshake, struct connection *connecti
                         const struct frame *frame)
 {
     ASSERT(connection->state < CONNECTION_ESTABLISHED);
-    if (frame->type == WIRE_ACCEPT && connection->state == CONNECTION_GREETED) {
-        on_accepted(handshake, connection);
-    } else if (frame->type != WIRE_HELLO) {
-        link_close(handshake->links, connection);
-    } else if (!on_hello(handshake, connection, frame)) {
-        return;
-    } else if (connection->dialed) {
-        link_send_frame(handshake->links, connection, WIRE_ACCEPT, (struct bytes){NULL, 0});
+    if (frame->type == WIRE_HELLO) {
+        on_hello(handshake, connection, frame);
+    } else if (frame->type == WIRE_ACCEPT && connection->state == CONNECTION_GREETED &&
+               bytes_equal(frame->body, (struct bytes){connection->nonce, HELLO_NONCE_SIZE})) {
         on_accepted(handshake, connection);
     } else {
-        send_hello(handshake, connection);
+        link_close(handshake->links, connection);
     }
 }

@@ -522,11 +522,12 @@ enum err http_listen(struct http *http, const char *address, const struct certif
         unsigned flags = certificate == NULL ? 0 : MHD_USE_NO_LISTEN_SOCKET;
         http->daemon = MHD_start_daemon(
             flags | MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME, 0, NULL, NULL, on_request, http,
-            MHD_OPTION_LISTEN_SOCKET, fd, MHD_OPTION_CONNECTION_LIMIT,
-            http->connections_max + HTTP_FILES_MORE, MHD_OPTION_NOTIFY_COMPLETED, on_completed,
-            http, MHD_OPTION_UNESCAPE_CALLBACK, keep_escapes, NULL, MHD_OPTION_NOTIFY_CONNECTION,
-            on_connection, http, MHD_OPTION_CONNECTION_TIMEOUT, (unsigned)IDLE_S,
-            MHD_OPTION_CONNECTION_MEMORY_LIMIT, (size_t)MEMORY_MAX, MHD_OPTION_END);
+            MHD_OPTION_CONNECTION_LIMIT, http->connections_max + HTTP_FILES_MORE,
+            MHD_OPTION_NOTIFY_COMPLETED, on_completed, http, MHD_OPTION_UNESCAPE_CALLBACK,
+            keep_escapes, NULL, MHD_OPTION_NOTIFY_CONNECTION, on_connection, http,
+            MHD_OPTION_CONNECTION_TIMEOUT, (unsigned)IDLE_S, MHD_OPTION_CONNECTION_MEMORY_LIMIT,
+            (size_t)MEMORY_MAX, certificate == NULL ? MHD_OPTION_LISTEN_SOCKET : MHD_OPTION_END, fd,
+            MHD_OPTION_END);
         result = http->daemon == NULL ? UV_ENOMEM : 0;
     }
     if (result != 0) {

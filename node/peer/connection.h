@@ -7,7 +7,7 @@
  * link.h owns the connections of a node. */
 #pragma once
 
-#include "node/env/env.h"
+#include "node/peer/hello.h"
 #include "node/peer/wire.h"
 
 enum { CONNECTION_HANDSHAKE_FRAME_MAX = 2048 }; /* The largest frame of a handshake, in bytes. */
@@ -24,7 +24,8 @@ struct connection {
     enum connection_state state;
     uint16_t member; /* MEMBER_NONE on an accepted connection until a HELLO names a member. */
     bool dialed;
-    bool blocked;           /* The shell's send queue is full. */
+    bool blocked;                    /* The shell's send queue is full. */
+    uint8_t nonce[HELLO_NONCE_SIZE]; /* Of this node's HELLO. */
     struct buf hello;       /* The body of the peer's HELLO, in the state CONNECTION_GREETED. */
     uint64_t run_id;        /* Of the peer's process; 0 if unknown. */
     char peer_address[128]; /* The peer address that the process advertises. */

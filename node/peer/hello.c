@@ -20,7 +20,7 @@ static const struct {
     {offsetof(struct hello, configuration), true},
     {offsetof(struct hello, shard), true},
     {offsetof(struct hello, shards), true},
-    {offsetof(struct hello, reserved), true},
+    {offsetof(struct hello, nonce), false},
     {offsetof(struct hello, phase), true},
     {offsetof(struct hello, advertise[ADDRESS_CLIENT]), false},
     {offsetof(struct hello, advertise[ADDRESS_CLUSTER]), false},
@@ -37,6 +37,7 @@ static const struct {
 void hello_encode(const struct hello *hello, struct buf *out)
 {
     ASSERT(hello->node_id.size == NODE_ID_SIZE);
+    ASSERT(hello->nonce.size == HELLO_NONCE_SIZE);
     ASSERT(hello->phase <= PHASE_SERVING);
     pack_map(out, ARRAY_COUNT(FIELDS));
     for (size_t i = 0; i < ARRAY_COUNT(FIELDS); i++) {
@@ -84,7 +85,7 @@ bool hello_decode(struct bytes body, struct arena *arena, struct hello *out)
         }
     }
     return unpack_done(&in) && out->bootstrap_hash.size == 16 &&
-           out->node_id.size == NODE_ID_SIZE && out->phase <= PHASE_SERVING &&
-           out->store_epoch < UINT32_MAX &&
+           out->node_id.size == NODE_ID_SIZE && out->nonce.size == HELLO_NONCE_SIZE &&
+           out->phase <= PHASE_SERVING && out->store_epoch < UINT32_MAX &&
            (out->cluster_id.size == 0 || out->cluster_id.size == 16) && texts_are_valid(out);
 }

@@ -5,15 +5,17 @@
 
 #include "node/env/env.h"
 
+enum { HELLO_NONCE_SIZE = 16 };
+
 struct hello {
     struct bytes cluster_name;
     struct bytes bootstrap_hash; /* 16 bytes: the hash of the initial cluster options. */
     struct bytes cluster_id;     /* 16 bytes, or empty before bootstrap. */
     struct bytes node_name, node_id;
+    struct bytes nonce; /* HELLO_NONCE_SIZE random bytes, which WIRE_ACCEPT repeats. */
     struct bytes advertise[ADDRESSES_COUNT];
     struct bytes cluster_ip; /* The IP address of the cluster-mode listener, or empty. */
     uint64_t boot, actor;
-    uint64_t reserved;      /* Always 0. */
     uint64_t configuration; /* The number of the sender's latest configuration. */
     uint64_t shard, shards; /* Always 0 and 1. */
     uint64_t phase;         /* An enum bootstrap_phase. */

@@ -21,7 +21,7 @@ enum {
 /* The types of control frames. The numbers from 16 to 127 belong to enum message_type. */
 enum wire_type {
     WIRE_HELLO = 1,   /* The sender's identity; the first frame in each direction. */
-    WIRE_ACCEPT = 2,  /* The dialer accepts the acceptor's HELLO. */
+    WIRE_ACCEPT = 2,  /* The dialer accepts the HELLO whose nonce is the body. */
     WIRE_REFUSED = 3, /* The reason for closing the connection, as text. */
     WIRE_PING = 4,
     WIRE_PONG = 5,

@@ -10,6 +10,8 @@ enum { IDENTITY_SIZE = 16, SALT_SIZE = 16, TAG_SIZE = 16, NONCE_SIZE = 12 };
 _Static_assert(SALT_SIZE + TAG_SIZE == PSK_DATAGRAM_OVERHEAD, "the header states the format");
 
 static const char IDENTITY_LABEL[] = "tls identity";
+/* OpenSSL resumes a session only if it has the same id context as the connection. */
+static const uint8_t ID_CONTEXT[] = "ringfort peer";
 
 /* --- Connections ------------------------------------------------------------------------------ */
 
@@ -28,6 +30,7 @@ static SSL_SESSION *key_of(SSL *ssl, enum secret which)
     secret_sign(options_of(ssl), which, "tls key", (struct bytes){0}, key);
     bool is_ok = session != NULL && SSL_SESSION_set1_master_key(session, key, sizeof(key)) == 1 &&
                  SSL_SESSION_set_cipher(session, SSL_CIPHER_find(ssl, AES_128_GCM_SHA256)) == 1 &&
+                 SSL_SESSION_set1_id_context(session, ID_CONTEXT, sizeof(ID_CONTEXT)) == 1 &&
                  SSL_SESSION_set_protocol_version(session, TLS1_3_VERSION) == 1;
     ASSERT(is_ok);
     return session;
@@ -66,6 +69,7 @@ SSL_CTX *psk_context_new(const struct options *options)
     bool is_ok = context != NULL && SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) == 1 &&
                  SSL_CTX_set_ciphersuites(context, "TLS_AES_128_GCM_SHA256") == 1 &&
                  SSL_CTX_set_num_tickets(context, 0) == 1 &&
+                 SSL_CTX_set_session_id_context(context, ID_CONTEXT, sizeof(ID_CONTEXT)) == 1 &&
                  SSL_CTX_set_app_data(context, (void *)(uintptr_t)options) == 1;
     ASSERT(is_ok);
     SSL_CTX_clear_options(context, SSL_OP_ALLOW_NO_DHE_KEX | SSL_OP_ENABLE_MIDDLEBOX_COMPAT);

@@ -33,6 +33,7 @@ if(TARGET ringfort)
   end_to_end(ioredis waits 40 clients/npm_client.py ${CMAKE_CURRENT_BINARY_DIR}/npm ioredis_client.mjs)
   end_to_end(node_redis waits 30 clients/npm_client.py ${CMAKE_CURRENT_BINARY_DIR}/npm node_redis_client.mjs)
   end_to_end(failover busy 30 clients/failover.py ${CMAKE_CURRENT_BINARY_DIR}/npm)
+  end_to_end(tls waits 12 clients/tls.py ${CMAKE_CURRENT_BINARY_DIR}/npm)
   end_to_end(dataset busy 40 data/dataset.py)
   end_to_end(kill9 busy 20 disk/kill9.py)
   end_to_end(counter waits 25 data/counter.py)
@@ -66,6 +67,6 @@ if(TARGET ringfort)
   end_to_end(forced_reconfig waits 12 cluster/forced_reconfig.py)
   # Only the negative test of the `./dev damage` campaign runs here.
   end_to_end(corruption_negative waits 10 disk/corruption.py $<TARGET_FILE:store_corrupt> --negative)
-  # e2e_ioredis installs the npm packages for the other two.
-  set_tests_properties(e2e_node_redis e2e_failover PROPERTIES DEPENDS e2e_ioredis)
+  # e2e_ioredis installs the npm packages for the others.
+  set_tests_properties(e2e_node_redis e2e_failover e2e_tls PROPERTIES DEPENDS e2e_ioredis)
 endif()

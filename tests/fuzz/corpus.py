@@ -556,12 +556,12 @@ def seeds_peer():
     seed("peer", 1, GET, many, PASS, GONE_AND_BACK, many, GET)
     seed("peer", 1, 0x80, len(HTTP).to_bytes(2, "big"), HTTP, GET)
     seed("peer", 1, GET, 0x80, b"\x00\x04", b"\xff\xff\xff\xff", GET)
-    hello = {1: b"ringfort", 2: b"g" * 16, 4: b"n1", 5: b"i" * 16, 6: 1, 7: 7, 8: 1, 9: 0, 10: 1, 12: 0, 13: b"a:1", 14: b"", 15: b"a:2", 16: 65536}
+    hello = {1: b"ringfort", 2: b"g" * 16, 4: b"n1", 5: b"i" * 16, 6: 1, 7: 7, 8: 1, 9: 0, 10: 1, 11: b"n" * 16, 12: 0, 13: b"a:1", 14: b"", 15: b"a:2", 16: 65536}
     for field in list(hello) + [0]:
         seed("peer", 0, frame(1, pack({f: v for f, v in hello.items() if f != field})))
     for field, value in [(1, b"other"), (2, b"g" * 15), (3, b"c" * 16), (3, b"c"), (4, b"n2"), (4, b"n3"), (5, b""), (9, 1), (10, 2), (11, b""), (12, 3), (13, b"x" * 200), (16, 1)]:
-        seed("peer", 0, frame(1, pack({**hello, field: value})), frame(2, b""))
-    for stream in [b"", HTTP, request("PING"), frame(2, b""), frame(4, b""), frame(18, b""), frame(3, b"words"), frame(1, b"a" * 2000), frame(1, b"a" * 3000), b"\xff" * 3000,
+        seed("peer", 0, frame(1, pack({**hello, field: value})), frame(2, b"n" * 16))
+    for stream in [b"", HTTP, request("PING"), frame(2, b"n" * 16), frame(4, b""), frame(18, b""), frame(3, b"words"), frame(1, b"a" * 2000), frame(1, b"a" * 3000), b"\xff" * 3000,
                    b"\x00" * 3000, b"\x7f\xff\xff\xff" + b"\x01\x01" * 30, frame(1, b"", wire_version=2), b"\x00\x00\x07\xf0", frame(3, b"\x1b[31m\n" * 9)]:
         seed("peer", 0, stream)
 

@@ -71,7 +71,7 @@ struct scene {
     struct prng prng;
     struct buf heard;   /* Frames sent by the node. */
     struct buf pending; /* Bytes that n1 sends in its next write. */
-    uint8_t bootstrap_hash[ID_SIZE], their_id[ID_SIZE];
+    uint8_t bootstrap_hash[ID_SIZE], their_id[ID_SIZE], their_nonce[ID_SIZE];
     struct bytes more_fields; /* Extra HELLO fields: a count, then the fields. */
     uint16_t question;        /* Identifies the node's last query. */
     uint64_t asked;           /* Id of the node's last request. */
@@ -112,7 +112,10 @@ static void hear_hello(struct scene *scene, const struct frame *frame)
     struct unpack in = unpack_of(frame->body, &arena);
     for (uint32_t left = unpack_map(&in); left > 0 && !in.failed; left--) {
         uint64_t field = unpack_u64(&in);
-        uint8_t *to = field == 2 ? scene->bootstrap_hash : field == 5 ? scene->their_id : NULL;
+        uint8_t *to = field == 2    ? scene->bootstrap_hash
+                      : field == 5  ? scene->their_id
+                      : field == 11 ? scene->their_nonce
+                                    : NULL;
         if (to != NULL) {
             struct bytes value = unpack_bin(&in);
             ASSERT(value.size == ID_SIZE);
@@ -210,11 +213,12 @@ static void put_hello(struct buf *out, struct buf *body, const struct scene *sce
 {
     struct reader more = reader_of(scene->more_fields);
 
-    pack_map(body, 8U + reader_u8(&more));
+    pack_map(body, 9U + reader_u8(&more));
     pack_text(body, 1, "ringfort", 8);
     pack_text(body, 2, scene->bootstrap_hash, ID_SIZE);
     pack_text(body, 4, "n1", 2);
     pack_text(body, 5, OWN_ID, ID_SIZE);
+    pack_text(body, 11, OWN_ID, ID_SIZE);
     pack_u64(body, 10);
     pack_u64(body, 1);
     pack_u64(body, 12);
@@ -274,7 +278,7 @@ static void join(struct scene *scene)
     put_hello(out, &own_hello, scene);
     say_pending(scene);
     ASSERT(scene->hello_heard || scene->more_fields.size > 0);
-    put_frame(out, &(struct frame){.type = WIRE_ACCEPT});
+    put_frame(out, &(struct frame){.type = WIRE_ACCEPT, .body = {scene->their_nonce, ID_SIZE}});
     put_ping(out, 1);
     put_form(out, scene);
     put_ping(out, 2);

@@ -11,6 +11,7 @@ static struct hello example(void)
         .cluster_id = BYTES_LITERAL("cluster-16-bytes"),
         .node_name = BYTES_LITERAL("n1"),
         .node_id = BYTES_LITERAL("node-id-16-bytes"),
+        .nonce = BYTES_LITERAL("a-nonce-16-bytes"),
         .advertise = {BYTES_LITERAL("a:1"), BYTES_LITERAL("b:2"), BYTES_LITERAL("[::1]:3")},
         .boot = 7,
         .phase = 2,

@@ -1,0 +1,244 @@
+#!/usr/bin/python3 -B
+"""Tests TLS with unmodified clients, bad certificates and reloading: tls.py RINGFORT NPM_DIR."""
+
+import http.client
+import os
+import select
+import shutil
+import signal
+import socket
+import ssl
+import sys
+
+import redis
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+import npm_client
+from certificates import Authority
+from cluster import (LOG_ALARMS, START_S, Cluster, Connection, arguments, check, check_equal, encode, exit_of, main,
+                     read_text, reserve_ports, run, run_claims, spawn, stop, tail, wait_until)
+
+HOST = "127.0.0.1"
+
+
+class TlsCluster(Cluster):
+    """Two nodes with mutual TLS, HTTPS and a secret, and the certificates that the tests use."""
+
+    def __init__(self, given):
+        super().__init__(given.ringfort, nodes=2)
+        self.npm = given.npm
+        self.authority, self.other_authority = Authority(self.root, "ca"), Authority(self.root, "other-ca")
+        self.server, self.client = self.authority.issue("server"), self.authority.issue("client")
+        self.expired, self.foreign = self.authority.issue("expired", days=-1), self.other_authority.issue("foreign")
+        secret = os.path.join(self.root, "secret")
+        with open(os.open(secret, os.O_CREAT | os.O_WRONLY, 0o600), "w", encoding="ascii") as file:
+            file.write(os.urandom(24).hex())
+        self.security = {"tls-cert-file": self.server.cert, "tls-key-file": self.server.key,
+                         "tls-ca-cert-file": self.authority.cert, "secret-file": secret}
+        self.options = {**self.security, "tls-http": "yes", "partitions": 8, "request-timeout-ms": 30000}
+
+    def flags(self, identity):
+        """Return the flags that redis-cli and the subcommands share."""
+        return ["--tls", "--cacert", self.authority.cert,
+                *(["--cert", identity.cert, "--key", identity.key] if identity else [])]
+
+    def connect(self, identity, port=None):
+        return Connection(port or self[0].port, START_S, self.authority.context(identity))
+
+    def admits(self, identity):
+        try:
+            with self.connect(identity) as connection:
+                return connection.call("PING") == "PONG"
+        except OSError:
+            return False
+
+    def presented(self, port=None):
+        """Return the common name in the certificate that a new connection receives."""
+        with self.connect(self.client, port) as connection:
+            return connection.socket.getpeercert()["subject"][0][0][1]
+
+    def lone_node(self, *options):
+        """Return the port block and the command line of a node outside the demo."""
+        base = reserve_ports()
+        return base, [self.binary, "server", "--data-dir", os.path.join(self.root, str(base)), "--node-name", "lone",
+                      "--client-listen", f"{HOST}:{base}", "--peer-listen", f"{HOST}:{base + 1000}", *options]
+
+
+def as_flags(options):
+    return [text for key, value in options.items() for text in (f"--{key}", value)]
+
+
+def wait_logged(log, text):
+    wait_until(lambda: text in read_text(log), lambda: f"the log has {text!r}:\n{tail(log)}")
+
+
+def unmodified_clients_work_on_both_listeners(cluster):
+    node = cluster[0]
+    files = {"ssl": True, "ssl_ca_certs": cluster.authority.cert, "ssl_certfile": cluster.client.cert,
+             "ssl_keyfile": cluster.client.key, "ssl_check_hostname": True}
+    for port, mode in ((node.port, []), (node.cluster_port, ["-c"])):
+        command = ["redis-cli", *mode, "-p", str(port), *cluster.flags(cluster.client), "set", "cli", "1"]
+        wait_until(lambda command=command: run(command).strip() == "OK", "redis-cli writes")
+    with redis.Redis(HOST, cluster[1].port, **files) as client:
+        check_equal(client.get("cli"), b"1", "redis-py reads")
+    with redis.RedisCluster(HOST, node.cluster_port, **files) as client:
+        check_equal(client.get("cli"), b"1", "redis-py reads in cluster mode")
+    script = npm_client.prepare(cluster.npm, "ioredis_tls.mjs")
+    check("ok" in run([*script, str(node.port), str(node.cluster_port), cluster.authority.cert, *cluster.client],
+                      cwd=cluster.npm), "ioredis works")
+
+
+def a_slow_reader_gets_every_reply(cluster):
+    """The replies exceed the socket buffers and client-pause-bytes."""
+    value = os.urandom(1 << 20)
+    with cluster.connect(cluster.client) as connection:
+        check_equal(connection.call("SET", "large", value), "OK", "SET")
+        check_equal(connection.pipeline([("GET", "large"), ("PING",)] * 16), [value, "PONG"] * 16, "replies")
+        connection.socket.unwrap()  # This raises an exception unless the node answers close_notify.
+
+
+def a_subscriber_that_reads_nothing_is_closed(cluster):
+    with cluster.connect(cluster.client) as subscriber, cluster.connect(cluster.client) as publisher:
+        check_equal(publisher.call("CONFIG", "SET", "pubsub-output-max-bytes", "1mb"), "OK", "CONFIG SET")
+        subscriber.call("SUBSCRIBE", "news")
+        wait_until(lambda: publisher.call("PUBLISH", "news", bytes(1 << 20)) == 0, "the subscriber is gone")
+    wait_logged(cluster[0].log, "reads its messages too slowly")
+
+
+def bad_client_certificates_are_refused(cluster):
+    for identity, reason in ((None, "sent no certificate"), (cluster.expired, "certificate has expired"),
+                             (cluster.foreign, "unable to get local issuer")):
+        check(not cluster.admits(identity), f"{identity} is refused")
+        wait_logged(cluster[0].log, reason)
+    with socket.create_connection((HOST, cluster[0].port), START_S) as plain:
+        plain.sendall(encode("PING"))
+        check_equal(plain.recv(100), b"", "the reply to plaintext")
+    wait_logged(cluster[0].log, "does not use TLS")
+
+
+def tls_auth_clients_takes_effect_at_once(cluster):
+    with cluster.connect(cluster.client) as connection:
+        for mode, expected in (("optional", [True, False]), ("no", [True, True]), ("yes", [False, False])):
+            check_equal(connection.call("CONFIG", "SET", "tls-auth-clients", mode), "OK", mode)
+            check_equal([cluster.admits(None), cluster.admits(cluster.foreign)], expected, mode)
+
+
+def https_verifies_clients_and_serves_large_bodies(cluster):
+    def request(identity, method, path, body=None):
+        connection = http.client.HTTPSConnection(HOST, cluster[0].port + 2000, timeout=START_S,
+                                                 context=cluster.authority.context(identity))
+        try:
+            connection.request(method, path, body)
+            response = connection.getresponse()
+            return response.status, response.read()
+        except OSError:
+            return None, b""
+        finally:
+            connection.close()
+    value = os.urandom(1 << 19).hex().encode()
+    check_equal(request(None, "GET", "/healthz")[0], None, "the status without a certificate")
+    check(request(cluster.client, "PUT", "/v1/keys/page", value)[0] in (200, 201, 204), "PUT succeeds")
+    check(value in request(cluster.client, "GET", "/v1/keys/page")[1], "GET returns the value")
+
+
+def subcommands_connect_or_explain(cluster):
+    status = [cluster.binary, "status", "-p", str(cluster[0].port)]
+    run([*status, "--wait", *cluster.flags(cluster.client)])
+    for flags, text in (([], "--tls"), (cluster.flags(None), "requires a client certificate"),
+                        (["--cacert", cluster.other_authority.cert], "--cacert"),
+                        ([*cluster.flags(cluster.client), "--sni", "example.org"], "hostname mismatch")):
+        code, output = exit_of([*status, *flags])
+        check(code == 1 and text in output, f"{flags}: exit status {code}: {output}")
+    plan = run([cluster.binary, "join", f"{HOST}:{cluster[0].port}", "--plan", "--node-name", "n3",
+                "--data-dir", os.path.join(cluster.root, "n3"), *as_flags(cluster.security)])
+    check("n3" in plan, f"a joining node connects with its own TLS options: {plan}")
+
+
+def a_flood_of_handshakes_displaces_itself(cluster):
+    def connect():
+        return socket.create_connection((HOST, cluster[0].port + 2000), START_S, ("127.0.0.2", 0))
+    crowd = [connect() for _ in range(100)]
+    check_equal(cluster.presented(cluster[0].port + 2000), "server", "the certificate that another host receives")
+    check(len(select.select(crowd, [], [], 0)[0]) >= 100 - 64, "the connections beyond the limit are closed")
+    for connection in crowd:
+        connection.close()
+
+
+def certificates_reload_and_bad_ones_change_nothing(cluster):
+    second, third, node = cluster.authority.issue("second"), cluster.authority.issue("third"), cluster[0]
+    with cluster.connect(cluster.client) as connection:
+        def use(cert, key):
+            return connection.call("CONFIG", "SET", "tls-cert-file", cert, "tls-key-file", key)
+        for cert, key, text in ((*cluster.expired, "has expired"), (second.cert, third.key, "does not match"),
+                                (second.key, second.key, "holds no certificate"),
+                                ("/nonexistent", second.key, "cannot be read")):
+            check(text in use(cert, key), f"the error for {cert} has {text!r}")
+        check_equal(connection.call("CONFIG", "GET", "tls-cert-file")[1].decode(), cluster.server.cert, "the option")
+        check_equal(cluster.presented(), "server", "the certificate after the errors")
+        check_equal(use(*second), "OK", "CONFIG SET")
+        check_equal([cluster.presented(port) for port in (node.port, node.cluster_port, node.port + 2000)],
+                    ["second"] * 3, "the certificates of the listeners")
+
+        os.kill(node.pid, signal.SIGHUP)
+        wait_until(lambda: read_text(node.log).count("/CN=second") == 2, "SIGHUP reloads")
+        shutil.copy(third.cert, second.cert)
+        wait_logged(node.log, "the previous certificate stays in use")
+        check_equal(cluster.presented(), "second", "the certificate while its key is missing")
+        shutil.copy(third.key, second.key)
+        wait_until(lambda: cluster.presented() == "third", "the changed files are loaded")
+        check_equal(connection.call("PING"), "PONG", "the reply on the old connection")
+
+
+def an_unusable_certificate_prevents_startup(cluster):
+    for cert, key, text in (("/nonexistent", cluster.client.key, "tls-cert-file /nonexistent cannot be read"),
+                            (cluster.client.cert, cluster.foreign.key, "does not match")):
+        code, output = exit_of(cluster.lone_node("--tls-cert-file", cert, "--tls-key-file", key)[1])
+        check(code == 1 and text in output, f"exit status {code}: {output}")
+
+
+def an_expired_node_warns_and_a_certificate_is_no_secret(cluster):
+    """The node's only peer is this test, which offers a valid certificate instead of the secret."""
+    log = os.path.join(cluster.root, "lone.log")
+    impostor = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    impostor.load_cert_chain(*cluster.client)
+    base, command = cluster.lone_node(*as_flags(
+        {**cluster.security, "tls-cert-file": cluster.expired.cert, "tls-key-file": cluster.expired.key}))
+    with socket.create_server((HOST, base + 1001)) as listener:
+        listener.settimeout(START_S)
+        process = spawn([*command, "--initial-members", f"lone@{HOST}:{base + 1000},other@{HOST}:{base + 1001}"], log)
+
+        def is_rejected():
+            try:
+                with listener.accept()[0] as connection:
+                    impostor.wrap_socket(connection, server_side=True).close()
+            except OSError as error:
+                return "UNKNOWN_CA" in str(error)
+            return check(False, "the node completed a handshake without the secret")
+        try:
+            wait_until(is_rejected, "the node rejects the certificate")
+            wait_logged(log, "has expired")
+            code, output = exit_of([cluster.binary, "status", "-p", str(base), *cluster.flags(cluster.client)])
+            check(code == 1 and "has expired" in output, f"exit status {code}: {output}")
+        finally:
+            stop(process)
+    check(not LOG_ALARMS.search(read_text(log)), f"the log is clean:\n{tail(log)}")
+
+
+def body():
+    with TlsCluster(arguments("npm")) as cluster:
+        run_claims([
+            unmodified_clients_work_on_both_listeners,
+            a_slow_reader_gets_every_reply,
+            a_subscriber_that_reads_nothing_is_closed,
+            bad_client_certificates_are_refused,
+            tls_auth_clients_takes_effect_at_once,
+            https_verifies_clients_and_serves_large_bodies,
+            subcommands_connect_or_explain,
+            a_flood_of_handshakes_displaces_itself,
+            certificates_reload_and_bad_ones_change_nothing,
+            an_unusable_certificate_prevents_startup,
+            an_expired_node_warns_and_a_certificate_is_no_secret,
+        ], cluster)
+
+
+main(body)
