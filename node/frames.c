@@ -144,6 +144,8 @@ static bool on_control_frame(struct node *node, struct connection *connection,
         return true;
     case WIRE_SUBSCRIBERS:
         return subscriber_count_on_frame(&node->subscribers, connection, frame);
+    case WIRE_USERS:
+        return user_sync_on_frame(&node->user_sync, connection, frame);
     case WIRE_UNSUPPORTED:
         subscriber_count_on_unsupported(&node->subscribers, connection, frame->request);
         return true;

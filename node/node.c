@@ -59,6 +59,7 @@ static void tick(struct node *node)
     liveness_on_tick(&node->liveness);
     peer_record_on_tick(&node->records);
     durability_on_tick(&node->durability);
+    user_sync_on_tick(&node->user_sync);
     clients_set_peer_notify_events(node->clients, heartbeat_keyspace_events(&node->heartbeat));
     if (node->env.state == NODE_BOOTSTRAPPING || node->env.state == NODE_SERVING) {
         tick_configuration(node);
@@ -119,6 +120,7 @@ static void on_durable(struct node *node, uint64_t sequence)
     topology_on_durable(&node->topology, sequence);
     actor_gc_on_durable(&node->actor_gc, sequence);
     paxos_on_durable(&node->paxos, sequence);
+    user_sync_on_durable(&node->user_sync, sequence);
     startup_on_durable(node, sequence);
     bootstrap_on_durable(&node->bootstrap, sequence);
     shutdown_on_durable(node, sequence);

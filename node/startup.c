@@ -209,6 +209,9 @@ static void load_meta(struct node *node, struct bytes name, struct bytes value)
         paxos_load(&node->paxos, value);
     } else if (is_named(name, ACTOR_GC_RECORD)) {
         actor_gc_load(&node->actor_gc, value);
+    } else if (is_named(name, USER_SYNC_RECORD)) {
+        suspect_corruption(node, user_sync_load(&node->user_sync, value),
+                           "the record of the users");
     } else if (is_named(name, "commit")) {
         suspect_corruption(node, durability_load(&node->durability, value),
                            "a record of the last commit");

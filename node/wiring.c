@@ -96,6 +96,16 @@ static void on_configuration_applying(void *context)
     actor_gc_apply(&node_of(context)->actor_gc);
 }
 
+static bool on_users(void *context, struct bytes catalog)
+{
+    return clients_on_users(node_of(context)->clients, env_of(context)->now, catalog);
+}
+
+static void on_users_shared(void *context, uint64_t token, bool is_stored)
+{
+    clients_on_users_shared(node_of(context)->clients, env_of(context)->now, token, is_stored);
+}
+
 /* -- Connecting the modules. */
 
 /* A designated initializer that points a module at the node's module of the same name. */
@@ -175,6 +185,10 @@ static void wire_configuration_modules(struct node *node)
 /* The modules that connect and monitor the members. */
 static void wire_member_modules(struct node *node)
 {
+    node->user_sync = (struct user_sync){
+        USES_PEERS(node),
+        .events = {.context = node, .install = on_users, .shared = on_users_shared},
+    };
     node->removed = (struct removed){USES_PEERS(node), USES(node, topology)};
     node->rejoin = (struct rejoin){USES_PEERS(node), USES(node, identity), USES(node, durability),
                                    USES(node, topology)};
@@ -190,9 +204,11 @@ static void wire_member_modules(struct node *node)
         USES(node, records), USES(node, rejoin),   USES(node, heartbeat),
     };
     node->handshake = (struct handshake){
-        USES_PEERS(node),    USES(node, identity),   USES(node, durability), USES(node, actor),
-        USES(node, records), USES(node, duplicates), USES(node, topology),   USES(node, removed),
-        USES(node, rejoin),  USES(node, liveness),   USES(node, heartbeat),  USES(node, bootstrap),
+        USES_PEERS(node),      USES(node, identity),  USES(node, durability),
+        USES(node, actor),     USES(node, records),   USES(node, duplicates),
+        USES(node, topology),  USES(node, removed),   USES(node, rejoin),
+        USES(node, liveness),  USES(node, heartbeat), USES(node, bootstrap),
+        USES(node, user_sync),
     };
     node->view = (struct view_cache){
         USES_PEERS(node),     USES(node, clock_skew),    USES(node, bus),
@@ -200,7 +216,7 @@ static void wire_member_modules(struct node *node)
         USES(node, records),  USES(node, duplicates),    USES(node, topology),
         USES(node, progress), USES(node, capacity),      USES(node, disk_space),
         USES(node, liveness), USES(node, heartbeat),     USES(node, handshake),
-        USES(node, rejoin),   USES(node, force_recover),
+        USES(node, rejoin),   USES(node, force_recover), USES(node, user_sync),
     };
 }
 
@@ -218,6 +234,7 @@ void wiring_init(struct node *node, const struct options *options)
     topology_init(&node->topology);
     progress_init(&node->progress);
     paxos_init(&node->paxos);
+    user_sync_init(&node->user_sync);
 }
 
 void wiring_release(struct node *node)
@@ -229,6 +246,7 @@ void wiring_release(struct node *node)
         quorum_free(node->env.quorum);
     }
     view_cache_release(&node->view);
+    user_sync_release(&node->user_sync);
     paxos_release(&node->paxos);
     liveness_release(&node->liveness);
     progress_release(&node->progress);
@@ -517,6 +535,11 @@ static void client_quorum_stats(void *context, struct quorum_stats *out)
     quorum_stats(client_quorum(context), out);
 }
 
+static void client_share_users(void *context, struct bytes catalog, uint64_t token)
+{
+    user_sync_share(&node_of(context)->user_sync, catalog, token);
+}
+
 static void client_change(void *context, const struct change_request *request,
                           struct change_result *out)
 {
@@ -578,6 +601,7 @@ void wiring_create_clients(struct node *node, uint64_t seed)
         .quorum = client_quorum,
         .list = client_list,
         .count = client_count,
+        .share_users = client_share_users,
         .change = client_change,
         .plan = client_plan,
         .recover = client_recover,

@@ -38,6 +38,7 @@ struct node {
 
     /* node/cluster */
     struct topology topology;
+    struct user_sync user_sync;
     struct removed removed;
     struct rejoin rejoin;
     struct disk_space_monitor disk_space;

@@ -16,6 +16,7 @@ struct acl {
     struct list users;
     uint32_t count;
     struct acl_user *default_user;
+    struct acl_sources *sources;
 };
 
 /* ---- Users ---- */
@@ -37,6 +38,7 @@ static struct acl_user *user_new(const struct command_table *table, struct bytes
     user->table = table;
     buf_init(&user->passwords, ACL_LIST_SIZE_MAX);
     buf_init(&user->text, SIZE_MAX);
+    buf_init(&user->definition, SIZE_MAX);
     list_init(&user->selectors);
     list_push_back(&user->selectors, &acl_selector_new(user->table)->link);
     return user;
@@ -58,6 +60,7 @@ static void user_free(struct acl_user *user)
     clear_selectors(user, true);
     buf_release(&user->passwords);
     buf_release(&user->text);
+    buf_release(&user->definition);
     mem_free((void *)(uintptr_t)user->name.data);
     mem_free(user);
 }
@@ -98,7 +101,6 @@ static void user_replace(struct acl_user *to, struct acl_user *from)
     to->unrestricted = root->any_command && root->any_key && root->any_channel;
     list_push_back(&from->selectors, &acl_selector_new(from->table)->link);
     user_free(from);
-    acl_describe(to); /* This takes a millisecond, so ACL LIST must not do it for all users. */
 }
 
 /* Hash the password of a >password or <password rule, or parse the hash of a #hash or !hash
@@ -238,6 +240,9 @@ struct acl *acl_new(const struct command_table *table, const char *password)
     list_init(&acl->users);
     list_push_back(&acl->users, &default_user->link);
     acl->count = 1;
+    acl->sources = mem_alloc(sizeof(*acl->sources));
+    buf_init(&acl->sources->configured, SIZE_MAX);
+    buf_init(&acl->sources->catalog, SIZE_MAX);
     acl->default_user = default_user;
     acl_selector_set_all(root, true);
     root->any_key = root->any_channel = true;
@@ -251,7 +256,15 @@ void acl_free(struct acl *acl)
     LIST_FOR_SAFE (item, after, &acl->users) {
         user_free(CONTAINER_OF(item, struct acl_user, link));
     }
+    buf_release(&acl->sources->configured);
+    buf_release(&acl->sources->catalog);
+    mem_free(acl->sources);
     mem_free(acl);
+}
+
+struct acl_sources *acl_sources(const struct acl *acl)
+{
+    return acl->sources;
 }
 
 const struct list *acl_users(const struct acl *acl)
@@ -421,7 +434,36 @@ bool acl_set_user(struct acl *acl, struct bytes name, const struct bytes *rules,
         insert(acl, user);
     }
     user_replace(user, changed);
+    acl_describe(user); /* This takes a millisecond, so ACL LIST must not do it for all users. */
     return true;
+}
+
+struct acl_user *acl_define_user(struct acl *acl, struct bytes name, struct bytes definition)
+{
+    struct acl_user *user = acl_find(acl, name);
+    struct acl_user *defined = user_new(acl->default_user->table, name);
+    struct acl_selector *selector = NULL; /* NULL while the root selector is read. */
+
+    for (size_t at = 0, end = 0; at < definition.size; at = ++end) {
+        while (end < definition.size && !isspace(definition.data[end])) {
+            end++;
+        }
+        struct bytes rule = {definition.data + at, end - at};
+        (void)(selector == NULL ? user_apply(defined, rule) : acl_selector_apply(selector, rule));
+        if (end < definition.size && definition.data[end] == '\n') {
+            selector = acl_selector_new(defined->table);
+            list_push_back(&defined->selectors, &selector->link);
+        }
+    }
+    if (user == NULL) {
+        user = user_new(defined->table, name);
+        insert(acl, user);
+    }
+    user_replace(user, defined);
+    buf_clear(&user->definition);
+    buf_put_bytes(&user->definition, definition);
+    acl_describe_text(user);
+    return user;
 }
 
 void acl_remove(struct acl *acl, struct acl_user *user)

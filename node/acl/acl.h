@@ -35,6 +35,13 @@ struct acl_user {
     struct buf passwords;  /* The 32-byte SHA-256 hash of each password. */
     struct list selectors; /* The first element is the root selector. */
     struct buf text;       /* The user's rules as ACL LIST shows them. */
+    struct buf definition; /* The same rules, with a newline before each further selector instead of
+                              parentheses around it. */
+};
+
+/* The encoded users from which catalog.h derives the table. */
+struct acl_sources {
+    struct buf configured, catalog;
 };
 
 /* The result of a permission check. If all selectors deny a request, the highest value is
@@ -54,6 +61,8 @@ struct acl *acl_new(const struct command_table *table, const char *password);
 void acl_free(struct acl *acl);
 /* Return the list of struct acl_user, sorted by name. */
 const struct list *acl_users(const struct acl *acl);
+/* Return the sources of the table, which are empty at first. */
+struct acl_sources *acl_sources(const struct acl *acl);
 /* Return the user "default", which always exists. */
 struct acl_user *acl_default(const struct acl *acl);
 /* Return the user with this name, or NULL. */
@@ -69,6 +78,9 @@ struct acl_user *acl_authenticate(const struct acl *acl, struct bytes name, stru
  * exceeded, change nothing, append a message to `error` and return false. */
 bool acl_set_user(struct acl *acl, struct bytes name, const struct bytes *rules, uint32_t count,
                   struct buf *error);
+/* Create a user, or replace all its rules, from the `definition` of a user on any node. Return the
+ * user. A rule that this version does not know is skipped. */
+struct acl_user *acl_define_user(struct acl *acl, struct bytes name, struct bytes definition);
 /* Remove and free a user other than "default". No session may still refer to the user. */
 void acl_remove(struct acl *acl, struct acl_user *user);
 /* Load an ACL file, which has one `user NAME RULES` line per user, empty lines and # comments.

@@ -143,7 +143,7 @@ static void describe_selector(const struct acl_selector *selector, struct buf *o
 
 void acl_describe(struct acl_user *user)
 {
-    struct buf *out = &user->text;
+    struct buf *out = &user->definition;
 
     buf_clear(out);
     buf_printf(out, "%s%s", user->on ? "on" : "off", user->nopass ? " nopass" : "");
@@ -152,9 +152,24 @@ void acl_describe(struct acl_user *user)
         buf_printf(out, "%s%02x", i % 32 == 0 ? " #" : "", user->passwords.data[i]);
     }
     LIST_FOR (item, &user->selectors) {
-        bool is_root = item == user->selectors.next;
-        buf_printf(out, is_root ? " " : " (");
+        buf_put_u8(out, item == user->selectors.next ? ' ' : '\n');
         describe_selector(CONTAINER_OF(item, struct acl_selector, link), out);
-        buf_printf(out, is_root ? "" : ")");
     }
+    acl_describe_text(user);
+}
+
+void acl_describe_text(struct acl_user *user)
+{
+    const char *close = "";
+
+    buf_clear(&user->text);
+    for (size_t i = 0; i < user->definition.size; i++) {
+        if (user->definition.data[i] == '\n') {
+            buf_printf(&user->text, "%s (", close);
+            close = ")";
+        } else {
+            buf_put_u8(&user->text, user->definition.data[i]);
+        }
+    }
+    buf_printf(&user->text, "%s", close);
 }

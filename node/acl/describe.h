@@ -10,5 +10,7 @@ void acl_describe_commands(const struct acl_selector *selector, struct buf *out)
 void acl_describe_keys(const struct acl_selector *selector, struct buf *out);
 /* Append the selector's channel rules, such as `&news`. */
 void acl_describe_channels(const struct acl_selector *selector, struct buf *out);
-/* Regenerate user->text from the user's current permissions. */
+/* Regenerate user->definition and user->text from the user's current permissions. */
 void acl_describe(struct acl_user *user);
+/* Regenerate user->text from user->definition. */
+void acl_describe_text(struct acl_user *user);

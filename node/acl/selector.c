@@ -318,6 +318,9 @@ static enum acl_error add_first_arg(struct acl_selector *selector, unsigned id, 
 {
     struct acl_entry entry = {0};
 
+    if (acl_has_spaces(first)) { /* The user's definition could not be parsed again. */
+        return ACL_ERROR_SYNTAX;
+    }
     while (acl_next_entry(&selector->first_args, &entry)) {
         if (entry.tag == id && entry.text.size == first.size &&
             strncasecmp((const char *)entry.text.data, (const char *)first.data, first.size) == 0) {

@@ -77,6 +77,7 @@ static void send_hello(struct handshake *handshake, struct connection *connectio
         .transactional = options_transactional_databases(&env->options),
         .store_epoch = handshake->durability->marker.epoch,
         .run_id = identity->run_id,
+        .users = handshake->user_sync->stored,
         .recovered = handshake->durability->store.commit,
         .durable = durability_reported_commit(handshake->durability),
     };
@@ -354,6 +355,7 @@ static void establish(struct handshake *handshake, struct connection *connection
     if (hello->configuration < handshake->topology->latest.number) {
         topology_send(handshake->topology, connection); /* WIRE_BOOTSTRAP refers to its members. */
     }
+    user_sync_on_established(handshake->user_sync, connection, hello->users);
     heartbeat_ping(handshake->heartbeat, connection);
     link_update(links, member);
     liveness_on_established(handshake->liveness, connection);

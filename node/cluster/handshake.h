@@ -12,6 +12,7 @@
 
 #include "node/cluster/bootstrap.h"
 #include "node/cluster/liveness.h"
+#include "node/cluster/user_sync.h"
 
 /* What a member's last handshake revealed. */
 struct handshake_peer {
@@ -43,6 +44,7 @@ struct handshake {
     struct liveness *liveness;
     struct heartbeat *heartbeat;
     struct bootstrap *bootstrap;
+    struct user_sync *user_sync;
 
     char local_ip[48]; /* The local end of the latest connection to a member; "" if unknown. */
     struct refusal_limit refusals, unauthenticated_refusals;

@@ -208,7 +208,9 @@ static const char *not_ready_reason(const struct view_cache *cache)
     if (rejoin_is_listening(cache->rejoin)) {
         return "starting for the first time, and checking whether a cluster already knows it";
     }
-    return missing_members_reason(cache);
+    return arena_printf(&env->step, "%s%s", missing_members_reason(cache),
+                        cache->view.users == USERS_UNCONFIRMED ? " (its users are unconfirmed)"
+                                                               : "");
 }
 
 /* -- The snapshot. */
@@ -320,7 +322,9 @@ const struct view *view_cache_get(struct view_cache *cache)
     view->rebuilding = durability->rebuilding;
     view->needs_recovery =
         durability->rebuilding && (durability->no_replicas || durability->deadlocked);
-    view->serving = env->state == NODE_SERVING && !view->rebuilding && !view->has_duplicate;
+    view->users = user_sync_state(cache->user_sync);
+    view->serving = env->state == NODE_SERVING && !view->rebuilding && !view->has_duplicate &&
+                    view->users == USERS_CURRENT;
     view->ready = view->serving && cache->had_quorum;
     view->waiting = view->ready ? NULL : not_ready_reason(cache);
     view->store_epoch = durability->marker.epoch;

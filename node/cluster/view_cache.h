@@ -30,6 +30,7 @@ struct view_cache {
     const struct heartbeat *heartbeat;
     const struct handshake *handshake;
     const struct rejoin *rejoin;
+    struct user_sync *user_sync;
     const struct force_recover *force_recover;
 
     struct view view;

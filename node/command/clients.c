@@ -1,11 +1,12 @@
 #include "node/command/clients.h"
 
 #include "base/hash.h"
-#include "node/acl/acl.h"
+#include "node/acl/catalog.h"
 #include "node/command/admin/acl_log.h"
 #include "node/command/admin/config.h"
 #include "node/command/admin/latency.h"
 #include "node/command/admin/slowlog.h"
+#include "node/command/admin/users.h"
 #include "node/command/blocked.h"
 #include "node/command/data/access_time.h"
 #include "node/command/dispatch.h"
@@ -44,6 +45,7 @@ static struct acl *load_users(const struct options *options)
     bool is_valid = acl_load(acl, bytes_of(options->users), &error);
     ASSERT(is_valid); /* The users were validated when the configuration was loaded. */
     buf_release(&error);
+    acl_catalog_init(acl);
     return acl;
 }
 
@@ -328,6 +330,27 @@ void clients_on_subscriber_counts(struct clients *clients, struct now now, uint6
 
     if (enter_query(clients, now, token, &ended)) {
         ended.query.on_subscribers(ended.call, counts);
+        leave(clients);
+    }
+}
+
+/* ---- Users ---- */
+
+bool clients_on_users(struct clients *clients, struct now now, struct bytes catalog)
+{
+    enter(clients, now);
+    bool is_valid = users_install(clients, catalog);
+    leave(clients);
+    return is_valid;
+}
+
+void clients_on_users_shared(struct clients *clients, struct now now, uint64_t token,
+                             bool is_stored)
+{
+    struct inflight_entry ended;
+
+    if (enter_query(clients, now, token, &ended)) {
+        ended.query.on_shared(ended.call, is_stored);
         leave(clients);
     }
 }

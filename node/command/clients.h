@@ -80,6 +80,14 @@ void clients_on_counted(struct clients *clients, struct now now, uint64_t token,
 void clients_on_subscriber_counts(struct clients *clients, struct now now, uint64_t token,
                                   const uint64_t *counts);
 
+/* ---- Users ---- */
+
+/* Apply a newer catalog of users. Return false, and change nothing, if it is malformed. */
+MUST_CHECK bool clients_on_users(struct clients *clients, struct now now, struct bytes catalog);
+/* Deliver the result of clients_io.share_users. */
+void clients_on_users_shared(struct clients *clients, struct now now, uint64_t token,
+                             bool is_stored);
+
 /* ---- Pub/sub ---- */
 
 /* Return the number of this node's subscribers of a channel. */

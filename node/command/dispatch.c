@@ -201,6 +201,23 @@ static bool check_disk_space(struct invocation *in, const struct view *view)
     return false;
 }
 
+/* A starting node holds every command until it knows the users. After that, a node with unconfirmed
+ * users runs only the commands that concern itself, so that an operator can examine it. */
+static bool check_node_without_data(struct invocation *in, const struct view *view)
+{
+    bool has_users = view->users == USERS_CURRENT;
+    bool needs_peers = has_trait(in, COMMAND_NEEDS_PEERS | COMMAND_PASSWORD) ||
+                       (has_trait(in, COMMAND_PASSWORD_OPTION) && in->argc >= 5);
+
+    in->must_hold = (needs_peers || !has_users) && !view->serving &&
+                    !hold_is_draining(in->clients) && hold_should_wait(in->session, in->call, view);
+    if (!in->must_hold && !has_users && has_trait(in, COMMAND_NEEDS_PEERS)) {
+        reply_error_printf(&in->reply, "LOADING Ringfort is %s", view->waiting);
+        return false;
+    }
+    return true;
+}
+
 /* Check that the node can run the command, or set in->must_hold if it soon may. */
 static bool check_node(struct invocation *in)
 {
@@ -208,9 +225,7 @@ static bool check_node(struct invocation *in)
     bool draining = hold_is_draining(in->clients);
 
     if (!command_accesses_data(in->command)) {
-        in->must_hold = has_trait(in, COMMAND_NEEDS_PEERS) && !draining && !view->serving &&
-                        hold_should_wait(in->session, in->call, view);
-        return true;
+        return check_node_without_data(in, view);
     }
     if (routing_redirect(in)) {
         return false;

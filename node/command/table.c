@@ -19,6 +19,7 @@
 #include "node/command/admin/server.h"
 #include "node/command/admin/slowlog.h"
 #include "node/command/admin/syntax.h"
+#include "node/command/admin/users.h"
 #include "node/command/blocked.h"
 #include "node/command/collection_read.h"
 #include "node/command/data/causal.h"

@@ -95,6 +95,7 @@ struct options {
     size_t accept_secret_size;
     char users_file[OPTIONS_TEXT_MAX];
     char users[16 * 1024]; /* Content of users_file, read by the shell. */
+    uint32_t users_max_stale_ms;
     enum default_user {
         DEFAULT_USER_AS_REQUIREPASS, /* users_file does not define the default user. */
         DEFAULT_USER_OPEN,           /* users_file defines it without a password. */

@@ -155,6 +155,9 @@ static const struct option OPTIONS[] = {
      "File with the client password, as an alternative to requirepass."},
     {"users-file", KIND_TEXT, FIELD(users_file), 0, 0, "", NULL,
      "File with ACL users, one per line, in the format of ACL LIST."},
+    {"users-max-stale-ms", KIND_NUMBER, FIELD(users_max_stale_ms), 0, 86400000, "0", NULL,
+     "A node that has reached fewer than half of the members for this long stops serving, because "
+     "it may have missed a change of users. 0 disables the limit."},
     {"allow-open", KIND_CHOICE, FIELD(allow_open), 0, 0, "no", ALLOW_OPENS,
      "Allow listening on a non-loopback address without a password or secret: never (no), for "
      "http-listen only (http), or for all ports (yes)."},

@@ -57,6 +57,19 @@ struct view_member {
 /* The characters of view.map: the partition has a quorum, is in handoff, or has no quorum. */
 enum { VIEW_QUORUM = '.', VIEW_MOVES = '>', VIEW_LOST = '!' };
 
+/* Whether a node may rely on its copy of the users. It serves only with USERS_CURRENT. */
+enum users_state {
+    USERS_CURRENT,
+    USERS_LOADING,     /* The node is starting. */
+    USERS_UNCONFIRMED, /* The node has started, but reaches too few members to know. */
+};
+
+/* Return whether a member counts toward the majority that must store a change of users. */
+static inline bool member_confirms_users(enum member_status status, unsigned weight)
+{
+    return (status == MEMBER_ACTIVE || status == MEMBER_LEAVING) && weight > 0;
+}
+
 /* A snapshot of the cluster as one node sees it. The node owns the snapshot and everything that it
  * points to; a caller must not keep it beyond the current step. */
 struct view {
@@ -72,6 +85,7 @@ struct view {
     uint64_t configuration;             /* The number of the configuration in effect. */
     uint64_t newest_epoch;              /* The highest epoch of any partition. */
     bool serving;
+    enum users_state users;
     bool rebuilding;     /* This node lost data and serves nothing until it has caught up. */
     bool needs_recovery; /* This node lost data, and its peers cannot rebuild it. */
     bool has_duplicate;  /* Another process uses this node's id. */
@@ -180,6 +194,9 @@ struct clients_io {
     uint32_t (*scrub)(void *context, uint16_t first, uint16_t last);
     /* Rebuild the local replica of a partition. Return false if this node has none. */
     bool (*repair)(void *context, uint16_t partition);
+    /* Install a catalog of users on this node and on all others. The answer is
+     * clients_on_users_shared, and says whether a majority of the members has stored it. */
+    void (*share_users)(void *context, struct bytes catalog, uint64_t token);
     /* Request a membership change, or report its status. */
     void (*change)(void *context, const struct change_request *request, struct change_result *out);
     /* Describe the consequences of a membership change. Return why it is impossible, or NULL. */

@@ -20,6 +20,7 @@ struct hello {
     uint64_t value_max;     /* max-value-bytes. */
     uint64_t store_epoch;
     uint64_t run_id;
+    uint64_t users;     /* The version of the catalog of users that the sender has stored. */
     uint64_t recovered; /* The last commit that the sender found at startup. */
     uint64_t durable;   /* The sender's last durable commit that peers must remember. */
 };

@@ -26,6 +26,7 @@ struct inflight_entry {
             void (*on_counted)(struct call *, const struct count_result *);
             void (*on_txn)(struct call *, const struct txn_result *);
             void (*on_subscribers)(struct call *, const uint64_t *counts);
+            void (*on_shared)(struct call *, bool is_stored);
         } query;
     };
     bool is_query;

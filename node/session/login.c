@@ -90,13 +90,16 @@ void login_reset(struct session *session)
 
 /* ---- Connection slots ---- */
 
-static uint32_t slots_for(const struct clients *clients, const char *address)
+bool login_is_subcommand(const char *address)
 {
     static const char V4[] = LOGIN_CLI_ADDRESS ":", V6[] = "[::ffff:" LOGIN_CLI_ADDRESS "]:";
-    bool is_cli =
-        strncmp(address, V4, sizeof(V4) - 1) == 0 || strncmp(address, V6, sizeof(V6) - 1) == 0;
 
-    return clients->options->max_clients + (is_cli ? LOGIN_CLI_SLOTS : 0);
+    return strncmp(address, V4, sizeof(V4) - 1) == 0 || strncmp(address, V6, sizeof(V6) - 1) == 0;
+}
+
+static uint32_t slots_for(const struct clients *clients, const char *address)
+{
+    return clients->options->max_clients + (login_is_subcommand(address) ? LOGIN_CLI_SLOTS : 0);
 }
 
 bool login_has_slot(const struct clients *clients, const char *address)

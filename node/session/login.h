@@ -23,9 +23,10 @@ struct session;
 
 struct session_login {
     bool authenticated;
-    bool delay_over;             /* The delay has passed, so one password may be checked. */
-    unsigned failures;           /* Wrong passwords, up to the number that lengthens the delay. */
-    uint64_t retry_ns;           /* The earliest time for the delayed attempt. */
+    bool changes_users; /* The call in flight changes users (node/command/admin/users.h). */
+    bool delay_over;    /* The delay has passed, so one password may be checked. */
+    unsigned failures;  /* Wrong passwords, up to the number that lengthens the delay. */
+    uint64_t retry_ns;  /* The earliest time for the delayed attempt. */
     struct login_source *source; /* The bucket of its address; NULL before the first attempt. */
     struct list unauthenticated_link, delayed_link;
 };
@@ -46,6 +47,8 @@ void login_set(struct session *session, bool authenticated);
 /* Return the session to the default user, authenticated only if that user needs no password. */
 void login_reset(struct session *session);
 
+/* Return true if `address` (host:port) is that of a subcommand on this machine. */
+bool login_is_subcommand(const char *address);
 /* Return true if max-clients allows another authenticated connection from `address` (host:port). */
 bool login_has_slot(const struct clients *clients, const char *address);
 /* Return the unauthenticated session that must be closed before a connection from `address` is

@@ -193,6 +193,21 @@ void operation_transact(struct call *call, const struct txn_request *request,
     io->txn_start(io->context, request, token);
 }
 
+void operation_share_users(struct call *call, struct bytes catalog,
+                           void (*on_shared)(struct call *, bool is_stored))
+{
+    const struct clients_io *io = &call->clients->io;
+    uint64_t token;
+    struct inflight_entry *entry = add_query(call, &token);
+
+    if (entry == NULL) {
+        on_shared(call, false);
+        return;
+    }
+    entry->query.on_shared = on_shared;
+    io->share_users(io->context, catalog, token);
+}
+
 void operation_count_subscribers(struct call *call, const struct subscribers_query *query,
                                  void (*on_subscribers)(struct call *, const uint64_t *counts))
 {

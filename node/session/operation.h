@@ -44,6 +44,10 @@ void operation_transact(struct call *call, const struct txn_request *request,
 void operation_count_subscribers(struct call *call, const struct subscribers_query *query,
                                  void (*on_subscribers)(struct call *, const uint64_t *counts));
 
+/* Pass a catalog of users to all nodes; see clients_io.share_users. */
+void operation_share_users(struct call *call, struct bytes catalog,
+                           void (*on_shared)(struct call *, bool is_stored));
+
 /* Free clients->inflight and the calls whose operations will never end. All sessions must be
  * closed.
  */

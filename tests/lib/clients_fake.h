@@ -534,6 +534,13 @@ static inline void fake_io_txn_start(void *context, const struct txn_request *re
     pending->op.value = fake_copy(request->program);
 }
 
+static inline void fake_io_share_users(void *context, struct bytes catalog, uint64_t token)
+{
+    struct fake *fake = context;
+    ck_assert(clients_on_users(fake->clients, fake->now, catalog));
+    clients_on_users_shared(fake->clients, fake->now, token, true);
+}
+
 static inline bool fake_io_subscribe(void *context, struct bytes key)
 {
     ck_assert(key.size > 0);
@@ -734,6 +741,7 @@ static inline void fake_start(struct fake *fake)
         .verify = fake_io_verify,
         .scrub = fake_io_scrub,
         .repair = fake_io_repair,
+        .share_users = fake_io_share_users,
         .change = fake_io_change,
         .plan = fake_io_plan,
         .recover = fake_io_recover,

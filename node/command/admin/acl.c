@@ -4,13 +4,8 @@
 #include "node/acl/describe.h"
 #include "node/acl/selector.h"
 #include "node/command/admin/acl_log.h"
-#include "node/info/audit.h"
-#include "node/resp/glob.h"
 #include "node/session/consistency.h"
 #include "node/session/invocation.h"
-#include "node/session/lifecycle.h"
-#include "node/session/login.h"
-#include "node/session/pubsub.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -157,99 +152,13 @@ enum run run_acl_getuser(struct invocation *in)
     return RUN_REPLIED;
 }
 
-/* Return true if the session has a subscription that its user's rules no longer allow. */
-static bool has_forbidden_subscription(const struct session *session, uint64_t *budget)
-{
-    for (unsigned kind = 0; kind < CHANNEL_KINDS_COUNT; kind++) {
-        LIST_FOR (item, &session->subscriptions.lists[kind]) {
-            const struct topic *topic =
-                CONTAINER_OF(item, struct subscription, session_link)->topic;
-            struct bytes name = {topic->name, topic->size};
-            if (!acl_may_subscribe(session->user, name, kind == CHANNEL_PATTERN, budget)) {
-                return true;
-            }
-        }
-    }
-    return false;
-}
-
-/* Close a connection without executing its pending commands. The connection that issued the ACL
- * command receives its reply first. */
-static void disconnect(const struct invocation *in, struct session *session)
-{
-    if (session == in->session) {
-        lifecycle_close_after_replies(session);
-    } else {
-        lifecycle_close(session);
-    }
-}
-
-enum run run_acl_setuser(struct invocation *in)
-{
-    struct clients *clients = in->clients;
-    struct buf error;
-
-    buf_init(&error, 1 << 16);
-    if (!acl_set_user(clients->acl, in->argv[2], in->argv + 3, in->argc - 3, &error)) {
-        reply_error_printf(&in->reply, "ERR %.*s", (int)error.size, (const char *)error.data);
-        buf_release(&error);
-        return RUN_REPLIED;
-    }
-    buf_release(&error);
-    audit_log_command(in);
-    const struct acl_user *user = acl_find(clients->acl, in->argv[2]);
-    uint64_t budget = GLOB_STEPS; /* Subscribers that cannot be checked are disconnected. */
-    reply_ok(&in->reply);
-    LIST_FOR_SAFE (item, after, sessions_all(clients)) {
-        struct session *session = CONTAINER_OF(item, struct session, link);
-        if (session->user == user && has_forbidden_subscription(session, &budget)) {
-            disconnect(in, session);
-        }
-    }
-    return RUN_REPLIED;
-}
-
-enum run run_acl_deluser(struct invocation *in)
-{
-    struct clients *clients = in->clients;
-    unsigned count = 0;
-
-    for (uint32_t i = 2; i < in->argc; i++) {
-        if (bytes_equal(acl_until_nul(in->argv[i]), BYTES_LITERAL("default"))) {
-            reply_error(&in->reply, "ERR The 'default' user cannot be removed");
-            return RUN_REPLIED;
-        }
-    }
-    audit_log_command(in);
-    for (uint32_t i = 2; i < in->argc; i++) {
-        struct acl_user *user = acl_find(clients->acl, in->argv[i]);
-        if (user == NULL) {
-            continue;
-        }
-        LIST_FOR_SAFE (item, after, sessions_all(clients)) {
-            struct session *session = CONTAINER_OF(item, struct session, link);
-            if (session->user == user) {
-                login_reset(session);
-                login_set(session, false);
-                disconnect(in, session);
-            }
-        }
-        acl_remove(clients->acl, user);
-        count++;
-    }
-    in->reply =
-        call_reply(in->call); /* Closing other sessions has flushed the shared output buffer. */
-    reply_integer(&in->reply, count);
-    return RUN_REPLIED;
-}
-
 enum run run_acl_file(struct invocation *in)
 {
     if (in->clients->options->users_file[0] != '\0') {
         reply_error(&in->reply,
                     "ERR nothing was loaded or saved: users-file is read only at startup, and "
                     "never written. "
-                    "Edit the file and restart the node, or use ACL SETUSER on each node");
+                    "ACL SETUSER and ACL DELUSER are durable and apply to the whole cluster");
         return RUN_REPLIED;
     }
     reply_error(&in->reply,

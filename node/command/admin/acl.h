@@ -1,7 +1,6 @@
 /* node/command/admin/acl.h - the ACL command and the permission check.
  *
- * The rules are in node/acl/. Users are local to a node. Those of users-file are loaded at startup,
- * and changes made by ACL SETUSER last until the node stops. */
+ * The rules are in node/acl/. The commands that change users are in users.h. */
 #pragma once
 
 #include "node/session/env.h"
@@ -15,12 +14,6 @@ enum run run_acl_whoami(struct invocation *in);
 enum run run_acl_users(struct invocation *in);
 /* ACL GETUSER name: reply with the user's flags, password hashes and permissions, or with null. */
 enum run run_acl_getuser(struct invocation *in);
-/* ACL SETUSER name [rule ...]: create or change a user, and close its clients whose subscriptions
- * are no longer allowed. An invalid rule is an error and changes nothing. */
-enum run run_acl_setuser(struct invocation *in);
-/* ACL DELUSER name ...: delete users, close their clients and reply with the number deleted. Naming
- * the default user is an error. */
-enum run run_acl_deluser(struct invocation *in);
 /* ACL LOAD and ACL SAVE: always reply with an error, because users-file is only read at startup. */
 enum run run_acl_file(struct invocation *in);
 /* ACL CAT [category]: list the categories, or the commands of one. An unknown category is an

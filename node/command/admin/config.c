@@ -1,7 +1,8 @@
 #include "node/command/admin/config.h"
 
-#include "node/acl/acl.h"
+#include "node/acl/catalog.h"
 #include "node/command/admin/output_limits.h"
+#include "node/command/admin/users.h"
 #include "node/config/address.h"
 #include "node/config/redis_settings.h"
 #include "node/info/audit.h"
@@ -30,6 +31,7 @@ static const char *const CHANGEABLE[] = {
     "pubsub-output-soft-bytes",
     "pubsub-output-soft-ms",
     "requirepass",
+    "users-max-stale-ms",
     "disk-reserve",
     "slowlog-log-slower-than",
     "slowlog-max-len",
@@ -449,6 +451,23 @@ static bool check_names(struct invocation *in)
     return true;
 }
 
+/* Reply to a CONFIG SET that has been applied. Once ACL SETUSER has changed the user "default",
+ * requirepass has no effect by itself, so the password is changed for the whole cluster. */
+static enum run finish_set(struct invocation *in, bool password_has_changed)
+{
+    const char *password = in->clients->options->requirepass;
+    bool sets_password = password_has_changed;
+
+    for (uint32_t i = 2; i < in->argc; i += 2) { /* The command may be a retry. */
+        sets_password |= password[0] != '\0' && bytes_equal_nocase(in->argv[i], "requirepass");
+    }
+    if (sets_password && acl_catalog_has(in->clients->acl, BYTES_LITERAL("default"))) {
+        return users_set_default_password(in, password);
+    }
+    reply_ok(&in->reply);
+    return RUN_REPLIED;
+}
+
 enum run run_config_set(struct invocation *in)
 {
     enum { PAIRS_MAX = 64 };
@@ -479,17 +498,15 @@ enum run run_config_set(struct invocation *in)
     if (ok) {
         audit_log_command(in);
         if (has_changed) {
-            acl_set_password(in->clients->acl,
-                             password); /* An unchanged value keeps ACL SETUSER's rules. */
+            acl_catalog_configure_password(in->clients->acl, password);
         }
         *in->clients->options = changed->options;
         limits_on_options_changed(in->clients); /* `timeout` may have been lowered. */
         in->clients->config->redis_settings = changed->redis_settings;
-        reply_ok(&in->reply);
     }
     buf_release(&error);
     mem_free(changed);
-    return RUN_REPLIED;
+    return ok ? finish_set(in, has_changed) : RUN_REPLIED;
 }
 
 enum run run_config_rewrite(struct invocation *in)

@@ -83,6 +83,12 @@ static bool authenticate(struct invocation *in, struct bytes name, struct bytes 
                     "ERR too many wrong passwords from this address; send AUTH by itself");
         return false;
     }
+    /* The user may have been revoked. Only the ways to diagnose and recover the node stay open. */
+    if (clients_view(in->clients)->users != USERS_CURRENT &&
+        !bytes_equal(name, BYTES_LITERAL("default")) && !login_is_subcommand(session->address)) {
+        reply_error(&in->reply, "LOADING this node has not confirmed its users with other members");
+        return false;
+    }
     struct acl_user *user = acl_authenticate(in->clients->acl, name, password);
     login_on_tried(session, user != NULL);
     if (user == NULL) {

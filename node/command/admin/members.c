@@ -52,7 +52,8 @@ static bool change(struct invocation *in, struct change_request *request, unsign
         (void)invocation_syntax_error(in);
         return false;
     }
-    if (!clients_view(in->clients)->serving) {
+    if (!clients_view(in->clients)->serving &&
+        clients_view(in->clients)->users != USERS_UNCONFIRMED) {
         reply_error(&in->reply, "LOADING this node is not serving requests yet");
         return false;
     }

@@ -239,6 +239,7 @@ TEST(every_key_has_its_default)
         {"accept-secret-file", ""},
         {"requirepass-file", ""},
         {"users-file", ""},
+        {"users-max-stale-ms", "0"},
         {"requirepass", ""},
         {"allow-open", "no"},
         {"log-level", "info"},

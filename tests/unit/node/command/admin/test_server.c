@@ -559,6 +559,56 @@ TEST(a_client_that_loses_its_channels_or_user_is_closed)
     fake_free(fake);
 }
 
+TEST(a_disabled_user_and_forbidden_waits_are_closed)
+{
+    static const char *const CASES[][2] = {
+        {"PING\r\n", "ACL SETUSER app off"},
+        {"BLPOP list 0\r\n", "ACL SETUSER app resetkeys ~other"},
+        {"MONITOR\r\n", "ACL SETUSER app -monitor"},
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(CASES); i++) {
+        struct fake *fake = fake_pair(LISTENER_STANDALONE);
+        expect_of(fake, 1, "ACL SETUSER app on >p ~* +@all", "+OK\r\n");
+        expect_of(fake, 2, "AUTH app p", "+OK\r\n");
+        fake_send(fake, 2, CASES[i][0]);
+        expect_of(fake, 1, "ACL SETUSER app -get", "+OK\r\n");
+        ck_assert(!fake->of[2].closed);
+        expect_of(fake, 1, CASES[i][1], "+OK\r\n");
+        ck_assert(fake->of[2].closed);
+        fake_free(fake);
+    }
+}
+
+TEST(the_catalog_has_no_password_and_overrides_the_configuration)
+{
+    struct fake *fake = fake_new(1);
+    snprintf(fake->options.requirepass, sizeof(fake->options.requirepass), "secret");
+    snprintf(fake->options.users, sizeof(fake->options.users), "user a on >p +get\nuser b on >p");
+    fake_start(fake);
+    fake_open(fake, 1, LISTENER_STANDALONE);
+    expect_of(fake, 1, "AUTH secret", "+OK\r\n");
+    expect_of(fake, 1, "ACL SETUSER a >hunter2 \"(~x) +set)\"", "+OK\r\n");
+    ck_assert(fake->last_txn.local);
+    ck_assert_ptr_null(memmem(fake->values[0].value, fake->values[0].value_size, "hunter2", 7));
+    expect_of(fake, 1, "ACL DELUSER b b c", ":1\r\n");
+    ck_assert(
+        starts_with(fake_ask(fake, 1, "ACL SETUSER default nopass"), "-ERR the user default"));
+    fake->txn_status = TXN_STATUS_NO_QUORUM;
+    ck_assert(starts_with(fake_ask(fake, 1, "ACL DELUSER a"), "-TRYAGAIN "));
+
+    struct bytes catalog = {fake->values[0].value, fake->values[0].value_size};
+    clients_free(fake->clients);
+    fake_start(fake);
+    ck_assert(!clients_on_users(fake->clients, fake->now, (struct bytes){catalog.data, 11}));
+    ck_assert(clients_on_users(fake->clients, fake->now, catalog));
+    fake_open(fake, 2, LISTENER_STANDALONE);
+    expect_of(fake, 2, "AUTH secret", "+OK\r\n");
+    expect_of(fake, 2, "ACL DRYRUN a SET x) v", "+OK\r\n");
+    ck_assert(starts_with(fake_ask(fake, 2, "AUTH b p"), "-WRONGPASS "));
+    expect_of(fake, 2, "AUTH a hunter2", "+OK\r\n");
+    fake_free(fake);
+}
+
 TEST(deferred_commands_are_checked_against_acls_again)
 {
     struct fake *fake = fake_pair(LISTENER_STANDALONE);
@@ -566,14 +616,17 @@ TEST(deferred_commands_are_checked_against_acls_again)
     expect_of(fake, 2, "AUTH app p", "+OK\r\n");
     fake->later = true;
     fake_send(fake, 2, "SET a 1\r\nSET a 2\r\nGET a\r\nGET a\r\n");
+    fake->later = false;
     expect_of(fake, 1, "ACL SETUSER app -set", "+OK\r\n");
+    fake->later = true;
     fake_answer(fake, 0);
     ck_assert_str_eq(fake_read(fake, 2),
                      "+OK\r\n-NOPERM this user has no permissions to run the 'set' command\r\n");
     ck_assert_uint_eq(fake->pending_count, 1);
     fake_send(fake, 2, "GET a\r\n");
-    unsigned started = fake->started;
+    fake->later = false;
     expect_of(fake, 1, "ACL DELUSER app", ":1\r\n");
+    unsigned started = fake->started;
     ck_assert(fake->of[2].closed);
     fake_answer_all(fake);
     ck_assert_uint_eq(fake->started, started);
@@ -748,7 +801,9 @@ TEST(wait_reports_acknowledgements_immediately)
 }
 END_TEST
 
-UNIT_MAIN(rf_commands_do_not_bypass_acls, deferred_commands_are_checked_against_acls_again,
+UNIT_MAIN(rf_commands_do_not_bypass_acls, a_disabled_user_and_forbidden_waits_are_closed,
+          the_catalog_has_no_password_and_overrides_the_configuration,
+          deferred_commands_are_checked_against_acls_again,
           setting_the_same_password_changes_no_user, names_and_rules_of_users_may_be_long,
           a_client_that_loses_its_channels_or_user_is_closed,
           help_shows_usage_and_summary_of_each_subcommand,

@@ -1,0 +1,249 @@
+#include "node/cluster/user_sync.h"
+
+#include "base/list.h"
+
+enum { RESEND_MS = 1000 };
+
+/* A change that waits for a majority. */
+struct share {
+    struct list link;
+    uint64_t token, version, deadline_ns;
+};
+
+/* How the members stand with respect to one version. */
+struct census {
+    unsigned members_count;   /* The members that count toward a majority. */
+    unsigned live_count;      /* Those of them that are live. */
+    unsigned stored_count;    /* Those of them that have stored the version or a newer one. */
+    bool has_live_behind;     /* Some live member has not stored the version. */
+    bool has_connected_ahead; /* Some connected member has a newer version. */
+};
+
+void user_sync_init(struct user_sync *sync)
+{
+    buf_init(&sync->catalog, SIZE_MAX);
+    list_init(&sync->shares);
+}
+
+void user_sync_release(struct user_sync *sync)
+{
+    LIST_FOR_SAFE (item, after, &sync->shares) {
+        mem_free(CONTAINER_OF(item, struct share, link));
+    }
+    buf_release(&sync->catalog);
+}
+
+static uint64_t version_of(struct bytes catalog)
+{
+    return catalog.size < sizeof(uint64_t) ? 0 : be64_at(catalog.data);
+}
+
+static struct census take_census(const struct user_sync *sync, uint64_t version)
+{
+    struct census census = {.members_count = 0};
+
+    for (uint16_t i = 0; i < sync->members->count; i++) {
+        const struct member_entry *member = &sync->members->items[i];
+        bool counts = member_confirms_users(member->status, member->ring.weight);
+        bool is_live = link_is_up(sync->links, i);
+        uint64_t stored = i == sync->members->self                   ? sync->stored
+                          : sync->links->peers[i].connection != NULL ? sync->peer_versions[i]
+                                                                     : 0;
+        census.members_count += counts;
+        census.live_count += counts && is_live;
+        census.stored_count += counts && stored >= version;
+        census.has_live_behind |= is_live && stored < version;
+        census.has_connected_ahead |= stored > version;
+    }
+    ASSERT(census.stored_count <= census.members_count);
+    return census;
+}
+
+/* -- Storing and sending. */
+
+static void store(struct user_sync *sync)
+{
+    ASSERT(sync->stored < sync->version);
+    ASSERT(sync->storing_sequence == 0);
+    node_env_put_meta(sync->env, BYTES_LITERAL(USER_SYNC_RECORD), sync->catalog.data,
+                      sync->catalog.size);
+    sync->storing = sync->version;
+    sync->storing_sequence = quorum_sequence(sync->env->quorum);
+}
+
+/* Make `catalog` this node's catalog if it is newer. Return false if it is malformed. */
+static bool adopt(struct user_sync *sync, struct bytes catalog)
+{
+    if (version_of(catalog) <= sync->version) {
+        return true;
+    }
+    if (!sync->events.install(sync->events.context, catalog)) {
+        return false;
+    }
+    buf_clear(&sync->catalog);
+    buf_put_bytes(&sync->catalog, catalog);
+    sync->version = version_of(catalog);
+    sync->resend_ns = node_env_after_ns(sync->env, RESEND_MS);
+    return true;
+}
+
+static bool learn(struct user_sync *sync, struct bytes catalog)
+{
+    bool is_valid = adopt(sync, catalog);
+
+    if (sync->stored < sync->version && sync->storing_sequence == 0) {
+        store(sync);
+    }
+    return is_valid;
+}
+
+enum err user_sync_load(struct user_sync *sync, struct bytes record)
+{
+    ASSERT(sync->version == 0);
+    bool is_valid = adopt(sync, record) && sync->version > 0;
+    sync->stored = sync->version;
+    return is_valid ? OK : ERR_MALFORMED;
+}
+
+static void send_version(struct user_sync *sync, struct connection *connection, bool with_catalog)
+{
+    link_send_request(sync->links, connection, WIRE_USERS, sync->stored,
+                      with_catalog ? buf_bytes(&sync->catalog) : (struct bytes){NULL, 0});
+}
+
+/* A member that is not live may have a full send queue, and gets the catalog when it recovers. */
+static void send_to_those_behind(struct user_sync *sync)
+{
+    for (uint16_t i = 0; i < sync->members->count; i++) {
+        const struct link_peer *peer = &sync->links->peers[i];
+        if (peer->connection != NULL && peer->live && sync->peer_versions[i] < sync->version) {
+            send_version(sync, peer->connection, true);
+        }
+    }
+    sync->resend_ns = node_env_after_ns(sync->env, RESEND_MS);
+}
+
+/* -- Changes that wait for a majority. */
+
+/* A callback may start another change, so the list is searched again after each one. */
+static void finish_shares(struct user_sync *sync)
+{
+    while (!list_empty(&sync->shares)) {
+        struct share *first = CONTAINER_OF(sync->shares.next, struct share, link);
+        struct census census = take_census(sync, first->version);
+        bool has_majority = 2 * census.stored_count > census.members_count;
+        uint64_t token = first->token;
+        if ((!has_majority || census.has_live_behind) && sync->env->now.ns < first->deadline_ns) {
+            return;
+        }
+        list_remove(&first->link);
+        mem_free(first);
+        sync->events.shared(sync->events.context, token, has_majority);
+    }
+}
+
+void user_sync_share(struct user_sync *sync, struct bytes catalog, uint64_t token)
+{
+    struct share *share = mem_alloc(sizeof(*share));
+    bool is_valid = learn(sync, catalog);
+
+    ASSERT(is_valid);
+    *share = (struct share){
+        .token = token,
+        .version = version_of(catalog),
+        .deadline_ns = node_env_after_ns(sync->env, sync->env->options.request_timeout_ms)};
+    list_push_back(&sync->shares, &share->link);
+    send_to_those_behind(sync);
+    finish_shares(sync);
+}
+
+/* -- Whether the users are current. */
+
+static bool has_users(const struct user_sync *sync)
+{
+    const struct options *options = &sync->env->options;
+
+    return sync->version > 0 || options_has_password(options) || options->users[0] != '\0';
+}
+
+enum users_state user_sync_state(struct user_sync *sync)
+{
+    const struct node_env *env = sync->env;
+    uint32_t stale_max_ms = env->options.users_max_stale_ms;
+
+    if (sync->is_confirmed &&
+        (stale_max_ms == 0 || node_env_since_ms(env, sync->confirmed_ns) <= stale_max_ms)) {
+        return USERS_CURRENT;
+    }
+    if (env->state <= NODE_LOADING_META) {
+        return USERS_LOADING;
+    }
+    struct census census = take_census(sync, sync->version);
+    if (env->state < NODE_SERVING) {
+        return has_users(sync) || census.has_connected_ahead ? USERS_LOADING : USERS_CURRENT;
+    }
+    if (census.has_connected_ahead ||
+        (has_users(sync) && 2 * census.live_count < census.members_count)) {
+        return USERS_UNCONFIRMED;
+    }
+    sync->is_confirmed = true;
+    sync->confirmed_ns = env->now.ns;
+    return USERS_CURRENT;
+}
+
+/* -- Events. */
+
+void user_sync_on_established(struct user_sync *sync, struct connection *connection,
+                              uint64_t version)
+{
+    ASSERT(member_table_is_peer(sync->members, connection->member));
+    sync->peer_versions[connection->member] = version;
+    if (sync->version > 0) { /* The version in this node's HELLO may be out of date by now. */
+        send_version(sync, connection, version < sync->version);
+    }
+}
+
+bool user_sync_on_frame(struct user_sync *sync, struct connection *connection,
+                        const struct frame *frame)
+{
+    ASSERT(frame->type == WIRE_USERS);
+    sync->peer_versions[connection->member] = frame->request;
+    if (!learn(sync, frame->body)) {
+        return false;
+    }
+    finish_shares(sync);
+    return true;
+}
+
+void user_sync_on_durable(struct user_sync *sync, uint64_t sequence)
+{
+    if (sync->storing_sequence == 0 || sequence < sync->storing_sequence) {
+        return;
+    }
+    ASSERT(sync->stored < sync->storing);
+    sync->stored = sync->storing;
+    sync->storing_sequence = 0;
+    if (sync->stored < sync->version && sync->env->state != NODE_STOPPING) {
+        store(sync);
+    }
+    for (uint16_t i = 0; i < sync->members->count; i++) {
+        if (sync->links->peers[i].connection != NULL) {
+            send_version(sync, sync->links->peers[i].connection, false);
+        }
+    }
+    finish_shares(sync);
+}
+
+void user_sync_on_tick(struct user_sync *sync)
+{
+    if (sync->version > 0 && sync->env->now.ns >= sync->resend_ns) {
+        send_to_those_behind(sync);
+    }
+    finish_shares(sync);
+    if (user_sync_state(sync) == USERS_CURRENT && sync->is_confirmed) {
+        struct census census = take_census(sync, sync->version);
+        if (2 * census.live_count >= census.members_count) {
+            sync->confirmed_ns = sync->env->now.ns;
+        }
+    }
+}

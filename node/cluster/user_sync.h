@@ -1,0 +1,68 @@
+/* node/cluster/user_sync.h - keeps a durable copy of the catalog of users on every node.
+ *
+ * To this module, a catalog (node/acl/catalog.h) is a byte string that starts with its version, and
+ * the highest version wins. Each node reports its stored version in HELLO and after each change.
+ * The node that made a change sends the catalog to all peers at once. Any node sends its catalog to
+ * a peer that connects with an older version, or that stays behind for a second.
+ *
+ * A change is acknowledged only when a majority of the members has stored it. A starting node
+ * serves only when it has connected to at least half of the members, and none of them is ahead. The
+ * two sets intersect, so the node knows every acknowledged change. A node that has neither a
+ * password nor any user does not need that many members. */
+#pragma once
+
+#include "node/env/view.h"
+#include "node/peer/link.h"
+
+/* The name of the meta record that holds the catalog. */
+#define USER_SYNC_RECORD "users"
+
+struct user_sync_events {
+    void *context;
+    /* Apply a newer catalog. Return false if it is malformed. */
+    bool (*install)(void *context, struct bytes catalog);
+    /* Report the result of user_sync_share. */
+    void (*shared)(void *context, uint64_t token, bool is_stored);
+};
+
+struct user_sync {
+    struct node_env *env;
+    const struct member_table *members;
+    struct links *links;
+    struct user_sync_events events;
+
+    struct buf catalog;
+    uint64_t version, stored;  /* Of `catalog`, and of the catalog that is durable. */
+    uint64_t storing;          /* The version that is being written. */
+    uint64_t storing_sequence; /* The commit that makes it durable; 0 if none. */
+    uint64_t resend_ns;        /* When peers that are behind next get the catalog. */
+    bool is_confirmed;         /* The node has had the current users since it started. */
+    uint64_t confirmed_ns;     /* When enough members were last live. */
+    struct list shares;        /* The changes that wait for a majority, oldest first. */
+    uint64_t peer_versions[CONFIGURATION_MEMBERS_MAX]; /* Valid while the member is connected. */
+};
+
+/* Initialize the module. The caller has set the first four fields and zeroed the rest. */
+void user_sync_init(struct user_sync *sync);
+/* Free the module's memory, without reporting the pending changes. */
+void user_sync_release(struct user_sync *sync);
+/* Install the catalog from its meta record. Return ERR_MALFORMED if the record is damaged. */
+MUST_CHECK enum err user_sync_load(struct user_sync *sync, struct bytes record);
+
+/* Install, store and send a valid catalog, unless this node has a newer one. events.shared reports
+ * once whether a majority has stored it. That happens when all live members have, or after
+ * request-timeout-ms, and possibly before this function returns. */
+void user_sync_share(struct user_sync *sync, struct bytes catalog, uint64_t token);
+/* Return whether this node may rely on its users. */
+enum users_state user_sync_state(struct user_sync *sync);
+
+/* Handle a new connection to a member whose HELLO has reported `version`. */
+void user_sync_on_established(struct user_sync *sync, struct connection *connection,
+                              uint64_t version);
+/* Handle WIRE_USERS. Return false if it is malformed. */
+MUST_CHECK bool user_sync_on_frame(struct user_sync *sync, struct connection *connection,
+                                   const struct frame *frame);
+/* Handle EVENT_DURABLE. */
+void user_sync_on_durable(struct user_sync *sync, uint64_t sequence);
+/* Send the catalog to the peers that are behind, and time out pending changes. */
+void user_sync_on_tick(struct user_sync *sync);
