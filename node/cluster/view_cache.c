@@ -164,8 +164,9 @@ static const char *missing_members_reason(const struct view_cache *cache)
     for (uint16_t i = 0; i < members->count && size < 400; i++) {
         const struct link_peer *peer = &cache->links->peers[i];
         bool is_behind = cache->identity->phase != PHASE_EMPTY && peer->status.phase == PHASE_EMPTY;
+        bool is_silent = cache->view.users == USERS_UNCONFIRMED && !peer->live;
         bool is_missing = i != members->self && !member_table_has_left(members, i) &&
-                          (peer->connection == NULL || is_behind);
+                          (peer->connection == NULL || is_behind || is_silent);
         if (is_missing || peer->status.rebuilding) {
             named++;
             dialers += i < members->self && peer->connection == NULL;

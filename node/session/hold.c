@@ -97,7 +97,7 @@ bool hold_is_paused(const struct clients *clients, const struct command *command
 
 bool hold_is_starting(const struct clients *clients, const struct view *view)
 {
-    return !clients->hold->draining && !view->rebuilding && !view->has_duplicate &&
+    return !clients->hold->draining && (!view->rebuilding || view->users != USERS_CURRENT) && !view->has_duplicate &&
            clients->now.ns < clients->started_ns + STARTUP_NS;
 }
 
