@@ -328,10 +328,10 @@ const struct view *view_cache_get(struct view_cache *cache)
                     view->users == USERS_CURRENT;
     view->ready = view->serving && cache->had_quorum;
     view->waiting = view->ready ? NULL : not_ready_reason(cache);
-    view->store_epoch = durability->marker.epoch;
+    view->identity.store_epoch = durability->marker.epoch;
     memcpy(view->cluster_id, cache->identity->cluster_id, sizeof(view->cluster_id));
     memcpy(view->context_key, cache->identity->token_key, sizeof(view->context_key));
-    view->actor = cache->actor->id;
+    view->identity.actor = cache->actor->id;
     view->disk_space = cache->disk_space->level;
     view->newest_epoch = quorum_newest_epoch(env->quorum);
     quorum_effective(env->quorum, &n, &r, &w);

@@ -35,7 +35,7 @@ struct transact {
     uint32_t storing_count; /* The large values that are still being stored. */
     struct op_result store_failure; /* Its outcome is OUTCOME_DONE if no large value has failed. */
     bool writes, has_script;
-    bool is_restricted; /* The user has ACL rules, which only this node knows. */
+    bool is_restricted; /* The user has ACL rules, which may come from this node's users-file. */
     void (*on_end)(struct call *, const struct bytes *);
     void (*on_refused)(struct call *); /* See transact_retry. */
     void *owner;

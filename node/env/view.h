@@ -89,7 +89,6 @@ struct view {
     bool rebuilding;     /* This node lost data and serves nothing until it has caught up. */
     bool needs_recovery; /* This node lost data, and its peers cannot rebuild it. */
     bool has_duplicate;  /* Another process uses this node's id. */
-    uint32_t store_epoch;
     /* The node is serving, and some partition has had a live quorum since the start. Commands are
      * attempted before that, because some of them need no quorum. */
     bool ready;
@@ -97,7 +96,10 @@ struct view {
     uint8_t cluster_id[16];
     uint8_t context_key[16]; /* The SipHash key that authenticates contexts and session tokens. */
     char cluster_name[64];
-    uint64_t actor;
+    struct {
+        uint64_t actor;
+        uint32_t store_epoch;
+    } identity;
     enum disk_space disk_space; /* The level of free space on this node's disk. */
     unsigned n, r, w; /* Effective values, which are lower while there are fewer than n members. */
     unsigned partitions_count;     /* Partitions of which this node is a replica. */

@@ -136,14 +136,16 @@ void ringfort_sections_put_node(struct clients *clients, struct buf *out)
                RINGFORT_VERSION, view->cluster_name, self == NULL ? "" : self->name,
                self == NULL ? "" : self->id);
     buf_printf(out, "boot_count:%llu\r\nactor:%016llx\r\nconfiguration:%llu\r\n",
-               (ull)view->members[view->self].boot, (ull)view->actor, (ull)view->configuration);
+               (ull)view->members[view->self].boot, (ull)view->identity.actor,
+               (ull)view->configuration);
     buf_printf(out, "serving:%d\r\nn:%u\r\nr:%u\r\nw:%u\r\n", view->ready, view->n, view->r,
                view->w);
     buf_printf(out, "ready:%d\r\npartitions_behind:%u\r\nalerts:%u\r\n",
                alerts_why_not_ready(clients) == NULL, view->partitions_behind,
                alerts_count(alerts_list(clients), ALERT_KINDS_COUNT));
     buf_printf(out, "waiting:%s\r\n", view->waiting == NULL ? "" : view->waiting);
-    buf_printf(out, "rebuilding:%d\r\nstore_epoch:%u\r\n", view->rebuilding, view->store_epoch);
+    buf_printf(out, "rebuilding:%d\r\nstore_epoch:%u\r\n", view->rebuilding,
+               view->identity.store_epoch);
     buf_printf(out, "members:%u\r\nmembers_live:%u\r\npartitions:%u\r\npartitions_reachable:%u\r\n",
                view->present_count, format_live_count(view), view->partitions_count,
                view->partitions_reachable);

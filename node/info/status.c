@@ -303,7 +303,7 @@ void status_put_json(struct clients *clients, struct buf *out)
                (ull)((clients->now.ns - clients->started_ns) / 1000000), json_bool(view->ready));
     format_json_string(out, "waiting", view->ready || view->waiting == NULL ? "" : view->waiting);
     buf_printf(out, ",\"rebuilding\":%s,\"store_epoch\":%u", json_bool(view->rebuilding),
-               view->store_epoch);
+               view->identity.store_epoch);
     buf_printf(out, ",\"configuration\":%llu,\"n\":%u,\"r\":%u,\"w\":%u,", (ull)view->configuration,
                view->n, view->r, view->w);
     buf_printf(out, "\"n_configured\":%u,", MAX((unsigned)view->agreed->n, view->n));

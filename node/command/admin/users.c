@@ -1,5 +1,6 @@
 #include "node/command/admin/users.h"
 
+#include "base/hash.h"
 #include "node/acl/catalog.h"
 #include "node/acl/selector.h"
 #include "node/info/audit.h"
@@ -145,22 +146,28 @@ static void on_committed(struct call *call, const struct txn_result *result)
         fail(call, bytes_of(failure_text(result->status)));
         return;
     }
-    bool is_valid = program_output_parse(result->output, &output);
-    ASSERT(is_valid); /* The program ran on this node. */
-    struct reader results = reader_of(output.body);
-    if (output.outcome != PROGRAM_RAN || !program_next_result(&results, &applied)) {
-        fail(call, output.body);
+    if (!program_output_parse(result->output, &output) || output.outcome != PROGRAM_RAN ||
+        output.results_count != 1) {
+        fail(call, bytes_of(failure_text(TXN_STATUS_UNCERTAIN)));
         return;
     }
+    struct reader in = reader_of(output.body);
+    (void)program_next_result(&in, &applied);
     struct bytes text = {applied.reply.data, applied.reply.size - strlen("\r\n")};
     if (text.data[0] == '-') {
         fail(call, acl_skip(text, 1));
         return;
     }
-    const uint8_t *line_end = memchr(text.data, '\n', text.size);
-    text = acl_skip(text, (size_t)(line_end - text.data) + 1);
-    call->numbers[0] = be32_at(text.data);
-    operation_share_users(call, acl_skip(text, sizeof(uint32_t)), on_shared);
+    for (in = reader_of(text); !in.failed && reader_u8(&in) != '\n';) {
+        /* Skip the header of the bulk string. */
+    }
+    call->numbers[0] = reader_be32(&in);
+    struct bytes catalog = reader_bytes(&in, reader_left(&in));
+    if (in.failed || !acl_catalog_is_valid(catalog)) {
+        fail(call, bytes_of(failure_text(TXN_STATUS_UNCERTAIN)));
+        return;
+    }
+    operation_share_users(call, catalog, on_shared);
 }
 
 /* Return true if the change can start. Otherwise reply with an error. */
@@ -185,6 +192,28 @@ static bool check_cluster(struct invocation *in)
     return 2 * live_count > members_count;
 }
 
+/* Return a copy of an ACL command in which >password is #hash and <password is !hash. */
+static const struct bytes *without_passwords(struct arena *arena, const struct bytes *argv,
+                                             uint32_t argc)
+{
+    struct bytes *copy = arena_copy(arena, argv, argc * sizeof(*argv));
+
+    for (uint32_t i = 3; i < argc && bytes_equal_nocase(argv[1], "setuser"); i++) {
+        uint8_t hash[32];
+        if (argv[i].size == 0 || (argv[i].data[0] != '>' && argv[i].data[0] != '<')) {
+            continue;
+        }
+        struct buf rule = arena_buf(arena, 2 * sizeof(hash) + 2);
+        hash_sha256(acl_skip(argv[i], 1), hash);
+        buf_put_u8(&rule, argv[i].data[0] == '>' ? '#' : '!');
+        for (size_t at = 0; at < sizeof(hash); at++) {
+            buf_printf(&rule, "%02x", hash[at]);
+        }
+        copy[i] = buf_bytes(&rule);
+    }
+    return copy;
+}
+
 static enum run start(struct invocation *in, const struct bytes *argv, uint32_t argc)
 {
     struct bytes key = key_encode(&in->clients->arena, USERS_DATABASE, CATALOG_KEY);
@@ -192,7 +221,7 @@ static enum run start(struct invocation *in, const struct bytes *argv, uint32_t 
 
     buf_init(&program, CLIENTS_BUF_SIZE_MAX);
     program_begin(&program, &(struct program_header){.resp = 2});
-    (void)program_add(&program, 0, argv, argc, 0);
+    (void)program_add(&program, 0, without_passwords(&in->clients->arena, argv, argc), argc, 0);
     in->session->login.changes_users = true;
     operation_transact(in->call,
                        &(struct txn_request){.program = buf_bytes(&program),

@@ -5,8 +5,8 @@
  *                                             +--> reply, once a majority has stored the catalog
  *
  * The catalog (node/acl/catalog.h) is a record of an internal database, as the libraries of
- * functions are, and a transaction on that record orders concurrent changes. The transaction runs
- * on the client's node, so that no password crosses the network. Authentication cannot wait for a
+ * functions are, and a transaction on that record orders concurrent changes. Passwords are
+ * hashed before the transaction starts. Authentication cannot wait for a
  * quorum, so each node also keeps a copy of the catalog (node/cluster/user_sync.h). Pure. */
 #pragma once
 

@@ -588,7 +588,6 @@ TEST(the_catalog_has_no_password_and_overrides_the_configuration)
     fake_open(fake, 1, LISTENER_STANDALONE);
     expect_of(fake, 1, "AUTH secret", "+OK\r\n");
     expect_of(fake, 1, "ACL SETUSER a >hunter2 \"(~x) +set)\"", "+OK\r\n");
-    ck_assert(fake->last_txn.local);
     ck_assert_ptr_null(memmem(fake->values[0].value, fake->values[0].value_size, "hunter2", 7));
     expect_of(fake, 1, "ACL DELUSER b b c", ":1\r\n");
     ck_assert(
