@@ -1,6 +1,8 @@
 /* node/types/rdb/payload.c - the framing of the payloads of DUMP and FUNCTION DUMP. */
 #include "node/types/rdb/payload.h"
 
+#include "node/types/rdb/crc64.h"
+
 enum {
     RDB_VERSION = 10, /* The version that Redis 7.0 writes. */
     OPCODE_LIBRARY = 0xf5,
@@ -9,32 +11,11 @@ enum {
     FOOTER_SIZE = VERSION_SIZE + CHECKSUM_SIZE,
 };
 
-/* CRC-64/Jones, reflected, with initial value 0. Pure code has no global variables, so each call
- * builds the table, which takes a microsecond or two. */
-static uint64_t crc64(struct bytes bytes)
-{
-    const uint64_t polynomial = 0x95ac9329ac4bc9b5;
-    uint64_t table[256];
-    uint64_t crc = 0;
-
-    for (unsigned i = 0; i < 256; i++) {
-        uint64_t value = i;
-        for (unsigned bit = 0; bit < 8; bit++) {
-            value = (value >> 1) ^ ((value & 1) != 0 ? polynomial : 0);
-        }
-        table[i] = value;
-    }
-    for (size_t i = 0; i < bytes.size; i++) {
-        crc = table[(crc ^ bytes.data[i]) & 0xff] ^ (crc >> 8);
-    }
-    return crc;
-}
-
 void rdb_payload_seal(struct buf *out, size_t start)
 {
     ASSERT(start <= out->size);
     rdb_put_le(out, RDB_VERSION, VERSION_SIZE);
-    rdb_put_le(out, crc64((struct bytes){out->data + start, out->size - start}), CHECKSUM_SIZE);
+    rdb_put_le(out, crc64_update(0, (struct bytes){out->data + start, out->size - start}), CHECKSUM_SIZE);
 }
 
 /* Read the integer of `size` bytes that begins `back` bytes before the end of a payload. */
@@ -50,7 +31,7 @@ bool rdb_payload_open(struct bytes payload, struct reader *contents)
 {
     if (payload.size < FOOTER_SIZE ||
         read_footer(payload, CHECKSUM_SIZE, CHECKSUM_SIZE) !=
-            crc64((struct bytes){payload.data, payload.size - CHECKSUM_SIZE})) {
+            crc64_update(0, (struct bytes){payload.data, payload.size - CHECKSUM_SIZE})) {
         return false;
     }
     *contents = reader_of((struct bytes){payload.data, payload.size - FOOTER_SIZE});

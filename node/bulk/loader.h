@@ -1,0 +1,80 @@
+/* node/bulk/loader.h - writes many commands to a cluster, pipelined over all its nodes.
+ *
+ * The loader finds the other members through the first node, and spreads the keys over them by
+ * slot. It repeats a request through the next node after -TRYAGAIN, -UNCERTAIN, -BUSY, -LOADING, a
+ * broken connection or 20 s of silence. If one request fails for two minutes, or an error affects
+ * every key (-MISCONF, -NOAUTH), the loader prints the error and stops: all further calls fail.
+ * Any other error is printed with its key and counted, and loading continues.
+ *
+ * The loader has no thread, so it advances only inside its functions. The requests in flight are
+ * limited in number and size, and a call waits while they are at the limit. */
+#pragma once
+
+#include "base/bytes.h"
+#include "node/bulk/progress.h"
+
+struct loader;
+struct redisContext;
+struct redisReply;
+
+enum { LOADER_ERROR_SIZE = 512 };
+
+struct loader_options {
+    const char *subcommand; /* Its name, for error messages. */
+    const char *host;       /* The first node. */
+    int port;
+    /* Return an authenticated connection, or NULL with the cause in `error`. */
+    struct redisContext *(*connect)(void *context, const char *host, int port,
+                                    char error[LOADER_ERROR_SIZE]);
+    /* If not NULL, this function is called at least ten times per second, except while a connection
+     * is opened. It returns false, after printing why, to stop the loader. */
+    bool (*on_tick)(void *context);
+    void *context;
+};
+
+/* Commands that are encoded for loader_call. */
+struct loader_batch {
+    struct buf text;
+    uint32_t count;
+};
+
+/* Connect to the cluster. The options' strings are borrowed. Return NULL after printing an error. */
+struct loader *loader_new(const struct loader_options *options);
+/* Free the loader, and abandon the requests in flight. NULL is allowed. */
+void loader_free(struct loader *loader);
+
+/* Queue a command whose key is argv[1]. The command must be safe to repeat, and queued commands can
+ * take effect in any order. The arguments are copied. Return false if the loader has stopped. */
+bool loader_send(struct loader *loader, unsigned database, const struct bytes *argv, uint32_t argc);
+/* Wait for the replies to all queued commands. Return false if the loader has stopped. */
+MUST_CHECK bool loader_flush(struct loader *loader);
+
+/* Initialize an empty batch. */
+void loader_batch_init(struct loader_batch *batch);
+/* Free the batch's memory. It is then empty, and can be used again. */
+void loader_batch_release(struct loader_batch *batch);
+/* Append a command. */
+void loader_batch_add(struct loader_batch *batch, const struct bytes *argv, uint32_t argc);
+/* Run a command that is safe to repeat, and return its reply, which can be an error. The caller
+ * frees the reply. Return NULL if the loader has stopped. */
+struct redisReply *loader_call(struct loader *loader, unsigned database, const struct bytes *argv,
+                               uint32_t argc);
+/* Run a batch exactly once, as one transaction with an idempotency token. The result is like that
+ * of loader_call: the command's reply if the batch has one command, and otherwise that of EXEC. A
+ * batch that contains SELECT must end in `database`. */
+struct redisReply *loader_transact(struct loader *loader, unsigned database,
+                                   const struct loader_batch *batch);
+
+/* Print that a key was not loaded, and count it as a failure. */
+void loader_report_key(struct loader *loader, uint64_t database, struct bytes key,
+                       const char *reason);
+/* Print that something other than a key was not loaded, and count it as a failure. */
+void loader_report(struct loader *loader, const char *format, ...) PRINTF_LIKE(2, 3);
+/* Print an error and stop the loader, unless it has already stopped. */
+void loader_stop(struct loader *loader, const char *format, ...) PRINTF_LIKE(2, 3);
+/* Call `on_tick`, for a caller that is busy elsewhere. Return false if the loader has stopped. */
+bool loader_tick(struct loader *loader);
+/* Return the number of failures that were reported. */
+uint64_t loader_failures_count(const struct loader *loader);
+/* Return the progress line, which the loader clears before it prints. */
+struct progress *loader_progress(struct loader *loader);
