@@ -14,31 +14,28 @@
 #include "node/bulk/progress.h"
 
 struct loader;
-struct redisContext;
 struct redisReply;
-
-enum { LOADER_ERROR_SIZE = 512 };
+struct redis_client_options;
 
 struct loader_options {
     const char *subcommand; /* Its name, for error messages. */
     const char *host;       /* The first node. */
     int port;
-    /* Return an authenticated connection, or NULL with the cause in `error`. */
-    struct redisContext *(*connect)(void *context, const char *host, int port,
-                                    char error[LOADER_ERROR_SIZE]);
+    const struct redis_client_options *client;
     /* If not NULL, this function is called at least ten times per second, except while a connection
-     * is opened. It returns false, after printing why, to stop the loader. */
-    bool (*on_tick)(void *context);
+     * is opened. It may call loader_stop. */
+    void (*on_tick)(void *context);
     void *context;
 };
 
-/* Commands that are encoded for loader_call. */
+/* Commands that are encoded for loader_transact. */
 struct loader_batch {
     struct buf text;
     uint32_t count;
 };
 
-/* Connect to the cluster. The options' strings are borrowed. Return NULL after printing an error. */
+/* Connect to the cluster. The options' pointers are borrowed. Return NULL after printing an error.
+ */
 struct loader *loader_new(const struct loader_options *options);
 /* Free the loader, and abandon the requests in flight. NULL is allowed. */
 void loader_free(struct loader *loader);
@@ -74,6 +71,8 @@ void loader_report(struct loader *loader, const char *format, ...) PRINTF_LIKE(2
 void loader_stop(struct loader *loader, const char *format, ...) PRINTF_LIKE(2, 3);
 /* Call `on_tick`, for a caller that is busy elsewhere. Return false if the loader has stopped. */
 bool loader_tick(struct loader *loader);
+/* Return the cluster's max-value-bytes, or 512 MB if the user may not read it. */
+size_t loader_value_size_max(const struct loader *loader);
 /* Return the number of failures that were reported. */
 uint64_t loader_failures_count(const struct loader *loader);
 /* Return the progress line, which the loader clears before it prints. */

@@ -18,6 +18,14 @@ uint64_t progress_now_ms(void)
     return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }
 
+int64_t progress_unix_ms(void)
+{
+    struct timespec now;
+
+    clock_gettime(CLOCK_REALTIME, &now);
+    return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
+}
+
 void progress_begin(struct progress *progress)
 {
     progress->began_ms = progress->shown_ms = progress_now_ms();

@@ -370,12 +370,17 @@ static void put_argument(struct buf *out, struct bytes argument)
     buf_put(out, "\r\n", 2);
 }
 
+void redis_client_encode(struct buf *out, size_t count, const struct bytes *arguments)
+{
+    put_header(out, '*', count);
+    for (size_t i = 0; i < count; i++) {
+        put_argument(out, arguments[i]);
+    }
+}
+
 void redis_client_append(struct redis_client *client, size_t count, const struct bytes *arguments)
 {
-    put_header(&client->queued, '*', count);
-    for (size_t i = 0; i < count; i++) {
-        put_argument(&client->queued, arguments[i]);
-    }
+    redis_client_encode(&client->queued, count, arguments);
 }
 
 void redis_client_append_raw(struct redis_client *client, struct bytes bytes)

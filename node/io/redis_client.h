@@ -54,6 +54,8 @@ struct redisReply *redis_client_command(struct redis_client *client, const char 
 struct redisReply *redis_client_command_argv(struct redis_client *client, int count,
                                              const char *const *arguments);
 
+/* Append a command of `count` binary-safe arguments to `out`, in the Redis protocol. */
+void redis_client_encode(struct buf *out, size_t count, const struct bytes *arguments);
 /* Queue a command of `count` binary-safe arguments, which are copied. */
 void redis_client_append(struct redis_client *client, size_t count, const struct bytes *arguments);
 /* Queue bytes that are already in the Redis protocol. */

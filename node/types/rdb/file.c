@@ -41,7 +41,9 @@ void rdb_file_init(struct rdb_file *file, struct bytes bytes)
 {
     *file = (struct rdb_file){
         .bytes = bytes,
-        .input = {.reader = reader_of(bytes), .arena = &file->arena, .size_max = RDB_FILE_STRING_MAX},
+        .input = {.reader = reader_of(bytes),
+                  .arena = &file->arena,
+                  .size_max = RDB_FILE_STRING_MAX},
     };
     arena_init(&file->arena, 4096);
     struct bytes header = reader_bytes(&file->input.reader, HEADER_SIZE);
@@ -106,28 +108,11 @@ static void accept_summary(void *context, const struct rdb_stream_summary *summa
     (void)context, (void)summary;
 }
 
-static bool accept_group(void *context, const struct rdb_stream_group *group)
-{
-    (void)context, (void)group;
-    return true;
-}
-
-static bool accept_consumer(void *context, const struct rdb_stream_consumer *consumer)
-{
-    (void)context, (void)consumer;
-    return true;
-}
-
-static void accept_pending(void *context, const struct rdb_stream_pending *pending)
-{
-    (void)context, (void)pending;
-}
-
 /* Return false if the value is an empty collection. */
 static bool read_value(struct rdb_file *file, struct rdb_record *record)
 {
-    static const struct rdb_sink SINK = {
-        count_element, {count_entry, accept_summary, accept_group, accept_consumer, accept_pending}};
+    static const struct rdb_sink SINK = {count_element,
+                                         {.entry = count_entry, .summary = accept_summary}};
     const uint8_t *start = file->input.reader.at;
 
     if (record->type == VALUE_STRING) {
@@ -296,17 +281,20 @@ static void describe_failure(struct rdb_file *file, const struct rdb_record *rec
     const char *cause = "it is truncated or damaged";
 
     for (size_t i = 0; i < size; i++) {
-        key[i] = (char)(record->key.data[i] >= ' ' && record->key.data[i] <= '~'
-                            ? record->key.data[i] : '?');
+        key[i] =
+            (char)(record->key.data[i] >= ' ' && record->key.data[i] <= '~' ? record->key.data[i]
+                                                                            : '?');
     }
     if (result == RDB_TOO_LARGE) {
         cause = "a string or stream entry is larger than 1 GB";
     } else if (result == RDB_UNSUPPORTED_TYPE) {
-        cause = arena_printf(&file->arena, "it is damaged or too new (RDB version %u): type %u is unknown",
+        cause = arena_printf(&file->arena,
+                             "it is damaged or too new (RDB version %u): type %u is unknown",
                              file->version, record->type_byte);
     }
-    file->error = arena_printf(&file->arena, size == 0 ? "%s at byte %zu%s" : "%s at byte %zu (key \"%s\")",
-                               cause, offset, key);
+    file->error =
+        arena_printf(&file->arena, size == 0 ? "%s at byte %zu%s" : "%s at byte %zu (key \"%s\")",
+                     cause, offset, key);
 }
 
 bool rdb_file_next(struct rdb_file *file, struct rdb_record *record)

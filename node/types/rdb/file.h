@@ -13,8 +13,8 @@
 #include "node/types/rdb/object.h"
 
 enum {
-    RDB_FILE_STRING_MAX = 1 << 30,       /* The limit for one string, after decompression. */
-    RDB_FILE_PROGRESS_BYTES = 4 << 20,   /* The distance between two calls of `on_progress`. */
+    RDB_FILE_STRING_MAX = 1 << 30,     /* The limit for one string, after decompression. */
+    RDB_FILE_PROGRESS_BYTES = 4 << 20, /* The distance between two calls of `on_progress`. */
 };
 
 enum rdb_record_kind {

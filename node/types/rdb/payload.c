@@ -15,7 +15,8 @@ void rdb_payload_seal(struct buf *out, size_t start)
 {
     ASSERT(start <= out->size);
     rdb_put_le(out, RDB_VERSION, VERSION_SIZE);
-    rdb_put_le(out, crc64_update(0, (struct bytes){out->data + start, out->size - start}), CHECKSUM_SIZE);
+    rdb_put_le(out, crc64_update(0, (struct bytes){out->data + start, out->size - start}),
+               CHECKSUM_SIZE);
 }
 
 /* Read the integer of `size` bytes that begins `back` bytes before the end of a payload. */

@@ -210,7 +210,8 @@ static uint64_t read_consumer(struct decoder *decoder)
     }
     uint64_t count = rdb_read_count(input, ID_SIZE);
     (void)rdb_require(input, !input->reader.failed &&
-                                 decoder->sink->consumer(decoder->context, &consumer));
+                                 (decoder->sink->consumer == NULL ||
+                                  decoder->sink->consumer(decoder->context, &consumer)));
     for (uint64_t i = 0; i < count; i++) {
         const struct rdb_stream_id id = read_binary_id(&input->reader);
         struct pending *pending = bsearch(&id, decoder->pending, decoder->pending_count,
@@ -219,7 +220,9 @@ static uint64_t read_consumer(struct decoder *decoder)
             break;
         }
         pending->has_consumer = true;
-        decoder->sink->pending(decoder->context, &pending->entry);
+        if (decoder->sink->pending != NULL) {
+            decoder->sink->pending(decoder->context, &pending->entry);
+        }
     }
     return count;
 }
@@ -234,7 +237,8 @@ static void read_group(struct decoder *decoder)
     group.last_id = read_id(input);
     group.entries_read = group.is_legacy ? -1 : (int64_t)rdb_read_length(input);
     (void)rdb_require(input, !input->reader.failed && group.entries_read >= -1 &&
-                                 decoder->sink->group(decoder->context, &group));
+                                 (decoder->sink->group == NULL ||
+                                  decoder->sink->group(decoder->context, &group)));
     read_pending_entries(decoder);
     for (uint64_t left = rdb_read_count(input, 1); left > 0 && !input->reader.failed; left--) {
         assigned += read_consumer(decoder);
@@ -329,6 +333,17 @@ void rdb_stream_put_summary(struct buf *out, const struct rdb_stream_summary *su
     put_id(out, summary->first_id);
     put_id(out, summary->deleted_id);
     rdb_put_length(out, summary->entries_added);
+}
+
+void rdb_stream_put_empty(struct buf *out, unsigned format)
+{
+    rdb_stream_put_nodes_count(out, 0);
+    if (format >= 2) {
+        rdb_stream_put_summary(out, &(struct rdb_stream_summary){0});
+    } else {
+        rdb_put_length(out, 0);
+        put_id(out, (struct rdb_stream_id){0});
+    }
 }
 
 void rdb_stream_put_group(struct buf *out, const struct rdb_stream_group *group)

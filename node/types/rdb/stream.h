@@ -56,8 +56,8 @@ struct rdb_stream_pending {
 
 /* Receives a stream: its entries in ascending order, the summary, and then each group, followed by
  * each of its consumers with that consumer's pending entries. Arguments are valid during the call.
- * A function that returns false reports a duplicate name, which is RDB_MALFORMED. A sink that wants
- * only the entries leaves the other functions NULL, and decoding then ends after the entries. */
+ * A function that returns false reports a duplicate name, which is RDB_MALFORMED. Any function but
+ * `entry` may be NULL. If `summary` is, decoding ends after the entries. */
 struct rdb_stream_sink {
     void (*entry)(void *context, const struct rdb_stream_entry *entry);
     void (*summary)(void *context, const struct rdb_stream_summary *summary);
@@ -82,6 +82,8 @@ void rdb_stream_put_nodes_count(struct buf *out, uint64_t length);
 void rdb_stream_put_node(struct buf *out, const struct rdb_stream_entry *entries, size_t count);
 /* Append the fields from the length to the number of entries added. */
 void rdb_stream_put_summary(struct buf *out, const struct rdb_stream_summary *summary);
+/* Append a stream of `format` that has never had an entry, up to the count of its groups. */
+void rdb_stream_put_empty(struct buf *out, unsigned format);
 /* Append a group up to the count of its pending entries. */
 void rdb_stream_put_group(struct buf *out, const struct rdb_stream_group *group);
 /* Append a pending entry of a group. */

@@ -1,0 +1,247 @@
+/* node/bulk/snapshot.c - verifies an RDB file on disk and loads it into a cluster. */
+#include "node/bulk/snapshot.h"
+
+#include "node/bulk/large_collection.h"
+#include "node/bulk/loader.h"
+#include "node/config/options.h"
+#include "node/types/rdb/payload.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <hiredis/hiredis.h>
+#include <stdio.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+enum {
+    RESTORE_SIZE_MAX = 512 << 10, /* A larger collection is written in parts. */
+    RESTORE_ELEMENTS_MAX = 8192,
+    TICK_RECORDS = 256,
+};
+
+struct snapshot {
+    struct bytes bytes; /* The mapping. */
+    uint64_t stream_database;
+    char error[512];
+    /* The state of the current pass. */
+    struct loader *loader;
+    uint64_t passes_done; /* Verification reads the file twice. */
+    struct buf payload;
+};
+
+struct snapshot *snapshot_open_descriptor(int file)
+{
+    struct stat status;
+    void *data = NULL;
+
+    if (fstat(file, &status) != 0) {
+        return NULL;
+    }
+    if (!S_ISREG(status.st_mode)) {
+        errno = S_ISDIR(status.st_mode) ? EISDIR : ESPIPE;
+        return NULL;
+    }
+    size_t size = (size_t)status.st_size;
+    if (size > 0 && (data = mmap(NULL, size, PROT_READ, MAP_PRIVATE, file, 0)) == MAP_FAILED) {
+        return NULL;
+    }
+    struct snapshot *snapshot = mem_alloc_zero(1, sizeof(*snapshot));
+    snapshot->bytes = (struct bytes){data, size};
+    buf_init(&snapshot->payload, SIZE_MAX);
+    return snapshot;
+}
+
+struct snapshot *snapshot_open(const char *path)
+{
+    int file = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+
+    if (file < 0) {
+        return NULL;
+    }
+    struct snapshot *snapshot = snapshot_open_descriptor(file);
+    int error = errno;
+    (void)close(file);
+    errno = error;
+    return snapshot;
+}
+
+void snapshot_free(struct snapshot *snapshot)
+{
+    if (snapshot == NULL) {
+        return;
+    }
+    if (snapshot->bytes.size > 0) {
+        (void)munmap((void *)snapshot->bytes.data, snapshot->bytes.size);
+    }
+    buf_release(&snapshot->payload);
+    mem_free(snapshot);
+}
+
+uint64_t snapshot_stream_database(const struct snapshot *snapshot)
+{
+    return snapshot->stream_database;
+}
+
+/* Drop the mapped pages from this process. The kernel maps a page again when it is used. */
+static void drop_pages(void *context, size_t offset)
+{
+    struct snapshot *snapshot = context;
+
+    (void)offset;
+    (void)madvise((void *)snapshot->bytes.data, snapshot->bytes.size, MADV_DONTNEED);
+    if (snapshot->loader != NULL) {
+        (void)loader_tick(snapshot->loader);
+    }
+}
+
+/* ---- Verifying ---- */
+
+static void on_verified(void *context, size_t offset)
+{
+    struct snapshot *snapshot = context;
+    uint64_t size = snapshot->bytes.size;
+
+    drop_pages(snapshot, offset);
+    if (snapshot->loader != NULL) {
+        progress_update(loader_progress(snapshot->loader), "verifying", 0,
+                        snapshot->passes_done * size + offset, 2 * size);
+    }
+}
+
+const char *snapshot_verify(struct snapshot *snapshot, struct loader *loader)
+{
+    struct rdb_record record;
+    struct rdb_file file;
+    bool is_running = true;
+
+    snapshot->loader = loader;
+    snapshot->passes_done = 0;
+    if (loader != NULL) {
+        progress_begin(loader_progress(loader));
+    }
+    rdb_file_init(&file, snapshot->bytes);
+    file.on_progress = on_verified;
+    file.context = snapshot;
+    for (uint64_t count = 1; is_running && rdb_file_next(&file, &record); count++) {
+        is_running = loader == NULL || count % TICK_RECORDS != 0 || loader_tick(loader);
+    }
+    snapshot->passes_done = 1;
+    bool is_valid = is_running && file.error == NULL && rdb_file_check_crc(&file);
+    snprintf(snapshot->error, sizeof(snapshot->error), "%s",
+             file.error != NULL ? file.error : "it was not read to its end");
+    snapshot->stream_database = file.stream_database;
+    rdb_file_release(&file);
+    return is_valid ? NULL : snapshot->error;
+}
+
+/* ---- Loading ---- */
+
+/* Write a key with the cheapest command for its value. */
+static void load_key(struct snapshot *snapshot, const struct rdb_record *record)
+{
+    struct loader *loader = snapshot->loader;
+    unsigned database = (unsigned)record->database;
+    char digits[RDB_INTEGER_TEXT_SIZE];
+    struct bytes expiry =
+        record->expiry_ms == 0 ? BYTES_LITERAL("0") : rdb_format_integer(record->expiry_ms, digits);
+
+    if (record->type == VALUE_STRING && record->body.size > loader_value_size_max(loader)) {
+        loader_report_key(loader, database, record->key,
+                          "the value is larger than max-value-bytes");
+    } else if (record->type == VALUE_STRING) {
+        const struct bytes argv[] = {BYTES_LITERAL("SET"), record->key, record->body,
+                                     BYTES_LITERAL("PXAT"), expiry};
+        (void)loader_send(loader, database, argv, record->expiry_ms == 0 ? 3 : 5);
+    } else if (record->elements_count > RESTORE_ELEMENTS_MAX ||
+               MAX(record->decoded_size, record->body.size) >
+                   MIN((size_t)RESTORE_SIZE_MAX,
+                       loader_value_size_max(loader) - RDB_OVERHEAD_MAX)) {
+        large_collection_load(loader, record, drop_pages, snapshot);
+    } else {
+        buf_clear(&snapshot->payload);
+        buf_put_u8(&snapshot->payload, record->type_byte);
+        buf_put_bytes(&snapshot->payload, record->body);
+        rdb_payload_seal(&snapshot->payload, 0);
+        const struct bytes argv[] = {BYTES_LITERAL("RESTORE"),
+                                     record->key,
+                                     expiry,
+                                     buf_bytes(&snapshot->payload),
+                                     BYTES_LITERAL("REPLACE"),
+                                     BYTES_LITERAL("ABSTTL")};
+        (void)loader_send(loader, database, argv, ARRAY_COUNT(argv));
+    }
+}
+
+/* Return whether the library was loaded. */
+static bool load_library(struct loader *loader, struct bytes code)
+{
+    const struct bytes argv[] = {BYTES_LITERAL("FUNCTION"), BYTES_LITERAL("LOAD"),
+                                 BYTES_LITERAL("REPLACE"), code};
+    redisReply *reply = loader_call(loader, 0, argv, ARRAY_COUNT(argv));
+    bool is_loaded = reply != NULL && reply->type != REDIS_REPLY_ERROR;
+    int size = 0;
+
+    while ((size_t)size < code.size && size < 100 && code.data[size] >= ' ') {
+        size++; /* The first line has the name. */
+    }
+    if (reply != NULL && !is_loaded) {
+        loader_report(loader, "library \"%.*s\": %s", size,
+                      size == 0 ? "" : (const char *)code.data, reply->str);
+    }
+    freeReplyObject(reply);
+    return is_loaded;
+}
+
+static void load_record(struct snapshot *snapshot, const struct rdb_record *record,
+                        const struct snapshot_observer *observer, struct snapshot_counts *counts)
+{
+    struct loader *loader = snapshot->loader;
+
+    if (record->kind == RDB_RECORD_LIBRARY) {
+        counts->libraries += load_library(loader, record->body);
+    } else if (record->kind == RDB_RECORD_MODULE_DATA) {
+        loader_report(loader, "%s", record->reason);
+    } else if (record->kind == RDB_RECORD_UNSUPPORTED_KEY) {
+        loader_report_key(loader, record->database, record->key, record->reason);
+    } else if (record->database >= OPTIONS_DATABASES_COUNT) {
+        loader_report_key(loader, record->database, record->key, "only databases 0 to 15 exist");
+    } else {
+        if (record->expiry_ms != 0 && observer != NULL) {
+            observer->on_expiry(observer->context, (unsigned)record->database, record->key,
+                                record->expiry_ms);
+        }
+        if (record->expiry_ms != 0 && record->expiry_ms <= progress_unix_ms()) {
+            counts->expired++;
+        } else {
+            counts->keys++;
+            load_key(snapshot, record);
+        }
+    }
+}
+
+bool snapshot_load(struct snapshot *snapshot, struct loader *loader,
+                   const struct snapshot_observer *observer, struct snapshot_counts *counts)
+{
+    uint64_t keys_before = counts->keys;
+    struct rdb_record record;
+    struct rdb_file file;
+
+    snapshot->loader = loader;
+    progress_begin(loader_progress(loader));
+    rdb_file_init(&file, snapshot->bytes);
+    file.on_progress = drop_pages;
+    file.context = snapshot;
+    while (loader_tick(loader) && rdb_file_next(&file, &record)) {
+        load_record(snapshot, &record, observer, counts);
+        progress_update(loader_progress(loader), "loading", counts->keys - keys_before,
+                        rdb_file_offset(&file), snapshot->bytes.size);
+    }
+    if (file.error != NULL) {
+        loader_stop(loader, "cannot read the RDB file: %s", file.error);
+    }
+    rdb_file_release(&file);
+    bool is_done = loader_flush(loader);
+    progress_clear(loader_progress(loader));
+    return is_done;
+}
