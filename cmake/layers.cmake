@@ -31,7 +31,7 @@ list(FILTER STORAGE_ROCKS_FILES INCLUDE REGEX "/rocks[^/]*$")
 list(FILTER STORAGE_FILES EXCLUDE REGEX "/rocks[^/]*$")
 
 # These folders are the shell, which uses the operating system. The rest of node/ is pure.
-file(GLOB NODE_SHELL_FILES CONFIGURE_DEPENDS node/http/*.c node/tls/*.c node/io/*.c node/bulk/*.c
+file(GLOB NODE_SHELL_FILES CONFIGURE_DEPENDS node/http/*.c node/tls/*.c node/io/*.c node/bench/*.c node/bulk/*.c
   node/import/*.c node/cli/*.c)
 set(NODE_PURE_FILES ${NODE_FILES})
 list(REMOVE_ITEM NODE_PURE_FILES ${NODE_SHELL_FILES})
@@ -74,7 +74,7 @@ target_include_directories(rf_node PRIVATE ${CMAKE_BINARY_DIR})
 
 if(NODE_MAIN_FILES)
   add_executable(ringfort ${NODE_MAIN_FILES})
-  target_link_libraries(ringfort PRIVATE rf_node)
+  target_link_libraries(ringfort PRIVATE rf_node ${ALLOCATOR})
   target_compile_options(ringfort PRIVATE ${HARDENING})
   target_link_options(ringfort PRIVATE ${HARDENING_LINK})
 endif()
