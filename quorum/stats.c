@@ -6,6 +6,7 @@
 #include "quorum/vnode/commit.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/quarantine.h"
+#include "quorum/vnode/readiness.h"
 #include "quorum/vnode/status.h"
 #include "quorum/vnode/store.h"
 #include "quorum/vnode/summary.h"
@@ -76,4 +77,71 @@ void quorum_stats(const struct quorum *quorum, struct quorum_stats *out)
             out->syncing[vnode_sync_reason(&quorum->vnode.vnodes, (uint16_t)i)]++;
         }
     }
+}
+
+/* Return the most writes that the local vnode lacks, compared with any one replica's report. */
+static uint64_t writes_missing(const struct vnode *vnode, const struct replica_list *replicas)
+{
+    uint64_t missing = 0;
+
+    ASSERT(replicas->self >= 0);
+    for (unsigned i = 0; i < replicas->count; i++) {
+        uint64_t count = vnode->report_valid[i] && (int)i != replicas->self
+                             ? dotset_missing_count(&vnode->reports[i], &vnode->clock)
+                             : 0;
+        missing = MAX(missing, count);
+    }
+    return missing;
+}
+
+void quorum_replica_stats(struct quorum *quorum, struct replica_stats *out)
+{
+    *out = (struct replica_stats){.counted = summary_is_complete(&quorum->vnode.summary)};
+    for (uint32_t p = 0; p < quorum->env.options.partitions_count; p++) {
+        const struct replica_list *replicas = &quorum->env.replicas[p];
+        const struct vnode *vnode = &quorum->vnode.vnodes.partitions[p];
+        struct key_counts counts;
+        if (replicas->self < 0) {
+            continue;
+        }
+        summary_counts(&quorum->vnode.summary, (uint16_t)p, &counts);
+        for (unsigned d = 0; d < QUORUM_DATABASES; d++) {
+            out->keys[d] += counts.keys[d];
+            out->expiring[d] += counts.expires[d];
+        }
+        out->writes_missing += writes_missing(vnode, replicas);
+        for (unsigned i = 0; i < replicas->count; i++) {
+            if (vnode->report_valid[i] && (int)i != replicas->self) {
+                out->writes_missing_at_peers +=
+                    dotset_missing_count(&vnode->clock, &vnode->reports[i]);
+            }
+        }
+    }
+}
+
+struct partition_state quorum_partition_state(struct quorum *quorum, uint16_t partition,
+                                              const bool *rebuilding)
+{
+    const struct vnodes *vnodes = &quorum->vnode.vnodes;
+
+    ASSERT(partition < quorum->env.options.partitions_count);
+    const struct replica_list *replicas = &quorum->env.replicas[partition];
+    uint32_t holders = replicas->old != 0 ? replicas->old : replicas->new, healthy = 0;
+    for (unsigned i = 0; i < replicas->count; i++) {
+        bool is_stale = (int)i == replicas->self
+                            ? readiness_is_behind(&quorum->vnode.readiness, partition) &&
+                                  writes_missing(&vnodes->partitions[partition], replicas) > 0
+                            : replicas->self < 0 && rebuilding[replicas->members[i]];
+        healthy |= (uint32_t)(replica_is_ready(vnodes, partition, i) && !is_stale) << i;
+    }
+    return (struct partition_state){
+        .replicas = (uint8_t)replica_count(holders),
+        .healthy = (uint8_t)replica_count(holders & healthy),
+        .available = vnode_has_quorum(vnodes, partition),
+    };
+}
+
+uint64_t quorum_member_ping_us(const struct quorum *quorum, uint16_t member)
+{
+    return member < quorum->env.options.members_count ? quorum->env.members[member].ping_us : 0;
 }

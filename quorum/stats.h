@@ -5,5 +5,29 @@
 
 struct quorum;
 
+/* The state of one partition's replicas, as this node sees it. */
+struct partition_state {
+    uint8_t replicas; /* The size of the set that holds the data: the old one during a handoff. */
+    uint8_t healthy;  /* Replicas of that set that are responsive and are not catching up. */
+    bool available;   /* Reads and writes with the default R and W have a quorum. */
+};
+
+/* What the replicas on this node hold, and what anti-entropy has yet to repair. */
+struct replica_stats {
+    bool counted; /* The scan after the start has ended, so the key counts are complete. */
+    uint64_t keys[QUORUM_DATABASES], expiring[QUORUM_DATABASES];
+    uint64_t writes_missing;          /* Writes that other replicas have and this node lacks. */
+    uint64_t writes_missing_at_peers; /* Writes that other replicas lacked in their last report. */
+};
+
 /* Fill in `out` with the current statistics. */
 void quorum_stats(const struct quorum *quorum, struct quorum_stats *out);
+/* Fill in `out`. The cost is proportional to the number of partitions. */
+void quorum_replica_stats(struct quorum *quorum, struct replica_stats *out);
+/* Return the state of a partition. Only replicas exchange their state, so for a partition that
+ * this node does not store, `rebuilding` says by member index which members are catching up. */
+struct partition_state quorum_partition_state(struct quorum *quorum, uint16_t partition,
+                                              const bool *rebuilding);
+/* Return the round trip of the last heartbeat to a member in microseconds, or 0 if there was none.
+ */
+uint64_t quorum_member_ping_us(const struct quorum *quorum, uint16_t member);

@@ -311,11 +311,14 @@ static void stats(struct storage *storage, struct storage_stats *out)
         .compactions_failed = atomic_load(&rocks->compactions_failed),
         .write_stopped = property(rocks, STORAGE_DATA, "rocksdb.is-write-stopped") != 0,
         .write_delayed_rate = property(rocks, STORAGE_DATA, "rocksdb.actual-delayed-write-rate"),
+        .compactions_running = property(rocks, STORAGE_DATA, "rocksdb.num-running-compactions"),
         .memory_bytes = rocksdb_cache_get_usage(rocks->db.cache),
         .unflushed_bytes = property(rocks, STORAGE_DATA, "rocksdb.cur-size-all-mem-tables"),
     };
     for (enum storage_family family = 0; family < STORAGE_FAMILIES_COUNT; family++) {
         out->disk_bytes += property(rocks, family, "rocksdb.live-sst-files-size");
+        out->compaction_debt_bytes +=
+            property(rocks, family, "rocksdb.estimate-pending-compaction-bytes");
         out->memory_bytes += property(rocks, family, "rocksdb.cur-size-all-mem-tables") +
                              property(rocks, family, "rocksdb.estimate-table-readers-mem");
     }

@@ -56,9 +56,11 @@ struct storage_stats {
     uint64_t background_errors; /* rocksdb.background-errors */
     /* Background errors that were compactions out of space. These lose no data. */
     uint64_t compactions_failed;
-    uint64_t disk_bytes;         /* Live SST bytes. */
-    uint64_t unflushed_bytes;    /* Size of the STORAGE_DATA memtables. */
-    uint64_t memory_bytes;       /* Memtables, block cache and index blocks. */
+    uint64_t disk_bytes;            /* Live SST bytes. */
+    uint64_t unflushed_bytes;       /* Size of the STORAGE_DATA memtables. */
+    uint64_t memory_bytes;          /* Memtables, block cache and index blocks. */
+    uint64_t compaction_debt_bytes; /* What compaction must rewrite to restore the level sizes. */
+    uint64_t compactions_running;
     bool write_stopped;          /* RocksDB has stopped writes. */
     uint64_t write_delayed_rate; /* Write rate limit in bytes per second; 0 if not throttled. */
 };

@@ -11,6 +11,7 @@
 #include "node/command/table.h"
 #include "node/config/options.h"
 #include "node/config/parse.h"
+#include "node/info/prometheus.h"
 #include "node/io/config_file.h"
 
 #include <fcntl.h>
@@ -166,8 +167,8 @@ static void print_help(void)
     }
     printf("  ringfort help SUBCOMMAND\n"
            "      Show the details of a subcommand.\n"
-           "  ringfort help commands|config [--markdown]\n"
-           "      List the Redis commands, or the options.\n"
+           "  ringfort help commands|config|metrics [--markdown]\n"
+           "      List the Redis commands, the options, or the Prometheus metrics.\n"
            "  ringfort --version\n\n"
            "Subcommands that query a node read its password from --password-file FILE or\n"
            "from the environment variable REDISCLI_AUTH.\n"
@@ -223,7 +224,7 @@ static int print_subcommand(const struct subcommand *subcommand)
     return 0;
 }
 
-/* Run `ringfort help commands|config [--markdown]`. */
+/* Run `ringfort help commands|config|metrics [--markdown]`. */
 static int print_reference(int count, char **arguments)
 {
     bool markdown = count == 2 && strcmp(arguments[1], "--markdown") == 0;
@@ -236,6 +237,8 @@ static int print_reference(int count, char **arguments)
     buf_init(&text, SIZE_MAX);
     if (strcmp(arguments[0], "commands") == 0) {
         help_command_reference(&COMMAND_TABLE, &text, markdown);
+    } else if (strcmp(arguments[0], "metrics") == 0) {
+        prometheus_put_reference(&text, markdown);
     } else if (markdown) {
         help_config_reference(&text);
     } else {
@@ -256,7 +259,8 @@ static int help_main(int count, char **arguments)
         print_help();
         return 0;
     }
-    if (strcmp(arguments[0], "commands") == 0 || strcmp(arguments[0], "config") == 0) {
+    if (strcmp(arguments[0], "commands") == 0 || strcmp(arguments[0], "config") == 0 ||
+        strcmp(arguments[0], "metrics") == 0) {
         return print_reference(count, arguments);
     }
     const struct subcommand *subcommand = subcommand_find(arguments[0]);

@@ -42,7 +42,8 @@ static struct call *release(struct blocked_call *blocked)
     struct clients *clients = call->clients;
 
     if (is_waiting(blocked)) { /* The wait counts for neither SLOWLOG nor the idle timeout. */
-        call->clock_ns += clients_read_clock(clients) - blocked->waiting_since_ns;
+        call->timing.clock_ns += clients_read_clock(clients) - blocked->waiting_since_ns;
+        call->timing.stopwatch = stopwatch_start(clients->clock_ns);
         if (call->session != NULL) {
             call->session->wait = (struct session_wait){.call = NULL};
             call->session->active_ns = clients->now.ns;

@@ -521,7 +521,7 @@ void dispatch_resume(struct call *call)
     }
     call->timed_out = false;
     call->started_ns = clients->now.ns;
-    call->clock_ns = clients->clock_ns;
+    call->timing = call_timing_start(call->arrived_ns, clients->clock_ns);
     if (dispatch_check(&in)) {
         run_handler(&in);
     } else {
@@ -532,10 +532,15 @@ void dispatch_resume(struct call *call)
 void dispatch_on_done(struct call *call)
 {
     struct clients *clients = call->clients;
-    uint64_t us = (clients_read_clock(clients) - call->clock_ns) / 1000;
+    uint64_t us = (clients_read_clock(clients) - call->timing.clock_ns) / 1000;
+    struct call_duration duration = call_timing_finish(&call->timing, us);
 
     multi_on_done(call);
     command_stats_add(clients, call->command, us, call->failed);
     latency_monitor_add(clients, call->command, us);
-    slowlog_add(call, us);
+    /* EXEC is one request, whatever it contains. */
+    if (call->session == NULL || !transaction_is_running(call->session->transaction)) {
+        command_stats_add_request(clients, call->command, &duration);
+    }
+    slowlog_add(call, &duration);
 }

@@ -254,6 +254,7 @@ static void on_committed(struct call *call, const struct bytes *results)
         struct transaction *transaction = call->session->transaction;
         transaction->aborted = results == NULL;
         transaction->failed = call->failed;
+        transaction->timing.stopwatch = call->timing.stopwatch;
         if (results != NULL) {
             buf_put_bytes(&transaction->results, *results);
         }
@@ -306,7 +307,7 @@ static enum multi_action begin_exec(struct invocation *in)
     }
     transaction->running = true;
     transaction->exec = in->command;
-    transaction->clock_ns = in->clients->clock_ns;
+    transaction->timing = call_timing_start(session->input.arrived_ns, in->clients->clock_ns);
     if (transaction->is_atomic) {
         commit(in, &consistency);
     }
@@ -361,7 +362,7 @@ static void replay(struct invocation *in)
     ASSERT(has_result); /* The number of results has been checked. */
     transaction->next_result = transaction->results.size - reader_left(&results);
     in->call = call_new(in->session, in->command);
-    in->call->clock_ns = transaction->clock_ns;
+    in->call->timing = transaction->timing;
     dispatch_announce(in);
     result_reply(in->call, &result);
 }
@@ -412,7 +413,7 @@ void multi_continue(struct invocation *in)
     transaction->running = false;
     session->last_command = in->command = transaction->exec;
     in->call = call_new(session, in->command);
-    in->call->clock_ns = transaction->clock_ns;
+    in->call->timing = transaction->timing;
     in->call->failed = transaction->failed;
     dispatch_announce(in);
     struct reply reply = call_reply(in->call);

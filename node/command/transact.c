@@ -281,6 +281,7 @@ static void on_result(struct call *call, const struct txn_result *result)
     struct program_output output;
     bool is_retry = transact->header.attempt == ATTEMPT_RETRY;
 
+    stopwatch_charge_parts(&call->timing.stopwatch, clients->now.ns, &result->waits, WAIT_QUEUE);
     admission_on_result(clients, elapsed_ms);
     if (is_retry && is_temporary(result->status)) {
         transact->on_refused(call);

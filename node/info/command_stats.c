@@ -64,12 +64,32 @@ void command_stats_add(struct clients *clients, const struct command *command, u
     stats->latency->counts[bucket_of(us)]++;
 }
 
+static enum request_class class_of(const struct command *command)
+{
+    if ((command->traits & (COMMAND_SCRIPT | COMMAND_NO_SLOWLOG)) != 0) {
+        return REQUEST_CLASS_TRANSACTION; /* Only EXEC has COMMAND_NO_SLOWLOG. */
+    }
+    if ((command->traits & COMMAND_WRITE) != 0) {
+        return REQUEST_CLASS_WRITE;
+    }
+    return (command->traits & COMMAND_READ) != 0 ? REQUEST_CLASS_READ : REQUEST_CLASS_OTHER;
+}
+
+void command_stats_add_request(struct clients *clients, const struct command *command,
+                               const struct call_duration *duration)
+{
+    histogram_add(&clients->stats.durations[class_of(command)], duration->total_us);
+    for (enum wait_cause cause = 0; cause < WAIT_CAUSES_COUNT; cause++) {
+        clients->stats.waits_us[cause] += duration->waits.us[cause];
+    }
+}
+
 void command_stats_add_rejected(struct clients *clients, const struct command *command)
 {
     clients->command_stats[command_number(clients->commands, command)].rejected++;
 }
 
-double command_stats_percentile_us(const struct latency *latency, double fraction)
+double command_stats_percentile_us(const struct command_latency *latency, double fraction)
 {
     uint64_t calls = 0;
 

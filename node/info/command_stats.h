@@ -5,6 +5,7 @@
 #pragma once
 
 #include "node/session/env.h"
+#include "node/session/timing.h"
 
 enum {
     LATENCY_STEPS = 16, /* Buckets per power of two. */
@@ -12,16 +13,16 @@ enum {
     LATENCY_BUCKETS = LATENCY_STEPS + LATENCY_OCTAVES * LATENCY_STEPS,
 };
 
-struct latency {
+struct command_latency {
     uint64_t calls;
     uint64_t counts[LATENCY_BUCKETS];
 };
 
 struct command_stats {
     uint64_t calls, us;
-    uint64_t rejected;       /* Requests that were refused before the handler ran. */
-    uint64_t failed;         /* Calls that replied with an error. */
-    struct latency *latency; /* NULL until a call is recorded with latency-tracking on. */
+    uint64_t rejected;               /* Requests that were refused before the handler ran. */
+    uint64_t failed;                 /* Calls that replied with an error. */
+    struct command_latency *latency; /* NULL until a call is recorded with latency-tracking on. */
 };
 
 /* Create clients->command_stats, an array indexed by command_number that other modules may read. */
@@ -33,9 +34,12 @@ void command_stats_reset(struct clients *clients);
 /* Record a call that took `us` microseconds. */
 void command_stats_add(struct clients *clients, const struct command *command, uint64_t us,
                        bool failed);
+/* Record a whole request in the histogram of its class, in clients->stats. */
+void command_stats_add_request(struct clients *clients, const struct command *command,
+                               const struct call_duration *duration);
 /* Record a rejected request. */
 void command_stats_add_rejected(struct clients *clients, const struct command *command);
 /* Return the longest time in microseconds that falls into a bucket. */
 uint64_t command_stats_bucket_us(unsigned bucket);
 /* Return the time in microseconds that `fraction` (0 to 1) of the recorded calls did not exceed. */
-double command_stats_percentile_us(const struct latency *latency, double fraction);
+double command_stats_percentile_us(const struct command_latency *latency, double fraction);

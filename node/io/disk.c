@@ -282,11 +282,14 @@ static void sync_main(void *context)
         uint64_t target = disk->wanted;
         struct commit_marker commit_marker = disk->wanted_marker;
         uv_mutex_unlock(&disk->mutex);
+        uint64_t began_ns = uv_hrtime();
         sync_or_die(disk);
+        uint64_t took_us = (uv_hrtime() - began_ns) / 1000;
         marker_or_die(disk, commit_marker_write(disk->commit_marker_file, &commit_marker));
         marker_sync_if_due(disk);
         uv_mutex_lock(&disk->mutex);
         disk->synced = target;
+        histogram_add(&disk->fsyncs, took_us);
         if (!disk->is_stopping) { /* Unlock first: the woken loop may preempt this thread. */
             uv_mutex_unlock(&disk->mutex);
             wake_send(&disk->wake_loop);
@@ -489,6 +492,14 @@ void disk_stats(struct disk *disk, struct storage_stats *stats)
 {
     storage_stats(disk->storage, stats);
     stats->disk_bytes += atomic_load(&disk->files.bytes);
+}
+
+struct histogram disk_fsyncs(struct disk *disk)
+{
+    uv_mutex_lock(&disk->mutex);
+    struct histogram fsyncs = disk->fsyncs;
+    uv_mutex_unlock(&disk->mutex);
+    return fsyncs;
 }
 
 void disk_check(struct disk *disk, const struct storage_stats *stats)

@@ -399,6 +399,7 @@ static void on_second(uv_timer_t *handle)
     disk_check(&server->disk, &stats.storage);
     memory_budget_trim(&server->memory_budget, &stats, server->loop.now_ns);
     stats.syncs = stats.storage.syncs;
+    stats.fsyncs = disk_fsyncs(&server->disk);
     struct event event = {.type = EVENT_STATS, .stats = &stats};
     server->unchecked_bytes = 0;
     step_all(server, &event);

@@ -190,7 +190,7 @@ void wire_get_op(struct unpack *in, struct arena *arena, struct op *op)
 
 void wire_put_result(struct buf *out, const struct op_result *result)
 {
-    pack_array(out, 15);
+    pack_array(out, 16);
     pack_u64(out, result->outcome);
     pack_bool(out, result->found);
     pack_u64(out, result->needed);
@@ -219,6 +219,10 @@ void wire_put_result(struct buf *out, const struct op_result *result)
                       (result->plain ? RESULT_PLAIN : 0U) |
                       (result->valueless ? RESULT_VALUELESS : 0U) |
                       (unsigned)result->type << RESULT_TYPE_SHIFT);
+    pack_array(out, WAIT_CAUSES_COUNT);
+    for (enum wait_cause cause = 0; cause < WAIT_CAUSES_COUNT; cause++) {
+        pack_u64(out, result->waits.us[cause]);
+    }
 }
 
 static void get_replica_views(struct unpack *in, struct arena *arena, struct op_result *result)
@@ -242,7 +246,7 @@ static void get_replica_views(struct unpack *in, struct arena *arena, struct op_
 
 void wire_get_result(struct unpack *in, struct arena *arena, struct op_result *result)
 {
-    in->failed = unpack_array(in) != 15 || in->failed;
+    in->failed = unpack_array(in) != 16 || in->failed;
     uint64_t outcome = unpack_u64(in);
     result->outcome = (enum outcome)outcome;
     result->found = unpack_bool(in);
@@ -266,6 +270,10 @@ void wire_get_result(struct unpack *in, struct arena *arena, struct op_result *r
     result->plain = (fallbacks & RESULT_PLAIN) != 0;
     result->valueless = (fallbacks & RESULT_VALUELESS) != 0;
     result->type = (uint8_t)(fallbacks >> RESULT_TYPE_SHIFT);
+    in->failed = unpack_array(in) != WAIT_CAUSES_COUNT || in->failed;
+    for (enum wait_cause cause = 0; cause < WAIT_CAUSES_COUNT; cause++) {
+        result->waits.us[cause] = (uint32_t)unpack_u64(in);
+    }
     in->failed = in->failed || !blob_value_is_valid(result->type, result->large, result->value) ||
                  outcome > OUTCOME_WRONG_TYPE;
 }

@@ -38,6 +38,28 @@ void reply_simple(struct reply *reply, const char *text)
     buf_put(reply->buf, "\r\n", 2);
 }
 
+static enum error_kind error_kind_of(const char *prefix)
+{
+    static const struct {
+        const char *prefix;
+        enum error_kind kind;
+    } KINDS[] = {
+        {"TRYAGAIN", ERROR_KIND_TRYAGAIN}, {"UNCERTAIN", ERROR_KIND_UNCERTAIN},
+        {"BUSY", ERROR_KIND_BUSY},         {"MISCONF", ERROR_KIND_MISCONF},
+        {"LOADING", ERROR_KIND_LOADING},   {"CLUSTERDOWN", ERROR_KIND_CLUSTERDOWN},
+        {"MOVED", ERROR_KIND_REDIRECT},    {"ASK", ERROR_KIND_REDIRECT},
+        {"NOAUTH", ERROR_KIND_AUTH},       {"WRONGPASS", ERROR_KIND_AUTH},
+        {"NOPERM", ERROR_KIND_AUTH},
+    };
+
+    for (size_t i = 0; i < ARRAY_COUNT(KINDS); i++) {
+        if (strcmp(KINDS[i].prefix, prefix) == 0) {
+            return KINDS[i].kind;
+        }
+    }
+    return ERROR_KIND_OTHER;
+}
+
 static void count_error(struct reply_errors *errors, struct bytes text)
 {
     char prefix[REPLY_PREFIX_SIZE] = "";
@@ -48,6 +70,7 @@ static void count_error(struct reply_errors *errors, struct bytes text)
         size++;
     }
     errors->total++;
+    errors->by_kind[error_kind_of(prefix)]++;
     for (unsigned i = 0; i < errors->count; i++) {
         if (strcmp(errors->items[i].prefix, prefix) == 0) {
             errors->items[i].count++;

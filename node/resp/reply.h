@@ -9,6 +9,20 @@
 
 enum { REPLY_ERRORS_MAX = 16, REPLY_PREFIX_SIZE = 20 };
 
+/* The kinds of error that the metrics count. Scripts can invent prefixes, so the set is fixed. */
+enum error_kind {
+    ERROR_KIND_TRYAGAIN,
+    ERROR_KIND_UNCERTAIN,
+    ERROR_KIND_BUSY,
+    ERROR_KIND_MISCONF,
+    ERROR_KIND_LOADING,
+    ERROR_KIND_CLUSTERDOWN,
+    ERROR_KIND_REDIRECT, /* MOVED and ASK. */
+    ERROR_KIND_AUTH,     /* NOAUTH, WRONGPASS and NOPERM. */
+    ERROR_KIND_OTHER,
+    ERROR_KINDS_COUNT,
+};
+
 /* The number of error replies per prefix, for INFO errorstats. */
 struct reply_errors {
     struct {
@@ -17,6 +31,7 @@ struct reply_errors {
     } items[REPLY_ERRORS_MAX];
     unsigned count;
     uint64_t total; /* All errors, including those whose prefix did not fit in `items`. */
+    uint64_t by_kind[ERROR_KINDS_COUNT];
 };
 
 struct reply {

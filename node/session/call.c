@@ -111,6 +111,7 @@ struct call *call_new(struct session *session, const struct command *command)
 {
     struct clients *clients = session->clients;
     struct call *call = take_from_pool(clients->calls);
+    bool in_exec = transaction_is_running(session->transaction); /* EXEC has queued instead. */
 
     *call = (struct call){
         .clients = clients,
@@ -122,7 +123,8 @@ struct call *call_new(struct session *session, const struct command *command)
         .request_start = session->input.request_start,
         .arrived_ns = session->input.arrived_ns,
         .started_ns = clients->now.ns,
-        .clock_ns = clients->clock_ns,
+        .timing = call_timing_start(in_exec ? clients->clock_ns : session->input.arrived_ns,
+                                    clients->clock_ns),
         .reply = call->reply,
         .args = call->args,
         .slowlog_args = call->slowlog_args,

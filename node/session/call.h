@@ -10,6 +10,7 @@
 #include "node/session/consistency.h"
 #include "node/session/env.h"
 #include "node/session/key_order.h"
+#include "node/session/timing.h"
 
 /* What a handler needs of a value that is stored in chunks (large_value.h). */
 enum value_use {
@@ -40,7 +41,7 @@ struct call {
 
     uint64_t request_start; /* Offset of the request in the session's stream. */
     uint64_t arrived_ns, started_ns;
-    uint64_t clock_ns; /* clients_read_clock at the start, for command statistics. */
+    struct call_timing timing;
     uint64_t wake_ns;
     struct list sleep_link;
 

@@ -6,6 +6,8 @@
 #pragma once
 
 #include "base/arena.h"
+#include "base/histogram.h"
+#include "base/stopwatch.h"
 #include "node/env/view.h"
 #include "node/resp/causal_token.h"
 #include "node/resp/parser.h"
@@ -30,7 +32,16 @@ struct session_hooks {
     void (*on_blocked_close)(struct session *session);
 };
 
-/* Counters for INFO. CONFIG RESETSTAT resets them. */
+/* The groups of commands whose latency is recorded separately. */
+enum request_class {
+    REQUEST_CLASS_READ,
+    REQUEST_CLASS_WRITE,
+    REQUEST_CLASS_TRANSACTION, /* EXEC, scripts and functions. */
+    REQUEST_CLASS_OTHER,       /* Commands that access no key. */
+    REQUEST_CLASSES_COUNT,
+};
+
+/* Counters for INFO and the metrics. CONFIG RESETSTAT resets them. */
 struct clients_stats {
     uint64_t commands, connections, connections_rejected, in_bytes, out_bytes;
     uint64_t hits, misses;   /* Key lookups. */
@@ -40,7 +51,9 @@ struct clients_stats {
     uint32_t clients_peak;
     uint64_t memory_peak;
     uint64_t sample_ns, sample_commands, sample_in, sample_out; /* Totals at the last sample. */
-    double commands_per_second, in_kbps, out_kbps; /* Rates between the last two samples. */
+    double commands_per_second, in_kbps, out_kbps;     /* Rates between the last two samples. */
+    struct histogram durations[REQUEST_CLASSES_COUNT]; /* From arrival to reply. */
+    uint64_t waits_us[WAIT_CAUSES_COUNT];              /* The parts of those durations. */
 };
 
 struct clients {

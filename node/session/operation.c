@@ -59,12 +59,21 @@ static bool is_lookup(const struct call *call, const struct op *op)
     return op->kind == OP_GET && command->first != 0 && (command->traits & COMMAND_NO_LOOKUP) == 0;
 }
 
+/* The time in which a call had nothing in flight is no wait for the quorum layer. */
+static void begin_wait(struct call *call)
+{
+    if (call->pending == 0) {
+        stopwatch_charge(&call->timing.stopwatch, call->clients->now.ns, WAIT_EXECUTION);
+    }
+}
+
 void operation_submit(struct call *call, uint32_t part, const struct op *op)
 {
     struct clients *clients = call->clients;
     struct op sent = *op;
     uint64_t token;
 
+    begin_wait(call);
     call->value_bytes = MAX(call->value_bytes, (uint64_t)op->value.size);
     struct inflight_entry *entry = inflight_add(call, part, op->value.size, &token);
     if (entry == NULL) {
@@ -116,6 +125,8 @@ void operation_complete(struct clients *clients, uint64_t token, const struct op
     struct inflight_entry entry = inflight_remove(clients, inflight_find(clients, token));
     struct call *call = entry.call;
 
+    /* The rest was spent behind a coalesced operation, or behind a transaction's reservation. */
+    stopwatch_charge_parts(&call->timing.stopwatch, clients->now.ns, &result->waits, WAIT_QUEUE);
     if (retry_stale_read(&entry, result)) {
         mem_free(entry.op.event);
         return;
@@ -182,8 +193,9 @@ void operation_transact(struct call *call, const struct txn_request *request,
 {
     const struct clients_io *io = &call->clients->io;
     uint64_t token;
-    struct inflight_entry *entry = inflight_add(call, 0, request->program.size, &token);
 
+    begin_wait(call);
+    struct inflight_entry *entry = inflight_add(call, 0, request->program.size, &token);
     if (entry == NULL) {
         on_txn(call, &(struct txn_result){.status = TXN_STATUS_BUSY});
         return;

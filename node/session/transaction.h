@@ -6,6 +6,7 @@
 
 #include "base/arena.h"
 #include "base/bytes.h"
+#include "node/session/timing.h"
 
 struct command;
 
@@ -19,10 +20,10 @@ struct transaction {
     bool is_atomic; /* The data commands run as one transaction. */
     bool aborted;   /* No command runs, and `replies` is the whole reply of EXEC. */
     const struct command *exec;
-    uint64_t clock_ns;  /* clients_read_clock when EXEC began. */
-    size_t next;        /* Offset in `commands` of the first command without a reply. */
-    struct buf results; /* The results of the committed transaction. */
-    size_t next_result; /* Offset in `results` of the first result that has not been used. */
+    struct call_timing timing; /* Of EXEC, and of each command in its transaction. */
+    size_t next;               /* Offset in `commands` of the first command without a reply. */
+    struct buf results;        /* The results of the committed transaction. */
+    size_t next_result;        /* Offset in `results` of the first result that has not been used. */
     struct buf replies;
 };
 

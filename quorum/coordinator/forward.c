@@ -150,8 +150,7 @@ void forward_on_result(struct coordinator *coordinator, uint16_t from,
     struct request *request = request_find(coordinator, message->request);
 
     ASSERT(message->type == MESSAGE_RESULT);
-    latency_received(&coordinator->env->members[from].latencies[LATENCY_RESULT], message->request,
-                     coordinator->env->now.ns);
+    member_on_response(coordinator->env, from, LATENCY_RESULT, message->request);
     if (request == NULL || request->state != REQUEST_FORWARDED ||
         (request->forward.to != from && request->forward.first != from)) {
         return;
@@ -171,6 +170,8 @@ void forward_on_result(struct coordinator *coordinator, uint16_t from,
         return;
     }
     request->result = message->result;
+    stopwatch_charge_parts(&request->stopwatch, coordinator->env->now.ns, &message->result.waits,
+                           WAIT_REPLICA);
     request_finish(coordinator, request, message->result.outcome);
 }
 

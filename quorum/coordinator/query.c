@@ -218,7 +218,7 @@ void query_on_response(struct coordinator *coordinator, uint16_t from,
     int replica = replica_index(env, message->partition, from);
 
     ASSERT(message->type == MESSAGE_READ_RESPONSE);
-    latency_received(&env->members[from].latencies[LATENCY_READ], message->request, env->now.ns);
+    member_on_response(env, from, LATENCY_READ, message->request);
     if (request == NULL || request->partition != message->partition || replica < 0 ||
         (request->state != REQUEST_QUERYING && request->state != REQUEST_DECIDING) ||
         !response_is_expected(request, (unsigned)replica, message)) {

@@ -8,6 +8,7 @@
 #include "quorum/coordinator/sloppy.h"
 #include "quorum/env/env.h"
 #include "quorum/env/latency.h"
+#include "quorum/env/members.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
 #include "quorum/vnode/commit.h"
@@ -65,7 +66,7 @@ void replicate_on_ack(struct coordinator *coordinator, uint16_t from, uint64_t i
     struct env *env = coordinator->env;
     struct request *request = request_find(coordinator, id & ~HINT_ID);
 
-    latency_received(&env->members[from].latencies[LATENCY_ACK], id, env->now.ns);
+    member_on_response(env, from, LATENCY_ACK, id);
     if (request == NULL || request->state != REQUEST_WRITING) {
         return;
     }
@@ -150,6 +151,7 @@ static void on_durable(void *context, const struct durable_waiter *waiter)
         return; /* The request has ended, or has restarted and waits for a later batch. */
     }
     if (request->state == REQUEST_WRITING) {
+        stopwatch_charge(&request->stopwatch, coordinator->env->now.ns, WAIT_DISK);
         count_own_ack(coordinator, request);
     } else if (request->state == REQUEST_REPLYING) {
         request_finish(coordinator, request, request->outcome);

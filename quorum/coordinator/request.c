@@ -9,6 +9,7 @@
 #include "quorum/env/members.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
+#include "quorum/vnode/commit.h"
 #include "quorum/vnode/status.h"
 #include "quorum/vnode/store.h"
 
@@ -54,6 +55,27 @@ static const unsigned TRANSITIONS[] = {
     [REQUEST_DONE] = 0,
 };
 
+/* Return what the request is waiting for. A write waits for the local sync and for the other
+ * replicas in parallel; that time counts as disk time until the sync has ended. */
+static enum wait_cause wait_cause_of(const struct coordinator *coordinator,
+                                     const struct request *request)
+{
+    switch (request->state) {
+    case REQUEST_LOADING:
+    case REQUEST_DECIDING:
+    case REQUEST_REPLYING:
+    case REQUEST_REPAIRING:
+        return WAIT_DISK;
+    case REQUEST_WRITING:
+        return request->wait_sequence > coordinator->commit->durable ? WAIT_DISK : WAIT_REPLICA;
+    case REQUEST_AWAITING_EPOCH:
+    case REQUEST_AWAITING_INTENTS:
+        return WAIT_QUEUE;
+    default:
+        return WAIT_REPLICA;
+    }
+}
+
 void request_move(struct coordinator *coordinator, struct request *request,
                   enum request_state state)
 {
@@ -66,6 +88,8 @@ void request_move(struct coordinator *coordinator, struct request *request,
         coordinator->suspect_waits_count--;
     }
     coordinator->suspect_waits_count += state == REQUEST_AWAITING_SUSPECTS;
+    stopwatch_charge(&request->stopwatch, coordinator->env->now.ns,
+                     wait_cause_of(coordinator, request));
     request->state = state;
 }
 
@@ -161,6 +185,7 @@ struct request *request_new(struct coordinator *coordinator, const struct op *op
     }
 
     request->start_ns = env->now.ns;
+    request->stopwatch = stopwatch_start(env->now.ns);
     request->deadline_ns = env->now.ns + (uint64_t)op->timeout_ms * 1000000;
     request->timer.fire = on_timer;
     request->timer.context = coordinator;
@@ -265,6 +290,7 @@ void request_finish(struct coordinator *coordinator, struct request *request, en
     result->epoch = env->replicas[request->partition].epoch;
     result->partition = request->partition;
     result->waited_ms = (uint32_t)((env->now.ns - request->start_ns) / 1000000);
+    result->waits = request->stopwatch.waits;
     env->stats.outcome_no_quorum += outcome == OUTCOME_NO_QUORUM;
     env->stats.outcome_uncertain += outcome == OUTCOME_UNCERTAIN;
     env->stats.outcome_busy += outcome == OUTCOME_BUSY;

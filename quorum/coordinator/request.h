@@ -144,6 +144,7 @@ struct request {
     uint32_t failed;    /* Replica mask: has refused the request, or is unreachable. */
 
     uint64_t start_ns, deadline_ns;
+    struct stopwatch stopwatch; /* Charged at each change of the state. */
     int64_t wall_ms;        /* The start of the query phase. TTLs are compared with this time. */
     uint64_t wait_sequence; /* The batch that must be durable before the request proceeds. */
 

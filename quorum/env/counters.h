@@ -1,6 +1,8 @@
 /* quorum/env/counters.h - the statistics of the quorum, as INFO reports them. */
 #pragma once
 
+#include "base/histogram.h"
+#include "quorum/env/latency.h"
 #include "quorum/record/key.h"
 #include "quorum/record/op.h"
 #include "quorum/record/sync_reason.h"
@@ -37,6 +39,9 @@ struct quorum_stats {
     uint64_t outcome_no_quorum, outcome_uncertain, outcome_busy, outcome_corrupt, outcome_disk_full;
     uint64_t sloppy_writes; /* Writes in which a fallback counted toward W. */
     uint64_t counters_compacted, orphan_writes_pending, orphan_writes_resolved;
+
+    /* Peers. One request of each kind per member is timed at a time: see latency.h. */
+    struct histogram round_trips[LATENCY_KINDS], ping_round_trips;
 
     /* Replica. */
     uint64_t replica_reads, replica_reads_matching;

@@ -37,7 +37,7 @@ void latency_sent(struct latency *latency, uint64_t id, uint64_t now_ns)
 
 void latency_received(struct latency *latency, uint64_t id, uint64_t now_ns)
 {
-    if (id == latency->timed && id != 0) {
+    if (latency_is_timing(latency, id)) {
         latency_note(latency, latency_age_ns(latency, now_ns), now_ns);
     }
 }

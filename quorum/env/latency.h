@@ -35,6 +35,13 @@ struct latency {
 
 /* Record that request `id`, which is unique and not 0, was sent. */
 void latency_sent(struct latency *latency, uint64_t id, uint64_t now_ns);
+
+/* Return true if `id` is the request that is being timed. */
+static inline bool latency_is_timing(const struct latency *latency, uint64_t id)
+{
+    return id == latency->timed && id != 0;
+}
+
 /* Record a response or refusal. Ids that are not being timed are ignored. */
 void latency_received(struct latency *latency, uint64_t id, uint64_t now_ns);
 /* Record that the member refused a request as overloaded, which makes it slow for a while. */

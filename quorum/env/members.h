@@ -21,6 +21,7 @@ struct member {
     struct latency latencies[LATENCY_KINDS];
     struct hedge_times times; /* Response times of read requests that were not hedged. */
     struct clock_offset lag;
+    uint64_t ping_us; /* The round trip of the last heartbeat; 0: none yet. */
     enum disk_space disk_space;
 };
 
@@ -29,8 +30,11 @@ void member_set_disk_space(struct env *env, uint16_t member, enum disk_space spa
 /* Record whether a member is shutting down gracefully. */
 void member_set_stopping(struct env *env, uint16_t member, bool stops);
 /* Narrow a member's clock offset: its monotonic clock showed `clock_ns` between `asked_ns` and now.
- * The offset gives the age of forwarded writes. */
+ * The offset gives the age of forwarded writes. The interval counts as a heartbeat's round trip. */
 void member_observe_clock(struct env *env, uint16_t member, uint64_t asked_ns, uint64_t clock_ns);
+/* Record the response of `member` to request `id`. If that request was being timed, its round trip
+ * enters the member's latency estimate and the statistics. */
+void member_on_response(struct env *env, uint16_t member, enum latency_kind kind, uint64_t id);
 /* Return true if `member` is this node or is reachable. */
 bool member_is_live(const struct env *env, uint16_t member);
 /* Add members until there are `count`. Existing members keep their indexes. */

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "base/bytes.h"
+#include "base/stopwatch.h"
 #include "quorum/record/dotset.h"
 #include "quorum/record/object.h"
 
@@ -99,6 +100,7 @@ struct op_result {
     uint8_t needed, got; /* The replicas or fallbacks that were needed, and that responded. */
     uint8_t fallbacks;   /* How many of `got` were hints on fallbacks. */
     uint32_t waited_ms;
+    struct waits waits; /* What the operation has waited for. */
     uint32_t removed;   /* CAUSAL_DEL: versions removed. EXPIRE: 1 if applied. */
     int64_t expiry_ms;  /* The expiry time of the value found; 0: none. */
     uint64_t timestamp; /* Of the value or tombstone found, or of the version written. */

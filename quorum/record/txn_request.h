@@ -6,6 +6,7 @@
 #pragma once
 
 #include "base/bytes.h"
+#include "base/stopwatch.h"
 
 enum { TXN_TOKEN_SIZE_MAX = 1024 };
 
@@ -50,6 +51,7 @@ struct txn_result {
     struct bytes output; /* DONE: what the execution appended to its buffer. */
     bool replayed;       /* DONE: the token was known. The side effects must not be repeated. */
     uint16_t partition;  /* NO_QUORUM, NO_ROOM, UNREADABLE, UNCERTAIN: a partition involved. */
+    struct waits waits;  /* What the transaction has waited for. */
 };
 
 /* How one call of quorum_io.txn_execute ended. After the view has reported TXN_GET_FAILED, or has

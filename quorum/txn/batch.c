@@ -110,7 +110,7 @@ void txn_batches_add(struct txn_batches *batches, struct txn_job *job)
 
     ASSERT(list_empty(&job->link));
     ASSERT(!batch->attempting);
-    job->state = TXN_JOB_QUEUED;
+    txn_job_move(job, TXN_JOB_QUEUED, batches->env->now.ns);
     list_insert_before(job->runs_first ? batch->jobs.next : &batch->jobs, &job->link);
     txn_queue_add_keys(&batches->queue, &batch->entry, job->keys, job->keys_count);
     batch->started_ms = MIN(batch->started_ms, job->started_ms);
@@ -125,6 +125,14 @@ void txn_batches_add(struct txn_batches *batches, struct txn_job *job)
 
 /* -- The hooks of an attempt. */
 
+/* Give a job that leaves the attempt the waits of that attempt. */
+static void charge_attempt(const struct txn_batch *batch, struct txn_job *job)
+{
+    ASSERT(job->state == TXN_JOB_RUNNING);
+    stopwatch_charge_parts(&job->stopwatch, batch->batches->env->now.ns,
+                           &batch->attempt.stopwatch.waits, WAIT_EXECUTION);
+}
+
 static void on_attempt_wake(void *context)
 {
     make_ready(context);
@@ -136,6 +144,7 @@ static void on_attempt_evict(void *context, struct txn_job *job)
 
     ASSERT(batch->attempting);
     ASSERT(list_empty(&job->link));
+    charge_attempt(batch, job);
     job->requeues = (uint8_t)(job->requeues + (batch->learned > 0));
     batch->learned = 0;
     batch->batches->hooks.on_evict(batch->batches->hooks.context, job);
@@ -232,7 +241,7 @@ static void prepare_retry(struct txn_batch *batch)
     ASSERT(batch->attempt.outcome != TXN_UNCERTAIN);
     end_attempt(batch);
     LIST_FOR (item, &batch->jobs) {
-        job_at(item)->state = TXN_JOB_QUEUED;
+        txn_job_move(job_at(item), TXN_JOB_QUEUED, batch->batches->env->now.ns);
     }
 }
 
@@ -366,7 +375,7 @@ static bool begin_attempt(struct txn_batch *batch)
         return false;
     }
     LIST_FOR (item, &batch->jobs) {
-        job_at(item)->state = TXN_JOB_RUNNING;
+        txn_job_move(job_at(item), TXN_JOB_RUNNING, env->now.ns);
         job_at(item)->sealed = true;
     }
     txn_executor_init(
@@ -396,6 +405,9 @@ bool txn_batches_run_next(struct txn_batches *batches, unsigned *yields)
         ++*yields;
         break;
     case TXN_EXECUTOR_ENDED:
+        LIST_FOR (item, &batch->jobs) {
+            charge_attempt(batch, job_at(item));
+        }
         if (batch->attempt.outcome == TXN_CONFLICT) {
             on_conflict(batch);
         } else {

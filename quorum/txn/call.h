@@ -44,8 +44,9 @@ struct txn_reply {
     /* TXN_CONFLICT: the key has changed or has an intent. INQUIRE: the coordinator no longer works
      * on the transaction. */
     bool stale;
-    struct dot dot; /* INTEND: the intent, whatever the outcome; zero if none was issued. */
-    uint64_t watch; /* CONFIRM. */
+    struct dot dot;   /* INTEND: the intent, whatever the outcome; zero if none was issued. */
+    uint64_t watch;   /* CONFIRM. */
+    uint32_t disk_us; /* How long that replica waited for its own disk. */
     /* READ: without its key. INQUIRE, DECIDE: `value` is the decision, and `live` is false if the
      * decision has been deleted. */
     struct txn_record record;

@@ -9,7 +9,7 @@
 
 enum { CALL_LIVE = 1, CALL_BLIND = 2, CALL_SOLE = 4, CALL_FLAGS = 7 };
 enum { REPLY_LIVE = 1, REPLY_LARGE = 2, REPLY_SIBLINGS = 4, REPLY_STALE = 8, REPLY_TYPE_SHIFT = 4 };
-enum { HEAD_SIZE_MAX = 104 };
+enum { HEAD_SIZE_MAX = 112 };
 
 static bool has_stamp(enum txn_call_kind kind)
 {
@@ -156,6 +156,7 @@ void txn_reply_send(struct env *env, struct txn_caller caller, const struct txn_
     buf_put_be64(&body, reply->dot.actor);
     buf_put_be64(&body, reply->dot.counter);
     buf_put_be64(&body, reply->watch);
+    buf_put_be32(&body, reply->disk_us);
     txn_stamp_encode(&record->stamp, &body);
     buf_put_be64(&body, (uint64_t)record->expiry_ms);
     buf_put_be64(&body, (uint64_t)record->collected_ms);
@@ -182,6 +183,7 @@ bool txn_reply_decode(const struct message *message, struct txn_reply *out)
     reply.dot.actor = reader_be64(&in);
     reply.dot.counter = reader_be64(&in);
     reply.watch = reader_be64(&in);
+    reply.disk_us = reader_be32(&in);
     reply.record.stamp = txn_stamp_decode(&in);
     reply.record.expiry_ms = (int64_t)reader_be64(&in);
     reply.record.collected_ms = (int64_t)reader_be64(&in);

@@ -49,6 +49,7 @@ struct transaction {
     enum phase phase;
     uint32_t next;      /* The first item that the phase has not reached. */
     uint32_t in_flight; /* The weight of the calls. */
+    uint32_t disk_us;   /* The longest disk wait in this phase, whose calls run in parallel. */
     bool advancing;     /* A reply arrived while a call was being started. */
     bool replied;
     bool unresolved; /* W replicas may not know that some committed intent is gone. */
@@ -95,6 +96,7 @@ static void on_read(void *context, uint64_t token, const struct txn_reply *reply
                                                                                    : reply->outcome,
         .record = reply->record,
         .blocker = reply->blocker,
+        .disk_us = reply->disk_us,
     };
 
     (void)token;
@@ -163,6 +165,7 @@ static void on_reply(void *context, uint64_t token, const struct txn_reply *repl
 
     ASSERT(txn->in_flight >= weight_of(item));
     txn->in_flight -= weight_of(item);
+    txn->disk_us = MAX(txn->disk_us, reply->disk_us);
     if (txn->phase == PREPARING) {
         item->member = reply->member;
         item->dot = item->access.writes ? reply->dot : (struct dot){0};
@@ -237,6 +240,8 @@ static void enter(struct transaction *txn, enum phase phase)
 {
     ASSERT(phase > txn->phase);
     ASSERT(txn->in_flight == 0);
+    txn->result.disk_us += txn->disk_us;
+    txn->disk_us = 0;
     txn->phase = phase;
     txn->next = 0;
 }
@@ -248,6 +253,7 @@ static void on_decided(struct txn_decision_waiter *waiter, enum txn_outcome outc
     ASSERT(txn->phase == DECIDING);
     txn->result.outcome = outcome;
     txn->result.partition = txn->first_partition;
+    txn->disk_us = outcome == TXN_CONFLICT ? 0 : txn->decision->disk_us;
     enter(txn, RESOLVING);
     advance(txn);
 }

@@ -43,6 +43,7 @@ struct txn_read_result {
     enum txn_outcome outcome; /* Never TXN_CONFLICT, TXN_NO_ROOM or TXN_UNCERTAIN. */
     struct txn_record record; /* Only `key` is valid unless the outcome is TXN_COMMITTED. */
     uint16_t blocker;         /* The coordinator of an intent on the key, or QUORUM_MEMBER_NONE. */
+    uint32_t disk_us;         /* How long the replica waited for its own disk. */
 };
 
 /* The result of txn_commit. It is borrowed for the duration of the callback. */
@@ -54,6 +55,7 @@ struct txn_commit_result {
     uint32_t stale_count;
     uint16_t blocker;   /* The coordinator of an intent that was met, or QUORUM_MEMBER_NONE. */
     uint16_t partition; /* Any failure: the partition that caused it. */
+    uint32_t disk_us;   /* How long the serving replicas waited for their own disks. */
 };
 
 /* `on_read` is called exactly once, possibly before txn_read returns. */

@@ -377,6 +377,7 @@ static void on_proposed(void *context, uint16_t member, uint64_t token,
     (void)member, (void)token;
     ASSERT(decision->agreeing);
     decision->agreeing = false;
+    decision->disk_us = result->disk_us;
     if (outcome == TXN_UNCERTAIN) {
         timer_set(&env->timers, &decision->timer, env->now.ns);
     } else {

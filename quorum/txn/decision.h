@@ -52,6 +52,7 @@ struct txn_decision {
     uint64_t size;       /* The bytes of the keys and values of its transactions. */
     uint32_t users;      /* The transactions that have joined and not left. */
     uint32_t preparing;  /* Those that have called neither txn_decision_wait nor _withdraw. */
+    uint32_t disk_us;    /* How long the latest proposal waited for this node's disk. */
     struct list waiters; /* Those that are prepared. */
 };
 

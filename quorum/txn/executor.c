@@ -42,12 +42,21 @@ static uint64_t deadline_ns(const struct txn_executor *executor, uint64_t allowa
 
 /* -- Loading. */
 
+/* Charge a wait for the commit protocol, of which `disk_us` were disk time. */
+static void charge_protocol(struct txn_executor *executor, uint32_t disk_us)
+{
+    const struct waits known = {.us[WAIT_DISK] = disk_us};
+
+    stopwatch_charge_parts(&executor->stopwatch, executor->env->now.ns, &known, WAIT_REPLICA);
+}
+
 static void on_read(void *context, uint64_t index, const struct txn_read_result *result)
 {
     struct txn_executor *executor = context;
 
     ASSERT(executor->loads_in_flight > 0);
     executor->loads_in_flight--;
+    charge_protocol(executor, result->disk_us);
     if (result->outcome == TXN_COMMITTED) {
         txn_view_supply(executor->view, &result->record);
     } else {
@@ -69,6 +78,9 @@ static void start_load(struct txn_executor *executor, uint32_t index)
     const struct txn_view_entry *entry = txn_view_entry(executor->view, index);
 
     ASSERT(may_start_load(executor));
+    if (executor->loads_in_flight == 0) {
+        stopwatch_charge(&executor->stopwatch, executor->env->now.ns, WAIT_EXECUTION);
+    }
     executor->loads_budget--;
     executor->loads_in_flight++;
     (entry->wants_latest ? txn_read_latest
@@ -317,6 +329,7 @@ static void on_commit(void *context, uint64_t token, const struct txn_commit_res
         uint32_t index = executor->accessed[result->stale[i]];
         stale[i] = hash_xxh3(txn_view_entry(executor->view, index)->base.key);
     }
+    charge_protocol(executor, result->disk_us);
     executor->phase = TXN_EXECUTOR_DECIDED;
     executor->outcome = result->outcome;
     executor->blocker = result->blocker;
@@ -370,6 +383,7 @@ static void commit(struct txn_executor *executor)
         return;
     }
     executor->phase = TXN_EXECUTOR_COMMITTING;
+    stopwatch_charge(&executor->stopwatch, executor->env->now.ns, WAIT_EXECUTION);
     /* Only whole milliseconds are added, so a small transaction keeps its timeout. */
     uint64_t transfer_ns = written_size * ALLOWANCE_PER_BYTE_NS / 1000000 * 1000000;
     txn_commit(executor->protocol, accesses, count,
@@ -398,6 +412,7 @@ void txn_executor_init(struct txn_executor *executor, struct env *env,
         .protocol = protocol,
         .hooks = hooks,
         .jobs = jobs,
+        .stopwatch = stopwatch_start(env->now.ns),
         .view = txn_view_new(&options),
         .cursor = jobs->next,
     };

@@ -43,6 +43,7 @@ struct txn_executor {
     struct txn_protocol *protocol;
     struct txn_executor_hooks hooks;
     struct list *jobs;
+    struct stopwatch stopwatch; /* Since the attempt began. */
     struct txn_view *view;
     enum txn_executor_phase phase;
     bool running;        /* txn_executor_run is on the stack. */

@@ -5,7 +5,8 @@
  *     job:    hops u8, read_only u8, timeout_ms, left_ms, started_ms be64,
  *             count of keys, each a string; count of programs, each: code, token
  *     reply:  declined u8, contended u8, coordinator be16; unless declined, for each program:
- *             status u8, replayed u8, partition be16, output */
+ *             status u8, replayed u8, partition be16, output;
+ *             then the microseconds of each enum wait_cause */
 #include "quorum/txn/job.h"
 
 #include "base/hash.h"
@@ -130,11 +131,30 @@ void txn_job_fail(struct txn_job *job, enum txn_status status, uint16_t partitio
     }
 }
 
+void txn_job_charge(struct txn_job *job, uint64_t now_ns)
+{
+    static const enum wait_cause CAUSES[] = {
+        [TXN_JOB_HELD] = WAIT_QUEUE,        [TXN_JOB_INCOMING] = WAIT_QUEUE,
+        [TXN_JOB_QUEUED] = WAIT_QUEUE,      [TXN_JOB_RUNNING] = WAIT_EXECUTION,
+        [TXN_JOB_FORWARDED] = WAIT_REPLICA, [TXN_JOB_SUSPENDED] = WAIT_REPLICA,
+    };
+
+    ASSERT(job->state < ARRAY_COUNT(CAUSES));
+    stopwatch_charge(&job->stopwatch, now_ns, CAUSES[job->state]);
+}
+
+void txn_job_move(struct txn_job *job, enum txn_job_state state, uint64_t now_ns)
+{
+    txn_job_charge(job, now_ns);
+    job->state = state;
+}
+
 struct txn_result txn_job_result(const struct txn_job *job, uint32_t index)
 {
     ASSERT(index < job->programs_count);
     const struct txn_program *program = &job->programs[index];
-    struct txn_result result = {.status = program->status, .partition = program->partition};
+    struct txn_result result = {
+        .status = program->status, .partition = program->partition, .waits = job->stopwatch.waits};
 
     if (program->status == TXN_STATUS_DONE) {
         ASSERT(program->output_start + program->output_size <= job->output.size);
@@ -241,6 +261,9 @@ void txn_job_encode_reply(const struct txn_job *job, struct txn_job_reply reply,
         buf_put_be16(out, result.partition);
         put_string(out, result.output);
     }
+    for (enum wait_cause cause = 0; cause < WAIT_CAUSES_COUNT; cause++) {
+        buf_put_varint(out, reply.waits.us[cause]);
+    }
 }
 
 bool txn_job_decode_reply(struct txn_job *job, struct bytes body, struct txn_job_reply *reply)
@@ -264,6 +287,9 @@ bool txn_job_decode_reply(struct txn_job *job, struct bytes body, struct txn_job
         program->output_start = job->output.size;
         buf_put_bytes(&job->output, get_string(&in));
         program->output_size = job->output.size - program->output_start;
+    }
+    for (enum wait_cause cause = 0; cause < WAIT_CAUSES_COUNT; cause++) {
+        reply->waits.us[cause] = get_number(&in, UINT32_MAX);
     }
     return reader_done(&in);
 }

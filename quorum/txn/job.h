@@ -59,17 +59,18 @@ struct txn_job {
     uint8_t hops; /* How often the job has been forwarded. */
 
     /* The remaining fields belong to the scheduler. */
-    enum txn_job_state state;
-    struct list link;         /* In the list that corresponds to `state`. */
-    struct list all;          /* In the list of all jobs. */
-    struct timer timer;       /* Set while the job is queued, forwarded or suspended. */
-    uint64_t stream;          /* txn_request.stream. */
-    struct txn_job *follower; /* The next job of the stream. */
-    bool sealed;              /* The job has run or was forwarded, and takes no more programs. */
-    bool runs_first;          /* The job reads stamps, so it must precede the writes of a batch. */
-    uint8_t requeues;         /* How often the job left a batch because of an undeclared key. */
-    uint16_t target;          /* FORWARDED: the peer. */
-    uint64_t forward_id;      /* FORWARDED: the request id. */
+    enum txn_job_state state;   /* Only txn_job_move changes it. */
+    struct stopwatch stopwatch; /* Since this node received the job. */
+    struct list link;           /* In the list that corresponds to `state`. */
+    struct list all;            /* In the list of all jobs. */
+    struct timer timer;         /* Set while the job is queued, forwarded or suspended. */
+    uint64_t stream;            /* txn_request.stream. */
+    struct txn_job *follower;   /* The next job of the stream. */
+    bool sealed;                /* The job has run or was forwarded, and takes no more programs. */
+    bool runs_first;     /* The job reads stamps, so it must precede the writes of a batch. */
+    uint8_t requeues;    /* How often the job left a batch because of an undeclared key. */
+    uint16_t target;     /* FORWARDED: the peer. */
+    uint64_t forward_id; /* FORWARDED: the request id. */
 };
 
 /* How a peer answers a forwarded job. */
@@ -77,6 +78,7 @@ struct txn_job_reply {
     bool declined;        /* Nothing was applied, and the sender should run the job itself. */
     bool contended;       /* The job shared its batch, so its keys are busy at `coordinator`. */
     uint16_t coordinator; /* The member that ran the job. */
+    struct waits waits;   /* What the job has waited for there. */
 };
 
 /* Create a job without programs or keys. The caller frees it with txn_job_free. */
@@ -88,6 +90,10 @@ void txn_job_free(struct txn_job *job);
 void txn_job_append(struct txn_job *job, const struct txn_request *request, uint64_t id);
 /* Add a copy of `key` to the job's keys. */
 void txn_job_add_key(struct txn_job *job, struct bytes key);
+/* Charge the time up to `now_ns` to what the job waits for in its current state. */
+void txn_job_charge(struct txn_job *job, uint64_t now_ns);
+/* Call txn_job_charge, and change the state. */
+void txn_job_move(struct txn_job *job, enum txn_job_state state, uint64_t now_ns);
 /* Return the bytes that a request adds to the size of a new job. */
 size_t txn_request_size(const struct txn_request *request);
 /* Set the result of every program to `status`, which is not TXN_STATUS_DONE. */

@@ -24,6 +24,7 @@ struct txn_paxos_result {
     enum txn_outcome outcome;
     bool deleted;       /* TXN_COMMITTED: the decision has been deleted, and `value` is empty. */
     struct bytes value; /* TXN_COMMITTED: the chosen value. */
+    uint32_t disk_us;   /* The wait for this node's disk. */
 };
 
 /* `on_done` is called once, possibly before the call that starts the operation returns. The result

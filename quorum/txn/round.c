@@ -24,6 +24,7 @@ enum {
 static void round_begin(struct txn_op *op, const struct object *object);
 static void round_check(struct txn_op *op);
 static void on_timer(void *context, struct timer *timer);
+static uint32_t self_bit(const struct txn_op *op);
 
 /* -- Operations. */
 
@@ -53,6 +54,7 @@ void *txn_op_new(struct txn_ops *ops, size_t size, struct bytes key, uint64_t de
     op->partition = partition_of_key(ops->env, key);
     op->deadline_ns = deadline_ns;
     op->fail = fail;
+    op->stopwatch = stopwatch_start(ops->env->now.ns);
     op->timer = (struct timer){.fire = on_timer, .context = op};
     list_push_back(&ops->all, &op->link);
     return op;
@@ -65,6 +67,21 @@ void txn_op_free(struct txn_op *op)
     list_remove(&op->link);
     arena_release(&op->arena);
     mem_free(op);
+}
+
+/* Charge the time since the last call to what the operation is waiting for. */
+static void charge_wait(struct txn_op *op)
+{
+    bool syncing = op->in_round && !op->restart && (self_bit(op) & ~op->counted) != 0;
+
+    stopwatch_charge(&op->stopwatch, op->ops->env->now.ns,
+                     op->loading || syncing ? WAIT_DISK : WAIT_REPLICA);
+}
+
+uint32_t txn_op_disk_us(struct txn_op *op)
+{
+    charge_wait(op);
+    return op->stopwatch.waits.us[WAIT_DISK];
 }
 
 bool txn_ops_is_ready(const struct txn_ops *ops, uint16_t partition)
@@ -97,6 +114,7 @@ static void load(struct txn_op *op)
     struct vnode_layer *layer = op->ops->layer;
     struct object object;
 
+    charge_wait(op);
     /* A proposal that was sent must be seen through, or its outcome would be uncertain. */
     if (op->in_round && op->round == TXN_ROUND_VOTE && !op->rebuilt &&
         op->ops->env->replicas[op->partition].self < 0) {
@@ -341,6 +359,7 @@ static void on_durable(void *context, const struct durable_waiter *waiter)
     struct txn_op *op = find_round(context, waiter->id);
 
     if (op != NULL) {
+        charge_wait(op);
         op->counted |= self_bit(op);
         round_check(op);
     }

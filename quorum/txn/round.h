@@ -11,6 +11,7 @@
 
 #include "base/list.h"
 #include "base/map.h"
+#include "base/stopwatch.h"
 #include "quorum/env/timers.h"
 #include "quorum/record/merge.h"
 #include "quorum/txn/commit.h"
@@ -50,6 +51,8 @@ struct txn_op {
     uint16_t partition;
     uint64_t deadline_ns;
     void (*fail)(struct txn_op *op, enum txn_outcome outcome); /* Must free the operation. */
+
+    struct stopwatch stopwatch;
 
     uint64_t id; /* Changes with every round, so that late responses are ignored. */
     struct timer timer;
@@ -92,6 +95,8 @@ void *txn_op_new(struct txn_ops *ops, size_t size, struct bytes key, uint64_t de
                  void (*fail)(struct txn_op *op, enum txn_outcome outcome));
 /* Free an operation. */
 void txn_op_free(struct txn_op *op);
+/* Return the microseconds for which the operation has waited for this node's disk so far. */
+uint32_t txn_op_disk_us(struct txn_op *op);
 /* Load our record, and call `next` or `fail`, possibly before this returns. */
 void txn_op_load(struct txn_op *op, txn_step *next);
 /* As txn_op_load, after `delay_ns`. */

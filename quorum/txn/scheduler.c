@@ -44,7 +44,7 @@ static void submit(void *context, struct txn_job *job)
 
     ASSERT(list_empty(&job->link));
     timer_cancel(&scheduler->env->timers, &job->timer);
-    job->state = TXN_JOB_INCOMING;
+    txn_job_move(job, TXN_JOB_INCOMING, scheduler->env->now.ns);
     list_push_back(&scheduler->incoming, &job->link);
     wake(scheduler);
 }
@@ -113,6 +113,8 @@ static void unlink_job(struct txn_scheduler *scheduler, struct txn_job *job)
 static void finish(struct txn_scheduler *scheduler, struct txn_job *job, struct txn_job_reply reply)
 {
     ASSERT(job->origin != QUORUM_MEMBER_NONE || !reply.declined);
+    txn_job_charge(job, scheduler->env->now.ns);
+    reply.waits = job->stopwatch.waits;
     unlink_job(scheduler, job);
     if (job->origin != QUORUM_MEMBER_NONE) {
         send_reply(scheduler->env, job->origin, job->origin_id, job, reply);
@@ -168,7 +170,7 @@ static bool reroutes(struct txn_scheduler *scheduler, struct txn_job *job)
         !vnode_has_quorum(scheduler->protocol->calls.vnodes, job->programs[0].partition)) {
         return false;
     }
-    job->state = TXN_JOB_INCOMING;
+    txn_job_move(job, TXN_JOB_INCOMING, env->now.ns);
     timer_set(&env->timers, &job->timer, at_ns);
     return true;
 }
@@ -180,12 +182,13 @@ static void on_batch_finish(void *context, struct txn_job *job, bool contended)
 
     ASSERT(list_empty(&job->link));
     if (awaits_suspects(env, job)) {
-        job->state = TXN_JOB_SUSPENDED;
+        txn_job_move(job, TXN_JOB_SUSPENDED, env->now.ns);
         list_push_back(&scheduler->suspended, &job->link);
         timer_set(&env->timers, &job->timer, job->suspects_until_ns);
         env->stats.suspect_replica_waits++;
     } else if (!reroutes(scheduler, job)) {
-        finish(scheduler, job, (struct txn_job_reply){false, contended, env->options.self});
+        finish(scheduler, job,
+               (struct txn_job_reply){.contended = contended, .coordinator = env->options.self});
     }
 }
 
@@ -242,7 +245,7 @@ static void forward(struct txn_scheduler *scheduler, struct txn_job *job, uint16
 
     ASSERT(target != env->options.self);
     ASSERT(job->hops < TXN_ROUTE_HOPS_MAX);
-    job->state = TXN_JOB_FORWARDED;
+    txn_job_move(job, TXN_JOB_FORWARDED, env->now.ns);
     job->sealed = true;
     job->target = target;
     job->forward_id = env_next_id(env);
@@ -309,6 +312,7 @@ static void on_result(struct txn_scheduler *scheduler, uint16_t from, const stru
         on_forward_lost(scheduler, job);
         return;
     }
+    stopwatch_charge_parts(&job->stopwatch, scheduler->env->now.ns, &reply.waits, WAIT_REPLICA);
     if (reply.declined) {
         take_back(scheduler, job);
         return;
@@ -440,6 +444,7 @@ static void adopt(struct txn_scheduler *scheduler, struct txn_job *job, uint64_t
     ASSERT(job->programs_count > 0);
     ASSERT(list_empty(&job->all));
     job->deadline_ns = MIN(deadline_ns, scheduler->env->drain_ns);
+    job->stopwatch = stopwatch_start(scheduler->env->now.ns);
     job->timer = (struct timer){.fire = on_job_timer, .context = scheduler};
     list_push_back(&scheduler->jobs, &job->all);
     scheduler->programs_count += job->programs_count;
@@ -506,7 +511,7 @@ void txn_scheduler_start(struct txn_scheduler *scheduler, const struct txn_reque
     if (last != NULL) {
         ASSERT(last->follower == NULL);
         last->follower = job;
-        job->state = TXN_JOB_HELD;
+        txn_job_move(job, TXN_JOB_HELD, env->now.ns);
     } else {
         submit(scheduler, job);
     }

@@ -17,6 +17,7 @@ generate() { # HELP_TOPIC PAGE
 
 generate commands docs/reference/commands.md
 generate config docs/reference/configuration.md
+generate metrics docs/reference/metrics.md
 if [ -z "$check" ]; then
     /usr/bin/python3 -B tests/compat/differential/accepted.py --write
 else

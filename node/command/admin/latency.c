@@ -15,7 +15,7 @@ static uint64_t bound_us(unsigned power)
 }
 
 static void reply_latency(struct reply *reply, const struct command *command,
-                          const struct latency *latency)
+                          const struct command_latency *latency)
 {
     uint64_t bounds[64];
     uint64_t counts[64];

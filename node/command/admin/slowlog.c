@@ -6,13 +6,19 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { ARGS_MAX = 32, ARG_SIZE_MAX = 128 };
+enum {
+    ARGS_MAX = 32,
+    ARG_SIZE_MAX = 128,
+    QUEUED_MIN_US = 10000, /* A command without keys shows its waits if it has queued this long. */
+};
 
 static const uint32_t SLOW_NEVER = UINT32_MAX;
 
 struct slowlog_entry {
     struct list link;
-    uint64_t id, us;
+    uint64_t id;
+    struct call_duration duration;
+    bool has_waits; /* The reply shows the parts of the duration. */
     int64_t unix_s;
     uint32_t args_count;
     struct buf args; /* Each argument as a big-endian u32 size and its bytes. */
@@ -113,17 +119,20 @@ static struct slowlog_entry *entry_new(struct clients *clients, struct slowlog *
     return entry;
 }
 
-void slowlog_add(struct call *call, uint64_t us)
+void slowlog_add(struct call *call, const struct call_duration *duration)
 {
     struct clients *clients = call->clients;
 
-    if (call->slowlog_args.size == 0 || us < clients->options->slowlog_slower_than_us) {
+    if (call->slowlog_args.size == 0 ||
+        duration->total_us < clients->options->slowlog_slower_than_us) {
         return;
     }
     struct slowlog *log = log_of(clients);
     struct slowlog_entry *entry = entry_new(clients, log);
     entry->id = log->id_next++;
-    entry->us = us;
+    entry->duration = *duration;
+    entry->has_waits =
+        command_accesses_data(call->command) || duration->waits.us[WAIT_QUEUE] >= QUEUED_MIN_US;
     entry->unix_s = clients->now.wall_ms / 1000;
     buf_put_bytes(&entry->args, buf_bytes(&call->slowlog_args));
     for (struct reader r = reader_of(buf_bytes(&entry->args)); reader_left(&r) > 0;) {
@@ -139,19 +148,35 @@ void slowlog_add(struct call *call, uint64_t us)
     trim(clients);
 }
 
+/* The waits follow the client's name, which contains no space. They cannot be a seventh element,
+ * because some clients, such as go-redis, read exactly six and would lose their place. */
+static void reply_name_and_waits(struct reply *reply, const struct slowlog_entry *entry)
+{
+    char text[SESSION_NAME_MAX + WAIT_CAUSES_COUNT * 32];
+    size_t size = (size_t)snprintf(text, sizeof(text), "%s", entry->name);
+
+    for (enum wait_cause cause = 0; entry->has_waits && cause < WAIT_CAUSES_COUNT; cause++) {
+        size +=
+            (size_t)snprintf(text + size, sizeof(text) - size, "%s%s_us=%u", size > 0 ? " " : "",
+                             wait_cause_name(cause), entry->duration.waits.us[cause]);
+        ASSERT(size < sizeof(text));
+    }
+    reply_bulk_text(reply, text);
+}
+
 static void reply_entry(struct reply *reply, const struct slowlog_entry *entry)
 {
     reply_array(reply, 6);
     reply_integer(reply, (int64_t)entry->id);
     reply_integer(reply, entry->unix_s);
-    reply_integer(reply, (int64_t)entry->us);
+    reply_integer(reply, (int64_t)entry->duration.total_us);
     reply_array(reply, entry->args_count);
     for (struct reader r = reader_of(buf_bytes(&entry->args)); reader_left(&r) > 0;) {
         uint32_t size = reader_be32(&r);
         reply_bulk(reply, reader_bytes(&r, size));
     }
     reply_bulk_text(reply, entry->address);
-    reply_bulk_text(reply, entry->name);
+    reply_name_and_waits(reply, entry);
 }
 
 enum run run_slowlog_get(struct invocation *in)

@@ -61,15 +61,15 @@ static bool op_equal(const struct op *a, const struct op *b)
 
 static bool result_equal(const struct op_result *a, const struct op_result *b)
 {
-    bool same = a->outcome == b->outcome && a->found == b->found && a->type == b->type &&
-                a->needed == b->needed && a->got == b->got && a->fallbacks == b->fallbacks &&
-                a->waited_ms == b->waited_ms && a->removed == b->removed &&
-                a->expiry_ms == b->expiry_ms && a->timestamp == b->timestamp &&
-                dot_equal(a->dot, b->dot) && a->large == b->large &&
-                bytes_equal(a->value, b->value) &&
-                versions_equal(a->siblings, b->siblings, a->siblings_count, b->siblings_count) &&
-                context_equal(a->context, b->context, a->context_count, b->context_count) &&
-                a->owners_count == b->owners_count;
+    bool same =
+        a->outcome == b->outcome && a->found == b->found && a->type == b->type &&
+        a->needed == b->needed && a->got == b->got && a->fallbacks == b->fallbacks &&
+        memcmp(&a->waits, &b->waits, sizeof(a->waits)) == 0 && a->waited_ms == b->waited_ms &&
+        a->removed == b->removed && a->expiry_ms == b->expiry_ms && a->timestamp == b->timestamp &&
+        dot_equal(a->dot, b->dot) && a->large == b->large && bytes_equal(a->value, b->value) &&
+        versions_equal(a->siblings, b->siblings, a->siblings_count, b->siblings_count) &&
+        context_equal(a->context, b->context, a->context_count, b->context_count) &&
+        a->owners_count == b->owners_count;
 
     for (uint32_t i = 0; same && i < a->owners_count; i++) {
         const struct replica_view *x = &a->owners[i], *y = &b->owners[i];

@@ -239,7 +239,8 @@ TEST(slow_and_only_slow_commands_are_kept)
     expect_of(fake, 2, "SLOWLOG LEN", ":2\r\n"); /* One was fast, and one was evicted. */
     expect_of(fake, 2, "SLOWLOG GET 1",
               "*1\r\n*6\r\n:2\r\n:1700000000\r\n:12000\r\n*2\r\n$3\r\nGET\r\n$3\r\nk12\r\n"
-              "$15\r\n127.0.0.1:50000\r\n$0\r\n\r\n");
+              "$15\r\n127.0.0.1:50000\r\n$52\r\n"
+              "queue_us=12000 replica_us=0 disk_us=0 execution_us=0\r\n");
     fake->options.slowlog_slower_than_us = UINT32_MAX;
     expect_of(fake, 2, "SLOWLOG RESET", "+OK\r\n");
     fake_free(fake);

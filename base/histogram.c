@@ -1,0 +1,34 @@
+/* base/histogram.c - a histogram of durations with fixed buckets. */
+#include "base/histogram.h"
+
+static const uint64_t BOUNDS_US[HISTOGRAM_BUCKETS] = {
+    50,    100,    250,    500,    1000,    2500,    5000,    10000,    25000,
+    50000, 100000, 250000, 500000, 1000000, 2500000, 5000000, 10000000, UINT64_MAX,
+};
+
+void histogram_add(struct histogram *histogram, uint64_t us)
+{
+    unsigned bucket = 0;
+
+    while (us > BOUNDS_US[bucket]) {
+        bucket++;
+    }
+    histogram->counts[bucket]++;
+    histogram->sum_us += us;
+}
+
+uint64_t histogram_bound_us(unsigned bucket)
+{
+    ASSERT(bucket < HISTOGRAM_BUCKETS);
+    return BOUNDS_US[bucket];
+}
+
+uint64_t histogram_count(const struct histogram *histogram)
+{
+    uint64_t count = 0;
+
+    for (unsigned i = 0; i < HISTOGRAM_BUCKETS; i++) {
+        count += histogram->counts[i];
+    }
+    return count;
+}
