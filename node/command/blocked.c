@@ -47,6 +47,7 @@ static struct call *release(struct blocked_call *blocked)
         if (call->session != NULL) {
             call->session->wait = (struct session_wait){.call = NULL};
             call->session->active_ns = clients->now.ns;
+            call->session->input.unblocked_ns = clients->clock_ns;
         }
     }
     wait_queues_remove(clients, &blocked->waiter);

@@ -521,7 +521,7 @@ void dispatch_resume(struct call *call)
     }
     call->timed_out = false;
     call->started_ns = clients->now.ns;
-    call->timing = call_timing_start(call->arrived_ns, clients->clock_ns);
+    call->timing = call_timing_start(call->session, call->arrived_ns);
     if (dispatch_check(&in)) {
         run_handler(&in);
     } else {

@@ -307,7 +307,7 @@ static enum multi_action begin_exec(struct invocation *in)
     }
     transaction->running = true;
     transaction->exec = in->command;
-    transaction->timing = call_timing_start(session->input.arrived_ns, in->clients->clock_ns);
+    transaction->timing = call_timing_start(session, session->input.arrived_ns);
     if (transaction->is_atomic) {
         commit(in, &consistency);
     }

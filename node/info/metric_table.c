@@ -1,15 +1,15 @@
 /* node/info/metric_table.c - the definition of every metric. */
 #include "node/info/metric_table.h"
 
-#include "node/info/snapshot.h"
+#include "node/info/figures.h"
 
 #include <stddef.h>
 
 /* The offset of a figure. A figure of any other type does not compile. */
 #define AT(figure)                                                                                 \
-    _Generic(((struct snapshot *)NULL)->figure, uint64_t                                           \
-             : offsetof(struct snapshot, figure), struct histogram                                 \
-             : offsetof(struct snapshot, figure))
+    _Generic(((struct figures *)NULL)->figure, uint64_t                                            \
+             : offsetof(struct figures, figure), struct histogram                                  \
+             : offsetof(struct figures, figure))
 
 /* clang-format off */
 static const struct metric METRICS[] = {

@@ -4,7 +4,7 @@
  * follow the Prometheus manual, "Metric and label naming": base units, the suffix _total for
  * counters, and labels for the variants of one quantity.
  *
- * To add a metric, make its figure a uint64_t or a struct histogram within struct snapshot, add a
+ * To add a metric, make its figure a uint64_t or a struct histogram within struct figures, add a
  * row, and run `./dev docs`. */
 #pragma once
 
@@ -12,7 +12,7 @@
 
 enum metric_type { METRIC_COUNTER, METRIC_GAUGE, METRIC_HISTOGRAM };
 
-/* The unit of a figure in the snapshot. Times are exported in seconds. */
+/* The unit of a figure in struct figures. Times are exported in seconds. */
 enum metric_unit { UNIT_BASE, UNIT_MS, UNIT_US };
 
 /* Where the series of a metric come from. */
@@ -38,7 +38,7 @@ enum { METRIC_SERIES_MAX = 10 };
 
 struct metric_series {
     const char *label_value; /* NULL if the metric has no label. */
-    size_t offset;           /* Of the figure in struct snapshot. 0 ends the list. */
+    size_t offset;           /* Of the figure in struct figures. 0 ends the list. */
 };
 
 /* A row with a NULL `name` starts a section of the reference, and `help` is its title. */

@@ -2,9 +2,9 @@
 #include "node/info/prometheus.h"
 
 #include "node/info/command_stats.h"
+#include "node/info/figures.h"
 #include "node/info/format.h"
 #include "node/info/metric_table.h"
-#include "node/info/snapshot.h"
 
 #include <string.h>
 
@@ -19,7 +19,7 @@ static const char *const TYPE_NAMES[] = {
 /* The metric that is being written. */
 struct writer {
     struct clients *clients;
-    const struct snapshot *snapshot;
+    const struct figures *figures;
     const struct metric *metric;
     struct buf *out;
 };
@@ -86,7 +86,7 @@ static const char *format_figure(const struct writer *writer, uint64_t figure)
 
 static void put_sample(const struct writer *writer, struct label_values values, uint64_t figure)
 {
-    if (figure != SNAPSHOT_UNKNOWN) {
+    if (figure != FIGURE_UNKNOWN) {
         put_name(writer, "", values, NULL);
         buf_printf(writer->out, "%s\n", format_figure(writer, figure));
     }
@@ -118,7 +118,7 @@ static void put_series(const struct writer *writer)
     const struct metric_series *series = writer->metric->series;
 
     for (unsigned i = 0; i < METRIC_SERIES_MAX && series[i].offset != 0; i++) {
-        const void *figure = (const char *)writer->snapshot + series[i].offset;
+        const void *figure = (const char *)writer->figures + series[i].offset;
         struct label_values values = {.first = series[i].label_value};
         if (writer->metric->type == METRIC_HISTOGRAM) {
             put_histogram(writer, values, figure);
@@ -145,13 +145,13 @@ static void put_alerts(const struct writer *writer)
 {
     for (enum alert_kind kind = 0; kind < ALERT_KINDS_COUNT; kind++) {
         put_sample(writer, (struct label_values){.first = alerts_kind_name(kind)},
-                   writer->snapshot->node.alerts[kind]);
+                   writer->figures->node.alerts[kind]);
     }
 }
 
 static void put_databases(const struct writer *writer)
 {
-    const struct replica_stats *stats = &writer->snapshot->replicas;
+    const struct replica_stats *stats = &writer->figures->replicas;
     const uint64_t *counts = writer->metric->source == SOURCE_KEYS ? stats->keys : stats->expiring;
 
     for (unsigned d = 0; stats->counted && d < QUORUM_DATABASES; d++) {
@@ -183,7 +183,7 @@ static void put_commands(const struct writer *writer)
 
 static void put_member(const struct writer *writer, uint16_t index)
 {
-    const struct view_member *member = &writer->snapshot->view->members[index];
+    const struct view_member *member = &writer->figures->view->members[index];
     const struct quorum *quorum = clients_quorum(writer->clients);
     struct label_values values = {.first = member->name};
     enum metric_source source = writer->metric->source;
@@ -200,14 +200,14 @@ static void put_member(const struct writer *writer, uint16_t index)
     } else {
         ASSERT(source == SOURCE_MEMBER_PING);
         uint64_t us = quorum != NULL && member->live ? quorum_member_ping_us(quorum, index) : 0;
-        put_sample(writer, values, us > 0 ? us : SNAPSHOT_UNKNOWN);
+        put_sample(writer, values, us > 0 ? us : FIGURE_UNKNOWN);
     }
 }
 
 /* Members that have left are omitted, so that they trigger no alerting rule. */
 static void put_members(const struct writer *writer)
 {
-    const struct view *view = writer->snapshot->view;
+    const struct view *view = writer->figures->view;
 
     for (uint16_t i = 0; i < view->members_count; i++) {
         if (view->members[i].status != MEMBER_GONE) {
@@ -235,7 +235,7 @@ void prometheus_put(struct clients *clients, struct buf *out)
         [SOURCE_MEMBER_CLOCK] = put_members,
         [SOURCE_MEMBER_PING] = put_members,
     };
-    struct writer writer = {.clients = clients, .snapshot = snapshot_take(clients), .out = out};
+    struct writer writer = {.clients = clients, .figures = figures_take(clients), .out = out};
     size_t count;
     const struct metric *metrics = metric_table(&count);
 

@@ -107,11 +107,23 @@ static void return_to_pool(struct call *call)
 
 /* ---- From request to reply ---- */
 
+struct call_timing call_timing_start(const struct session *session, uint64_t arrived_ns)
+{
+    uint64_t clock_ns = session->clients->clock_ns;
+    uint64_t since_ns = MAX(arrived_ns, session->input.unblocked_ns);
+    bool has_queued = since_ns < clock_ns && !transaction_is_running(session->transaction);
+
+    return (struct call_timing){
+        .clock_ns = clock_ns,
+        .queued_us = has_queued ? (clock_ns - since_ns) / 1000 : 0,
+        .stopwatch = stopwatch_start(clock_ns),
+    };
+}
+
 struct call *call_new(struct session *session, const struct command *command)
 {
     struct clients *clients = session->clients;
     struct call *call = take_from_pool(clients->calls);
-    bool in_exec = transaction_is_running(session->transaction); /* EXEC has queued instead. */
 
     *call = (struct call){
         .clients = clients,
@@ -123,8 +135,7 @@ struct call *call_new(struct session *session, const struct command *command)
         .request_start = session->input.request_start,
         .arrived_ns = session->input.arrived_ns,
         .started_ns = clients->now.ns,
-        .timing = call_timing_start(in_exec ? clients->clock_ns : session->input.arrived_ns,
-                                    clients->clock_ns),
+        .timing = call_timing_start(session, session->input.arrived_ns),
         .reply = call->reply,
         .args = call->args,
         .slowlog_args = call->slowlog_args,

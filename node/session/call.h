@@ -72,6 +72,9 @@ void calls_release(struct clients *clients);
 /* Return the number of calls whose replies have not been sent or discarded. */
 uint32_t calls_count(const struct clients *clients);
 
+/* Return the timing of a call that starts now, and whose request arrived at `arrived_ns`. The time
+ * behind a blocking command, or behind other commands within EXEC, does not count as queueing. */
+struct call_timing call_timing_start(const struct session *session, uint64_t arrived_ns);
 /* Append a call for the session's current request. `command` is NULL for a request that only gets a
  * prepared reply. The call must be ended with call_finish. */
 struct call *call_new(struct session *session, const struct command *command);

@@ -66,6 +66,7 @@ struct session_input {
     size_t request_size;    /* 0 unless a request is being executed. */
     uint64_t request_start; /* Offset of its first byte. */
     uint64_t arrived_ns;    /* When its last byte arrived. */
+    uint64_t unblocked_ns;  /* When the last blocking command stopped waiting. */
     bool has_more;          /* More input follows the request. */
     bool is_alone;          /* The request is all of the buffered input. */
 };

@@ -9,16 +9,6 @@ struct call_timing {
     struct stopwatch stopwatch; /* What the call has waited for since `clock_ns`. */
 };
 
-/* Return the timing of a call whose request arrived at `arrived_ns` and starts at `clock_ns`. */
-static inline struct call_timing call_timing_start(uint64_t arrived_ns, uint64_t clock_ns)
-{
-    return (struct call_timing){
-        .clock_ns = clock_ns,
-        .queued_us = clock_ns > arrived_ns ? (clock_ns - arrived_ns) / 1000 : 0,
-        .stopwatch = stopwatch_start(clock_ns),
-    };
-}
-
 /* The whole time from the arrival of a request until its reply, and its parts. */
 struct call_duration {
     uint64_t total_us;

@@ -62,6 +62,9 @@ if(TARGET ringfort)
   end_to_end(clock waits 10 cluster/clock.py $<TARGET_FILE:skew>)
   end_to_end(changes waits 45 cluster/changes.py)
   end_to_end(operator_view waits 32 cluster/operator_view.py)
+  end_to_end(metrics waits 20 cluster/metrics.py $<TARGET_FILE:stall>)
+  add_test(NAME alert_rules
+    COMMAND promtool test rules ${CMAKE_SOURCE_DIR}/packaging/prometheus/alerts_test.yml)
   end_to_end(forced_reconfig waits 12 cluster/forced_reconfig.py)
   # Only the negative test of the `./dev damage` campaign runs here.
   end_to_end(corruption_negative waits 10 disk/corruption.py $<TARGET_FILE:store_corrupt> --negative)

@@ -1,5 +1,5 @@
-/* node/info/snapshot.c - the figures of one node at one moment. */
-#include "node/info/snapshot.h"
+/* node/info/figures.c - the figures of one node at one moment. */
+#include "node/info/figures.h"
 
 #include "node/info/format.h"
 #include "node/session/admission.h"
@@ -10,13 +10,13 @@
 
 static uint64_t eta_ms(uint32_t eta_s)
 {
-    return eta_s == ETA_UNKNOWN ? SNAPSHOT_UNKNOWN : (uint64_t)eta_s * 1000;
+    return eta_s == ETA_UNKNOWN ? FIGURE_UNKNOWN : (uint64_t)eta_s * 1000;
 }
 
-static void take_partitions(struct clients *clients, struct snapshot *snapshot)
+static void take_partitions(struct clients *clients, struct figures *figures)
 {
-    const struct view *view = snapshot->view;
-    struct cluster_stats *cluster = &snapshot->cluster;
+    const struct view *view = figures->view;
+    struct cluster_stats *cluster = &figures->cluster;
     struct quorum *quorum = clients_quorum(clients);
     size_t count = quorum != NULL ? strlen(view->map) : 0;
     struct partition_state *partitions =
@@ -33,9 +33,9 @@ static void take_partitions(struct clients *clients, struct snapshot *snapshot)
         partitions[p] = state;
     }
     cluster->partitions = count;
-    snapshot->partitions = partitions;
+    figures->partitions = partitions;
     if (quorum != NULL) {
-        quorum_replica_stats(quorum, &snapshot->replicas);
+        quorum_replica_stats(quorum, &figures->replicas);
     }
 }
 
@@ -53,12 +53,12 @@ static struct cluster_stats cluster_stats_of(const struct view *view)
     };
 }
 
-static struct node_stats node_stats_of(struct clients *clients, const struct snapshot *snapshot)
+static struct node_stats node_stats_of(struct clients *clients, const struct figures *figures)
 {
-    const struct view *view = snapshot->view;
-    const struct shell_stats *shell = &snapshot->shell;
+    const struct view *view = figures->view;
+    const struct shell_stats *shell = &figures->shell;
     const struct storage_stats *storage = &shell->storage;
-    int64_t hint_ms = snapshot->quorum.hints_oldest_ms;
+    int64_t hint_ms = figures->quorum.hints_oldest_ms;
     bool is_measured = shell->process_id != 0; /* The shell has reported at least once. */
 
     return (struct node_stats){
@@ -66,7 +66,7 @@ static struct node_stats node_stats_of(struct clients *clients, const struct sna
         .serving = view->ready,
         .rebuilding = view->rebuilding,
         .uptime_ms = (clients->now.ns - clients->started_ns) / 1000000,
-        .starts = view->members_count > 0 ? view->members[view->self].boot : SNAPSHOT_UNKNOWN,
+        .starts = view->members_count > 0 ? view->members[view->self].boot : FIGURE_UNKNOWN,
         .connections = sessions_count(clients),
         .connections_max = clients->options->max_clients,
         .connections_queued = admission_queued_count(clients),
@@ -76,7 +76,7 @@ static struct node_stats node_stats_of(struct clients *clients, const struct sna
         .allocated_bytes = mem_used(),
         .cpu_us = shell->cpu_user_us + shell->cpu_system_us,
         .disk_used_bytes = storage->disk_bytes + storage->unflushed_bytes,
-        .disk_free_bytes = is_measured ? shell->disk_free_bytes : SNAPSHOT_UNKNOWN,
+        .disk_free_bytes = is_measured ? shell->disk_free_bytes : FIGURE_UNKNOWN,
         .disk_reserve_bytes = clients->options->disk_reserve_bytes,
         .write_stalled = storage->write_stopped || storage->write_delayed_rate > 0,
         .hints_max_bytes = clients->options->hint_bytes_max,
@@ -84,7 +84,7 @@ static struct node_stats node_stats_of(struct clients *clients, const struct sna
                                ? (uint64_t)(clients->now.wall_ms - hint_ms)
                                : 0,
         .scrub_period_ms = (uint64_t)clients->options->scrub_period_s * 1000,
-        .catch_up_eta_ms = eta_ms(snapshot->quorum.sync_eta_s),
+        .catch_up_eta_ms = eta_ms(figures->quorum.sync_eta_s),
         .partitions_local = view->partitions_count,
         .partitions_behind = view->partitions_behind,
         .peer_messages_sent = view->peer_messages_sent,
@@ -97,24 +97,24 @@ static struct node_stats node_stats_of(struct clients *clients, const struct sna
     };
 }
 
-const struct snapshot *snapshot_take(struct clients *clients)
+const struct figures *figures_take(struct clients *clients)
 {
-    struct snapshot *snapshot = arena_alloc_zero(&clients->arena, sizeof(*snapshot));
+    struct figures *figures = arena_alloc_zero(&clients->arena, sizeof(*figures));
     const struct shell_stats *shell = clients->io.shell_stats(clients->io.context);
     const struct alert *alerts = alerts_list(clients);
 
-    snapshot->view = clients_view(clients);
-    snapshot->clients = clients->stats;
-    snapshot->errors = clients->errors;
+    figures->view = clients_view(clients);
+    figures->clients = clients->stats;
+    figures->errors = clients->errors;
     if (shell != NULL) {
-        snapshot->shell = *shell;
+        figures->shell = *shell;
     }
-    clients->io.quorum_stats(clients->io.context, &snapshot->quorum);
-    snapshot->node = node_stats_of(clients, snapshot);
+    clients->io.quorum_stats(clients->io.context, &figures->quorum);
+    figures->node = node_stats_of(clients, figures);
     for (enum alert_kind kind = 0; kind < ALERT_KINDS_COUNT; kind++) {
-        snapshot->node.alerts[kind] = alerts_count(alerts, kind);
+        figures->node.alerts[kind] = alerts_count(alerts, kind);
     }
-    snapshot->cluster = cluster_stats_of(snapshot->view);
-    take_partitions(clients, snapshot);
-    return snapshot;
+    figures->cluster = cluster_stats_of(figures->view);
+    take_partitions(clients, figures);
+    return figures;
 }

@@ -1,6 +1,6 @@
-/* node/info/snapshot.h - the figures of one node at one moment, as the metrics export them.
+/* node/info/figures.h - the figures of one node at one moment, as the metrics export them.
  *
- * The modules count their own events, and nothing here runs on the path of a request. A snapshot
+ * The modules count their own events, and nothing here runs on the path of a request. figures_take
  * copies those counters and derives the other figures, at a cost proportional to the number of
  * partitions. Pure. */
 #pragma once
@@ -9,7 +9,7 @@
 #include "node/session/env.h"
 
 /* The value of a figure that is not known at the moment. */
-#define SNAPSHOT_UNKNOWN UINT64_MAX
+#define FIGURE_UNKNOWN UINT64_MAX
 
 /* The state of the node. Every figure is a uint64_t, so that the table of metrics can address it by
  * its offset. Conditions are 0 or 1. */
@@ -34,7 +34,7 @@ struct cluster_stats {
     uint64_t copies_left, copies_eta_ms;
 };
 
-struct snapshot {
+struct figures {
     const struct view *view;
     const struct partition_state *partitions; /* By partition; cluster.partitions entries. */
     struct node_stats node;
@@ -48,4 +48,4 @@ struct snapshot {
 
 /* Return the current figures. The result lives in the arena of `clients`, until the event ends. The
  * function works while the node is not serving. */
-const struct snapshot *snapshot_take(struct clients *clients);
+const struct figures *figures_take(struct clients *clients);

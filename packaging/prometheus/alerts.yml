@@ -1,0 +1,206 @@
+# Prometheus alerting rules for Ringfort. List this file under rule_files in prometheus.yml.
+#
+# The rules expect one scrape job per cluster, with a name that starts with "ringfort". The
+# annotation `runbook` names the section of the documentation that says what to do.
+groups:
+  - name: ringfort
+    rules:
+      - alert: RingfortPartitionsUnavailable
+        expr: max by (job) (ringfort_partitions_unavailable) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Some partitions of {{ $labels.job }} have no quorum."
+          runbook: docs/operating/monitor.md#ringfortpartitionsunavailable
+
+      - alert: RingfortPartitionsUnderReplicated
+        expr: max by (job) (ringfort_partitions_under_replicated) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Some partitions of {{ $labels.job }} lack a replica."
+          runbook: docs/operating/monitor.md#ringfortpartitionsunderreplicated
+
+      - alert: RingfortNodeDown
+        expr: up{job=~"ringfort.*"} == 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Prometheus cannot scrape {{ $labels.instance }}."
+          runbook: docs/operating/monitor.md#ringfortnodedown
+
+      - alert: RingfortMemberUnreachable
+        expr: min by (job, member) (ringfort_member_live) == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Member {{ $labels.member }} does not respond to some of its peers."
+          runbook: docs/operating/monitor.md#ringfortmemberunreachable
+
+      - alert: RingfortNodeNotReady
+        expr: ringfort_ready == 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} is not ready."
+          runbook: docs/operating/monitor.md#ringfortnodenotready
+
+      - alert: RingfortNodeRestarting
+        expr: changes(ringfort_starts_total[30m]) > 2
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has restarted more than twice in 30 minutes."
+          runbook: docs/operating/monitor.md#ringfortnoderestarting
+
+      - alert: RingfortNodeNeedsOperator
+        expr: ringfort_alert{kind=~"needs_recovery|duplicate_node"} > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} cannot serve without an operator: {{ $labels.kind }}."
+          runbook: docs/operating/monitor.md#ringfortnodeneedsoperator
+
+      - alert: RingfortMembershipNeedsAttention
+        expr: max by (job, kind) (ringfort_alert{kind=~"changes_blocked|too_few_members|handoff_.+"}) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The membership of {{ $labels.job }} needs attention: {{ $labels.kind }}."
+          runbook: docs/operating/monitor.md#ringfortmembershipneedsattention
+
+      - alert: RingfortRequestsFailing
+        expr: |
+          sum by (job, instance) (rate(ringfort_request_errors_total{kind=~"tryagain|uncertain|busy|misconf|loading|clusterdown"}[5m]))
+            > 0.01 * sum by (job, instance) (rate(ringfort_command_calls_total[5m]))
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "More than 1% of the requests to {{ $labels.instance }} fail."
+          runbook: docs/operating/monitor.md#ringfortrequestsfailing
+
+      - alert: RingfortRequestsSlow
+        expr: |
+          histogram_quantile(0.99, sum by (job, instance, class, le) (rate(ringfort_request_duration_seconds_bucket{class!="other"}[5m])))
+            > 0.25
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The 99th percentile of {{ $labels.class }} requests to {{ $labels.instance }} exceeds 250 ms."
+          runbook: docs/operating/monitor.md#ringfortrequestsslow
+
+      - alert: RingfortFsyncSlow
+        expr: |
+          histogram_quantile(0.99, sum by (job, instance, le) (rate(ringfort_fsync_duration_seconds_bucket[5m]))) > 0.1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The 99th percentile of the fsyncs of {{ $labels.instance }} exceeds 100 ms."
+          runbook: docs/operating/monitor.md#ringfortfsyncslow
+
+      - alert: RingfortDiskStalled
+        expr: ringfort_fsync_waiters > 0 and rate(ringfort_fsync_duration_seconds_count[2m]) == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} has completed no fsync for minutes, although writes are waiting."
+          runbook: docs/operating/monitor.md#ringfortdiskstalled
+
+      - alert: RingfortDiskSpaceLow
+        expr: |
+          ringfort_disk_free_bytes < 2 * ringfort_disk_reserve_bytes
+            or predict_linear(ringfort_disk_free_bytes[1h], 4 * 3600) < ringfort_disk_reserve_bytes
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The free disk space of {{ $labels.instance }} is close to disk-reserve, or will reach it within 4 hours."
+          runbook: docs/operating/monitor.md#ringfortdiskspacelow
+
+      - alert: RingfortDiskFull
+        expr: ringfort_disk_free_bytes < ringfort_disk_reserve_bytes
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} has less than disk-reserve free, and stores no new data."
+          runbook: docs/operating/monitor.md#ringfortdiskfull
+
+      - alert: RingfortCompactionBehind
+        expr: avg_over_time(ringfort_storage_write_stalled[5m]) > 0.25
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "RocksDB on {{ $labels.instance }} delays writes because compaction is behind."
+          runbook: docs/operating/monitor.md#ringfortcompactionbehind
+
+      - alert: RingfortCorruption
+        expr: |
+          ringfort_alert{kind="corruption"} > 0
+            or ignoring (kind) increase(ringfort_corrupt_records_total[1h]) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has found corrupt data."
+          runbook: docs/operating/monitor.md#ringfortcorruption
+
+      - alert: RingfortHintsNotDelivered
+        expr: |
+          ringfort_hints_oldest_age_seconds > 3600
+            or ringfort_hints_pending_bytes > 0.8 * ringfort_hints_limit_bytes
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The hints on {{ $labels.instance }} are more than an hour old, or close to their size limit."
+          runbook: docs/operating/monitor.md#ringforthintsnotdelivered
+
+      - alert: RingfortRepairBacklog
+        expr: min_over_time(ringfort_repair_backlog_writes{replica="local"}[10m]) > 10000
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has lacked more than 10,000 writes for 25 minutes."
+          runbook: docs/operating/monitor.md#ringfortrepairbacklog
+
+      - alert: RingfortScrubOverdue
+        expr: ringfort_scrub_oldest_unverified_age_seconds > 3 * ringfort_scrub_period_seconds
+        for: 60m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Some data on {{ $labels.instance }} has not been verified for three scrub periods."
+          runbook: docs/operating/monitor.md#ringfortscruboverdue
+
+      - alert: RingfortTransactionStuck
+        expr: ringfort_transaction_oldest_intent_age_seconds > 60
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A write intent on {{ $labels.instance }} has been unresolved for minutes."
+          runbook: docs/operating/monitor.md#ringforttransactionstuck
+
+      - alert: RingfortClockSkew
+        expr: max by (job) (ringfort_alert{kind="clock_skew"}) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The clock of a member of {{ $labels.job }} differs from the others."
+          runbook: docs/operating/monitor.md#ringfortclockskew

@@ -1,0 +1,342 @@
+# Unit tests of alerts.yml: promtool test rules alerts_test.yml
+#
+# In each test the cluster is healthy for 20 minutes, and then has a fault. The alert must be silent
+# before the fault and until its `for` time has passed, and must then fire.
+rule_files: [alerts.yml]
+evaluation_interval: 1m
+
+tests:
+  - name: RingfortPartitionsUnavailable
+    interval: 1m
+    input_series:
+      - series: 'ringfort_partitions_unavailable{job="ringfort",instance="n1"}'
+        values: 0x20 3x80
+    alert_rule_test:
+      - {alertname: RingfortPartitionsUnavailable, eval_time: 21m, exp_alerts: []}
+      - alertname: RingfortPartitionsUnavailable
+        eval_time: 36m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: ringfort}
+            exp_annotations:
+              summary: "Some partitions of ringfort have no quorum."
+              runbook: docs/operating/monitor.md#ringfortpartitionsunavailable
+
+  - name: RingfortPartitionsUnderReplicated
+    interval: 1m
+    input_series:
+      - series: 'ringfort_partitions_under_replicated{job="ringfort",instance="n1"}'
+        values: 0x20 3x80
+    alert_rule_test:
+      - {alertname: RingfortPartitionsUnderReplicated, eval_time: 30m, exp_alerts: []}
+      - alertname: RingfortPartitionsUnderReplicated
+        eval_time: 45m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ringfort}
+            exp_annotations:
+              summary: "Some partitions of ringfort lack a replica."
+              runbook: docs/operating/monitor.md#ringfortpartitionsunderreplicated
+
+  - name: RingfortNodeDown
+    interval: 1m
+    input_series:
+      - series: 'up{job="ringfort",instance="n1"}'
+        values: 1x20 0x80
+    alert_rule_test:
+      - {alertname: RingfortNodeDown, eval_time: 22m, exp_alerts: []}
+      - alertname: RingfortNodeDown
+        eval_time: 37m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ringfort, instance: n1}
+            exp_annotations:
+              summary: "Prometheus cannot scrape n1."
+              runbook: docs/operating/monitor.md#ringfortnodedown
+
+  - name: RingfortMemberUnreachable
+    interval: 1m
+    input_series:
+      - series: 'ringfort_member_live{job="ringfort",instance="n1",member="n3"}'
+        values: 1x20 0x80
+    alert_rule_test:
+      - {alertname: RingfortMemberUnreachable, eval_time: 25m, exp_alerts: []}
+      - alertname: RingfortMemberUnreachable
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ringfort, member: n3}
+            exp_annotations:
+              summary: "Member n3 does not respond to some of its peers."
+              runbook: docs/operating/monitor.md#ringfortmemberunreachable
+
+  - name: RingfortNodeNotReady
+    interval: 1m
+    input_series:
+      - series: 'ringfort_ready{job="ringfort",instance="n1"}'
+        values: 1x20 0x80
+    alert_rule_test:
+      - {alertname: RingfortNodeNotReady, eval_time: 35m, exp_alerts: []}
+      - alertname: RingfortNodeNotReady
+        eval_time: 50m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ringfort, instance: n1}
+            exp_annotations:
+              summary: "n1 is not ready."
+              runbook: docs/operating/monitor.md#ringfortnodenotready
+
+  - name: RingfortNodeRestarting
+    interval: 1m
+    input_series:
+      - series: 'ringfort_starts_total{job="ringfort",instance="n1"}'
+        values: 1x10 2x9 2+1x80
+    alert_rule_test:
+      - {alertname: RingfortNodeRestarting, eval_time: 21m, exp_alerts: []}
+      - alertname: RingfortNodeRestarting
+        eval_time: 36m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ringfort, instance: n1}
+            exp_annotations:
+              summary: "n1 has restarted more than twice in 30 minutes."
+              runbook: docs/operating/monitor.md#ringfortnoderestarting
+
+  - name: RingfortNodeNeedsOperator
+    interval: 1m
+    input_series:
+      - series: 'ringfort_alert{job="ringfort",instance="n1",kind="needs_recovery"}'
+        values: 0x20 1x80
+    alert_rule_test:
+      - {alertname: RingfortNodeNeedsOperator, eval_time: 21m, exp_alerts: []}
+      - alertname: RingfortNodeNeedsOperator
+        eval_time: 36m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: ringfort, instance: n1, kind: needs_recovery}
+            exp_annotations:
+              summary: "n1 cannot serve without an operator: needs_recovery."
+              runbook: docs/operating/monitor.md#ringfortnodeneedsoperator
+
+  - name: RingfortMembershipNeedsAttention
+    interval: 1m
+    input_series:
+      - series: 'ringfort_alert{job="ringfort",instance="n1",kind="handoff_stuck"}'
+        values: 0x20 1x80
+    alert_rule_test:
+      - {alertname: RingfortMembershipNeedsAttention, eval_time: 35m, exp_alerts: []}
+      - alertname: RingfortMembershipNeedsAttention
+        eval_time: 50m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ringfort, kind: handoff_stuck}
+            exp_annotations:
+              summary: "The membership of ringfort needs attention: handoff_stuck."
+              runbook: docs/operating/monitor.md#ringfortmembershipneedsattention
+
+  - name: RingfortRequestsFailing
+    interval: 1m
+    input_series:
+      - series: 'ringfort_request_errors_total{job="ringfort",instance="n1",kind="tryagain"}'
+        values: 0+1x20 80+60x80
+      - series: 'ringfort_request_errors_total{job="ringfort",instance="n1",kind="other"}'
+        values: 0+500x100
+      - series: 'ringfort_command_calls_total{job="ringfort",instance="n1",command="get"}'
+        values: 0+1000x100
+    alert_rule_test:
+      - {alertname: RingfortRequestsFailing, eval_time: 25m, exp_alerts: []}
+      - alertname: RingfortRequestsFailing
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: ringfort, instance: n1}
+            exp_annotations:
+              summary: "More than 1% of the requests to n1 fail."
+              runbook: docs/operating/monitor.md#ringfortrequestsfailing
+
+  - name: RingfortRequestsSlow
+    interval: 1m
+    input_series:
+      - series: 'ringfort_request_duration_seconds_bucket{job="ringfort",instance="n1",class="write",le="0.01"}'
+        values: 0+600x20 12000x80
+      - series: 'ringfort_request_duration_seconds_bucket{job="ringfort",instance="n1",class="write",le="1"}'
+        values: 0+600x100
+      - series: 'ringfort_request_duration_seconds_bucket{job="ringfort",instance="n1",class="write",le="+Inf"}'
+        values: 0+600x100
+    alert_rule_test:
+      - {alertname: RingfortRequestsSlow, eval_time: 30m, exp_alerts: []}
+      - alertname: RingfortRequestsSlow
+        eval_time: 45m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ringfort, instance: n1, class: write}
+            exp_annotations:
+              summary: "The 99th percentile of write requests to n1 exceeds 250 ms."
+              runbook: docs/operating/monitor.md#ringfortrequestsslow
+
+  - name: RingfortFsyncSlow
+    interval: 1m
+    input_series:
+      - series: 'ringfort_fsync_duration_seconds_bucket{job="ringfort",instance="n1",le="0.005"}'
+        values: 0+600x20 12000x80
+      - series: 'ringfort_fsync_duration_seconds_bucket{job="ringfort",instance="n1",le="0.5"}'
+        values: 0+600x100
+      - series: 'ringfort_fsync_duration_seconds_bucket{job="ringfort",instance="n1",le="+Inf"}'
+        values: 0+600x100
+    alert_rule_test:
+      - {alertname: RingfortFsyncSlow, eval_time: 30m, exp_alerts: []}
+      - alertname: RingfortFsyncSlow
+        eval_time: 45m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ringfort, instance: n1}
+            exp_annotations:
+              summary: "The 99th percentile of the fsyncs of n1 exceeds 100 ms."
+              runbook: docs/operating/monitor.md#ringfortfsyncslow
+
+  - name: RingfortDiskStalled
+    interval: 1m
+    input_series:
+      - series: 'ringfort_fsync_waiters{job="ringfort",instance="n1"}'
+        values: 5x100
+      - series: 'ringfort_fsync_duration_seconds_count{job="ringfort",instance="n1"}'
+        values: 0+600x20 12000+0x80
+    alert_rule_test:
+      - {alertname: RingfortDiskStalled, eval_time: 21m, exp_alerts: []}
+      - alertname: RingfortDiskStalled
+        eval_time: 36m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: ringfort, instance: n1}
+            exp_annotations:
+              summary: "n1 has completed no fsync for minutes, although writes are waiting."
+              runbook: docs/operating/monitor.md#ringfortdiskstalled
+
+  - name: RingfortDiskSpaceLow
+    interval: 1m
+    input_series:
+      - series: 'ringfort_disk_free_bytes{job="ringfort",instance="n1"}'
+        values: 1000x20 990-10x80
+      - series: 'ringfort_disk_reserve_bytes{job="ringfort",instance="n1"}'
+        values: 100x100
+    alert_rule_test:
+      - {alertname: RingfortDiskSpaceLow, eval_time: 35m, exp_alerts: []}
+      - alertname: RingfortDiskSpaceLow
+        eval_time: 50m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ringfort, instance: n1}
+            exp_annotations:
+              summary: "The free disk space of n1 is close to disk-reserve, or will reach it within 4 hours."
+              runbook: docs/operating/monitor.md#ringfortdiskspacelow
+
+  - name: RingfortDiskFull
+    interval: 1m
+    input_series:
+      - series: 'ringfort_disk_free_bytes{job="ringfort",instance="n1"}'
+        values: 1000x20 50x80
+      - series: 'ringfort_disk_reserve_bytes{job="ringfort",instance="n1"}'
+        values: 100x100
+    alert_rule_test:
+      - {alertname: RingfortDiskFull, eval_time: 21m, exp_alerts: []}
+      - alertname: RingfortDiskFull
+        eval_time: 36m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: ringfort, instance: n1}
+            exp_annotations:
+              summary: "n1 has less than disk-reserve free, and stores no new data."
+              runbook: docs/operating/monitor.md#ringfortdiskfull
+
+  - name: RingfortCompactionBehind
+    interval: 1m
+    input_series:
+      - series: 'ringfort_storage_write_stalled{job="ringfort",instance="n1"}'
+        values: 0x20 1x80
+    alert_rule_test:
+      - {alertname: RingfortCompactionBehind, eval_time: 30m, exp_alerts: []}
+      - alertname: RingfortCompactionBehind
+        eval_time: 45m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ringfort, instance: n1}
+            exp_annotations:
+              summary: "RocksDB on n1 delays writes because compaction is behind."
+              runbook: docs/operating/monitor.md#ringfortcompactionbehind
+
+  - name: RingfortCorruption
+    interval: 1m
+    input_series:
+      - series: 'ringfort_corrupt_records_total{job="ringfort",instance="n1"}'
+        values: 0x20 1x80
+    alert_rule_test:
+      - {alertname: RingfortCorruption, eval_time: 21m, exp_alerts: []}
+      - alertname: RingfortCorruption
+        eval_time: 36m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ringfort, instance: n1}
+            exp_annotations:
+              summary: "n1 has found corrupt data."
+              runbook: docs/operating/monitor.md#ringfortcorruption
+
+  - name: RingfortHintsNotDelivered
+    interval: 1m
+    input_series:
+      - series: 'ringfort_hints_oldest_age_seconds{job="ringfort",instance="n1"}'
+        values: 60x20 4000x80
+    alert_rule_test:
+      - {alertname: RingfortHintsNotDelivered, eval_time: 25m, exp_alerts: []}
+      - alertname: RingfortHintsNotDelivered
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ringfort, instance: n1}
+            exp_annotations:
+              summary: "The hints on n1 are more than an hour old, or close to their size limit."
+              runbook: docs/operating/monitor.md#ringforthintsnotdelivered
+
+  - name: RingfortRepairBacklog
+    interval: 1m
+    input_series:
+      - series: 'ringfort_repair_backlog_writes{job="ringfort",instance="n1",replica="local"}'
+        values: 50x20 50000x80
+    alert_rule_test:
+      - {alertname: RingfortRepairBacklog, eval_time: 35m, exp_alerts: []}
+      - alertname: RingfortRepairBacklog
+        eval_time: 50m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ringfort, instance: n1, replica: local}
+            exp_annotations:
+              summary: "n1 has lacked more than 10,000 writes for 25 minutes."
+              runbook: docs/operating/monitor.md#ringfortrepairbacklog
+
+  - name: RingfortScrubOverdue
+    interval: 1m
+    input_series:
+      - series: 'ringfort_scrub_oldest_unverified_age_seconds{job="ringfort",instance="n1"}'
+        values: 90000x20 300000x80
+      - series: 'ringfort_scrub_period_seconds{job="ringfort",instance="n1"}'
+        values: 86400x100
+    alert_rule_test:
+      - {alertname: RingfortScrubOverdue, eval_time: 80m, exp_alerts: []}
+      - alertname: RingfortScrubOverdue
+        eval_time: 95m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ringfort, instance: n1}
+            exp_annotations:
+              summary: "Some data on n1 has not been verified for three scrub periods."
+              runbook: docs/operating/monitor.md#ringfortscruboverdue
+
+  - name: RingfortTransactionStuck
+    interval: 1m
+    input_series:
+      - series: 'ringfort_transaction_oldest_intent_age_seconds{job="ringfort",instance="n1"}'
+        values: 1x20 120x80
+    alert_rule_test:
+      - {alertname: RingfortTransactionStuck, eval_time: 25m, exp_alerts: []}
+      - alertname: RingfortTransactionStuck
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ringfort, instance: n1}
+            exp_annotations:
+              summary: "A write intent on n1 has been unresolved for minutes."
+              runbook: docs/operating/monitor.md#ringforttransactionstuck
+
+  - name: RingfortClockSkew
+    interval: 1m
+    input_series:
+      - series: 'ringfort_alert{job="ringfort",instance="n1",kind="clock_skew"}'
+        values: 0x20 1x80
+    alert_rule_test:
+      - {alertname: RingfortClockSkew, eval_time: 25m, exp_alerts: []}
+      - alertname: RingfortClockSkew
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ringfort}
+            exp_annotations:
+              summary: "The clock of a member of ringfort differs from the others."
+              runbook: docs/operating/monitor.md#ringfortclockskew

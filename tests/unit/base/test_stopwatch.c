@@ -1,0 +1,59 @@
+/* tests/unit/base/test_stopwatch.c - the division of durations by cause, and their histogram. */
+#include "base/histogram.h"
+#include "base/stopwatch.h"
+#include "tests/lib/unit.h"
+
+static const uint64_t US = 1000;
+
+TEST(time_goes_to_the_cause_of_each_charge)
+{
+    struct stopwatch stopwatch = stopwatch_start(100 * US);
+
+    stopwatch_charge(&stopwatch, 130 * US, WAIT_DISK);
+    stopwatch_charge(&stopwatch, 120 * US, WAIT_QUEUE); /* An earlier time charges nothing. */
+    stopwatch_charge(&stopwatch, 135 * US, WAIT_REPLICA);
+    ck_assert_uint_eq(stopwatch.waits.us[WAIT_DISK], 30);
+    ck_assert_uint_eq(stopwatch.waits.us[WAIT_QUEUE], 0);
+    ck_assert_uint_eq(stopwatch.waits.us[WAIT_REPLICA], 5);
+}
+
+TEST(time_beyond_the_known_parts_goes_to_the_given_cause)
+{
+    const struct waits known = {.us[WAIT_DISK] = 60, .us[WAIT_REPLICA] = 10};
+    struct stopwatch stopwatch = stopwatch_start(0);
+
+    stopwatch_charge_parts(&stopwatch, 100 * US, &known, WAIT_REPLICA);
+    ck_assert_uint_eq(stopwatch.waits.us[WAIT_DISK], 60);
+    ck_assert_uint_eq(stopwatch.waits.us[WAIT_REPLICA], 40);
+}
+
+TEST(parts_that_exceed_the_elapsed_time_are_scaled_down)
+{
+    const struct waits known = {{UINT32_MAX, UINT32_MAX, UINT32_MAX, UINT32_MAX}};
+    struct stopwatch stopwatch = stopwatch_start(0);
+
+    stopwatch_charge_parts(&stopwatch, 102 * US, &known, WAIT_QUEUE);
+    ck_assert_uint_eq(stopwatch.waits.us[WAIT_DISK], 25);
+    ck_assert_uint_eq(stopwatch.waits.us[WAIT_QUEUE], 27);
+    stopwatch_charge_parts(&stopwatch, UINT64_MAX, &known, WAIT_QUEUE);
+    stopwatch = stopwatch_start(0);
+    stopwatch_charge(&stopwatch, UINT64_MAX, WAIT_DISK);
+    ck_assert_uint_eq(stopwatch.waits.us[WAIT_DISK], UINT32_MAX);
+}
+
+TEST(a_bucket_includes_its_bound)
+{
+    struct histogram histogram = {0};
+
+    for (unsigned i = 0; i + 1 < HISTOGRAM_BUCKETS; i++) {
+        histogram_add(&histogram, histogram_bound_us(i));
+        histogram_add(&histogram, histogram_bound_us(i) + 1);
+        ck_assert_uint_eq(histogram.counts[i], i == 0 ? 1 : 2);
+        ck_assert_uint_eq(histogram.counts[i + 1], 1);
+    }
+    ck_assert_uint_eq(histogram_count(&histogram), 2 * (HISTOGRAM_BUCKETS - 1));
+}
+
+UNIT_MAIN(time_goes_to_the_cause_of_each_charge,
+          time_beyond_the_known_parts_goes_to_the_given_cause,
+          parts_that_exceed_the_elapsed_time_are_scaled_down, a_bucket_includes_its_bound)
