@@ -10,7 +10,7 @@
 #pragma once
 
 #include "base/bytes.h"
-#include "base/histogram.h"
+#include "base/duration_histogram.h"
 #include "node/config/options.h"
 #include "storage/storage.h"
 
@@ -44,8 +44,8 @@ struct shell_stats {
     uint64_t machine_bytes; /* Physical memory of the machine. */
     uint32_t process_id;
     uint64_t syscalls_read, syscalls_write, syncs; /* Totals since the process started. */
-    uint64_t slice_us_max;   /* Longest time for which the event loop served no connection. */
-    struct histogram fsyncs; /* The durations of the syncs of the write-ahead log. */
+    uint64_t slice_us_max; /* Longest time for which the event loop served no connection. */
+    struct duration_histogram fsyncs; /* The durations of the syncs of the write-ahead log. */
     struct storage_stats storage;
 };
 

@@ -78,7 +78,7 @@ static enum request_class class_of(const struct command *command)
 void command_stats_add_request(struct clients *clients, const struct command *command,
                                const struct call_duration *duration)
 {
-    histogram_add(&clients->stats.durations[class_of(command)], duration->total_us);
+    duration_histogram_add(&clients->stats.durations[class_of(command)], duration->total_us);
     for (enum wait_cause cause = 0; cause < WAIT_CAUSES_COUNT; cause++) {
         clients->stats.waits_us[cause] += duration->waits.us[cause];
     }

@@ -8,7 +8,7 @@
 /* The offset of a figure. A figure of any other type does not compile. */
 #define AT(figure)                                                                                 \
     _Generic(((struct figures *)NULL)->figure, uint64_t                                            \
-             : offsetof(struct figures, figure), struct histogram                                  \
+             : offsetof(struct figures, figure), struct duration_histogram                         \
              : offsetof(struct figures, figure))
 
 /* clang-format off */

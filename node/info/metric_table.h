@@ -4,8 +4,8 @@
  * follow the Prometheus manual, "Metric and label naming": base units, the suffix _total for
  * counters, and labels for the variants of one quantity.
  *
- * To add a metric, make its figure a uint64_t or a struct histogram within struct figures, add a
- * row, and run `./dev docs`. */
+ * To add a metric, make its figure a uint64_t or a struct duration_histogram within struct figures,
+ * add a row, and run `./dev docs`. */
 #pragma once
 
 #include "base/base.h"

@@ -93,13 +93,13 @@ static void put_sample(const struct writer *writer, struct label_values values, 
 }
 
 static void put_histogram(const struct writer *writer, struct label_values values,
-                          const struct histogram *histogram)
+                          const struct duration_histogram *histogram)
 {
     uint64_t count = 0;
 
     ASSERT(writer->metric->unit == UNIT_US);
-    for (unsigned i = 0; i < HISTOGRAM_BUCKETS; i++) {
-        uint64_t bound_us = histogram_bound_us(i);
+    for (unsigned i = 0; i < DURATION_BUCKETS; i++) {
+        uint64_t bound_us = duration_histogram_bound_us(i);
         count += histogram->counts[i];
         put_name(writer, "_bucket", values,
                  bound_us == UINT64_MAX ? "+Inf" : format_figure(writer, bound_us));

@@ -289,7 +289,7 @@ static void sync_main(void *context)
         marker_sync_if_due(disk);
         uv_mutex_lock(&disk->mutex);
         disk->synced = target;
-        histogram_add(&disk->fsyncs, took_us);
+        duration_histogram_add(&disk->fsyncs, took_us);
         if (!disk->is_stopping) { /* Unlock first: the woken loop may preempt this thread. */
             uv_mutex_unlock(&disk->mutex);
             wake_send(&disk->wake_loop);
@@ -494,10 +494,10 @@ void disk_stats(struct disk *disk, struct storage_stats *stats)
     stats->disk_bytes += atomic_load(&disk->files.bytes);
 }
 
-struct histogram disk_fsyncs(struct disk *disk)
+struct duration_histogram disk_fsyncs(struct disk *disk)
 {
     uv_mutex_lock(&disk->mutex);
-    struct histogram fsyncs = disk->fsyncs;
+    struct duration_histogram fsyncs = disk->fsyncs;
     uv_mutex_unlock(&disk->mutex);
     return fsyncs;
 }

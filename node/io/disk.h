@@ -16,7 +16,7 @@
  * although its log has a gap. After a full disk the process restarts (see ballast.h). */
 #pragma once
 
-#include "base/histogram.h"
+#include "base/duration_histogram.h"
 #include "base/list.h"
 #include "node/io/blob_files.h"
 #include "node/io/commit_marker.h"
@@ -57,7 +57,7 @@ struct disk {
     uv_cond_t wake_thread;
     uint64_t wanted, synced; /* The last commit to be synced, and the last one synced. */
     struct commit_marker wanted_marker;
-    struct histogram fsyncs;
+    struct duration_histogram fsyncs;
     bool is_stopping;
 };
 
@@ -84,7 +84,7 @@ void disk_scan(struct disk *disk, uint64_t id, const struct storage_range *range
 /* Get the statistics of the store. `disk_bytes` includes the files of large values. */
 void disk_stats(struct disk *disk, struct storage_stats *stats);
 /* Return the durations of the sync thread's fsyncs since the process started. */
-struct histogram disk_fsyncs(struct disk *disk);
+struct duration_histogram disk_fsyncs(struct disk *disk);
 /* End the process if RocksDB's background work has failed, and log compactions that ran out of
  * space. Call periodically, so that an idle node notices too. */
 void disk_check(struct disk *disk, const struct storage_stats *stats);

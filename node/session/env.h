@@ -6,7 +6,7 @@
 #pragma once
 
 #include "base/arena.h"
-#include "base/histogram.h"
+#include "base/duration_histogram.h"
 #include "base/stopwatch.h"
 #include "node/env/view.h"
 #include "node/resp/causal_token.h"
@@ -51,9 +51,9 @@ struct clients_stats {
     uint32_t clients_peak;
     uint64_t memory_peak;
     uint64_t sample_ns, sample_commands, sample_in, sample_out; /* Totals at the last sample. */
-    double commands_per_second, in_kbps, out_kbps;     /* Rates between the last two samples. */
-    struct histogram durations[REQUEST_CLASSES_COUNT]; /* From arrival to reply. */
-    uint64_t waits_us[WAIT_CAUSES_COUNT];              /* The parts of those durations. */
+    double commands_per_second, in_kbps, out_kbps; /* Rates between the last two samples. */
+    struct duration_histogram durations[REQUEST_CLASSES_COUNT]; /* From arrival to reply. */
+    uint64_t waits_us[WAIT_CAUSES_COUNT];                       /* The parts of those durations. */
 };
 
 struct clients {

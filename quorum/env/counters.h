@@ -1,7 +1,7 @@
 /* quorum/env/counters.h - the statistics of the quorum, as INFO reports them. */
 #pragma once
 
-#include "base/histogram.h"
+#include "base/duration_histogram.h"
 #include "quorum/env/latency.h"
 #include "quorum/record/key.h"
 #include "quorum/record/op.h"
@@ -41,7 +41,7 @@ struct quorum_stats {
     uint64_t counters_compacted, orphan_writes_pending, orphan_writes_resolved;
 
     /* Peers. One request of each kind per member is timed at a time: see latency.h. */
-    struct histogram round_trips[LATENCY_KINDS], ping_round_trips;
+    struct duration_histogram round_trips[LATENCY_KINDS], ping_round_trips;
 
     /* Replica. */
     uint64_t replica_reads, replica_reads_matching;

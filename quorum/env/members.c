@@ -38,7 +38,7 @@ void member_observe_clock(struct env *env, uint16_t member, uint64_t asked_ns, u
     *lag = lag->known && both.least_ns <= both.most_ns ? both : observed;
     ASSERT(lag->least_ns <= lag->most_ns);
     env->members[member].ping_us = MAX((env->now.ns - asked_ns) / 1000, (uint64_t)1);
-    histogram_add(&env->stats.ping_round_trips, env->members[member].ping_us);
+    duration_histogram_add(&env->stats.ping_round_trips, env->members[member].ping_us);
 }
 
 void member_on_response(struct env *env, uint16_t member, enum latency_kind kind, uint64_t id)
@@ -47,7 +47,8 @@ void member_on_response(struct env *env, uint16_t member, enum latency_kind kind
 
     ASSERT(member < env->options.members_count);
     if (latency_is_timing(latency, id)) {
-        histogram_add(&env->stats.round_trips[kind], (env->now.ns - latency->timed_ns) / 1000);
+        duration_histogram_add(&env->stats.round_trips[kind],
+                               (env->now.ns - latency->timed_ns) / 1000);
         latency_received(latency, id, env->now.ns);
     }
 }

@@ -45,7 +45,7 @@ static void finish(struct txn_op *op, enum txn_outcome outcome)
         service->reply.watch = 0;
     }
     service->reply.outcome = outcome;
-    service->reply.disk_us = txn_op_disk_us(op);
+    service->reply.disk_us = txn_op_charge_wait(op);
     txn_call_reply(participant->calls, service->caller, &service->reply);
     txn_op_free(op);
 }

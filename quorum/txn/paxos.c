@@ -66,7 +66,7 @@ static void finish(struct proposer *proposer, struct txn_paxos_result result)
     ASSERT(!proposer->finished);
     ASSERT(!result.deleted || result.value.size == 0);
     proposer->finished = true;
-    result.disk_us = txn_op_disk_us(&proposer->op);
+    result.disk_us = txn_op_charge_wait(&proposer->op);
     if (!proposer->is_coordinator) {
         txn_watch_end(proposer->watches, proposer->proposal.watch);
     }

@@ -24,7 +24,6 @@ enum {
 static void round_begin(struct txn_op *op, const struct object *object);
 static void round_check(struct txn_op *op);
 static void on_timer(void *context, struct timer *timer);
-static uint32_t self_bit(const struct txn_op *op);
 
 /* -- Operations. */
 
@@ -69,21 +68,6 @@ void txn_op_free(struct txn_op *op)
     mem_free(op);
 }
 
-/* Charge the time since the last call to what the operation is waiting for. */
-static void charge_wait(struct txn_op *op)
-{
-    bool syncing = op->in_round && !op->restart && (self_bit(op) & ~op->counted) != 0;
-
-    stopwatch_charge(&op->stopwatch, op->ops->env->now.ns,
-                     op->loading || syncing ? WAIT_DISK : WAIT_REPLICA);
-}
-
-uint32_t txn_op_disk_us(struct txn_op *op)
-{
-    charge_wait(op);
-    return op->stopwatch.waits.us[WAIT_DISK];
-}
-
 bool txn_ops_is_ready(const struct txn_ops *ops, uint16_t partition)
 {
     const struct vnodes *vnodes = &ops->layer->vnodes;
@@ -114,7 +98,7 @@ static void load(struct txn_op *op)
     struct vnode_layer *layer = op->ops->layer;
     struct object object;
 
-    charge_wait(op);
+    (void)txn_op_charge_wait(op);
     /* A proposal that was sent must be seen through, or its outcome would be uncertain. */
     if (op->in_round && op->round == TXN_ROUND_VOTE && !op->rebuilt &&
         op->ops->env->replicas[op->partition].self < 0) {
@@ -212,6 +196,15 @@ static uint32_t self_bit(const struct txn_op *op)
     int self = op->ops->env->replicas[op->partition].self;
 
     return self >= 0 ? 1U << self : 0;
+}
+
+uint32_t txn_op_charge_wait(struct txn_op *op)
+{
+    bool syncing = op->in_round && !op->restart && (self_bit(op) & ~op->counted) != 0;
+    enum wait_cause cause = op->loading || syncing ? WAIT_DISK : WAIT_REPLICA;
+
+    stopwatch_charge(&op->stopwatch, op->ops->env->now.ns, cause);
+    return op->stopwatch.waits.us[WAIT_DISK];
 }
 
 enum txn_outcome txn_op_admit(const struct txn_op *op, bool small)
@@ -359,7 +352,7 @@ static void on_durable(void *context, const struct durable_waiter *waiter)
     struct txn_op *op = find_round(context, waiter->id);
 
     if (op != NULL) {
-        charge_wait(op);
+        (void)txn_op_charge_wait(op);
         op->counted |= self_bit(op);
         round_check(op);
     }

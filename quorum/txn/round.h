@@ -95,8 +95,9 @@ void *txn_op_new(struct txn_ops *ops, size_t size, struct bytes key, uint64_t de
                  void (*fail)(struct txn_op *op, enum txn_outcome outcome));
 /* Free an operation. */
 void txn_op_free(struct txn_op *op);
-/* Return the microseconds for which the operation has waited for this node's disk so far. */
-uint32_t txn_op_disk_us(struct txn_op *op);
+/* Charge the time since the last call to what the operation is waiting for. Return the microseconds
+ * for which it has waited for this node's disk in all. */
+uint32_t txn_op_charge_wait(struct txn_op *op);
 /* Load our record, and call `next` or `fail`, possibly before this returns. */
 void txn_op_load(struct txn_op *op, txn_step *next);
 /* As txn_op_load, after `delay_ns`. */
