@@ -400,6 +400,7 @@ static void on_second(uv_timer_t *handle)
     disk_stats(&server->disk, &stats.storage);
     disk_check(&server->disk, &stats.storage);
     stats.syncs = stats.storage.syncs;
+    stats.fsyncs = disk_fsyncs(&server->disk);
     struct event event = {.type = EVENT_STATS, .stats = &stats};
     server->unchecked_bytes = 0;
     step_all(server, &event);

@@ -53,6 +53,7 @@ void *txn_op_new(struct txn_ops *ops, size_t size, struct bytes key, uint64_t de
     op->partition = partition_of_key(ops->env, key);
     op->deadline_ns = deadline_ns;
     op->fail = fail;
+    op->stopwatch = stopwatch_start(ops->env->now.ns);
     op->timer = (struct timer){.fire = on_timer, .context = op};
     list_push_back(&ops->all, &op->link);
     return op;
@@ -97,6 +98,7 @@ static void load(struct txn_op *op)
     struct vnode_layer *layer = op->ops->layer;
     struct object object;
 
+    (void)txn_op_charge_wait(op);
     /* A proposal that was sent must be seen through, or its outcome would be uncertain. */
     if (op->in_round && op->round == TXN_ROUND_VOTE && !op->rebuilt &&
         op->ops->env->replicas[op->partition].self < 0) {
@@ -194,6 +196,15 @@ static uint32_t self_bit(const struct txn_op *op)
     int self = op->ops->env->replicas[op->partition].self;
 
     return self >= 0 ? 1U << self : 0;
+}
+
+uint32_t txn_op_charge_wait(struct txn_op *op)
+{
+    bool syncing = op->in_round && !op->restart && (self_bit(op) & ~op->counted) != 0;
+    enum wait_cause cause = op->loading || syncing ? WAIT_DISK : WAIT_REPLICA;
+
+    stopwatch_charge(&op->stopwatch, op->ops->env->now.ns, cause);
+    return op->stopwatch.waits.us[WAIT_DISK];
 }
 
 enum txn_outcome txn_op_admit(const struct txn_op *op, bool small)
@@ -341,6 +352,7 @@ static void on_durable(void *context, const struct durable_waiter *waiter)
     struct txn_op *op = find_round(context, waiter->id);
 
     if (op != NULL) {
+        (void)txn_op_charge_wait(op);
         op->counted |= self_bit(op);
         round_check(op);
     }
