@@ -164,8 +164,9 @@ static const char *missing_members_reason(const struct view_cache *cache)
     for (uint16_t i = 0; i < members->count && size < 400; i++) {
         const struct link_peer *peer = &cache->links->peers[i];
         bool is_behind = cache->identity->phase != PHASE_EMPTY && peer->status.phase == PHASE_EMPTY;
+        bool is_silent = cache->view.users == USERS_UNCONFIRMED && !peer->live;
         bool is_missing = i != members->self && !member_table_has_left(members, i) &&
-                          (peer->connection == NULL || is_behind);
+                          (peer->connection == NULL || is_behind || is_silent);
         if (is_missing || peer->status.rebuilding) {
             named++;
             dialers += i < members->self && peer->connection == NULL;
@@ -208,7 +209,9 @@ static const char *not_ready_reason(const struct view_cache *cache)
     if (rejoin_is_listening(cache->rejoin)) {
         return "starting for the first time, and checking whether a cluster already knows it";
     }
-    return missing_members_reason(cache);
+    return arena_printf(&env->step, "%s%s", missing_members_reason(cache),
+                        cache->view.users == USERS_UNCONFIRMED ? " (its users are unconfirmed)"
+                                                               : "");
 }
 
 /* -- The snapshot. */
@@ -320,13 +323,15 @@ const struct view *view_cache_get(struct view_cache *cache)
     view->rebuilding = durability->rebuilding;
     view->needs_recovery =
         durability->rebuilding && (durability->no_replicas || durability->deadlocked);
-    view->serving = env->state == NODE_SERVING && !view->rebuilding && !view->has_duplicate;
+    view->users = user_sync_state(cache->user_sync);
+    view->serving = env->state == NODE_SERVING && !view->rebuilding && !view->has_duplicate &&
+                    view->users == USERS_CURRENT;
     view->ready = view->serving && cache->had_quorum;
     view->waiting = view->ready ? NULL : not_ready_reason(cache);
-    view->store_epoch = durability->marker.epoch;
+    view->identity.store_epoch = durability->marker.epoch;
     memcpy(view->cluster_id, cache->identity->cluster_id, sizeof(view->cluster_id));
     memcpy(view->context_key, cache->identity->token_key, sizeof(view->context_key));
-    view->actor = cache->actor->id;
+    view->identity.actor = cache->actor->id;
     view->disk_space = cache->disk_space->level;
     view->newest_epoch = quorum_newest_epoch(env->quorum);
     quorum_effective(env->quorum, &n, &r, &w);

@@ -169,6 +169,9 @@ static const struct option OPTIONS[] = {
      "File with the client password, as an alternative to requirepass."},
     {"users-file", KIND_TEXT, FIELD(users_file), 0, 0, "", NULL,
      "File with ACL users, one per line, in the format of ACL LIST."},
+    {"users-max-stale-ms", KIND_NUMBER, FIELD(users_max_stale_ms), 0, 86400000, "0", NULL,
+     "A node that has reached fewer than half of the members for this long stops serving, because "
+     "it may have missed a change of users. 0 disables the limit."},
     {"allow-open", KIND_CHOICE, FIELD(allow_open), 0, 0, "no", ALLOW_OPENS,
      "Allow listening on a non-loopback address without a password or secret: never (no), for "
      "http-listen only (http), or for all ports (yes)."},
@@ -205,7 +208,7 @@ static const struct option OPTIONS[] = {
     {"max-request-bytes", KIND_SIZE, FIELD(max_request_bytes), KB, GB, "128mb", NULL,
      "Maximum size of a command with all its arguments."},
     {"cache-bytes", KIND_SIZE, FIELD(cache_bytes), MB, 1024 * GB, "auto", NULL,
-     "Memory for caches; half of it is the RocksDB block cache. auto uses an eighth of the usable "
+     "Memory for the record cache and RocksDB's indexes. auto uses an eighth of the usable "
      "memory."},
     {"write-buffer-bytes", KIND_SIZE, FIELD(write_buffer_bytes), 64 * KB, GB, "32mb", NULL,
      "Size of a RocksDB memtable."},

@@ -244,6 +244,7 @@ TEST(every_key_has_its_default)
         {"tls-http", "no"},
         {"requirepass-file", ""},
         {"users-file", ""},
+        {"users-max-stale-ms", "0"},
         {"requirepass", ""},
         {"allow-open", "no"},
         {"log-level", "info"},
