@@ -1,7 +1,8 @@
 #include "node/command/admin/config.h"
 
-#include "node/acl/acl.h"
+#include "node/acl/catalog.h"
 #include "node/command/admin/output_limits.h"
+#include "node/command/admin/users.h"
 #include "node/config/address.h"
 #include "node/config/redis_settings.h"
 #include "node/info/audit.h"
@@ -17,7 +18,8 @@ static const struct {
     const char *name, *key;
 } ALIASES[] = {{"maxclients", "max-clients"}, {"dir", "data-dir"}};
 
-/* The options that CONFIG SET can change. The code reads them at every use and keeps no copy. */
+/* The options that CONFIG SET can change. The code reads them at every use and keeps no copy,
+ * except for the tls-* options, which apply_tls() passes to the shell. */
 static const char *const CHANGEABLE[] = {
     "max-clients",
     "max-value-bytes",
@@ -30,6 +32,7 @@ static const char *const CHANGEABLE[] = {
     "pubsub-output-soft-bytes",
     "pubsub-output-soft-ms",
     "requirepass",
+    "users-max-stale-ms",
     "disk-reserve",
     "slowlog-log-slower-than",
     "slowlog-max-len",
@@ -43,6 +46,10 @@ static const char *const CHANGEABLE[] = {
     "latency-tracking",
     "latency-tracking-info-percentiles",
     "timeout",
+    "tls-cert-file",
+    "tls-key-file",
+    "tls-ca-cert-file",
+    "tls-auth-clients",
 };
 
 struct config_state {
@@ -449,6 +456,51 @@ static bool check_names(struct invocation *in)
     return true;
 }
 
+/* Load the certificate again if the command names a tls-* option, even with its current value.
+ * Return false after replying with an error. */
+static bool apply_tls(struct invocation *in, const struct options_tls *tls, struct buf *error)
+{
+    const struct tls_loader *loader = &in->clients->io.tls_loader;
+    bool is_on = in->clients->options->tls.cert_file[0] != '\0';
+    const char *name = NULL;
+
+    for (uint32_t i = 2; i < in->argc && name == NULL; i += 2) {
+        const char *key = lower_text(&in->clients->arena, in->argv[i]);
+        name = strncmp(key, "tls-", 4) == 0 ? key : NULL;
+    }
+    if (name == NULL) {
+        return true;
+    }
+    if (is_on != (tls->cert_file[0] != '\0')) {
+        refuse_set(in, name, "turning TLS on or off requires a restart");
+        return false;
+    }
+    if (is_on && loader->load != NULL && !loader->load(loader->context, tls, error)) {
+        refuse_set(in, name,
+                   arena_printf(&in->clients->arena, "Unable to update TLS configuration: %.*s",
+                                (int)error->size, (const char *)error->data));
+        return false;
+    }
+    return true;
+}
+
+/* Reply to a CONFIG SET that has been applied. Once ACL SETUSER has changed the user "default",
+ * requirepass has no effect by itself, so the password is changed for the whole cluster. */
+static enum run finish_set(struct invocation *in, bool password_has_changed)
+{
+    const char *password = in->clients->options->requirepass;
+    bool sets_password = password_has_changed;
+
+    for (uint32_t i = 2; i < in->argc; i += 2) { /* The command may be a retry. */
+        sets_password |= password[0] != '\0' && bytes_equal_nocase(in->argv[i], "requirepass");
+    }
+    if (sets_password && acl_catalog_has(in->clients->acl, BYTES_LITERAL("default"))) {
+        return users_set_default_password(in, password);
+    }
+    reply_ok(&in->reply);
+    return RUN_REPLIED;
+}
+
 enum run run_config_set(struct invocation *in)
 {
     enum { PAIRS_MAX = 64 };
@@ -476,20 +528,19 @@ enum run run_config_set(struct invocation *in)
                            (const char *)error.data);
         ok = false;
     }
+    ok = ok && apply_tls(in, &changed->options.tls, &error);
     if (ok) {
         audit_log_command(in);
         if (has_changed) {
-            acl_set_password(in->clients->acl,
-                             password); /* An unchanged value keeps ACL SETUSER's rules. */
+            acl_catalog_configure_password(in->clients->acl, password);
         }
         *in->clients->options = changed->options;
         limits_on_options_changed(in->clients); /* `timeout` may have been lowered. */
         in->clients->config->redis_settings = changed->redis_settings;
-        reply_ok(&in->reply);
     }
     buf_release(&error);
     mem_free(changed);
-    return RUN_REPLIED;
+    return ok ? finish_set(in, has_changed) : RUN_REPLIED;
 }
 
 enum run run_config_rewrite(struct invocation *in)
