@@ -49,7 +49,7 @@ folder_library(rf_storage_rocks FILES ${STORAGE_ROCKS_FILES}
 # Each folder of quorum/ is a library that links only the one below it, so a test of one folder fails
 # to link if that folder calls upward.
 set(below rf_ring)
-foreach(folder record env vnode notify blob replica coordinator txn multikey transfer repair scrub)
+foreach(folder record env vnode notify blob replica coordinator txn multikey transfer repair scrub snapshot)
   file(GLOB files CONFIGURE_DEPENDS quorum/${folder}/*.c)
   folder_library(rf_quorum_${folder} FILES ${files} LINK ${below})
   set(below rf_quorum_${folder})

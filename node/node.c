@@ -81,6 +81,9 @@ static void on_timer(struct node *node)
     if (quorum_deadline_ns(env->quorum) <= env->now.ns) {
         quorum_on_timer(env->quorum, env->now);
     }
+    if (snapshots_deadline_ns(&node->snapshots) <= env->now.ns) {
+        snapshots_on_timer(node);
+    }
     liveness_on_timer(&node->liveness);
     shutdown_step(node);
 }
@@ -92,6 +95,7 @@ static uint64_t next_deadline_ns(const struct node *node)
     }
     uint64_t deadline_ns = MIN(node->links.tick_at_ns, liveness_deadline_ns(&node->liveness));
     deadline_ns = MIN(deadline_ns, clients_deadline_ns(node->clients));
+    deadline_ns = MIN(deadline_ns, snapshots_deadline_ns(&node->snapshots));
     return MIN(deadline_ns, quorum_deadline_ns(node->env.quorum));
 }
 
@@ -138,8 +142,34 @@ static void on_scan(struct node *node, const struct event_disk_scan *scan)
     for (size_t i = 0; i < scan->entries_count; i++) {
         entries[i] = (struct quorum_scanned){scan->entries[i].key, scan->entries[i].value};
     }
-    quorum_on_scan(env->quorum, env->now, scan->id, scan->err, entries, scan->entries_count,
-                   scan->more);
+    if (!snapshots_on_scan(node, scan, entries)) {
+        quorum_on_scan(env->quorum, env->now, scan->id, scan->err, entries, scan->entries_count,
+                       scan->more);
+    }
+}
+
+static void on_read(struct node *node, const struct event_disk_read *read)
+{
+    if (!snapshots_on_read(node, read)) {
+        quorum_on_read(node->env.quorum, node->env.now, read->id, read->err, read->value);
+    }
+}
+
+/* Act on the durable commits that no barrier holds back, and take the requested snapshots. Either
+ * can run client commands, which can lead to more of both. */
+static void advance_commits(struct node *node)
+{
+    while (node->env.state != NODE_STOPPED) {
+        uint64_t durable = snapshots_take_durable(node);
+        if (durable != 0) {
+            on_durable(node, durable);
+        } else if (snapshots_are_requested(&node->snapshots)) {
+            on_batch_end(node);
+            snapshots_create(node);
+        } else {
+            return;
+        }
+    }
 }
 
 static void on_stats(struct node *node, const struct shell_stats *stats)
@@ -271,14 +301,13 @@ static void dispatch(struct node *node, const struct event *event)
         on_http_request(node, event->http_request.path);
         return;
     case EVENT_DISK_READ:
-        quorum_on_read(node->env.quorum, now, event->disk_read.id, event->disk_read.err,
-                       event->disk_read.value);
+        on_read(node, &event->disk_read);
         return;
     case EVENT_DISK_SCAN:
         on_scan(node, &event->disk_scan);
         return;
     case EVENT_DURABLE:
-        on_durable(node, event->durable.sequence);
+        snapshots_on_durable(&node->snapshots, event->durable.sequence);
         return;
     case EVENT_STATS:
         on_stats(node, event->stats);
@@ -299,6 +328,7 @@ static void handle(struct node *node, const struct event *event)
     if (!shutdown_is_final(node) || event->type == EVENT_BATCH_END ||
         event->type == EVENT_DURABLE) {
         dispatch(node, event);
+        advance_commits(node);
     }
     topology_catch_up(&node->topology);
     link_flush(&node->links);

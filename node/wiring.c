@@ -274,14 +274,14 @@ static void io_scan(void *context, uint64_t id, struct bytes from, struct bytes 
                     uint32_t entries_max, uint32_t bytes_max)
 {
     node_env_scan(env_of(context), id,
-                  &(struct storage_range){STORAGE_DATA, from, to, entries_max, bytes_max});
+                  &(struct storage_range){STORAGE_DATA, 0, from, to, entries_max, bytes_max});
 }
 
 static void io_scan_hints(void *context, uint64_t id, struct bytes from, struct bytes to,
                           uint32_t entries_max, uint32_t bytes_max)
 {
     node_env_scan(env_of(context), id,
-                  &(struct storage_range){STORAGE_HINT, from, to, entries_max, bytes_max});
+                  &(struct storage_range){STORAGE_HINT, 0, from, to, entries_max, bytes_max});
 }
 
 static void io_log(void *context, int level, const char *text)
@@ -497,6 +497,12 @@ static void client_count(void *context, uint32_t timeout_ms, uint64_t token)
     quorum_count_keys(client_quorum(context), env_of(context)->now, timeout_ms, token);
 }
 
+static void client_snapshot(void *context, uint64_t client, const struct snapshot_request *request,
+                            uint64_t token)
+{
+    snapshots_on_request(node_of(context), client, request, token);
+}
+
 static void client_verify(void *context, uint32_t first, uint32_t last, struct verify_result *out)
 {
     quorum_verify(client_quorum(context), env_of(context)->now, first, last, out);
@@ -582,6 +588,7 @@ void wiring_create_clients(struct node *node, uint64_t seed)
         .plan = client_plan,
         .recover = client_recover,
         .view = client_view,
+        .snapshot = client_snapshot,
         .verify = client_verify,
         .scrub = client_scrub,
         .repair = client_repair,

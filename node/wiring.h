@@ -5,7 +5,8 @@
  * implements.
  *
  *     node.c       dispatches events               startup.c    loads the store
- *     frames.c     dispatches frames from peers    shutdown.c   stops gracefully */
+ *     frames.c     dispatches frames from peers    shutdown.c   stops gracefully
+ *     snapshots.c  holds snapshots for backups */
 #pragma once
 
 #include "node/cluster/dry_run.h"
@@ -15,6 +16,7 @@
 #include "node/frames.h"
 #include "node/peer/subscriber_count.h"
 #include "node/shutdown.h"
+#include "node/snapshots.h"
 #include "node/startup.h"
 
 /* The modules are listed from the bottom up. */
@@ -63,6 +65,7 @@ struct node {
     struct frames frames;
     struct startup startup;
     struct shutdown shutdown;
+    struct snapshots snapshots;
 };
 
 /* Connect and initialize the modules of a zeroed node, except the quorum layer and the client side,

@@ -2,6 +2,7 @@
 #include "quorum/maintenance.h"
 
 #include "quorum/modules.h"
+#include "quorum/snapshot/description.h"
 #include "quorum/replica/actor_fence.h"
 #include "quorum/scrub/rebuild_turn.h"
 #include "quorum/vnode/vnodes.h"
@@ -62,4 +63,11 @@ bool quorum_rebuild(struct quorum *quorum, struct now now, uint16_t partition)
     bool result = rebuild_request(&quorum->scrub, partition);
     env_leave(&quorum->env);
     return result;
+}
+
+void quorum_describe_snapshot(struct quorum *quorum, struct now now, const uint8_t cluster_id[16],
+                              struct buf *out)
+{
+    env_set_now(&quorum->env, now);
+    snapshot_description_encode(&quorum->vnode, cluster_id, out);
 }

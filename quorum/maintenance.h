@@ -1,4 +1,4 @@
-/* quorum/maintenance.h - scrubs and rebuilds on an operator's request, and the steps of actor GC.
+/* quorum/maintenance.h - scrubs, rebuilds and snapshots for an operator, and the steps of actor GC.
  *
  * ring/generation.h describes actor GC, and scrub/actor_gc.h its precondition. */
 #pragma once
@@ -32,3 +32,7 @@ uint32_t quorum_scrub(struct quorum *quorum, struct now now, uint16_t first, uin
 /* Mark this node's copy of a partition for rebuild, even if it looks intact. See rebuild_request in
  * scrub/rebuild_turn.h for the result. */
 bool quorum_rebuild(struct quorum *quorum, struct now now, uint16_t partition);
+/* Append the description of a snapshot of the store (snapshot/description.h). The open batch must
+ * be empty. */
+void quorum_describe_snapshot(struct quorum *quorum, struct now now, const uint8_t cluster_id[16],
+                              struct buf *out);

@@ -28,6 +28,7 @@ struct rocks {
     rocksdb_readoptions_t *read_all, *read_memory;
     rocksdb_writeoptions_t *write;
     rocksdb_writebatch_t *batch; /* The open batch. Only the event loop uses it. */
+    const rocksdb_snapshot_t *snapshots[STORAGE_SNAPSHOTS_MAX]; /* By number - 1; NULL: none. */
     bool sync;
     struct rocks_counters counters;
     struct rocks_failures failures;
@@ -225,6 +226,10 @@ static rocksdb_iterator_t *iterator_of(struct rocks *rocks, const struct storage
 {
     rocksdb_readoptions_set_fill_cache(options, 0);
     rocksdb_readoptions_set_total_order_seek(options, 1);
+    if (range->snapshot != 0) {
+        ASSERT(rocks->snapshots[range->snapshot - 1] != NULL);
+        rocksdb_readoptions_set_snapshot(options, rocks->snapshots[range->snapshot - 1]);
+    }
     if (range->to.size > 0) {
         rocksdb_readoptions_set_iterate_upper_bound(options, (const char *)range->to.data,
                                                     range->to.size);
@@ -326,10 +331,24 @@ static const char *failure(struct storage *storage)
     return rocks_failure_message(&rocks_of(storage)->failures);
 }
 
+void rocks_set_snapshot(struct storage *storage, uint32_t number, bool is_held)
+{
+    struct rocks *rocks = rocks_of(storage);
+
+    ASSERT(number - 1 < STORAGE_SNAPSHOTS_MAX);
+    if (rocks->snapshots[number - 1] != NULL) {
+        rocksdb_release_snapshot(rocks->db.handle, rocks->snapshots[number - 1]);
+    }
+    rocks->snapshots[number - 1] = is_held ? rocksdb_create_snapshot(rocks->db.handle) : NULL;
+}
+
 static void rocks_close(struct storage *storage)
 {
     struct rocks *rocks = rocks_of(storage);
 
+    for (uint32_t number = 1; number <= STORAGE_SNAPSHOTS_MAX; number++) {
+        rocks_set_snapshot(storage, number, false);
+    }
     rocksdb_writebatch_destroy(rocks->batch);
     rocks_db_close(&rocks->db);
     rocksdb_readoptions_destroy(rocks->read_all);

@@ -56,6 +56,9 @@ struct rocks_options {
 MUST_CHECK enum err rocks_open(const struct rocks_options *options, struct storage **out,
                                struct buf *message);
 
+/* Take or release snapshot `number`, from 1 to STORAGE_SNAPSHOTS_MAX. A snapshot holds the commits
+ * so far, and keeps their disk space in use. No scan of it may be running when it is released. */
+void rocks_set_snapshot(struct storage *storage, uint32_t number, bool is_held);
 /* Enable or disable automatic compaction. Running compactions finish. Return OK or ERR_IO. */
 MUST_CHECK enum err rocks_set_compaction(struct storage *storage, bool on);
 /* If `on`, compact each new level-0 file at once instead of waiting for several. Return OK or

@@ -38,8 +38,11 @@ struct storage_entry {
     struct bytes key, value;
 };
 
+enum { STORAGE_SNAPSHOTS_MAX = 4 };
+
 struct storage_range {
     enum storage_family family;
+    uint32_t snapshot;  /* The number of a snapshot (rocks.h), or 0 for the latest commit. */
     struct bytes from;  /* First key, inclusive. */
     struct bytes to;    /* Exclusive. Empty means the end of the family. */
     size_t entries_max; /* Maximum number of entries; greater than 0. */

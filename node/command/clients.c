@@ -226,6 +226,11 @@ void clients_on_ended(struct clients *clients, struct now now, uint64_t client)
     }
 }
 
+bool clients_is_open(const struct clients *clients, uint64_t client)
+{
+    return sessions_find(clients, client) != NULL;
+}
+
 void clients_on_closed(struct clients *clients, struct now now, uint64_t client)
 {
     struct session *session = sessions_find(clients, client);
@@ -280,6 +285,17 @@ void clients_on_listed(struct clients *clients, struct now now, uint64_t token,
 
     if (enter_query(clients, now, token, &ended)) {
         ended.query.on_listed(ended.call, result);
+        leave(clients);
+    }
+}
+
+void clients_on_snapshot(struct clients *clients, struct now now, uint64_t token,
+                         const struct snapshot_reply *reply)
+{
+    struct inflight_entry ended;
+
+    if (enter_query(clients, now, token, &ended)) {
+        ended.query.on_snapshot(ended.call, reply);
         leave(clients);
     }
 }

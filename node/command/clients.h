@@ -27,6 +27,7 @@
 #include "node/env/view.h"
 
 struct clients;
+struct snapshot_reply;
 
 /* Create the client side of a node that starts at `now`. `options` is borrowed and must be valid;
  * CONFIG SET changes it. `io` is copied. `seed` keys the hash tables. */
@@ -51,6 +52,8 @@ void clients_on_blocked(struct clients *clients, struct now now, uint64_t client
 void clients_on_ended(struct clients *clients, struct now now, uint64_t client);
 /* Report that a connection is gone. Its operations in flight continue. */
 void clients_on_closed(struct clients *clients, struct now now, uint64_t client);
+/* Return true if the connection is open. */
+bool clients_is_open(const struct clients *clients, uint64_t client);
 
 /* ---- Results ---- */
 
@@ -76,6 +79,9 @@ void clients_on_listed(struct clients *clients, struct now now, uint64_t token,
 /* Deliver the result of clients_io.count. */
 void clients_on_counted(struct clients *clients, struct now now, uint64_t token,
                         const struct count_result *result);
+/* Deliver the result of clients_io.snapshot. */
+void clients_on_snapshot(struct clients *clients, struct now now, uint64_t token,
+                         const struct snapshot_reply *reply);
 /* Deliver the subscriber counts of the other nodes, one for each channel of the query. */
 void clients_on_subscriber_counts(struct clients *clients, struct now now, uint64_t token,
                                   const uint64_t *counts);

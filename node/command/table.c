@@ -16,6 +16,8 @@
 #include "node/command/admin/memory.h"
 #include "node/command/admin/monitor.h"
 #include "node/command/admin/scrub.h"
+#include "node/command/admin/snapshot.h"
+#include "quorum/snapshot/request.h"
 #include "node/command/admin/server.h"
 #include "node/command/admin/slowlog.h"
 #include "node/command/admin/syntax.h"

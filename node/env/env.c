@@ -93,8 +93,9 @@ void node_env_scan(struct node_env *env, uint64_t id, const struct storage_range
     struct effect *effect = node_env_effect(env, EFFECT_DISK_SCAN);
 
     effect->disk_scan.id = id;
-    effect->disk_scan.range =
-        (struct storage_range){range->family, from, to, range->entries_max, range->bytes_max};
+    effect->disk_scan.range = *range;
+    effect->disk_scan.range.from = from;
+    effect->disk_scan.range.to = to;
 }
 
 void node_env_put_meta(struct node_env *env, struct bytes name, const void *data, size_t size)

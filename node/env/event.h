@@ -229,6 +229,7 @@ enum effect_type {
     EFFECT_LOG,
     EFFECT_STOPPED, /* The shutdown after EVENT_STOP is complete: exit with status 0. */
     EFFECT_FATAL,
+    EFFECT_DISK_SNAPSHOT,
 };
 
 /* Append bytes to the output of a client. */
@@ -308,6 +309,12 @@ struct effect_disk_commit {
     const struct commit_marker *commit_marker;
 };
 
+/* Take or release a snapshot of all earlier commits and of the large values that they refer to. */
+struct effect_disk_snapshot {
+    uint32_t number; /* 1 to STORAGE_SNAPSHOTS_MAX. */
+    bool is_held;
+};
+
 /* The store is corrupt: move it aside and restart the node with an empty store. */
 struct effect_disk_corrupt {
     const char *what; /* A string constant that names the unreadable part. */
@@ -348,6 +355,7 @@ struct effect {
         struct effect_disk_put disk_put;
         struct effect_disk_delete disk_delete;
         struct effect_disk_commit disk_commit;
+        struct effect_disk_snapshot disk_snapshot;
         struct effect_disk_corrupt disk_corrupt;
         struct effect_rejoin rejoin;
         struct effect_log log;

@@ -13,6 +13,7 @@
 #include "ring/place.h"
 
 struct refbuf;
+struct snapshot_request;
 
 /* The state of one member according to gossip. */
 struct verdict {
@@ -174,6 +175,9 @@ struct clients_io {
     void (*list)(void *context, const struct list_query *query, uint64_t token);
     /* Count the keys of the cluster. */
     void (*count)(void *context, uint32_t timeout_ms, uint64_t token);
+    /* Take or read the connection's snapshot of the store. The answer is clients_on_snapshot. */
+    void (*snapshot)(void *context, uint64_t client, const struct snapshot_request *request,
+                     uint64_t token);
     /* Report whether the replicas of the slots first..last are known to be identical. */
     void (*verify)(void *context, uint32_t first, uint32_t last, struct verify_result *out);
     /* Scrub the partitions first..last; see quorum_scrub. */

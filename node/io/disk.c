@@ -5,6 +5,7 @@
 #include "base/mutant.h"
 #include "node/io/ballast.h"
 #include "node/io/datadir.h"
+#include "storage/rocks.h"
 
 enum {
     RECORD_SLACK = 1024 * 1024,
@@ -132,9 +133,13 @@ static void chunk_delete(struct disk *disk, struct bytes key)
 }
 
 /* Delete the files whose removal is covered by the commit `synced`. An acknowledged but unsynced
- * commit is not enough: a power failure could bring the reference back. */
+ * commit is not enough: a power failure could bring the reference back. A snapshot that lacks
+ * the removal keeps the file too. */
 static void remove_unreferenced(struct disk *disk, uint64_t synced)
 {
+    for (unsigned i = 0; i < STORAGE_SNAPSHOTS_MAX; i++) {
+        synced = disk->snapshots[i] == 0 ? synced : MIN(synced, disk->snapshots[i] - 1);
+    }
     while (!list_empty(&disk->removals)) {
         struct removal *first = CONTAINER_OF(disk->removals.next, struct removal, link);
         if (first->after >= synced) {
@@ -482,6 +487,15 @@ void disk_scan(struct disk *disk, uint64_t id, const struct storage_range *range
         list_push_back(&disk->scans_waiting, &task->link);
     } else {
         scan_start(task);
+    }
+}
+
+void disk_snapshot(struct disk *disk, const struct effect_disk_snapshot *effect)
+{
+    rocks_set_snapshot(disk->storage, effect->number, effect->is_held);
+    disk->snapshots[effect->number - 1] = effect->is_held ? disk->committed + 1 : 0;
+    if (!effect->is_held) {
+        wake_send(&disk->wake_loop); /* on_synced deletes the files that the snapshot has kept. */
     }
 }
 

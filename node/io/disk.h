@@ -49,6 +49,8 @@ struct disk {
     uint64_t compaction_log_ns;  /* Earliest time to log another failed compaction. */
     struct list removals;        /* Files of large values to delete after a later commit. */
     uv_timer_t interval;         /* Requests syncs unless `sync` is always. */
+    /* By snapshot number - 1: the first commit that the snapshot lacks, or 0 if it is not held. */
+    uint64_t snapshots[STORAGE_SNAPSHOTS_MAX];
 
     uv_thread_t thread;
     struct wake wake_loop;
@@ -79,6 +81,8 @@ void disk_read(struct disk *disk, uint64_t id, enum storage_family family, struc
 void disk_read_chunk(struct disk *disk);
 /* Scan a range once the open batch has been committed. EVENT_DISK_SCAN follows. */
 void disk_scan(struct disk *disk, uint64_t id, const struct storage_range *range);
+/* Take or release a snapshot. The files of its large values are kept until it is released. */
+void disk_snapshot(struct disk *disk, const struct effect_disk_snapshot *effect);
 /* Get the statistics of the store. `disk_bytes` includes the files of large values. */
 void disk_stats(struct disk *disk, struct storage_stats *stats);
 /* End the process if RocksDB's background work has failed, and log compactions that ran out of

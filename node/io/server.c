@@ -105,6 +105,9 @@ static void execute_disk(struct server *server, const struct effect *effect)
     case EFFECT_DISK_COMMIT:
         disk_commit(&server->disk, effect->disk_commit.sequence, effect->disk_commit.commit_marker);
         break;
+    case EFFECT_DISK_SNAPSHOT:
+        disk_snapshot(&server->disk, &effect->disk_snapshot);
+        break;
     default:
         ASSERT(false);
     }
@@ -145,6 +148,7 @@ static void execute(struct server *server, const struct effect *effect)
     case EFFECT_DISK_PUT:
     case EFFECT_DISK_DELETE:
     case EFFECT_DISK_COMMIT:
+    case EFFECT_DISK_SNAPSHOT:
         execute_disk(server, effect);
         break;
     case EFFECT_DISK_CORRUPT:

@@ -7,6 +7,8 @@
 
 #include "node/session/env.h"
 
+struct snapshot_reply;
+
 struct inflight_entry {
     struct call *call; /* NULL if the entry is free. */
     uint32_t part;     /* Passed back to call->on_op. */
@@ -26,6 +28,7 @@ struct inflight_entry {
             void (*on_counted)(struct call *, const struct count_result *);
             void (*on_txn)(struct call *, const struct txn_result *);
             void (*on_subscribers)(struct call *, const uint64_t *counts);
+            void (*on_snapshot)(struct call *, const struct snapshot_reply *);
         } query;
     };
     bool is_query;

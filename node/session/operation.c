@@ -7,6 +7,7 @@
 #include "node/session/invocation.h"
 #include "node/session/keyspace_events.h"
 #include "node/session/large_value.h"
+#include "quorum/snapshot/request.h"
 
 /* ---- Operations on one key ---- */
 
@@ -175,6 +176,21 @@ void operation_count(struct call *call, uint32_t timeout_ms,
     }
     entry->query.on_counted = on_counted;
     io->count(io->context, timeout_ms, token);
+}
+
+void operation_snapshot(struct call *call, const struct snapshot_request *request,
+                        void (*on_snapshot)(struct call *, const struct snapshot_reply *))
+{
+    const struct clients_io *io = &call->clients->io;
+    uint64_t token;
+    struct inflight_entry *entry = add_query(call, &token);
+
+    if (entry == NULL) {
+        on_snapshot(call, &(struct snapshot_reply){.error = "BUSY too many requests in flight"});
+        return;
+    }
+    entry->query.on_snapshot = on_snapshot;
+    io->snapshot(io->context, call->session->id, request, token);
 }
 
 void operation_transact(struct call *call, const struct txn_request *request,

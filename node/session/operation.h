@@ -11,6 +11,7 @@
 #include "node/session/env.h"
 
 struct invocation;
+struct snapshot_reply;
 
 /* Return an operation on the encoded key `key`, which is borrowed, with the call's consistency
  * options. */
@@ -36,6 +37,9 @@ void operation_list(struct call *call, const struct list_query *query,
 /* Request the number of keys in each database of the cluster. */
 void operation_count(struct call *call, uint32_t timeout_ms,
                      void (*on_counted)(struct call *, const struct count_result *));
+/* Take or read the snapshot of the call's session, which must be open. */
+void operation_snapshot(struct call *call, const struct snapshot_request *request,
+                        void (*on_snapshot)(struct call *, const struct snapshot_reply *));
 /* Start a transaction. If the table is full, the status is TXN_STATUS_BUSY. */
 void operation_transact(struct call *call, const struct txn_request *request,
                         void (*on_txn)(struct call *, const struct txn_result *));

@@ -7,6 +7,8 @@
 #include "quorum/txn/round.h"
 #include "quorum/txn/watch.h"
 
+#include <stdlib.h>
+
 enum {
     BACKOFF_MIN_NS = 20000000,
     BACKOFF_ROUNDS = 4, /* The first backoff spans this many rounds; a rival needs two. */
@@ -57,6 +59,41 @@ bool txn_chosen_next(struct reader *in, struct txn_chosen *out)
     in->failed = in->failed || out->dot.counter == 0 || out->dot.counter > DOT_COUNTER_MAX ||
                  key_decode(out->key, &parts) != OK;
     return !in->failed;
+}
+
+static int compare_chosen(const void *left, const void *right)
+{
+    const struct txn_chosen *a = left, *b = right;
+
+    return dot_equal(a->dot, b->dot) ? bytes_compare(a->key, b->key) : dot_compare(a->dot, b->dot);
+}
+
+bool txn_chosen_set_decode(struct bytes value, struct arena *arena, struct txn_chosen_set *out)
+{
+    struct reader in = reader_of(value);
+    struct txn_chosen chosen;
+    uint32_t count = 0;
+
+    while (txn_chosen_next(&in, &chosen)) {
+        count++;
+    }
+    if (in.failed) {
+        return false;
+    }
+    in = reader_of(arena_copy_bytes(arena, value));
+    *out = (struct txn_chosen_set){.items = ARENA_ARRAY(arena, struct txn_chosen, count)};
+    while (txn_chosen_next(&in, &chosen)) {
+        out->items[out->count++] = chosen;
+    }
+    ASSERT(out->count == count);
+    qsort(out->items, count, sizeof(chosen), compare_chosen);
+    return true;
+}
+
+bool txn_chosen_set_has(const struct txn_chosen_set *set, struct txn_chosen intent)
+{
+    return set->count > 0 &&
+           bsearch(&intent, set->items, set->count, sizeof(intent), compare_chosen) != NULL;
 }
 
 static void finish(struct proposer *proposer, struct txn_paxos_result result)

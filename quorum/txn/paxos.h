@@ -19,6 +19,12 @@ struct txn_chosen {
     struct dot dot;
 };
 
+/* The intents of a decision, sorted. */
+struct txn_chosen_set {
+    struct txn_chosen *items;
+    uint32_t count;
+};
+
 /* The result of a proposal. */
 struct txn_paxos_result {
     enum txn_outcome outcome;
@@ -61,3 +67,8 @@ void txn_chosen_encode(const struct txn_chosen *chosen, struct buf *out);
 /* Read the next intent of a decision. Return false at the end, or with `in->failed` set if the
  * value is malformed. The key is borrowed. */
 bool txn_chosen_next(struct reader *in, struct txn_chosen *out);
+/* Decode the value of a decision into a copy in `arena`. Return false if it is malformed. */
+MUST_CHECK bool txn_chosen_set_decode(struct bytes value, struct arena *arena,
+                                      struct txn_chosen_set *out);
+/* Return true if the set names `intent`. */
+bool txn_chosen_set_has(const struct txn_chosen_set *set, struct txn_chosen intent);

@@ -10,8 +10,6 @@
 #include "quorum/txn/round.h"
 #include "quorum/vnode/layer.h"
 
-#include <stdlib.h>
-
 static const uint64_t MS = 1000000;
 
 enum {
@@ -36,8 +34,7 @@ struct inquiry {
     uint64_t until_ns; /* When the inquiry is forgotten; UINT64_MAX while a call is in flight. */
     bool known;
     struct arena arena;
-    struct txn_chosen *chosen; /* Sorted. */
-    uint32_t chosen_count;
+    struct txn_chosen_set chosen;
     /* Rule 16: the intents are committed one after the other before the decision is deleted. */
     uint32_t finished;
     bool calling, stepping;
@@ -50,42 +47,12 @@ struct resolver {
     bool commit;
 };
 
-static int compare_chosen(const void *left, const void *right)
-{
-    const struct txn_chosen *a = left, *b = right;
-
-    return dot_equal(a->dot, b->dot) ? bytes_compare(a->key, b->key) : dot_compare(a->dot, b->dot);
-}
-
 static void inquiry_free(struct inquiry *inquiry)
 {
     (void)map_remove(&inquiry->recovery->inquiries, inquiry->hash);
     list_remove(&inquiry->link);
     arena_release(&inquiry->arena);
     mem_free(inquiry);
-}
-
-/* Return false if `value` is malformed. */
-static bool inquiry_learn(struct inquiry *inquiry, struct bytes value)
-{
-    struct reader in = reader_of(value);
-    struct txn_chosen chosen;
-    uint32_t count = 0;
-
-    while (txn_chosen_next(&in, &chosen)) {
-        count++;
-    }
-    if (in.failed) {
-        return false;
-    }
-    in = reader_of(arena_copy_bytes(&inquiry->arena, value));
-    inquiry->chosen = ARENA_ARRAY(&inquiry->arena, struct txn_chosen, count);
-    while (txn_chosen_next(&in, &chosen)) {
-        inquiry->chosen[inquiry->chosen_count++] = chosen;
-    }
-    ASSERT(inquiry->chosen_count == count);
-    qsort(inquiry->chosen, count, sizeof(chosen), compare_chosen);
-    return true;
 }
 
 static void on_decision(void *context, uint64_t token, const struct txn_reply *reply)
@@ -97,7 +64,7 @@ static void on_decision(void *context, uint64_t token, const struct txn_reply *r
     (void)token;
     ASSERT(!inquiry->known);
     ASSERT(inquiry->until_ns == UINT64_MAX);
-    inquiry->known = reply->outcome == TXN_COMMITTED && inquiry_learn(inquiry, reply->record.value);
+    inquiry->known = reply->outcome == TXN_COMMITTED && txn_chosen_set_decode(reply->record.value, &inquiry->arena, &inquiry->chosen);
     inquiry->until_ns = now_ns + (inquiry->known ? TIMEOUT_MS : RETRY_MS) * MS;
     recovery->next_ns = inquiry->known ? now_ns : recovery->next_ns;
 }
@@ -191,8 +158,7 @@ static void recover_intent(struct txn_recovery *recovery, const struct inquiry *
     ASSERT(inquiry->known);
     resolver->recovery = recovery;
     resolver->dot = intent.dot;
-    resolver->commit = bsearch(&intent, inquiry->chosen, inquiry->chosen_count, sizeof(intent),
-                               compare_chosen) != NULL;
+    resolver->commit = txn_chosen_set_has(&inquiry->chosen, intent);
     recovery->resolving++;
     if (resolver->commit || MUTANT(txn_no_reread)) {
         txn_op_load(&resolver->op, resolve);
@@ -211,7 +177,7 @@ static void on_committed(void *context, uint64_t token, const struct txn_reply *
 
     (void)token;
     ASSERT(inquiry->calling);
-    ASSERT(inquiry->finished < inquiry->chosen_count);
+    ASSERT(inquiry->finished < inquiry->chosen.count);
     inquiry->calling = false;
     inquiry->until_ns = inquiry->recovery->env->now.ns + TIMEOUT_MS * MS;
     inquiry->finished += reply->outcome == TXN_COMMITTED;
@@ -228,11 +194,11 @@ static void finish_decision(struct inquiry *inquiry)
 
     ASSERT(inquiry->known);
     inquiry->stepping = true;
-    while (advanced && inquiry->finished < inquiry->chosen_count && !MUTANT(txn_delete_early)) {
+    while (advanced && inquiry->finished < inquiry->chosen.count && !MUTANT(txn_delete_early)) {
         uint32_t at = inquiry->finished;
         const struct txn_call call = {.kind = TXN_CALL_COMMIT,
-                                      .access.read.key = inquiry->chosen[at].key,
-                                      .dot = inquiry->chosen[at].dot,
+                                      .access.read.key = inquiry->chosen.items[at].key,
+                                      .dot = inquiry->chosen.items[at].dot,
                                       .deadline_ns = recovery->env->now.ns + TIMEOUT_MS * MS};
         inquiry->calling = true;
         inquiry->until_ns = UINT64_MAX;

@@ -37,6 +37,14 @@ static struct version committed_version(const struct object *object, const struc
     return version;
 }
 
+static struct dot replaced_dot(const struct intent *intent, size_t index)
+{
+    const uint8_t *at = intent->replaced.data + index * sizeof(struct dot);
+
+    ASSERT(index < intent->replaced.size / sizeof(struct dot));
+    return (struct dot){be64_at(at), be64_at(at + 8)};
+}
+
 struct message *txn_resolve(struct txn_op *op, const struct object *object, struct dot dot,
                             bool commit)
 {
@@ -51,8 +59,7 @@ struct message *txn_resolve(struct txn_op *op, const struct object *object, stru
     struct dot *replaced = ARENA_ARRAY(&op->arena, struct dot, count);
     replaced[0] = dot;
     for (uint32_t i = 1; i < count; i++) {
-        const uint8_t *at = intent.replaced.data + (i - 1) * sizeof(struct dot);
-        replaced[i] = (struct dot){be64_at(at), be64_at(at + 8)};
+        replaced[i] = replaced_dot(&intent, i - 1);
     }
     if (commit) {
         version = committed_version(object, held, &intent);
@@ -62,4 +69,24 @@ struct message *txn_resolve(struct txn_op *op, const struct object *object, stru
         rank_assign(&version, RANK_BOTTOM);
     }
     return txn_op_issue(op, object, version, replaced, count);
+}
+
+void txn_resolve_in_place(struct object *object, struct dot dot, bool commit, struct arena *arena)
+{
+    const struct version *held = object_find(object, dot);
+    struct intent intent;
+    bool is_valid = held != NULL && intent_decode(held, &intent);
+
+    ASSERT(is_valid);
+    struct version version = committed_version(object, held, &intent);
+    object_remove(object, dot);
+    if (!commit) {
+        return;
+    }
+    for (size_t i = 0; i < intent.replaced.size / sizeof(struct dot); i++) {
+        object_remove(object, replaced_dot(&intent, i));
+    }
+    version.dot = dot;
+    version.payload_size = version.payload.size;
+    (void)object_insert(object, &(struct dotset){0}, &version, arena);
 }

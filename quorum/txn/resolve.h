@@ -10,3 +10,6 @@ struct txn_op;
  * the other replicas, or NULL if the record does not hold the intent. */
 struct message *txn_resolve(struct txn_op *op, const struct object *object, struct dot dot,
                             bool commit);
+/* Apply the resolution of the valid intent `dot` to `object` alone, without issuing a write. A
+ * committed version keeps the dot of the intent. */
+void txn_resolve_in_place(struct object *object, struct dot dot, bool commit, struct arena *arena);

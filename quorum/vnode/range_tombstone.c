@@ -22,8 +22,8 @@ static bool may_apply(const struct vnodes *vnodes, struct bytes key)
            vnodes->partitions[partition_of_key(vnodes->env, key)].range_tombstones_held > 0;
 }
 
-static void apply_one(const struct vnode *vnode, const struct range_tombstone *range,
-                      struct object *object, struct arena *arena)
+void range_tombstone_apply_one(const struct range_tombstone *range, const struct dotset *clock,
+                               struct bytes key, struct object *object, struct arena *arena)
 {
     const struct dotset none = {0};
     const struct version tombstone = {
@@ -34,13 +34,16 @@ static void apply_one(const struct vnode *vnode, const struct range_tombstone *r
     };
 
     ASSERT(range->dot.counter > 0);
+    if (!applies(range, key)) {
+        return;
+    }
     for (uint32_t i = object->versions_count; i > 0; i--) {
         struct dot dot = object->versions[i - 1].dot;
         if (dotset_has(&range->gone, dot) && object->versions[i - 1].kind != VERSION_INTENT) {
             object_drop(object, dot, arena);
         }
     }
-    object_prune_residual(object, &vnode->clock);
+    object_prune_residual(object, clock);
     (void)object_insert(object, &none, &tombstone, arena);
 }
 
@@ -53,9 +56,8 @@ void range_tombstone_apply(struct vnodes *vnodes, struct bytes key, struct objec
     const struct vnode *vnode = &vnodes->partitions[partition_of_key(vnodes->env, key)];
     ASSERT(vnode->range_tombstones_held <= vnodes->range_tombstones_count);
     for (uint32_t i = 0; i < vnode->range_tombstones_held; i++) {
-        if (applies(&vnode->range_tombstones[i], key)) {
-            apply_one(vnode, &vnode->range_tombstones[i], object, &vnodes->env->step);
-        }
+        range_tombstone_apply_one(&vnode->range_tombstones[i], &vnode->clock, key, object,
+                                  &vnodes->env->step);
     }
     for (uint32_t i = 0; i < vnode->range_tombstones_held && !implied; i++) {
         if (applies(&vnode->range_tombstones[i], key)) {

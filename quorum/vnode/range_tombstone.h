@@ -34,6 +34,10 @@ bool range_tombstone_decode(const struct version *version, uint8_t database,
  * `sequence` (0: before the start). Return true if one of them is new. */
 bool range_tombstones_replace(struct vnodes *vnodes, struct bytes key, const struct object *object,
                               uint64_t sequence);
+/* If `range` covers `key`, remove the versions that it deletes from `object` and add its implied
+ * tombstone. `clock` is the dot set of the vnode that holds `range`. */
+void range_tombstone_apply_one(const struct range_tombstone *range, const struct dotset *clock,
+                               struct bytes key, struct object *object, struct arena *arena);
 /* Apply the vnode's range tombstones to `object`. With `implied`, add their implied tombstones;
  * without, produce the form that is stored. */
 void range_tombstone_apply(struct vnodes *vnodes, struct bytes key, struct object *object,

@@ -101,6 +101,8 @@ static void carry_out(struct fuzz_node *node, const struct effect *effect)
         node->committed = effect->disk_commit.sequence;
         node->commit_marker = *effect->disk_commit.commit_marker;
         return;
+    case EFFECT_DISK_SNAPSHOT: /* Scans read the latest commit instead. */
+        return;
     case EFFECT_DISK_CORRUPT:
         node->fatal = true;
         return;

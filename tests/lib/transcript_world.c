@@ -129,6 +129,8 @@ static bool execute_effect(struct world *world, unsigned index, const struct eff
         world_disk_sync(world, index);
         return true;
     }
+    case EFFECT_DISK_SNAPSHOT: /* Scans read the latest commit instead. */
+        return true;
     case EFFECT_DISK_CORRUPT:
         print_line(world, "%s: the store is damaged", node->name);
         world_end(world, index, false);

@@ -173,6 +173,7 @@ static enum ending execute_effect(struct sim *sim, struct sim_node *node,
                                                                    : DISK_FAILED;
     case EFFECT_DISK_CORRUPT:
         return FATAL; /* The simulated disk never has this kind of corruption. */
+    case EFFECT_DISK_SNAPSHOT: /* No simulated client takes a snapshot. */
     case EFFECT_LOG:
     case EFFECT_HTTP_RESPONSE:
     case EFFECT_PEER_LISTEN: /* A simulated node is always listening. */

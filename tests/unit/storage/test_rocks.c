@@ -332,7 +332,7 @@ START_TEST(scan_among_deleted_keys_takes_no_longer_than_among_others)
     for (; more; scans++) {
         struct storage_entry *entries = NULL;
         size_t count = 0;
-        struct storage_range range = {STORAGE_DATA, bytes_of(last), {NULL, 0}, KEYS, BYTES_MAX};
+        struct storage_range range = {STORAGE_DATA, 0, bytes_of(last), {NULL, 0}, KEYS, BYTES_MAX};
         ck_assert_int_eq(storage_scan(storage, &range, &arena, &entries, &count, &more), OK);
         ck_assert_uint_ge(count, more ? 2 : 1);
         ck_assert_uint_le(count, 5);       /* About 2,000 deleted keys use up this byte limit. */

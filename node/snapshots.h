@@ -1,0 +1,67 @@
+/* node/snapshots.h - the snapshots of the store that clients hold for a backup, and their barriers.
+ *
+ *     FREE -> REQUESTED -> HOLDING -> OPEN -> FREE
+ *                             \-----> FREE  (the barrier's lease has expired)
+ *
+ * Rule 1 of model/snapshot_model.py. Every message that reveals a write waits until that write is
+ * durable. A barrier therefore only withholds the news that commits after the snapshot are durable;
+ * to the rest of the node, the disk is briefly slow. The lease is a quarter of request-timeout-ms,
+ * so a client that stalls or dies makes no request fail.
+ *
+ * A connection has at most one snapshot and one read in flight. The snapshot is released when the
+ * connection closes, or has not used it for a minute. */
+#pragma once
+
+#include "node/env/env.h"
+#include "quorum/snapshot/request.h"
+
+struct node;
+
+enum snapshot_state {
+    SNAPSHOT_FREE,
+    SNAPSHOT_REQUESTED, /* The snapshot is taken at the end of this step. */
+    SNAPSHOT_HOLDING,   /* The barrier is raised. */
+    SNAPSHOT_OPEN,      /* The snapshot can be read. */
+};
+
+struct snapshot {
+    enum snapshot_state state;
+    uint64_t client;
+    uint64_t sequence; /* The last commit in the snapshot. */
+    uint64_t until_ns; /* HOLDING: the end of the lease. OPEN: the end of the idle time. */
+    bool is_reading;   /* A disk read is in flight. */
+    enum snapshot_action action; /* Of the request that waits for its reply. */
+    uint64_t token;              /* Of that request. */
+};
+
+/* All zero: no snapshot exists. */
+struct snapshots {
+    struct snapshot slots[STORAGE_SNAPSHOTS_MAX];
+    unsigned count;     /* The slots that are not free. */
+    uint64_t check_ns;  /* When snapshots_on_timer is due, if `count` is positive. */
+    uint64_t durable;   /* The last commit that the disk has reported as durable. */
+    uint64_t delivered; /* The last result of snapshots_take_durable. */
+};
+
+/* Execute a request of the connection `client`. The answer is clients_on_snapshot with `token`. */
+void snapshots_on_request(struct node *node, uint64_t client,
+                          const struct snapshot_request *request, uint64_t token);
+/* Return true if a snapshot waits for snapshots_create. */
+bool snapshots_are_requested(const struct snapshots *snapshots);
+/* Take one requested snapshot. The open batch must have been committed. */
+void snapshots_create(struct node *node);
+/* Handle a disk read. Return false if the read belongs to another module. */
+bool snapshots_on_read(struct node *node, const struct event_disk_read *read);
+/* Handle a disk scan, whose `entries` are converted. Return false if the scan belongs to another
+ * module. */
+bool snapshots_on_scan(struct node *node, const struct event_disk_scan *scan,
+                       const struct quorum_scanned *entries);
+/* Record that the disk has made all commits up to `sequence` durable. */
+void snapshots_on_durable(struct snapshots *snapshots, uint64_t sequence);
+/* Return the commit that the node may now treat as durable, or 0 if there is no new one. A stopping
+ * node ends its barriers. */
+uint64_t snapshots_take_durable(struct node *node);
+/* Return when snapshots_on_timer is due, or UINT64_MAX. */
+uint64_t snapshots_deadline_ns(const struct snapshots *snapshots);
+/* Release the snapshots that have expired or lost their connection. */
+void snapshots_on_timer(struct node *node);

@@ -1,0 +1,162 @@
+#include "quorum/snapshot/description.h"
+
+#include "quorum/env/env.h"
+#include "quorum/env/placement.h"
+#include "quorum/vnode/layer.h"
+#include "quorum/vnode/status.h"
+#include "ring/slot.h"
+
+enum { FORMAT = 1, RANGE_TOMBSTONE_SIZE_MIN = 26 };
+
+static enum snapshot_trust trust_of(const struct vnode_layer *layer, uint16_t partition)
+{
+    const struct replica_list *list = &layer->env->replicas[partition];
+
+    if (list->self < 0 || vnode_is_syncing(&layer->vnodes, partition)) {
+        return SNAPSHOT_UNUSABLE;
+    }
+    if (health_is_unverified(&layer->health, partition) && list->count > 1) {
+        return SNAPSHOT_UNVERIFIED;
+    }
+    return health_may_lack_siblings(&layer->health, partition) ? SNAPSHOT_SUSPECT : SNAPSHOT_INTACT;
+}
+
+static void encode_set(const struct replica_set *set, struct buf *out)
+{
+    ASSERT(set->count <= REPLICA_SET_MAX);
+    buf_put_u8(out, set->count);
+    buf_put_u8(out, set->r);
+    buf_put_u8(out, set->w);
+    for (unsigned i = 0; i < set->count; i++) {
+        buf_put_be16(out, set->members[i]);
+    }
+}
+
+static void encode_partition(const struct vnode_layer *layer, uint16_t partition, struct buf *out)
+{
+    const struct replica_sets *sets = placement_replica_sets(layer->env, partition);
+    const struct vnode *vnode = &layer->vnodes.partitions[partition];
+    enum snapshot_trust trust = trust_of(layer, partition);
+
+    ASSERT(sets->new.count > 0);
+    buf_put_varint(out, sets->epoch);
+    encode_set(&sets->old, out);
+    encode_set(&sets->new, out);
+    buf_put_u8(out, (uint8_t)trust);
+    if (trust == SNAPSHOT_UNUSABLE) {
+        return;
+    }
+    dotset_encode(&vnode->clock, out);
+    buf_put_varint(out, vnode->range_tombstones_held);
+    for (uint32_t i = 0; i < vnode->range_tombstones_held; i++) {
+        const struct range_tombstone *range = &vnode->range_tombstones[i];
+        buf_put_be64(out, range->dot.actor);
+        buf_put_be64(out, range->dot.counter);
+        buf_put_be64(out, range->timestamp);
+        buf_put_u8(out, range->database);
+        dotset_encode(&range->gone, out);
+    }
+}
+
+void snapshot_description_encode(const struct vnode_layer *layer,
+                                 const uint8_t cluster_id[SNAPSHOT_CLUSTER_ID_SIZE],
+                                 struct buf *out)
+{
+    const struct env *env = layer->env;
+
+    ASSERT(!commit_is_open(&layer->commit));
+    buf_put_u8(out, FORMAT);
+    buf_put(out, cluster_id, SNAPSHOT_CLUSTER_ID_SIZE);
+    buf_put_be16(out, env->options.self);
+    buf_put_be64(out, (uint64_t)env->now.wall_ms);
+    buf_put_varint(out, env->options.partitions_count);
+    for (uint32_t p = 0; p < env->options.partitions_count; p++) {
+        encode_partition(layer, (uint16_t)p, out);
+    }
+}
+
+static void require(struct reader *in, bool condition)
+{
+    in->failed = in->failed || !condition;
+}
+
+static void decode_set(struct reader *in, struct replica_set *set)
+{
+    set->count = reader_u8(in);
+    set->r = reader_u8(in);
+    set->w = reader_u8(in);
+    require(in, set->count <= REPLICA_SET_MAX);
+    require(in, set->count == 0 || (set->r >= 1 && set->w >= 1 && set->w <= set->count));
+    for (unsigned i = 0; i < set->count && !in->failed; i++) {
+        set->members[i] = reader_be16(in);
+    }
+}
+
+static void decode_partition(struct reader *in, struct snapshot_partition *out)
+{
+    out->epoch = reader_varint(in);
+    decode_set(in, &out->old);
+    decode_set(in, &out->new);
+    out->trust = (enum snapshot_trust)reader_u8(in);
+    require(in, out->new.count > 0 && out->trust <= SNAPSHOT_INTACT);
+    if (in->failed || out->trust == SNAPSHOT_UNUSABLE) {
+        return;
+    }
+    require(in, dotset_decode(&out->clock, in, UINT32_MAX) == OK);
+    uint64_t count = reader_varint(in);
+    require(in, count <= reader_left(in) / RANGE_TOMBSTONE_SIZE_MIN);
+    if (in->failed || count == 0) {
+        return;
+    }
+    out->range_tombstones = mem_alloc_zero(count, sizeof(*out->range_tombstones));
+    out->range_tombstones_count = (uint32_t)count;
+    for (uint32_t i = 0; i < count && !in->failed; i++) {
+        struct range_tombstone *range = &out->range_tombstones[i];
+        range->dot.actor = reader_be64(in);
+        range->dot.counter = reader_be64(in);
+        range->timestamp = reader_be64(in);
+        range->database = reader_u8(in);
+        require(in, dotset_decode(&range->gone, in, UINT32_MAX) == OK && range->dot.counter > 0);
+    }
+}
+
+bool snapshot_description_decode(struct bytes bytes, struct snapshot_description *out)
+{
+    struct reader in = reader_of(bytes);
+
+    *out = (struct snapshot_description){0};
+    require(&in, reader_u8(&in) == FORMAT);
+    struct bytes cluster_id = reader_bytes(&in, SNAPSHOT_CLUSTER_ID_SIZE);
+    out->member = reader_be16(&in);
+    out->wall_ms = (int64_t)reader_be64(&in);
+    uint64_t count = reader_varint(&in);
+    require(&in, count <= SLOTS_COUNT && slot_partitions_count_valid((uint32_t)count));
+    if (!in.failed) {
+        memcpy(out->cluster_id, cluster_id.data, cluster_id.size);
+        out->partitions_count = (uint32_t)count;
+        out->partitions = mem_alloc_zero(count, sizeof(*out->partitions));
+    }
+    for (uint32_t p = 0; p < out->partitions_count && !in.failed; p++) {
+        decode_partition(&in, &out->partitions[p]);
+    }
+    if (!reader_done(&in)) {
+        snapshot_description_release(out);
+        return false;
+    }
+    ASSERT(out->partitions_count > 0);
+    return true;
+}
+
+void snapshot_description_release(struct snapshot_description *description)
+{
+    for (uint32_t p = 0; p < description->partitions_count; p++) {
+        struct snapshot_partition *partition = &description->partitions[p];
+        for (uint32_t i = 0; i < partition->range_tombstones_count; i++) {
+            dotset_release(&partition->range_tombstones[i].gone);
+        }
+        mem_free(partition->range_tombstones);
+        dotset_release(&partition->clock);
+    }
+    mem_free(description->partitions);
+    *description = (struct snapshot_description){0};
+}

@@ -1,0 +1,55 @@
+/* quorum/snapshot/description.h - the state that a member keeps in memory, and that is needed to
+ * interpret the records in its snapshot.
+ *
+ *     description   format u8 = 1 | cluster id 16 | member u16 | Unix ms u64 | count varint
+ *                   | partitions
+ *     partition     epoch varint | old set | new set | trust u8
+ *                   | unless the trust is 0: dot set | count varint | range tombstones
+ *     set           count u8 | r u8 | w u8 | members, u16 each
+ *     range tombstone   dot (u64, u64) | timestamp u64 | database u8 | dot set
+ *
+ * Pure. */
+#pragma once
+
+#include "quorum/record/replicas.h"
+#include "quorum/vnode/vnode.h"
+
+struct vnode_layer;
+
+enum { SNAPSHOT_CLUSTER_ID_SIZE = 16 };
+
+/* How far a member's copy of a partition can be relied on. The numbers are on the wire. */
+enum snapshot_trust {
+    SNAPSHOT_UNUSABLE,   /* The member is no replica, or is being rebuilt. */
+    SNAPSHOT_UNVERIFIED, /* Records may be missing, so the copy counts toward no quorum. */
+    SNAPSHOT_SUSPECT,    /* Siblings may be missing. */
+    SNAPSHOT_INTACT,
+};
+
+struct snapshot_partition {
+    uint64_t epoch;
+    struct replica_set old, new; /* As in struct replica_sets. */
+    enum snapshot_trust trust;
+    struct dotset clock;
+    struct range_tombstone *range_tombstones;
+    uint32_t range_tombstones_count;
+};
+
+struct snapshot_description {
+    uint8_t cluster_id[SNAPSHOT_CLUSTER_ID_SIZE];
+    uint16_t member;
+    int64_t wall_ms; /* When the snapshot was taken. */
+    uint32_t partitions_count;
+    struct snapshot_partition *partitions;
+};
+
+/* Append the description of this node. The open batch must be empty, so that the description
+ * matches the store. */
+void snapshot_description_encode(const struct vnode_layer *layer,
+                                 const uint8_t cluster_id[SNAPSHOT_CLUSTER_ID_SIZE],
+                                 struct buf *out);
+/* Decode a description, which the caller releases. Return false, with `*out` empty, if it is
+ * malformed or has another format. */
+MUST_CHECK bool snapshot_description_decode(struct bytes bytes, struct snapshot_description *out);
+/* Free a description, which may be empty, and leave it empty. */
+void snapshot_description_release(struct snapshot_description *description);

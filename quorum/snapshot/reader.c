@@ -1,0 +1,329 @@
+#include "quorum/snapshot/reader.h"
+
+#include "quorum/blob/blob.h"
+#include "quorum/record/intent.h"
+#include "quorum/record/key.h"
+#include "quorum/txn/paxos.h"
+#include "quorum/txn/resolve.h"
+#include "ring/slot.h"
+
+enum { ARENA_BLOCK_SIZE = 64 * 1024, CHUNKS_IN_FLIGHT = 16, CHUNK_CHECKSUM_SIZE = 8 };
+
+/* The outcome of one use of a decision record. */
+struct decision {
+    struct decision_name name;
+    struct txn_chosen_set committed;
+    struct decision *next; /* The next decision with the same hash. */
+};
+
+void snapshot_reader_init(struct snapshot_reader *reader, const struct snapshot_sources *sources,
+                          struct snapshot_io io)
+{
+    ASSERT(sources->partitions_count > 0);
+    *reader = (struct snapshot_reader){.sources = sources, .io = io};
+    map_init(&reader->decisions);
+    arena_init(&reader->arena, ARENA_BLOCK_SIZE);
+}
+
+void snapshot_reader_release(struct snapshot_reader *reader)
+{
+    map_release(&reader->decisions);
+    arena_release(&reader->arena);
+}
+
+/* Record why the copies could not supply something, and return false. */
+static bool fail(struct snapshot_reader *reader, const struct snapshot_copies *copies)
+{
+    reader->failure = snapshot_sources_have_quorum(reader->sources, copies)
+                          ? SNAPSHOT_FAILURE_CORRUPT
+                          : SNAPSHOT_FAILURE_QUORUM;
+    reader->failed_partition = copies->partition;
+    return false;
+}
+
+static struct snapshot_copies copies_of(const struct snapshot_reader *reader, struct bytes key)
+{
+    const struct snapshot_sources *sources = reader->sources;
+
+    return snapshot_sources_copies(sources,
+                                   slot_partition(key_slot(key), sources->partitions_count));
+}
+
+static void send_to_all(struct snapshot_reader *reader, const struct snapshot_copies *copies,
+                        const struct snapshot_request *request)
+{
+    for (unsigned i = 0; i < copies->count; i++) {
+        reader->io.send(reader->io.context, copies->items[i].source, request);
+    }
+}
+
+/* Put each source's next reply into the `record` of its copy. */
+static void receive_from_all(struct snapshot_reader *reader, struct snapshot_copies *copies,
+                             struct arena *arena)
+{
+    for (unsigned i = 0; i < copies->count; i++) {
+        struct snapshot_copy *copy = &copies->items[i];
+        copy->record = (struct bytes){NULL, 0};
+        copy->is_failed =
+            !reader->io.receive(reader->io.context, copy->source, arena, &copy->record);
+    }
+}
+
+/* -- Intents: rules 4 and 5. */
+
+/* Return the outcome of a decision, or NULL after a failure. A proposal of another use of the
+ * record names none of this use's intents, so the sequence number needs no check. */
+static const struct decision *decision_get(struct snapshot_reader *reader,
+                                           const struct decision_name *name, struct arena *arena)
+{
+    uint64_t hash = decision_name_hash(name);
+    struct decision *first = map_get(&reader->decisions, hash);
+    struct object record;
+
+    for (const struct decision *known = first; known != NULL; known = known->next) {
+        if (decision_name_equal(&known->name, name)) {
+            return known;
+        }
+    }
+    struct bytes key = decision_key(name, arena);
+    struct snapshot_copies copies = copies_of(reader, key);
+    struct decision decision = {.name = *name, .next = first};
+    send_to_all(reader, &copies, &(struct snapshot_request){.action = SNAPSHOT_GET, .key = key});
+    receive_from_all(reader, &copies, arena);
+    bool is_read = snapshot_sources_merge(reader->sources, &copies, key, arena, &record);
+    const struct version *top = is_read ? object_top(&record) : NULL;
+    if (!is_read || (top != NULL && top->kind == VERSION_VALUE &&
+                     !txn_chosen_set_decode(top->payload, &reader->arena, &decision.committed))) {
+        (void)fail(reader, &copies);
+        return NULL;
+    }
+    first = arena_copy(&reader->arena, &decision, sizeof(decision));
+    (void)map_set(&reader->decisions, hash, first);
+    return first;
+}
+
+/* Set `*object` to the committed versions of the records in `copies`. */
+static bool read_committed(struct snapshot_reader *reader, const struct snapshot_copies *copies,
+                           struct bytes key, struct arena *arena, struct object *object)
+{
+    const struct version *held;
+
+    if (!snapshot_sources_merge(reader->sources, copies, key, arena, object)) {
+        return fail(reader, copies);
+    }
+    while ((held = intent_find_other(object, (struct dot){0})) != NULL) {
+        const struct txn_chosen chosen = {key, held->dot};
+        struct intent intent;
+        if (!intent_decode(held, &intent)) {
+            return fail(reader, copies);
+        }
+        const struct decision *decision = decision_get(reader, &intent.decision, arena);
+        if (decision == NULL) {
+            return false;
+        }
+        txn_resolve_in_place(object, chosen.dot, txn_chosen_set_has(&decision->committed, chosen), arena);
+    }
+    snapshot_sources_apply_range_tombstones(reader->sources, copies, key, arena, object);
+    ASSERT(!intent_is_present(object));
+    return true;
+}
+
+bool snapshot_reader_get(struct snapshot_reader *reader, const struct bytes *keys, unsigned count,
+                         struct arena *arena, struct object *objects)
+{
+    ASSERT(count >= 1);
+    ASSERT(count <= SNAPSHOT_GET_KEYS_MAX);
+    struct snapshot_copies *copies = ARENA_ARRAY(arena, struct snapshot_copies, count);
+
+    for (unsigned i = 0; i < count; i++) {
+        copies[i] = i == 0 ? copies_of(reader, keys[0]) : copies[0];
+        send_to_all(reader, &copies[i],
+                    &(struct snapshot_request){.action = SNAPSHOT_GET, .key = keys[i]});
+    }
+    /* An intent causes another request, so all replies must be received first. */
+    for (unsigned i = 0; i < count; i++) {
+        receive_from_all(reader, &copies[i], arena);
+    }
+    for (unsigned i = 0; i < count; i++) {
+        if (!read_committed(reader, &copies[i], keys[i], arena, &objects[i])) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* -- Scanning. */
+
+/* The position in one source's batch. */
+struct cursor {
+    struct reader in;
+    struct bytes key, record; /* The key is empty at the end of the batch. */
+};
+
+/* One batch from each copy of a partition. */
+struct round {
+    struct snapshot_copies copies;
+    struct cursor cursors[QUORUM_REPLICAS_MAX];
+    struct bytes end; /* All batches are complete below this key. */
+};
+
+static void cursor_advance(struct cursor *cursor)
+{
+    bool is_over = reader_left(&cursor->in) == 0;
+
+    cursor->key = is_over ? (struct bytes){NULL, 0} : snapshot_batch_field(&cursor->in);
+    cursor->record = is_over ? (struct bytes){NULL, 0} : snapshot_batch_field(&cursor->in);
+    if (!is_over && (cursor->record.size == 0 || !key_has_slot(cursor->key))) {
+        cursor->in.failed = true;
+    }
+}
+
+/* Fetch the batches from `from` on, and lower round->end to the first key that one of them lacks.
+ * The rest of a longer batch is discarded, so that no state outlives a failed source. */
+static void round_fetch(struct snapshot_reader *reader, struct round *round, struct bytes from,
+                        struct arena *arena)
+{
+    send_to_all(reader, &round->copies, &(struct snapshot_request){SNAPSHOT_SCAN, from, round->end});
+    receive_from_all(reader, &round->copies, arena);
+    for (unsigned i = 0; i < round->copies.count; i++) {
+        struct snapshot_copy *copy = &round->copies.items[i];
+        struct cursor *cursor = &round->cursors[i];
+        cursor->in = reader_of(copy->record);
+        struct bytes next = snapshot_batch_field(&cursor->in);
+        cursor_advance(cursor);
+        copy->is_failed = copy->is_failed || cursor->in.failed ||
+                          (next.size > 0 && bytes_compare(next, from) <= 0);
+        if (!copy->is_failed && next.size > 0 && bytes_compare(next, round->end) < 0) {
+            round->end = next;
+        }
+    }
+}
+
+/* Put the records of the least key into the copies. Return that key, or no bytes at the end. */
+static struct bytes round_next(struct round *round)
+{
+    struct bytes least = round->end;
+
+    for (unsigned i = 0; i < round->copies.count; i++) {
+        const struct cursor *cursor = &round->cursors[i];
+        struct snapshot_copy *copy = &round->copies.items[i];
+        copy->is_failed = copy->is_failed || cursor->in.failed;
+        if (!copy->is_failed && cursor->key.size > 0 && bytes_compare(cursor->key, least) < 0) {
+            least = cursor->key;
+        }
+    }
+    if (bytes_equal(least, round->end)) {
+        return (struct bytes){NULL, 0};
+    }
+    for (unsigned i = 0; i < round->copies.count; i++) {
+        struct cursor *cursor = &round->cursors[i];
+        bool has_key = bytes_equal(cursor->key, least);
+        round->copies.items[i].record = has_key ? cursor->record : (struct bytes){NULL, 0};
+        if (has_key) {
+            cursor_advance(cursor);
+        }
+    }
+    return least;
+}
+
+static bool round_visit(struct snapshot_reader *reader, struct round *round,
+                        struct snapshot_visitor visitor, struct arena *arena)
+{
+    for (struct bytes key; (key = round_next(round)).size > 0;) {
+        struct object object;
+        if (key_is_decision(key) || key_is_range_tombstone(key)) {
+            continue;
+        }
+        if (!read_committed(reader, &round->copies, key, arena, &object) ||
+            !visitor.visit(visitor.context, key, &object)) {
+            return false;
+        }
+    }
+    /* Only a quorum proves that the range has no other key. */
+    return snapshot_sources_have_quorum(reader->sources, &round->copies) ||
+           fail(reader, &round->copies);
+}
+
+bool snapshot_reader_scan(struct snapshot_reader *reader, uint16_t partition,
+                          struct snapshot_visitor visitor)
+{
+    uint32_t partitions_count = reader->sources->partitions_count;
+    uint8_t end_slot[2];
+    const struct bytes end = {end_slot, sizeof(end_slot)};
+    struct arena arena;
+    struct buf from;
+    bool is_ok = true;
+
+    ASSERT(partition < partitions_count);
+    arena_init(&arena, ARENA_BLOCK_SIZE);
+    buf_init(&from, SIZE_MAX);
+    buf_put_be16(&from, slot_partition_first(partition, partitions_count));
+    be16_set(end_slot, slot_partition_first(partition + 1U, partitions_count));
+    while (is_ok && !bytes_equal(buf_bytes(&from), end)) {
+        struct round round = {.copies = snapshot_sources_copies(reader->sources, partition),
+                              .end = end};
+        round_fetch(reader, &round, buf_bytes(&from), &arena);
+        is_ok = round_visit(reader, &round, visitor, &arena);
+        buf_clear(&from);
+        buf_put_bytes(&from, round.end);
+        arena_reset(&arena);
+    }
+    buf_release(&from);
+    arena_release(&arena);
+    return is_ok;
+}
+
+/* -- Large values. */
+
+/* Append the chunks from `first` on that `copy` has intact, at most CHUNKS_IN_FLIGHT. Return their
+ * number. */
+static uint32_t fetch_chunks(struct snapshot_reader *reader, struct snapshot_copy *copy,
+                             const struct blob_ref *ref, uint32_t first, struct buf *out)
+{
+    uint64_t total = (ref->size + ref->chunk_size - 1) / ref->chunk_size;
+    uint32_t count = (uint32_t)MIN(total - first, (uint64_t)CHUNKS_IN_FLIGHT), done = 0;
+    uint8_t key[BLOB_CHUNK_KEY_SIZE];
+    struct arena arena;
+
+    ASSERT(first < total);
+    arena_init(&arena, ARENA_BLOCK_SIZE);
+    memcpy(key, ref->id, BLOB_ID_SIZE);
+    for (uint32_t i = 0; i < count; i++) {
+        be32_set(key + BLOB_ID_SIZE, first + i);
+        reader->io.send(
+            reader->io.context, copy->source,
+            &(struct snapshot_request){.action = SNAPSHOT_CHUNK, .key = {key, sizeof(key)}});
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        struct bytes stored = {NULL, 0}, chunk;
+        size_t size = CHUNK_CHECKSUM_SIZE + (size_t)blob_chunk_size(ref, first + i);
+        copy->is_failed = !reader->io.receive(reader->io.context, copy->source, &arena, &stored);
+        stored.size = MIN(stored.size, size); /* A file may pad its chunks. */
+        if (!copy->is_failed && done == i && blob_chunk_verify(ref, first + i, stored, &chunk)) {
+            buf_put_bytes(out, chunk);
+            done++;
+        }
+    }
+    arena_release(&arena);
+    return done;
+}
+
+bool snapshot_reader_get_large(struct snapshot_reader *reader, struct bytes key,
+                               const struct blob_ref *ref, struct buf *out)
+{
+    struct snapshot_copies copies = copies_of(reader, key);
+    unsigned turn = ref->id[BLOB_ID_SIZE - 1]; /* Spreads the values over the replicas. */
+    unsigned misses = 0;
+    uint32_t next = 0;
+
+    while ((uint64_t)next * ref->chunk_size < ref->size) {
+        if (misses == copies.count) {
+            return fail(reader, &copies);
+        }
+        uint32_t done = fetch_chunks(reader, &copies.items[turn % copies.count], ref, next, out);
+        next += done;
+        turn += done == 0;
+        misses = done == 0 ? misses + 1 : 0;
+    }
+    return true;
+}

@@ -1,0 +1,216 @@
+#include "quorum/snapshot/sources.h"
+
+#include "quorum/record/merge.h"
+#include "quorum/vnode/range_tombstone.h"
+
+void snapshot_sources_init(struct snapshot_sources *sources, unsigned count)
+{
+    *sources = (struct snapshot_sources){.count = count, .wall_ms = INT64_MAX};
+    sources->descriptions = mem_alloc_zero(count, sizeof(*sources->descriptions));
+}
+
+void snapshot_sources_release(struct snapshot_sources *sources)
+{
+    for (unsigned i = 0; i < sources->count; i++) {
+        snapshot_description_release(&sources->descriptions[i]);
+    }
+    mem_free(sources->descriptions);
+    *sources = (struct snapshot_sources){0};
+}
+
+static const char *find_conflict(const struct snapshot_sources *sources,
+                                 const struct snapshot_description *added)
+{
+    if (sources->partitions_count > 0 &&
+        (added->partitions_count != sources->partitions_count ||
+         memcmp(added->cluster_id, sources->cluster_id, sizeof(added->cluster_id)) != 0)) {
+        return "the node belongs to another cluster";
+    }
+    for (unsigned i = 0; i < sources->count; i++) {
+        const struct snapshot_description *other = &sources->descriptions[i];
+        if (other->partitions_count > 0 && other->member == added->member) {
+            return "another address leads to the same member";
+        }
+    }
+    return NULL;
+}
+
+const char *snapshot_sources_add(struct snapshot_sources *sources, unsigned source,
+                                 struct bytes description)
+{
+    struct snapshot_description added;
+
+    ASSERT(source < sources->count);
+    ASSERT(sources->descriptions[source].partitions_count == 0);
+    if (!snapshot_description_decode(description, &added)) {
+        return "the node's snapshot has an unknown format";
+    }
+    const char *conflict = find_conflict(sources, &added);
+    if (conflict != NULL) {
+        snapshot_description_release(&added);
+        return conflict;
+    }
+    sources->descriptions[source] = added;
+    sources->partitions_count = added.partitions_count;
+    sources->wall_ms = MIN(sources->wall_ms, added.wall_ms);
+    memcpy(sources->cluster_id, added.cluster_id, sizeof(added.cluster_id));
+    return NULL;
+}
+
+/* -- Quorums. */
+
+struct snapshot_copies snapshot_sources_copies(const struct snapshot_sources *sources,
+                                               uint16_t partition)
+{
+    struct snapshot_copies copies = {.partition = partition};
+    uint64_t latest = 0;
+
+    for (unsigned i = 0; i < sources->count; i++) {
+        if (partition >= sources->descriptions[i].partitions_count) {
+            continue;
+        }
+        const struct snapshot_partition *state = &sources->descriptions[i].partitions[partition];
+        if (state->epoch > latest) {
+            latest = state->epoch;
+            copies.count = 0;
+        }
+        if (state->epoch == latest && state->trust != SNAPSHOT_UNUSABLE &&
+            copies.count < ARRAY_COUNT(copies.items)) {
+            copies.items[copies.count++].source = i;
+        }
+    }
+    return copies;
+}
+
+static const struct snapshot_partition *state_of(const struct snapshot_sources *sources,
+                                                 const struct snapshot_copies *copies,
+                                                 unsigned index)
+{
+    ASSERT(index < copies->count);
+    return &sources->descriptions[copies->items[index].source].partitions[copies->partition];
+}
+
+/* Return true if the copies meet every write quorum of `set`. If R + W <= N, reads do not promise
+ * that either, and R copies suffice. */
+static bool covers_set(const struct snapshot_sources *sources, const struct snapshot_copies *copies,
+                       const struct replica_set *set)
+{
+    int found = 0;
+
+    for (unsigned i = 0; i < copies->count; i++) {
+        const struct snapshot_copy *copy = &copies->items[i];
+        found += !copy->is_failed && state_of(sources, copies, i)->trust > SNAPSHOT_UNVERIFIED &&
+                 replica_set_index(set, sources->descriptions[copy->source].member) >= 0;
+    }
+    return set->count == 0 || found >= MIN(set->r, set->count - set->w + 1);
+}
+
+bool snapshot_sources_have_quorum(const struct snapshot_sources *sources,
+                                  const struct snapshot_copies *copies)
+{
+    return copies->count > 0 && covers_set(sources, copies, &state_of(sources, copies, 0)->old) &&
+           covers_set(sources, copies, &state_of(sources, copies, 0)->new);
+}
+
+/* -- Merging. */
+
+/* A readable copy of one record. */
+struct decoded {
+    struct object object;
+    const struct snapshot_partition *state;
+};
+
+/* Return the response of a replica to a read request that lists the dots of `asked`. */
+static struct response response_of(const struct decoded *copy, const struct dot *asked,
+                                   uint32_t asked_count, struct arena *arena)
+{
+    uint8_t *statuses = arena_alloc(arena, asked_count);
+
+    for (uint32_t i = 0; i < asked_count; i++) {
+        statuses[i] = object_find(&copy->object, asked[i]) != NULL                  ? DOT_HELD
+                      : object_covers(&copy->object, &copy->state->clock, asked[i]) ? DOT_OBSOLETE
+                                                                                    : DOT_UNKNOWN;
+    }
+    return (struct response){.answered = true,
+                             .asked = asked,
+                             .asked_count = asked_count,
+                             .statuses = {statuses, asked_count},
+                             .versions = copy->object.versions,
+                             .versions_count = copy->object.versions_count,
+                             .clock = &copy->state->clock,
+                             .may_lack = copy->state->trust != SNAPSHOT_INTACT};
+}
+
+/* Run the merge of a quorum read, with the first copy in the coordinator's role. Every copy reports
+ * on every dot, so no second round is needed. */
+static struct object merge_copies(const struct decoded *copies, unsigned count, int64_t wall_ms,
+                                  struct arena *arena)
+{
+    const struct dotset *clock = &copies[0].state->clock;
+    const struct merge_own own = {&copies[0].object, clock, clock, wall_ms,
+                                  copies[0].state->trust != SNAPSHOT_INTACT};
+    struct response responses[QUORUM_REPLICAS_MAX];
+    struct merged merged;
+    uint32_t dots_count = 0;
+
+    ASSERT(count >= 1);
+    for (unsigned i = 0; i < count; i++) {
+        dots_count += copies[i].object.versions_count;
+    }
+    struct dot *dots = ARENA_ARRAY(arena, struct dot, dots_count);
+    for (unsigned i = 0, at = 0; i < count; i++) {
+        for (uint32_t j = 0; j < copies[i].object.versions_count; j++) {
+            dots[at++] = copies[i].object.versions[j].dot;
+        }
+    }
+    for (unsigned i = 1; i < count; i++) {
+        responses[i - 1] = response_of(&copies[i], dots, dots_count, arena);
+    }
+    merge_read_responses(&own, responses, count - 1, arena, &merged);
+    ASSERT(merged.requery == 0);
+    return merged.object;
+}
+
+bool snapshot_sources_merge(const struct snapshot_sources *sources,
+                            const struct snapshot_copies *copies, struct bytes key,
+                            struct arena *arena, struct object *out)
+{
+    struct snapshot_copies readable = *copies;
+    struct decoded decoded[QUORUM_REPLICAS_MAX];
+    struct bytes first = {NULL, 0};
+    unsigned count = 0;
+    bool are_equal = true;
+
+    for (unsigned i = 0; i < copies->count; i++) {
+        struct snapshot_copy *copy = &readable.items[i];
+        bool is_repeated = count > 0 && bytes_equal(copy->record, first);
+        struct object object = is_repeated ? decoded[0].object : (struct object){0};
+        if (copy->is_failed || (copy->record.size > 0 && !is_repeated &&
+                                object_decode(copy->record, key, arena, &object) != OK)) {
+            copy->is_failed = true;
+            continue;
+        }
+        first = count == 0 ? copy->record : first;
+        are_equal = are_equal && (count == 0 || is_repeated);
+        decoded[count++] = (struct decoded){object, state_of(sources, copies, i)};
+    }
+    if (count == 0 || !snapshot_sources_have_quorum(sources, &readable)) {
+        return false;
+    }
+    *out = are_equal ? decoded[0].object : merge_copies(decoded, count, sources->wall_ms, arena);
+    out->residual_count = 0; /* No further write will arrive. */
+    return true;
+}
+
+void snapshot_sources_apply_range_tombstones(const struct snapshot_sources *sources,
+                                             const struct snapshot_copies *copies, struct bytes key,
+                                             struct arena *arena, struct object *object)
+{
+    for (unsigned i = 0; i < copies->count; i++) {
+        const struct snapshot_partition *state = state_of(sources, copies, i);
+        for (uint32_t j = 0; j < state->range_tombstones_count; j++) {
+            range_tombstone_apply_one(&state->range_tombstones[j], &state->clock, key, object,
+                                      arena);
+        }
+    }
+}
