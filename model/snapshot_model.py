@@ -25,8 +25,8 @@ import seeds
 from txn_model import INFINITE, MUTANTS, N, W, Replica
 from txn_world import Op, World, is_serializable
 
-CAUGHT_BY = {"no_barrier": 0, "too_few_replicas": 0, "old_set_ignored": 0, "intents_aborted": 0, "intents_committed": 0,
-             "decision_read_again": 0}
+CAUGHT_BY = {"no_barrier": 28, "too_few_replicas": 11, "old_set_ignored": 20423, "intents_aborted": 74,
+             "intents_committed": 4, "decision_read_again": 6869}
 
 
 class SnapshotWorld(World):

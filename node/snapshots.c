@@ -14,7 +14,7 @@ enum {
 /* The ids of disk requests: this number plus the index of the slot. */
 static const uint64_t FIRST_ID = UINT64_MAX - STORAGE_SNAPSHOTS_MAX + 1;
 
-static uint32_t number_of(const struct node *node, const struct snapshot *snapshot)
+static uint32_t number_of(const struct node *node, const struct snapshot_slot *snapshot)
 {
     return 1 + (uint32_t)(snapshot - node->snapshots.slots);
 }
@@ -33,13 +33,13 @@ static void refuse(struct node *node, uint64_t token, const char *error)
 
 /* -- Taking and releasing. */
 
-static void release(struct node *node, struct snapshot *snapshot)
+static void release(struct node *node, struct snapshot_slot *snapshot)
 {
     ASSERT(snapshot->state >= SNAPSHOT_HOLDING);
     ASSERT(!snapshot->is_reading);
     node_env_effect(&node->env, EFFECT_DISK_SNAPSHOT)->disk_snapshot =
         (struct effect_disk_snapshot){.number = number_of(node, snapshot), .is_held = false};
-    *snapshot = (struct snapshot){0};
+    *snapshot = (struct snapshot_slot){0};
     node->snapshots.count--;
 }
 
@@ -49,7 +49,7 @@ void snapshots_on_timer(struct node *node)
 
     snapshots->check_ns = node_env_after_ns(&node->env, CHECK_MS);
     for (unsigned i = 0; i < STORAGE_SNAPSHOTS_MAX; i++) {
-        struct snapshot *snapshot = &snapshots->slots[i];
+        struct snapshot_slot *snapshot = &snapshots->slots[i];
         if (snapshot->state < SNAPSHOT_HOLDING || snapshot->is_reading) {
             continue;
         }
@@ -89,7 +89,7 @@ static void request_snapshot(struct node *node, uint64_t client, uint64_t token)
         refuse(node, token, "BUSY too many backups and exports are reading from this node");
     } else {
         node->snapshots.slots[index] =
-            (struct snapshot){.state = SNAPSHOT_REQUESTED, .client = client, .token = token};
+            (struct snapshot_slot){.state = SNAPSHOT_REQUESTED, .client = client, .token = token};
         node->snapshots.count++;
     }
 }
@@ -107,7 +107,7 @@ void snapshots_create(struct node *node)
     struct buf description;
 
     ASSERT(snapshots_are_requested(snapshots));
-    struct snapshot *snapshot = &snapshots->slots[find_state(snapshots, SNAPSHOT_REQUESTED)];
+    struct snapshot_slot *snapshot = &snapshots->slots[find_state(snapshots, SNAPSHOT_REQUESTED)];
     snapshot->state = SNAPSHOT_HOLDING;
     snapshot->sequence = quorum_sequence(env->quorum) - 1;
     snapshot->until_ns = node_env_after_ns(env, env->options.request_timeout_ms / LEASE_DIVISOR);
@@ -134,7 +134,7 @@ uint64_t snapshots_take_durable(struct node *node)
     uint64_t durable = snapshots->durable;
 
     for (unsigned i = 0; i < STORAGE_SNAPSHOTS_MAX && snapshots->count > 0; i++) {
-        struct snapshot *snapshot = &snapshots->slots[i];
+        struct snapshot_slot *snapshot = &snapshots->slots[i];
         if (snapshot->state == SNAPSHOT_HOLDING && node->env.state != NODE_SERVING) {
             release(node, snapshot);
         } else if (snapshot->state == SNAPSHOT_HOLDING) {
@@ -150,7 +150,7 @@ uint64_t snapshots_take_durable(struct node *node)
 
 /* -- Reading. */
 
-static void start_read(struct node *node, struct snapshot *snapshot,
+static void start_read(struct node *node, struct snapshot_slot *snapshot,
                        const struct snapshot_request *request)
 {
     struct node_env *env = &node->env;
@@ -181,10 +181,10 @@ static void start_read(struct node *node, struct snapshot *snapshot,
 void snapshots_on_request(struct node *node, uint64_t client,
                           const struct snapshot_request *request, uint64_t token)
 {
-    struct snapshot *snapshot = NULL;
+    struct snapshot_slot *snapshot = NULL;
 
     for (unsigned i = 0; i < STORAGE_SNAPSHOTS_MAX; i++) {
-        struct snapshot *slot = &node->snapshots.slots[i];
+        struct snapshot_slot *slot = &node->snapshots.slots[i];
         snapshot = slot->state != SNAPSHOT_FREE && slot->client == client ? slot : snapshot;
     }
     if (snapshot != NULL && (snapshot->is_reading || snapshot->state == SNAPSHOT_REQUESTED)) {
@@ -209,9 +209,9 @@ void snapshots_on_request(struct node *node, uint64_t client,
     }
 }
 
-static const struct snapshot *end_read(struct node *node, uint64_t id)
+static const struct snapshot_slot *end_read(struct node *node, uint64_t id)
 {
-    struct snapshot *snapshot = &node->snapshots.slots[id - FIRST_ID];
+    struct snapshot_slot *snapshot = &node->snapshots.slots[id - FIRST_ID];
 
     ASSERT(snapshot->is_reading);
     snapshot->is_reading = false;
@@ -235,7 +235,7 @@ bool snapshots_on_scan(struct node *node, const struct event_disk_scan *scan,
     if (scan->id < FIRST_ID) {
         return false;
     }
-    const struct snapshot *snapshot = end_read(node, scan->id);
+    const struct snapshot_slot *snapshot = end_read(node, scan->id);
     if (scan->err != OK) {
         refuse(node, snapshot->token, "ERR this node cannot read its store; see its log");
     } else if (snapshot->action == SNAPSHOT_GET) {

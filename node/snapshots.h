@@ -24,7 +24,7 @@ enum snapshot_state {
     SNAPSHOT_OPEN,      /* The snapshot can be read. */
 };
 
-struct snapshot {
+struct snapshot_slot {
     enum snapshot_state state;
     uint64_t client;
     uint64_t sequence; /* The last commit in the snapshot. */
@@ -36,7 +36,7 @@ struct snapshot {
 
 /* All zero: no snapshot exists. */
 struct snapshots {
-    struct snapshot slots[STORAGE_SNAPSHOTS_MAX];
+    struct snapshot_slot slots[STORAGE_SNAPSHOTS_MAX];
     unsigned count;     /* The slots that are not free. */
     uint64_t check_ns;  /* When snapshots_on_timer is due, if `count` is positive. */
     uint64_t durable;   /* The last commit that the disk has reported as durable. */

@@ -1,5 +1,6 @@
 /* node/cli/main.c - the entry point of the `ringfort` program, with the table of subcommands and
  * their help. */
+#include "node/cli/backup.h"
 #include "node/cli/demo.h"
 #include "node/cli/join.h"
 #include "node/cli/members.h"
@@ -67,6 +68,30 @@ static const struct subcommand SUBCOMMANDS[] = {
      "is no other replica, --rebuild discards the records that cannot be read.\n"
      "If a replica is down, the comparison waits for it for up to a minute. The exit status is 0 "
      "if all replicas are identical afterwards."},
+    {"backup", backup_main, "backup [-h HOST] [-p PORT] [--nodes LIST] [--verify] DIR",
+     "Back up a running cluster, or verify a backup.",
+     "Writes a consistent snapshot of the whole cluster to DIR, which must be new or empty. The "
+     "backup holds every write that was acknowledged before it began, and each transaction "
+     "completely or not at all. The cluster keeps serving clients, and a node may fail meanwhile.\n"
+     "The subcommand connects to every member, at the addresses that the node at HOST (default "
+     "127.0.0.1) and PORT (default 6379) reports. --nodes HOST:PORT,HOST:PORT... replaces those "
+     "addresses.\n"
+     "--verify checks the existing backup in DIR instead, and needs no cluster. The exit status is "
+     "0 only if the backup is complete and intact."},
+    {"restore", restore_main, "restore [-h HOST] [-p PORT] DIR",
+     "Load a backup into an empty cluster of any size.",
+     "Verifies the backup in DIR, and then writes its keys, function libraries and users to the "
+     "cluster of the node at HOST (default 127.0.0.1) and PORT (default 6379). Nothing is written "
+     "if the backup is damaged or incomplete, or if the cluster has any key.\n"
+     "The key ringfort:restore-in-progress exists until the restore has finished. After an "
+     "interruption, run the same command again."},
+    {"export", export_main, "export [-h HOST] [-p PORT] [--nodes LIST] FILE",
+     "Write all data to an RDB file that Redis can load.",
+     "Writes a consistent snapshot of the cluster's keys and function libraries to FILE, for Redis "
+     "7.0 or later and Valkey. The options are those of `ringfort backup`. An existing FILE is "
+     "replaced once the new one is complete.\n"
+     "RDB has one value per key. A key with several siblings is exported with the value that GET "
+     "returns, and is reported."},
     {"join", join_main, "join HOST:PORT[,HOST:PORT...] [--plan] [-c FILE] [--KEY VALUE ...]",
      "Run a node that joins a running cluster.",
      "Runs one node, like `ringfort server --join HOST:PORT`. HOST:PORT is the client address of "

@@ -174,3 +174,11 @@ const struct library_function *catalog_find(lua_State *lua, const struct catalog
     }
     return NULL;
 }
+
+bool catalog_is_code_record(uint8_t database, struct bytes name)
+{
+    const struct bytes prefix = BYTES_LITERAL(RECORD_LIBRARY ":");
+
+    return database == SCRIPTS_DATABASE && name.size > prefix.size &&
+           memcmp(name.data, prefix.data, prefix.size) == 0;
+}

@@ -19,6 +19,8 @@ struct catalog {
     uint32_t count, capacity;
 };
 
+/* Return true if the record with this name and database holds the code of a library. */
+bool catalog_is_code_record(uint8_t database, struct bytes name);
 /* Read the catalog. A damaged record ends the task. */
 struct catalog catalog_read(struct lua_State *lua);
 /* Replace the stored catalog, store the code of new libraries, and delete that of removed ones. */

@@ -7,7 +7,6 @@
 #include <stdio.h>
 
 enum {
-    SCRIPTS_DATABASE = 18, /* An internal database: see key_is_internal. */
     ACTIVE_MAX = 32,       /* Commands that have an interpreter. Further commands wait. */
     IDLE_MAX = 4,
 };

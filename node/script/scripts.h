@@ -10,7 +10,10 @@
 
 #include "node/types/data.h"
 
-enum { SCRIPT_SHA_SIZE = 40 }; /* Hexadecimal digits. */
+enum {
+    SCRIPT_SHA_SIZE = 40,  /* Hexadecimal digits. */
+    SCRIPTS_DATABASE = 18, /* An internal database: see key_is_internal. */
+};
 
 enum script_log_level { SCRIPT_DEBUG, SCRIPT_VERBOSE, SCRIPT_NOTICE, SCRIPT_WARNING };
 

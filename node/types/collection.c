@@ -51,9 +51,14 @@ static bool peek_page(struct data_context *context, struct bytes key, uint64_t v
     struct txn_value value;
     enum txn_get got;
 
-    while ((got = txn_view_peek(data_view(context), key, &value)) == TXN_GET_NOT_LOADED ||
-           got == TXN_GET_FAILED) {
-        data_suspend(context);
+    if (context->pages != NULL) {
+        value.bytes = context->pages->read(context->pages->state, key);
+        got = TXN_GET_FOUND;
+    } else {
+        while ((got = txn_view_peek(data_view(context), key, &value)) == TXN_GET_NOT_LOADED ||
+               got == TXN_GET_FAILED) {
+            data_suspend(context);
+        }
     }
     if (got == TXN_GET_ABSENT || value.bytes.size < PAGE_VERSION_SIZE ||
         (be64_at(value.bytes.data) != version && !MUTANT(page_version_unchecked))) {
@@ -72,6 +77,9 @@ static struct bytes read_page(void *state, uint64_t page, uint64_t version)
 
     data_charge(collection->call, PAGE_WORK);
     if (!peek_page(context, key, version, &contents)) {
+        if (context->pages != NULL) {
+            collection_fail_corrupt(collection); /* A snapshot has no stale pages. */
+        }
         txn_view_reload(context->view, key);
         if (!peek_page(context, key, version, &contents)) {
             /* The head is stale, or the page was not yet resolved. The validation of both then
@@ -89,8 +97,13 @@ static struct bytes read_page(void *state, uint64_t page, uint64_t version)
 static void prefetch_page(void *state, uint64_t page)
 {
     struct collection *collection = state;
+    struct data_context *context = collection->call->context;
 
-    txn_view_prefetch(data_view(collection->call->context), key_of_page(collection, page));
+    if (context->pages != NULL) {
+        context->pages->prefetch(context->pages->state, key_of_page(collection, page));
+    } else {
+        txn_view_prefetch(data_view(context), key_of_page(collection, page));
+    }
 }
 
 static void write_page(void *state, uint64_t page, uint64_t version, struct bytes contents)

@@ -40,6 +40,15 @@ struct data_suspender {
     void *state;
 };
 
+/* Supplies the pages of a collection that is read from a snapshot instead of a view. */
+struct data_pages {
+    /* Return the record of the page `key`, or no bytes if it does not exist. */
+    struct bytes (*read)(void *state, struct bytes key);
+    /* Note that the page `key` will probably be read soon. */
+    void (*prefetch)(void *state, struct bytes key);
+    void *state;
+};
+
 /* The role of a program that is one blocking command (blocking.h). The numbers are on the wire. */
 enum attempt { ATTEMPT_NONE, ATTEMPT_FIRST, ATTEMPT_RETRY };
 
@@ -49,6 +58,7 @@ struct data_context {
     /* NULL for a lone read of one key, whose value is then `fetched`, or NULL if it is absent. */
     struct txn_view *view;
     const struct txn_value *fetched;
+    const struct data_pages *pages; /* If not NULL, pages are read from here and not from `view`. */
     struct arena *arena;   /* Memory that lives as long as the execution. */
     struct arena *scratch; /* Memory that data_execute resets before each command. */
     int64_t now_ms;        /* The time of the transaction in Unix ms. */

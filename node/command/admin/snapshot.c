@@ -1,5 +1,6 @@
 #include "node/command/admin/snapshot.h"
 
+#include "node/config/address.h"
 #include "node/info/audit.h"
 #include "node/session/invocation.h"
 #include "node/session/operation.h"
@@ -13,12 +14,13 @@ enum run run_rf_snapshot_members(struct invocation *in)
     for (unsigned i = 0; i < view->members_count; i++) {
         const struct view_member *member = &view->members[i];
         bool is_standalone = member->client_port != 0;
+        const char *host = is_standalone ? member->client_host : member->cluster_host;
         if (member->status == MEMBER_GONE) {
             continue;
         }
         reply_array(&in->reply, 4);
         reply_bulk_text(&in->reply, member->name);
-        reply_bulk_text(&in->reply, is_standalone ? member->client_host : member->cluster_host);
+        reply_bulk_text(&in->reply, address_is_wildcard(host) ? member->peer_host : host);
         reply_integer(&in->reply, is_standalone ? member->client_port : member->cluster_port);
         reply_integer(&in->reply, member->self);
         count++;

@@ -23,61 +23,78 @@ static struct stream_id id_from_rdb(struct rdb_stream_id id)
 
 /* ---- From a collection ---- */
 
-static void put_list(struct collection *list, struct buf *out)
+/* The output of serialize_part. */
+struct part {
+    struct buf *out;
+    size_t start, size_max;
+    uint64_t rank; /* Of the next element. */
+};
+
+static bool is_full(const struct part *part)
 {
-    struct collection_iterator all = collection_iterate(list, 0, collection_count(list), false);
+    return part->out->size - part->start >= part->size_max;
+}
+
+static void put_element(struct part *part, enum value_type type, struct rdb_element element)
+{
+    rdb_object_put_element(part->out, type, &element);
+    part->rank++;
+}
+
+static void put_list(struct collection *list, uint64_t left, struct part *part)
+{
+    struct collection_iterator all = collection_iterate(list, part->rank, left, false);
     struct element element;
 
-    rdb_put_length(out, collection_count(list));
-    while (collection_next(&all, &element)) {
-        rdb_object_put_element(out, VALUE_LIST, &(struct rdb_element){.name = element.value});
+    while (!is_full(part) && collection_next(&all, &element)) {
+        put_element(part, VALUE_LIST, (struct rdb_element){.name = element.value});
     }
 }
 
-static void put_members(struct data_call *call, struct collection *collection,
-                        const struct member_type *type, struct buf *out)
+static void put_members(struct data_call *call, struct collection *collection, uint64_t left,
+                        struct part *part)
 {
-    struct member_iterator all = member_iterate(call, collection, type);
+    enum value_type type = type_of(collection);
+    struct member_iterator all = {0};
     struct element member;
 
-    rdb_put_length(out, collection_count(collection));
-    while (member_next(&all, &member)) {
-        const struct rdb_element element = {.name = member.key,
-                                            .value = member_value(collection, member.value)};
-        rdb_object_put_element(out, type->type, &element);
+    if (part->rank == 0) {
+        all = member_iterate(call, collection, type == VALUE_HASH ? &HASH_MEMBERS : &SET_MEMBERS);
+    } else {
+        all.large = collection_iterate(collection, part->rank, left, false);
+    }
+    /* A small collection is not listed by rank, so it cannot be continued. */
+    while ((all.is_small || !is_full(part)) && member_next(&all, &member)) {
+        put_element(part, type, (struct rdb_element){.name = member.key,
+                                                     .value = member_value(collection, member.value)});
     }
 }
 
-static void put_zset(struct collection *zset, struct buf *out)
+static void put_zset(struct collection *zset, uint64_t left, struct part *part)
 {
-    struct zset_iterator all = zset_iterate(zset, (struct zset_range){0, zset_count(zset)}, false);
+    struct zset_iterator all = zset_iterate(zset, (struct zset_range){part->rank, left}, false);
     struct zset_entry entry;
 
-    rdb_put_length(out, zset_count(zset));
-    while (zset_next(&all, &entry)) {
-        const struct rdb_element element = {.name = entry.member, .score = entry.score};
-        rdb_object_put_element(out, VALUE_ZSET, &element);
+    while (!is_full(part) && zset_next(&all, &entry)) {
+        put_element(part, VALUE_ZSET, (struct rdb_element){.name = entry.member, .score = entry.score});
     }
 }
 
-static void put_entries(struct stream *stream, struct buf *out)
+static void put_entries(struct stream *stream, struct part *part)
 {
-    struct stream_iterator all = stream_iterate(stream, 0, stream->length, false);
+    struct stream_iterator all = stream_iterate(stream, part->rank, stream->length - part->rank, false);
     struct rdb_stream_entry node[RDB_STREAM_NODE_ENTRIES];
     struct stream_entry entry;
     size_t count = 0;
 
-    rdb_stream_put_nodes_count(out, stream->length);
-    while (stream_next(&all, &entry)) {
+    while (!is_full(part) && stream_next(&all, &entry)) {
         node[count++] =
             (struct rdb_stream_entry){id_to_rdb(entry.id), entry.strings, entry.strings_count / 2};
-        if (count == RDB_STREAM_NODE_ENTRIES) {
-            rdb_stream_put_node(out, node, count);
+        part->rank++;
+        if (count == RDB_STREAM_NODE_ENTRIES || part->rank == stream->length) {
+            rdb_stream_put_node(part->out, node, count);
             count = 0;
         }
-    }
-    if (count > 0) {
-        rdb_stream_put_node(out, node, count);
     }
 }
 
@@ -116,9 +133,8 @@ static void put_group(const struct group *group, struct buf *out)
     }
 }
 
-static void put_stream(struct stream *stream, struct buf *out)
+static void put_stream_end(struct stream *stream, struct buf *out)
 {
-    put_entries(stream, out);
     rdb_stream_put_summary(out, &(struct rdb_stream_summary){
                                     .length = stream->length,
                                     .last_id = id_to_rdb(stream->last_id),
@@ -133,20 +149,42 @@ static void put_stream(struct stream *stream, struct buf *out)
     }
 }
 
-void serialize_collection(struct data_call *call, struct collection *collection, struct buf *out)
+bool serialize_part(struct data_call *call, struct collection *collection, uint64_t *rank,
+                    size_t size_max, struct buf *out)
 {
     enum value_type type = type_of(collection);
+    struct stream *stream = type == VALUE_STREAM ? stream_of(call, collection) : NULL;
+    uint64_t count = stream != NULL       ? stream->length
+                     : type == VALUE_ZSET ? zset_count(collection)
+                                          : collection_count(collection);
 
-    rdb_object_put_type(out, type);
-    if (type == VALUE_LIST) {
-        put_list(collection, out);
-    } else if (type == VALUE_ZSET) {
-        put_zset(collection, out);
-    } else if (type == VALUE_STREAM) {
-        put_stream(stream_of(call, collection), out);
-    } else {
-        put_members(call, collection, type == VALUE_HASH ? &HASH_MEMBERS : &SET_MEMBERS, out);
+    ASSERT(size_max > 0);
+    if (*rank == 0) {
+        (stream != NULL ? rdb_stream_put_nodes_count : rdb_put_length)(out, count);
     }
+    struct part part = {out, out->size, size_max, *rank};
+    if (stream != NULL) {
+        put_entries(stream, &part);
+    } else if (type == VALUE_LIST) {
+        put_list(collection, count - *rank, &part);
+    } else if (type == VALUE_ZSET) {
+        put_zset(collection, count - *rank, &part);
+    } else {
+        put_members(call, collection, count - *rank, &part);
+    }
+    if (stream != NULL && part.rank == count) {
+        put_stream_end(stream, out);
+    }
+    *rank = part.rank;
+    return part.rank < count;
+}
+
+void serialize_collection(struct data_call *call, struct collection *collection, struct buf *out)
+{
+    uint64_t rank = 0;
+
+    rdb_object_put_type(out, type_of(collection));
+    (void)serialize_part(call, collection, &rank, SIZE_MAX, out);
 }
 
 /* ---- Into a collection ---- */

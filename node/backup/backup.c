@@ -1,0 +1,112 @@
+#include "node/backup/backup.h"
+
+#include "node/backup/dump.h"
+#include "node/bulk/snapshot.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+static const char *check_empty(const char *directory, struct arena *arena)
+{
+    DIR *entries = opendir(directory);
+    const struct dirent *entry;
+    bool is_empty = true;
+
+    if (entries == NULL) {
+        return arena_printf(arena, "cannot use %s: %s", directory, strerror(errno));
+    }
+    while (is_empty && (entry = readdir(entries)) != NULL) {
+        is_empty = strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0 ||
+                   strcmp(entry->d_name, "lost+found") == 0;
+    }
+    closedir(entries);
+    return is_empty ? NULL : arena_printf(arena, "%s is not empty; each backup needs a directory of its own", directory);
+}
+
+/* Return true if `problem` is NULL. Otherwise print it. */
+static bool check(const char *problem)
+{
+    if (problem != NULL) {
+        fprintf(stderr, "ringfort backup: %s\n", problem);
+    }
+    return problem == NULL;
+}
+
+static bool write_files(const struct cluster_snapshot_options *cluster, const char *directory,
+                        struct manifest *manifest, struct arena *arena)
+{
+    struct progress progress = {0};
+    struct dump_result result;
+    struct buf users;
+
+    buf_init(&users, SIZE_MAX);
+    const struct dump_options options = {
+        .cluster = *cluster,
+        .verb = "backing up",
+        .data_path = manifest_path(directory, BACKUP_DATA, arena),
+        .siblings_path = manifest_path(directory, BACKUP_SIBLINGS, arena),
+        .users = &users,
+    };
+    bool is_ok = dump_cluster(&options, &result) &&
+                 check(manifest_write_file(manifest_path(directory, BACKUP_USERS, arena), buf_bytes(&users), arena));
+    buf_release(&users);
+    if (!is_ok) {
+        return false;
+    }
+    *manifest = (struct manifest){.wall_ms = result.wall_ms, .keys = result.keys, .libraries = result.libraries};
+    for (size_t i = 0; i < sizeof(result.cluster_id); i++) {
+        snprintf(manifest->cluster_id + 2 * i, 3, "%02x", result.cluster_id[i]);
+    }
+    return check(manifest_write(directory, manifest, &progress, arena));
+}
+
+bool backup_create(const struct cluster_snapshot_options *cluster, const char *directory,
+                   struct manifest *manifest)
+{
+    struct arena arena;
+    bool is_created = mkdir(directory, 0700) == 0;
+
+    arena_init(&arena, 4096);
+    bool is_ok = check(is_created        ? NULL
+                       : errno == EEXIST ? check_empty(directory, &arena)
+                                         : arena_printf(&arena, "cannot create %s: %s", directory, strerror(errno)));
+    if (is_ok && !write_files(cluster, directory, manifest, &arena)) {
+        is_ok = false;
+        manifest_remove_files(directory, &arena);
+        if (is_created) {
+            (void)rmdir(directory);
+        }
+    }
+    arena_release(&arena);
+    return is_ok;
+}
+
+static const char *verify_structure(const char *path, struct arena *arena)
+{
+    struct snapshot *file = snapshot_open(path);
+
+    if (file == NULL) {
+        return arena_printf(arena, "cannot read %s: %s", path, strerror(errno));
+    }
+    const char *problem = snapshot_verify(file, NULL);
+    problem = problem == NULL ? NULL : arena_printf(arena, "%s: %s", path, problem);
+    snapshot_free(file);
+    return problem;
+}
+
+const char *backup_verify(const char *directory, struct manifest *manifest, struct arena *arena)
+{
+    struct progress progress = {0};
+    const char *problem = manifest_verify(directory, manifest, &progress, arena);
+
+    if (problem == NULL) {
+        problem = verify_structure(manifest_path(directory, BACKUP_DATA, arena), arena);
+    }
+    if (problem == NULL) {
+        problem = verify_structure(manifest_path(directory, BACKUP_SIBLINGS, arena), arena);
+    }
+    return problem;
+}

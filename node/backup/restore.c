@@ -1,0 +1,270 @@
+#include "node/backup/restore.h"
+
+#include "node/backup/dump.h"
+#include "node/bulk/loader.h"
+#include "node/bulk/snapshot.h"
+#include "node/types/rdb/file.h"
+#include "quorum/record/key.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <hiredis/hiredis.h>
+#include <stdio.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+struct restore {
+    const struct restore_options *options;
+    const struct manifest *manifest;
+    struct restore_result *result;
+    struct loader *loader;
+    struct arena arena;
+    bool is_repeated; /* An earlier restore of this backup was interrupted. */
+};
+
+/* Run a command, and return its reply, which the caller frees. Stop the loader and return NULL if
+ * the reply is an error. */
+static redisReply *call(struct restore *restore, unsigned database, const struct bytes *argv, uint32_t argc)
+{
+    redisReply *reply = loader_call(restore->loader, database, argv, argc);
+
+    if (reply != NULL && reply->type == REDIS_REPLY_ERROR) {
+        loader_stop(restore->loader, "%.*s failed: %s", (int)argv[0].size, (const char *)argv[0].data, reply->str);
+        freeReplyObject(reply);
+        return NULL;
+    }
+    return reply;
+}
+
+/* Run SET, GET or DEL on the marker. */
+static redisReply *call_marker(struct restore *restore, const char *command)
+{
+    const struct bytes argv[] = {bytes_of(command), BYTES_LITERAL(RESTORE_MARKER_KEY), bytes_of(restore->manifest->checksum)};
+
+    return call(restore, 0, argv, strcmp(command, "SET") == 0 ? 3 : 2);
+}
+
+static bool update_marker(struct restore *restore, const char *command)
+{
+    redisReply *reply = call_marker(restore, command);
+    bool is_done = reply != NULL;
+
+    freeReplyObject(reply);
+    return is_done;
+}
+
+/* Return true if the cluster is empty, or holds an interrupted restore of this backup. */
+static bool check_cluster(struct restore *restore)
+{
+    redisReply *marker = call_marker(restore, "GET");
+    bool is_usable = marker != NULL;
+
+    if (marker != NULL && marker->type == REDIS_REPLY_STRING) {
+        is_usable = restore->is_repeated = strcmp(marker->str, restore->manifest->checksum) == 0;
+        if (is_usable) {
+            fprintf(stderr, "ringfort restore: an earlier restore of this backup did not finish; repeating it\n");
+        } else {
+            loader_stop(restore->loader, "the cluster is not empty: it holds an unfinished restore of another backup, which FLUSHALL discards; nothing was written");
+        }
+    }
+    freeReplyObject(marker);
+    for (unsigned i = 0; i < QUORUM_DATABASES && is_usable && !restore->is_repeated; i++) {
+        redisReply *size = call(restore, i, &BYTES_LITERAL("DBSIZE"), 1);
+        is_usable = size != NULL && size->integer == 0;
+        if (size != NULL && !is_usable) {
+            loader_stop(restore->loader, "the cluster is not empty: database %u has %lld keys; nothing was written", i, size->integer);
+        }
+        freeReplyObject(size);
+    }
+    return is_usable;
+}
+
+static bool restore_data(struct restore *restore)
+{
+    const char *path = manifest_path(restore->options->directory, BACKUP_DATA, &restore->arena);
+    struct snapshot *file = snapshot_open(path);
+    struct snapshot_counts counts = {0};
+
+    if (file == NULL) {
+        loader_stop(restore->loader, "cannot read %s: %s", path, strerror(errno));
+        return false;
+    }
+    bool is_done = snapshot_load(file, restore->loader, NULL, &counts);
+    snapshot_free(file);
+    *restore->result = (struct restore_result){.keys = counts.keys, .libraries = counts.libraries, .expired = counts.expired};
+    return is_done;
+}
+
+/* Pass the contents of one of the backup's files to `use`, and return its result. */
+static bool with_file(struct restore *restore, enum backup_file index,
+                      bool (*use)(struct restore *restore, struct bytes contents))
+{
+    const char *path = manifest_path(restore->options->directory, index, &restore->arena);
+    size_t size = restore->manifest->files[index].size;
+
+    if (size == 0) {
+        return true;
+    }
+    int file = open(path, O_RDONLY | O_CLOEXEC);
+    void *data = file < 0 ? MAP_FAILED : mmap(NULL, size, PROT_READ, MAP_PRIVATE, file, 0);
+    if (data == MAP_FAILED) {
+        loader_stop(restore->loader, "cannot read %s: %s", path, strerror(errno));
+    }
+    if (file >= 0) {
+        close(file);
+    }
+    if (data == MAP_FAILED) {
+        return false;
+    }
+    bool is_done = use(restore, (struct bytes){data, size});
+    munmap(data, size);
+    return is_done;
+}
+
+/* -- Siblings. Pass 0 deletes what an interrupted restore has written, and pass n writes the n-th
+ * sibling of every key. Each sibling is thus newer than the one before it, as it was originally. */
+
+static void send_sibling(struct restore *restore, const struct rdb_record *record, unsigned pass)
+{
+    char digits[RDB_INTEGER_TEXT_SIZE];
+    const struct bytes argv[] = {bytes_of(pass == 0 ? "DEL" : "RF.SET"), record->key, record->body,
+                                 BYTES_LITERAL("PXAT"), rdb_format_integer(record->expiry_ms, digits)};
+
+    (void)loader_send(restore->loader, (unsigned)record->database, argv, pass == 0 ? 2 : record->expiry_ms == 0 ? 3 : 5);
+}
+
+/* Run one pass over the siblings that are live at `now_ms`. Return the most that any key has. */
+static unsigned run_pass(struct restore *restore, struct bytes contents, unsigned pass, int64_t now_ms)
+{
+    struct progress *progress = loader_progress(restore->loader);
+    uint64_t database = UINT64_MAX, keys = 0, live_keys = 0;
+    unsigned number = 0, most = 0;
+    struct rdb_record record;
+    struct rdb_file file;
+    struct buf key;
+
+    buf_init(&key, SIZE_MAX);
+    rdb_file_init(&file, contents);
+    progress_begin(progress);
+    while (loader_tick(restore->loader) && rdb_file_next(&file, &record)) {
+        if (record.database != database || !bytes_equal(record.key, buf_bytes(&key))) {
+            database = record.database;
+            buf_clear(&key);
+            buf_put_bytes(&key, record.key);
+            number = 0;
+            keys++;
+        }
+        if (record.expiry_ms != 0 && record.expiry_ms <= now_ms) {
+            continue;
+        }
+        number++;
+        most = MAX(most, number);
+        live_keys += number == 1;
+        if (number == MAX(pass, 1U)) {
+            send_sibling(restore, &record, pass);
+        }
+        progress_update(progress, "loading siblings", keys, rdb_file_offset(&file), contents.size);
+    }
+    if (file.error != NULL) {
+        loader_stop(restore->loader, "cannot read the siblings: %s", file.error);
+    }
+    restore->result->keys += pass == 1 ? live_keys : 0;
+    restore->result->expired += pass == 1 ? keys - live_keys : 0;
+    rdb_file_release(&file);
+    buf_release(&key);
+    return most;
+}
+
+static bool restore_siblings(struct restore *restore, struct bytes contents)
+{
+    int64_t now_ms = progress_unix_ms();
+
+    for (unsigned pass = restore->is_repeated ? 0 : 1, last = 1; pass <= last; pass++) {
+        unsigned most = run_pass(restore, contents, pass, now_ms);
+        last = MAX(last, most);
+        if (!loader_flush(restore->loader)) {
+            return false;
+        }
+    }
+    progress_clear(loader_progress(restore->loader));
+    return true;
+}
+
+/* -- Users. */
+
+/* Return the bytes of `*rest` before the first `separator`, and remove them and the separator. */
+static struct bytes take_until(struct bytes *rest, char separator)
+{
+    const uint8_t *end = memchr(rest->data, separator, rest->size);
+    const struct bytes taken = {rest->data, end == NULL ? rest->size : (size_t)(end - rest->data)};
+    size_t size = taken.size + (end != NULL);
+
+    *rest = (struct bytes){rest->data + size, rest->size - size};
+    return taken;
+}
+
+/* Restore the user in a line of ACL LIST. Changing the two users that give access to the target
+ * cluster could lock the operator out, or remove the cluster's password. */
+static bool restore_user(struct restore *restore, struct bytes line)
+{
+    const char *own_name = restore->options->client.user;
+    struct bytes *argv = ARENA_ARRAY(&restore->arena, struct bytes, line.size + 4);
+    uint32_t argc = 0;
+
+    (void)take_until(&line, ' ');
+    const struct bytes name = take_until(&line, ' ');
+    if (bytes_equal(name, BYTES_LITERAL("default")) || (own_name != NULL && bytes_equal(name, bytes_of(own_name)))) {
+        printf("The user %.*s keeps its present rules; users.acl has those of the backup.\n", (int)name.size, (const char *)name.data);
+        return true;
+    }
+    argv[argc++] = BYTES_LITERAL("ACL");
+    argv[argc++] = BYTES_LITERAL("SETUSER");
+    argv[argc++] = name;
+    argv[argc++] = BYTES_LITERAL("reset");
+    while (line.size > 0) {
+        argv[argc++] = take_until(&line, ' ');
+    }
+    redisReply *reply = loader_call(restore->loader, 0, argv, argc);
+    bool has_reply = reply != NULL;
+    if (has_reply && reply->type == REDIS_REPLY_ERROR) {
+        loader_report(restore->loader, "user %.*s: %s", (int)name.size, (const char *)name.data, reply->str);
+    }
+    restore->result->users++;
+    freeReplyObject(reply);
+    return has_reply;
+}
+
+static bool restore_users(struct restore *restore, struct bytes contents)
+{
+    while (contents.size > 0) {
+        arena_reset(&restore->arena);
+        if (!restore_user(restore, take_until(&contents, '\n'))) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool restore_run(const struct restore_options *options, const struct manifest *manifest,
+                 struct restore_result *result)
+{
+    const struct loader_options loader_options = {.subcommand = "restore", .host = options->host,
+                                                  .port = options->port, .client = &options->client};
+    struct restore restore = {options, manifest, result, .loader = loader_new(&loader_options)};
+
+    if (restore.loader == NULL || !check_cluster(&restore)) {
+        loader_free(restore.loader);
+        return false;
+    }
+    arena_init(&restore.arena, 4096);
+    bool is_done = update_marker(&restore, "SET") && restore_data(&restore) &&
+                   with_file(&restore, BACKUP_SIBLINGS, restore_siblings) &&
+                   with_file(&restore, BACKUP_USERS, restore_users) &&
+                   loader_failures_count(restore.loader) == 0 && update_marker(&restore, "DEL");
+    if (!is_done) {
+        fprintf(stderr, "ringfort restore: the restore is incomplete; remove the cause, and run the same command again\n");
+    }
+    arena_release(&restore.arena);
+    loader_free(restore.loader);
+    return is_done;
+}

@@ -1,0 +1,134 @@
+#include "node/cli/backup.h"
+
+#include "node/backup/backup.h"
+#include "node/backup/dump.h"
+#include "node/backup/restore.h"
+#include "node/cli/target.h"
+
+#include <inttypes.h>
+#include <signal.h>
+#include <stdio.h>
+#include <time.h>
+
+enum { ACCEPTS_NODES = 1, ACCEPTS_VERIFY = 2 };
+
+struct request {
+    struct cluster_snapshot_options cluster;
+    const char *path;
+    bool verifies;
+};
+
+/* Parse the arguments of `subcommand`, whose path is called `what`. Return false after printing an
+ * error. */
+static bool request_parse(struct request *request, const char *subcommand, const char *what,
+                          unsigned accepted, int count, char **arguments)
+{
+    struct target target;
+
+    if (!target_parse(&target, subcommand, &count, arguments)) {
+        return false;
+    }
+    *request = (struct request){.cluster = {.subcommand = subcommand, .host = target.host,
+                                            .port = target.port, .client = target.options}};
+    for (int i = 0; i < count; i++) {
+        if ((accepted & ACCEPTS_VERIFY) != 0 && strcmp(arguments[i], "--verify") == 0) {
+            request->verifies = true;
+        } else if ((accepted & ACCEPTS_NODES) != 0 && strcmp(arguments[i], "--nodes") == 0) {
+            request->cluster.nodes = ++i < count ? arguments[i] : "";
+        } else if (arguments[i][0] != '-' && arguments[i][0] != '\0' && request->path == NULL) {
+            request->path = arguments[i];
+        } else {
+            fprintf(stderr, "ringfort %s: unexpected argument '%s'; see ringfort help %s\n", subcommand, arguments[i], subcommand);
+            return false;
+        }
+    }
+    if (request->path == NULL) {
+        fprintf(stderr, "ringfort %s: %s is missing; see ringfort help %s\n", subcommand, what, subcommand);
+    }
+    signal(SIGXFSZ, SIG_IGN); /* A file size limit then shows as a failed write. */
+    return request->path != NULL;
+}
+
+/* Print the size and the time of a backup, and end the line. */
+static void print_summary(const struct manifest *manifest)
+{
+    time_t seconds = (time_t)(manifest->wall_ms / 1000);
+    struct tm fields = {0};
+    char time_text[32] = "";
+    uint64_t size = 0;
+
+    for (unsigned i = 0; i < BACKUP_FILES_COUNT; i++) {
+        size += manifest->files[i].size;
+    }
+    (void)gmtime_r(&seconds, &fields);
+    (void)strftime(time_text, sizeof(time_text), "%Y-%m-%d %H:%M:%S UTC", &fields);
+    printf("%" PRIu64 " keys, %" PRIu64 " function libraries, %" PRIu64 " bytes, as of %s\n",
+           manifest->keys, manifest->libraries, size, time_text);
+}
+
+/* Return false after printing why the backup cannot be used, followed by `consequence`. */
+static bool verify(const struct request *request, const char *consequence, struct manifest *manifest)
+{
+    struct arena arena;
+
+    arena_init(&arena, 4096);
+    const char *problem = backup_verify(request->path, manifest, &arena);
+    if (problem != NULL) {
+        fprintf(stderr, "ringfort %s: %s%s\n", request->cluster.subcommand, problem, consequence);
+    }
+    arena_release(&arena);
+    return problem == NULL;
+}
+
+int backup_main(int count, char **arguments)
+{
+    struct request request;
+    struct manifest manifest;
+
+    if (!request_parse(&request, "backup", "DIR", ACCEPTS_NODES | ACCEPTS_VERIFY, count, arguments)) {
+        return 2;
+    }
+    if (!(request.verifies ? verify(&request, "", &manifest) : backup_create(&request.cluster, request.path, &manifest))) {
+        return 1;
+    }
+    printf("The backup in %s is %s: ", request.path, request.verifies ? "intact" : "complete");
+    print_summary(&manifest);
+    return 0;
+}
+
+int restore_main(int count, char **arguments)
+{
+    struct request request;
+    struct manifest manifest;
+    struct restore_result result;
+
+    if (!request_parse(&request, "restore", "DIR", 0, count, arguments)) {
+        return 2;
+    }
+    const struct restore_options options = {request.cluster.host, request.cluster.port, request.cluster.client, request.path};
+    if (!verify(&request, "; nothing was written", &manifest) || !restore_run(&options, &manifest, &result)) {
+        return 1;
+    }
+    printf("Restored %" PRIu64 " keys, %" PRIu64 " function libraries and %" PRIu64 " users; %" PRIu64 " keys had expired.\n",
+           result.keys, result.libraries, result.users, result.expired);
+    return 0;
+}
+
+int export_main(int count, char **arguments)
+{
+    struct request request;
+    struct dump_result result;
+
+    if (!request_parse(&request, "export", "FILE", ACCEPTS_NODES, count, arguments)) {
+        return 2;
+    }
+    const struct dump_options options = {.cluster = request.cluster, .verb = "exporting", .data_path = request.path};
+    if (!dump_cluster(&options, &result)) {
+        return 1;
+    }
+    printf("Exported %" PRIu64 " keys and %" PRIu64 " function libraries to %s.\n", result.keys, result.libraries, request.path);
+    if (result.incomplete_keys > 0) {
+        printf("The older siblings of %" PRIu64 " keys were left out.\n", result.incomplete_keys);
+    }
+    return 0;
+}

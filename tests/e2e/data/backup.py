@@ -1,0 +1,247 @@
+#!/usr/bin/env python3
+"""Online backup, verification, restore and export.
+
+A cluster of three with every kind of data is backed up under a bank workload. A proxy between the subcommand and one
+node kills that node in the middle of the backup. The backup is restored into one node, and with --long into five.
+"""
+
+import itertools
+import os
+import random
+import shutil
+import socket
+import sys
+import threading
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from cluster import (Cluster, Connection, Error, check, check_equal, exit_of, fields, main, run, start_redis, stop,
+                     wait_until)
+
+ACCOUNTS, TELLERS = 12, 3
+LARGE = random.Random(1).randbytes(300_000)
+EXPIRY_MS = 4_000_000_000_000
+MARKER = "ringfort:restore-in-progress"
+LIBRARY = "#!lua name=answers\nredis.register_function('answer', function() return 42 end)"
+TRANSFER = """redis.call('DECRBY', KEYS[1], ARGV[1]); redis.call('HINCRBY', KEYS[2], ARGV[2], ARGV[1])
+              redis.call('RPUSH', KEYS[3], ARGV[1] .. string.rep(' ', 200))"""
+
+# (database, command that writes, command that reads the result). Redis can hold all of these.
+DATA = [
+    (0, ["SET", b"binary\x00\xff", "value", "PXAT", EXPIRY_MS], ["PEXPIRETIME", b"binary\x00\xff"]),
+    (0, ["SET", "", ""], ["GET", ""]),
+    (0, ["SET", "large", LARGE], ["GET", "large"]),
+    (0, ["HSET", "small hash", "z", 1, "a", 2], ["HGETALL", "small hash"]),
+    (0, ["PEXPIREAT", "small hash", EXPIRY_MS], ["PEXPIRETIME", "small hash"]),
+    (0, ["PFADD", "visitors", *range(100)], ["PFCOUNT", "visitors"]),
+    (0, ["FUNCTION", "LOAD", LIBRARY], ["FCALL", "answer", 0]),
+    (1, ["SADD", "set", *(f"member {i}" for i in range(600))], ["SORT", "set", "ALPHA"]),
+    (1, ["ZADD", "zset", *(x for i in range(300) for x in (i, f"member {i}"))], ["ZRANGE", "zset", 0, -1, "WITHSCORES"]),
+    # These two need several parts (node/types/generic/export.c).
+    (2, ["RPUSH", "list", *(b"%d" % i + LARGE[:60_000] for i in range(40))], ["LRANGE", "list", 0, -1]),
+    (2, ["HSET", "hash", *(x for i in range(40) for x in (i, LARGE[i:60_000]))], ["HMGET", "hash", *range(40)]),
+    (3, ["EVAL", "for i = 1, 250 do redis.call('XADD', KEYS[1], i .. '-1', 'n', i) end", 1, "stream"],
+     ["XRANGE", "stream", "-", "+"]),
+    (3, ["XGROUP", "CREATE", "stream", "group", 0], ["XLEN", "stream"]),
+    (3, ["XREADGROUP", "GROUP", "group", "reader", "COUNT", 3, "STREAMS", "stream", ">"], ["XPENDING", "stream", "group"]),
+    (15, ["INCRBY", "counter", 7], ["GET", "counter"]),
+    (4, ["SET", "flushed", 1], ["EXISTS", "flushed"]),
+    (4, ["FLUSHDB"], ["DBSIZE"]),
+    (5, ["SET", "expired", 1, "PX", 1], ["GET", "expired"]),
+]
+
+
+def call(connection, *command):
+    """Run a command until it has been applied."""
+    def attempt():
+        reply = connection.call(*command)
+        return None if isinstance(reply, Error) and reply.word() in ("TRYAGAIN", "LOADING") else [reply]
+    reply, = wait_until(attempt, f"{command[0]} is served")
+    check(not isinstance(reply, Error), f"{command[0]}: {reply}")
+    return reply
+
+
+def read_data(port):
+    with Connection(port, 60) as connection:
+        return [call(connection, "SELECT", database) and call(connection, *read) for database, _, read in DATA]
+
+
+def siblings(connection):
+    return sorted(fields(sibling)["value"] for sibling in fields(call(connection, "RF.GET", "cart"))["siblings"])
+
+
+class Teller(threading.Thread):
+    """Moves money from a string to a field of a hash, and logs the amount in a list, in one transaction."""
+
+    def __init__(self, port, number):
+        super().__init__(daemon=True)
+        self.port, self.log = port, f"log:{number}"
+        self.acknowledged, self.is_stopping = 0, threading.Event()
+        self.start()
+
+    def run(self):
+        with Connection(self.port, 60) as connection:
+            while not self.is_stopping.wait(0.002):
+                source, field, amount = f"account:{random.randrange(ACCOUNTS)}", random.randrange(500), random.randint(1, 9)
+                if amount % 2:
+                    reply = connection.call("EVAL", TRANSFER, 3, source, "vault", self.log, amount, field)
+                else:
+                    reply = connection.pipeline([["MULTI"], ["DECRBY", source, amount], ["HINCRBY", "vault", field, amount],
+                                                 ["RPUSH", self.log, amount], ["EXEC"]])[-1]
+                self.acknowledged += not isinstance(reply, Error)
+
+
+def check_bank(port, acknowledged):
+    with Connection(port, 60) as connection:
+        paid = -sum(int(call(connection, "GET", f"account:{i}") or 0) for i in range(ACCOUNTS))
+        logs = [call(connection, "LRANGE", f"log:{i}", 0, -1) for i in range(TELLERS)]
+        check_equal(sum(map(int, call(connection, "HVALS", "vault"))), paid, "the vault holds what the accounts paid")
+    check_equal(sum(int(amount) for log in logs for amount in log), paid, "the logs list what the accounts paid")
+    check(all(len(log) >= least for log, least in zip(logs, acknowledged)), "every acknowledged transfer is present")
+
+
+def proxy(port, actions):
+    """Forward connections to `port`. actions[n] runs before the n-th SCAN is forwarded. Return the proxy's port."""
+    listener, scans = socket.create_server(("127.0.0.1", 0)), itertools.count(1)
+
+    def pump(source, sink, watches):
+        try:
+            while data := source.recv(1 << 16):
+                if watches and b"\r\nSCAN\r\n" in data:
+                    actions.pop(next(scans), lambda: None)()
+                sink.sendall(data)
+            sink.shutdown(socket.SHUT_WR)
+        except OSError:
+            sink.close()
+
+    def serve():
+        while True:
+            client = listener.accept()[0]
+            try:
+                node = socket.create_connection(("127.0.0.1", port))
+            except OSError:
+                client.close()
+                continue
+            for source, sink in (client, node), (node, client):
+                sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                threading.Thread(target=pump, args=(source, sink, source is client), daemon=True).start()
+
+    threading.Thread(target=serve, daemon=True).start()
+    return listener.getsockname()[1]
+
+
+def fill(cluster):
+    with cluster[0].connect(60) as connection:
+        for database, write, _ in DATA:
+            call(connection, "SELECT", database)
+            call(connection, *write)
+        call(connection, "SELECT", 0)
+        for value in "apples", "pears":
+            call(connection, "RF.SET", "cart", value)
+        call(connection, "ACL", "SETUSER", "reader", "on", ">secret", "~app:*", "+get", "(~other:* +set)")
+        return call(connection, "ACL", "GETUSER", "reader")
+
+
+def export_loads_in_redis(binary, cluster, expected):
+    directory = os.path.join(cluster.root, "redis")
+    os.mkdir(directory)
+    output = run([binary, "export", "-p", str(cluster[1].port), os.path.join(directory, "dump.rdb")], 120)
+    check('key "cart": only the newest sibling' in output, output)
+    process, port = start_redis(directory)
+    try:
+        check(read_data(port) == expected, "Redis has the exported data")
+        with Connection(port) as connection:
+            check_equal(connection.call("GET", "cart"), b"pears", "the newest sibling")
+    finally:
+        stop(process)
+
+
+def back_up_under_load(binary, cluster, directory):
+    """Return the number of each teller's transfers that were acknowledged before the backup began."""
+    def change_data():
+        """The snapshot must not see this, and must keep the file of the large value."""
+        with cluster[0].connect(60) as connection:
+            call(connection, "SET", "large", "overwritten")
+            call(connection, "SET", "later", 1)
+        count = tellers[0].acknowledged
+        wait_until(lambda: tellers[0].acknowledged >= count + 20, "the cluster serves writes during the backup")
+
+    tellers = [Teller(cluster[i % 2].port, i) for i in range(TELLERS)]
+    wait_until(lambda: all(teller.acknowledged >= 50 for teller in tellers), "the logs have pages", 120)
+    acknowledged, actions = [teller.acknowledged for teller in tellers], {1: change_data, 10: cluster[2].kill}
+    ports = [proxy(cluster[2].port, actions), cluster[0].port, cluster[1].port]
+    output = run([binary, "backup", "--nodes", ",".join(f"127.0.0.1:{port}" for port in ports), directory], 180)
+    for teller in tellers:
+        teller.is_stopping.set()
+        teller.join()
+    check("is complete" in output and "warning" in output, output)
+    return acknowledged if not actions else None
+
+
+def damaged_backups_are_refused(binary, directory, port):
+    copy = directory + ".damaged"
+    for name, damage in [("MANIFEST", "remove"), ("MANIFEST", "flip"), ("data.rdb", "flip"), ("data.rdb", "truncate"),
+                         ("siblings.rdb", "remove"), ("users.acl", "flip")]:
+        shutil.copytree(directory, copy, dirs_exist_ok=True)
+        path = os.path.join(copy, name)
+        with open(path, "r+b") as file:
+            data = file.read()
+            file.seek(len(data) // 2)
+            file.write(bytes([data[len(data) // 2] ^ 1])) if damage == "flip" else file.truncate()
+        if damage == "remove":
+            os.remove(path)
+        for command in [["restore", "-p", str(port)]] + [["backup", "--verify"]] * (damage == "truncate"):
+            status, output = exit_of([binary, *command, copy], 120)
+            check(status == 1 and name in output, f"{damage} {name}: {output}")
+
+
+def restore(binary, directory, nodes, check_restored):
+    with Cluster(binary, nodes) as cluster, cluster[0].connect(60) as connection:
+        command = [binary, "restore", "-p", str(cluster[0].port), directory]
+        if nodes == 1:
+            damaged_backups_are_refused(binary, directory, cluster[0].port)
+            check_equal(call(connection, "KEYS", "*"), [], "nothing was written")
+            call(connection, "CONFIG", "SET", "max-value-bytes", 100_000)
+            status, output = exit_of(command, 120)
+            check(status == 1 and "incomplete" in output and call(connection, "EXISTS", MARKER), output)
+            call(connection, "CONFIG", "SET", "max-value-bytes", 1_000_000)
+        run(command, 180)
+        check_restored(cluster[-1].port)
+        status, output = exit_of(command, 120)
+        check(status == 1 and "not empty" in output, output)
+        a_barrier_delays_writes_until_its_lease_ends(cluster)
+
+
+def a_barrier_delays_writes_until_its_lease_ends(cluster):
+    with cluster[0].connect(60) as holder, cluster[0].connect(60) as writer:
+        call(holder, "RF.SNAPSHOT", "CREATE")
+        if cluster.nodes_count == 1:  # Otherwise the other replicas are a quorum.
+            check_equal(writer.call("SET", "after", 1), "OK", "the write succeeds although nobody resumes")
+            check_equal(holder.call("RF.SNAPSHOT", "RESUME").word(), "TRYAGAIN", "the write has outlasted the barrier")
+
+
+def test(binary, sizes):
+    with Cluster(binary, 3, {"partitions": 32}) as cluster:
+        directory = os.path.join(cluster.root, "backup")
+        user = fill(cluster)
+        expected = read_data(cluster[0].port)
+        export_loads_in_redis(binary, cluster, expected)
+        acknowledged = back_up_under_load(binary, cluster, directory)
+        check(acknowledged, "the node was killed during the backup")
+        check("is intact" in run([binary, "backup", "--verify", directory]), "the backup verifies")
+        status, output = exit_of([binary, "backup", "-p", str(cluster[0].port), directory])
+        check(status == 1 and "not empty" in output, output)
+
+        def check_restored(port):
+            check(read_data(port) == expected, "the restored data is that of the snapshot")
+            check_bank(port, acknowledged)
+            with Connection(port, 60) as connection:
+                check_equal(call(connection, "EXISTS", "later", MARKER), 0, "later writes and the marker")
+                check_equal((siblings(connection), call(connection, "GET", "cart")), ([b"apples", b"pears"], b"pears"), "siblings")
+                wait_until(lambda: connection.call("ACL", "GETUSER", "reader") == user, "the user is restored")
+
+        for nodes in sizes:
+            restore(binary, directory, nodes, check_restored)
+
+
+if __name__ == "__main__":
+    main(lambda: test(os.path.abspath(sys.argv[1]), [1, 5] if "--long" in sys.argv else [1]))
