@@ -2,9 +2,9 @@
 #include "quorum/maintenance.h"
 
 #include "quorum/modules.h"
-#include "quorum/snapshot/description.h"
 #include "quorum/replica/actor_fence.h"
 #include "quorum/scrub/rebuild_turn.h"
+#include "quorum/snapshot/description.h"
 #include "quorum/vnode/vnodes.h"
 
 unsigned quorum_actors_max(const struct quorum *quorum)

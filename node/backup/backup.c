@@ -23,7 +23,10 @@ static const char *check_empty(const char *directory, struct arena *arena)
                    strcmp(entry->d_name, "lost+found") == 0;
     }
     closedir(entries);
-    return is_empty ? NULL : arena_printf(arena, "%s is not empty; each backup needs a directory of its own", directory);
+    return is_empty
+               ? NULL
+               : arena_printf(arena, "%s is not empty; each backup needs a directory of its own",
+                              directory);
 }
 
 /* Return true if `problem` is NULL. Otherwise print it. */
@@ -51,12 +54,14 @@ static bool write_files(const struct cluster_snapshot_options *cluster, const ch
         .users = &users,
     };
     bool is_ok = dump_cluster(&options, &result) &&
-                 check(manifest_write_file(manifest_path(directory, BACKUP_USERS, arena), buf_bytes(&users), arena));
+                 check(manifest_write_file(manifest_path(directory, BACKUP_USERS, arena),
+                                           buf_bytes(&users), arena));
     buf_release(&users);
     if (!is_ok) {
         return false;
     }
-    *manifest = (struct manifest){.wall_ms = result.wall_ms, .keys = result.keys, .libraries = result.libraries};
+    *manifest = (struct manifest){
+        .wall_ms = result.wall_ms, .keys = result.keys, .libraries = result.libraries};
     for (size_t i = 0; i < sizeof(result.cluster_id); i++) {
         snprintf(manifest->cluster_id + 2 * i, 3, "%02x", result.cluster_id[i]);
     }
@@ -72,7 +77,8 @@ bool backup_create(const struct cluster_snapshot_options *cluster, const char *d
     arena_init(&arena, 4096);
     bool is_ok = check(is_created        ? NULL
                        : errno == EEXIST ? check_empty(directory, &arena)
-                                         : arena_printf(&arena, "cannot create %s: %s", directory, strerror(errno)));
+                                         : arena_printf(&arena, "cannot create %s: %s", directory,
+                                                        strerror(errno)));
     if (is_ok && !write_files(cluster, directory, manifest, &arena)) {
         is_ok = false;
         manifest_remove_files(directory, &arena);

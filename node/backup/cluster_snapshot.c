@@ -86,8 +86,10 @@ static void member_send(struct member *member, const struct snapshot_request *re
     static const struct {
         const char *name;
         size_t arguments_count;
-    } COMMANDS[] = {[SNAPSHOT_CREATE] = {"CREATE", 2}, [SNAPSHOT_RESUME] = {"RESUME", 2},
-                    [SNAPSHOT_SCAN] = {"SCAN", 4},     [SNAPSHOT_GET] = {"GET", 3},
+    } COMMANDS[] = {[SNAPSHOT_CREATE] = {"CREATE", 2},
+                    [SNAPSHOT_RESUME] = {"RESUME", 2},
+                    [SNAPSHOT_SCAN] = {"SCAN", 4},
+                    [SNAPSHOT_GET] = {"GET", 3},
                     [SNAPSHOT_CHUNK] = {"CHUNK", 3}};
     const struct bytes arguments[] = {BYTES_LITERAL("RF.SNAPSHOT"),
                                       bytes_of(COMMANDS[request->action].name), request->key,
@@ -100,7 +102,8 @@ static void member_send(struct member *member, const struct snapshot_request *re
 static void flush_all(struct cluster_snapshot *snapshot)
 {
     for (unsigned i = 0; i < snapshot->members_count; i++) {
-        bool is_sent = !snapshot->members[i].is_source || redis_client_flush(snapshot->members[i].client);
+        bool is_sent =
+            !snapshot->members[i].is_source || redis_client_flush(snapshot->members[i].client);
         MAYBE(is_sent); /* The next read reports a failure. */
     }
 }
@@ -117,7 +120,8 @@ static void learn_members(struct cluster_snapshot *snapshot, unsigned asked, con
         }
         struct member *member = fields[3]->integer != 0 ? &snapshot->members[asked] : NULL;
         for (unsigned j = 0; j < snapshot->members_count && member == NULL; j++) {
-            member = strcmp(snapshot->members[j].name, fields[0]->str) == 0 ? &snapshot->members[j] : NULL;
+            member = strcmp(snapshot->members[j].name, fields[0]->str) == 0 ? &snapshot->members[j]
+                                                                            : NULL;
         }
         member = member != NULL ? member : member_add(snapshot, fields[0]->str);
         snprintf(member->name, sizeof(member->name), "%s", fields[0]->str);
@@ -140,7 +144,8 @@ static void probe(struct cluster_snapshot *snapshot, unsigned index, bool learns
         return;
     }
     if (member->client == NULL) {
-        member->client = redis_client_connect(member->host, member->port, &snapshot->options.client);
+        member->client =
+            redis_client_connect(member->host, member->port, &snapshot->options.client);
     }
     redis_client_set_timeout(member->client, TAKE_TIMEOUT_MS);
     redis_client_append(member->client, ARRAY_COUNT(MEMBERS), MEMBERS);
@@ -179,8 +184,8 @@ static bool add_first_node(struct cluster_snapshot *snapshot)
     first->port = options->port;
     probe(snapshot, 0, true /* learns */);
     if (!snapshot->members[0].is_source) {
-        fprintf(stderr, "ringfort %s: %s:%d: %s\n", options->subcommand, options->host, options->port,
-                snapshot->members[0].problem);
+        fprintf(stderr, "ringfort %s: %s:%d: %s\n", options->subcommand, options->host,
+                options->port, snapshot->members[0].problem);
     }
     return snapshot->members[0].is_source;
 }
@@ -316,9 +321,11 @@ static bool attempt(struct cluster_snapshot *snapshot)
         if (descriptions[i] == NULL) {
             continue;
         }
-        const struct bytes description = {(const uint8_t *)descriptions[i]->str, descriptions[i]->len};
+        const struct bytes description = {(const uint8_t *)descriptions[i]->str,
+                                          descriptions[i]->len};
         redisReply *resumed = member_read(snapshot, member, REDIS_REPLY_STRING);
-        const char *problem = resumed == NULL ? NULL : snapshot_sources_add(&snapshot->sources, i, description);
+        const char *problem =
+            resumed == NULL ? NULL : snapshot_sources_add(&snapshot->sources, i, description);
         if (resumed == NULL && strncmp(member->problem, "TRYAGAIN", 8) == 0) {
             problem = "the members took longer than a quarter of request-timeout-ms to respond";
             is_in_time = false;
@@ -350,8 +357,8 @@ static void print_excluded(struct cluster_snapshot *snapshot, const char *prefix
     for (unsigned i = 0; i < snapshot->members_count; i++) {
         const struct member *member = &snapshot->members[i];
         if (!member->is_source) {
-            fprintf(stderr, "ringfort %s: %s %s (%s:%d): %s\n", snapshot->options.subcommand, prefix,
-                    member->name, member->host, member->port, member->problem);
+            fprintf(stderr, "ringfort %s: %s %s (%s:%d): %s\n", snapshot->options.subcommand,
+                    prefix, member->name, member->host, member->port, member->problem);
         }
     }
 }
@@ -424,6 +431,7 @@ bool cluster_snapshot_list_users(struct cluster_snapshot *snapshot, struct buf *
             return true;
         }
     }
-    fprintf(stderr, "ringfort %s: cannot list the users: %s\n", snapshot->options.subcommand, problem);
+    fprintf(stderr, "ringfort %s: cannot list the users: %s\n", snapshot->options.subcommand,
+            problem);
     return false;
 }

@@ -29,10 +29,12 @@ struct dump {
 static void report_key(struct dump *dump, const struct key_parts *key, const char *text)
 {
     progress_clear(dump->progress);
-    fprintf(stderr, "ringfort %s: database %u, key \"", dump->options->cluster.subcommand, key->database);
+    fprintf(stderr, "ringfort %s: database %u, key \"", dump->options->cluster.subcommand,
+            key->database);
     for (size_t i = 0; i < MIN(key->user.size, (size_t)QUOTED_SIZE_MAX); i++) {
         uint8_t byte = key->user.data[i];
-        fprintf(stderr, byte < ' ' || byte > '~' || byte == '"' || byte == '\\' ? "\\x%02x" : "%c", byte);
+        fprintf(stderr, byte < ' ' || byte > '~' || byte == '"' || byte == '\\' ? "\\x%02x" : "%c",
+                byte);
     }
     fprintf(stderr, "%s\": %s\n", key->user.size > QUOTED_SIZE_MAX ? "..." : "", text);
 }
@@ -40,7 +42,8 @@ static void report_key(struct dump *dump, const struct key_parts *key, const cha
 /* Show the progress, and return false if a file cannot be written. */
 static bool proceed(struct dump *dump)
 {
-    progress_update(dump->progress, dump->options->verb, dump->result->keys, dump->slot, SLOTS_COUNT);
+    progress_update(dump->progress, dump->options->verb, dump->result->keys, dump->slot,
+                    SLOTS_COUNT);
     return rdb_writer_error(dump->data) == 0 &&
            (dump->siblings == NULL || rdb_writer_error(dump->siblings) == 0);
 }
@@ -86,14 +89,17 @@ static bool append_part(void *context, struct bytes part)
     return proceed(dump);
 }
 
-static bool write_collection(struct dump *dump, const struct key_parts *key, const struct version *head)
+static bool write_collection(struct dump *dump, const struct key_parts *key,
+                             const struct version *head)
 {
     begin_key(dump, dump->data, key, head);
     if (exporter_convert(dump->exporter, head, (struct export_sink){append_part, dump})) {
         return true;
     }
     if (dump->reader->failure == SNAPSHOT_FAILURE_NONE && proceed(dump)) {
-        report_key(dump, key, "the collection is corrupt: a page is missing or malformed; delete or overwrite the key");
+        report_key(dump, key,
+                   "the collection is corrupt: a page is missing or malformed; delete or overwrite "
+                   "the key");
     }
     return false;
 }
@@ -105,7 +111,8 @@ static int compare_rank(const void *a, const void *b)
 
 /* Return the live values of a key from the oldest to the newest, or none if no causal write is
  * among them. */
-static struct version *find_siblings(struct dump *dump, const struct object *object, uint32_t *count)
+static struct version *find_siblings(struct dump *dump, const struct object *object,
+                                     uint32_t *count)
 {
     struct version *siblings = ARENA_ARRAY(&dump->arena, struct version, object->versions_count);
     bool is_causal = false;
@@ -134,7 +141,8 @@ static bool write_key(struct dump *dump, struct bytes stored_key, const struct k
 
     dump->result->keys++;
     if (dump->siblings == NULL && count + is_head > 1) {
-        report_key(dump, key, "only the newest sibling was written, because RDB has one value per key");
+        report_key(dump, key,
+                   "only the newest sibling was written, because RDB has one value per key");
         dump->result->incomplete_keys++;
     }
     if (dump->siblings == NULL || count == 0 || is_head) {
@@ -174,7 +182,8 @@ static bool visit(void *context, struct bytes stored_key, const struct object *o
     }
     dump->slot = key.slot;
     if (key.database >= QUORUM_DATABASES) {
-        return !catalog_is_code_record(key.database, key.user) || write_library(dump, stored_key, &shown);
+        return !catalog_is_code_record(key.database, key.user) ||
+               write_library(dump, stored_key, &shown);
     }
     if (key.database == 0 && bytes_equal(key.user, BYTES_LITERAL(RESTORE_MARKER_KEY))) {
         report_key(dump, &key, "warning: a restore into this cluster has not finished");
@@ -188,7 +197,8 @@ static bool check_file(struct dump *dump, const char *path, int error)
 {
     if (error != 0) {
         progress_clear(dump->progress);
-        fprintf(stderr, "ringfort %s: cannot write %s: %s\n", dump->options->cluster.subcommand, path, strerror(error));
+        fprintf(stderr, "ringfort %s: cannot write %s: %s\n", dump->options->cluster.subcommand,
+                path, strerror(error));
     }
     return error == 0;
 }
@@ -219,7 +229,8 @@ static bool write_snapshot(struct dump *dump)
     arena_init(&dump->arena, 4096);
     progress_begin(dump->progress);
     for (uint32_t p = 0; is_ok && p < sources->partitions_count; p++) {
-        is_ok = snapshot_reader_scan(dump->reader, (uint16_t)p, (struct snapshot_visitor){visit, dump});
+        is_ok =
+            snapshot_reader_scan(dump->reader, (uint16_t)p, (struct snapshot_visitor){visit, dump});
     }
     is_ok = end_file(dump, options->siblings_path, dump->siblings, is_ok) && is_ok;
     is_ok = end_file(dump, options->data_path, dump->data, is_ok) && is_ok;
@@ -242,11 +253,13 @@ static bool report_failure(const struct dump *dump, bool may_retry)
     unsigned last = slot_partition_first(reader->failed_partition + 1U, partitions_count) - 1U;
 
     if (reader->failure == SNAPSHOT_FAILURE_CORRUPT) {
-        fprintf(stderr, "ringfort %s: too few replicas can read a record in slots %u-%u; run `ringfort repair --slots %u-%u` on them\n",
+        fprintf(stderr,
+                "ringfort %s: too few replicas can read a record in slots %u-%u; run `ringfort "
+                "repair --slots %u-%u` on them\n",
                 subcommand, first, last, first, last);
     } else if (reader->failure == SNAPSHOT_FAILURE_QUORUM) {
-        fprintf(stderr, "ringfort %s: too few replicas of slots %u-%u remain; %s\n", subcommand, first,
-                last, may_retry ? "starting again with a new snapshot" : "giving up");
+        fprintf(stderr, "ringfort %s: too few replicas of slots %u-%u remain; %s\n", subcommand,
+                first, last, may_retry ? "starting again with a new snapshot" : "giving up");
     }
     return may_retry && reader->failure == SNAPSHOT_FAILURE_QUORUM;
 }
@@ -258,7 +271,9 @@ bool dump_cluster(const struct dump_options *options, struct dump_result *result
     bool is_done = false, goes_on = snapshot != NULL;
 
     for (unsigned count = 1; goes_on && cluster_snapshot_take(snapshot); count++) {
-        struct dump dump = {.options = options, .result = result, .progress = &progress,
+        struct dump dump = {.options = options,
+                            .result = result,
+                            .progress = &progress,
                             .reader = cluster_snapshot_reader(snapshot)};
         if (options->users != NULL) {
             buf_clear(options->users);

@@ -76,10 +76,14 @@ static struct bytes format_manifest(struct manifest *manifest, struct arena *are
     struct buf text = arena_buf(arena, TEXT_SIZE_MAX);
     uint8_t digest[32];
 
-    buf_printf(&text, "ringfort-backup %d\ncluster %s\ntime-ms %" PRId64 "\nkeys %" PRIu64 "\nlibraries %" PRIu64 "\n",
-               FORMAT, manifest->cluster_id, manifest->wall_ms, manifest->keys, manifest->libraries);
+    buf_printf(&text,
+               "ringfort-backup %d\ncluster %s\ntime-ms %" PRId64 "\nkeys %" PRIu64
+               "\nlibraries %" PRIu64 "\n",
+               FORMAT, manifest->cluster_id, manifest->wall_ms, manifest->keys,
+               manifest->libraries);
     for (unsigned i = 0; i < BACKUP_FILES_COUNT; i++) {
-        buf_printf(&text, "file %s %" PRIu64 " %s\n", NAMES[i], manifest->files[i].size, manifest->files[i].digest);
+        buf_printf(&text, "file %s %" PRIu64 " %s\n", NAMES[i], manifest->files[i].size,
+                   manifest->files[i].digest);
     }
     hash_sha256(buf_bytes(&text), digest);
     format_digest(digest, manifest->checksum);
@@ -100,7 +104,8 @@ const char *manifest_write_file(const char *path, struct bytes contents, struct 
     for (size_t at = 0; at < contents.size && written >= 0; at += (size_t)written) {
         written = write(file, contents.data + at, contents.size - at);
     }
-    const char *problem = written < 0 || fsync(file) != 0 ? system_error("write", path, arena) : NULL;
+    const char *problem =
+        written < 0 || fsync(file) != 0 ? system_error("write", path, arena) : NULL;
     close(file);
     return problem;
 }
@@ -130,7 +135,8 @@ const char *manifest_write(const char *directory, struct manifest *manifest,
                                       format_manifest(manifest, arena), arena);
     }
     problem = problem != NULL ? problem : sync_directory(directory, arena);
-    return problem != NULL ? problem : sync_directory(arena_printf(arena, "%s/..", directory), arena);
+    return problem != NULL ? problem
+                           : sync_directory(arena_printf(arena, "%s/..", directory), arena);
 }
 
 void manifest_remove_files(const char *directory, struct arena *arena)
@@ -186,14 +192,18 @@ static int64_t parse_manifest(const char *at, struct manifest *manifest)
     return format;
 }
 
-static const char *read_manifest(const char *directory, struct manifest *manifest, struct arena *arena)
+static const char *read_manifest(const char *directory, struct manifest *manifest,
+                                 struct arena *arena)
 {
     const char *path = arena_printf(arena, "%s/" MANIFEST_NAME, directory);
     int file = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     char text[TEXT_SIZE_MAX + 1] = "";
 
     if (file < 0) {
-        return errno == ENOENT ? arena_printf(arena, "%s does not exist, so the backup is incomplete or is not in this directory", path)
+        return errno == ENOENT ? arena_printf(arena,
+                                              "%s does not exist, so the backup is incomplete or "
+                                              "is not in this directory",
+                                              path)
                                : system_error("read", path, arena);
     }
     ssize_t size = read(file, text, TEXT_SIZE_MAX);
@@ -205,7 +215,8 @@ static const char *read_manifest(const char *directory, struct manifest *manifes
     if (parse_manifest(text, manifest) > FORMAT) {
         return arena_printf(arena, "%s is damaged, or a newer version of Ringfort wrote it", path);
     }
-    if (!bytes_equal(format_manifest(manifest, arena), (struct bytes){(const uint8_t *)text, (size_t)size})) {
+    if (!bytes_equal(format_manifest(manifest, arena),
+                     (struct bytes){(const uint8_t *)text, (size_t)size})) {
         return arena_printf(arena, "%s is damaged: its checksum is wrong", path);
     }
     return NULL;
@@ -221,9 +232,11 @@ const char *manifest_verify(const char *directory, struct manifest *manifest,
         const char *path = manifest_path(directory, i, arena);
         problem = measure_file(directory, i, &found, progress, arena);
         if (problem == NULL && found.files[i].size != manifest->files[i].size) {
-            problem = arena_printf(arena, "%s is damaged: it has %" PRIu64 " bytes instead of %" PRIu64,
-                                   path, found.files[i].size, manifest->files[i].size);
-        } else if (problem == NULL && strcmp(found.files[i].digest, manifest->files[i].digest) != 0) {
+            problem =
+                arena_printf(arena, "%s is damaged: it has %" PRIu64 " bytes instead of %" PRIu64,
+                             path, found.files[i].size, manifest->files[i].size);
+        } else if (problem == NULL &&
+                   strcmp(found.files[i].digest, manifest->files[i].digest) != 0) {
             problem = arena_printf(arena, "%s is damaged: its checksum is wrong", path);
         }
     }

@@ -24,12 +24,14 @@ struct restore {
 
 /* Run a command, and return its reply, which the caller frees. Stop the loader and return NULL if
  * the reply is an error. */
-static redisReply *call(struct restore *restore, unsigned database, const struct bytes *argv, uint32_t argc)
+static redisReply *call(struct restore *restore, unsigned database, const struct bytes *argv,
+                        uint32_t argc)
 {
     redisReply *reply = loader_call(restore->loader, database, argv, argc);
 
     if (reply != NULL && reply->type == REDIS_REPLY_ERROR) {
-        loader_stop(restore->loader, "%.*s failed: %s", (int)argv[0].size, (const char *)argv[0].data, reply->str);
+        loader_stop(restore->loader, "%.*s failed: %s", (int)argv[0].size,
+                    (const char *)argv[0].data, reply->str);
         freeReplyObject(reply);
         return NULL;
     }
@@ -39,7 +41,8 @@ static redisReply *call(struct restore *restore, unsigned database, const struct
 /* Run SET, GET or DEL on the marker. */
 static redisReply *call_marker(struct restore *restore, const char *command)
 {
-    const struct bytes argv[] = {bytes_of(command), BYTES_LITERAL(RESTORE_MARKER_KEY), bytes_of(restore->manifest->checksum)};
+    const struct bytes argv[] = {bytes_of(command), BYTES_LITERAL(RESTORE_MARKER_KEY),
+                                 bytes_of(restore->manifest->checksum)};
 
     return call(restore, 0, argv, strcmp(command, "SET") == 0 ? 3 : 2);
 }
@@ -62,9 +65,12 @@ static bool check_cluster(struct restore *restore)
     if (marker != NULL && marker->type == REDIS_REPLY_STRING) {
         is_usable = restore->is_repeated = strcmp(marker->str, restore->manifest->checksum) == 0;
         if (is_usable) {
-            fprintf(stderr, "ringfort restore: an earlier restore of this backup did not finish; repeating it\n");
+            fprintf(stderr, "ringfort restore: an earlier restore of this backup did not finish; "
+                            "repeating it\n");
         } else {
-            loader_stop(restore->loader, "the cluster is not empty: it holds an unfinished restore of another backup, which FLUSHALL discards; nothing was written");
+            loader_stop(restore->loader,
+                        "the cluster is not empty: it holds an unfinished restore of another "
+                        "backup, which FLUSHALL discards; nothing was written");
         }
     }
     freeReplyObject(marker);
@@ -72,7 +78,9 @@ static bool check_cluster(struct restore *restore)
         redisReply *size = call(restore, i, &BYTES_LITERAL("DBSIZE"), 1);
         is_usable = size != NULL && size->integer == 0;
         if (size != NULL && !is_usable) {
-            loader_stop(restore->loader, "the cluster is not empty: database %u has %lld keys; nothing was written", i, size->integer);
+            loader_stop(restore->loader,
+                        "the cluster is not empty: database %u has %lld keys; nothing was written",
+                        i, size->integer);
         }
         freeReplyObject(size);
     }
@@ -91,7 +99,8 @@ static bool restore_data(struct restore *restore)
     }
     bool is_done = snapshot_load(file, restore->loader, NULL, &counts);
     snapshot_free(file);
-    *restore->result = (struct restore_result){.keys = counts.keys, .libraries = counts.libraries, .expired = counts.expired};
+    *restore->result = (struct restore_result){
+        .keys = counts.keys, .libraries = counts.libraries, .expired = counts.expired};
     return is_done;
 }
 
@@ -128,13 +137,18 @@ static void send_sibling(struct restore *restore, const struct rdb_record *recor
 {
     char digits[RDB_INTEGER_TEXT_SIZE];
     const struct bytes argv[] = {bytes_of(pass == 0 ? "DEL" : "RF.SET"), record->key, record->body,
-                                 BYTES_LITERAL("PXAT"), rdb_format_integer(record->expiry_ms, digits)};
+                                 BYTES_LITERAL("PXAT"),
+                                 rdb_format_integer(record->expiry_ms, digits)};
 
-    (void)loader_send(restore->loader, (unsigned)record->database, argv, pass == 0 ? 2 : record->expiry_ms == 0 ? 3 : 5);
+    (void)loader_send(restore->loader, (unsigned)record->database, argv,
+                      pass == 0                ? 2
+                      : record->expiry_ms == 0 ? 3
+                                               : 5);
 }
 
 /* Run one pass over the siblings that are live at `now_ms`. Return the most that any key has. */
-static unsigned run_pass(struct restore *restore, struct bytes contents, unsigned pass, int64_t now_ms)
+static unsigned run_pass(struct restore *restore, struct bytes contents, unsigned pass,
+                         int64_t now_ms)
 {
     struct progress *progress = loader_progress(restore->loader);
     uint64_t database = UINT64_MAX, keys = 0, live_keys = 0;
@@ -213,8 +227,10 @@ static bool restore_user(struct restore *restore, struct bytes line)
 
     (void)take_until(&line, ' ');
     const struct bytes name = take_until(&line, ' ');
-    if (bytes_equal(name, BYTES_LITERAL("default")) || (own_name != NULL && bytes_equal(name, bytes_of(own_name)))) {
-        printf("The user %.*s keeps its present rules; users.acl has those of the backup.\n", (int)name.size, (const char *)name.data);
+    if (bytes_equal(name, BYTES_LITERAL("default")) ||
+        (own_name != NULL && bytes_equal(name, bytes_of(own_name)))) {
+        printf("The user %.*s keeps its present rules; users.acl has those of the backup.\n",
+               (int)name.size, (const char *)name.data);
         return true;
     }
     argv[argc++] = BYTES_LITERAL("ACL");
@@ -227,7 +243,8 @@ static bool restore_user(struct restore *restore, struct bytes line)
     redisReply *reply = loader_call(restore->loader, 0, argv, argc);
     bool has_reply = reply != NULL;
     if (has_reply && reply->type == REDIS_REPLY_ERROR) {
-        loader_report(restore->loader, "user %.*s: %s", (int)name.size, (const char *)name.data, reply->str);
+        loader_report(restore->loader, "user %.*s: %s", (int)name.size, (const char *)name.data,
+                      reply->str);
     }
     restore->result->users++;
     freeReplyObject(reply);
@@ -248,8 +265,10 @@ static bool restore_users(struct restore *restore, struct bytes contents)
 bool restore_run(const struct restore_options *options, const struct manifest *manifest,
                  struct restore_result *result)
 {
-    const struct loader_options loader_options = {.subcommand = "restore", .host = options->host,
-                                                  .port = options->port, .client = &options->client};
+    const struct loader_options loader_options = {.subcommand = "restore",
+                                                  .host = options->host,
+                                                  .port = options->port,
+                                                  .client = &options->client};
     struct restore restore = {options, manifest, result, .loader = loader_new(&loader_options)};
 
     if (restore.loader == NULL || !check_cluster(&restore)) {
@@ -262,7 +281,8 @@ bool restore_run(const struct restore_options *options, const struct manifest *m
                    with_file(&restore, BACKUP_USERS, restore_users) &&
                    loader_failures_count(restore.loader) == 0 && update_marker(&restore, "DEL");
     if (!is_done) {
-        fprintf(stderr, "ringfort restore: the restore is incomplete; remove the cause, and run the same command again\n");
+        fprintf(stderr, "ringfort restore: the restore is incomplete; remove the cause, and run "
+                        "the same command again\n");
     }
     arena_release(&restore.arena);
     loader_free(restore.loader);

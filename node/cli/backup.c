@@ -28,8 +28,10 @@ static bool request_parse(struct request *request, const char *subcommand, const
     if (!target_parse(&target, subcommand, &count, arguments)) {
         return false;
     }
-    *request = (struct request){.cluster = {.subcommand = subcommand, .host = target.host,
-                                            .port = target.port, .client = target.options}};
+    *request = (struct request){.cluster = {.subcommand = subcommand,
+                                            .host = target.host,
+                                            .port = target.port,
+                                            .client = target.options}};
     for (int i = 0; i < count; i++) {
         if ((accepted & ACCEPTS_VERIFY) != 0 && strcmp(arguments[i], "--verify") == 0) {
             request->verifies = true;
@@ -38,12 +40,14 @@ static bool request_parse(struct request *request, const char *subcommand, const
         } else if (arguments[i][0] != '-' && arguments[i][0] != '\0' && request->path == NULL) {
             request->path = arguments[i];
         } else {
-            fprintf(stderr, "ringfort %s: unexpected argument '%s'; see ringfort help %s\n", subcommand, arguments[i], subcommand);
+            fprintf(stderr, "ringfort %s: unexpected argument '%s'; see ringfort help %s\n",
+                    subcommand, arguments[i], subcommand);
             return false;
         }
     }
     if (request->path == NULL) {
-        fprintf(stderr, "ringfort %s: %s is missing; see ringfort help %s\n", subcommand, what, subcommand);
+        fprintf(stderr, "ringfort %s: %s is missing; see ringfort help %s\n", subcommand, what,
+                subcommand);
     }
     signal(SIGXFSZ, SIG_IGN); /* A file size limit then shows as a failed write. */
     return request->path != NULL;
@@ -67,7 +71,8 @@ static void print_summary(const struct manifest *manifest)
 }
 
 /* Return false after printing why the backup cannot be used, followed by `consequence`. */
-static bool verify(const struct request *request, const char *consequence, struct manifest *manifest)
+static bool verify(const struct request *request, const char *consequence,
+                   struct manifest *manifest)
 {
     struct arena arena;
 
@@ -85,10 +90,12 @@ int backup_main(int count, char **arguments)
     struct request request;
     struct manifest manifest;
 
-    if (!request_parse(&request, "backup", "DIR", ACCEPTS_NODES | ACCEPTS_VERIFY, count, arguments)) {
+    if (!request_parse(&request, "backup", "DIR", ACCEPTS_NODES | ACCEPTS_VERIFY, count,
+                       arguments)) {
         return 2;
     }
-    if (!(request.verifies ? verify(&request, "", &manifest) : backup_create(&request.cluster, request.path, &manifest))) {
+    if (!(request.verifies ? verify(&request, "", &manifest)
+                           : backup_create(&request.cluster, request.path, &manifest))) {
         return 1;
     }
     printf("The backup in %s is %s: ", request.path, request.verifies ? "intact" : "complete");
@@ -105,11 +112,14 @@ int restore_main(int count, char **arguments)
     if (!request_parse(&request, "restore", "DIR", 0, count, arguments)) {
         return 2;
     }
-    const struct restore_options options = {request.cluster.host, request.cluster.port, request.cluster.client, request.path};
-    if (!verify(&request, "; nothing was written", &manifest) || !restore_run(&options, &manifest, &result)) {
+    const struct restore_options options = {request.cluster.host, request.cluster.port,
+                                            request.cluster.client, request.path};
+    if (!verify(&request, "; nothing was written", &manifest) ||
+        !restore_run(&options, &manifest, &result)) {
         return 1;
     }
-    printf("Restored %" PRIu64 " keys, %" PRIu64 " function libraries and %" PRIu64 " users; %" PRIu64 " keys had expired.\n",
+    printf("Restored %" PRIu64 " keys, %" PRIu64 " function libraries and %" PRIu64
+           " users; %" PRIu64 " keys had expired.\n",
            result.keys, result.libraries, result.users, result.expired);
     return 0;
 }
@@ -122,11 +132,13 @@ int export_main(int count, char **arguments)
     if (!request_parse(&request, "export", "FILE", ACCEPTS_NODES, count, arguments)) {
         return 2;
     }
-    const struct dump_options options = {.cluster = request.cluster, .verb = "exporting", .data_path = request.path};
+    const struct dump_options options = {
+        .cluster = request.cluster, .verb = "exporting", .data_path = request.path};
     if (!dump_cluster(&options, &result)) {
         return 1;
     }
-    printf("Exported %" PRIu64 " keys and %" PRIu64 " function libraries to %s.\n", result.keys, result.libraries, request.path);
+    printf("Exported %" PRIu64 " keys and %" PRIu64 " function libraries to %s.\n", result.keys,
+           result.libraries, request.path);
     if (result.incomplete_keys > 0) {
         printf("The older siblings of %" PRIu64 " keys were left out.\n", result.incomplete_keys);
     }

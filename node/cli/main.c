@@ -93,7 +93,6 @@ static const struct subcommand SUBCOMMANDS[] = {
      "replaced once the new one is complete.\n"
      "RDB has one value per key. A key with several siblings is exported with the value that GET "
      "returns, and is reported."},
-||||||| base
     {"bench", bench_main, "bench [-h HOST] [-p PORT] [--rate N] [--duration SECONDS] [OPTION ...]",
      "Generate load, and measure throughput and latency.",
      "Sends GETs and SETs to a node or a Redis server, or to each of --nodes HOST:PORT,... Every "

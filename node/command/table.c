@@ -16,10 +16,9 @@
 #include "node/command/admin/memory.h"
 #include "node/command/admin/monitor.h"
 #include "node/command/admin/scrub.h"
-#include "node/command/admin/snapshot.h"
-#include "quorum/snapshot/request.h"
 #include "node/command/admin/server.h"
 #include "node/command/admin/slowlog.h"
+#include "node/command/admin/snapshot.h"
 #include "node/command/admin/syntax.h"
 #include "node/command/blocked.h"
 #include "node/command/collection_read.h"
@@ -64,6 +63,7 @@
 #include "node/types/zset/members.h"
 #include "node/types/zset/pop.h"
 #include "node/types/zset/range.h"
+#include "quorum/snapshot/request.h"
 
 /* Each table_*.h holds the rows of one group. The columns are the fields of struct command:
  *

@@ -7,7 +7,7 @@
 #include <stdio.h>
 
 enum {
-    ACTIVE_MAX = 32,       /* Commands that have an interpreter. Further commands wait. */
+    ACTIVE_MAX = 32, /* Commands that have an interpreter. Further commands wait. */
     IDLE_MAX = 4,
 };
 

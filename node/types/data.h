@@ -59,9 +59,9 @@ struct data_context {
     struct txn_view *view;
     const struct txn_value *fetched;
     const struct data_pages *pages; /* If not NULL, pages are read from here and not from `view`. */
-    struct arena *arena;   /* Memory that lives as long as the execution. */
-    struct arena *scratch; /* Memory that data_execute resets before each command. */
-    int64_t now_ms;        /* The time of the transaction in Unix ms. */
+    struct arena *arena;            /* Memory that lives as long as the execution. */
+    struct arena *scratch;          /* Memory that data_execute resets before each command. */
+    int64_t now_ms;                 /* The time of the transaction in Unix ms. */
     uint8_t database;  /* Changed by SELECT in a script, and set again for each queued command. */
     bool restricted;   /* The permissions of `user` apply in scripts. */
     struct bytes user; /* The name of an ACL user. */

@@ -121,7 +121,8 @@ static bool read_committed(struct snapshot_reader *reader, const struct snapshot
         if (decision == NULL) {
             return false;
         }
-        txn_resolve_in_place(object, chosen.dot, txn_chosen_set_has(&decision->committed, chosen), arena);
+        txn_resolve_in_place(object, chosen.dot, txn_chosen_set_has(&decision->committed, chosen),
+                             arena);
     }
     snapshot_sources_apply_range_tombstones(reader->sources, copies, key, arena, object);
     ASSERT(!intent_is_present(object));
@@ -183,7 +184,8 @@ static void cursor_advance(struct cursor *cursor)
 static void round_fetch(struct snapshot_reader *reader, struct round *round, struct bytes from,
                         struct arena *arena)
 {
-    send_to_all(reader, &round->copies, &(struct snapshot_request){SNAPSHOT_SCAN, from, round->end});
+    send_to_all(reader, &round->copies,
+                &(struct snapshot_request){SNAPSHOT_SCAN, from, round->end});
     receive_from_all(reader, &round->copies, arena);
     for (unsigned i = 0; i < round->copies.count; i++) {
         struct snapshot_copy *copy = &round->copies.items[i];

@@ -64,7 +64,8 @@ static void on_decision(void *context, uint64_t token, const struct txn_reply *r
     (void)token;
     ASSERT(!inquiry->known);
     ASSERT(inquiry->until_ns == UINT64_MAX);
-    inquiry->known = reply->outcome == TXN_COMMITTED && txn_chosen_set_decode(reply->record.value, &inquiry->arena, &inquiry->chosen);
+    inquiry->known = reply->outcome == TXN_COMMITTED &&
+                     txn_chosen_set_decode(reply->record.value, &inquiry->arena, &inquiry->chosen);
     inquiry->until_ns = now_ns + (inquiry->known ? TIMEOUT_MS : RETRY_MS) * MS;
     recovery->next_ns = inquiry->known ? now_ns : recovery->next_ns;
 }

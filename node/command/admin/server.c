@@ -33,7 +33,8 @@ enum run run_save(struct invocation *in)
                 in->command->variant == BGREWRITEAOF
                     ? "ERR Ringfort has no append-only file to rewrite; its store compacts itself"
                     : "ERR Ringfort writes no RDB snapshot; nothing was saved. Acknowledged "
-                      "writes are already in the data directories of their replicas");
+                      "writes are already in the data directories of their replicas; "
+                      "for a copy, run `ringfort backup` or `ringfort export`");
     return RUN_REPLIED;
 }
 

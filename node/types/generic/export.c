@@ -112,7 +112,8 @@ static bool convert_parts(struct exporter *exporter, const struct version *head,
                           struct export_sink sink)
 {
     const struct data_pages pages = {read_page, prefetch_page, exporter};
-    const struct data_key key = {.found = true, .value = {.type = head->type, .bytes = head->payload}};
+    const struct data_key key = {.found = true,
+                                 .value = {.type = head->type, .bytes = head->payload}};
     struct reply reply = {.buf = &exporter->part};
     uint64_t rank = 0;
 

@@ -65,8 +65,9 @@ static void put_members(struct data_call *call, struct collection *collection, u
     }
     /* A small collection is not listed by rank, so it cannot be continued. */
     while ((all.is_small || !is_full(part)) && member_next(&all, &member)) {
-        put_element(part, type, (struct rdb_element){.name = member.key,
-                                                     .value = member_value(collection, member.value)});
+        put_element(part, type,
+                    (struct rdb_element){.name = member.key,
+                                         .value = member_value(collection, member.value)});
     }
 }
 
@@ -76,13 +77,15 @@ static void put_zset(struct collection *zset, uint64_t left, struct part *part)
     struct zset_entry entry;
 
     while (!is_full(part) && zset_next(&all, &entry)) {
-        put_element(part, VALUE_ZSET, (struct rdb_element){.name = entry.member, .score = entry.score});
+        put_element(part, VALUE_ZSET,
+                    (struct rdb_element){.name = entry.member, .score = entry.score});
     }
 }
 
 static void put_entries(struct stream *stream, struct part *part)
 {
-    struct stream_iterator all = stream_iterate(stream, part->rank, stream->length - part->rank, false);
+    struct stream_iterator all =
+        stream_iterate(stream, part->rank, stream->length - part->rank, false);
     struct rdb_stream_entry node[RDB_STREAM_NODE_ENTRIES];
     struct stream_entry entry;
     size_t count = 0;

@@ -11,8 +11,8 @@
  * keep the order in which clients see them. */
 void serialize_collection(struct data_call *call, struct collection *collection, struct buf *out);
 /* Append about `size_max` bytes of the body, from element `*rank` on, and advance `*rank`. Return
- * true if another part follows. The caller may open the collection again for each part, which bounds
- * the memory. The consumer groups of a stream are all in its last part. */
+ * true if another part follows. The caller may open the collection again for each part, which
+ * bounds the memory. The consumer groups of a stream are all in its last part. */
 bool serialize_part(struct data_call *call, struct collection *collection, uint64_t *rank,
                     size_t size_max, struct buf *out);
 /* Decode the body of an object into `collection`, which must be empty and have the type of

@@ -89,14 +89,16 @@ static const char *back_up(struct txn_cluster *cluster, unsigned failing, unsign
         backup.nodes[i].lifetime = (failing >> i & 1) != 0 ? lifetime : UINT32_MAX;
         ck_assert_ptr_null(snapshot_sources_add(&backup.sources, i, describe(cluster, i)));
     }
-    snapshot_reader_init(&backup.reader, &backup.sources, (struct snapshot_io){&backup, on_send, on_receive});
+    snapshot_reader_init(&backup.reader, &backup.sources,
+                         (struct snapshot_io){&backup, on_send, on_receive});
     for (uint16_t p = 0; p < TXN_CLUSTER_PARTITIONS && is_ok; p++) {
         is_ok = snapshot_reader_scan(&backup.reader, p, (struct snapshot_visitor){visit, &backup});
     }
     snapshot_reader_release(&backup.reader);
     snapshot_sources_release(&backup.sources);
     return is_ok ? arena_printf(&cluster->arena, "%.2s", backup.values)
-           : backup.reader.failure == SNAPSHOT_FAILURE_QUORUM ? "quorum" : "corrupt";
+           : backup.reader.failure == SNAPSHOT_FAILURE_QUORUM ? "quorum"
+                                                              : "corrupt";
 }
 
 static struct txn_cluster *cluster_with_x_and_y(uint16_t nodes)
@@ -140,7 +142,8 @@ TEST(a_transaction_is_whole_or_absent_after_any_message_and_with_any_failing_sou
             ck_assert(is_acknowledged || !is_finished);
             for (unsigned i = 0; i < nodes * 10U; i++) {
                 const char *found = back_up(cluster, 1U << i % nodes, i / nodes);
-                ck_assert_msg(strcmp(found, "1-") == 0 || (strcmp(found, "00") == 0 && !is_acknowledged),
+                ck_assert_msg(strcmp(found, "1-") == 0 ||
+                                  (strcmp(found, "00") == 0 && !is_acknowledged),
                               "%s after %u messages, case %u", found, messages, i);
             }
             txn_cluster_free(cluster);
@@ -171,8 +174,8 @@ TEST(a_range_tombstone_deletes_the_keys_of_a_replica_that_missed_it)
     txn_cluster_set_reach(cluster, C, REACH_DOWN);
     txn_cluster_filter(cluster, isolate_c);
     for (uint32_t p = 0; p < TXN_CLUSTER_PARTITIONS; p++) {
-        struct bytes key = key_encode_range_tombstone(&cluster->arena, KEY_DATABASE_ALL,
-                                                      slot_partition_first(p, TXN_CLUSTER_PARTITIONS));
+        struct bytes key = key_encode_range_tombstone(
+            &cluster->arena, KEY_DATABASE_ALL, slot_partition_first(p, TXN_CLUSTER_PARTITIONS));
         ck_assert(txn_cluster_start(cluster, A, (struct op){.kind = OP_SET, .key = key})->ok);
     }
     ck_assert(set(cluster, A, "y", "2")->ok);
