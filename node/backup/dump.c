@@ -5,6 +5,7 @@
 #include "node/types/generic/export.h"
 #include "node/types/rdb/object.h"
 #include "quorum/record/counter.h"
+#include "quorum/record/key.h"
 #include "ring/slot.h"
 
 #include <errno.h>
