@@ -34,8 +34,8 @@ LIBRARIES = (
     (r"msgpack(\.h|/)", ("base/pack.c", "node/script/lib_msgpack.c")),
     (r"lua[a-z-]*\.h|lauxlib\.h", ("node/script/",)),
     (r"rocksdb/", ("storage/rocks.c", "storage/rocks_")),
-    (r"xxhash\.h|openssl/", ("base/hash.c", "node/http/")),
-    (r"(uv|ini|hiredis|microhttpd)(\.h|/)", ("node/bench/", "node/http/", "node/io/", "node/cli/")),
+    (r"xxhash\.h|openssl/", ("base/hash.c", "node/backup/manifest.c", "node/http/")),
+    (r"(uv|ini|hiredis|microhttpd)(\.h|/)", ("node/backup/", "node/bench/", "node/http/", "node/io/", "node/cli/")),
 )
 BANNED = {
     **dict.fromkeys(("strcpy", "strcat"), "it has no bound; use struct buf or arena_printf"),

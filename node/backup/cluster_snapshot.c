@@ -204,6 +204,15 @@ struct cluster_snapshot *cluster_snapshot_new(const struct cluster_snapshot_opti
     return snapshot;
 }
 
+static void forget_snapshot(struct cluster_snapshot *snapshot)
+{
+    if (snapshot->reader.sources != NULL) {
+        snapshot_reader_release(&snapshot->reader);
+    }
+    snapshot->reader = (struct snapshot_reader){0};
+    snapshot_sources_release(&snapshot->sources);
+}
+
 void cluster_snapshot_free(struct cluster_snapshot *snapshot)
 {
     if (snapshot == NULL) {
@@ -212,8 +221,7 @@ void cluster_snapshot_free(struct cluster_snapshot *snapshot)
     for (unsigned i = 0; i < snapshot->members_count; i++) {
         member_disconnect(&snapshot->members[i]);
     }
-    snapshot_reader_release(&snapshot->reader);
-    snapshot_sources_release(&snapshot->sources);
+    forget_snapshot(snapshot);
     mem_free(snapshot->members);
     mem_free(snapshot);
 }
@@ -307,7 +315,7 @@ static bool attempt(struct cluster_snapshot *snapshot)
         probe(snapshot, i, snapshot->options.nodes == NULL);
     }
     redisReply **descriptions = mem_alloc_zero(snapshot->members_count, sizeof(*descriptions));
-    snapshot_sources_release(&snapshot->sources);
+    forget_snapshot(snapshot);
     snapshot_sources_init(&snapshot->sources, snapshot->members_count);
     send_to_sources(snapshot, SNAPSHOT_CREATE);
     for (unsigned i = 0; i < snapshot->members_count; i++) {
@@ -374,7 +382,6 @@ static void begin_reading(struct cluster_snapshot *snapshot)
         }
     }
     snapshot->keepalive_ms = progress_now_ms() + KEEPALIVE_MS;
-    snapshot_reader_release(&snapshot->reader);
     snapshot_reader_init(&snapshot->reader, &snapshot->sources,
                          (struct snapshot_io){snapshot, io_send, io_receive});
 }

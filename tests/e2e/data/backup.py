@@ -17,6 +17,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 from cluster import (Cluster, Connection, Error, check, check_equal, exit_of, fields, main, run, start_redis, stop,
                      wait_until)
 
+OPTIONS = {"partitions": 32, "request-timeout-ms": 8000}
 ACCOUNTS, TELLERS = 12, 3
 LARGE = random.Random(1).randbytes(300_000)
 EXPIRY_MS = 4_000_000_000_000
@@ -137,7 +138,7 @@ def fill(cluster):
         call(connection, "SELECT", 0)
         for value in "apples", "pears":
             call(connection, "RF.SET", "cart", value)
-        call(connection, "ACL", "SETUSER", "reader", "on", ">secret", "~app:*", "+get", "(~other:* +set)")
+        call(connection, "ACL", "SETUSER", "reader", "reset", "on", ">secret", "~app:*", "+get", "(~other:* +set)")
         return call(connection, "ACL", "GETUSER", "reader")
 
 
@@ -167,14 +168,25 @@ def back_up_under_load(binary, cluster, directory):
 
     tellers = [Teller(cluster[i % 2].port, i) for i in range(TELLERS)]
     wait_until(lambda: all(teller.acknowledged >= 50 for teller in tellers), "the logs have pages", 120)
-    acknowledged, actions = [teller.acknowledged for teller in tellers], {1: change_data, 10: cluster[2].kill}
-    ports = [proxy(cluster[2].port, actions), cluster[0].port, cluster[1].port]
-    output = run([binary, "backup", "--nodes", ",".join(f"127.0.0.1:{port}" for port in ports), directory], 180)
+    for _ in range(5):
+        acknowledged, actions = [teller.acknowledged for teller in tellers], {1: change_data, 10: cluster[2].kill}
+        ports = [proxy(cluster[2].port, actions), cluster[0].port, cluster[1].port]
+        output = run([binary, "backup", "--nodes", ",".join(f"127.0.0.1:{port}" for port in ports), directory], 180, False)
+        if not actions and output.count("warning") == 1:
+            break
+        # A stalled node was left out, so the backup has not met the intended faults.
+        shutil.rmtree(directory, ignore_errors=True)
+        if not cluster[2].is_running():
+            cluster[2].start()
+        cluster.wait_all_live()
+        with cluster[0].connect(60) as connection:
+            call(connection, "SET", "large", LARGE)
+            call(connection, "DEL", "later")
     for teller in tellers:
         teller.is_stopping.set()
         teller.join()
-    check("is complete" in output and "warning" in output, output)
-    return acknowledged if not actions else None
+    check("is complete" in output and "warning: lost" in output and not actions, output)
+    return acknowledged
 
 
 def damaged_backups_are_refused(binary, directory, port):
@@ -195,7 +207,7 @@ def damaged_backups_are_refused(binary, directory, port):
 
 
 def restore(binary, directory, nodes, check_restored):
-    with Cluster(binary, nodes) as cluster, cluster[0].connect(60) as connection:
+    with Cluster(binary, nodes, OPTIONS) as cluster, cluster[0].connect(60) as connection:
         command = [binary, "restore", "-p", str(cluster[0].port), directory]
         if nodes == 1:
             damaged_backups_are_refused(binary, directory, cluster[0].port)
@@ -208,25 +220,24 @@ def restore(binary, directory, nodes, check_restored):
         check_restored(cluster[-1].port)
         status, output = exit_of(command, 120)
         check(status == 1 and "not empty" in output, output)
-        a_barrier_delays_writes_until_its_lease_ends(cluster)
+        if nodes == 1:  # In a larger cluster, the other replicas would be a quorum.
+            a_barrier_delays_writes_until_its_lease_ends(cluster)
 
 
 def a_barrier_delays_writes_until_its_lease_ends(cluster):
     with cluster[0].connect(60) as holder, cluster[0].connect(60) as writer:
         call(holder, "RF.SNAPSHOT", "CREATE")
-        if cluster.nodes_count == 1:  # Otherwise the other replicas are a quorum.
-            check_equal(writer.call("SET", "after", 1), "OK", "the write succeeds although nobody resumes")
-            check_equal(holder.call("RF.SNAPSHOT", "RESUME").word(), "TRYAGAIN", "the write has outlasted the barrier")
+        check_equal(writer.call("SET", "after", 1), "OK", "the write succeeds although nobody resumes")
+        check_equal(holder.call("RF.SNAPSHOT", "RESUME").word(), "TRYAGAIN", "the write has outlasted the barrier")
 
 
 def test(binary, sizes):
-    with Cluster(binary, 3, {"partitions": 32}) as cluster:
+    with Cluster(binary, 3, OPTIONS) as cluster:
         directory = os.path.join(cluster.root, "backup")
         user = fill(cluster)
         expected = read_data(cluster[0].port)
         export_loads_in_redis(binary, cluster, expected)
         acknowledged = back_up_under_load(binary, cluster, directory)
-        check(acknowledged, "the node was killed during the backup")
         check("is intact" in run([binary, "backup", "--verify", directory]), "the backup verifies")
         status, output = exit_of([binary, "backup", "-p", str(cluster[0].port), directory])
         check(status == 1 and "not empty" in output, output)
