@@ -40,6 +40,7 @@ struct node {
 
     /* node/cluster */
     struct topology topology;
+    struct user_sync user_sync;
     struct removed removed;
     struct rejoin rejoin;
     struct disk_space_monitor disk_space;
@@ -60,6 +61,7 @@ struct node {
     /* The client side; NULL before EVENT_START. */
     struct clients *clients;
     uint64_t (*clock_ns)(void); /* See node_set_clock. */
+    struct tls_loader tls_loader;
 
     /* node/ */
     struct frames frames;
