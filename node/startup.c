@@ -284,6 +284,12 @@ static const char *describe_start(const struct node *node)
 
 static void identify(struct node *node)
 {
+    if (node->env.options.weight == 0 && member_table_stores(&node->members, node->members.self)) {
+        node_env_fatal(&node->env,
+                       "weight is 0, but this node is not a router of any cluster: a router needs "
+                       "a new name and data-dir, and either join or weight=0 in initial-members");
+        return;
+    }
     if (!durability_check(&node->durability)) {
         return;
     }

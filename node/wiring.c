@@ -391,6 +391,7 @@ void wiring_create_quorum(struct node *node, uint64_t hash_seed)
     struct quorum_options quorum = {
         .self = node->members.self,
         .members_count = node->members.count,
+        .is_router = node->members.items[node->members.self].ring.weight == 0,
         .n = (uint8_t)options->n,
         .r = (uint8_t)options->r,
         .w = (uint8_t)options->w,

@@ -522,14 +522,15 @@ static bool apply_request(struct configuration *next, const struct change_reques
     return true;
 }
 
-/* Return whether all members are active and live, and no data remains to be copied. */
+/* Return whether all members but routers are active and live, and no data remains to be copied. */
 static bool is_stable(const struct configuration *next, const struct change_facts *facts)
 {
     bool stable = !next->paused && next->copies == 0 && facts->members_count >= next->members_count;
 
     for (uint16_t i = 0; i < next->members_count && stable; i++) {
         enum member_status status = next->members[i].status;
-        stable = status == MEMBER_GONE || (status == MEMBER_ACTIVE && facts->live[i]);
+        stable = status == MEMBER_GONE || configured_member_is_router(&next->members[i]) ||
+                 (status == MEMBER_ACTIVE && facts->live[i]);
     }
     return stable;
 }
@@ -613,7 +614,7 @@ uint32_t change_replication_copies_left(const struct configuration *configuratio
     unsigned active = 0;
 
     for (unsigned i = 0; i < configuration->members_count; i++) {
-        active += configuration->members[i].status == MEMBER_ACTIVE;
+        active += configured_member_stores(&configuration->members[i]);
     }
     const struct configured_set wanted = {.count =
                                               (uint8_t)MIN((unsigned)configuration->n, active)};

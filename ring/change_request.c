@@ -15,6 +15,10 @@ static const char *join_error(const struct configuration *now, const struct chan
     if (request->replaces[0] != '\0' && configuration_find(now, request->replaces) < 0) {
         return "the node to be replaced is not a member";
     }
+    if (request->replaces[0] != '\0' && configured_member_is_router(&request->member) &&
+        !configured_member_is_router(&now->members[configuration_find(now, request->replaces)])) {
+        return "a router (weight 0) cannot replace a node that stores data";
+    }
     return index < 0 && now->members_count == CONFIGURATION_MEMBERS_MAX
                ? "the cluster has reached its limit of 256 current and former members"
                : NULL;
@@ -26,6 +30,9 @@ static const char *weights_error(const struct configuration *now, const uint16_t
         if (weights[i] > 0 && (i >= now->members_count || now->members[i].status > MEMBER_ACTIVE)) {
             return "cannot change the weight of a member that is leaving or has left";
         }
+        if (weights[i] > 0 && configured_member_is_router(&now->members[i])) {
+            return "cannot change the weight of a router: let it leave, and join it again";
+        }
     }
     return NULL;
 }
@@ -36,13 +43,17 @@ static enum member_status baseline_status(const struct configured_member *member
     if (member->status >= MEMBER_REMOVED) {
         return member->status; /* A removal cannot be undone. */
     }
+    if (configured_member_is_router(member)) {
+        return member->status; /* A router takes part in no change. */
+    }
     return member->settled > 0 ? MEMBER_ACTIVE : MEMBER_LEAVING;
 }
 
 static const char *cancel_error(const struct configuration *now)
 {
     for (unsigned i = 0; i < now->members_count; i++) {
-        if (baseline_status(&now->members[i]) == MEMBER_ACTIVE) {
+        if (baseline_status(&now->members[i]) == MEMBER_ACTIVE &&
+            !configured_member_is_router(&now->members[i])) {
             return NULL;
         }
     }
@@ -61,12 +72,12 @@ static const char *leave_error(const struct configuration *now,
         return "no member has this name";
     }
     for (unsigned i = 0; i < now->members_count; i++) {
-        remaining += now->members[i].status == MEMBER_ACTIVE && (int)i != index;
+        remaining += configured_member_stores(&now->members[i]) && (int)i != index;
     }
     if (remaining == 0) {
         return "cannot remove the last member: no other node can take over its data";
     }
-    return remaining < now->n && now->members[index].status == MEMBER_ACTIVE && !request->force
+    return remaining < now->n && configured_member_stores(&now->members[index]) && !request->force
                ? "fewer than n members would remain, so every key would have fewer than n copies: "
                  "add a node first, lower n with `ringfort set-n`, or repeat with --force (FORCE "
                  "in the RF.* command)"

@@ -93,14 +93,14 @@ unsigned configuration_voters(const struct configuration *configuration,
     for (unsigned i = 0; i < configuration->members_count; i++) {
         of_rack[i] = 0;
         for (unsigned j = 0; j < i; j++) {
-            of_rack[i] += members[j].status == MEMBER_ACTIVE &&
+            of_rack[i] += configured_member_stores(&members[j]) &&
                           strcmp(members[j].ring.rack, members[i].ring.rack) == 0;
         }
     }
     /* Take the first member of every rack, then the second, and so on. */
     for (unsigned round = 0; round < configuration->members_count; round++) {
         for (uint16_t i = 0; i < configuration->members_count; i++) {
-            if (count < CONFIGURATION_VOTERS_MAX && members[i].status == MEMBER_ACTIVE &&
+            if (count < CONFIGURATION_VOTERS_MAX && configured_member_stores(&members[i]) &&
                 of_rack[i] == round) {
                 voters[count++] = i;
             }
@@ -260,8 +260,7 @@ static bool get_member(struct reader *in, uint8_t format, struct configured_memb
     member->replaces = reader_be16(in);
     member->settled = format == FORMAT_FIRST ? 0 : reader_be16(in);
     if (in->failed || member->ring.name[0] == '\0' || member->status > MEMBER_GONE ||
-        member->ring.weight == 0 || member->ring.weight > RING_WEIGHT_MAX ||
-        member->settled > RING_WEIGHT_MAX) {
+        member->ring.weight > RING_WEIGHT_MAX || member->settled > RING_WEIGHT_MAX) {
         return false;
     }
     memcpy(member->id, id.data, 16);

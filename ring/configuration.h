@@ -90,6 +90,19 @@ struct configuration {
     struct configured_partition *partitions;
 };
 
+/* Return whether a member is a router: it serves clients, but has no partitions, no hints and no
+ * vote, so nothing ever waits for it. A member is a router from its admission on, or never. */
+static inline bool configured_member_is_router(const struct configured_member *member)
+{
+    return member->ring.weight == 0;
+}
+
+/* Return whether a member is active and not a router, so that it votes and gets partitions. */
+static inline bool configured_member_stores(const struct configured_member *member)
+{
+    return member->status == MEMBER_ACTIVE && !configured_member_is_router(member);
+}
+
 /* Allocate zeroed members and partitions. `partitions_count` must be a valid power of two. */
 void configuration_init(struct configuration *configuration, unsigned members_count,
                         uint32_t partitions_count);

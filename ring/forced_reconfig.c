@@ -136,14 +136,14 @@ void forced_reconfig_build(const struct configuration *now, const bool *lost,
         loss->lost += lost[i] && member->status != MEMBER_GONE;
         member->status = lost[i] ? MEMBER_GONE : member->status;
         member->epoch = lost[i] ? member->epoch : epochs[i];
-        active += member->status == MEMBER_ACTIVE;
+        active += configured_member_stores(member);
     }
     for (uint16_t i = 0; i < next->members_count; i++) {
         struct configured_member *member = &next->members[i];
         if (active == 0 && member->status == MEMBER_LEAVING) {
             member->status = MEMBER_ACTIVE; /* No active member is left to take over. */
         }
-        if (member->status == MEMBER_ACTIVE && default_member == CONFIGURATION_NO_MEMBER) {
+        if (configured_member_stores(member) && default_member == CONFIGURATION_NO_MEMBER) {
             default_member = i;
         }
     }

@@ -18,9 +18,18 @@ static int place_find(const struct place *place, const char *name)
 void place_init(struct place *place, const struct ring_member *members, unsigned members_count,
                 uint32_t partitions_count, unsigned n, const struct place *current)
 {
+    struct ring_member *storing = mem_alloc_zero(members_count, sizeof(*storing));
+    uint16_t *index = mem_alloc_zero(members_count, sizeof(*index));
+    unsigned storing_count = 0;
     struct plan plan;
 
-    plan_init(&plan, members, members_count, partitions_count, n);
+    for (unsigned m = 0; m < members_count; m++) {
+        if (members[m].weight > 0) {
+            index[storing_count] = (uint16_t)m;
+            storing[storing_count++] = members[m];
+        }
+    }
+    plan_init(&plan, storing, storing_count, partitions_count, n);
     if (current != NULL) {
         plan_keep(&plan, current);
     }
@@ -28,7 +37,7 @@ void place_init(struct place *place, const struct ring_member *members, unsigned
     plan_balance(&plan);
     plan_balance_primaries(&plan);
 
-    unsigned fallbacks_count = MIN(PLACE_FALLBACKS_MAX, members_count - plan.replicas_count);
+    unsigned fallbacks_count = MIN(PLACE_FALLBACKS_MAX, storing_count - plan.replicas_count);
     size_t vnodes = (size_t)partitions_count * plan.replicas_count;
     size_t fallbacks_total = (size_t)partitions_count * fallbacks_count;
     *place = (struct place){
@@ -41,16 +50,18 @@ void place_init(struct place *place, const struct ring_member *members, unsigned
         .fallbacks_count = fallbacks_count,
     };
     for (size_t i = 0; i < vnodes; i++) {
-        place->replicas[i] = (uint16_t)(plan.members[plan.replicas[i]] - members);
+        place->replicas[i] = index[plan.members[plan.replicas[i]] - storing];
     }
     plan_fallbacks(&plan, place->fallbacks, fallbacks_count);
     for (size_t i = 0; i < fallbacks_total; i++) {
-        place->fallbacks[i] = (uint16_t)(plan.members[place->fallbacks[i]] - members);
+        place->fallbacks[i] = index[plan.members[place->fallbacks[i]] - storing];
     }
     for (unsigned m = 0; m < members_count; m++) {
         memcpy(place->names[m], members[m].name, sizeof(place->names[m]));
     }
     plan_release(&plan);
+    mem_free(index);
+    mem_free(storing);
 }
 
 void place_release(struct place *place)

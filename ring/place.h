@@ -34,9 +34,10 @@ struct place {
 };
 
 /* Compute a table, which the caller releases. `members` has 1..RING_MEMBERS_MAX unique names and is
- * not retained; the table refers to members by their index in it. `n` is 1..PLACE_N_MAX. `current`
- * is NULL, or a table with the same partition count from which to move as little as possible. Its
- * members are matched by name, and its N may differ. */
+ * not retained; the table refers to members by their index in it. Members with weight 0 get
+ * nothing, and at least one must have more. `n` is 1..PLACE_N_MAX. `current` is NULL, or a table
+ * with the same partition count from which to move as little as possible. Its members are matched
+ * by name, and its N may differ. */
 void place_init(struct place *place, const struct ring_member *members, unsigned members_count,
                 uint32_t partitions_count, unsigned n, const struct place *current);
 /* Free the table's arrays. */

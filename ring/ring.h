@@ -16,7 +16,7 @@ enum {
 struct ring_member {
     char name[64];   /* Unique and NUL-terminated. */
     char rack[64];   /* A path such as "dc1/r2", compared as a whole; may be empty. */
-    unsigned weight; /* 1..RING_WEIGHT_MAX */
+    unsigned weight; /* Up to RING_WEIGHT_MAX. A router has 0, and is on no ring. */
 };
 
 struct ring_token {

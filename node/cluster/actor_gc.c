@@ -92,7 +92,7 @@ void actor_gc_facts(const struct actor_gc *gc, struct generation_facts *out)
     ASSERT(topology_is_effective(gc->topology));
     for (uint16_t i = 0; i < gc->members->count; i++) {
         uint64_t state = i == gc->members->self ? actor_gc_state(gc) : gc->states[i];
-        if (gc->members->items[i].status == MEMBER_ACTIVE) {
+        if (configured_member_stores(&gc->topology->latest.members[i])) {
             active++;
             promised += state == gc->topology->latest.number;
             conflicts += state == STATE_CONFLICT;
@@ -120,7 +120,7 @@ static bool peers_are_ready(const struct actor_gc *gc)
     unsigned peers = 0, ready = MUTANT(actor_gc_missing_replica);
 
     for (uint16_t i = 0; i < gc->members->count; i++) {
-        if (i != gc->members->self && gc->members->items[i].status == MEMBER_ACTIVE) {
+        if (i != gc->members->self && configured_member_stores(&gc->topology->latest.members[i])) {
             peers++;
             ready += gc->states[i] == STATE_READY || gc->states[i] == gc->topology->latest.number;
         }

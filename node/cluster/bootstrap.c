@@ -213,7 +213,7 @@ static bool peers_have_answered(const struct bootstrap *bootstrap, bool *all)
             peer->connection != NULL && (peer->acked_ns != 0 || !bootstrap->actor->is_reused ||
                                          MUTANT(actor_kept_before_check));
         if (i != bootstrap->members->self && !has_answered &&
-            !member_table_has_left(bootstrap->members, i)) {
+            member_table_stores(bootstrap->members, i)) {
             *all = false;
             answered = answered && peer->connection == NULL && peer->dial_failed;
         }

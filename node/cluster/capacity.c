@@ -29,7 +29,9 @@ uint64_t capacity_partition_bytes(const struct capacity *capacity)
     uint64_t bytes = capacity_used_bytes(capacity), replicas = 0;
 
     for (uint16_t i = 0; i < capacity->members->count; i++) {
-        bytes += capacity->links->peers[i].live ? capacity->reports[i].used_bytes : 0;
+        bytes += capacity->links->peers[i].live && member_table_stores(capacity->members, i)
+                     ? capacity->reports[i].used_bytes
+                     : 0;
     }
     for (uint32_t p = 0; p < capacity->topology->latest.partitions_count; p++) {
         const struct configured_set *set = topology_complete_replicas(capacity->topology, p);

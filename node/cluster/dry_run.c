@@ -45,7 +45,7 @@ static unsigned compute_fair_shares(const struct configuration *configuration, u
 
     ASSERT(configuration->members_count <= CONFIGURATION_MEMBERS_MAX);
     for (unsigned i = 0; i < configuration->members_count; i++) {
-        if (configuration->members[i].status == MEMBER_ACTIVE) {
+        if (configured_member_stores(&configuration->members[i])) {
             weights[input.members_count] = configuration->members[i].ring.weight;
             racks[input.members_count++] = rack_of(configuration, i);
         }
@@ -54,7 +54,7 @@ static unsigned compute_fair_shares(const struct configuration *configuration, u
     input.rack_limit = fair_share_rack_limit(&input);
     fair_share_bounds(&input, low, high);
     for (unsigned i = 0, m = 0; i < configuration->members_count; i++) {
-        fair[i] = configuration->members[i].status == MEMBER_ACTIVE ? high[m++] : 0;
+        fair[i] = configured_member_stores(&configuration->members[i]) ? high[m++] : 0;
     }
     return input.members_count;
 }

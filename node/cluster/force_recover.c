@@ -16,8 +16,9 @@ static void find_losses(const struct force_recover *recover, struct losses *out)
 
     for (uint16_t i = 0; i < latest->members_count; i++) {
         enum member_status status = latest->members[i].status;
-        out->lost[i] =
-            status != MEMBER_JOINING && status != MEMBER_GONE && !link_is_up(recover->links, i);
+        out->lost[i] = status != MEMBER_JOINING && status != MEMBER_GONE &&
+                       !configured_member_is_router(&latest->members[i]) &&
+                       !link_is_up(recover->links, i);
         out->epochs[i] = quorum_store_epoch(recover->env->quorum, i);
     }
     ASSERT(!out->lost[recover->members->self]);
@@ -44,7 +45,7 @@ static void put_names(const struct force_recover *recover, const struct losses *
     buf_printf(out, lost ? "lost:" : "remaining:");
     size_t size_before = out->size;
     for (uint16_t i = 0; i < recover->members->count; i++) {
-        if (losses->lost[i] == lost && !member_table_has_left(recover->members, i)) {
+        if (losses->lost[i] == lost && member_table_stores(recover->members, i)) {
             buf_printf(out, " %s", member_table_name(recover->members, i));
         }
     }
@@ -116,6 +117,9 @@ const char *force_recover_run(struct force_recover *recover, bool accept, struct
     }
     if (latest->members[recover->members->self].status > MEMBER_LEAVING) {
         return "this node has been removed: use a node that is still a member";
+    }
+    if (configured_member_is_router(&latest->members[recover->members->self])) {
+        return "this node is a router: use a node that stores data";
     }
     find_losses(recover, &losses);
     topology_complete(recover->topology);

@@ -46,14 +46,15 @@ static void expire_request(struct proposer *proposer)
 
 static bool is_first_live_member(const struct proposer *proposer)
 {
+    const struct configured_member *members = proposer->topology->latest.members;
+
     for (uint16_t i = 0; i < proposer->members->self; i++) {
         const struct link_peer *peer = &proposer->links->peers[i];
-        if (peer->live && !peer->status.rebuilding &&
-            proposer->members->items[i].status == MEMBER_ACTIVE) {
+        if (peer->live && !peer->status.rebuilding && configured_member_stores(&members[i])) {
             return false;
         }
     }
-    return true;
+    return !configured_member_is_router(&members[proposer->members->self]);
 }
 
 /* The only consequence of being dead is that a replaced member's handoff is not awaited. */

@@ -140,7 +140,7 @@ static void add_fallbacks(const struct configuration *latest, uint32_t p,
         for (unsigned i = 0; i < latest->members_count; i++) {
             uint16_t member = (uint16_t)((p + i) % latest->members_count);
             if (replicas->fallbacks_count < REPLICAS_FALLBACKS_MAX &&
-                latest->members[member].status == MEMBER_ACTIVE &&
+                configured_member_stores(&latest->members[member]) &&
                 !configured_partition_has(&latest->partitions[p], member) &&
                 rack_has_replica(latest, replicas, member) == (round == 1)) {
                 replicas->fallbacks[replicas->fallbacks_count++] = member;

@@ -165,8 +165,12 @@ static const char *missing_members_reason(const struct view_cache *cache)
         const struct link_peer *peer = &cache->links->peers[i];
         bool is_behind = cache->identity->phase != PHASE_EMPTY && peer->status.phase == PHASE_EMPTY;
         bool is_silent = cache->view.users == USERS_UNCONFIRMED && !peer->live;
-        bool is_missing = i != members->self && !member_table_has_left(members, i) &&
-                          (peer->connection == NULL || is_behind || is_silent);
+        /* Only the creation of a cluster waits for its routers. */
+        bool is_needed = cache->identity->phase == PHASE_SERVING
+                             ? member_table_stores(members, i)
+                             : !member_table_has_left(members, i);
+        bool is_missing =
+            i != members->self && is_needed && (peer->connection == NULL || is_behind || is_silent);
         if (is_missing || peer->status.rebuilding) {
             named++;
             dialers += i < members->self && peer->connection == NULL;

@@ -70,8 +70,8 @@ static enum err member_attribute(struct options_member *member, const char *text
     if (strncmp(text, "weight=", 7) != 0) {
         return members_refuse(error, "is neither rack=PATH nor weight=NUMBER", text);
     }
-    if (!parse_digits(text + 7, strlen(text + 7), &weight) || weight < 1 || weight > 1000) {
-        return members_refuse(error, "must be weight=NUMBER from 1 to 1000", text);
+    if (!parse_digits(text + 7, strlen(text + 7), &weight) || weight > 1000) {
+        return members_refuse(error, "must be weight=NUMBER from 0 to 1000", text);
     }
     member->weight = (unsigned)weight;
     return OK;

@@ -118,8 +118,9 @@ static const struct option OPTIONS[] = {
      "Name of this node. The default is the host name."},
     {"rack", KIND_RACK, FIELD(rack), 0, 0, "", NULL,
      "Location of this node, such as dc1/r1. Replicas are spread across racks."},
-    {"weight", KIND_NUMBER, FIELD(weight), 1, 1000, "1", NULL,
-     "Relative share of the data that this node stores."},
+    {"weight", KIND_NUMBER, FIELD(weight), 0, 1000, "1", NULL,
+     "Relative share of the data that this node stores. 0 makes it a router, which stores "
+     "nothing."},
     {"partitions", KIND_POWER, FIELD(partitions), 1, 16384, "1024", NULL,
      "Number of partitions of the ring. It cannot be changed after the cluster is created."},
     {"n", KIND_NUMBER, FIELD(n), 1, OPTIONS_N_MAX, "3", NULL,

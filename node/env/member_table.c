@@ -15,7 +15,7 @@ static void insert(struct member_table *table, const struct options_member *memb
     *entry = (struct member_entry){.status = MEMBER_ACTIVE};
     memcpy(entry->ring.name, member->name, sizeof(entry->ring.name));
     memcpy(entry->ring.rack, member->rack, sizeof(entry->ring.rack));
-    entry->ring.weight = MAX(member->weight, 1U);
+    entry->ring.weight = member->weight;
     memcpy(entry->address, member->address, sizeof(entry->address));
 }
 
@@ -24,7 +24,8 @@ void member_table_init(struct member_table *table, const struct options *options
 {
     ASSERT(table->count == 0);
     if (options->members_count == 0) {
-        struct options_member alone = {.weight = options->weight};
+        /* A router gets its real entry from the configuration of its cluster. */
+        struct options_member alone = {.weight = MAX(options->weight, 1U)};
         memcpy(alone.name, options->node_name, sizeof(alone.name));
         memcpy(alone.rack, options->rack, sizeof(alone.rack));
         memcpy(alone.address, own_address, MIN(strlen(own_address), sizeof(alone.address) - 1));
@@ -91,4 +92,9 @@ bool member_table_has_left(const struct member_table *table, uint16_t index)
 {
     ASSERT(index < table->count);
     return table->items[index].status == MEMBER_GONE;
+}
+
+bool member_table_stores(const struct member_table *table, uint16_t index)
+{
+    return !member_table_has_left(table, index) && table->items[index].ring.weight > 0;
 }

@@ -50,6 +50,8 @@ int member_table_find(const struct member_table *table, struct bytes name);
 const char *member_table_name(const struct member_table *table, uint16_t index);
 /* Return whether a member has left the cluster. */
 bool member_table_has_left(const struct member_table *table, uint16_t index);
+/* Return whether a member has not left and is not a router. */
+bool member_table_stores(const struct member_table *table, uint16_t index);
 
 /* Return whether `index` is a member other than this node. */
 static inline bool member_table_is_peer(const struct member_table *table, unsigned index)

@@ -219,7 +219,8 @@ static bool is_deadlocked(const struct durability *durability)
     quorum_effective(durability->env->quorum, &n, &r, &w);
     for (uint16_t i = 0; i < durability->members->count; i++) {
         const struct link_peer *peer = &durability->links->peers[i];
-        count += i == durability->members->self || (peer->live && peer->status.rebuilding);
+        count += member_table_stores(durability->members, i) &&
+                 (i == durability->members->self || (peer->live && peer->status.rebuilding));
     }
     return count > 1 && count >= MIN(r, w);
 }

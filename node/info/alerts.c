@@ -223,7 +223,8 @@ const struct alert *alerts_list(struct clients *clients)
     check_local_data(&to);
     check_membership(&to);
     for (uint16_t i = 0; i < to.view->members_count; i++) {
-        if (to.view->members[i].status < MEMBER_REMOVED) {
+        const struct view_member *member = &to.view->members[i];
+        if (member->status < MEMBER_REMOVED && (member->live || member->weight > 0)) {
             check_member(&to, i);
         }
     }
@@ -262,6 +263,9 @@ const char *alerts_why_not_ready(struct clients *clients)
     if (view->partitions_reachable < view->partitions_count) {
         return arena_printf(&clients->arena, "%u of %u partitions have a quorum",
                             view->partitions_reachable, view->partitions_count);
+    }
+    if (view->members[view->self].weight == 0 && view->lost > 0) { /* A router needs them all. */
+        return arena_printf(&clients->arena, "%u partitions have no quorum", view->lost);
     }
     if (view->partitions_behind > 0) {
         return arena_printf(&clients->arena,

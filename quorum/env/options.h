@@ -7,6 +7,7 @@
 struct quorum_options {
     uint16_t self; /* This node's member index. */
     uint16_t members_count;
+    bool is_router;  /* This node is never a replica. */
     uint8_t n, r, w; /* As configured; see struct env for the effective values. */
     uint32_t partitions_count;
     uint64_t actor;     /* Must be durable before the first write. */

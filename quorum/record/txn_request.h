@@ -26,7 +26,7 @@ struct txn_request {
     uint64_t stream;
     uint32_t timeout_ms; /* The time that one attempt waits for replicas. */
     bool read_only;      /* The program never writes, so its outcome is never UNCERTAIN. */
-    bool local;          /* The program must run on this node, and is never forwarded. */
+    bool local;          /* The program runs on this node, unless it writes and this is a router. */
 };
 
 /* The numbers are on the wire. Only DONE and UNCERTAIN can have applied anything. */

@@ -158,7 +158,7 @@ static bool may_use(void *context, struct txn_job *job, struct bytes key)
     struct txn_batches *batches = batch->batches;
     uint64_t hash = hash_xxh3(key);
     bool is_elsewhere = txn_routes_lookup(batches->routes, hash) != batches->env->options.self &&
-                        txn_route_may_forward(job);
+                        txn_route_may_forward(batches->env, job);
 
     ASSERT(job->requeues <= REQUEUES_MAX);
     if ((!is_elsewhere && txn_queue_claim(&batches->queue, &batch->entry, hash)) ||

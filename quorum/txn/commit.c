@@ -435,5 +435,6 @@ void txn_commit(struct txn_protocol *protocol, const struct txn_access *accesses
 
 bool txn_can_coordinate(const struct txn_protocol *protocol)
 {
-    return txn_decisions_partition(&protocol->decisions, 0) >= 0;
+    return !protocol->env->options.is_router &&
+           txn_decisions_partition(&protocol->decisions, 0) >= 0;
 }

@@ -259,7 +259,7 @@ static bool may_stay(struct txn_executor *executor, struct txn_job *job)
         job->runs_first = true;
         return stays;
     }
-    if (job->hops > 0 && job->output.size > TXN_ROUTE_SIZE_MAX) {
+    if (job->hops > 0 && job->output.size > txn_route_size_max(executor->env, job)) {
         job->local = true; /* The scheduler declines a forwarded job with this much output. */
         return false;
     }

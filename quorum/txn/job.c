@@ -2,7 +2,7 @@
  *
  * Integers are varints unless a width is given, and a string is its length and its bytes.
  *
- *     job:    hops u8, read_only u8, timeout_ms, left_ms, started_ms be64,
+ *     job:    hops u8, flags u8, timeout_ms, left_ms, started_ms be64,
  *             count of keys, each a string; count of programs, each: code, token
  *     reply:  declined u8, contended u8, coordinator be16; unless declined, for each program:
  *             status u8, replayed u8, partition be16, output;
@@ -14,6 +14,7 @@
 #include "quorum/record/replicas.h"
 
 enum { ARENA_BLOCK_SIZE = 512 };
+enum { FLAG_READ_ONLY = 1, FLAG_FROM_ROUTER = 2 };
 
 struct txn_job *txn_job_new(void)
 {
@@ -192,7 +193,8 @@ void txn_job_encode(const struct txn_job *job, uint32_t left_ms, struct buf *out
 {
     ASSERT(!job->local);
     buf_put_u8(out, (uint8_t)(job->hops + 1));
-    buf_put_u8(out, job->read_only);
+    buf_put_u8(out,
+               (job->read_only ? FLAG_READ_ONLY : 0) | (job->from_router ? FLAG_FROM_ROUTER : 0));
     buf_put_varint(out, job->timeout_ms);
     buf_put_varint(out, left_ms);
     buf_put_be64(out, (uint64_t)job->started_ms);
@@ -235,7 +237,9 @@ struct txn_job *txn_job_decode(struct bytes body, uint32_t *left_ms)
     struct txn_job *job = txn_job_new();
 
     job->hops = reader_u8(&in);
-    job->read_only = reader_u8(&in) != 0;
+    uint8_t flags = reader_u8(&in);
+    job->read_only = (flags & FLAG_READ_ONLY) != 0;
+    job->from_router = (flags & FLAG_FROM_ROUTER) != 0;
     job->timeout_ms = get_number(&in, UINT32_MAX);
     uint32_t left = get_number(&in, UINT32_MAX);
     job->started_ms = (int64_t)reader_be64(&in);

@@ -52,6 +52,7 @@ struct txn_job {
     uint64_t deadline_ns;
     uint64_t suspects_until_ns; /* The job waits for suspect replicas until this time. */
     bool read_only, local;
+    bool from_router; /* The node of the client cannot commit, so the job must be forwarded. */
 
     /* The peer that forwarded the job, or QUORUM_MEMBER_NONE, and that peer's request id. */
     uint16_t origin;

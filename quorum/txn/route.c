@@ -4,6 +4,11 @@
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 
+enum {
+    MESSAGE_SIZE_MIN = 1024 * 1024, /* A message may be this large whatever max-value-bytes is. */
+    KEY_ENCODING_SIZE_MAX = 3,      /* The bytes that precede each key of a forwarded job. */
+};
+
 static const uint64_t ROUTE_TTL_NS = 1000000000;
 
 void txn_routes_init(struct txn_routes *routes, struct env *env)
@@ -65,10 +70,19 @@ uint16_t txn_routes_lookup(const struct txn_routes *routes, uint64_t hash)
     return valid && accepts_jobs(env, route->member) ? route->member : env->options.self;
 }
 
-bool txn_route_may_forward(const struct txn_job *job)
+size_t txn_route_size_max(const struct env *env, const struct txn_job *job)
 {
-    return !job->local && job->hops < TXN_ROUTE_HOPS_MAX && job->size <= TXN_ROUTE_SIZE_MAX &&
-           job->keys_count <= TXN_ROUTE_KEYS_MAX;
+    return job->from_router ? MAX((size_t)env->options.value_max_bytes, (size_t)MESSAGE_SIZE_MIN)
+                            : TXN_ROUTE_SIZE_MAX;
+}
+
+bool txn_route_may_forward(const struct env *env, const struct txn_job *job)
+{
+    size_t key_sizes = job->from_router ? KEY_ENCODING_SIZE_MAX * (size_t)job->keys_count : 0;
+
+    return !job->local && job->hops < TXN_ROUTE_HOPS_MAX &&
+           job->size + key_sizes <= txn_route_size_max(env, job) &&
+           (job->keys_count <= TXN_ROUTE_KEYS_MAX || job->from_router);
 }
 
 /* Return the first other replica of a partition that accepts jobs and whose disk is at most as full
@@ -94,7 +108,7 @@ uint16_t txn_routes_choose(const struct txn_routes *routes, const struct txn_job
     const struct env *env = routes->env;
     uint16_t self = env->options.self, target = self;
 
-    if (!txn_route_may_forward(job)) {
+    if (!txn_route_may_forward(env, job)) {
         return self;
     }
     for (uint32_t i = 0; i < job->keys_count; i++) {

@@ -1,9 +1,10 @@
 /* quorum/txn/route.h - chooses the node that coordinates a job.
  *
- * Any node can coordinate any job, so routing affects only performance. A job runs where it arrives
- * if that node is a replica of its first key, and otherwise on the first live replica. When two
- * nodes contend for a key, the node with the higher member index sends its jobs for that key to the
- * other one. The fixed order makes all jobs for a set of hot keys converge on one node. */
+ * Any node but a router can coordinate any job, so routing affects only performance. A job runs
+ * where it arrives if that node is a replica of its first key, and otherwise on the first live
+ * replica. When two nodes contend for a key, the node with the higher member index sends its jobs
+ * for that key to the other one. The fixed order makes all jobs for a set of hot keys converge on
+ * one node. */
 #pragma once
 
 #include "quorum/txn/job.h"
@@ -42,8 +43,11 @@ void txn_routes_learn_job(struct txn_routes *routes, const struct txn_job *job, 
 void txn_routes_forget(struct txn_routes *routes, uint16_t member);
 /* Return the live member at which a key is busy, or this node. */
 uint16_t txn_routes_lookup(const struct txn_routes *routes, uint64_t hash);
+/* Return the most bytes of programs, or of output, that can travel between nodes for a job. For a
+ * router's job that writes, this is what fits in a message. */
+size_t txn_route_size_max(const struct env *env, const struct txn_job *job);
 /* Return true if the job is small enough to be forwarded, and has hops left. */
-bool txn_route_may_forward(const struct txn_job *job);
+bool txn_route_may_forward(const struct env *env, const struct txn_job *job);
 /* Return the member that should coordinate `job`, which may be this node. `can_commit` is false if
  * this node cannot commit writes at present. */
 uint16_t txn_routes_choose(const struct txn_routes *routes, const struct txn_job *job,

@@ -164,7 +164,7 @@ static bool reroutes(struct txn_scheduler *scheduler, struct txn_job *job)
         env->now.ns < job->suspects_until_ns) {
         job->local = false;
     }
-    if (job->origin != QUORUM_MEMBER_NONE || job->read_only || !txn_route_may_forward(job) ||
+    if (job->origin != QUORUM_MEMBER_NONE || job->read_only || !txn_route_may_forward(env, job) ||
         at_ns >= MIN(job->deadline_ns, env->drain_ns) || txn_can_coordinate(scheduler->protocol) ||
         job->programs[0].partition >= env->options.partitions_count ||
         !vnode_has_quorum(scheduler->protocol->calls.vnodes, job->programs[0].partition)) {
@@ -379,6 +379,10 @@ static void route(struct txn_scheduler *scheduler, struct txn_job *job)
     if (job->deadline_ns <= env->now.ns) {
         expire(scheduler, job);
         return;
+    }
+    if (env->options.is_router && !job->read_only && job->forward_id == 0) {
+        job->from_router = true;
+        job->local = false;
     }
     uint16_t target =
         txn_routes_choose(&scheduler->routes, job, txn_can_coordinate(scheduler->protocol));

@@ -92,9 +92,9 @@ enum run run_rf_join(struct invocation *in)
         return RUN_REPLIED;
     }
     if (member->ring.name[0] == '\0' || !address_parse(member->address, host, &port) ||
-        weight < 1 || weight > RING_WEIGHT_MAX) {
+        weight < 0 || weight > RING_WEIGHT_MAX) {
         reply_error(&in->reply, "ERR RF.JOIN needs a node name, a peer address (host:port), a rack "
-                                "and a weight from 1 to 1000");
+                                "and a weight from 0 to 1000");
         return RUN_REPLIED;
     }
     member->ring.weight = (unsigned)weight;
@@ -210,8 +210,10 @@ static bool parse_weight(struct invocation *in, unsigned at, struct change_reque
         return false;
     }
     if (weight < 1 || weight > RING_WEIGHT_MAX) {
-        reply_error_printf(&in->reply, "ERR %s: the weight must be from 1 to %d, not %lld", name,
-                           RING_WEIGHT_MAX, (long long)weight);
+        reply_error_printf(
+            &in->reply, "ERR %s: the weight must be from 1 to %d, not %lld%s", name,
+            RING_WEIGHT_MAX, (long long)weight,
+            weight == 0 ? "; to make it a router, let it leave and join with weight 0" : "");
         return false;
     }
     request->weights[index] = (uint16_t)weight;

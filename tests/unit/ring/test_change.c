@@ -121,6 +121,38 @@ TEST(rebalancing_ends_with_any_racks_and_weights)
     }
 }
 
+TEST(dead_routers_block_neither_changes_nor_actor_gc)
+{
+    struct configuration now, next;
+    struct change_report reports[PARTITIONS] = {{0}};
+    struct members members = {.live = {true, true, true}};
+    uint16_t voters[CONFIGURATION_VOTERS_MAX];
+    struct prng prng;
+
+    prng_init(&prng, 1);
+    first(&now, 3, 3);
+    for (unsigned number = 4; number < 9; number++) {
+        struct change_request join = wish_of(CHANGE_JOIN, number);
+        join.member.ring.weight = 0;
+        ck_assert_uint_eq(settle(&now, join, &prng), 0);
+    }
+    ck_assert_uint_eq(configuration_voters(&now, voters), 3);
+    ck_assert(change_request_is_applied(&now, &(struct change_request){.kind = CHANGE_CANCEL}));
+    struct change_request leave = wish_of(CHANGE_LEAVE, 1);
+    leave.force = false;
+    ck_assert_ptr_nonnull(change_request_error(&now, &leave)); /* Routers do not count toward n. */
+
+    const struct change_facts facts = {.members_count = now.members_count,
+                                       .live = members.live,
+                                       .epochs = members.epochs,
+                                       .reports = reports,
+                                       .generation = {.long_vectors = true}};
+    ck_assert(change_next(&now, &facts, &(struct change_request){.kind = CHANGE_NONE}, &next));
+    ck_assert_uint_eq(next.generation, 1);
+    configuration_release(&next);
+    configuration_release(&now);
+}
+
 TEST(a_balanced_table_does_not_change)
 {
     struct members members = {0};
@@ -664,7 +696,7 @@ TEST(only_a_conflicting_request_waits_for_the_current_change)
 
 UNIT_MAIN(
     of_two_concurrent_leaves_only_one_takes_the_spare_member,
-    the_limit_on_concurrent_moves_is_respected,
+    dead_routers_block_neither_changes_nor_actor_gc, the_limit_on_concurrent_moves_is_respected,
     a_move_stalled_by_an_unreachable_member_blocks_no_other,
     a_joiner_that_leaves_receives_no_more_partitions,
     a_leaving_member_with_a_full_disk_gets_no_handoff, the_last_replica_may_leave_during_a_handoff,

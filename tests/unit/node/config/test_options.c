@@ -51,7 +51,7 @@ static const struct limits {
     const char *key, *initial;
     unsigned long long min, max;
 } NUMBERS[] = {
-    {"weight", "1", 1, 1000},
+    {"weight", "1", 0, 1000},
     {"n", "3", 1, 7},
     {"r", "2", 1, 7},
     {"w", "2", 1, 7},
@@ -357,10 +357,10 @@ static const struct refusal {
      "initial-members: '' must be a name of letters, digits, '.', '_' and '-'"},
     {"initial-members", "n1@h:1,n1@h:2", "initial-members: 'n1' is named twice"},
     {"initial-members", "n1@h:1,n2@h:1", "initial-members: 'h:1' is the address of two nodes"},
-    {"initial-members", "n1@h:1 weight=0",
-     "initial-members: 'weight=0' must be weight=NUMBER from 1 to 1000"},
+    {"initial-members", "n1@h:1 weight=-1",
+     "initial-members: 'weight=-1' must be weight=NUMBER from 0 to 1000"},
     {"initial-members", "n1@h:1 weight=1001",
-     "initial-members: 'weight=1001' must be weight=NUMBER from 1 to 1000"},
+     "initial-members: 'weight=1001' must be weight=NUMBER from 0 to 1000"},
     {"initial-members",
      "n1@h:1 rack=", "initial-members: 'rack=' must be rack=PATH, such as rack=dc1/r1"},
     {"initial-members", "n1@h:1 zone=a",

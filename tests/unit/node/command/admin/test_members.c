@@ -34,9 +34,9 @@ TEST(a_joining_node_receives_the_configuration)
     ck_assert_str_eq(fake->wished.replaces, "n2");
     expect(fake, "RF.JOIN n4 127.0.0.1:8004 r1 2 REPLACE", "-ERR syntax error\r\n");
     const char *wrong = "-ERR RF.JOIN needs a node name, a peer address (host:port), a rack and "
-                        "a weight from 1 to 1000\r\n";
+                        "a weight from 0 to 1000\r\n";
     expect(fake, "RF.JOIN n4 127.0.0.1 r1 2", wrong);
-    expect(fake, "RF.JOIN n4 127.0.0.1:8004 r1 0", wrong);
+    expect(fake, "RF.JOIN n4 127.0.0.1:8004 r1 -1", wrong);
     expect(fake, "RF.JOIN n/4 127.0.0.1:8004 r1 1",
            "-ERR the name may contain only letters, digits and any of ._-\r\n");
     expect(fake, "RF.JOIN n4 127.0.0.1:8004 <b>\033 1",
@@ -97,7 +97,9 @@ TEST(members_are_given_weights_by_name)
     ck_assert_uint_eq(fake->wished.weights[0], 2);
     ck_assert_uint_eq(fake->wished.weights[1], 0);
     expect(fake, "RF.REBALANCE", ":5\r\n");
-    expect(fake, "RF.REBALANCE n3 0", "-ERR n3: the weight must be from 1 to 1000, not 0\r\n");
+    expect(fake, "RF.REBALANCE n3 0",
+           "-ERR n3: the weight must be from 1 to 1000, not 0; to make it "
+           "a router, let it leave and join with weight 0\r\n");
     expect(fake, "RF.REBALANCE n9 1", "-ERR n9: no member has this name\r\n");
     expect(fake, "RF.REBALANCE n3", "-ERR syntax error\r\n");
     fake_free(fake);

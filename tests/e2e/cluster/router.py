@@ -1,0 +1,101 @@
+#!/usr/bin/python3 -B
+"""Tests routers (weight 0), and users across kill -9."""
+
+import json
+import os
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from cluster import (Cluster, Error, Node, arguments, check, check_equal, encode, main, remove_data, run, run_claims, spawn,
+                     wait_until)
+
+OPTIONS = {"partitions": 16, "request-timeout-ms": 20000}
+
+
+def start_router(cluster, node):
+    node.command = [cluster.binary, "join", f"127.0.0.1:{cluster[0].port}", "--node-name", node.name, "--weight", "0",
+                    "--data-dir", node.directory, "--client-listen", f"127.0.0.1:{node.port}",
+                    "--peer-listen", f"127.0.0.1:{node.peer_port}", "--request-timeout-ms", "20000"]
+    node.process = spawn(node.command, node.log)
+    node.pid = node.process.pid
+
+
+def add_router(cluster):
+    node = Node(cluster, len(cluster.nodes) + 1, None)
+    node.log = os.path.join(cluster.root, f"{node.name}.log")
+    cluster.nodes.append(node)
+    start_router(cluster, node)
+    node.wait_serving()
+    wait_until(lambda: node.live_count() == len(cluster.nodes), f"{node.name} reaches all members")
+
+
+def call(node, *command):
+    """Repeat a command that is safe to repeat until no fault affects it."""
+    def attempt():
+        try:
+            with node.connect(60) as client:
+                reply = client.call(*command)
+        except ConnectionRefusedError:
+            return None
+        return None if isinstance(reply, Error) and reply.word() in ("TRYAGAIN", "UNCERTAIN", "LOADING") else [reply]
+    return wait_until(attempt, f"{node.name} answers {command}")[0]
+
+
+def a_router_joins_with_the_users_and_serves_every_kind_of_command(cluster):
+    check_equal(call(cluster[1], "ACL", "SETUSER", "app", "on", ">secret", "~*", "&*", "+@all", "-del"), "OK", "SETUSER")
+    add_router(cluster)
+    large, pairs = bytes(600 * 1024), [text for i in range(400) for text in (f"k{i}", i)]
+    with cluster[3].connect(60) as client, cluster[0].connect(60) as other:
+        for command, reply in ((("AUTH", "app", "secret"), "OK"), (("SET", "large", large), "OK"), (("GET", "large"), large),
+                               (("MSET", *pairs), "OK"), (("HSET", "hash", "field", large), 1), (("INCR", "n"), 1),
+                               (("WATCH", "n"), "OK"), (("MULTI",), "OK"), (("INCR", "n"), "QUEUED"),
+                               (("HGET", "hash", "field"), "QUEUED"), (("EXEC",), [2, large]),
+                               (("EVAL", "return redis.call('incr', 'n')", 0), 3), (("DBSIZE",), 403),
+                               (("ACL", "SETUSER", "old", "on", ">secret"), "OK")):
+            check_equal(client.call(*command), reply, f"{command[0]} through a router")
+        check("can't run" in client.call("EVAL", "return redis.call('del', 'n')", 0), "a script obeys the ACL")
+        keys, cursor = set(), None
+        while cursor != b"0":
+            cursor, page = client.call("SCAN", cursor or 0, "COUNT", 200)
+            keys.update(page)
+        check_equal(len(keys), 403, "keys found by SCAN")
+        client.send(encode("BLPOP", "queue", 0))
+        wait_until(lambda: b"blocked_clients:1" in call(cluster[3], "INFO", "clients"), "the client blocks")
+        other.call("RPUSH", "queue", "job")
+        check_equal(client.read(), [b"queue", b"job"], "BLPOP")
+        client.call("SUBSCRIBE", "news")
+        other.call("PUBLISH", "news", "hello")
+        check_equal(client.read(), [b"message", b"news", b"hello"], "the message")
+        check_equal(call(cluster[1], "ACL", "DELUSER", "app"), 1, "DELUSER")
+        check_equal(client.file.read(), b"", "the connection of a deleted user is closed")
+    shares = {member["name"]: member["partitions"] for member in json.loads(call(cluster[0], "RF.RING", "JSON"))["members"]}
+    check_equal(shares, {"n1": 16, "n2": 16, "n3": 16, "n4": 0}, "partitions")
+
+
+def dead_routers_block_nothing(cluster):
+    add_router(cluster)
+    for node in cluster.nodes[2:]:  # Three of five members.
+        node.kill()
+    call(cluster[0], "ACL", "DELUSER", "old")
+    check_equal(call(cluster[0], "SET", "k", "v"), "OK", "SET")
+    run([cluster.binary, "remove", "-p", str(cluster[0].port), "n5"])
+    cluster[2].start()
+    check(call(cluster[2], "AUTH", "old", "secret").startswith("WRONGPASS"), "a restarted node knows the revocation")
+    run([cluster.binary, "status", "-p", str(cluster[2].port), "--wait"])
+
+
+def a_router_returns_with_an_empty_directory(cluster):
+    remove_data(cluster[3].directory)
+    start_router(cluster, cluster[3])
+    cluster[3].wait_serving()
+    check_equal(call(cluster[3], "GET", "k"), b"v", "GET")
+    check_equal(call(cluster[3], "ACL", "USERS"), [b"default"], "the users")
+
+
+def body():
+    with Cluster(arguments().ringfort, 3, OPTIONS) as cluster:
+        run_claims([a_router_joins_with_the_users_and_serves_every_kind_of_command, dead_routers_block_nothing,
+                    a_router_returns_with_an_empty_directory], cluster)
+
+
+main(body)
