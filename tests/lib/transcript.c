@@ -132,7 +132,7 @@ static bool do_nodes(struct world *world, const struct line *line)
 {
     struct options *options = world->options;
     int64_t count;
-    bool down = false;
+    bool down = false, has_router = false;
 
     if (world->nodes_count > 0 || line->count < 2 ||
         !number_of(line->words[1], 1, WORLD_NODES_MAX, &count)) {
@@ -146,6 +146,10 @@ static bool do_nodes(struct world *world, const struct line *line)
             options->consistency = CONSISTENCY_QUORUM;
             continue;
         }
+        if (bytes_equal(line->words[i], bytes_of("router"))) {
+            has_router = true;
+            continue;
+        }
         if (!is_down && !set_option(options, line->words[i])) {
             return false;
         }
@@ -154,6 +158,7 @@ static bool do_nodes(struct world *world, const struct line *line)
     for (unsigned i = 0; i < world->nodes_count; i++) {
         init_node(world, i);
     }
+    options->members[0].weight = has_router ? 0 : 1;
     return down || form(world);
 }
 

@@ -5,6 +5,7 @@
  *     nodes 3 n=3 r=2 w=2       create the cluster with any options; `down` starts no node
  *     nodes 3 no-transactions   use quorum databases, and connections that ask for linearizable:
  *                               DEL, EXPIRE and INCR are then two-round quorum operations
+ *     nodes 4 router            make n1 a router
  *     n1 set k v                send a command to n1 and wait for the reply
  *     n1 set k v &              send a command without waiting
  *     n1:cluster get k          send a command to the cluster-mode listener

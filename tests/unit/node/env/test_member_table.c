@@ -8,9 +8,9 @@ TEST(initial_members_are_indexed_by_name_in_any_order_of_the_option)
     static const struct options options = {
         .node_name = "b",
         .members_count = 3,
-        .members = {{.name = "c", .address = "c:1"},
+        .members = {{.name = "c", .address = "c:1", .weight = 1},
                     {.name = "a", .address = "a:1", .weight = 2},
-                    {.name = "b", .address = "b:1"}},
+                    {.name = "b", .address = "b:1", .weight = 1}},
     };
     struct member_table *table = mem_alloc_zero(1, sizeof(*table));
 

@@ -55,7 +55,7 @@ TEST(the_references_are_generated_from_the_tables)
         "\n## Strings\n",
         "\n* `MSET key value [key value ...]`: Writes several keys.\n",
         "\n* `DEBUG SLEEP seconds`: ",
-        "\n| `weight` | `1` | 1 to 1000 | no | ",
+        "\n| `weight` | `1` | 0 to 1000 | no | ",
         "\n| `max-value-bytes` | `64mb` | 1kb to 512mb | yes | ",
         "\n| `replica-priority`, `slave-priority` | `100` |\n",
         "\n| `databases` | `16` |\n",
