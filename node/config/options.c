@@ -630,14 +630,6 @@ static enum err check_members(const struct options *options, struct buf *error)
     if (options->members_count == 0) {
         return OK;
     }
-    unsigned weights = 0;
-    for (unsigned i = 0; i < options->members_count; i++) {
-        weights += options->members[i].weight;
-    }
-    if (weights == 0) {
-        buf_printf(error, "initial-members has only routers: some node needs a weight above 0");
-        return ERR_INVALID;
-    }
     for (unsigned i = 0; i < options->members_count; i++) {
         if (strcmp(options->members[i].name, options->node_name) == 0) {
             if (options->peer_listen[0] == '\0' && options->members_count > 1) {

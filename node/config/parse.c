@@ -129,6 +129,8 @@ static enum err members_check_new(const struct options *options, const struct op
 
 enum err parse_initial_members(struct options *options, const char *value, struct buf *error)
 {
+    unsigned weights = 0;
+
     options->members_count = 0;
     while (*value != '\0') {
         size_t size = strcspn(value, ",");
@@ -147,6 +149,7 @@ enum err parse_initial_members(struct options *options, const char *value, struc
             return err;
         }
         options->members[options->members_count++] = member;
+        weights += member.weight;
         value += size;
         if (*value == ',') {
             value++;
@@ -154,6 +157,10 @@ enum err parse_initial_members(struct options *options, const char *value, struc
                 return members_refuse(error, "must be name@host:port", "");
             }
         }
+    }
+    if (options->members_count > 0 && weights == 0) {
+        buf_printf(error, "initial-members has only routers: some node needs a weight above 0");
+        return ERR_INVALID;
     }
     return OK;
 }

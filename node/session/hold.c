@@ -97,8 +97,8 @@ bool hold_is_paused(const struct clients *clients, const struct command *command
 
 bool hold_is_starting(const struct clients *clients, const struct view *view)
 {
-    return !clients->hold->draining && (!view->rebuilding || view->users != USERS_CURRENT) && !view->has_duplicate &&
-           clients->now.ns < clients->started_ns + STARTUP_NS;
+    return !clients->hold->draining && (!view->rebuilding || view->users != USERS_CURRENT) &&
+           !view->has_duplicate && clients->now.ns < clients->started_ns + STARTUP_NS;
 }
 
 void hold_drain(struct clients *clients, bool finish)

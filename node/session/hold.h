@@ -26,7 +26,8 @@ void hold_unpause(struct clients *clients);
 bool hold_is_paused(const struct clients *clients, const struct command *command);
 
 /* Return true during the startup period in which a node that is not serving holds commands. A node
- * that has lost data or has a duplicate id will not serve soon, and has no such period, except that the former waits for the users. */
+ * that has lost data or has a duplicate id will not serve soon, and has no such period, except that
+ * the former waits for the users. */
 bool hold_is_starting(const struct clients *clients, const struct view *view);
 /* Begin the shutdown. If `finish` is set and no pause is in effect, the requests that have already
  * arrived may still run. */

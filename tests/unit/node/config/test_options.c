@@ -308,6 +308,7 @@ TEST(every_shown_value_can_be_set_again)
                      "");
     ck_assert_str_eq(set("db.3.consistency", "quorum"), "");
     ck_assert_str_eq(set("db.3.w", "1"), "");
+    ck_assert_str_eq(set("tls-auth-clients", "yes"), ""); /* Setting the default is recorded. */
     ck_assert_str_eq(set("node-name", "n1"), "");
     struct options *other = malloc(sizeof(*other));
     ck_assert_ptr_nonnull(other);
@@ -359,6 +360,8 @@ static const struct refusal {
     {"initial-members", "n1@h:1,n2@h:1", "initial-members: 'h:1' is the address of two nodes"},
     {"initial-members", "n1@h:1 weight=-1",
      "initial-members: 'weight=-1' must be weight=NUMBER from 0 to 1000"},
+    {"initial-members", "n1@h:1 weight=0",
+     "initial-members has only routers: some node needs a weight above 0"},
     {"initial-members", "n1@h:1 weight=1001",
      "initial-members: 'weight=1001' must be weight=NUMBER from 0 to 1000"},
     {"initial-members",
