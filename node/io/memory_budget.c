@@ -1,7 +1,6 @@
 #include "node/io/memory_budget.h"
 #include "node/io/ballast.h"
 
-#include <jemalloc/jemalloc.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/resource.h>
@@ -19,8 +18,6 @@ enum {
     REQUEST_BYTES = MEGABYTE, /* Per admitted request, whose value has up to large-value-bytes. */
 };
 
-/* jemalloc reads its options from this symbol. Unused pages return to the operating system within
- * two seconds, even if the node is idle and allocates nothing. */
 const char *malloc_conf = "dirty_decay_ms:2000,background_thread:true,max_background_threads:1";
 
 /* Return the number in a file, or UINT64_MAX if there is none, as for "max". */
