@@ -6,8 +6,9 @@
 enum {
     OUT_KEEP_SIZE = 4096, /* Buffer memory that an idle stream keeps. */
     KEEPALIVE_S = 60,
-    ENCRYPT_SIZE = 64 * 1024, /* The most plaintext that is encrypted for one write. */
-    ENCRYPT_WRITES_MAX = 64,  /* Per stream and flush. */
+    ENCRYPT_SIZE = 64 * 1024,          /* The most plaintext that is encrypted for one write. */
+    CIPHERTEXT_MAX = 4 * ENCRYPT_SIZE, /* Unsent handshake messages and alerts. */
+    ENCRYPT_WRITES_MAX = 64,           /* Per stream and flush. */
 };
 
 static void part_free(struct stream_part *part)
@@ -103,6 +104,10 @@ static void decrypt(struct stream *stream, struct bytes input, struct buf *plain
     if (status == TLS_FAILED) {
         write_alert(stream);
         stream_fail(stream, tls_session_error(stream->tls));
+        return;
+    }
+    if (stream->ciphertext.size > CIPHERTEXT_MAX) {
+        stream_fail(stream, "the other side provokes TLS alerts and does not read them");
         return;
     }
     if (status == TLS_CLOSED && uv_fileno((const uv_handle_t *)&stream->tcp, &fd) == 0) {

@@ -46,7 +46,8 @@ def ask(port, *command):
 class Ringfort:
     """A `ringfort demo`, which has default settings apart from `options`."""
 
-    def __init__(self, binary, options=None, nodes=3):
+    def __init__(self, binary, options=None, nodes=3, flags=()):
+        self.flags = flags  # For connecting to the nodes.
         self.cluster = Cluster(binary, nodes, options)
         self.version = run([binary, "--version"]).split()[1]
         try:
@@ -59,7 +60,7 @@ class Ringfort:
     def start(self):
         self.cluster.start()
         for node in self.cluster:
-            run([self.cluster.binary, "status", "-p", str(node.port), "--wait", "120"], seconds=150)
+            run([self.cluster.binary, "status", "-p", str(node.port), "--wait", "120", *self.flags], seconds=150)
 
     def restart(self, options):
         """Restart all nodes with other options. The data is kept."""

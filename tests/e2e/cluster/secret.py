@@ -5,10 +5,13 @@ explanation.
 
 import os
 import re
+import select
+import socket
 import sys
+import threading
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, Error, arguments, check, check_equal, exit_of, main, read_text,
+from cluster import (Cluster, Connection, Error, arguments, check, check_equal, exit_of, main, read_text,
                      remove_data, reserve_ports, run_claims, spawn, stop, tail, wait_until)
 
 REFUSES_S = 30
@@ -156,6 +159,61 @@ def a_node_without_the_secret_cannot_join(cluster):
         check(b"n4" not in connection.call("RF.STATUS"), "n4 is not a member")
 
 
+class Wiretap(threading.Thread):
+    """Relays connections to `target`, records their bytes, and can insert bytes of its own."""
+
+    def __init__(self, port, target):
+        super().__init__(daemon=True)
+        self.listener, self.target = socket.create_server(("127.0.0.1", port)), target
+        self.recorded, self.to_inject = bytearray(), None
+
+    def run(self):
+        while True:
+            try:
+                with self.listener.accept()[0] as near, socket.create_connection(("127.0.0.1", self.target)) as far:
+                    while data := (side := select.select([near, far], [], [])[0][0]).recv(1 << 20):
+                        self.recorded += data
+                        (far if side is near else near).sendall(data + (self.to_inject or b""))
+                        self.to_inject = None
+            except OSError:
+                pass  # The member dials again.
+
+
+def a_wiretap_learns_nothing_and_its_bytes_only_close_the_link(cluster):
+    base, log = reserve_ports(), os.path.join(cluster.root, "tapped.log")
+    tap = Wiretap(base + 1002, base + 1001)
+    tap.start()
+    members = f"left-member@127.0.0.1:{base + 1000},right-member@127.0.0.1:{base + 1002}"
+    processes = [spawn([cluster.binary, "server", "--node-name", name, "--data-dir", os.path.join(cluster.root, name),
+                        "--client-listen", f"127.0.0.1:{base + i}", "--peer-listen", f"127.0.0.1:{base + 1000 + i}",
+                        "--advertise-peer", f"127.0.0.1:{base + 1000 + 2 * i}", "--initial-members", members,
+                        "--partitions", "8", "--secret-file", cluster.secret], log)
+                 for i, name in enumerate(("left-member", "right-member"))]
+
+    def writes():
+        try:
+            with Connection(base) as connection:
+                return connection.call("SET", "private key", "private value") == "OK"
+        except OSError:
+            return False
+
+    def notices_injection():
+        tap.to_inject = b"\0\0\0\x26\x07\x01" + bytes(36)  # The header of a REMOVED frame.
+        return "modified or injected" in read_text(log)
+    try:
+        with socket.socket(type=socket.SOCK_DGRAM) as gossip:
+            gossip.bind(("127.0.0.1", base + 1002))
+            gossip.settimeout(60)
+            wait_until(writes, lambda: f"the tapped cluster serves:\n{tail(log)}")
+            check(b"RFG1" not in gossip.recv(2048), "gossip is encrypted")
+        wait_until(notices_injection, lambda: f"a node notices the injected bytes:\n{tail(log)}")
+        wait_until(writes, lambda: f"the nodes reconnect:\n{tail(log)}")
+        check(not re.search(b"private|-member", tap.recorded), "names and data are encrypted")
+    finally:
+        statuses = [stop(process) for process in processes]
+    check_equal(statuses, [0, 0], "exit statuses")
+
+
 def the_secret_is_shown_nowhere(cluster):
     secret = read_text(cluster.secret).strip()
     for node in cluster:
@@ -180,6 +238,7 @@ def body():
             the_secret_is_rotated_without_downtime,
             a_wiped_node_gets_the_token_key_during_a_rotation,
             a_node_without_the_secret_cannot_join,
+            a_wiretap_learns_nothing_and_its_bytes_only_close_the_link,
             the_secret_is_shown_nowhere,
         ], cluster)
 
