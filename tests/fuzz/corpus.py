@@ -514,6 +514,7 @@ def seeds_peer():
         for value in (b"\x00", b"\xcf" + b"\xff" * 8, b"\xc4\x03h:1", b"\xc4\x03\n\"\x1b"):
             seed("peer", 2, bytes([1, field]), value)
     seed("peer", 1, b"\x04\x0e\x00\x00", bytes([SET, PASS, GET]))  # A PING with the highest clock.
+    seed("peer", 1, b"\x07\x00\x00\x00", bytes([PASS, SET, PASS, GET]))  # A REMOVED frame that names nobody.
     for kind, fields in TYPES.items():
         right = {field: FIELDS[field][0] for field in fields}
         for flags in [0, 1, 2]:

@@ -1,4 +1,4 @@
-#include "node/io/relay.h"
+#include "node/thread/relay.h"
 
 void relay_put(struct relay *relay, struct relay_link *link)
 {

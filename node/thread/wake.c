@@ -1,4 +1,4 @@
-#include "node/io/wake.h"
+#include "node/thread/wake.h"
 
 #include <sys/eventfd.h>
 #include <unistd.h>

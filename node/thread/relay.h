@@ -1,4 +1,4 @@
-/* node/io/relay.h - a lock-free queue with many producers and one consumer.
+/* node/thread/relay.h - a lock-free queue with many producers and one consumer.
  *
  * A low-priority thread can be descheduled for a long time, so the event loop must never wait for a
  * lock that such a thread holds. Producers push onto a stack with compare-and-swap (Treiber 1986),

@@ -1,4 +1,4 @@
-/* node/io/wake.h - wakes the event loop from another thread, with an eventfd.
+/* node/thread/wake.h - wakes the event loop from another thread, with an eventfd.
  *
  * This replaces uv_async_send(). Before libuv 1.45, the loop spins until the sender has returned
  * from that call. The woken loop often preempts the sender, and a low-priority sender may then not

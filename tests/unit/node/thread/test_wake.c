@@ -1,5 +1,5 @@
-/* tests/unit/node/io/test_wake.c - a thread wakes a loop. */
-#include "node/io/wake.h"
+/* tests/unit/node/thread/test_wake.c - a thread wakes a loop. */
+#include "node/thread/wake.h"
 
 #include <semaphore.h>
 #include <sys/syscall.h>
