@@ -3,6 +3,11 @@
 enum { FLOW_NOWHERE = UINT16_MAX };
 static const int32_t flow_unreachable = INT32_MAX;
 
+static size_t flow_row_words(unsigned nodes_count)
+{
+    return (nodes_count + 63) / 64;
+}
+
 void flow_init(struct flow *flow, unsigned nodes_count, uint32_t *loads, const uint32_t *low,
                const uint32_t *high)
 {
@@ -13,6 +18,8 @@ void flow_init(struct flow *flow, unsigned nodes_count, uint32_t *loads, const u
     *flow = (struct flow){
         .nodes_count = nodes_count,
         .edges = mem_alloc_zero(n * n * FLOW_COSTS_COUNT, sizeof(uint32_t)),
+        .outgoing = mem_alloc_zero(n * FLOW_COSTS_COUNT, sizeof(uint32_t)),
+        .adjacent = mem_alloc_zero(n * flow_row_words(nodes_count), sizeof(uint64_t)),
         .loads = loads,
         .low = low,
         .high = high,
@@ -27,6 +34,8 @@ void flow_init(struct flow *flow, unsigned nodes_count, uint32_t *loads, const u
 void flow_release(struct flow *flow)
 {
     mem_free(flow->edges);
+    mem_free(flow->outgoing);
+    mem_free(flow->adjacent);
     mem_free(flow->distance);
     mem_free(flow->parent);
     mem_free(flow->queue);
@@ -35,33 +44,76 @@ void flow_release(struct flow *flow)
     *flow = (struct flow){0};
 }
 
-uint32_t *flow_edges(struct flow *flow, unsigned from, unsigned to, unsigned cost_index)
+static uint32_t *flow_edges(const struct flow *flow, unsigned from, unsigned to)
 {
-    ASSERT(from < flow->nodes_count);
-    ASSERT(to < flow->nodes_count);
-    ASSERT(cost_index < FLOW_COSTS_COUNT);
-    return &flow->edges[((size_t)from * flow->nodes_count + to) * FLOW_COSTS_COUNT + cost_index];
+    return &flow->edges[((size_t)from * flow->nodes_count + to) * FLOW_COSTS_COUNT];
 }
 
-/* Return the lowest cost index of an edge from -> to, or FLOW_COSTS_COUNT if there is no edge. */
-static unsigned flow_cheapest(struct flow *flow, unsigned from, unsigned to)
+void flow_count_edge(struct flow *flow, struct flow_step edge, uint32_t count)
 {
-    const uint32_t *edges = flow_edges(flow, from, to, 0);
+    ASSERT(edge.from < flow->nodes_count);
+    ASSERT(edge.to < flow->nodes_count);
+    ASSERT(edge.cost_index < FLOW_COSTS_COUNT);
+    flow_edges(flow, edge.from, edge.to)[edge.cost_index] += count;
+    flow->outgoing[edge.from * FLOW_COSTS_COUNT + edge.cost_index] += count;
+    flow->adjacent[edge.from * flow_row_words(flow->nodes_count) + edge.to / 64] |= 1ULL
+                                                                                    << edge.to % 64;
+}
+
+/* Return the lowest cost index that has a count above 0, or FLOW_COSTS_COUNT if there is none. */
+static unsigned flow_cheapest(const uint32_t counts[FLOW_COSTS_COUNT])
+{
     unsigned cost_index = 0;
 
-    while (cost_index < FLOW_COSTS_COUNT && edges[cost_index] == 0) {
+    while (cost_index < FLOW_COSTS_COUNT && counts[cost_index] == 0) {
         cost_index++;
     }
     return cost_index;
 }
 
+/* Return the distance at the end of an edge. An edge's length is its cost plus a small constant, so
+ * the cheapest path with the fewest steps wins. Such a path never moves the same unit twice. */
+static int32_t flow_reach(const struct flow *flow, unsigned from, unsigned cost_index)
+{
+    return flow->distance[from] + ((int32_t)cost_index - 1) * ((int32_t)flow->nodes_count + 1) + 1;
+}
+
+/* Relax the edges that leave `from`, and queue the nodes that come closer. Return the number of
+ * neighbors examined. */
+static unsigned flow_relax(struct flow *flow, unsigned from, unsigned *tail)
+{
+    size_t words = flow_row_words(flow->nodes_count);
+    unsigned examined = 0;
+
+    for (unsigned word = 0; word < words; word++) {
+        for (uint64_t bits = flow->adjacent[from * words + word]; bits != 0; bits &= bits - 1) {
+            unsigned to = word * 64 + (unsigned)__builtin_ctzll(bits);
+            unsigned cost_index = flow_cheapest(flow_edges(flow, from, to));
+            examined++;
+            if (cost_index == FLOW_COSTS_COUNT ||
+                flow_reach(flow, from, cost_index) >= flow->distance[to]) {
+                continue;
+            }
+            flow->distance[to] = flow_reach(flow, from, cost_index);
+            flow->parent[to] = (uint16_t)from;
+            flow->parent_cost[to] = (uint8_t)cost_index;
+            if (!flow->queued[to]) {
+                flow->queued[to] = true;
+                flow->queue[*tail] = (uint16_t)to;
+                *tail = (*tail + 1) % (flow->nodes_count + 1);
+            }
+        }
+    }
+    return examined;
+}
+
 /* Compute distances from the nodes whose load exceeds give_above[node] (queue-based Bellman-Ford).
- * An edge's length is its cost plus a small constant, so the cheapest path with the fewest steps
- * wins. Such a path never moves the same unit twice. */
+ * A node is skipped if even its cheapest edge cannot improve the farthest node. In a dense graph
+ * that leaves a few nodes to scan instead of all. */
 static void flow_search(struct flow *flow, const uint32_t *give_above)
 {
-    unsigned n = flow->nodes_count, capacity = n + 1, head = 0, tail = 0;
-    int32_t scale = (int32_t)n + 1;
+    unsigned n = flow->nodes_count, head = 0, tail = 0, examined = 0;
+    int32_t farthest = flow_unreachable; /* An upper bound on all distances. */
 
     for (unsigned i = 0; i < n; i++) {
         bool gives = flow->loads[i] > give_above[i];
@@ -74,24 +126,17 @@ static void flow_search(struct flow *flow, const uint32_t *give_above)
     }
     while (head != tail) {
         unsigned from = flow->queue[head];
-        head = (head + 1) % capacity;
+        unsigned cheapest = flow_cheapest(&flow->outgoing[from * FLOW_COSTS_COUNT]);
+        head = (head + 1) % (n + 1);
         flow->queued[from] = false;
-        for (unsigned to = 0; to < n; to++) {
-            unsigned cost_index = flow_cheapest(flow, from, to);
-            if (cost_index == FLOW_COSTS_COUNT) {
-                continue;
-            }
-            int32_t distance = flow->distance[from] + ((int32_t)cost_index - 1) * scale + 1;
-            if (distance >= flow->distance[to]) {
-                continue;
-            }
-            flow->distance[to] = distance;
-            flow->parent[to] = (uint16_t)from;
-            flow->parent_cost[to] = (uint8_t)cost_index;
-            if (!flow->queued[to]) {
-                flow->queued[to] = true;
-                flow->queue[tail] = (uint16_t)to;
-                tail = (tail + 1) % capacity;
+        if (cheapest < FLOW_COSTS_COUNT && flow_reach(flow, from, cheapest) < farthest) {
+            examined += flow_relax(flow, from, &tail);
+        }
+        if (examined >= n) { /* Tightening the bound costs no more than the work since then. */
+            examined = 0;
+            farthest = INT32_MIN;
+            for (unsigned i = 0; i < n; i++) {
+                farthest = MAX(farthest, flow->distance[i]);
             }
         }
     }
@@ -124,6 +169,16 @@ static unsigned flow_steps(const struct flow *flow, unsigned to, struct flow_ste
     }
     ASSERT(count > 0);
     return count;
+}
+
+bool flow_is_balanced(const struct flow *flow)
+{
+    bool balanced = true;
+
+    for (unsigned i = 0; i < flow->nodes_count; i++) {
+        balanced = balanced && flow->loads[i] >= flow->low[i] && flow->loads[i] <= flow->high[i];
+    }
+    return balanced;
 }
 
 unsigned flow_path(struct flow *flow, struct flow_step *steps)

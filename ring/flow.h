@@ -12,8 +12,10 @@ enum { FLOW_COSTS_COUNT = 3 }; /* Index 0, 1, 2 for the costs -1, 0, 1. */
 
 struct flow {
     unsigned nodes_count;
-    uint32_t *edges; /* Edge counts by [from][to][cost index], maintained by the caller. */
-    uint32_t *loads; /* Borrowed, and updated by the caller. */
+    uint32_t *edges;    /* Edge counts by [from][to][cost index]. */
+    uint32_t *outgoing; /* Edge counts by [from][cost index]. */
+    uint64_t *adjacent; /* Bit [from][to]: there may be an edge. Rows are padded to words. */
+    uint32_t *loads;    /* Borrowed, and updated by the caller. */
     const uint32_t *low, *high; /* Borrowed. The goal is low[i] <= loads[i] <= high[i]. */
     int32_t *distance; /* This and the following fields are scratch space for the search. */
     uint16_t *parent, *queue;
@@ -31,8 +33,10 @@ void flow_init(struct flow *flow, unsigned nodes_count, uint32_t *loads, const u
                const uint32_t *high);
 /* Free the graph, but not the borrowed arrays. */
 void flow_release(struct flow *flow);
-/* Return the counter of edges from -> to with the given cost, for the caller to update. */
-uint32_t *flow_edges(struct flow *flow, unsigned from, unsigned to, unsigned cost_index);
+/* Add `count` parallel edges. The arithmetic wraps, so (uint32_t)-1 removes one. */
+void flow_count_edge(struct flow *flow, struct flow_step edge, uint32_t count);
+/* Return whether all loads are within their bounds. */
+bool flow_is_balanced(const struct flow *flow);
 /* Find the cheapest, then shortest, path from a node with spare load to a node with spare capacity,
  * at least one of them out of bounds. Write at most nodes_count steps and return their number, or 0
  * if all loads are within bounds. The caller applies the steps to the loads and edges. Abort if no

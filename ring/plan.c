@@ -198,13 +198,20 @@ void plan_fill(struct plan *plan)
 
 /* -- Balancing loads. */
 
+/* Return whether the rack limit allows replica `from` to hand `partition` to member `to`. */
+static bool balance_rack_allows(const struct plan *plan, uint32_t partition, unsigned from,
+                                unsigned to)
+{
+    return plan->racks[from] == plan->racks[to] ||
+           *plan_rack_used(plan, partition, to) < plan->rack_limit;
+}
+
 /* Return whether replica `from` may hand `partition` to member `to`. */
 static bool balance_may_move(const struct plan *plan, uint32_t partition, unsigned from,
                              unsigned to)
 {
     return !plan->owns[(size_t)partition * plan->members_count + to] &&
-           (plan->racks[from] == plan->racks[to] ||
-            *plan_rack_used(plan, partition, to) < plan->rack_limit);
+           balance_rack_allows(plan, partition, from, to);
 }
 
 /* Return the cost index of a step: 0 if it saves a copy, 1 if it is neutral, 2 if it adds a
@@ -227,17 +234,81 @@ static void balance_count(const struct plan *plan, struct flow *flow, uint32_t p
         for (unsigned to = 0; to < plan->members_count; to++) {
             if (balance_may_move(plan, partition, replicas[i], to)) {
                 unsigned cost = balance_cost(plan, partition, replicas[i], to);
-                *flow_edges(flow, replicas[i], to, cost) += sign;
+                flow_count_edge(flow, (struct flow_step){replicas[i], (uint16_t)to, (uint8_t)cost},
+                                sign);
             }
         }
     }
+}
+
+/* The edges of one member to unrelated members: those that hold the partition neither in the plan
+ * nor in the current table. All unrelated members of a rack are alike. */
+struct rack_edges {
+    uint32_t held[FLOW_COSTS_COUNT]; /* The member's partitions, by the cost of such an edge. */
+    uint32_t (*blocked)[FLOW_COSTS_COUNT]; /* Per rack: those of them that the rack limit blocks. */
+};
+
+/* Count one replica in `edges` as if all members were unrelated, and correct the graph for those
+ * that are not. */
+static void balance_count_replica(const struct plan *plan, struct flow *flow, uint32_t partition,
+                                  uint16_t from, struct rack_edges *edges)
+{
+    const bool *owned = &plan->owned[(size_t)partition * plan->members_count];
+    const bool *end = owned + plan->members_count;
+    const uint16_t *replicas = plan_replicas(plan, partition);
+    uint8_t cost = (uint8_t)(1 + owned[from]);
+
+    edges->held[cost]++;
+    for (unsigned i = 0; i < plan->replicas_count; i++) {
+        unsigned first = 0; /* The first replica in the rack of replica i. */
+        while (plan->racks[replicas[first]] != plan->racks[replicas[i]]) {
+            first++;
+        }
+        if (balance_rack_allows(plan, partition, from, replicas[i])) {
+            flow_count_edge(flow, (struct flow_step){from, replicas[i], cost}, (uint32_t)-1);
+        } else if (first == i) {
+            edges->blocked[plan->racks[replicas[i]]][cost]++;
+        }
+    }
+    for (const bool *at = owned; (at = memchr(at, true, (size_t)(end - at))) != NULL; at++) {
+        uint16_t to = (uint16_t)(at - owned);
+        if (balance_may_move(plan, partition, from, to)) {
+            flow_count_edge(flow, (struct flow_step){from, to, cost}, (uint32_t)-1);
+            flow_count_edge(flow, (struct flow_step){from, to, (uint8_t)(cost - 1)}, 1);
+        }
+    }
+}
+
+/* Build the same graph as balance_count for every partition, without visiting every member for
+ * every vnode. */
+static void balance_count_all(const struct plan *plan, struct flow *flow)
+{
+    struct rack_edges *all = mem_alloc_zero(plan->members_count, sizeof(*all));
+
+    for (unsigned m = 0; m < plan->members_count; m++) {
+        all[m].blocked = mem_alloc_zero(plan->racks_count, sizeof(all[m].blocked[0]));
+    }
+    for (size_t i = 0; i < (size_t)plan->partitions_count * plan->replicas_count; i++) {
+        balance_count_replica(plan, flow, (uint32_t)(i / plan->replicas_count), plan->replicas[i],
+                              &all[plan->replicas[i]]);
+    }
+    for (uint16_t from = 0; from < plan->members_count; from++) {
+        for (uint8_t cost = 1; cost < FLOW_COSTS_COUNT; cost++) {
+            for (uint16_t to = 0; to < plan->members_count && all[from].held[cost] > 0; to++) {
+                flow_count_edge(flow, (struct flow_step){from, to, cost},
+                                all[from].held[cost] - all[from].blocked[plan->racks[to]][cost]);
+            }
+        }
+        mem_free(all[from].blocked);
+    }
+    mem_free(all);
 }
 
 /* A cursor for finding a partition to move between one pair of members. Each pair starts at a
  * different position, which spreads a new member's partitions around the ring. A skipped partition
  * is examined again only after it changes. */
 struct search {
-    uint32_t start;
+    uint32_t start; /* Set by search_begin. Until then `first` is 0, which no start can lower. */
     /* Per cost: no candidate lies at a smaller offset from `start`. */
     uint32_t first[FLOW_COSTS_COUNT];
 };
@@ -245,21 +316,25 @@ struct search {
 /* Return cursors indexed by [from][to]. The caller frees them. */
 static struct search *search_new(const struct plan *plan)
 {
-    unsigned count = plan->members_count;
-    struct search *searches = mem_alloc_zero((size_t)count * count, sizeof(searches[0]));
-
-    for (unsigned i = 0; i < count * count; i++) {
-        struct bytes from = bytes_of(plan->members[i / count]->name);
-        struct bytes to = bytes_of(plan->members[i % count]->name);
-        searches[i].start = (uint32_t)(hash_xxh3_2(from, to) % plan->partitions_count);
-    }
-    return searches;
+    return mem_alloc_zero((size_t)plan->members_count * plan->members_count, sizeof(struct search));
 }
 
 static struct search *search_of(const struct plan *plan, struct search *searches, unsigned from,
                                 unsigned to)
 {
     return &searches[(size_t)from * plan->members_count + to];
+}
+
+/* Return the cursor for a step, ready for searching. */
+static struct search *search_begin(const struct plan *plan, struct search *searches,
+                                   struct flow_step step)
+{
+    struct search *search = search_of(plan, searches, step.from, step.to);
+    uint64_t hash = hash_xxh3_2(bytes_of(plan->members[step.from]->name),
+                                bytes_of(plan->members[step.to]->name));
+
+    search->start = (uint32_t)(hash % plan->partitions_count);
+    return search;
 }
 
 /* Rewind the cursor if needed, because `partition` has become a candidate. */
@@ -317,7 +392,7 @@ static void balance_move(struct plan *plan, struct flow *flow, uint32_t partitio
 static void balance_step(struct plan *plan, struct flow *flow, struct search *searches,
                          struct flow_step step)
 {
-    struct search *search = search_of(plan, searches, step.from, step.to);
+    struct search *search = search_begin(plan, searches, step);
 
     for (uint32_t i = search->first[step.cost_index];; i++) {
         ASSERT(i < plan->partitions_count); /* The graph has this edge, so a partition matches. */
@@ -341,8 +416,8 @@ void plan_balance(struct plan *plan)
     unsigned count;
 
     flow_init(&flow, plan->members_count, plan->loads, plan->low, plan->high);
-    for (uint32_t p = 0; p < plan->partitions_count; p++) {
-        balance_count(plan, &flow, p, 1);
+    if (!flow_is_balanced(&flow)) {
+        balance_count_all(plan, &flow);
     }
     while ((count = flow_path(&flow, steps)) > 0) {
         for (unsigned i = 0; i < count; i++) {
@@ -365,7 +440,7 @@ static void primaries_count(const struct plan *plan, struct flow *flow, uint32_t
     const uint16_t *replicas = plan_replicas(plan, partition);
 
     for (unsigned i = 1; i < plan->replicas_count; i++) {
-        *flow_edges(flow, replicas[0], replicas[i], 1) += sign;
+        flow_count_edge(flow, (struct flow_step){replicas[0], replicas[i], 1}, sign);
     }
 }
 
@@ -385,7 +460,7 @@ static unsigned primaries_index(const struct plan *plan, uint32_t partition, uns
 static void primaries_step(struct plan *plan, struct flow *flow, struct search *searches,
                            struct flow_step step)
 {
-    struct search *search = search_of(plan, searches, step.from, step.to);
+    struct search *search = search_begin(plan, searches, step);
 
     for (uint32_t i = search->first[step.cost_index];; i++) {
         ASSERT(i < plan->partitions_count); /* The graph has this edge, so a partition matches. */
