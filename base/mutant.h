@@ -290,6 +290,14 @@
     X(notify_no_resubscribe, "a node subscribes again at a replica that becomes live")             \
     X(notify_replicas_ignored, "a node subscribes at the new replicas of a partition")
 
+/* Mutants of the reuse of member names and indexes, which tests/sim/scale must kill. */
+#define MUTANT_REUSE_LIST(X)                                                                       \
+    X(member_known_by_name, "a handshake tells a former member from a new one of the same name")   \
+    X(newer_member_told_removed, "a node with an old configuration does not expel a new member")   \
+    X(former_record_inherited, "a new member does not inherit the boot count of its index")        \
+    X(former_epoch_inherited, "a new member does not inherit the store epoch of its index")        \
+    X(former_records_loaded, "a restart ignores the stored records of former members")
+
 enum mutant {
     MUTANT_none,
 #define X(name, guard) MUTANT_##name,
@@ -298,7 +306,7 @@ enum mutant {
         MUTANTS_END, /* The end of MUTANT_LIST. */
 #define X(name, guard) MUTANT_##name,
     MUTANT_DISK_LIST(X) MUTANT_GOSSIP_LIST(X) MUTANT_TXN_LIST(X) MUTANT_NOTIFY_LIST(X)
-        MUTANT_PAGE_GC_LIST(X)
+        MUTANT_PAGE_GC_LIST(X) MUTANT_REUSE_LIST(X)
 #undef X
 };
 

@@ -78,6 +78,8 @@ add_test(NAME topology_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/mode
 add_test(NAME topology_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/topology_model.py --mutants)
 add_test(NAME rebuild_lock_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/rebuild_lock_model.py)
 add_test(NAME rebuild_lock_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/rebuild_lock_model.py --mutants)
+add_test(NAME member_reuse_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/member_reuse_model.py)
+add_test(NAME member_reuse_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/member_reuse_model.py --mutants)
 add_test(NAME notify_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/notify_model.py)
 add_test(NAME notify_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/notify_model.py --mutants)
 add_test(NAME actor_gc_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/actor_gc_model.py)
@@ -132,7 +134,7 @@ target_link_libraries(test_notify PRIVATE rf_mutants)
 # The simulator runs production code against a simulated network, disk and clock. ringfort-sim-mutants
 # is the same program with the mutants of base/mutant.h, which it enables one at a time.
 file(GLOB_RECURSE SIM_FILES CONFIGURE_DEPENDS tests/sim/*.c)
-list(FILTER SIM_FILES EXCLUDE REGEX "/tests/sim/gossip/")
+list(FILTER SIM_FILES EXCLUDE REGEX "/tests/sim/(gossip|scale)/")
 set(SIM_MAIN ${SIM_FILES})
 list(FILTER SIM_MAIN INCLUDE REGEX "/(main|sim|sim_main)\\.c$")
 if(SIM_MAIN)
@@ -148,7 +150,7 @@ if(SIM_MAIN)
 endif()
 
 # These folders define their own targets and tests.
-foreach(folder sim sim/gossip fuzz transcripts bench bench/instructions e2e apps compat/differential crash chaos docs)
+foreach(folder sim sim/gossip sim/scale fuzz transcripts bench bench/instructions e2e apps compat/differential crash chaos docs)
   if(EXISTS ${CMAKE_SOURCE_DIR}/tests/${folder}/CMakeLists.txt)
     add_subdirectory(tests/${folder})
   endif()

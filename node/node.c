@@ -70,9 +70,7 @@ static void tick(struct node *node)
     if (node->env.state == NODE_BOOTSTRAPPING || node->env.state == NODE_SERVING) {
         tick_configuration(node);
     }
-    if (node->env.state == NODE_BOOTSTRAPPING) {
-        bootstrap_step(&node->bootstrap);
-    }
+    bootstrap_step(&node->bootstrap);
 }
 
 static void on_timer(struct node *node)

@@ -282,6 +282,19 @@ static const char *describe_start(const struct node *node)
                : "recovered after an unclean stop";
 }
 
+/* Return whether the data directory is that of a former member, although the configuration, which
+ * must then come from `ringfort join`, has a new member of this name. */
+static bool is_former_directory(const struct node *node)
+{
+    const struct configured_member *self = &node->topology.latest.members[node->members.self];
+    const struct durability *durability = &node->durability;
+    bool was_member = identity_has_cluster(&node->identity) ||
+                      (durability->has_found && durability->found.bootstrapped);
+
+    return self->admitted != 0 && was_member && node->identity.has_node_id &&
+           memcmp(node->identity.node_id, self->id, NODE_ID_SIZE) != 0;
+}
+
 static void identify(struct node *node)
 {
     if (node->env.options.weight == 0 && member_table_stores(&node->members, node->members.self)) {
@@ -291,6 +304,10 @@ static void identify(struct node *node)
         return;
     }
     if (!durability_check(&node->durability)) {
+        return;
+    }
+    if (is_former_directory(node)) {
+        removed_fail(&node->removed, (struct bytes){NULL, 0});
         return;
     }
     node_env_move(&node->env, NODE_IDENTIFYING);

@@ -91,6 +91,23 @@ static void on_configuration_replaced(void *context, const struct configuration 
     paxos_on_configuration(&node->paxos);
 }
 
+static void on_member_replaced(void *context, uint16_t member)
+{
+    struct node *node = context;
+
+    peer_record_forget_member(&node->records, member);
+    duplicate_forget_member(&node->duplicates, member);
+    liveness_forget_member(&node->liveness, member);
+    heartbeat_forget_member(&node->heartbeat, member);
+    handshake_forget_member(&node->handshake, member);
+    proposer_drop_request(&node->proposer);
+}
+
+static void on_self_replaced(void *context)
+{
+    removed_on_expelled(&node_of(context)->removed, (struct bytes){NULL, 0});
+}
+
 static void on_configuration_applying(void *context)
 {
     actor_gc_apply(&node_of(context)->actor_gc);
@@ -159,6 +176,8 @@ static void wire_configuration_modules(struct node *node)
         USES(node, identity),
         .events = {.context = node,
                    .replaced = on_configuration_replaced,
+                   .member_replaced = on_member_replaced,
+                   .self_replaced = on_self_replaced,
                    .applying = on_configuration_applying},
     };
     node->disk_space = (struct disk_space_monitor){USES_PEERS(node)};

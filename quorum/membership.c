@@ -78,6 +78,21 @@ void quorum_set_members(struct quorum *quorum, struct now now, uint16_t members_
     }
 }
 
+void quorum_set_admitted(struct quorum *quorum, struct now now, uint16_t member, uint64_t admitted)
+{
+    ASSERT(member < quorum->env.options.members_count);
+    if (quorum->env.members[member].admitted == admitted) {
+        return;
+    }
+    member_reset(&quorum->env, member, admitted);
+    if (quorum->env.serving) {
+        env_enter(&quorum->env, now);
+        store_epoch_withdraw(&quorum->store_epochs, member);
+        env_leave(&quorum->env);
+    }
+    store_epoch_forget(&quorum->store_epochs, member);
+}
+
 uint64_t quorum_newest_epoch(const struct quorum *quorum)
 {
     return quorum->env.newest_epoch;

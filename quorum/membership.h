@@ -39,6 +39,10 @@ uint64_t quorum_newest_epoch(const struct quorum *quorum);
 const struct replica_sets *quorum_replica_sets(const struct quorum *quorum, uint16_t partition);
 /* Raise the number of members. Existing members keep their indexes. */
 void quorum_set_members(struct quorum *quorum, struct now now, uint16_t members_count);
+/* Record that an index belongs to the member that configuration `admitted` added. If the index had
+ * another member, which must be down, that member's store epoch and acknowledgements are discarded.
+ * Hints for it remain valid, because a hint may go to any replica of its key. */
+void quorum_set_admitted(struct quorum *quorum, struct now now, uint16_t member, uint64_t admitted);
 /* Set the configured N, R and W, and the largest number of replicas of any partition. That number
  * is below N while the cluster has fewer members. The quorum sizes of each replica set come with
  * quorum_set_replicas. */

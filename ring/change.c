@@ -573,6 +573,7 @@ void change_preview(const struct configuration *now, const struct change_request
     ASSERT(then != now);
     configuration_copy(then, now, now->members_count < CONFIGURATION_MEMBERS_MAX ? 1 : 0);
     then->members_count = now->members_count;
+    then->number = now->number + 1;
     if (change_request_error(now, request) == NULL &&
         change_request_blocker(now, request) == NULL) {
         (void)change_request_apply(then, request);

@@ -4,13 +4,19 @@
 
 /* -- Validation. */
 
-static const char *join_error(const struct configuration *now, const struct change_request *request,
-                              int index)
+/* Return the index of the member named `name`, or -1 if there is none or it has left. */
+static int find_current(const struct configuration *now, const char *name)
 {
-    /* A member that lost its data while it was leaving may return to finish the handoff. */
-    if (index >= 0 && now->members[index].status > MEMBER_LEAVING) {
-        return "a node with this name has left the cluster, and names cannot be reused; choose "
-               "another node-name";
+    int index = configuration_find(now, name);
+
+    return index >= 0 && now->members[index].status != MEMBER_GONE ? index : -1;
+}
+
+static const char *join_error(const struct configuration *now, const struct change_request *request)
+{
+    /* A member that lost its data may return, even to finish a handoff while it is leaving. */
+    if (find_current(now, request->member.ring.name) >= 0) {
+        return NULL;
     }
     if (request->replaces[0] != '\0' && configuration_find(now, request->replaces) < 0) {
         return "the node to be replaced is not a member";
@@ -19,8 +25,8 @@ static const char *join_error(const struct configuration *now, const struct chan
         !configured_member_is_router(&now->members[configuration_find(now, request->replaces)])) {
         return "a router (weight 0) cannot replace a node that stores data";
     }
-    return index < 0 && now->members_count == CONFIGURATION_MEMBERS_MAX
-               ? "the cluster has reached its limit of 256 current and former members"
+    return configuration_free_index(now, request->member.ring.name) < 0
+               ? "the cluster has reached its limit of 1024 members"
                : NULL;
 }
 
@@ -89,7 +95,7 @@ const char *change_request_error(const struct configuration *now,
 {
     switch (request->kind) {
     case CHANGE_JOIN:
-        return join_error(now, request, configuration_find(now, request->member.ring.name));
+        return join_error(now, request);
     case CHANGE_LEAVE:
     case CHANGE_REMOVE:
         return leave_error(now, request);
@@ -117,6 +123,11 @@ static bool same_replication(const struct configuration *now,
 const char *change_request_blocker(const struct configuration *now,
                                    const struct change_request *request)
 {
+    int namesake = request->kind == CHANGE_JOIN ? find_current(now, request->member.ring.name) : -1;
+
+    if (namesake >= 0 && now->members[namesake].status == MEMBER_REMOVED) {
+        return "the removal of the previous node with this name is still in progress";
+    }
     if (request->kind == CHANGE_REPLICATION && !same_replication(now, request->replication) &&
         !same_replication(now, now->settled)) {
         return "a change of n, r or w is already in progress";
@@ -133,21 +144,35 @@ const char *change_request_blocker(const struct configuration *now,
 
 /* -- Applying requests. */
 
+static void add_member(struct configuration *next, const struct change_request *request)
+{
+    int index = configuration_free_index(next, request->member.ring.name);
+    int replaced = find_current(next, request->replaces);
+
+    ASSERT(index >= 0);
+    ASSERT(index <= next->members_count);
+    next->members_count = (uint16_t)MAX((int)next->members_count, index + 1);
+    for (unsigned i = 0; i < next->members_count; i++) {
+        if (next->members[i].replaces == index) { /* That was the former member of this index. */
+            next->members[i].replaces = CONFIGURATION_NO_MEMBER;
+        }
+    }
+    struct configured_member *member = &next->members[index];
+    *member = request->member;
+    member->admitted = next->number;
+    member->status = MEMBER_JOINING;
+    member->epoch = 0;
+    member->settled = 0;
+    member->replaces = replaced < 0 ? CONFIGURATION_NO_MEMBER : (uint16_t)replaced;
+}
+
 static bool apply_join(struct configuration *next, const struct change_request *request)
 {
-    int index = configuration_find(next, request->member.ring.name);
+    int index = find_current(next, request->member.ring.name);
 
     ASSERT(request->kind == CHANGE_JOIN);
     if (index < 0) {
-        ASSERT(next->members_count < CONFIGURATION_MEMBERS_MAX);
-        struct configured_member *member = &next->members[next->members_count++];
-        *member = request->member;
-        member->status = MEMBER_JOINING;
-        member->epoch = 0;
-        member->settled = 0;
-        int replaced =
-            request->replaces[0] == '\0' ? -1 : configuration_find(next, request->replaces);
-        member->replaces = replaced < 0 ? CONFIGURATION_NO_MEMBER : (uint16_t)replaced;
+        add_member(next, request);
         return true;
     }
     struct configured_member *member = &next->members[index];

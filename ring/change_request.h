@@ -27,7 +27,7 @@ struct change_request {
     bool force;              /* LEAVE, REMOVE: allowed even if fewer than n members remain. */
     uint64_t capacity_bytes; /* JOIN dry run: disk bytes available for partitions; 0 if unknown. */
     char replaces[64];       /* JOIN: name of the member to replace, or empty. */
-    /* JOIN: every field except epoch and status. LEAVE, REMOVE: only the name. */
+    /* JOIN: every field except admitted, epoch and status. LEAVE, REMOVE: only the name. */
     struct configured_member member;
     uint16_t weights[CONFIGURATION_MEMBERS_MAX]; /* WEIGHTS: per member; 0 keeps the weight. */
     struct configured_replication replication;   /* REPLICATION. */
@@ -39,8 +39,8 @@ const char *change_request_error(const struct configuration *now,
 /* Return a static message that names the change that `request` must wait for, or NULL. */
 const char *change_request_blocker(const struct configuration *now,
                                    const struct change_request *request);
-/* Apply a valid, unblocked request to `next`, which must have space for one more member. Return
- * false if the request was already applied. */
+/* Apply a valid, unblocked request to `next`, which must carry its new number and have space for
+ * one more member. Return false if the request was already applied. */
 bool change_request_apply(struct configuration *next, const struct change_request *request);
 /* Return whether `now` reflects `request`. The resulting data movement may still be in progress. */
 bool change_request_is_applied(const struct configuration *now,

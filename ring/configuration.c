@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-enum { FORMAT_FIRST = 1, FORMAT_BASELINE = 2, FORMAT_GENERATIONS = 3, FORMAT = 4 };
+enum { FORMAT_FIRST = 1, FORMAT_BASELINE, FORMAT_GENERATIONS, FORMAT_CONSISTENCY, FORMAT };
 
 void configuration_init(struct configuration *configuration, unsigned members_count,
                         uint32_t partitions_count)
@@ -81,29 +81,72 @@ int configuration_find(const struct configuration *configuration, const char *na
     return -1;
 }
 
+int configuration_free_index(const struct configuration *configuration, const char *name)
+{
+    const struct configured_member *members = configuration->members;
+    int namesake = configuration_find(configuration, name), oldest = -1;
+    unsigned former = 0;
+
+    if (namesake >= 0) {
+        ASSERT(members[namesake].status == MEMBER_GONE);
+        return namesake;
+    }
+    for (int i = 0; i < configuration->members_count; i++) {
+        if (members[i].status == MEMBER_GONE) {
+            former++;
+            oldest = oldest < 0 || members[i].admitted < members[oldest].admitted ? i : oldest;
+        }
+    }
+    bool may_grow = former < CONFIGURATION_FORMER_MAX &&
+                    configuration->members_count < CONFIGURATION_MEMBERS_MAX;
+    return may_grow ? configuration->members_count : oldest;
+}
+
+/* Return whether `member` is not among the `count` in `chosen`, and `peers` of them are in its
+ * rack. */
+static bool is_next_in_rack(const struct configured_member *members, const uint16_t *chosen,
+                            unsigned count, uint16_t member, unsigned peers)
+{
+    unsigned in_rack = 0;
+
+    for (unsigned i = 0; i < count; i++) {
+        if (chosen[i] == member) {
+            return false;
+        }
+        in_rack += strcmp(members[chosen[i]].ring.rack, members[member].ring.rack) == 0;
+    }
+    return in_rack == peers;
+}
+
 unsigned configuration_voters(const struct configuration *configuration,
                               uint16_t voters[CONFIGURATION_VOTERS_MAX])
 {
     const struct configured_member *members = configuration->members;
-    /* Per member: the earlier active members in its rack. */
-    unsigned of_rack[CONFIGURATION_MEMBERS_MAX];
     unsigned count = 0;
 
     ASSERT(configuration->members_count <= CONFIGURATION_MEMBERS_MAX);
-    for (unsigned i = 0; i < configuration->members_count; i++) {
-        of_rack[i] = 0;
-        for (unsigned j = 0; j < i; j++) {
-            of_rack[i] += configured_member_stores(&members[j]) &&
-                          strcmp(members[j].ring.rack, members[i].ring.rack) == 0;
-        }
-    }
     /* Take the first member of every rack, then the second, and so on. */
-    for (unsigned round = 0; round < configuration->members_count; round++) {
+    for (unsigned round = 0; round < CONFIGURATION_VOTERS_MAX; round++) {
         for (uint16_t i = 0; i < configuration->members_count; i++) {
             if (count < CONFIGURATION_VOTERS_MAX && configured_member_stores(&members[i]) &&
-                of_rack[i] == round) {
+                is_next_in_rack(members, voters, count, i, round)) {
                 voters[count++] = i;
             }
+        }
+    }
+    return count;
+}
+
+unsigned configuration_count_racks(const struct configuration *configuration, unsigned most)
+{
+    uint16_t firsts[CONFIGURATION_REPLICAS_MAX];
+    unsigned count = 0;
+
+    ASSERT(most <= ARRAY_COUNT(firsts));
+    for (uint16_t i = 0; i < configuration->members_count && count < most; i++) {
+        if (configured_member_stores(&configuration->members[i]) &&
+            is_next_in_rack(configuration->members, firsts, count, i, 0)) {
+            firsts[count++] = i;
         }
     }
     return count;
@@ -219,6 +262,9 @@ void configuration_encode(const struct configuration *configuration, struct buf 
         buf_put_u8(out, (uint8_t)member->status);
         buf_put_be16(out, member->replaces);
         buf_put_be16(out, member->settled);
+        if (configuration->has_consistency) {
+            buf_put_varint(out, member->admitted);
+        }
     }
     for (uint32_t p = 0; p < configuration->partitions_count; p++) {
         const struct configured_partition *partition = &configuration->partitions[p];
@@ -259,6 +305,7 @@ static bool get_member(struct reader *in, uint8_t format, struct configured_memb
     member->status = (enum member_status)reader_u8(in);
     member->replaces = reader_be16(in);
     member->settled = format == FORMAT_FIRST ? 0 : reader_be16(in);
+    member->admitted = format > FORMAT_CONSISTENCY ? reader_varint(in) : 0;
     if (in->failed || member->ring.name[0] == '\0' || member->status > MEMBER_GONE ||
         member->ring.weight > RING_WEIGHT_MAX || member->settled > RING_WEIGHT_MAX) {
         return false;
@@ -400,7 +447,8 @@ enum err configuration_decode(struct bytes bytes, struct configuration *out)
     head.partitions = result.partitions;
     bool valid = true;
     for (unsigned i = 0; i < head.members_count && valid; i++) {
-        valid = get_member(&in, format, &head.members[i]);
+        valid =
+            get_member(&in, format, &head.members[i]) && head.members[i].admitted <= head.number;
     }
     for (uint32_t p = 0; p < head.partitions_count && valid; p++) {
         valid = get_partition(&in, format, &head, &head.partitions[p]);

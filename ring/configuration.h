@@ -2,12 +2,15 @@
  *
  * Configurations are numbered. The voters of configuration e choose configuration e + 1 through
  * Paxos (ring/paxos.h). A configuration holds everything that must be identical on all nodes. Each
- * partition has an epoch: the number of the configuration that last changed its replicas. A
- * member's number is its index plus one. Numbers are never reused, so former members stay listed.
+ * partition has an epoch: the number of the configuration that last changed its replicas.
+ *
+ * A former member stays listed until a joining node takes over its entry. Indexes and names are
+ * therefore reused, and a member is identified by either of them together with `admitted`
+ * (model/member_reuse_model.py).
  *
  *     JOINING ----> ACTIVE -----> LEAVING ----> GONE
  *     listed, not   votes, holds  hands off     holds nothing; its
- *     yet live      partitions    its data      name cannot be reused
+ *     yet live      partitions    its data      entry can be reused
  *                      |             |            ^
  *                      +-------------+-> REMOVED -+
  *                                        dead; replaced without a handoff
@@ -18,7 +21,8 @@
 #include "ring/ring.h"
 
 enum {
-    CONFIGURATION_MEMBERS_MAX = 256,
+    CONFIGURATION_MEMBERS_MAX = 1024, /* At one time; there is no limit over a cluster's life. */
+    CONFIGURATION_FORMER_MAX = 8,     /* With this many former members, the table stops growing. */
     CONFIGURATION_REPLICAS_MAX = 7,
     CONFIGURATION_LEAVING_MAX = 14,
     CONFIGURATION_VOTERS_MAX = 7,
@@ -44,6 +48,7 @@ struct configured_member {
     struct ring_member ring;
     char address[128]; /* Address of the peer port. */
     uint8_t id[16];    /* Node id. */
+    uint64_t admitted; /* The configuration that added the member; 0 for an initial member. */
     uint32_t epoch;    /* The store epoch under which the member may vote. */
     enum member_status status;
     uint16_t replaces; /* Index of the member that this one replaces, or CONFIGURATION_NO_MEMBER. */
@@ -122,6 +127,9 @@ MUST_CHECK enum err configuration_decode(struct bytes bytes, struct configuratio
  * CONFIGURATION_VOTERS_MAX active members, spread over as many racks as possible. */
 unsigned configuration_voters(const struct configuration *configuration,
                               uint16_t voters[CONFIGURATION_VOTERS_MAX]);
+/* Return the number of racks whose members store data, or `most` if there are more. `most` is at
+ * most CONFIGURATION_REPLICAS_MAX. */
+unsigned configuration_count_racks(const struct configuration *configuration, unsigned most);
 /* Get R and W for a replica set: its overrides if any, majorities if it has fewer than N replicas,
  * and otherwise the configured values. */
 void configuration_quorums(const struct configuration *configuration,
@@ -133,6 +141,10 @@ void configuration_set_replication(struct configuration *configuration,
 void configuration_set_baseline(struct configuration *configuration);
 /* Return the index of the member named `name`, or -1. */
 int configuration_find(const struct configuration *configuration, const char *name);
+/* Return the index that a new member named `name` gets, or -1 if the cluster is full. No current
+ * member may have the name. The index is that of the former member of that name, if there is one.
+ * Otherwise it is members_count, or that of the oldest former member if the table must not grow. */
+int configuration_free_index(const struct configuration *configuration, const char *name);
 /* Return whether `member` is in `set`. */
 bool configured_set_has(const struct configured_set *set, uint16_t member);
 /* Return whether `member` is an old, new or leaving replica of the partition. */

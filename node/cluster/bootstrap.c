@@ -7,6 +7,8 @@
 #include <stdio.h>
 #include <string.h>
 
+enum { RESEND_MS = 500 }; /* The interval at which WIRE_BOOTSTRAP is repeated on a connection. */
+
 enum field { FIELD_CLUSTER_ID = 1, FIELD_BOOTSTRAP_HASH, FIELD_IDS, FIELD_EPOCHS, FIELD_KEY };
 
 /* The body of WIRE_BOOTSTRAP. The arrays have one entry per member. */
@@ -108,8 +110,11 @@ static bool ids_agree(const struct bootstrap *bootstrap, const struct cluster_in
     ASSERT(info->ids_count == bootstrap->members->count);
     for (uint16_t i = 0; i < bootstrap->members->count; i++) {
         const struct member_entry *member = &bootstrap->members->items[i];
-        if (member->id_known && bootstrap->links->peers[i].status.phase != PHASE_EMPTY &&
-            memcmp(member->id, info->ids[i].data, NODE_ID_SIZE) != 0) {
+        bool differs = member->id_known && memcmp(member->id, info->ids[i].data, NODE_ID_SIZE) != 0;
+        if (differs && member->id_final) {
+            return false; /* The sender's configuration has another member with this index. */
+        }
+        if (differs && bootstrap->links->peers[i].status.phase != PHASE_EMPTY) {
             node_env_log(bootstrap->env, LOG_ERROR,
                          "ignored the cluster that %s proposes: it has another node id for %s",
                          from, member->ring.name);
@@ -258,7 +263,7 @@ static void serve_if_safe(struct bootstrap *bootstrap)
 static void advance(struct bootstrap *bootstrap)
 {
     unsigned peers_count = bootstrap->members->count - 1U;
-    bool is_first = bootstrap->members->self == 0;
+    bool is_first = bootstrap->members->self == 0 && bootstrap->members->items[0].admitted == 0;
 
     ASSERT(bootstrap->identity->pending_sequence == 0);
     switch (bootstrap->identity->phase) {
@@ -292,7 +297,11 @@ void bootstrap_step(struct bootstrap *bootstrap)
     }
     for (uint16_t i = 0; i < bootstrap->members->count && identity->phase >= PHASE_STORED; i++) {
         const struct link_peer *peer = &bootstrap->links->peers[i];
-        if (peer->connection != NULL && peer->status.phase == PHASE_EMPTY) {
+        if (peer->connection != NULL && peer->status.phase == PHASE_EMPTY &&
+            (bootstrap->sent[i].connection != peer->connection->id ||
+             node_env_since_ms(bootstrap->env, bootstrap->sent[i].ns) >= RESEND_MS)) {
+            bootstrap->sent[i].connection = peer->connection->id;
+            bootstrap->sent[i].ns = bootstrap->env->now.ns;
             send_cluster(bootstrap, peer->connection);
         }
     }

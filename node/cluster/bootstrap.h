@@ -14,7 +14,7 @@
 #include "node/cluster/heartbeat.h"
 #include "node/cluster/rejoin.h"
 
-/* The module has no state of its own; the phase is part of struct identity. */
+/* The caller sets the pointers and zeroes the rest. The phase is part of struct identity. */
 struct bootstrap {
     struct node_env *env;
     struct member_table *members;
@@ -25,10 +25,15 @@ struct bootstrap {
     const struct peer_records *records;
     const struct rejoin *rejoin;
     struct heartbeat *heartbeat;
+
+    /* The last WIRE_BOOTSTRAP to each member. */
+    struct {
+        uint64_t connection, ns;
+    } sent[CONFIGURATION_MEMBERS_MAX];
 };
 
 /* Take the next step if its conditions are met. Call this function whenever a member's connection
- * or phase has changed. */
+ * or phase has changed, and on every tick. */
 void bootstrap_step(struct bootstrap *bootstrap);
 /* Handle WIRE_BOOTSTRAP. A malformed or unexpected frame is ignored. All connections are closed if
  * the frame changes this node's id. */

@@ -145,7 +145,7 @@ static void put_full_disks(const struct dry_run *dry_run, const struct forecast 
 
     change_incoming(next, incoming);
     for (uint16_t i = 0; i < next->members_count; i++) {
-        bool is_new = i >= dry_run->topology->latest.members_count;
+        bool is_new = next->members[i].admitted == next->number;
         bool is_known = is_new ? joiner_bytes > 0 : link_is_up(dry_run->links, i);
         uint64_t available = is_new ? joiner_bytes : capacity_available_bytes(dry_run->capacity, i);
         uint64_t needed = incoming[i] * each;

@@ -1,5 +1,6 @@
 #include "node/cluster/handshake.h"
 
+#include "base/mutant.h"
 #include "node/config/address.h"
 #include "node/peer/hello.h"
 #include "quorum/membership.h"
@@ -10,6 +11,9 @@ enum {
     REFUSALS_LOGGED_MAX = 10, /* In each period. */
     REFUSALS_PERIOD_MS = 60000,
 };
+
+/* The results of find_sender that are not the index of a current member. */
+enum { SENDER_UNKNOWN = -1, SENDER_FORMER = -2 };
 
 /* Copy `text` as a string, truncating it if necessary. */
 static void copy_text(char *out, size_t capacity, struct bytes text)
@@ -44,6 +48,12 @@ void handshake_cluster_ip(const struct handshake *handshake, uint16_t member, ch
     }
 }
 
+void handshake_forget_member(struct handshake *handshake, uint16_t member)
+{
+    ASSERT(member_table_is_peer(handshake->members, member));
+    handshake->peers[member] = (struct handshake_peer){0};
+}
+
 /* -- Sending. */
 
 static void send_hello(struct handshake *handshake, struct connection *connection)
@@ -51,7 +61,8 @@ static void send_hello(struct handshake *handshake, struct connection *connectio
     const struct identity *identity = handshake->identity;
     struct node_env *env = handshake->env;
     /* Toward a possible former cluster (rejoin.h), this node presents itself as empty. */
-    bool has_cluster = identity->phase >= PHASE_STORED && connection->member != MEMBER_NONE;
+    bool has_cluster = identity->phase >= PHASE_STORED && (connection->member != MEMBER_NONE ||
+                                                           handshake->topology->latest.number > 1);
     char cluster_ip[48];
     struct buf body;
 
@@ -69,6 +80,7 @@ static void send_hello(struct handshake *handshake, struct connection *connectio
         .boot = identity->boot,
         .actor = handshake->actor->id,
         .configuration = handshake->topology->latest.number,
+        .admitted = handshake->members->items[handshake->members->self].admitted,
         .shards = 1,
         .phase = has_cluster ? identity->phase : PHASE_EMPTY,
         .value_max = env->value_max,
@@ -198,23 +210,44 @@ static const char *member_problem(const struct handshake *handshake, const struc
     return NULL;
 }
 
-/* Return why a HELLO is refused, or NULL. `member` is the index of its sender's name, or -1. */
+/* Return the index of the current member that sent a HELLO, SENDER_FORMER, or SENDER_UNKNOWN. The
+ * name does not suffice, because it may have passed to a new member. */
+static int find_sender(const struct handshake *handshake, const struct hello *hello)
+{
+    const struct member_table *members = handshake->members;
+    uint64_t latest = handshake->topology->latest.number;
+    int index = member_table_find(members, hello->node_name);
+
+    if (index >= 0 &&
+        (members->items[index].admitted == hello->admitted || MUTANT(member_known_by_name))) {
+        return member_table_has_left(members, (uint16_t)index) ? SENDER_FORMER : index;
+    }
+    /* A sender with a newer configuration may have joined without this node's knowledge. */
+    bool is_older = hello->configuration <= latest || MUTANT(newer_member_told_removed);
+    bool was_member = index >= 0 || hello->configuration > 1 || hello->cluster_id.size > 0;
+    /* Until this node has stored its cluster, it cannot tell the members of another one apart. */
+    bool can_judge = latest > 1 && handshake->identity->phase >= PHASE_STORED;
+    return can_judge && is_older && was_member ? SENDER_FORMER : SENDER_UNKNOWN;
+}
+
+/* Return why a HELLO is refused, or NULL. `member` is the result of find_sender. */
 static const char *hello_problem(const struct handshake *handshake,
                                  const struct connection *connection, const struct hello *hello,
                                  int member)
 {
     const char *problem = cluster_problem(handshake, hello);
 
-    if (problem != NULL) {
+    /* A former member may continue, and is notified at the end of the handshake. */
+    if (problem != NULL || member == SENDER_FORMER) {
         return problem;
     }
-    if (member < 0) {
-        return "its node-name is not among the members";
+    if (member == SENDER_UNKNOWN) {
+        return member_table_find(handshake->members, hello->node_name) < 0
+                   ? "its node-name is not among the members"
+                   : "its node-name was reused in a configuration that the refusing node has not "
+                     "received";
     }
-    /* A former member may continue, and is notified at the end of the handshake. */
-    if (!member_table_has_left(handshake->members, (uint16_t)member)) {
-        problem = member_problem(handshake, hello, (uint16_t)member);
-    }
+    problem = member_problem(handshake, hello, (uint16_t)member);
     if (problem == NULL && connection->dialed && member != connection->member) {
         return "another member answers at this address";
     }
@@ -225,8 +258,7 @@ static const char *hello_problem(const struct handshake *handshake,
 static bool is_reverse_dial(const struct handshake *handshake, const struct connection *connection,
                             uint16_t member)
 {
-    return !connection->dialed && member > handshake->members->self &&
-           !member_table_has_left(handshake->members, member);
+    return !connection->dialed && member > handshake->members->self;
 }
 
 static void on_accepted(struct handshake *handshake, struct connection *connection);
@@ -241,15 +273,16 @@ static void on_hello(struct handshake *handshake, struct connection *connection,
         link_close(handshake->links, connection);
         return;
     }
-    int index = member_table_find(handshake->members, hello.node_name);
+    int index = find_sender(handshake, &hello);
     const char *problem = hello_problem(handshake, connection, &hello, index);
     if (problem != NULL &&
         (connection->dialed || !rejoin_is_candidate(handshake->rejoin, &hello))) {
         refuse(handshake, connection, problem);
         return;
     }
-    uint16_t member = problem == NULL ? (uint16_t)index : (uint16_t)MEMBER_NONE;
-    if (member != MEMBER_NONE && is_reverse_dial(handshake, connection, member) &&
+    bool is_member = problem == NULL && index >= 0;
+    uint16_t member = is_member ? (uint16_t)index : connection->member;
+    if (is_member && is_reverse_dial(handshake, connection, member) &&
         !duplicate_is_possible(handshake->duplicates, member, hello.run_id)) {
         link_close(handshake->links, connection);
         return;
@@ -337,11 +370,15 @@ static void on_accepted(struct handshake *handshake, struct connection *connecti
 
     bool is_valid = hello_decode(body, arena, &hello);
     ASSERT(is_valid); /* on_hello has decoded the same bytes. */
-    if (connection->member == MEMBER_NONE) {
-        rejoin_on_authenticated(handshake->rejoin, &hello, connection->address);
+    /* The configuration may have changed since then. */
+    int index = find_sender(handshake, &hello);
+    if (index == SENDER_FORMER && cluster_problem(handshake, &hello) == NULL) {
+        removed_notify(handshake->removed, connection, hello.node_name);
+    } else if (index != connection->member) {
+        if (rejoin_is_candidate(handshake->rejoin, &hello)) {
+            rejoin_on_authenticated(handshake->rejoin, &hello, connection->address);
+        }
         link_close(handshake->links, connection);
-    } else if (member_table_has_left(handshake->members, connection->member)) {
-        removed_notify(handshake->removed, connection);
     } else {
         connection_identify(connection, hello.run_id, hello.advertise[ADDRESS_PEER]);
         if (duplicate_admit(handshake->duplicates, connection,

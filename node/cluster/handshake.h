@@ -61,6 +61,8 @@ void handshake_on_frame(struct handshake *handshake, struct connection *connecti
 /* Handle WIRE_REFUSED in any state: log the reason once, and close the connection. */
 void handshake_on_refused(struct handshake *handshake, struct connection *connection,
                           const struct frame *frame);
+/* Forget the last handshake of a member whose index passes to a new member. */
+void handshake_forget_member(struct handshake *handshake, uint16_t member);
 /* Write the IP address of a member's cluster-mode listener, or "" if it is unknown. The member may
  * be this node. Clients that cannot resolve host names use this address. */
 void handshake_cluster_ip(const struct handshake *handshake, uint16_t member, char out[48]);

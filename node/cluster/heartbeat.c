@@ -191,6 +191,15 @@ void heartbeat_on_pong(struct heartbeat *heartbeat, struct connection *connectio
     duplicate_refuse_known(heartbeat->duplicates);
 }
 
+void heartbeat_forget_member(struct heartbeat *heartbeat, uint16_t member)
+{
+    ASSERT(member_table_is_peer(heartbeat->members, member));
+    heartbeat->peers[member].keyspace_events = 0;
+    actor_gc_on_state(heartbeat->actor_gc, member, 0);
+    capacity_on_report(heartbeat->capacity, member, 0, 0);
+    clock_skew_forget_member(heartbeat->clock_skew, member);
+}
+
 uint32_t heartbeat_keyspace_events(const struct heartbeat *heartbeat)
 {
     uint32_t events = 0;

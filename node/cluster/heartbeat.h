@@ -49,5 +49,7 @@ void heartbeat_on_ping(struct heartbeat *heartbeat, struct connection *connectio
 /* Pass the fields of a PONG to their modules. The connection may be held afterward. */
 void heartbeat_on_pong(struct heartbeat *heartbeat, struct connection *connection,
                        const struct frame *frame);
+/* Discard what the PINGs of a member have reported, because its index passes to a new member. */
+void heartbeat_forget_member(struct heartbeat *heartbeat, uint16_t member);
 /* Return the union of the live peers' notify-keyspace-events, which this node must publish too. */
 uint32_t heartbeat_keyspace_events(const struct heartbeat *heartbeat);

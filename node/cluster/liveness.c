@@ -5,8 +5,9 @@
 #include <string.h>
 
 enum {
-    WANTS_REPLY = 1
-}; /* The request number of a WIRE_GOSSIP_STATE that asks for the peer's state. */
+    WANTS_REPLY = 1, /* The request number of a WIRE_GOSSIP_STATE that asks for the peer's state. */
+    SYNC_PEERS = 16, /* A starting node exchanges the full state with about this many members. */
+};
 
 /* -- Callbacks of the failure detector. */
 
@@ -136,6 +137,15 @@ static void start(struct liveness *liveness, uint64_t incarnation)
     liveness->sync_at_ns = node_env_after_ns(env, env->options.gossip_push_pull_ms);
 }
 
+void liveness_forget_member(struct liveness *liveness, uint16_t member)
+{
+    ASSERT(member_table_is_peer(liveness->members, member));
+    if (liveness->gossip != NULL && gossip_record(liveness->gossip, member)->is_member) {
+        gossip_remove(liveness->gossip, member);
+        roster_remove(&liveness->roster, member);
+    }
+}
+
 /* Make the participants match the member table, including the node ids. */
 static void follow_members(struct liveness *liveness)
 {
@@ -151,10 +161,7 @@ static void follow_members(struct liveness *liveness)
              memcmp(roster_id(&liveness->roster, i), member->id, NODE_ID_SIZE) == 0)) {
             continue;
         }
-        if (takes_part) {
-            gossip_remove(liveness->gossip, i);
-            roster_remove(&liveness->roster, i);
-        }
+        liveness_forget_member(liveness, i);
         if (should_take_part && roster_add(&liveness->roster, i, member->id)) {
             gossip_add(liveness->gossip, liveness->env->now.ns, i);
         }
@@ -217,7 +224,11 @@ void liveness_on_tick(struct liveness *liveness)
 
 void liveness_on_established(struct liveness *liveness, struct connection *connection)
 {
-    if (liveness->gossip != NULL && connection->dialed) {
+    const struct member_table *members = liveness->members;
+    unsigned stride = (members->count + SYNC_PEERS - 1U) / SYNC_PEERS;
+
+    if (liveness->gossip != NULL && connection->dialed &&
+        ((unsigned)members->self + connection->member) % stride == 0) {
         send_state(liveness, connection, WANTS_REPLY);
     }
 }

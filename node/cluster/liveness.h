@@ -29,7 +29,10 @@ void liveness_release(struct liveness *liveness);
 /* Start or restart gossip if necessary, follow the member table, and exchange the full state with a
  * random member every gossip-push-pull-ms. */
 void liveness_on_tick(struct liveness *liveness);
-/* Exchange the full state on a new connection that this node has dialed. */
+/* Stop monitoring a member whose index passes to a new member. */
+void liveness_forget_member(struct liveness *liveness, uint16_t member);
+/* Exchange the full state on a new connection that this node has dialed. In a large cluster only
+ * about 16 of a node's connections do so. */
 void liveness_on_established(struct liveness *liveness, struct connection *connection);
 /* Handle WIRE_GOSSIP_STATE. Return false if the frame is malformed. */
 MUST_CHECK bool liveness_on_state(struct liveness *liveness, struct connection *connection,

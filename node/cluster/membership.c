@@ -72,6 +72,10 @@ static void report_on_member(const struct membership *membership,
 {
     const struct configuration *latest = &membership->topology->latest;
 
+    if (index < 0 && request->follows && request->kind != CHANGE_JOIN) {
+        out->agreed = out->done = true; /* A new member has already taken over the entry. */
+        return;
+    }
     out->agreed = change_request_is_applied(latest, request);
     if (!out->agreed) {
         out->problem = out->problem == NULL ? reverted_problem(request) : out->problem;

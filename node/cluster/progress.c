@@ -75,6 +75,9 @@ void progress_on_stored(struct progress_tracker *progress, uint16_t member, uint
 {
     ASSERT(member_table_is_peer(progress->members, member));
     progress->stored[member] = number;
+    if (number > progress->topology->latest.number) {
+        topology_request(progress->topology, member);
+    }
     check_effective(progress);
 }
 

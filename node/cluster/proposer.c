@@ -31,6 +31,11 @@ bool proposer_submit(struct proposer *proposer, const struct change_request *req
     return is_new;
 }
 
+void proposer_drop_request(struct proposer *proposer)
+{
+    proposer->request.kind = CHANGE_NONE;
+}
+
 static void expire_request(struct proposer *proposer)
 {
     const struct configuration *latest = &proposer->topology->latest;
@@ -125,7 +130,7 @@ static bool propose_next(struct proposer *proposer, const struct change_request 
 void proposer_on_tick(struct proposer *proposer)
 {
     const struct topology *topology = proposer->topology;
-    const struct change_request none = {.kind = CHANGE_NONE};
+    static const struct change_request none = {.kind = CHANGE_NONE};
     struct node_env *env = proposer->env;
 
     expire_request(proposer);

@@ -37,5 +37,8 @@ struct proposer {
 /* Submit or renew an operator's request. The node holds one request at a time and ignores others
  * meanwhile. Return whether the request is new and was accepted. */
 bool proposer_submit(struct proposer *proposer, const struct change_request *request);
+/* Drop the pending request, because the member that it names may have been replaced by a new one.
+ * The operator's next poll submits the request again if it is still unfinished. */
+void proposer_drop_request(struct proposer *proposer);
 /* Start a ballot if this node is a proposer and there is something to change. */
 void proposer_on_tick(struct proposer *proposer);

@@ -6,15 +6,13 @@
 
 enum { LINGER_MS = 5000 };
 
-void removed_notify(struct removed *removed, struct connection *connection)
+void removed_notify(struct removed *removed, struct connection *connection, struct bytes name)
 {
     ASSERT(connection->state == CONNECTION_GREETED);
-    ASSERT(member_table_has_left(removed->members, connection->member));
-    node_env_log(removed->env, LOG_WARNING, "refused %s at %s: it has left the cluster",
-                 member_table_name(removed->members, connection->member), connection->address);
-    const char *body = arena_printf(&removed->env->step, "%s %s",
-                                    member_table_name(removed->members, connection->member),
-                                    node_env_address(removed->env, ADDRESS_CLIENT));
+    node_env_log(removed->env, LOG_WARNING, "refused %.*s at %s: it has left the cluster",
+                 (int)MIN(name.size, (size_t)63), name.data, connection->address);
+    const char *body = arena_printf(&removed->env->step, "%.*s %s", (int)MIN(name.size, (size_t)63),
+                                    name.data, node_env_address(removed->env, ADDRESS_CLIENT));
     link_send_frame(removed->links, connection, WIRE_REMOVED, bytes_of(body));
     link_close(removed->links, connection);
 }
@@ -30,8 +28,9 @@ void removed_fail(struct removed *removed, struct bytes client_address)
     }
     node_env_fatal(removed->env,
                    "node '%s' has left this cluster or was removed from it, so the data in %s is "
-                   "obsolete. To use this machine again, add it as a new node with another name "
-                   "and an empty data-dir: ringfort join %s --node-name NAME --data-dir DIRECTORY",
+                   "obsolete. To use this machine again, add it as a new node, under this or "
+                   "another name, with an empty data-dir: ringfort join %s --node-name NAME "
+                   "--data-dir DIRECTORY",
                    options->node_name, options->data_dir,
                    address_parse(address, host, &port) ? address : "HOST:PORT");
 }
@@ -47,21 +46,26 @@ void removed_on_left(struct removed *removed)
     }
 }
 
-bool removed_on_notice(struct removed *removed, struct bytes body)
+void removed_on_expelled(struct removed *removed, struct bytes client_address)
 {
     enum member_status status = removed->topology->latest.members[removed->members->self].status;
+
+    if (status == MEMBER_LEAVING || status == MEMBER_GONE) {
+        removed_on_left(removed); /* Another member has learned the final configuration first. */
+    } else if (removed->env->state != NODE_STOPPED) {
+        removed_fail(removed, client_address);
+    }
+}
+
+bool removed_on_notice(struct removed *removed, struct bytes body)
+{
     struct bytes name = bytes_of(removed->env->options.node_name);
     struct reader in = reader_of(body);
 
     if (!bytes_equal(reader_bytes(&in, name.size), name) || reader_u8(&in) != ' ') {
         return false;
     }
-    struct bytes client_address = reader_bytes(&in, reader_left(&in));
-    if (status == MEMBER_LEAVING || status == MEMBER_GONE) {
-        removed_on_left(removed); /* The sender has learned the final configuration first. */
-    } else {
-        removed_fail(removed, client_address);
-    }
+    removed_on_expelled(removed, reader_bytes(&in, reader_left(&in)));
     return true;
 }
 

@@ -3,7 +3,8 @@
  * A node that was removed while it was down starts with an outdated configuration, and no member
  * dials it. The node therefore dials the members itself, including those that would normally dial
  * it (a reverse dial; see link_dial). A member authenticates the node, answers WIRE_REMOVED, and
- * closes the connection. A name is never reused, so the answer of one member is sufficient. */
+ * closes the connection. The answer of one member is sufficient, because a member never returns: a
+ * node that joins under the same name is a new member, with another `admitted`. */
 #pragma once
 
 #include "node/cluster/topology.h"
@@ -19,11 +20,13 @@ struct removed {
 };
 
 /* Send WIRE_REMOVED to an authenticated former member, and close the connection. */
-void removed_notify(struct removed *removed, struct connection *connection);
+void removed_notify(struct removed *removed, struct connection *connection, struct bytes name);
 /* Handle WIRE_REMOVED, whose body is this node's name, a space and the sender's client address. A
  * node that was leaving stops gracefully; for any other node the frame is a fatal error. Return
  * false, and do nothing, if the body is malformed. */
 MUST_CHECK bool removed_on_notice(struct removed *removed, struct bytes body);
+/* React as removed_on_notice does to the news that this node is no longer a member. */
+void removed_on_expelled(struct removed *removed, struct bytes client_address);
 /* Stop with a fatal error that explains how to rejoin through `client_address`, which may be
  * empty. */
 void removed_fail(struct removed *removed, struct bytes client_address);

@@ -6,7 +6,11 @@
 
 #include <string.h>
 
-enum { REQUEST_MS = 100 }; /* The minimum interval between requests for a configuration. */
+enum {
+    REQUEST_MS = 100,     /* The minimum interval between requests for a configuration. */
+    FORWARD_MEMBERS = 8,  /* A node that is not a voter forwards to this many following members. */
+    FALLBACK_SEARCH = 64, /* The number of candidates for the fallbacks of a partition. */
+};
 
 const struct configured_set *topology_complete_replicas(const struct topology *topology,
                                                         uint32_t partition)
@@ -137,12 +141,17 @@ static void add_fallbacks(const struct configuration *latest, uint32_t p,
 {
     ASSERT(replicas->fallbacks_count == 0);
     for (unsigned round = 0; round < 2; round++) {
-        for (unsigned i = 0; i < latest->members_count; i++) {
+        unsigned candidates = 0;
+        for (unsigned i = 0; i < latest->members_count && candidates < FALLBACK_SEARCH &&
+                             replicas->fallbacks_count < REPLICAS_FALLBACKS_MAX;
+             i++) {
             uint16_t member = (uint16_t)((p + i) % latest->members_count);
-            if (replicas->fallbacks_count < REPLICAS_FALLBACKS_MAX &&
-                configured_member_stores(&latest->members[member]) &&
-                !configured_partition_has(&latest->partitions[p], member) &&
-                rack_has_replica(latest, replicas, member) == (round == 1)) {
+            if (!configured_member_stores(&latest->members[member]) ||
+                configured_partition_has(&latest->partitions[p], member)) {
+                continue;
+            }
+            candidates++;
+            if (rack_has_replica(latest, replicas, member) == (round == 1)) {
                 replicas->fallbacks[replicas->fallbacks_count++] = member;
             }
         }
@@ -178,11 +187,23 @@ static void get_replicas(const struct topology *topology, uint32_t p, struct rep
     add_fallbacks(latest, p, out);
 }
 
+static void set_quorum_members(struct topology *topology)
+{
+    const struct member_table *members = topology->members;
+    struct node_env *env = topology->env;
+
+    quorum_set_members(env->quorum, env->now, members->count);
+    for (uint16_t i = 0; i < members->count; i++) {
+        quorum_set_admitted(env->quorum, env->now, i, members->items[i].admitted);
+    }
+}
+
 void topology_seed_quorum(struct topology *topology)
 {
     struct replica_sets replicas;
 
     ASSERT(topology->applied == 0);
+    set_quorum_members(topology);
     for (uint32_t p = 0; p < topology->latest.partitions_count; p++) {
         if (topology->latest.partitions[p].epoch == 1) {
             get_replicas(topology, p, &replicas);
@@ -280,6 +301,18 @@ void topology_on_newer_epoch(struct topology *topology, uint16_t member, uint64_
     }
 }
 
+void topology_request(struct topology *topology, uint16_t member)
+{
+    struct connection *connection = topology->links->peers[member].connection;
+    struct node_env *env = topology->env;
+
+    ASSERT(member < topology->members->count);
+    if (connection != NULL && node_env_since_ms(env, topology->requested_ns) >= REQUEST_MS) {
+        topology->requested_ns = env->now.ns;
+        link_send_frame(topology->links, connection, WIRE_CONFIGURATION, (struct bytes){NULL, 0});
+    }
+}
+
 void topology_catch_up(struct topology *topology)
 {
     struct node_env *env = topology->env;
@@ -287,15 +320,13 @@ void topology_catch_up(struct topology *topology)
     if (topology->newer_epoch == 0 || env->state == NODE_STOPPED) {
         return;
     }
-    struct connection *connection = topology->links->peers[topology->newer_member].connection;
     if (topology->latest.number >= topology->newer_epoch) {
         /* The peer has applied that configuration, so this node may apply it too. */
         if (topology->applied < topology->latest.number) {
             topology_apply(topology);
         }
-    } else if (connection != NULL && node_env_since_ms(env, topology->requested_ns) >= REQUEST_MS) {
-        topology->requested_ns = env->now.ns;
-        link_send_frame(topology->links, connection, WIRE_CONFIGURATION, (struct bytes){NULL, 0});
+    } else {
+        topology_request(topology, topology->newer_member);
     }
     topology->newer_epoch = 0;
 }
@@ -316,8 +347,8 @@ static void log_member_change(const struct topology *topology, const struct conf
         index < latest->members_count ? &latest->members[index] : NULL;
 
     ASSERT(now->status < ARRAY_COUNT(STATUSES));
-    if (was == NULL || was->status != now->status || was->ring.weight != now->ring.weight ||
-        strcmp(was->address, now->address) != 0) {
+    if (was == NULL || was->admitted != now->admitted || was->status != now->status ||
+        was->ring.weight != now->ring.weight || strcmp(was->address, now->address) != 0) {
         node_env_log_change(topology->env, LOG_INFO,
                             "configuration %llu: %s %s (address %s, weight %u)",
                             (unsigned long long)next->number, now->ring.name, STATUSES[now->status],
@@ -371,6 +402,52 @@ static bool is_of_this_cluster(const struct topology *topology, const struct con
                0;
 }
 
+/* Make all modules forget the members whose indexes `next` gives to new members. Return whether
+ * there are any. */
+static bool forget_replaced(struct topology *topology, const struct configuration *next)
+{
+    bool any = false;
+
+    ASSERT(next->members_count >= topology->members->count);
+    for (uint16_t i = 0; i < topology->members->count; i++) {
+        if (next->members[i].admitted != topology->members->items[i].admitted) {
+            COVERAGE_MARK(index_reused, true);
+            link_forget_member(topology->links, i);
+            topology->events.member_replaced(topology->events.context, i);
+            any = true;
+        }
+    }
+    return any;
+}
+
+static bool is_voter(const uint16_t *voters, unsigned count, uint16_t member)
+{
+    bool found = false;
+
+    for (unsigned i = 0; i < count; i++) {
+        found = found || voters[i] == member;
+    }
+    return found;
+}
+
+/* Pass on a new configuration. If every node sent it to every other, the traffic of one change
+ * would grow with the cube of the cluster's size. */
+static void forward(struct topology *topology)
+{
+    uint16_t voters[CONFIGURATION_VOTERS_MAX], self = topology->members->self;
+    unsigned voters_count = configuration_voters(&topology->latest, voters), sent = 0;
+    unsigned count = topology->members->count;
+    unsigned most = is_voter(voters, voters_count, self) ? count : FORWARD_MEMBERS;
+
+    for (unsigned i = 1; i < count; i++) {
+        uint16_t member = (uint16_t)((self + i) % count);
+        struct connection *connection = topology->links->peers[member].connection;
+        if (connection != NULL && (sent++ < most || is_voter(voters, voters_count, member))) {
+            topology_send(topology, connection);
+        }
+    }
+}
+
 static void update_members(struct topology *topology)
 {
     struct member_table *members = topology->members;
@@ -384,7 +461,7 @@ static void update_members(struct topology *topology)
     }
     member_table_assign(members, &topology->latest, members->self);
     link_add_members(topology->links, old_count);
-    quorum_set_members(topology->env->quorum, topology->env->now, members->count);
+    set_quorum_members(topology);
     for (uint16_t i = 0; i < old_count; i++) {
         /* A member that has just become active is running, and will soon be a replica. */
         if (has_joined[i] && topology->links->peers[i].connection == NULL && i != members->self) {
@@ -399,6 +476,9 @@ bool topology_learn(struct topology *topology, struct bytes encoded)
     struct configuration next;
 
     ASSERT(topology->env->state >= NODE_BOOTSTRAPPING);
+    if (encoded.size > 0 && bytes_equal(encoded, buf_bytes(&topology->encoded))) {
+        return true;
+    }
     if (configuration_decode(encoded, &next) != OK) {
         return false;
     }
@@ -407,7 +487,14 @@ bool topology_learn(struct topology *topology, struct bytes encoded)
         configuration_release(&next);
         return is_valid;
     }
+    uint16_t self = topology->members->self;
+    if (next.members[self].admitted != topology->members->items[self].admitted) {
+        configuration_release(&next);
+        topology->events.self_replaced(topology->events.context);
+        return true;
+    }
     log_changes(topology, &next);
+    bool has_reused = forget_replaced(topology, &next);
     replace(topology, &next, encoded, false /* at_startup */);
     adopt_latest_consistency(topology);
     update_members(topology);
@@ -416,12 +503,10 @@ bool topology_learn(struct topology *topology, struct bytes encoded)
         /* An empty node must know its partitions before WIRE_BOOTSTRAP makes it rebuild them. */
         topology->effective = topology->latest.number;
         topology_apply(topology);
+    } else if (has_reused) {
+        topology_apply(topology); /* The replica sets in use may still mean the former member. */
     }
-    for (uint16_t i = 0; i < topology->members->count; i++) {
-        if (topology->links->peers[i].connection != NULL) {
-            topology_send(topology, topology->links->peers[i].connection);
-        }
-    }
+    forward(topology);
     node_env_mark(topology->env, DIRTY_VIEW);
     return true;
 }

@@ -10,8 +10,9 @@
  *     applied     The quorum layer uses its replica sets. That happens when it is effective here,
  *                 or when another member is seen to use it.
  *
- * Configuration 1 is derived from `initial-members` and is never stored. A node that learns a
- * configuration sends it to every connected member. */
+ * Configuration 1 is derived from `initial-members` and is never stored. A voter that learns a
+ * configuration sends it to every connected member. Any other node sends it to the voters and to a
+ * few more members, and a node that sees a higher number in a PING requests that configuration. */
 #pragma once
 
 #include "node/identity/identity.h"
@@ -22,6 +23,10 @@ struct topology_events {
     void *context;
     /* `latest` has been replaced. `previous` is NULL if the new value was loaded at startup. */
     void (*replaced)(void *context, const struct configuration *previous);
+    /* The index `member` passes to a new member. The member table still describes the old one. */
+    void (*member_replaced)(void *context, uint16_t member);
+    /* A configuration has given this node's index to a new member, and was not adopted. */
+    void (*self_replaced)(void *context);
     /* The replica sets of `latest` are about to be passed to the quorum layer. */
     void (*applying)(void *context);
 };
@@ -60,7 +65,8 @@ void topology_restore(struct topology *topology, const struct configuration *con
 void topology_adopt_consistency(struct topology *topology, uint16_t quorum_databases);
 /* Note that the restored configuration came from `ringfort join` and is not on disk yet. */
 void topology_mark_unstored(struct topology *topology);
-/* Give a new quorum layer the replica sets of the partitions that have never moved. */
+/* Give a new quorum layer the members, and the replica sets of the partitions that have never
+ * moved. */
 void topology_seed_quorum(struct topology *topology);
 /* Add the cluster id and the node ids, which bootstrap has decided, to configuration 1. */
 void topology_complete(struct topology *topology);
@@ -84,6 +90,8 @@ bool topology_is_effective(const struct topology *topology);
 /* Note that a member uses a newer partition epoch. The quorum layer calls this function in the
  * middle of an operation, so the reaction waits until topology_catch_up. */
 void topology_on_newer_epoch(struct topology *topology, uint16_t member, uint64_t epoch);
+/* Ask a member for its configuration, which is newer than `latest`. Requests are rate-limited. */
+void topology_request(struct topology *topology, uint16_t member);
 /* At the end of a step, apply or request the configuration of such an epoch. */
 void topology_catch_up(struct topology *topology);
 

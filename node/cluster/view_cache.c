@@ -266,8 +266,9 @@ static void rebuild(struct view_cache *cache)
     uint64_t partition_bytes = MAX(capacity_partition_bytes(cache->capacity), (uint64_t)1);
 
     ASSERT(latest->partitions_count == env->options.partitions);
-    if (cache->entries == NULL) {
-        cache->entries = mem_alloc_zero(CONFIGURATION_MEMBERS_MAX, sizeof(cache->entries[0]));
+    if (view->members_count != cache->members->count) {
+        mem_free(cache->entries);
+        cache->entries = mem_alloc_zero(cache->members->count, sizeof(cache->entries[0]));
     }
     view->present_count = 0;
     for (uint16_t i = 0; i < cache->members->count; i++) {

@@ -49,6 +49,7 @@ void member_table_assign(struct member_table *table, const struct configuration 
         struct member_entry *entry = &table->items[i];
         entry->ring = from->ring;
         entry->status = from->status;
+        entry->admitted = from->admitted;
         memcpy(entry->address, from->address, sizeof(entry->address));
         memcpy(entry->id, from->id, NODE_ID_SIZE);
         entry->id_known = entry->id_final = true;

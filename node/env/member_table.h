@@ -1,8 +1,9 @@
 /* node/env/member_table.h - the names, addresses and node ids of the cluster's members.
  *
- * A member's index is the same on every node and is never reused: the initial members come first,
- * sorted by name, followed by later members in the order in which they joined. Other modules keep
- * their per-member state in arrays of CONFIGURATION_MEMBERS_MAX entries with the same index. */
+ * A member's index is the same on every node. The initial members come first, sorted by name. A
+ * later member gets a new index or that of a former member. Other modules keep their per-member
+ * state in arrays with the same index, and reset an entry when its index passes to a new member
+ * (topology_events). Whatever names a third member on the wire or on disk includes `admitted`. */
 #pragma once
 
 #include "node/config/options.h"
@@ -20,6 +21,7 @@ enum bootstrap_phase {
 struct member_entry {
     struct ring_member ring;
     enum member_status status;
+    uint64_t admitted; /* As in struct configured_member. */
     char address[128]; /* The configured peer address. */
     uint8_t id[NODE_ID_SIZE];
     bool id_known;

@@ -15,6 +15,7 @@ enum {
     NOTICE_VALID_MS = 1500,  /* A process serves nothing for this long after a notice. */
     REBUILD_AFTER_MS = 2000, /* Notices of missed writes for this long start a rebuild. */
     NOTHING_MISSED = 1,      /* The request number of a notice that requires no rebuild. */
+    REPORT_RUNS_MAX = 16,    /* The connections that one PONG covers. */
 };
 
 enum finding { FOUND_UNIQUE, FOUND_UNDECIDED, FOUND_DUPLICATE };
@@ -43,27 +44,6 @@ static struct sighting *find(struct member_runs *runs, uint64_t run_id)
     return NULL;
 }
 
-/* Record that a run was seen at `seen_ns` and alive at `alive_ns`. A new run replaces the entry
- * that has been silent longest. */
-static struct sighting *record(struct member_runs *runs, uint64_t run_id, uint64_t seen_ns,
-                               uint64_t alive_ns)
-{
-    struct sighting *it = find(runs, run_id);
-
-    if (it == NULL) {
-        it = &runs->sightings[0];
-        for (unsigned i = 1; i < ARRAY_COUNT(runs->sightings); i++) {
-            it = runs->sightings[i].alive_ns < it->alive_ns ? &runs->sightings[i] : it;
-        }
-        *it = (struct sighting){.run_id = run_id, .first_ns = seen_ns};
-    }
-    it->first_ns = MIN(it->first_ns, seen_ns);
-    if (alive_ns > it->exited_ns) {
-        it->alive_ns = MAX(it->alive_ns, alive_ns);
-    }
-    return it;
-}
-
 static bool was_alive_within(const struct duplicates *duplicates, const struct sighting *it,
                              uint64_t ms)
 {
@@ -85,6 +65,29 @@ static bool has_duplicates(const struct duplicates *duplicates, uint16_t member)
         }
     }
     return found && !MUTANT(clone_accepted);
+}
+
+/* Record that a run was seen at `seen_ns` and alive at `alive_ns`. A new run replaces the entry
+ * that has been silent longest. */
+static struct sighting *record(struct duplicates *duplicates, uint16_t member, uint64_t run_id,
+                               uint64_t seen_ns, uint64_t alive_ns)
+{
+    struct member_runs *runs = &duplicates->runs[member];
+    struct sighting *it = find(runs, run_id);
+
+    if (it == NULL) {
+        it = &runs->sightings[0];
+        for (unsigned i = 1; i < ARRAY_COUNT(runs->sightings); i++) {
+            it = runs->sightings[i].alive_ns < it->alive_ns ? &runs->sightings[i] : it;
+        }
+        *it = (struct sighting){.run_id = run_id, .first_ns = seen_ns};
+    }
+    it->first_ns = MIN(it->first_ns, seen_ns);
+    if (alive_ns > it->exited_ns) {
+        it->alive_ns = MAX(it->alive_ns, alive_ns);
+    }
+    duplicates->may_have_found = duplicates->may_have_found || has_duplicates(duplicates, member);
+    return it;
 }
 
 /* Return whether another run of the member was admitted and was alive within `ms`. */
@@ -130,7 +133,7 @@ static void on_alive(struct duplicates *duplicates, const struct connection *con
 {
     ASSERT(alive_ns <= duplicates->env->now.ns);
     if (connection->run_id != 0) {
-        struct sighting *it = record(&duplicates->runs[connection->member], connection->run_id,
+        struct sighting *it = record(duplicates, connection->member, connection->run_id,
                                      duplicates->env->now.ns, alive_ns);
         it->admitted = it->admitted || connection->state == CONNECTION_ESTABLISHED;
     }
@@ -184,7 +187,7 @@ static enum finding examine(struct duplicates *duplicates, const struct connecti
                other_is_returning(duplicates, connection)) {
         return FOUND_UNDECIDED;
     }
-    (void)record(runs, connection->run_id, seen_ns, connection->opened_ns);
+    (void)record(duplicates, member, connection->run_id, seen_ns, connection->opened_ns);
     return has_duplicates(duplicates, member) ? FOUND_DUPLICATE : FOUND_UNIQUE;
 }
 
@@ -265,6 +268,12 @@ void duplicate_on_established(struct duplicates *duplicates, uint16_t member)
     duplicates->runs[member].rival_id = 0;
 }
 
+void duplicate_forget_member(struct duplicates *duplicates, uint16_t member)
+{
+    ASSERT(connection_of(duplicates, member) == NULL);
+    duplicates->runs[member] = (struct member_runs){0};
+}
+
 bool duplicate_on_tick(struct duplicates *duplicates, struct connection *connection)
 {
     ASSERT(connection->state == CONNECTION_HELD);
@@ -297,8 +306,13 @@ void duplicate_on_held_frame(struct duplicates *duplicates, struct connection *c
 
 void duplicate_refuse_known(struct duplicates *duplicates)
 {
+    if (!duplicates->may_have_found) {
+        return;
+    }
+    duplicates->may_have_found = false;
     for (uint16_t i = 0; i < duplicates->members->count; i++) {
         if (has_duplicates(duplicates, i)) {
+            duplicates->may_have_found = true;
             refuse_established(duplicates, i);
         }
     }
@@ -317,18 +331,24 @@ static bool is_reported(struct duplicates *duplicates, const struct connection *
 void duplicate_put_runs(struct duplicates *duplicates, enum connection_state state, struct buf *out)
 {
     const struct links *links = duplicates->links;
+    const struct connection *reported[REPORT_RUNS_MAX];
+    size_t all = links->connections_count;
+    /* A multiplicative hash of the time moves the window evenly over all connections. */
+    size_t first = all > REPORT_RUNS_MAX ? (duplicates->env->now.ns * 2654435761U >> 16) % all : 0;
     uint32_t count = 0;
 
     ASSERT(state >= CONNECTION_ESTABLISHED);
-    for (size_t i = 0; i < links->connections_count; i++) {
-        count += is_reported(duplicates, links->connections[i], state);
-    }
-    pack_array(out, 2 * count);
-    for (size_t i = 0; i < links->connections_count; i++) {
-        if (is_reported(duplicates, links->connections[i], state)) {
-            pack_u64(out, links->connections[i]->member);
-            pack_u64(out, links->connections[i]->run_id);
+    for (size_t i = 0; i < MIN(all, (size_t)REPORT_RUNS_MAX); i++) {
+        const struct connection *connection = links->connections[(first + i) % all];
+        if (is_reported(duplicates, connection, state)) {
+            reported[count++] = connection;
         }
+    }
+    pack_array(out, 3 * count);
+    for (uint32_t i = 0; i < count; i++) {
+        pack_u64(out, reported[i]->member);
+        pack_u64(out, duplicates->members->items[reported[i]->member].admitted);
+        pack_u64(out, reported[i]->run_id);
     }
 }
 
@@ -339,13 +359,15 @@ void duplicate_on_runs(struct duplicates *duplicates, enum connection_state stat
     uint32_t count = unpack_array(in);
 
     ASSERT(state >= CONNECTION_ESTABLISHED);
-    for (uint32_t i = 0; i + 2 <= count && !in->failed; i += 2) {
+    for (uint32_t i = 0; i + 3 <= count && !in->failed; i += 3) {
         uint64_t member = unpack_u64(in);
+        uint64_t admitted = unpack_u64(in);
         uint64_t run_id = unpack_u64(in);
         if (!in->failed && member < duplicates->members->count &&
+            duplicates->members->items[member].admitted == admitted &&
             member != duplicates->members->self && run_id != 0) {
             struct sighting *it =
-                record(&duplicates->runs[member], run_id, duplicates->env->now.ns, alive_ns);
+                record(duplicates, (uint16_t)member, run_id, duplicates->env->now.ns, alive_ns);
             it->admitted = it->admitted || state == CONNECTION_ESTABLISHED;
         }
     }

@@ -52,6 +52,8 @@ struct duplicates {
     char other_address[128];  /* The peer address of the other process; "" if unknown. */
     uint64_t missed_first_ns; /* The first notice in a series that reports missed writes. */
     uint64_t missed_last_ns;  /* The last such notice; 0 if there is none. */
+
+    bool may_have_found; /* False only if no member is known to have a duplicate. */
     struct member_runs runs[CONFIGURATION_MEMBERS_MAX];
 };
 
@@ -65,6 +67,8 @@ bool duplicate_is_possible(const struct duplicates *duplicates, uint16_t member,
 void duplicate_on_established(struct duplicates *duplicates, uint16_t member);
 /* Record that the process on an established or held connection has closed it. */
 void duplicate_on_closed(struct duplicates *duplicates, const struct connection *connection);
+/* Forget the runs of a member whose index passes to a new member. */
+void duplicate_forget_member(struct duplicates *duplicates, uint16_t member);
 /* Re-examine a held connection. Return false if it was closed. */
 bool duplicate_on_tick(struct duplicates *duplicates, struct connection *connection);
 /* Handle a frame on a held connection. Only PONG and WIRE_DUPLICATE have an effect. */
@@ -77,8 +81,9 @@ void duplicate_on_notice(struct duplicates *duplicates, uint16_t member, const s
  * was alive then, and that the peer does not refuse this node. */
 void duplicate_on_pong(struct duplicates *duplicates, const struct connection *connection,
                        uint64_t sent_ns);
-/* Append an array of member indexes and run ids for a PONG: those of the recently alive connections
- * that are in `state`, which is CONNECTION_ESTABLISHED or CONNECTION_HELD. */
+/* Append an array for a PONG: the member index, `admitted` and run id of each recently alive
+ * connection in `state`, which is CONNECTION_ESTABLISHED or CONNECTION_HELD. A node with more than
+ * 16 connections considers 16 of them, which vary from call to call. */
 void duplicate_put_runs(struct duplicates *duplicates, enum connection_state state,
                         struct buf *out);
 /* Read such an array from the answer to a PING that was sent at `sent_ns`. */

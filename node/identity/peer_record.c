@@ -7,12 +7,13 @@
 
 #include <stdio.h>
 
-enum { RECORD_FORMAT = 1, RECORD_SIZE = 29, STORE_MS = 2000 };
+enum { RECORD_FORMAT = 1, RECORD_SIZE = 37, RECORD_ADMITTED_AT = 29, STORE_MS = 2000 };
 
 /* The keys in the body of WIRE_ROLLBACK. */
 enum { ROLLBACK_EPOCH = 1, ROLLBACK_BOOT = 2, ROLLBACK_COMMIT = 3 };
 
-/* -- Storage: 'm' | member index -> format | epoch | boot | run id | commit. */
+/* -- Storage: 'm' | member index -> format | epoch | boot | run id | commit | admitted. An older
+ * version wrote no `admitted`. */
 
 static void store(struct peer_records *records, uint16_t member)
 {
@@ -25,6 +26,7 @@ static void store(struct peer_records *records, uint16_t member)
     be64_set(value + 5, record->boot);
     be64_set(value + 13, record->run_id);
     be64_set(value + 21, record->commit);
+    be64_set(value + RECORD_ADMITTED_AT, records->members->items[member].admitted);
     record->dirty = false;
     durability_put_insignificant(records->durability, (struct bytes){name, sizeof(name)},
                                  (struct bytes){value, sizeof(value)});
@@ -33,9 +35,14 @@ static void store(struct peer_records *records, uint16_t member)
 enum err peer_record_load(struct peer_records *records, uint16_t member, struct bytes value)
 {
     ASSERT(records->env->state == NODE_LOADING_META);
-    if (member >= records->members->count || value.size != RECORD_SIZE ||
+    if (member >= records->members->count ||
+        (value.size != RECORD_SIZE && value.size != RECORD_ADMITTED_AT) ||
         value.data[0] != RECORD_FORMAT) {
         return ERR_MALFORMED;
+    }
+    uint64_t admitted = value.size == RECORD_SIZE ? be64_at(value.data + RECORD_ADMITTED_AT) : 0;
+    if (admitted != records->members->items[member].admitted && !MUTANT(former_records_loaded)) {
+        return OK; /* The record is that of a former member with the same index. */
     }
     records->items[member] = (struct peer_record){
         .known = true,
@@ -45,6 +52,14 @@ enum err peer_record_load(struct peer_records *records, uint16_t member, struct 
         .commit = be64_at(value.data + 21),
     };
     return OK;
+}
+
+void peer_record_forget_member(struct peer_records *records, uint16_t member)
+{
+    ASSERT(member_table_is_peer(records->members, member));
+    if (!MUTANT(former_record_inherited)) {
+        records->items[member] = (struct peer_record){0};
+    }
 }
 
 void peer_record_flush(struct peer_records *records)

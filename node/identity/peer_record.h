@@ -51,6 +51,8 @@ void peer_record_on_commit(struct peer_records *records, uint16_t member, uint64
 /* Handle WIRE_ROLLBACK: begin a rebuild and close all connections. A malformed or outdated frame is
  * ignored. */
 void peer_record_on_rollback(struct peer_records *records, uint16_t member, struct bytes body);
+/* Forget a member whose index passes to a new member. The stored record is ignored from now on. */
+void peer_record_forget_member(struct peer_records *records, uint16_t member);
 /* Store the dirty records if that is due. */
 void peer_record_on_tick(struct peer_records *records);
 /* Store the dirty records now. */

@@ -15,6 +15,7 @@ static const struct {
     [ALERT_CHANGES_BLOCKED] = {"changes_blocked", "changes"},
     [ALERT_MEMBER_DOWN] = {"member_down", "down"},
     [ALERT_TOO_FEW_MEMBERS] = {"too_few_members", "replicas"},
+    [ALERT_TOO_FEW_RACKS] = {"too_few_racks", "racks"},
     [ALERT_HANDOFF_PAUSED] = {"handoff_paused", "paused"},
     [ALERT_HANDOFF_BLOCKED] = {"handoff_blocked", "blocked"},
     [ALERT_HANDOFF_LACKS_SPACE] = {"handoff_lacks_space", "space"},
@@ -81,6 +82,14 @@ static void check_membership(struct collector *to)
                          "the cluster is configured for n %u, r %u, w %u, but each key has %u "
                          "replicas until more nodes join: add nodes, or run `ringfort set-n`",
                          agreed->n, agreed->r, agreed->w, view->n));
+    }
+    unsigned racks = configuration_count_racks(agreed, view->n);
+    if (racks > 1 && racks < view->n) {
+        add(to, ALERT_TOO_FEW_RACKS,
+            arena_printf(to->arena,
+                         "the members are in only %u racks, so several of the %u replicas of a key "
+                         "share a rack: add a node in another rack",
+                         racks, view->n));
     }
     if (agreed->paused) {
         add(to, ALERT_HANDOFF_PAUSED,

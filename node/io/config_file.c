@@ -13,8 +13,8 @@
 #include <unistd.h>
 
 enum {
-    LINE_MAX_SIZE = 64 * 1024, /* Enough for initial-members with 256 nodes. */
-    FRAGMENT_MAX = 150,        /* inih reads 200 bytes per line, see reader_next. */
+    LINE_MAX_SIZE = 256 * 1024, /* Enough for initial-members with 1024 nodes. */
+    FRAGMENT_MAX = 150,         /* inih reads 200 bytes per line, see reader_next. */
     NAME_MAX_SIZE = 64,
     SECRET_MIN = 16,
 };

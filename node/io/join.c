@@ -2,6 +2,7 @@
 
 #include "node/config/address.h"
 #include "node/config/secret.h"
+#include "node/env/event.h"
 #include "node/io/ballast.h"
 #include "node/io/process.h"
 #include "node/io/redis_client.h"
@@ -55,13 +56,14 @@ static void sign_join(const struct options *options, const char *address,
 }
 
 static redisReply *send_join(struct redis_client *redis, const struct options *options,
-                             bool plan_only)
+                             const struct commit_marker *marker, bool plan_only)
 {
-    const char *command[9] = {"RF.JOIN", options->node_name,
-                              options->advertise_peer[0] != '\0' ? options->advertise_peer
-                                                                 : options->peer_listen,
-                              options->rack};
+    const char *command[11] = {"RF.JOIN", options->node_name,
+                               options->advertise_peer[0] != '\0' ? options->advertise_peer
+                                                                  : options->peer_listen,
+                               options->rack};
     char weight[16], free_space[24], proof[SECRET_JOIN_PROOF_SIZE + 1];
+    char ids[2 * 32 + 1];
     int count = 5;
 
     if (redis == NULL) {
@@ -83,6 +85,14 @@ static redisReply *send_join(struct redis_client *redis, const struct options *o
         sign_join(options, command[2], proof);
         command[count++] = "PROOF";
         command[count++] = proof;
+    }
+    if (marker != NULL && marker->bootstrapped) {
+        for (size_t i = 0; i < 32; i++) {
+            (void)snprintf(ids + 2 * i, 3, "%02x",
+                           i < 16 ? marker->cluster_id[i] : marker->node_id[i - 16]);
+        }
+        command[count++] = "DIRECTORY";
+        command[count++] = ids;
     }
     return redis_client_command_argv(redis, count, command);
 }
@@ -128,8 +138,9 @@ static void learn_contacts(struct redis_client *redis, const struct options *opt
 
 /* Send RF.JOIN to the current contact. If it does not answer, advance to the next contact and
  * return NULL with a message in `error`. */
-static redisReply *try_contact(const struct options *options, struct contacts *contacts,
-                               bool refresh_contacts, char *error, size_t size)
+static redisReply *try_contact(const struct options *options, const struct commit_marker *marker,
+                               struct contacts *contacts, bool refresh_contacts, char *error,
+                               size_t size)
 {
     char host[128];
     uint16_t port = 0;
@@ -141,7 +152,7 @@ static redisReply *try_contact(const struct options *options, struct contacts *c
         learn_contacts(redis, options, contacts);
         contacts->current %= contacts->count;
     }
-    redisReply *reply = send_join(redis, options, false /* plan_only */);
+    redisReply *reply = send_join(redis, options, marker, false /* plan_only */);
     if (reply == NULL && redis != NULL) {
         snprintf(error, size, "%s", redis_client_error(redis));
     }
@@ -161,7 +172,8 @@ static const char *waiting_reason(const redisReply *reply, const char *error)
                : "the members have not agreed yet; run `ringfort status` on one of them to see why";
 }
 
-bool join_cluster(struct log *log, const struct options *options, struct buf *configuration)
+bool join_cluster(struct log *log, const struct options *options,
+                  const struct commit_marker *marker, struct buf *configuration)
 {
     struct contacts contacts;
     char error[256] = "";
@@ -174,7 +186,7 @@ bool join_cluster(struct log *log, const struct options *options, struct buf *co
         const char *address = contacts.addresses[contacts.current];
         bool should_log = tries % LOG_EVERY == LOG_EVERY - 1;
         redisReply *reply =
-            try_contact(options, &contacts, tries % LOG_EVERY == 0, error, sizeof(error));
+            try_contact(options, marker, &contacts, tries % LOG_EVERY == 0, error, sizeof(error));
         admitted = reply != NULL && reply->type == REDIS_REPLY_STRING;
         again = !admitted && redis_client_is_retryable(reply);
         if (admitted) {
@@ -207,7 +219,7 @@ bool join_plan(const struct options *options, struct buf *text)
         ASSERT(is_address);
         redis = connect_to(host, port, options, error, sizeof(error));
     }
-    redisReply *reply = send_join(redis, options, true /* plan_only */);
+    redisReply *reply = send_join(redis, options, NULL, true /* plan_only */);
     bool is_plan = reply != NULL && reply->type == REDIS_REPLY_STRING;
     buf_printf(text, "%s",
                reply != NULL && reply->str != NULL ? reply->str

@@ -8,10 +8,13 @@
 #include "node/config/options.h"
 #include "node/io/log.h"
 
+struct commit_marker;
+
 /* Retry until the cluster admits this node, and append its encoded configuration to
- * `configuration`. Return false after logging an error if the cluster refuses. */
+ * `configuration`. `marker` is the data directory's commit marker, or NULL. Return false after
+ * logging an error if the cluster refuses, as it does for the directory of a former member. */
 MUST_CHECK bool join_cluster(struct log *log, const struct options *options,
-                             struct buf *configuration);
+                             const struct commit_marker *marker, struct buf *configuration);
 /* Ask what joining would copy, without changing anything. Return true and append the plan to
  * `text`, or return false and append an error message. */
 MUST_CHECK bool join_plan(const struct options *options, struct buf *text);

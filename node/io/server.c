@@ -248,9 +248,13 @@ static bool knows_cluster(struct server *server)
 /* If the node has a `join` option and no configuration yet, block until the cluster admits it. */
 static void join_if_needed(struct server *server)
 {
+    const struct datadir *datadir = &server->datadir;
+
     buf_clear(&server->joined);
     if (server->options->join[0] != '\0' && !knows_cluster(server) &&
-        !join_cluster(&server->log, server->options, &server->joined)) {
+        !join_cluster(&server->log, server->options,
+                      datadir->has_commit_marker ? &datadir->commit_marker : NULL,
+                      &server->joined)) {
         log_tick(&server->log, true /* all */);
         log_fatal(&server->log, "this node cannot start, because the cluster did not admit it");
     }

@@ -203,3 +203,9 @@ void clock_skew_on_pong(struct clock_skew *skew, uint16_t member, uint64_t sent_
         advance(skew, wall_ms, skew->env->now.ns);
     }
 }
+
+void clock_skew_forget_member(struct clock_skew *skew, uint16_t member)
+{
+    ASSERT(member_table_is_peer(skew->members, member));
+    skew->clocks[member] = (struct member_clock){0};
+}

@@ -33,6 +33,7 @@ static const struct {
     {offsetof(struct hello, cluster_ip), false},
     {offsetof(struct hello, transactional), true},
     {offsetof(struct hello, users), true},
+    {offsetof(struct hello, admitted), true},
 };
 
 void hello_encode(const struct hello *hello, struct buf *out)

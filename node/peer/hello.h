@@ -17,6 +17,7 @@ struct hello {
     struct bytes cluster_ip; /* The IP address of the cluster-mode listener, or empty. */
     uint64_t boot, actor;
     uint64_t configuration; /* The number of the sender's latest configuration. */
+    uint64_t admitted;      /* The configuration that added the sender; 0 for an initial member. */
     uint64_t shard, shards; /* Always 0 and 1. */
     uint64_t phase;         /* An enum bootstrap_phase. */
     uint64_t transactional; /* options_transactional_databases. */

@@ -8,6 +8,9 @@
 enum {
     TICK_MS = 100,
     PING_MS = 250,
+    PING_MEMBERS = 64,  /* Each member beyond this number lengthens the interval between PINGs */
+    PING_MEMBER_MS = 4, /* by this time, */
+    PING_EXTRA_MAX_MS = 750, /* up to this limit. */
     HANDSHAKE_TIMEOUT_MS = 2000,
     BACKOFF_MIN_MS = 50,
     BACKOFF_MAX_MS = 2000,
@@ -37,6 +40,14 @@ static struct link_peer *peer_of(struct links *links, uint16_t member)
 static size_t frame_size_max(const struct links *links)
 {
     return MAX((size_t)links->env->value_max, (size_t)FRAME_VALUE_MIN) + FRAME_OVERHEAD;
+}
+
+/* Return by how much the size of the cluster lengthens the interval between PINGs. */
+static uint32_t ping_extra_ms(const struct links *links)
+{
+    uint32_t beyond = (uint32_t)MAX(links->members->count - PING_MEMBERS, 0);
+
+    return MIN(beyond * PING_MEMBER_MS, (uint32_t)PING_EXTRA_MAX_MS);
 }
 
 void link_init(struct links *links)
@@ -191,7 +202,8 @@ static enum reach reach_of(const struct links *links, const struct link_peer *pe
         env->now.ns < peer->refuses_until_ns) {
         return env->now.ns < peer->expected_until_ns ? REACH_SUSPECT : REACH_DOWN;
     }
-    bool is_recent = node_env_since_ms(env, connection->received_ns) < env->options.peer_alive_ms;
+    bool is_recent = node_env_since_ms(env, connection->received_ns) <
+                     env->options.peer_alive_ms + ping_extra_ms(links);
     return !connection->blocked && is_recent ? REACH_LIVE : REACH_SUSPECT;
 }
 
@@ -347,6 +359,22 @@ void link_close_all(struct links *links)
     while (links->connections_count > 0) {
         link_close(links, links->connections[links->connections_count - 1]);
     }
+}
+
+void link_forget_member(struct links *links, uint16_t member)
+{
+    struct link_peer *peer = peer_of(links, member);
+
+    /* Closing a connection moves the last one into its place. */
+    for (size_t i = links->connections_count; i > 0; i--) {
+        if (links->connections[i - 1]->member == member) {
+            link_close(links, links->connections[i - 1]);
+        }
+    }
+    ASSERT(!peer->live);
+    *peer = (struct link_peer){
+        .backoff_ms = BACKOFF_MIN_MS, .changed_ns = links->env->now.ns, .dialing = peer->dialing};
+    link_set_refused(links, member, 0);
 }
 
 void link_on_closed(struct links *links, struct connection *connection)
@@ -602,7 +630,7 @@ void link_dial(struct links *links, uint64_t patient_until_ns)
 
 uint32_t link_ping_interval_ms(const struct links *links)
 {
-    return MIN((uint32_t)PING_MS, links->env->options.peer_alive_ms / 3);
+    return MIN((uint32_t)PING_MS, links->env->options.peer_alive_ms / 3) + ping_extra_ms(links);
 }
 
 void link_tick_soon(struct links *links)

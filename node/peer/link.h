@@ -2,6 +2,7 @@
  *
  * Two members share one connection, which the member with the lower index dials. A member is live
  * while its connection is established, is not blocked, and has delivered data within peer-alive-ms.
+ * A large cluster pings less often and extends that time accordingly (link_ping_interval_ms).
  * The module passes every change of reachability to the quorum layer.
  *
  * The module owns the connections. It calls upward only through struct link_events. Incoming bytes
@@ -93,6 +94,9 @@ void link_release(struct links *links);
 void link_shut_down(struct links *links);
 /* Reset the links to the members from index `first` on, which are new in the member table. */
 void link_add_members(struct links *links, uint16_t first);
+/* Close all connections of a member whose index is about to pass to a new member, and reset the
+ * link. */
+void link_forget_member(struct links *links, uint16_t member);
 
 /* -- The peer port. */
 
@@ -170,7 +174,8 @@ void link_expect(struct links *links, uint16_t member);
 /* Dial the disconnected members whose backoff has expired. A member with a lower index normally
  * dials this node, and is dialed only if it has not done so shortly after `patient_until_ns`. */
 void link_dial(struct links *links, uint64_t patient_until_ns);
-/* Return the interval in milliseconds after which an idle connection needs a PING. */
+/* Return the interval in milliseconds after which an idle connection needs a PING. The interval
+ * grows from 250 ms at 64 members to one second at about 250, which limits the idle traffic. */
 uint32_t link_ping_interval_ms(const struct links *links);
 /* Make link_tick due now. */
 void link_tick_soon(struct links *links);

@@ -521,7 +521,7 @@ static void get_field(struct unpack *in, struct arena *arena, struct message *me
         return;
     case FIELD_EPOCHS:
         *(struct bytes *)value = unpack_bin(in);
-        in->failed = in->failed || ((struct bytes *)value)->size % 6 != 0;
+        in->failed = in->failed || ((struct bytes *)value)->size % STORE_EPOCH_ENTRY_SIZE != 0;
         return;
     case FIELD_PAYLOADS:
     case FIELD_COMPLETE:

@@ -123,7 +123,7 @@ static uint16_t next_primary(const struct routing *routing, const struct view *v
 
 static void record_members(struct routing *routing, const struct view *view)
 {
-    for (unsigned i = 0; i < CONFIGURATION_MEMBERS_MAX; i++) {
+    for (unsigned i = 0; i < view->members_count; i++) {
         routing->was_up[i] = is_up(view, i);
     }
 }

@@ -69,7 +69,7 @@ groups:
           runbook: docs/operating/monitor.md#ringfortnodeneedsoperator
 
       - alert: RingfortMembershipNeedsAttention
-        expr: max by (job, kind) (ringfort_alert{kind=~"changes_blocked|too_few_members|handoff_.+"}) > 0
+        expr: max by (job, kind) (ringfort_alert{kind=~"changes_blocked|too_few_.+|handoff_.+"}) > 0
         for: 15m
         labels:
           severity: warning

@@ -41,6 +41,7 @@ struct env {
     struct replica_list *replicas;     /* By partition, as one list. */
     uint64_t newest_epoch;             /* The highest epoch of any partition. */
     uint64_t replica_changes; /* Increases whenever a partition gets new replicas; never 0. */
+    uint64_t sharing_changes; /* `replica_changes` at the last members_find_sharing. */
     uint8_t n, r, w;          /* The effective defaults. */
     uint8_t replicas_max;     /* The replica count of the partition that has the most. */
 

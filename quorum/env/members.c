@@ -64,6 +64,31 @@ void members_grow(struct env *env, uint16_t count)
     env->options.members_count = count;
 }
 
+void member_reset(struct env *env, uint16_t index, uint64_t admitted)
+{
+    ASSERT(index < env->options.members_count);
+    ASSERT(!env->members[index].live);
+    env->members[index] = (struct member){.admitted = admitted,
+                                          .shares_partition = env->members[index].shares_partition};
+}
+
+void members_find_sharing(struct env *env)
+{
+    if (env->sharing_changes == env->replica_changes) {
+        return;
+    }
+    env->sharing_changes = env->replica_changes;
+    for (uint16_t i = 0; i < env->options.members_count; i++) {
+        env->members[i].shares_partition = false;
+    }
+    for (uint32_t p = 0; p < env->options.partitions_count; p++) {
+        const struct replica_list *list = &env->replicas[p];
+        for (unsigned i = 0; i < list->count && list->self >= 0; i++) {
+            env->members[list->members[i]].shares_partition = true;
+        }
+    }
+}
+
 void member_set_reach(struct env *env, uint16_t index, enum reach reach, bool fresh)
 {
     struct member *member = &env->members[index];

@@ -15,6 +15,8 @@ struct clock_offset {
 };
 
 struct member {
+    uint64_t admitted; /* Tells apart the successive members of an index (ring/configuration.h). */
+    bool shares_partition; /* The member and this node are replicas of a common partition. */
     bool live;
     bool silent; /* The member is suspect: connected, but not responding. */
     bool stops;  /* The member is shutting down and accepts no forwarded operations. */
@@ -39,6 +41,10 @@ void member_on_response(struct env *env, uint16_t member, enum latency_kind kind
 bool member_is_live(const struct env *env, uint16_t member);
 /* Add members until there are `count`. Existing members keep their indexes. */
 void members_grow(struct env *env, uint16_t count);
+/* Forget everything about an index, which now belongs to the member that `admitted` identifies. */
+void member_reset(struct env *env, uint16_t index, uint64_t admitted);
+/* Bring `shares_partition` of all members up to date, if any replicas have changed. */
+void members_find_sharing(struct env *env);
 /* Record whether a member is reachable. `fresh` means that the connection is a new one. */
 void member_set_reach(struct env *env, uint16_t index, enum reach reach, bool fresh);
 /* Discard the latency estimates of a member that has become reachable again. */

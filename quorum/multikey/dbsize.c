@@ -155,7 +155,7 @@ static void start_attempt(struct dbsize *dbsize, struct count_request *request)
     request->retry_ns = 0;
     request->pending_count = 0;
     struct subtotal local = {0};
-    memset(request->pending, 0, sizeof(request->pending));
+    memset(request->pending, 0, members * sizeof(request->pending[0]));
     for (uint32_t p = 0; p < env->options.partitions_count; p++) {
         uint16_t target;
         if (!vnode_has_quorum(dbsize->vnodes, (uint16_t)p) ||

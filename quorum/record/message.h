@@ -206,9 +206,11 @@ struct message_count_response {
     struct bytes counts;       /* Per database: all keys be64, keys with a TTL be64. */
 };
 
+enum { STORE_EPOCH_ENTRY_SIZE = 14 };
+
 /* The store epochs that the sender knows. */
 struct message_store_epochs {
-    struct bytes entries; /* Member be16, epoch be32 each. */
+    struct bytes entries; /* Each is member u16, store epoch u32, admitted u64. */
 };
 
 /* Partition transfer: asks for the next chunk. */

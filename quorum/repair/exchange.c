@@ -358,14 +358,17 @@ static void round_visit_part(struct anti_entropy *anti_entropy, unsigned n, unsi
     }
 }
 
-/* Report to the first live member from index `member` on. Return false if no member follows. */
+/* Report to the first live member from index `member` on that shares a partition with this node.
+ * Return false if no member follows. */
 static bool round_report_to(struct anti_entropy *anti_entropy, unsigned member)
 {
     struct env *env = anti_entropy->env;
 
     ASSERT(anti_entropy->round.step > 0);
+    members_find_sharing(env);
     while (member < env->options.members_count &&
-           (member == env->options.self || !member_is_live(env, (uint16_t)member))) {
+           (member == env->options.self || !env->members[member].shares_partition ||
+            !member_is_live(env, (uint16_t)member))) {
         member++;
         anti_entropy->round.step++;
     }

@@ -5,6 +5,7 @@
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/coordinator/reroute.h"
 #include "quorum/env/env.h"
+#include "quorum/env/members.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
 #include "quorum/vnode/commit.h"
@@ -30,8 +31,12 @@ uint32_t store_epoch_of(const struct store_epochs *epochs, uint16_t member)
 
 enum err store_epoch_recover(struct store_epochs *epochs, uint16_t member, struct bytes value)
 {
-    if (member >= epochs->env->options.members_count || value.size != 4) {
+    if (member >= epochs->env->options.members_count || (value.size != 12 && value.size != 4)) {
         return ERR_MALFORMED;
+    }
+    uint64_t admitted = value.size == 12 ? be64_at(value.data + 4) : 0; /* 4: an older version. */
+    if (admitted != epochs->env->members[member].admitted && !MUTANT(former_records_loaded)) {
+        return OK;
     }
     epochs->noted[member] = be32_at(value.data);
     if (member == epochs->env->options.self) {
@@ -43,14 +48,16 @@ enum err store_epoch_recover(struct store_epochs *epochs, uint16_t member, struc
 void store_epochs_send(struct store_epochs *epochs, uint16_t member)
 {
     struct env *env = epochs->env;
-    uint8_t *bytes = arena_alloc(&env->step, 6 * (size_t)env->options.members_count);
+    uint8_t *bytes =
+        arena_alloc(&env->step, STORE_EPOCH_ENTRY_SIZE * (size_t)env->options.members_count);
     size_t size = 0;
 
     for (uint16_t m = 0; m < env->options.members_count; m++) {
         if (epochs->noted[m] > 0) {
             be16_set(bytes + size, m);
             be32_set(bytes + size + 2, epochs->noted[m]);
-            size += 6;
+            be64_set(bytes + size + 6, env->members[m].admitted);
+            size += STORE_EPOCH_ENTRY_SIZE;
         }
     }
     if (size > 0) {
@@ -60,11 +67,38 @@ void store_epochs_send(struct store_epochs *epochs, uint16_t member)
     }
 }
 
+/* Discard what a member has reported, because it may have lost those dots. */
+static void discard_reports(struct store_epochs *epochs, uint16_t member)
+{
+    ASSERT(member != epochs->env->options.self);
+    for (uint32_t p = 0; p < epochs->env->options.partitions_count; p++) {
+        int replica = replica_index(epochs->env, (uint16_t)p, member);
+        if (replica >= 0) {
+            vnode_discard_report(&epochs->vnodes->partitions[p], (unsigned)replica);
+            vnodes_notify_replica_reset(epochs->vnodes, (uint16_t)p, (unsigned)replica);
+        }
+    }
+}
+
+void store_epoch_withdraw(struct store_epochs *epochs, uint16_t member)
+{
+    discard_reports(epochs, member);
+    reroute_on_store_epoch(epochs->coordinator, member);
+}
+
+void store_epoch_forget(struct store_epochs *epochs, uint16_t member)
+{
+    ASSERT(member < epochs->env->options.members_count);
+    if (!MUTANT(former_epoch_inherited)) {
+        epochs->noted[member] = epochs->announced[member] = 0;
+    }
+}
+
 void store_epoch_raise(struct store_epochs *epochs, uint16_t member, uint32_t epoch)
 {
     struct env *env = epochs->env;
     uint16_t self = env->options.self;
-    uint8_t name[3] = {'e'}, value[4];
+    uint8_t name[3] = {'e'}, value[12];
 
     ASSERT(member < env->options.members_count);
     if (epoch <= epochs->noted[member]) {
@@ -76,17 +110,13 @@ void store_epoch_raise(struct store_epochs *epochs, uint16_t member, uint32_t ep
     }
     be16_set(name + 1, member);
     be32_set(value, epoch);
+    be64_set(value + 4, env->members[member].admitted);
     if (!MUTANT(store_epoch_not_persisted)) {
         commit_set_meta(epochs->commit, (struct bytes){name, sizeof(name)},
                         (struct bytes){value, sizeof(value)});
     }
-    /* The member may have lost the dots that it reported. */
-    for (uint32_t p = 0; p < env->options.partitions_count && member != self; p++) {
-        int replica = replica_index(env, (uint16_t)p, member);
-        if (replica >= 0) {
-            vnode_discard_report(&epochs->vnodes->partitions[p], (unsigned)replica);
-            vnodes_notify_replica_reset(epochs->vnodes, (uint16_t)p, (unsigned)replica);
-        }
+    if (member != self) {
+        discard_reports(epochs, member);
     }
     for (uint16_t m = 0; m < env->options.members_count; m++) {
         if (m != self) {
@@ -101,11 +131,16 @@ void store_epoch_raise(struct store_epochs *epochs, uint16_t member, uint32_t ep
 void store_epochs_on_message(struct store_epochs *epochs, uint16_t from,
                              const struct message *message)
 {
-    for (size_t i = 0; i + 6 <= message->store_epochs.entries.size; i += 6) {
-        uint16_t member = be16_at(message->store_epochs.entries.data + i);
-        uint32_t epoch = be32_at(message->store_epochs.entries.data + i + 2);
+    struct bytes entries = message->store_epochs.entries;
+
+    for (size_t i = 0; i + STORE_EPOCH_ENTRY_SIZE <= entries.size; i += STORE_EPOCH_ENTRY_SIZE) {
+        uint16_t member = be16_at(entries.data + i);
+        uint32_t epoch = be32_at(entries.data + i + 2);
         if (member >= epochs->env->options.members_count || member == epochs->env->options.self) {
             continue; /* Only this node raises its own epoch. */
+        }
+        if (be64_at(entries.data + i + 6) != epochs->env->members[member].admitted) {
+            continue; /* The sender means an earlier or a later member with this index. */
         }
         if (member == from) {
             epochs->announced[from] = MAX(epochs->announced[from], epoch);

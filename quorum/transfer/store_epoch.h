@@ -5,7 +5,13 @@
  * epoch durably before it sends that member a chunk. The replica also announces the epoch to all
  * members, on the ordered connections that carry its later responses. Every node that learns of the
  * epoch withdraws the member's earlier acknowledgements, so a lost write completes no quorum
- * (amnesia in model/quorum_model.py). */
+ * (amnesia in model/quorum_model.py).
+ *
+ * A member index can pass to a new member, whose epoch starts at 0 again. An epoch on disk or on
+ * the wire therefore comes with the member's `admitted`, and is ignored if that does not match:
+ *
+ *     meta record "e" + member:         epoch u32 | admitted u64
+ *     entry of MESSAGE_STORE_EPOCHS:    member u16 | epoch u32 | admitted u64 */
 #pragma once
 
 #include "base/bytes.h"
@@ -46,6 +52,10 @@ uint32_t store_epoch_of(const struct store_epochs *epochs, uint16_t member);
 /* Raise a member's epoch; a lower one is ignored. The epoch is written to the open batch and sent
  * to all members, and the member's reports and acknowledgements are withdrawn. */
 void store_epoch_raise(struct store_epochs *epochs, uint16_t member, uint32_t epoch);
+/* Withdraw the reports and acknowledgements of another member, whose data may be gone. */
+void store_epoch_withdraw(struct store_epochs *epochs, uint16_t member);
+/* Return to epoch 0 for an index that has passed to a new member. */
+void store_epoch_forget(struct store_epochs *epochs, uint16_t member);
 /* Send all epochs above 0 to a member. */
 void store_epochs_send(struct store_epochs *epochs, uint16_t member);
 /* Handle a MESSAGE_STORE_EPOCHS. Entries for unknown members and for this node are ignored. */

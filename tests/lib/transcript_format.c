@@ -292,7 +292,8 @@ static void format_transfer(struct world *world, struct buf *out, const struct m
 {
     if (message->type == MESSAGE_STORE_EPOCHS) {
         buf_printf(out, "store epochs:");
-        for (size_t i = 0; i + 6 <= message->store_epochs.entries.size; i += 6) {
+        for (size_t i = 0; i + STORE_EPOCH_ENTRY_SIZE <= message->store_epochs.entries.size;
+             i += STORE_EPOCH_ENTRY_SIZE) {
             buf_printf(out, " n%u=%u", be16_at(message->store_epochs.entries.data + i) + 1U,
                        be32_at(message->store_epochs.entries.data + i + 2));
         }

@@ -330,7 +330,7 @@ static inline void fill_body(struct maker *maker, struct message *message)
         message->count_response.counts = some_bytes(maker, 16 * some(maker));
         return;
     case MESSAGE_STORE_EPOCHS:
-        message->store_epochs.entries = some_bytes(maker, 6 * some(maker));
+        message->store_epochs.entries = some_bytes(maker, STORE_EPOCH_ENTRY_SIZE * some(maker));
         return;
     case MESSAGE_CHUNK_REQUEST:
         message->chunk_request.after = some_key(maker);

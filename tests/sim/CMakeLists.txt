@@ -17,6 +17,8 @@ if(TARGET ringfort-sim)
   sim_regression(residual_ttl --aim expiry --with kill,link)
   # With W = N, writes must wait for a new member to which the coordinator has no connection yet.
   sim_regression(new_member_not_connected --aim members --nodes 4 --shape 3,1,3)
+  # An empty node takes the name and the index of a member that has left.
+  sim_regression(index_reused --aim members --nodes 4 --shape 3,2,2 --ops 10)
   # A node that starts during set-n must use the same replicas as the other nodes.
   sim_regression(start_during_set_n --aim members --with kill --nodes 5 --shape 3,2,2 --ops 10)
   # A second unreadable chunk of a large value must not cancel the repair of the first.

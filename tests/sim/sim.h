@@ -116,6 +116,7 @@ struct sim {
         struct sim_event event;
         /* Next node to join, next node to leave, number of nodes that left. */
         unsigned next, leaver, left;
+        unsigned returned; /* The node that has left and joined again; 0 if none. */
         struct map chosen; /* Configuration number -> nonzero hash. */
         bool leaving;      /* A leave or remove is in progress. */
         unsigned turn;     /* Index of the next cluster-wide change. */

@@ -73,11 +73,44 @@ static bool change(struct invocation *in, struct change_request *request, unsign
     return false;
 }
 
-enum run run_rf_join(struct invocation *in)
+/* Return whether `text` begins with the 16 bytes of `id` in lower-case hexadecimal. */
+static bool is_hex_of(const uint8_t *text, const uint8_t id[16])
 {
-    struct change_request request = {.kind = CHANGE_JOIN};
-    struct configured_member *member = &request.member;
-    struct change_result result;
+    static const uint8_t HEX[] = "0123456789abcdef";
+    bool equal = true;
+
+    for (size_t i = 0; i < 16; i++) {
+        equal = equal && text[2 * i] == HEX[id[i] >> 4] && text[2 * i + 1] == HEX[id[i] & 15];
+    }
+    return equal;
+}
+
+/* Return why a node may not join with its data directory, or NULL. `ids` is the cluster id and the
+ * node id in that directory, in hexadecimal. */
+static const char *directory_problem(const struct view *view, struct bytes ids)
+{
+    const struct configuration *agreed = view->agreed;
+
+    if (ids.size != 64) {
+        return "DIRECTORY needs 64 hexadecimal digits: a cluster id and a node id";
+    }
+    if (!view->serving || agreed->number == 1 || !is_hex_of(ids.data, agreed->cluster_id)) {
+        return NULL;
+    }
+    for (unsigned i = 0; i < agreed->members_count; i++) {
+        if (agreed->members[i].status != MEMBER_GONE &&
+            is_hex_of(ids.data + 32, agreed->members[i].id)) {
+            return NULL;
+        }
+    }
+    return "the data directory is that of a node that has left this cluster or was removed from "
+           "it, so its data is obsolete: join with an empty data-dir";
+}
+
+/* Parse the name, address, rack and weight of RF.JOIN. Return false after replying with an error.
+ */
+static bool parse_joiner(struct invocation *in, struct configured_member *member)
+{
     int64_t weight = 0;
     char host[128];
     uint16_t port;
@@ -89,15 +122,26 @@ enum run run_rf_join(struct invocation *in)
         !parse_text(in, in->argv[3], member->ring.rack, sizeof(member->ring.rack), "the rack",
                     CONFIGURATION_RACK_CHARACTERS) ||
         !invocation_parse_i64(in, in->argv[4], &weight)) {
-        return RUN_REPLIED;
+        return false;
     }
     if (member->ring.name[0] == '\0' || !address_parse(member->address, host, &port) ||
         weight < 0 || weight > RING_WEIGHT_MAX) {
         reply_error(&in->reply, "ERR RF.JOIN needs a node name, a peer address (host:port), a rack "
                                 "and a weight from 0 to 1000");
-        return RUN_REPLIED;
+        return false;
     }
     member->ring.weight = (unsigned)weight;
+    return true;
+}
+
+enum run run_rf_join(struct invocation *in)
+{
+    struct change_request request = {.kind = CHANGE_JOIN};
+    struct change_result result;
+
+    if (!parse_joiner(in, &request.member)) {
+        return RUN_REPLIED;
+    }
     bool replaces = in->argc > 6 && bytes_equal_nocase(in->argv[5], "replace");
     if (replaces && !parse_text(in, in->argv[6], request.replaces, sizeof(request.replaces),
                                 "the name of the replaced node", CONFIGURATION_NAME_CHARACTERS)) {
@@ -107,6 +151,14 @@ enum run run_rf_join(struct invocation *in)
     struct bytes proof = {NULL, 0};
     if (in->argc > args_count + 1 && bytes_equal_nocase(in->argv[args_count], "proof")) {
         proof = in->argv[args_count + 1];
+        args_count += 2;
+    }
+    if (in->argc > args_count + 1 && bytes_equal_nocase(in->argv[args_count], "directory")) {
+        if (reply_if_error(
+                in, &request,
+                directory_problem(clients_view(in->clients), in->argv[args_count + 1]))) {
+            return RUN_REPLIED;
+        }
         args_count += 2;
     }
     bool plan_only = in->argc > args_count && bytes_equal_nocase(in->argv[args_count], "plan");
@@ -124,6 +176,8 @@ enum run run_rf_join(struct invocation *in)
     if (change(in, &request, args_count, &result)) {
         if (result.agreed) {
             reply_bulk(&in->reply, result.configuration);
+        } else if (result.waits != NULL) {
+            reply_error_printf(&in->reply, "TRYAGAIN %s", result.waits);
         } else {
             reply_null(&in->reply);
         }

@@ -63,7 +63,8 @@ static bool clocks_agree(struct sim *sim, unsigned partition, unsigned *replicas
         first = clock;
         first_node = i;
     }
-    unsigned wanted = MIN(sim->swarm.shape.n, sim->swarm.shape.nodes - sim->swarm.leavers);
+    unsigned wanted = MIN(sim->swarm.shape.n, sim->swarm.shape.nodes - sim->swarm.leavers +
+                                                  (sim->members.returned != 0));
     wanted = replica_moves_enabled(sim) ? replica_moves_count(sim, partition) : wanted;
     if (first != NULL && (unsigned)__builtin_popcount(*replicas) != wanted) {
         (void)snprintf(detail, size,

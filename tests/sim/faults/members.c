@@ -7,6 +7,7 @@
 #include "base/hash.h"
 #include "node/wiring.h"
 #include "quorum/membership.h"
+#include "tests/sim/check/tombstones.h"
 #include "tests/sim/sim.h"
 
 enum { MILLI = 1000000, RETRY_MS = 100 };
@@ -32,6 +33,9 @@ bool members_replicas_change(const struct sim *sim)
 
 bool member_has_left(const struct sim *sim, unsigned index)
 {
+    if (index > 0 && index == sim->members.returned) {
+        return sim->nodes[index].left;
+    }
     for (unsigned i = 0; i < sim->swarm.shape.nodes && sim->swarm.leavers > 0; i++) {
         const struct node *core = sim->nodes[i].core;
         if (core != NULL && index < core->members.count &&
@@ -236,6 +240,44 @@ static void leave_step(struct sim *sim)
     }
 }
 
+/* Return whether a reply to a join has `index` as a new member. A node that has missed the whole
+ * leave answers with the former one. */
+static bool is_new_member(struct bytes encoded, unsigned index)
+{
+    struct configuration configuration;
+
+    enum err err = configuration_decode(encoded, &configuration);
+    ASSERT(err == OK);
+    bool is_new = configuration.members[index].status == MEMBER_JOINING;
+    configuration_release(&configuration);
+    return is_new;
+}
+
+/* Let an empty node join under the name of the last node that has left. */
+static void return_step(struct sim *sim)
+{
+    struct change_request change = {.kind = CHANGE_JOIN};
+    struct change_result result;
+    unsigned index = sim->members.leaver - 1;
+    struct sim_node *node = &sim->nodes[index];
+
+    node_crash(sim, index, false /* power */);
+    node->left = true;
+    if (!submit(sim, &change, index, &result) || !is_new_member(result.configuration, index)) {
+        return;
+    }
+    (void)disk_lose_data(sim, index, DATA_LOSS_ALL, &(struct peer_record){0});
+    disk_clear_shared_marker(sim, index);
+    tombstones_on_loss(sim, index, 0);
+    node->applied_max = node->durable_max = 0;
+    node->left = node->damaged = node->rebuilding = false;
+    buf_clear(&node->configuration);
+    buf_put_bytes(&node->configuration, result.configuration);
+    sim->members.returned = index;
+    trace_line(&sim->trace, sim->now_ns, "%s: joined again", node->name);
+    node_start(sim, index);
+}
+
 /* The cluster-wide changes, in order. The cancel may arrive after its change has finished. */
 static const struct {
     enum change_kind kind;
@@ -335,6 +377,8 @@ static void members_run(struct sim *sim, struct sim_event *event)
 {
     bool joins = sim->members.next < sim->swarm.shape.nodes;
     bool leaves = sim->members.left < sim->swarm.leavers;
+    bool returns =
+        sim->swarm.leaver_returns && sim->swarm.leavers > 0 && sim->members.returned == 0;
 
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         if (serves(sim, i)) {
@@ -350,7 +394,11 @@ static void members_run(struct sim *sim, struct sim_event *event)
     if (leaves && (!joins || (sim->swarm.at_once && !is_replaced(sim)))) {
         leave_step(sim);
     }
-    if ((!joins && !leaves) || (sim->swarm.at_once && sim->members.turn < CHANGES_CONCURRENT)) {
+    if (returns && !joins && !leaves) {
+        return_step(sim);
+    }
+    if ((!joins && !leaves && !returns) ||
+        (sim->swarm.at_once && sim->members.turn < CHANGES_CONCURRENT)) {
         change_step(sim);
     }
     sim_after(sim, event, RETRY_MS * MILLI);

@@ -2,7 +2,8 @@
  *
  * The last `swarm.late` nodes join through a random serving node, as with `ringfort join`. Then
  * `swarm.leavers` nodes leave, one at a time; n1 always stays. In some runs a leaving node instead
- * fails permanently and is removed, or is replaced by the last joining node.
+ * fails permanently and is removed, or is replaced by the last joining node. In some runs an empty
+ * node then joins with the name and address of the last one.
  *
  * Finally the operator changes a weight, pauses and resumes rebalancing, raises N, and cancels that
  * change. With `swarm.at_once`, the changes overlap. All changes must finish before the run

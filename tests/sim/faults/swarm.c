@@ -322,6 +322,7 @@ static void draw_leaving(struct swarm *swarm)
     swarm->leaver_dies = prng_chance(&prng, 2) && swarm->faults_any;
     swarm->leaver_replaced = prng_chance(&prng, 2);
     swarm->at_once = prng_chance(&prng, 2);
+    swarm->leaver_returns = prng_chance(&prng, 2);
 }
 
 static void draw_moves(struct swarm *swarm, enum profile profile)

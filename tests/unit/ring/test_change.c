@@ -183,7 +183,7 @@ TEST(a_fourth_member_takes_its_share_and_nothing_else_is_copied)
     check_loads(&now, 4, 3);
     ck_assert_uint_eq(settle(&now, wish_of(CHANGE_LEAVE, 2), &prng), PARTITIONS * 3 / 4);
     check_loads(&now, 3, 3);
-    ck_assert_ptr_nonnull(change_request_error(
+    ck_assert_ptr_null(change_request_error(
         &now, &(struct change_request){.kind = CHANGE_JOIN, .member = now.members[1]}));
     configuration_release(&now);
 }
@@ -694,7 +694,134 @@ TEST(only_a_conflicting_request_waits_for_the_current_change)
     configuration_release(&now);
 }
 
+/* Pass the configuration through one change in which all moves finish at once. */
+static void change_quickly(struct configuration *now, struct change_request request)
+{
+    static struct members members;
+    struct change_report reports[PARTITIONS];
+    const struct change_facts facts = {
+        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, 0, NULL, {0}};
+    struct configuration next;
+
+    memset(members.live, true, sizeof(members.live));
+    memset(reports, 0xff, sizeof(reports));
+    ck_assert_ptr_null(change_request_error(now, &request));
+    for (; change_next(now, &facts, &request, &next); request.kind = CHANGE_NONE) {
+        configuration_release(now);
+        *now = next;
+    }
+}
+
+TEST(the_member_table_stays_small_through_300_joins)
+{
+    struct configuration now;
+
+    first(&now, 3, 3);
+    for (unsigned i = 4; i < 304; i++) {
+        change_quickly(&now, wish_of(CHANGE_JOIN, i));
+        change_quickly(&now, wish_of(i % 2 == 0 ? CHANGE_LEAVE : CHANGE_REMOVE, i - 3));
+        ck_assert_uint_le(now.members_count, 3 + CONFIGURATION_FORMER_MAX);
+    }
+    check_loads(&now, 3, 3);
+    ck_assert_int_lt(configuration_find(&now, "n1"), 0);
+    configuration_release(&now);
+}
+
+TEST(a_name_is_reused_once_its_member_holds_nothing)
+{
+    const struct change_request join = wish_of(CHANGE_JOIN, 2), none = {.kind = CHANGE_NONE};
+    struct change_request replace = wish_of(CHANGE_JOIN, 5);
+    struct configuration now;
+    struct prng prng;
+
+    prng_init(&prng, 7);
+    first(&now, 4, 3);
+    (void)go_on(&now, wish_of(CHANGE_REMOVE, 2), &prng, 1);
+    ck_assert_ptr_nonnull(change_request_blocker(&now, &join));
+    ck_assert(!change_request_is_applied(&now, &join));
+    (void)settle(&now, none, &prng);
+    uint64_t number = now.number;
+    (void)settle(&now, join, &prng);
+    ck_assert_uint_eq(now.members_count, 4);
+    ck_assert_uint_eq(now.members[1].admitted, number + 1);
+    check_loads(&now, 4, 3);
+
+    /* The member that replaced the old n2 has no claim on the new one. */
+    snprintf(replace.replaces, sizeof(replace.replaces), "n2");
+    (void)settle(&now, replace, &prng);
+    (void)settle(&now, join, &prng);
+    check_loads(&now, 5, 3);
+    (void)go_on(&now, wish_of(CHANGE_LEAVE, 2), &prng, 1);
+    ck_assert(!change_is_replaced(&now, 1));
+    configuration_release(&now);
+}
+
+static void check_racks_differ(const struct configuration *now, const struct configured_set *set)
+{
+    for (unsigned i = 0; i < set->count; i++) {
+        for (unsigned j = 0; j < i; j++) {
+            ck_assert(strcmp(now->members[set->members[i]].ring.rack,
+                             now->members[set->members[j]].ring.rack) != 0);
+        }
+    }
+}
+
+/* Each rack stands for a host. The hosts have very different numbers of nodes at times. */
+TEST(no_host_has_two_replicas_of_a_key_in_any_step_of_a_change)
+{
+    static const struct {
+        enum change_kind kind;
+        unsigned node, host;
+    } CHANGES[] = {{CHANGE_JOIN, 4, 1},   {CHANGE_JOIN, 5, 1}, {CHANGE_JOIN, 6, 1},
+                   {CHANGE_JOIN, 7, 2},   {CHANGE_JOIN, 8, 4}, {CHANGE_REMOVE, 3, 0},
+                   {CHANGE_LEAVE, 1, 0},  {CHANGE_JOIN, 1, 4}, {CHANGE_JOIN, 3, 5},
+                   {CHANGE_REMOVE, 2, 0}, {CHANGE_LEAVE, 7, 0}};
+    struct configuration now;
+    struct prng prng;
+
+    prng_init(&prng, 8);
+    first(&now, 3, 3);
+    for (unsigned i = 0; i < 3; i++) {
+        snprintf(now.members[i].ring.rack, sizeof(now.members[i].ring.rack), "host%u", i + 1);
+    }
+    for (size_t i = 0; i < ARRAY_COUNT(CHANGES); i++) {
+        struct change_request request = wish_of(CHANGES[i].kind, CHANGES[i].node);
+        snprintf(request.member.ring.rack, sizeof(request.member.ring.rack), "host%u",
+                 CHANGES[i].host);
+        for (uint64_t before = 0; before != now.number; request.kind = CHANGE_NONE) {
+            before = now.number;
+            (void)go_on(&now, request, &prng, 1);
+            for (uint32_t p = 0; p < PARTITIONS; p++) {
+                check_racks_differ(&now, &now.partitions[p].old);
+                check_racks_differ(&now, &now.partitions[p].new);
+            }
+            before = change_moving(&now) + now.copies > 0 ? 0 : before;
+        }
+        ck_assert_uint_eq(configuration_count_racks(&now, 3), 3);
+    }
+    (void)settle(&now, wish_of(CHANGE_LEAVE, 3), &prng);
+    ck_assert_uint_eq(configuration_count_racks(&now, 3), 2);
+    configuration_release(&now);
+}
+
+TEST(a_full_cluster_admits_a_node_only_after_a_member_has_left)
+{
+    const struct change_request join = wish_of(CHANGE_JOIN, 5000);
+    struct configuration now;
+
+    configuration_init(&now, CONFIGURATION_MEMBERS_MAX, 1);
+    ck_assert_str_eq(change_request_error(&now, &join),
+                     "the cluster has reached its limit of 1024 members");
+    now.members[700].status = MEMBER_GONE;
+    ck_assert(change_request_apply(&now, &join));
+    ck_assert_int_eq(configuration_find(&now, "n5000"), 700);
+    configuration_release(&now);
+}
+
 UNIT_MAIN(
+    no_host_has_two_replicas_of_a_key_in_any_step_of_a_change,
+    the_member_table_stays_small_through_300_joins, a_name_is_reused_once_its_member_holds_nothing,
+    a_full_cluster_admits_a_node_only_after_a_member_has_left,
     of_two_concurrent_leaves_only_one_takes_the_spare_member,
     dead_routers_block_neither_changes_nor_actor_gc, the_limit_on_concurrent_moves_is_respected,
     a_move_stalled_by_an_unreachable_member_blocks_no_other,

@@ -426,18 +426,18 @@ TEST(a_refused_value_is_shown_short_and_printable)
 TEST(members_are_limited_to_256)
 {
     given();
-    char list[8192] = "";
+    char list[16384] = "";
     size_t size = 0;
-    for (int i = 1; i <= 256; i++) {
+    for (int i = 1; i <= 1024; i++) {
         size += (size_t)snprintf(list + size, sizeof(list) - size, "%sn%d@h:%d", i == 1 ? "" : ",",
                                  i, i);
     }
     ck_assert_str_eq(set("initial-members", list), "");
-    ck_assert_uint_eq(options.members_count, 256);
-    ck_assert_str_eq(options.members[255].name, "n256");
-    strcat(list, ",n257@h:257");
-    ck_assert_str_eq(set("initial-members", list), "initial-members must name at most 256 nodes");
-    ck_assert_uint_eq(options.members_count, 256);
+    ck_assert_uint_eq(options.members_count, 1024);
+    ck_assert_str_eq(options.members[1023].name, "n1024");
+    strcat(list, ",n1025@h:1025");
+    ck_assert_str_eq(set("initial-members", list), "initial-members must name at most 1024 nodes");
+    ck_assert_uint_eq(options.members_count, 1024);
     released();
 }
 

@@ -189,7 +189,7 @@ TEST(a_nul_byte_is_refused)
 TEST(a_line_that_is_too_long_or_cannot_be_split_is_refused)
 {
     given();
-    static char text[70000];
+    static char text[270000];
     memset(text, '-', sizeof(text) - 1);
     memcpy(text, "r = ", 4);
     ck_assert_str_eq(read_text(text), "ringfort.conf:1: the line is too long");

@@ -1,0 +1,190 @@
+#include "tests/sim/scale/sizing.h"
+
+#include "node/wiring.h"
+#include "tests/sim/scale/cluster.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum {
+    FORM_MAX_S = 60,
+    WARM_UP_S = 3,
+    IDLE_S = 4,
+    REQUESTS = 100,
+    SLICE_MS = 100,
+    PROGRESS_S = 10
+};
+
+struct sizing {
+    const struct sizing_options *options;
+    struct cluster cluster;
+    bool *shares; /* [a * nodes + b]: both hosts are replicas of some partition. */
+    uint64_t reported_ns;
+};
+
+static enum route route(void *context, unsigned from, unsigned to)
+{
+    const struct sizing *sizing = context;
+    bool is_open = from == 0 || to == 0 || sizing->shares[from * sizing->options->nodes + to];
+
+    return is_open ? ROUTE_OPEN : ROUTE_SILENT;
+}
+
+/* The names sort in the order of the hosts, so a member's index is that of its host. */
+static void find_sharing(struct sizing *sizing)
+{
+    const struct configuration *first = &sizing->cluster.hosts[0].core->topology.latest;
+
+    for (uint32_t p = 0; p < first->partitions_count; p++) {
+        const struct configured_set *set = &first->partitions[p].new;
+        for (unsigned i = 0; i < (unsigned)set->count * set->count; i++) {
+            sizing->shares[(size_t)set->members[i / set->count] * first->members_count +
+                           set->members[i % set->count]] = true;
+        }
+    }
+}
+
+/* Print a progress line now and then. Return false if the time is up. */
+static bool in_time(struct sizing *sizing, const char *phase, unsigned done, unsigned all)
+{
+    uint64_t real_ns = cluster_real_ns();
+
+    if (real_ns >= sizing->options->deadline_ns) {
+        printf("the time is up while %s: raise --minutes\n", phase);
+        return false;
+    }
+    if (real_ns > sizing->reported_ns + PROGRESS_S * SECOND) {
+        sizing->reported_ns = real_ns;
+        printf("%s: %u of %u, %zu MB\n", phase, done, all, mem_used() >> 20);
+        (void)fflush(stdout);
+    }
+    return true;
+}
+
+static bool run_for(struct sizing *sizing, const char *phase, unsigned seconds)
+{
+    for (unsigned ms = 0; ms < seconds * 1000; ms += SLICE_MS) {
+        cluster_run(&sizing->cluster, SLICE_MS * MILLI);
+        if (!in_time(sizing, phase, ms, seconds * 1000)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool form(struct sizing *sizing)
+{
+    struct cluster *cluster = &sizing->cluster;
+    unsigned nodes = sizing->options->nodes, serving = 0;
+
+    for (unsigned i = 0; i < nodes; i++) {
+        cluster_start(cluster, i);
+        if (!in_time(sizing, "starting nodes", i, nodes)) {
+            return false;
+        }
+    }
+    find_sharing(sizing);
+    while (serving < nodes && cluster->now_ns < FORM_MAX_S * SECOND) {
+        cluster_run(cluster, SLICE_MS * MILLI);
+        serving = 0;
+        for (unsigned i = 0; i < nodes; i++) {
+            serving += cluster_serves(cluster, i);
+        }
+        if (!in_time(sizing, "bootstrapping nodes", serving, nodes)) {
+            return false;
+        }
+    }
+    if (serving < nodes) {
+        printf("only %u of %u nodes serve\n", serving, nodes);
+    }
+    return serving == nodes;
+}
+
+static bool measure_idle(struct sizing *sizing)
+{
+    struct host *host = &sizing->cluster.hosts[0];
+    const struct links *links = &host->core->links;
+    uint64_t start_ns = sizing->cluster.now_ns;
+    unsigned steady = 0, replicas = 0;
+
+    host->usage = (struct usage){0};
+    if (!run_for(sizing, "measuring idle milliseconds", IDLE_S)) {
+        return false;
+    }
+    for (unsigned i = 1; i < sizing->options->nodes; i++) {
+        steady += links->peers[i].live && links->peers[i].changed_ns < start_ns;
+    }
+    for (uint32_t p = 0; p < sizing->options->partitions; p++) {
+        replicas += configured_partition_has(&host->core->topology.latest.partitions[p], 0);
+    }
+    printf("%u nodes, %u partitions; per node:\n"
+           "  partition replicas    %u\n"
+           "  peer connections      %zu\n"
+           "  memory of the core    %.1f MB\n"
+           "  idle TCP sent         %.0f frames/s, %.1f KB/s\n"
+           "  idle UDP sent         %.1f datagrams/s, %.1f KB/s\n"
+           "  idle CPU of the core  %.1f ms/s\n",
+           sizing->options->nodes, sizing->options->partitions, replicas, links->connections_count,
+           (double)host->heap_bytes / 1e6, (double)host->usage.frames / IDLE_S,
+           (double)host->usage.bytes / 1e3 / IDLE_S, (double)host->usage.datagrams / IDLE_S,
+           (double)host->usage.datagram_bytes / 1e3 / IDLE_S,
+           (double)host->usage.cpu_ns / 1e6 / IDLE_S);
+    if (steady + 1 < sizing->options->nodes) {
+        printf("only %u peers were live all the time\n", steady);
+    }
+    return steady + 1 == sizing->options->nodes;
+}
+
+static uint64_t count_messages(const struct cluster *cluster)
+{
+    uint64_t messages = 0;
+
+    for (unsigned i = 0; i < cluster->hosts_count; i++) {
+        messages += cluster->hosts[i].usage.messages;
+    }
+    return messages;
+}
+
+/* Send the first node one request at a time, each for another key, and count the messages of all
+ * nodes. */
+static bool measure_requests(struct sizing *sizing, const char *command, const char *key,
+                             const char *rest)
+{
+    struct cluster *cluster = &sizing->cluster;
+    uint64_t before = count_messages(cluster);
+
+    for (unsigned i = 0; i < REQUESTS; i++) {
+        struct resp_value reply = cluster_call(cluster, 0, 0, "%s %s%u %s", command, key, i, rest);
+        if (reply.type == RESP_ERROR) {
+            printf("%s failed: %.*s\n", command, (int)reply.text.size, reply.text.data);
+            return false;
+        }
+    }
+    cluster_run(cluster, 10 * MILLI); /* The last acknowledgements follow the reply. */
+    printf("  messages per %-8s %.1f\n", command,
+           (double)(count_messages(cluster) - before) / REQUESTS);
+    return true;
+}
+
+bool sizing_run(const struct sizing_options *options)
+{
+    struct sizing sizing = {
+        .options = options,
+        .shares = mem_alloc_zero((size_t)options->nodes * options->nodes, sizeof(bool)),
+        .reported_ns = cluster_real_ns(),
+    };
+    struct cluster *cluster = &sizing.cluster;
+
+    cluster_init(cluster, options->nodes, options->nodes, 1 /* seed */);
+    cluster->route = options->full_mesh ? NULL : route;
+    cluster->context = &sizing;
+    cluster->verbose = options->verbose;
+    cluster->options->partitions = options->partitions;
+    bool passed = form(&sizing) && run_for(&sizing, "warming up milliseconds", WARM_UP_S) &&
+                  measure_idle(&sizing) && measure_requests(&sizing, "SET", "s", "value") &&
+                  measure_requests(&sizing, "GET", "s", "") &&
+                  measure_requests(&sizing, "HSET", "h", "field value");
+    cluster_release(cluster);
+    mem_free(sizing.shares);
+    return passed;
+}
