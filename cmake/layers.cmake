@@ -31,7 +31,7 @@ list(FILTER STORAGE_ROCKS_FILES INCLUDE REGEX "/rocks[^/]*$")
 list(FILTER STORAGE_FILES EXCLUDE REGEX "/rocks[^/]*$")
 
 # These folders are the shell, which uses the operating system. The rest of node/ is pure.
-file(GLOB NODE_SHELL_FILES CONFIGURE_DEPENDS node/http/*.c node/tls/*.c node/io/*.c node/bench/*.c node/bulk/*.c
+file(GLOB NODE_SHELL_FILES CONFIGURE_DEPENDS node/http/*.c node/tls/*.c node/io/*.c node/backup/*.c node/bench/*.c node/bulk/*.c
   node/import/*.c node/cli/*.c)
 set(NODE_PURE_FILES ${NODE_FILES})
 list(REMOVE_ITEM NODE_PURE_FILES ${NODE_SHELL_FILES})
@@ -50,7 +50,7 @@ folder_library(rf_storage_rocks FILES ${STORAGE_ROCKS_FILES}
 # Each folder of quorum/ is a library that links only the one below it, so a test of one folder fails
 # to link if that folder calls upward.
 set(below rf_ring)
-foreach(folder record env vnode notify blob replica coordinator txn multikey transfer repair scrub)
+foreach(folder record env vnode notify blob replica coordinator txn multikey transfer repair scrub snapshot)
   file(GLOB files CONFIGURE_DEPENDS quorum/${folder}/*.c)
   folder_library(rf_quorum_${folder} FILES ${files} LINK ${below})
   set(below rf_quorum_${folder})
