@@ -145,6 +145,10 @@
     X(chunk_live_vector, "a chunk carries the version vector from before its scan")                \
     X(chunk_early_vector, "the version vector is merged only after the last chunk")                \
     X(chunk_discarded_vector, "a chunk is void if a rebuild began during its scan")                \
+    X(transfer_skips_differing_slot, "a transfer skips only slots whose digests are equal")        \
+    X(digest_omits_tombstones, "the digest of a slot includes its tombstones")                     \
+    X(transfer_overwrites_live_write, "a transfer reads a key again that a client has written")    \
+    X(read_overtakes_transfer, "a disk read waits for a transfer's write of the key")              \
     X(transfer_skips_local_keys, "a transfer also merges keys that the sender lacks")              \
     X(transfer_applies_late_write, "a late write that the transfer covered is dropped")            \
     X(transfer_cursor_early, "the transfer cursor is stored only after its keys")                  \

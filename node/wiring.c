@@ -52,7 +52,6 @@ static struct peer_status own_status(void *context)
         .phase = node->identity.phase,
         .rebuilding = node->durability.rebuilding,
         .stopping = node->env.state == NODE_STOPPING,
-        .busy = quorum_transfers_delay_clients(node->env.quorum),
         .disk = node->disk_space.level,
     };
 }

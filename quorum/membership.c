@@ -8,6 +8,7 @@
 #include "quorum/env/placement.h"
 #include "quorum/modules.h"
 #include "quorum/replica/hint_replay.h"
+#include "quorum/transfer/estimate.h"
 #include "quorum/transfer/handoff.h"
 #include "quorum/transfer/receive.h"
 #include "quorum/transfer/send.h"
@@ -162,9 +163,9 @@ void quorum_set_disk_space(struct quorum *quorum, uint16_t member, enum disk_spa
     member_set_disk_space(&quorum->env, member, disk_space);
 }
 
-bool quorum_transfers_delay_clients(const struct quorum *quorum)
+uint32_t quorum_transfers_eta_s(const struct quorum *quorum)
 {
-    return transfers_delay_clients(&quorum->transfers);
+    return estimate_seconds(&quorum->transfers);
 }
 
 void quorum_set_stopping(struct quorum *quorum, uint16_t member, bool stopping)

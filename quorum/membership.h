@@ -57,9 +57,9 @@ void quorum_on_member(struct quorum *quorum, struct now now, uint16_t member, en
                       bool fresh);
 /* Record the free disk space of a member, which may be this node. The default is DISK_SPACE_OK. */
 void quorum_set_disk_space(struct quorum *quorum, uint16_t member, enum disk_space disk_space);
-/* Return true if partition transfers overload the event loop while client requests are in
- * flight. */
-bool quorum_transfers_delay_clients(const struct quorum *quorum);
+/* Return the seconds until this node's current incoming transfers have ended: 0 if there is none,
+ * or ETA_UNKNOWN. */
+uint32_t quorum_transfers_eta_s(const struct quorum *quorum);
 /* Record whether a member is shutting down gracefully. No request is forwarded to such a member. */
 void quorum_set_stopping(struct quorum *quorum, uint16_t member, bool stopping);
 /* Record that a member answered a probe sent at `sent_ns` with the monotonic time `clock_ns`. The

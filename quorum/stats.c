@@ -3,6 +3,7 @@
 
 #include "quorum/env/placement.h"
 #include "quorum/modules.h"
+#include "quorum/transfer/estimate.h"
 #include "quorum/vnode/commit.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/quarantine.h"
@@ -44,10 +45,8 @@ void quorum_stats(const struct quorum *quorum, struct quorum_stats *out)
     out->cache_bytes = quorum->vnode.store.cache.bytes;
     out->cache_entries = quorum->vnode.store.cache.count;
     out->requests_in_flight = quorum->env.requests_in_flight;
-    out->sync_eta_s = quorum->transfers.report.eta.left == quorum->transfers.syncing_count
-                          ? eta_seconds(&quorum->transfers.report.eta, quorum->env.now.ns)
-                      : quorum->transfers.syncing_count > 0 ? ETA_UNKNOWN
-                                                            : 0;
+    out->sync_eta_s =
+        quorum->transfers.syncing_count > 0 ? estimate_seconds(&quorum->transfers) : 0;
     out->records_quarantined = quorum->vnode.quarantine.records.count;
     out->disk_reads_in_flight = quorum->vnode.store.loads_count;
     out->scrub_rebuilds_pending = quorum->vnode.health.corrupt_count;

@@ -325,59 +325,12 @@ static bool begin_move(struct configuration *next, const struct place *target, u
     return true;
 }
 
-static bool any_unreachable(const struct change_facts *facts, const uint16_t *members,
-                            unsigned count)
-{
-    bool unreachable = false;
-
-    for (unsigned i = 0; i < count; i++) {
-        unreachable = unreachable || members[i] >= facts->members_count || !facts->live[members[i]];
-    }
-    return unreachable;
-}
-
-/* Return whether the move is stalled because the disk of a new replica is full. */
-static bool awaits_disk_space(const struct change_facts *facts,
-                              const struct configured_partition *partition)
-{
-    bool awaits = false;
-
-    for (unsigned i = 0; i < partition->new.count && partition->old.count > 0; i++) {
-        uint16_t member = partition->new.members[i];
-        awaits = awaits || (facts->partitions_fit != NULL && member < facts->members_count &&
-                            facts->partitions_fit[member] == 0 &&
-                            !configured_set_has(&partition->old, member));
-    }
-    return awaits;
-}
-
-/* Count the moves that can make progress. A move that waits for an unreachable member or for disk
- * space must not hold up the others. */
-static uint32_t count_active_moves(const struct configuration *next,
-                                   const struct change_facts *facts)
-{
-    uint32_t count = 0;
-
-    for (uint32_t p = 0; p < next->partitions_count; p++) {
-        const struct configured_partition *partition = &next->partitions[p];
-        count += is_moving(partition) && !awaits_disk_space(facts, partition) &&
-                 !any_unreachable(facts, partition->old.members, partition->old.count) &&
-                 !any_unreachable(facts, partition->new.members, partition->new.count) &&
-                 !any_unreachable(facts, partition->leaving, partition->leaving_count);
-    }
-    return count;
-}
-
 /* Return how many more moves may start. */
-static uint32_t move_budget(const struct configuration *next, const struct change_facts *facts)
+static uint32_t move_budget(const struct configuration *next)
 {
     uint32_t most = MIN((next->partitions_count + 1) / 2, (uint32_t)CHANGE_MOVES_MAX);
-    uint32_t budget = most - MIN(change_moving(next), most);
 
-    if (budget == 0 || facts->moves == 0) {
-        return budget;
-    }
-    return MIN(budget, facts->moves - MIN(count_active_moves(next, facts), facts->moves));
+    return most - MIN(change_moving(next), most);
 }
 
 /* Increment counts[m] for each member m of `members` that is not in `old`. */
@@ -489,7 +442,7 @@ static bool begin_moves_limited(struct configuration *next, const struct change_
  * differs from its predecessor; the result says so after this step. */
 static bool begin_moves(struct configuration *next, const struct change_facts *facts, bool changed)
 {
-    uint32_t budget = move_budget(next, facts), incoming[CONFIGURATION_MEMBERS_MAX] = {0};
+    uint32_t budget = move_budget(next), incoming[CONFIGURATION_MEMBERS_MAX] = {0};
     struct place target;
 
     if (budget == 0 && !changed) {

@@ -10,8 +10,8 @@
  *                replicas serve until the     replicas are leaving until
  *                new ones have caught up      their handoff is complete
  *
- * At most CHANGE_MOVES_MAX partitions, and at most half of all, move at once. Busy nodes lower the
- * limit, because each write to a moving partition goes to more replicas. A move starts only if
+ * At most CHANGE_MOVES_MAX partitions, and at most half of all, move at once, because each write to
+ * a moving partition goes to more replicas. A move starts only if
  * every new replica has disk space for it. A cancelled move returns to the old replicas, which hold
  * every acknowledged write. Pure. */
 #pragma once
@@ -20,7 +20,7 @@
 #include "ring/configuration.h"
 #include "ring/generation.h"
 
-enum { CHANGE_MOVES_MAX = 64 };
+enum { CHANGE_MOVES_MAX = 256 };
 
 /* Progress of one partition's move, as reported by members under the current configuration. */
 struct change_report {
@@ -36,7 +36,6 @@ struct change_facts {
     const struct change_report *reports; /* Per partition. */
     const bool *dead; /* Per member: declared dead for long enough. NULL: none is. */
     const bool *full; /* Per member: its disk is full. NULL: none is. */
-    uint32_t moves;   /* Limit on concurrent moves, not counting stalled ones. 0: the default. */
     /* Per member: how many more partitions fit on its disk, including those now moving to it. NULL:
      * unlimited. */
     const uint32_t *partitions_fit;

@@ -84,10 +84,8 @@ static void forecast_init(struct forecast *forecast, const struct configuration 
 static void put_copies(const struct dry_run *dry_run, const struct forecast *forecast,
                        struct buf *out)
 {
-    const struct configuration *latest = &dry_run->topology->latest;
     uint32_t copies = change_copies_left(&forecast->next);
     uint64_t each = capacity_partition_bytes(dry_run->capacity);
-    uint64_t sources = 1U + latest->n - MIN(latest->r, latest->w);
     uint64_t rate = MAX(dry_run->env->options.transfer_bytes_per_second, (uint64_t)1);
 
     ASSERT(forecast->active_count > 0);
@@ -95,7 +93,7 @@ static void put_copies(const struct dry_run *dry_run, const struct forecast *for
         out,
         "copies:%u partition copies to make, about %llu MB, at least %llu s (longer under load)\n",
         copies, (ull)(copies * each / MEGABYTE),
-        (ull)(copies * each * sources / (rate * forecast->active_count)));
+        (ull)(copies * each / (rate * forecast->active_count)));
 }
 
 /* Append the range of `counts` relative to the fair shares. */

@@ -13,6 +13,7 @@ enum ping_field {
     PING_USED_MB = 5,
     PING_AVAILABLE_MB = 6, /* Absent if the sender cannot know. */
     PING_ACTOR_GC = 7,
+    PING_TRANSFER_ETA_S = 8,
 };
 
 enum pong_field {
@@ -40,7 +41,7 @@ void heartbeat_ping(struct heartbeat *heartbeat, struct connection *connection)
 
     ASSERT(connection->state >= CONNECTION_ESTABLISHED);
     buf_init(&body, SIZE_MAX);
-    pack_map(&body, 1U + (events != 0) + (has_capacity ? 2U : 0U) + (has_progress ? 3U : 0U));
+    pack_map(&body, 1U + (events != 0) + (has_capacity ? 2U : 0U) + (has_progress ? 4U : 0U));
     pack_field(&body, PING_COMMIT, durability_reported_commit(heartbeat->durability));
     if (events != 0) {
         pack_field(&body, PING_EVENTS, events);
@@ -54,6 +55,7 @@ void heartbeat_ping(struct heartbeat *heartbeat, struct connection *connection)
         pack_u64(&body, PING_REPORTS);
         pack_bin(&body, buf_bytes(&heartbeat->progress->own_reports));
         pack_field(&body, PING_ACTOR_GC, actor_gc_state(heartbeat->actor_gc));
+        pack_field(&body, PING_TRANSFER_ETA_S, quorum_transfers_eta_s(heartbeat->env->quorum));
     }
     link_send_request(heartbeat->links, connection, WIRE_PING, heartbeat->env->now.ns,
                       buf_bytes(&body));
@@ -119,7 +121,7 @@ void heartbeat_on_ping(struct heartbeat *heartbeat, struct connection *connectio
 {
     struct unpack in = unpack_of(frame->body, &heartbeat->env->step);
     uint32_t fields = frame->body.size > 0 ? unpack_map(&in) : 0;
-    uint64_t values[PING_ACTOR_GC + 1] = {[PING_AVAILABLE_MB] = UINT64_MAX >> 20};
+    uint64_t values[PING_TRANSFER_ETA_S + 1] = {[PING_AVAILABLE_MB] = UINT64_MAX >> 20};
     uint16_t member = connection->member;
 
     ASSERT(frame->type == WIRE_PING);
@@ -145,6 +147,8 @@ void heartbeat_on_ping(struct heartbeat *heartbeat, struct connection *connectio
             progress_on_reports(heartbeat->progress, member, reports);
         } else if (field == PING_ACTOR_GC) {
             actor_gc_on_state(heartbeat->actor_gc, member, values[field]);
+        } else if (field == PING_TRANSFER_ETA_S) {
+            progress_on_eta(heartbeat->progress, member, values[field]);
         }
     }
     /* An empty PING only carries the flags. In any other, an absent field has its default value. */

@@ -4,11 +4,9 @@
 
 #include <string.h>
 
-enum {
-    REPORT_SIZE = 11,
-    CONCURRENCY_MIN = 2,
-    CONCURRENCY_MS = 500, /* Long enough for every member to report whether it is busy. */
-};
+enum { REPORT_SIZE = 11 };
+
+static const uint64_t SECOND_NS = 1000000000;
 
 enum report { REPORT_CAUGHT_UP = 1, REPORT_HANDED_OFF = 2 };
 
@@ -162,47 +160,45 @@ void progress_on_tick(struct progress_tracker *progress)
     progress_on_reports(progress, progress->members->self, buf_bytes(&reports));
     buf_release(&progress->own_reports);
     progress->own_reports = reports;
-    if (progress->topology->latest.copies > 0 &&
-        node_env_since_ms(env, progress->concurrency_ns) >= CONCURRENCY_MS) {
-        node_env_mark(env, DIRTY_PROPOSAL); /* The concurrency may rise now. */
-    }
+    progress_on_eta(progress, progress->members->self, quorum_transfers_eta_s(env->quorum));
 }
 
-/* -- The pace of handoff. */
+/* -- The remaining time. */
 
-uint32_t progress_concurrency(struct progress_tracker *progress)
+void progress_on_eta(struct progress_tracker *progress, uint16_t member, uint64_t eta_s)
 {
-    struct node_env *env = progress->env;
-    uint32_t initial = MAX((uint32_t)progress->members->count, (uint32_t)CONCURRENCY_MIN);
-    bool any_busy = quorum_transfers_delay_clients(env->quorum);
+    uint64_t end_ns = eta_s < ETA_UNKNOWN ? progress->env->now.ns + eta_s * SECOND_NS : 0;
 
-    for (uint16_t i = 0; i < progress->members->count; i++) {
-        const struct link_peer *peer = &progress->links->peers[i];
-        any_busy = any_busy || (peer->live && peer->status.busy);
+    ASSERT(member < progress->members->count);
+    if (member == progress->slowest || end_ns > progress->slowest_end_ns) {
+        progress->slowest = member;
+        progress->slowest_end_ns = end_ns;
     }
-    if (any_busy || change_moving(&progress->topology->latest) == 0) {
-        progress->concurrency = initial;
-    } else if (node_env_since_ms(env, progress->concurrency_ns) < CONCURRENCY_MS) {
-        return progress->concurrency;
-    } else {
-        progress->concurrency =
-            MIN(2 * MAX(progress->concurrency, initial), (uint32_t)CHANGE_MOVES_MAX);
-    }
-    ASSERT(progress->concurrency >= CONCURRENCY_MIN);
-    progress->concurrency_ns = env->now.ns;
-    return progress->concurrency;
 }
 
+/* The rate at which copies complete accounts for the partitions that have not begun to move. The
+ * members' own estimates account for the sizes of those that have. */
 uint32_t progress_eta_s(const struct progress_tracker *progress)
 {
     const struct configuration *latest = &progress->topology->latest;
+    uint64_t now_ns = progress->env->now.ns;
+    uint32_t moving = change_moving(latest);
 
-    if (latest->copies == 0 && change_moving(latest) == 0) {
+    if (latest->copies == 0 && moving == 0) {
         return 0;
     }
-    /* A paused handoff, and the cleanup after the last copy, have no rate. */
-    return progress->eta.left == 0 ? ETA_UNKNOWN
-                                   : eta_seconds(&progress->eta, progress->env->now.ns);
+    if (latest->paused) {
+        return ETA_UNKNOWN;
+    }
+    uint64_t left_ns = progress->slowest_end_ns - MIN(now_ns, progress->slowest_end_ns);
+    uint32_t by_size_s = (uint32_t)((left_ns + SECOND_NS - 1) / SECOND_NS);
+    /* The cleanup after the last copy has no rate. */
+    uint32_t by_count_s =
+        progress->eta.left > 0 ? eta_seconds(&progress->eta, now_ns) : ETA_UNKNOWN;
+    if (by_count_s != ETA_UNKNOWN) {
+        return MAX(by_count_s, by_size_s);
+    }
+    return by_size_s > 0 && latest->copies <= moving ? by_size_s : ETA_UNKNOWN;
 }
 
 uint32_t progress_count_stuck(const struct progress_tracker *progress)

@@ -22,8 +22,8 @@ struct progress_tracker {
     struct change_report *reports;              /* The members' reports, per partition. */
     struct buf own_reports;                     /* This node's reports, encoded for PING. */
     struct eta eta;
-    uint32_t concurrency;    /* The number of partitions that may be in handoff at once. */
-    uint64_t concurrency_ns; /* When that number was last adjusted. */
+    uint16_t slowest;        /* The member whose incoming transfers are expected to end last. */
+    uint64_t slowest_end_ns; /* When they are. */
 };
 
 /* Initialize the tracker. The caller has set the first five fields and zeroed the rest. */
@@ -41,9 +41,8 @@ void progress_on_reports(struct progress_tracker *progress, uint16_t member, str
 /* Refresh this node's own reports, and set the dirty flags for any progress. */
 void progress_on_tick(struct progress_tracker *progress);
 
-/* Adjust and return how many partitions may be in handoff at once. The limit starts at the number
- * of members, doubles every 500 ms, and falls back when any member is busy. */
-uint32_t progress_concurrency(struct progress_tracker *progress);
+/* Record a member's estimate of the seconds until its incoming transfers end, or ETA_UNKNOWN. */
+void progress_on_eta(struct progress_tracker *progress, uint16_t member, uint64_t eta_s);
 /* Return the estimated seconds until handoff ends: 0 if none is running, or ETA_UNKNOWN. */
 uint32_t progress_eta_s(const struct progress_tracker *progress);
 /* Return the number of partitions with too few live replicas to fill a new replica. */

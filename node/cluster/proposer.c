@@ -110,7 +110,6 @@ static bool propose_next(struct proposer *proposer, const struct change_request 
     if (is_pristine && !facts.generation.long_vectors) {
         return false;
     }
-    facts.moves = progress_concurrency(proposer->progress);
     capacity_limits(proposer->capacity, limits);
     topology_complete(proposer->topology);
     if (!change_next(latest, &facts, request, &next)) {

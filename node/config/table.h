@@ -246,10 +246,10 @@ static const struct option OPTIONS[] = {
      NULL,
      "Maximum size of a partition's log of recent writes, which anti-entropy reads. Above it, the "
      "oldest entries are dropped."},
-    {"transfer-chunk-keys", KIND_NUMBER, FIELD(transfer_chunk_keys), 1, 100000, "200", NULL,
-     "Number of keys in one message of a partition transfer."},
+    {"transfer-chunk-keys", KIND_NUMBER, FIELD(transfer_chunk_keys), 1, 100000, "2000", NULL,
+     "Maximum number of keys in one message of a partition transfer."},
     {"transfer-bytes-per-second", KIND_SIZE, FIELD(transfer_bytes_per_second), 64 * KB, 64 * GB,
-     "50mb", NULL, "Maximum rate at which this node sends partition transfers."},
+     "200mb", NULL, "Maximum rate at which this node sends partition transfers."},
     {"scrub-bytes-per-second", KIND_SIZE, FIELD(scrub_bytes_per_second), 4 * KB, 64 * GB, "4mb",
      NULL, "Maximum rate at which scrubbing reads stored data to detect corruption."},
     {"scrub-period-s", KIND_NUMBER, FIELD(scrub_period_s), 1, 31536000, "86400", NULL,

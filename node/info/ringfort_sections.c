@@ -220,8 +220,12 @@ void ringfort_sections_put_repair(struct clients *clients, struct buf *out)
     };
 
     put_fields(fields, ARRAY_COUNT(fields), out);
-    /* Anti-entropy and handoff have no estimate here, but their remaining time is not 0. */
-    bool other_work = clients_view(clients)->partitions_behind + s.syncing[SYNC_JOINING] > 0;
+    const struct view *view = clients_view(clients);
+    if (s.syncing[SYNC_JOINING] > 0) { /* More partitions may follow the current ones. */
+        s.sync_eta_s = MAX(s.sync_eta_s, view->copies_eta_s);
+    }
+    /* Anti-entropy has no estimate, but its remaining time is not 0. */
+    bool other_work = view->partitions_behind + s.syncing[SYNC_JOINING] > 0;
     if (s.sync_eta_s == ETA_UNKNOWN || (s.sync_eta_s == 0 && other_work)) {
         buf_printf(out, "sync_eta_s:unknown\r\n");
     } else {

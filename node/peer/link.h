@@ -17,7 +17,6 @@ struct peer_status {
     enum bootstrap_phase phase;
     bool rebuilding; /* The node lost data and serves nothing until it has caught up. */
     bool stopping;
-    bool busy; /* The node is loaded, so fewer partitions should move at once. */
     enum disk_space disk;
 };
 

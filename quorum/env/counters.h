@@ -69,7 +69,7 @@ struct quorum_stats {
     /* Partition transfer. */
     uint64_t syncing[SYNC_REASONS]; /* Local vnodes by reason; SYNC_NONE counts the ready ones. */
     uint64_t sync_keys;             /* Keys received by transfers. */
-    uint32_t sync_eta_s;            /* Time until no vnode is catching up; see eta_seconds. */
+    uint32_t sync_eta_s;            /* Time until no vnode is catching up; or ETA_UNKNOWN. */
     uint64_t transfers_started, transfers_completed;
     uint64_t transfer_bytes_received, transfer_bytes_by_reason[SYNC_REASONS];
     uint64_t transfer_batches_received, transfer_batches_retried;

@@ -240,10 +240,12 @@ static void copy_repair_body(struct message *copy, struct arena *arena)
         return;
     case MESSAGE_CHUNK_REQUEST:
         copy->chunk_request.after = arena_copy_bytes(arena, copy->chunk_request.after);
+        copy->chunk_request.clock = copy_clock(copy->chunk_request.clock, arena);
         return;
     case MESSAGE_CHUNK:
         copy->chunk.last = arena_copy_bytes(arena, copy->chunk.last);
         copy->chunk.watermark = arena_copy_bytes(arena, copy->chunk.watermark);
+        copy->chunk.digests = arena_copy_bytes(arena, copy->chunk.digests);
         copy->chunk.clock = copy_clock(copy->chunk.clock, arena);
         copy->chunk.keys = copy_keys(copy->chunk.keys, copy->chunk.keys_count, arena);
         return;
@@ -425,8 +427,7 @@ bool message_is_complete(const struct message *message)
         return message->pull_response.clock != NULL &&
                keys_have_payloads(message->pull_response.keys, message->pull_response.keys_count);
     case MESSAGE_CHUNK:
-        return message->chunk.clock != NULL &&
-               keys_have_payloads(message->chunk.keys, message->chunk.keys_count);
+        return message->chunk.clock != NULL;
     case MESSAGE_BLOB_REQUEST:
     case MESSAGE_BLOB_CHUNK:
     case MESSAGE_BLOB_OFFER:

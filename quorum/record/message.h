@@ -211,20 +211,23 @@ struct message_store_epochs {
     struct bytes entries; /* Member be16, epoch be32 each. */
 };
 
-/* Partition transfer: asks for the next chunk. */
+/* Partition transfer: asks for the next chunk, or for the digests of the remaining slots. */
 struct message_chunk_request {
-    struct bytes after;   /* The last key received; empty at the beginning. */
+    struct bytes after; /* The sender's cursor, which need not be a key; empty at the beginning. */
+    const struct message_clock *clock; /* The sender needs no values of these dots; may be NULL. */
+    uint32_t slot_end;    /* The chunk ends before this slot. 0: the request is for digests. */
     uint32_t store_epoch; /* The sender's. */
     bool drained;    /* No chunk is wanted: all of the receiver's data is durable at the sender. */
     bool rebuilding; /* The sender has discarded its dot set. */
 };
 
-/* Partition transfer: all keys of a range, in order. */
+/* Partition transfer: all keys of a range, in order, or the digests of the remaining slots. */
 struct message_chunk {
     struct bytes watermark; /* The sender's GC watermark (record/rank.h); empty if it has none. */
-    struct bytes last;      /* The end of the range, unless `complete`. */
+    struct bytes last;      /* The end of the range, unless `complete`. It need not be a key. */
+    struct bytes digests;   /* transfer/digest.h has the format. Empty in a chunk of keys. */
     const struct message_clock *clock; /* A dot in this set that no key holds was replaced. */
-    const struct message_key *keys;
+    const struct message_key *keys;    /* A value is absent if the request covered its dot. */
     uint32_t keys_count;
     bool complete; /* The range reaches the end of the partition. */
 };

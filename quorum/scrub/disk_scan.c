@@ -192,9 +192,7 @@ static void read_entry(struct disk_scan *disk_scan, const struct quorum_scanned 
         }
         return;
     }
-    struct content content = summary_checksum(entry->key, &object);
-    disk_scan->sum.all += content.all;
-    disk_scan->sum.lasting += content.lasting;
+    content_add(&disk_scan->sum, summary_checksum(entry->key, &object), 1);
     key_counts_add(&disk_scan->counts, entry->key, &object);
 }
 

@@ -1,4 +1,9 @@
-/* quorum/transfer/apply.c - merges a received chunk with the local keys of the same range. */
+/* quorum/transfer/apply.c - merges a received chunk with the local keys of the same range.
+ *
+ * One scan yields the local records of the whole range, so no key is read on its own. The results
+ * go to the open batch in key order, without cache entries or dot log entries. Only a key that
+ * clients are using takes the path of ordinary writes: a key that is cached, is being read, or was
+ * written after the scan began. */
 #include "quorum/transfer/apply.h"
 
 #include "base/mutant.h"
@@ -7,6 +12,8 @@
 #include "quorum/env/placement.h"
 #include "quorum/record/message.h"
 #include "quorum/replica/lost_record.h"
+#include "quorum/transfer/digest.h"
+#include "quorum/transfer/estimate.h"
 #include "quorum/transfer/handoff.h"
 #include "quorum/transfer/rebuild.h"
 #include "quorum/transfer/receive.h"
@@ -19,29 +26,56 @@
 #include "quorum/vnode/status.h"
 #include "quorum/vnode/store.h"
 #include "quorum/vnode/store_discard.h"
+#include "quorum/vnode/summary.h"
 #include "quorum/vnode/vnodes.h"
 
-enum { CHUNK_STEPS = 8 }; /* A full chunk is merged over this many event loop iterations. */
+/* While the node has clients, a chunk is merged over several event loop iterations. */
+enum { CHUNK_STEPS = 8, STEP_KEYS_MAX = 128 };
 
-static void keys_add(struct transfer *transfer, struct bytes key)
+/* Note that the local scan no longer describes `key`. */
+static void mark_changed(struct chunk_merge *merge, struct bytes key)
 {
-    ASSERT(transfer->chunk != NULL);
-    if (transfer->keys_count == transfer->keys_capacity) {
-        transfer->keys_capacity = MAX(64U, transfer->keys_capacity * 2);
-        transfer->keys = mem_resize(transfer->keys, transfer->keys_capacity * sizeof(key));
+    uint32_t low = 0, high = merge->entries_count;
+
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+        int order = bytes_compare(merge->entries[middle].key, key);
+        if (order == 0) {
+            merge->entries[middle].changed = !MUTANT(transfer_overwrites_live_write);
+            return;
+        }
+        low = order < 0 ? middle + 1 : low;
+        high = order < 0 ? high : middle;
     }
-    transfer->keys[transfer->keys_count++] = arena_copy_bytes(&transfer->arena, key);
+}
+
+/* Return the key that is merged next. */
+static struct bytes current_key(const struct chunk_merge *merge)
+{
+    ASSERT(merge->at < merge->entries_count + merge->written_count);
+    return merge->at < merge->entries_count ? merge->entries[merge->at].key
+                                            : merge->written[merge->at - merge->entries_count];
 }
 
 void transfer_on_change(struct transfers *transfers, struct bytes key)
 {
     struct transfer *transfer = transfers->by_partition[partition_of_key(transfers->env, key)];
 
-    if (transfer != NULL && transfer->chunk != NULL && !transfer->applying &&
-        bytes_compare(key, buf_bytes(&transfer->progress.cursor)) > 0 &&
-        (transfer->chunk->complete || bytes_compare(key, transfer->chunk->last) <= 0)) {
-        keys_add(transfer, key);
+    if (transfer == NULL || transfer->merge.chunk == NULL) {
+        return;
     }
+    struct chunk_merge *merge = &transfer->merge;
+    if ((merge->applying && bytes_equal(key, current_key(merge))) ||
+        bytes_compare(key, buf_bytes(&transfer->progress.cursor)) <= 0 ||
+        (merge->until.size > 0 && bytes_compare(key, merge->until) > 0)) {
+        return;
+    }
+    mark_changed(merge, key);
+    if (merge->written_count == merge->written_capacity) {
+        merge->written_capacity = MAX(64U, merge->written_capacity * 2);
+        merge->written = mem_resize(merge->written, merge->written_capacity * sizeof(key));
+    }
+    merge->written[merge->written_count++] = arena_copy_bytes(&merge->arena, key);
 }
 
 /* Return the chunk's entry for a key, or an empty entry if the chunk does not list the key. */
@@ -79,7 +113,7 @@ static struct message_key covered_only(struct transfers *transfers,
     return key;
 }
 
-/* Record that the open batch holds a merged key. */
+/* Record that the open batch holds a merged key or a cursor. */
 static void record_save(const struct transfers *transfers, struct transfer *transfer)
 {
     ASSERT(transfer->saved <= transfers->commit->sequence);
@@ -102,7 +136,7 @@ bool transfer_has_unsynced_keys(const struct transfers *transfers, const struct 
 static void log_if_lost(struct transfers *transfers, const struct transfer *transfer,
                         struct bytes key, const struct object *object)
 {
-    const struct message_chunk *chunk = transfer->chunk;
+    const struct message_chunk *chunk = transfer->merge.chunk;
 
     if (!object_is_empty(object) || chunk->clock->clock.count > 0 ||
         find_in_chunk(chunk, key).versions_count > 0) {
@@ -184,34 +218,37 @@ static void restore_tombstones(struct transfers *transfers, const struct transfe
         object_prune_residual(object, &only);
         dotset_release(&only);
         version_make_tombstone(&version);
+        version.payload_absent = false;
         (void)object_insert(object, &(struct dotset){0}, &version, &transfers->env->step);
     }
 }
 
-/* Merge what the chunk says about `key` into `before`, the local record, and store the result. */
-static void merge_key(struct transfers *transfers, struct transfer *transfer, struct bytes key,
-                      const struct object *before)
+/* Merge `theirs`, the chunk's state of the current key, into `before`, the local record. Store the
+ * result, in the cache too if `before` came from there, and advance to the next key. */
+static void merge_key(struct transfers *transfers, struct transfer *transfer,
+                      struct message_key theirs, const struct object *before, bool cached)
 {
     struct env *env = transfers->env;
-    struct message_key theirs = find_in_chunk(transfer->chunk, key);
+    struct bytes key = theirs.key;
     struct object object = object_clone(before, &env->step);
 
-    ASSERT(transfer->applying);
+    ASSERT(!transfer->merge.applying);
     for (uint32_t i = 0; i < theirs.versions_count; i++) {
         hlc_observe(env, theirs.versions[i].timestamp);
     }
     if (MUTANT(handoff_skips_orphans) && transfer->progress.reason >= SYNC_JOINING) {
-        theirs = covered_only(transfers, transfer->chunk, theirs);
+        theirs = covered_only(transfers, transfer->merge.chunk, theirs);
     }
     keep_own_versions(transfers, transfer, &theirs, before);
     if (theirs.versions_count == 0 && theirs.residual_count == 0 &&
         MUTANT(transfer_skips_local_keys)) {
+        transfer->merge.at++;
         return;
     }
     lost_record_on_versions(transfers->health, transfer->partition, before, theirs.versions,
                             theirs.versions_count);
     vnode_join_key(&transfers->vnodes->partitions[transfer->partition], &object,
-                   &transfer->chunk->clock->clock, theirs.versions, theirs.versions_count,
+                   &transfer->merge.chunk->clock->clock, theirs.versions, theirs.versions_count,
                    theirs.residual, theirs.residual_count, &env->step);
     if (takes_watermark(transfer) && !key_is_decision(key)) {
         restore_tombstones(transfers, transfer, &theirs, &object);
@@ -227,15 +264,18 @@ static void merge_key(struct transfers *transfers, struct transfer *transfer, st
                      transfer->progress.reason == SYNC_CORRUPT) &&
                     last &&
                     vnode_resolve_orphans(transfers->vnodes, transfer->partition,
-                                          &transfer->chunk->clock->clock, key, &object);
-    orphan_set_note(transfers->orphans, key, &object, &transfer->chunk->clock->clock);
+                                          &transfer->merge.chunk->clock->clock, key, &object);
+    orphan_set_note(transfers->orphans, key, &object, &transfer->merge.chunk->clock->clock);
     if (last) {
         log_if_lost(transfers, transfer, key, &object);
     }
     if (resolved || !object_same(&object, before) || transfer->progress.reason == SYNC_CORRUPT) {
-        store_save(transfers->store, key, &object, before);
+        transfer->merge.applying = true; /* This write must not queue the key again. */
+        (cached ? store_save : store_save_uncached)(transfers->store, key, &object, before);
+        transfer->merge.applying = false;
         record_save(transfers, transfer);
     }
+    transfer->merge.at++;
 }
 
 /* Replace an unreadable record, on the only replica, with what the leaving members hold of it.
@@ -244,13 +284,13 @@ static void merge_key(struct transfers *transfers, struct transfer *transfer, st
 static bool restore_quarantined(struct transfers *transfers, struct transfer *transfer,
                                 struct bytes key)
 {
-    const struct message_key theirs = find_in_chunk(transfer->chunk, key);
+    const struct message_key theirs = find_in_chunk(transfer->merge.chunk, key);
     struct object none, object;
 
     ASSERT(transfer->progress.reason == SYNC_DRAINING);
-    ASSERT(!transfer->applying);
+    ASSERT(!transfer->merge.applying);
     if (!quarantine_gather(transfers->quarantine, transfer->sender, &theirs,
-                           &transfer->chunk->clock->clock, &object)) {
+                           &transfer->merge.chunk->clock->clock, &object)) {
         return false;
     }
     if (object_is_empty(&object)) {
@@ -262,9 +302,9 @@ static bool restore_quarantined(struct transfers *transfers, struct transfer *tr
     store_discard(transfers->store, key);
     object_init(&none);
     object_prune_residual(&object, &transfers->vnodes->partitions[transfer->partition].clock);
-    transfer->applying = true;
+    transfer->merge.applying = true;
     store_save(transfers->store, key, &object, &none);
-    transfer->applying = false;
+    transfer->merge.applying = false;
     record_save(transfers, transfer);
     return true;
 }
@@ -281,7 +321,6 @@ static void postpone_sender(struct transfers *transfers, struct transfer *transf
         transfer->refused |= (uint32_t)(sources[i] == transfer->sender) << i;
     }
     transfer_drop_sender(transfer);
-    transfers->at_ns = 0;
 }
 
 /* Finish with a sender whose whole copy has been merged. */
@@ -289,7 +328,7 @@ static void sender_done(struct transfers *transfers, struct transfer *transfer)
 {
     struct vnode *partition = &transfers->vnodes->partitions[transfer->partition];
 
-    ASSERT(transfer->chunk == NULL);
+    ASSERT(transfer->merge.chunk == NULL);
     vnode_join_clock(partition, &transfer->progress.clock);
     vnode_checkpoint(transfers->vnodes, transfer->partition);
     if (transfer->merged_count < QUORUM_REPLICAS_MAX &&
@@ -301,40 +340,28 @@ static void sender_done(struct transfers *transfers, struct transfer *transfer)
     }
     transfer->sender = QUORUM_MEMBER_NONE;
     transfer->retry = false;
+    transfer->slot_end = 0;
+    transfer->cost_left = 0;
     buf_clear(&transfer->progress.cursor);
     transfer->progress.clock.count = 0;
     transfer_save(transfers, transfer);
-    transfers->at_ns = 0;
 }
 
-static void transfer_on_durable(void *context, const struct durable_waiter *waiter)
+/* Advance the cursor to `until`, or past the last key if that is empty. The keys in between are
+ * merged with the state that `chunk` describes. Both arguments may be freed by the call. */
+static void advance(struct transfers *transfers, struct transfer *transfer,
+                    const struct message_chunk *chunk, struct bytes until)
 {
-    struct transfers *transfers = context;
-    struct transfer *transfer = transfer_find(transfers, waiter->id);
-
-    if (transfer == NULL || !transfer->awaiting_chunk || transfer->chunk != NULL) {
-        return;
-    }
-    transfer->awaiting_chunk = false;
-    (void)transfer_step(transfers, transfer);
-}
-
-/* Advance the cursor past a merged chunk. The next request follows once the cursor is durable. */
-static void chunk_applied(struct transfers *transfers, struct transfer *transfer)
-{
-    const struct dotset *clock = &transfer->chunk->clock->clock;
-    bool ended = transfer->chunk->complete && transfer->apply_until.size == 0;
+    const struct dotset *clock = &chunk->clock->clock;
     struct rank watermark;
 
+    ASSERT(!transfer_has_unsynced_keys(transfers, transfer));
     /* Rule 3 of model/txn_model.py. The vnode issues no intent before it has the sender's dot set
      * too. */
     if (takes_watermark(transfer) && !MUTANT(txn_watermark_not_sent) &&
-        rank_decode(transfer->chunk->watermark, &watermark)) {
+        rank_decode(chunk->watermark, &watermark)) {
         gc_watermark_raise(transfers->vnodes, transfer->partition, watermark);
     }
-
-    ASSERT(transfer->at == transfer->keys_count);
-    ASSERT(!transfer_has_unsynced_keys(transfers, transfer));
     if (transfer->progress.cursor.size == 0) {
         dotset_copy(&transfer->progress.clock, clock);
     } else {
@@ -343,30 +370,66 @@ static void chunk_applied(struct transfers *transfers, struct transfer *transfer
     if (MUTANT(chunk_early_vector)) {
         vnode_join_clock(&transfers->vnodes->partitions[transfer->partition], clock);
     }
-    struct buf cursor;
-    buf_init(&cursor, SIZE_MAX);
-    buf_put_bytes(&cursor, transfer->apply_until); /* Copy the key before its arena is freed. */
+    buf_clear(&transfer->progress.cursor);
+    buf_put_bytes(&transfer->progress.cursor, until);
     transfer_chunk_release(transfer);
-    buf_release(&transfer->progress.cursor);
-    transfer->progress.cursor = cursor;
-    transfer->retry = false;
-    if (ended && transfer->needs_other_source) {
+    transfers->at_ns = 0;
+    if (until.size == 0 && transfer->needs_other_source) {
         postpone_sender(transfers, transfer);
-        return;
-    }
-    if (ended) {
+    } else if (until.size == 0) {
         sender_done(transfers, transfer);
-        return;
-    }
-    if (!transfer->needs_other_source) { /* Otherwise a restart must read this range again. */
+    } else if (!transfer->needs_other_source) { /* Otherwise a restart reads this range again. */
         transfer_save(transfers, transfer);
+        record_save(transfers, transfer);
     }
-    transfer->awaiting_chunk = true; /* No request is sent until the cursor is durable. */
-    transfer->requested_ns = transfers->env->now.ns;
-    commit_wait(transfers->commit, transfers->commit->sequence,
-                (struct durable_waiter){.on_durable = transfer_on_durable,
-                                        .context = transfers,
-                                        .id = transfer->request_id});
+}
+
+void transfer_skip_equal(struct transfers *transfers, struct transfer *transfer,
+                         const struct message_chunk *response)
+{
+    struct slot_difference difference = digest_compare(transfers, transfer, response->digests);
+    uint32_t next =
+        transfer_next_slot(transfers, transfer->partition, buf_bytes(&transfer->progress.cursor));
+
+    ASSERT(transfer->merge.chunk == NULL);
+    ASSERT(difference.first >= next);
+    transfer->slot_end = difference.end;
+    transfer->cost_left = difference.cost;
+    transfers->at_ns = 0;
+    estimate_on_progress(transfers, 0);
+    if (difference.first == difference.end) {
+        advance(transfers, transfer, response, (struct bytes){NULL, 0});
+    } else if (difference.first > next) {
+        advance(transfers, transfer, response,
+                transfer_slot_cursor(transfers, difference.first - 1));
+    }
+}
+
+static void chunk_applied(struct transfers *transfers, struct transfer *transfer)
+{
+    const struct chunk_merge *merge = &transfer->merge;
+    uint64_t cost = 0;
+
+    ASSERT(merge->at == merge->entries_count + merge->written_count);
+    for (uint32_t i = 0; i < merge->entries_count; i++) {
+        const struct message_key *theirs = merge->entries[i].theirs;
+        for (uint32_t j = 0; theirs != NULL && j < theirs->versions_count; j++) {
+            cost += version_cost(&theirs->versions[j]);
+        }
+    }
+    transfer->cost_left -= MIN(cost, transfer->cost_left);
+    estimate_on_progress(transfers, cost);
+    advance(transfers, transfer, merge->chunk, merge->until);
+}
+
+static bool omits_values(const struct message_key *key)
+{
+    for (uint32_t i = 0; i < key->versions_count; i++) {
+        if (key->versions[i].payload_absent) {
+            return true;
+        }
+    }
+    return false;
 }
 
 static void transfer_on_loaded(void *context, const struct load_waiter *waiter, struct bytes key,
@@ -375,12 +438,13 @@ static void transfer_on_loaded(void *context, const struct load_waiter *waiter, 
     struct transfers *transfers = context;
     struct transfer *transfer = transfer_find(transfers, waiter->id);
 
-    if (transfer == NULL || transfer->chunk == NULL || transfer->at >= transfer->keys_count ||
-        !bytes_equal(transfer->keys[transfer->at], key)) {
+    if (transfer == NULL || transfer->merge.chunk == NULL) {
         return;
     }
+    const struct message_key theirs = find_in_chunk(transfer->merge.chunk, key);
+    ASSERT(bytes_equal(current_key(&transfer->merge), key));
     if (err != OK && MUTANT(transfer_skips_unreadable)) {
-        transfer->at++;
+        transfer->merge.at++;
     } else if (err != OK && quarantine_has(transfers->quarantine, key) &&
                placement_has_other_copy(transfers->env, transfer->partition)) {
         if (vnode_is_untrusted(transfers->vnodes, transfer->partition)) {
@@ -390,10 +454,10 @@ static void transfer_on_loaded(void *context, const struct load_waiter *waiter, 
         }
         return;
     } else if (err != OK && quarantine_has(transfers->quarantine, key) &&
-               transfer->progress.reason == SYNC_DRAINING) {
+               transfer->progress.reason == SYNC_DRAINING && !omits_values(&theirs)) {
         transfer->needs_other_source =
             !restore_quarantined(transfers, transfer, key) || transfer->needs_other_source;
-        transfer->at++;
+        transfer->merge.at++;
     } else if (err != OK) {
         /* Skipping the key would add dots to the dot set whose writes were not merged. By the next
          * attempt the record is readable, or the scrub has quarantined it. */
@@ -403,88 +467,115 @@ static void transfer_on_loaded(void *context, const struct load_waiter *waiter, 
     transfer_apply_continue(transfers, transfer);
 }
 
+/* Merge the current entry with the record that the scan has found, if that is still its state and
+ * no client uses the key. Otherwise return false, after caching the record if it is valid. */
+static bool merge_scanned(struct transfers *transfers, struct transfer *transfer)
+{
+    const struct merge_entry *entry = &transfer->merge.entries[transfer->merge.at];
+    struct object object = {0};
+    uint64_t sequence;
+
+    if (entry->changed ||
+        (entry->record.size > 0 &&
+         object_decode(entry->record, entry->key, &transfers->env->step, &object) != OK)) {
+        return false;
+    }
+    if (store_may_bypass_cache(transfers->store, entry->key)) {
+        merge_key(transfers, transfer,
+                  entry->theirs != NULL ? *entry->theirs : (struct message_key){.key = entry->key},
+                  &object, false /* cached */);
+        return true;
+    }
+    if (!store_peek(transfers->store, entry->key, &object, &sequence) &&
+        !store_is_loading(transfers->store, entry->key)) {
+        store_cache_scanned(transfers->store, entry->key, entry->record);
+    }
+    return false;
+}
+
+/* Merge the current key through the cache. Return false if it must be read from the disk first. */
+static bool merge_cached(struct transfers *transfers, struct transfer *transfer)
+{
+    struct bytes key = current_key(&transfer->merge);
+    struct load_waiter waiter = {
+        .on_load = transfer_on_loaded, .context = transfers, .id = transfer->scan_id};
+    struct object object;
+    uint64_t sequence;
+
+    if (transfer->merge.until.size > 0 && bytes_compare(key, transfer->merge.until) > 0) {
+        transfer->merge.at++; /* The key was written before the local scan shortened the range. */
+        return true;
+    }
+    if (store_load(transfers->store, key, waiter, &object, &sequence) == LOAD_WAITING) {
+        return false;
+    }
+    merge_key(transfers, transfer, find_in_chunk(transfer->merge.chunk, key), &object,
+              true /* cached */);
+    return true;
+}
+
 /* The merge pauses for disk reads, and yields regularly so that clients are served. Keys that were
  * written meanwhile are merged without yielding, or clients could add them faster than they are
  * merged. The cursor advances in the step that finds no key left. */
 void transfer_apply_continue(struct transfers *transfers, struct transfer *transfer)
 {
-    uint32_t end = transfer->at + transfers->env->options.transfer_chunk_keys / CHUNK_STEPS + 1;
+    struct chunk_merge *merge = &transfer->merge;
+    uint32_t keys = transfers->env->options.transfer_chunk_keys;
+    uint32_t step_keys = MIN(keys / CHUNK_STEPS + 1, (uint32_t)STEP_KEYS_MAX);
+    uint32_t end = merge->at + (transfers->throttle.alone ? keys : step_keys);
 
-    ASSERT(transfer->chunk != NULL);
-    ASSERT(transfer->at <= transfer->keys_count);
-    transfer->yielded = false;
+    ASSERT(merge->chunk != NULL);
+    merge->yielded = false;
     for (;;) {
-        bool initial = transfer->at < transfer->initial_count;
-        if (initial ? transfer->at >= end : transfer_has_unsynced_keys(transfers, transfer)) {
-            transfer->yielded = true;
-            transfers->at_ns = initial ? 0 : transfers->at_ns;
-            transfers->waits_for_sync = transfers->waits_for_sync || !initial;
+        bool scanned = merge->at < merge->entries_count;
+        if (scanned ? merge->at >= end : transfer_has_unsynced_keys(transfers, transfer)) {
+            merge->yielded = true;
+            transfers->at_ns = scanned ? 0 : transfers->at_ns;
+            transfers->waits_for_sync = transfers->waits_for_sync || !scanned;
             return;
         }
-        if (transfer->at == transfer->keys_count) {
+        if (merge->at == merge->entries_count + merge->written_count) {
             break;
         }
-        struct bytes key = transfer->keys[transfer->at];
-        struct object object;
-        uint64_t sequence;
-        struct load_waiter waiter = {
-            .on_load = transfer_on_loaded, .context = transfers, .id = transfer->request_id};
-        if (transfer->apply_until.size > 0 && bytes_compare(key, transfer->apply_until) > 0) {
-            transfer->at++;
-            continue;
-        }
-        if (store_load(transfers->store, key, waiter, &object, &sequence) == LOAD_WAITING) {
+        if (!(scanned && merge_scanned(transfers, transfer)) &&
+            !merge_cached(transfers, transfer)) {
             return;
         }
-        transfer->at++;
-        transfer->applying = true; /* This write must not queue the key again. */
-        merge_key(transfers, transfer, key, &object);
-        transfer->applying = false;
     }
     chunk_applied(transfers, transfer);
-}
-
-/* Put a scanned record into the cache, where the merge looks for it, unless the key has changed
- * since the scan began. */
-static void cache_scanned(struct transfers *transfers, const struct transfer *transfer,
-                          uint32_t changed, struct bytes key, struct bytes record)
-{
-    struct object object;
-    uint64_t sequence;
-
-    for (uint32_t i = 0; i < changed; i++) {
-        if (bytes_equal(transfer->keys[i], key)) {
-            return;
-        }
-    }
-    if (!store_peek(transfers->store, key, &object, &sequence) &&
-        (!store_is_loading(transfers->store, key) || MUTANT(transfer_overtakes_read)) &&
-        (record.size == 0 || object_decode(record, key, &transfers->env->step, &object) == OK)) {
-        store_cache_scanned(transfers->store, key, record);
-    }
 }
 
 void transfer_apply(struct transfers *transfers, struct transfer *transfer,
                     const struct quorum_scanned *own, size_t count)
 {
-    const struct message_chunk *chunk = transfer->chunk;
-    uint32_t changed = transfer->keys_count, i = 0;
+    struct chunk_merge *merge = &transfer->merge;
+    const struct message_chunk *chunk = merge->chunk;
+    uint32_t i = 0;
     size_t j = 0;
 
     ASSERT(!transfer->scanning);
+    ASSERT(merge->entries_count == 0);
+    merge->entries = ARENA_ARRAY(&merge->arena, struct merge_entry, chunk->keys_count + count);
     while (i < chunk->keys_count || j < count) {
         int order = i == chunk->keys_count ? 1
                     : j == count           ? -1
                                            : bytes_compare(chunk->keys[i].key, own[j].key);
-        struct bytes key = order <= 0 ? chunk->keys[i].key : own[j].key;
-        struct bytes record = order >= 0 ? own[j].value : (struct bytes){NULL, 0};
-        if (transfer->apply_until.size == 0 || bytes_compare(key, transfer->apply_until) <= 0) {
-            cache_scanned(transfers, transfer, changed, key, record);
-            keys_add(transfer, key);
+        struct merge_entry entry = {
+            .key = order <= 0 ? chunk->keys[i].key : arena_copy_bytes(&merge->arena, own[j].key),
+            .theirs = order <= 0 ? &chunk->keys[i] : NULL,
+        };
+        if (merge->until.size > 0 && bytes_compare(entry.key, merge->until) > 0) {
+            break;
         }
+        if (order >= 0) {
+            entry.record = arena_copy_bytes(&merge->arena, own[j].value);
+        }
+        merge->entries[merge->entries_count++] = entry;
         i += order <= 0;
         j += order >= 0;
     }
-    transfer->initial_count = transfer->keys_count;
+    for (uint32_t k = 0; k < merge->written_count; k++) {
+        mark_changed(merge, merge->written[k]);
+    }
     transfer_apply_continue(transfers, transfer);
 }

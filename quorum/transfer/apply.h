@@ -3,6 +3,7 @@
 
 #include "base/bytes.h"
 
+struct message_chunk;
 struct quorum_scanned;
 struct transfer;
 struct transfers;
@@ -11,6 +12,10 @@ struct transfers;
  * borrowed. A key that is written meanwhile is merged again at the end. */
 void transfer_apply(struct transfers *transfers, struct transfer *transfer,
                     const struct quorum_scanned *own, size_t count);
+/* Compare the sender's digests with the local ones, advance the cursor past the slots that are
+ * equal, and note which slots to copy next. transfer_has_unsynced_keys must be false. */
+void transfer_skip_equal(struct transfers *transfers, struct transfer *transfer,
+                         const struct message_chunk *response);
 /* Continue a merge that has yielded or waited for a disk read. */
 void transfer_apply_continue(struct transfers *transfers, struct transfer *transfer);
 /* Return true if an earlier batch with merged keys is not durable. A power failure could drop that

@@ -107,7 +107,9 @@ void catchup_on_replicas(struct transfers *transfers, uint16_t index)
     if (sync_excludes_from_quorum(transfer->progress.reason) &&
         transfers->env->replicas[index].self >= 0) {
         transfer_chunk_release(transfer);
-        transfer->awaiting_chunk = transfer->retry = false;
+        transfer_request_release(transfer);
+        transfer->retry = false;
+        transfer->slot_end = 0;
         transfer->merged_count = 0;
         transfer->sender = QUORUM_MEMBER_NONE;
         transfer->refused = 0;

@@ -9,6 +9,7 @@
 
 #include "quorum/blob/refs.h"
 #include "quorum/env/env.h"
+#include "quorum/env/placement.h"
 #include "quorum/env/range_scan.h"
 #include "quorum/env/throttle.h"
 #include "quorum/transfer/catchup.h"
@@ -22,12 +23,8 @@
 #include "quorum/vnode/store_range_tombstone.h"
 #include "quorum/vnode/summary.h"
 #include "quorum/vnode/vnodes.h"
-#include "ring/slot.h"
-
-#include <string.h>
 
 enum {
-    DROP_KEYS = 200, /* The keys per step. */
     DROP_BYTES_MAX = 1024 * 1024,
     FAILED_MS = 2000, /* The pause after a failed scan. The scrub reacts in half this time. */
 };
@@ -53,6 +50,11 @@ static bool drop_key(struct transfers *transfers, const struct quorum_scanned *e
     }
     object_init(&empty);
     env->stats.cleanup_keys_deleted++;
+    if (store_may_bypass_cache(transfers->store, entry->key) &&
+        object_decode(entry->value, entry->key, &env->step, &before) == OK) {
+        store_save_uncached(transfers->store, entry->key, &empty, &before);
+        return true;
+    }
     bool held = store_peek(transfers->store, entry->key, &before, &sequence);
     if (!held && object_decode(entry->value, entry->key, &env->step, &before) == OK) {
         store_cache_scanned(transfers->store, entry->key, entry->value);
@@ -84,6 +86,7 @@ static void cleanup_on_scan(void *context, uint64_t id, enum err err,
 
     transfer->scanning = false;
     transfers->receives.work = count;
+    transfers->at_ns = 0;
     for (size_t i = 0; i < count && err == OK; i++) {
         transfer->retry = !drop_key(transfers, &entries[i]) || transfer->retry;
     }
@@ -104,39 +107,26 @@ static void cleanup_on_scan(void *context, uint64_t id, enum err err,
     }
 }
 
-bool cleanup_step(struct transfers *transfers, struct transfer *transfer)
+bool cleanup_is_due(const struct transfers *transfers, const struct transfer *transfer)
 {
-    struct env *env = transfers->env;
-    uint32_t partitions = env->options.partitions_count;
-    uint32_t first = slot_partition_first(transfer->partition, partitions);
-    uint32_t end = first + SLOTS_COUNT / partitions;
-    struct bytes from = key_at_slot(&env->step, first), to = {NULL, 0};
+    uint64_t waited_ns = transfers->env->now.ns - transfer->requested_ns;
 
     ASSERT(transfer->progress.reason == SYNC_DROPPING);
-    ASSERT(transfer->chunk == NULL);
-    bool failed = transfer->requested_ns != 0 &&
-                  env->now.ns - transfer->requested_ns < (uint64_t)FAILED_MS * 1000000;
-    if (transfer->scanning || failed) {
-        return true;
-    }
-    if (env->now.ns < transfers->receives.until_ns) {
-        transfers->at_ns = MIN(transfers->at_ns, transfers->receives.until_ns);
-        return true;
-    }
-    throttle_begin(&transfers->throttle, &transfers->receives, env->now.ns);
-    if (transfer->progress.cursor.size > 0) {
-        uint8_t *next = arena_alloc_zero(&env->step, transfer->progress.cursor.size + 1);
-        memcpy(next, transfer->progress.cursor.data, transfer->progress.cursor.size);
-        from = (struct bytes){next, transfer->progress.cursor.size + 1};
-    }
-    if (end < SLOTS_COUNT) {
-        to = key_at_slot(&env->step, end);
-    }
-    (void)map_remove(&transfers->by_id, transfer->request_id);
-    transfer->request_id = TRANSFER_ID | ++transfers->id_last;
-    (void)map_set(&transfers->by_id, transfer->request_id, transfer);
-    transfer->scanning = true;
-    range_scan(env, (struct scan_waiter){cleanup_on_scan, transfers, transfer->request_id},
-               (struct scan_range){from, to, DROP_KEYS, DROP_BYTES_MAX});
-    return true;
+    return !transfer->scanning &&
+           (transfer->requested_ns == 0 || waited_ns >= (uint64_t)FAILED_MS * 1000000);
+}
+
+void cleanup_scan(struct transfers *transfers, struct transfer *transfer)
+{
+    uint32_t first, end;
+
+    ASSERT(transfer->scanning);
+    ASSERT(!transfers->commit->batch_open);
+    partition_slots(transfers->env, transfer->partition, &first, &end);
+    struct scan_range range =
+        transfer_range(transfers, transfer->partition, buf_bytes(&transfer->progress.cursor), end);
+    range.entries_max = transfer_keys_max(transfers);
+    range.bytes_max = DROP_BYTES_MAX;
+    range_scan(transfers->env, (struct scan_waiter){cleanup_on_scan, transfers, transfer->scan_id},
+               range);
 }

@@ -176,7 +176,7 @@ static bool push_to_replicas(struct transfers *transfers, struct transfer *trans
     return true;
 }
 
-bool rebuild_push_step(struct transfers *transfers, struct transfer *transfer)
+void rebuild_push_step(struct transfers *transfers, struct transfer *transfer)
 {
     uint64_t waited_ns = transfers->env->now.ns - transfer->requested_ns;
     uint16_t partition = transfer->partition;
@@ -186,11 +186,8 @@ bool rebuild_push_step(struct transfers *transfers, struct transfer *transfer)
     if (!push_to_replicas(transfers, transfer, &done)) {
         /* The other replicas need this one, and nothing is discarded yet. */
         catchup_cancel_push(transfers, partition);
-        return false;
-    }
-    if (done || waited_ns >= (uint64_t)PUSH_TIMEOUT_MS * 1000000 || MUTANT(rebuild_without_flush)) {
+    } else if (done || waited_ns >= (uint64_t)PUSH_TIMEOUT_MS * 1000000 ||
+               MUTANT(rebuild_without_flush)) {
         rebuild_discard(transfers, partition);
-        return false;
     }
-    return true;
 }

@@ -11,5 +11,5 @@ struct transfers;
 void rebuild_begin(struct transfers *transfers, uint16_t partition);
 /* Discard the unreadable records of a vnode that is being rebuilt, and restart its transfer. */
 void rebuild_restart(struct transfers *transfers, uint16_t partition);
-/* Advance the push phase. Return false if the phase has ended; `transfer` is then freed. */
-bool rebuild_push_step(struct transfers *transfers, struct transfer *transfer);
+/* Advance the push phase. If the phase ends, `transfer` is freed. */
+void rebuild_push_step(struct transfers *transfers, struct transfer *transfer);

@@ -1,20 +1,23 @@
-/* quorum/transfer/receive.c - the receiving side of partition transfers: requests chunks, one at a
- * time.
+/* quorum/transfer/receive.c - the receiving side of partition transfers.
  *
- *   request the keys after the cursor -> receive a chunk -> scan the local keys of its range
- *   -> merge the keys of both -> wait until keys and cursor are durable -> repeat, or end
+ *   compare digests -> advance the cursor past the equal slots -> copy the differing ones -> repeat
+ *
+ *   copy: request the keys after the cursor -> receive a chunk, and request the next one
+ *         -> scan the local keys of its range -> merge the keys of both -> advance the cursor
  *
  * Each chunk is merged under its own dot set (model/partition_model.py). Every key of the range is
  * merged, including local keys that the sender does not list. At the end the vnode gains the
  * intersection of all chunks' dot sets. Until then those dots count as known only for keys up to
  * the cursor (vnode_transfer_covers). The cursor is written with the last batch of a chunk, once
- * the earlier batches are durable. A crash of either side therefore repeats at most one chunk. */
+ * the earlier batches are durable. A crash of either side therefore repeats only the chunks that
+ * were in flight. */
 #include "quorum/transfer/receive.h"
 
 #include "base/mutant.h"
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
+#include "quorum/env/members.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/range_scan.h"
 #include "quorum/env/send.h"
@@ -22,6 +25,7 @@
 #include "quorum/transfer/apply.h"
 #include "quorum/transfer/catchup.h"
 #include "quorum/transfer/cleanup.h"
+#include "quorum/transfer/estimate.h"
 #include "quorum/transfer/handoff.h"
 #include "quorum/transfer/rebuild.h"
 #include "quorum/transfer/send.h"
@@ -34,20 +38,22 @@
 #include "quorum/vnode/status.h"
 #include "quorum/vnode/sweep_schedule.h"
 #include "quorum/vnode/vnodes.h"
-#include "ring/slot.h"
-
-#include <string.h>
 
 enum {
-    ACTIVE_MAX = 4,             /* The partitions that are transferred concurrently. */
+    COPIES_MAX = 4,             /* The partitions whose keys are copied or deleted concurrently. */
+    COMPARISONS_MAX = 32,       /* The requests for digests that may be in flight. */
     STEP_MS = 50,               /* The polling interval while any transfer exists. */
     REQUEST_TIMEOUT_MS = 10000, /* Long, because a throttled sender responds late. */
     UNREADABLE_MS = 1000,       /* The delay of a retry after a local read error. */
     REFUSED_MS = 2000,          /* How long a source that has refused is skipped. */
-    PROGRESS_LOG_MS = 10000,    /* The interval between progress messages. */
     NO_CLIENTS_MS = 1000,       /* After this long without a request, the node counts as idle. */
     OWN_KEYS_FACTOR = 4, /* The local scan reads up to this many times the keys of a chunk. */
     OWN_BYTES_MAX = 4 * 1024 * 1024,
+};
+
+/* The transfers that are waiting for a peer or the disk, or are merging. */
+struct in_flight {
+    unsigned copies, comparisons;
 };
 
 static void on_change(void *context, struct bytes key, const struct object *before,
@@ -83,8 +89,6 @@ void transfers_init(struct transfers *transfers, struct vnode_layer *layer,
                                              sizeof(transfers->by_partition[0]));
     map_init(&transfers->by_id);
     transfers->id_last = transfers->env->id_last;
-    transfers->throttle.first_ms = THROTTLE_TRANSFER_MS;
-    transfers->throttle.most_ms = THROTTLE_TRANSFER_MAX_MS;
     vnodes_observe(transfers->vnodes,
                    (struct vnode_observer){.context = transfers, .on_change = on_change});
 }
@@ -102,43 +106,87 @@ void transfers_release(struct transfers *transfers)
     mem_free(transfers->by_partition);
 }
 
-static void request_chunk(struct transfers *transfers, struct transfer *transfer)
+/* -- Requests. */
+
+/* Return true if the last comparison has found differing keys after `cursor`. */
+static bool wants_keys(const struct transfers *transfers, const struct transfer *transfer,
+                       struct bytes cursor)
+{
+    return transfer_next_slot(transfers, transfer->partition, cursor) < transfer->slot_end;
+}
+
+/* Ask the sender for the keys after `after`, or for digests if none are known to differ. */
+static void send_request(struct transfers *transfers, struct transfer *transfer, struct bytes after)
 {
     struct env *env = transfers->env;
+    uint16_t partition = transfer->partition;
+    struct chunk_request *request = &transfer->request;
+    const struct message_clock clock = {partition, transfers->vnodes->partitions[partition].clock};
 
-    ASSERT(transfer->chunk == NULL);
     ASSERT(transfer->sender != QUORUM_MEMBER_NONE);
-    ASSERT(!transfer->awaiting_chunk);
-    (void)map_remove(&transfers->by_id, transfer->request_id);
-    transfer->request_id = TRANSFER_ID | ++transfers->id_last;
-    (void)map_set(&transfers->by_id, transfer->request_id, transfer);
-    transfer->awaiting_chunk = true;
+    ASSERT(!request->awaited);
+    ASSERT(request->response == NULL);
+    transfer_renew_id(transfers, transfer, &request->id);
+    buf_clear(&request->after);
+    buf_put_bytes(&request->after, after);
+    request->awaited = true;
+    request->for_digests = !wants_keys(transfers, transfer, after);
     transfer->requested_ns = env->now.ns;
-    env->stats.transfer_batches_retried += transfer->retry;
-    transfer->retry = true;
     struct message message = {
         .type = MESSAGE_CHUNK_REQUEST,
-        .partition = transfer->partition,
-        .request = transfer->request_id,
-        .chunk_request.after = buf_bytes(&transfer->progress.cursor),
+        .partition = partition,
+        .request = request->id,
+        .chunk_request.after = after,
         .chunk_request.store_epoch = transfers->epochs->noted[env->options.self],
-        .chunk_request.rebuilding = vnode_is_untrusted(transfers->vnodes, transfer->partition),
+        .chunk_request.rebuilding = vnode_is_untrusted(transfers->vnodes, partition),
     };
+    if (!request->for_digests) {
+        throttle_begin(&transfers->throttle, &transfers->receives, env->now.ns);
+        env->stats.transfer_batches_retried += transfer->retry;
+        transfer->retry = true;
+        message.chunk_request.slot_end = transfer->slot_end;
+        /* The only replica wants all values, in case it cannot read its own. */
+        message.chunk_request.clock = placement_has_other_copy(env, partition) ? &clock : NULL;
+    }
     send_message(env, transfer->sender, &message);
 }
 
-static void transfer_done(struct transfers *transfers, struct transfer *transfer)
+/* Return true if the throttle permits more work now. Otherwise set the timer. */
+static bool throttle_permits(struct transfers *transfers)
 {
-    uint16_t partition = transfer->partition;
-
-    ASSERT(transfer->chunk == NULL);
-    ASSERT(!transfer_has_unsynced_keys(transfers, transfer));
-    handoff_on_transfer_done(transfers, transfer);
-    catchup_end(transfers, partition);
-    vnode_checkpoint(transfers->vnodes, partition);
-    /* Prune the residual dots that the dot set now covers. */
-    sweep_schedule_partition(transfers->schedule, partition);
+    if (transfers->env->now.ns >= transfers->receives.until_ns) {
+        return true;
+    }
+    transfers->at_ns = MIN(transfers->at_ns, transfers->receives.until_ns);
+    return false;
 }
+
+/* Return false while the transfer is paused or the disk is too full for it. */
+static bool may_request(const struct transfers *transfers, const struct transfer *transfer)
+{
+    enum sync_reason reason = transfer->progress.reason;
+    bool moves = reason == SYNC_JOINING || reason == SYNC_DRAINING;
+
+    /* A join may not use the disk reserve, because the old replicas still hold the data. */
+    return !(moves && transfers->paused) && disk_space_here(transfers->env, reason != SYNC_JOINING);
+}
+
+/* Request the following chunk, so that the sender reads it while this one is merged. */
+static void prefetch(struct transfers *transfers, struct transfer *transfer)
+{
+    struct chunk_merge *merge = &transfer->merge;
+
+    ASSERT(merge->chunk != NULL);
+    if (!merge->prefetched && !merge->chunk->complete &&
+        wants_keys(transfers, transfer, merge->chunk->last) &&
+        bytes_equal(merge->until, merge->chunk->last) && may_request(transfers, transfer) &&
+        member_is_live(transfers->env, transfer->sender) && throttle_permits(transfers)) {
+        merge->prefetched = true;
+        send_request(transfers, transfer, merge->chunk->last);
+    }
+}
+
+/* -- Local scans. */
 
 static void transfer_on_scan(void *context, uint64_t id, enum err err,
                              const struct quorum_scanned *entries, size_t count, bool more)
@@ -146,7 +194,7 @@ static void transfer_on_scan(void *context, uint64_t id, enum err err,
     struct transfers *transfers = context;
     struct transfer *transfer = transfer_find(transfers, id);
 
-    if (transfer == NULL || transfer->chunk == NULL || !transfer->scanning) {
+    if (transfer == NULL || transfer->merge.chunk == NULL || !transfer->scanning) {
         return;
     }
     if (err != OK) {
@@ -158,142 +206,240 @@ static void transfer_on_scan(void *context, uint64_t id, enum err err,
     }
     transfer->scanning = false;
     if (more && count > 0) {
-        transfer->apply_until = arena_copy_bytes(&transfer->arena, entries[count - 1].key);
+        transfer->merge.until = arena_copy_bytes(&transfer->merge.arena, entries[count - 1].key);
     }
     transfer_apply(transfers, transfer, entries, count);
 }
 
-/* Scan the local keys of the chunk's range. transfer_on_change notes the keys that change from now
- * on. */
+/* Scan the local keys of the chunk's range. transfer_on_change notes the keys that change. */
 static void scan_own(struct transfers *transfers, struct transfer *transfer)
 {
     struct env *env = transfers->env;
-    uint32_t partitions = env->options.partitions_count;
-    uint32_t first = slot_partition_first(transfer->partition, partitions);
-    uint32_t end = first + SLOTS_COUNT / partitions;
-    struct bytes from = key_at_slot(&env->step, first), to = {NULL, 0};
-    uint8_t *next = arena_alloc_zero(&env->step, transfer->progress.cursor.size + 1);
+    const struct message_chunk *chunk = transfer->merge.chunk;
+    uint32_t first, end;
 
-    ASSERT(transfer->chunk != NULL);
+    ASSERT(chunk != NULL);
     ASSERT(!transfers->commit->batch_open);
-    if (transfer->progress.cursor.size > 0) {
-        memcpy(next, transfer->progress.cursor.data, transfer->progress.cursor.size);
-        from = (struct bytes){next, transfer->progress.cursor.size + 1};
+    partition_slots(env, transfer->partition, &first, &end);
+    struct scan_range range =
+        transfer_range(transfers, transfer->partition, buf_bytes(&transfer->progress.cursor), end);
+    if (!chunk->complete) {
+        range.to = transfer_range(transfers, transfer->partition, chunk->last, end).from;
     }
-    if (!transfer->chunk->complete) {
-        uint8_t *after_last = arena_alloc_zero(&env->step, transfer->chunk->last.size + 1);
-        memcpy(after_last, transfer->chunk->last.data, transfer->chunk->last.size);
-        to = (struct bytes){after_last, transfer->chunk->last.size + 1};
-    } else if (end < SLOTS_COUNT) {
-        to = key_at_slot(&env->step, end);
-    }
-    transfer->scanning = true;
-    transfer->scan_deferred = false;
-    range_scan(env, (struct scan_waiter){transfer_on_scan, transfers, transfer->request_id},
-               (struct scan_range){from, to, OWN_KEYS_FACTOR * env->options.transfer_chunk_keys,
-                                   OWN_BYTES_MAX});
+    range.entries_max = OWN_KEYS_FACTOR * env->options.transfer_chunk_keys;
+    range.bytes_max = OWN_BYTES_MAX;
+    range_scan(env, (struct scan_waiter){transfer_on_scan, transfers, transfer->scan_id}, range);
 }
 
-bool transfer_step(struct transfers *transfers, struct transfer *transfer)
+/* Start a deferred scan, unless a batch is open: the scan must see all writes so far. */
+static void start_scan(struct transfers *transfers, struct transfer *transfer)
 {
-    struct env *env = transfers->env;
-    const struct vnode *partition = &transfers->vnodes->partitions[transfer->partition];
-    uint64_t waited_ns = env->now.ns - transfer->requested_ns;
+    ASSERT(transfer->scan_deferred);
+    if (transfers->commit->batch_open) {
+        return;
+    }
+    transfer->scan_deferred = false;
+    if (transfer->progress.reason == SYNC_DROPPING) {
+        cleanup_scan(transfers, transfer);
+    } else {
+        scan_own(transfers, transfer);
+    }
+}
+
+static void schedule_scan(struct transfers *transfers, struct transfer *transfer)
+{
+    ASSERT(!transfer->scanning);
+    transfer_renew_id(transfers, transfer, &transfer->scan_id);
+    transfer->scanning = transfer->scan_deferred = true;
+    start_scan(transfers, transfer);
+}
+
+/* -- Steps. */
+
+/* Return true if the vnode has applied every dot whose value the chunk omits. */
+static bool holds_omitted_values(const struct vnode *vnode, const struct message_chunk *chunk)
+{
+    for (uint32_t i = 0; i < chunk->keys_count; i++) {
+        for (uint32_t j = 0; j < chunk->keys[i].versions_count; j++) {
+            const struct version *version = &chunk->keys[i].versions[j];
+            if (version->payload_absent && !dotset_has(&vnode->clock, version->dot)) {
+                return false;
+            }
+        }
+    }
+    return true;
+}
+
+/* Begin to merge the chunk that has arrived. */
+static void begin_merge(struct transfers *transfers, struct transfer *transfer)
+{
+    const struct message_chunk *chunk = transfer->request.response;
+
+    ASSERT(transfer->merge.chunk == NULL);
+    transfer->merge = (struct chunk_merge){
+        .chunk = chunk,
+        .arena = transfer->request.arena,
+        .until = chunk->complete ? (struct bytes){NULL, 0} : chunk->last,
+    };
+    transfer->request.response = NULL;
+    transfer->retry = false;
+    /* The dot set only grows during a transfer, so the result holds for the whole merge. */
+    if (!holds_omitted_values(&transfers->vnodes->partitions[transfer->partition], chunk)) {
+        transfer_retry_later(transfers, transfer);
+        return;
+    }
+    if (MUTANT(transfer_cursor_early)) {
+        struct buf real = transfer->progress.cursor;
+        buf_init(&transfer->progress.cursor, SIZE_MAX);
+        buf_put_bytes(&transfer->progress.cursor, transfer->merge.until);
+        transfer_save(transfers, transfer);
+        buf_release(&transfer->progress.cursor);
+        transfer->progress.cursor = real;
+    }
+    prefetch(transfers, transfer);
+    schedule_scan(transfers, transfer);
+}
+
+/* Act on the response that has arrived, now that no chunk is being merged. */
+static void take_response(struct transfers *transfers, struct transfer *transfer)
+{
+    struct chunk_request *request = &transfer->request;
+
+    ASSERT(request->response != NULL);
+    if (!bytes_equal(buf_bytes(&request->after), buf_bytes(&transfer->progress.cursor))) {
+        transfer_request_release(transfer); /* Only a part of the previous chunk was merged. */
+        transfer->retry = false;
+        transfers->at_ns = 0;
+    } else if (!request->for_digests) {
+        begin_merge(transfers, transfer);
+    } else if (transfer_has_unsynced_keys(transfers, transfer)) {
+        transfers->waits_for_sync = true;
+    } else {
+        transfer_skip_equal(transfers, transfer, request->response);
+        transfer_request_release(transfer);
+    }
+}
+
+/* Return true if the transfer has obtained all that it needs. */
+static bool has_enough(const struct transfers *transfers, const struct transfer *transfer)
+{
+    const struct vnode *vnode = &transfers->vnodes->partitions[transfer->partition];
+
+    if (transfer->progress.reason == SYNC_TRUNCATED) {
+        return dotset_covers(&vnode->clock, &transfer->goal) ||
+               (transfer_is_caught_up(transfers, transfer->partition) &&
+                !MUTANT(transfer_waits_for_lost));
+    }
+    /* Without any source, only an operator can end the transfer. */
+    unsigned needed = transfer_sources_needed(transfers, transfer);
+    return needed > 0 && transfer->merged_count >= needed;
+}
+
+/* End a transfer and free it, once its keys are durable. */
+static void finish(struct transfers *transfers, struct transfer *transfer)
+{
+    uint16_t partition = transfer->partition;
+
+    ASSERT(transfer->merge.chunk == NULL);
+    if (transfer_has_unsynced_keys(transfers, transfer)) {
+        transfers->waits_for_sync = true;
+        return;
+    }
+    handoff_on_transfer_done(transfers, transfer);
+    catchup_end(transfers, partition);
+    vnode_checkpoint(transfers->vnodes, partition);
+    /* Prune the residual dots that the dot set now covers. */
+    sweep_schedule_partition(transfers->schedule, partition);
+}
+
+/* End a transfer that has nothing in flight, or send its next request if the limits allow. */
+static void end_or_request(struct transfers *transfers, struct transfer *transfer,
+                           struct in_flight *in_flight)
+{
+    bool may_copy = in_flight->copies < COPIES_MAX;
+
+    ASSERT(!transfer->request.awaited);
+    if (!may_copy && wants_keys(transfers, transfer, buf_bytes(&transfer->progress.cursor))) {
+        return; /* This is the state of most partitions, so it is checked first. */
+    }
+    if (has_enough(transfers, transfer)) {
+        finish(transfers, transfer);
+        return;
+    }
+    if (!may_request(transfers, transfer) || !transfer_choose_sender(transfers, transfer)) {
+        return;
+    }
+    struct bytes cursor = buf_bytes(&transfer->progress.cursor);
+    bool copies = wants_keys(transfers, transfer, cursor);
+    if (copies ? throttle_permits(transfers) : in_flight->comparisons < COMPARISONS_MAX) {
+        send_request(transfers, transfer, cursor);
+        in_flight->copies += copies;
+        in_flight->comparisons += !copies;
+    } else if (copies) {
+        in_flight->copies = COPIES_MAX; /* The throttle holds back the later partitions too. */
+    }
+}
+
+/* Take the next step of a transfer. The call may free `transfer`. */
+static void transfer_step(struct transfers *transfers, struct transfer *transfer,
+                          struct in_flight *in_flight)
+{
+    uint64_t waited_ns = transfers->env->now.ns - transfer->requested_ns;
 
     ASSERT(transfers->by_partition[transfer->partition] == transfer);
+    if (waited_ns > (uint64_t)REFUSED_MS * 1000000) {
+        transfer->refused = 0;
+    }
     if (transfers->commit->durable < transfers->vnodes->handoffs[transfer->partition].log_floor &&
         !MUTANT(checkpoint_unsynced)) {
         /* A power failure could still restore the discarded dot set. */
         transfers->waits_for_sync = true;
-        return true;
-    }
-    if (transfer->progress.reason == SYNC_DROPPING) {
-        return cleanup_step(transfers, transfer);
-    }
-    if (transfer->progress.sending_writes) {
-        return rebuild_push_step(transfers, transfer);
-    }
-    if (waited_ns > (uint64_t)REFUSED_MS * 1000000) {
-        transfer->refused = 0;
-    }
-    if (transfer->chunk != NULL) {
-        if (transfer->scan_deferred && !transfers->commit->batch_open) {
-            scan_own(transfers, transfer);
-        } else if (transfer->yielded) {
+    } else if (transfer->progress.reason == SYNC_DROPPING) {
+        if (in_flight->copies < COPIES_MAX && cleanup_is_due(transfers, transfer) &&
+            throttle_permits(transfers)) {
+            throttle_begin(&transfers->throttle, &transfers->receives, transfers->env->now.ns);
+            schedule_scan(transfers, transfer);
+            in_flight->copies++;
+        }
+    } else if (transfer->progress.sending_writes) {
+        rebuild_push_step(transfers, transfer);
+    } else if (transfer->merge.chunk != NULL) {
+        prefetch(transfers, transfer);
+        if (transfer->merge.yielded) {
             transfer_apply_continue(transfers, transfer);
         }
-        return true;
+    } else if (transfer->request.response != NULL) {
+        take_response(transfers, transfer);
+    } else if (!transfer->request.awaited || waited_ns >= (uint64_t)REQUEST_TIMEOUT_MS * 1000000) {
+        transfer->request.awaited = false;
+        end_or_request(transfers, transfer, in_flight);
     }
-    if (transfer->awaiting_chunk && waited_ns < (uint64_t)REQUEST_TIMEOUT_MS * 1000000) {
-        return true;
-    }
-    transfer->awaiting_chunk = false;
-    bool goal =
-        dotset_covers(&partition->clock, &transfer->goal) ||
-        (transfer_is_caught_up(transfers, transfer->partition) && !MUTANT(transfer_waits_for_lost));
-    /* Without any source, only an operator can end the transfer. */
-    unsigned needed = transfer_sources_needed(transfers, transfer);
-    bool enough = needed > 0 && transfer->merged_count >= needed;
-    bool ends = transfer->progress.reason == SYNC_TRUNCATED ? goal : enough;
-    if (ends && transfer_has_unsynced_keys(transfers, transfer)) {
-        transfers->waits_for_sync = true;
-        return true;
-    }
-    if (ends) {
-        transfer_done(transfers, transfer);
-        return false;
-    }
-    bool moves =
-        transfer->progress.reason == SYNC_JOINING || transfer->progress.reason == SYNC_DRAINING;
-    /* A join may not use the disk reserve, because the old replicas still hold the data. */
-    bool has_space = disk_space_here(env, transfer->progress.reason != SYNC_JOINING);
-    if ((moves && transfers->paused) || !has_space ||
-        !transfer_choose_sender(transfers, transfer)) {
-        return false;
-    }
-    if (env->now.ns < transfers->receives.until_ns) {
-        transfers->at_ns = MIN(transfers->at_ns, transfers->receives.until_ns);
-        return true;
-    }
-    throttle_begin(&transfers->throttle, &transfers->receives, env->now.ns);
-    request_chunk(transfers, transfer);
-    return true;
 }
 
-static void log_progress(struct transfers *transfers)
+static void step_all(struct transfers *transfers)
 {
-    struct env *env = transfers->env;
-    uint64_t now_ns = env->now.ns;
-    uint32_t left = transfers->syncing_count;
+    uint32_t partitions = transfers->env->options.partitions_count;
+    struct in_flight in_flight = {0};
 
-    eta_update(&transfers->report.eta, now_ns, left);
-    if (left > 0 && transfers->report.began_ns == 0) {
-        transfers->report.began_ns = transfers->report.logged_ns = now_ns;
-        transfers->report.bytes_before = env->stats.transfer_bytes_received;
-        transfers->report.keys_before = env->stats.sync_keys;
-        env_log(env, 1,
-                "partition transfer started: %u partitions count toward no quorum until it ends",
-                left);
-        return;
+    /* Deferred scans go first, before a merge opens another batch. */
+    for (uint32_t p = 0; p < partitions; p++) {
+        struct transfer *transfer = transfers->by_partition[p];
+        if (transfer == NULL) {
+            continue;
+        }
+        if (transfer->scan_deferred) {
+            start_scan(transfers, transfer);
+        }
+        bool requested = transfer->request.awaited || transfer->request.response != NULL;
+        bool compares = requested && transfer->request.for_digests;
+        in_flight.comparisons += compares;
+        in_flight.copies +=
+            !compares && (requested || transfer->scanning || transfer->merge.chunk != NULL);
     }
-    if (transfers->report.began_ns == 0) {
-        return;
-    }
-    uint64_t seconds = (now_ns - transfers->report.began_ns) / 1000000000;
-    uint64_t keys = env->stats.sync_keys - transfers->report.keys_before;
-    uint64_t bytes = env->stats.transfer_bytes_received - transfers->report.bytes_before;
-    if (left == 0) {
-        transfers->report.began_ns = 0;
-        env_log(env, 1, "partition transfer finished: %llu keys, %llu bytes in %llu s",
-                (unsigned long long)keys, (unsigned long long)bytes, (unsigned long long)seconds);
-    } else if (now_ns - transfers->report.logged_ns > (uint64_t)PROGRESS_LOG_MS * 1000000) {
-        uint32_t eta_s = eta_seconds(&transfers->report.eta, now_ns);
-        transfers->report.logged_ns = now_ns;
-        env_log(env, 1,
-                "partition transfer in progress: %u partitions left, %llu keys, %llu bytes; time "
-                "left: %s",
-                left, (unsigned long long)keys, (unsigned long long)bytes,
-                eta_s == ETA_UNKNOWN ? "unknown" : arena_printf(&env->step, "%u s", eta_s));
+    for (uint32_t p = 0; p < partitions; p++) {
+        if (transfers->by_partition[p] != NULL) {
+            transfer_step(transfers, transfers->by_partition[p], &in_flight);
+        }
     }
 }
 
@@ -301,12 +447,6 @@ static void log_progress(struct transfers *transfers)
 static bool transfers_are_active(const struct transfers *transfers)
 {
     return transfers->sender.jobs_count + transfers->syncing_count + transfers->moving_count > 0;
-}
-
-bool transfers_delay_clients(const struct transfers *transfers)
-{
-    return transfers->throttle.requests > 0 &&
-           throttle_is_overloaded(&transfers->throttle, transfers->env->now.ns);
 }
 
 static uint64_t work_at_ns(const struct transfers *transfers)
@@ -329,18 +469,27 @@ uint64_t transfer_deadline_ns(const void *context)
     return ticks ? MIN(at_ns, transfers->throttle.at_ns) : at_ns;
 }
 
+static void tick_throttle(struct transfers *transfers)
+{
+    const struct env *env = transfers->env;
+    /* A replica's requests are never in flight for long, so they are counted instead. */
+    uint64_t served = env->stats.replica_reads + env->stats.replica_writes_applied;
+    uint64_t recent = transfers->throttle.at_ns != 0 ? served - transfers->served : 0;
+
+    transfers->served = served;
+    throttle_tick(&transfers->throttle, env->now.ns, env->requests_in_flight + recent,
+                  env->now.ns - env->last_request_ns >= (uint64_t)NO_CLIENTS_MS * 1000000);
+}
+
 void transfer_on_timer(void *context)
 {
     struct transfers *transfers = context;
     struct env *env = transfers->env;
-    uint32_t partitions = env->options.partitions_count, active = 0;
 
     if (!transfers_are_active(transfers)) {
         throttle_end(&transfers->throttle, env->now.ns);
     } else if (transfers->throttle.at_ns <= env->now.ns) {
-        throttle_tick(&transfers->throttle, env->now.ns, env->requests_in_flight);
-        transfers->throttle.alone =
-            env->now.ns - env->last_request_ns >= (uint64_t)NO_CLIENTS_MS * 1000000;
+        tick_throttle(transfers);
     }
     if (work_at_ns(transfers) > env->now.ns) {
         return; /* Only the throttle's tick was due. */
@@ -350,14 +499,10 @@ void transfer_on_timer(void *context)
         return;
     }
     transfers->at_ns = env->now.ns + (uint64_t)STEP_MS * 1000000;
-    for (uint32_t i = 0; i < partitions && transfers->syncing_count + transfers->moving_count > 0;
-         i++) {
-        struct transfer *transfer = transfers->by_partition[i];
-        if (transfer != NULL && transfer_step(transfers, transfer) && ++active == ACTIVE_MAX) {
-            break;
-        }
+    if (transfers->syncing_count + transfers->moving_count > 0) {
+        step_all(transfers);
     }
-    log_progress(transfers);
+    estimate_update(transfers);
 }
 
 void transfer_on_member(struct transfers *transfers, uint16_t member, bool live, bool fresh)
@@ -369,10 +514,18 @@ void transfer_on_member(struct transfers *transfers, uint16_t member, bool live,
     }
     for (uint32_t p = 0; p < transfers->env->options.partitions_count; p++) {
         struct transfer *transfer = transfers->by_partition[p];
-        if (transfer != NULL && transfer->sender == member && transfer->chunk == NULL) {
-            transfer->awaiting_chunk = false;
+        if (transfer != NULL && transfer->sender == member) {
+            transfer->request.awaited = false;
         }
     }
+}
+
+/* Return true if `response` from member `from` answers the transfer's open request. */
+static bool answers_request(const struct transfer *transfer, uint16_t from,
+                            const struct message *response)
+{
+    return transfer != NULL && transfer->request.awaited &&
+           transfer->request.id == response->request && transfer->sender == from;
 }
 
 void transfer_on_refuse(struct transfers *transfers, uint16_t from, const struct message *refuse)
@@ -380,11 +533,14 @@ void transfer_on_refuse(struct transfers *transfers, uint16_t from, const struct
     struct transfer *transfer = transfer_find(transfers, refuse->request);
     unsigned count;
 
-    if (transfer == NULL || !transfer->awaiting_chunk || transfer->sender != from) {
+    if (!answers_request(transfer, from, refuse)) {
         return;
     }
+    transfer->request.awaited = false;
+    if (transfer->merge.chunk != NULL) {
+        return; /* The request is repeated when the previous chunk has been merged. */
+    }
     const uint16_t *sources = transfer_sources(transfers, transfer, &count);
-    transfer->awaiting_chunk = false;
     for (unsigned i = 0; i < count; i++) {
         transfer->refused |= (uint32_t)(sources[i] == from) << i;
     }
@@ -396,22 +552,23 @@ void transfer_on_refuse(struct transfers *transfers, uint16_t from, const struct
 
 /* -- Receiving a chunk. */
 
-/* Return true if a chunk's keys are sorted, follow the cursor, belong to the partition, and end
- * with `last`. */
+/* Return true if a chunk's keys are sorted, and it covers a range of the partition that begins
+ * where the request does. */
 static bool chunk_is_valid(const struct transfers *transfers, const struct transfer *transfer,
-                           const struct message *chunk)
+                           const struct message_chunk *chunk)
 {
-    struct bytes before = buf_bytes(&transfer->progress.cursor);
+    struct bytes after = buf_bytes(&transfer->request.after), before = after;
 
-    for (uint32_t i = 0; i < chunk->chunk.keys_count; i++) {
-        if (bytes_compare(chunk->chunk.keys[i].key, before) <= 0 ||
-            partition_of_key(transfers->env, chunk->chunk.keys[i].key) != transfer->partition) {
+    for (uint32_t i = 0; i < chunk->keys_count; i++) {
+        if (bytes_compare(chunk->keys[i].key, before) <= 0 ||
+            partition_of_key(transfers->env, chunk->keys[i].key) != transfer->partition) {
             return false;
         }
-        before = chunk->chunk.keys[i].key;
+        before = chunk->keys[i].key;
     }
-    return chunk->chunk.complete ||
-           (chunk->chunk.keys_count > 0 && bytes_equal(chunk->chunk.last, before));
+    return chunk->complete ||
+           (bytes_compare(chunk->last, after) > 0 && bytes_compare(chunk->last, before) >= 0 &&
+            transfer_cursor_is_valid(transfers, transfer->partition, chunk->last));
 }
 
 void transfer_on_chunk(struct transfers *transfers, uint16_t from, const struct message *chunk)
@@ -419,33 +576,23 @@ void transfer_on_chunk(struct transfers *transfers, uint16_t from, const struct 
     struct env *env = transfers->env;
     struct transfer *transfer = transfers->by_partition[chunk->partition];
 
-    if (transfer == NULL || !transfer->awaiting_chunk || transfer->request_id != chunk->request ||
-        transfer->sender != from || !chunk_is_valid(transfers, transfer, chunk)) {
+    if (!answers_request(transfer, from, chunk) ||
+        (!transfer->request.for_digests && !chunk_is_valid(transfers, transfer, &chunk->chunk))) {
         return;
     }
-    transfer->awaiting_chunk = false;
-    arena_init(&transfer->arena, 16 * 1024);
-    transfer->chunk = &message_copy(chunk, &transfer->arena)->chunk;
-    transfer->apply_until =
-        transfer->chunk->complete ? (struct bytes){NULL, 0} : transfer->chunk->last;
-    env->stats.transfer_batches_received++;
-    uint64_t bytes = message_keys_bytes(chunk);
-    transfers->receives.work = chunk->chunk.keys_count + bytes / 1024;
+    struct chunk_request *request = &transfer->request;
+    uint64_t bytes = message_keys_bytes(chunk) + chunk->chunk.digests.size;
+    request->awaited = false;
+    arena_init(&request->arena, 16 * 1024);
+    request->response = &message_copy(chunk, &request->arena)->chunk;
     env->stats.transfer_bytes_received += bytes;
     env->stats.transfer_bytes_by_reason[transfer->progress.reason] += bytes;
-    if (MUTANT(transfer_cursor_early)) {
-        struct buf real = transfer->progress.cursor;
-        buf_init(&transfer->progress.cursor, SIZE_MAX);
-        buf_put_bytes(&transfer->progress.cursor, transfer->apply_until);
-        transfer_save(transfers, transfer);
-        buf_release(&transfer->progress.cursor);
-        transfer->progress.cursor = real;
+    if (!request->for_digests) {
+        env->stats.transfer_batches_received++;
+        transfers->receives.work = chunk->chunk.keys_count + bytes / 1024;
     }
-    if (transfers->commit->batch_open) {
-        transfer->scan_deferred = true; /* The scan must see the writes of the open batch. */
-        transfer->scanning = true;
-    } else {
-        scan_own(transfers, transfer);
+    if (transfer->merge.chunk == NULL) {
+        take_response(transfers, transfer);
     }
 }
 
@@ -466,11 +613,14 @@ void transfer_on_batch_closed(struct transfers *transfers)
 
 void transfer_retry_later(struct transfers *transfers, struct transfer *transfer)
 {
-    ASSERT(transfer->chunk != NULL);
+    ASSERT(transfer->merge.chunk != NULL);
     transfer_chunk_release(transfer);
+    transfer_request_release(transfer);
+    transfer_renew_id(transfers, transfer, &transfer->request.id);
+    transfer->retry = true;
     transfer->requested_ns =
         transfers->env->now.ns - (uint64_t)(REQUEST_TIMEOUT_MS - UNREADABLE_MS) * 1000000;
-    transfer->awaiting_chunk = true; /* The request timeout triggers the retry. */
+    transfer->request.awaited = true; /* The request timeout triggers the retry. */
 }
 
 void transfers_set_paused(struct transfers *transfers, bool paused)

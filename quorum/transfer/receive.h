@@ -1,5 +1,4 @@
-/* quorum/transfer/receive.h - the receiving side of partition transfers: requests chunks, one at a
- * time. */
+/* quorum/transfer/receive.h - the receiving side of partition transfers. */
 #pragma once
 
 #include "base/base.h"
@@ -17,13 +16,12 @@ void transfers_init(struct transfers *transfers, struct vnode_layer *layer,
 void transfers_release(struct transfers *transfers);
 /* Pause or resume the transfers from old to new replicas. Other transfers continue. */
 void transfers_set_paused(struct transfers *transfers, bool paused);
-/* Return true if transfers overload the event loop while client requests are in flight. */
-bool transfers_delay_clients(const struct transfers *transfers);
 /* Return when transfer_on_timer must run next. `context` is the struct transfers. */
 uint64_t transfer_deadline_ns(const void *context);
 /* Update the throttle, serve chunk requests, and advance a few transfers. */
 void transfer_on_timer(void *context);
-/* Copy a received chunk and start to apply it. An unexpected or invalid chunk is ignored. */
+/* Copy a received chunk, and merge it when its turn comes. An unexpected or invalid chunk is
+ * ignored. */
 void transfer_on_chunk(struct transfers *transfers, uint16_t from, const struct message *chunk);
 /* Handle the refusal of a chunk request. The source is skipped for a while. */
 void transfer_on_refuse(struct transfers *transfers, uint16_t from, const struct message *refuse);
@@ -31,9 +29,6 @@ void transfer_on_refuse(struct transfers *transfers, uint16_t from, const struct
 void transfer_on_member(struct transfers *transfers, uint16_t member, bool live, bool fresh);
 /* Wake the scans that wait for the open batch to close. */
 void transfer_on_batch_closed(struct transfers *transfers);
-/* Take the next step of a transfer. Return true if it is active, and false if it is paused, has no
- * source, or has ended. The call may free `transfer`. */
-bool transfer_step(struct transfers *transfers, struct transfer *transfer);
 /* Drop the current chunk because local records are unreadable, and request it again in a second. */
 void transfer_retry_later(struct transfers *transfers, struct transfer *transfer);
 /* Wake the transfers that wait for a batch to become durable. */

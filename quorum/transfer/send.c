@@ -5,9 +5,9 @@
  * model/partition_model.py). So the dot set is copied while no batch is open, and the scan starts
  * afterwards. An older dot set is safe: a version outside it is merged as one of unknown ancestry.
  *
- * A token bucket enforces transfer-bytes-per-second, at a lower rate while client requests are in
- * flight. The throttle (env/throttle.h) also pauses between chunks, because all new replicas
- * request chunks from a leaving member at the same time. */
+ * A token bucket enforces transfer-bytes-per-second, and the throttle (env/throttle.h) pauses
+ * between chunks while the node has clients. A request for digests (digest.h) needs no scan and
+ * waits for neither. */
 #include "quorum/transfer/send.h"
 
 #include "base/mutant.h"
@@ -16,6 +16,7 @@
 #include "quorum/env/range_scan.h"
 #include "quorum/env/send.h"
 #include "quorum/env/throttle.h"
+#include "quorum/transfer/digest.h"
 #include "quorum/transfer/handoff.h"
 #include "quorum/transfer/store_epoch.h"
 #include "quorum/transfer/transfer.h"
@@ -31,23 +32,20 @@
 #include "quorum/vnode/vnodes.h"
 #include "ring/slot.h"
 
-#include <string.h>
-
 enum {
     /* The interval between warnings about a partition without another copy. */
     WARN_INTERVAL_MS = 60000,
-    JOBS_MAX = 256,             /* Further requests are refused with REFUSE_BUSY. */
-    SCANS_MAX = 2,              /* The concurrent scans. */
-    FILL_MS = 5,                /* The interval at which tokens are added while a request waits. */
-    SLOWDOWN_REQUESTS = 64,     /* The rate is divided by 1 + requests in flight / this number. */
-    SLOWDOWN_MAX = 8,           /* The largest divisor of the rate. */
-    OVERLOAD_CHUNK_DIVISOR = 4, /* Chunks shrink by this factor under overload. */
+    JOBS_MAX = 256,            /* Further requests are refused with REFUSE_BUSY. */
+    SCANS_MAX = 2,             /* The concurrent scans. */
+    FILL_MS = 5,               /* The interval at which tokens are added while a request waits. */
+    CHUNKS_PER_SECOND_MIN = 8, /* A low rate limit makes chunks smaller rather than rarer. */
 };
 
 static void job_release(struct send_job *job)
 {
     buf_release(&job->from);
     dotset_release(&job->clock);
+    dotset_release(&job->held);
 }
 
 /* Discard a job's scan, so that the chunk is read again later. */
@@ -98,6 +96,18 @@ static void remove_jobs(struct transfers *transfers, uint16_t member, uint16_t p
     }
 }
 
+static bool range_is_valid(const struct transfers *transfers, uint16_t partition,
+                           const struct message_chunk_request *request)
+{
+    uint32_t first, end;
+
+    partition_slots(transfers->env, partition, &first, &end);
+    return transfer_cursor_is_valid(transfers, partition, request->after) &&
+           (request->slot_end == 0 ||
+            (request->slot_end <= end &&
+             request->slot_end > transfer_next_slot(transfers, partition, request->after)));
+}
+
 void transfer_send_on_request(struct transfers *transfers, uint16_t from,
                               const struct message *request)
 {
@@ -123,8 +133,7 @@ void transfer_send_on_request(struct transfers *transfers, uint16_t from,
         refuse(transfers, from, partition, request->request, REFUSE_BUSY);
         return;
     }
-    if (request->chunk_request.after.size > 0 &&
-        partition_of_key(env, request->chunk_request.after) != partition) {
+    if (!range_is_valid(transfers, partition, &request->chunk_request)) {
         return; /* No correct member sends this. */
     }
     /* The epoch is durable before the first chunk, which waits for all earlier writes. */
@@ -139,10 +148,13 @@ void transfer_send_on_request(struct transfers *transfers, uint16_t from,
     *job = (struct send_job){.member = from,
                              .partition = partition,
                              .request = request->request,
+                             .slot_end = request->chunk_request.slot_end,
                              .rebuilding = request->chunk_request.rebuilding,
                              .suspended = env->members[from].silent};
     buf_init(&job->from, SIZE_MAX);
-    dotset_init(&job->clock);
+    if (request->chunk_request.clock != NULL) {
+        dotset_copy(&job->held, &request->chunk_request.clock->clock);
+    }
     buf_put_bytes(&job->from, request->chunk_request.after);
     transfer_send_step(transfers);
 }
@@ -166,7 +178,6 @@ static void fill_tokens(struct transfers *transfers)
     uint64_t rate = env->options.transfer_bytes_per_second;
     uint64_t elapsed_ns = env->now.ns - MIN(transfers->sender.filled_ns, env->now.ns);
 
-    rate /= MIN(1 + env->requests_in_flight / SLOWDOWN_REQUESTS, (size_t)SLOWDOWN_MAX);
     elapsed_ns = MIN(elapsed_ns, 100000000U);
     transfers->sender.filled_ns = env->now.ns;
     int64_t tokens_max = (int64_t)MAX(rate / 10, (uint64_t)TRANSFER_CHUNK_BYTES);
@@ -206,11 +217,29 @@ static bool may_send_without_dots(struct transfers *transfers, const struct send
     return true;
 }
 
+/* Omit the values whose dots the requester has applied: it holds them, or has replaced them. Return
+ * their total size. */
+static size_t omit_held_values(const struct send_job *job, struct object *object)
+{
+    size_t size = 0;
+
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        struct version *version = &object->versions[i];
+        if (version->kind == VERSION_VALUE && (version->flags & VERSION_LARGE) == 0 &&
+            dotset_has(&job->held, version->dot)) {
+            size += version->payload.size;
+            version->payload = (struct bytes){NULL, 0};
+            version->payload_absent = true;
+        }
+    }
+    return size;
+}
+
 /* Decode scanned records into the chunk's keys, and return their size in bytes. Return 0 if a
  * record is unreadable, because omitting it would declare it deleted. A chunk with an empty dot set
  * declares nothing, and lists such a key without versions. */
-static size_t chunk_keys(struct transfers *transfers, const struct quorum_scanned *entries,
-                         size_t count, struct message *chunk)
+static size_t chunk_keys(struct transfers *transfers, const struct send_job *job,
+                         const struct quorum_scanned *entries, size_t count, struct message *chunk)
 {
     struct env *env = transfers->env;
     struct message_key *keys = ARENA_ARRAY(&env->step, struct message_key, count);
@@ -230,7 +259,8 @@ static size_t chunk_keys(struct transfers *transfers, const struct quorum_scanne
             return 0;
         }
         range_tombstone_apply(transfers->vnodes, entries[i].key, &object, false);
-        bytes += entries[i].key.size + entries[i].value.size;
+        size_t omitted = omit_held_values(job, &object);
+        bytes += entries[i].key.size + entries[i].value.size - MIN(omitted, entries[i].value.size);
         keys[chunk->chunk.keys_count++] = (struct message_key){
             .key = entries[i].key,
             .versions = object.versions,
@@ -303,19 +333,62 @@ static void job_send_when_durable(struct transfers *transfers, struct send_job *
     }
 }
 
+/* Set where a chunk ends. `all` means that it holds the rest of the requested range. */
+static void set_chunk_end(struct transfers *transfers, const struct send_job *job, bool all,
+                          struct message_chunk *chunk)
+{
+    uint32_t first, end;
+
+    partition_slots(transfers->env, job->partition, &first, &end);
+    if (!all) {
+        ASSERT(chunk->keys_count > 0);
+        chunk->last = chunk->keys[chunk->keys_count - 1].key;
+    } else if (job->slot_end < end) {
+        chunk->last = transfer_slot_cursor(transfers, job->slot_end - 1);
+    } else {
+        chunk->complete = true;
+    }
+}
+
+/* Return an empty response to a job, with the dot set `clock`, in the step's arena. */
+static struct message job_response(struct transfers *transfers, const struct send_job *job,
+                                   const struct message_clock *clock)
+{
+    uint8_t *watermark = arena_alloc(&transfers->env->step, RANK_SIZE);
+
+    rank_encode(gc_watermark_of(transfers->vnodes, job->partition), watermark);
+    return (struct message){.type = MESSAGE_CHUNK,
+                            .partition = job->partition,
+                            .request = job->request,
+                            .chunk.clock = clock,
+                            .chunk.watermark = {watermark, RANK_SIZE}};
+}
+
+/* Send the digests and the dot set, which are both in memory and so describe the same state. */
+static void job_send_digests(struct transfers *transfers, struct send_job *job)
+{
+    uint16_t partition = job->partition;
+    struct message_clock clock = {partition, transfers->vnodes->partitions[partition].clock};
+    struct message response = job_response(transfers, job, &clock);
+
+    ASSERT(job->slot_end == 0);
+    if (job->vnode_was_reset) {
+        refuse(transfers, job->member, partition, job->request, REFUSE_SYNCING);
+        return;
+    }
+    job->scan_id = TRANSFER_ID | ++transfers->id_last;
+    response.chunk.digests = digest_list(
+        transfers, partition, transfer_next_slot(transfers, partition, buf_bytes(&job->from)));
+    transfers->env->stats.transfer_bytes_sent += response.chunk.digests.size;
+    job_send_when_durable(transfers, job, &response);
+}
+
 /* Build a chunk from a scan's result and send it, or refuse the request if the range is corrupt. */
 static void job_send(struct transfers *transfers, struct send_job *job,
                      const struct quorum_scanned *entries, size_t count, bool more)
 {
     struct message_clock clock = {.partition = job->partition, .clock = job->clock};
-    uint8_t watermark[RANK_SIZE];
-    struct message chunk = {.type = MESSAGE_CHUNK,
-                            .partition = job->partition,
-                            .request = job->request,
-                            .chunk.clock = &clock,
-                            .chunk.watermark = {watermark, sizeof(watermark)}};
-
-    rank_encode(gc_watermark_of(transfers->vnodes, job->partition), watermark);
+    struct message chunk = job_response(transfers, job, &clock);
 
     ASSERT(job->clock_ready);
     ASSERT(!job->vnode_was_reset);
@@ -323,14 +396,14 @@ static void job_send(struct transfers *transfers, struct send_job *job,
     size_t end = transfer_chunk_end(transfers, entries, count, more), bytes = 0;
     if (clock.clock.count == 0 ||
         transfer_chunk_is_intact(transfers, job, entries, end, count, more)) {
-        bytes = chunk_keys(transfers, entries, end, &chunk);
+        bytes = chunk_keys(transfers, job, entries, end, &chunk);
     } else {
         vnodes_notify_suspect(transfers->vnodes, job->partition);
     }
     if (bytes == 0 && may_send_without_dots(transfers, job, entries, end)) {
         clock.clock.count = 0;
         chunk.chunk.keys_count = 0;
-        bytes = chunk_keys(transfers, entries, end, &chunk);
+        bytes = chunk_keys(transfers, job, entries, end, &chunk);
     }
     if (bytes == 0) {
         if (transfers->vnodes->handoffs[job->partition].keeps) {
@@ -344,11 +417,7 @@ static void job_send(struct transfers *transfers, struct send_job *job,
     if (MUTANT(chunk_live_vector)) {
         clock.clock = transfers->vnodes->partitions[job->partition].clock;
     }
-    chunk.chunk.complete = !more && end == count;
-    if (!chunk.chunk.complete) {
-        ASSERT(chunk.chunk.keys_count > 0);
-        chunk.chunk.last = chunk.chunk.keys[chunk.chunk.keys_count - 1].key;
-    }
+    set_chunk_end(transfers, job, !more && end == count, &chunk.chunk);
     transfers->sender.tokens -= (int64_t)bytes;
     transfers->sends.work = chunk.chunk.keys_count + bytes / 1024;
     transfers->env->stats.transfer_batches_sent++;
@@ -395,31 +464,36 @@ static void transfer_send_on_scan(void *context, uint64_t id, enum err err,
 static void job_scan(struct transfers *transfers, struct send_job *job)
 {
     struct env *env = transfers->env;
-    uint32_t partitions = env->options.partitions_count;
-    uint32_t first = slot_partition_first(job->partition, partitions);
-    uint32_t end = first + SLOTS_COUNT / partitions;
-    struct bytes from = key_at_slot(&env->step, first), to = {NULL, 0};
+    uint64_t share = env->options.transfer_bytes_per_second / CHUNKS_PER_SECOND_MIN;
+    struct scan_range range =
+        transfer_range(transfers, job->partition, buf_bytes(&job->from), job->slot_end);
 
     ASSERT(job->clock_ready);
     ASSERT(job->scan_id == 0);
-    if (job->from.size > 0) { /* Appending a zero byte gives the next possible key. */
-        uint8_t *next = arena_alloc_zero(&env->step, job->from.size + 1);
-        memcpy(next, job->from.data, job->from.size);
-        from = (struct bytes){next, job->from.size + 1};
-    }
-    if (end < SLOTS_COUNT) {
-        to = key_at_slot(&env->step, end);
-    }
+    ASSERT(job->slot_end > 0);
     job->scan_id = TRANSFER_ID | ++transfers->id_last;
     job->sequence = transfers->commit->sequence;
-    uint32_t keys = env->options.transfer_chunk_keys;
-    if (transfers->throttle.rest_ms >= THROTTLE_OVERLOAD_MS) {
-        /* Client requests wait while a chunk is built. */
-        keys = MAX(keys / OVERLOAD_CHUNK_DIVISOR, 1U);
-    }
     /* Read one extra key, which shows whether the last slot ends. */
-    range_scan(env, (struct scan_waiter){transfer_send_on_scan, transfers, job->scan_id},
-               (struct scan_range){from, to, keys + 1, TRANSFER_CHUNK_BYTES});
+    range.entries_max = transfer_keys_max(transfers) + 1;
+    range.bytes_max = (uint32_t)MIN(share + 1, (uint64_t)TRANSFER_CHUNK_BYTES);
+    range_scan(env, (struct scan_waiter){transfer_send_on_scan, transfers, job->scan_id}, range);
+}
+
+/* Respond to all waiting requests for digests. */
+static void answer_comparisons(struct transfers *transfers)
+{
+    for (size_t i = 0; i < transfers->sender.jobs_count;) {
+        struct send_job *job = &transfers->sender.jobs[i];
+        bool due = job->slot_end == 0 && job->scan_id == 0 && !job->suspended;
+        if (due) {
+            job_send_digests(transfers, job);
+        }
+        if (due && !job->awaits_durable) {
+            job_remove(transfers, i);
+        } else {
+            i++;
+        }
+    }
 }
 
 void transfer_send_step(struct transfers *transfers)
@@ -433,6 +507,7 @@ void transfer_send_step(struct transfers *transfers)
     if (summary_check_pending(transfers->summary)) {
         return;
     }
+    answer_comparisons(transfers);
     for (size_t i = 0; i < transfers->sender.jobs_count; i++) {
         scans +=
             transfers->sender.jobs[i].scan_id != 0 && !transfers->sender.jobs[i].awaits_durable;

@@ -102,8 +102,11 @@ static uint64_t source_score(const struct transfers *transfers, const struct tra
 
 void transfer_drop_sender(struct transfer *transfer)
 {
+    ASSERT(transfer->merge.chunk == NULL);
+    transfer_request_release(transfer);
     transfer->sender = QUORUM_MEMBER_NONE;
     transfer->sender_down_ns = 0;
+    transfer->slot_end = 0;
     transfer->needs_other_source = false;
     if (transfer->progress.reason != SYNC_TRUNCATED) {
         buf_clear(&transfer->progress.cursor);
@@ -118,7 +121,7 @@ bool transfer_choose_sender(struct transfers *transfers, struct transfer *transf
     uint64_t best = 0;
     uint16_t chosen = QUORUM_MEMBER_NONE;
 
-    ASSERT(transfer->chunk == NULL);
+    ASSERT(transfer->merge.chunk == NULL);
     for (unsigned i = 0; i < count; i++) {
         uint64_t score = source_score(transfers, transfer, i, replicas[i]);
         if (replicas[i] == transfer->sender && score > 0) {

@@ -3,15 +3,21 @@
 
 #include "base/mutant.h"
 #include "quorum/env/env.h"
+#include "quorum/env/placement.h"
 #include "quorum/vnode/commit.h"
 #include "quorum/vnode/handoff_state.h"
 #include "quorum/vnode/status.h"
 #include "quorum/vnode/store_discard.h"
 #include "quorum/vnode/vnodes.h"
+#include "ring/slot.h"
+
+#include <string.h>
 
 enum {
     RECORD_FORMAT = 1,
     RECORD_INTERVALS_MAX = 65536,
+    SLOT_CURSOR_SIZE = KEY_PREFIX_SIZE + 1,
+    KEYS_BUSY_MAX = 500, /* Client requests wait for about 1 ms while so many keys are encoded. */
 };
 
 static struct bytes record_name(struct arena *arena, uint16_t partition)
@@ -40,6 +46,7 @@ struct transfer *transfer_new(struct transfers *transfers, uint16_t partition,
     transfer->progress.reason = reason;
     transfer->sender = QUORUM_MEMBER_NONE;
     buf_init(&transfer->progress.cursor, SIZE_MAX);
+    buf_init(&transfer->request.after, SIZE_MAX);
     dotset_init(&transfer->progress.clock);
     dotset_init(&transfer->goal);
     (*count_of(transfers, reason))++;
@@ -58,21 +65,93 @@ void transfer_free(struct transfers *transfers, struct transfer *transfer)
     dotset_release(&transfer->progress.clock);
     dotset_release(&transfer->goal);
     transfer_chunk_release(transfer);
-    (void)map_remove(&transfers->by_id, transfer->request_id);
+    transfer_request_release(transfer);
+    buf_release(&transfer->request.after);
+    (void)map_remove(&transfers->by_id, transfer->request.id);
+    (void)map_remove(&transfers->by_id, transfer->scan_id);
     (*count_of(transfers, transfer->progress.reason))--;
     mem_free(transfer);
 }
 
 void transfer_chunk_release(struct transfer *transfer)
 {
-    if (transfer->chunk != NULL) {
-        arena_release(&transfer->arena);
-        mem_free(transfer->keys);
+    if (transfer->merge.chunk != NULL) {
+        arena_release(&transfer->merge.arena);
+        mem_free(transfer->merge.written);
     }
-    transfer->chunk = NULL;
-    transfer->keys = NULL;
-    transfer->keys_count = transfer->keys_capacity = transfer->at = 0;
-    transfer->scanning = transfer->scan_deferred = transfer->yielded = false;
+    transfer->merge = (struct chunk_merge){0};
+    transfer->scanning = transfer->scan_deferred = false;
+}
+
+void transfer_request_release(struct transfer *transfer)
+{
+    if (transfer->request.response != NULL) {
+        arena_release(&transfer->request.arena);
+    }
+    transfer->request.response = NULL;
+    transfer->request.awaited = false;
+}
+
+void transfer_renew_id(struct transfers *transfers, struct transfer *transfer, uint64_t *id)
+{
+    ASSERT(id == &transfer->request.id || id == &transfer->scan_id);
+    (void)map_remove(&transfers->by_id, *id);
+    *id = TRANSFER_ID | ++transfers->id_last;
+    (void)map_set(&transfers->by_id, *id, transfer);
+}
+
+/* No key has only bytes of 0xff after its slot, because the keys of database 255 have hash 0. */
+struct bytes transfer_slot_cursor(struct transfers *transfers, uint32_t slot)
+{
+    uint8_t *cursor = arena_alloc(&transfers->env->step, SLOT_CURSOR_SIZE);
+
+    ASSERT(slot < SLOTS_COUNT);
+    memset(cursor, 0xff, SLOT_CURSOR_SIZE);
+    be16_set(cursor, (uint16_t)slot);
+    return (struct bytes){cursor, SLOT_CURSOR_SIZE};
+}
+
+uint32_t transfer_next_slot(const struct transfers *transfers, uint16_t partition,
+                            struct bytes cursor)
+{
+    if (cursor.size == 0) {
+        return slot_partition_first(partition, transfers->env->options.partitions_count);
+    }
+    return key_slot(cursor) + (cursor.size == SLOT_CURSOR_SIZE ? 1U : 0U); /* Keys are longer. */
+}
+
+bool transfer_cursor_is_valid(const struct transfers *transfers, uint16_t partition,
+                              struct bytes cursor)
+{
+    return cursor.size == 0 ||
+           (key_has_slot(cursor) && partition_of_key(transfers->env, cursor) == partition);
+}
+
+struct scan_range transfer_range(struct transfers *transfers, uint16_t partition,
+                                 struct bytes cursor, uint32_t slot_end)
+{
+    struct arena *arena = &transfers->env->step;
+    struct scan_range range = {0};
+
+    ASSERT(slot_end <= SLOTS_COUNT);
+    if (cursor.size > 0) { /* Appending a zero byte gives the next possible key. */
+        uint8_t *next = arena_alloc_zero(arena, cursor.size + 1);
+        memcpy(next, cursor.data, cursor.size);
+        range.from = (struct bytes){next, cursor.size + 1};
+    } else {
+        range.from = key_at_slot(arena, transfer_next_slot(transfers, partition, cursor));
+    }
+    if (slot_end < SLOTS_COUNT) {
+        range.to = key_at_slot(arena, slot_end);
+    }
+    return range;
+}
+
+uint32_t transfer_keys_max(const struct transfers *transfers)
+{
+    uint32_t keys = transfers->env->options.transfer_chunk_keys;
+
+    return transfers->throttle.alone ? keys : MIN(keys, (uint32_t)KEYS_BUSY_MAX);
 }
 
 struct transfer *transfer_find(struct transfers *transfers, uint64_t request_id)
@@ -129,6 +208,8 @@ enum err transfer_recover(struct transfers *transfers, uint16_t partition, struc
     }
     size_t size = (size_t)reader_varint(&in);
     buf_put_bytes(&transfer->progress.cursor, reader_bytes(&in, size));
+    in.failed = in.failed || !transfer_cursor_is_valid(transfers, partition,
+                                                       buf_bytes(&transfer->progress.cursor));
     transfer->retry = size > 0; /* The next chunk may have been requested before the restart. */
     enum err err = in.failed ? ERR_MALFORMED : OK;
     if (err == OK) {

@@ -9,8 +9,8 @@
 #include "base/arena.h"
 #include "base/bytes.h"
 #include "base/err.h"
-#include "base/eta.h"
 #include "base/map.h"
+#include "quorum/env/range_scan.h"
 #include "quorum/env/throttle.h"
 #include "quorum/record/dotset.h"
 #include "quorum/record/replicas.h"
@@ -24,6 +24,7 @@ struct env;
 struct fence;
 struct health;
 struct message_chunk;
+struct message_key;
 struct orphan_set;
 struct quarantine;
 struct readiness;
@@ -45,6 +46,38 @@ struct slot_checksum {
     uint64_t last_key_hash; /* The hash of the last key that was sent. */
 };
 
+/* One key of the range that is being merged. */
+struct merge_entry {
+    struct bytes key;
+    const struct message_key *theirs; /* NULL: the chunk does not list the key. */
+    struct bytes record;              /* What the local scan has found; empty: nothing. */
+    bool changed;                     /* The key was written since, so `record` is stale. */
+};
+
+/* The chunk that is being merged (apply.h). All zero: there is none. */
+struct chunk_merge {
+    const struct message_chunk *chunk;
+    struct arena arena;          /* Holds the chunk, `entries` and the bytes of `written`. */
+    struct bytes until;          /* The last key to merge; empty: the end of the partition. */
+    struct merge_entry *entries; /* The keys of the chunk and of the local scan, in order. */
+    struct bytes *written;       /* The keys that were written meanwhile. They are merged last. */
+    uint32_t entries_count, written_count, written_capacity;
+    uint32_t at;     /* The next key to merge, counted through `entries` and then `written`. */
+    bool applying;   /* The write in progress is the transfer's own. */
+    bool yielded;    /* Keys remain, and the next step continues with them. */
+    bool prefetched; /* The following chunk has been requested. */
+};
+
+/* The latest request to the sender, until its response is taken up. */
+struct chunk_request {
+    uint64_t id;
+    struct buf after; /* The response applies when the cursor is here. */
+    bool for_digests;
+    bool awaited;                         /* No new request may be sent before the timeout. */
+    const struct message_chunk *response; /* NULL: it has not arrived. */
+    struct arena arena;                   /* Holds `response`. */
+};
+
 /* The transfer into one vnode. transfer_save writes the durable fields. */
 struct transfer {
     uint16_t partition;
@@ -60,27 +93,22 @@ struct transfer {
     uint64_t pushed_digests[QUORUM_REPLICAS_MAX]; /* Each replica's dot set at the last push. */
     uint64_t push_at_ns;                          /* When the next push is due. */
 
-    uint64_t request_id; /* The id of the latest chunk request or cleanup scan. */
-    bool awaiting_chunk; /* No new request may be sent before the timeout. */
+    struct chunk_request request;
     bool retry; /* The next request repeats an earlier one. For a cleanup: another pass is due. */
     uint64_t requested_ns;   /* When the latest request was sent, or the current wait began. */
     uint64_t sender_down_ns; /* When the sender became unavailable; 0: it is available. */
     uint32_t refused;        /* Bit i: source i has refused recently. */
 
-    /* The chunk that is being applied (apply.h). */
-    const struct message_chunk *chunk; /* NULL: there is none. */
-    struct arena arena;                /* Holds the chunk and the bytes of `keys`. */
-    bool needs_other_source;  /* SYNC_DRAINING: another leaving member must be read first. */
-    bool scanning;            /* The local keys of the chunk's range have not been read yet. */
-    bool scan_deferred;       /* That scan starts when the open batch closes. */
-    bool applying;            /* The write in progress is the transfer's own. */
-    bool yielded;             /* Keys remain, and the next step continues with them. */
-    struct bytes apply_until; /* The last key to merge; empty: the end of the partition. */
-    struct bytes *keys;       /* The keys to merge. */
-    uint32_t keys_count, keys_capacity;
-    uint32_t at;                  /* The index of the next key to merge. */
-    uint32_t initial_count;       /* The keys from this index on were written during the merge. */
-    uint64_t saved, saved_before; /* The last two batches that hold merged keys. */
+    /* The result of the last comparison with the sender (digest.h). */
+    uint32_t slot_end;  /* The keys before this slot must be copied; 0: there was no comparison. */
+    uint64_t cost_left; /* Of the differing slots. */
+
+    struct chunk_merge merge;
+    uint64_t scan_id;        /* The id of the latest local scan, and of the loads that follow it. */
+    bool scanning;           /* The local keys have not been read yet. */
+    bool scan_deferred;      /* That scan starts when the open batch closes. */
+    bool needs_other_source; /* SYNC_DRAINING: another leaving member must be read first. */
+    uint64_t saved, saved_before; /* The last two batches that hold merged keys or a cursor. */
 };
 
 /* Another member's request for one chunk, from its arrival until the chunk is sent. */
@@ -88,6 +116,8 @@ struct send_job {
     uint16_t member, partition;
     uint64_t request;
     struct buf from;     /* The chunk begins after this key; empty: at the first key. */
+    uint32_t slot_end;   /* The chunk ends before this slot. 0: the request is for digests. */
+    struct dotset held;  /* The requester needs no values of these dots. */
     struct dotset clock; /* The chunk's dot set. It is never newer than what the scan sees. */
     bool clock_ready;
     bool rebuilding;      /* The requester has discarded its own dot set. */
@@ -108,12 +138,21 @@ struct transfer_sender {
     uint64_t warned_ns; /* When a partition was last logged as impossible to send. */
 };
 
-/* The baseline for progress messages in the log. */
+/* The cost that had been merged at some time. */
+struct rate_sample {
+    uint64_t at_ns, cost;
+};
+
+/* The progress of all incoming transfers (estimate.h). */
 struct transfer_report {
     uint64_t began_ns; /* 0: no vnode is catching up. */
     uint64_t logged_ns;
     uint64_t bytes_before, keys_before; /* The statistics at `began_ns`. */
-    struct eta eta;                     /* Counts the vnodes that are catching up. */
+    uint64_t cost;                      /* Of all keys merged so far. */
+    uint64_t progress_ns;               /* When a transfer last advanced. */
+    struct rate_sample older, newer;    /* The rate is measured from `older`. */
+    uint64_t updated_ns;                /* When `eta_s` was computed. */
+    uint32_t eta_s;
 };
 
 /* All partition transfers of this node, in both directions. */
@@ -135,7 +174,7 @@ struct transfers {
 
     /* Receiving. */
     struct transfer **by_partition; /* Owned; NULL: the vnode has no transfer. */
-    struct map by_id;               /* By the id of the transfer's latest request or scan. */
+    struct map by_id;               /* By the ids of each transfer's latest request and scan. */
     uint64_t id_last;
     uint32_t syncing_count; /* The vnodes that catch up or are rebuilt. */
     uint32_t moving_count;  /* The vnodes that join, drain or are deleted. */
@@ -149,6 +188,7 @@ struct transfers {
     /* Both directions share one throttle, but neither waits for the other. */
     struct throttle throttle;
     struct throttle_work receives, sends;
+    uint64_t served; /* The requests served as a replica, as of the last tick. */
 };
 
 /* Restore a transfer from its durable record. Return ERR_UNSUPPORTED for an unknown format, and
@@ -171,6 +211,25 @@ void transfer_reset_vnode(struct transfers *transfers, uint16_t index);
 void transfer_save(struct transfers *transfers, const struct transfer *transfer);
 /* Free the chunk that is being applied, if there is one. */
 void transfer_chunk_release(struct transfer *transfer);
+/* Forget the latest request and free its response. A response that arrives later is ignored. */
+void transfer_request_release(struct transfer *transfer);
+/* Replace `*id`, the id of a transfer's request or scan, with a new one. */
+void transfer_renew_id(struct transfers *transfers, struct transfer *transfer, uint64_t *id);
+/* Return a cursor after all keys of `slot` and before those of the next one, in the step's
+ * arena. */
+struct bytes transfer_slot_cursor(struct transfers *transfers, uint32_t slot);
+/* Return the first slot of a partition that can have keys after `cursor`. */
+uint32_t transfer_next_slot(const struct transfers *transfers, uint16_t partition,
+                            struct bytes cursor);
+/* Return true if `cursor`, which may come from a peer, is empty or lies in the partition. */
+bool transfer_cursor_is_valid(const struct transfers *transfers, uint16_t partition,
+                              struct bytes cursor);
+/* Return the keys of a partition after `cursor` and before slot `slot_end`, without limits. The
+ * bounds are in the step's arena. */
+struct scan_range transfer_range(struct transfers *transfers, uint16_t partition,
+                                 struct bytes cursor, uint32_t slot_end);
+/* Return the most keys to read in one scan, which is less while the node has clients. */
+uint32_t transfer_keys_max(const struct transfers *transfers);
 /* Return the transfer whose latest request or scan has this id, or NULL. */
 struct transfer *transfer_find(struct transfers *transfers, uint64_t request_id);
 /* Delete the durable record of a vnode's transfer, in the open batch. */

@@ -60,19 +60,24 @@ static struct slot_checksum partial_checksum(const struct send_job *job,
     return follows ? *last : (struct slot_checksum){0};
 }
 
+bool transfer_copy_is_intact(const struct transfers *transfers, uint16_t partition)
+{
+    const struct partition_health *health = &transfers->health->partitions[partition];
+
+    return !health->corrupt && !health->unverified && health->loss == LOSS_NONE &&
+           health->since_ns == 0 && transfers->health->mismatch != partition;
+}
+
 bool transfer_chunk_is_intact(struct transfers *transfers, const struct send_job *job,
                               const struct quorum_scanned *entries, size_t end, size_t count,
                               bool more)
 {
-    const struct partition_health *health = &transfers->health->partitions[job->partition];
     uint32_t partitions = transfers->env->options.partitions_count;
     uint32_t slot = slot_partition_first(job->partition, partitions);
-    uint32_t slots_end = slot + SLOTS_COUNT / partitions;
     struct slot_checksum *last =
         &transfers->sender.sent[(job->member * 31U + job->partition) % SENT_CHECKSUMS];
     struct slot_checksum read = partial_checksum(job, last);
-    bool intact = !health->corrupt && !health->unverified && health->loss == LOSS_NONE &&
-                  health->since_ns == 0 && transfers->health->mismatch != job->partition;
+    bool intact = transfer_copy_is_intact(transfers, job->partition);
 
     ASSERT(end <= count);
     if (!summary_is_complete(transfers->summary) || MUTANT(transfer_trusts_disk)) {
@@ -84,7 +89,7 @@ bool transfer_chunk_is_intact(struct transfers *transfers, const struct send_job
             *last = read;
             last->last_key_hash = hash_xxh3(entries[end - 1].key);
         }
-        uint32_t unread = more ? slot : slots_end;
+        uint32_t unread = more ? slot : job->slot_end;
         uint32_t next = i < count ? key_slot(entries[i].key) : unread;
         for (; slot < next; slot++) {
             intact = intact && slot_is_intact(transfers, slot, &read);

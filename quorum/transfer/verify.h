@@ -17,3 +17,5 @@ size_t transfer_chunk_end(const struct transfers *transfers, const struct quorum
 bool transfer_chunk_is_intact(struct transfers *transfers, const struct send_job *job,
                               const struct quorum_scanned *entries, size_t end, size_t count,
                               bool more);
+/* Return false if the local copy of a partition is known or suspected to lack records. */
+bool transfer_copy_is_intact(const struct transfers *transfers, uint16_t partition);

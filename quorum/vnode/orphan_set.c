@@ -165,6 +165,24 @@ bool orphan_set_has_any(const struct orphan_set *orphans)
     return orphans->by_dot.count >= NOTES_MAX;
 }
 
+const bool *orphan_set_slots(const struct orphan_set *orphans, uint16_t partition)
+{
+    const struct dotset *clock = &orphans->vnodes->partitions[partition].clock;
+    uint32_t first, end;
+
+    partition_slots(orphans->env, partition, &first, &end);
+    bool *slots = arena_alloc_zero(&orphans->env->step, (end - first) * sizeof(*slots));
+    LIST_FOR (link, &orphans->notes) {
+        const struct note *note = CONTAINER_OF(link, struct note, link);
+        if (note->partition == partition && !note->compacts && !dotset_has(clock, note->dot)) {
+            uint16_t slot = key_slot((struct bytes){note->key, note->key_size});
+            ASSERT(slot - first < end - first);
+            slots[slot - first] = true;
+        }
+    }
+    return slots;
+}
+
 bool orphan_set_is_quiet(const struct orphan_set *orphans)
 {
     return orphans->env->now.ns - orphans->moved_ns >= (uint64_t)AFTER_MS * 1000000;

@@ -56,6 +56,9 @@ void orphan_set_retry(struct orphan_set *orphans);
 /* Return true if a recorded dot is still missing from its vnode's dot set, or if the set is
  * full. */
 bool orphan_set_has_any(const struct orphan_set *orphans);
+/* Return one flag per slot of a partition, in the step's arena: a recorded dot of that slot is
+ * still missing from the vnode's dot set. */
+const bool *orphan_set_slots(const struct orphan_set *orphans, uint16_t partition);
 /* Return true if the last orphan_set_retry was long enough ago that messages from a member's
  * earlier process have arrived or are lost. */
 bool orphan_set_is_quiet(const struct orphan_set *orphans);

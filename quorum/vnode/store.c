@@ -114,6 +114,31 @@ static void load_add_waiter(struct load *load, const struct load_waiter *templat
     load->last = &waiter->next;
 }
 
+/* Return a batch after which the disk has every write of `key` that bypassed the cache. */
+static uint64_t uncached_sequence(const struct store *store, struct bytes key)
+{
+    if (store->uncached_sequence <= store->commit->durable || MUTANT(read_overtakes_transfer)) {
+        return 0;
+    }
+    return MIN(store->uncached_sequence, store->summary->written[key_slot(key)]);
+}
+
+static void load_read(struct store *store, const struct load *load)
+{
+    const struct quorum_io *io = &store->env->options.io;
+
+    io->read(io->context, load->id, QUORUM_FAMILY_DATA, (struct bytes){load->key, load->key_size});
+}
+
+static void load_on_durable(void *context, const struct durable_waiter *waiter)
+{
+    struct store *store = context;
+    const struct load *load = map_get(&store->loads_by_id, waiter->id);
+
+    ASSERT(load != NULL);
+    load_read(store, load);
+}
+
 static void load_start(struct store *store, struct bytes key, const struct load_waiter *waiter)
 {
     struct env *env = store->env;
@@ -136,7 +161,15 @@ static void load_start(struct store *store, struct bytes key, const struct load_
     store->loads_count++;
     env->stats.records_read++;
     load_add_waiter(load, waiter);
-    env->options.io.read(env->options.io.context, load->id, QUORUM_FAMILY_DATA, key);
+    uint64_t sequence = uncached_sequence(store, key);
+    if (sequence <= store->commit->durable) {
+        load_read(store, load);
+        return;
+    }
+    /* A read now could miss the write, or reveal it before it is durable. */
+    commit_wait(
+        store->commit, sequence,
+        (struct durable_waiter){.on_durable = load_on_durable, .context = store, .id = load->id});
 }
 
 static void load_unlink(struct store *store, struct load *load)
@@ -247,8 +280,10 @@ static void count_change_under_range_tombstone(struct store *store, struct bytes
     summary_on_change(store->summary, key, &stored, object);
 }
 
-void store_save(struct store *store, struct bytes key, struct object *object,
-                const struct object *before)
+/* Do all of store_save except for the cache. Return the record, which is valid until the next
+ * call. */
+static struct bytes write_record(struct store *store, struct bytes key, struct object *object,
+                                 const struct object *before)
 {
     struct bytes record = {NULL, 0};
 
@@ -271,8 +306,33 @@ void store_save(struct store *store, struct bytes key, struct object *object,
     if (key_is_range_tombstone(key)) { /* Before cache_put, which may free the payloads. */
         store_save_range_tombstone(store, key, object, record);
     }
-    (void)cache_put(&store->cache, key, record, store->commit->sequence, store->commit->durable);
     commit_put(store->commit, QUORUM_FAMILY_DATA, key, record.size > 0 ? &record : NULL);
+    return record;
+}
+
+void store_save(struct store *store, struct bytes key, struct object *object,
+                const struct object *before)
+{
+    struct bytes record = write_record(store, key, object, before);
+
+    (void)cache_put(&store->cache, key, record, store->commit->sequence, store->commit->durable);
+}
+
+bool store_may_bypass_cache(struct store *store, struct bytes key)
+{
+    return store->vnodes->range_tombstones_count == 0 && !key_is_range_tombstone(key) &&
+           (store->loads_count == 0 || !store_is_loading(store, key) ||
+            MUTANT(transfer_overtakes_read)) &&
+           cache_find(&store->cache, key) == NULL;
+}
+
+void store_save_uncached(struct store *store, struct bytes key, struct object *object,
+                         const struct object *before)
+{
+    ASSERT(store->vnodes->range_tombstones_count == 0);
+    ASSERT(!key_is_range_tombstone(key));
+    store->uncached_sequence = store->commit->sequence;
+    (void)write_record(store, key, object, before);
 }
 
 void store_on_read(struct store *store, uint64_t id, enum err err, struct bytes record)
@@ -349,5 +409,6 @@ struct object store_stored_object(struct store *store, struct bytes key,
 
 void store_cache_scanned(struct store *store, struct bytes key, struct bytes record)
 {
-    (void)cache_put(&store->cache, key, record, 0, store->commit->durable);
+    (void)cache_put(&store->cache, key, record, uncached_sequence(store, key),
+                    store->commit->durable);
 }

@@ -3,7 +3,10 @@
  * An object is read or changed only while its record is in the cache. After a miss, the caller's
  * waiter runs once the record has been read, and the caller starts again. Concurrent loads of one
  * key share one disk read. Loaded objects live in the step's arena, and their payloads point into
- * the cache, so they are valid until the next save or disk read. */
+ * the cache, so they are valid until the next save or disk read.
+ *
+ * Partition transfers write past the cache (store_save_uncached). A disk read of such a record
+ * starts only when the write is durable. */
 #pragma once
 
 #include "base/arena.h"
@@ -58,6 +61,7 @@ struct store {
     struct map loads_by_id, loads_by_key;
     uint64_t load_next;
     size_t loads_count;
+    uint64_t uncached_sequence; /* The last batch with a write that bypassed the cache. */
 };
 
 /* Free all memory. Waiters are dropped without a callback. */
@@ -94,6 +98,13 @@ bool store_is_loading(struct store *store, struct bytes key);
  * remove implied tombstones from `object`. */
 void store_save(struct store *store, struct bytes key, struct object *object,
                 const struct object *before);
+/* Return true if store_save_uncached may write `key`: the key is neither cached nor being read, and
+ * no range tombstone exists. */
+bool store_may_bypass_cache(struct store *store, struct bytes key);
+/* Save like store_save, but without a cache entry. `before` is the stored object: the caller has
+ * read it with a range scan, and guarantees that the key has not changed since. */
+void store_save_uncached(struct store *store, struct bytes key, struct object *object,
+                         const struct object *before);
 /* Return the object of `key` as it is stored, without range tombstones applied, or `fallback` if
  * the record is not in the cache. The arrays are in the step's arena. */
 struct object store_stored_object(struct store *store, struct bytes key,

@@ -6,6 +6,7 @@
 #include "base/mutant.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
+#include "quorum/record/blob_ref.h"
 #include "quorum/vnode/commit.h"
 #include "quorum/vnode/sweep_schedule.h"
 #include "quorum/vnode/vnodes.h"
@@ -73,42 +74,86 @@ static uint64_t capped_expiry(int64_t expiry_ms)
     return expiry_ms == 0 ? 0 : (uint64_t)MIN(MAX(expiry_ms, 1), 1LL << 43);
 }
 
+uint64_t version_cost(const struct version *version)
+{
+    struct blob_ref ref;
+
+    if (version->payload_absent) {
+        return VERSION_COST + version->payload_size;
+    }
+    bool large = (version->flags & VERSION_LARGE) != 0 && version_blob(version, &ref);
+    return VERSION_COST + (large ? ref.size : version->payload.size);
+}
+
 struct content summary_checksum(struct bytes key, const struct object *object)
 {
     struct content content = {0};
-    uint64_t name = 0;
 
+    if (object_is_empty(object)) {
+        return content;
+    }
+    uint64_t name = hash_xxh3(key);
+    content.residual = object->residual_count > 0 ? name | 1 : 0;
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
-        if (version->kind == VERSION_TOMBSTONE || version->kind == VERSION_RANGE_TOMBSTONE) {
-            continue;
-        }
-        name = name == 0 ? hash_xxh3(key) : name;
         uint64_t parts[6] = {name,
                              version->dot.actor,
                              version->dot.counter,
                              version->timestamp,
                              (uint64_t)version->expiry_ms,
                              (uint64_t)version_kind_byte(version) << 8 | version->flags};
-        struct bytes head = {(const uint8_t *)parts, sizeof(parts)};
-        uint64_t hash = hash_seeded(version->payload, hash_xxh3(head));
+        uint64_t hash = hash_xxh3((struct bytes){(const uint8_t *)parts, sizeof(parts)});
+        content.cost += version_cost(version);
+        if (version->kind == VERSION_TOMBSTONE || version->kind == VERSION_RANGE_TOMBSTONE) {
+            content.tombstones += MUTANT(digest_omits_tombstones) ? 0 : hash;
+            continue;
+        }
+        hash = hash_seeded(version->payload, hash);
         content.all += hash;
         content.lasting += version->expiry_ms == 0 && !key_is_decision(key) ? hash : 0;
     }
     return content;
 }
 
+void content_add(struct content *sum, struct content content, int sign)
+{
+    uint64_t factor = (uint64_t)sign; /* Unsigned arithmetic wraps around. */
+
+    ASSERT(sign == 1 || sign == -1);
+    sum->all += factor * content.all;
+    sum->lasting += factor * content.lasting;
+    sum->tombstones += factor * content.tombstones;
+    sum->residual += factor * content.residual;
+    sum->cost += factor * content.cost;
+}
+
 static void add_checksum(struct summary *summary, struct bytes key, struct content content,
                          int sign)
 {
-    struct content *sum = &summary->sums[key_slot(key)];
-    uint64_t delta = sign > 0 ? content.all : 0 - content.all;
-
-    ASSERT(sign == 1 || sign == -1);
     ASSERT(key_slot(key) < SLOTS_COUNT);
-    sum->all += delta;
-    summary->sums_all += delta;
-    sum->lasting += sign > 0 ? content.lasting : 0 - content.lasting;
+    content_add(&summary->sums[key_slot(key)], content, sign);
+    summary->sums_all += (uint64_t)sign * content.all;
+}
+
+uint64_t summary_slot_digest(const struct summary *summary, uint32_t slot)
+{
+    ASSERT(slot < SLOTS_COUNT);
+    uint64_t sum = summary->sums[slot].all + summary->sums[slot].tombstones;
+
+    return summary->unreliable[slot] ? DIGEST_UNKNOWN : sum == 0 ? DIGEST_EMPTY : sum | 1;
+}
+
+bool summary_slot_has_residual(const struct summary *summary, uint32_t slot)
+{
+    ASSERT(slot < SLOTS_COUNT);
+    return summary->sums[slot].residual != 0;
+}
+
+uint64_t summary_slot_cost(const struct summary *summary, uint32_t slot)
+{
+    ASSERT(slot < SLOTS_COUNT);
+    /* Deleting a record that was never counted can take the sum below zero. */
+    return summary->sums[slot].cost <= INT64_MAX ? summary->sums[slot].cost : 0;
 }
 
 bool summary_slot_is_empty(const struct summary *summary, struct bytes key)
@@ -231,10 +276,8 @@ void summary_on_change(struct summary *summary, struct bytes key, const struct o
 
     summary->content += is.content.all - was.content.all;
     if (is_counted(summary, key)) {
-        if (was.live != is.live || was.end_ms != is.end_ms || was.content.all != is.content.all) {
-            count(summary, key, was, -1);
-            count(summary, key, is, 1);
-        }
+        count(summary, key, was, -1);
+        count(summary, key, is, 1);
     } else if (summary->schedule->next_ns == UINT64_MAX) {
         note_changed(summary, key, is);
     } /* Otherwise the first pass will read the new state. */

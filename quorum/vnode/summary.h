@@ -14,15 +14,24 @@ struct commit;
 struct env;
 struct object;
 struct sweep_schedule;
+struct version;
 struct vnodes;
 
 /* An order-independent checksum: the sum of the hashes of values and counters. `lasting` omits the
  * versions with a TTL, on which replicas with different wall clocks may disagree. It also omits
  * decisions: a late ballot stays on a replica that has collected the decision's tombstone, and not
- * on the others. */
+ * on the others. The remaining fields serve partition transfers. */
 struct content {
     uint64_t all, lasting;
+    uint64_t tombstones; /* The sum of the hashes of tombstones. */
+    uint64_t residual;   /* The sum of the hashes of the keys that have residual dots. */
+    uint64_t cost;       /* The sum of version_cost. */
 };
+
+/* The digests of a slot without a reliable checksum, and of a slot without versions. */
+enum { DIGEST_UNKNOWN = 0, DIGEST_EMPTY = 2 };
+/* Copying a version takes about as long as copying this many more bytes. */
+enum { VERSION_COST = 1024 };
 
 /* Live keys of one partition. */
 struct key_counts {
@@ -89,8 +98,19 @@ void summary_unhide(struct summary *summary, struct bytes key, const struct obje
 bool summary_is_empty(const struct summary *summary, uint16_t partition, uint8_t database);
 /* Record that the sweep has read the slots [slot, end) completely. */
 void summary_on_swept(struct summary *summary, uint32_t slot, uint32_t end);
-/* Return a record's contribution to the checksum of its slot. Tombstones contribute nothing. */
+/* Return a record's contribution to the checksum of its slot. */
 struct content summary_checksum(struct bytes key, const struct object *object);
+/* Add `content` to `sum` if `sign` is 1, and subtract it if `sign` is -1. */
+void content_add(struct content *sum, struct content content, int sign);
+/* Return the work of copying a version, in bytes: its value, even a large one, and VERSION_COST. */
+uint64_t version_cost(const struct version *version);
+/* Return a hash of all stored versions of a counted slot, including tombstones, or DIGEST_EMPTY or
+ * DIGEST_UNKNOWN. */
+uint64_t summary_slot_digest(const struct summary *summary, uint32_t slot);
+/* Return true if a record of the slot may have residual dots. */
+bool summary_slot_has_residual(const struct summary *summary, uint32_t slot);
+/* Return the sum of version_cost over a slot. It is approximate after a corruption. */
+uint64_t summary_slot_cost(const struct summary *summary, uint32_t slot);
 /* Prefetch the checksum of the key's slot into the CPU cache. The key need not be valid. */
 void summary_prefetch(const struct summary *summary, struct bytes key);
 /* Return true if the key's slot has no values and is known not to have lost any. */

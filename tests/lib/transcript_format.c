@@ -299,14 +299,30 @@ static void format_transfer(struct world *world, struct buf *out, const struct m
     } else if (message->type == MESSAGE_CHUNK_REQUEST && message->chunk_request.drained) {
         buf_printf(out, "all that you had is durable here");
     } else if (message->type == MESSAGE_CHUNK_REQUEST) {
-        buf_printf(out, "transfer: what do you hold%s%s?",
-                   message->chunk_request.after.size > 0 ? " behind " : "",
-                   message->chunk_request.after.size > 0
-                       ? format_key(world, message->chunk_request.after)
-                       : "");
+        struct bytes after = message->chunk_request.after;
+        struct key_parts parts;
+        buf_printf(out, "transfer: request %s",
+                   message->chunk_request.slot_end ? "keys" : "digests");
+        if (after.size > 0 && key_decode(after, &parts) == OK) {
+            buf_printf(out, " after %s", format_key(world, after));
+        } else if (after.size > 0) {
+            buf_printf(out, " after slot %u", key_slot(after));
+        }
+    } else if (message->chunk.digests.size > 0) {
+        buf_printf(out, "digests, as of");
+        format_clock(world, out, &message->chunk.clock->clock);
     } else {
-        buf_printf(out, "%u keys%s, as of", message->chunk.keys_count,
-                   message->chunk.complete ? ", the last" : "");
+        uint32_t omitted = 0;
+        for (uint32_t i = 0; i < message->chunk.keys_count; i++) {
+            for (uint32_t j = 0; j < message->chunk.keys[i].versions_count; j++) {
+                omitted += message->chunk.keys[i].versions[j].payload_absent;
+            }
+        }
+        buf_printf(out, "%u keys", message->chunk.keys_count);
+        if (omitted > 0) {
+            buf_printf(out, " (%u values omitted)", omitted);
+        }
+        buf_printf(out, "%s, as of", message->chunk.complete ? ", the last" : "");
         format_clock(world, out, &message->chunk.clock->clock);
     }
 }

@@ -334,6 +334,8 @@ static inline void fill_body(struct maker *maker, struct message *message)
         return;
     case MESSAGE_CHUNK_REQUEST:
         message->chunk_request.after = some_key(maker);
+        message->chunk_request.clock = some_clocks(maker, 1);
+        message->chunk_request.slot_end = (uint32_t)(number(maker) % 16385);
         message->chunk_request.drained = prng_chance(&maker->prng, 2);
         message->chunk_request.rebuilding = prng_chance(&maker->prng, 2);
         message->chunk_request.store_epoch = (uint32_t)number(maker);
@@ -341,6 +343,7 @@ static inline void fill_body(struct maker *maker, struct message *message)
     case MESSAGE_CHUNK:
         message->chunk.last = some_key(maker);
         message->chunk.watermark = some_bytes(maker, some(maker));
+        message->chunk.digests = some_bytes(maker, some(maker));
         message->chunk.clock = some_clocks(maker, 1);
         message->chunk.keys = some_keys(maker, &message->chunk.keys_count);
         message->chunk.complete = prng_chance(&maker->prng, 2);

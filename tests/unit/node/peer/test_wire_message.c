@@ -205,11 +205,15 @@ static bool body_equal(const struct message *a, const struct message *b)
         return bytes_equal(a->store_epochs.entries, b->store_epochs.entries);
     case MESSAGE_CHUNK_REQUEST:
         return bytes_equal(a->chunk_request.after, b->chunk_request.after) &&
+               clocks_equal(a->chunk_request.clock, b->chunk_request.clock,
+                            a->chunk_request.clock != NULL, b->chunk_request.clock != NULL) &&
+               a->chunk_request.slot_end == b->chunk_request.slot_end &&
                a->chunk_request.drained == b->chunk_request.drained &&
                a->chunk_request.rebuilding == b->chunk_request.rebuilding &&
                a->chunk_request.store_epoch == b->chunk_request.store_epoch;
     case MESSAGE_CHUNK:
         return bytes_equal(a->chunk.last, b->chunk.last) &&
+               bytes_equal(a->chunk.digests, b->chunk.digests) &&
                bytes_equal(a->chunk.watermark, b->chunk.watermark) &&
                clocks_equal(a->chunk.clock, b->chunk.clock, a->chunk.clock != NULL,
                             b->chunk.clock != NULL) &&

@@ -1,0 +1,32 @@
+/* quorum/transfer/digest.h - compares two copies of a partition slot by slot, without a disk read.
+ *
+ * Merging two identical states of a key changes nothing, whatever the dot sets are. So a transfer
+ * may pass over every slot in which both replicas hold the same versions, and still adopt the
+ * sender's dot set (skip_equal in model/partition_model.py). The receiver compares in the step in
+ * which it advances its cursor, so that no write can come between the two.
+ *
+ *     list   known_end u16 | entries, in ascending order
+ *     entry  slot u16 | digest u64 | cost u64
+ *
+ * The list omits empty slots. Slots from `known_end` on, and slots with DIGEST_UNKNOWN, never count
+ * as equal. vnode/summary.h defines digest and cost. */
+#pragma once
+
+#include "base/bytes.h"
+
+struct transfer;
+struct transfers;
+
+/* The result of a comparison. The slots before `first` are equal. */
+struct slot_difference {
+    uint32_t first, end; /* The next slots to copy; both are the partition's end if none remain. */
+    uint64_t cost;       /* Of all differing slots, including those after `end`. */
+};
+
+/* Return the list for this node's copy of a partition, from slot `first` on, in the step's
+ * arena. */
+struct bytes digest_list(struct transfers *transfers, uint16_t partition, uint32_t first);
+/* Compare another replica's list with the local slots after the transfer's cursor. A malformed list
+ * makes all slots differ. */
+struct slot_difference digest_compare(const struct transfers *transfers,
+                                      const struct transfer *transfer, struct bytes list);
