@@ -7,6 +7,7 @@
 #include "quorum/env/placement.h"
 #include "quorum/transfer/transfer.h"
 #include "quorum/transfer/verify.h"
+#include "quorum/vnode/health.h"
 #include "quorum/vnode/orphan_set.h"
 #include "quorum/vnode/quarantine.h"
 #include "quorum/vnode/summary.h"
@@ -15,16 +16,18 @@
 enum {
     HEADER_SIZE = 2,
     ENTRY_SIZE = 18,
-    /* Equal slots between two differing ones are copied too if they hold less than this fraction of
-     * a chunk, because another comparison would cost more. */
+    /* Equal slots next to a differing one are copied too if they hold less than this fraction of a
+     * chunk, because skipping them would cost more. */
     GAP_DIVISOR = 16,
 };
 
-/* Return true if the stored records are the visible ones: no range tombstone hides any. */
-static bool shows_stored_records(const struct transfers *transfers, uint16_t partition)
+/* Return true if the digests describe what a scan would return: all records are counted and
+ * readable, and no range tombstone hides any. */
+static bool digests_are_usable(const struct transfers *transfers, uint16_t partition)
 {
-    return transfers->vnodes->partitions[partition].range_tombstones_held == 0 &&
-           summary_is_complete(transfers->summary);
+    return summary_is_complete(transfers->summary) && transfers->quarantine->records.count == 0 &&
+           !transfers->health->file_corrupt &&
+           transfers->vnodes->partitions[partition].range_tombstones_held == 0;
 }
 
 struct bytes digest_list(struct transfers *transfers, uint16_t partition, uint32_t first)
@@ -37,7 +40,7 @@ struct bytes digest_list(struct transfers *transfers, uint16_t partition, uint32
     ASSERT(first >= begin);
     ASSERT(first <= end);
     bool known =
-        shows_stored_records(transfers, partition) && transfer_copy_is_intact(transfers, partition);
+        digests_are_usable(transfers, partition) && transfer_copy_is_intact(transfers, partition);
     /* A receiver learns of an orphan only when it merges the key. */
     const bool *has_orphan = orphan_set_slots(transfers->orphans, partition);
     buf_init(&list, SIZE_MAX);
@@ -59,13 +62,13 @@ struct bytes digest_list(struct transfers *transfers, uint16_t partition, uint32
     return copy;
 }
 
-/* Return true if the local digests describe records that are readable and need no rewriting. The
- * only replica reads every record, because a leaving member may hold the last intact copy. */
+/* Return false if every local record must be read. A corrupt vnode rewrites them all. The only
+ * replica looks for unreadable ones, of which a leaving member may hold the last intact copy. */
 static bool may_skip(const struct transfers *transfers, const struct transfer *transfer)
 {
-    return transfer->progress.reason != SYNC_CORRUPT && transfers->quarantine->records.count == 0 &&
+    return transfer->progress.reason != SYNC_CORRUPT &&
            placement_has_other_copy(transfers->env, transfer->partition) &&
-           shows_stored_records(transfers, transfer->partition);
+           digests_are_usable(transfers, transfer->partition);
 }
 
 struct slot_difference digest_compare(const struct transfers *transfers,
@@ -94,9 +97,11 @@ struct slot_difference digest_compare(const struct transfers *transfers,
                      (digest == summary_slot_digest(transfers->summary, slot) ||
                       (listed && MUTANT(transfer_skips_differing_slot)));
         at += listed ? ENTRY_SIZE : 0;
+        if (!equal && difference.first == end) {
+            difference.first = gap > gap_max ? slot : first;
+        }
         gap = equal ? gap + cost : 0;
         if (!equal) {
-            difference.first = MIN(difference.first, slot);
             difference.cost += cost;
             gap_begin = slot + 1;
         } else if (gap > gap_max) {

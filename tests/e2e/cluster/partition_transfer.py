@@ -2,8 +2,8 @@
 """Tests partition transfer to a node that was down for longer than its peers' logs cover.
 
 Both sender and receiver are killed during the transfer. Overwritten, deleted and expired values
-must not reappear, all replicas must converge, and each kill may repeat at most one chunk per
-partition in transfer.
+must not reappear, all replicas must converge, and each kill may repeat only the chunks in
+flight.
 """
 
 import os
@@ -102,7 +102,7 @@ def a_transfer_survives_kills_of_receiver_and_senders(cluster):
     output = wait_until(lambda: not is_syncing(receiver) and repair(receiver), "the partition transfer completes")
     check(output["transfer_batches_retried"] <= 2 * SENDERS * AT_ONCE,
           f"each kill repeats one chunk of each partition in progress, not {output['transfer_batches_retried']}")
-    check_equal(output["vnodes_ready"], PARTITIONS, "vnodes that count")
+    wait_until(lambda: (repair(receiver) or {}).get("vnodes_ready") == PARTITIONS, "all vnodes count")
     count("full_sync_kills", killed)
     count("full_sync_chunks_again", max(again, output["transfer_batches_retried"]))
 
@@ -123,10 +123,12 @@ def no_old_value_reappears(cluster):
 def all_replicas_converge(cluster):
     with cluster[2].connect(30) as connection:
         for key in (STAY + FRESH)[::SAMPLE]:
-            replicas = connection.explain(key)
-            first = replicas["n1"]
-            check(len(first) == 1 and all(versions == first for versions in replicas.values()),
-                  f"replicas of {key}: {replicas}")
+            # A vnode may catch up once more, with the writes that only the other peer had reported.
+            def agree(key=key):
+                replicas = connection.explain(key)
+                return len(replicas) == 3 and all(versions and len(versions) == 1 and versions == replicas["n1"]
+                                                  for versions in replicas.values())
+            wait_until(agree, lambda key=key: f"the replicas of {key} agree: {connection.explain(key)}")
         for key in (DELETED + EXPIRED)[::SAMPLE]:
             wait_until(lambda key=key: all(versions == [] for versions in
                                            connection.explain(key).values()),

@@ -42,6 +42,8 @@ KILLED_BY = {
     "stale_epoch_ack": "an_ack_from_a_replica_that_then_loses_its_disk",
     "restored_replica_skips_transfer": "an_older_store_does_not_know_its_partitions",
     "transfer_applies_late_write": "a_late_causal_write_is_no_sibling",
+    "transfer_skips_differing_slot": "each_value_is_sent_once",
+    "digest_omits_tombstones": "a_tombstone_alone_makes_a_slot_differ",
     "transfer_cursor_early": "a_delete_while_a_replica_leaves",
     "orphans_not_recorded": "a_rebuilding_node_shares_a_write_that_only_it_has",
     "counter_compacted_early": "a_sum_that_one_replica_knows_is_not_compacted",

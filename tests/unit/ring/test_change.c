@@ -19,7 +19,7 @@ static unsigned go_on(struct configuration *now, struct change_request request, 
 
     memset(members.live, true, sizeof(members.live));
     const struct change_facts facts = {
-        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, 0, NULL, {0}};
+        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, NULL, {0}};
     for (unsigned step = 0, idle = 0; idle < 20 && step < steps_max; step++) {
         struct configuration next;
         struct buf bytes;
@@ -108,7 +108,7 @@ TEST(rebalancing_ends_with_any_racks_and_weights)
     struct members members = {0};
     struct change_report reports[PARTITIONS] = {0};
     const struct change_facts facts = {
-        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, 0, NULL, {0}};
+        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, NULL, {0}};
     const struct change_request none = {.kind = CHANGE_NONE};
     struct prng prng;
 
@@ -126,7 +126,7 @@ TEST(a_balanced_table_does_not_change)
     struct members members = {0};
     struct change_report reports[PARTITIONS] = {0};
     const struct change_facts facts = {
-        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, 0, NULL, {0}};
+        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, NULL, {0}};
     const struct change_request none = {.kind = CHANGE_NONE};
 
     memset(members.live, true, sizeof(members.live));
@@ -202,7 +202,7 @@ static void go_on_without_drain(struct configuration *now, struct change_request
     struct members members = {0};
     struct change_report reports[PARTITIONS];
     const struct change_facts facts = {
-        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, dead, NULL, 0, NULL, {0}};
+        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, dead, NULL, NULL, {0}};
     struct configuration next;
 
     memset(members.live, true, sizeof(members.live));
@@ -244,7 +244,7 @@ TEST(a_joiner_that_leaves_receives_no_more_partitions)
     struct members members = {0};
     struct change_report reports[PARTITIONS] = {0};
     const struct change_facts facts = {
-        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, 0, NULL, {0}};
+        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, NULL, {0}};
     const struct change_request leave = wish_of(CHANGE_LEAVE, 4);
     struct configuration now, next;
     struct prng prng;
@@ -273,7 +273,7 @@ static enum member_status replaced_with(uint8_t r, uint8_t w)
     const struct change_report reports[PARTITIONS] = {0};
     const bool dead[CONFIGURATION_MEMBERS_MAX] = {false, true};
     const struct change_facts facts = {
-        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, dead, NULL, 0, NULL, {0}};
+        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, dead, NULL, NULL, {0}};
     struct change_request request = wish_of(CHANGE_JOIN, 6);
     struct configuration now, next;
 
@@ -306,7 +306,7 @@ static void go_on_without(struct configuration *now, struct change_request reque
     bool full[CONFIGURATION_MEMBERS_MAX] = {false};
     struct change_report reports[PARTITIONS];
     const struct change_facts facts = {
-        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, full, 0, NULL, {0}};
+        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, full, NULL, {0}};
     struct configuration next;
 
     memset(members.live, true, sizeof(members.live));
@@ -417,7 +417,7 @@ TEST(an_unreachable_joiner_gets_no_partition_and_no_vote)
     struct members members = {.live = {true, true, true, false}};
     struct change_report reports[PARTITIONS] = {0};
     const struct change_facts facts = {
-        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, 0, NULL, {0}};
+        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, NULL, {0}};
     const struct change_request request = wish_of(CHANGE_JOIN, 4), none = {.kind = CHANGE_NONE};
     struct configuration now, next, more;
     uint16_t voters[CONFIGURATION_VOTERS_MAX];
@@ -456,7 +456,7 @@ TEST(a_member_that_dies_while_joining_can_be_removed)
     struct members members = {.live = {true, true, true, true}};
     struct change_report reports[PARTITIONS] = {0};
     const struct change_facts facts = {
-        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, 0, NULL, {0}};
+        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, NULL, {0}};
     const struct change_request join = wish_of(CHANGE_JOIN, 4), remove = wish_of(CHANGE_REMOVE, 4);
     struct configuration now, next, more;
     struct prng prng;
@@ -482,7 +482,7 @@ TEST(the_limit_on_concurrent_moves_is_respected)
     struct members members = {.live = {true, true, true, true, true}};
     struct change_report reports[PARTITIONS] = {0};
     struct change_facts facts = {
-        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, 5, NULL, {0}};
+        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, NULL, {0}};
     const struct change_request join = wish_of(CHANGE_JOIN, 5), none = {.kind = CHANGE_NONE};
     struct configuration now, next;
     unsigned steps = 0;
@@ -492,36 +492,13 @@ TEST(the_limit_on_concurrent_moves_is_respected)
          request = &none) {
         configuration_release(&now);
         now = next;
-        ck_assert_uint_le(change_moving(&now), 5);
+        ck_assert_uint_le(change_moving(&now), PARTITIONS / 2);
         ck_assert_uint_lt(steps++, STEPS_MAX);
         memset(reports, 0xff, sizeof(reports)); /* Every catch-up and handoff completes at once. */
     }
     ck_assert_uint_eq(change_copies_left(&now), 0);
-    ck_assert_uint_ge(steps, PARTITIONS * 3 / 5 / 5);
+    ck_assert_uint_ge(steps, 4); /* Two rounds of two epochs. */
     configuration_release(&now);
-}
-
-/* Moves that wait for a dead replica may wait for days. */
-TEST(a_move_stalled_by_an_unreachable_member_blocks_no_other)
-{
-    struct members members = {.live = {true, true, true, true, true}};
-    struct change_report reports[PARTITIONS] = {0};
-    struct change_facts facts = {
-        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, 2, NULL, {0}};
-    const struct change_request join = wish_of(CHANGE_JOIN, 5), none = {.kind = CHANGE_NONE};
-    struct configuration now, next;
-
-    first(&now, 4, 3);
-    ck_assert(change_next(&now, &facts, &join, &next));
-    ck_assert_uint_eq(change_moving(&next), 2);
-    configuration_release(&now);
-    now = next;
-    ck_assert(!change_next(&now, &facts, &none, &next));
-    members.live[4] = false; /* The new replica. */
-    ck_assert(change_next(&now, &facts, &none, &next));
-    ck_assert_uint_gt(change_moving(&next), 2);
-    configuration_release(&now);
-    configuration_release(&next);
 }
 
 static void check_sets(const struct configuration *now, unsigned count, unsigned r, unsigned w)
@@ -664,9 +641,7 @@ TEST(only_a_conflicting_request_waits_for_the_current_change)
 
 UNIT_MAIN(
     of_two_concurrent_leaves_only_one_takes_the_spare_member,
-    the_limit_on_concurrent_moves_is_respected,
-    a_move_stalled_by_an_unreachable_member_blocks_no_other,
-    a_joiner_that_leaves_receives_no_more_partitions,
+    the_limit_on_concurrent_moves_is_respected, a_joiner_that_leaves_receives_no_more_partitions,
     a_leaving_member_with_a_full_disk_gets_no_handoff, the_last_replica_may_leave_during_a_handoff,
     no_move_waits_for_a_removed_member, only_a_conflicting_request_waits_for_the_current_change,
     no_move_starts_while_rebalancing_is_paused, a_change_that_is_cancelled_half_way_leaves_nothing,

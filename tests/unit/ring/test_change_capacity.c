@@ -17,7 +17,6 @@ static unsigned join_with_capacity(struct configuration *now, struct change_requ
                                        reports,
                                        NULL,
                                        NULL,
-                                       0,
                                        partitions_fit,
                                        {0}};
     struct configuration next;
@@ -63,39 +62,6 @@ TEST(a_full_member_gets_no_partition_until_it_has_space)
     configuration_release(&now);
 }
 
-/* Moves to the full member may wait for days. */
-TEST(a_full_member_does_not_block_other_moves)
-{
-    struct members members = {.live = {true, true, true, true, true}};
-    struct change_report reports[PARTITIONS] = {0};
-    uint32_t partitions_fit[CONFIGURATION_MEMBERS_MAX];
-    struct change_facts facts = {CONFIGURATION_MEMBERS_MAX,
-                                 members.live,
-                                 members.epochs,
-                                 reports,
-                                 NULL,
-                                 NULL,
-                                 2,
-                                 partitions_fit,
-                                 {0}};
-    const struct change_request join = wish_of(CHANGE_JOIN, 5), none = {.kind = CHANGE_NONE};
-    const struct change_request leave = wish_of(CHANGE_LEAVE, 1);
-    struct configuration now, next, more;
-
-    memset(partitions_fit, 0xff, sizeof(partitions_fit));
-    first(&now, 4, 2);
-    ck_assert(change_next(&now, &facts, &join, &next));
-    ck_assert_uint_eq(change_moving(&next), 2);
-    partitions_fit[4] = 0;
-    ck_assert(!change_next(&next, &facts, &none, &more));
-    ck_assert(change_next(&next, &facts, &leave, &more));
-    /* Most of the first member's partitions must move there too. */
-    ck_assert_uint_gt(change_moving(&more), 2);
-    configuration_release(&now);
-    configuration_release(&next);
-    configuration_release(&more);
-}
-
 /* Return the largest number of handoffs in progress at any member. */
 static unsigned handed_over_at_most(const struct configuration *now)
 {
@@ -117,7 +83,7 @@ TEST(handoffs_are_spread_over_all_members)
     struct members members = {.live = {true, true, true, true, true}};
     struct change_report reports[PARTITIONS] = {0};
     struct change_facts facts = {
-        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, 8, NULL, {0}};
+        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, NULL, {0}};
     struct change_request request = wish_of(CHANGE_JOIN, 5);
     struct configuration now, next;
     struct prng prng;
@@ -129,7 +95,7 @@ TEST(handoffs_are_spread_over_all_members)
             configuration_release(&now);
             now = next;
             memset(reports, 0, sizeof(reports));
-            ck_assert_uint_le(handed_over_at_most(&now), 3);
+            ck_assert_uint_le(handed_over_at_most(&now), PARTITIONS / 2 / 4 + 1);
         }
         request.kind = CHANGE_NONE;
         uint64_t p = prng_below(&prng, PARTITIONS);
@@ -139,5 +105,4 @@ TEST(handoffs_are_spread_over_all_members)
     configuration_release(&now);
 }
 
-UNIT_MAIN(a_full_member_gets_no_partition_until_it_has_space, handoffs_are_spread_over_all_members,
-          a_full_member_does_not_block_other_moves)
+UNIT_MAIN(a_full_member_gets_no_partition_until_it_has_space, handoffs_are_spread_over_all_members)
