@@ -146,6 +146,7 @@
     X(chunk_early_vector, "the version vector is merged only after the last chunk")                \
     X(chunk_discarded_vector, "a chunk is void if a rebuild began during its scan")                \
     X(transfer_skips_differing_slot, "a transfer skips only slots whose digests are equal")        \
+    X(drain_ignores_orphans, "a leaving member reports the dots that it only stores")              \
     X(digest_omits_tombstones, "the digest of a slot includes its tombstones")                     \
     X(transfer_overwrites_live_write, "a transfer reads a key again that a client has written")    \
     X(read_overtakes_transfer, "a disk read waits for a transfer's write of the key")              \

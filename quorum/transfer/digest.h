@@ -5,11 +5,15 @@
  * sender's dot set (skip_equal in model/partition_model.py). The receiver compares in the step in
  * which it advances its cursor, so that no write can come between the two.
  *
- *     list   known_end u16 | entries, in ascending order
+ * A leaving member receives no more writes, so its slots soon differ from those of the replicas. A
+ * replica therefore also passes over all of them if it has applied every dot that the member has
+ * applied or stores.
+ *
+ *     list   usable u8 | those dots (record/dotset.h) | entries, in ascending order
  *     entry  slot u16 | digest u64 | cost u64
  *
- * The list omits empty slots. Slots from `known_end` on, and slots with DIGEST_UNKNOWN, never count
- * as equal. vnode/summary.h defines digest and cost. */
+ * The list omits empty slots. No slot counts as equal if `usable` is 0, and neither does one with
+ * DIGEST_UNKNOWN. vnode/summary.h defines digest and cost. */
 #pragma once
 
 #include "base/bytes.h"

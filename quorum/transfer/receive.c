@@ -40,7 +40,7 @@
 #include "quorum/vnode/vnodes.h"
 
 enum {
-    COPIES_MAX = 4,             /* The partitions whose keys are copied or deleted concurrently. */
+    COPIES_MAX = 16,            /* The partitions whose keys are copied or deleted concurrently. */
     COMPARISONS_MAX = 32,       /* The requests for digests that may be in flight. */
     STEP_MS = 50,               /* The polling interval while any transfer exists. */
     REQUEST_TIMEOUT_MS = 10000, /* Long, because a throttled sender responds late. */

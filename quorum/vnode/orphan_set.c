@@ -125,30 +125,40 @@ static bool needs_compaction(const struct orphan_set *orphans, const struct obje
     return counts && counted;
 }
 
+/* Record one dot of a stored record, unless the vnode has applied it. */
+static void note_if_unknown(struct orphan_set *orphans, uint16_t index, struct bytes key,
+                            struct dot dot, const struct dotset *theirs)
+{
+    struct vnode *vnode = &orphans->vnodes->partitions[index];
+
+    if (dotset_has(&vnode->clock, dot)) {
+        return;
+    }
+    vnode_note_stored(vnode, dot);
+    /* During a transfer the dot set is incomplete. The transfer records orphans itself. */
+    if (theirs != NULL ? !dotset_has(theirs, dot) : vnode->sync == NULL) {
+        note_dot(orphans, index, key, dot, false);
+    }
+}
+
 void orphan_set_note(struct orphan_set *orphans, struct bytes key, const struct object *object,
                      const struct dotset *theirs)
 {
     uint16_t index = partition_of_key(orphans->env, key);
-    const struct dotset *clock = &orphans->vnodes->partitions[index].clock;
+    struct vnode *vnode = &orphans->vnodes->partitions[index];
+    struct dot earlier;
 
-    if (theirs == NULL && orphans->vnodes->partitions[index].sync != NULL) {
-        return; /* The dot set is incomplete. The transfer records orphans itself. */
-    }
     for (uint32_t i = 0; i < object->versions_count; i++) {
-        struct dot dot = object->versions[i].dot;
-        bool implied = (object->versions[i].flags & VERSION_IMPLIED) != 0;
-        if (!implied && !dotset_has(clock, dot) && (theirs == NULL || !dotset_has(theirs, dot))) {
-            note_dot(orphans, index, key, dot, false);
+        if ((object->versions[i].flags & VERSION_IMPLIED) == 0) {
+            note_if_unknown(orphans, index, key, object->versions[i].dot, theirs);
+        } else {
+            vnode_note_stored(vnode, object->versions[i].dot);
         }
     }
     for (uint32_t i = 0; i < object->residual_count; i++) {
-        struct dot dot = object->residual[i];
-        if (!dotset_has(clock, dot) && (theirs == NULL || !dotset_has(theirs, dot))) {
-            note_dot(orphans, index, key, dot, false);
-        }
+        note_if_unknown(orphans, index, key, object->residual[i], theirs);
     }
-    struct dot earlier;
-    if (needs_compaction(orphans, object, &earlier)) {
+    if ((theirs != NULL || vnode->sync == NULL) && needs_compaction(orphans, object, &earlier)) {
         note_dot(orphans, index, key, earlier, true);
     }
 }

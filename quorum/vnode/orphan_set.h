@@ -48,7 +48,8 @@ void orphan_set_init(struct orphan_set *orphans, struct vnodes *vnodes);
 /* Free all entries. */
 void orphan_set_release(struct orphan_set *orphans);
 /* Record the dots of `object` that neither the vnode's dot set nor `theirs` contains, and counters
- * that need compaction. If `theirs` is NULL, nothing is recorded during a partition transfer. */
+ * that need compaction. If `theirs` is NULL, nothing is recorded during a partition transfer. In
+ * any case, dots outside the dot set are passed to vnode_note_stored. */
 void orphan_set_note(struct orphan_set *orphans, struct bytes key, const struct object *object,
                      const struct dotset *theirs);
 /* Reset the backoff of all entries, because the available replicas have changed. */

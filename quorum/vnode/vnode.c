@@ -19,6 +19,7 @@ void vnode_init(struct vnode *vnode)
 void vnode_release(struct vnode *vnode)
 {
     dotset_release(&vnode->clock);
+    dotset_release(&vnode->stored);
     dotlog_release(&vnode->log);
     for (unsigned i = 0; i < VNODE_REPLICAS_MAX; i++) {
         dotset_release(&vnode->reports[i]);
@@ -349,6 +350,15 @@ void vnode_note_tombstone(struct vnode *vnode, struct bytes key, bool fresh)
     buf_put_bytes(&vnode->tombstones, key);
     vnode->tombstones_count++;
     vnode->tombstones_due = vnode->tombstones_due || fresh;
+}
+
+/* All earlier dots of the actor are added too, which keeps the set at one interval per actor. */
+void vnode_note_stored(struct vnode *vnode, struct dot dot)
+{
+    ASSERT(dot.counter > 0);
+    if (!dotset_has(&vnode->stored, dot) && !MUTANT(drain_ignores_orphans)) {
+        dotset_add_interval(&vnode->stored, (struct dotset_interval){dot.actor, 1, dot.counter});
+    }
 }
 
 void vnode_mark_changed(struct vnode *vnode)

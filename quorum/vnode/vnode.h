@@ -37,6 +37,9 @@ struct range_tombstone {
 struct vnode {
     struct dotset clock; /* The version vector: all writes applied here. */
     struct dot issued;   /* Our last dot before `clock` was reset. */
+    /* With `clock`, a superset of the dots that stored records name. It is complete once the first
+     * pass after the start has ended. */
+    struct dotset stored;
     struct dotlog log;
     struct dotset reports[VNODE_REPLICAS_MAX]; /* By replica index. */
     bool report_valid[VNODE_REPLICAS_MAX];
@@ -113,6 +116,8 @@ bool vnode_collect_tombstones(const struct vnode *vnode, struct object *object,
 /* Queue a key for tombstone GC. `fresh` means that GC has not examined it since the last report. */
 void vnode_note_tombstone(struct vnode *vnode, struct bytes key, bool fresh);
 
+/* Record that a stored record names `dot`, which the dot set lacks. */
+void vnode_note_stored(struct vnode *vnode, struct dot dot);
 /* Record that the dot set or the status has changed, so that the other replicas are sent it. */
 void vnode_mark_changed(struct vnode *vnode);
 /* Add `dots` to the dot set, without scheduling a checkpoint or tombstone GC. */

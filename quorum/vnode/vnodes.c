@@ -246,6 +246,7 @@ void vnode_reset(struct vnodes *vnodes, uint16_t index)
 {
     struct vnode *partition = &vnodes->partitions[index];
 
+    dotset_join(&partition->stored, &partition->clock); /* The records stay. */
     dotset_release(&partition->clock);
     dotlog_clear(&partition->log, &vnodes->segments);
     ASSERT(partition->log.count == 0);

@@ -78,8 +78,6 @@ static const enum profile PROFILES[TABLE_SIZE] = {
     [MUTANT_chunk_live_vector] = PROFILE_LOGS,
     [MUTANT_chunk_early_vector] = PROFILE_LOGS,
     [MUTANT_transfer_skips_local_keys] = PROFILE_STALE_DISK,
-    [MUTANT_transfer_skips_differing_slot] = PROFILE_LOGS,
-    [MUTANT_digest_omits_tombstones] = PROFILE_HANDOFF,
     [MUTANT_transfer_overwrites_live_write] = PROFILE_HANDOFF,
     [MUTANT_read_overtakes_transfer] = PROFILE_HANDOFF,
     [MUTANT_transfer_applies_late_write] = PROFILE_LOGS,
@@ -242,6 +240,9 @@ static const bool HAS_TRANSCRIPT[TABLE_SIZE] = {
     [MUTANT_chunk_repair_loops] = true,
     [MUTANT_startup_checksum_ignored] = true,
     [MUTANT_checkpoint_unsynced] = true,
+    [MUTANT_transfer_skips_differing_slot] = true,
+    [MUTANT_digest_omits_tombstones] = true,
+    [MUTANT_drain_ignores_orphans] = true,
 };
 
 /* The search for a seed that kills one mutant. The child writes it, and the parent reads it after

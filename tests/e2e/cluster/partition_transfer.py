@@ -16,8 +16,7 @@ from cluster import (Cluster, arguments, check, check_equal, count, main, run_cl
 KEYS = 4000
 SAMPLE = 13        # Every 13th key is compared across replicas.
 PARTITIONS = 16
-AT_ONCE = 4        # Concurrent transfers per receiver (quorum/transfer/receive.c).
-SENDERS = 2        # Transfers from a dead sender wait while others start.
+CHUNKS = 4         # The chunks that arrive between two kills.
 KILLS = 3          # Kills of the receiver, and equally many of a sender.
 OPTIONS = {"partitions": PARTITIONS, "log-partition-max-bytes": "4kb", "transfer-chunk-keys": 20,
            "transfer-bytes-per-second": "64kb", "cache-bytes": "1mb"}
@@ -90,7 +89,7 @@ def a_transfer_survives_kills_of_receiver_and_senders(cluster):
 
             def goes_on(before=before):
                 output = repair(receiver)
-                return output is not None and output["transfer_batches_received"] > before + AT_ONCE
+                return output is not None and output["transfer_batches_received"] > before + CHUNKS
             wait_until(goes_on, "chunks come")
             again = max(again, repair(receiver)["transfer_batches_retried"])
             victim.kill()
@@ -100,7 +99,7 @@ def a_transfer_survives_kills_of_receiver_and_senders(cluster):
             killed += 1
     # The counter was reset at the receiver's last restart, and a sender was killed after that.
     output = wait_until(lambda: not is_syncing(receiver) and repair(receiver), "the partition transfer completes")
-    check(output["transfer_batches_retried"] <= 2 * SENDERS * AT_ONCE,
+    check(output["transfer_batches_retried"] <= 2 * PARTITIONS,
           f"each kill repeats one chunk of each partition in progress, not {output['transfer_batches_retried']}")
     wait_until(lambda: (repair(receiver) or {}).get("vnodes_ready") == PARTITIONS, "all vnodes count")
     count("full_sync_kills", killed)

@@ -44,6 +44,7 @@ KILLED_BY = {
     "transfer_applies_late_write": "a_late_causal_write_is_no_sibling",
     "transfer_skips_differing_slot": "each_value_is_sent_once",
     "digest_omits_tombstones": "a_tombstone_alone_makes_a_slot_differ",
+    "drain_ignores_orphans": "a_leaving_replica_hands_over_a_repaired_value",
     "transfer_cursor_early": "a_delete_while_a_replica_leaves",
     "orphans_not_recorded": "a_rebuilding_node_shares_a_write_that_only_it_has",
     "counter_compacted_early": "a_sum_that_one_replica_knows_is_not_compacted",
