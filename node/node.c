@@ -59,6 +59,7 @@ static void tick(struct node *node)
     liveness_on_tick(&node->liveness);
     peer_record_on_tick(&node->records);
     durability_on_tick(&node->durability);
+    user_sync_on_tick(&node->user_sync);
     clients_set_peer_notify_events(node->clients, heartbeat_keyspace_events(&node->heartbeat));
     if (node->env.state == NODE_BOOTSTRAPPING || node->env.state == NODE_SERVING) {
         tick_configuration(node);
@@ -119,6 +120,7 @@ static void on_durable(struct node *node, uint64_t sequence)
     topology_on_durable(&node->topology, sequence);
     actor_gc_on_durable(&node->actor_gc, sequence);
     paxos_on_durable(&node->paxos, sequence);
+    user_sync_on_durable(&node->user_sync, sequence);
     startup_on_durable(node, sequence);
     bootstrap_on_durable(&node->bootstrap, sequence);
     shutdown_on_durable(node, sequence);
@@ -144,7 +146,11 @@ static void on_scan(struct node *node, const struct event_disk_scan *scan)
 
 static void on_stats(struct node *node, const struct shell_stats *stats)
 {
+    uint64_t budget = node->env.options.cache_bytes;
+
     node->env.shell = *stats;
+    /* The record cache gets what the block cache leaves of the budget, and at least half. */
+    quorum_set_cache_bytes(node->env.quorum, budget - MIN(stats->storage.cache_bytes, budget / 2));
     capacity_on_stats(&node->capacity);
     disk_space_on_stats(&node->disk_space);
 }

@@ -1,5 +1,6 @@
 /* node/cli/main.c - the entry point of the `ringfort` program, with the table of subcommands and
  * their help. */
+#include "node/cli/bench.h"
 #include "node/cli/demo.h"
 #include "node/cli/join.h"
 #include "node/cli/members.h"
@@ -7,10 +8,12 @@
 #include "node/cli/repair.h"
 #include "node/cli/server.h"
 #include "node/cli/status.h"
+#include "node/cli/target.h"
 #include "node/command/admin/help.h"
 #include "node/command/table.h"
 #include "node/config/options.h"
 #include "node/config/parse.h"
+#include "node/info/prometheus.h"
 #include "node/io/config_file.h"
 
 #include <fcntl.h>
@@ -41,9 +44,8 @@ static const struct subcommand SUBCOMMANDS[] = {
      "other options are passed to every node; see `ringfort help server`. Ctrl-C stops all nodes."},
     {"status", status_main, "status [-h HOST] [-p PORT] [--json] [--wait [SECONDS]]",
      "Show the state of the cluster as one node sees it.",
-     "Queries the node at HOST (default 127.0.0.1) and PORT (default 6379). If the node requires a "
-     "password, put it in the environment variable REDISCLI_AUTH or use --password-file FILE. "
-     "RINGFORT_USER selects an ACL user.\n"
+     "Queries the node at HOST (default 127.0.0.1) and PORT (default 6379). `ringfort --help` "
+     "lists the flags for TLS and for logging in.\n"
      "The exit status is 0 if the node is ready and every partition has a quorum, 3 if not, and 1 "
      "if the node returned no status. A node is ready when it has caught up with its peers and "
      "counts in the quorums of all its partitions.\n"
@@ -67,6 +69,20 @@ static const struct subcommand SUBCOMMANDS[] = {
      "is no other replica, --rebuild discards the records that cannot be read.\n"
      "If a replica is down, the comparison waits for it for up to a minute. The exit status is 0 "
      "if all replicas are identical afterwards."},
+    {"bench", bench_main, "bench [-h HOST] [-p PORT] [--rate N] [--duration SECONDS] [OPTION ...]",
+     "Generate load, and measure throughput and latency.",
+     "Sends GETs and SETs to a node or a Redis server, or to each of --nodes HOST:PORT,... Every "
+     "key starts with --prefix (default ringfort-bench:). --preload first writes every key, "
+     "--preload-from N starts at key number N, and --cleanup deletes the keys at the end.\n"
+     "Workload: --reads PERCENT (default 50), --keys N (100000), --value-size BYTES (100), and "
+     "--distribution uniform or zipf, with --zipf-exponent X (0.99). --command 'HSET __key__ "
+     "__number__ __value__' sends that command instead; the word ; separates several commands.\n"
+     "Load: each of --connections N (50) sends --pipeline N (1) requests and waits for the "
+     "replies. With --rate N, requests are sent at N per second regardless of the replies, and "
+     "latency counts from the time when a request was due.\n"
+     "The run ends after --duration SECONDS (10), after --requests N, or on Ctrl-C. A connection "
+     "is closed if a reply takes longer than --timeout SECONDS (10). --json prints the results as "
+     "JSON, and --quiet hides the progress. The exit status is 1 if any request failed."},
     {"join", join_main, "join HOST:PORT[,HOST:PORT...] [--plan] [-c FILE] [--KEY VALUE ...]",
      "Run a node that joins a running cluster.",
      "Runs one node, like `ringfort server --join HOST:PORT`. HOST:PORT is the client address of "
@@ -166,11 +182,19 @@ static void print_help(void)
     }
     printf("  ringfort help SUBCOMMAND\n"
            "      Show the details of a subcommand.\n"
-           "  ringfort help commands|config [--markdown]\n"
-           "      List the Redis commands, or the options.\n"
+           "  ringfort help commands|config|metrics [--markdown]\n"
+           "      List the Redis commands, the options, or the Prometheus metrics.\n"
            "  ringfort --version\n\n"
-           "Subcommands that query a node read its password from --password-file FILE or\n"
-           "from the environment variable REDISCLI_AUTH.\n"
+           "Every subcommand that connects to a node takes these flags, or the environment\n"
+           "variables beside them:\n"
+           "  --user NAME            RINGFORT_USER      The ACL user.\n"
+           "  --password-file FILE   RINGFORT_PASSWORD  The password; also REDISCLI_AUTH.\n"
+           "  --tls                  RINGFORT_TLS       Connect with TLS.\n"
+           "  --cacert FILE          RINGFORT_CACERT    The authorities to trust.\n"
+           "  --cert FILE            RINGFORT_CERT      The client certificate.\n"
+           "  --key FILE             RINGFORT_KEY       Its private key.\n"
+           "  --sni NAME             RINGFORT_SNI       The name in the node's certificate.\n"
+           "  --insecure             RINGFORT_INSECURE  Do not verify that certificate.\n\n"
            "Exit status: 0 success, 1 failure, 2 bad usage, 3 not ready (status only).\n");
 }
 
@@ -223,7 +247,7 @@ static int print_subcommand(const struct subcommand *subcommand)
     return 0;
 }
 
-/* Run `ringfort help commands|config [--markdown]`. */
+/* Run `ringfort help commands|config|metrics [--markdown]`. */
 static int print_reference(int count, char **arguments)
 {
     bool markdown = count == 2 && strcmp(arguments[1], "--markdown") == 0;
@@ -236,6 +260,8 @@ static int print_reference(int count, char **arguments)
     buf_init(&text, SIZE_MAX);
     if (strcmp(arguments[0], "commands") == 0) {
         help_command_reference(&COMMAND_TABLE, &text, markdown);
+    } else if (strcmp(arguments[0], "metrics") == 0) {
+        prometheus_put_reference(&text, markdown);
     } else if (markdown) {
         help_config_reference(&text);
     } else {
@@ -256,7 +282,8 @@ static int help_main(int count, char **arguments)
         print_help();
         return 0;
     }
-    if (strcmp(arguments[0], "commands") == 0 || strcmp(arguments[0], "config") == 0) {
+    if (strcmp(arguments[0], "commands") == 0 || strcmp(arguments[0], "config") == 0 ||
+        strcmp(arguments[0], "metrics") == 0) {
         return print_reference(count, arguments);
     }
     const struct subcommand *subcommand = subcommand_find(arguments[0]);
@@ -275,35 +302,6 @@ static void keep_standard_files(void)
     if (file >= 0) {
         close(file);
     }
-}
-
-/* Remove `--password-file FILE` from the arguments, and put the password into REDISCLI_AUTH for
- * target_connect(). Return false after printing an error. */
-static bool take_password_file(const struct subcommand *subcommand, int *count, char **arguments)
-{
-    char password[OPTIONS_TEXT_MAX];
-    struct buf error;
-    int at = 0;
-
-    while (at < *count - 1 && strcmp(arguments[at], "--password-file") != 0) {
-        at++;
-    }
-    if (at >= *count - 1) {
-        return true;
-    }
-    buf_init(&error, 8192);
-    bool is_ok =
-        config_file_read_password("--password-file", arguments[at + 1], password, &error) == OK;
-    if (is_ok) {
-        setenv("REDISCLI_AUTH", password, 1);
-        *count -= 2;
-        memmove(arguments + at, arguments + at + 2, (size_t)(*count - at + 1) * sizeof(*arguments));
-    } else {
-        fprintf(stderr, "ringfort %s: %.*s\n", subcommand->name, (int)error.size,
-                (const char *)error.data);
-    }
-    buf_release(&error);
-    return is_ok;
 }
 
 /* Return false after printing an error if an argument looks like a password option. The error for
@@ -331,8 +329,8 @@ static int run_subcommand(const struct subcommand *subcommand, int count, char *
         strstr(subcommand->usage, "--KEY VALUE") != NULL; /* Nodes use requirepass-file. */
     struct arena arena;
 
-    if (!runs_node && (!take_password_file(subcommand, &count, arguments) ||
-                       !check_no_password(subcommand, count, arguments))) {
+    if (!target_take_flags(subcommand->name, &count, arguments) ||
+        (!runs_node && !check_no_password(subcommand, count, arguments))) {
         return 2;
     }
     arena_init(&arena, 1024);

@@ -38,7 +38,6 @@ struct server {
     struct http http;
     struct datadir datadir;
     struct disk disk;
-    struct memory_budget memory_budget;
     const char *corruption; /* What the core could not read while loading, or NULL. */
     struct buf joined;      /* The cluster configuration received by joining. */
     struct node *node;
@@ -116,7 +115,10 @@ static void execute(struct server *server, const struct effect *effect)
     case EFFECT_CLIENT_SEND:
     case EFFECT_CLIENT_CLOSE:
     case EFFECT_CLIENT_PAUSE:
-        client_set_execute(&server->clients, effect);
+    case EFFECT_HTTP_RESPONSE:
+        if (!http_execute(&server->http, effect)) {
+            client_set_execute(&server->clients, effect);
+        }
         break;
     case EFFECT_PEER_LISTEN:
         peers_on_listen(server, effect->peer_listen.only_if_free);
@@ -136,9 +138,6 @@ static void execute(struct server *server, const struct effect *effect)
         } else {
             peer_set_end(&server->peers, effect->peer_close.id);
         }
-        break;
-    case EFFECT_HTTP_RESPONSE:
-        http_respond(&server->http, effect->http_response.status, effect->http_response.body);
         break;
     case EFFECT_DISK_READ:
     case EFFECT_DISK_SCAN:
@@ -260,7 +259,7 @@ static void create_node(struct server *server)
 {
     server->node = node_new(server->options);
     node_set_clock(server->node, uv_hrtime);
-    server->clients.options = node_options(server->node);
+    server->clients.options = server->http.host.options = node_options(server->node);
 }
 
 static void start_node(struct server *server)
@@ -340,6 +339,7 @@ static void end_batches(struct server *server)
     if (server->unchecked_bytes > space_check_bytes(server->options)) {
         on_second(&server->second); /* A fast writer can fill the disk within a second. */
     }
+    disk_start_reads(&server->disk);
 }
 
 /* Serve the peers during a long iteration, so that their pings and acknowledgements are timely and
@@ -355,7 +355,9 @@ static void on_iteration_end(void *context)
 {
     struct server *server = context;
     end_batches(server);
+    http_flush(&server->http);
     disk_read_chunk(&server->disk);
+    disk_start_reads(&server->disk);
     if (server->is_stopped) {
         start_stop_timeout(server);
         if (disk_is_idle(&server->disk)) {
@@ -397,8 +399,8 @@ static void on_second(uv_timer_t *handle)
     }
     disk_stats(&server->disk, &stats.storage);
     disk_check(&server->disk, &stats.storage);
-    memory_budget_trim(&server->memory_budget, &stats, server->loop.now_ns);
     stats.syncs = stats.storage.syncs;
+    stats.fsyncs = disk_fsyncs(&server->disk);
     struct event event = {.type = EVENT_STATS, .stats = &stats};
     server->unchecked_bytes = 0;
     step_all(server, &event);
@@ -457,7 +459,7 @@ static void log_start(struct server *server)
 {
     const struct options *options = server->options;
     bool has_peers = server->peers.is_listening;
-    memory_budget_log(&server->memory_budget, server->options, &server->log);
+    memory_budget_log(server->options, &server->log);
     log_line(&server->log, LOG_INFO, "ringfort %s, pid %d: clients on %s%s%s%s%s, data in %s",
              RINGFORT_VERSION, (int)getpid(),
              options->client_listen[0] == '\0' ? "no port" : options->client_listen,
@@ -509,9 +511,10 @@ int server_run(struct options *options)
     struct server *server = mem_alloc_zero(1, sizeof(*server));
     server->options = options;
     server->deadline_ns = UINT64_MAX;
-    memory_budget_init(&server->memory_budget, options);
+    memory_budget_init(options);
     log_init(&server->log, options);
-    unsigned open_max = process_fit_files(&server->log, options);
+    unsigned http_max;
+    unsigned open_max = process_fit_files(&server->log, options, &http_max);
     if (open_max == 0) {
         mem_free(server);
         return 1;
@@ -524,7 +527,7 @@ int server_run(struct options *options)
                   4 * OPTIONS_MEMBERS_MAX /* Dialed, accepted, and those being replaced. */ +
                       PEER_UNAUTHENTICATED_MAX + 16 /* Being closed. */);
     udp_init(&server->udp, loop, &server->log, &server->peers.resolver);
-    http_init(&server->http, loop, &server->log);
+    http_init(&server->http, loop, &server->log, options, http_max);
     buf_init(&server->joined, SIZE_MAX);
     /* Open the ports first, so that a port conflict leaves the store untouched. A single-node store
      * needs no peer port, unless its stored configuration shows that it is part of a cluster. */

@@ -94,6 +94,25 @@ TEST(concurrent_loads_share_one_disk_read_and_finish_in_order)
     fixture_release(&fixture);
 }
 
+TEST(a_read_waits_until_a_write_past_the_cache_is_durable)
+{
+    begin();
+    struct object object = object_of(peer_write(7, "value"));
+    ck_assert(store_may_bypass_cache(store, fixture.key));
+    store_save_uncached(store, fixture.key, &object, &(struct object){0});
+    ck_assert_uint_eq(store->cache.count, 0);
+    ck_assert(bytes_equal(fixture.record, record_of(peer_write(7, "value"))));
+    ck_assert_int_eq(load(1), LOAD_WAITING);
+    ck_assert(!store_may_bypass_cache(store, fixture.key));
+    ck_assert_uint_eq(fixture.reads_count, 0);
+    fixture_sync(&fixture);
+    ck_assert_uint_eq(fixture.reads_count, 1);
+    store_on_read(store, fixture.read_id, OK, fixture.record);
+    ck_assert_uint_eq(calls_count, 1);
+    ck_assert(!store_may_bypass_cache(store, fixture.key));
+    fixture_release(&fixture);
+}
+
 TEST(the_absence_of_a_key_is_cached)
 {
     begin();
@@ -205,6 +224,7 @@ TEST(discarding_a_quarantined_record_restores_the_cached_copy_or_deletes_it)
 }
 
 UNIT_MAIN(concurrent_loads_share_one_disk_read_and_finish_in_order, the_absence_of_a_key_is_cached,
+          a_read_waits_until_a_write_past_the_cache_is_durable,
           a_corrupt_record_is_an_error_and_not_an_absent_key,
           a_saved_object_may_be_revealed_only_after_the_sync,
           saving_an_empty_object_deletes_the_record,
