@@ -78,7 +78,6 @@ static const enum profile PROFILES[TABLE_SIZE] = {
     [MUTANT_chunk_live_vector] = PROFILE_LOGS,
     [MUTANT_chunk_early_vector] = PROFILE_LOGS,
     [MUTANT_transfer_skips_local_keys] = PROFILE_STALE_DISK,
-    [MUTANT_read_overtakes_transfer] = PROFILE_HANDOFF,
     [MUTANT_transfer_applies_late_write] = PROFILE_LOGS,
     [MUTANT_transfer_cursor_early] = PROFILE_LOGS,
     [MUTANT_transfer_overtakes_read] = PROFILE_LOGS,
@@ -242,6 +241,7 @@ static const bool HAS_TRANSCRIPT[TABLE_SIZE] = {
     [MUTANT_transfer_skips_differing_slot] = true,
     [MUTANT_digest_omits_tombstones] = true,
     [MUTANT_drain_ignores_orphans] = true,
+    [MUTANT_read_overtakes_transfer] = true,
     [MUTANT_transfer_overwrites_live_write] = true,
 };
 

@@ -46,6 +46,7 @@ KILLED_BY = {
     "digest_omits_tombstones": "a_tombstone_alone_makes_a_slot_differ",
     "drain_ignores_orphans": "a_leaving_replica_hands_over_a_repaired_value",
     "transfer_overwrites_live_write": "a_write_between_the_local_scan_and_the_merge",
+    "read_overtakes_transfer": "a_read_waits_for_a_copied_key_to_be_durable",
     "transfer_cursor_early": "a_delete_while_a_replica_leaves",
     "orphans_not_recorded": "a_rebuilding_node_shares_a_write_that_only_it_has",
     "counter_compacted_early": "a_sum_that_one_replica_knows_is_not_compacted",
