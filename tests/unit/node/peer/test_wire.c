@@ -390,10 +390,10 @@ TEST(a_message_without_a_required_field_is_rejected)
                 whole = key && (!version || payload);
                 break;
             case MESSAGE_PULL:
+            case MESSAGE_CHUNK: /* The receiver checks the values that a chunk omits. */
                 whole = one_clock;
                 break;
             case MESSAGE_PULL_RESPONSE:
-            case MESSAGE_CHUNK:
                 whole = one_clock && (!version || payload);
                 break;
             case MESSAGE_BLOB_REQUEST:
