@@ -4,7 +4,10 @@
 
 #include <string.h>
 
-enum { REPORT_SIZE = 11 };
+enum {
+    REPORT_SIZE = 11,
+    RECHECK_MS = 500, /* The interval at which moves that wait for disk space are considered. */
+};
 
 static const uint64_t SECOND_NS = 1000000000;
 
@@ -161,6 +164,11 @@ void progress_on_tick(struct progress_tracker *progress)
     buf_release(&progress->own_reports);
     progress->own_reports = reports;
     progress_on_eta(progress, progress->members->self, quorum_transfers_eta_s(env->quorum));
+    if (progress->topology->latest.copies > 0 &&
+        node_env_since_ms(env, progress->rechecked_ns) >= RECHECK_MS) {
+        progress->rechecked_ns = env->now.ns;
+        node_env_mark(env, DIRTY_PROPOSAL);
+    }
 }
 
 /* -- The remaining time. */

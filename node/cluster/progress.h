@@ -23,7 +23,8 @@ struct progress_tracker {
     struct buf own_reports;                     /* This node's reports, encoded for PING. */
     struct eta eta;
     uint16_t slowest;        /* The member whose incoming transfers are expected to end last. */
-    uint64_t slowest_end_ns; /* When they are. */
+    uint64_t slowest_end_ns; /* The time of that end. */
+    uint64_t rechecked_ns;   /* When the moves that have not begun were last considered. */
 };
 
 /* Initialize the tracker. The caller has set the first five fields and zeroed the rest. */

@@ -167,7 +167,7 @@ def a_paused_change_survives_kill_9_and_can_be_cancelled(cluster):
         node.start()
     for node in cluster.nodes:
         node.wait_serving()
-    check("paused:" in ringfort(cluster, "status"), "status reports that changes are paused")
+    check("paused:" in ringfort(cluster, "status", "--wait"), "status reports that changes are paused")
     check_equal(shares(cluster), before, "partitions of each while a change is paused")
     check("in progress any more" in ringfort(cluster, "cancel"), "output of cancel")
     ringfort(cluster, "resume")
