@@ -90,6 +90,23 @@ static void on_configuration_replaced(void *context, const struct configuration 
     paxos_on_configuration(&node->paxos);
 }
 
+static void on_member_replaced(void *context, uint16_t member)
+{
+    struct node *node = context;
+
+    peer_record_forget_member(&node->records, member);
+    duplicate_forget_member(&node->duplicates, member);
+    liveness_forget_member(&node->liveness, member);
+    heartbeat_forget_member(&node->heartbeat, member);
+    handshake_forget_member(&node->handshake, member);
+    proposer_drop_request(&node->proposer);
+}
+
+static void on_self_replaced(void *context)
+{
+    removed_on_expelled(&node_of(context)->removed, (struct bytes){NULL, 0});
+}
+
 static void on_configuration_applying(void *context)
 {
     actor_gc_apply(&node_of(context)->actor_gc);
@@ -158,6 +175,8 @@ static void wire_configuration_modules(struct node *node)
         USES(node, identity),
         .events = {.context = node,
                    .replaced = on_configuration_replaced,
+                   .member_replaced = on_member_replaced,
+                   .self_replaced = on_self_replaced,
                    .applying = on_configuration_applying},
     };
     node->disk_space = (struct disk_space_monitor){USES_PEERS(node)};
@@ -291,14 +310,14 @@ static void io_scan(void *context, uint64_t id, struct bytes from, struct bytes 
                     uint32_t entries_max, uint32_t bytes_max)
 {
     node_env_scan(env_of(context), id,
-                  &(struct storage_range){STORAGE_DATA, from, to, entries_max, bytes_max});
+                  &(struct storage_range){STORAGE_DATA, 0, from, to, entries_max, bytes_max});
 }
 
 static void io_scan_hints(void *context, uint64_t id, struct bytes from, struct bytes to,
                           uint32_t entries_max, uint32_t bytes_max)
 {
     node_env_scan(env_of(context), id,
-                  &(struct storage_range){STORAGE_HINT, from, to, entries_max, bytes_max});
+                  &(struct storage_range){STORAGE_HINT, 0, from, to, entries_max, bytes_max});
 }
 
 static void io_log(void *context, int level, const char *text)
@@ -515,6 +534,12 @@ static void client_count(void *context, uint32_t timeout_ms, uint64_t token)
     quorum_count_keys(client_quorum(context), env_of(context)->now, timeout_ms, token);
 }
 
+static void client_snapshot(void *context, uint64_t client, const struct snapshot_request *request,
+                            uint64_t token)
+{
+    snapshots_on_request(node_of(context), client, request, token);
+}
+
 static void client_verify(void *context, uint32_t first, uint32_t last, struct verify_result *out)
 {
     quorum_verify(client_quorum(context), env_of(context)->now, first, last, out);
@@ -606,6 +631,7 @@ void wiring_create_clients(struct node *node, uint64_t seed)
         .plan = client_plan,
         .recover = client_recover,
         .view = client_view,
+        .snapshot = client_snapshot,
         .verify = client_verify,
         .scrub = client_scrub,
         .repair = client_repair,

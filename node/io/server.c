@@ -106,6 +106,9 @@ static void execute_disk(struct server *server, const struct effect *effect)
     case EFFECT_DISK_COMMIT:
         disk_commit(&server->disk, effect->disk_commit.sequence, effect->disk_commit.commit_marker);
         break;
+    case EFFECT_DISK_SNAPSHOT:
+        disk_snapshot(&server->disk, &effect->disk_snapshot);
+        break;
     default:
         ASSERT(false);
     }
@@ -146,6 +149,7 @@ static void execute(struct server *server, const struct effect *effect)
     case EFFECT_DISK_PUT:
     case EFFECT_DISK_DELETE:
     case EFFECT_DISK_COMMIT:
+    case EFFECT_DISK_SNAPSHOT:
         execute_disk(server, effect);
         break;
     case EFFECT_DISK_CORRUPT:
@@ -248,9 +252,13 @@ static bool knows_cluster(struct server *server)
 /* If the node has a `join` option and no configuration yet, block until the cluster admits it. */
 static void join_if_needed(struct server *server)
 {
+    const struct datadir *datadir = &server->datadir;
+
     buf_clear(&server->joined);
     if (server->options->join[0] != '\0' && !knows_cluster(server) &&
-        !join_cluster(&server->log, server->options, &server->joined)) {
+        !join_cluster(&server->log, server->options,
+                      datadir->has_commit_marker ? &datadir->commit_marker : NULL,
+                      &server->joined)) {
         log_tick(&server->log, true /* all */);
         log_fatal(&server->log, "this node cannot start, because the cluster did not admit it");
     }
