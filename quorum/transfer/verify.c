@@ -11,20 +11,43 @@
 
 #include "base/hash.h"
 #include "base/mutant.h"
+#include "quorum/blob/blob.h"
 #include "quorum/env/env.h"
 #include "quorum/transfer/transfer.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/summary.h"
 #include "ring/slot.h"
 
+/* The receiver fetches all large values of a chunk before it merges the chunk. */
+enum { LARGE_BYTES_MAX = 16 * 1024 * 1024 };
+
+/* Return the total size of the large values to which a record refers. */
+static uint64_t large_bytes(const struct transfers *transfers, const struct quorum_scanned *entry)
+{
+    struct object object;
+    struct blob_ref ref;
+    uint64_t size = 0;
+
+    if (transfers->blobs->all.count == 0 ||
+        object_decode(entry->value, entry->key, &transfers->env->step, &object) != OK) {
+        return 0;
+    }
+    for (uint32_t i = 0; i < object.versions_count; i++) {
+        size += version_blob(&object.versions[i], &ref) ? ref.size : 0;
+    }
+    return size;
+}
+
 size_t transfer_chunk_end(const struct transfers *transfers, const struct quorum_scanned *entries,
                           size_t count, bool more)
 {
     size_t end = 0, bytes = 0;
+    uint64_t large = 0;
 
     while (end < count && end < transfers->env->options.transfer_chunk_keys) {
         bytes += entries[end].key.size + entries[end].value.size;
-        if (end > 0 && bytes > TRANSFER_CHUNK_BYTES) {
+        large += large_bytes(transfers, &entries[end]);
+        if (end > 0 && (bytes > TRANSFER_CHUNK_BYTES || large > LARGE_BYTES_MAX)) {
             break;
         }
         end++;

@@ -677,7 +677,7 @@ static void change_quickly(struct configuration *now, struct change_request requ
     static struct members members;
     struct change_report reports[PARTITIONS];
     const struct change_facts facts = {
-        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, 0, NULL, {0}};
+        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, NULL, {0}};
     struct configuration next;
 
     memset(members.live, true, sizeof(members.live));
