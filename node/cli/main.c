@@ -2,6 +2,7 @@
  * their help. */
 #include "node/cli/bench.h"
 #include "node/cli/demo.h"
+#include "node/cli/import.h"
 #include "node/cli/join.h"
 #include "node/cli/members.h"
 #include "node/cli/recover.h"
@@ -131,6 +132,21 @@ static const struct subcommand SUBCOMMANDS[] = {
      "Leaving nodes stay, joining nodes are removed, and weights and n return to their previous "
      "values. Partitions that have already moved are moved back. A node that has finished leaving, "
      "or was removed, does not return. --plan only shows what would be copied."},
+    {"import", import_main, "import [-h HOST] [-p PORT] [--follow] SOURCE",
+     "Copy the data of a Redis or Valkey server into the cluster.",
+     "SOURCE is an RDB file, or a URL of the form redis://[[USER]:PASSWORD@]HOST[:PORT], with "
+     "rediss:// for TLS. All keys, TTLs, databases and function libraries are copied through the "
+     "node at HOST (default 127.0.0.1) and PORT (default 6379). Keys of the same name are "
+     "replaced. A damaged snapshot is refused before anything is written.\n"
+     "--follow then keeps applying the server's writes and shows the lag. To cut over, stop "
+     "writing to the server, wait until the lag is 0 or WAIT on the server succeeds, and press "
+     "Ctrl-C.\n"
+     "The server's credentials can also come from --source-user NAME and --source-password-file "
+     "FILE, or from the environment variables RINGFORT_SOURCE_USER and RINGFORT_SOURCE_PASSWORD. "
+     "TLS to the server takes --source-cacert FILE, --source-cert FILE, --source-key FILE, "
+     "--source-sni NAME and --source-insecure. --temp-dir DIR (default TMPDIR or /tmp) needs space "
+     "for its snapshot.\n"
+     "Anything that cannot be imported is listed by key, and the exit status is then 3."},
     {"recover", recover_main,
      "recover [-h HOST] [-p PORT] | --data-dir DIR [--plan | --i-accept-data-loss]",
      "Accept a loss of nodes or data that cannot be repaired.",
@@ -195,7 +211,8 @@ static void print_help(void)
            "  --key FILE             RINGFORT_KEY       Its private key.\n"
            "  --sni NAME             RINGFORT_SNI       The name in the node's certificate.\n"
            "  --insecure             RINGFORT_INSECURE  Do not verify that certificate.\n\n"
-           "Exit status: 0 success, 1 failure, 2 bad usage, 3 not ready (status only).\n");
+           "Exit status: 0 success, 1 failure, 2 bad usage, 3 not ready (status) or some\n"
+           "keys left out (import).\n");
 }
 
 /* Print one paragraph, wrapped at spaces, and return the text after it. */

@@ -610,6 +610,22 @@ def seeds_script():
 def seeds_rdb():
     for body in rdb.VALID + rdb.MALFORMED + [newer for newer, _ in rdb.NEWER]:
         seed("rdb", body)
+    for body in rdb.VALID + [newer for newer, _ in rdb.NEWER]:
+        if len(body) < 200:
+            seed("rdb", rdb.file(b"\xfa" + rdb.string(b"repl-stream-db", b"3") + b"\xfb\x01\x00\xf9\x01" + rdb.keyed(b"k", body)))
+    seed("rdb", rdb.UNSUPPORTED_FILE)
+    seed("rdb", rdb.UNSUPPORTED_FILE[:-12])
+    seed("rdb", rdb.file(b"\xf5" + rdb.string(b"code") + b"\xf3\x01j\x01\x00\x05\xf4\x01\x02\x03\xf7\x01\x02\x02\x00" +
+                         rdb.keyed(b"k", b"\x16\x01" + rdb.string(b"f", b"v") + bytes(8)), b"VALKEY080"))
+    for text in ("SELECT 1;MULTI;SET k v PXAT 5;PERSIST k;EXEC;PING;FLUSHDB", "SETEX k 9 v;COPY k l DB 2;MOVE k 3;DEL l",
+                 "XADD s NOMKSTREAM MAXLEN = 1 LIMIT 5 1-1 f v;RESTORE k 7 x ABSTTL;RENAME k l;GETEX l EX 1",
+                 "SWAPDB 0 1;FUNCTION LOAD x;SELECT 99;EVAL x 1 k;FLUSHALL;MULTI;MULTI"):
+        seed("rdb", *(b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in words)
+                      for words in (command.encode().split() for command in text.split(";"))))
+    full = b"+FULLRESYNC " + b"a" * 40 + b" 17\r\n\n"
+    for answer in (full + b"$3\r\nabc*1", full + b"$EOF:" + b"m" * 40 + b"\r\nabc" + b"m" * 40,
+                   b"+CONTINUE " + b"b" * 40 + b"\r\n*1", b"-NOAUTH\r\n"):
+        seed("rdb", answer)
 
 
 def seeds_collection():

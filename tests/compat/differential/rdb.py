@@ -139,3 +139,22 @@ MALFORMED = [
     stream(2, owned=((5,), ())), stream(2, owned=((5,), (5,))), stream(2, owned=((5,), (7,))),
     stream(2, names=(b"x", b"x")), stream(2, groups=(b"g", b"g")),
 ]
+
+
+def file(items, header=b"REDIS0012"):
+    """Return an RDB file without a checksum."""
+    return header + items + b"\xff" + bytes(8)
+
+
+def keyed(key, body):
+    """Return an object as an item of a file."""
+    return body[:1] + string(key) + body[1:]
+
+
+# A module value, both hashes with field TTLs of Redis 7.4, an expired key, a valid key, and a key in database 16.
+UNSUPPORTED_FILE = file(
+    keyed(b"module", b"\x07" + length(2**63, 2, 9, 5) + string(b"x") + length(4) + bytes(8) + length(0)) +
+    keyed(b"ttls", b"\x18" + bytes(8) + length(1, 5) + string(b"f", b"v")) +
+    keyed(b"packed", b"\x19" + bytes(8) + listpack([b"f", b"v", 5])) +
+    b"\xfc" + struct.pack("<q", 1000) + keyed(b"expired", b"\x00" + string(b"1")) +
+    keyed(b"kept", b"\x00" + string(b"1")) + b"\xfe" + length(16) + keyed(b"far", b"\x00" + string(b"1")))

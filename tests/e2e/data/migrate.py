@@ -1,0 +1,213 @@
+#!/usr/bin/python3 -B
+"""`ringfort import` from a real redis-server: RDB files, snapshots over PSYNC, and --follow."""
+
+import os
+import signal
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "compat", "differential"))
+import rdb
+from cluster import (Cluster, Connection, Error, arguments, check, check_equal, exit_of, main, read_text, run_claims,
+                     spawn, start_redis, stop, wait_until)
+
+FAR_MS = 4102444800000  # The year 2100.
+LIBRARY = "#!lua name=%s\nredis.register_function('%s', function() return 7 end)"
+READERS = {
+    "string": lambda call, key: call("GET", key),
+    "list": lambda call, key: call("LRANGE", key, 0, -1),
+    "set": lambda call, key: sorted(call("SMEMBERS", key)),
+    "zset": lambda call, key: call("ZRANGE", key, 0, -1, "WITHSCORES"),
+    "hash": lambda call, key: sorted(pairs(call("HGETALL", key))),
+    "stream": lambda call, key: read_stream(call, key),
+}
+
+
+def pairs(flat):
+    return list(zip(flat[::2], flat[1::2]))
+
+
+def read_stream(call, key):
+    info = dict(pairs(call("XINFO", "STREAM", key)))
+    groups = [dict(pairs(group)) for group in call("XINFO", "GROUPS", key)]
+    pending = [[(entry[0], entry[1], entry[3]) for entry in call("XPENDING", key, group[b"name"], "-", "+", 100)]
+               for group in groups]
+    return (call("XRANGE", key, "-", "+"), pending,
+            [info[name] for name in (b"last-generated-id", b"entries-added", b"max-deleted-entry-id")],
+            [[group[name] for name in (b"name", b"consumers", b"last-delivered-id")] for group in groups])
+
+
+def contents(port):
+    """Return the type, expiry time and value of every key in the databases that the tests use."""
+    found = {}
+    with Connection(port, 60) as client:
+        def call(*words):
+            def attempt():
+                reply = client.call(*words)
+                return None if isinstance(reply, Error) and reply.word() in ("TRYAGAIN", "LOADING") else [reply]
+            return wait_until(attempt, f"{words} is served")[0]
+        for database in (0, 5):
+            call("SELECT", database)
+            for key in call("KEYS", "*"):
+                kind = call("TYPE", key)
+                found[database, key] = kind, call("PEXPIRETIME", key), READERS[kind](call, key)
+    return found
+
+
+class World:
+    """A cluster and a Redis server."""
+
+    def __init__(self, cluster, port):
+        self.cluster, self.port = cluster, port
+        self.redis = Connection(port, 120)
+        self.url = f"redis://127.0.0.1:{port}"
+        self.log = os.path.join(cluster.root, "import.log")
+
+    def write(self, *commands):
+        for command, reply in zip(commands, self.redis.pipeline(commands)):
+            check(not isinstance(reply, Error), f"{command[:3]} on Redis: {reply}")
+
+    def command(self, *words):
+        return [self.cluster.binary, "import", "-p", str(self.cluster[0].port), "--temp-dir", self.cluster.root, *words]
+
+    def expect(self, status, texts, *words):
+        got, output = exit_of(self.command(*words), 200)
+        check(got == status and all(text in output for text in texts), f"import {words}: status {got}: {output}")
+
+    def file(self, data):
+        path = os.path.join(self.cluster.root, "test.rdb")
+        with open(path, "wb") as file:
+            file.write(data)
+        return path
+
+    def clear(self):
+        self.write(("FLUSHALL",))
+        with self.cluster[1].connect(60) as client:
+            wait_until(lambda: client.call("FLUSHALL") == "OK", "the cluster is empty")
+
+    def follow(self):
+        open(self.log, "wb").close()
+        process = spawn(self.command("--follow", self.url), self.log)
+        self.wait_for("Following")
+        return process
+
+    def wait_for(self, text):
+        wait_until(lambda: text in read_text(self.log), lambda: f"'{text}' is in: {read_text(self.log)}")
+
+    def wait_acknowledged(self):
+        wait_until(lambda: self.redis.call("WAIT", 1, 1000) == 1, lambda: f"WAIT: {read_text(self.log)}", 200)
+
+    def compare(self):
+        ours, theirs = contents(self.cluster[1].port), contents(self.port)
+        check_equal(sorted(ours), sorted(theirs), "the keys")
+        for key, value in theirs.items():
+            check_equal(ours[key], value, key)
+
+
+def fill(world):
+    """Write every type in its compact and its plain encoding, and large enough to be sent in parts."""
+    wide = [b"%03d" % i + b"x" * 8000 for i in range(70)]
+    for name, members in (("small", [1, 2, 3]), ("plain", ["a" * 100, b"\x00\xff"]), ("large", wide)):
+        world.write(("RPUSH", f"list:{name}", *members), ("SADD", f"set:{name}", *members),
+                    ("HSET", f"hash:{name}", *(word for member in members for word in (member, 1))),
+                    ("ZADD", f"zset:{name}", "-inf", "low", *(word for member in members for word in (0.1, member))),
+                    *(("XADD", f"stream:{name}", f"{i + 1}-0", "f", member) for i, member in enumerate(members)),
+                    ("XGROUP", "CREATE", f"stream:{name}", "g", 0),
+                    ("XREADGROUP", "GROUP", "g", "c", "COUNT", 2, "STREAMS", f"stream:{name}", ">"),
+                    ("XDEL", f"stream:{name}", "1-0"), ("PEXPIREAT", f"list:{name}", FAR_MS))
+    world.write(("SET", "number", 12), ("SET", b"\r\n\x00", ""), ("SET", "chunks", "v" * 300000, "PXAT", FAR_MS),
+                ("SELECT", 5), ("SET", "number", 5), ("SELECT", 0), ("FUNCTION", "LOAD", LIBRARY % ("one", "one")))
+
+
+def a_file_is_imported_only_if_it_is_intact(world):
+    fill(world)
+    world.write(("SAVE",))
+    with open(os.path.join(world.cluster.root, "redis", "dump.rdb"), "rb") as file:
+        data = file.read()
+    world.expect(1, ["truncated", "nothing was written"], world.file(data[:-20]))
+    world.expect(1, ["checksum is wrong"], world.file(data.replace(b"number", b"nunber")))
+    check_equal(contents(world.cluster[1].port), {}, "the cluster after two refused files")
+    world.expect(0, ["Imported 19 keys and 1 function"], world.file(data))
+    world.compare()
+    with world.cluster[2].connect(60) as client:
+        wait_until(lambda: client.call("FCALL", "one", 0) == 7, "the function runs")
+
+
+def unsupported_keys_are_reported_by_name(world):
+    world.clear()
+    world.expect(3, ['key "module": the module type', 'key "ttls": TTLs on hash fields', 'key "packed": TTLs',
+                     'database 16, key "far"', "skipped 1 expired"], world.file(rdb.UNSUPPORTED_FILE))
+    check_equal(contents(world.cluster[1].port), {(0, b"kept"): ("string", -1, b"1")}, "the other keys")
+
+
+def a_server_is_imported_with_a_password_from_disk(world):
+    world.clear()
+    world.write(("CONFIG", "SET", "repl-diskless-sync", "no"), ("SET", "a", 1),
+                ("ACL", "SETUSER", "copier", "on", ">p@ss", "+psync", "+replconf"))
+    world.expect(1, ["WRONGPASS"], world.url.replace("//", "//copier:wrong@"))
+    world.expect(0, ["Imported 1 keys"], world.url.replace("//", "//copier:p%40ss@"))
+    world.compare()
+    world.write(("CONFIG", "SET", "repl-diskless-sync", "yes"))
+
+
+def the_stream_is_applied_once_across_faults(world):
+    def burst(number):
+        for i in range(30):
+            world.write(("INCR", "counter"), ("MULTI",), ("RPUSH", "log", f"{number}.{i}"), ("SELECT", 5),
+                        ("APPEND", "text", i), ("SELECT", 0), ("EXEC",), ("XADD", "events", "MAXLEN", "~", 5,
+                                                                         "LIMIT", 100, "*", "n", i))
+    process = world.follow()
+    world.write(("SET", "flushed", 1), ("FLUSHDB",), ("FUNCTION", "LOAD", LIBRARY % ("two", "two")),
+                ("SET", "ttl", 1, "EX", 100000), ("EVAL", "redis.call('SADD', KEYS[1], 1, 2, 3)", 1, "s"),
+                ("SPOP", "s"), ("SET", "chunks", "w" * 300000), ("PUBLISH", "channel", "message"))
+    burst(1)
+    world.cluster[0].kill()
+    burst(2)
+    world.write(("CLIENT", "KILL", "TYPE", "replica"))
+    burst(3)
+    world.wait_for("resumed")
+    world.wait_acknowledged()
+    world.compare()
+    world.cluster[0].start()
+
+    # The cluster expires a key before the command that has made it persistent arrives.
+    world.write(("HSET", "session", "a", 1), ("PEXPIRE", "session", 100000))
+    world.wait_acknowledged()
+    process.send_signal(signal.SIGSTOP)
+    world.write(("MULTI",), ("PEXPIRE", "session", 200), ("HSET", "session", "b", 2), ("PERSIST", "session"),
+                ("COPY", "session", "copy", "DB", 5), ("EXEC",), ("SET", "clock", 1, "PX", 400))
+    wait_until(lambda: world.redis.call("EXISTS", "clock") == 0, "the TTL has passed")
+    process.send_signal(signal.SIGCONT)
+    world.wait_acknowledged()
+    world.write(("INCR", "counter"))
+    world.wait_acknowledged()
+    process.send_signal(signal.SIGINT)
+    check_equal(process.wait(120), 0, f"the exit status after SIGINT: {read_text(world.log)}")
+    world.compare()
+    world.cluster[0].wait_serving()
+
+
+def a_stream_that_cannot_be_followed_stops_the_import(world):
+    world.clear()
+    for text, commands in (("SWAPDB", [("SWAPDB", 0, 1)]),
+                           ("full resynchronization", [("DEBUG", "CHANGE-REPL-ID"), ("CLIENT", "KILL", "TYPE", "replica")])):
+        process = world.follow()
+        world.write(*commands)
+        check_equal(process.wait(120), 1, f"the exit status after {text}")
+        world.wait_for(text)
+
+
+def body():
+    with Cluster(arguments().ringfort, options={"partitions": 16}) as cluster:
+        redis, port = start_redis(os.path.join(cluster.root, "redis"), "--repl-diskless-sync-delay", "0",
+                                  "--enable-debug-command", "yes")
+        try:
+            run_claims([a_file_is_imported_only_if_it_is_intact, unsupported_keys_are_reported_by_name,
+                        a_server_is_imported_with_a_password_from_disk, the_stream_is_applied_once_across_faults,
+                        a_stream_that_cannot_be_followed_stops_the_import], World(cluster, port))
+        finally:
+            stop(redis)
+
+
+if __name__ == "__main__":
+    main(body)
