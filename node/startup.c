@@ -209,6 +209,9 @@ static void load_meta(struct node *node, struct bytes name, struct bytes value)
         paxos_load(&node->paxos, value);
     } else if (is_named(name, ACTOR_GC_RECORD)) {
         actor_gc_load(&node->actor_gc, value);
+    } else if (is_named(name, USER_SYNC_RECORD)) {
+        suspect_corruption(node, user_sync_load(&node->user_sync, value),
+                           "the record of the users");
     } else if (is_named(name, "commit")) {
         suspect_corruption(node, durability_load(&node->durability, value),
                            "a record of the last commit");
@@ -281,6 +284,12 @@ static const char *describe_start(const struct node *node)
 
 static void identify(struct node *node)
 {
+    if (node->env.options.weight == 0 && member_table_stores(&node->members, node->members.self)) {
+        node_env_fatal(&node->env,
+                       "weight is 0, but this node is not a router of any cluster: a router needs "
+                       "a new name and data-dir, and either join or weight=0 in initial-members");
+        return;
+    }
     if (!durability_check(&node->durability)) {
         return;
     }

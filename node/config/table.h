@@ -53,6 +53,7 @@ static const char *const DATABASE_CONSISTENCIES[] = {"default", "linearizable", 
 static const char *const SLOPPIES[] = {"default", "yes", "no", NULL};
 static const char *const SYNCS[] = {"always", "interval", "os", NULL};
 static const char *const ALLOW_OPENS[] = {"no", "http", "yes", NULL};
+static const char *const TLS_AUTHS[] = {"yes", "no", "optional", NULL};
 static const char *const LOG_LEVELS[] = {"debug", "info", "warning", "error", NULL};
 static const char *const DEBUG_COMMANDS[] = {"no", "yes", "local", NULL};
 static const char *const LOG_FORMATS[] = {"text", "json", NULL};
@@ -117,8 +118,9 @@ static const struct option OPTIONS[] = {
      "Name of this node. The default is the host name."},
     {"rack", KIND_RACK, FIELD(rack), 0, 0, "", NULL,
      "Location of this node, such as dc1/r1. Replicas are spread across racks."},
-    {"weight", KIND_NUMBER, FIELD(weight), 1, 1000, "1", NULL,
-     "Relative share of the data that this node stores."},
+    {"weight", KIND_NUMBER, FIELD(weight), 0, 1000, "1", NULL,
+     "Relative share of the data that this node stores. 0 makes it a router, which stores "
+     "nothing."},
     {"partitions", KIND_POWER, FIELD(partitions), 1, 16384, "1024", NULL,
      "Number of partitions of the ring. It cannot be changed after the cluster is created."},
     {"n", KIND_NUMBER, FIELD(n), 1, OPTIONS_N_MAX, "3", NULL,
@@ -146,15 +148,31 @@ static const struct option OPTIONS[] = {
     {"max-clock-drift-ms", KIND_NUMBER, FIELD(max_clock_drift_ms), 1, 60000, "500", NULL,
      "Largest tolerated difference between the clocks of two nodes."},
     {"secret-file", KIND_TEXT, FIELD(secret_file), 0, 0, "", NULL,
-     "File with the secret that nodes use to authenticate each other."},
+     "File with the secret that authenticates and encrypts the traffic between nodes."},
     {"accept-secret-file", KIND_TEXT, FIELD(accept_secret_file), 0, 0, "", NULL,
      "File with a second secret that this node accepts while the secret is rotated."},
+    {"tls-cert-file", KIND_TEXT, FIELD(tls.cert_file), 0, 0, "", NULL,
+     "PEM file with the node's certificate and its chain. If it is set, client-listen and "
+     "cluster-listen accept only TLS. The TLS files are reloaded when they change."},
+    {"tls-key-file", KIND_TEXT, FIELD(tls.key_file), 0, 0, "", NULL,
+     "PEM file with the unencrypted private key of tls-cert-file."},
+    {"tls-ca-cert-file", KIND_TEXT, FIELD(tls.ca_cert_file), 0, 0, "", NULL,
+     "PEM file with the authorities that sign the certificates of clients, and of the members that "
+     "this node joins."},
+    {"tls-auth-clients", KIND_CHOICE, FIELD(tls.auth_clients), 0, 0, "yes", TLS_AUTHS,
+     "With tls-ca-cert-file: whether clients must present a certificate. With optional, a "
+     "certificate is verified if there is one."},
+    {"tls-http", KIND_SWITCH, FIELD(tls.http), 0, 0, "no", NULL,
+     "Serve HTTPS on http-listen, with the same certificate and verification of clients."},
     {"requirepass", KIND_SECRET, FIELD(requirepass), 0, 0, "", NULL,
      "Password that clients must send with AUTH."},
     {"requirepass-file", KIND_TEXT, FIELD(requirepass_file), 0, 0, "", NULL,
      "File with the client password, as an alternative to requirepass."},
     {"users-file", KIND_TEXT, FIELD(users_file), 0, 0, "", NULL,
      "File with ACL users, one per line, in the format of ACL LIST."},
+    {"users-max-stale-ms", KIND_NUMBER, FIELD(users_max_stale_ms), 0, 86400000, "0", NULL,
+     "A node that has reached fewer than half of the members for this long stops serving, because "
+     "it may have missed a change of users. 0 disables the limit."},
     {"allow-open", KIND_CHOICE, FIELD(allow_open), 0, 0, "no", ALLOW_OPENS,
      "Allow listening on a non-loopback address without a password or secret: never (no), for "
      "http-listen only (http), or for all ports (yes)."},

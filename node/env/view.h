@@ -6,6 +6,7 @@
 
 #include "base/eta.h"
 #include "gossip/gossip.h"
+#include "node/config/tls_options.h"
 #include "node/env/event.h"
 #include "quorum/quorum.h"
 #include "quorum/stats.h"
@@ -57,6 +58,19 @@ struct view_member {
 /* The characters of view.map: the partition has a quorum, is in handoff, or has no quorum. */
 enum { VIEW_QUORUM = '.', VIEW_MOVES = '>', VIEW_LOST = '!' };
 
+/* Whether a node may rely on its copy of the users. It serves only with USERS_CURRENT. */
+enum users_state {
+    USERS_CURRENT,
+    USERS_LOADING,     /* The node is starting. */
+    USERS_UNCONFIRMED, /* The node has started, but reaches too few members to know. */
+};
+
+/* Return whether a member counts toward the majority that must store a change of users. */
+static inline bool member_confirms_users(enum member_status status, unsigned weight)
+{
+    return (status == MEMBER_ACTIVE || status == MEMBER_LEAVING) && weight > 0;
+}
+
 /* A snapshot of the cluster as one node sees it. The node owns the snapshot and everything that it
  * points to; a caller must not keep it beyond the current step. */
 struct view {
@@ -72,10 +86,10 @@ struct view {
     uint64_t configuration;             /* The number of the configuration in effect. */
     uint64_t newest_epoch;              /* The highest epoch of any partition. */
     bool serving;
+    enum users_state users;
     bool rebuilding;     /* This node lost data and serves nothing until it has caught up. */
     bool needs_recovery; /* This node lost data, and its peers cannot rebuild it. */
     bool has_duplicate;  /* Another process uses this node's id. */
-    uint32_t store_epoch;
     /* The node is serving, and some partition has had a live quorum since the start. Commands are
      * attempted before that, because some of them need no quorum. */
     bool ready;
@@ -83,7 +97,10 @@ struct view {
     uint8_t cluster_id[16];
     uint8_t context_key[16]; /* The SipHash key that authenticates contexts and session tokens. */
     char cluster_name[64];
-    uint64_t actor;
+    struct {
+        uint64_t actor;
+        uint32_t store_epoch;
+    } identity;
     enum disk_space disk_space; /* The level of free space on this node's disk. */
     unsigned n, r, w; /* Effective values, which are lower while there are fewer than n members. */
     unsigned partitions_count;     /* Partitions of which this node is a replica. */
@@ -180,6 +197,9 @@ struct clients_io {
     uint32_t (*scrub)(void *context, uint16_t first, uint16_t last);
     /* Rebuild the local replica of a partition. Return false if this node has none. */
     bool (*repair)(void *context, uint16_t partition);
+    /* Install a catalog of users on this node and on all others. The answer is
+     * clients_on_users_shared, and says whether a majority of the members has stored it. */
+    void (*share_users)(void *context, struct bytes catalog, uint64_t token);
     /* Request a membership change, or report its status. */
     void (*change)(void *context, const struct change_request *request, struct change_result *out);
     /* Describe the consequences of a membership change. Return why it is impossible, or NULL. */
@@ -196,4 +216,5 @@ struct clients_io {
     /* Begin a graceful shutdown. */
     void (*stop)(void *context);
     uint64_t (*clock_ns)(void); /* See node_set_clock. May be NULL. */
+    struct tls_loader tls_loader;
 };

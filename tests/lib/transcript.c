@@ -76,7 +76,6 @@ static void init_process(struct world *world, unsigned index)
     struct world_node *node = &world->nodes[index];
 
     (void)snprintf(node->address, sizeof(node->address), "10.0.0.%u:8379", index + 1);
-    (void)snprintf(node->secret, sizeof(node->secret), "the secret");
     node->storage = memory_new();
     node->deadline_ns = UINT64_MAX;
     node->sync_ns = 2 * MS;
@@ -133,7 +132,7 @@ static bool do_nodes(struct world *world, const struct line *line)
 {
     struct options *options = world->options;
     int64_t count;
-    bool down = false;
+    bool down = false, has_router = false;
 
     if (world->nodes_count > 0 || line->count < 2 ||
         !number_of(line->words[1], 1, WORLD_NODES_MAX, &count)) {
@@ -147,6 +146,10 @@ static bool do_nodes(struct world *world, const struct line *line)
             options->consistency = CONSISTENCY_QUORUM;
             continue;
         }
+        if (bytes_equal(line->words[i], bytes_of("router"))) {
+            has_router = true;
+            continue;
+        }
         if (!is_down && !set_option(options, line->words[i])) {
             return false;
         }
@@ -155,6 +158,7 @@ static bool do_nodes(struct world *world, const struct line *line)
     for (unsigned i = 0; i < world->nodes_count; i++) {
         init_node(world, i);
     }
+    options->members[0].weight = has_router ? 0 : 1;
     return down || form(world);
 }
 
@@ -405,11 +409,6 @@ static bool do_property(struct world *world, const struct line *line, unsigned n
     struct world_node *it = &world->nodes[node];
     int64_t value;
 
-    if (line_is(line, "secret", 3) && line->words[2].size < sizeof(it->secret)) {
-        (void)snprintf(it->secret, sizeof(it->secret), "%.*s", (int)line->words[2].size,
-                       (const char *)line->words[2].data);
-        return true;
-    }
     if (line_is(line, "sync", 3) && number_of(line->words[2], 0, 100000, &value)) {
         print_line(world, "a sync of %s takes %lld ms", it->name, (long long)value);
         it->sync_ns = (uint64_t)value * MS;
