@@ -35,7 +35,7 @@ LIBRARIES = (
     (r"lua[a-z-]*\.h|lauxlib\.h", ("node/script/",)),
     (r"rocksdb/", ("storage/rocks.c", "storage/rocks_")),
     (r"xxhash\.h|openssl/", ("base/hash.c", "node/http/", "node/tls/")),
-    (r"(uv|ini|hiredis|microhttpd)(\.h|/)", ("node/bench/", "node/http/", "node/io/", "node/cli/")),
+    (r"(uv|ini|hiredis|microhttpd)(\.h|/)", ("node/bench/", "node/bulk/", "node/import/", "node/http/", "node/io/", "node/cli/")),
 )
 BANNED = {
     **dict.fromkeys(("strcpy", "strcat"), "it has no bound; use struct buf or arena_printf"),

@@ -110,7 +110,7 @@ void loader_report_key(struct loader *loader, uint64_t database, struct bytes ke
     for (size_t i = 0; i < key.size && i < KEY_SHOWN_MAX; i++) {
         uint8_t byte = key.data[i];
         bool is_plain = byte >= ' ' && byte <= '~' && byte != '"' && byte != '\\';
-        at += sprintf(at, is_plain ? "%c" : "\\x%02x", byte);
+        at += snprintf(at, sizeof("\\xff"), is_plain ? "%c" : "\\x%02x", byte);
     }
     loader_report(loader, "database %" PRIu64 ", key \"%s\"%s: %s", database, text,
                   key.size > KEY_SHOWN_MAX ? "..." : "", reason);

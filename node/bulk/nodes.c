@@ -55,7 +55,7 @@ static void add_members(struct nodes *nodes, const char *json)
     while ((at = copy_string(at, "\"id\":\"", id, sizeof(id))) != NULL &&
            (at = strstr(at, "\"self\":")) != NULL) {
         if (strncmp(at, "\"self\":true", 11) == 0) {
-            strcpy(nodes->member_id, id);
+            memcpy(nodes->member_id, id, sizeof(id));
         } else if (copy_string(at, "\"client\":\"", address, sizeof(address)) != NULL) {
             add_address(nodes, address);
         }

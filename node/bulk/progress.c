@@ -53,7 +53,7 @@ void progress_printf(struct progress *progress, const char *format, ...)
     if (strcmp(line, progress->line) != 0) {
         progress->shown_ms = progress_now_ms();
         progress->is_on_screen = isatty(STDERR_FILENO);
-        strcpy(progress->line, line);
+        memcpy(progress->line, line, sizeof(line));
         fprintf(stderr, progress->is_on_screen ? "\r%s\033[K" : "%s\n", line);
     }
 }

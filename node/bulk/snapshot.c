@@ -27,6 +27,7 @@ struct snapshot {
     /* The state of the current pass. */
     struct loader *loader;
     uint64_t passes_done; /* Verification reads the file twice. */
+    size_t body_offset;   /* Of the large collection that is being loaded. */
     struct buf payload;
 };
 
@@ -137,6 +138,15 @@ const char *snapshot_verify(struct snapshot *snapshot, struct loader *loader)
 
 /* ---- Loading ---- */
 
+static void on_collection_progress(void *context, size_t offset)
+{
+    struct snapshot *snapshot = context;
+
+    drop_pages(snapshot, offset);
+    progress_update(loader_progress(snapshot->loader), "loading a large key", 0,
+                    snapshot->body_offset + offset, snapshot->bytes.size);
+}
+
 /* Write a key with the cheapest command for its value. */
 static void load_key(struct snapshot *snapshot, const struct rdb_record *record)
 {
@@ -157,7 +167,8 @@ static void load_key(struct snapshot *snapshot, const struct rdb_record *record)
                MAX(record->decoded_size, record->body.size) >
                    MIN((size_t)RESTORE_SIZE_MAX,
                        loader_value_size_max(loader) - RDB_OVERHEAD_MAX)) {
-        large_collection_load(loader, record, drop_pages, snapshot);
+        snapshot->body_offset = (size_t)(record->body.data - snapshot->bytes.data);
+        large_collection_load(loader, record, on_collection_progress, snapshot);
     } else {
         buf_clear(&snapshot->payload);
         buf_put_u8(&snapshot->payload, record->type_byte);

@@ -116,7 +116,7 @@ void recopy_add(struct recopy *recopy, struct replicated_key key, uint64_t offse
     struct entry *entry = mem_alloc_zero(1, sizeof(*entry) + key.name.size + strlen(reason) + 1);
     memcpy(entry->text, key.name.data, key.name.size);
     entry->key = (struct replicated_key){key.database, {entry->text, key.name.size}};
-    entry->reason = strcpy((char *)entry->text + key.name.size, reason);
+    entry->reason = memcpy(entry->text + key.name.size, reason, strlen(reason) + 1);
     entry->affected_offset = offset;
     list_push_back(&recopy->unread, &entry->item);
     (void)map_set(&recopy->entries, hash_of(key), entry);

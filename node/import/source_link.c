@@ -174,7 +174,7 @@ static void receive_answer(struct source_link *link, struct bytes *input)
         status->state = SOURCE_LINK_UP;
         link->acknowledged_ms = 0;
         if (sync->id[0] != '\0') {
-            strcpy(link->id, sync->id);
+            memcpy(link->id, sync->id, sizeof(link->id));
         }
     }
     if (is_first) {

@@ -165,8 +165,8 @@ def the_stream_is_applied_once_across_faults(world):
     burst(2)
     world.write(("CLIENT", "KILL", "TYPE", "replica"))
     burst(3)
-    world.wait_for("resumed")
     world.wait_acknowledged()
+    check(b"sync_partial_ok:1" in world.redis.call("INFO", "stats"), "the link was resumed")
     world.compare()
     world.cluster[0].start()
 
