@@ -7,8 +7,7 @@
 #include <stdio.h>
 
 enum {
-    SCRIPTS_DATABASE = 18, /* An internal database: see key_is_internal. */
-    ACTIVE_MAX = 32,       /* Commands that have an interpreter. Further commands wait. */
+    ACTIVE_MAX = 32, /* Commands that have an interpreter. Further commands wait. */
     IDLE_MAX = 4,
 };
 

@@ -34,7 +34,7 @@ enum {
 /* The six marks after the first are in the order of enum value_type. */
 const char *const FUZZ_MARKS[] = {
     "refused",  "string",          "list",     "set",        "zset",     "hash", "stream", "file",
-    "bad file", "unsupported key", "too late", "bad stream", "snapshot", NULL};
+    "bad_file", "unsupported_key", "too_late", "bad_stream", "snapshot", NULL};
 
 struct world {
     struct data_host host;

@@ -8,8 +8,8 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "compat", "differential"))
 import rdb
-from cluster import (Cluster, Connection, Error, arguments, check, check_equal, exit_of, main, read_text, run_claims,
-                     spawn, start_redis, stop, wait_until)
+from cluster import (Cluster, Connection, Error, arguments, check, check_equal, exit_of, main, read_text, run,
+                     run_claims, spawn, start_redis, stop, wait_until)
 
 FAR_MS = 4102444800000  # The year 2100.
 LIBRARY = "#!lua name=%s\nredis.register_function('%s', function() return 7 end)"
@@ -133,6 +133,17 @@ def a_file_is_imported_only_if_it_is_intact(world):
         wait_until(lambda: client.call("FCALL", "one", 0) == 7, "the function runs")
 
 
+def an_export_of_the_imported_keys_equals_the_source(world):
+    directory = os.path.join(world.cluster.root, "back")
+    os.mkdir(directory)
+    run([world.cluster.binary, "export", "-p", str(world.cluster[2].port), os.path.join(directory, "dump.rdb")], 200)
+    redis, port = start_redis(directory)
+    try:
+        check_equal(contents(port), contents(world.port), "the keys after the round trip")
+    finally:
+        stop(redis)
+
+
 def unsupported_keys_are_reported_by_name(world):
     world.clear()
     world.expect(3, ['key "module": the module type', 'key "ttls": TTLs on hash fields', 'key "packed": TTLs',
@@ -154,8 +165,8 @@ def the_stream_is_applied_once_across_faults(world):
     def burst(number):
         for i in range(30):
             world.write(("INCR", "counter"), ("MULTI",), ("RPUSH", "log", f"{number}.{i}"), ("SELECT", 5),
-                        ("APPEND", "text", i), ("SELECT", 0), ("EXEC",), ("XADD", "events", "MAXLEN", "~", 5,
-                                                                         "LIMIT", 100, "*", "n", i))
+                        ("APPEND", "text", i), ("SELECT", 0), ("EXEC",),
+                        ("XADD", "events", "MAXLEN", "~", 5, "LIMIT", 100, "*", "n", i))
     process = world.follow()
     world.write(("SET", "flushed", 1), ("FLUSHDB",), ("FUNCTION", "LOAD", LIBRARY % ("two", "two")),
                 ("SET", "ttl", 1, "EX", 100000), ("EVAL", "redis.call('SADD', KEYS[1], 1, 2, 3)", 1, "s"),
@@ -202,9 +213,10 @@ def body():
         redis, port = start_redis(os.path.join(cluster.root, "redis"), "--repl-diskless-sync-delay", "0",
                                   "--enable-debug-command", "yes")
         try:
-            run_claims([a_file_is_imported_only_if_it_is_intact, unsupported_keys_are_reported_by_name,
-                        a_server_is_imported_with_a_password_from_disk, the_stream_is_applied_once_across_faults,
-                        a_stream_that_cannot_be_followed_stops_the_import], World(cluster, port))
+            run_claims([a_file_is_imported_only_if_it_is_intact, an_export_of_the_imported_keys_equals_the_source,
+                        unsupported_keys_are_reported_by_name, a_server_is_imported_with_a_password_from_disk,
+                        the_stream_is_applied_once_across_faults, a_stream_that_cannot_be_followed_stops_the_import],
+                       World(cluster, port))
         finally:
             stop(redis)
 
