@@ -48,7 +48,8 @@ void orphan_set_init(struct orphan_set *orphans, struct vnodes *vnodes);
 /* Free all entries. */
 void orphan_set_release(struct orphan_set *orphans);
 /* Record the dots of `object` that neither the vnode's dot set nor `theirs` contains, and counters
- * that need compaction. If `theirs` is NULL, nothing is recorded during a partition transfer. */
+ * that need compaction. If `theirs` is NULL, nothing is recorded during a partition transfer. In
+ * any case, dots outside the dot set are passed to vnode_note_stored. */
 void orphan_set_note(struct orphan_set *orphans, struct bytes key, const struct object *object,
                      const struct dotset *theirs);
 /* Reset the backoff of all entries, because the available replicas have changed. */
@@ -56,6 +57,9 @@ void orphan_set_retry(struct orphan_set *orphans);
 /* Return true if a recorded dot is still missing from its vnode's dot set, or if the set is
  * full. */
 bool orphan_set_has_any(const struct orphan_set *orphans);
+/* Return one flag per slot of a partition, in the step's arena: a recorded dot of that slot is
+ * still missing from the vnode's dot set. */
+const bool *orphan_set_slots(const struct orphan_set *orphans, uint16_t partition);
 /* Return true if the last orphan_set_retry was long enough ago that messages from a member's
  * earlier process have arrived or are lost. */
 bool orphan_set_is_quiet(const struct orphan_set *orphans);
