@@ -31,12 +31,13 @@ void progress_begin(struct progress *progress)
     progress->began_ms = progress->shown_ms = progress_now_ms();
 }
 
-static bool is_due(const struct progress *progress)
+/* This function runs for every key, so it makes its system call only once. */
+static bool is_due(struct progress *progress)
 {
-    uint64_t elapsed_ms = progress_now_ms() - progress->shown_ms;
-
-    return elapsed_ms >= LOG_PERIOD_MS ||
-           (elapsed_ms >= TERMINAL_PERIOD_MS && isatty(STDERR_FILENO));
+    if (progress->period_ms == 0) {
+        progress->period_ms = isatty(STDERR_FILENO) ? TERMINAL_PERIOD_MS : LOG_PERIOD_MS;
+    }
+    return progress_now_ms() - progress->shown_ms >= progress->period_ms;
 }
 
 void progress_printf(struct progress *progress, const char *format, ...)

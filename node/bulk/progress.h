@@ -9,9 +9,10 @@ enum { PROGRESS_LINE_SIZE = 160 };
 
 /* It starts zeroed. */
 struct progress {
-    uint64_t began_ms; /* The start of the current phase. */
-    uint64_t shown_ms; /* The time of the last line. */
-    bool is_on_screen; /* The cursor is at the end of a line that will be redrawn. */
+    uint64_t began_ms;  /* The start of the current phase. */
+    uint64_t shown_ms;  /* The time of the last line. */
+    uint64_t period_ms; /* The time between two lines; 0 until the first update. */
+    bool is_on_screen;  /* The cursor is at the end of a line that will be redrawn. */
     char line[PROGRESS_LINE_SIZE];
 };
 
