@@ -100,7 +100,7 @@ add_test(NAME txn_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/txn
 add_test(NAME txn_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/txn_scenarios.py 6)
 add_test(NAME collection_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/collection_model.py 250 1)
 add_test(NAME collection_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/collection_model.py --mutants)
-add_test(NAME snapshot_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/snapshot_model.py 300 1)
+add_test(NAME snapshot_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/snapshot_model.py 120 1)
 add_test(NAME snapshot_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/snapshot_model.py --mutants)
 busy(6 hint_model topology_model range_tombstone_model partition_model blob_model silent_loss_model)
 

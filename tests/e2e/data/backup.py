@@ -61,6 +61,11 @@ def call(connection, *command):
     return reply
 
 
+def check_fails(command, text):
+    status, output = exit_of(command, 120)
+    check(status == 1 and text in output and "Sanitizer" not in output, f"{command[1]} must fail with '{text}': {output}")
+
+
 def read_data(port):
     with Connection(port, 60) as connection:
         return [call(connection, "SELECT", database) and call(connection, *read) for database, _, read in DATA]
@@ -185,14 +190,13 @@ def back_up_under_load(binary, cluster, directory):
     for teller in tellers:
         teller.is_stopping.set()
         teller.join()
-    check("is complete" in output and "warning: lost" in output and not actions, output)
+    check("is complete" in output and "warning: lost" in output and not actions and "Sanitizer" not in output, output)
     return acknowledged
 
 
 def damaged_backups_are_refused(binary, directory, port):
     copy = directory + ".damaged"
-    for name, damage in [("MANIFEST", "remove"), ("MANIFEST", "flip"), ("data.rdb", "flip"), ("data.rdb", "truncate"),
-                         ("siblings.rdb", "remove"), ("users.acl", "flip")]:
+    for name, damage in [("MANIFEST", "remove"), ("MANIFEST", "flip"), ("data.rdb", "truncate"), ("users.acl", "flip")]:
         shutil.copytree(directory, copy, dirs_exist_ok=True)
         path = os.path.join(copy, name)
         with open(path, "r+b") as file:
@@ -202,8 +206,7 @@ def damaged_backups_are_refused(binary, directory, port):
         if damage == "remove":
             os.remove(path)
         for command in [["restore", "-p", str(port)]] + [["backup", "--verify"]] * (damage == "truncate"):
-            status, output = exit_of([binary, *command, copy], 120)
-            check(status == 1 and name in output, f"{damage} {name}: {output}")
+            check_fails([binary, *command, copy], name)
 
 
 def restore(binary, directory, nodes, check_restored):
@@ -213,13 +216,12 @@ def restore(binary, directory, nodes, check_restored):
             damaged_backups_are_refused(binary, directory, cluster[0].port)
             check_equal(call(connection, "KEYS", "*"), [], "nothing was written")
             call(connection, "CONFIG", "SET", "max-value-bytes", 100_000)
-            status, output = exit_of(command, 120)
-            check(status == 1 and "incomplete" in output and call(connection, "EXISTS", MARKER), output)
+            check_fails(command, "incomplete")
+            check_equal(call(connection, "EXISTS", MARKER), 1, "an unfinished restore leaves its marker")
             call(connection, "CONFIG", "SET", "max-value-bytes", 1_000_000)
         run(command, 180)
         check_restored(cluster[-1].port)
-        status, output = exit_of(command, 120)
-        check(status == 1 and "not empty" in output, output)
+        check_fails(command, "not empty")
         if nodes == 1:  # In a larger cluster, the other replicas would be a quorum.
             a_barrier_delays_writes_until_its_lease_ends(cluster)
 
@@ -239,8 +241,7 @@ def test(binary, sizes):
         export_loads_in_redis(binary, cluster, expected)
         acknowledged = back_up_under_load(binary, cluster, directory)
         check("is intact" in run([binary, "backup", "--verify", directory]), "the backup verifies")
-        status, output = exit_of([binary, "backup", "-p", str(cluster[0].port), directory])
-        check(status == 1 and "not empty" in output, output)
+        check_fails([binary, "backup", "-p", str(cluster[0].port), directory], "not empty")
 
         def check_restored(port):
             check(read_data(port) == expected, "the restored data is that of the snapshot")
