@@ -164,7 +164,7 @@ def export_loads_in_redis(binary, cluster, expected):
 def back_up_under_load(binary, cluster, directory):
     """Return the number of each teller's transfers that were acknowledged before the backup began."""
     def change_data():
-        """The snapshot must not see this, and must keep the file of the large value."""
+        """The snapshot must not see this."""
         with cluster[0].connect(60) as connection:
             call(connection, "SET", "large", "overwritten")
             call(connection, "SET", "later", 1)

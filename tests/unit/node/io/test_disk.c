@@ -449,8 +449,14 @@ static void a_large_value_that_goes_again(void)
     one_commit();
 }
 
+static void a_large_value_that_goes_after_a_snapshot(void)
+{
+    disk.snapshots[0] = disk.committed + 1; /* disk_snapshot needs a RocksDB store. */
+    a_large_value_that_goes_again();
+}
+
 /* Return whether the value's file still exists after the disk is closed. */
-static bool is_left(enum sync_mode sync)
+static bool is_left(void (*first)(void), enum sync_mode sync)
 {
     char path[OPTIONS_TEXT_MAX + 64], directory[] = "/tmp/ringfort-large-XXXXXX";
 
@@ -459,7 +465,7 @@ static bool is_left(enum sync_mode sync)
     (void)snprintf(options.data_dir, sizeof(options.data_dir), "%s", directory);
     options.sync = sync;
     options.sync_interval_ms = 60000; /* Longer than the test. */
-    run(a_large_value_that_goes_again, 1);
+    run(first, 1);
     (void)snprintf(path, sizeof(path), "%s/store/pieces/%032d", directory, 0);
     bool left = unlink(path) == 0;
     (void)snprintf(path, sizeof(path), "%s/store/pieces", directory);
@@ -473,9 +479,14 @@ static bool is_left(enum sync_mode sync)
 /* A power failure could restore the record without its file. */
 TEST(a_large_value_is_deleted_only_after_its_removal_is_synced)
 {
-    ck_assert(!is_left(SYNC_ALWAYS));
+    ck_assert(!is_left(a_large_value_that_goes_again, SYNC_ALWAYS));
     store.commits = 0;
-    ck_assert(is_left(SYNC_INTERVAL));
+    ck_assert(is_left(a_large_value_that_goes_again, SYNC_INTERVAL));
+}
+
+TEST(a_snapshot_keeps_the_file_of_a_large_value)
+{
+    ck_assert(is_left(a_large_value_that_goes_after_a_snapshot, SYNC_ALWAYS));
 }
 
 TEST(the_first_failed_commit_or_sync_ends_the_process)
@@ -497,4 +508,5 @@ UNIT_MAIN(a_commit_is_reported_once_it_was_synced, a_slow_commit_is_logged,
           a_slow_disk_gets_one_task_per_miss_and_delays_no_cached_read,
           a_scan_sees_the_batch_that_precedes_it,
           a_large_value_is_deleted_only_after_its_removal_is_synced,
+          a_snapshot_keeps_the_file_of_a_large_value,
           the_first_failed_commit_or_sync_ends_the_process)
