@@ -31,7 +31,8 @@ list(FILTER STORAGE_ROCKS_FILES INCLUDE REGEX "/rocks[^/]*$")
 list(FILTER STORAGE_FILES EXCLUDE REGEX "/rocks[^/]*$")
 
 # These folders are the shell, which uses the operating system. The rest of node/ is pure.
-file(GLOB NODE_SHELL_FILES CONFIGURE_DEPENDS node/http/*.c node/tls/*.c node/io/*.c node/bench/*.c node/bulk/*.c
+file(GLOB NODE_SHELL_FILES CONFIGURE_DEPENDS node/systemd/*.c
+  node/http/*.c node/tls/*.c node/io/*.c node/bench/*.c node/bulk/*.c
   node/import/*.c node/cli/*.c)
 set(NODE_PURE_FILES ${NODE_FILES})
 list(REMOVE_ITEM NODE_PURE_FILES ${NODE_SHELL_FILES})

@@ -148,7 +148,7 @@ if(SIM_MAIN)
 endif()
 
 # These folders define their own targets and tests.
-foreach(folder sim sim/gossip fuzz transcripts bench bench/instructions e2e apps compat/differential crash chaos docs)
+foreach(folder sim sim/gossip fuzz transcripts bench bench/instructions e2e apps compat/differential crash chaos packaging upgrade docs)
   if(EXISTS ${CMAKE_SOURCE_DIR}/tests/${folder}/CMakeLists.txt)
     add_subdirectory(tests/${folder})
   endif()

@@ -308,6 +308,12 @@ static void handle(struct node *node, const struct event *event)
     link_flush(&node->links);
 }
 
+bool node_is_ready(struct node *node, struct buf *status)
+{
+    ASSERT(node->clients != NULL);
+    return clients_page(node->clients, node->env.now, BYTES_LITERAL("/readyz"), status) == 200;
+}
+
 void node_step(struct node *node, const struct event *event, struct effects *effects)
 {
     struct node_env *env = &node->env;

@@ -14,6 +14,7 @@
 #include "node/io/socket.h"
 #include "node/io/udp.h"
 #include "node/node.h"
+#include "node/systemd/notify.h"
 
 #include <signal.h>
 #include <stdio.h>
@@ -38,6 +39,7 @@ struct server {
     struct http http;
     struct datadir datadir;
     struct disk disk;
+    struct systemd systemd;
     const char *corruption; /* What the core could not read while loading, or NULL. */
     struct buf joined;      /* The cluster configuration received by joining. */
     struct node *node;
@@ -247,8 +249,11 @@ static bool knows_cluster(struct server *server)
 static void join_if_needed(struct server *server)
 {
     buf_clear(&server->joined);
-    if (server->options->join[0] != '\0' && !knows_cluster(server) &&
-        !join_cluster(&server->log, server->options, &server->joined)) {
+    if (server->options->join[0] == '\0' || knows_cluster(server)) {
+        return;
+    }
+    systemd_report_starting("waiting for the cluster to admit this node");
+    if (!join_cluster(&server->log, server->options, &server->joined)) {
         log_tick(&server->log, true /* all */);
         log_fatal(&server->log, "this node cannot start, because the cluster did not admit it");
     }
@@ -382,6 +387,20 @@ static void on_iteration_end(void *context)
     loop_deadline(&server->loop, server->deadline_ns);
 }
 
+/* Report to systemd what /readyz would answer. */
+static void report_readiness(struct server *server)
+{
+    struct buf status;
+
+    if (!systemd_is_listening() || server->is_stopping || server->is_stopped) {
+        return;
+    }
+    buf_init(&status, SIZE_MAX);
+    bool is_ready = node_is_ready(server->node, &status);
+    systemd_report(&server->systemd, is_ready, buf_bytes(&status));
+    buf_release(&status);
+}
+
 static void on_second(uv_timer_t *handle)
 {
     struct server *server = handle->data;
@@ -404,6 +423,7 @@ static void on_second(uv_timer_t *handle)
     struct event event = {.type = EVENT_STATS, .stats = &stats};
     server->unchecked_bytes = 0;
     step_all(server, &event);
+    report_readiness(server);
 }
 
 /* --- Shutdown --------------------------------------------------------------------------------- */
@@ -423,6 +443,7 @@ static void on_signal(uv_signal_t *handle, int number)
     }
     server->signal_ns = now_ns;
     log_line(&server->log, LOG_INFO, "%s: stopping", name);
+    systemd_report_stopping();
     server->restarts = false; /* The operator's signal cancels a pending restart. */
     ballast_disable_restart();
     if (!server->is_stopping) {
@@ -519,7 +540,9 @@ int server_run(struct options *options)
         mem_free(server);
         return 1;
     }
+    systemd_report_starting("waiting for free disk space");
     ballast_wait_for_space(&server->log, options); /* Wait before any port is open. */
+    systemd_report_starting("opening the store");
     struct loop *loop = &server->loop;
     loop_init(loop, (struct loop_callbacks){server, on_event, on_iteration_end, on_slice});
     client_set_init(&server->clients, loop, &server->log, options, open_max);

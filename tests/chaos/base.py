@@ -1,11 +1,21 @@
-"""Re-exports the helpers shared with the end-to-end tests: assertions, polling and RESP parsing."""
+"""Locates the programs, and re-exports the helpers shared with the end-to-end tests: assertions, polling and RESP parsing.
+
+The scripts run from the source tree or from an installation, where one directory holds them, the checker and cluster.py.
+"""
 
 import os
 import sys
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-ROOT = os.path.normpath(os.path.join(HERE, "..", ".."))
-sys.path.insert(0, os.path.join(HERE, "..", "e2e", "lib"))
+if os.path.exists(os.path.join(HERE, "check_history")):
+    COMMAND = "ringfort-chaos"
+    RINGFORT = os.path.normpath(os.path.join(HERE, "../../../bin/ringfort"))
+    CHECKER = os.path.join(HERE, "check_history")
+else:
+    COMMAND = "./dev chaos"
+    RINGFORT = os.path.normpath(os.path.join(HERE, "../../build/release/ringfort"))
+    CHECKER = os.path.normpath(os.path.join(HERE, "../../build/release/tests/chaos/check_history"))
+    sys.path.insert(0, os.path.join(HERE, "..", "e2e", "lib"))
 
 # pylint: disable=unused-import,wrong-import-position
 from cluster import (LOG_ALARMS, Error, Failed, Reader, check, count, encode, fields,  # noqa: E402,F401

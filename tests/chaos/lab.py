@@ -13,6 +13,7 @@ and either drops packets or rejects them with a TCP reset.
 
 import ctypes
 import os
+import shutil
 import subprocess
 import sys
 import threading
@@ -95,7 +96,7 @@ class Namespace:
             result = subprocess.run([*self.prefix(), *command], input=text, stdout=subprocess.PIPE,
                                     stderr=subprocess.STDOUT, text=True, check=False)
         except FileNotFoundError as missing:
-            raise CannotBuild(f"{missing.filename} is not installed; run ./dev deps") from None
+            raise CannotBuild(f"{missing.filename} is not installed (Debian package util-linux)") from None
         if result.returncode != 0:
             raise CannotBuild(f"{' '.join(command)}: {result.stdout.strip()}")
         return result.stdout
@@ -108,6 +109,10 @@ class Lab:
     """The namespaces of one cluster. The constructor moves the calling thread into the switch."""
 
     def __init__(self, count):
+        os.environ["PATH"] += ":/usr/sbin:/sbin"  # An ordinary user's PATH lacks nft.
+        for program, package in (("ip", "iproute2"), ("nft", "nftables")):
+            if shutil.which(program) is None:
+                raise CannotBuild(f"{program} is not installed (Debian package {package})")
         self.count = count
         self.outside = os.open("/proc/thread-self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
         self.switch = Namespace()

@@ -41,6 +41,7 @@ class Node:
     def __init__(self, cluster, index):
         self.cluster = cluster
         self.index = index
+        self.binary = cluster.binary  # The program of the next start.
         self.name = f"n{index + 1}"
         self.host = cluster.lab.address(index)
         self.port = CLIENT_PORT
@@ -66,14 +67,14 @@ class Node:
         elif self.cluster.begins > 1:
             options["initial-members"] = ",".join(f"{node.name}@{node.host}:{PEER_PORT}"
                                                   for node in self.cluster.nodes[:self.cluster.begins])
-        return [self.cluster.binary, "server",
+        return [self.binary, "server",
                 *(text for key, value in options.items() for text in (f"--{key}", str(value)))]
 
     def skewed(self):
         """Return the command prefix that preloads the clock skew library."""
         if not self.cluster.has_clocks:
             return []
-        libraries = [sanitizer_library(self.cluster.binary), self.cluster.skew_library]
+        libraries = [sanitizer_library(self.binary), self.cluster.skew_library]
         return ["env", f"RINGFORT_SKEW_FILE={self.clock}", f"LD_PRELOAD={' '.join(filter(None, libraries))}"]
 
     def start(self):

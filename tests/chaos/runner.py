@@ -9,7 +9,7 @@ from base import Failed
 from chaos import WHOLE_S, Chaos
 from nodes import Cluster
 from report import report
-from workload import Load
+from workload import PACE_S, Load
 
 
 class Run:
@@ -42,14 +42,14 @@ def own_cluster(binary, count, needs, options, checker, spares=0):
 
 
 def run_script(script, cluster, seed, phase_s, checker, how, again, calm_s=None, transactions=True,
-               collections=False):
+               collections=False, pace_s=PACE_S):
     """Run a script on a started cluster. Failed and OSError are reported in Run.failure, not
     raised."""
     run = Run(script, seed, how)
     run.again = again
     timeout = 3.0
     run.load = Load(cluster.nodes, seed, cluster.password, timeout, prefix=f"chaos:{secrets.token_hex(4)}:",
-                    transactions=transactions, collections=collections)
+                    transactions=transactions, collections=collections, pace_s=pace_s)
     run.chaos = chaos = Chaos(cluster, run.load, seed, phase_s)
     chaos.calm_s = calm_s or phase_s
     run.audit = Audit(chaos, run.load, checker)

@@ -67,7 +67,7 @@ class Client(threading.Thread):
                 kind = self.random.choice(self.kinds) if self.locked_ns is None else "lock"
                 getattr(self, f"do_{kind}")(self.node())
                 is_unreached = any(row[4] == UNREACHED for row in self.session.rows[before:])
-                self.load.stopping.wait(UNREACHED_S if is_unreached else PACE_S)
+                self.load.stopping.wait(UNREACHED_S if is_unreached else self.load.pace_s)
         except Failed as failure:
             self.failure = failure
         finally:
@@ -210,8 +210,10 @@ class Client(threading.Thread):
 class Load:
     """All clients of a run."""
 
-    def __init__(self, nodes, seed, password="", timeout=3.0, prefix="", transactions=True, collections=False):
+    def __init__(self, nodes, seed, password="", timeout=3.0, prefix="", transactions=True, collections=False,
+                 pace_s=PACE_S):
         self.nodes = nodes
+        self.pace_s = pace_s
         self.seed = seed
         self.password = password
         self.timeout = timeout

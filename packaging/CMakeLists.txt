@@ -1,0 +1,62 @@
+# The rules of `cmake --install`, and the Debian package that CPack makes from them. See README.md.
+set(generated ${CMAKE_CURRENT_BINARY_DIR}/generated)
+set(chaos libexec/ringfort/chaos) # tests/chaos/base.py finds bin/ringfort relative to this directory.
+set(doc share/doc/ringfort)
+
+add_custom_command(OUTPUT ${generated}/ringfort.conf
+  COMMAND ${MODEL_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/generate.py $<TARGET_FILE:ringfort> ${generated}
+  DEPENDS ringfort generate.py ${CMAKE_SOURCE_DIR}/tests/chaos/run ${CMAKE_SOURCE_DIR}/tests/chaos/scripts.py
+  COMMENT "Generating the configuration file, the manual pages and the shell completion")
+add_custom_target(installable ALL DEPENDS ${generated}/ringfort.conf check_history count_pages skew)
+
+# This step runs first. It needs the prefix, which `cmake --install --prefix` can change after configuration.
+install(CODE "set(SOURCE \"${CMAKE_CURRENT_SOURCE_DIR}\")
+              set(BUILD \"${CMAKE_BINARY_DIR}\")
+              include(\"${CMAKE_CURRENT_SOURCE_DIR}/install.cmake\")")
+
+install(TARGETS ringfort DESTINATION bin)
+install(FILES systemd/sysusers.conf DESTINATION lib/sysusers.d RENAME ringfort.conf)
+install(FILES ${generated}/ringfort.1.gz ${generated}/ringfort-chaos.1.gz DESTINATION share/man/man1)
+install(FILES ${generated}/ringfort.bash DESTINATION share/bash-completion/completions RENAME ringfort)
+install(FILES ${generated}/ringfort.zsh DESTINATION share/zsh/vendor-completions RENAME _ringfort)
+install(FILES prometheus/alerts.yml DESTINATION share/ringfort/prometheus)
+install(FILES grafana/ringfort.json DESTINATION share/ringfort/grafana)
+
+install(TARGETS check_history count_pages skew DESTINATION ${chaos})
+install(PROGRAMS ${CMAKE_SOURCE_DIR}/tests/chaos/run DESTINATION ${chaos})
+file(GLOB scripts CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/tests/chaos/*.py)
+list(FILTER scripts EXCLUDE REGEX "/(alarms|long_cut|smoke|users_test)\\.py$") # The tests of the scripts.
+install(FILES ${scripts} ${CMAKE_SOURCE_DIR}/tests/e2e/lib/cluster.py DESTINATION ${chaos})
+file(CREATE_LINK ../${chaos}/run ${CMAKE_CURRENT_BINARY_DIR}/ringfort-chaos SYMBOLIC)
+install(FILES ${CMAKE_CURRENT_BINARY_DIR}/ringfort-chaos DESTINATION bin)
+
+install(FILES ../README.md ../SECURITY.md debian/copyright ${generated}/changelog.gz DESTINATION ${doc})
+install(DIRECTORY ../docs DESTINATION ${doc} PATTERN __pycache__ EXCLUDE)
+foreach(library rocksdb snappy lz4 zstd bz2 jemalloc)
+  install(FILES /usr/share/doc/lib${library}-dev/copyright DESTINATION ${doc}/licenses RENAME ${library} OPTIONAL)
+endforeach()
+install(FILES /usr/share/doc/zlib1g-dev/copyright DESTINATION ${doc}/licenses RENAME zlib OPTIONAL)
+
+set(CPACK_GENERATOR DEB)
+set(CPACK_PACKAGE_CONTACT "The Ringfort authors" CACHE STRING "The Maintainer field of the package")
+set(CPACK_PACKAGE_DESCRIPTION_SUMMARY "leaderless key-value store that speaks the Redis protocol")
+set(CPACK_PACKAGE_DESCRIPTION "Ringfort shards and replicates keys over a cluster of equal nodes, with
+quorum reads and writes, transactions and online membership changes.
+
+This package contains the server, its administration commands, and
+ringfort-chaos, which tests a cluster under network partitions and crashes.")
+set(CPACK_SET_DESTDIR ON) # The configuration file is outside the prefix.
+set(CPACK_INSTALL_PREFIX /usr)
+set(CPACK_STRIP_FILES ON)
+set(CPACK_INSTALL_DEFAULT_DIRECTORY_PERMISSIONS OWNER_READ OWNER_WRITE OWNER_EXECUTE GROUP_READ GROUP_EXECUTE
+    WORLD_READ WORLD_EXECUTE)
+set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
+set(CPACK_DEBIAN_PACKAGE_SECTION database)
+set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
+set(CPACK_DEBIAN_PACKAGE_DEPENDS adduser)
+set(CPACK_DEBIAN_PACKAGE_RECOMMENDS "python3, iproute2, nftables, redis-tools") # For ringfort-chaos, and redis-cli.
+set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA conffiles postinst prerm postrm)
+list(TRANSFORM CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA PREPEND ${CMAKE_CURRENT_SOURCE_DIR}/debian/)
+set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
+set(CPACK_VERBATIM_VARIABLES ON)
+include(CPack)

@@ -1,0 +1,19 @@
+# Build from the root of the source tree:  docker build -f packaging/docker/Dockerfile -t ringfort:0.1.0 .
+FROM debian:12-slim AS build
+COPY . /src
+RUN /src/dev package
+
+FROM debian:12-slim
+COPY --from=build /src/build/release/ringfort_*.deb /tmp/
+# The user has a fixed id, which volumes and security contexts can refer to.
+RUN groupadd --gid 10001 ringfort \
+ && useradd --uid 10001 --gid 10001 --home-dir /var/lib/ringfort --shell /usr/sbin/nologin ringfort \
+ && apt-get update \
+ && apt-get install -y --no-install-recommends /tmp/ringfort_*.deb redis-tools \
+ && install -d -m 700 -o ringfort -g ringfort /etc/ringfort/secrets \
+ && rm -rf /tmp/ringfort_*.deb /var/lib/apt/lists/*
+USER 10001:10001
+VOLUME /var/lib/ringfort
+EXPOSE 6379 7379 8379 8379/udp 9379
+ENTRYPOINT ["ringfort"]
+CMD ["server", "-c", "/etc/ringfort/ringfort.conf"]

@@ -1,0 +1,17 @@
+# The functions that the `<!-- test: ... -->` comments of the deployment guide use.
+
+eventually() {
+    local deadline=$((SECONDS + 120))
+    until "$@"; do
+        [ $SECONDS -lt $deadline ] || return 1
+        sleep 0.5
+    done
+}
+
+expect() { [ "$("${@:2}")" = "$1" ]; }
+
+members_of() { ringfort status -h "$1" | grep -o '^n[0-9]' | xargs; }
+
+gossip_is_received() { redis-cli -h "$1" --tls --cacert ca.crt info everything | grep '^gossip_received:[1-9]'; }
+
+power_off() { kill -KILL "$(cat "$MACHINES/$1")"; }

@@ -1,0 +1,114 @@
+#!/usr/bin/python3 -B
+"""Tests the result of `cmake --install` in a staging directory.
+
+    install.py BUILD
+"""
+
+import gzip
+import os
+import pathlib
+import re
+import socket
+import sys
+import tempfile
+
+from machines import ROOT
+from cluster import Connection, check, check_equal, main, reserve_ports, run, run_claims, spawn, stop
+
+
+def install(prefix):
+    run(["cmake", "--install", sys.argv[1], "--prefix", prefix], 300)
+
+
+def documented_options():
+    page = (ROOT / "docs/reference/configuration.md").read_text().partition("## Ignored")[0]
+    return re.findall(r"^\| `([^`]+)` \|", page, re.MULTILINE)
+
+
+def unit_names_the_installed_files(prefix):
+    unit = (prefix / "lib/systemd/system/ringfort.service").read_text()
+    check(f"ExecStart={prefix}/bin/ringfort server -c {prefix}/etc/ringfort/ringfort.conf\n" in unit, unit)
+    for name in ("prometheus/alerts.yml", "grafana/ringfort.json"):
+        check((prefix / "share/ringfort" / name).exists(), f"{name} is installed")
+
+
+def configuration_and_manual_list_every_option(prefix):
+    settings = re.findall(r"^#?([\w.-]+) =", (prefix / "etc/ringfort/ringfort.conf").read_text(), re.MULTILINE)
+    check_equal(settings, documented_options(), "the options in the configuration file")
+    page = gzip.decompress((prefix / "share/man/man1/ringfort.1.gz").read_bytes()).decode().replace("\\-", "-")
+    check_equal([key for key in [*settings, "ringfort status", "--cacert"] if key not in page], [], "missing in ringfort(1)")
+
+
+def bash_completes_subcommands_flags_and_values(prefix):
+    for line, expected in {"stat": "status", "leave --fo": "--force", "status --cac": "--cacert", "help conf": "config",
+                           "server --data-": "--data-dir", "server --sync in": "interval", "status --data-": ""}.items():
+        script = (f". {prefix}/share/bash-completion/completions/ringfort; COMP_WORDS=(ringfort {line}); "
+                  f"COMP_CWORD={len(line.split())}; _ringfort; echo ${{COMPREPLY[*]}}")
+        check_equal(run(["bash", "-c", script]).strip(), expected, f"the completion of `{line}`")
+
+
+def chaos_scripts_need_no_source_tree(prefix):
+    check("isolate-one" in run([prefix / "bin/ringfort-chaos", "--list"], cwd="/"), "the scripts are listed")
+    paths = run([sys.executable, "-Bc", "import base; print(base.RINGFORT, base.CHECKER)"], cwd=prefix / "libexec/ringfort/chaos")
+    check(all(path.startswith(str(prefix)) and os.path.exists(path) for path in paths.split()), paths)
+
+
+class Service:
+    """A node that runs with the installed configuration, in which every commented default is enabled."""
+
+    def __init__(self, prefix, name, *options):
+        text = (prefix / "etc/ringfort/ringfort.conf").read_text()
+        (prefix / "all.conf").write_text(re.sub(r"^#(?!tls-auth-clients)(\S+ = .)", r"\1", text, flags=re.MULTILINE))
+        self.port = reserve_ports()
+        self.socket = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+        self.socket.bind(f"\0ringfort-notify-{self.port}")
+        self.socket.settimeout(120)
+        peer = f"127.0.0.1:{self.port + 1}"
+        self.process = spawn([prefix / "bin/ringfort", "server", "-c", prefix / "all.conf", "--data-dir", prefix / name,
+                              "--partitions", "16", "--disk-reserve", "0", "--node-name", "n1",
+                              "--client-listen", f"127.0.0.1:{self.port}", "--peer-listen", peer,
+                              *(option.format(peer=peer, port=self.port) for option in options)],
+                             "/dev/stdout", env={**os.environ, "NOTIFY_SOCKET": f"@ringfort-notify-{self.port}"})
+
+    def receive_until(self, text):
+        """Return all notifications up to the first one that contains `text`."""
+        received = ""
+        while text not in received:
+            received += self.socket.recv(4096).decode()
+        return received
+
+
+def node_serves_when_it_reports_readiness(prefix):
+    service = Service(prefix, "single")
+    check("STATUS=starting: opening the store" in service.receive_until("READY=1"), "the startup is reported")
+    with Connection(service.port, 60) as connection:
+        check_equal(connection.info()["ready"], "1", "ready in INFO")
+    check_equal(stop(service.process), 0, "the exit status")
+    service.receive_until("STOPPING=1")
+
+
+def node_without_its_peers_reports_why_it_is_not_ready(prefix):
+    service = Service(prefix, "waiting", "--initial-members", "n1@{peer},n2@127.0.0.2:{port},n3@127.0.0.3:{port}")
+    received = service.receive_until("STATUS=not ready: ")
+    check_equal(stop(service.process), 0, "the exit status")
+    received += service.receive_until("STOPPING=1")
+    check("READY=1" not in received, received)
+
+
+def second_installation_keeps_the_configuration(prefix):
+    (prefix / "etc/ringfort/ringfort.conf").write_text("n = 5\n")
+    install(prefix)
+    check_equal((prefix / "etc/ringfort/ringfort.conf").read_text(), "n = 5\n", "the configuration")
+
+
+def body():
+    with tempfile.TemporaryDirectory(prefix="ringfort-install-") as name:
+        install(name)
+        run_claims([unit_names_the_installed_files, configuration_and_manual_list_every_option,
+                    bash_completes_subcommands_flags_and_values, chaos_scripts_need_no_source_tree,
+                    node_serves_when_it_reports_readiness, node_without_its_peers_reports_why_it_is_not_ready,
+                    second_installation_keeps_the_configuration], pathlib.Path(name))
+
+
+if __name__ == "__main__":
+    main(body)
