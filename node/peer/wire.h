@@ -21,7 +21,7 @@ enum {
 /* The types of control frames. The numbers from 16 to 127 belong to enum message_type. */
 enum wire_type {
     WIRE_HELLO = 1,   /* The sender's identity; the first frame in each direction. */
-    WIRE_PROOF = 2,   /* The proof that the sender knows the secret. */
+    WIRE_ACCEPT = 2,  /* The dialer accepts the HELLO whose nonce is the body. */
     WIRE_REFUSED = 3, /* The reason for closing the connection, as text. */
     WIRE_PING = 4,
     WIRE_PONG = 5,
@@ -37,6 +37,7 @@ enum wire_type {
     WIRE_PUBLISH_ACK = 15,    /* `request` is the total of pub/sub bytes received. */
     WIRE_PUBLISH_CHUNK = 128, /* A chunk of a large pub/sub message, or its acknowledgment. */
     WIRE_SUBSCRIBERS = 129,   /* A request for subscriber counts, or the response. */
+    WIRE_USERS = 130, /* The sender's stored version of the users, and possibly their catalog. */
 };
 
 _Static_assert((int)WIRE_PUBLISH_CHUNK >= (int)MESSAGE_END, "the type numbers must not overlap");
