@@ -12,7 +12,7 @@ import socket
 import sys
 import tempfile
 
-from machines import ROOT
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
 from cluster import Connection, check, check_equal, main, reserve_ports, run, run_claims, spawn, stop
 
 
@@ -20,8 +20,8 @@ def install(prefix):
     run(["cmake", "--install", sys.argv[1], "--prefix", prefix], 300)
 
 
-def documented_options():
-    page = (ROOT / "docs/reference/configuration.md").read_text().partition("## Ignored")[0]
+def documented_options(prefix):
+    page = run([prefix / "bin/ringfort", "help", "config", "--markdown"]).partition("## Ignored")[0]
     return re.findall(r"^\| `([^`]+)` \|", page, re.MULTILINE)
 
 
@@ -34,7 +34,7 @@ def unit_names_the_installed_files(prefix):
 
 def configuration_and_manual_list_every_option(prefix):
     settings = re.findall(r"^#?([\w.-]+) =", (prefix / "etc/ringfort/ringfort.conf").read_text(), re.MULTILINE)
-    check_equal(settings, documented_options(), "the options in the configuration file")
+    check_equal(settings, documented_options(prefix), "the options in the configuration file")
     page = gzip.decompress((prefix / "share/man/man1/ringfort.1.gz").read_bytes()).decode().replace("\\-", "-")
     check_equal([key for key in [*settings, "ringfort status", "--cacert"] if key not in page], [], "missing in ringfort(1)")
 
@@ -63,12 +63,13 @@ class Service:
         self.socket = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
         self.socket.bind(f"\0ringfort-notify-{self.port}")
         self.socket.settimeout(120)
+        self.log = prefix / f"{name}.log"
         peer = f"127.0.0.1:{self.port + 1}"
         self.process = spawn([prefix / "bin/ringfort", "server", "-c", prefix / "all.conf", "--data-dir", prefix / name,
                               "--partitions", "16", "--disk-reserve", "0", "--node-name", "n1",
                               "--client-listen", f"127.0.0.1:{self.port}", "--peer-listen", peer,
                               *(option.format(peer=peer, port=self.port) for option in options)],
-                             "/dev/stdout", env={**os.environ, "NOTIFY_SOCKET": f"@ringfort-notify-{self.port}"})
+                             self.log, env={**os.environ, "NOTIFY_SOCKET": f"@ringfort-notify-{self.port}"})
 
     def receive_until(self, text):
         """Return all notifications up to the first one that contains `text`."""
@@ -77,20 +78,23 @@ class Service:
             received += self.socket.recv(4096).decode()
         return received
 
+    def stop(self):
+        check_equal(stop(self.process), 0, f"the exit status; the log:\n{self.log.read_text()}")
+
 
 def node_serves_when_it_reports_readiness(prefix):
     service = Service(prefix, "single")
     check("STATUS=starting: opening the store" in service.receive_until("READY=1"), "the startup is reported")
     with Connection(service.port, 60) as connection:
         check_equal(connection.info()["ready"], "1", "ready in INFO")
-    check_equal(stop(service.process), 0, "the exit status")
+    service.stop()
     service.receive_until("STOPPING=1")
 
 
 def node_without_its_peers_reports_why_it_is_not_ready(prefix):
     service = Service(prefix, "waiting", "--initial-members", "n1@{peer},n2@127.0.0.2:{port},n3@127.0.0.3:{port}")
     received = service.receive_until("STATUS=not ready: ")
-    check_equal(stop(service.process), 0, "the exit status")
+    service.stop()
     received += service.receive_until("STOPPING=1")
     check("READY=1" not in received, received)
 

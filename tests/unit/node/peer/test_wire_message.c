@@ -1,10 +1,12 @@
 /* tests/unit/node/peer/test_wire_message.c - round trips and corruption of data messages. */
+#include "node/peer/hello.h"
 #include "node/peer/wire.h"
 #include "node/peer/wire_message.h"
 
 #include "tests/lib/unit.h"
 #include "tests/lib/wire_fake.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 enum { FRAME_MAX = 1 << 20 };
@@ -390,6 +392,90 @@ TEST(a_flipped_bit_fails_the_checksum_and_cannot_crash_the_decoder)
     printf("COUNT wire_flips %d\nCOUNT wire_flips_refused_by_shape %u\n", FLIPS, refused);
 }
 
-UNIT_MAIN(every_field_survives_a_round_trip_and_a_copy,
+/* -- The recorded encoding, on which nodes of other versions rely. */
+
+static const char GOLDEN_PATH[] = "tests/upgrade/golden/frames.txt";
+
+/* Compare a frame with the next line of the golden file, or write that line. */
+static void check_golden(FILE *file, bool is_recording, int type, struct bytes frame)
+{
+    struct buf line;
+    char *recorded = NULL;
+    size_t capacity = 0;
+
+    buf_init(&line, SIZE_MAX);
+    buf_printf(&line, "%d ", type);
+    for (size_t i = 0; i < frame.size; i++) {
+        buf_printf(&line, "%02x", frame.data[i]);
+    }
+    buf_put_u8(&line, '\n');
+    if (is_recording) {
+        ck_assert_uint_eq(fwrite(line.data, line.size, 1, file), 1);
+    } else if (getline(&recorded, &capacity, file) != (ssize_t)line.size ||
+               memcmp(recorded, line.data, line.size) != 0) {
+        ck_abort_msg("frame type %d differs from %s; see docs/operating/upgrade.md", type,
+                     GOLDEN_PATH);
+    }
+    free(recorded);
+    buf_release(&line);
+}
+
+static void put_hello(struct buf *out)
+{
+    const struct hello hello = {.cluster_name = BYTES_LITERAL("cluster"),
+                                .bootstrap_hash = BYTES_LITERAL("bootstrap hash.."),
+                                .cluster_id = BYTES_LITERAL("cluster id......"),
+                                .node_name = BYTES_LITERAL("n1"),
+                                .node_id = BYTES_LITERAL("node id........."),
+                                .nonce = BYTES_LITERAL("nonce..........."),
+                                .advertise = {BYTES_LITERAL("a:1"), BYTES_LITERAL("b:2")},
+                                .cluster_ip = BYTES_LITERAL("10.0.0.1"),
+                                .shards = 1,
+                                .phase = 2,
+                                .boot = 3,
+                                .actor = 4,
+                                .configuration = 5,
+                                .transactional = 6,
+                                .value_max = 7,
+                                .store_epoch = 8,
+                                .run_id = 9,
+                                .users = 10,
+                                .recovered = 11,
+                                .durable = 12};
+
+    buf_init(out, SIZE_MAX);
+    size_t start = wire_begin(out, &(struct frame){.type = WIRE_HELLO});
+    hello_encode(&hello, out);
+    wire_end(out, start);
+}
+
+TEST(the_encoding_is_the_recorded_one)
+{
+    enum { SAMPLES = 4 };
+    bool is_recording = getenv("RECORD_GOLDEN") != NULL;
+    FILE *file = fopen(GOLDEN_PATH, is_recording ? "w" : "r");
+    struct arena arena;
+    struct maker maker = {.arena = &arena};
+    struct buf frame;
+
+    ck_assert_ptr_nonnull(file);
+    put_hello(&frame);
+    check_golden(file, is_recording, WIRE_HELLO, buf_bytes(&frame));
+    buf_release(&frame);
+    arena_init(&arena, 1 << 14);
+    for (int type = MESSAGE_READ; type < MESSAGE_END; type++) {
+        prng_init(&maker.prng, (uint64_t)type); /* A change to one type leaves the others alone. */
+        for (int sample = 0; sample < SAMPLES; sample++) {
+            struct message message = some_message(&maker, (enum message_type)type);
+            put(&frame, &message);
+            check_golden(file, is_recording, type, buf_bytes(&frame));
+            buf_release(&frame);
+        }
+    }
+    arena_release(&arena);
+    ck_assert_int_eq(fclose(file), 0);
+}
+
+UNIT_MAIN(the_encoding_is_the_recorded_one, every_field_survives_a_round_trip_and_a_copy,
           a_truncated_frame_is_incomplete_and_a_truncated_body_is_malformed,
           a_flipped_bit_fails_the_checksum_and_cannot_crash_the_decoder)

@@ -1,0 +1,156 @@
+#!/usr/bin/python3 -B
+"""Tests the Debian package in bare Debian roots: `./dev package --test`.
+
+    package.py PACKAGE BARE_ROOT [TEST ...]
+
+BARE_ROOT is created on the first run. The test needs root, cgroup v2 and a Debian mirror. No root contains the source tree.
+"""
+
+import contextlib
+import functools
+import os
+import pathlib
+import shlex
+import shutil
+import sys
+import tempfile
+
+from machines import SYSTEM_PATH, Machine
+import containers
+from cluster import check, check_equal, main, run, run_claims, wait_until
+from guide import guide_completed
+from nodes import FREEZERS
+from roots import Root, bare_debian
+
+AS_RINGFORT = "setpriv --reuid=ringfort --regid=ringfort --clear-groups"
+EXPOSURE_MAX = 20  # On systemd-analyze's scale from 0 to 100.
+
+
+class Roots:
+    """The roots of one run, each created on first use."""
+
+    def __init__(self, package, bare, directory):
+        self.package, self.directory = package, directory
+        self.bare = Root(directory / "bare", [bare])
+        self.bare.copy_in(package, "/opt/ringfort.deb")
+        self.bare.run("apt-get update")
+
+    @functools.cached_property
+    def installed(self):
+        """A server with systemd, the tools of these tests, and the package with its recommendations."""
+        root = self.bare.child(self.directory / "installed")
+        root.run("apt-get install -y --no-install-recommends systemd procps man-db zsh openssl python3 iproute2 nftables "
+                 "redis-tools /opt/ringfort.deb")
+        return root
+
+
+def package_installs_serves_and_purges_in_a_bare_root(roots):
+    roots.bare.child(roots.directory / "minimal").run(f"""
+        apt-get install -y --no-install-recommends /opt/ringfort.deb
+        set -x
+        address=127.0.0.$(shuf -i 2-254 -n 1)
+        echo "client-listen = $address:16379" >>/etc/ringfort/ringfort.conf
+        {AS_RINGFORT} ringfort server -c /etc/ringfort/ringfort.conf &
+        ringfort status -h $address -p 16379 --wait 60
+        ringfort bench -h $address -p 16379 --connections 2 --requests 200 --quiet
+        kill $!
+        wait $!
+        dpkg --install /opt/ringfort.deb
+        grep 16379 /etc/ringfort/ringfort.conf
+        apt-get purge -y ringfort
+        test -d /var/lib/ringfort/store
+        test -z "$(find /etc /usr -name '*ringfort*')"
+        """)
+
+
+def unit_manual_and_completion_pass_the_checks_of_their_tools(roots):
+    root = roots.installed.child(roots.directory / "tools")
+    check_equal(root.run("systemd-analyze verify ringfort.service"), "", "the findings of systemd-analyze")
+    print(root.run(f"systemd-analyze security --offline=yes --threshold={EXPOSURE_MAX} ringfort.service").splitlines()[-1])
+    for page in ("ringfort", "ringfort-chaos"):
+        check_equal(root.run(f"man --warnings {page} >/dev/null"), "", f"the warnings about {page}(1)")
+    script = ("autoload compinit; compinit -D; autoload $_comps[ringfort]; compadd() { print -l -- $@ }; "
+              "words=(ringfort leave -); CURRENT=3; PREFIX=-; $_comps[ringfort]")
+    check("--force" in root.run(f"zsh -c {shlex.quote(script)}").split(), "zsh completes flags")
+
+
+def chaos_scripts_run_without_the_source_tree(roots):
+    report = roots.installed.child(roots.directory / "chaos").run(
+        "ringfort-chaos --size 3 --phase 2.5 --option partitions=32 isolate-one slow-link clock-skew")
+    check("3 scripts, 0 failed" in report, report)
+
+
+@contextlib.contextmanager
+def control_group():
+    """Create a cgroup for the machines' instances of systemd, and remove it with all cgroups that they create."""
+    parent = next(root for root in FREEZERS if os.path.exists(f"{root}/cgroup.controllers"))
+    group = pathlib.Path(tempfile.mkdtemp(prefix="ringfort-package-", dir=parent))
+    try:
+        yield group
+    finally:
+        wait_until(lambda: "populated 0" in (group / "cgroup.events").read_text(), "the machines have stopped")
+        for path, _, _ in os.walk(group, topdown=False):
+            os.rmdir(path)
+
+
+def boot_systemd(image, group, space, directory):
+    (group / directory.name).mkdir()
+    init = ["setpriv", "--bounding-set=-sys_module,-sys_time,-sys_boot,-sys_rawio", "unshare", "--cgroup", "sh", "-ec",
+            "mount -t cgroup2 cgroup2 /sys/fs/cgroup; container=other exec /lib/systemd/systemd --unit=multi-user.target"]
+    script = image.child(directory).script(init, [f"echo 0 >{group}/{directory.name}/cgroup.procs"])
+    machine = Machine(space, script, directory / "console")
+    machine.wait(lambda: run(machine.command("sh", "-c", "[ -f /opt/ringfort.deb ] && systemctl is-active "
+                                             "multi-user.target"), check_status=False) == "active\n", "systemd has booted")
+    return machine
+
+
+def check_unit(machine):
+    """The node must come back after a crash, survive a reload and a package upgrade, and stop on removal."""
+    def shell(script):
+        return run(machine.command("sh", "-ec", script), 300).strip()
+
+    def show(name):
+        return shell(f"systemctl show --value --property {name} ringfort")
+
+    shell("systemctl start ringfort; systemctl kill --signal KILL ringfort")
+    wait_until(lambda: show("NRestarts") == "1" and show("ActiveState") == "active", "systemd restarts the node")
+    pid = show("MainPID")
+    shell("systemctl reload ringfort; dpkg --install /opt/ringfort.deb")
+    check_equal((show("MainPID"), show("StatusText")), (pid, "ready"), "the node after a reload and an upgrade")
+    shell("apt-get purge -y ringfort")
+    check_equal(show("ActiveState"), "inactive", "the unit after a purge")
+
+
+def deployment_guide_works_with_apt_and_systemd(roots):
+    image = roots.installed.child(roots.directory / "machine")
+    image.run("dpkg --purge ringfort; deluser ringfort")  # The machines have no mirror, so the dependencies stay.
+    directory = roots.directory / "guide"
+    directory.mkdir()
+    shutil.copy(roots.package, directory)
+    run(["dpkg", "--extract", roots.package, directory / "admin"])
+    with control_group() as group, guide_completed(directory, functools.partial(boot_systemd, image, group),
+                                                   directory / "admin/usr/bin", SYSTEM_PATH) as machines:
+        check_unit(machines[0])
+
+
+def container_files_work(roots):
+    image = containers.build_image(Root(roots.directory / "image", roots.bare.lower), roots.package)
+    run_claims(containers.CLAIMS, image, roots.directory)
+
+
+CLAIMS = [package_installs_serves_and_purges_in_a_bare_root, unit_manual_and_completion_pass_the_checks_of_their_tools,
+          chaos_scripts_run_without_the_source_tree, deployment_guide_works_with_apt_and_systemd, container_files_work]
+
+
+def body():
+    check(os.geteuid() == 0, "this test needs root, to mount file systems and to boot systemd")
+    os.umask(0o022)
+    package, bare = (pathlib.Path(name).resolve() for name in sys.argv[1:3])
+    bare_debian(bare)
+    with tempfile.TemporaryDirectory(prefix="ringfort-package-", dir=bare.parent) as name:
+        run_claims([claim for claim in CLAIMS if claim.__name__ in sys.argv[3:] or not sys.argv[3:]],
+                   Roots(package, bare, pathlib.Path(name)))
+
+
+if __name__ == "__main__":
+    main(body)
