@@ -36,7 +36,7 @@ LIBRARIES = (
     (r"rocksdb/", ("storage/rocks.c", "storage/rocks_")),
     (r"xxhash\.h|openssl/", ("base/hash.c", "node/backup/manifest.c", "node/http/", "node/tls/")),
     (r"(uv|ini|hiredis|microhttpd)(\.h|/)",
-     ("node/backup/", "node/bench/", "node/http/", "node/thread/", "node/io/", "node/cli/")),
+     ("node/backup/", "node/bench/", "node/bulk/", "node/import/", "node/http/", "node/thread/", "node/io/", "node/cli/")),
 )
 BANNED = {
     **dict.fromkeys(("strcpy", "strcat"), "it has no bound; use struct buf or arena_printf"),

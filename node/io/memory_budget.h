@@ -7,6 +7,10 @@
 
 #include "node/io/log.h"
 
+/* The options of jemalloc, which looks for this symbol. Unused pages return to the operating system
+ * within two seconds, even if the node is idle and allocates nothing. */
+extern const char *malloc_conf;
+
 /* Return the default cache-bytes for each of `nodes_count` nodes that share the usable memory:
  * together an eighth of it, in whole megabytes, at least one. */
 uint64_t memory_budget_cache_bytes(unsigned nodes_count);
