@@ -111,7 +111,8 @@ static bool ids_agree(const struct bootstrap *bootstrap, const struct cluster_in
     for (uint16_t i = 0; i < bootstrap->members->count; i++) {
         const struct member_entry *member = &bootstrap->members->items[i];
         bool differs = member->id_known && memcmp(member->id, info->ids[i].data, NODE_ID_SIZE) != 0;
-        if (differs && member->id_final) {
+        /* This node's own id may be a provisional one, which the frame corrects. */
+        if (differs && member->id_final && i != bootstrap->members->self) {
             return false; /* The sender's configuration has another member with this index. */
         }
         if (differs && bootstrap->links->peers[i].status.phase != PHASE_EMPTY) {

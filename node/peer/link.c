@@ -17,7 +17,9 @@ enum {
     REVERSE_DIAL_MS = 500, /* The wait for a member with a lower index to dial this node. */
     LOG_FAILURE_MS = 5000, /* A shorter outage, such as a restart, logs no dial failure. */
     EXPECTED_MS = 2000,
-    PAUSE_MS = 500, /* A tick that is this late means that the process was paused. */
+    PAUSE_MS = 500,              /* A tick that is this late means that the process was paused. */
+    KEPT_MAX = 1024 * 1024,      /* The output buffer that a connection keeps between steps. */
+    KEPT_ALL_MAX = 8 * KEPT_MAX, /* The same limit for all connections together. */
     FRAME_OVERHEAD = 64 * 1024,
     FRAME_VALUE_MIN = 1024 * 1024,
 };
@@ -183,7 +185,8 @@ void link_flush(struct links *links)
         if (connection->out.size > 0) {
             emit_send(links, connection);
             links->stats.bytes_sent += connection->out.size;
-            buf_clear_shrink(&connection->out, 1024 * 1024);
+            buf_clear_shrink(&connection->out,
+                             MIN((size_t)KEPT_MAX, KEPT_ALL_MAX / links->connections_count));
         }
     }
     links->last_write.connection = NULL;

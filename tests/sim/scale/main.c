@@ -14,7 +14,7 @@ enum mutant mutant_on = MUTANT_none;
 static const char USAGE[] =
     "usage: ringfort-scale --scale NODES [--partitions P] [--full-mesh] [--minutes M] [--verbose]\n"
     "       ringfort-scale --churn JOINS [--seed S] [--mutants] [--minutes M] [--verbose]\n"
-    "NODES is from 3 to 1024, and P is a power of two up to 16384 (default: 1024).\n"
+    "NODES is from 3 to 1023, and P is a power of two up to 16384 (default: 1024).\n"
     "M limits the real time (default: 10).\n";
 
 struct arguments {
@@ -48,7 +48,7 @@ static bool parse(int count, char **words, struct arguments *out)
     }
     return slot_partitions_count_valid((uint32_t)out->partitions) &&
            (out->joins > 0 ? out->nodes == 0
-                           : out->nodes >= 3 && out->nodes <= CONFIGURATION_MEMBERS_MAX);
+                           : out->nodes >= 3 && out->nodes < CONFIGURATION_MEMBERS_MAX);
 }
 
 /* Return whether the run fails with each mutant. */

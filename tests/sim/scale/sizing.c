@@ -25,7 +25,9 @@ struct sizing {
 static enum route route(void *context, unsigned from, unsigned to)
 {
     const struct sizing *sizing = context;
-    bool is_open = from == 0 || to == 0 || sizing->shares[from * sizing->options->nodes + to];
+    unsigned nodes = sizing->options->nodes; /* Also the index of the host that joins. */
+    bool is_open = MIN(from, to) < CONFIGURATION_VOTERS_MAX || MAX(from, to) == nodes ||
+                   sizing->shares[from * nodes + to];
 
     return is_open ? ROUTE_OPEN : ROUTE_SILENT;
 }
@@ -166,6 +168,48 @@ static bool measure_requests(struct sizing *sizing, const char *command, const c
     return true;
 }
 
+/* Return whether the first node has one more member, and the moves to that member have finished. */
+static bool has_grown(const struct sizing *sizing)
+{
+    const struct configuration *latest = &sizing->cluster.hosts[0].core->topology.latest;
+    unsigned nodes = sizing->options->nodes;
+
+    return latest->members_count > nodes && latest->members[nodes].status == MEMBER_ACTIVE &&
+           latest->copies + change_moving(latest) == 0;
+}
+
+/* Add one node through the first, which is a voter and proposes every step. */
+static bool measure_join(struct sizing *sizing)
+{
+    struct cluster *cluster = &sizing->cluster;
+    struct host *first = &cluster->hosts[0], *joiner = &cluster->hosts[sizing->options->nodes];
+    uint64_t start_ns = cluster->now_ns;
+
+    first->usage = (struct usage){0};
+    for (unsigned ms = 0; !has_grown(sizing); ms += SLICE_MS) {
+        if (joiner->joined.size == 0) {
+            struct resp_value reply =
+                cluster_call(cluster, 0, 0, "RF.JOIN %s %s \"\" 1", joiner->name, joiner->address);
+            if (reply.type == RESP_BULK) {
+                buf_put_bytes(&joiner->joined, reply.text);
+                cluster_start(cluster, sizing->options->nodes);
+            }
+        }
+        cluster_run(cluster, SLICE_MS * MILLI);
+        if (ms > FORM_MAX_S * 1000 ||
+            !in_time(sizing, "joining milliseconds", ms, FORM_MAX_S * 1000)) {
+            printf("the join has not finished\n");
+            return false;
+        }
+    }
+    printf(
+        "  one join              %.1f s, %llu configurations of %.1f KB; a voter sends %.1f MB\n",
+        (double)(cluster->now_ns - start_ns) / 1e9,
+        (unsigned long long)first->core->topology.latest.number - 1,
+        (double)first->core->topology.encoded.size / 1e3, (double)first->usage.bytes / 1e6);
+    return true;
+}
+
 bool sizing_run(const struct sizing_options *options)
 {
     struct sizing sizing = {
@@ -175,7 +219,7 @@ bool sizing_run(const struct sizing_options *options)
     };
     struct cluster *cluster = &sizing.cluster;
 
-    cluster_init(cluster, options->nodes, options->nodes, 1 /* seed */);
+    cluster_init(cluster, options->nodes + 1, options->nodes, 1 /* seed */);
     cluster->route = options->full_mesh ? NULL : route;
     cluster->context = &sizing;
     cluster->verbose = options->verbose;
@@ -183,7 +227,7 @@ bool sizing_run(const struct sizing_options *options)
     bool passed = form(&sizing) && run_for(&sizing, "warming up milliseconds", WARM_UP_S) &&
                   measure_idle(&sizing) && measure_requests(&sizing, "SET", "s", "value") &&
                   measure_requests(&sizing, "GET", "s", "") &&
-                  measure_requests(&sizing, "HSET", "h", "field value");
+                  measure_requests(&sizing, "HSET", "h", "field value") && measure_join(&sizing);
     cluster_release(cluster);
     mem_free(sizing.shares);
     return passed;

@@ -4,9 +4,10 @@
  * node, which is also a voter. They cover the core alone: no RocksDB, sockets or system calls.
  *
  * A full mesh of 1,000 nodes has half a million connections. The run therefore opens only those
- * that can affect the first node: its own, and those between replicas of a common partition. All
- * other dials stay unanswered. Gossip datagrams reach every node. A run of 1,000 nodes needs about
- * 8 GB of memory with 1,024 partitions, and 1.7 GB more for each further 1,024. */
+ * that can affect the first node: those of the voters, those between replicas of a common
+ * partition, and those of a node that joins at the end. All other dials stay unanswered. Gossip
+ * datagrams reach every node. A run of 1,000 nodes needs about 8 GB of memory with 1,024
+ * partitions, and 1.7 GB more for each further 1,024. */
 #pragma once
 
 #include "base/base.h"
@@ -19,5 +20,5 @@ struct sizing_options {
 };
 
 /* Print the progress and the figures. Return false, after printing why, if the cluster does not
- * form, a request fails, an idle member appears to be down, or the time is up. */
+ * form or grow, a request fails, an idle member appears to be down, or the time is up. */
 bool sizing_run(const struct sizing_options *options);

@@ -222,7 +222,22 @@ TEST(a_member_is_shown_with_its_hostname)
 }
 END_TEST
 
-UNIT_MAIN(follow_does_not_propose_a_change, recover_requires_accepting_data_loss,
+TEST(fewer_racks_than_replicas_raise_an_alert)
+{
+    struct fake *fake = fake_ready(LISTENER_CLUSTER);
+
+    ck_assert_ptr_null(strstr(fake_ask(fake, 1, "RF.STATUS"), "\nracks:"));
+    strcpy(fake->agreed.members[0].ring.rack, "host-a");
+    ck_assert_ptr_nonnull(
+        strstr(fake_ask(fake, 1, "RF.STATUS"), "\nracks:the members are in only 2"));
+    strcpy(fake->agreed.members[1].ring.rack, "host-b");
+    ck_assert_ptr_null(strstr(fake_ask(fake, 1, "RF.STATUS"), "\nracks:"));
+    fake_free(fake);
+}
+END_TEST
+
+UNIT_MAIN(fewer_racks_than_replicas_raise_an_alert, follow_does_not_propose_a_change,
+          recover_requires_accepting_data_loss,
           a_change_in_progress_can_be_paused_resumed_and_cancelled,
           members_are_given_weights_by_name, setn_defaults_r_and_w_to_majorities,
           the_slow_log_hides_the_proof_of_a_join, a_plan_changes_nothing,
