@@ -11,20 +11,43 @@
 
 #include "base/hash.h"
 #include "base/mutant.h"
+#include "quorum/blob/blob.h"
 #include "quorum/env/env.h"
 #include "quorum/transfer/transfer.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/summary.h"
 #include "ring/slot.h"
 
+/* The receiver fetches all large values of a chunk before it merges the chunk. */
+enum { LARGE_BYTES_MAX = 16 * 1024 * 1024 };
+
+/* Return the total size of the large values to which a record refers. */
+static uint64_t large_bytes(const struct transfers *transfers, const struct quorum_scanned *entry)
+{
+    struct object object;
+    struct blob_ref ref;
+    uint64_t size = 0;
+
+    if (transfers->blobs->all.count == 0 ||
+        object_decode(entry->value, entry->key, &transfers->env->step, &object) != OK) {
+        return 0;
+    }
+    for (uint32_t i = 0; i < object.versions_count; i++) {
+        size += version_blob(&object.versions[i], &ref) ? ref.size : 0;
+    }
+    return size;
+}
+
 size_t transfer_chunk_end(const struct transfers *transfers, const struct quorum_scanned *entries,
                           size_t count, bool more)
 {
     size_t end = 0, bytes = 0;
+    uint64_t large = 0;
 
     while (end < count && end < transfers->env->options.transfer_chunk_keys) {
         bytes += entries[end].key.size + entries[end].value.size;
-        if (end > 0 && bytes > TRANSFER_CHUNK_BYTES) {
+        large += large_bytes(transfers, &entries[end]);
+        if (end > 0 && (bytes > TRANSFER_CHUNK_BYTES || large > LARGE_BYTES_MAX)) {
             break;
         }
         end++;
@@ -60,19 +83,24 @@ static struct slot_checksum partial_checksum(const struct send_job *job,
     return follows ? *last : (struct slot_checksum){0};
 }
 
+bool transfer_copy_is_intact(const struct transfers *transfers, uint16_t partition)
+{
+    const struct partition_health *health = &transfers->health->partitions[partition];
+
+    return !health->corrupt && !health->unverified && health->loss == LOSS_NONE &&
+           health->since_ns == 0 && transfers->health->mismatch != partition;
+}
+
 bool transfer_chunk_is_intact(struct transfers *transfers, const struct send_job *job,
                               const struct quorum_scanned *entries, size_t end, size_t count,
                               bool more)
 {
-    const struct partition_health *health = &transfers->health->partitions[job->partition];
     uint32_t partitions = transfers->env->options.partitions_count;
     uint32_t slot = slot_partition_first(job->partition, partitions);
-    uint32_t slots_end = slot + SLOTS_COUNT / partitions;
     struct slot_checksum *last =
         &transfers->sender.sent[(job->member * 31U + job->partition) % SENT_CHECKSUMS];
     struct slot_checksum read = partial_checksum(job, last);
-    bool intact = !health->corrupt && !health->unverified && health->loss == LOSS_NONE &&
-                  health->since_ns == 0 && transfers->health->mismatch != job->partition;
+    bool intact = transfer_copy_is_intact(transfers, job->partition);
 
     ASSERT(end <= count);
     if (!summary_is_complete(transfers->summary) || MUTANT(transfer_trusts_disk)) {
@@ -84,7 +112,7 @@ bool transfer_chunk_is_intact(struct transfers *transfers, const struct send_job
             *last = read;
             last->last_key_hash = hash_xxh3(entries[end - 1].key);
         }
-        uint32_t unread = more ? slot : slots_end;
+        uint32_t unread = more ? slot : job->slot_end;
         uint32_t next = i < count ? key_slot(entries[i].key) : unread;
         for (; slot < next; slot++) {
             intact = intact && slot_is_intact(transfers, slot, &read);
