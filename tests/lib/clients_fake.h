@@ -10,6 +10,7 @@
 #include "base/refbuf.h"
 #include "node/command/clients.h"
 #include "quorum/record/key.h"
+#include "quorum/snapshot/request.h"
 #include "quorum/txn/view.h"
 #include "ring/place.h"
 #include "ring/slot.h"
@@ -387,6 +388,16 @@ static inline uint32_t fake_io_scrub(void *context, uint16_t first, uint16_t las
     return last - first + 1U;
 }
 
+static inline void fake_io_snapshot(void *context, uint64_t client,
+                                    const struct snapshot_request *request, uint64_t token)
+{
+    struct fake *fake = context;
+
+    (void)client;
+    clients_on_snapshot(fake->clients, fake->now, token,
+                        &(struct snapshot_reply){.body = request->key});
+}
+
 static inline const char *fake_io_plan(void *context, const struct change_request *wish,
                                        struct buf *out)
 {
@@ -740,6 +751,7 @@ static inline void fake_start(struct fake *fake)
         .view = fake_io_view,
         .verify = fake_io_verify,
         .scrub = fake_io_scrub,
+        .snapshot = fake_io_snapshot,
         .repair = fake_io_repair,
         .share_users = fake_io_share_users,
         .change = fake_io_change,
