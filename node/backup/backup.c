@@ -6,23 +6,27 @@
 #include <dirent.h>
 #include <errno.h>
 #include <stdio.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-static const char *check_empty(const char *directory, struct arena *arena)
+/* Lock an open directory, which may be NULL with errno set, until it is closed, and check that it
+ * is empty. Without the lock, a backup that fails would remove the files of a concurrent one. */
+static const char *claim(DIR *entries, const char *directory, struct arena *arena)
 {
-    DIR *entries = opendir(directory);
     const struct dirent *entry;
     bool is_empty = true;
 
     if (entries == NULL) {
         return arena_printf(arena, "cannot use %s: %s", directory, strerror(errno));
     }
+    if (flock(dirfd(entries), LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
+        return arena_printf(arena, "another backup is writing to %s", directory);
+    }
     while (is_empty && (entry = readdir(entries)) != NULL) {
         is_empty = strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0 ||
                    strcmp(entry->d_name, "lost+found") == 0;
     }
-    closedir(entries);
     return is_empty
                ? NULL
                : arena_printf(arena, "%s is not empty; each backup needs a directory of its own",
@@ -74,17 +78,22 @@ bool backup_create(const struct cluster_snapshot_options *cluster, const char *d
     struct arena arena;
     bool is_created = mkdir(directory, 0700) == 0;
 
+    if (!is_created && errno != EEXIST) {
+        fprintf(stderr, "ringfort backup: cannot create %s: %s\n", directory, strerror(errno));
+        return false;
+    }
     arena_init(&arena, 4096);
-    bool is_ok = check(is_created        ? NULL
-                       : errno == EEXIST ? check_empty(directory, &arena)
-                                         : arena_printf(&arena, "cannot create %s: %s", directory,
-                                                        strerror(errno)));
+    DIR *entries = opendir(directory);
+    bool is_ok = check(claim(entries, directory, &arena));
     if (is_ok && !write_files(cluster, directory, manifest, &arena)) {
         is_ok = false;
         manifest_remove_files(directory, &arena);
         if (is_created) {
             (void)rmdir(directory);
         }
+    }
+    if (entries != NULL) {
+        closedir(entries);
     }
     arena_release(&arena);
     return is_ok;

@@ -8,7 +8,7 @@
 
 enum {
     TAKE_TIMEOUT_MS = 3000,  /* A member that is silent for this long is left out. */
-    READ_TIMEOUT_MS = 20000, /* The same limit while the snapshot is read. */
+    READ_TIMEOUT_MS = 20000, /* The same limit for the first contact, and while reading. */
     QUORUM_WAIT_MS = 10000,
     LEASE_WAIT_MS = 60000, /* For how long attempts are repeated whose barriers have expired. */
     RETRY_MS = 250,
@@ -134,7 +134,7 @@ static void learn_members(struct cluster_snapshot *snapshot, unsigned asked, con
 
 /* Connect to a member, and make it a source if it responds. A member that hangs must be found now,
  * because waiting for it later would let the others' barriers expire. */
-static void probe(struct cluster_snapshot *snapshot, unsigned index, bool learns)
+static void probe(struct cluster_snapshot *snapshot, unsigned index, bool learns, int timeout_ms)
 {
     static const struct bytes MEMBERS[] = {{(const uint8_t *)"RF.SNAPSHOT", 11},
                                            {(const uint8_t *)"MEMBERS", 7}};
@@ -147,7 +147,7 @@ static void probe(struct cluster_snapshot *snapshot, unsigned index, bool learns
         member->client =
             redis_client_connect(member->host, member->port, &snapshot->options.client);
     }
-    redis_client_set_timeout(member->client, TAKE_TIMEOUT_MS);
+    redis_client_set_timeout(member->client, timeout_ms);
     redis_client_append(member->client, ARRAY_COUNT(MEMBERS), MEMBERS);
     redisReply *list = member_read(snapshot, member, REDIS_REPLY_ARRAY);
     member->is_source = list != NULL;
@@ -182,7 +182,7 @@ static bool add_first_node(struct cluster_snapshot *snapshot)
 
     snprintf(first->host, sizeof(first->host), "%s", options->host);
     first->port = options->port;
-    probe(snapshot, 0, true /* learns */);
+    probe(snapshot, 0, true /* learns */, READ_TIMEOUT_MS);
     if (!snapshot->members[0].is_source) {
         fprintf(stderr, "ringfort %s: %s:%d: %s\n", options->subcommand, options->host,
                 options->port, snapshot->members[0].problem);
@@ -312,7 +312,7 @@ static bool attempt(struct cluster_snapshot *snapshot)
     bool is_in_time = true;
 
     for (unsigned i = 0; i < snapshot->members_count; i++) {
-        probe(snapshot, i, snapshot->options.nodes == NULL);
+        probe(snapshot, i, snapshot->options.nodes == NULL, TAKE_TIMEOUT_MS);
     }
     redisReply **descriptions = mem_alloc_zero(snapshot->members_count, sizeof(*descriptions));
     forget_snapshot(snapshot);
@@ -400,6 +400,9 @@ bool cluster_snapshot_take(struct cluster_snapshot *snapshot)
             (attempts >= STRICT_ATTEMPTS &&
              progress_now_ms() - began_ms >= (is_in_time ? QUORUM_WAIT_MS : LEASE_WAIT_MS))) {
             break;
+        }
+        if (*snapshot->options.is_interrupted) {
+            return false;
         }
         progress_printf(snapshot->progress, "waiting for a quorum of every partition");
         process_sleep_ms(RETRY_MS);

@@ -13,6 +13,8 @@
 #include "node/io/redis_client.h"
 #include "quorum/snapshot/reader.h"
 
+#include <signal.h>
+
 struct cluster_snapshot;
 
 /* The strings are borrowed. */
@@ -22,6 +24,7 @@ struct cluster_snapshot_options {
     int port;
     const char *nodes; /* If not NULL: the addresses to use instead, as HOST:PORT,HOST:PORT... */
     struct redis_client_options client;
+    const volatile sig_atomic_t *is_interrupted; /* A signal handler sets it to end the work. */
 };
 
 /* Find the members. `progress` is borrowed, and is cleared before each message. Return NULL after
@@ -31,7 +34,8 @@ struct cluster_snapshot *cluster_snapshot_new(const struct cluster_snapshot_opti
 /* Close the connections and free everything. NULL is allowed. */
 void cluster_snapshot_free(struct cluster_snapshot *snapshot);
 /* Take a snapshot, which replaces the previous one, and warn of each member that takes no part.
- * Wait some seconds if a partition lacks a quorum. Return false after printing an error. */
+ * Wait some seconds if a partition lacks a quorum. Return false after printing an error, or
+ * silently after an interruption. */
 MUST_CHECK bool cluster_snapshot_take(struct cluster_snapshot *snapshot);
 /* Return the reader of the snapshot. It is valid until the next cluster_snapshot_take. */
 struct snapshot_reader *cluster_snapshot_reader(struct cluster_snapshot *snapshot);

@@ -40,12 +40,12 @@ static void report_key(struct dump *dump, const struct key_parts *key, const cha
     fprintf(stderr, "%s\": %s\n", key->user.size > QUOTED_SIZE_MAX ? "..." : "", text);
 }
 
-/* Show the progress, and return false if a file cannot be written. */
+/* Show the progress, and return false after an interruption or if a file cannot be written. */
 static bool proceed(struct dump *dump)
 {
     progress_update(dump->progress, dump->options->verb, dump->result->keys, dump->slot,
                     SLOTS_COUNT);
-    return rdb_writer_error(dump->data) == 0 &&
+    return !*dump->options->cluster.is_interrupted && rdb_writer_error(dump->data) == 0 &&
            (dump->siblings == NULL || rdb_writer_error(dump->siblings) == 0);
 }
 
@@ -141,7 +141,7 @@ static bool write_key(struct dump *dump, struct bytes stored_key, const struct k
     bool is_head = version_is_head(shown);
 
     dump->result->keys++;
-    if (dump->siblings == NULL && count + is_head > 1) {
+    if ((dump->siblings == NULL || is_head) && count + is_head > 1) {
         report_key(dump, key,
                    "only the newest sibling was written, because RDB has one value per key");
         dump->result->incomplete_keys++;
@@ -236,6 +236,9 @@ static bool write_snapshot(struct dump *dump)
     is_ok = end_file(dump, options->siblings_path, dump->siblings, is_ok) && is_ok;
     is_ok = end_file(dump, options->data_path, dump->data, is_ok) && is_ok;
     progress_clear(dump->progress);
+    if (is_ok) {
+        progress_end(dump->progress, options->verb, dump->result->keys);
+    }
     arena_release(&dump->arena);
     buf_release(&dump->text);
     exporter_free(dump->exporter);
@@ -284,6 +287,11 @@ bool dump_cluster(const struct dump_options *options, struct dump_result *result
         }
         is_done = write_snapshot(&dump);
         goes_on = !is_done && report_failure(&dump, count < SNAPSHOTS_MAX);
+    }
+    if (!is_done && *options->cluster.is_interrupted) {
+        progress_clear(&progress);
+        fprintf(stderr, "ringfort %s: interrupted; the unfinished files were removed\n",
+                options->cluster.subcommand);
     }
     cluster_snapshot_free(snapshot);
     return is_done;

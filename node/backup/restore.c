@@ -1,5 +1,7 @@
 #include "node/backup/restore.h"
 
+#include "base/hash.h"
+#include "base/map.h"
 #include "node/backup/dump.h"
 #include "node/bulk/loader.h"
 #include "node/bulk/snapshot.h"
@@ -13,6 +15,8 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+enum { SIBLING_ROUNDS_MAX = 20 };
+
 struct restore {
     const struct restore_options *options;
     const struct manifest *manifest;
@@ -20,6 +24,10 @@ struct restore {
     struct loader *loader;
     struct arena arena;
     bool is_repeated; /* An earlier restore of this backup was interrupted. */
+    /* Two sets of the hashes of keys with siblings. */
+    struct map selected;  /* The keys of the current round; empty in the first, which has all. */
+    struct map uncertain; /* The keys that may have got a sibling twice in the current round. */
+    bool is_adding_siblings;
 };
 
 /* Run a command, and return its reply, which the caller frees. Stop the loader and return NULL if
@@ -56,6 +64,34 @@ static bool update_marker(struct restore *restore, const char *command)
     return is_done;
 }
 
+/* Return true if a database has no key. Otherwise stop the loader. DBSIZE would not do: it asks one
+ * replica of each partition, which may have missed writes. */
+static bool check_database(struct restore *restore, unsigned database)
+{
+    char cursor[32] = "0";
+    bool is_empty;
+
+    do {
+        const struct bytes argv[] = {BYTES_LITERAL("SCAN"), bytes_of(cursor),
+                                     BYTES_LITERAL("COUNT"), BYTES_LITERAL("1000")};
+        redisReply *page = call(restore, database, argv, ARRAY_COUNT(argv));
+        is_empty = page != NULL && page->elements == 2 && page->element[0]->str != NULL &&
+                   page->element[1]->elements == 0;
+        if (is_empty) {
+            snprintf(cursor, sizeof(cursor), "%s", page->element[0]->str);
+        }
+        freeReplyObject(page);
+        progress_update(loader_progress(restore->loader), "checking that the cluster is empty", 0,
+                        0, 0);
+    } while (is_empty && strcmp(cursor, "0") != 0);
+    if (!is_empty) {
+        loader_stop(restore->loader,
+                    "the cluster is not empty: database %u has keys; nothing was written",
+                    database);
+    }
+    return is_empty;
+}
+
 /* Return true if the cluster is empty, or holds an interrupted restore of this backup. */
 static bool check_cluster(struct restore *restore)
 {
@@ -75,14 +111,7 @@ static bool check_cluster(struct restore *restore)
     }
     freeReplyObject(marker);
     for (unsigned i = 0; i < QUORUM_DATABASES && is_usable && !restore->is_repeated; i++) {
-        redisReply *size = call(restore, i, &BYTES_LITERAL("DBSIZE"), 1);
-        is_usable = size != NULL && size->integer == 0;
-        if (size != NULL && !is_usable) {
-            loader_stop(restore->loader,
-                        "the cluster is not empty: database %u has %lld keys; nothing was written",
-                        i, size->integer);
-        }
-        freeReplyObject(size);
+        is_usable = check_database(restore, i);
     }
     return is_usable;
 }
@@ -99,6 +128,9 @@ static bool restore_data(struct restore *restore)
     }
     bool is_done = snapshot_load(file, restore->loader, NULL, &counts);
     snapshot_free(file);
+    if (is_done) {
+        progress_end(loader_progress(restore->loader), "loading", counts.keys);
+    }
     *restore->result = (struct restore_result){
         .keys = counts.keys, .libraries = counts.libraries, .expired = counts.expired};
     return is_done;
@@ -131,7 +163,24 @@ static bool with_file(struct restore *restore, enum backup_file index,
 }
 
 /* -- Siblings. Pass 0 deletes what an interrupted restore has written, and pass n writes the n-th
- * sibling of every key. Each sibling is thus newer than the one before it, as it was originally. */
+ * sibling of every key. Each sibling is thus newer than the one before it, as it was originally.
+ * RF.SET adds a sibling each time that it is repeated, so the keys whose writes were uncertain go
+ * through another round of all passes. */
+
+static void on_uncertain(void *context, unsigned database, struct bytes key)
+{
+    struct restore *restore = context;
+
+    if (restore->is_adding_siblings) {
+        (void)map_set(&restore->uncertain, hash_seeded(key, database), restore);
+    }
+}
+
+static bool is_selected(const struct restore *restore, const struct rdb_record *record)
+{
+    return restore->selected.count == 0 ||
+           map_get(&restore->selected, hash_seeded(record->key, record->database)) != NULL;
+}
 
 static void send_sibling(struct restore *restore, const struct rdb_record *record, unsigned pass)
 {
@@ -174,7 +223,7 @@ static unsigned run_pass(struct restore *restore, struct bytes contents, unsigne
         number++;
         most = MAX(most, number);
         live_keys += number == 1;
-        if (number == MAX(pass, 1U)) {
+        if (number == MAX(pass, 1U) && is_selected(restore, &record)) {
             send_sibling(restore, &record, pass);
         }
         progress_update(progress, "loading siblings", keys, rdb_file_offset(&file), contents.size);
@@ -182,18 +231,21 @@ static unsigned run_pass(struct restore *restore, struct bytes contents, unsigne
     if (file.error != NULL) {
         loader_stop(restore->loader, "cannot read the siblings: %s", file.error);
     }
-    restore->result->keys += pass == 1 ? live_keys : 0;
-    restore->result->expired += pass == 1 ? keys - live_keys : 0;
+    if (pass == 1 && restore->selected.count == 0) {
+        restore->result->keys += live_keys;
+        restore->result->expired += keys - live_keys;
+    }
     rdb_file_release(&file);
     buf_release(&key);
     return most;
 }
 
-static bool restore_siblings(struct restore *restore, struct bytes contents)
+static bool run_round(struct restore *restore, struct bytes contents, unsigned first_pass)
 {
     int64_t now_ms = progress_unix_ms();
 
-    for (unsigned pass = restore->is_repeated ? 0 : 1, last = 1; pass <= last; pass++) {
+    for (unsigned pass = first_pass, last = 1; pass <= last; pass++) {
+        restore->is_adding_siblings = pass > 0;
         unsigned most = run_pass(restore, contents, pass, now_ms);
         last = MAX(last, most);
         if (!loader_flush(restore->loader)) {
@@ -202,6 +254,24 @@ static bool restore_siblings(struct restore *restore, struct bytes contents)
     }
     progress_clear(loader_progress(restore->loader));
     return true;
+}
+
+static bool restore_siblings(struct restore *restore, struct bytes contents)
+{
+    bool is_ok = run_round(restore, contents, restore->is_repeated ? 0 : 1);
+
+    for (unsigned rounds = 1; is_ok && restore->uncertain.count > 0; rounds++) {
+        if (rounds == SIBLING_ROUNDS_MAX) {
+            loader_stop(restore->loader, "the writes of %zu keys with siblings keep failing",
+                        restore->uncertain.count);
+            return false;
+        }
+        map_release(&restore->selected);
+        restore->selected = restore->uncertain;
+        map_init(&restore->uncertain);
+        is_ok = run_round(restore, contents, 0);
+    }
+    return is_ok;
 }
 
 /* -- Users. */
@@ -265,17 +335,22 @@ static bool restore_users(struct restore *restore, struct bytes contents)
 bool restore_run(const struct restore_options *options, const struct manifest *manifest,
                  struct restore_result *result)
 {
+    struct restore restore = {.options = options, .manifest = manifest, .result = result};
     const struct loader_options loader_options = {.subcommand = "restore",
                                                   .host = options->host,
                                                   .port = options->port,
-                                                  .client = &options->client};
-    struct restore restore = {options, manifest, result, .loader = loader_new(&loader_options)};
+                                                  .client = &options->client,
+                                                  .context = &restore,
+                                                  .on_uncertain = on_uncertain};
 
+    restore.loader = loader_new(&loader_options);
     if (restore.loader == NULL || !check_cluster(&restore)) {
         loader_free(restore.loader);
         return false;
     }
     arena_init(&restore.arena, 4096);
+    map_init(&restore.selected);
+    map_init(&restore.uncertain);
     bool is_done = update_marker(&restore, "SET") && restore_data(&restore) &&
                    with_file(&restore, BACKUP_SIBLINGS, restore_siblings) &&
                    with_file(&restore, BACKUP_USERS, restore_users) &&
@@ -284,7 +359,9 @@ bool restore_run(const struct restore_options *options, const struct manifest *m
         fprintf(stderr, "ringfort restore: the restore is incomplete; remove the cause, and run "
                         "the same command again\n");
     }
-    arena_release(&restore.arena);
     loader_free(restore.loader);
+    map_release(&restore.selected);
+    map_release(&restore.uncertain);
+    arena_release(&restore.arena);
     return is_done;
 }

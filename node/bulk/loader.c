@@ -2,6 +2,7 @@
 #include "node/bulk/loader.h"
 
 #include "base/list.h"
+#include "node/bulk/abandoned.h"
 #include "node/bulk/nodes.h"
 #include "node/config/options.h"
 #include "node/resp/spec.h"
@@ -36,6 +37,7 @@ struct request {
     unsigned node;    /* The preferred node, modulo their number. */
     bool is_set;      /* The command is SET. */
     bool keeps_reply; /* The last reply goes to the caller. */
+    bool has_token;   /* The cluster applies it at most once. */
     bool must_repeat; /* A reply of this attempt was a temporary error. */
     uint32_t commands_count, replies_left, attempts;
     uint64_t failed_ms; /* The monotonic time of the first failure. */
@@ -60,12 +62,13 @@ struct loader {
     struct list open_links;
     struct list waiting;                  /* The requests that will be repeated. */
     size_t requests_count, requests_size; /* All requests that exist. */
+    struct abandoned abandoned;
     struct buf scratch;
     redisReply *reply;  /* The result of the current call. */
     unsigned call_node; /* The node that has answered the last call. */
     uint64_t token_prefix[2], tokens_count;
     uint64_t failures_count, tick_ms;
-    bool is_stopped;
+    bool requires_order, is_stopped;
     struct progress progress;
 };
 
@@ -160,6 +163,19 @@ static void request_free(struct loader *loader, struct request *request)
     mem_free(request);
 }
 
+static struct bytes request_key(const struct request *request)
+{
+    return (struct bytes){request->text + request->size, request->key_size};
+}
+
+static void report_uncertain(struct loader *loader, const struct request *request)
+{
+    if (loader->options.on_uncertain != NULL && !request->keeps_reply && !loader->is_stopped) {
+        loader->options.on_uncertain(loader->options.context, request->database,
+                                     request_key(request));
+    }
+}
+
 /* Schedule another attempt, through the next node. The cause is in `loader->nodes.error`. */
 static void repeat_later(struct loader *loader, struct request *request)
 {
@@ -227,11 +243,23 @@ static void dispatch(struct loader *loader, struct request *request)
 static void close_link(struct loader *loader, struct link *link)
 {
     LIST_FOR_SAFE (item, after, &link->requests) {
+        report_uncertain(loader, CONTAINER_OF(item, struct request, item));
         repeat_later(loader, CONTAINER_OF(item, struct request, item));
     }
     list_remove(&link->item);
     redis_client_free(link->client);
     link->client = NULL;
+}
+
+/* Keep watching a silent link if its node could still apply one of the requests a second time. */
+static void abandon_link(struct loader *loader, struct link *link)
+{
+    LIST_FOR (item, &link->requests) {
+        if (!CONTAINER_OF(item, struct request, item)->has_token) {
+            abandoned_add(&loader->abandoned, redis_client_pollfd(link->client).fd, link->node);
+            return;
+        }
+    }
 }
 
 /* ---- Replies ---- */
@@ -256,13 +284,15 @@ static void on_error(struct loader *loader, struct link *link, struct request *r
     } else if (has_code(error, "TRYAGAIN UNCERTAIN BUSY")) {
         request->must_repeat = true;
         snprintf(loader->nodes.error, sizeof(loader->nodes.error), "%s", error);
+        if (has_code(error, "UNCERTAIN")) {
+            report_uncertain(loader, request);
+        }
     } else if (has_code(error, "MOVED CROSSSLOT CLUSTERDOWN")) {
         loader_stop(loader, "the port is in cluster mode; use the node's client-listen port");
     } else if (has_code(error, "MISCONF NOAUTH")) {
         loader_stop(loader, "%s", error);
     } else if (!request->keeps_reply) {
-        struct bytes key = {request->text + request->size, request->key_size};
-        loader_report_key(loader, request->database, key, error);
+        loader_report_key(loader, request->database, request_key(request), error);
     }
 }
 
@@ -300,6 +330,7 @@ static void serve_link(struct loader *loader, struct link *link, bool is_ready)
         error = redis_client_error(link->client);
     } else if (!list_empty(&link->requests) && progress_now_ms() - link->active_ms > SILENCE_MS) {
         error = "the node does not reply";
+        abandon_link(loader, link);
     }
     if (error != NULL) {
         nodes_fail(&loader->nodes, link->node, error);
@@ -307,16 +338,36 @@ static void serve_link(struct loader *loader, struct link *link, bool is_ready)
     }
 }
 
+static void check_late_writes(struct loader *loader)
+{
+    int node = abandoned_drain(&loader->abandoned);
+
+    if (node >= 0 && loader->requires_order) {
+        loader_stop(loader,
+                    "%s:%d has resumed and run old commands, which may have overwritten newer "
+                    "values; empty the cluster with FLUSHALL, and start again",
+                    loader->nodes.entries[node].host, loader->nodes.entries[node].port);
+    }
+}
+
 bool loader_tick(struct loader *loader)
 {
     uint64_t now_ms = progress_now_ms();
 
-    if (loader->options.on_tick != NULL && !loader->is_stopped &&
-        now_ms - loader->tick_ms >= TICK_MS) {
+    if (!loader->is_stopped && now_ms - loader->tick_ms >= TICK_MS) {
         loader->tick_ms = now_ms;
-        loader->options.on_tick(loader->options.context);
+        check_late_writes(loader);
+        if (loader->options.on_tick != NULL) {
+            loader->options.on_tick(loader->options.context);
+        }
     }
     return !loader->is_stopped;
+}
+
+void loader_require_order(struct loader *loader)
+{
+    check_late_writes(loader);
+    loader->requires_order = true;
 }
 
 /* Send the requests that are due, wait briefly for the links, and handle their replies. */
@@ -398,11 +449,13 @@ void loader_batch_add(struct loader_batch *batch, const struct bytes *argv, uint
 }
 
 /* Run the commands in `loader->scratch`, and return the last reply. */
-static redisReply *call(struct loader *loader, unsigned database, uint32_t commands_count)
+static redisReply *call(struct loader *loader, unsigned database, uint32_t commands_count,
+                        bool has_token)
 {
     struct request *request = request_new(loader, database, (struct bytes){0}, commands_count);
 
     request->keeps_reply = true;
+    request->has_token = has_token;
     request->node = loader->call_node;
     dispatch(loader, request);
     while (!loader->is_stopped && loader->reply == NULL) {
@@ -421,7 +474,7 @@ redisReply *loader_call(struct loader *loader, unsigned database, const struct b
                         uint32_t argc)
 {
     redis_client_encode(&loader->scratch, argc, argv);
-    return call(loader, database, 1);
+    return call(loader, database, 1, false /* has_token */);
 }
 
 /* Append `command`, an encoded command, with the arguments RF.WITH TOKEN id in front. */
@@ -445,12 +498,12 @@ redisReply *loader_transact(struct loader *loader, unsigned database,
     ASSERT(batch->count > 0);
     if (batch->count == 1) {
         put_with_token(loader, buf_bytes(&batch->text));
-        return call(loader, database, 1);
+        return call(loader, database, 1, true /* has_token */);
     }
     buf_put_bytes(&loader->scratch, BYTES_LITERAL("*1\r\n$5\r\nMULTI\r\n"));
     buf_put_bytes(&loader->scratch, buf_bytes(&batch->text));
     put_with_token(loader, BYTES_LITERAL("*1\r\n$4\r\nEXEC\r\n"));
-    return call(loader, database, batch->count + 2);
+    return call(loader, database, batch->count + 2, true /* has_token */);
 }
 
 /* ---- Life cycle ---- */
@@ -462,6 +515,7 @@ struct loader *loader_new(const struct loader_options *options)
     loader->options = *options;
     list_init(&loader->open_links);
     list_init(&loader->waiting);
+    abandoned_init(&loader->abandoned);
     buf_init(&loader->scratch, SIZE_MAX);
     progress_begin(&loader->progress);
     if (getrandom(loader->token_prefix, sizeof(loader->token_prefix), 0) < 0) {
@@ -489,6 +543,17 @@ void loader_free(struct loader *loader)
     LIST_FOR_SAFE (item, after, &loader->waiting) {
         request_free(loader, CONTAINER_OF(item, struct request, item));
     }
+    (void)abandoned_drain(&loader->abandoned);
+    for (unsigned i = 0; i < loader->nodes.count; i++) {
+        if (abandoned_has(&loader->abandoned, i)) {
+            fprintf(stderr,
+                    "ringfort %s: warning: %s:%d has left writes unanswered; if it is suspended, "
+                    "restart it instead of resuming it, or they can overwrite newer values\n",
+                    loader->options.subcommand, loader->nodes.entries[i].host,
+                    loader->nodes.entries[i].port);
+        }
+    }
+    abandoned_release(&loader->abandoned);
     buf_release(&loader->scratch);
     mem_free(loader);
 }

@@ -26,6 +26,9 @@ struct loader_options {
      * is opened. It may call loader_stop. */
     void (*on_tick)(void *context);
     void *context;
+    /* If not NULL, this function takes the key of each queued command that is repeated although it
+     * may have been applied. */
+    void (*on_uncertain)(void *context, unsigned database, struct bytes key);
 };
 
 /* Commands that are encoded for loader_transact. */
@@ -37,7 +40,8 @@ struct loader_batch {
 /* Connect to the cluster. The options' pointers are borrowed. Return NULL after printing an error.
  */
 struct loader *loader_new(const struct loader_options *options);
-/* Free the loader, and abandon the requests in flight. NULL is allowed. */
+/* Free the loader, and abandon the requests in flight. Warn of each silent node that could still
+ * apply writes (abandoned.h). NULL is allowed. */
 void loader_free(struct loader *loader);
 
 /* Queue a command whose key is argv[1]. The command must be safe to repeat, and queued commands can
@@ -45,6 +49,9 @@ void loader_free(struct loader *loader);
 bool loader_send(struct loader *loader, unsigned database, const struct bytes *argv, uint32_t argc);
 /* Wait for the replies to all queued commands. Return false if the loader has stopped. */
 MUST_CHECK bool loader_flush(struct loader *loader);
+/* Declare that keys will be written again. From now on, the loader stops if a silent node resumes
+ * and runs commands that were repeated elsewhere, because they could undo later ones. */
+void loader_require_order(struct loader *loader);
 
 /* Initialize an empty batch. */
 void loader_batch_init(struct loader_batch *batch);

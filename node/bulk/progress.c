@@ -83,6 +83,13 @@ void progress_update(struct progress *progress, const char *verb, uint64_t keys_
     progress_printf(progress, "%s:%s%s%s", verb, amount, keys, eta);
 }
 
+void progress_end(struct progress *progress, const char *verb, uint64_t keys_count)
+{
+    progress_clear(progress);
+    fprintf(stderr, "%s: 100%%, %" PRIu64 " keys in %.1f s\n", verb, keys_count,
+            (double)(progress_now_ms() - progress->began_ms) / 1000);
+}
+
 void progress_clear(struct progress *progress)
 {
     if (progress->is_on_screen) {

@@ -26,6 +26,8 @@ void progress_begin(struct progress *progress);
  * any one unit, and a `total` of 0 is unknown. The keys are left out while `keys_count` is 0. */
 void progress_update(struct progress *progress, const char *verb, uint64_t keys_count,
                      uint64_t done, uint64_t total);
+/* Show "VERB: 100%, 1000 keys in 2.0 s" as a line that stays, even if no line is due. */
+void progress_end(struct progress *progress, const char *verb, uint64_t keys_count);
 /* Show any text if a new line is due and the text has changed. */
 void progress_printf(struct progress *progress, const char *format, ...) PRINTF_LIKE(2, 3);
 /* Erase the line from a terminal. Call this before printing anything else. */

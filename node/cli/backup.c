@@ -8,15 +8,35 @@
 #include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
+#include <sys/stat.h>
 #include <time.h>
 
 enum { ACCEPTS_NODES = 1, ACCEPTS_VERIFY = 2 };
+enum { EXIT_KEYS_REPORTED = 3 };
 
 struct request {
     struct cluster_snapshot_options cluster;
     const char *path;
     bool verifies;
 };
+
+static volatile sig_atomic_t is_interrupted;
+
+static void on_signal(int number)
+{
+    (void)number;
+    is_interrupted = 1;
+}
+
+/* Let the subcommand remove its unfinished files. A second signal ends the process at once. */
+static void catch_signals(void)
+{
+    const struct sigaction action = {.sa_handler = on_signal,
+                                     .sa_flags = (int)(SA_RESETHAND | SA_RESTART)};
+
+    (void)sigaction(SIGINT, &action, NULL);
+    (void)sigaction(SIGTERM, &action, NULL);
+}
 
 /* Parse the arguments of `subcommand`, whose path is called `what`. Return false after printing an
  * error. */
@@ -31,7 +51,8 @@ static bool request_parse(struct request *request, const char *subcommand, const
     *request = (struct request){.cluster = {.subcommand = subcommand,
                                             .host = target.host,
                                             .port = target.port,
-                                            .client = target.options}};
+                                            .client = target.options,
+                                            .is_interrupted = &is_interrupted}};
     for (int i = 0; i < count; i++) {
         if ((accepted & ACCEPTS_VERIFY) != 0 && strcmp(arguments[i], "--verify") == 0) {
             request->verifies = true;
@@ -94,6 +115,9 @@ int backup_main(int count, char **arguments)
                        arguments)) {
         return 2;
     }
+    if (!request.verifies) {
+        catch_signals();
+    }
     if (!(request.verifies ? verify(&request, "", &manifest)
                            : backup_create(&request.cluster, request.path, &manifest))) {
         return 1;
@@ -128,10 +152,17 @@ int export_main(int count, char **arguments)
 {
     struct request request;
     struct dump_result result;
+    struct stat status;
 
     if (!request_parse(&request, "export", "FILE", ACCEPTS_NODES, count, arguments)) {
         return 2;
     }
+    /* The finished file is renamed into place, which would replace a link such as /dev/stdout. */
+    if (lstat(request.path, &status) == 0 && !S_ISREG(status.st_mode)) {
+        fprintf(stderr, "ringfort export: %s exists and is not a regular file\n", request.path);
+        return 1;
+    }
+    catch_signals();
     const struct dump_options options = {
         .cluster = request.cluster, .verb = "exporting", .data_path = request.path};
     if (!dump_cluster(&options, &result)) {
@@ -140,7 +171,12 @@ int export_main(int count, char **arguments)
     printf("Exported %" PRIu64 " keys and %" PRIu64 " function libraries to %s.\n", result.keys,
            result.libraries, request.path);
     if (result.incomplete_keys > 0) {
-        printf("The older siblings of %" PRIu64 " keys were left out.\n", result.incomplete_keys);
+        (void)fflush(stdout);
+        fprintf(stderr,
+                "ringfort export: the older siblings of %" PRIu64
+                " keys were left out, as listed above\n",
+                result.incomplete_keys);
+        return EXIT_KEYS_REPORTED;
     }
     return 0;
 }

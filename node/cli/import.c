@@ -259,6 +259,7 @@ static bool follow(struct import *import, uint64_t database)
     uint64_t stop_offset = UINT64_MAX;
     bool is_busy = true;
 
+    loader_require_order(import->loader);
     import->follower = follower_new(&(struct follower_options){
         &import->source, import->link, import->loader, &import->expiries, database});
     printf("Following %s. Stop with Ctrl-C.\n", import->name);
@@ -295,9 +296,12 @@ static int run(struct import *import)
                 errno == ESPIPE ? "it is not a regular file" : strerror(errno));
         return EXIT_FAILURE;
     }
-    import->loader =
-        loader_new(&(struct loader_options){"import", import->target.host, import->target.port,
-                                            &import->target.options, on_tick, import});
+    import->loader = loader_new(&(struct loader_options){.subcommand = "import",
+                                                         .host = import->target.host,
+                                                         .port = import->target.port,
+                                                         .client = &import->target.options,
+                                                         .on_tick = on_tick,
+                                                         .context = import});
     if (import->loader != NULL && import->is_server) {
         snapshot = receive_snapshot(import);
     }

@@ -94,7 +94,7 @@ static const struct subcommand SUBCOMMANDS[] = {
      "7.0 or later and Valkey. The options are those of `ringfort backup`. An existing FILE is "
      "replaced once the new one is complete.\n"
      "RDB has one value per key. A key with several siblings is exported with the value that GET "
-     "returns, and is reported."},
+     "returns, and is listed on standard error. The exit status is then 3."},
     {"bench", bench_main, "bench [-h HOST] [-p PORT] [--rate N] [--duration SECONDS] [OPTION ...]",
      "Generate load, and measure throughput and latency.",
      "Sends GETs and SETs to a node or a Redis server, or to each of --nodes HOST:PORT,... Every "

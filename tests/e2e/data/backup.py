@@ -3,19 +3,22 @@
 
 A cluster of three with every kind of data is backed up under a bank workload. A proxy between the subcommand and one
 node kills that node in the middle of the backup. The backup is restored into one node, and with --long into five.
+--long also tries to restore through a node that has missed the cluster's only key.
 """
 
+import contextlib
 import itertools
 import os
 import random
 import shutil
+import signal
 import socket
 import sys
 import threading
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, Connection, Error, check, check_equal, exit_of, fields, main, run, start_redis, stop,
-                     wait_until)
+from cluster import (Cluster, Connection, Error, check, check_equal, exit_of, fields, main, read_text, run, spawn,
+                     start_redis, stop, wait_until)
 
 OPTIONS = {"partitions": 32, "request-timeout-ms": 8000}
 ACCOUNTS, TELLERS = 12, 3
@@ -46,7 +49,7 @@ DATA = [
     (3, ["XREADGROUP", "GROUP", "group", "reader", "COUNT", 3, "STREAMS", "stream", ">"], ["XPENDING", "stream", "group"]),
     (15, ["INCRBY", "counter", 7], ["GET", "counter"]),
     (4, ["SET", "flushed", 1], ["EXISTS", "flushed"]),
-    (4, ["FLUSHDB"], ["DBSIZE"]),
+    (4, ["FLUSHDB"], ["KEYS", "*"]),
     (5, ["SET", "expired", 1, "PX", 1], ["GET", "expired"]),
 ]
 
@@ -105,19 +108,23 @@ def check_bank(port, acknowledged):
     check(all(len(log) >= least for log, least in zip(logs, acknowledged)), "every acknowledged transfer is present")
 
 
-def proxy(port, actions):
-    """Forward connections to `port`. actions[n] runs before the n-th SCAN is forwarded. Return the proxy's port."""
+def proxy(port, actions, command=b"SCAN"):
+    """Forward connections to `port`, and return the proxy's port.
+
+    actions[n] runs before the n-th `command` is forwarded. If it raises OSError, the connection is closed."""
     listener, scans = socket.create_server(("127.0.0.1", 0)), itertools.count(1)
 
     def pump(source, sink, watches):
         try:
             while data := source.recv(1 << 16):
-                if watches and b"\r\nSCAN\r\n" in data:
+                if watches and b"\r\n%s\r\n" % command in data:
                     actions.pop(next(scans), lambda: None)()
                 sink.sendall(data)
             sink.shutdown(socket.SHUT_WR)
         except OSError:
-            sink.close()
+            for end in source, sink:
+                with contextlib.suppress(OSError):
+                    end.shutdown(socket.SHUT_RDWR)
 
     def serve():
         while True:
@@ -150,8 +157,10 @@ def fill(cluster):
 def export_loads_in_redis(binary, cluster, expected):
     directory = os.path.join(cluster.root, "redis")
     os.mkdir(directory)
-    output = run([binary, "export", "-p", str(cluster[1].port), os.path.join(directory, "dump.rdb")], 120)
-    check('key "cart": only the newest sibling' in output, output)
+    status, output = exit_of([binary, "export", "-p", str(cluster[1].port), os.path.join(directory, "dump.rdb")], 120)
+    check(status == 3 and 'key "cart": only the newest sibling' in output and "exporting: 100%" in output, output)
+    os.symlink("dump.rdb", os.path.join(directory, "link"))
+    check_fails([binary, "export", "-p", str(cluster[1].port), os.path.join(directory, "link")], "not a regular file")
     process, port = start_redis(directory)
     try:
         check(read_data(port) == expected, "Redis has the exported data")
@@ -209,7 +218,26 @@ def damaged_backups_are_refused(binary, directory, port):
             check_fails([binary, *command, copy], name)
 
 
+def an_interrupted_backup_removes_its_files(binary, cluster):
+    directory, log = os.path.join(cluster.root, "interrupted"), os.path.join(cluster.root, "interrupted.log")
+    is_waiting, may_continue = threading.Event(), threading.Event()
+    port = proxy(cluster[0].port, {1: lambda: (is_waiting.set(), may_continue.wait())})
+    process = spawn([binary, "backup", "-p", str(port), directory], log)
+    wait_until(is_waiting.is_set, lambda: f"the backup reads: {read_text(log)}")
+    check_fails([binary, "backup", "-p", str(cluster[0].port), directory], "another backup")
+    process.send_signal(signal.SIGINT)
+    may_continue.set()
+    check(process.wait(120) == 1 and "interrupted" in read_text(log) and "Sanitizer" not in read_text(log), read_text(log))
+    check(not os.path.exists(directory), "the directory is removed")
+
+
 def restore(binary, directory, nodes, check_restored):
+    def lose_reply():
+        """The first sibling is stored, but the restore cannot know that."""
+        with cluster[0].connect(60) as other:
+            call(other, "RF.SET", "cart", "apples")
+        raise ConnectionError
+
     with Cluster(binary, nodes, OPTIONS) as cluster, cluster[0].connect(60) as connection:
         command = [binary, "restore", "-p", str(cluster[0].port), directory]
         if nodes == 1:
@@ -219,11 +247,13 @@ def restore(binary, directory, nodes, check_restored):
             check_fails(command, "incomplete")
             check_equal(call(connection, "EXISTS", MARKER), 1, "an unfinished restore leaves its marker")
             call(connection, "CONFIG", "SET", "max-value-bytes", 1_000_000)
+            command[3] = str(proxy(cluster[0].port, {1: lose_reply}, b"RF.SET"))
         run(command, 180)
         check_restored(cluster[-1].port)
         check_fails(command, "not empty")
         if nodes == 1:  # In a larger cluster, the other replicas would be a quorum.
             a_barrier_delays_writes_until_its_lease_ends(cluster)
+            an_interrupted_backup_removes_its_files(binary, cluster)
 
 
 def a_barrier_delays_writes_until_its_lease_ends(cluster):
@@ -231,6 +261,19 @@ def a_barrier_delays_writes_until_its_lease_ends(cluster):
         call(holder, "RF.SNAPSHOT", "CREATE")
         check_equal(writer.call("SET", "after", 1), "OK", "the write succeeds although nobody resumes")
         check_equal(holder.call("RF.SNAPSHOT", "RESUME").word(), "TRYAGAIN", "the write has outlasted the barrier")
+
+
+def a_stale_node_does_not_make_the_cluster_look_empty(binary, cluster, directory):
+    """The third node must be down."""
+    with cluster[0].connect(60) as connection:
+        call(connection, "FLUSHALL")
+        for i in range(3):
+            call(connection, "SET", "missed", i)
+            cluster[2].start()
+            cluster[2].wait_serving()
+            check_fails([binary, "restore", "-p", str(cluster[2].port), directory], "not empty")
+            call(connection, "DEL", "missed")
+            cluster[2].kill()
 
 
 def test(binary, sizes):
@@ -253,6 +296,8 @@ def test(binary, sizes):
 
         for nodes in sizes:
             restore(binary, directory, nodes, check_restored)
+        if len(sizes) > 1:
+            a_stale_node_does_not_make_the_cluster_look_empty(binary, cluster, directory)
 
 
 if __name__ == "__main__":

@@ -1,5 +1,7 @@
 #!/usr/bin/python3 -B
-"""`ringfort import` from a real redis-server: RDB files, snapshots over PSYNC, and --follow."""
+"""`ringfort import` from a real redis-server: RDB files, snapshots over PSYNC, and --follow.
+
+--long adds a case that suspends a node."""
 
 import os
 import signal
@@ -72,7 +74,8 @@ class World:
 
     def expect(self, status, texts, *words):
         got, output = exit_of(self.command(*words), 200)
-        check(got == status and all(text in output for text in texts), f"import {words}: status {got}: {output}")
+        check(got == status and all(text in output for text in texts) and "Sanitizer" not in output,
+              f"import {words}: status {got}: {output}")
 
     def file(self, data):
         path = os.path.join(self.cluster.root, "test.rdb")
@@ -205,17 +208,40 @@ def a_stream_that_cannot_be_followed_stops_the_import(world):
         process = world.follow()
         world.write(*commands)
         check_equal(process.wait(120), 1, f"the exit status after {text}")
-        world.wait_for(text)
+        check(text in read_text(world.log) and "Sanitizer" not in read_text(world.log), read_text(world.log))
+
+
+def late_writes_of_a_suspended_node_stop_the_import(world):
+    """This takes over 20 s, for which the import waits before it repeats the writes elsewhere."""
+    world.clear()
+    world.write(("DEBUG", "POPULATE", 6000))
+    open(world.log, "wb").close()
+    process = spawn(world.command("--follow", world.url), world.log)
+    with world.cluster[1].connect(60) as client:
+        wait_until(lambda: client.call("EXISTS", *(f"key:{i}" for i in range(50))) != 0, "the import has begun")
+    os.kill(world.cluster[2].pid, signal.SIGSTOP)
+    try:
+        world.wait_for("Following")
+        world.write(("EVAL", "for i = 0, 5999 do redis.call('SET', 'key:' .. i, 'new') end", 0))
+        world.wait_acknowledged()
+    finally:
+        os.kill(world.cluster[2].pid, signal.SIGCONT)
+    with world.cluster[1].connect(60) as client:
+        wait_until(lambda: process.poll() == 1, lambda: f"the import fails; the values are "
+                   f"{set(value[:5] for value in client.call('MGET', *(f'key:{i}' for i in range(6000))))}", 15)
+    world.wait_for("may have overwritten")
 
 
 def body():
+    is_long = "--long" in sys.argv and not sys.argv.remove("--long")
     with Cluster(arguments().ringfort, options={"partitions": 16}) as cluster:
         redis, port = start_redis(os.path.join(cluster.root, "redis"), "--repl-diskless-sync-delay", "0",
                                   "--enable-debug-command", "yes")
         try:
             run_claims([a_file_is_imported_only_if_it_is_intact, an_export_of_the_imported_keys_equals_the_source,
                         unsupported_keys_are_reported_by_name, a_server_is_imported_with_a_password_from_disk,
-                        the_stream_is_applied_once_across_faults, a_stream_that_cannot_be_followed_stops_the_import],
+                        the_stream_is_applied_once_across_faults, a_stream_that_cannot_be_followed_stops_the_import]
+                       + [late_writes_of_a_suspended_node_stop_the_import] * is_long,
                        World(cluster, port))
         finally:
             stop(redis)
