@@ -6,8 +6,8 @@
  * A full mesh of 1,000 nodes has half a million connections. The run therefore opens only those
  * that can affect the first node: those of the voters, those between replicas of a common
  * partition, and those of a node that joins at the end. All other dials stay unanswered. Gossip
- * datagrams reach every node. A run of 1,000 nodes needs about 8 GB of memory with 1,024
- * partitions, and 1.7 GB more for each further 1,024. */
+ * datagrams reach every node. A run of 1,000 nodes needs about 12 GB of memory with 1,024
+ * partitions, and 2 GB more for each further 1,024. */
 #pragma once
 
 #include "base/base.h"
