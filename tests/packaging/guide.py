@@ -12,6 +12,7 @@ import contextlib
 import os
 import pathlib
 import re
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -67,7 +68,8 @@ def body():
         stage = directory / "stage"
         run(["cmake", "--install", sys.argv[1], "--prefix", "/usr"], 300, env={**os.environ, "DESTDIR": str(stage)})
         (directory / "ringfort_staged.deb").write_text(str(stage))
-        with guide_completed(directory, staged_machine, stage / "usr/bin", f"{HERE}/machine:{SYSTEM_PATH}"):
+        stand_ins = shutil.copytree(HERE / "machine", directory / "machine")  # A machine's mounts can hide the source tree.
+        with guide_completed(directory, staged_machine, stage / "usr/bin", f"{stand_ins}:{SYSTEM_PATH}"):
             for log in map(read_text, directory.glob("n?/lib/ringfort.log")):
                 check(not LOG_ALARMS.search(log), log)
 

@@ -86,7 +86,7 @@ def node_serves_when_it_reports_readiness(prefix):
     service = Service(prefix, "single")
     check("STATUS=starting: opening the store" in service.receive_until("READY=1"), "the startup is reported")
     with Connection(service.port, 60) as connection:
-        check_equal(connection.info()["ready"], "1", "ready in INFO")
+        check_equal(connection.info()["serving"], "1", "serving in INFO")
     service.stop()
     service.receive_until("STOPPING=1")
 

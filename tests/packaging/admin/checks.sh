@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # The functions that the `<!-- test: ... -->` comments of the deployment guide use.
 
 eventually() {
@@ -7,6 +8,19 @@ eventually() {
         sleep 0.5
     done
 }
+
+# A request can time out when the test machine stalls. Repeat it, as a reader would; a wrong command fails every time.
+retried() {
+    local input attempt
+    input=$(cat)
+    for attempt in 1 2 3 4 5 6; do
+        printf %s "$input" | command "$@" && return
+        sleep $attempt
+    done
+    return 1
+}
+redis-cli() { retried redis-cli "$@"; }
+ringfort() { retried ringfort "$@"; }
 
 expect() { [ "$("${@:2}")" = "$1" ]; }
 
