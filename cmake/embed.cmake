@@ -1,5 +1,16 @@
-# Write the bytes of the file FROM to the file TO, as the initialiser list of a C array.
-file(READ ${FROM} bytes HEX)
-string(REGEX REPLACE "(..)" "0x\\1," bytes "${bytes}")
-string(REGEX REPLACE "(...................................................................................................)," "\\1,\n" bytes "${bytes}")
-file(WRITE ${TO} "${bytes}\n")
+# Write the files in the list FROM to the file TO, as rows of the table in node/http/assets.c.
+set(type.html "text/html; charset=utf-8")
+set(type.css "text/css; charset=utf-8")
+set(type.js "text/javascript; charset=utf-8")
+set(type.svg "image/svg+xml")
+
+set(rows "")
+foreach(path IN LISTS FROM)
+  cmake_path(GET path FILENAME name)
+  cmake_path(GET path EXTENSION LAST_ONLY extension)
+  file(READ ${path} bytes HEX)
+  string(LENGTH "${bytes}" digits)
+  string(REGEX REPLACE "(..)" "\\\\x\\1" bytes "${bytes}")
+  string(APPEND rows "{\"${name}\", \"${type${extension}}\", ${digits} / 2, \"${bytes}\"},\n")
+endforeach()
+file(WRITE ${TO} "${rows}")

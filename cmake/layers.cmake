@@ -65,12 +65,14 @@ folder_library(rf_node FILES ${NODE_SHELL_FILES}
   LINK rf_node_pure rf_storage_rocks PkgConfig::UV PkgConfig::INIH PkgConfig::HIREDIS
        PkgConfig::MICROHTTPD OpenSSL::SSL)
 
-# Embed the dashboard page in the program.
-add_custom_command(OUTPUT ${CMAKE_BINARY_DIR}/node/dashboard.inc
-  COMMAND ${CMAKE_COMMAND} -DFROM=${CMAKE_SOURCE_DIR}/node/info/dashboard.html
-          -DTO=${CMAKE_BINARY_DIR}/node/dashboard.inc -P ${CMAKE_SOURCE_DIR}/cmake/embed.cmake
-  DEPENDS node/info/dashboard.html cmake/embed.cmake)
-target_sources(rf_node PRIVATE ${CMAKE_BINARY_DIR}/node/dashboard.inc)
+# Embed the files of the web console in the program.
+find_file(CHART_JS chart.min.js PATHS /usr/share/javascript/chart.js NO_DEFAULT_PATH REQUIRED)
+file(GLOB CONSOLE_FILES CONFIGURE_DEPENDS node/http/console/*)
+add_custom_command(OUTPUT ${CMAKE_BINARY_DIR}/node/assets.inc
+  COMMAND ${CMAKE_COMMAND} "-DFROM=${CONSOLE_FILES};${CHART_JS}"
+          -DTO=${CMAKE_BINARY_DIR}/node/assets.inc -P ${CMAKE_SOURCE_DIR}/cmake/embed.cmake
+  DEPENDS ${CONSOLE_FILES} ${CHART_JS} cmake/embed.cmake VERBATIM)
+target_sources(rf_node PRIVATE ${CMAKE_BINARY_DIR}/node/assets.inc)
 target_include_directories(rf_node PRIVATE ${CMAKE_BINARY_DIR})
 
 if(NODE_MAIN_FILES)

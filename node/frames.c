@@ -63,9 +63,10 @@ static void on_status(struct node *node, uint16_t member, uint16_t flags)
 
     if (status.rebuilding != before.rebuilding) {
         node_env_mark(env, DIRTY_VIEW);
-        node_env_log(env, LOG_INFO, "%s %s", member_table_name(&node->members, member),
-                     status.rebuilding ? "has lost data and serves nothing until it has caught up"
-                                       : "has caught up");
+        node_env_log_change(env, LOG_INFO, "%s %s", member_table_name(&node->members, member),
+                            status.rebuilding
+                                ? "has lost data and serves nothing until it has caught up"
+                                : "has caught up");
     }
     if (status.phase != before.phase) {
         node_env_mark(env, DIRTY_VIEW | DIRTY_PROPOSAL); /* A joining member may be ready now. */
@@ -151,10 +152,12 @@ static bool on_control_frame(struct node *node, struct connection *connection,
         return true;
     case WIRE_SUBSCRIBERS:
         return subscriber_count_on_frame(&node->subscribers, connection, frame);
+    case WIRE_ACTIVITY:
+        return activity_query_on_frame(&node->activity, connection, frame);
     case WIRE_USERS:
         return user_sync_on_frame(&node->user_sync, connection, frame);
     case WIRE_UNSUPPORTED:
-        subscriber_count_on_unsupported(&node->subscribers, connection, frame->request);
+        peer_query_on_response(&node->queries, connection, frame->request, (struct bytes){NULL, 0});
         return true;
     default: /* A frame of a newer version. */
         link_send_request(&node->links, connection, WIRE_UNSUPPORTED, frame->request,

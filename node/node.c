@@ -60,7 +60,7 @@ static void tick(struct node *node)
     uint64_t late_ns = link_tick(&node->links);
 
     pubsub_bus_on_tick(&node->bus, late_ns);
-    subscriber_count_on_tick(&node->subscribers);
+    peer_query_on_tick(&node->queries);
     link_dial(&node->links, node->rejoin.wait_until_ns);
     liveness_on_tick(&node->liveness);
     peer_record_on_tick(&node->records);

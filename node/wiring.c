@@ -26,7 +26,7 @@ static void on_link_opened(void *context, struct connection *connection)
 
 static void on_link_closed(void *context, const struct connection *connection)
 {
-    subscriber_count_on_closed(&node_of(context)->subscribers, connection);
+    peer_query_on_closed(&node_of(context)->queries, connection);
     pubsub_bus_on_closed(&node_of(context)->bus, connection->member);
 }
 
@@ -74,6 +74,16 @@ static uint64_t count_local_subscribers(void *context, enum channel_kind kind, s
 static void on_subscribers_counted(void *context, uint64_t token, const uint64_t *counts)
 {
     clients_on_subscriber_counts(node_of(context)->clients, env_of(context)->now, token, counts);
+}
+
+static bool put_report(void *context, struct bytes request, struct buf *out)
+{
+    return clients_put_report(node_of(context)->clients, env_of(context)->now, request, out);
+}
+
+static void on_reports(void *context, uint64_t token, const struct bytes *reports, unsigned count)
+{
+    clients_on_reports(node_of(context)->clients, env_of(context)->now, token, reports, count);
 }
 
 static void send_ping(void *context, struct connection *connection)
@@ -146,8 +156,16 @@ static void wire_peer_modules(struct node *node)
         USES_PEERS(node),
         .events = {.context = node, .deliver = on_publication, .resume = on_bus_resumed},
     };
+    node->queries = (struct peer_queries){USES_PEERS(node)};
+    node->activity = (struct activity_query){
+        USES(node, links),
+        USES(node, queries),
+        .events = {.context = node, .report = put_report, .done = on_reports},
+    };
     node->subscribers = (struct subscriber_count){
-        USES_PEERS(node),
+        USES(node, env),
+        USES(node, links),
+        USES(node, queries),
         .events = {.context = node,
                    .count_local = count_local_subscribers,
                    .done = on_subscribers_counted},
@@ -248,7 +266,7 @@ void wiring_init(struct node *node, const struct options *options)
     member_table_init(&node->members, options, node_env_address(&node->env, ADDRESS_PEER));
     link_init(&node->links);
     pubsub_bus_init(&node->bus);
-    subscriber_count_init(&node->subscribers);
+    peer_query_init(&node->queries);
     topology_init(&node->topology);
     progress_init(&node->progress);
     paxos_init(&node->paxos);
@@ -269,7 +287,7 @@ void wiring_release(struct node *node)
     liveness_release(&node->liveness);
     progress_release(&node->progress);
     topology_release(&node->topology);
-    subscriber_count_release(&node->subscribers);
+    peer_query_release(&node->queries);
     pubsub_bus_release(&node->bus);
     link_release(&node->links);
     node_env_release(&node->env);
@@ -499,6 +517,11 @@ static void client_count_subscribers(void *context, const struct subscribers_que
     subscriber_count_start(&node_of(context)->subscribers, query, token);
 }
 
+static void client_fetch_reports(void *context, struct bytes request, uint64_t token)
+{
+    activity_query_start(&node_of(context)->activity, request, token);
+}
+
 static struct quorum *client_quorum(void *context)
 {
     return env_of(context)->quorum;
@@ -617,6 +640,8 @@ void wiring_create_clients(struct node *node, uint64_t seed)
         .publish = client_publish,
         .may_publish = client_may_publish,
         .count_subscribers = client_count_subscribers,
+        .fetch_reports = client_fetch_reports,
+        .events = &node->env.events,
         .close = client_close,
         .pause = client_pause,
         .start = client_start,

@@ -14,6 +14,7 @@
 #include "node/cluster/view_cache.h"
 #include "node/command/clients.h"
 #include "node/frames.h"
+#include "node/peer/activity_query.h"
 #include "node/peer/subscriber_count.h"
 #include "node/shutdown.h"
 #include "node/snapshots.h"
@@ -29,7 +30,9 @@ struct node {
     struct links links;
     struct clock_skew clock_skew;
     struct pubsub_bus bus;
+    struct peer_queries queries;
     struct subscriber_count subscribers;
+    struct activity_query activity;
 
     /* node/identity */
     struct identity identity;

@@ -440,7 +440,7 @@ static void print_banner(const struct demo *demo, uint64_t took_ms)
            last, is_alone ? " is" : "s are", (double)took_ms / 1000,
            MIN(options->n, demo->config.nodes_count), options->r, options->w,
            demo->config.directory);
-    printf("  node  pid      clients          cluster clients  peers            status page\n");
+    printf("  node  pid      clients          cluster clients  peers            console\n");
     for (unsigned i = 0; i < last; i++) {
         unsigned port = demo->config.port + i;
         printf("  n%-4u %-8d 127.0.0.1:%-6u 127.0.0.1:%-6u 127.0.0.1:%-6u %s://127.0.0.1:%u\n",

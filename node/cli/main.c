@@ -41,7 +41,7 @@ static const struct subcommand SUBCOMMANDS[] = {
      "Run a cluster on this machine, with one process per node.",
      "Starts 1 to 64 nodes on 127.0.0.1. The nodes serve Redis clients on consecutive ports, "
      "starting at --port. Each node also serves Redis Cluster clients on its port + 100, other "
-     "nodes on its port + 1000, and a status page on its port + 2000.\n"
+     "nodes on its port + 1000, and the console on its port + 2000.\n"
      "Data and logs are kept in DIR (default ./ringfort-demo) and reused by the next demo. All "
      "other options are passed to every node; see `ringfort help server`. Ctrl-C stops all nodes."},
     {"status", status_main, "status [-h HOST] [-p PORT] [--json] [--wait [SECONDS]]",

@@ -241,9 +241,9 @@ static void start_serving(struct bootstrap *bootstrap)
     node_env_move(env, NODE_SERVING);
     node_env_mark(env, DIRTY_VIEW);
     quorum_serve(env->quorum, env->now);
-    node_env_log(env, LOG_INFO, "%s: member %u of %u, cluster %02x%02x%02x%02x",
-                 bootstrap->durability->rebuilding ? "catching up" : "serving", position, count,
-                 cluster_id[0], cluster_id[1], cluster_id[2], cluster_id[3]);
+    node_env_log_change(env, LOG_INFO, "%s: member %u of %u, cluster %02x%02x%02x%02x",
+                        bootstrap->durability->rebuilding ? "catching up" : "serving", position,
+                        count, cluster_id[0], cluster_id[1], cluster_id[2], cluster_id[3]);
 }
 
 static void serve_if_safe(struct bootstrap *bootstrap)

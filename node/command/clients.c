@@ -2,6 +2,7 @@
 
 #include "base/hash.h"
 #include "node/acl/catalog.h"
+#include "node/activity/report.h"
 #include "node/command/admin/acl_log.h"
 #include "node/command/admin/config.h"
 #include "node/command/admin/latency.h"
@@ -95,6 +96,7 @@ struct clients *clients_new(struct options *options, const struct clients_io *io
         hash_seeded(BYTES_LITERAL("math.random"), seed));
     clients->programs.runners = runners_new();
     command_stats_init(clients);
+    activity_init(clients);
     dispatch_init(clients);
     blocked_init(clients);
     access_time_init(clients);
@@ -117,6 +119,7 @@ void clients_free(struct clients *clients)
     config_state_release(clients);
     access_time_release(clients);
     dispatch_release(clients);
+    activity_release(clients);
     command_stats_release(clients);
     runners_free(clients->programs.runners);
     scripts_free(clients->programs.scripts);
@@ -166,6 +169,7 @@ static void enter(struct clients *clients, struct now now)
     clients->depth++;
     clients->now = now;
     sample_rates(clients);
+    activity_on_event(clients);
 }
 
 /* Only the outermost call runs the ready sessions, so that no handler starts inside another. */
@@ -346,6 +350,33 @@ void clients_on_subscriber_counts(struct clients *clients, struct now now, uint6
 
     if (enter_query(clients, now, token, &ended)) {
         ended.query.on_subscribers(ended.call, counts);
+        leave(clients);
+    }
+}
+
+/* ---- Activity reports ---- */
+
+bool clients_put_report(struct clients *clients, struct now now, struct bytes request,
+                        struct buf *out)
+{
+    struct report_request decoded;
+
+    if (!report_get_request(request, &decoded)) {
+        return false;
+    }
+    enter(clients, now);
+    report_put(clients, &decoded, out);
+    leave(clients);
+    return true;
+}
+
+void clients_on_reports(struct clients *clients, struct now now, uint64_t token,
+                        const struct bytes *reports, unsigned count)
+{
+    struct inflight_entry ended;
+
+    if (enter_query(clients, now, token, &ended)) {
+        ended.query.on_reports(ended.call, reports, count);
         leave(clients);
     }
 }

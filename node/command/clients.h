@@ -85,6 +85,13 @@ void clients_on_snapshot(struct clients *clients, struct now now, uint64_t token
 /* Deliver the subscriber counts of the other nodes, one for each channel of the query. */
 void clients_on_subscriber_counts(struct clients *clients, struct now now, uint64_t token,
                                   const uint64_t *counts);
+/* Deliver the result of clients_io.fetch_reports: `count` reports by member index, of which the
+ * missing ones are empty. */
+void clients_on_reports(struct clients *clients, struct now now, uint64_t token,
+                        const struct bytes *reports, unsigned count);
+/* Append this node's activity report for another node. Return false if `request` is malformed. */
+bool clients_put_report(struct clients *clients, struct now now, struct bytes request,
+                        struct buf *out);
 
 /* ---- Users ---- */
 

@@ -1,6 +1,7 @@
 #include "node/command/dispatch.h"
 
 #include "node/acl/acl.h"
+#include "node/activity/activity.h"
 #include "node/command/admin/acl.h"
 #include "node/command/admin/latency.h"
 #include "node/command/admin/monitor.h"
@@ -396,6 +397,7 @@ void dispatch_announce(struct invocation *in)
         monitor_feed(in);
     }
     slowlog_capture(in);
+    activity_on_request(in);
     in->clients->stats.commands++;
     in->call->writes = has_trait(in, COMMAND_WRITE);
 }

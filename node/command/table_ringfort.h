@@ -2,6 +2,10 @@
  *
  * This file is part of the initializer in node/command/table.c, which describes the columns. */
 /* clang-format off */
+    {"rf.activity", -1, EXCLUSIVE | COMMAND_NO_PAUSE, "noscript no_multi loading stale",
+     "slow dangerous", 0, 0, 0, NULL, "", "0.1.0", "module",
+     "Reports the recent requests, hot keys and events of all nodes, as JSON.",
+     "[seconds:integer]", run_rf_activity, 0},
     {"rf.cancel", -1, EXCLUSIVE, "admin", "admin slow dangerous", 0, 0, 0, NULL, "", "0.1.0",
      "module",
      "Cancels the membership or replication factor change that is in progress.",

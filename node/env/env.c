@@ -128,6 +128,9 @@ static void add_log(struct node_env *env, enum log_level level, bool is_change, 
 {
     node_env_effect(env, EFFECT_LOG)->log =
         (struct effect_log){.level = level, .is_state_change = is_change, .text = text};
+    if (is_change) {
+        event_log_add(&env->events, env->now.wall_ms, level, text);
+    }
 }
 
 void node_env_log(struct node_env *env, enum log_level level, const char *format, ...)

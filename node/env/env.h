@@ -14,6 +14,7 @@
 #include "base/prng.h"
 #include "node/config/options.h"
 #include "node/env/event.h"
+#include "node/env/event_log.h"
 #include "quorum/quorum.h"
 
 struct refbuf;
@@ -57,6 +58,8 @@ struct node_env {
     struct effect *effects;
     size_t effects_count, effects_capacity;
     struct list retained; /* Refcounted buffers that the effects of this step point into. */
+
+    struct event_log events; /* The recent lines of node_env_log_change. */
 };
 
 /* Initialize a zeroed environment with a copy of `options`. */
@@ -86,7 +89,8 @@ void node_env_put_meta_u64(struct node_env *env, struct bytes name, uint64_t val
 /* Log a line of at most 511 bytes. The shell may merge repetitions of the line. */
 void node_env_log(struct node_env *env, enum log_level level, const char *format, ...)
     PRINTF_LIKE(3, 4);
-/* Log a change of state, which the shell never merges with an earlier line. */
+/* Log a change of state, which the shell never merges with an earlier line. The console shows the
+ * line as an event, so it must not contain keys or values. */
 void node_env_log_change(struct node_env *env, enum log_level level, const char *format, ...)
     PRINTF_LIKE(3, 4);
 /* Stop the node with an error message. The call returns, and the state is then NODE_STOPPED. */

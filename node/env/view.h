@@ -13,6 +13,7 @@
 #include "ring/change.h"
 #include "ring/place.h"
 
+struct event_log;
 struct refbuf;
 struct snapshot_request;
 
@@ -173,6 +174,8 @@ struct clients_io {
     bool (*may_publish)(void *context, size_t size, uint64_t last);
     /* Count the subscribers of some channels on the other nodes. */
     void (*count_subscribers)(void *context, const struct subscribers_query *query, uint64_t token);
+    /* Fetch the activity reports of the other nodes. The answer is clients_on_reports. */
+    void (*fetch_reports)(void *context, struct bytes request, uint64_t token);
     /* Close the client's connection once its output is sent. */
     void (*close)(void *context, uint64_t client);
     /* Stop or resume reading from the client. */
@@ -219,6 +222,7 @@ struct clients_io {
     void (*log)(void *context, enum log_level level, const char *text);
     /* Begin a graceful shutdown. */
     void (*stop)(void *context);
-    uint64_t (*clock_ns)(void); /* See node_set_clock. May be NULL. */
+    uint64_t (*clock_ns)(void);     /* See node_set_clock. May be NULL. */
+    const struct event_log *events; /* The node's recent changes of state. */
     struct tls_loader tls_loader;
 };

@@ -96,7 +96,7 @@ void access_authenticate(struct exchange *exchange)
         exchange_fail(exchange, 403, "DENIED", "requests from other web sites are not accepted");
     } else if (is_protected(exchange)) {
         exchange_fail(exchange, 403, "DENIED",
-                      "this node has no password, so it serves keys only to its own machine, as "
+                      "this node has no password, so it serves data only to its own machine, as "
                       "localhost or by IP address; set requirepass, or allow-open yes");
     } else if (header == NULL) {
         exchange_command(exchange, 1, &BYTES_LITERAL("PING"));

@@ -156,7 +156,10 @@ void exchange_fail(struct exchange *exchange, unsigned status, const char *code,
     buf_printf(out, ",\"message\":");
     json_put_string(out, bytes_of(message));
     buf_printf(out, "}\n");
-    if (status == 401) {
+    if (status == 401 && exchange_header(exchange, "X-Requested-With") != NULL) {
+        /* The console has its own form, and "Basic" would make the browser open a dialog. */
+        exchange_set_header(exchange, "WWW-Authenticate", "Form realm=\"Ringfort\"");
+    } else if (status == 401) {
         exchange_set_header(exchange, "WWW-Authenticate", "Basic realm=\"Ringfort\"");
     } else if (status == 503) {
         exchange_set_header(exchange, "Retry-After", "1");

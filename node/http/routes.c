@@ -1,7 +1,8 @@
 #include "node/http/routes.h"
 
 #include "node/http/access.h"
-#include "node/http/json.h"
+#include "node/http/assets.h"
+#include "node/http/console.h"
 #include "node/http/keys.h"
 
 #define TEXT_CONTENT_TYPE "text/plain; version=0.0.4"
@@ -12,24 +13,6 @@ struct route {
     bool runs_commands;
     void (*handle)(struct exchange *exchange);
 };
-
-/* cmake/embed.cmake generates this from node/info/dashboard.html. */
-static const uint8_t DASHBOARD[] = {
-#include "node/dashboard.inc"
-};
-
-static void serve_dashboard(struct exchange *exchange)
-{
-    buf_put(exchange_respond(exchange, 200, "text/html; charset=utf-8"), DASHBOARD,
-            sizeof(DASHBOARD));
-}
-
-static bool ends_with(struct bytes text, const char *suffix)
-{
-    size_t size = strlen(suffix);
-
-    return text.size > size && memcmp(text.data + text.size - size, suffix, size) == 0;
-}
 
 /* Serve a page that the core writes. */
 static void serve_page(struct exchange *exchange)
@@ -43,11 +26,6 @@ static void serve_page(struct exchange *exchange)
         return;
     }
     exchange->status = status;
-    if (status == 200 && ends_with(exchange->path, ".json")) {
-        exchange->content_type = JSON_CONTENT_TYPE;
-    } else if (status == 200 && ends_with(exchange->path, ".svg")) {
-        exchange->content_type = "image/svg+xml";
-    }
 }
 
 static void serve_unknown_api(struct exchange *exchange)
@@ -57,7 +35,14 @@ static void serve_unknown_api(struct exchange *exchange)
 
 /* The first matching row applies. */
 static const struct route ROUTES[] = {
-    {"/", "GET, HEAD", false, serve_dashboard},
+    {"/", "GET, HEAD", false, assets_serve},
+    {"/status.json", "GET, HEAD", true, console_status},
+    {ASSETS_PATH "api/activity", "GET, HEAD", true, console_activity},
+    {ASSETS_PATH "api/ring", "GET, HEAD", true, console_ring},
+    {ASSETS_PATH "api/key", "GET, HEAD", true, console_key},
+    {ASSETS_PATH "api/pause", "POST", true, console_pause},
+    {ASSETS_PATH "api/resume", "POST", true, console_resume},
+    {ASSETS_PATH "*", "GET, HEAD", false, assets_serve},
     {KEYS_PATH "*", "GET, HEAD, PUT, DELETE", true, keys_handle},
     {"/v1/*", "GET, HEAD, PUT, DELETE", false, serve_unknown_api},
     {"*", "GET, HEAD", false, serve_page},

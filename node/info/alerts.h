@@ -1,6 +1,6 @@
 /* node/info/alerts.h - the readiness signal, and the one list of states that need an operator.
  *
- * RF.STATUS (text and JSON), INFO, /readyz, /metrics and the web page all report what these
+ * RF.STATUS (text and JSON), INFO, /readyz, /metrics and the console all report what these
  * functions return, so a new alert appears everywhere at once. Pure. */
 #pragma once
 

@@ -2,8 +2,6 @@
 
 #include "node/info/alerts.h"
 #include "node/info/prometheus.h"
-#include "node/info/ring_svg.h"
-#include "node/info/status.h"
 
 unsigned metrics_http_get(struct clients *clients, struct bytes path, struct buf *out)
 {
@@ -16,20 +14,11 @@ unsigned metrics_http_get(struct clients *clients, struct bytes path, struct buf
         buf_printf(out, "%s\n", not_ready == NULL ? "ready" : not_ready);
         return not_ready == NULL ? 200 : 503;
     }
-    if (bytes_equal(path, BYTES_LITERAL("/status.json"))) {
-        status_put_json(clients, out);
-        return 200;
-    }
-    if (bytes_equal(path, BYTES_LITERAL("/ring.svg"))) {
-        ring_svg_put(clients_view(clients), out);
-        return 200;
-    }
     if (bytes_equal(path, BYTES_LITERAL("/metrics"))) {
         prometheus_put(clients, out);
         return 200;
     }
-    buf_printf(
-        out, "not found; the paths are /, /healthz, /readyz, /metrics, /status.json, /ring.svg and "
-             "/v1/keys/KEY\n");
+    buf_printf(out, "not found; the paths are /, /healthz, /readyz, /metrics, /status.json and "
+                    "/v1/keys/KEY\n");
     return 404;
 }

@@ -1,5 +1,4 @@
-/* node/info/metrics.h - the HTTP endpoints for health checks, Prometheus metrics and the
- * dashboard.
+/* node/info/metrics.h - the HTTP endpoints for health checks and Prometheus metrics.
  *
  * Their data comes from the same functions as INFO and RF.STATUS. Pure. */
 #pragma once

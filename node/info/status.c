@@ -1,6 +1,7 @@
 #include "node/info/status.h"
 
 #include "node/info/alerts.h"
+#include "node/info/figures.h"
 #include "node/info/format.h"
 
 #include <string.h>
@@ -97,11 +98,16 @@ static void put_health(struct clients *clients, const struct view *view, struct 
 {
     const struct alert *alerts = alerts_list(clients);
     const char *not_ready = alerts_why_not_ready(clients);
+    const struct cluster_stats *cluster = &figures_take(clients)->cluster;
 
     buf_printf(out, "ready:%s%s\n", not_ready == NULL ? "yes" : "no, ",
                not_ready == NULL ? "" : not_ready);
     if (view->lost == 0) {
         buf_printf(out, "quorum:every partition in the cluster has a quorum\n");
+    }
+    if (cluster->partitions_under_replicated > 0) {
+        buf_printf(out, "replication:%llu of %llu partitions are under-replicated\n",
+                   (ull)cluster->partitions_under_replicated, (ull)cluster->partitions);
     }
     for (const struct alert *alert = alerts; alert != NULL; alert = alert->next) {
         buf_printf(out, "%s:%s\n", alerts_kind_label(alert->kind), alert->text);
@@ -286,6 +292,25 @@ static void put_json_health(struct clients *clients, const struct view *view, st
     buf_printf(out, "]");
 }
 
+/* Append the counts, and the map of the view with '-' for each under-replicated partition that
+ * still has a quorum. */
+static void put_json_partitions(struct clients *clients, const struct view *view, struct buf *out)
+{
+    const struct figures *figures = figures_take(clients);
+    char *map = arena_printf(&clients->arena, "%s", view->map);
+
+    for (size_t p = 0; p < figures->cluster.partitions; p++) {
+        if (map[p] != VIEW_LOST &&
+            figures->partitions[p].healthy < figures->partitions[p].replicas) {
+            map[p] = '-';
+        }
+    }
+    buf_printf(out,
+               ",\"partitions_under_replicated\":%llu,\"partitions_without_quorum\":%u,"
+               "\"map\":\"%s\"",
+               (ull)figures->cluster.partitions_under_replicated, view->lost, map);
+}
+
 void status_put_json(struct clients *clients, struct buf *out)
 {
     const struct view *view = clients_view(clients);
@@ -319,8 +344,8 @@ void status_put_json(struct clients *clients, struct buf *out)
         json_bool(view->agreed->paused), view->copies_left, view->moving,
         (ull)(s.syncing[SYNC_TRUNCATED] + s.syncing[SYNC_DATA_LOSS] + s.syncing[SYNC_CORRUPT]));
     put_json_health(clients, view, out);
-    buf_printf(out, ",\"partitions_without_quorum\":%u,\"map\":\"%s\",\"members\":[", view->lost,
-               view->map);
+    put_json_partitions(clients, view, out);
+    buf_printf(out, ",\"members\":[");
     member_loads(clients, view, &partitions, &primaries);
     const char *comma = "";
     for (unsigned i = 0; i < view->members_count; i++) {

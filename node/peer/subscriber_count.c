@@ -2,99 +2,46 @@
 
 #include "base/pack.h"
 
-/* This bit distinguishes the module's request numbers from those of the quorum layer. */
-static const uint64_t REQUEST_BIT = 1ULL << 63;
-
 enum field { FIELD_KIND, FIELD_NAMES, FIELD_COUNTS };
 
-struct query {
-    struct list link;
-    uint64_t number, token, deadline_ns;
-    uint64_t *awaited; /* Connection ids. An entry becomes 0 when its member has responded. */
-    unsigned awaited_count, pending;
-    uint64_t *counts;
-    uint32_t names_count;
-};
-
-static void query_free(struct query *query)
+/* Add the counts in a response to `sums`. A response of the wrong length counts as missing. */
+static void add_counts(struct unpack in, uint64_t *sums, uint32_t count)
 {
-    list_remove(&query->link);
-    mem_free(query->awaited);
-    mem_free(query->counts);
-    mem_free(query);
+    for (uint32_t fields = unpack_map(&in); fields > 0 && !in.failed; fields--) {
+        if (unpack_u64(&in) != FIELD_COUNTS) {
+            unpack_skip(&in);
+            continue;
+        }
+        if (unpack_array(&in) == count) {
+            for (uint32_t i = 0; i < count; i++) {
+                sums[i] += unpack_u64(&in) & UINT32_MAX;
+            }
+        }
+        return;
+    }
 }
 
-static struct query *query_find(struct subscriber_count *counter, uint64_t number)
+static void on_done(const struct peer_query_request *request, const struct bytes *responses,
+                    unsigned members_count)
 {
-    LIST_FOR (item, &counter->queries) {
-        struct query *query = CONTAINER_OF(item, struct query, link);
-        if (query->number == number) {
-            return query;
+    struct subscriber_count *counter = request->context;
+    uint64_t *sums = mem_alloc_zero(request->items_count, sizeof(sums[0]));
+
+    for (unsigned i = 0; i < members_count; i++) {
+        if (responses[i].size > 0) {
+            add_counts(unpack_of(responses[i], &counter->env->step), sums, request->items_count);
         }
     }
-    return NULL;
-}
-
-/* Stop waiting for a connection. Return false if the query was not waiting for it. */
-static bool query_cross_off(struct query *query, const struct connection *connection)
-{
-    ASSERT(connection->id != 0);
-    for (unsigned i = 0; i < query->awaited_count; i++) {
-        if (query->awaited[i] == connection->id) {
-            ASSERT(query->pending > 0);
-            query->awaited[i] = 0;
-            query->pending--;
-            return true;
-        }
-    }
-    return false;
-}
-
-void subscriber_count_init(struct subscriber_count *counter)
-{
-    ASSERT(counter->serial == 0);
-    list_init(&counter->queries);
-}
-
-void subscriber_count_release(struct subscriber_count *counter)
-{
-    while (!list_empty(&counter->queries)) {
-        query_free(CONTAINER_OF(counter->queries.next, struct query, link));
-    }
-}
-
-void subscriber_count_on_tick(struct subscriber_count *counter)
-{
-    struct list *item = counter->queries.next;
-
-    while (item != &counter->queries) {
-        struct query *query = CONTAINER_OF(item, struct query, link);
-        item = item->next;
-        ASSERT(query->pending <= query->awaited_count);
-        if (query->pending == 0 || counter->env->now.ns >= query->deadline_ns) {
-            list_remove(&query->link);
-            counter->events.done(counter->events.context, query->token, query->counts);
-            query_free(query);
-            item = counter->queries.next; /* The callback may have changed the list. */
-        }
-    }
+    counter->events.done(counter->events.context, request->token, sums);
+    mem_free(sums);
 }
 
 void subscriber_count_start(struct subscriber_count *counter, const struct subscribers_query *query,
                             uint64_t token)
 {
-    struct query *started = mem_alloc_zero(1, sizeof(*started));
     struct buf body;
 
     ASSERT(query->kind == CHANNEL_NAME || query->kind == CHANNEL_SHARD);
-    started->number = REQUEST_BIT | ++counter->serial;
-    started->token = token;
-    started->deadline_ns =
-        node_env_after_ns(counter->env, counter->env->options.request_timeout_ms);
-    started->awaited = mem_alloc_zero(counter->members->count, sizeof(started->awaited[0]));
-    started->counts = mem_alloc_zero(query->names_count, sizeof(started->counts[0]));
-    started->names_count = query->names_count;
-    list_push_back(&counter->queries, &started->link);
     buf_init(&body, SIZE_MAX);
     pack_map(&body, 2);
     pack_u64(&body, FIELD_KIND);
@@ -104,39 +51,17 @@ void subscriber_count_start(struct subscriber_count *counter, const struct subsc
     for (uint32_t i = 0; i < query->names_count; i++) {
         pack_bin(&body, query->names[i]);
     }
-    for (uint16_t i = 0; i < counter->members->count; i++) {
-        const struct link_peer *peer = &counter->links->peers[i];
-        if (peer->connection != NULL && !peer->connection->blocked && peer->live) {
-            started->awaited[started->awaited_count++] = peer->connection->id;
-            link_send_request(counter->links, peer->connection, WIRE_SUBSCRIBERS, started->number,
-                              buf_bytes(&body));
-        }
-    }
-    ASSERT(started->awaited_count < counter->members->count);
-    started->pending = started->awaited_count;
+    const struct peer_query_request request = {
+        .type = WIRE_SUBSCRIBERS,
+        .body = buf_bytes(&body),
+        .timeout_ms = counter->env->options.request_timeout_ms,
+        .done = on_done,
+        .context = counter,
+        .token = token,
+        .items_count = query->names_count,
+    };
+    peer_query_start(counter->queries, &request);
     buf_release(&body);
-    subscriber_count_on_tick(counter);
-}
-
-static bool on_response(struct subscriber_count *counter, const struct connection *connection,
-                        uint64_t number, struct unpack *in)
-{
-    struct query *query = query_find(counter, number);
-    uint32_t count = unpack_array(in);
-
-    if (query == NULL) { /* The query has timed out. */
-        for (uint32_t i = 0; i < count && !in->failed; i++) {
-            unpack_skip(in);
-        }
-        return !in->failed;
-    }
-    if (count != query->names_count || !query_cross_off(query, connection)) {
-        return false;
-    }
-    for (uint32_t i = 0; i < count; i++) {
-        query->counts[i] += unpack_u64(in) & UINT32_MAX;
-    }
-    return !in->failed;
 }
 
 static void on_request(struct subscriber_count *counter, struct connection *connection,
@@ -166,7 +91,7 @@ bool subscriber_count_on_frame(struct subscriber_count *counter, struct connecti
     struct unpack in = unpack_of(frame->body, &counter->env->step);
     uint32_t fields = unpack_map(&in);
     uint64_t kind = CHANNEL_KINDS_COUNT;
-    bool is_valid = true;
+    bool is_valid = true, is_response = false;
 
     ASSERT(connection->state == CONNECTION_ESTABLISHED);
     for (uint32_t i = 0; i < fields && is_valid && !in.failed; i++) {
@@ -182,7 +107,8 @@ bool subscriber_count_on_frame(struct subscriber_count *counter, struct connecti
             }
             break;
         case FIELD_COUNTS:
-            is_valid = on_response(counter, connection, frame->request, &in);
+            is_response = true;
+            unpack_skip(&in);
             break;
         default:
             unpack_skip(&in);
@@ -191,27 +117,8 @@ bool subscriber_count_on_frame(struct subscriber_count *counter, struct connecti
     if (!is_valid || !unpack_done(&in)) {
         return false;
     }
-    subscriber_count_on_tick(counter);
+    if (is_response) {
+        peer_query_on_response(counter->queries, connection, frame->request, frame->body);
+    }
     return true;
-}
-
-void subscriber_count_on_unsupported(struct subscriber_count *counter,
-                                     const struct connection *connection, uint64_t number)
-{
-    if ((number & REQUEST_BIT) == 0) {
-        return;
-    }
-    struct query *query = query_find(counter, number);
-    if (query != NULL) {
-        (void)query_cross_off(query, connection);
-    }
-    subscriber_count_on_tick(counter);
-}
-
-void subscriber_count_on_closed(struct subscriber_count *counter,
-                                const struct connection *connection)
-{
-    LIST_FOR (item, &counter->queries) {
-        (void)query_cross_off(CONTAINER_OF(item, struct query, link), connection);
-    }
 }

@@ -6,7 +6,7 @@
 #pragma once
 
 #include "node/env/view.h"
-#include "node/peer/link.h"
+#include "node/peer/peer_query.h"
 
 struct subscriber_count_events {
     void *context;
@@ -18,29 +18,14 @@ struct subscriber_count_events {
 
 struct subscriber_count {
     struct node_env *env;
-    const struct member_table *members;
     struct links *links;
+    struct peer_queries *queries;
     struct subscriber_count_events events;
-
-    struct list queries; /* Queries in flight. */
-    uint64_t serial;     /* Of the last query. */
 };
 
-/* Initialize the module. The caller has set the first four fields and zeroed the rest. */
-void subscriber_count_init(struct subscriber_count *counter);
-/* Free the queries in flight without finishing them. */
-void subscriber_count_release(struct subscriber_count *counter);
 /* Start a query. `done` is called exactly once with `token`, possibly during this call. */
 void subscriber_count_start(struct subscriber_count *counter, const struct subscribers_query *query,
                             uint64_t token);
 /* Handle WIRE_SUBSCRIBERS, a request or a response. Return false if the frame is malformed. */
 MUST_CHECK bool subscriber_count_on_frame(struct subscriber_count *counter,
                                           struct connection *connection, const struct frame *frame);
-/* Handle WIRE_UNSUPPORTED for request `number`. The requests of other modules are ignored. */
-void subscriber_count_on_unsupported(struct subscriber_count *counter,
-                                     const struct connection *connection, uint64_t number);
-/* Stop waiting for responses on a connection. The next tick finishes the affected queries. */
-void subscriber_count_on_closed(struct subscriber_count *counter,
-                                const struct connection *connection);
-/* Finish the queries that are complete or have timed out. */
-void subscriber_count_on_tick(struct subscriber_count *counter);

@@ -37,7 +37,8 @@ enum wire_type {
     WIRE_PUBLISH_ACK = 15,    /* `request` is the total of pub/sub bytes received. */
     WIRE_PUBLISH_CHUNK = 128, /* A chunk of a large pub/sub message, or its acknowledgment. */
     WIRE_SUBSCRIBERS = 129,   /* A request for subscriber counts, or the response. */
-    WIRE_USERS = 130, /* The sender's stored version of the users, and possibly their catalog. */
+    WIRE_USERS = 130,    /* The sender's stored version of the users, and possibly their catalog. */
+    WIRE_ACTIVITY = 140, /* A request for a report of recent activity, or the report. */
 };
 
 _Static_assert((int)WIRE_PUBLISH_CHUNK >= (int)MESSAGE_END, "the type numbers must not overlap");

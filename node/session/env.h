@@ -93,7 +93,7 @@ struct clients {
     struct large_values *large_values;
     struct large_arguments *large_arguments;
 
-    /* Modules in node/script/, node/info/ and node/command/. */
+    /* Modules in node/script/, node/info/, node/activity/ and node/command/. */
     struct {
         struct scripts *scripts;
         struct runners *runners;
@@ -104,9 +104,12 @@ struct clients {
     struct wait_queues *wait_queues;
     struct access_time *access_times;
     struct config_state *config;
-    struct slowlog *slowlog;               /* NULL until it is first used. */
-    struct acl_log *acl_log;               /* NULL until it is first used. */
-    struct latency_events *latency_events; /* NULL until it is first used. */
+    struct activity *activity;
+    struct {
+        struct slowlog *slowlog;
+        struct acl_log *acl_log;
+        struct latency_events *latency_events;
+    } logs; /* Each is NULL until it is first used. */
 };
 
 /* Return this node's view of the cluster. The view is borrowed until the current event ends. */

@@ -29,6 +29,7 @@ struct inflight_entry {
             void (*on_txn)(struct call *, const struct txn_result *);
             void (*on_subscribers)(struct call *, const uint64_t *counts);
             void (*on_snapshot)(struct call *, const struct snapshot_reply *);
+            void (*on_reports)(struct call *, const struct bytes *reports, unsigned count);
             void (*on_shared)(struct call *, bool is_stored);
         } query;
     };

@@ -251,6 +251,21 @@ void operation_count_subscribers(struct call *call, const struct subscribers_que
     io->count_subscribers(io->context, query, token);
 }
 
+void operation_fetch_reports(struct call *call, struct bytes request,
+                             void (*on_reports)(struct call *, const struct bytes *, unsigned))
+{
+    const struct clients_io *io = &call->clients->io;
+    uint64_t token;
+    struct inflight_entry *entry = add_query(call, &token);
+
+    if (entry == NULL) {
+        on_reports(call, NULL, 0);
+        return;
+    }
+    entry->query.on_reports = on_reports;
+    io->fetch_reports(io->context, request, token);
+}
+
 /* ---- Shutdown ---- */
 
 static void abandon(struct inflight_entry *entry)

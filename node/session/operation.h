@@ -47,6 +47,10 @@ void operation_transact(struct call *call, const struct txn_request *request,
  * table is full. */
 void operation_count_subscribers(struct call *call, const struct subscribers_query *query,
                                  void (*on_subscribers)(struct call *, const uint64_t *counts));
+/* Request the activity reports of the other nodes; see clients_on_reports. If the table is full,
+ * there are none. */
+void operation_fetch_reports(struct call *call, struct bytes request,
+                             void (*on_reports)(struct call *, const struct bytes *, unsigned));
 
 /* Pass a catalog of users to all nodes; see clients_io.share_users. */
 void operation_share_users(struct call *call, struct bytes catalog,

@@ -70,6 +70,7 @@ if(TARGET ringfort)
   end_to_end(metrics waits 20 cluster/metrics.py $<TARGET_FILE:stall>)
   add_test(NAME alert_rules
     COMMAND promtool test rules ${CMAKE_SOURCE_DIR}/packaging/prometheus/alerts_test.yml)
+  end_to_end(console waits 6 cluster/console.py)
   end_to_end(router waits 12 cluster/router.py)
   end_to_end(forced_reconfig waits 12 cluster/forced_reconfig.py)
   # Only the negative test of the `./dev damage` campaign runs here.

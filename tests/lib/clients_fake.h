@@ -9,6 +9,7 @@
 #include "base/prng.h"
 #include "base/refbuf.h"
 #include "node/command/clients.h"
+#include "node/env/event_log.h"
 #include "quorum/record/key.h"
 #include "quorum/txn/view.h"
 #include "ring/place.h"
@@ -567,6 +568,16 @@ static inline void fake_io_listeners(void *context, const struct subscribers_que
     mem_free(counts);
 }
 
+/* The other nodes never respond. */
+static inline void fake_io_fetch_reports(void *context, struct bytes request, uint64_t token)
+{
+    struct fake *fake = context;
+    (void)request;
+    clients_on_reports(fake->clients, fake->now, token, NULL, 0);
+}
+
+static const struct event_log FAKE_EVENTS;
+
 static inline const struct view *fake_io_view(void *context)
 {
     return &((struct fake *)context)->view;
@@ -737,6 +748,8 @@ static inline void fake_start(struct fake *fake)
         .subscribe = fake_io_subscribe,
         .unsubscribe = fake_io_unsubscribe,
         .count_subscribers = fake_io_listeners,
+        .fetch_reports = fake_io_fetch_reports,
+        .events = &FAKE_EVENTS,
         .view = fake_io_view,
         .verify = fake_io_verify,
         .scrub = fake_io_scrub,

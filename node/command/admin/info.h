@@ -1,4 +1,4 @@
-/* node/command/admin/info.h - INFO, RF.STATUS and RF.RING. The modules in node/info/ write their
+/* node/command/admin/info.h - INFO, RF.STATUS, RF.RING and RF.ACTIVITY. Lower modules write their
  * text. */
 #pragma once
 
@@ -11,3 +11,5 @@ enum run run_info(struct invocation *in);
 enum run run_rf_status(struct invocation *in);
 /* RF.RING [JSON|SVG]: show the hash ring and the partitions of each node. */
 enum run run_rf_ring(struct invocation *in);
+/* RF.ACTIVITY [seconds]: gather the reports of all nodes, and reply with their summary. */
+enum run run_rf_activity(struct invocation *in);

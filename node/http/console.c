@@ -1,0 +1,194 @@
+#include "node/http/console.h"
+
+#include "node/http/json.h"
+
+#include <openssl/crypto.h>
+
+enum {
+    PREVIEW_SIZE = 1024,        /* Bytes of a value that the response contains. */
+    READ_SIZE_MAX = 1024 * 1024 /* The values of a key with a larger version are not read. */
+};
+
+struct inspection {
+    struct bytes key;
+    struct bytes placement; /* The reply to RF.EXPLAIN, as JSON. */
+};
+
+static void run(struct exchange *exchange, const char *command, const char *argument,
+                exchange_next *next)
+{
+    const struct bytes argv[] = {bytes_of(command), bytes_of(argument != NULL ? argument : "")};
+
+    exchange_command(exchange, argument != NULL ? 2 : 1, argv);
+    exchange_await(exchange, next);
+}
+
+/* ---- The cluster ---- */
+
+static void on_json(struct exchange *exchange, redisReply *const *replies)
+{
+    if (exchange_check(exchange, replies[0])) {
+        buf_put_bytes(exchange_respond(exchange, 200, JSON_CONTENT_TYPE),
+                      exchange_reply_bytes(replies[0]));
+    }
+}
+
+void console_status(struct exchange *exchange)
+{
+    run(exchange, "RF.STATUS", "JSON", on_json);
+}
+
+void console_ring(struct exchange *exchange)
+{
+    run(exchange, "RF.RING", "JSON", on_json);
+}
+
+void console_activity(struct exchange *exchange)
+{
+    run(exchange, "RF.ACTIVITY", exchange_parameter(exchange, "seconds"), on_json);
+}
+
+static void on_change(struct exchange *exchange, redisReply *const *replies)
+{
+    if (exchange_check(exchange, replies[0])) {
+        (void)exchange_respond(exchange, replies[0]->type == REDIS_REPLY_NIL ? 202 : 204, NULL);
+    }
+}
+
+void console_pause(struct exchange *exchange)
+{
+    run(exchange, "RF.PAUSE", NULL, on_change);
+}
+
+void console_resume(struct exchange *exchange)
+{
+    run(exchange, "RF.RESUME", NULL, on_change);
+}
+
+/* ---- One key ---- */
+
+/* Append a map of RESP2 as a JSON object. Its values are integers, strings or arrays of such maps.
+ * Return the largest value of any field named "bytes". */
+static long long put_map(struct buf *out, const redisReply *map)
+{
+    long long size_max = 0;
+
+    buf_put_u8(out, '{');
+    for (size_t i = 0; i + 1 < map->elements; i += 2) {
+        const char *name = map->element[i]->str;
+        const redisReply *value = map->element[i + 1];
+        buf_put_bytes(out, bytes_of(i == 0 ? "" : ","));
+        if (value->type == REDIS_REPLY_ARRAY) {
+            buf_printf(out, "\"%s\":[", name);
+            for (size_t at = 0; at < value->elements; at++) {
+                buf_put_bytes(out, bytes_of(at == 0 ? "" : ","));
+                long long size = put_map(out, value->element[at]);
+                size_max = MAX(size_max, size);
+            }
+            buf_put_u8(out, ']');
+        } else if (value->type == REDIS_REPLY_INTEGER) {
+            buf_printf(out, "\"%s\":%lld", name, value->integer);
+            size_max = strcmp(name, "bytes") == 0 ? value->integer : size_max;
+        } else {
+            struct bytes text = exchange_reply_bytes(value);
+            buf_printf(out, "\"%s_size\":%zu,", name, text.size);
+            text.size = MIN(text.size, (size_t)PREVIEW_SIZE);
+            json_put_binary_member(out, name, text);
+        }
+    }
+    buf_put_u8(out, '}');
+    return size_max;
+}
+
+/* Respond with the placement, and with either the reply to RF.GET or the reason why there is none.
+ */
+static void respond_key(struct exchange *exchange, const redisReply *values, struct bytes problem)
+{
+    const struct inspection *inspection = exchange->state;
+    struct buf *out = exchange_respond(exchange, 200, JSON_CONTENT_TYPE);
+
+    buf_printf(out, "{\"placement\":");
+    buf_put_bytes(out, inspection->placement);
+    if (values != NULL) {
+        buf_printf(out, ",\"values\":");
+        (void)put_map(out, values);
+    } else {
+        buf_printf(out, ",\"values_error\":");
+        json_put_string(out, problem);
+    }
+    buf_printf(out, "}\n");
+}
+
+static void on_values(struct exchange *exchange, redisReply *const *replies)
+{
+    respond_key(exchange, replies[0]->type == REDIS_REPLY_ERROR ? NULL : replies[0],
+                exchange_reply_bytes(replies[0]));
+}
+
+static void on_placement(struct exchange *exchange, redisReply *const *replies)
+{
+    struct inspection *inspection = exchange->state;
+    struct buf json;
+
+    if (!exchange_check(exchange, replies[0])) {
+        return;
+    }
+    buf_init(&json, SIZE_MAX);
+    long long size_max = put_map(&json, replies[0]);
+    inspection->placement = arena_copy_bytes(&exchange->arena, buf_bytes(&json));
+    buf_release(&json);
+    if (size_max > READ_SIZE_MAX) {
+        respond_key(exchange, NULL, BYTES_LITERAL("TOOLARGE the value exceeds 1 MB"));
+        return;
+    }
+    exchange_command(exchange, 2, (struct bytes[]){BYTES_LITERAL("RF.GET"), inspection->key});
+    exchange_await(exchange, on_values);
+}
+
+static void explain(struct exchange *exchange)
+{
+    const struct inspection *inspection = exchange->state;
+
+    exchange_command(exchange, 2, (struct bytes[]){BYTES_LITERAL("RF.EXPLAIN"), inspection->key});
+    exchange_await(exchange, on_placement);
+}
+
+static void on_selected(struct exchange *exchange, redisReply *const *replies)
+{
+    if (exchange_check(exchange, replies[0])) {
+        explain(exchange);
+    }
+}
+
+static bool parse_hex(struct arena *arena, const char *hex, struct bytes *out)
+{
+    size_t size = strlen(hex) / 2;
+    uint8_t *bytes = arena_alloc(arena, size + 1);
+
+    if (hex[strspn(hex, "0123456789abcdefABCDEF")] != '\0' || hex[2 * size] != '\0') {
+        return false;
+    }
+    for (size_t i = 0; i < size; i++) {
+        bytes[i] = (uint8_t)(OPENSSL_hexchar2int((uint8_t)hex[2 * i]) << 4 |
+                             OPENSSL_hexchar2int((uint8_t)hex[2 * i + 1]));
+    }
+    *out = (struct bytes){bytes, size};
+    return true;
+}
+
+/* The key is a parameter in hexadecimal, because a browser rewrites paths such as "..". */
+void console_key(struct exchange *exchange)
+{
+    struct inspection *inspection = arena_alloc_zero(&exchange->arena, sizeof(*inspection));
+    const char *hex = exchange_parameter(exchange, "hex");
+    const char *database = exchange_parameter(exchange, "db");
+
+    exchange->state = inspection;
+    if (hex == NULL || !parse_hex(&exchange->arena, hex, &inspection->key)) {
+        exchange_fail(exchange, 400, "ERR", "the parameter hex must be the key in hexadecimal");
+    } else if (database != NULL && strcmp(database, "0") != 0) {
+        run(exchange, "SELECT", database, on_selected);
+    } else {
+        explain(exchange);
+    }
+}

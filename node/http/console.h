@@ -1,0 +1,22 @@
+/* node/http/console.h - the requests that the web console makes.
+ *
+ * Each handler runs commands as the user who has logged in, so the ACL decides what the user sees
+ * and may do. The page is in node/http/console/, and assets.h serves it. */
+#pragma once
+
+#include "node/http/exchange.h"
+
+/* Respond with RF.STATUS JSON. */
+void console_status(struct exchange *exchange);
+/* Respond with RF.RING JSON. */
+void console_ring(struct exchange *exchange);
+/* Respond with RF.ACTIVITY for the optional parameter `seconds`. */
+void console_activity(struct exchange *exchange);
+/* Respond with the replicas and the siblings of the key that the parameters `hex` and `db` name.
+ * Values are truncated, and those of a large key are not read. */
+void console_key(struct exchange *exchange);
+/* Submit RF.PAUSE. The status is 204 once the members have agreed, and 202 if the caller must
+ * repeat the request. */
+void console_pause(struct exchange *exchange);
+/* Submit RF.RESUME, and respond like console_pause. */
+void console_resume(struct exchange *exchange);

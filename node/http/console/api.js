@@ -1,0 +1,38 @@
+// Requests to the node that served the page. The credentials last as long as the browser tab.
+
+const TIMEOUT_MS = 10000;
+const STORAGE_KEY = "ringfort-authorization";
+
+// A failed request. `status` is the HTTP status, or 0 if the node did not respond.
+export class ApiError extends Error {
+  constructor(status, message) {
+    super(message);
+    this.status = status;
+  }
+}
+
+export function setCredentials(user, password) {
+  const bytes = new TextEncoder().encode(`${user}:${password}`);
+  sessionStorage.setItem(STORAGE_KEY, `Basic ${btoa(String.fromCharCode(...bytes))}`);
+}
+
+export const clearCredentials = () => sessionStorage.removeItem(STORAGE_KEY);
+export const hasCredentials = () => sessionStorage.getItem(STORAGE_KEY) !== null;
+
+// Return the response to a request, or throw an ApiError.
+export async function request(method, path) {
+  const headers = { "X-Requested-With": "fetch" }; // This suppresses the browser's login dialog.
+  if (hasCredentials()) {
+    headers.Authorization = sessionStorage.getItem(STORAGE_KEY);
+  }
+  const response = await fetch(path, { method, headers, signal: AbortSignal.timeout(TIMEOUT_MS) }).catch(() => {
+    throw new ApiError(0, "The node does not respond.");
+  });
+  if (!response.ok) {
+    const body = await response.json().catch(() => ({ error: response.status, message: response.statusText }));
+    throw new ApiError(response.status, `${body.error} ${body.message}`);
+  }
+  return response;
+}
+
+export const get = async (path) => (await request("GET", path)).json();

@@ -1,0 +1,201 @@
+// The panels that show /status.json (`status`) and the result of RF.ACTIVITY (`activity`).
+
+import { badge, bar, byId, element, fill, memberColor, swatch } from "./dom.js";
+import * as format from "./format.js";
+
+// These alerts concern only the node that raises them, so /status.json lacks those of other nodes.
+const LOCAL_ALERTS = ["corruption", "needs_recovery"];
+
+const sum = (values) => values.reduce((total, value) => total + (value ?? 0), 0);
+const reportsByName = (activity) => new Map(activity.nodes.map((node) => [node.name, node]));
+const localAlerts = (report) => (report?.alerts ?? []).filter((kind) => LOCAL_ALERTS.includes(kind));
+const isDown = (member) => !member.live && member.weight > 0; // A router stores nothing.
+
+export const requestRate = (sample) => sample.reads + sample.writes + sample.transactions;
+
+// ---- Health ----
+
+// Return [tone, title, explanation] for the most serious condition.
+function verdict(status, activity, alerts) {
+  const share = (count) => `${format.integer(count)} of ${format.plural(status.map.length, "partition")}`;
+  const behind = activity.nodes.filter((node) => node.partitions_behind > 0);
+
+  if (!status.serving) {
+    return ["bad", "Not serving", `${status.node} is ${status.waiting}.`];
+  }
+  if (status.partitions_without_quorum > 0) {
+    return ["bad", "Unavailable", `Requests fail for the keys of ${share(status.partitions_without_quorum)}.`];
+  }
+  if (status.partitions_under_replicated > 0) {
+    return ["warning", "Degraded", `All keys are available, but a replica is missing for ${share(status.partitions_under_replicated)}.`];
+  }
+  if (alerts.length > 0 || status.members.some(isDown)) {
+    return ["warning", "Needs attention", "All keys are available."];
+  }
+  if (status.copies_left + status.partitions_moving > 0) {
+    return ["moving", "Rebalancing", "All keys are available while partitions move to their new replicas."];
+  }
+  if (behind.length > 0) {
+    return ["moving", "Catching up", `Some replicas on ${behind.map((node) => node.name).join(", ")} may lack recent writes.`];
+  }
+  return ["good", "Healthy", "Every partition has all of its replicas."];
+}
+
+function alertItem({ kind, text }) {
+  const parts = text.split("`").map((part, i) => (i % 2 === 1 ? element("code", part) : part));
+  return element("li", badge("", kind.replaceAll("_", " ")), " ", ...parts);
+}
+
+function drawHealth(status, activity) {
+  const others = activity.nodes.filter((node) => node.name !== status.node);
+  const alerts = [
+    ...status.alerts,
+    ...others.flatMap((node) => localAlerts(node).map((kind) => ({ kind, text: `run \`ringfort status\` on ${node.name}` }))),
+  ];
+  const [tone, title, text] = verdict(status, activity, alerts);
+
+  document.title = `${title} · ${status.cluster} · Ringfort`;
+  byId("health").className = `card ${tone}`;
+  fill(byId("health-title"), [new Text(title)]);
+  byId("health-text").textContent = text;
+  fill(byId("alerts"), alerts.map(alertItem));
+}
+
+function drawTiles(status, activity) {
+  const tile = (tone, title, value, note) =>
+    element(`div.card.tile.${tone}`, element("h2", title), element("strong", value), element("small", note));
+  const last = activity.history.at(-1);
+  const live = status.members.filter((member) => member.live).length;
+  const { partitions_under_replicated: degraded, partitions_without_quorum: unavailable } = status;
+  const ofAll = `of ${format.plural(status.map.length, "partition")}`;
+  // Each key is counted once per replica, and only by the nodes that have reported.
+  const reports = reportsByName(activity);
+  const isComplete = (report) => report?.keys !== undefined && report.partitions_behind === 0;
+  const counted = status.members.filter((member) => isComplete(reports.get(member.name)) && member.partitions_incoming === 0);
+  const replicas = sum(counted.map((member) => member.partitions));
+  const keys = replicas > 0 ? (sum(counted.map((member) => reports.get(member.name).keys)) * status.map.length) / replicas : null;
+
+  fill(byId("tiles"), [
+    tile(status.members.some(isDown) ? "bad" : "", "Live nodes", `${live} of ${status.members.length}`,
+         `N ${status.n} · R ${status.r} · W ${status.w}`),
+    tile(degraded > 0 ? "warning" : "", "Under-replicated", format.integer(degraded), ofAll),
+    tile(unavailable > 0 ? "bad" : "", "Unavailable", format.integer(unavailable), ofAll),
+    tile("", "Requests per second", format.integer(requestRate(last)),
+         `${format.integer(last.rejected + last.uncertain + last.client_errors)} errors per second`),
+    tile("", "Latency, p99", format.latency(last.p99_us || null), `median ${format.latency(last.p50_us || null)}`),
+    tile("", "Keys, estimated", format.compact(keys), `${format.bytes(sum(activity.nodes.map((node) => node.disk_used_bytes)))} on all disks`),
+  ]);
+}
+
+// ---- Nodes ----
+
+function stateBadges(member, report) {
+  const state = member.state === "self" ? "live" : member.state;
+  const tones = { live: "good", joining: "moving", leaving: "moving" };
+  const isHidden = !member.live && state in tones; // The state does not say that the member is down.
+
+  return [
+    badge(member.live ? tones[state] ?? "warning" : "bad", isHidden ? `${state}, down` : state),
+    ...(member.weight === 0 ? [badge("", "router")] : []),
+    ...(member.live && !report ? [badge("warning", "no report")] : []),
+    ...(state === "live" && report?.ready === false ? [badge("warning", "not ready")] : []),
+    ...localAlerts(report).map((kind) => badge("bad", kind.replaceAll("_", " "))),
+    element("small", format.duration(member.live ? report?.uptime_ms ?? member.since_ms : member.since_ms)),
+  ];
+}
+
+function drawNodes(status, activity) {
+  const reports = reportsByName(activity);
+  const largest = (field) => Math.max(...activity.nodes.map((node) => node[field] ?? 0));
+  const [keysMax, diskMax] = [largest("keys"), largest("disk_used_bytes")];
+  const number = (...children) => element("td.number", ...children);
+  const rows = status.members.map((member, index) => {
+    const report = reports.get(member.name);
+    const { keys, disk_used_bytes: used, disk_free_bytes: free, requests, p99_us: p99, connections } = report ?? {};
+    return element("tr",
+      element("td", swatch(memberColor(index)), element("b", member.name), element("small", `${member.client} ${member.rack}`)),
+      element("td", ...stateBadges(member, report)),
+      number(format.integer(keys), bar(keys / keysMax)),
+      number(format.bytes(used), bar(used / diskMax)),
+      number(format.bytes(free)),
+      number(format.integer(member.partitions)),
+      number(format.integer(requests)),
+      number(format.latency(p99 || null)),
+      number(format.integer(connections)));
+  });
+
+  // Members that are down come first, so that they are visible in a large cluster.
+  fill(byId("nodes"), [false, true].flatMap((live) => rows.filter((_, i) => status.members[i].live === live)));
+  byId("nodes-note").textContent = `As seen by ${status.node}`;
+}
+
+// ---- Transfers ----
+
+function remaining(ms) {
+  return ms === null || ms === undefined ? "remaining time unknown" : `about ${format.duration(ms)} remaining`;
+}
+
+function drawTransfers(status, activity) {
+  const isMoving = status.copies_left + status.partitions_moving > 0;
+  const partitions = new Map(status.members.map((member) => [member.name, member.partitions]));
+  const row = (name, text, left, total) => element(`div.transfer.${status.paused ? "warning" : "moving"}`,
+    element("p", element("span", element("b", name), ` ${text}`), element("small", `${format.integer(total - left)} of ${format.plural(total, "partition")}`)),
+    bar(1 - left / total));
+  const receiving = status.members.filter((member) => member.partitions_incoming > 0);
+  const behind = activity.nodes.filter((node) => node.partitions_behind > 0 && !receiving.some(({ name }) => name === node.name));
+  const eta = status.paused ? "paused" : remaining(status.copies_eta_s === null ? null : status.copies_eta_s * 1000);
+  const pause = byId("pause");
+
+  fill(byId("transfers"), [
+    ...receiving.map(({ name, partitions: held, partitions_incoming: left }) => row(name, "is receiving partitions", left, held + left)),
+    ...behind.map(({ name, partitions_behind: left, catch_up_eta_ms: ms }) =>
+      row(name, `is catching up, ${remaining(ms || null)}`, left, Math.max(left, partitions.get(name) ?? 0))),
+  ]);
+  byId("transfers-summary").textContent = isMoving ? `${format.plural(status.copies_left, "replica")} to copy · ${eta}`
+    : status.paused ? "Paused" : "No partitions are moving";
+  pause.hidden = !isMoving && !status.paused;
+  pause.value = status.paused ? "resume" : "pause";
+  pause.textContent = status.paused ? "Resume" : "Pause";
+}
+
+// ---- Hot keys and events ----
+
+function hotKeyName(key) {
+  if (key.key_hex === undefined) {
+    return element("span.key.empty", "Hidden by your ACL");
+  }
+  const name = format.escapeBinary(format.fromHex(key.key_hex));
+  const database = element("small", key.db > 0 ? `db ${key.db} ` : "");
+  if (2 * key.key_size > key.key_hex.length) {
+    return element("span.key", database, `${name}…`); // The rest of the name is unknown.
+  }
+  const button = element("button.key", database, name || '""');
+  Object.assign(button.dataset, { key: name, db: key.db });
+  button.title = name;
+  return button;
+}
+
+function drawHotKeys({ hot_keys: keys }) {
+  const rows = keys.map((key) =>
+    element("li", element("p", hotKeyName(key), format.integer(key.requests)), bar(key.requests / keys[0].requests)));
+
+  fill(byId("hot-keys"), rows.length > 0 ? rows : [element("li.empty", "No key stands out.")]);
+}
+
+function drawEvents({ events }) {
+  const rows = events.map((event) => element(`li.${{ error: "bad", warning: "warning" }[event.level] ?? ""}`,
+    element("time.muted", format.time(event.time_ms)), element("span.swatch"), element("span", event.text),
+    element("small", event.nodes > 1 ? `on ${event.nodes} nodes` : `on ${event.node}`)));
+
+  fill(byId("events"), rows.length > 0 ? rows : [element("li.empty", "Nothing has happened yet.")]);
+}
+
+export function drawPanels(status, activity) {
+  byId("identity").textContent = `Cluster ${status.cluster} · node ${status.node} · version ${status.version}`;
+  drawHealth(status, activity);
+  drawTiles(status, activity);
+  drawNodes(status, activity);
+  drawTransfers(status, activity);
+  drawHotKeys(activity);
+  drawEvents(activity);
+}

@@ -1,0 +1,110 @@
+#include "node/peer/peer_query.h"
+
+/* This bit distinguishes the module's request numbers from those of the quorum layer. */
+static const uint64_t REQUEST_BIT = 1ULL << 63;
+
+struct query {
+    struct list link;
+    struct peer_query_request request; /* Without its body. */
+    uint64_t number, deadline_ns;
+    struct arena arena;      /* Holds the two arrays and the responses. */
+    uint64_t *awaited;       /* By member: the id of the connection that owes a response, or 0. */
+    struct bytes *responses; /* By member. */
+    unsigned members_count, pending;
+};
+
+static void query_free(struct query *query)
+{
+    list_remove(&query->link);
+    arena_release(&query->arena);
+    mem_free(query);
+}
+
+/* Stop waiting for a connection. Return false if the query was not waiting for it. */
+static bool stop_waiting(struct query *query, const struct connection *connection)
+{
+    ASSERT(connection->id != 0);
+    if (connection->member >= query->members_count ||
+        query->awaited[connection->member] != connection->id) {
+        return false;
+    }
+    ASSERT(query->pending > 0);
+    query->awaited[connection->member] = 0;
+    query->pending--;
+    return true;
+}
+
+void peer_query_init(struct peer_queries *queries)
+{
+    ASSERT(queries->serial == 0);
+    list_init(&queries->queries);
+}
+
+void peer_query_release(struct peer_queries *queries)
+{
+    while (!list_empty(&queries->queries)) {
+        query_free(CONTAINER_OF(queries->queries.next, struct query, link));
+    }
+}
+
+void peer_query_start(struct peer_queries *queries, const struct peer_query_request *request)
+{
+    struct query *query = mem_alloc_zero(1, sizeof(*query));
+    unsigned count = queries->members->count;
+
+    query->request = *request;
+    query->request.body = (struct bytes){NULL, 0};
+    query->number = REQUEST_BIT | ++queries->serial;
+    query->deadline_ns = node_env_after_ns(queries->env, request->timeout_ms);
+    arena_init(&query->arena, 4096);
+    query->awaited = arena_alloc_zero(&query->arena, count * sizeof(query->awaited[0]));
+    query->responses = arena_alloc_zero(&query->arena, count * sizeof(query->responses[0]));
+    query->members_count = count;
+    list_push_back(&queries->queries, &query->link);
+    for (unsigned i = 0; i < count; i++) {
+        const struct link_peer *peer = &queries->links->peers[i];
+        if (peer->connection != NULL && !peer->connection->blocked && peer->live) {
+            query->awaited[i] = peer->connection->id;
+            query->pending++;
+            link_send_request(queries->links, peer->connection, request->type, query->number,
+                              request->body);
+        }
+    }
+    peer_query_on_tick(queries);
+}
+
+void peer_query_on_response(struct peer_queries *queries, const struct connection *connection,
+                            uint64_t number, struct bytes body)
+{
+    LIST_FOR (item, &queries->queries) {
+        struct query *query = CONTAINER_OF(item, struct query, link);
+        if (query->number == number && stop_waiting(query, connection) && body.size > 0) {
+            query->responses[connection->member] = arena_copy_bytes(&query->arena, body);
+        }
+    }
+    peer_query_on_tick(queries);
+}
+
+void peer_query_on_closed(struct peer_queries *queries, const struct connection *connection)
+{
+    LIST_FOR (item, &queries->queries) {
+        (void)stop_waiting(CONTAINER_OF(item, struct query, link), connection);
+    }
+}
+
+void peer_query_on_tick(struct peer_queries *queries)
+{
+    struct list *item = queries->queries.next;
+
+    while (item != &queries->queries) {
+        struct query *query = CONTAINER_OF(item, struct query, link);
+        item = item->next;
+        ASSERT(query->pending <= query->members_count);
+        if (query->pending == 0 || queries->env->now.ns >= query->deadline_ns) {
+            list_remove(&query->link);
+            query->request.done(&query->request, query->responses, query->members_count);
+            query_free(query);
+            item = queries->queries.next; /* The callback may have changed the list. */
+        }
+    }
+}

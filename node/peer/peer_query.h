@@ -1,0 +1,44 @@
+/* node/peer/peer_query.h - sends one request to every live member and collects the responses.
+ *
+ * A query ends when every member has responded or disconnected, or at its timeout. Members that are
+ * not live are not asked, so they delay nothing. The callers define the bodies of the frames. */
+#pragma once
+
+#include "node/peer/link.h"
+
+struct peer_query_request {
+    enum wire_type type;
+    struct bytes body;
+    uint32_t timeout_ms;
+    /* Called exactly once. `responses` has one body per member index, which is empty if the member
+     * has not responded. `request` and `responses` are borrowed for the call. */
+    void (*done)(const struct peer_query_request *request, const struct bytes *responses,
+                 unsigned members_count);
+    void *context;
+    uint64_t token;
+    uint32_t items_count; /* For `done`: how many items the request asks about. */
+};
+
+struct peer_queries {
+    struct node_env *env;
+    const struct member_table *members;
+    struct links *links;
+
+    struct list queries; /* Queries in flight. */
+    uint64_t serial;     /* Of the last query. */
+};
+
+/* Initialize the module. The caller has set the first three fields and zeroed the rest. */
+void peer_query_init(struct peer_queries *queries);
+/* Free the queries in flight without finishing them. */
+void peer_query_release(struct peer_queries *queries);
+/* Start a query. `request` is borrowed for this call, during which `done` may already be called. */
+void peer_query_start(struct peer_queries *queries, const struct peer_query_request *request);
+/* Record a copy of the response to request `number`. An empty `body` stands for WIRE_UNSUPPORTED.
+ * A response that no query awaits is ignored. */
+void peer_query_on_response(struct peer_queries *queries, const struct connection *connection,
+                            uint64_t number, struct bytes body);
+/* Stop waiting for responses on a connection. The next tick finishes the affected queries. */
+void peer_query_on_closed(struct peer_queries *queries, const struct connection *connection);
+/* Finish the queries that are complete or have timed out. */
+void peer_query_on_tick(struct peer_queries *queries);

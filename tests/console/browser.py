@@ -1,0 +1,97 @@
+"""Drives headless Chromium through the DevTools protocol, over a pair of pipes."""
+
+import base64
+import json
+import os
+import select
+import subprocess
+
+from cluster import check, stop, wait_until
+
+REPLY_S = 120
+
+
+class Browser:
+    """One tab. `problems` collects script errors and violations of the content security policy, and `urls` all requests."""
+
+    def __init__(self, directory):
+        (commands, self.commands), (self.replies, replies) = os.pipe(), os.pipe()
+        flags = ["--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--hide-scrollbars", "--no-first-run",
+                 "--disable-background-networking", "--remote-debugging-pipe", f"--user-data-dir={directory}"]
+        # Chromium reads commands from descriptor 3 and writes to descriptor 4.
+        self.process = subprocess.Popen(["sh", "-c", 'exec chromium "$@" 3<&0 4>&1 >/dev/null', "sh", *flags],
+                                        stdin=commands, stdout=replies, stderr=subprocess.DEVNULL)
+        os.close(commands)
+        os.close(replies)
+        self.input, self.serial, self.session = b"", 0, None
+        self.problems, self.urls = [], []
+
+    def __enter__(self):
+        target = self.call("Target.createTarget", url="about:blank")["targetId"]
+        self.session = self.call("Target.attachToTarget", targetId=target, flatten=True)["sessionId"]
+        for domain in "Runtime", "Log", "Network":
+            self.call(f"{domain}.enable")
+        return self
+
+    def __exit__(self, *_):
+        stop(self.process)
+
+    def _receive(self):
+        while b"\0" not in self.input:
+            check(select.select([self.replies], [], [], REPLY_S)[0], "Chromium responds")
+            data = os.read(self.replies, 1 << 20)
+            check(data, "Chromium has exited")
+            self.input += data
+        text, self.input = self.input.split(b"\0", 1)
+        return json.loads(text)
+
+    def _on_event(self, method, details):
+        if method == "Network.requestWillBeSent":
+            self.urls.append(details["request"]["url"])
+        elif method in ("Runtime.exceptionThrown", "Runtime.consoleAPICalled"):
+            self.problems.append(details)
+        elif method == "Log.entryAdded" and details["entry"]["level"] == "error" and details["entry"]["source"] != "network":
+            self.problems.append(details["entry"]["text"])
+
+    def call(self, method, **parameters):
+        self.serial += 1
+        command = {"id": self.serial, "method": method, "params": parameters}
+        os.write(self.commands, json.dumps(command | ({"sessionId": self.session} if self.session else {})).encode() + b"\0")
+        while (message := self._receive()).get("id") != self.serial:
+            self._on_event(message.get("method"), message.get("params"))
+        check("error" not in message, f"{method}: {message.get('error')}")
+        return message["result"]
+
+    def evaluate(self, expression):
+        result = self.call("Runtime.evaluate", expression=expression, returnByValue=True, awaitPromise=True)
+        check("exceptionDetails" not in result, f"{expression}: {result}")
+        return result["result"].get("value")
+
+    def text(self, selector):
+        """Return the text of an element, or "" if the element is missing or invisible."""
+        return self.evaluate(f"(e => e?.checkVisibility() ? e.innerText : '')(document.querySelector({json.dumps(selector)}))")
+
+    def wait_for(self, selector, expected):
+        def is_shown():
+            check(not self.problems, f"the page has errors: {self.problems}")
+            return expected in self.text(selector)
+        wait_until(is_shown, lambda: f"{selector} shows {expected!r}, not {self.text(selector)!r}", 120)
+
+    def click(self, selector):
+        self.evaluate(f"document.querySelector({json.dumps(selector)}).click()")
+
+    def submit(self, form, **values):
+        for name, value in values.items():
+            self.evaluate(f"document.querySelector('{form} [name={name}]').value = {json.dumps(value)}")
+        self.click(f"{form} button")
+
+    def screenshot(self, path, width=1360, theme="light"):
+        """Save the whole page as a PNG file."""
+        def resize(height):
+            self.call("Emulation.setDeviceMetricsOverride", width=width, height=height, deviceScaleFactor=1, mobile=False)
+            self.evaluate("new Promise(done => requestAnimationFrame(() => requestAnimationFrame(done)))")
+        self.call("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": theme}])
+        resize(700)
+        resize(self.evaluate("document.documentElement.scrollHeight"))
+        check(self.evaluate("document.documentElement.scrollWidth") <= width, f"the page fits into {width} pixels")
+        path.write_bytes(base64.b64decode(self.call("Page.captureScreenshot")["data"]))

@@ -1,0 +1,142 @@
+#!/usr/bin/python3 -B
+"""Tests the web console in headless Chromium, and saves a screenshot of each state.
+
+    console.py RINGFORT DIRECTORY
+"""
+
+import os
+import pathlib
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
+from browser import Browser
+from cluster import Cluster, Node, arguments, check, check_equal, main, run, run_claims, spawn, stop, wait_until
+
+PASSWORD = "correct horse \u00e9"
+HOSTILE_KEY = b"<img src=x onerror=alert(1)>\xff\0"
+SHOTS = pathlib.Path(arguments("directory").directory)
+
+
+def origin(cluster):
+    return f"http://127.0.0.1:{cluster[0].port + 2000}/"
+
+
+def bench(cluster, *more):
+    nodes = ",".join(f"127.0.0.1:{node.port}" for node in cluster.nodes[:3])
+    return [cluster.binary, "bench", "--nodes", nodes, "--prefix", "user:", "--keys", "20000", "--quiet", *more]
+
+
+def an_idle_cluster_is_healthy(cluster, browser):
+    browser.call("Page.navigate", url=origin(cluster))
+    browser.wait_for("#health", "Healthy")
+    browser.wait_for("#tiles", "3 of 3")
+    check_equal(browser.text(".tile:nth-child(4) strong"), "0", "the request rate")
+    browser.screenshot(SHOTS / "idle.png")
+
+
+def a_key_shows_its_replicas_and_siblings_as_text(cluster, browser):
+    with cluster[1].connect(60) as client:
+        client.pipeline([("RF.SET", HOSTILE_KEY, "<script>alert(1)</script>\u202e"), ("RF.SET", HOSTILE_KEY, b"\xfe" * 5000),
+                         ("RF.SET", "cart:1042", '{"items":["kettle"]}'), ("RF.SET", "cart:1042", '{"items":["teapot","cups"]}'),
+                         ("HSET", "..", "field", "value")])
+    for key, expected in ((r"<img src=x onerror=alert(1)>\xff\x00", r"<script>alert(1)</script>\xe2\x80\xae"),
+                          ("..", "Only the values of strings"), ("missing", "does not exist"), ("cart:1042", "2 siblings")):
+        browser.submit("#inspect", key=key)
+        browser.wait_for("#inspection", expected)
+        check(all(node.name in browser.text("#inspection table") for node in cluster.nodes), "every replica is listed")
+    with cluster[2].connect(60) as client:
+        wait_until(lambda: client.pipeline([("EXISTS", HOSTILE_KEY)] * 50) and "<img src=x" in browser.text("#hot-keys"),
+                   "the key is hot", 120)
+    check_equal(browser.evaluate("document.querySelectorAll('main img, main script').length"), 0, "injected elements")
+
+
+def load_appears_with_its_history(cluster, browser):
+    run(bench(cluster, "--preload", "--requests", "1", "--pipeline", "16"), 300)
+    cluster.load = spawn(bench(cluster, "--rate", "1500", "--reads", "75", "--distribution", "zipf", "--duration", "900"),
+                         os.path.join(cluster.root, "bench.log"))
+    browser.wait_for("#hot-keys li:nth-child(8)", "user:")
+    browser.call("Page.navigate", url=origin(cluster) + "?again")
+    browser.wait_for("#hot-keys", "user:")
+    busy = browser.evaluate("Chart.getChart('chart-requests').data.datasets[1].data.filter(point => point.y > 0).length")
+    check(busy >= 2, "a new page has the earlier samples")
+    browser.evaluate("range.value = 60; range.dispatchEvent(new Event('change'))")
+    browser.click("#hot-keys button")
+    browser.wait_for("#inspection", "Replicas")
+    browser.screenshot(SHOTS / "load.png")
+    browser.screenshot(SHOTS / "load-narrow.png", width=390)
+    browser.screenshot(SHOTS / "load-dark.png", theme="dark")
+
+
+def a_join_can_be_paused_and_resumed(cluster, browser):
+    node = Node(cluster, 4, None)
+    node.log = os.path.join(cluster.root, "n4.log")
+    node.command = [cluster.binary, "join", f"127.0.0.1:{cluster[0].port}", "--node-name", node.name, "--data-dir", node.directory,
+                    "--client-listen", f"127.0.0.1:{node.port}", "--peer-listen", f"127.0.0.1:{node.peer_port}"]
+    node.process = spawn(node.command, node.log)
+    node.pid = node.process.pid
+    cluster.nodes.append(node)
+    browser.submit("#inspect", key="cart:1042")
+    browser.wait_for("#transfers", "n4 is receiving")
+    browser.wait_for("#transfers-summary", "about")
+    browser.screenshot(SHOTS / "join.png")
+    browser.click("#pause")
+    browser.wait_for("#pause", "Resume")
+    check("paused:" in run([cluster.binary, "status", "-p", str(cluster[1].port)], check_status=False), "another node has paused")
+    browser.screenshot(SHOTS / "join-paused.png")
+    browser.click("#pause")
+    browser.wait_for("#events", "handoff is resumed")
+    browser.wait_for("#health", "Healthy")
+
+
+def dead_nodes_are_never_healthy(cluster, browser):
+    cluster[2].kill()
+    browser.wait_for("#health", "Degraded")
+    browser.wait_for("#nodes tr:first-child", "down")
+    browser.wait_for("#events", "n3 is dead")
+    browser.screenshot(SHOTS / "one-dead.png")
+    cluster[1].kill()
+    browser.wait_for("#health", "Unavailable")
+    wait_until(lambda: not browser.text(".tile:nth-child(4) small").startswith("0 "), "errors appear")
+    browser.screenshot(SHOTS / "two-dead.png", theme="dark")
+    stop(cluster.load)
+    cluster[0].kill()
+    browser.wait_for("#problem", "does not respond")
+    browser.screenshot(SHOTS / "disconnected.png")
+
+
+def a_password_requires_a_login(cluster, browser):
+    browser.call("Page.navigate", url=origin(cluster))
+    browser.wait_for("#login", "Log in")
+    browser.submit("#login", password="wrong")
+    browser.wait_for("#login-error", "wrong")
+    check_equal(browser.text("main"), "", "the console before the login")
+    browser.screenshot(SHOTS / "login.png")
+    browser.submit("#login", password=PASSWORD)
+    browser.wait_for("#tiles", "1 of 1")
+    browser.click("#logout")
+    browser.wait_for("#login", "Log in")
+
+
+def test(cluster, claims):
+    cluster.load = None
+    with cluster, Browser(os.path.join(cluster.root, "chromium")) as browser:
+        try:
+            run_claims(claims, cluster, browser)
+        finally:
+            if cluster.load is not None and cluster.load.poll() is None:
+                stop(cluster.load)
+        check_equal(browser.problems, [], "script errors and violations of the content security policy")
+        check_equal([url for url in browser.urls if not url.startswith(origin(cluster))], [], "requests to other hosts")
+
+
+def body():
+    binary = arguments("directory").ringfort
+    SHOTS.mkdir(parents=True, exist_ok=True)
+    test(Cluster(binary, 3, {"partitions": 256, "transfer-bytes-per-second": 65536}),
+         [an_idle_cluster_is_healthy, a_key_shows_its_replicas_and_siblings_as_text, load_appears_with_its_history,
+          a_join_can_be_paused_and_resumed, dead_nodes_are_never_healthy])
+    test(Cluster(binary, 1, {"requirepass": PASSWORD}), [a_password_requires_a_login])
+    print(f"The screenshots are in {SHOTS}.")
+
+
+main(body)

@@ -1,0 +1,105 @@
+#!/usr/bin/python3 -B
+"""Tests the requests, the login and the headers of the web console. `./dev console` tests the page in a browser."""
+
+import base64
+import http.client
+import json
+import os
+import re
+import sys
+import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from cluster import Cluster, arguments, check, check_equal, main, run_claims, wait_until
+
+ADMIN, VIEWER = "default:hunter2", "viewer:secret"
+KEY = b"private\xff\0\""
+OPTIONS = {"partitions": 16, "requirepass": "hunter2", "request-timeout-ms": 20000}
+
+
+def request(node, path, user=ADMIN, method="GET", headers=None):
+    """Return the response, with its body in `data`."""
+    credentials = {"Authorization": "Basic " + base64.b64encode(user.encode()).decode()} if user else {}
+    connection = http.client.HTTPConnection("127.0.0.1", node.port + 2000, timeout=60)
+    connection.request(method, path if path[0] == "/" else "/console/api/" + path, headers=credentials | (headers or {}))
+    response = connection.getresponse()
+    response.data = response.read()
+    connection.close()
+    return response
+
+
+def get(node, path, user=ADMIN):
+    response = request(node, path, user)
+    check_equal(response.status, 200, f"{path}: {response.data[:200]}")
+    return json.loads(response.data)
+
+
+def call(node, *commands):
+    with node.connect(60) as client:
+        return client.pipeline([("AUTH", "hunter2"), *commands])[1:]
+
+
+def the_page_is_self_contained_and_has_a_policy(cluster):
+    page = request(cluster[0], "/", None)
+    policy = page.getheader("Content-Security-Policy")
+    check("default-src 'none'" in policy and "script-src 'self';" in policy and "unsafe" not in policy, policy)
+    paths = re.findall(r'(?:src|href)="([^"]*)"', page.data.decode())
+    check("console/chart.min.js" in paths, "the page loads the chart library")
+    for path in paths:
+        check_equal(request(cluster[0], "/" + path, None).status, 200, path)
+    check_equal(request(cluster[0], "/console/../x", None).status, 404, "an unknown file")
+
+
+def data_needs_a_login_and_permission(cluster):
+    node = cluster[0]
+    rules = "on >secret ~public* +rf.status +rf.activity +rf.ring +rf.explain".split()
+    wait_until(lambda: call(node, ("ACL", "SETUSER", "viewer", *rules)) == ["OK"], "the user is created")
+    for method, path in (("GET", "/status.json"), ("GET", "activity"), ("GET", "ring"), ("GET", "key?hex=00"),
+                         ("POST", "pause"), ("POST", "resume")):
+        check_equal(request(node, path, None, method).status, 401, f"{path} without a login")
+    check_equal(request(node, "activity", "viewer:wrong").status, 401, "a wrong password")
+    check_equal(request(node, "pause", VIEWER, "POST").status, 403, "pause without permission")
+    check_equal(request(node, "pause", ADMIN, "POST", {"Sec-Fetch-Site": "cross-site"}).status, 403, "pause from another site")
+    check_equal(request(node, f"key?hex={KEY.hex()}", VIEWER).status, 403, "a key without permission")
+    for path in "key", "key?hex=0", "key?hex=zz", "key?hex=00&db=99", "activity?seconds=0":
+        check_equal(request(node, path).status, 400, path)
+
+
+def a_key_has_replicas_and_siblings(cluster):
+    for value in b"\xff" * 2000, "text":
+        wait_until(lambda value=value: call(cluster[1], ("RF.SET", KEY, value)) == ["OK"], "the sibling is written")
+
+    def inspect():
+        key = json.loads(request(cluster[0], f"key?hex={KEY.hex()}").data)
+        return key if "values" in key else None
+    key = wait_until(inspect, "the key can be read")
+    check_equal(sorted(replica["member"] for replica in key["placement"]["replicas"]), ["n1", "n2", "n3"], "the replicas")
+    check_equal({sibling["value_size"] for sibling in key["values"]["siblings"]}, {4, 2000}, "the siblings")
+
+
+def the_activity_of_one_node_is_visible_on_another(cluster):
+    def is_complete():
+        time.sleep(0.2)
+        activity = get(cluster[0], "activity?seconds=900")
+        return (len(activity["nodes"]) == 3 and any(sample["writes"] > 0 for sample in activity["history"]) and
+                any(event["text"].startswith("serving: member 2") for event in activity["events"]))
+    wait_until(is_complete, "n1 reports all nodes, and the writes and the start of n2")
+
+
+def a_dead_node_makes_every_partition_under_replicated(cluster):
+    def is_degraded():
+        status = get(cluster[0], "/status.json", VIEWER)
+        return status["partitions_under_replicated"] == 16 and status["map"] == "-" * 16
+    cluster[2].kill()
+    wait_until(is_degraded, "the status shows the missing replicas")
+    check(b"replication:16 of 16" in call(cluster[0], ("RF.STATUS",))[0], "the text shows them")
+    wait_until(lambda: [node["name"] for node in get(cluster[0], "activity", VIEWER)["nodes"]] == ["n1", "n2"], "two nodes report")
+
+
+def body():
+    with Cluster(arguments().ringfort, 3, OPTIONS) as cluster:
+        run_claims([the_page_is_self_contained_and_has_a_policy, data_needs_a_login_and_permission, a_key_has_replicas_and_siblings,
+                    the_activity_of_one_node_is_visible_on_another, a_dead_node_makes_every_partition_under_replicated], cluster)
+
+
+main(body)
