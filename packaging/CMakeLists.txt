@@ -36,6 +36,7 @@ foreach(library rocksdb snappy lz4 zstd bz2 jemalloc)
   install(FILES /usr/share/doc/lib${library}-dev/copyright DESTINATION ${doc}/licenses RENAME ${library} OPTIONAL)
 endforeach()
 install(FILES /usr/share/doc/zlib1g-dev/copyright DESTINATION ${doc}/licenses RENAME zlib OPTIONAL)
+install(FILES /usr/share/doc/libjs-chart.js/copyright DESTINATION ${doc}/licenses RENAME chart.js OPTIONAL)
 
 set(CPACK_GENERATOR DEB)
 set(CPACK_PACKAGE_CONTACT "The Ringfort authors" CACHE STRING "The Maintainer field of the package")
