@@ -364,9 +364,12 @@ bool clients_put_report(struct clients *clients, struct now now, struct bytes re
     if (!report_get_request(request, &decoded)) {
         return false;
     }
-    enter(clients, now);
+    /* No session may run here, because a command could close the connection of the request. */
+    ASSERT(clients->depth == 0);
+    clients->now = now;
+    activity_on_event(clients);
     report_put(clients, &decoded, out);
-    leave(clients);
+    arena_reset(&clients->arena);
     return true;
 }
 
