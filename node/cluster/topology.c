@@ -371,6 +371,10 @@ static void log_changes(const struct topology *topology, const struct configurat
                             "configuration %llu: n %u, r %u, w %u (was %u, %u, %u)", number,
                             next->n, next->r, next->w, latest->n, latest->r, latest->w);
     }
+    if (latest->copies > 0 && next->copies == 0) {
+        node_env_log_change(topology->env, LOG_INFO,
+                            "configuration %llu: no replicas are left to copy", number);
+    }
     if (next->paused != latest->paused) {
         node_env_log_change(topology->env, LOG_INFO, "configuration %llu: handoff is %s", number,
                             next->paused ? "paused" : "resumed");
