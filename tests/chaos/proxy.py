@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -B
 """A fault-injecting TCP proxy for peer connections. One process serves all links of a cluster.
 
 nftables rules redirect peer connections to the proxy. In a Lab, each link has its own listener in
