@@ -80,6 +80,8 @@ add_test(NAME rebuild_lock_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/
 add_test(NAME rebuild_lock_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/rebuild_lock_model.py --mutants)
 add_test(NAME member_reuse_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/member_reuse_model.py)
 add_test(NAME member_reuse_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/member_reuse_model.py --mutants)
+add_test(NAME user_sync_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/user_sync_model.py)
+add_test(NAME user_sync_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/user_sync_model.py --mutants)
 add_test(NAME notify_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/notify_model.py)
 add_test(NAME notify_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/notify_model.py --mutants)
 add_test(NAME actor_gc_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/actor_gc_model.py)
