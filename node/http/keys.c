@@ -403,6 +403,9 @@ static const char *check_request(struct exchange *exchange)
         (has_siblings || context != NULL)) {
         return "If-Match and If-None-Match cannot be combined with siblings or context";
     }
+    if (request->is_put && exchange_header(exchange, "Content-Range") != NULL) {
+        return "a PUT replaces the whole value, so it cannot have a Content-Range";
+    }
     if (has_siblings && exchange_parameter(exchange, "raw") != NULL) {
         return "raw cannot be combined with siblings";
     }

@@ -179,12 +179,28 @@ static unsigned get_page(void *context, struct bytes path, struct buf *out)
 
 /* ---- Requests ---- */
 
+/* Fail the request that has waited longest for its password to be checked, and return false if
+ * there is none. Wrong passwords are throttled, and would otherwise keep all other requests out. */
+static bool displace_unauthenticated(struct http *http)
+{
+    LIST_FOR (item, &http->waiting) {
+        struct request *request = CONTAINER_OF(item, struct request, link);
+        if (!request->is_handled) {
+            fail_busy(&request->exchange);
+            make_ready(request);
+            return true;
+        }
+    }
+    return false;
+}
+
 /* If the exchange awaits replies, suspend its connection, send the commands and return true. */
 static bool suspend(struct request *request)
 {
     struct http *http = request->http;
 
-    if (request->exchange.next != NULL && http->suspended_count >= http->connections_max / 4 * 3) {
+    if (request->exchange.next != NULL && http->suspended_count >= http->connections_max / 4 * 3 &&
+        !displace_unauthenticated(http)) {
         fail_busy(&request->exchange);
     }
     if (request->exchange.next == NULL) {

@@ -3,9 +3,11 @@
 
 import base64
 import concurrent.futures
+import contextlib
 import http.client
 import json
 import os
+import socket
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
@@ -56,6 +58,7 @@ def keys_and_values_are_binary_safe(node):
 def invalid_requests_change_nothing(node):
     with connect(node) as client:
         client.call("RPUSH", "list", "x")
+    expect(400, node, "PUT", "k", b"abc", Content_Range="bytes 1-3/9")
     for status, method, path in ((400, "PUT", "k?ttl=0"), (400, "PUT", "k?ttl="), (400, "PUT", "k?tll=1"), (400, "PUT", "k?db=16"),
                                  (400, "PUT", "k?w=1&w=2"), (400, "PUT", "k?w=99"), (400, "PUT", "k?context=forged"),
                                  (400, "PUT", "k%2"), (400, "PUT", "/v1/keys/"), (405, "POST", "k"), (409, "GET", "list"),
@@ -117,6 +120,18 @@ def waiting_requests_do_not_block_the_health_probe(node):
         client.call("CLIENT", "UNPAUSE")
 
 
+def wrong_passwords_do_not_keep_other_clients_out(node):
+    guess = b"GET /v1/keys/k HTTP/1.0\r\nAuthorization: Basic " + base64.b64encode(b":guess") + b"\r\n\r\n"
+    with contextlib.ExitStack() as stack:
+        guessers = [stack.enter_context(socket.create_connection(("127.0.0.1", node.port + 2000), 60, ("127.0.0.3", 0)))
+                    for _ in range(450)]  # More than can have a command in flight.
+        for guesser in guessers:
+            with contextlib.suppress(OSError):  # The node may have displaced the connection.
+                guesser.sendall(guess)
+        expect(200, node, "GET", "/healthz", user=None)
+        expect(204, node, "PUT", "admitted", b"v")
+
+
 def a_node_without_a_password_refuses_foreign_host_names(node):
     with connect(node) as client:
         check_equal(client.call("CONFIG", "SET", "requirepass", ""), "OK", "the password is removed")
@@ -128,7 +143,7 @@ def body():
     with Cluster(arguments().ringfort, 1, {"requirepass": PASSWORD, "request-timeout-ms": 30000}) as cluster:
         run_claims([keys_and_values_are_binary_safe, invalid_requests_change_nothing, conditions_hold_for_small_and_large_values,
                     concurrent_compare_and_set_loses_no_update, permissions_apply, waiting_requests_do_not_block_the_health_probe,
-                    a_node_without_a_password_refuses_foreign_host_names], cluster[0])
+                    wrong_passwords_do_not_keep_other_clients_out, a_node_without_a_password_refuses_foreign_host_names], cluster[0])
 
 
 main(body)
