@@ -206,6 +206,7 @@ static void wire_member_modules(struct node *node)
 {
     node->user_sync = (struct user_sync){
         USES_PEERS(node),
+        USES(node, durability),
         .events = {.context = node, .install = on_users, .shared = on_users_shared},
     };
     node->removed = (struct removed){USES_PEERS(node), USES(node, topology)};

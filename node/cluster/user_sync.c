@@ -13,7 +13,7 @@ struct share {
 /* How the members stand with respect to one version. */
 struct census {
     unsigned members_count;   /* The members that count toward a majority. */
-    unsigned live_count;      /* Those of them that are live. */
+    unsigned intact_count;    /* Those of them that are live and have not lost data. */
     unsigned stored_count;    /* Those of them that have stored the version or a newer one. */
     bool has_live_behind;     /* Some live member has not stored the version. */
     bool has_connected_ahead; /* Some connected member has a newer version. */
@@ -38,6 +38,18 @@ static uint64_t version_of(struct bytes catalog)
     return catalog.size < sizeof(uint64_t) ? 0 : be64_at(catalog.data);
 }
 
+/* Return true if a member is known to have everything that it has stored. A peer's status is that
+ * of its previous connection until it has answered a PING. */
+static bool is_intact(const struct user_sync *sync, uint16_t member)
+{
+    const struct link_peer *peer = &sync->links->peers[member];
+
+    if (member == sync->members->self) {
+        return !sync->durability->rebuilding;
+    }
+    return peer->acked_ns != 0 && !peer->status.rebuilding;
+}
+
 static struct census take_census(const struct user_sync *sync, uint64_t version)
 {
     struct census census = {.members_count = 0};
@@ -50,7 +62,7 @@ static struct census take_census(const struct user_sync *sync, uint64_t version)
                           : sync->links->peers[i].connection != NULL ? sync->peer_versions[i]
                                                                      : 0;
         census.members_count += counts;
-        census.live_count += counts && is_live;
+        census.intact_count += counts && is_live && is_intact(sync, i);
         census.stored_count += counts && stored >= version;
         census.has_live_behind |= is_live && stored < version;
         census.has_connected_ahead |= stored > version;
@@ -183,7 +195,7 @@ enum users_state user_sync_state(struct user_sync *sync)
         return has_users(sync) || census.has_connected_ahead ? USERS_LOADING : USERS_CURRENT;
     }
     if (census.has_connected_ahead ||
-        (has_users(sync) && 2 * census.live_count < census.members_count)) {
+        (has_users(sync) && 2 * census.intact_count < census.members_count)) {
         return USERS_UNCONFIRMED;
     }
     sync->is_confirmed = true;
@@ -242,7 +254,7 @@ void user_sync_on_tick(struct user_sync *sync)
     finish_shares(sync);
     if (user_sync_state(sync) == USERS_CURRENT && sync->is_confirmed) {
         struct census census = take_census(sync, sync->version);
-        if (2 * census.live_count >= census.members_count) {
+        if (2 * census.intact_count >= census.members_count) {
             sync->confirmed_ns = sync->env->now.ns;
         }
     }

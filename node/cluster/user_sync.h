@@ -7,11 +7,13 @@
  *
  * A change is acknowledged only when a majority of the members has stored it. A starting node
  * serves only when it has connected to at least half of the members, and none of them is ahead. The
- * two sets intersect, so the node knows every acknowledged change. A node that has neither a
- * password nor any user does not need that many members. */
+ * two sets intersect, so the node knows every acknowledged change. A member that is rebuilding may
+ * have forgotten a change, and does not count. A node that has neither a password nor any user does
+ * not need that many members. model/user_sync_model.py is the specification. */
 #pragma once
 
 #include "node/env/view.h"
+#include "node/identity/durability_check.h"
 #include "node/peer/link.h"
 
 /* The name of the meta record that holds the catalog. */
@@ -29,6 +31,7 @@ struct user_sync {
     struct node_env *env;
     const struct member_table *members;
     struct links *links;
+    const struct durability *durability;
     struct user_sync_events events;
 
     struct buf catalog;
@@ -37,12 +40,12 @@ struct user_sync {
     uint64_t storing_sequence; /* The commit that makes it durable; 0 if none. */
     uint64_t resend_ns;        /* When peers that are behind next get the catalog. */
     bool is_confirmed;         /* The node has had the current users since it started. */
-    uint64_t confirmed_ns;     /* When enough members were last live. */
+    uint64_t confirmed_ns;     /* When enough intact members were last live. */
     struct list shares;        /* The changes that wait for a majority, oldest first. */
     uint64_t peer_versions[CONFIGURATION_MEMBERS_MAX]; /* Valid while the member is connected. */
 };
 
-/* Initialize the module. The caller has set the first four fields and zeroed the rest. */
+/* Initialize the module. The caller has set the first five fields and zeroed the rest. */
 void user_sync_init(struct user_sync *sync);
 /* Free the module's memory, without reporting the pending changes. */
 void user_sync_release(struct user_sync *sync);

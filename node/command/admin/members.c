@@ -52,8 +52,8 @@ static bool change(struct invocation *in, struct change_request *request, unsign
         (void)invocation_syntax_error(in);
         return false;
     }
-    if (!clients_view(in->clients)->serving &&
-        clients_view(in->clients)->users != USERS_UNCONFIRMED) {
+    const struct view *view = clients_view(in->clients);
+    if (!view->serving && (view->users != USERS_UNCONFIRMED || view->rebuilding)) {
         reply_error(&in->reply, "LOADING this node is not serving requests yet");
         return false;
     }

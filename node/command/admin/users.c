@@ -8,6 +8,7 @@
 #include "node/session/invocation.h"
 #include "node/session/lifecycle.h"
 #include "node/session/operation.h"
+#include "node/session/pubsub.h"
 #include "node/types/program.h"
 
 #define CATALOG_KEY BYTES_LITERAL("users")
@@ -21,11 +22,34 @@ enum {
 
 /* ---- The change ---- */
 
-/* Append the number of deleted users and the catalog that the ACL command `argv` makes of `base`.
- * Return false after replying with an error. */
-static bool change_catalog(const struct data_host *host, struct bytes base,
-                           const struct bytes *argv, uint32_t argc, struct reply *reply,
-                           struct buf *out)
+/* The result of an ACL command. */
+struct change {
+    uint32_t deleted_count;
+    struct bytes error;   /* A message without the prefix ERR; empty if the command is valid. */
+    struct bytes catalog; /* After an error, the unchanged catalog. */
+};
+
+static void change_encode(struct change change, struct buf *out)
+{
+    buf_put_be32(out, change.deleted_count);
+    buf_put_varint(out, change.error.size);
+    buf_put_bytes(out, change.error);
+    buf_put_bytes(out, change.catalog);
+}
+
+static struct change change_decode(struct reader *in)
+{
+    struct change change = {.deleted_count = reader_be32(in)};
+
+    change.error = reader_bytes(in, reader_varint(in));
+    change.catalog = reader_bytes(in, reader_left(in));
+    return change;
+}
+
+/* Apply the ACL command `argv` to `base`. Write the encoded result to the empty buffer `out`, and
+ * return the result, which points into `out`. */
+static struct change change_catalog(const struct data_host *host, struct bytes base,
+                                    const struct bytes *argv, uint32_t argc, struct buf *out)
 {
     uint64_t limit = MIN(MAX(host->options->max_value_bytes, (uint64_t)CATALOG_LIMIT_MIN),
                          (uint64_t)CATALOG_LIMIT_MAX);
@@ -48,16 +72,13 @@ static bool change_catalog(const struct data_host *host, struct bytes base,
         buf_printf(&error, "the rules of all users together would exceed %llu bytes",
                    (unsigned long long)limit);
     }
-    bool is_valid = error.size == 0;
-    if (is_valid) {
-        buf_put_be32(out, deleted_count);
-        buf_put_bytes(out, buf_bytes(&next));
-    } else {
-        reply_error_printf(reply, "ERR %.*s", (int)error.size, (const char *)error.data);
-    }
+    change_encode((struct change){deleted_count, buf_bytes(&error),
+                                  error.size == 0 ? buf_bytes(&next) : base},
+                  out);
     buf_release(&error);
     buf_release(&next);
-    return is_valid;
+    struct reader in = reader_of(buf_bytes(out));
+    return change_decode(&in);
 }
 
 void apply_acl_change(struct data_call *call)
@@ -79,13 +100,11 @@ void apply_acl_change(struct data_call *call)
         base = stored.bytes;
     }
     buf_init(&out, SIZE_MAX);
-    if (change_catalog(&context->host, base, call->argv, call->argc, call->reply, &out)) {
-        struct txn_value next = {.type = VALUE_STRING,
-                                 .bytes = acl_skip(buf_bytes(&out), sizeof(uint32_t))};
-        reply_bulk(call->reply, buf_bytes(&out));
-        if (!bytes_equal(next.bytes, base)) {
-            (void)txn_view_put(context->view, key, &next); /* A failure ends the transaction. */
-        }
+    struct change change = change_catalog(&context->host, base, call->argv, call->argc, &out);
+    reply_bulk(call->reply, buf_bytes(&out));
+    if (!bytes_equal(change.catalog, base)) {
+        struct txn_value next = {.type = VALUE_STRING, .bytes = change.catalog};
+        (void)txn_view_put(context->view, key, &next); /* A failure ends the transaction. */
     }
     buf_release(&out);
 }
@@ -108,6 +127,11 @@ static void fail(struct call *call, struct bytes error)
     finish(call);
 }
 
+static void reply_invalid(struct reply *reply, struct bytes error)
+{
+    reply_error_printf(reply, "ERR %.*s", (int)error.size, (const char *)error.data);
+}
+
 static void on_shared(struct call *call, bool is_stored)
 {
     if (!is_stored) {
@@ -117,7 +141,9 @@ static void on_shared(struct call *call, bool is_stored)
         return;
     }
     struct reply reply = call_reply(call);
-    if (strcmp(call->command->name, "acl|deluser") == 0) {
+    if (call->state != NULL) {
+        reply_invalid(&reply, bytes_of(call->state));
+    } else if (strcmp(call->command->name, "acl|deluser") == 0) {
         reply_integer(&reply, call->numbers[0]);
     } else {
         reply_ok(&reply);
@@ -135,6 +161,12 @@ static const char *failure_text(enum txn_status status)
            : status == TXN_STATUS_SIZE_LIMIT
                ? "ERR the users are larger than txn-max-bytes; no user was changed"
                : "TRYAGAIN no quorum: too few members are available; no user was changed";
+}
+
+static void free_error(struct call *call)
+{
+    mem_free(call->state);
+    call->state = NULL;
 }
 
 static void on_committed(struct call *call, const struct txn_result *result)
@@ -161,13 +193,20 @@ static void on_committed(struct call *call, const struct txn_result *result)
     for (in = reader_of(text); !in.failed && reader_u8(&in) != '\n';) {
         /* Skip the header of the bulk string. */
     }
-    call->numbers[0] = reader_be32(&in);
-    struct bytes catalog = reader_bytes(&in, reader_left(&in));
-    if (in.failed || !acl_catalog_is_valid(catalog)) {
+    struct change change = change_decode(&in);
+    if (in.failed || !acl_catalog_is_valid(change.catalog)) {
         fail(call, bytes_of(failure_text(TXN_STATUS_UNCERTAIN)));
         return;
     }
-    operation_share_users(call, catalog, on_shared);
+    call->numbers[0] = change.deleted_count;
+    /* An error can mean that an earlier attempt was committed but never shared, as when a password
+     * is removed twice. The client therefore gets the error only after the catalog is shared. */
+    if (change.error.size > 0) {
+        call->state = mem_alloc_zero(change.error.size + 1, 1);
+        call->on_free = free_error;
+        memcpy(call->state, change.error.data, change.error.size);
+    }
+    operation_share_users(call, change.catalog, on_shared);
 }
 
 /* Return true if the change can start. Otherwise reply with an error. */
@@ -237,14 +276,20 @@ static enum run start(struct invocation *in, const struct bytes *argv, uint32_t 
 enum run run_acl_change(struct invocation *in)
 {
     const struct data_host host = {.options = in->clients->options, .acl = in->clients->acl};
-    struct buf unused;
+    struct buf trial;
 
+    if (!check_cluster(in)) {
+        return RUN_REPLIED;
+    }
     /* A trial on this node's copy keeps a misplaced password out of the audit log. */
-    buf_init(&unused, SIZE_MAX);
-    bool may_start = check_cluster(in) && change_catalog(&host, acl_catalog_installed(host.acl),
-                                                         in->argv, in->argc, &in->reply, &unused);
-    buf_release(&unused);
-    if (!may_start) {
+    buf_init(&trial, SIZE_MAX);
+    struct bytes error =
+        change_catalog(&host, acl_catalog_installed(host.acl), in->argv, in->argc, &trial).error;
+    if (error.size > 0) {
+        reply_invalid(&in->reply, error);
+    }
+    buf_release(&trial);
+    if (error.size > 0) {
         return RUN_REPLIED;
     }
     audit_log_command(in);
@@ -311,11 +356,22 @@ static void disconnect(struct session *session)
     }
 }
 
+/* Make a connection authenticate again. A monitor or subscriber would go on receiving without that,
+ * and is closed. */
+static void require_login(struct session *session)
+{
+    login_reset(session);
+    if (!session->login.authenticated && (session->mode.monitor || pubsub_is_subscriber(session))) {
+        lifecycle_close(session);
+    }
+}
+
 static void on_user_changed(void *context, const struct acl_user *user)
 {
     struct clients *clients = context;
     uint64_t budget = GLOB_STEPS; /* Subscribers that cannot be checked are disconnected. */
     bool is_starting = !clients_view(clients)->serving;
+    bool was_outdated = clients_view(clients)->users != USERS_CURRENT;
 
     if (is_starting && acl_catalog_overrides(clients->acl, user->name)) {
         clients_log(clients, LOG_INFO,
@@ -333,8 +389,8 @@ static void on_user_changed(void *context, const struct acl_user *user)
         if (!may_keep_waiting(session, &budget)) {
             disconnect(session);
         } else if (is_starting && user == acl_default(clients->acl)) {
-            login_reset(session); /* The connection was admitted under outdated rules. */
-        } else if (!user->on && !login->changes_users) {
+            require_login(session); /* The connection was admitted under outdated rules. */
+        } else if ((!user->on || was_outdated) && !login->changes_users) {
             lifecycle_close(session);
         }
     }
