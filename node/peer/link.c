@@ -17,7 +17,9 @@ enum {
     REVERSE_DIAL_MS = 500, /* The wait for a member with a lower index to dial this node. */
     LOG_FAILURE_MS = 5000, /* A shorter outage, such as a restart, logs no dial failure. */
     EXPECTED_MS = 2000,
-    PAUSE_MS = 500, /* A tick that is this late means that the process was paused. */
+    PAUSE_MS = 500,              /* A tick that is this late means that the process was paused. */
+    KEPT_MAX = 1024 * 1024,      /* The output buffer that a connection keeps between steps. */
+    KEPT_ALL_MAX = 8 * KEPT_MAX, /* The same limit for all connections together. */
     FRAME_OVERHEAD = 64 * 1024,
     FRAME_VALUE_MIN = 1024 * 1024,
 };
@@ -27,7 +29,6 @@ enum {
     FLAGS_PHASE = 0xff,
     FLAG_REBUILDING = 0x100,
     FLAG_STOPPING = 0x200,
-    FLAG_BUSY = 0x400,
     FLAGS_DISK_SHIFT = 12,
 };
 
@@ -94,8 +95,7 @@ void link_send_request(struct links *links, struct connection *connection, enum 
 {
     struct peer_status own = links->events.status(links->events.context);
     unsigned flags = (unsigned)own.phase | (own.rebuilding ? FLAG_REBUILDING : 0U) |
-                     (own.stopping ? FLAG_STOPPING : 0U) | (own.busy ? FLAG_BUSY : 0U) |
-                     (unsigned)own.disk << FLAGS_DISK_SHIFT;
+                     (own.stopping ? FLAG_STOPPING : 0U) | (unsigned)own.disk << FLAGS_DISK_SHIFT;
     const struct frame frame = {
         .type = (uint8_t)type,
         .request = request,
@@ -183,7 +183,8 @@ void link_flush(struct links *links)
         if (connection->out.size > 0) {
             emit_send(links, connection);
             links->stats.bytes_sent += connection->out.size;
-            buf_clear_shrink(&connection->out, 1024 * 1024);
+            buf_clear_shrink(&connection->out,
+                             MIN((size_t)KEPT_MAX, KEPT_ALL_MAX / links->connections_count));
         }
     }
     links->last_write.connection = NULL;
@@ -253,7 +254,6 @@ struct peer_status link_on_status(struct links *links, uint16_t member, uint16_t
         .phase = (enum bootstrap_phase)MIN(flags & FLAGS_PHASE, PHASE_SERVING),
         .rebuilding = (flags & FLAG_REBUILDING) != 0,
         .stopping = (flags & FLAG_STOPPING) != 0,
-        .busy = (flags & FLAG_BUSY) != 0,
         .disk = (enum disk_space)MIN(flags >> FLAGS_DISK_SHIFT, (int)DISK_SPACE_FULL),
     };
     return before;

@@ -238,6 +238,11 @@ static const bool HAS_TRANSCRIPT[TABLE_SIZE] = {
     [MUTANT_chunk_repair_loops] = true,
     [MUTANT_startup_checksum_ignored] = true,
     [MUTANT_checkpoint_unsynced] = true,
+    [MUTANT_transfer_skips_differing_slot] = true,
+    [MUTANT_digest_omits_tombstones] = true,
+    [MUTANT_drain_ignores_orphans] = true,
+    [MUTANT_read_overtakes_transfer] = true,
+    [MUTANT_transfer_overwrites_live_write] = true,
 };
 
 /* The search for a seed that kills one mutant. The child writes it, and the parent reads it after
