@@ -152,7 +152,7 @@ function drawTransfers(status, activity) {
       row(name, `is catching up, ${remaining(ms || null)}`, left, Math.max(left, partitions.get(name) ?? 0))),
   ]);
   byId("transfers-summary").textContent = isMoving ? `${format.plural(status.copies_left, "replica")} to copy · ${eta}`
-    : status.paused ? "Paused" : "No partitions are moving";
+    : status.paused ? "Paused" : behind.length > 0 ? "" : "No partitions are moving";
   pause.hidden = !isMoving && !status.paused;
   pause.value = status.paused ? "resume" : "pause";
   pause.textContent = status.paused ? "Resume" : "Pause";
