@@ -121,13 +121,12 @@ static const struct subcommand SUBCOMMANDS[] = {
     {"replace", replace_main, "replace OLD NEW HOST:PORT [--plan] [-c FILE] [--KEY VALUE ...]",
      "Run a node that replaces a member.",
      "Runs one node, like `ringfort join HOST:PORT --node-name NEW --replace OLD`. The new node "
-     "receives the partitions of OLD, which then leaves the cluster. If OLD is dead, also run "
-     "`ringfort remove OLD`."},
+     "receives the partitions of OLD, which then leaves the cluster. OLD may be dead."},
     {"leave", leave_main, "leave [-h HOST] [-p PORT] [--plan] [--force] NODE",
      "Make a node hand off its partitions and leave the cluster.",
      "Sends the request to any member, at HOST (default 127.0.0.1) and PORT (default 6379), and "
      "waits until NODE has left. The change continues if this subcommand is interrupted. NODE then "
-     "stops, and its data directory can be deleted. Its name cannot be used again.\n"
+     "stops, and its data directory can be deleted. A new, empty node may use its name.\n"
      "Without --force, the request is refused if fewer than n members would remain. --plan only "
      "shows what would be copied."},
     {"remove", remove_main, "remove [-h HOST] [-p PORT] [--plan] [--force] NODE",
@@ -237,7 +236,7 @@ static void print_help(void)
            "  --sni NAME             RINGFORT_SNI       The name in the node's certificate.\n"
            "  --insecure             RINGFORT_INSECURE  Do not verify that certificate.\n\n"
            "Exit status: 0 success, 1 failure, 2 bad usage, 3 not ready (status) or some\n"
-           "keys left out (import).\n");
+           "keys left out (import, export).\n");
 }
 
 /* Print one paragraph, wrapped at spaces, and return the text after it. */
