@@ -9,13 +9,13 @@ resumes when space is available, or can be cancelled.
 
 import os
 import re
+import subprocess
 import sys
-import threading
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "disk"))
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, Node, arguments, check, check_equal, count, exit_of, main, read_text, run, run_claims, \
-    wait_until
+from cluster import END_WITH_PARENT, Cluster, Node, arguments, check, check_equal, count, main, read_text, run, \
+    run_claims, wait_until
 from disk_full import OPTIONS, RESERVE_MB, SmallDisk, value_of
 from topology import join_command, status
 
@@ -130,18 +130,14 @@ def a_blocked_change_is_reported_and_can_be_cancelled(cluster):
     verb = [cluster.binary, "leave", "-p", str(cluster[0].port), "n3"]
     wait_until(lambda: "violates:disk: n4 would receive" in run([*verb, "--plan"]),
                "the plan of a leave names n4's disk")
-    output = []
-
-    def leave():
-        output.append(exit_of(verb, CHANGE_S))
-    asks = threading.Thread(target=leave)
-    asks.start()
-    wait_until(lambda: waits_for_room(cluster),
-               lambda: f"n3 waits for n4:\n{status_text(cluster)}", CHANGE_S)
+    log = os.path.join(cluster.root, "leave.log")
+    with open(log, "wb") as output:
+        leave = subprocess.Popen(END_WITH_PARENT + verb, stdout=output, stderr=subprocess.STDOUT)
+    wait_until(lambda: waits_for_room(cluster) and "handoff is waiting" in read_text(log),
+               lambda: f"n3 waits for n4:\n{status_text(cluster)}\n{read_text(log)}", CHANGE_S)
     run([cluster.binary, "cancel", "-p", str(cluster[0].port)])
-    asks.join()
-    code, text = output[0]
-    check_equal(code, 1, "exit status of leave")
+    check_equal(leave.wait(CHANGE_S), 1, "exit status of leave")
+    text = read_text(log)
     check(re.search(r"^handoff is waiting for n4, which has no disk space for \d+ incoming partitions: free about "
                     r"\d+ MB on it, or run `ringfort cancel`$", text, re.MULTILINE), f"status_text of leave:\n{text}")
     check_equal(owned_by_joiner(cluster), PARTITIONS * 3 // 4, "n4 has what it had")
