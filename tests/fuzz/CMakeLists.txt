@@ -54,7 +54,6 @@ endfunction()
 fuzzer(resp rf_node_pure)
 fuzzer(wire rf_node_pure)
 fuzzer(context rf_node_pure)
-fuzzer(config rf_node)
 fuzzer(record rf_node_pure)
 fuzzer(gossip rf_node_pure)
 fuzzer(rdb rf_node_pure)
@@ -69,6 +68,7 @@ fuzzer(collection fuzz_node) # Each input runs about 20 commands.
 set(MUTATIONS 3000) # Each input gets a new Lua interpreter.
 fuzzer(script rf_node_pure)
 fuzzer(sketch rf_node_pure)
+fuzzer(config rf_node)
 set(MUTATIONS 20000)
 
 # Negative test: the fuzzer must find a parser bug that depends on where the stream is split.

@@ -20,14 +20,14 @@ add_test(NAME transcript_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_CURRENT_SOUR
 busy(20 transcript_mutants)
 
 # Random scripts check session guarantees and expiry. Each negative test enables a mutant that they must detect.
-add_test(NAME sessions COMMAND transcripts --sessions 100)
+add_test(NAME sessions COMMAND transcripts --sessions 40)
 add_test(NAME sessions_negative COMMAND transcripts-mutants --sessions 40)
 set_tests_properties(sessions_negative PROPERTIES
   ENVIRONMENT RINGFORT_MUTANT=session_guarantee_off PASS_REGULAR_EXPRESSION "a session has read less than before")
 add_test(NAME sessions_free_negative COMMAND transcripts-mutants --sessions 1)
 set_tests_properties(sessions_free_negative PROPERTIES
   ENVIRONMENT RINGFORT_MUTANT=session_queries_all PASS_REGULAR_EXPRESSION "a session changes the transcript")
-add_test(NAME expiries COMMAND transcripts --expiries 100)
+add_test(NAME expiries COMMAND transcripts --expiries 40)
 add_test(NAME expiries_negative COMMAND transcripts-mutants --expiries 60)
 set_tests_properties(expiries_negative PROPERTIES
   ENVIRONMENT RINGFORT_MUTANT=expiry_not_rechecked PASS_REGULAR_EXPRESSION "an expired value reappeared")

@@ -15,7 +15,7 @@ endif()
 set(files ${BASE_FILES} ${RING_FILES} ${GOSSIP_FILES} ${QUORUM_FILES} ${STORAGE_FILES} ${NODE_PURE_FILES})
 set(cold ${files})
 list(FILTER cold INCLUDE REGEX
-  "/(gossip|storage|quorum/(scrub|transfer|repair)|node/(cluster|config|identity|info|script|command/admin|types/(generic|rdb|sort|stream|zset)))/[^/]*$")
+  "/(gossip|storage|quorum/(blob|multikey|notify|scrub|snapshot|transfer|repair)|node/(cluster|replication|config|identity|info|script|command/admin|types/(generic|rdb|sort|stream|zset)))/[^/]*$")
 set_source_files_properties(${cold} PROPERTIES COMPILE_OPTIONS -O0)
 add_library(unsanitized_core STATIC ${files})
 target_compile_options(unsanitized_core PUBLIC -O2 -g0 -fno-sanitize=all -w)
