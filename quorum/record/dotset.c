@@ -70,9 +70,17 @@ static bool is_closed(const struct dotset *set, uint64_t actor)
     return actor != 0 && actor_generation(actor) < dotset_closed(set);
 }
 
+/* No write has actor 0, but a damaged record or a faulty peer can name it. Every set contains such
+ * a dot, so that it is never added, which would close generations. */
+static bool is_reserved(struct dot dot)
+{
+    return dot.actor == 0 && dot.counter > 0;
+}
+
 bool dotset_has(const struct dotset *set, struct dot dot)
 {
-    return is_closed(set, dot.actor) || lists(set, dotset_search(set, dot), dot);
+    return is_reserved(dot) || is_closed(set, dot.actor) ||
+           lists(set, dotset_search(set, dot), dot);
 }
 
 /* Replace the intervals [from, to) with `one`. */
@@ -142,7 +150,7 @@ bool dotset_add(struct dotset *set, struct dot dot)
 
     ASSERT(dot.counter > 0);
     ASSERT(dot.counter <= DOT_COUNTER_MAX);
-    if (lists(set, at, dot) || is_closed(set, dot.actor)) {
+    if (lists(set, at, dot) || is_closed(set, dot.actor) || is_reserved(dot)) {
         return false;
     }
     if (at > 0) { /* The common case: the next counter of an actor without gaps. */

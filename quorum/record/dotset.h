@@ -69,7 +69,7 @@ void dotset_init(struct dotset *set);
 void dotset_release(struct dotset *set);
 /* Replace the contents of `to`, which must be initialized. */
 void dotset_copy(struct dotset *to, const struct dotset *from);
-/* Return true if the set contains `dot`. */
+/* Return true if the set contains `dot`. Every set contains the dots of actor 0. */
 bool dotset_has(const struct dotset *set, struct dot dot);
 /* Add a dot. Return false if the set already contained it. */
 bool dotset_add(struct dotset *set, struct dot dot);

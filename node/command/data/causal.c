@@ -127,6 +127,10 @@ static bool causal_options(struct invocation *in, uint32_t at, bool may_expire, 
     struct seen_dot *dots = NULL;
     enum causal_token_result result =
         causal_token_decode(&binding, token, &in->clients->arena, &dots, &op->context_count);
+    /* Only session tokens use actor 0, which no write has. The dots are sorted by actor. */
+    if (result == CAUSAL_TOKEN_OK && op->context_count > 0 && dots[0].dot.actor == 0) {
+        result = CAUSAL_TOKEN_MALFORMED;
+    }
     if (result != CAUSAL_TOKEN_OK) {
         reply_error_printf(&in->reply, "ERR %s; nothing was written",
                            causal_token_error_text(result));

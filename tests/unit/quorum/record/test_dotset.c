@@ -514,8 +514,23 @@ TEST(a_closed_set_survives_encoding)
     }
 }
 
-UNIT_MAIN(a_closed_set_obeys_the_set_operations, a_closed_set_survives_encoding,
-          adding_dots_agrees_with_a_bitmap_whatever_the_order,
+TEST(a_dot_of_the_reserved_actor_closes_nothing)
+{
+    static const struct dot DOTS[] = {{0, 1}, {0, ACTOR_GENERATION_MAX + 1}};
+    struct dotset set;
+
+    dotset_init(&set);
+    for (size_t i = 0; i < ARRAY_COUNT(DOTS); i++) {
+        ck_assert(!dotset_add(&set, DOTS[i]));
+        ck_assert(dotset_has(&set, DOTS[i]));
+        ck_assert_uint_eq(dotset_closed(&set), 0);
+    }
+    dotset_release(&set);
+}
+END_TEST
+
+UNIT_MAIN(a_dot_of_the_reserved_actor_closes_nothing, a_closed_set_obeys_the_set_operations,
+          a_closed_set_survives_encoding, adding_dots_agrees_with_a_bitmap_whatever_the_order,
           adding_an_interval_adds_each_of_its_dots, removing_a_dot_keeps_all_others,
           join_covers_and_missing_are_those_of_sets, join_is_idempotent_commutative_and_associative,
           random_histories_agree_with_a_bitmap,
