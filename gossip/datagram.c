@@ -46,7 +46,7 @@ enum err datagram_get(struct bytes in, const struct datagram_key *key, struct da
         return ERR_MALFORMED;
     }
     struct bytes text = {in.data, in.size - DATAGRAM_MAC_SIZE};
-    hash_siphash128(text, key->cluster_id, checksum);
+    hash_siphash128(text, in.data + 4, checksum); /* Keyed by the datagram's cluster id. */
     if (memcmp(checksum, text.data + text.size, sizeof(checksum)) != 0) {
         return ERR_CORRUPT;
     }

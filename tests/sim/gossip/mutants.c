@@ -55,7 +55,7 @@ static const struct {
     MUTANT_AGAINST(gossip_dead_not_probed, gossip_recovers_after_a_network_partition),
     MUTANT_AGAINST(gossip_pause_ignored, a_paused_node_accuses_no_member_and_refutes_at_once),
     MUTANT_AGAINST(gossip_health_ignored, a_slow_node_gives_the_others_more_time),
-    MUTANT_AGAINST(gossip_any_cluster, non_members_and_other_clusters_are_ignored),
+    MUTANT_AGAINST(gossip_any_cluster, other_clusters_are_ignored),
     MUTANT_AGAINST(gossip_replay, replayed_datagrams_change_nothing),
     MUTANT_AGAINST(gossip_address_not_relayed, an_indirect_probe_reports_a_members_new_address),
 };
