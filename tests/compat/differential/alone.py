@@ -25,10 +25,13 @@ WAIT_S = 120
 REPLAYS_MAX = 60
 # CLIENT REPLY suppresses the reply that marks the end of a command.
 SILENT = re.compile(rb"client\r\n\$\d+\r\nreply|^\W*client\W+reply", re.IGNORECASE)
+# SLOWLOG keeps only the first 128 bytes of an argument, so its entries never contain a whole mark.
+MARK_PREFIX = b"-" * 128 + b"the end of reply "
+MARK_REPLY = re.compile(rb"(?:\*2\r\n\$4\r\npong\r\n)?\$\d+\r\n" + MARK_PREFIX + rb"\d+\r\n")
 
 
 def mark(number):
-    return b"the end of reply %d" % number
+    return MARK_PREFIX + b"%d" % number
 
 
 def ask(port, protocol, talk):
@@ -58,8 +61,7 @@ def ask(port, protocol, talk):
             one.shutdown(socket.SHUT_WR)
             while one.recv(1 << 18):
                 pass
-    replies = re.split(rb"(?:\*2\r\n\$4\r\npong\r\n)?\$\d+\r\nthe end of reply \d+\r\n", out)
-    return replies[1:]
+    return MARK_REPLY.split(out)[1:]
 
 
 def called(world, name, words):

@@ -51,7 +51,9 @@ OF_DATA = {"string", "generic", "bitmap", "hash", "set", "sorted-set", "list", "
 # These commands query every partition and block the pipeline, so they are sent rarely.
 WALKS = {"keys", "scan", "randomkey"}
 # A long timeout tolerates a busy machine, and few partitions keep KEYS fast.
-OPTIONS = {"sync": "os", "request-timeout-ms": 20000, "partitions": 32, "enable-debug-command": "yes"}
+# SLOWLOG records every command, so that its replies have entries on a machine of any speed.
+OPTIONS = {"sync": "os", "request-timeout-ms": 20000, "partitions": 32, "enable-debug-command": "yes",
+           "slowlog-log-slower-than": 0}
 IN_MEMORY = "/dev/shm"
 ALONE_MOST = 100000   # Command limit for the slow TALKS modes when all modes run.
 MODES = {"one": 1, "three": 3, "spread": 3, "types": 3, "alone": 1, "cluster": 1}
