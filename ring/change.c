@@ -71,6 +71,9 @@ static bool update_members(struct configuration *next, const struct change_facts
 
     for (uint16_t i = 0; i < MIN((unsigned)next->members_count, facts->members_count); i++) {
         struct configured_member *member = &next->members[i];
+        if (member->admitted == next->number) {
+            continue; /* The facts at this index describe the member that held it before. */
+        }
         if (member->status == MEMBER_JOINING && facts->live[i]) {
             activate_member(next, member);
             member->epoch = facts->epochs[i];

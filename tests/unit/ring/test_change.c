@@ -495,8 +495,9 @@ TEST(a_member_that_dies_while_joining_can_be_removed)
 
     prng_init(&prng, 4);
     first(&now, 3, 3);
-    ck_assert(change_next(&now, &facts, &join, &next));
-    ck_assert_uint_gt(change_moving(&next), 0); /* A live member is activated at once. */
+    (void)go_on(&now, join, &prng, 1);
+    ck_assert(change_next(&now, &facts, &join, &next)); /* This activates the member. */
+    ck_assert_uint_gt(change_moving(&next), 0);
     ck_assert(change_next(&next, &facts, &remove, &more));
     for (uint32_t p = 0; p < PARTITIONS; p++) {
         ck_assert_uint_eq(more.partitions[p].old.count, 0);
@@ -704,6 +705,27 @@ TEST(the_member_table_stays_small_through_300_joins)
     configuration_release(&now);
 }
 
+TEST(a_joiner_is_not_activated_because_the_former_member_is_live)
+{
+    struct members members = {.live = {true, true, true, true}, .epochs = {0, 7}};
+    struct change_report reports[PARTITIONS] = {0};
+    const struct change_facts facts = {4,    members.live, members.epochs, reports,
+                                       NULL, NULL,         NULL,           {0}};
+    const struct change_request join = wish_of(CHANGE_JOIN, 2);
+    struct configuration now, next;
+    struct prng prng;
+
+    prng_init(&prng, 7);
+    first(&now, 4, 3);
+    (void)settle(&now, wish_of(CHANGE_LEAVE, 2), &prng);
+    ck_assert(change_next(&now, &facts, &join, &next));
+    ck_assert_int_eq((int)next.members[1].status, MEMBER_JOINING);
+    ck_assert_uint_eq(next.members[1].epoch, 0);
+    ck_assert_uint_eq(change_moving(&next), 0);
+    configuration_release(&now);
+    configuration_release(&next);
+}
+
 TEST(a_name_is_reused_once_its_member_holds_nothing)
 {
     const struct change_request join = wish_of(CHANGE_JOIN, 2), none = {.kind = CHANGE_NONE};
@@ -796,6 +818,7 @@ TEST(a_full_cluster_admits_a_node_only_after_a_member_has_left)
 }
 
 UNIT_MAIN(
+    a_joiner_is_not_activated_because_the_former_member_is_live,
     no_host_has_two_replicas_of_a_key_in_any_step_of_a_change,
     the_member_table_stays_small_through_300_joins, a_name_is_reused_once_its_member_holds_nothing,
     a_full_cluster_admits_a_node_only_after_a_member_has_left,
