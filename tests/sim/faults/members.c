@@ -391,7 +391,8 @@ static void members_run(struct sim *sim, struct sim_event *event)
     if (joins) {
         join_step(sim, sim->members.next);
     }
-    if (leaves && (!joins || (sim->swarm.at_once && !is_replaced(sim)))) {
+    bool leaver_has_joined = sim->members.leaver < sim->members.next;
+    if (leaves && leaver_has_joined && (!joins || (sim->swarm.at_once && !is_replaced(sim)))) {
         leave_step(sim);
     }
     if (returns && !joins && !leaves) {
@@ -452,6 +453,8 @@ void members_release(struct sim *sim)
 
 bool members_have_one_copy(const struct sim *sim, unsigned partition)
 {
+    bool is_known = false;
+
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         const struct node *core = sim->nodes[i].core;
         if (!serves(sim, i) || partition >= core->topology.latest.partitions_count) {
@@ -461,8 +464,9 @@ bool members_have_one_copy(const struct sim *sim, unsigned partition)
         if (known->old.count == 1 || known->new.count == 1) {
             return true;
         }
+        is_known = true;
     }
-    return false;
+    return !is_known && first_late(sim) == 1; /* The sole initial member may still be alone. */
 }
 
 bool members_can_lose_one(const struct sim *sim)
