@@ -21,7 +21,10 @@ static inline uint32_t some(struct maker *maker)
 
 static inline uint64_t number(struct maker *maker)
 {
-    return prng_next(&maker->prng) >> prng_below(&maker->prng, 64);
+    /* The recorded frames depend on the order of the draws, so no expression makes two. */
+    uint64_t bits = prng_next(&maker->prng);
+
+    return bits >> prng_below(&maker->prng, 64);
 }
 
 static inline struct bytes some_bytes(struct maker *maker, size_t size)
@@ -36,8 +39,9 @@ static inline struct bytes some_bytes(struct maker *maker, size_t size)
 
 static inline struct bytes some_key(struct maker *maker)
 {
-    return key_encode(maker->arena, (uint8_t)(number(maker) % 16),
-                      some_bytes(maker, prng_below(&maker->prng, 40)));
+    uint8_t database = (uint8_t)(number(maker) % 16);
+
+    return key_encode(maker->arena, database, some_bytes(maker, prng_below(&maker->prng, 40)));
 }
 
 static inline struct dot some_dot(struct maker *maker)
