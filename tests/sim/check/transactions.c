@@ -181,7 +181,7 @@ static void draw_token(struct sim *sim, const struct sim_client *client, struct 
                          prng_chance(&sim->prng, 4);
     if (command->has_token) {
         transactions->tokens[transactions->tokens_count++ % SIM_TOKENS_MAX] = (struct sim_token){
-            (uint32_t)command->ops[0], form, client->resp3, client->listener_mode};
+            (uint32_t)command->ops[0], form, client->resp3, client->listener_mode, sim->now_ns};
     }
 }
 
@@ -202,7 +202,11 @@ static void send_repetition(struct sim *sim, struct sim_client *client)
                                                                      : COMMAND_LIST_EXEC,
                                     .ops[0] = token->txn,
                                     .has_token = true};
-    if (token->resp3 == client->resp3 && token->listener_mode == client->listener_mode) {
+    /* An expired token executes again. Half of its TTL leaves room for delays and clock errors. */
+    bool is_recent =
+        (sim->now_ns - token->sent_ns) / 1000000000 < sim->options->txn.token_ttl_s / 2;
+    if (is_recent && token->resp3 == client->resp3 &&
+        token->listener_mode == client->listener_mode) {
         send_ops(sim, client, &command, token->form);
     }
 }

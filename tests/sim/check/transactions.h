@@ -25,6 +25,7 @@ struct sim_token {
     enum sim_form form;
     bool resp3;
     enum listener_mode listener_mode;
+    uint64_t sent_ns; /* When the request was first sent. */
 };
 
 enum { SIM_TOKENS_MAX = 16 };
