@@ -483,8 +483,15 @@ void scrub_on_timer(void *context)
     startup_check_on_timer(scrub);
     rebuild_turn_next(scrub);
     orphan_scan_step(scrub->orphan_scan);
-    if (scrub->request != 0 && env->now.ns - scrub->requested_ns < (uint64_t)COMPARE_MS * 1000000) {
+    bool is_recent = scrub->requested_ns != 0 &&
+                     env->now.ns - scrub->requested_ns < (uint64_t)COMPARE_MS * 1000000;
+    if (is_recent && scrub->request != 0) {
         return; /* Responses are in flight. */
+    }
+    /* While a vnode is corrupt, on_recheck runs this timer whenever a full send queue drains.
+     * Routine comparisons keep their pace, or their large responses could refill it forever. */
+    if (is_recent && wait_ms == COMPARE_MS && scrub->health->corrupt_count > 0) {
+        return;
     }
     if (unverified != UINT32_MAX) {
         scrub->next = (unverified + 1) % env->options.partitions_count;
