@@ -35,8 +35,8 @@ struct acl_user {
     struct buf passwords;  /* The 32-byte SHA-256 hash of each password. */
     struct list selectors; /* The first element is the root selector. */
     struct buf text;       /* The user's rules as ACL LIST shows them. */
-    struct buf definition; /* The same rules, with a newline before each further selector instead of
-                              parentheses around it. */
+    struct buf definition; /* The user's rules, with a newline before each further selector instead
+                              of parentheses around it. */
 };
 
 /* The encoded users from which catalog.h derives the table. */

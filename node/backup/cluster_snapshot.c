@@ -8,7 +8,7 @@
 
 enum {
     TAKE_TIMEOUT_MS = 3000,  /* A member that is silent for this long is left out. */
-    READ_TIMEOUT_MS = 20000, /* The same limit for the first contact, and while reading. */
+    READ_TIMEOUT_MS = 20000, /* The longest silence at the first contact, and while reading. */
     QUORUM_WAIT_MS = 10000,
     LEASE_WAIT_MS = 60000, /* For how long attempts are repeated whose barriers have expired. */
     RETRY_MS = 250,
@@ -244,7 +244,7 @@ static redisReply *source_read(struct cluster_snapshot *snapshot, struct member 
     redisReply *reply = member_read(snapshot, member, REDIS_REPLY_STRING);
 
     if (reply == NULL) {
-        member_disconnect(member); /* Further replies may be on their way. */
+        member_disconnect(member); /* Further replies may be in flight. */
         progress_clear(snapshot->progress);
         fprintf(stderr, "ringfort %s: warning: lost %s (%s:%d): %s\n", snapshot->options.subcommand,
                 member->name, member->host, member->port, member->problem);

@@ -19,7 +19,7 @@ enum {
     EXPECTED_MS = 2000,
     PAUSE_MS = 500,              /* A tick that is this late means that the process was paused. */
     KEPT_MAX = 1024 * 1024,      /* The output buffer that a connection keeps between steps. */
-    KEPT_ALL_MAX = 8 * KEPT_MAX, /* The same limit for all connections together. */
+    KEPT_ALL_MAX = 8 * KEPT_MAX, /* The buffers that all connections together keep. */
     FRAME_OVERHEAD = 64 * 1024,
     FRAME_VALUE_MIN = 1024 * 1024,
 };

@@ -19,7 +19,7 @@ struct wire {
     bool open[2];
 };
 
-/* An event on its way to a process. */
+/* An event that is scheduled for a process. */
 struct pending {
     struct heap_item item;
     unsigned host;
