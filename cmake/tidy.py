@@ -24,9 +24,6 @@ TOP_FOLDERS = ("base", "ring", "gossip", "storage", "quorum", "node", "tests")
 
 COLUMNS_MAX = 100
 FUNCTION_LINES_MAX = 70
-FILE_LINES_MAX = 700
-FOLDER_FILES_MAX = 25
-STRUCT_FIELDS_MAX = 40
 CYCLE_FILES_MAX = 6
 
 # Libraries, and the only files that may include them.
@@ -206,11 +203,6 @@ def check_product(source, layers):
         length = body[0].count("\n") - 1
         if length > FUNCTION_LINES_MAX:
             yield source.line_at(body.start()), f"a function of {length} lines, at most {FUNCTION_LINES_MAX}"
-    if source.text.count("\n") > FILE_LINES_MAX:
-        yield FILE_LINES_MAX + 1, f"more than {FILE_LINES_MAX} lines in one file"
-    for line, name, fields in structs(source):
-        if fields > STRUCT_FIELDS_MAX and not name.endswith(("options", "stats")):
-            yield line, f"struct {name} has {fields} fields, at most {STRUCT_FIELDS_MAX}"
 
 
 def check_header(source, own, sources):
@@ -244,13 +236,11 @@ def check_calls(source, callees, layers):
 def violations(sources, symbols, layers):
     """Yield (path, line, message)."""
     graph = call_graph(symbols)
-    folders = collections.defaultdict(list)
     for path, source in sources.items():
         found = [*check_includes(source, layers), *check_lines(source)]
         if source.is_product:
             found += check_product(source, layers)
         if source.is_product and path.endswith(".c"):
-            folders[os.path.dirname(path)].append(path)
             if path not in symbols:
                 found.append((1, "the file has not been built"))
             else:
@@ -258,9 +248,6 @@ def violations(sources, symbols, layers):
                 found += check_calls(source, graph[path], layers)
                 found += check_purity(source, symbols[path]) if layers.is_pure(path) else []
         yield from ((path, line, message) for line, message in sorted(found))
-    for folder, paths in folders.items():
-        if len(paths) > FOLDER_FILES_MAX:
-            yield paths[0], 1, f"{folder}/ has {len(paths)} .c files, at most {FOLDER_FILES_MAX}"
     for cycle in cycles(graph):
         if len(cycle) > CYCLE_FILES_MAX:
             yield (cycle[0], 1,

@@ -29,7 +29,6 @@ CLEAN = {
     **calls("node/io/loop", "rand"),
     "node/io/disk.h": '#include "storage/storage.h"\n#include <uv.h>\n',
     "node/io/log.h": '/* strcpy(a, b) */\nstatic const char text[] = "malloc(1)";\n',
-    "node/config/options.h": "struct options {\n" + "    int a, b;\n" * 30 + "};\n",
     "storage/rocks_open.h": "#include <rocksdb/c.h>\n",
 }
 
@@ -56,13 +55,9 @@ CASES = [
     ({"tests/b.h": f"/* {'x' * 95} */"}, "tests/b.h:1: 101 columns"),
     ({"ring/g.h": "/* TO" "DO: later */"}, "ring/g.h:1: a note to do something later"),
     ({"ring/h.h": "int f(void)\n{\n" + "    g();\n" * 71 + "}\n"}, "ring/h.h:2: a function of 71 lines"),
-    ({"ring/i.h": "int x;\n" * 701}, "ring/i.h:701: more than 700 lines"),
-    ({"ring/j.h": "struct wide {\n" + "    int a, b;\n" * 20 + "    void (*c)(int, int);\n};\n"},
-     "ring/j.h:1: struct wide has 41 fields"),
     ({"ring/bare.c": "int bare(void) { return 1; }\n"}, "ring/bare.c:1: the file has no header of its own"),
     (module("ring/hidden", before="int other(void) { return 1; }"), "ring/hidden.c:1: other is not declared in"),
     ({"ring/unbuilt.c": "\n"}, "ring/unbuilt.c:1: the file has not been built"),
-    ({f"node/info/f{i:02}.c": "\n" for i in range(26)}, "node/info/f00.c:1: node/info/ has 26 .c files"),
     ({path: text for i in range(7) for path, text in calls(f"gossip/f{i}", f"f{(i + 1) % 7}").items()},
      "gossip/f0.c:1: 7 files call each other in a cycle"),
     (calls("quorum/dice", "rand"), "quorum/dice.c:1: rand in pure code"),
