@@ -398,8 +398,7 @@ static bool is_of_this_cluster(const struct topology *topology, const struct con
 {
     const struct identity *identity = topology->identity;
 
-    return other->members_count >= topology->members->count &&
-           other->partitions_count == topology->latest.partitions_count &&
+    return other->partitions_count == topology->latest.partitions_count &&
            (identity->phase == PHASE_EMPTY ||
             memcmp(other->cluster_id, identity->cluster_id, sizeof(other->cluster_id)) == 0) &&
            memcmp(other->bootstrap_hash, identity->bootstrap_hash, sizeof(other->bootstrap_hash)) ==
@@ -486,8 +485,11 @@ bool topology_learn(struct topology *topology, struct bytes encoded)
     if (configuration_decode(encoded, &next) != OK) {
         return false;
     }
-    bool is_valid = is_of_this_cluster(topology, &next);
-    if (!is_valid || next.number <= topology->latest.number) {
+    /* The list of members never shrinks, so only an older configuration may have a shorter one. */
+    bool is_late = next.number <= topology->latest.number;
+    bool is_valid = is_of_this_cluster(topology, &next) &&
+                    (is_late || next.members_count >= topology->members->count);
+    if (!is_valid || is_late) {
         configuration_release(&next);
         return is_valid;
     }
