@@ -24,7 +24,8 @@ struct blocked_call {
     struct call *call;
     struct waiter waiter;
     struct heap_item timeout;
-    enum ending ending;        /* Takes effect when the attempt in flight has found nothing. */
+    enum ending ending; /* Takes effect when the attempt in flight has found nothing. */
+    bool is_in_first_attempt;
     uint64_t waiting_since_ns; /* By clients_read_clock. */
 };
 
@@ -69,7 +70,7 @@ static void end_wait(struct blocked_call *blocked, enum ending ending)
 
     ASSERT(ending != ENDING_NONE);
     ending = blocked->ending = blocked->ending != ENDING_NONE ? blocked->ending : ending;
-    if (blocked->waiter.attempting != NULL) {
+    if (blocked->is_in_first_attempt || blocked->waiter.attempting != NULL) {
         return;
     }
     struct call *call = release(blocked);
@@ -127,6 +128,10 @@ static void begin_wait(struct blocked_call *blocked, const struct blocking_reque
         end_wait(blocked, call->session == NULL ? ENDING_TIMEOUT : ENDING_SHUTDOWN);
         return;
     }
+    if (blocked->ending != ENDING_NONE) {
+        end_wait(blocked, blocked->ending);
+        return;
+    }
     if (!wait_queues_add(&blocked->waiter, call, request)) {
         end_wait(blocked, ENDING_LIMIT);
         return;
@@ -167,6 +172,7 @@ static void on_attempt_end(struct call *call, const struct bytes *results)
     struct blocking_request request;
     bool has_result = program_next_result(&in, &result);
 
+    blocked->is_in_first_attempt = false;
     if (has_result && blocking_find_request(result.effects, &call->clients->arena, &request)) {
         if (is_waiting(blocked)) {
             continue_wait(blocked, ATTEMPT_EMPTY);
@@ -206,9 +212,14 @@ static void start_attempt(struct waiter *waiter, struct bytes key)
 enum run run_blocking(struct invocation *in)
 {
     struct blocked_call *blocked = mem_alloc_zero(1, sizeof(*blocked));
+    const struct session_wait *wait = &in->session->wait;
 
     ASSERT(in->call->exclusive);
     blocked->call = in->call;
+    blocked->is_in_first_attempt = true;
+    if (wait->unblocked_at == 1 + in->session->input.request_start) {
+        blocked->ending = wait->unblocks_with_error ? ENDING_UNBLOCK : ENDING_TIMEOUT;
+    }
     list_push_back(&in->clients->blocked->calls, &blocked->link);
     invocation_keep_args(in);
     if (transact_first_attempt(in, blocked, on_attempt_end) == RUN_STARTED) {
@@ -220,10 +231,39 @@ enum run run_blocking(struct invocation *in)
 
 /* ---- Other ends of a wait ---- */
 
+/* Return true if the session's next request is a blocking command that waits for its turn. */
+static bool is_about_to_block(const struct session *session)
+{
+    enum session_block block = session->block;
+
+    return (block == BLOCK_IDLE || block == BLOCK_ORDER || block == BLOCK_ADMISSION ||
+            block == BLOCK_START) &&
+           !session->calls.exclusive && session->transaction == NULL &&
+           session->last_command != NULL && (session->last_command->traits & COMMAND_BLOCKING) != 0;
+}
+
+/* Return false if the session has no wait to end. */
+static bool unblock(struct session *session, bool is_error)
+{
+    LIST_FOR (item, &session->clients->blocked->calls) {
+        struct blocked_call *blocked = CONTAINER_OF(item, struct blocked_call, link);
+        if (blocked->call->session == session && blocked->ending == ENDING_NONE) {
+            end_wait(blocked, is_error ? ENDING_UNBLOCK : ENDING_TIMEOUT);
+            return true;
+        }
+    }
+    if (!is_about_to_block(session) || session->wait.unblocked_at == 1 + session->input.consumed) {
+        return false;
+    }
+    session->wait.unblocked_at = 1 + session->input.consumed;
+    session->wait.unblocks_with_error = is_error;
+    return true;
+}
+
 enum run run_client_unblock(struct invocation *in)
 {
     bool is_error = in->argc == 4 && bytes_match_option(in->argv[3], "ERROR");
-    struct blocked_call *blocked = NULL;
+    struct session *target = NULL;
     int64_t number;
 
     if (in->argc > 4) {
@@ -237,13 +277,10 @@ enum run run_client_unblock(struct invocation *in)
         return RUN_REPLIED;
     }
     LIST_FOR (item, sessions_all(in->clients)) {
-        const struct session *session = CONTAINER_OF(item, struct session, link);
-        blocked = session->number == (uint64_t)number ? session->wait.call : blocked;
+        struct session *session = CONTAINER_OF(item, struct session, link);
+        target = session->number == (uint64_t)number ? session : target;
     }
-    reply_integer(&in->reply, blocked != NULL);
-    if (blocked != NULL) {
-        end_wait(blocked, is_error ? ENDING_UNBLOCK : ENDING_TIMEOUT);
-    }
+    reply_integer(&in->reply, target != NULL && unblock(target, is_error));
     return RUN_REPLIED;
 }
 

@@ -22,7 +22,8 @@ void blocked_release(struct clients *clients);
  * run_transaction, -BUSY if the node waits for too many keys, and -UNBLOCKED. */
 enum run run_blocking(struct invocation *in);
 /* CLIENT UNBLOCK id [TIMEOUT|ERROR]: end the wait of a client of this node, and reply with 1. Reply
- * with 0 if there is no such client or if it is not blocked. */
+ * with 0 if there is no such client, if it runs no blocking command, or if its wait is already
+ * ending. A client counts as blocked before its first attempt has ended, or even begun. */
 enum run run_client_unblock(struct invocation *in);
 /* End the wait of a blocked session whose calls have just been detached. */
 void blocked_on_close(struct session *session);

@@ -91,6 +91,10 @@ struct session_last_write {
 struct session_wait {
     struct blocked_call *call; /* NULL unless the client waits. That call is its only one. */
     bool has_timeout;
+    /* CLIENT UNBLOCK of a blocking command that has not started: 1 + the position of its request in
+     * the input, and whether the reply is an error. */
+    uint64_t unblocked_at;
+    bool unblocks_with_error;
 };
 
 /* Switches that commands set and RESET clears. */

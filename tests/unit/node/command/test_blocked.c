@@ -252,6 +252,45 @@ TEST(a_command_inside_multi_does_not_block)
     fake_free(fake);
 }
 
+TEST(an_unblock_reaches_a_client_in_its_first_attempt)
+{
+    static const char *const CASES[][3] = {
+        {"BLPOP k 0", "CLIENT UNBLOCK 2", "*-1\r\n"},
+        {"BLMOVE k j LEFT LEFT 0", "CLIENT UNBLOCK 2 TIMEOUT", "*-1\r\n"},
+        {"XREAD BLOCK 0 STREAMS k $", "CLIENT UNBLOCK 2", "*-1\r\n"},
+        {"BZPOPMIN k 0", "CLIENT UNBLOCK 2 ERROR",
+         "-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n"},
+        {"BLPOP full 0", "CLIENT UNBLOCK 2 ERROR", "*2\r\n$4\r\nfull\r\n$1\r\na\r\n"},
+    };
+
+    for (size_t i = 0; i < ARRAY_COUNT(CASES); i++) {
+        struct fake *fake = fake_ready(LISTENER_STANDALONE);
+        expect(fake, "RPUSH full a", ":1\r\n");
+        fake->later = true;
+        block(fake, 2, CASES[i][0]);
+        expect(fake, CASES[i][1], ":1\r\n");
+        expect(fake, "CLIENT UNBLOCK 2", ":0\r\n");
+        ck_assert_str_eq(fake_read(fake, 2), "");
+        fake_answer_all(fake);
+        ck_assert_str_eq(fake_read(fake, 2), CASES[i][2]);
+        ck_assert_uint_eq(fake->subscriptions, 0);
+        fake_free(fake);
+    }
+}
+
+TEST(an_unblock_reaches_a_command_that_waits_for_its_turn_and_no_later_one)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    fake->later = true;
+    block(fake, 2, "SET a 1\r\nBLPOP k 0\r\nBLPOP k 0");
+    expect(fake, "CLIENT UNBLOCK 2\r\nCLIENT UNBLOCK 2", ":1\r\n:0\r\n");
+    fake_answer_all(fake);
+    ck_assert_str_eq(fake_read(fake, 2), "+OK\r\n*-1\r\n");
+    ck_assert_uint_eq(fake->subscriptions, 1);
+    fake_free(fake);
+}
+
 UNIT_MAIN(list_commands_count_indexes_from_both_ends,
           a_change_costs_one_failed_attempt_however_many_clients_wait,
           a_burst_is_served_in_order_and_in_growing_rounds,
@@ -263,4 +302,6 @@ UNIT_MAIN(list_commands_count_indexes_from_both_ends,
           a_client_that_leaves_during_its_first_attempt_does_not_wait,
           a_refused_attempt_is_repeated_and_an_uncertain_one_is_reported,
           a_blocked_client_holds_its_pipeline_and_is_neither_idle_nor_slow,
-          no_attempt_starts_during_a_pause, a_command_inside_multi_does_not_block)
+          no_attempt_starts_during_a_pause, a_command_inside_multi_does_not_block,
+          an_unblock_reaches_a_client_in_its_first_attempt,
+          an_unblock_reaches_a_command_that_waits_for_its_turn_and_no_later_one)
