@@ -196,6 +196,7 @@ static int evalsha(lua_State *lua)
     if (!parse_sha(run->argv[1], script.sha) ||
         !script_record_get(lua, RECORD_SCRIPT, script.sha, &script.source)) {
         reply_error(&run->reply, "NOSCRIPT No matching script. Please use EVAL.");
+        run->context->skipped_count++;
     } else if (compile(lua, &script)) {
         execute(lua, &script, keys_count);
     }

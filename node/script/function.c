@@ -40,6 +40,7 @@ static int fcall(lua_State *lua)
     run->is_function = true;
     if (function == NULL) {
         reply_error(&run->reply, "ERR Function not found");
+        run->context->skipped_count++;
     } else if (sandbox_parse_keys_count(lua, "ERR Bad number of keys provided", &keys_count) &&
                sandbox_apply_flags(lua, function->flags) && push_callbacks(lua, library)) {
         vm_push_bytes(lua, function->name);

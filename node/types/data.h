@@ -73,6 +73,7 @@ struct data_context {
     struct buf *effects;      /* Side effects of the running command; NULL discards them. */
     size_t reply_start;       /* The offset of the running command's reply in its buffer. */
     struct bytes abort_error; /* Set by data_abort. */
+    uint32_t skipped_count;   /* Commands that did not run because their script is unknown. */
     uint32_t work;            /* Units of data_charge since the last suspension. */
     struct data_suspender suspender;
     /* If set: `release` is called if the execution ends while the running command is suspended. */

@@ -237,6 +237,7 @@ static void end_command(struct execution *execution)
 static void run_program(void *state)
 {
     struct execution *execution = state;
+    uint32_t count = 0;
 
     execution->watch_changed = has_watch_changed(&execution->context, execution->watches);
     while (!execution->watch_changed && !reader_done(&execution->commands)) {
@@ -245,6 +246,10 @@ static void run_program(void *state)
         }
         data_execute(&execution->call);
         end_command(execution);
+        count++;
+    }
+    if (count > 0 && execution->context.skipped_count == count) {
+        txn_view_set_provisional(execution->context.view);
     }
 }
 
@@ -253,6 +258,7 @@ static enum txn_execution end_without_results(const struct execution *execution,
 {
     struct buf *output = execution->reply.buf;
 
+    txn_view_set_provisional(execution->context.view); /* No command has taken effect. */
     output->size = execution->outcome_at;
     buf_put_u8(output, (uint8_t)outcome);
     buf_put_bytes(output, execution->context.abort_error);

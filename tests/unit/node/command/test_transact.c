@@ -139,9 +139,34 @@ TEST(a_session_reads_its_weak_write_before_a_transaction_and_a_majority_after_it
 }
 END_TEST
 
+TEST(a_request_that_did_not_run_leaves_its_token_unused)
+{
+    static const char EXEC[] = "MULTI\r\nINCR a\r\nRF.WITH TOKEN t EXEC";
+    static const char EVALSHA[] = "EVALSHA 0123456789012345678901234567890123456789 0";
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    expect(fake, "WATCH a\r\nSET a 5", "+OK\r\n+OK\r\n");
+    expect(fake, EXEC, "+OK\r\n+QUEUED\r\n*-1\r\n");
+    for (unsigned i = 0; i < 2; i++) { /* The repetition is replayed although `a` has changed. */
+        expect(fake, "WATCH a", "+OK\r\n");
+        expect(fake, EXEC, "+OK\r\n+QUEUED\r\n*1\r\n:6\r\n");
+    }
+    expect_prefix(fake, arena_printf(&fake->kept, "RF.WITH TOKEN u %s", EVALSHA), "-NOSCRIPT");
+    expect(fake, "RF.WITH TOKEN u EVAL \"return 7\" 0", ":7\r\n");
+    for (unsigned i = 0; i < 2; i++) { /* Another command of the transaction has run. */
+        expect_prefix(
+            fake,
+            arena_printf(&fake->kept, "MULTI\r\nINCR a\r\n%s\r\nRF.WITH TOKEN v EXEC", EVALSHA),
+            "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:7\r\n-NOSCRIPT");
+    }
+    fake_free(fake);
+}
+END_TEST
+
 UNIT_MAIN(a_command_is_a_transaction_if_it_reads_and_writes_or_has_several_keys,
           a_database_whose_quorums_miss_those_of_transactions_has_none,
           each_status_has_an_error_that_names_its_cause, a_malformed_output_is_uncertain,
           pipelined_transactions_on_one_key_start_together_and_keep_their_order,
           a_token_repeats_the_reply_but_not_the_side_effects,
-          a_session_reads_its_weak_write_before_a_transaction_and_a_majority_after_it)
+          a_session_reads_its_weak_write_before_a_transaction_and_a_majority_after_it,
+          a_request_that_did_not_run_leaves_its_token_unused)
