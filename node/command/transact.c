@@ -225,7 +225,10 @@ static bool check_result(const struct transact *transact, const struct txn_resul
         return true;
     }
     struct reply reply = call_reply(transact->call);
-    if (!is_done) {
+    if (result->status == TXN_STATUS_UNCERTAIN && transact->has_script && !transact->writes) {
+        reply_error(&reply, "UNCERTAIN the node that ran the read-only script has not answered; "
+                            "the script was not run again");
+    } else if (!is_done) {
         reply_failure(&reply, result);
     } else if (is_valid && !is_own && result->replayed) {
         reply_error(&reply, "ERR this token has been used for another request, by another user or "
@@ -323,6 +326,7 @@ static struct txn_request request_of(const struct transact *transact)
         .timeout_ms = transact->call->consistency.timeout_ms,
         .read_only = !transact->writes && transact->token.size == 0,
         .local = transact->has_script && transact->is_restricted,
+        .has_script = transact->has_script,
     };
 }
 

@@ -25,8 +25,11 @@ struct txn_request {
      * together may be applied in any order. */
     uint64_t stream;
     uint32_t timeout_ms; /* The time that one attempt waits for replicas. */
-    bool read_only;      /* The program never writes, so its outcome is never UNCERTAIN. */
+    bool read_only;      /* The program never writes. */
     bool local;          /* The program runs on this node, unless it writes and this is a router. */
+    /* The program runs code from a client. If its node fails, that code may be the cause, so no
+     * other node runs it, and the outcome is UNCERTAIN even if the program is read-only. */
+    bool has_script;
 };
 
 /* The numbers are on the wire. Only DONE and UNCERTAIN can have applied anything. */

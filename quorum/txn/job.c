@@ -14,7 +14,7 @@
 #include "quorum/record/replicas.h"
 
 enum { ARENA_BLOCK_SIZE = 512 };
-enum { FLAG_READ_ONLY = 1, FLAG_FROM_ROUTER = 2 };
+enum { FLAG_READ_ONLY = 1, FLAG_FROM_ROUTER = 2, FLAG_HAS_SCRIPT = 4 };
 
 struct txn_job *txn_job_new(void)
 {
@@ -108,6 +108,7 @@ void txn_job_append(struct txn_job *job, const struct txn_request *request, uint
         txn_job_add_key(job, key_encode(&job->arena, TXN_DATABASE_TOKENS, request->token));
     }
     job->read_only = job->read_only && request->read_only && request->token.size == 0;
+    job->has_script = job->has_script || request->has_script;
     job->local = job->local || request->local;
     job->timeout_ms = MAX(job->timeout_ms, request->timeout_ms);
     add_program(job, request->program, request->token, id);
@@ -193,8 +194,9 @@ void txn_job_encode(const struct txn_job *job, uint32_t left_ms, struct buf *out
 {
     ASSERT(!job->local);
     buf_put_u8(out, (uint8_t)(job->hops + 1));
-    buf_put_u8(out,
-               (job->read_only ? FLAG_READ_ONLY : 0) | (job->from_router ? FLAG_FROM_ROUTER : 0));
+    buf_put_u8(out, (job->read_only ? FLAG_READ_ONLY : 0) |
+                        (job->from_router ? FLAG_FROM_ROUTER : 0) |
+                        (job->has_script ? FLAG_HAS_SCRIPT : 0));
     buf_put_varint(out, job->timeout_ms);
     buf_put_varint(out, left_ms);
     buf_put_be64(out, (uint64_t)job->started_ms);
@@ -240,6 +242,7 @@ struct txn_job *txn_job_decode(struct bytes body, uint32_t *left_ms)
     uint8_t flags = reader_u8(&in);
     job->read_only = (flags & FLAG_READ_ONLY) != 0;
     job->from_router = (flags & FLAG_FROM_ROUTER) != 0;
+    job->has_script = (flags & FLAG_HAS_SCRIPT) != 0;
     job->timeout_ms = get_number(&in, UINT32_MAX);
     uint32_t left = get_number(&in, UINT32_MAX);
     job->started_ms = (int64_t)reader_be64(&in);

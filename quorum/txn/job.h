@@ -51,7 +51,7 @@ struct txn_job {
     int64_t started_ms; /* Unix ms. The older job wins when reservations overlap. */
     uint64_t deadline_ns;
     uint64_t suspects_until_ns; /* The job waits for suspect replicas until this time. */
-    bool read_only, local;
+    bool read_only, local, has_script;
     bool from_router; /* The node of the client cannot commit, so the job must be forwarded. */
 
     /* The peer that forwarded the job, or QUORUM_MEMBER_NONE, and that peer's request id. */

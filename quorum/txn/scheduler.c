@@ -275,11 +275,18 @@ static void take_back(struct txn_scheduler *scheduler, struct txn_job *job)
     submit(scheduler, job);
 }
 
+/* Return true if a job may run again after its peer has failed. A script may have caused that
+ * failure, and would then stop one node after the other. */
+static bool fails_over(const struct txn_job *job)
+{
+    return job->read_only && !job->has_script;
+}
+
 /* No answer can be expected from the peer, which may have applied the job. */
 static void on_forward_lost(struct txn_scheduler *scheduler, struct txn_job *job)
 {
     ASSERT(job->state == TXN_JOB_FORWARDED);
-    if (job->read_only) {
+    if (fails_over(job)) {
         take_back(scheduler, job);
         return;
     }
@@ -358,7 +365,7 @@ void txn_scheduler_on_member(struct txn_scheduler *scheduler, uint16_t member, b
             continue;
         }
         /* A suspect peer may still answer, and only its answer avoids UNCERTAIN. */
-        bool waits = peer->silent && !job->read_only;
+        bool waits = peer->silent && !fails_over(job);
         uint64_t at_ns = env->now.ns + (waits ? (uint64_t)job->timeout_ms * NS_PER_MS : 0);
         timer_set(&env->timers, &job->timer, MIN(at_ns, job->timer.item.key));
     }
@@ -476,6 +483,7 @@ static bool can_append(const struct txn_job *job, const struct txn_request *requ
 {
     ASSERT(job->follower == NULL);
     return !job->sealed && (job->state == TXN_JOB_HELD || job->state == TXN_JOB_INCOMING) &&
+           (!job->read_only || job->has_script == request->has_script) && /* See fails_over. */
            job->programs_count < TXN_JOB_PROGRAMS_MAX && request->token.size == 0 &&
            job->size + txn_request_size(request) <= STREAM_JOB_SIZE_MAX &&
            job->keys_count + request->keys_count <= TXN_ROUTE_KEYS_MAX;

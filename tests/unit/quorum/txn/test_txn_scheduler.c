@@ -244,6 +244,39 @@ TEST(a_lost_forward_is_uncertain_only_if_it_may_write)
     world_release();
 }
 
+TEST(a_script_does_not_run_again_after_its_node_has_failed)
+{
+    world_init(3);
+    contend_for_x();
+    world.loses_results = true;
+    struct txn_request request = request_of("gx");
+    request.has_script = true;
+    const struct outcome_of_request *script = start_request(1, request);
+    run_ms(20);
+    member_set_reach(&world.nodes[1].env, 0, REACH_DOWN, false /* fresh */);
+    txn_scheduler_on_member(&world.nodes[1].scheduler, 0, false /* reconnected */);
+    run_ms(10);
+    ck_assert_int_eq(script->status, TXN_STATUS_UNCERTAIN);
+    world_release();
+}
+
+TEST(a_forwarded_job_keeps_its_mark_as_a_script)
+{
+    struct txn_job *job = txn_job_new();
+    struct buf body;
+    uint32_t left_ms;
+
+    buf_init(&body, SIZE_MAX);
+    txn_job_append(job, &(struct txn_request){.program = BYTES_LITERAL("g"), .has_script = true},
+                   1);
+    txn_job_encode(job, 1, &body);
+    txn_job_free(job);
+    job = txn_job_decode(buf_bytes(&body), &left_ms);
+    ck_assert(job->has_script);
+    txn_job_free(job);
+    buf_release(&body);
+}
+
 TEST(a_node_with_a_full_disk_forwards_its_writes)
 {
     world_init(3);
@@ -436,6 +469,8 @@ TEST(loading_stops_when_the_declared_keys_exceed_the_size_limit)
 
 UNIT_MAIN(a_large_slow_transaction_commits_beside_plain_writes_of_all_its_keys,
           a_node_with_a_full_disk_forwards_its_writes,
+          a_script_does_not_run_again_after_its_node_has_failed,
+          a_forwarded_job_keeps_its_mark_as_a_script,
           a_job_waits_for_a_suspect_replica_until_its_timeout,
           waiting_jobs_commit_together_in_arrival_order,
           jobs_without_common_keys_commit_in_parallel,
