@@ -278,14 +278,15 @@ void disk_node_gone(struct sim *sim, unsigned index, bool power)
     }
 }
 
-/* Return a number from the metadata column family, or 0 if it is missing. */
-static uint64_t meta_number(struct storage *storage, struct bytes name)
+/* Return the number of `size` bytes (4 or 8) that begins a metadata record, or 0 without one. */
+static uint64_t meta_number(struct storage *storage, struct bytes name, size_t size)
 {
     struct buf value;
     buf_init(&value, 1024);
     uint64_t number = 0;
     if (storage_get(storage, STORAGE_META, name, STORAGE_TIER_ALL, &value) == OK) {
-        number = value.size >= 8 ? be64_at(value.data) : be32_at(value.data);
+        ASSERT(value.size >= size);
+        number = size == 8 ? be64_at(value.data) : be32_at(value.data);
     }
     buf_release(&value);
     return number;
@@ -319,9 +320,9 @@ enum data_loss disk_lose_data(struct sim *sim, unsigned index, enum data_loss ki
         struct memory_loss loss =
             memory_crash(storage, MEMORY_CRASH_LOST_SYNC, prng_next(&sim->prng));
         memory_reopen(storage);
-        copy->commit = meta_number(storage, BYTES_LITERAL("commit"));
-        copy->boot = meta_number(storage, BYTES_LITERAL("boot")) + 1;
-        copy->epoch = (uint32_t)meta_number(storage, (struct bytes){epoch, sizeof(epoch)});
+        copy->commit = meta_number(storage, BYTES_LITERAL("commit"), 8);
+        copy->boot = meta_number(storage, BYTES_LITERAL("boot"), 8) + 1;
+        copy->epoch = (uint32_t)meta_number(storage, (struct bytes){epoch, sizeof(epoch)}, 4);
         bool turned = loss.lost_synced > 0 &&
                       (kind == DATA_LOSS_TAIL || marker_roll_back(disk, copy->commit));
         kind = turned ? kind : DATA_LOSS_MARKER;
