@@ -56,24 +56,43 @@ void history_refused(struct history *history, size_t index)
 /* An interval in which nodes may disagree about whether a value has expired. */
 struct window {
     uint64_t from_ns, to_ns;
+    bool endless; /* Nothing shows when the write took effect, so its value may outlive `to_ns`. */
 };
 
-static struct window window_of(const struct history_op *op, const struct history_clocks *clocks)
+/* Return the time by which `write` is known to have taken effect: its own return, or else the first
+ * return of an operation that read its value. Return UINT64_MAX if there is neither. */
+static uint64_t applied_by_ns(const struct history *history, const struct history_op *write)
+{
+    uint64_t first_ns = write->ret_ns;
+
+    for (size_t i = 0; i < history->count && write->status == HISTORY_UNKNOWN; i++) {
+        const struct history_op *op = &history->ops[i];
+        if ((op->kind == LIN_GET || op->kind == LIN_GETSET) && op->result == write->value) {
+            first_ns = MIN(first_ns, op->ret_ns);
+        }
+    }
+    return first_ns;
+}
+
+/* The TTL can start as late as the write takes effect, because a command can wait in a node for any
+ * time, even after its client has gone. */
+static struct window window_of(const struct history *history, const struct history_op *op,
+                               const struct history_clocks *clocks)
 {
     enum { ROUNDING_MS = 2 };
     uint64_t spread_ns = (clocks->spread_ms + ROUNDING_MS) * MILLI;
     uint64_t live_ns = op->expiry_ms * MILLI;
     uint64_t from_ns = op->invoke_ns + live_ns;
-    /* The TTL can start as late as the end of the write, because a starting node delays
-     * commands. */
-    uint64_t last_ns =
-        op->status == HISTORY_DONE ? op->ret_ns : op->invoke_ns + clocks->unknown_ms * MILLI;
+    uint64_t applied_ns = applied_by_ns(history, op);
+    bool endless = applied_ns == UINT64_MAX;
+    uint64_t last_ns = endless ? op->invoke_ns + clocks->unknown_ms * MILLI : applied_ns;
+
     return (struct window){from_ns > spread_ns ? from_ns - spread_ns : 0,
-                           last_ns + live_ns + spread_ns};
+                           last_ns + live_ns + spread_ns, endless};
 }
 
 /* Return whether `op` found no value at a time when clock skew can explain that. */
-static bool is_disputed(const struct history *history, const struct history_clocks *clocks,
+static bool is_disputed(const struct history *history, const struct window *windows,
                         const struct history_op *op)
 {
     bool maybe_none = op->result == 0 || (op->kind == LIN_DEL && op->result == LIN_ANY);
@@ -85,8 +104,7 @@ static bool is_disputed(const struct history *history, const struct history_cloc
         if (write->expiry_ms == 0 || write->status == HISTORY_REFUSED) {
             continue;
         }
-        struct window window = window_of(write, clocks);
-        if (op->invoke_ns <= window.to_ns && op->ret_ns >= window.from_ns) {
+        if (op->invoke_ns <= windows[i].to_ns && op->ret_ns >= windows[i].from_ns) {
             return true;
         }
     }
@@ -118,14 +136,20 @@ enum lin_verdict history_check(const struct history *history, const struct histo
 {
     struct lin_op *ops = ARENA_ARRAY(arena, struct lin_op, history->count + 1);
     size_t *places = ARENA_ARRAY(arena, size_t, history->count + 1);
+    struct window *windows = ARENA_ARRAY(arena, struct window, history->count + 1);
     size_t count = 0;
+    for (size_t i = 0; i < history->count; i++) {
+        if (history->ops[i].expiry_ms > 0) {
+            windows[i] = window_of(history, &history->ops[i], clocks);
+        }
+    }
     for (size_t i = 0; i < history->count; i++) {
         const struct history_op *op = &history->ops[i];
         bool silent = op->kind == LIN_GET && (op->status != HISTORY_DONE || op->result == LIN_ANY);
         if (op->status == HISTORY_REFUSED || silent) {
             continue;
         }
-        bool disputed = is_disputed(history, clocks, op);
+        bool disputed = is_disputed(history, windows, op);
         /* With excessive skew, a DEL may skip a value that is expired only on its own node. */
         bool idle = disputed && op->kind == LIN_DEL && clocks->spread_ms > clocks->drift_max_ms;
         places[count] = i;
@@ -138,9 +162,9 @@ enum lin_verdict history_check(const struct history *history, const struct histo
             .ret = idle ? LIN_NEVER : op->ret,
         };
         if (op->expiry_ms > 0) {
-            struct window window = window_of(op, clocks);
-            to->expire_not_before = stamp_at(history, window.from_ns, false);
-            to->expire_not_after = stamp_at(history, window.to_ns, true);
+            uint64_t to_ns = windows[i].endless ? UINT64_MAX : windows[i].to_ns;
+            to->expire_not_before = stamp_at(history, windows[i].from_ns, false);
+            to->expire_not_after = stamp_at(history, to_ns, true);
         }
     }
     enum lin_verdict verdict = lin_check(ops, count, arena, out);

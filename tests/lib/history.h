@@ -32,7 +32,9 @@ struct history_clocks {
     uint64_t spread_ms; /* Largest difference between two nodes' wall clocks. */
     /* With a larger spread, a DEL of a possibly expired value may do nothing. */
     uint64_t drift_max_ms;
-    uint64_t unknown_ms; /* Longest delay before the TTL of an unknown write starts. */
+    /* Skew excuses a nil only if an unknown write that nobody read began its TTL within this time.
+     */
+    uint64_t unknown_ms;
 };
 
 /* Initialise an empty history. */
