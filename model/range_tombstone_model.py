@@ -12,19 +12,23 @@ applies to every key:
     without the range tombstone stores it as an ordinary one.
 
 Only f enters a version vector, never C. Each replica collects a range tombstone independently, under the usual
-tombstone rule and after rewriting every key. Read repair and anti-entropy therefore must not remove it because
-another replica lacks it. An implied tombstone is never adopted as an orphan, because its dot covers other keys too.
+tombstone rule and after rewriting every key. Read repair, anti-entropy and partition transfer therefore must not
+remove it because another replica lacks it. An implied tombstone is never adopted as an orphan, because its dot covers
+other keys too.
 
 Random schedules mix quorum reads and writes, causal writes, flushes, lost, duplicate and late messages, crashes that
 lose unsynced writes, anti-entropy and partition transfer. The checks are those of partition_model.py, plus:
   - A quorum read never returns data older than an acknowledged write, an acknowledged flush or an earlier read.
   - A flush removes every causal write acknowledged before it, and keeps those that it did not see.
   - A replica that has applied a flush never exposes the flushed data again.
+  - No merge lowers a replica's highest range tombstone. Only its own collection may, because only that raises the
+    GC watermark (rule 2 of txn_model.py).
 
 Mutants: flush_into_clock (C enters the version vector), clear_own_clock (C is only the coordinator's vector),
 clear_dots_only (no implied tombstone), clear_rank_only (no C), clear_hides_only (late versions in C are accepted),
 clear_forgotten_unswept (collected before keys are rewritten), clear_low_tag, clear_swallows (a later flush drops an
-earlier one's C), repair_drops_clear, range_tombstone_dropped (removed because another replica lacks it).
+earlier one's C), repair_drops_clear, range_tombstone_dropped (removed because another replica lacks it),
+transfer_drops_clear (the same in a partition transfer).
 
 Usage: range_tombstone_model.py [RUNS [SEED [MUTANT,...]]], or --mutants to check that every mutant is caught.
 """
@@ -43,6 +47,9 @@ IMPLIED = 2                                # a true value for `plain` that marks
 class Clearable(Replica):
     def clears(self):
         return {f: (v[1], v[0]) for f, v in self.store.get(ALL, {}).items()}
+
+    def highest_clear(self):
+        return max((hlc for hlc, _ in self.clears().values()), default=0)
 
     def gone(self):
         """Return the dots deleted by the range tombstones held here."""
@@ -103,7 +110,7 @@ class Clearable(Replica):
             self.load(k)
         held = dict(self.store.get(ALL, {}))
         super().join(answer)
-        if answer[1] is not None and held and "range_tombstone_dropped" not in MUTANTS:
+        if held and ("transfer_drops_clear" if answer[1] is None else "range_tombstone_dropped") not in MUTANTS:
             res = answer[3].get(ALL, ({}, set()))[1]
             self.store.setdefault(ALL, {}).update({f: v for f, v in held.items() if f not in res or f in self.clock})
             self.tidy(ALL)
@@ -239,8 +246,10 @@ class Run:
         self.report(q, r)
 
     def join(self, r, answer):
-        gone = r.gone()
+        gone, highest = r.gone(), r.highest_clear()
         r.join(answer)
+        if r.highest_clear() < highest:
+            self.fail("%s drops a range tombstone that it has not collected" % r.node)
         self.check_not_resurrected(r, gone)
 
     def check_not_resurrected(self, r, gone):
@@ -332,7 +341,7 @@ def run(seed):
 
 CAUGHT_BY = dict(flush_into_clock=50, clear_own_clock=14, clear_dots_only=1, clear_rank_only=1, clear_hides_only=39,
                  clear_forgotten_unswept=1, clear_low_tag=55, clear_swallows=356, repair_drops_clear=46,
-                 range_tombstone_dropped=1419)
+                 range_tombstone_dropped=1419, transfer_drops_clear=153)
 
 
 if __name__ == "__main__":

@@ -251,12 +251,7 @@ static struct object effective_versions(struct anti_entropy *anti_entropy,
         for (uint32_t j = 0; j < key->residual_count; j++) {
             gone = gone || dot_equal(key->residual[j], version->dot);
         }
-        /* The sender drops a range tombstone once it has swept its keys. This node may still need
-         * it. */
-        bool range_tombstones =
-            version->kind == VERSION_RANGE_TOMBSTONE && !MUTANT(range_tombstone_dropped);
-        if ((range_tombstones || (plain && !gone && !syncing)) &&
-            object_find(&listed, version->dot) == NULL) {
+        if (plain && !gone && !syncing && object_find(&listed, version->dot) == NULL) {
             held.versions[held.versions_count++] = *version;
         }
     }

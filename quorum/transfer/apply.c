@@ -197,7 +197,7 @@ static bool takes_watermark(const struct transfer *transfer)
 /* Rule 3 of model/txn_model.py: a vnode holds every tombstone that it covers, or a higher version,
  * or has a higher watermark. A new vnode can learn that a tombstone is obsolete from a replica that
  * has collected it, and then get its watermark from a replica that has not. Such a tombstone, which
- * may be an expired value, is stored although it is covered. */
+ * may be an expired value or a range tombstone, is stored although it is covered. */
 static void restore_tombstones(struct transfers *transfers, const struct transfer *transfer,
                                const struct message_key *theirs, struct object *object)
 {
@@ -208,8 +208,9 @@ static void restore_tombstones(struct transfers *transfers, const struct transfe
         struct version version = theirs->versions[i];
         bool ends = version.kind == VERSION_TOMBSTONE ||
                     (version.kind == VERSION_VALUE && version.expiry_ms != 0);
-        if (!ends || (version.flags & (VERSION_CAUSAL | VERSION_IMPLIED)) != 0 ||
-            rank_compare(rank_of(&version), known) <= 0) {
+        bool plain = (version.flags & (VERSION_CAUSAL | VERSION_IMPLIED)) == 0;
+        bool range = version.kind == VERSION_RANGE_TOMBSTONE;
+        if (!(range || (ends && plain)) || rank_compare(rank_of(&version), known) <= 0) {
             continue;
         }
         struct dotset only;
@@ -217,8 +218,10 @@ static void restore_tombstones(struct transfers *transfers, const struct transfe
         (void)dotset_add(&only, version.dot);
         object_prune_residual(object, &only);
         dotset_release(&only);
-        version_make_tombstone(&version);
-        version.payload_absent = false;
+        if (!range) {
+            version_make_tombstone(&version);
+            version.payload_absent = false;
+        }
         (void)object_insert(object, &(struct dotset){0}, &version, &transfers->env->step);
     }
 }
@@ -252,11 +255,6 @@ static void merge_key(struct transfers *transfers, struct transfer *transfer,
                    theirs.residual, theirs.residual_count, &env->step);
     if (takes_watermark(transfer) && !key_is_decision(key)) {
         restore_tombstones(transfers, transfer, &theirs, &object);
-    }
-    /* The sender has collected the range tombstone, and other replicas may still hold it. */
-    if (transfer->progress.reason == SYNC_TRUNCATED && key_is_range_tombstone(key) &&
-        object.versions_count == 0) {
-        gc_watermark_on_collected(transfers->vnodes, key, before, &object);
     }
     env->stats.sync_keys++;
     bool last = transfer->merged_count + 1U >= transfer_sources_needed(transfers, transfer);

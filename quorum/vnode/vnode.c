@@ -171,7 +171,11 @@ void vnode_join_key(const struct vnode *vnode, struct object *object, const stru
     for (uint32_t i = object->versions_count; i > 0; i--) {
         struct dot dot = object->versions[i - 1].dot;
         bool covered = dotset_has(theirs, dot) || dots_have(residual, residual_count, dot);
-        if (covered && !versions_have(versions, versions_count, dot) &&
+        /* The other replica collects a range tombstone once its own keys are swept. Ours may
+         * not be, and only our own collection raises the GC watermark. */
+        bool stays = object->versions[i - 1].kind == VERSION_RANGE_TOMBSTONE &&
+                     !MUTANT(range_tombstone_dropped);
+        if (covered && !stays && !versions_have(versions, versions_count, dot) &&
             !MUTANT(merge_keeps_obsolete)) {
             /* The dot stays residual until the dot sets are joined, so a late repair cannot restore
              * it. */

@@ -12,7 +12,9 @@
 #include "quorum/record/object.h"
 #include "quorum/stats.h"
 #include "ring/place.h"
+#include "ring/slot.h"
 #include "tests/sim/sim.h"
+#include "tests/sim/world/state.h"
 
 /* The state of one key on one node: its tombstone, its last collected tombstone and its value. */
 struct key_state {
@@ -165,6 +167,56 @@ static void check_kept(struct sim *sim, unsigned node, uint64_t key_hash, struct
     }
 }
 
+/* Return a delete of the key `deleted` that `clock` covers and that ranks above `floor`, or NULL.
+ */
+static const struct sim_dot *delete_above(const struct sim *sim, struct bytes deleted,
+                                          const struct dotset *clock, struct rank floor)
+{
+    const struct sim_dot *dot = map_get(&sim->invariants.keys, hash_xxh3(deleted));
+
+    for (; dot != NULL; dot = dot->next_of_key) {
+        bool deletes = key_is_range_tombstone(deleted) ||
+                       (dot->is_tombstone && (dot->flags & VERSION_CAUSAL) == 0);
+        if (deletes && is_below(floor, dot->rank) && dotset_has(clock, dot->dot)) {
+            break;
+        }
+    }
+    return dot;
+}
+
+/* Check rule 3 of model/txn_model.py without waiting for a write that the clocks let rank too low.
+ */
+static void check_watermark(struct sim *sim, unsigned node, uint16_t partition, struct bytes key)
+{
+    const bool *faults = sim->swarm.faults;
+    const struct dotset *own = clock_of(sim, node, partition);
+    struct rank floor;
+    struct arena arena;
+
+    if (own == NULL || faults[FAULT_CORRUPTION] || faults[FAULT_SILENT_LOSS] ||
+        faults[FAULT_CLONE] || !state_rank_floor(sim, node, key, &floor)) {
+        return;
+    }
+    arena_init(&arena, 256);
+    uint16_t slot = (uint16_t)slot_partition_first(partition, sim->swarm.partitions);
+    struct bytes deleted[3] = {key};
+    size_t count = 1;
+    if (!key_is_internal(key) && !key_is_range_tombstone(key)) {
+        deleted[count++] = key_encode_range_tombstone(&arena, key_database(key), slot);
+        deleted[count++] = key_encode_range_tombstone(&arena, KEY_DATABASE_ALL, slot);
+    }
+    for (size_t i = 0; i < count; i++) {
+        const struct sim_dot *dot = delete_above(sim, deleted[i], own, floor);
+        if (dot != NULL) {
+            sim_fail(sim, CHECK_TOMBSTONE,
+                     "n%u has applied the delete (%" PRIx64 ", %" PRIu64
+                     "), but its record and its GC watermark are both lower",
+                     node + 1, dot->dot.actor, dot->dot.counter);
+        }
+    }
+    arena_release(&arena);
+}
+
 /* Return whether tombstone GC caused this change, rather than a message or a write. */
 static bool was_collected(struct sim *sim, unsigned node)
 {
@@ -222,6 +274,7 @@ void tombstones_on_change(struct sim *sim, unsigned node, struct bytes key,
         state->shows = false;
     }
     check_kept(sim, node, key_hash, state, object);
+    check_watermark(sim, node, partition, key);
     bool collected = was_collected(sim, node), still = false, outranked = false;
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];

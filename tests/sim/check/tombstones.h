@@ -6,7 +6,9 @@
  * - Every running replica covers d.
  * - An older plain write of the key was issued before its coordinator covered d. Unless that
  *   coordinator has restarted, its report included the write, so the collecting replica covers it.
- * - The collecting replica never again stores a version older than d. */
+ * - The collecting replica never again stores a version older than d.
+ * - A replica that covers d, or a range tombstone, holds a version at least as high or has a GC
+ *   watermark at least as high. */
 #pragma once
 
 #include "base/bytes.h"

@@ -1,7 +1,11 @@
 #include "tests/sim/world/state.h"
 
+#include "quorum/env/placement.h"
 #include "quorum/membership.h"
 #include "quorum/modules.h"
+#include "quorum/vnode/gc_watermark.h"
+#include "quorum/vnode/handoff_state.h"
+#include "quorum/vnode/status.h"
 #include "tests/sim/sim.h"
 
 static void print_members(FILE *out, const char *word, const uint16_t *members, unsigned count)
@@ -66,6 +70,25 @@ bool state_knows(const struct sim *sim, unsigned i, uint16_t partition, bool *da
     enum sync_reason reason = quorum_sync_reason(quorum, partition);
     *damaged = quorum->vnode.health.partitions[partition].corrupt || reason == SYNC_CORRUPT ||
                reason == SYNC_DATA_LOSS;
+    return true;
+}
+
+bool state_rank_floor(struct sim *sim, unsigned i, struct bytes key, struct rank *out)
+{
+    /* The lookup changes only the order of eviction and the arena of the step. */
+    struct quorum *quorum = (struct quorum *)node_quorum(sim->nodes[i].core);
+    const struct vnodes *vnodes = &quorum->vnode.vnodes;
+    uint16_t partition = partition_of_key(&quorum->env, key);
+    struct object object;
+    uint64_t sequence;
+
+    if (quorum->env.replicas[partition].self < 0 || vnode_is_syncing(vnodes, partition) ||
+        handoff_is_joining(vnodes, partition) ||
+        !store_peek(&quorum->vnode.store, key, &object, &sequence)) {
+        return false;
+    }
+    *out = rank_max(rank_highest(object.versions, object.versions_count),
+                    gc_watermark_of(vnodes, partition));
     return true;
 }
 

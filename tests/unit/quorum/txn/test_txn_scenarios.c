@@ -399,6 +399,32 @@ TEST(a_transfer_stores_a_tombstone_that_is_already_covered)
     txn_cluster_free(cluster);
 }
 
+FILTER(c_misses_writes, e->to == C && e->message->type == MESSAGE_WRITE, FATE_DROP)
+
+TEST(a_transfer_stores_a_range_tombstone_that_is_already_covered)
+{
+    struct txn_cluster *cluster = txn_cluster_new(3, 3, 2, 2);
+    struct quorum *a = cluster->nodes[A].quorum, *c = cluster->nodes[C].quorum;
+    uint16_t partition = partition_of_key(&a->env, txn_cluster_key(cluster, "x"));
+    uint32_t slot, end;
+
+    partition_slots(&a->env, partition, &slot, &end);
+    txn_cluster_filter(cluster, c_misses_writes);
+    ck_assert(set(cluster, A, "x", "old")->ok);
+    struct bytes all = key_encode_range_tombstone(&cluster->arena, 0, (uint16_t)slot);
+    ck_assert(txn_cluster_start(cluster, A, (struct op){.kind = OP_DEL, .key = all})->ok);
+    quorum_on_data_loss(c, txn_cluster_now(cluster), 1);
+    /* C learns of the range tombstone from a replica that has collected it. */
+    vnode_claim(&c->vnode.vnodes.partitions[partition],
+                &a->vnode.vnodes.partitions[partition].clock);
+    txn_cluster_run(cluster, 5000);
+
+    ck_assert(!quorum_has_lost_data(c));
+    ck_assert_int_gt(rank_compare(watermark_of(cluster, A, "x"), RANK_BOTTOM), 0);
+    ck_assert_int_eq(rank_compare(watermark_of(cluster, C, "x"), watermark_of(cluster, A, "x")), 0);
+    txn_cluster_free(cluster);
+}
+
 /* -- Slow nodes. */
 
 FILTER(park_a, e->from == A || e->to == A, FATE_PARK)
@@ -647,6 +673,7 @@ TEST(every_mutant_fails_its_scenario)
 UNIT_MAIN(the_protocol_passes_every_scenario, every_mutant_fails_its_scenario,
           a_key_is_created_above_the_watermark_while_a_flush_is_held,
           a_transfer_stores_a_tombstone_that_is_already_covered,
+          a_transfer_stores_a_range_tombstone_that_is_already_covered,
           a_slow_coordinator_commits_after_its_deadline,
           a_coordinator_that_was_suspected_learns_of_its_abort,
           a_coordinator_without_a_quorum_gives_up_and_frees_its_keys,
