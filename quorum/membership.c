@@ -29,7 +29,7 @@ static void member_changed(struct quorum *quorum, uint16_t member, bool live, bo
         notifier_on_member_live(&quorum->notifier, member);
         subscriber_on_member_live(&quorum->subscriber, member);
     }
-    anti_entropy_on_member(&quorum->anti_entropy, member, live);
+    anti_entropy_on_member(&quorum->anti_entropy, member, live && fresh);
     reroute_on_member(&quorum->coordinator, member, live, fresh);
     reroute_end_stranded(&quorum->coordinator);
     txn_protocol_on_member(&quorum->txn, member, live);

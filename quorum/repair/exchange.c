@@ -180,16 +180,49 @@ static void compare_digests(struct anti_entropy *anti_entropy, uint16_t from,
     }
 }
 
+/* Include a partition in the next report to `member`, if that is one of its replicas. */
+static void report_again(struct anti_entropy *anti_entropy, uint16_t partition, uint16_t member)
+{
+    int replica = replica_index(anti_entropy->env, partition, member);
+
+    if (replica >= 0) {
+        vnode_report_again(&anti_entropy->vnodes->partitions[partition], (unsigned)replica);
+    }
+}
+
+/* Send a report whose dots have become durable. If the member is not live, its queue may drop the
+ * report, so the dot sets are left for a later round. */
+static void on_report_durable(void *context, const struct durable_waiter *waiter)
+{
+    struct anti_entropy *anti_entropy = context;
+    const struct message *message = waiter->message;
+
+    if (member_is_live(anti_entropy->env, waiter->member)) {
+        send_message(anti_entropy->env, waiter->member, waiter->message);
+        return;
+    }
+    for (uint32_t i = 0; i < message->report.clocks_count; i++) {
+        report_again(anti_entropy, message->report.clocks[i].partition, waiter->member);
+    }
+}
+
 /* Send a report once its dots are durable. All dot sets in it have the epoch of the partition in
  * its header. */
 static void flush_report(struct anti_entropy *anti_entropy, uint16_t member,
                          struct message *message)
 {
+    uint64_t sequence = MUTANT(gc_unsynced_report) ? 0 : commit_newest(anti_entropy->commit);
+    const struct durable_waiter waiter = {
+        .on_durable = on_report_durable, .context = anti_entropy, .member = member};
+
     ASSERT(message->report.clocks_count > 0);
     ASSERT(message->report.clocks_count <= CLOCKS_PER_MESSAGE);
     ASSERT(message->report.syncing.size <= 2 * (size_t)message->report.clocks_count);
-    send_when_durable(anti_entropy->commit, member, message,
-                      MUTANT(gc_unsynced_report) ? 0 : commit_newest(anti_entropy->commit));
+    if (commit_may_reveal(anti_entropy->commit, sequence)) {
+        send_message(anti_entropy->env, member, message);
+    } else {
+        commit_wait_with_message(anti_entropy->commit, sequence, waiter, message);
+    }
     message->report.clocks_count = 0;
     message->report.syncing.size = 0;
 }
@@ -411,25 +444,27 @@ uint64_t anti_entropy_deadline_ns(const void *context)
     return anti_entropy->round.step != 0 ? anti_entropy->round.at_ns : anti_entropy->next_round_ns;
 }
 
-void anti_entropy_on_member(struct anti_entropy *anti_entropy, uint16_t member, bool live)
+void anti_entropy_on_member(struct anti_entropy *anti_entropy, uint16_t member, bool reconnected)
 {
     struct env *env = anti_entropy->env;
 
     orphan_set_retry(anti_entropy->orphans);
+    /* The same connection has lost nothing. Messages that were repeated whenever a full queue had
+     * drained could fill it again at once, and forever. */
+    if (!reconnected) {
+        return;
+    }
     /* The member's reports were durable and stay valid, but it may have missed this node's. */
     for (uint32_t p = 0; p < env->options.partitions_count; p++) {
-        int replica = replica_index(env, (uint16_t)p, member);
-        if (replica >= 0 && !MUTANT(digest_incomplete)) {
-            vnode_report_again(&anti_entropy->vnodes->partitions[p], (unsigned)replica);
+        if (!MUTANT(digest_incomplete)) {
+            report_again(anti_entropy, (uint16_t)p, member);
         }
-    }
-    for (uint32_t p = 0; p < env->options.partitions_count && live; p++) {
         if (env->replica_sets[p].leaving_count > 0) {
             /* The member may have restarted and forgotten the confirmation. */
             handoff_confirm_drained(anti_entropy->transfers, (uint16_t)p);
         }
     }
-    if (live && env->serving) {
+    if (env->serving) {
         anti_entropy->next_round_ns = env->now.ns;
     }
 }

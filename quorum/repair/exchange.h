@@ -91,8 +91,9 @@ void anti_entropy_release(struct anti_entropy *anti_entropy);
  * Dot sets of another epoch are ignored. */
 void anti_entropy_on_report(struct anti_entropy *anti_entropy, uint16_t from,
                             const struct message *message);
-/* Handle a change in a member's liveness. The member is sent all dot sets again. */
-void anti_entropy_on_member(struct anti_entropy *anti_entropy, uint16_t member, bool live);
+/* Handle a change in a member's liveness. If it has become live on a new connection, it is sent all
+ * dot sets again. */
+void anti_entropy_on_member(struct anti_entropy *anti_entropy, uint16_t member, bool reconnected);
 /* Return when anti_entropy_on_timer must run next. `context` is the struct anti_entropy. */
 uint64_t anti_entropy_deadline_ns(const void *context);
 /* Run a round, or its next step. A round over many partitions with new writes is split, because it
