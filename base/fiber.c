@@ -28,6 +28,7 @@ struct fiber {
     uint8_t *mapping; /* The guard region, then the stack. */
     void (*main)(void *context);
     void *context;
+    uint8_t *suspended_at; /* The lowest frame of the suspended fiber. */
     bool running;
 };
 
@@ -95,6 +96,7 @@ struct fiber *fiber_new(size_t stack_size, void (*main)(void *context), void *co
     fiber->inside.stack = fiber->mapping + GUARD_SIZE;
     fiber->inside.stack_size = stack_size;
     fiber->inside.tsan_fiber = __tsan_create_fiber != NULL ? __tsan_create_fiber(0) : NULL;
+    fiber->suspended_at = fiber->mapping + GUARD_SIZE + stack_size;
     fiber->main = main;
     fiber->context = context;
     capture(&fiber->inside.registers);
@@ -106,7 +108,10 @@ void fiber_free(struct fiber *fiber)
 {
     ASSERT(!fiber->running);
     if (__asan_unpoison_memory_region != NULL) {
-        __asan_unpoison_memory_region(fiber->inside.stack, fiber->inside.stack_size);
+        /* Only the frames that have not returned are poisoned. The switch adds a few small ones. */
+        const uint8_t *from = fiber->suspended_at - GUARD_SIZE;
+        const uint8_t *end = fiber->mapping + GUARD_SIZE + fiber->inside.stack_size;
+        __asan_unpoison_memory_region(from, (size_t)(end - from));
     }
     if (__tsan_destroy_fiber != NULL) {
         __tsan_destroy_fiber(fiber->inside.tsan_fiber);
@@ -126,5 +131,6 @@ void fiber_suspend(struct fiber *fiber)
 {
     ASSERT(fiber->running);
     fiber->running = false;
+    fiber->suspended_at = __builtin_frame_address(0);
     switch_sides(&fiber->inside, &fiber->outside);
 }

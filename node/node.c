@@ -17,6 +17,12 @@ void node_set_clock(struct node *node, uint64_t (*clock_ns)(void))
     node->clock_ns = clock_ns;
 }
 
+void node_set_script_timer(struct node *node, void (*watch)(struct vm *vm))
+{
+    ASSERT(node->clients == NULL);
+    node->watch_script = watch;
+}
+
 void node_set_tls_loader(struct node *node, struct tls_loader loader)
 {
     ASSERT(node->clients == NULL);
@@ -185,6 +191,7 @@ static void on_stats(struct node *node, const struct shell_stats *stats)
     node->env.shell = *stats;
     /* The record cache gets what the block cache leaves of the budget, and at least half. */
     quorum_set_cache_bytes(node->env.quorum, budget - MIN(stats->storage.cache_bytes, budget / 2));
+    clients_on_stats(node->clients, node->env.now);
     capacity_on_stats(&node->capacity);
     disk_space_on_stats(&node->disk_space);
 }

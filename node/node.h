@@ -20,12 +20,15 @@
 
 struct node;
 struct quorum;
+struct vm;
 
 /* Create a node with a copy of `options`. The node ignores all events before EVENT_START. */
 struct node *node_new(const struct options *options);
 /* Give the node a monotonic clock in nanoseconds, before its first event. The clock times commands
  * and makes long pipelines yield; the protocol never reads it. The default is the events' time. */
 void node_set_clock(struct node *node, uint64_t (*clock_ns)(void));
+/* Give the node the means to interrupt a script (node/script/vm.h), before its first event. */
+void node_set_script_timer(struct node *node, void (*watch)(struct vm *vm));
 /* Give the node the means to load certificates for CONFIG SET, before its first event. */
 void node_set_tls_loader(struct node *node, struct tls_loader loader);
 /* Free a node in any state. No effects are emitted. */

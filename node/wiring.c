@@ -667,6 +667,7 @@ void wiring_create_clients(struct node *node, uint64_t seed)
         .log = client_log,
         .stop = client_stop,
         .clock_ns = node->clock_ns,
+        .watch_script = node->watch_script,
         .tls_loader = node->tls_loader,
     };
 

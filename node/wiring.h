@@ -63,7 +63,8 @@ struct node {
 
     /* The client side; NULL before EVENT_START. */
     struct clients *clients;
-    uint64_t (*clock_ns)(void); /* See node_set_clock. */
+    uint64_t (*clock_ns)(void);          /* See node_set_clock. */
+    void (*watch_script)(struct vm *vm); /* See node_set_script_timer. */
     struct tls_loader tls_loader;
 
     /* node/ */

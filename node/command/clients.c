@@ -92,7 +92,8 @@ struct clients *clients_new(struct options *options, const struct clients_io *io
     large_value_init(clients);
     large_argument_init(clients);
     clients->programs.scripts = scripts_new(
-        &(struct scripts_io){.clock_ns = io->clock_ns, .log = log_for_script, .context = clients},
+        &(struct scripts_io){
+            .vm = {io->clock_ns, io->watch_script}, .log = log_for_script, .context = clients},
         hash_seeded(BYTES_LITERAL("math.random"), seed));
     clients->programs.runners = runners_new();
     command_stats_init(clients);
@@ -475,6 +476,11 @@ void clients_on_timer(struct clients *clients, struct now now)
     login_on_timer(clients);
     blocked_on_timer(clients);
     leave(clients);
+}
+
+void clients_on_stats(struct clients *clients, struct now now)
+{
+    scripts_tick(clients->programs.scripts, now.ns);
 }
 
 unsigned clients_page(struct clients *clients, struct now now, struct bytes path, struct buf *out)

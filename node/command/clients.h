@@ -122,6 +122,8 @@ void clients_on_expired(struct clients *clients, struct now now, struct bytes ke
 uint64_t clients_deadline_ns(const struct clients *clients);
 /* Do all work that is due. */
 void clients_on_timer(struct clients *clients, struct now now);
+/* Do the housekeeping that needs no timer of its own. Call for each EVENT_STATS. */
+void clients_on_stats(struct clients *clients, struct now now);
 /* Append the HTTP page at `path` to `out`, and return its status: 200, 404 or 503. Not during an
  * event. */
 unsigned clients_page(struct clients *clients, struct now now, struct bytes path, struct buf *out);

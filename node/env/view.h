@@ -13,6 +13,8 @@
 #include "ring/change.h"
 #include "ring/place.h"
 
+struct vm;
+
 struct event_log;
 struct refbuf;
 struct snapshot_request;
@@ -222,7 +224,8 @@ struct clients_io {
     void (*log)(void *context, enum log_level level, const char *text);
     /* Begin a graceful shutdown. */
     void (*stop)(void *context);
-    uint64_t (*clock_ns)(void);     /* See node_set_clock. May be NULL. */
-    const struct event_log *events; /* The node's recent changes of state. */
+    uint64_t (*clock_ns)(void);          /* See node_set_clock. May be NULL. */
+    void (*watch_script)(struct vm *vm); /* See node_set_script_timer. May be NULL. */
+    const struct event_log *events;      /* The node's recent changes of state. */
     struct tls_loader tls_loader;
 };

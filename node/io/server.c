@@ -11,12 +11,14 @@
 #include "node/io/memory_budget.h"
 #include "node/io/peer.h"
 #include "node/io/process.h"
+#include "node/io/script_timer.h"
 #include "node/io/socket.h"
 #include "node/io/tls_reload.h"
 #include "node/io/udp.h"
 #include "node/node.h"
 #include "node/systemd/notify.h"
 
+#include <errno.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
@@ -272,7 +274,12 @@ static void join_if_needed(struct server *server)
 /* Create the core. Client connections use its copy of the options, which CONFIG SET changes. */
 static void create_node(struct server *server)
 {
+    if (!script_timer_init()) {
+        log_fatal(&server->log, "cannot create the timer that interrupts scripts: %s",
+                  strerror(errno));
+    }
     server->node = node_new(server->options);
+    node_set_script_timer(server->node, script_timer_watch);
     node_set_clock(server->node, uv_hrtime);
     node_set_tls_loader(server->node, (struct tls_loader){tls_reload_with, &server->tls});
     server->clients.options = server->http.host.options = node_options(server->node);

@@ -56,8 +56,8 @@ struct catalog catalog_read(lua_State *lua)
             data_abort(run->context, BYTES_LITERAL("ERR the stored list of functions is damaged"));
             vm_fail(lua);
         }
+        vm_charge(lua, 16 + 8 * catalog.libraries[catalog.count - 1].functions_count);
     }
-    vm_charge(lua, record.size / 4);
     return catalog;
 }
 
@@ -96,6 +96,7 @@ void catalog_save(lua_State *lua, const struct catalog *catalog)
         const struct library *library = &catalog->libraries[i];
         write_library(out, library);
         vm_check_size(lua, out->size);
+        vm_charge(lua, 8 * library->functions_count);
         if (library->code.size > 0) {
             script_record_put(lua, RECORD_LIBRARY, library->sha, &library->code);
         }

@@ -1,5 +1,6 @@
 #include "node/script/convert.h"
 
+#include "node/script/intern.h"
 #include "node/script/vm.h"
 
 #include <lauxlib.h>
@@ -28,6 +29,11 @@ bool convert_push_field(lua_State *lua, int table, const char *field, int type)
 
 /* ---- From RESP to Lua ---- */
 
+struct input {
+    struct reader reader;
+    struct intern strings;
+};
+
 /* Read `size` bytes and the line end that follows them. */
 static struct bytes read_text(struct reader *in, size_t size)
 {
@@ -38,9 +44,31 @@ static struct bytes read_text(struct reader *in, size_t size)
     return text;
 }
 
-static void push_value(lua_State *lua, struct reader *in);
+/* Read the rest of a line, and set `*number` to its value if it is an integer. */
+static struct bytes read_line(struct reader *in, int64_t *number)
+{
+    const uint8_t *end = memchr(in->at, '\r', reader_left(in));
 
-static void push_aggregate(lua_State *lua, struct reader *in, uint8_t type, int64_t count)
+    ASSERT(end != NULL);
+    struct bytes line = read_text(in, (size_t)(end - in->at));
+    (void)bytes_to_i64(line, number);
+    return line;
+}
+
+static void scan_reply(struct intern *strings, void *reply)
+{
+    for (struct reader in = reader_of(*(struct bytes *)reply); reader_left(&in) > 0;) {
+        uint8_t type = reader_u8(&in);
+        int64_t size = 0;
+        read_line(&in, &size);
+        bool has_text = (type == '$' || type == '=') && size >= 0;
+        intern_note(strings, has_text ? read_text(&in, (size_t)size) : (struct bytes){0});
+    }
+}
+
+static void push_value(lua_State *lua, struct input *in);
+
+static void push_aggregate(lua_State *lua, struct input *in, uint8_t type, int64_t count)
 {
     lua_newtable(lua);
     for (int64_t i = 1; i <= count; i++) {
@@ -73,15 +101,12 @@ static void push_verbatim(lua_State *lua, struct bytes text)
     lua_setfield(lua, -2, "verbatim_string");
 }
 
-static void push_value(lua_State *lua, struct reader *in)
+static void push_value(lua_State *lua, struct input *in)
 {
-    uint8_t type = reader_u8(in);
-    const uint8_t *end = memchr(in->at, '\r', reader_left(in));
+    uint8_t type = reader_u8(&in->reader);
     int64_t number = 0;
+    struct bytes line = read_line(&in->reader, &number);
 
-    ASSERT(end != NULL);
-    struct bytes line = read_text(in, (size_t)(end - in->at));
-    (void)bytes_to_i64(line, &number);
     luaL_checkstack(lua, 4, "reply is nested too deeply");
     vm_charge(lua, 8);
     if (type == '+' || type == '-' || type == '(') {
@@ -99,9 +124,9 @@ static void push_value(lua_State *lua, struct reader *in)
     } else if (number < 0) {
         lua_pushboolean(lua, false);
     } else if (type == '$') {
-        vm_push_bytes(lua, read_text(in, (size_t)number));
+        intern_push(&in->strings, read_text(&in->reader, (size_t)number));
     } else if (type == '=') {
-        push_verbatim(lua, read_text(in, (size_t)number));
+        push_verbatim(lua, read_text(&in->reader, (size_t)number));
     } else {
         ASSERT(type == '*' || type == '%' || type == '~');
         push_aggregate(lua, in, type, number);
@@ -110,11 +135,13 @@ static void push_value(lua_State *lua, struct reader *in)
 
 void convert_to_lua(lua_State *lua, struct bytes reply)
 {
-    struct reader in = reader_of(reply);
+    struct input in = {.reader = reader_of(reply)};
 
     ASSERT(reply.size > 0);
+    intern_prepare(&in.strings, lua, reply.size, scan_reply, &reply);
     push_value(lua, &in);
-    ASSERT(reader_done(&in));
+    ASSERT(reader_done(&in.reader));
+    lua_remove(lua, -2);
 }
 
 /* ---- From Lua to RESP ---- */
@@ -144,6 +171,7 @@ static void write_line(const struct writer *writer, const char *prefix, struct b
     buf_put_bytes(out, bytes_of(prefix));
     uint8_t *to = buf_reserve(out, text.size);
     for (size_t i = 0; i < text.size; i++) {
+        vm_charge(writer->lua, 1);
         to[i] = text.data[i] == '\r' || text.data[i] == '\n' ? ' ' : text.data[i];
     }
     buf_put(out, "\r\n", 2);

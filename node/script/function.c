@@ -58,6 +58,7 @@ static int function_load(lua_State *lua)
     struct script_run *run = script_run_of(lua);
 
     for (uint32_t i = 2; i < run->argc - 1; i++) {
+        vm_charge(lua, 4);
         if (!bytes_match_option(run->argv[i], "REPLACE")) {
             reply_error_with_argument(&run->reply, "ERR Unknown option given: ", run->argv[i], "");
             return 0;
@@ -291,6 +292,7 @@ static int function_list(lua_State *lua)
     reply_array(&run->reply, count);
     for (uint32_t i = 0; i < count; i++) {
         describe_library(lua, &catalog.libraries[i], with_code);
+        vm_check_size(lua, run->reply.buf->size);
     }
     return 0;
 }

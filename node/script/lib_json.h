@@ -1,7 +1,7 @@
-/* node/script/lib_json.h - the cjson library, with bounds on the work of one call.
+/* node/script/lib_json.h - the cjson library: JSON (RFC 8259) as Redis 7.0 reads and writes it.
  *
- * Lua CJSON allocates outside the Lua heap and ends the process if that fails, and it cannot be
- * suspended. Each document is therefore measured first, and refused if it is too large. */
+ * The results, settings and error messages are those of Lua CJSON 2.1.0. That library itself holds
+ * memory outside the Lua heap, so a call of it could not be abandoned. */
 #pragma once
 
 struct lua_State;

@@ -1,9 +1,11 @@
 #include "node/script/lib_msgpack.h"
 
+#include "node/script/intern.h"
 #include "node/script/vm.h"
 
 #include <float.h>
 #include <lauxlib.h>
+#include <limits.h>
 #include <lua.h>
 #include <math.h>
 #include <msgpack.h>
@@ -78,6 +80,7 @@ static void encode(lua_State *lua, msgpack_packer *packer, int index, unsigned d
 {
     int type = lua_type(lua, index);
 
+    vm_charge(lua, 1);
     if (type == LUA_TSTRING) {
         struct bytes text = vm_check_bytes(lua, index);
         msgpack_pack_str_with_body(packer, text.data, text.size);
@@ -110,17 +113,25 @@ static int cmsgpack_pack(lua_State *lua)
 
 /* ---- Decoding ---- */
 
-static struct bytes take(lua_State *lua, struct reader *in, uint64_t size)
-{
-    if (size > reader_left(in)) {
-        luaL_error(lua, "Missing bytes in input.");
-    }
-    return reader_bytes(in, (size_t)size);
-}
+/* The start of an encoded value. Binary strings count as strings, and extension types are invalid.
+ */
+struct header {
+    enum { KIND_SCALAR, KIND_STRING, KIND_ARRAY, KIND_MAP, KIND_INVALID } kind;
+    uint8_t tag;
+    uint64_t
+        size; /* The elements of an array, the pairs of a map, or else the bytes that follow. */
+};
 
-static uint64_t take_unsigned(lua_State *lua, struct reader *in, unsigned size)
+struct decoder {
+    lua_State *lua;
+    struct reader in;
+    uint64_t limit; /* The number of values to decode. */
+    struct intern strings;
+};
+
+static uint64_t read_unsigned(struct reader *in, unsigned size)
 {
-    struct bytes digits = take(lua, in, size);
+    struct bytes digits = reader_bytes(in, size);
     uint64_t value = 0;
 
     for (size_t i = 0; i < digits.size; i++) {
@@ -129,18 +140,45 @@ static uint64_t take_unsigned(lua_State *lua, struct reader *in, unsigned size)
     return value;
 }
 
-static lua_Number take_number(lua_State *lua, struct reader *in, uint8_t tag)
+static struct header read_header(struct reader *in)
 {
-    unsigned size = 1U << (tag & 3), unused = 64 - 8 * size;
+    uint8_t tag = reader_u8(in);
+
+    if (tag <= 0x7f || tag >= 0xe0 || tag == 0xc0 || tag == 0xc2 || tag == 0xc3) {
+        return (struct header){KIND_SCALAR, tag, 0};
+    } else if (tag <= 0x9f) {
+        return (struct header){tag <= 0x8f ? KIND_MAP : KIND_ARRAY, tag, tag & 0x0f};
+    } else if (tag <= 0xbf) {
+        return (struct header){KIND_STRING, tag, tag & 0x1f};
+    } else if (tag >= 0xc4 && tag <= 0xc6) {
+        return (struct header){KIND_STRING, tag, read_unsigned(in, 1U << (tag - 0xc4))};
+    } else if (tag >= 0xca && tag <= 0xd3) {
+        return (struct header){KIND_SCALAR, tag, 1U << (tag & 3)};
+    } else if (tag >= 0xd9 && tag <= 0xdb) {
+        return (struct header){KIND_STRING, tag, read_unsigned(in, 1U << (tag - 0xd9))};
+    } else if (tag >= 0xdc) {
+        return (struct header){tag >= 0xde ? KIND_MAP : KIND_ARRAY, tag,
+                               read_unsigned(in, 2U << (tag & 1))};
+    }
+    return (struct header){KIND_INVALID, tag, 0};
+}
+
+static lua_Number number_of(uint8_t tag, struct bytes body)
+{
+    struct reader in = reader_of(body);
+    size_t unused = 64 - 8 * body.size;
     union {
         uint64_t bits;
         double real;
-    } wide = {take_unsigned(lua, in, size)};
+    } wide = {read_unsigned(&in, (unsigned)body.size)};
     union {
         uint32_t bits;
         float real;
     } narrow = {(uint32_t)wide.bits};
 
+    if (body.size == 0) {
+        return (int8_t)tag;
+    }
     if (tag <= 0xcb) {
         return tag == 0xca ? narrow.real : wide.real;
     }
@@ -148,73 +186,92 @@ static lua_Number take_number(lua_State *lua, struct reader *in, uint8_t tag)
                        : (lua_Number)((int64_t)(wide.bits << unused) >> unused);
 }
 
-static void decode(lua_State *lua, struct reader *in, unsigned depth);
-
-static void decode_table(lua_State *lua, struct reader *in, bool is_map, uint64_t count,
-                         unsigned depth)
+static void scan_strings(struct intern *strings, void *input)
 {
+    const struct decoder *decoder = input;
+    struct reader in = decoder->in;
+
+    for (uint64_t left = decoder->limit; left > 0 && !in.failed; left--) {
+        struct header header = read_header(&in);
+        bool is_table = header.kind == KIND_ARRAY || header.kind == KIND_MAP;
+        left += is_table ? header.size << (header.kind == KIND_MAP) : 0;
+        intern_note(strings, reader_bytes(&in, is_table ? 0 : header.size));
+    }
+}
+
+static void decode(struct decoder *decoder, unsigned depth);
+
+static void decode_table(struct decoder *decoder, struct header header, unsigned depth)
+{
+    lua_State *lua = decoder->lua;
+
     if (depth == UNPACK_NESTING_MAX) {
         luaL_error(lua, "Input is nested too deeply.");
     }
     lua_newtable(lua);
-    for (uint64_t i = 1; i <= count; i++) {
-        if (is_map) {
-            decode(lua, in, depth + 1);
+    for (uint64_t i = 1; i <= header.size; i++) {
+        if (header.kind == KIND_MAP) {
+            decode(decoder, depth + 1);
         } else {
             lua_pushnumber(lua, (lua_Number)i);
         }
-        decode(lua, in, depth + 1);
+        decode(decoder, depth + 1);
         lua_rawset(lua, -3);
     }
 }
 
-/* Push the next value. Binary strings become strings, and extension types are refused. */
-static void decode(lua_State *lua, struct reader *in, unsigned depth)
+/* Push the next value. */
+static void decode(struct decoder *decoder, unsigned depth)
 {
-    uint8_t tag = (uint8_t)take_unsigned(lua, in, 1);
+    lua_State *lua = decoder->lua;
+    struct header header = read_header(&decoder->in);
+    bool is_table = header.kind == KIND_ARRAY || header.kind == KIND_MAP;
+    struct bytes body = reader_bytes(&decoder->in, is_table ? 0 : header.size);
 
     vm_charge(lua, 4);
     luaL_checkstack(lua, 3, "too many return values at once; use unpack_one or unpack_limit");
-    if (tag <= 0x7f || tag >= 0xe0) {
-        lua_pushinteger(lua, (int8_t)tag);
-    } else if (tag <= 0x9f) {
-        decode_table(lua, in, tag <= 0x8f, tag & 0x0f, depth);
-    } else if (tag <= 0xbf) {
-        vm_push_bytes(lua, take(lua, in, tag & 0x1f));
-    } else if (tag == 0xc0) {
-        lua_pushnil(lua);
-    } else if (tag == 0xc2 || tag == 0xc3) {
-        lua_pushboolean(lua, tag == 0xc3);
-    } else if (tag >= 0xc4 && tag <= 0xc6) {
-        vm_push_bytes(lua, take(lua, in, take_unsigned(lua, in, 1U << (tag - 0xc4))));
-    } else if (tag >= 0xca && tag <= 0xd3) {
-        lua_pushnumber(lua, take_number(lua, in, tag));
-    } else if (tag >= 0xd9 && tag <= 0xdb) {
-        vm_push_bytes(lua, take(lua, in, take_unsigned(lua, in, 1U << (tag - 0xd9))));
-    } else if (tag >= 0xdc) {
-        decode_table(lua, in, tag >= 0xde, take_unsigned(lua, in, 2U << (tag & 1)), depth);
-    } else {
+    if (decoder->in.failed) {
+        luaL_error(lua, "Missing bytes in input.");
+    } else if (header.kind == KIND_INVALID) {
         luaL_error(lua, "Bad data format in input.");
+    } else if (is_table) {
+        decode_table(decoder, header, depth);
+    } else if (header.kind == KIND_STRING) {
+        intern_push(&decoder->strings, body);
+    } else if (header.tag == 0xc0) {
+        lua_pushnil(lua);
+    } else if (header.tag == 0xc2 || header.tag == 0xc3) {
+        lua_pushboolean(lua, header.tag == 0xc3);
+    } else {
+        lua_pushnumber(lua, number_of(header.tag, body));
     }
+}
+
+/* Push at most `limit` values of `*input`, and remove their bytes. Return their number. */
+static int decode_values(lua_State *lua, struct bytes *input, int limit)
+{
+    struct decoder decoder = {.lua = lua, .in = reader_of(*input), .limit = (uint64_t)limit};
+    int count = 0;
+
+    intern_prepare(&decoder.strings, lua, input->size, scan_strings, &decoder);
+    for (; count < limit && reader_left(&decoder.in) > 0; count++) {
+        decode(&decoder, 0);
+    }
+    *input = (struct bytes){decoder.in.at, reader_left(&decoder.in)};
+    return count;
 }
 
 static int cmsgpack_unpack(lua_State *lua)
 {
-    struct reader in = reader_of(vm_check_bytes(lua, 1));
-    int count = 0;
+    struct bytes input = vm_check_bytes(lua, 1);
 
-    for (; reader_left(&in) > 0; count++) {
-        decode(lua, &in, 0);
-    }
-    return count;
+    return decode_values(lua, &input, INT_MAX);
 }
 
 /* Return the offset of the next value, or -1 at the end, and then at most `limit` values. */
 static int unpack_from(lua_State *lua, int limit, int offset)
 {
     struct bytes input = vm_check_bytes(lua, 1);
-    struct reader in = reader_of(input);
-    int count = 0;
 
     if (offset < 0 || limit < 0) {
         return luaL_error(lua, "Invalid request to unpack with offset of %d and limit of %d.",
@@ -227,11 +284,9 @@ static int unpack_from(lua_State *lua, int limit, int offset)
     if (limit == 0 && offset == 0) {
         return cmsgpack_unpack(lua);
     }
-    take(lua, &in, (uint64_t)offset);
-    for (; count < limit && reader_left(&in) > 0; count++) {
-        decode(lua, &in, 0);
-    }
-    lua_pushinteger(lua, reader_left(&in) == 0 ? -1 : in.at - input.data);
+    struct bytes rest = {input.data + offset, input.size - (size_t)offset};
+    int count = decode_values(lua, &rest, limit);
+    lua_pushinteger(lua, rest.size == 0 ? -1 : rest.data - input.data);
     lua_insert(lua, -count - 1);
     return count + 1;
 }

@@ -6,7 +6,7 @@
 #include <lauxlib.h>
 #include <lua.h>
 
-enum { CAPTURES_MAX = 32, DEPTH_MAX = 2000 };
+enum { CAPTURES_MAX = 32, DEPTH_MAX = 2000, SEARCH_STEP_SIZE = 64 * 1024 };
 
 enum capture_kind { CAPTURE_OPEN, CAPTURE_TEXT, CAPTURE_POSITION };
 
@@ -43,11 +43,12 @@ static bool escape_matches(uint8_t letter, uint8_t c)
 }
 
 /* Return whether `c` is in the set from the '[' at `at` to the ']' at `last`. */
-static bool set_matches(const uint8_t *at, const uint8_t *last, uint8_t c)
+static bool set_matches(lua_State *lua, const uint8_t *at, const uint8_t *last, uint8_t c)
 {
     bool negated = at[1] == '^', member = false;
 
     for (at += negated ? 2 : 1; at < last && !member;) {
+        vm_charge(lua, 1);
         if (at[0] == '%') {
             member = escape_matches(at[1], c);
             at += 2;
@@ -74,6 +75,7 @@ static struct bytes class_at(struct matcher *matcher, const uint8_t *pattern)
         size += pattern[1] == '^';
         /* The first member of a set may be ']'. */
         for (size_t first = size; size == first || pattern[size] != ']';) {
+            vm_charge(matcher->lua, 1);
             if (pattern[size] == '\0') {
                 luaL_error(matcher->lua, "malformed pattern (missing ']')");
             }
@@ -81,7 +83,6 @@ static struct bytes class_at(struct matcher *matcher, const uint8_t *pattern)
         }
         size++;
     }
-    vm_charge(matcher->lua, size);
     return (struct bytes){pattern, size};
 }
 
@@ -91,14 +92,14 @@ static bool class_matches(struct matcher *matcher, struct bytes class, size_t at
         return false;
     }
     uint8_t c = matcher->subject.data[at];
-    vm_charge(matcher->lua, class.size);
+    vm_charge(matcher->lua, 1);
     switch (class.data[0]) {
     case '.':
         return true;
     case '%':
         return escape_matches(class.data[1], c);
     case '[':
-        return set_matches(class.data, class.data + class.size - 1, c);
+        return set_matches(matcher->lua, class.data, class.data + class.size - 1, c);
     default:
         return class.data[0] == c;
     }
@@ -119,13 +120,13 @@ static bool match_balanced(struct matcher *matcher, const uint8_t **pattern, siz
         return false;
     }
     for (; end < subject.size && open_count > 0; end++) {
+        vm_charge(matcher->lua, 1);
         if (subject.data[end] == pair[1]) {
             open_count--;
         } else if (subject.data[end] == pair[0]) {
             open_count++;
         }
     }
-    vm_charge(matcher->lua, end - *at);
     *pattern += 4;
     *at = end;
     return open_count == 0;
@@ -141,8 +142,8 @@ static bool match_frontier(struct matcher *matcher, const uint8_t **pattern, siz
     struct bytes set = class_at(matcher, *pattern + 2);
     const uint8_t *last = set.data + set.size - 1;
     *pattern = last + 1;
-    return !set_matches(set.data, last, at > 0 ? subject.data[at - 1] : 0) &&
-           set_matches(set.data, last, at < subject.size ? subject.data[at] : 0);
+    return !set_matches(matcher->lua, set.data, last, at > 0 ? subject.data[at - 1] : 0) &&
+           set_matches(matcher->lua, set.data, last, at < subject.size ? subject.data[at] : 0);
 }
 
 static bool match_back_reference(struct matcher *matcher, const uint8_t **pattern, size_t *at)
@@ -331,6 +332,26 @@ static size_t start_offset(lua_State *lua, size_t size)
     return position < 1 ? 0 : MIN((size_t)position - 1, size);
 }
 
+/* Find `text` at `from` or later. Each step covers a bounded number of starting positions. */
+static bool search_plain(struct matcher *matcher, struct bytes text, size_t from)
+{
+    struct bytes subject = matcher->subject;
+    size_t step = MAX(text.size, SEARCH_STEP_SIZE);
+
+    for (; from <= subject.size; from += step) {
+        const uint8_t *start = subject.data + from;
+        size_t size = MIN(subject.size - from, step + text.size);
+        const uint8_t *at = memmem(start, size, text.data, text.size);
+        vm_charge(matcher->lua, (at != NULL ? (size_t)(at - start) + text.size : size) / 16);
+        if (at != NULL) {
+            matcher->start = (size_t)(at - subject.data);
+            matcher->end = matcher->start + text.size;
+            return true;
+        }
+    }
+    return false;
+}
+
 static int string_find(lua_State *lua)
 {
     struct matcher matcher = {.lua = lua, .subject = vm_check_bytes(lua, 1)};
@@ -339,12 +360,7 @@ static int string_find(lua_State *lua)
     bool anchored = pattern.data[0] == '^', found;
 
     if (lua_toboolean(lua, 4) || strpbrk((const char *)pattern.data, "^$*+?.([%-") == NULL) {
-        const uint8_t *at =
-            memmem(subject.data + from, subject.size - from, pattern.data, pattern.size);
-        found = at != NULL;
-        matcher.start = found ? (size_t)(at - subject.data) : subject.size;
-        matcher.end = matcher.start + pattern.size;
-        vm_charge(lua, (matcher.end - from) / 16);
+        found = search_plain(&matcher, pattern, from);
     } else {
         found = search(&matcher, pattern.data + anchored, from, anchored);
     }

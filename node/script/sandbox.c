@@ -1,6 +1,7 @@
 #include "node/script/sandbox.h"
 
 #include "node/script/convert.h"
+#include "node/script/intern.h"
 #include "node/script/lib_json.h"
 #include "node/script/lib_msgpack.h"
 #include "node/script/lib_redis.h"
@@ -161,14 +162,36 @@ static int on_error(lua_State *lua)
     return 1;
 }
 
-static void push_strings(lua_State *lua, const struct bytes *strings, uint32_t count)
+static void scan_arguments(struct intern *strings, void *input)
+{
+    const struct script_run *run = input;
+
+    for (uint32_t i = 3; i < run->argc; i++) {
+        intern_note(strings, run->argv[i]);
+    }
+}
+
+static void push_strings(const struct intern *strings, lua_State *lua, const struct bytes *items,
+                         uint32_t count)
 {
     lua_createtable(lua, (int)count, 0);
     for (uint32_t i = 0; i < count; i++) {
         vm_charge(lua, 4);
-        vm_push_bytes(lua, strings[i]);
+        intern_push(strings, items[i]);
         lua_rawseti(lua, -2, (int)i + 1);
     }
+}
+
+/* Push the table of the command's keys, and that of its other arguments. */
+static void push_arguments(lua_State *lua, uint32_t keys_count)
+{
+    struct script_run *run = script_run_of(lua);
+    struct intern strings;
+
+    intern_prepare(&strings, lua, SIZE_MAX, scan_arguments, run);
+    push_strings(&strings, lua, run->argv + 3, keys_count);
+    push_strings(&strings, lua, run->argv + 3 + keys_count, run->argc - 3 - keys_count);
+    lua_remove(lua, -3);
 }
 
 /* Pop two values into the globals KEYS and ARGV. */
@@ -190,8 +213,7 @@ void sandbox_call(lua_State *lua, const char *name, uint32_t keys_count)
     lua_pushlightuserdata(lua, position);
     lua_pushcclosure(lua, on_error, 1);
     lua_insert(lua, handler);
-    push_strings(lua, run->argv + 3, keys_count);
-    push_strings(lua, run->argv + 3 + keys_count, run->argc - 3 - keys_count);
+    push_arguments(lua, keys_count);
     if (!run->is_function) {
         set_arguments(lua);
     }

@@ -1,7 +1,6 @@
 #include "node/script/scripts.h"
 
 #include "base/hash.h"
-#include "node/script/vm.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -9,6 +8,9 @@
 enum {
     ACTIVE_MAX = 32, /* Commands that have an interpreter. Further commands wait. */
     IDLE_MAX = 4,
+    /* What all scripts of a node may write with redis.log in one second. */
+    LOG_LINES_MAX = 100,
+    LOG_BYTES_MAX = 16 * 1024,
 };
 
 struct execution {
@@ -28,6 +30,9 @@ struct scripts {
     /* The execution time since a script was last suspended. Many short scripts in one batch or one
      * MULTI must not block the node either. */
     uint64_t unyielded_ns;
+    struct log_usage {
+        uint64_t second, lines_count, size, suppressed_count;
+    } logged;
 };
 
 struct scripts *scripts_new(const struct scripts_io *io, uint64_t seed)
@@ -48,6 +53,24 @@ void scripts_free(struct scripts *scripts)
         vm_free(scripts->idle[i]);
     }
     mem_free(scripts);
+}
+
+void scripts_tick(struct scripts *scripts, uint64_t now_ns)
+{
+    uint64_t second = now_ns / 1000000000;
+    char text[128];
+
+    if (second == scripts->logged.second) {
+        return;
+    }
+    if (scripts->logged.suppressed_count > 0) {
+        snprintf(text, sizeof(text),
+                 "suppressed %" PRIu64
+                 " lines of redis.log; scripts may log %d lines and %d bytes per second",
+                 scripts->logged.suppressed_count, LOG_LINES_MAX, LOG_BYTES_MAX);
+        scripts->io.log(scripts->io.context, SCRIPT_WARNING, text);
+    }
+    scripts->logged = (struct log_usage){.second = second};
 }
 
 struct scripts_stats scripts_stats(const struct scripts *scripts)
@@ -126,8 +149,8 @@ static bool run_start(struct execution *run, const struct data_call *call,
     run->shared.argv = call->argv;
     run->shared.argc = call->argc;
     run->scripts = scripts;
-    run->vm = scripts->idle_count > 0 ? scripts->idle[--scripts->idle_count]
-                                      : vm_new(scripts->io.clock_ns);
+    run->vm =
+        scripts->idle_count > 0 ? scripts->idle[--scripts->idle_count] : vm_new(scripts->io.vm);
     scripts->active[scripts->active_count++] = run;
     vm_start(run->vm, &(struct vm_task){.main = task,
                                         .context = run,
@@ -197,8 +220,13 @@ void scripts_run(struct data_call *call, int (*task)(struct lua_State *lua))
         context->host.scripts->unyielded_ns = 0;
         data_suspend(context);
     }
-    if (status != VM_FINISHED) {
-        data_abort(context, bytes_of(abort_reason(run, status)));
+    const char *error = status != VM_FINISHED ? abort_reason(run, status) : NULL;
+    run->killable = false;
+    while (!vm_is_reusable(run->vm) && !vm_free_some(run->vm)) {
+        data_suspend(context);
+    }
+    if (error != NULL) {
+        data_abort(context, bytes_of(error));
     }
     if (call->reply->buf->size + run->output.size >
         context->host.options->client_output_max_bytes) {
@@ -264,12 +292,32 @@ void script_set_killable(struct lua_State *lua)
     run->killable = true;
 }
 
+/* Lines that log-level discards do not count against the allowance. */
+static enum script_log_level level_min(const struct options *options)
+{
+    return options->log_level == OPTION_LOG_DEBUG  ? SCRIPT_DEBUG
+           : options->log_level == OPTION_LOG_INFO ? SCRIPT_NOTICE
+                                                   : SCRIPT_WARNING;
+}
+
 void script_log(struct lua_State *lua, enum script_log_level level, const char *text)
 {
     const struct execution *run = vm_context(lua);
+    struct scripts *scripts = run->scripts;
+    size_t size = strlen(text);
 
-    run->scripts->io.log(run->scripts->io.context, level, text);
     vm_charge(lua, 1000);
+    if (level < level_min(run->shared.context->host.options)) {
+        return;
+    }
+    if (scripts->logged.lines_count == LOG_LINES_MAX ||
+        scripts->logged.size + size > LOG_BYTES_MAX) {
+        scripts->logged.suppressed_count++;
+        return;
+    }
+    scripts->logged.lines_count++;
+    scripts->logged.size += size;
+    scripts->io.log(scripts->io.context, level, text);
 }
 
 void script_sha(struct lua_State *lua, struct bytes text, char sha[SCRIPT_SHA_SIZE + 1])

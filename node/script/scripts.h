@@ -8,6 +8,7 @@
  * An interpreter caches their compiled code by SHA-1. Pure. */
 #pragma once
 
+#include "node/script/vm.h"
 #include "node/types/data.h"
 
 enum {
@@ -22,7 +23,7 @@ struct lua_State;
 struct scripts;
 
 struct scripts_io {
-    uint64_t (*clock_ns)(void); /* Monotonic. If NULL, time is derived from the work done. */
+    struct vm_io vm;
     void (*log)(void *context, enum script_log_level level, const char *text);
     void *context;
 };
@@ -49,6 +50,9 @@ struct scripts_stats {
 struct scripts *scripts_new(const struct scripts_io *io, uint64_t seed);
 /* Free the pool. A command that is still suspended may only be abandoned afterwards. */
 void scripts_free(struct scripts *scripts);
+/* Renew the allowance of redis.log if a new second has begun, and log the number of lines that were
+ * suppressed. Call at least once a second. `now_ns` is monotonic. */
+void scripts_tick(struct scripts *scripts, uint64_t now_ns);
 /* Return the current use of resources. */
 struct scripts_stats scripts_stats(const struct scripts *scripts);
 /* Run `call`, whose work is done by `task`, and append the task's reply. Abort the transaction if
@@ -67,7 +71,8 @@ void scripts_kill(struct scripts *scripts, bool is_function, struct reply *reply
 struct script_run *script_run_of(struct lua_State *lua);
 /* Note that the command has begun to execute a script or a function, so it can be killed. */
 void script_set_killable(struct lua_State *lua);
-/* Write a message to the node's log. */
+/* Write a message to the node's log, or count it if scripts have used up this second's allowance.
+ */
 void script_log(struct lua_State *lua, enum script_log_level level, const char *text);
 /* Write the SHA-1 of `text` to `sha` as a C string of lower-case digits. */
 void script_sha(struct lua_State *lua, struct bytes text, char sha[SCRIPT_SHA_SIZE + 1]);

@@ -1,47 +1,53 @@
 #include "node/script/vm.h"
 
 #include "base/fiber.h"
+#include "base/list.h"
 
 #include <lauxlib.h>
 #include <lua.h>
 
 enum {
-    /* Lua allows about 225 nested C calls, and the largest frame holds a luaL_Buffer of 8 KiB. The
-     * rest is for the recursive libraries, for the host's commands and for sanitizers. */
-    STACK_SIZE = 8 << 20,
+    /* The C stack may take half of the memory limit, within these bounds. Lua allows about 225
+     * nested C calls, and the largest frame holds a luaL_Buffer of 8 KiB. */
+    STACK_LIMIT_MIN = 4 << 20,
+    STACK_LIMIT_MAX = 32 << 20,
+    STACK_RESERVE = 4 << 20, /* For growth between two checks, the host's commands and signals. */
+    STACK_ROOM_MIN = 256 << 10,
     WORK_NS = 10,         /* The duration of a unit of work if there is no clock. */
     WORK_PER_CHECK = 512, /* Units between two readings of the clock. */
     /* Instructions between two calls of the hook. One instruction can compare or parse a whole
-     * string, so the interval shrinks as the largest block grows, to cover about HOOK_BYTES. */
-    HOOK_INTERVAL_MAX = 256,
-    HOOK_INTERVAL_MIN = 4,
-    HOOK_BYTES = 8 << 20,
+     * string, and vm_interrupt can shorten the interval only for the main thread. */
+    HOOK_INTERVAL = 256,
+    HOOK_INTERVAL_COROUTINE = 4,
     /* An interpreter above either bound is replaced, which also empties its cache. */
     HEAP_KEEP_MAX = 8 << 20,
     CACHE_COUNT_MAX = 1024,
     SCRATCH_KEEP_MAX = 64 * 1024,
     COMPILE_STEP_SIZE = 64, /* Source bytes that the parser reads between two charges. */
+    FREE_STEP_COUNT = 32 * 1024,
 };
 
 struct vm {
     lua_State *lua;
     struct fiber *fiber;
-    uint64_t (*clock_ns)(void);
+    struct vm_io io;
     struct vm_task task;
     enum vm_status status;
     struct prng prng;
     struct buf scratch;
+    struct list blocks; /* The Lua heap. Each block starts with its link. */
     size_t heap_size, heap_max;
-    int hook_interval;           /* For the main thread. A coroutine has HOOK_INTERVAL_MIN. */
-    uint64_t work, checked_work; /* All work so far, and its value at the last check. */
+    uintptr_t stack_start;
+    size_t stack_peak, stack_max;
+    uint64_t work;
+    volatile uint64_t check_work; /* The value of `work` at which the next check is due. */
     uint64_t slice_start_ns;
     uint64_t used_ns, used_max_ns; /* The duration of the task's earlier slices, and the limit. */
     uint32_t cache_count;
-    bool interruptible; /* The fiber is running, outside vm_pcall_uninterrupted. */
+    volatile bool is_running; /* Control is on the fiber. */
     bool tainted;
-    /* The parser has a buffer that only the fiber's stack refers to. If a task ends inside the
-     * parser, vm_free makes the parser fail, so that the parser frees that buffer. */
-    bool compiling, cancelling_parser;
+    void (*nested)(void *context); /* If not NULL, the next allocation calls this first. */
+    void *nested_context;
 };
 
 static struct vm *vm_of(lua_State *lua)
@@ -54,21 +60,32 @@ static struct vm *vm_of(lua_State *lua)
 
 static uint64_t now_ns(const struct vm *vm)
 {
-    return vm->clock_ns != NULL ? vm->clock_ns() : vm->work * WORK_NS;
+    return vm->io.clock_ns != NULL ? vm->io.clock_ns() : vm->work * WORK_NS;
+}
+
+static size_t stack_size(const struct vm *vm)
+{
+    return vm->stack_start - (uintptr_t)__builtin_frame_address(0);
 }
 
 static void suspend(struct vm *vm, enum vm_status status)
 {
     vm->status = status;
-    vm->interruptible = false;
+    vm->is_running = false;
     fiber_suspend(vm->fiber);
-    vm->interruptible = !vm->cancelling_parser;
+    vm->is_running = true;
 }
 
-static void check_time(struct vm *vm)
+/* An error handler runs on top of the frames that raised the error, so nested handlers multiply the
+ * depth of any recursion. Only a limit on the whole stack bounds that product. */
+static void check_limits(struct vm *vm)
 {
-    vm->checked_work = vm->work;
-    if (vm->interruptible && now_ns(vm) - vm->slice_start_ns >= VM_SLICE_NS) {
+    vm->check_work = vm->work + WORK_PER_CHECK;
+    vm->stack_peak = MAX(vm->stack_peak, stack_size(vm));
+    if (stack_size(vm) > vm->stack_max) {
+        suspend(vm, VM_OUT_OF_MEMORY);
+    }
+    if (now_ns(vm) - vm->slice_start_ns >= VM_SLICE_NS) {
         suspend(vm, VM_PREEMPTED);
     }
 }
@@ -76,51 +93,69 @@ static void check_time(struct vm *vm)
 static void charge(struct vm *vm, size_t work)
 {
     vm->work += work;
-    if (vm->work - vm->checked_work >= WORK_PER_CHECK) {
-        check_time(vm);
+    if (vm->work >= vm->check_work) {
+        check_limits(vm);
     }
 }
 
 static void on_instructions(lua_State *lua, lua_Debug *unused)
 {
     struct vm *vm = vm_of(lua);
+    int count = lua_gethookcount(lua);
 
     (void)unused;
-    vm->work += (uint64_t)lua_gethookcount(lua);
-    check_time(vm);
+    if (count == 1) {
+        lua_sethook(lua, on_instructions, LUA_MASKCOUNT, HOOK_INTERVAL);
+    }
+    vm->work += (uint64_t)count;
+    check_limits(vm);
 }
 
-static void set_hook_interval(struct vm *vm, size_t interval)
+void vm_interrupt(struct vm *vm, bool is_in_lua)
 {
-    vm->hook_interval = (int)MAX(interval, HOOK_INTERVAL_MIN);
-    lua_sethook(vm->lua, on_instructions, LUA_MASKCOUNT, vm->hook_interval);
+    if (!vm->is_running) {
+        return;
+    }
+    vm->check_work = 0;
+    lua_sethook(vm->lua, on_instructions, LUA_MASKCOUNT, 1); /* Lua allows this in a handler. */
+    if (is_in_lua) {
+        check_limits(vm);
+    }
 }
 
-/* Lua is prepared for any growing allocation to fail, so its heap is consistent at that point, and
- * lua_close can free the heap of a task that was stopped there. */
+uintptr_t vm_library_address(void)
+{
+    return (uintptr_t)lua_newstate;
+}
+
 static void *allocate(void *context, void *old, size_t old_size, size_t size)
 {
     struct vm *vm = context;
+    struct list *block = old != NULL ? (struct list *)old - 1 : NULL;
+    void (*nested)(void *) = vm->nested;
 
-    if (size == 0) {
-        vm->heap_size -= old_size;
-        mem_free(old);
-        return NULL;
+    if (nested != NULL) {
+        vm->nested = NULL;
+        nested(vm->nested_context);
     }
-    if (size > old_size && vm->interruptible) {
+    if (size > old_size && vm->is_running) {
         if (size - old_size > vm->heap_max - MIN(vm->heap_size, vm->heap_max)) {
             suspend(vm, VM_OUT_OF_MEMORY);
         }
         charge(vm, 8 + size / 64);
     }
-    if (size > old_size && vm->cancelling_parser) {
+    if (block != NULL) {
+        vm->heap_size -= sizeof(*block) + old_size;
+        list_remove(block);
+    }
+    if (size == 0) {
+        mem_free(block);
         return NULL;
     }
-    if (old == NULL && size * (size_t)vm->hook_interval > HOOK_BYTES) {
-        set_hook_interval(vm, HOOK_BYTES / size);
-    }
-    vm->heap_size += size - old_size;
-    return mem_resize(old, size);
+    vm->heap_size += sizeof(*block) + size;
+    block = mem_resize(block, sizeof(*block) + size);
+    list_push_back(&vm->blocks, block);
+    return block + 1;
 }
 
 static int run_task(lua_State *lua)
@@ -133,35 +168,43 @@ static void run_tasks(void *context)
 {
     struct vm *vm = context;
 
-    vm->interruptible = true;
+    vm->stack_start = (uintptr_t)__builtin_frame_address(0);
+    vm->is_running = true;
     for (;;) {
         suspend(vm, lua_cpcall(vm->lua, run_task, NULL) == 0 ? VM_FINISHED : VM_FAILED);
     }
 }
 
-struct vm *vm_new(uint64_t (*clock_ns)(void))
+struct vm *vm_new(struct vm_io io)
 {
     struct vm *vm = mem_alloc_zero(1, sizeof(*vm));
 
-    vm->clock_ns = clock_ns;
+    vm->io = io;
     vm->status = VM_FINISHED;
     buf_init(&vm->scratch, SIZE_MAX);
+    list_init(&vm->blocks);
     vm->lua = lua_newstate(allocate, vm);
-    vm->fiber = fiber_new(STACK_SIZE, run_tasks, vm);
-    set_hook_interval(vm, HOOK_INTERVAL_MAX);
+    vm->fiber = fiber_new(STACK_LIMIT_MAX + STACK_RESERVE, run_tasks, vm);
+    lua_sethook(vm->lua, on_instructions, LUA_MASKCOUNT, HOOK_INTERVAL);
     return vm;
+}
+
+bool vm_free_some(struct vm *vm)
+{
+    ASSERT(!vm->is_running);
+    vm->status = VM_FAILED;
+    for (unsigned i = 0; i < FREE_STEP_COUNT && !list_empty(&vm->blocks); i++) {
+        struct list *block = vm->blocks.next;
+        list_remove(block);
+        mem_free(block);
+    }
+    return list_empty(&vm->blocks);
 }
 
 void vm_free(struct vm *vm)
 {
-    ASSERT(!vm->interruptible);
-    if (vm->compiling) {
-        vm->cancelling_parser = true;
-        fiber_resume(vm->fiber);
-        vm->cancelling_parser = false;
+    while (!vm_free_some(vm)) {
     }
-    lua_close(vm->lua);
-    ASSERT(vm->heap_size == 0);
     fiber_free(vm->fiber);
     buf_release(&vm->scratch);
     mem_free(vm);
@@ -173,16 +216,26 @@ void vm_start(struct vm *vm, const struct vm_task *task)
     vm->task = *task;
     vm->status = VM_WAITING;
     vm->heap_max = vm->heap_size + task->memory_max;
+    vm->stack_max = MIN(MAX(task->memory_max / 2, STACK_LIMIT_MIN), STACK_LIMIT_MAX);
     vm->used_ns = 0;
     vm->used_max_ns = task->time_max_ms * 1000000;
     prng_init(&vm->prng, task->seed);
+}
+
+static void watch(const struct vm *vm, struct vm *running)
+{
+    if (vm->io.watch != NULL) {
+        vm->io.watch(running);
+    }
 }
 
 enum vm_status vm_resume(struct vm *vm)
 {
     ASSERT(vm->status == VM_WAITING || vm->status == VM_PREEMPTED);
     vm->slice_start_ns = now_ns(vm);
+    watch(vm, vm);
     fiber_resume(vm->fiber);
+    watch(vm, NULL);
     vm->used_ns += now_ns(vm) - vm->slice_start_ns;
     if (vm->status == VM_FINISHED) {
         buf_clear_shrink(&vm->scratch, SCRATCH_KEEP_MAX);
@@ -194,7 +247,7 @@ enum vm_status vm_resume(struct vm *vm)
 
 bool vm_is_reusable(const struct vm *vm)
 {
-    return vm->status == VM_FINISHED && !vm->tainted && vm->heap_size <= HEAP_KEEP_MAX &&
+    return vm->status == VM_FINISHED && !vm->tainted && vm_heap_size(vm) <= HEAP_KEEP_MAX &&
            vm->cache_count <= CACHE_COUNT_MAX;
 }
 
@@ -205,7 +258,7 @@ uint64_t vm_used_ns(const struct vm *vm)
 
 size_t vm_heap_size(const struct vm *vm)
 {
-    return vm->heap_size;
+    return vm->heap_size + vm->stack_peak;
 }
 
 uint32_t vm_cache_count(const struct vm *vm)
@@ -230,12 +283,12 @@ void vm_charge(lua_State *lua, size_t work)
 
 void vm_adopt_coroutine(lua_State *coroutine)
 {
-    lua_sethook(coroutine, on_instructions, LUA_MASKCOUNT, HOOK_INTERVAL_MIN);
+    lua_sethook(coroutine, on_instructions, LUA_MASKCOUNT, HOOK_INTERVAL_COROUTINE);
 }
 
 void vm_suspend(void *vm)
 {
-    ASSERT(((struct vm *)vm)->interruptible);
+    ASSERT(((struct vm *)vm)->is_running);
     suspend(vm, VM_WAITING);
 }
 
@@ -275,21 +328,6 @@ void vm_taint(lua_State *lua)
     vm_of(lua)->tainted = true;
 }
 
-int vm_pcall_uninterrupted(lua_State *lua, int arguments_count, int results_count)
-{
-    struct vm *vm = vm_of(lua);
-
-    ASSERT(vm->interruptible);
-    vm->interruptible = false;
-    int status = lua_pcall(lua, arguments_count, results_count, 0);
-    vm->interruptible = true;
-    if (vm->heap_size > vm->heap_max) {
-        suspend(vm, VM_OUT_OF_MEMORY);
-    }
-    check_time(vm);
-    return status;
-}
-
 struct buf *vm_scratch(lua_State *lua)
 {
     struct vm *vm = vm_of(lua);
@@ -311,32 +349,42 @@ uint8_t *vm_scratch_reserve(lua_State *lua, size_t size)
     return at;
 }
 
+struct compilation {
+    struct reader source;
+    const char *name;
+};
+
 static const char *read_source(lua_State *lua, void *context, size_t *size)
 {
     struct reader *source = context;
     struct bytes step = reader_bytes(source, MIN(reader_left(source), COMPILE_STEP_SIZE));
 
     vm_charge(lua, WORK_PER_CHECK);
-    *size = vm_of(lua)->cancelling_parser ? 0 : step.size;
+    *size = step.size;
     return (const char *)step.data;
+}
+
+static int run_parser(lua_State *lua)
+{
+    struct compilation *compilation = lua_touserdata(lua, 1);
+
+    (void)lua_load(lua, read_source, &compilation->source, compilation->name);
+    return 1;
 }
 
 bool vm_compile(lua_State *lua, struct bytes source, const char *name)
 {
-    struct vm *vm = vm_of(lua);
-    struct reader reader = reader_of(source);
+    struct compilation compilation = {reader_of(source), name};
 
     if (source.size > 0 && source.data[0] == (uint8_t)LUA_SIGNATURE[0]) {
         lua_pushliteral(lua, "binary chunks are not allowed");
         return false;
     }
-    vm->compiling = true;
-    int status = lua_load(lua, read_source, &reader, name);
-    vm->compiling = false;
-    if (vm->cancelling_parser) {
-        vm_fail(lua);
-    }
-    return status == 0;
+    /* The parser raises some errors, such as "too many local variables", through the current error
+     * handler. A protected call without a handler keeps the code of scripts out of the parser. */
+    lua_pushcfunction(lua, run_parser);
+    lua_pushlightuserdata(lua, &compilation);
+    return lua_pcall(lua, 1, 1, 0) == 0 && lua_isfunction(lua, -1);
 }
 
 bool vm_cache_get(lua_State *lua, const char *key)
@@ -359,6 +407,26 @@ void vm_cache_put(lua_State *lua, const char *key)
 void vm_push_bytes(lua_State *lua, struct bytes bytes)
 {
     lua_pushlstring(lua, bytes.size > 0 ? (const char *)bytes.data : "", bytes.size);
+}
+
+bool vm_push_bytes_nested(lua_State *lua, struct bytes bytes, void (*nested)(void *context),
+                          void *context)
+{
+    struct vm *vm = vm_of(lua);
+
+    vm->nested = nested;
+    vm->nested_context = context;
+    vm_push_bytes(lua, bytes);
+    bool is_new = vm->nested == NULL;
+    vm->nested = NULL;
+    return is_new;
+}
+
+bool vm_has_stack_room(lua_State *lua)
+{
+    const struct vm *vm = vm_of(lua);
+
+    return stack_size(vm) + STACK_ROOM_MIN < vm->stack_max;
 }
 
 struct bytes vm_check_bytes(lua_State *lua, int index)

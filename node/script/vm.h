@@ -5,8 +5,15 @@
  * a time slice is used up, the fiber is suspended. When a limit is exceeded, the fiber is never
  * resumed and the interpreter is freed. No Lua error is raised, so a script cannot catch the abort.
  *
+ * Some steps of Lua, such as the rehash of a table with colliding keys, can take minutes without
+ * calling back. The shell therefore calls vm_interrupt from a timer signal, which suspends the
+ * fiber in the middle of such a step. The Lua state may then be inconsistent, so it is never
+ * closed: the module keeps a list of its blocks, and frees them without running Lua or any
+ * finalizer.
+ *
  * Code on the fiber can be dropped inside any Lua API call and any vm_charge, so it must not hold
- * memory that only its own stack refers to. */
+ * memory that only its own stack refers to. Each level of a recursion must call vm_charge, which
+ * also guards the C stack. */
 #pragma once
 
 #include "base/bytes.h"
@@ -21,9 +28,16 @@ enum vm_status {
     VM_FINISHED,      /* The task has returned. The interpreter can run another task. */
     VM_PREEMPTED,     /* The time slice is used up. */
     VM_WAITING,       /* The task has called vm_wait. */
-    VM_OUT_OF_TIME,   /* After this and the following values, only vm_free is allowed. */
-    VM_OUT_OF_MEMORY, /* The heap or a buffer would exceed the limit. */
+    VM_OUT_OF_TIME,   /* After this and the following values, the interpreter can only be freed. */
+    VM_OUT_OF_MEMORY, /* The heap, the C stack or a buffer would exceed the limit. */
     VM_FAILED,        /* The task has called vm_fail, or has raised an unprotected Lua error. */
+};
+
+/* The services of the shell. Each may be NULL. */
+struct vm_io {
+    uint64_t (*clock_ns)(void); /* Monotonic. Without it, a unit of work is 10 ns. */
+    /* Called with the interpreter before each time slice, and with NULL after it. */
+    void (*watch)(struct vm *vm);
 };
 
 struct vm_task {
@@ -36,8 +50,11 @@ struct vm_task {
 
 /* -- For the owner. */
 
-/* Create an interpreter without any library. If `clock_ns` is NULL, a unit of work is 10 ns. */
-struct vm *vm_new(uint64_t (*clock_ns)(void));
+/* Create an interpreter without any library. */
+struct vm *vm_new(struct vm_io io);
+/* Free as much of the heap as fits in a time slice, and return true if nothing is left. The
+ * interpreter can only be freed afterwards. Not from its own fiber. */
+bool vm_free_some(struct vm *vm);
 /* Free the interpreter, in any state. Not from its own fiber. */
 void vm_free(struct vm *vm);
 /* Give a task to a new or finished interpreter. The task starts in vm_resume. */
@@ -48,10 +65,18 @@ enum vm_status vm_resume(struct vm *vm);
 bool vm_is_reusable(const struct vm *vm);
 /* Return the time in ns that the current or last task has run. */
 uint64_t vm_used_ns(const struct vm *vm);
-/* Return the bytes in the Lua heap. */
+/* Return the bytes in the Lua heap, and those of the C stack that have been used. */
 size_t vm_heap_size(const struct vm *vm);
 /* Return the number of entries that vm_cache_put has added. */
 uint32_t vm_cache_count(const struct vm *vm);
+
+/* -- For a signal handler on the thread that is inside vm_resume. */
+
+/* Make the task check its time at its next instruction or charge. If `is_in_lua`, the signal has
+ * interrupted the code of the Lua library: the call then checks at once, and may never return. */
+void vm_interrupt(struct vm *vm, bool is_in_lua);
+/* Return the address of a function of the Lua library. */
+uintptr_t vm_library_address(void);
 
 /* -- For code on the fiber. `lua` is any thread of the interpreter. */
 
@@ -75,9 +100,6 @@ void vm_check_size(struct lua_State *lua, size_t size);
 void vm_restrict_time(struct lua_State *lua, uint64_t time_ms);
 /* Note that the task has changed a setting of the interpreter, which must not be reused. */
 void vm_taint(struct lua_State *lua);
-/* Like lua_pcall without a handler, but postpone suspension and abort until the call has ended.
- * This is for C functions that hold memory of their own. The caller must bound their work. */
-int vm_pcall_uninterrupted(struct lua_State *lua, int arguments_count, int results_count);
 /* Return an empty buffer that the interpreter owns. It is valid until Lua code runs again. */
 struct buf *vm_scratch(struct lua_State *lua);
 /* Extend the scratch buffer by `size` bytes and return their address. Abort at the memory limit. */
@@ -91,5 +113,12 @@ bool vm_cache_get(struct lua_State *lua, const char *key);
 void vm_cache_put(struct lua_State *lua, const char *key);
 /* Push a copy of `bytes` as a Lua string. */
 void vm_push_bytes(struct lua_State *lua, struct bytes bytes);
+/* Push `bytes` like vm_push_bytes. If the string is new, call `nested` after Lua has searched for
+ * it and before Lua stores it, and return true. `nested` may create other strings, but not this
+ * one, and must pop them. The collector must be stopped, and the Lua stack must have room. */
+bool vm_push_bytes_nested(struct lua_State *lua, struct bytes bytes, void (*nested)(void *context),
+                          void *context);
+/* Return true if the C stack is well below its limit. */
+bool vm_has_stack_room(struct lua_State *lua);
 /* Return the string or number at `index` like luaL_checklstring. A NUL follows the bytes. */
 struct bytes vm_check_bytes(struct lua_State *lua, int index);

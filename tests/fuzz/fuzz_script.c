@@ -59,7 +59,7 @@ static int check_input(lua_State *lua)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct bytes input = {data, MIN(size, INPUT_SIZE_MAX)};
-    struct vm *vm = vm_new(NULL);
+    struct vm *vm = vm_new((struct vm_io){0});
     enum vm_status status;
 
     vm_start(vm,

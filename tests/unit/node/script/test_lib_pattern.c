@@ -47,7 +47,7 @@ static int compare(lua_State *lua)
 
 TEST(results_and_errors_equal_those_of_the_lua_library)
 {
-    struct vm *vm = vm_new(NULL);
+    struct vm *vm = vm_new((struct vm_io){0});
     enum vm_status status;
 
     vm_start(vm, &(struct vm_task){.main = compare, .time_max_ms = 60000, .memory_max = 1 << 24});

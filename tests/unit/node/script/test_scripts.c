@@ -7,15 +7,19 @@
 #include "node/types/runner.h"
 #include "tests/lib/unit.h"
 
+#include <time.h>
+
 struct fixture {
     struct options options;
     struct command_index index;
     struct arena arena;
+    struct prng prng;
     struct data_context context;
     struct buf output;
     uint8_t resp;
     struct bytes wanted; /* The key that the view has asked for, if records are loaded on demand. */
     unsigned yields_count;
+    unsigned log_count;
     char log[64];
 };
 
@@ -23,6 +27,7 @@ static void on_log(void *context, enum script_log_level level, const char *text)
 {
     struct fixture *f = context;
 
+    f->log_count++;
     snprintf(f->log, sizeof(f->log), "%d %s", (int)level, text);
 }
 
@@ -42,6 +47,7 @@ static struct fixture *fixture_new(bool loads_on_demand)
     f->options.script_max_time_ms = 20;
     f->options.script_max_memory_bytes = 8 << 20;
     f->resp = 2;
+    prng_init(&f->prng, 1);
     command_index_init(&f->index, &COMMAND_TABLE);
     arena_init(&f->arena, 4096);
     buf_init(&f->output, SIZE_MAX / 2);
@@ -50,8 +56,10 @@ static struct fixture *fixture_new(bool loads_on_demand)
                  .index = &f->index,
                  .runners = runners_new(),
                  .scripts = scripts_new(&(struct scripts_io){.log = on_log, .context = f}, 1)},
-        .view = txn_view_new(&(struct txn_view_options){
-            .now_ms = 1000, .load = loads_on_demand ? on_load : NULL, .context = f}),
+        .view = txn_view_new(&(struct txn_view_options){.now_ms = 1000,
+                                                        .prng = &f->prng,
+                                                        .load = loads_on_demand ? on_load : NULL,
+                                                        .context = f}),
         .arena = &f->arena,
         .now_ms = 1000};
     return f;
@@ -234,6 +242,7 @@ TEST(libraries_have_their_documented_behaviour)
         {"local t = {3, 1} table.insert(t, 2) table.insert(t, 1, 9) table.sort(t) "
          "return {table.remove(t, 1), table.remove(t), t}",
          "*3 :1 :9 *2 :2 :3"},
+        {"return {(('a'):rep(65535) .. 'bc'):find('bc', 1, true)}", "*2 :65536 :65537"},
         {"return ('ab'):rep(3) .. (''):rep(2^40) .. ('x'):rep(-1)", "$6 ababab"},
         {"local parts = {'return ', '4'} return load(function() return table.remove(parts, 1) "
          "end)()",
@@ -276,7 +285,7 @@ TEST(a_script_cannot_leave_the_sandbox_or_affect_the_next_script)
         {"\033Lua", "~binary chunks are not allowed"},
         {"cjson.encode_max_depth(1) return cjson.encode({{}})", "~excessive nesting"},
         {"return cjson.encode({{}})", "$4 [{}]"},
-        {"cjson.decode_max_depth(1e9)", "~expected integer between 1 and 1000"},
+        {"cjson.decode_max_depth(1e9) cjson.decode(('['):rep(1e5))", "~too many nested data"},
         {"return unpack({}, -2^31, 2^31 - 1)", "~too many results"},
         {"local t = {1} t[-2^31] = 2 return t[-2^31]", ":2"},
         {"local function f() return (('a'):gsub('a', f)) end return f()", "~C stack overflow"},
@@ -311,6 +320,8 @@ TEST(long_work_is_sliced_and_then_aborted_despite_pcall)
         "table.insert({}, -2^31, nil)",
         "load(math.random)",
         "xpcall(function() loadstring(('a = 1 '):rep(1e5)) end, error)",
+        "local s = ('x'):rep(1e6) while true do s:find('y', 1, true) end",
+        SHARED_TABLES "cjson.encode(t)",
         SHARED_TABLES "return t",
         SHARED_TABLES "cmsgpack.pack(t)",
     };
@@ -335,6 +346,9 @@ TEST(the_memory_limit_aborts_despite_pcall_and_frees_everything)
         "pcall(struct.pack, '!1073741824 c0c0', ('x'):rep(5e6), ('x'):rep(5e6))",
         "local s = ('x'):rep(7e6) pcall(cjson.decode, '[' .. ('{},'):rep(4e4) .. '1]')",
         "local s, t = ('x'):rep(1e6), {} for i = 1, 100 do t[i] = s end return t",
+        "local s = ('x'):rep(1e6) cjson.encode({s, s, s, s, s, s, s, s, s})",
+        /* Each handler runs on top of the C frames of the call that has failed. */
+        "local function h() ('a'):rep(3000):find(('a?'):rep(3000)) end xpcall(h, h)",
     };
     size_t before = mem_used();
     struct fixture *f = fixture_new(false);
@@ -343,12 +357,11 @@ TEST(the_memory_limit_aborts_despite_pcall_and_frees_everything)
     for (size_t i = 0; i < ARRAY_COUNT(GREEDY); i++) {
         expect_part(GREEDY[i], EVAL(f, GREEDY[i]), "abort ERR the script needs more than script-");
     }
-    expect_part("cjson", EVAL(f, SHARED_TABLES "cjson.encode(t)"), "at most 100000 values");
     fixture_free(f);
     ck_assert_uint_eq(mem_used(), before);
 }
 
-/* Each limit stops the script at another allocation. vm_free asserts that the heap is empty. */
+/* Each limit stops the script at another allocation. */
 TEST(an_abort_at_any_allocation_frees_everything)
 {
     static const char SOURCE[] =
@@ -411,23 +424,195 @@ static uint64_t fast_clock_ns(void)
     return now_ns += 2 * 1000 * 1000;
 }
 
-TEST(the_clock_is_read_between_operations_on_long_strings)
+static struct vm *watched;
+
+static void watch(struct vm *vm)
+{
+    watched = vm;
+}
+
+/* Act like a timer that fires outside the Lua library whenever the clock is read. */
+static uint64_t interrupting_clock_ns(void)
+{
+    if (watched != NULL) {
+        vm_interrupt(watched, false /* is_in_lua */);
+    }
+    return fast_clock_ns();
+}
+
+TEST(an_interrupt_ends_the_slice_at_the_next_instruction)
 {
     static const char *const SOURCES[] = {
-        "local s = ('1'):rep(2e6) for i = 1, 50 do local n = s + 0 end",
-        "coroutine.wrap(function() local s = ('1'):rep(2e6) "
-        "for i = 1, 50 do local n = s + 0 end end)()"};
+        "local s = '1' for i = 1, 50 do local n = s + 0 end",
+        "coroutine.wrap(function() local s = '1' for i = 1, 50 do local n = s + 0 end end)()"};
+    const struct scripts_io io = {.vm = {interrupting_clock_ns, watch}};
 
     for (size_t i = 0; i < ARRAY_COUNT(SOURCES); i++) {
         struct fixture *f = fixture_new(false);
         scripts_free(f->context.host.scripts);
-        f->context.host.scripts = scripts_new(&(struct scripts_io){.clock_ns = fast_clock_ns}, 1);
-        f->options.script_max_time_ms = 100000;
+        f->context.host.scripts = scripts_new(&io, 1);
+        f->options.script_max_time_ms = 1000000;
         EVAL(f, "return 1");
+        EVAL(f, "return 1");
+        unsigned overhead = f->yields_count;
         ck_assert_str_eq(EVAL(f, SOURCES[i]), "$-1");
-        ck_assert_uint_ge(f->yields_count, 25);
+        EVAL(f, SOURCES[i]);
+        ck_assert_uint_ge(f->yields_count, overhead + 25);
         fixture_free(f);
     }
+}
+
+TEST(no_error_handler_runs_inside_the_parser)
+{
+    struct fixture *f = fixture_new(false);
+
+    f->options.script_max_time_ms = 1000;
+    expect_part("parser",
+                EVAL(f, "local source = ('do local a end '):rep(33000) "
+                        "return {xpcall(function() return select(2, loadstring(source)) end, "
+                        "function() while true do end end)}"),
+                "too many local variables");
+    fixture_free(f);
+}
+
+TEST(a_large_heap_is_freed_in_slices)
+{
+    static const char SOURCE[] = "local t = {} for i = 1, 2e5 do t[i] = {} end "
+                                 "redis.log(redis.LOG_WARNING, 'end')";
+    const struct bytes argv[] = {BYTES_LITERAL("EVAL"), BYTES_LITERAL(SOURCE), BYTES_LITERAL("0")};
+    struct fixture *f = fixture_new(false);
+
+    f->options.script_max_time_ms = 1000;
+    f->options.script_max_memory_bytes = 64 << 20;
+    struct started *s = start(f, argv, 3);
+    while (f->log_count == 0) {
+        ck_assert(!runner_resume(s->runner));
+    }
+    ck_assert_str_eq(finish(f, s), "$-1");
+    ck_assert_uint_ge(f->yields_count, 4);
+    fixture_free(f);
+}
+
+TEST(the_log_of_scripts_is_limited_in_lines_and_bytes)
+{
+    struct fixture *f = fixture_new(false);
+
+    f->options.script_max_time_ms = 1000;
+    EVAL(f, "for i = 1, 80 do redis.log(redis.LOG_DEBUG, i) redis.log(redis.LOG_NOTICE, i) end");
+    scripts_tick(f->context.host.scripts, 999999999);
+    EVAL(f, "for i = 1, 70 do redis.log(redis.LOG_NOTICE, i) end");
+    ck_assert_uint_eq(f->log_count, 100);
+    scripts_tick(f->context.host.scripts, 1000000000);
+    expect_part("count", f->log, "3 suppressed 50 lines of redis.log");
+
+    f->log_count = 0;
+    EVAL(f, "for i = 1, 100 do redis.log(redis.LOG_NOTICE, ('x'):rep(1000)) end");
+    ck_assert_uint_eq(f->log_count, 32);
+    fixture_free(f);
+}
+
+/* Lua hashes every second byte of these strings, and none of the digits. */
+#define SIMILAR_FORMAT "%u/%u/%u/%u/%u/0123456789012345678901234567890123456789"
+
+enum { SIMILAR_COUNT = 20000, SIMILAR_SIZE = 50 };
+
+/* Run `source` with SIMILAR_COUNT strings in ARGV, or one JSON array of them. If `is_similar` is
+ * false, the digits move to the bytes that Lua hashes. Return the CPU time. */
+static clock_t run_with_strings(const char *source, bool is_json, bool is_similar)
+{
+    struct fixture *f = fixture_new(false);
+    struct bytes *argv = ARENA_ARRAY(&f->arena, struct bytes, 3 + SIMILAR_COUNT);
+    struct buf json;
+
+    f->options.script_max_time_ms = 10000;
+    f->options.script_max_memory_bytes = 64 << 20;
+    buf_init(&json, SIZE_MAX);
+    argv[0] = BYTES_LITERAL("EVAL");
+    argv[1] = bytes_of(source);
+    argv[2] = BYTES_LITERAL("0");
+    for (unsigned i = 0; i < SIMILAR_COUNT; i++) {
+        const char *text =
+            arena_printf(&f->arena, "%s" SIMILAR_FORMAT, is_similar ? "" : "/", i / 10000,
+                         i / 1000 % 10, i / 100 % 10, i / 10 % 10, i % 10);
+        argv[3 + i] = (struct bytes){(const uint8_t *)text, SIMILAR_SIZE};
+        buf_printf(&json, "%c\"%.*s\\/\\/\"", i == 0 ? '[' : ',', SIMILAR_SIZE, text);
+    }
+    buf_put_u8(&json, ']');
+    argv[3] = is_json ? buf_bytes(&json) : argv[3];
+    clock_t start_time = clock();
+    ck_assert_str_eq(run_bytes(f, argv, is_json ? 4 : 3 + SIMILAR_COUNT), ":20000");
+    clock_t time = clock() - start_time;
+    buf_release(&json);
+    fixture_free(f);
+    return time;
+}
+
+/* One chain of all strings would make the first run about a hundred times slower. */
+TEST(similar_strings_take_about_as_long_as_different_ones)
+{
+    static const char *const SOURCES[] = {
+        "return #cjson.decode(ARGV[1])",
+        "return #ARGV",
+        "local packed = cmsgpack.pack(ARGV):gsub('89', 'yz') return #cmsgpack.unpack((packed))",
+    };
+
+    for (size_t i = 0; i < ARRAY_COUNT(SOURCES); i++) {
+        ck_assert_int_lt(run_with_strings(SOURCES[i], i == 0, true),
+                         10 * run_with_strings(SOURCES[i], i == 0, false));
+    }
+}
+
+/* Lua compares strings by address, so a second copy of a string would differ from the first. */
+TEST(similar_strings_are_created_once)
+{
+    static const char SOURCE[] =
+        "local function text(i) return ('%04d/'):format(i % 700) .. ('x'):rep(200) end "
+        "local kept, parts = {text(3), text(699)}, {} "
+        "for i = 1, 1000 do parts[i] = ('%04d'):format(i % 700) end "
+        "local tail = '\\\\/' .. ('x'):rep(200) .. '\"' "
+        "local t = cjson.decode('[\"' .. table.concat(parts, tail .. ',\"') .. tail .. ']') "
+        "local function check(t) collectgarbage() "
+        "for i = 1, 1000 do assert(t[i] == text(i)) end end "
+        "check(t) assert(t[3] == kept[1] and t[703] == kept[1] and t[699] == kept[2]) "
+        "local packed = cmsgpack.pack(t) redis.call('rpush', 'l', unpack(t)) t = nil "
+        "collectgarbage() check(cmsgpack.unpack(packed)) "
+        "collectgarbage() check(redis.call('lrange', 'l', 0, -1))";
+    struct fixture *f = fixture_new(false);
+
+    f->options.script_max_time_ms = 1000;
+    ck_assert_str_eq(EVAL(f, SOURCE), "$-1");
+    fixture_free(f);
+}
+
+/* The expected texts are those of Redis 7.0. */
+TEST(json_is_read_and_written_as_in_redis)
+{
+    static const char *const ROWS[][2] = {
+        {"return cjson.encode(cjson.decode([[ [\"\\u00e9\\ud83d\\ude00\\/\\u0001\\n\"] ]]))",
+         "$20 [\"\303\251\360\237\230\200\\/\\u0001\\n\"]"},
+        {"return cjson.decode('[0x10, +1, -2e1, true, false]')", "*5 :16 :1 :-20 :1 $-1"},
+        {"cjson.decode_invalid_numbers(false) cjson.decode('01')", "~found invalid number at"},
+        {"cjson.decode([[\"\\ud83d\"]])", "~found invalid unicode escape code at character 2"},
+        {"cjson.decode('\"a')", "~found unexpected end of string at character 3"},
+        {"cjson.decode('[1 2]')", "~comma or array end but found T_NUMBER at character 4"},
+        {"cjson.decode('{\"a\",')", "~Expected colon but found T_COMMA at character 5"},
+        {"cjson.decode('1 x')", "~Expected the end but found invalid token at character 3"},
+        {"cjson.decode(('['):rep(1001))", "~nested data structures (1001) at character 1001"},
+        {"return cjson.encode({{[3]=0.1}, {[1.5]=2^53}})",
+         "$44 [[null,null,0.1],{\"1.5\":9.007199254741e+15}]"},
+        {"cjson.encode({[11]=1})", "~Cannot serialise table: excessively sparse array"},
+        {"cjson.encode_sparse_array(true) return cjson.encode({[11]=1})", "$8 {\"11\":1}"},
+        {"return {cjson.encode_sparse_array()}", "*3 $-1 :2 :10"},
+        {"cjson.encode(1/0)", "~Cannot serialise number: must not be NaN or Inf"},
+        {"cjson.encode_invalid_numbers('null') return cjson.encode(1/0)", "$4 null"},
+        {"cjson.encode({[true]=1})", "~boolean: table key must be a number or string"},
+        {"cjson.encode(type)", "~Cannot serialise function: type not supported"},
+        {"cjson.encode_number_precision(15)", "~expected integer between 1 and 14"},
+    };
+    struct fixture *f = fixture_new(false);
+
+    expect_rows(f, ROWS, ARRAY_COUNT(ROWS));
+    fixture_free(f);
 }
 
 TEST(many_short_scripts_yield_too)
@@ -527,7 +712,11 @@ UNIT_MAIN(values_and_errors_are_converted_as_in_redis, libraries_have_their_docu
           an_abort_at_any_allocation_frees_everything,
           a_script_is_suspended_inside_pcall_until_its_record_arrives,
           other_scripts_run_beside_a_busy_script_until_it_is_killed, many_short_scripts_yield_too,
-          the_clock_is_read_between_operations_on_long_strings,
+          an_interrupt_ends_the_slice_at_the_next_instruction,
+          no_error_handler_runs_inside_the_parser, a_large_heap_is_freed_in_slices,
+          the_log_of_scripts_is_limited_in_lines_and_bytes,
+          similar_strings_take_about_as_long_as_different_ones, similar_strings_are_created_once,
+          json_is_read_and_written_as_in_redis,
           stored_scripts_are_bounded_and_loaded_ones_are_evicted_last,
           functions_are_loaded_replaced_dumped_and_restored_as_a_whole,
           a_script_resumes_after_selecting_a_database_without_transactions)
