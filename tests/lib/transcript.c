@@ -1,5 +1,6 @@
 #include "tests/lib/transcript.h"
 
+#include "node/wiring.h"
 #include "quorum/record/key.h"
 #include "storage/memory.h"
 #include "tests/lib/transcript_world.h"
@@ -330,6 +331,34 @@ static void start_clone(struct world *world, unsigned node)
     world_start(world, world->nodes_count - 1);
 }
 
+/* Run `join MEMBER [REPLACED]`. The request is repeated until it is granted, as by `ringfort join`.
+ * The new node stays down. */
+static bool do_join(struct world *world, const struct line *line)
+{
+    struct change_request request = {.kind = CHANGE_JOIN, .member.ring.weight = 1};
+    struct change_result result = {0};
+    unsigned through, replaced = 0;
+
+    if (line->count < 2 || line->count > 3 || world->nodes_count == WORLD_NODES_MAX ||
+        !node_of(world, line->words[1], &through) || world->nodes[through].core == NULL ||
+        (line->count == 3 && !node_of(world, line->words[2], &replaced))) {
+        return false;
+    }
+    struct world_node *it = &world->nodes[world->nodes_count];
+    init_node(world, world->nodes_count++);
+    (void)snprintf(request.member.ring.name, sizeof(request.member.ring.name), "%s", it->name);
+    (void)snprintf(request.member.address, sizeof(request.member.address), "%s", it->address);
+    (void)snprintf(request.replaces, sizeof(request.replaces), "%s",
+                   line->count == 3 ? world->nodes[replaced].name : "");
+    print_line(world, "%s asks %s to admit it", it->name, world->nodes[through].name);
+    for (uint64_t ms = 0; ms < REPLY_MAX_MS && !result.agreed && result.problem == NULL; ms++) {
+        world_run(world, world->now_ns + MS);
+        membership_change(&world->nodes[through].core->membership, &request, &result);
+    }
+    it->admission = arena_copy_bytes(&world->memory, result.configuration);
+    return result.agreed;
+}
+
 static void lose_chunks(struct storage *storage)
 {
     struct bytes key;
@@ -639,6 +668,9 @@ static bool do_line(struct world *world, struct line line)
     }
     if (line_is(&line, "lost", line.count)) {
         return do_lost(world, &line);
+    }
+    if (line_is(&line, "join", line.count)) {
+        return do_join(world, &line);
     }
     if (line_is(&line, "replicas", line.count)) {
         return do_replicas(world, &line);

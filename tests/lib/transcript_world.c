@@ -224,6 +224,9 @@ void world_start(struct world *world, unsigned index)
                        index + 1);
     }
     options->gossip.probe_ms = 0;
+    if (node->admission.size > 0) {
+        options->members_count = 0;
+    }
     node->boot++;
     node->committed = node->durable = node->syncing = 0;
     node->turn_open = node->serving = false;
@@ -234,6 +237,9 @@ void world_start(struct world *world, unsigned index)
     prng_init(&prng, index * 1000 + node->boot);
     for (size_t i = 0; i < ARRAY_COUNT(seed); i++) {
         seed[i] = prng_next(&prng);
+    }
+    if (!node->has_marker) {
+        event.start.configuration = node->admission;
     }
     event.start.seed = (const uint8_t *)seed;
     event.start.commit_marker = node->has_marker ? &node->markers[2] : NULL;

@@ -71,7 +71,8 @@ struct world_node {
     bool older; /* The node does not know the newest message types. */
     struct world_client clients[WORLD_LISTENERS];
     uint64_t gets_printed, scans_printed;
-    struct buf written; /* The keys written since the last sync, as text. */
+    struct bytes admission; /* The configuration that admitted the node; empty if it is initial. */
+    struct buf written;     /* The keys written since the last sync, as text. */
 };
 
 /* A connection between two nodes. The id of end i is id * 2 + i. */
