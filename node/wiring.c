@@ -238,7 +238,7 @@ static void wire_member_modules(struct node *node)
     };
     node->bootstrap = (struct bootstrap){
         USES_PEERS(node),    USES(node, identity), USES(node, durability), USES(node, actor),
-        USES(node, records), USES(node, rejoin),   USES(node, heartbeat),
+        USES(node, records), USES(node, topology), USES(node, rejoin),     USES(node, heartbeat),
     };
     node->handshake = (struct handshake){
         USES_PEERS(node),      USES(node, identity),  USES(node, durability),

@@ -18,6 +18,15 @@ static bool holds_partition(const struct configuration *configuration, uint16_t 
     return false;
 }
 
+bool change_has_no_data(const struct configuration *configuration, uint16_t member)
+{
+    const struct configured_member *it = &configuration->members[member];
+
+    /* A cancel request brings back only a member that was active before the change. */
+    return it->status == MEMBER_JOINING || (it->status >= MEMBER_LEAVING && it->settled == 0 &&
+                                            !holds_partition(configuration, member));
+}
+
 /* Activate a joining member. The member that it replaces starts leaving in the same configuration,
  * so the data moves once instead of being rebalanced twice. */
 static void activate_member(struct configuration *next, struct configured_member *member)

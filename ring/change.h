@@ -50,6 +50,9 @@ bool change_next(const struct configuration *now, const struct change_facts *fac
  * the partitions unmoved. The caller releases *then. */
 void change_preview(const struct configuration *now, const struct change_request *request,
                     struct configuration *then);
+/* Return whether `member` has no data that the cluster needs: it is still joining, or it holds
+ * no partition and is leaving irrevocably, as after a join that was cancelled or replaced. */
+bool change_has_no_data(const struct configuration *configuration, uint16_t member);
 /* Return whether `member` is leaving because an active member replaces it. If such a member dies,
  * it is removed automatically, because the new replicas hold every acknowledged write. */
 bool change_is_replaced(const struct configuration *configuration, uint16_t member);

@@ -3,6 +3,7 @@
 #include "base/mutant.h"
 #include "base/pack.h"
 #include "quorum/membership.h"
+#include "ring/change.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -126,7 +127,7 @@ static bool ids_agree(const struct bootstrap *bootstrap, const struct cluster_in
 }
 
 /* The cluster existed before this node's empty data directory did. The node takes its recorded id,
- * and rebuilds unless it is only now joining. */
+ * and rebuilds unless it is only now joining, or was told to leave before it received any data. */
 static void restore_identity(struct bootstrap *bootstrap, const struct cluster_info *info,
                              const char *from)
 {
@@ -141,8 +142,11 @@ static void restore_identity(struct bootstrap *bootstrap, const struct cluster_i
     if (durability->rebuilding) {
         return; /* The commit marker has already revealed the loss. */
     }
-    if (bootstrap->members->items[self].status == MEMBER_JOINING) {
-        node_env_log(bootstrap->env, LOG_INFO, "admitted by %s: this node joins the cluster", from);
+    if (change_has_no_data(&bootstrap->topology->latest, self)) {
+        node_env_log(bootstrap->env, LOG_INFO, "admitted by %s: this node %s", from,
+                     bootstrap->members->items[self].status == MEMBER_JOINING
+                         ? "joins the cluster"
+                         : "is already leaving the cluster, and holds no partitions");
         return;
     }
     (void)snprintf(reason, sizeof(reason),

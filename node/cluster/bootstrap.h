@@ -23,6 +23,7 @@ struct bootstrap {
     struct durability *durability;
     struct actor *actor;
     const struct peer_records *records;
+    const struct topology *topology;
     const struct rejoin *rejoin;
     struct heartbeat *heartbeat;
 
