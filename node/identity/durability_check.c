@@ -189,6 +189,15 @@ void durability_begin_rebuild(struct durability *durability, uint32_t epoch, con
     struct node_env *env = durability->env;
 
     ASSERT(env->state >= NODE_IDENTIFYING);
+    if (durability->members->items[durability->members->self].ring.weight == 0) {
+        /* The peers accept an older or empty data directory only under a new store epoch. */
+        node_env_log(env, LOG_INFO,
+                     "%s. This node is a router, so no keys are lost (store epoch %u)", reason,
+                     epoch);
+        quorum_on_data_loss(env->quorum, env->now, epoch);
+        durability->marker.epoch = epoch;
+        return;
+    }
     durability->rebuilding = true;
     durability->no_replicas = !has_replicas(durability);
     node_env_log(env, LOG_ERROR,

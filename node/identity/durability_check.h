@@ -81,7 +81,8 @@ void durability_apply_result(struct durability *durability);
 /* -- Data loss. */
 
 /* Begin a rebuild under the store epoch `epoch`, and log `reason`. With n = 1 the node only stops
- * serving and leaves the disk unchanged. The caller must then switch to a new actor. */
+ * serving and leaves the disk unchanged. A router only takes the new epoch. The caller must then
+ * switch to a new actor. */
 void durability_begin_rebuild(struct durability *durability, uint32_t epoch, const char *reason);
 /* Detect that a rebuild has finished or cannot finish. */
 void durability_on_tick(struct durability *durability);
