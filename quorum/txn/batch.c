@@ -311,20 +311,53 @@ static bool can_isolate_failure(struct txn_batch *batch)
     return false;
 }
 
-/* Finish the jobs. If one partition has failed, the jobs that do not need it are tried again. */
+static bool has_written(const struct txn_job *job)
+{
+    for (uint32_t i = 0; i < job->programs_count; i++) {
+        if (job->programs[i].wrote) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Return true if the attempt has certainly failed, and a job that writes may have caused that.
+ * `isolates` limits the suspects to the jobs that need the failed partition. */
+static bool writer_has_failed(struct txn_batch *batch, bool isolates)
+{
+    const struct txn_executor *attempt = &batch->attempt;
+
+    if (attempt->outcome == TXN_COMMITTED || attempt->outcome == TXN_UNCERTAIN) {
+        return false;
+    }
+    LIST_FOR (item, &batch->jobs) {
+        const struct txn_job *job = job_at(item);
+        if (has_written(job) &&
+            (!isolates || declares_partition(batch->batches->env, job, attempt->partition))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Finish the jobs. If one partition has failed, the jobs that do not need it are tried again. So
+ * are those that only read beside a failed write, because a read needs no disk space and no
+ * decision. At least one job finishes. */
 static void on_decision(struct txn_batch *batch)
 {
     const struct txn_executor *attempt = &batch->attempt;
     struct txn_batches *batches = batch->batches;
     struct scheduler_stats *stats = &batches->env->stats.scheduler;
     bool isolates = can_isolate_failure(batch);
+    bool spares_readers = writer_has_failed(batch, isolates);
     bool contended = batch->jobs.next != batch->jobs.prev || batch->entry.dependents_count > 0;
     uint64_t programs_count = 0;
 
     ASSERT(attempt->outcome != TXN_CONFLICT);
     LIST_FOR_SAFE (item, after, &batch->jobs) {
         struct txn_job *job = job_at(item);
-        if (isolates && !declares_partition(batches->env, job, attempt->partition)) {
+        if ((isolates && !declares_partition(batches->env, job, attempt->partition)) ||
+            (spares_readers && !has_written(job))) {
             continue;
         }
         if (attempt->outcome != TXN_COMMITTED) {
