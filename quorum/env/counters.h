@@ -70,6 +70,8 @@ struct quorum_stats {
     uint64_t anti_entropy_digests_sent, anti_entropy_digest_mismatches, anti_entropy_vectors_sent;
     uint64_t anti_entropy_responses_sent, anti_entropy_keys_sent, anti_entropy_bytes_sent;
     uint64_t anti_entropy_responses_applied, anti_entropy_bytes_received;
+    /* Transfers begun because a replica showed no trace of a missed write. */
+    uint64_t anti_entropy_unverified;
 
     /* Partition transfer. */
     uint64_t syncing[SYNC_REASONS]; /* Local vnodes by reason; SYNC_NONE counts the ready ones. */

@@ -20,6 +20,7 @@
 #include "quorum/replica/lost_record.h"
 #include "quorum/transfer/catchup.h"
 #include "quorum/vnode/handoff_state.h"
+#include "quorum/vnode/range_tombstone.h"
 #include "quorum/vnode/status.h"
 #include "quorum/vnode/store.h"
 #include "quorum/vnode/vnodes.h"
@@ -58,6 +59,7 @@ static void begin_transfer_if_needed(struct anti_entropy *anti_entropy, uint16_t
             return;
         }
     }
+    env->stats.anti_entropy_unverified += pull->unverified != 0;
     catchup_begin(anti_entropy->transfers, index, unable);
 }
 
@@ -213,8 +215,11 @@ static bool omits_siblings(const struct message_key *key, const struct object *o
     bool causal = false, deleted = false;
 
     for (uint32_t i = 0; i < own->versions_count; i++) {
-        deleted = deleted || own->versions[i].kind == VERSION_TOMBSTONE;
-        causal = causal || (own->versions[i].flags & VERSION_CAUSAL) != 0;
+        const struct version *version = &own->versions[i];
+        deleted = deleted || version->kind == VERSION_TOMBSTONE;
+        /* Each replica collects a range tombstone in its own time. */
+        causal = causal || ((version->flags & VERSION_CAUSAL) != 0 &&
+                            version->kind != VERSION_RANGE_TOMBSTONE);
     }
     return key->versions_count == 0 && key->residual_count == 0 && causal && !deleted &&
            !MUTANT(empty_record_drops_siblings);
@@ -267,7 +272,8 @@ static bool is_unexplained(const struct message_key *key, const struct object *o
         key->versions_count > 0 || key->residual_count > 0 || object_residual_has(own, dot);
 
     for (uint32_t i = 0; i < own->versions_count && !explained; i++) {
-        explained = own->versions[i].kind == VERSION_TOMBSTONE;
+        explained = own->versions[i].kind == VERSION_TOMBSTONE ||
+                    range_tombstone_includes(&own->versions[i], dot);
     }
     return !explained && !MUTANT(silent_loss_as_delete);
 }

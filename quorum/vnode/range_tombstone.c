@@ -153,6 +153,18 @@ bool range_tombstone_decode(const struct version *version, uint8_t database,
     return valid;
 }
 
+bool range_tombstone_includes(const struct version *version, struct dot dot)
+{
+    struct range_tombstone range;
+
+    if (!range_tombstone_decode(version, 0, &range)) {
+        return false;
+    }
+    bool includes = dotset_has(&range.gone, dot);
+    dotset_release(&range.gone);
+    return includes;
+}
+
 bool range_tombstones_replace(struct vnodes *vnodes, struct bytes key, const struct object *object,
                               uint64_t sequence)
 {

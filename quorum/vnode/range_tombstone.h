@@ -19,6 +19,7 @@
 
 struct arena;
 struct range_tombstone;
+struct dot;
 struct dotset;
 struct object;
 struct version;
@@ -30,6 +31,8 @@ struct bytes range_tombstone_encode(const struct dotset *gone, struct arena *are
  * releases `out->gone`. */
 bool range_tombstone_decode(const struct version *version, uint8_t database,
                             struct range_tombstone *out);
+/* Return true if `version` is a valid range tombstone that deletes `dot`. */
+bool range_tombstone_includes(const struct version *version, struct dot dot);
 /* Replace the range tombstones of the key's database with those in `object`, written in batch
  * `sequence` (0: before the start). Return true if one of them is new. */
 bool range_tombstones_replace(struct vnodes *vnodes, struct bytes key, const struct object *object,
