@@ -14,7 +14,10 @@ uint64_t capacity_available_bytes(const struct capacity *capacity, uint16_t memb
     if (member != capacity->members->self) {
         return capacity->reports[member].available_bytes;
     }
-    return options_usable_disk_bytes(&capacity->env->options, capacity->env->shell.disk_free_bytes);
+    uint64_t bytes =
+        options_usable_disk_bytes(&capacity->env->options, capacity->env->shell.disk_free_bytes);
+    /* A PING carries whole MiB. This node must see the figure by which the proposer decides. */
+    return bytes == UINT64_MAX ? bytes : bytes - bytes % MEGABYTE;
 }
 
 uint64_t capacity_used_bytes(const struct capacity *capacity)
