@@ -14,15 +14,18 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "disk"))
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import END_WITH_PARENT, Cluster, Node, arguments, check, check_equal, count, main, read_text, run, \
-    run_claims, wait_until
-from disk_full import OPTIONS, RESERVE_MB, SmallDisk, value_of
+from cluster import END_WITH_PARENT, Cluster, Error, Node, arguments, check, check_equal, count, main, read_text, \
+    run, run_claims, wait_until
+from disk_full import OPTIONS, SmallDisk, value_of
 from topology import join_command, status
 
 PARTITIONS = 16
 KEYS = 300            # Keys with 64 KB values, stored on each of the three nodes.
-DISK_MB = 100
-BALLAST_MB = 51       # Freed later in the test.
+DISK_MB = 400
+# n4 accepts writes above its reserve, and partitions above 5/4 of it. The difference must be much larger than the
+# space that a compaction uses for a moment.
+RESERVE_MB = 200
+ROOM_MB = 8           # Initially available for partitions: about half of n4's share.
 CHANGE_S = 120        # A join is slow on a busy machine.
 
 
@@ -36,12 +39,13 @@ class SmallJoinerCluster(Cluster):
 
     def __enter__(self):
         self.disk.__enter__()
-        self.disk.put_ballast(BALLAST_MB)
+        self.disk.put_ballast(self.disk.free_mb() - RESERVE_MB * 5 // 4 - ROOM_MB)
         super().__enter__()
         self.joiner = Node(self, 4, None)
         self.joiner.log = os.path.join(self.root, "n4.log")
         self.joiner.directory = self.disk.data
-        self.joiner.command = join_command(self, self.joiner) + [f"--{key}={value}" for key, value in OPTIONS.items()]
+        options = {**OPTIONS, "disk-reserve": f"{RESERVE_MB}mb"}
+        self.joiner.command = join_command(self, self.joiner) + [f"--{key}={value}" for key, value in options.items()]
         return self
 
     def clean_up(self):
@@ -60,17 +64,26 @@ def status_text(cluster):
         return connection.call("RF.STATUS").decode()
 
 
+def call(connection, *commands):
+    """Return the replies to idempotent commands. Repeat them after a timeout or a write stall."""
+    def attempt():
+        replies = connection.pipeline(commands)
+        is_late = any(isinstance(it, Error) and it.word() in ("BUSY", "TRYAGAIN", "UNCERTAIN") for it in replies)
+        return None if is_late else replies
+    return wait_until(attempt, f"{commands[0][0]} {commands[0][1]} is served")
+
+
 def fill(cluster):
     with cluster[0].connect(60) as connection:
         for first in range(0, KEYS, 20):
             keys = [f"key:{i}" for i in range(first, first + 20)]
-            check_equal(connection.pipeline([("SET", key, value_of(key)) for key in keys]), ["OK"] * 20, "SET")
+            check_equal(call(connection, *[("SET", key, value_of(key)) for key in keys]), ["OK"] * 20, "SET")
 
 
 def audit(node):
     with node.connect(60) as connection:
         for i in range(KEYS):
-            check(connection.call("GET", f"key:{i}") == value_of(f"key:{i}"), f"key:{i} through {node.name}")
+            check(call(connection, ("GET", f"key:{i}")) == [value_of(f"key:{i}")], f"key:{i} through {node.name}")
 
 
 def owned_by_joiner(cluster):
@@ -99,17 +112,16 @@ def the_node_serves_the_partitions_that_fit(cluster):
     node = cluster.joiner
     node.start()
     node.wait_serving()
-    wait_until(lambda: waits_for_room(cluster),
-               lambda: f"status reports that n4 has no space:\n{status_text(cluster)}\n{read_text(node.log)}", CHANGE_S)
+    # n4 judges its space once per second, so its log can be behind the status of n1.
+    wait_until(lambda: waits_for_room(cluster) and "this node accepts no more partitions: " in read_text(node.log),
+               lambda: f"status and log report that n4 is full:\n{status_text(cluster)}\n{read_text(node.log)}", CHANGE_S)
     has = owned_by_joiner(cluster)
     check(0 < has < PARTITIONS * 3 // 4, f"n4 has a part of its share: {has}")
     count("partitions_that_fit", has)
-    check("this node accepts no more partitions: " in read_text(node.log), "its log reports it")
     with node.connect() as connection:
-        info = connection.info()
-        check_equal(info["disk_space_level"], "ok", "what it owns is written to as before")
-        check(int(info["disk_shortfall_bytes"]) > 0, "INFO says how much is missing")
-        check_equal(connection.call("SET", "through", "n4"), "OK", "SET through n4")
+        check_equal(connection.info()["disk_space_level"], "ok", "what it owns is written to as before")
+        wait_until(lambda: int(connection.info()["disk_shortfall_bytes"]) > 0, "INFO says how much is missing")
+        check_equal(call(connection, ("SET", "through", "n4")), ["OK"], "SET through n4")
     audit(node)
 
 
