@@ -165,14 +165,20 @@ static void end(struct sim *sim)
     trace_release(&sim->trace);
 }
 
-/* Run until every command in flight has a reply or a closed connection, and until the requests of
- * disconnected clients have timed out. */
-static void drain(struct sim *sim)
+uint64_t sim_awake_ns(const struct sim *sim)
 {
     uint64_t awake_ns = sim->now_ns;
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         awake_ns = MAX(awake_ns, sim->nodes[i].paused_until_ns);
     }
+    return awake_ns;
+}
+
+/* Run until every command in flight has a reply or a closed connection, and until the requests of
+ * disconnected clients have timed out. */
+static void drain(struct sim *sim)
+{
+    uint64_t awake_ns = sim_awake_ns(sim);
     uint64_t until_ns = awake_ns + (uint64_t)(IDLE_MAX_MS + CLIENT_WAIT_MAX_MS) * MILLI;
     sim_until(sim, awake_ns);
     while (sim->failed == CHECK_NONE && (clients_busy(sim) || !net_clients_quiet(sim))) {

@@ -180,5 +180,8 @@ void faults_begin(struct sim *sim);
 /* End the fault phase: restore the network and the disks, and start all nodes that are down. */
 void faults_end(struct sim *sim);
 
+/* Return the virtual time from which no member is paused. A pause outlasts the end of the faults.
+ */
+uint64_t sim_awake_ns(const struct sim *sim);
 /* Run events until virtual time `until_ns` or until the run fails. */
 void sim_until(struct sim *sim, uint64_t until_ns);

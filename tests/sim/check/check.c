@@ -138,6 +138,9 @@ void check_run(struct sim *sim)
         transactions_check(sim);
     }
     collections_check(sim);
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        invariants_check_transfers(sim, i);
+    }
     for (unsigned i = 0; i < sim->workload.keys_count && sim->failed == CHECK_NONE; i++) {
         const struct sim_key *key = &sim->workload.keys[i];
         if (key->missed) {

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/hash.h"
+#include "quorum/modules.h"
 #include "quorum/quorum.h"
 #include "quorum/record/key.h"
 #include "quorum/record/object.h"
@@ -61,11 +62,14 @@ static bool is_expired_counter(const struct sim *sim, uint64_t key_hash,
     return dot != NULL && version->kind == VERSION_TOMBSTONE;
 }
 
-/* Record and check a dot that is stored for the first time. */
-static void note_new(struct sim *sim, unsigned node, struct bytes key,
-                     const struct version *version)
+/* Record the timestamp of a value that RF.SET has written. Other payloads, such as intents and
+ * decisions, are binary and can look like any value id. */
+static void note_causal(struct sim *sim, unsigned node, const struct version *version)
 {
     struct sim_invariants *invariants = &sim->invariants;
+    if (version->kind != VERSION_VALUE || (version->flags & VERSION_CAUSAL) == 0) {
+        return;
+    }
     uint64_t value = blobs_value_id(sim, node, version);
     if (value >= invariants->timestamps_count) {
         uint64_t count = MAX((uint64_t)256, 2 * value);
@@ -76,6 +80,13 @@ static void note_new(struct sim *sim, unsigned node, struct bytes key,
         invariants->timestamps_count = count;
     }
     invariants->timestamps[value] = version->timestamp;
+}
+
+/* Record and check a dot that is stored for the first time. */
+static void note_new(struct sim *sim, unsigned node, struct bytes key,
+                     const struct version *version)
+{
+    note_causal(sim, node, version);
     /* TTL updates, increments and transactions keep the timestamp of an earlier write, so they are
      * exempt. */
     bool own = version->dot.actor >> ACTOR_RANDOM_BITS == clone_member(sim, node) + 1 &&
@@ -261,12 +272,51 @@ void invariants_on_delete(struct sim *sim, unsigned node, const struct effect_di
     }
 }
 
+/* Return whether any process has needed a transfer to verify a write that left no trace. A transfer
+ * adds no log entries, so other replicas may need one afterwards. */
+static bool has_verified_by_transfer(struct sim *sim)
+{
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        const struct node *core = sim->nodes[i].core;
+        const struct quorum *quorum = core == NULL ? NULL : node_quorum(core);
+        if (quorum != NULL && quorum->env.stats.anti_entropy_unverified > 0) {
+            sim->invariants.verified_by_transfer = true;
+        }
+    }
+    return sim->invariants.verified_by_transfer;
+}
+
+void invariants_check_transfers(struct sim *sim, unsigned node)
+{
+    const struct node *core = sim->nodes[node].core;
+    const struct quorum *quorum = core == NULL ? NULL : node_quorum(core);
+    if (quorum == NULL || quorum->env.stats.transfers_started == 0) {
+        return;
+    }
+    /* A partition transfer is legitimate after a rebuild, which discards the log, and after actor
+     * GC, when a replica from an earlier epoch may find no log that lists its missing dots. */
+    bool closed = false;
+    for (uint32_t p = 0; p < sim->swarm.partitions; p++) {
+        closed = closed || dotset_closed(quorum_dotset(quorum, (uint16_t)p)) > 0;
+    }
+    bool logs_whole = !sim->swarm.log_small && !sim->swarm.faults[FAULT_DATA_LOSS] &&
+                      !sim->swarm.faults[FAULT_CORRUPTION] &&
+                      !sim->swarm.faults[FAULT_SILENT_LOSS] && !sim->clone.made && !closed &&
+                      !members_replicas_change(sim);
+    if (logs_whole && !has_verified_by_transfer(sim)) {
+        sim_fail(sim, CHECK_CONVERGENCE,
+                 "n%u needed a partition transfer although no log was truncated", node + 1);
+    }
+}
+
 void invariants_on_end(struct sim *sim, unsigned node)
 {
     const struct quorum *quorum = node_quorum(sim->nodes[node].core);
     if (quorum == NULL) {
         return;
     }
+    /* The node may have sent writes whose log entries never reach its disk. */
+    note_logged(sim, node, buf_bytes(&quorum->vnode.commit.segment));
     struct quorum_stats stats;
     quorum_stats(quorum, &stats);
     hints_on_stats(sim, node, &stats);
@@ -317,20 +367,7 @@ void invariants_on_end(struct sim *sim, unsigned node)
         sim_fail(sim, CHECK_CONVERGENCE, "n%u reports missing records although no disk lost any",
                  node + 1);
     }
-    /* A partition transfer is legitimate after a rebuild, which discards the log, and after actor
-     * GC, when a replica from an earlier epoch may find no log that lists its missing dots. */
-    bool closed = false;
-    for (uint32_t p = 0; p < sim->swarm.partitions; p++) {
-        closed = closed || dotset_closed(quorum_dotset(quorum, (uint16_t)p)) > 0;
-    }
-    bool logs_whole = !sim->swarm.log_small && !sim->swarm.faults[FAULT_DATA_LOSS] &&
-                      !sim->swarm.faults[FAULT_CORRUPTION] &&
-                      !sim->swarm.faults[FAULT_SILENT_LOSS] && !sim->clone.made && !closed &&
-                      !members_replicas_change(sim);
-    if (stats.transfers_started > 0 && logs_whole) {
-        sim_fail(sim, CHECK_CONVERGENCE,
-                 "n%u needed a partition transfer although no log was truncated", node + 1);
-    }
+    invariants_check_transfers(sim, node);
 }
 
 bool invariants_may_be_fatal(const struct sim *sim, unsigned node)

@@ -40,6 +40,7 @@ struct sim_invariants {
     struct place *place;
     uint64_t *timestamps; /* Indexed by value id. */
     uint64_t timestamps_count;
+    bool verified_by_transfer; /* A replica has found no trace of a write that it had missed. */
     struct arena arena;
     struct arena scratch;
 };
@@ -63,8 +64,10 @@ bool invariants_clock_is_true(const struct sim *sim, unsigned partition,
 
 /* Return the partition of a storage key. */
 unsigned invariants_partition(const struct sim *sim, struct bytes key);
-/* Return the HLC timestamp of value id `value`, or 0 if the value was never stored. */
+/* Return the HLC timestamp of the causal value `value`, or 0 if it was never stored. */
 uint64_t invariants_timestamp(const struct sim *sim, uint64_t value);
+/* Check that the running process of `node`, if any, has begun no needless partition transfer. */
+void invariants_check_transfers(struct sim *sim, unsigned node);
 /* Check the statistics of an exiting node, and add them to the coverage marks. */
 void invariants_on_end(struct sim *sim, unsigned node);
 /* Return whether a disk fault justifies a fatal error on `node`. */

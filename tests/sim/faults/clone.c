@@ -127,7 +127,8 @@ static void check_both_are_refused(struct sim *sim, unsigned copy)
     unsigned of = sim->clone.of;
     bool met = false;
 
-    sim_until(sim, sim->now_ns + SETTLE_MS * 1000000ULL); /* Let stopped nodes restart. */
+    /* Let paused nodes resume, and stopped nodes restart. */
+    sim_until(sim, sim_awake_ns(sim) + SETTLE_MS * 1000000ULL);
     for (unsigned waited = 0; waited < MEET_MS && !met; waited += LOOK_MS) {
         sim_until(sim, sim->now_ns + LOOK_MS * 1000000ULL);
         met = is_rejected(sim, of) && is_rejected(sim, copy);

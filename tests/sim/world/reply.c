@@ -60,6 +60,10 @@ static void check_clean(struct sim *sim, const struct sim_client *client,
     /* A membership change moves slots, so -MOVED is expected. */
     bool expected = resp_is_error(reply, "CROSSSLOT") || resp_is_error(reply, "ERR") ||
                     resp_is_error(reply, "MOVED") || resp_is_error(reply, "EXECABORT");
+    /* A node that has just joined sends cluster clients elsewhere until it has reached a peer. */
+    uint64_t up_ns = sim->now_ns - sim->nodes[client->node].boot_at_ns;
+    expected = expected || (resp_is_error(reply, "CLUSTERDOWN") &&
+                            up_ns <= (uint64_t)CLEAN_FROM_MS * 1000 * 1000);
     if (!sim->swarm.faults_any && !expected && !member_has_left(sim, client->node) &&
         sim->now_ns > (uint64_t)CLEAN_FROM_MS * 1000 * 1000) {
         sim_fail(sim, CHECK_CLEAN, "client %u: in a run without faults, n%u replied -%.*s",
