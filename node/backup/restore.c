@@ -15,7 +15,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-enum { SIBLING_ROUNDS_MAX = 20 };
+enum { SIBLING_ROUNDS_MAX = 20, RULES_PER_COMMAND = 1000 };
 
 struct restore {
     const struct restore_options *options;
@@ -287,13 +287,50 @@ static struct bytes take_until(struct bytes *rest, char separator)
     return taken;
 }
 
+/* Take the next rule of a user. A selector is one rule, because a pattern in it can end with a
+ * parenthesis. The selectors come last, and nothing else begins with a parenthesis. */
+static struct bytes take_rule(struct bytes *rest)
+{
+    struct bytes rule = take_until(rest, ' ');
+
+    while (rule.size > 0 && rule.data[0] == '(' && rest->size > 0 && rest->data[0] != '(') {
+        rule.size += 1 + take_until(rest, ' ').size;
+    }
+    return rule;
+}
+
+/* Replace a user's rules, with several commands if ACL SETUSER does not accept that many. The user
+ * is off until the last one. Return the last reply, or NULL if the loader has stopped. */
+static redisReply *set_user(struct restore *restore, struct bytes name, struct bytes rules)
+{
+    /* The rule "reset" would add a flag, and the users might then exceed their size limit. */
+    struct bytes resets = BYTES_LITERAL("off resetpass resetkeys resetchannels clearselectors");
+    struct bytes *argv = ARENA_ARRAY(&restore->arena, struct bytes, RULES_PER_COMMAND + 1);
+    const struct bytes on_or_off = take_rule(&rules);
+    redisReply *reply = NULL;
+
+    argv[0] = BYTES_LITERAL("ACL");
+    argv[1] = BYTES_LITERAL("SETUSER");
+    argv[2] = name;
+    do {
+        uint32_t argc = 3;
+        while (argc < RULES_PER_COMMAND && resets.size + rules.size > 0) {
+            argv[argc++] = take_rule(resets.size > 0 ? &resets : &rules);
+        }
+        if (rules.size == 0) {
+            argv[argc++] = on_or_off;
+        }
+        freeReplyObject(reply);
+        reply = loader_call(restore->loader, 0, argv, argc);
+    } while (rules.size > 0 && reply != NULL && reply->type != REDIS_REPLY_ERROR);
+    return reply;
+}
+
 /* Restore the user in a line of ACL LIST. Changing the two users that give access to the target
  * cluster could lock the operator out, or remove the cluster's password. */
 static bool restore_user(struct restore *restore, struct bytes line)
 {
     const char *own_name = restore->options->client.user;
-    struct bytes *argv = ARENA_ARRAY(&restore->arena, struct bytes, line.size + 4);
-    uint32_t argc = 0;
 
     (void)take_until(&line, ' ');
     const struct bytes name = take_until(&line, ' ');
@@ -303,14 +340,7 @@ static bool restore_user(struct restore *restore, struct bytes line)
                (int)name.size, (const char *)name.data);
         return true;
     }
-    argv[argc++] = BYTES_LITERAL("ACL");
-    argv[argc++] = BYTES_LITERAL("SETUSER");
-    argv[argc++] = name;
-    argv[argc++] = BYTES_LITERAL("reset");
-    while (line.size > 0) {
-        argv[argc++] = take_until(&line, ' ');
-    }
-    redisReply *reply = loader_call(restore->loader, 0, argv, argc);
+    redisReply *reply = set_user(restore, name, line);
     bool has_reply = reply != NULL;
     if (has_reply && reply->type == REDIS_REPLY_ERROR) {
         loader_report(restore->loader, "user %.*s: %s", (int)name.size, (const char *)name.data,

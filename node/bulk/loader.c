@@ -34,16 +34,19 @@ enum {
 struct request {
     struct list item; /* In a link's `requests`, or in the loader's `waiting`. */
     unsigned database;
-    unsigned node;    /* The preferred node, modulo their number. */
-    bool is_set;      /* The command is SET. */
-    bool keeps_reply; /* The last reply goes to the caller. */
-    bool has_token;   /* The cluster applies it at most once. */
-    bool must_repeat; /* A reply of this attempt was a temporary error. */
+    unsigned node;       /* The preferred node, modulo their number. */
+    bool is_set;         /* The command is SET. */
+    bool keeps_reply;    /* The last reply goes to the caller. */
+    bool has_token;      /* The cluster applies it at most once. */
+    bool must_repeat;    /* A reply of this attempt was a temporary error. */
+    bool is_divisible;   /* The caller can do the same work with smaller requests. */
+    bool was_uncertain;  /* An earlier attempt may have been applied, or may still be. */
+    struct buf *refused; /* Of loader_try. */
     uint32_t commands_count, replies_left, attempts;
     uint64_t failed_ms; /* The monotonic time of the first failure. */
     uint64_t due_ms;    /* The monotonic time of the next attempt. */
     size_t size, key_size;
-    uint8_t text[]; /* The encoded commands, and then the key. */
+    uint8_t text[]; /* The encoded commands, and then the key or the note of loader_try. */
 };
 
 /* A connection for one node, database and kind of command. */
@@ -70,6 +73,7 @@ struct loader {
     uint64_t failures_count, tick_ms;
     bool requires_order, is_stopped;
     struct progress progress;
+    char size_error[128];
 };
 
 /* ---- Messages ---- */
@@ -129,6 +133,19 @@ size_t loader_value_size_max(const struct loader *loader)
     return loader->nodes.value_size_max;
 }
 
+const char *loader_check_arguments(struct loader *loader, const struct bytes *argv, size_t argc)
+{
+    for (size_t i = 0; i < argc; i++) {
+        if (argv[i].size > loader->nodes.argument_size_max) {
+            snprintf(loader->size_error, sizeof(loader->size_error),
+                     "a value of %zu bytes is larger than the cluster's max-value-bytes (%zu)",
+                     argv[i].size, loader->nodes.value_size_max);
+            return loader->size_error;
+        }
+    }
+    return NULL;
+}
+
 struct progress *loader_progress(struct loader *loader)
 {
     return &loader->progress;
@@ -168,9 +185,11 @@ static struct bytes request_key(const struct request *request)
     return (struct bytes){request->text + request->size, request->key_size};
 }
 
-static void report_uncertain(struct loader *loader, const struct request *request)
+static void report_uncertain(struct loader *loader, struct request *request)
 {
-    if (loader->options.on_uncertain != NULL && !request->keeps_reply && !loader->is_stopped) {
+    request->was_uncertain = true;
+    if (loader->options.on_uncertain != NULL && !request->keeps_reply && request->refused == NULL &&
+        !loader->is_stopped) {
         loader->options.on_uncertain(loader->options.context, request->database,
                                      request_key(request));
     }
@@ -275,13 +294,20 @@ static bool has_code(const char *error, const char *codes)
     return command_has_word(codes, (struct bytes){(const uint8_t *)error, strcspn(error, " ")});
 }
 
+/* Return whether a request seems too large to commit in time, and certainly has had no effect. */
+static bool is_too_slow(const struct request *request, const char *error)
+{
+    return request->is_divisible && request->attempts > 0 && !request->was_uncertain &&
+           has_code(error, "TRYAGAIN") && strstr(error, "txn-max-time-ms") != NULL;
+}
+
 static void on_error(struct loader *loader, struct link *link, struct request *request,
                      const char *error)
 {
     if (has_code(error, "LOADING")) {
         request->must_repeat = true;
         nodes_fail(&loader->nodes, link->node, error);
-    } else if (has_code(error, "TRYAGAIN UNCERTAIN BUSY")) {
+    } else if (has_code(error, "TRYAGAIN UNCERTAIN BUSY") && !is_too_slow(request, error)) {
         request->must_repeat = true;
         snprintf(loader->nodes.error, sizeof(loader->nodes.error), "%s", error);
         if (has_code(error, "UNCERTAIN")) {
@@ -291,6 +317,8 @@ static void on_error(struct loader *loader, struct link *link, struct request *r
         loader_stop(loader, "the port is in cluster mode; use the node's client-listen port");
     } else if (has_code(error, "MISCONF NOAUTH")) {
         loader_stop(loader, "%s", error);
+    } else if (request->refused != NULL) {
+        buf_put_bytes(request->refused, request_key(request));
     } else if (!request->keeps_reply) {
         loader_report_key(loader, request->database, request_key(request), error);
     }
@@ -397,7 +425,8 @@ static void step(struct loader *loader)
 
 /* ---- Queued commands ---- */
 
-bool loader_send(struct loader *loader, unsigned database, const struct bytes *argv, uint32_t argc)
+bool loader_try(struct loader *loader, unsigned database, const struct bytes *argv, uint32_t argc,
+                struct bytes note, struct buf *refused)
 {
     size_t window = (size_t)WINDOW_PER_NODE * loader->nodes.count;
 
@@ -413,11 +442,24 @@ bool loader_send(struct loader *loader, unsigned database, const struct bytes *a
         return false;
     }
     redis_client_encode(&loader->scratch, argc, argv);
-    struct request *request = request_new(loader, database, argv[1], 1);
+    struct request *request = request_new(loader, database, note, 1);
+    request->refused = refused;
+    request->is_divisible = refused != NULL;
     request->is_set = bytes_equal_nocase(argv[0], "SET");
     request->node = slot_of(argv[1]) * loader->nodes.count / SLOTS_COUNT;
     dispatch(loader, request);
     return !loader->is_stopped;
+}
+
+bool loader_send(struct loader *loader, unsigned database, const struct bytes *argv, uint32_t argc)
+{
+    const char *reason = loader_check_arguments(loader, argv, argc);
+
+    if (reason != NULL) {
+        loader_report_key(loader, database, argv[1], reason);
+        return !loader->is_stopped;
+    }
+    return loader_try(loader, database, argv, argc, argv[1], NULL /* refused */);
 }
 
 bool loader_flush(struct loader *loader)
@@ -434,6 +476,7 @@ void loader_batch_init(struct loader_batch *batch)
 {
     buf_init(&batch->text, SIZE_MAX);
     batch->count = 0;
+    batch->is_divisible = false;
 }
 
 void loader_batch_release(struct loader_batch *batch)
@@ -448,14 +491,16 @@ void loader_batch_add(struct loader_batch *batch, const struct bytes *argv, uint
     batch->count++;
 }
 
-/* Run the commands in `loader->scratch`, and return the last reply. */
+/* Run the commands in `loader->scratch`, and return the last reply. `batch` is NULL unless they are
+ * a transaction with a token. */
 static redisReply *call(struct loader *loader, unsigned database, uint32_t commands_count,
-                        bool has_token)
+                        const struct loader_batch *batch)
 {
     struct request *request = request_new(loader, database, (struct bytes){0}, commands_count);
 
     request->keeps_reply = true;
-    request->has_token = has_token;
+    request->has_token = batch != NULL;
+    request->is_divisible = batch != NULL && batch->is_divisible;
     request->node = loader->call_node;
     dispatch(loader, request);
     while (!loader->is_stopped && loader->reply == NULL) {
@@ -474,7 +519,7 @@ redisReply *loader_call(struct loader *loader, unsigned database, const struct b
                         uint32_t argc)
 {
     redis_client_encode(&loader->scratch, argc, argv);
-    return call(loader, database, 1, false /* has_token */);
+    return call(loader, database, 1, NULL /* batch */);
 }
 
 /* Append `command`, an encoded command, with the arguments RF.WITH TOKEN id in front. */
@@ -498,12 +543,12 @@ redisReply *loader_transact(struct loader *loader, unsigned database,
     ASSERT(batch->count > 0);
     if (batch->count == 1) {
         put_with_token(loader, buf_bytes(&batch->text));
-        return call(loader, database, 1, true /* has_token */);
+        return call(loader, database, 1, batch);
     }
     buf_put_bytes(&loader->scratch, BYTES_LITERAL("*1\r\n$5\r\nMULTI\r\n"));
     buf_put_bytes(&loader->scratch, buf_bytes(&batch->text));
     put_with_token(loader, BYTES_LITERAL("*1\r\n$4\r\nEXEC\r\n"));
-    return call(loader, database, batch->count + 2, true /* has_token */);
+    return call(loader, database, batch->count + 2, batch);
 }
 
 /* ---- Life cycle ---- */

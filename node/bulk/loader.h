@@ -35,6 +35,7 @@ struct loader_options {
 struct loader_batch {
     struct buf text;
     uint32_t count;
+    bool is_divisible; /* The caller can send less, so exceeding txn-max-time-ms is a refusal. */
 };
 
 /* Connect to the cluster. The options' pointers are borrowed. Return NULL after printing an error.
@@ -45,8 +46,13 @@ struct loader *loader_new(const struct loader_options *options);
 void loader_free(struct loader *loader);
 
 /* Queue a command whose key is argv[1]. The command must be safe to repeat, and queued commands can
- * take effect in any order. The arguments are copied. Return false if the loader has stopped. */
+ * take effect in any order. The arguments are copied, and one that is too large is reported. Return
+ * false if the loader has stopped. */
 bool loader_send(struct loader *loader, unsigned database, const struct bytes *argv, uint32_t argc);
+/* Queue a command like loader_send. If the cluster refuses it, or repeatedly cannot commit it in
+ * time, report nothing and append a copy of `note` to `refused`, which must outlive the command. */
+bool loader_try(struct loader *loader, unsigned database, const struct bytes *argv, uint32_t argc,
+                struct bytes note, struct buf *refused);
 /* Wait for the replies to all queued commands. Return false if the loader has stopped. */
 MUST_CHECK bool loader_flush(struct loader *loader);
 /* Declare that keys will be written again. From now on, the loader stops if a silent node resumes
@@ -78,6 +84,9 @@ void loader_report(struct loader *loader, const char *format, ...) PRINTF_LIKE(2
 void loader_stop(struct loader *loader, const char *format, ...) PRINTF_LIKE(2, 3);
 /* Call `on_tick`, for a caller that is busy elsewhere. Return false if the loader has stopped. */
 bool loader_tick(struct loader *loader);
+/* Return NULL if the nodes accept arguments of these sizes. Otherwise return the reason, which is
+ * valid until the next call. A node would close the connection instead of running the command. */
+const char *loader_check_arguments(struct loader *loader, const struct bytes *argv, size_t argc);
 /* Return the cluster's max-value-bytes, or 512 MB if the user may not read it. */
 size_t loader_value_size_max(const struct loader *loader);
 /* Return the number of failures that were reported. */

@@ -3,6 +3,9 @@
 
 #include "node/bulk/progress.h"
 #include "node/config/parse.h"
+#include "node/types/data.h"
+#include "node/types/rdb/payload.h"
+#include "quorum/record/key.h"
 
 #include <hiredis/hiredis.h>
 #include <stdio.h>
@@ -75,6 +78,16 @@ static size_t read_value_size_max(struct redis_client *client)
     return size;
 }
 
+/* Return whether the node has raised the limits of the connection. */
+static bool raise_limits(struct redis_client *client)
+{
+    redisReply *reply = redis_client_command(client, "RF.BULKLOAD");
+    bool is_raised = reply != NULL && reply->type != REDIS_REPLY_ERROR;
+
+    freeReplyObject(reply);
+    return is_raised;
+}
+
 bool nodes_init(struct nodes *nodes, const char *host, int port,
                 const struct redis_client_options *options)
 {
@@ -95,6 +108,9 @@ bool nodes_init(struct nodes *nodes, const char *host, int port,
         nodes_fail(nodes, 0, reply->str);
     }
     nodes->value_size_max = read_value_size_max(client);
+    nodes->argument_size_max =
+        MAX(nodes->value_size_max + RDB_OVERHEAD_MAX,
+            raise_limits(client) ? (size_t)DATA_RECORD_LIMIT_MIN : (size_t)KEY_USER_MAX);
     freeReplyObject(reply);
     redis_client_free(client);
     return nodes->error[0] == '\0';
@@ -150,6 +166,7 @@ struct redis_client *nodes_connect(struct nodes *nodes, unsigned index, unsigned
     redisReply *reply = NULL;
 
     *is_denied = false;
+    (void)raise_limits(client);
     if (!is_same_cluster(nodes, client)) {
         error = "the server at this address is not a member of the cluster";
     } else if (database != 0) {

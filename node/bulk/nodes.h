@@ -22,6 +22,7 @@ struct nodes {
     unsigned count;
     char member_id[NODES_ID_SIZE]; /* The first node's id; empty if RF.STATUS is not permitted. */
     size_t value_size_max;         /* The cluster's max-value-bytes. */
+    size_t argument_size_max;      /* The longest argument that the nodes accept. */
     char error[NODES_ERROR_SIZE];  /* The cause of the last failure. */
 };
 
@@ -32,8 +33,9 @@ MUST_CHECK bool nodes_init(struct nodes *nodes, const char *host, int port,
 /* Return the first node from index `preferred` on that is not avoided. If all are, return one that
  * has not failed in the last half second, or -1. */
 int nodes_choose(const struct nodes *nodes, unsigned preferred, uint64_t now_ms);
-/* Return a connection that has selected `database`; the caller frees it. On failure, record it and
- * return NULL. `*is_denied` is then true if the node has refused the database for good. */
+/* Return a connection that has selected `database` and, if the user may, has run RF.BULKLOAD. The
+ * caller frees it. On failure, record it and return NULL. `*is_denied` is then true if the node has
+ * refused the database for good. */
 struct redis_client *nodes_connect(struct nodes *nodes, unsigned index, unsigned database,
                                    bool *is_denied);
 /* Record that a node has failed, and why. */

@@ -5,6 +5,7 @@
 #include "node/bulk/loader.h"
 #include "node/config/options.h"
 #include "node/types/rdb/payload.h"
+#include "quorum/record/key.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -29,6 +30,7 @@ struct snapshot {
     uint64_t passes_done; /* Verification reads the file twice. */
     size_t body_offset;   /* Of the large collection that is being loaded. */
     struct buf payload;
+    struct buf refused; /* For each refused RESTORE: its struct rdb_record, and then the key. */
 };
 
 struct snapshot *snapshot_open_descriptor(int file)
@@ -50,6 +52,7 @@ struct snapshot *snapshot_open_descriptor(int file)
     struct snapshot *snapshot = mem_alloc_zero(1, sizeof(*snapshot));
     snapshot->bytes = (struct bytes){data, size};
     buf_init(&snapshot->payload, SIZE_MAX);
+    buf_init(&snapshot->refused, SIZE_MAX);
     return snapshot;
 }
 
@@ -76,6 +79,7 @@ void snapshot_free(struct snapshot *snapshot)
         (void)munmap((void *)snapshot->bytes.data, snapshot->bytes.size);
     }
     buf_release(&snapshot->payload);
+    buf_release(&snapshot->refused);
     mem_free(snapshot);
 }
 
@@ -147,40 +151,73 @@ static void on_collection_progress(void *context, size_t offset)
                     snapshot->body_offset + offset, snapshot->bytes.size);
 }
 
+static void load_in_parts(struct snapshot *snapshot, const struct rdb_record *record)
+{
+    snapshot->body_offset = (size_t)(record->body.data - snapshot->bytes.data);
+    large_collection_load(snapshot->loader, record, on_collection_progress, snapshot);
+}
+
+/* Write in parts the collections whose RESTORE was refused. The size of a payload does not show
+ * whether its transaction stays within the cluster's limits. */
+static void load_refused(struct snapshot *snapshot)
+{
+    while (snapshot->refused.size > 0) {
+        struct buf notes = snapshot->refused;
+        buf_init(&snapshot->refused, SIZE_MAX);
+        for (struct reader in = reader_of(buf_bytes(&notes));
+             reader_left(&in) > 0 && loader_tick(snapshot->loader);) {
+            struct rdb_record record;
+            memcpy(&record, reader_bytes(&in, sizeof(record)).data, sizeof(record));
+            record.key = reader_bytes(&in, record.key.size);
+            load_in_parts(snapshot, &record);
+        }
+        buf_release(&notes);
+    }
+}
+
+static void try_restore(struct snapshot *snapshot, const struct rdb_record *record,
+                        struct bytes expiry)
+{
+    struct buf *out = &snapshot->payload;
+
+    buf_clear(out);
+    buf_put(out, record, sizeof(*record));
+    buf_put_bytes(out, record->key);
+    size_t note_size = out->size;
+    buf_put_u8(out, record->type_byte);
+    buf_put_bytes(out, record->body);
+    rdb_payload_seal(out, note_size);
+    const struct bytes argv[] = {BYTES_LITERAL("RESTORE"),
+                                 record->key,
+                                 expiry,
+                                 {out->data + note_size, out->size - note_size},
+                                 BYTES_LITERAL("REPLACE"),
+                                 BYTES_LITERAL("ABSTTL")};
+    (void)loader_try(snapshot->loader, (unsigned)record->database, argv, ARRAY_COUNT(argv),
+                     (struct bytes){out->data, note_size}, &snapshot->refused);
+}
+
 /* Write a key with the cheapest command for its value. */
 static void load_key(struct snapshot *snapshot, const struct rdb_record *record)
 {
     struct loader *loader = snapshot->loader;
-    unsigned database = (unsigned)record->database;
     char digits[RDB_INTEGER_TEXT_SIZE];
     struct bytes expiry =
         record->expiry_ms == 0 ? BYTES_LITERAL("0") : rdb_format_integer(record->expiry_ms, digits);
 
-    if (record->type == VALUE_STRING && record->body.size > loader_value_size_max(loader)) {
-        loader_report_key(loader, database, record->key,
-                          "the value is larger than max-value-bytes");
+    if (record->key.size > KEY_USER_MAX) {
+        loader_report_key(loader, record->database, record->key, "the key is longer than 60 KB");
     } else if (record->type == VALUE_STRING) {
         const struct bytes argv[] = {BYTES_LITERAL("SET"), record->key, record->body,
                                      BYTES_LITERAL("PXAT"), expiry};
-        (void)loader_send(loader, database, argv, record->expiry_ms == 0 ? 3 : 5);
+        (void)loader_send(loader, (unsigned)record->database, argv, record->expiry_ms == 0 ? 3 : 5);
     } else if (record->elements_count > RESTORE_ELEMENTS_MAX ||
                MAX(record->decoded_size, record->body.size) >
                    MIN((size_t)RESTORE_SIZE_MAX,
                        loader_value_size_max(loader) - RDB_OVERHEAD_MAX)) {
-        snapshot->body_offset = (size_t)(record->body.data - snapshot->bytes.data);
-        large_collection_load(loader, record, on_collection_progress, snapshot);
+        load_in_parts(snapshot, record);
     } else {
-        buf_clear(&snapshot->payload);
-        buf_put_u8(&snapshot->payload, record->type_byte);
-        buf_put_bytes(&snapshot->payload, record->body);
-        rdb_payload_seal(&snapshot->payload, 0);
-        const struct bytes argv[] = {BYTES_LITERAL("RESTORE"),
-                                     record->key,
-                                     expiry,
-                                     buf_bytes(&snapshot->payload),
-                                     BYTES_LITERAL("REPLACE"),
-                                     BYTES_LITERAL("ABSTTL")};
-        (void)loader_send(loader, database, argv, ARRAY_COUNT(argv));
+        try_restore(snapshot, record, expiry);
     }
 }
 
@@ -189,16 +226,18 @@ static bool load_library(struct loader *loader, struct bytes code)
 {
     const struct bytes argv[] = {BYTES_LITERAL("FUNCTION"), BYTES_LITERAL("LOAD"),
                                  BYTES_LITERAL("REPLACE"), code};
-    redisReply *reply = loader_call(loader, 0, argv, ARRAY_COUNT(argv));
+    const char *error = loader_check_arguments(loader, argv, ARRAY_COUNT(argv));
+    redisReply *reply = error != NULL ? NULL : loader_call(loader, 0, argv, ARRAY_COUNT(argv));
     bool is_loaded = reply != NULL && reply->type != REDIS_REPLY_ERROR;
     int size = 0;
 
     while ((size_t)size < code.size && size < 100 && code.data[size] >= ' ') {
         size++; /* The first line has the name. */
     }
-    if (reply != NULL && !is_loaded) {
+    error = reply != NULL && !is_loaded ? reply->str : error;
+    if (error != NULL) {
         loader_report(loader, "library \"%.*s\": %s", size,
-                      size == 0 ? "" : (const char *)code.data, reply->str);
+                      size == 0 ? "" : (const char *)code.data, error);
     }
     freeReplyObject(reply);
     return is_loaded;
@@ -245,6 +284,7 @@ bool snapshot_load(struct snapshot *snapshot, struct loader *loader,
     file.context = snapshot;
     while (loader_tick(loader) && rdb_file_next(&file, &record)) {
         load_record(snapshot, &record, observer, counts);
+        load_refused(snapshot);
         progress_update(loader_progress(loader), "loading", counts->keys - keys_before,
                         rdb_file_offset(&file), snapshot->bytes.size);
     }
@@ -253,6 +293,8 @@ bool snapshot_load(struct snapshot *snapshot, struct loader *loader,
     }
     rdb_file_release(&file);
     bool is_done = loader_flush(loader);
+    load_refused(snapshot);
+    is_done = is_done && loader_tick(loader);
     progress_clear(loader_progress(loader));
     return is_done;
 }

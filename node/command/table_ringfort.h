@@ -6,6 +6,10 @@
      "slow dangerous", 0, 0, 0, NULL, "", "0.1.0", "module",
      "Reports the recent requests, hot keys and events of all nodes, as JSON.",
      "[seconds:integer]", run_rf_activity, 0},
+    {"rf.bulkload", 1, EXCLUSIVE, "admin noscript no_multi loading stale", "admin slow dangerous",
+     0, 0, 0, NULL, "", "0.1.0", "module",
+     "Raises this connection's limits, on behalf of ringfort restore and ringfort import.",
+     "", run_rf_bulkload, 0},
     {"rf.cancel", -1, EXCLUSIVE, "admin", "admin slow dangerous", 0, 0, 0, NULL, "", "0.1.0",
      "module",
      "Cancels the membership or replication factor change that is in progress.",
@@ -140,4 +144,10 @@
      "=quorum:QUORUM>] [SLOPPY=sloppy<=yes:YES|=no:NO>] [TIMEOUT=milliseconds:integer] "
      "[TOKEN=id:string] "
      "command:string arg:string...", NULL, 0},
+    {"rf.xrestore", -5, WRITE, "write denyoom", "write stream slow dangerous", 1, 1, 1, "RW update",
+     "", "0.1.0", "module",
+     "Restores a consumer of a stream's group, and some of its pending entries.",
+     "key:key group:string consumer:string seen-time:unix-time "
+     "[pending(id:string delivery-time:unix-time deliveries:integer)...]", run_transaction, 0,
+     apply_rf_xrestore},
     /* clang-format on */

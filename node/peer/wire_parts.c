@@ -8,6 +8,7 @@
 enum {
     OP_LARGE = 0x80, /* The OP flags share a field with enum touch. */
     OP_STRING_ONLY = 0x100,
+    OP_RESTORES = 0x200,
     OP_WAITED = 0x40,       /* The wait for suspect replicas is used up. */
     RESULT_SETTLED = 0x100, /* The RESULT flags share a field with the 8-bit fallback count. */
     RESULT_LARGE = 0x200,
@@ -157,7 +158,7 @@ void wire_put_op(struct buf *out, const struct op *op)
     pack_bool(out, op->sloppy);
     bool waited = op->waited_ms >= op->timeout_ms;
     pack_u64(out, op->touch | (op->large ? OP_LARGE : 0U) | (waited ? OP_WAITED : 0U) |
-                      (op->string_only ? OP_STRING_ONLY : 0U));
+                      (op->string_only ? OP_STRING_ONLY : 0U) | (op->restores ? OP_RESTORES : 0U));
     pack_bool(out, op->is_float);
 }
 
@@ -181,11 +182,12 @@ void wire_get_op(struct unpack *in, struct arena *arena, struct op *op)
     op->touch = (uint8_t)(touch & ~(uint64_t)(OP_LARGE | OP_WAITED));
     op->large = (touch & OP_LARGE) != 0;
     op->string_only = (touch & OP_STRING_ONLY) != 0;
+    op->restores = (touch & OP_RESTORES) != 0;
     op->waited_ms = (touch & OP_WAITED) != 0 ? op->timeout_ms : 0;
     op->is_float = unpack_bool(in);
     in->failed = in->failed || !blob_ref_is_valid(op->large, op->value);
     in->failed = in->failed || kind > OP_EXPLAIN || r > REPLICA_SET_MAX || w > REPLICA_SET_MAX ||
-                 touch > (UINT8_MAX | OP_STRING_ONLY) || timeout_ms > 3600 * 1000;
+                 touch > (UINT8_MAX | OP_STRING_ONLY | OP_RESTORES) || timeout_ms > 3600 * 1000;
 }
 
 void wire_put_result(struct buf *out, const struct op_result *result)

@@ -12,6 +12,7 @@
 #include "node/session/login.h"
 #include "node/session/output.h"
 #include "node/session/session.h"
+#include "node/types/data.h"
 #include "node/types/rdb/payload.h"
 
 enum {
@@ -73,12 +74,20 @@ static struct resp_limits parser_limits(const struct session *session)
 {
     const struct options *options = session->clients->options;
 
-    return (struct resp_limits){
+    struct resp_limits limits = {
         .authenticated = login_is_authenticated(session),
         /* RESTORE must accept the DUMP of the largest value. */
         .bulk_max = MAX(options->max_value_bytes, (uint64_t)KEY_USER_MAX) + RDB_OVERHEAD_MAX,
         .request_max = options->max_request_bytes,
     };
+
+    /* A script, or a series of commands, can store more than one request may carry. The encoding
+     * of an element of 8 MB can take six times its size. */
+    if (session->mode.bulk_load) {
+        limits.bulk_max = MAX(limits.bulk_max, (uint64_t)DATA_RECORD_LIMIT_MIN);
+        limits.request_max = MAX(limits.request_max, options->max_value_bytes + (48 << 20));
+    }
+    return limits;
 }
 
 /* Execute the request in clients->args. It has `size` bytes, and is preceded by `before` and

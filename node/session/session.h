@@ -103,6 +103,7 @@ struct session_mode {
     bool readonly;              /* READONLY. Only CLIENT LIST uses it. */
     bool monitor;               /* MONITOR. Set by session_set_monitor. */
     bool reply_off, reply_skip; /* CLIENT REPLY OFF, CLIENT REPLY SKIP */
+    bool bulk_load;             /* RF.BULKLOAD */
     bool watch_refused;         /* A WATCH has failed, so the next transaction must fail. */
 };
 

@@ -9,7 +9,6 @@
 
 /* A value that is not stored in chunks is replicated in one message, which delays all others. */
 enum { UNCHUNKED_SIZE_MAX = 8 * 1024 * 1024 };
-enum { RECORD_LIMIT_MIN = 256 * 1024 }; /* A full page fits, whatever max-value-bytes is. */
 enum { SLICE_WORK = 32 * 1024 };        /* The units of data_charge in about 2 ms. */
 enum { ARENA_LIMIT_MIN = 1024 * 1024 }; /* Enough for small keys, whatever txn-max-bytes is. */
 
@@ -357,7 +356,7 @@ void data_put_record(struct data_call *call, struct bytes key, const struct txn_
 {
     /* The sizes of a peer's frames and of a disk read are derived from max-value-bytes. */
     if (value->bytes.size >
-        MAX(call->context->host.options->max_value_bytes, (uint64_t)RECORD_LIMIT_MIN)) {
+        MAX(call->context->host.options->max_value_bytes, (uint64_t)DATA_RECORD_LIMIT_MIN)) {
         data_abort(call->context, BYTES_LITERAL("ERR an element of a collection must be smaller "
                                                 "than max-value-bytes; nothing was applied"));
     }

@@ -16,6 +16,10 @@
 #include "quorum/record/value_type.h"
 #include "quorum/txn/view.h"
 
+/* A record of a collection may have this many bytes even if max-value-bytes is less, so that a full
+ * page fits. */
+enum { DATA_RECORD_LIMIT_MIN = 256 * 1024 };
+
 #define ERROR_SYNTAX "ERR syntax error"
 #define ERROR_NOT_INTEGER "ERR value is not an integer or out of range"
 #define ERROR_WRONG_TYPE "WRONGTYPE Operation against a key holding the wrong kind of value"

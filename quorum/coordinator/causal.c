@@ -58,6 +58,9 @@ enum decision causal_decide_get(struct coordinator *coordinator, struct request 
 bool causal_exceeds_sibling_limit(const struct coordinator *coordinator,
                                   const struct request *request, const struct object *local)
 {
+    enum { RESTORED_SIZE_MIN = 1 << 20 }; /* A frame holds this, whatever value_max_bytes is. */
+    const struct quorum_options *options = &coordinator->env->options;
+    uint64_t count_max = options->siblings_max, size_max = options->value_max_bytes;
     uint32_t remaining = 0;
     uint64_t size = request->op.value.size;
 
@@ -72,9 +75,13 @@ bool causal_exceeds_sibling_limit(const struct coordinator *coordinator,
         remaining += !replaced;
         size += replaced ? 0 : local->versions[i].payload.size;
     }
+    /* Each replica applies the limits to its own copy, so concurrent writes can exceed them. */
+    if (request->op.restores) {
+        count_max *= REPLICA_SET_MAX + 1;
+        size_max = MAX(size_max, (uint64_t)RESTORED_SIZE_MIN);
+    }
     /* All siblings of a key are sent together, so their values must fit in one frame. */
-    return remaining >= coordinator->env->options.siblings_max ||
-           (remaining > 0 && size > coordinator->env->options.value_max_bytes);
+    return remaining >= count_max || (remaining > 0 && size > size_max);
 }
 
 struct new_version causal_build(struct coordinator *coordinator, struct request *request,

@@ -145,6 +145,7 @@ enum run run_rf_set(struct invocation *in)
     struct op op = operation_for_request(in, OP_CAUSAL_SET);
 
     op.value = in->argv[2];
+    op.restores = in->session->mode.bulk_load;
     if (!data_check_size(&in->reply, in->clients->options, op.value.size) ||
         !causal_options(in, 3, true, &op)) {
         return RUN_REPLIED;

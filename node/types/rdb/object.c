@@ -93,12 +93,6 @@ bool rdb_object_type(uint8_t type_byte, enum value_type *type)
     return true;
 }
 
-unsigned rdb_object_stream_format(uint8_t type_byte)
-{
-    ASSERT(type_byte < ARRAY_COUNT(ENCODINGS) && ENCODINGS[type_byte].layout == LAYOUT_STREAM);
-    return ENCODINGS[type_byte].stream_format;
-}
-
 static void emit(struct decoder *decoder, const struct rdb_element *element)
 {
     if (rdb_require(decoder->input, !isnan(element->score))) {

@@ -29,8 +29,6 @@ struct rdb_sink {
 
 /* Set `*type` to the data type of a type byte. Return false if the decoder does not know it. */
 MUST_CHECK bool rdb_object_type(uint8_t type_byte, enum value_type *type);
-/* Return the format (stream.h) of a type byte whose type is a stream. */
-unsigned rdb_object_stream_format(uint8_t type_byte);
 /* Decode the body of an object into `sink`. Return RDB_MALFORMED (also for a duplicate or for NaN),
  * RDB_UNSUPPORTED_TYPE, RDB_TOO_LARGE, RDB_EMPTY or RDB_OK. */
 MUST_CHECK enum rdb_result rdb_object_read(struct rdb_input *input, uint8_t type_byte,

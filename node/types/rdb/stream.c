@@ -335,17 +335,6 @@ void rdb_stream_put_summary(struct buf *out, const struct rdb_stream_summary *su
     rdb_put_length(out, summary->entries_added);
 }
 
-void rdb_stream_put_empty(struct buf *out, unsigned format)
-{
-    rdb_stream_put_nodes_count(out, 0);
-    if (format >= 2) {
-        rdb_stream_put_summary(out, &(struct rdb_stream_summary){0});
-    } else {
-        rdb_put_length(out, 0);
-        put_id(out, (struct rdb_stream_id){0});
-    }
-}
-
 void rdb_stream_put_group(struct buf *out, const struct rdb_stream_group *group)
 {
     rdb_put_string(out, group->name);

@@ -82,8 +82,6 @@ void rdb_stream_put_nodes_count(struct buf *out, uint64_t length);
 void rdb_stream_put_node(struct buf *out, const struct rdb_stream_entry *entries, size_t count);
 /* Append the fields from the length to the number of entries added. */
 void rdb_stream_put_summary(struct buf *out, const struct rdb_stream_summary *summary);
-/* Append a stream of `format` that has never had an entry, up to the count of its groups. */
-void rdb_stream_put_empty(struct buf *out, unsigned format);
 /* Append a group up to the count of its pending entries. */
 void rdb_stream_put_group(struct buf *out, const struct rdb_stream_group *group);
 /* Append a pending entry of a group. */

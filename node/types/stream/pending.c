@@ -397,3 +397,35 @@ void apply_xautoclaim(struct data_call *call)
     }
     save_claim(&claim);
 }
+
+/* ---- RF.XRESTORE ---- */
+
+void apply_rf_xrestore(struct data_call *call)
+{
+    enum { FIRST_ID = 5, WIDTH = 3 };
+    struct group_consumer consumer = {.name = call->argv[3]};
+    struct group group;
+
+    if ((call->argc - FIRST_ID) % WIDTH != 0) {
+        reply_error(call->reply, ERROR_SYNTAX);
+        return;
+    }
+    if (!data_parse_i64(call->reply, call->argv[4], &consumer.seen_ms) ||
+        !open_group(call, &group)) {
+        return;
+    }
+    group_consumer_put(&group, &consumer);
+    for (uint32_t i = FIRST_ID; i < call->argc; i += WIDTH) {
+        struct group_pending pending = {.consumer = consumer.name};
+        int64_t deliveries_count;
+        if (!stream_id_parse(call->reply, call->argv[i], &pending.id) ||
+            !data_parse_i64(call->reply, call->argv[i + 1], &pending.delivered_ms) ||
+            !data_parse_i64(call->reply, call->argv[i + 2], &deliveries_count)) {
+            return; /* The stream is not saved, so nothing is restored. */
+        }
+        pending.deliveries_count = (uint64_t)deliveries_count;
+        group_pending_put(&group, &pending);
+    }
+    stream_save(group.stream, NULL);
+    reply_ok(call->reply);
+}

@@ -15,3 +15,8 @@ void apply_xpending(struct data_call *call);
 void apply_xclaim(struct data_call *call);
 /* XAUTOCLAIM key group consumer min-idle-time start [COUNT count] [JUSTID] */
 void apply_xautoclaim(struct data_call *call);
+/* RF.XRESTORE key group consumer seen-unix-ms [ID delivered-unix-ms deliveries] ...
+ *
+ * Add or replace the consumer and the pending entries, and reply OK. Unlike XCLAIM, this keeps the
+ * times and accepts IDs whose entries have been deleted. The group must exist. */
+void apply_rf_xrestore(struct data_call *call);

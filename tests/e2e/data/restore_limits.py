@@ -1,0 +1,108 @@
+#!/usr/bin/python3 -B
+"""Whatever a cluster has stored can be restored and imported under the same limits, which are small here."""
+
+import os
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from cluster import Cluster, Error, arguments, check, check_equal, exit_of, fields, main, run, run_claims, wait_until
+
+VALUE_MAX, SIBLINGS_MAX = 16384, 2
+OPTIONS = {"partitions": 8, "max-value-bytes": VALUE_MAX, "max-request-bytes": VALUE_MAX, "txn-max-bytes": "1mb",
+           "txn-max-keys": 48, "siblings-max": SIBLINGS_MAX, "request-timeout-ms": 8000}
+LONG_NAME = "c" * 2000
+STREAMS = ["pending", "groups", "long names", "empty"]
+
+
+def loop(count, *words):
+    """Return a script that runs a command `count` times. The words are Lua expressions, and `i` counts."""
+    return ["EVAL", f"for i = 1, {count} do redis.call({', '.join(words)}) end", 0]
+
+
+WRITES = [
+    # The pending entries exceed max-value-bytes, and one of them belongs to a deleted entry.
+    ["XGROUP", "CREATE", "pending", "g", 0, "MKSTREAM"],
+    loop(600, "'XADD'", "'pending'", "i", "'f'", "i"),
+    *(["XREADGROUP", "GROUP", "g", f"c{i % 2}", "COUNT", 100, "STREAMS", "pending", ">"] for i in range(6)),
+    ["XDEL", "pending", 600], ["XSETID", "pending", "599-5"],
+    loop(300, "'XGROUP'", "'CREATE'", "'groups'", "string.rep('g', 60) .. i", "i", "'MKSTREAM'"),
+    loop(300, "'XGROUP'", "'CREATECONSUMER'", "'groups'", "string.rep('g', 60) .. 1", "string.rep('c', 60) .. i"),
+    # The payload is small, but each pending entry is stored with the name of its consumer.
+    ["XGROUP", "CREATE", "long names", "g", 0, "MKSTREAM"],
+    loop(120, "'XADD'", "'long names'", "i", "'f'", "i"),
+    *[["XREADGROUP", "GROUP", "g", LONG_NAME, "COUNT", 2, "STREAMS", "long names", ">"]] * 60,
+    ["XADD", "empty", "MAXLEN", 0, "7-7", "f", 1],
+    # No ordinary request could carry these.
+    ["SETRANGE", "string", VALUE_MAX - 1, "x"], ["PEXPIREAT", "string", 4_000_000_000_000],
+    loop(1, "'RPUSH'", "'list'", "string.rep('e', 100000)"),
+    # One command with all fields would write more than txn-max-keys pages.
+    *(["HSET", "hash", i, "v" * 8000] for i in range(70)),
+    ["ACL", "SETUSER", "odd", "on", ">secret", "(~a) +get)", "(~b +set)"],
+    # One command accepts fewer rules than this user has.
+    *(["ACL", "SETUSER", "many", "on", *(f"~{part}:{i}" for i in range(600))] for part in "ab"),
+]
+
+
+def call(connection, *command):
+    def attempt():
+        reply = connection.call(*command)
+        return None if isinstance(reply, Error) and reply.word() in ("TRYAGAIN", "LOADING") else [reply]
+    reply, = wait_until(attempt, f"{command[0]} is served")
+    check(not isinstance(reply, Error), f"{str(command)[:100]}: {reply}")
+    return reply
+
+
+def read_keys(connection):
+    return ([call(connection, "XINFO", "STREAM", key, "FULL", "COUNT", 0) for key in STREAMS if key != "long names"],
+            [call(connection, "XPENDING", "long names", "g"), call(connection, "GET", "string"),
+             call(connection, "PEXPIRETIME", "string"), call(connection, "LINDEX", "list", 0)],
+            [call(connection, "HGET", "hash", i) for i in range(70)])
+
+
+def read_rest(connection):
+    return (sorted(fields(sibling)["value"] for sibling in fields(call(connection, "RF.GET", "cart"))["siblings"]),
+            call(connection, "ACL", "LIST"))
+
+
+def fill(cluster):
+    with cluster[0].connect(60) as connection:
+        for command in WRITES:
+            call(connection, *command)
+        for i in range(SIBLINGS_MAX):
+            call(connection, "RF.SET", "cart", i)
+        check("too many siblings" in connection.call("RF.SET", "cart", "more"), "an ordinary connection has the limit")
+        call(connection, "RF.BULKLOAD")  # This stands in for a concurrent write through another replica.
+        call(connection, "RF.SET", "cart", "concurrent")
+
+
+def a_backup_is_restored(cluster, connection, directory):
+    expected = read_keys(connection), read_rest(connection)
+    run([cluster.binary, "backup", "-p", str(cluster[0].port), directory], 120)
+    call(connection, "FLUSHALL")
+    call(connection, "ACL", "DELUSER", "odd", "many")
+    run([cluster.binary, "restore", "-p", str(cluster[0].port), directory], 200)
+    check_equal((read_keys(connection), read_rest(connection)), expected, "the restored data")
+
+
+def its_rdb_file_is_imported(cluster, connection, directory):
+    expected = read_keys(connection)
+    call(connection, "FLUSHALL")
+    run([cluster.binary, "import", "-p", str(cluster[0].port), os.path.join(directory, "data.rdb")], 200)
+    check_equal(read_keys(connection), expected, "the imported data")
+
+
+def a_smaller_limit_is_named(cluster, connection, directory):
+    call(connection, "FLUSHALL")
+    call(connection, "CONFIG", "SET", "max-value-bytes", VALUE_MAX // 2)
+    status, output = exit_of([cluster.binary, "restore", "-p", str(cluster[0].port), directory], 200)
+    check(status == 1 and any('key "string"' in line and "max-value-bytes" in line for line in output.splitlines()), output)
+
+
+def body():
+    with Cluster(arguments().ringfort, 1, OPTIONS) as cluster, cluster[0].connect(60) as connection:
+        fill(cluster)
+        run_claims([a_backup_is_restored, its_rdb_file_is_imported, a_smaller_limit_is_named],
+                   cluster, connection, os.path.join(cluster.root, "backup"))
+
+
+main(body)
