@@ -165,9 +165,12 @@ static void show_link(struct import *import)
         uint64_t offset = follower_offset(import->follower);
         progress_printf(progress,
                         "following: lag %" PRIu64 " bytes, %.1f s; offset %" PRIu64 ", %" PRIu64
-                        " commands applied%s",
+                        " commands applied%s%s",
                         status->offset - offset, (double)source_link_lag_ms(import->link) / 1000,
                         offset, follower_commands_count(import->follower),
+                        loader_failures_count(import->loader) == 0
+                            ? ""
+                            : "; INCOMPLETE, so WAIT cannot succeed",
                         is_up ? "" : "; LINK DOWN");
     }
 }

@@ -105,7 +105,8 @@ static void finish_write(struct follower *follower, const struct replicated *wri
     for (uint32_t i = 0; i < count && reason != NULL; i++) {
         recopy_add(follower->recopy, keys[i], write->offset, reason);
     }
-    if (count == 0 && error != NULL) {
+    /* A script can write keys that it has not declared, which no copy would repair. */
+    if (error != NULL && (count == 0 || command_has_word("eval evalsha fcall", write->argv[0]))) {
         loader_report(follower->options.loader, "%s", reason);
     }
 }
@@ -114,12 +115,7 @@ static void finish_write(struct follower *follower, const struct replicated *wri
 
 static bool is_too_large(const struct follower *follower, const struct replicated *write)
 {
-    for (uint32_t i = 0; i < write->argc; i++) {
-        if (write->argv[i].size > loader_value_size_max(follower->options.loader)) {
-            return true;
-        }
-    }
-    return false;
+    return loader_check_arguments(follower->options.loader, write->argv, write->argc) != NULL;
 }
 
 static void add_select(struct loader_batch *batch, uint64_t database)
@@ -209,10 +205,11 @@ static void apply_scripting(struct follower *follower, const struct replicated *
         argv = replacing;
         argc = ARRAY_COUNT(replacing);
     }
-    redisReply *reply = loader_call(follower->options.loader, 0, argv, argc);
-    if (reply != NULL && error_of(reply) != NULL &&
-        strstr(reply->str, "Library not found") == NULL) {
-        loader_report(follower->options.loader, "%s", describe(follower, change, reply->str));
+    const char *error = loader_check_arguments(follower->options.loader, argv, argc);
+    redisReply *reply = error != NULL ? NULL : loader_call(follower->options.loader, 0, argv, argc);
+    error = reply != NULL ? error_of(reply) : error;
+    if (error != NULL && strcmp(error, "ERR Library not found") != 0) {
+        loader_report(follower->options.loader, "%s", describe(follower, change, error));
     }
     follower->commands_count++;
     freeReplyObject(reply);
@@ -225,7 +222,8 @@ static void apply_alone(struct follower *follower, const struct replicated *comm
     int64_t now_ms = progress_unix_ms();
 
     if (command->kind == REPLICATED_WRITE) {
-        finish_write(follower, command, "a value is larger than max-value-bytes",
+        finish_write(follower, command,
+                     loader_check_arguments(loader, command->argv, command->argc),
                      (struct expiries_span){now_ms, now_ms});
     } else if (command->kind == REPLICATED_FLUSH) {
         apply_flush(follower, command);
@@ -326,7 +324,8 @@ bool follower_step(struct follower *follower)
     bool has_commands = follower->commands.size > 0;
     if (apply_batch(follower)) {
         follower->applied_offset = follower->stream.offset;
-        source_link_acknowledge(link, follower_offset(follower));
+        source_link_advance(link, follower_offset(follower),
+                            loader_failures_count(follower->options.loader) == 0);
     }
     if (result == RESP_ERROR) {
         loader_stop(follower->options.loader,

@@ -25,8 +25,11 @@ struct follower *follower_new(const struct follower_options *options);
 /* Report the keys that are still known to differ from the source, and free the follower. */
 void follower_free(struct follower *follower);
 
-/* Apply one batch of what the link has received, and acknowledge it. Return false if there was
- * nothing to do. A command that makes it impossible to continue stops the loader. */
+/* Apply one batch of what the link has received. Acknowledge it, unless the loader has ever
+ * reported a key or command, which an acknowledgement would claim that the cluster has. Return
+ * false if there was nothing to do. A command that makes it impossible to continue stops the
+ * loader.
+ */
 bool follower_step(struct follower *follower);
 /* Return the replication offset up to which the cluster equals the source, except for the keys that
  * have been reported. */

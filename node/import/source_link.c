@@ -34,8 +34,8 @@ struct source_link {
     struct redis_client *client; /* NULL while the link is down. */
     struct sync_parser sync;
     struct spool snapshot, stream;
-    struct buf arrivals; /* An array of struct arrival, for the unacknowledged bytes. */
-    uint64_t acknowledged_offset;
+    struct buf arrivals; /* An array of struct arrival, for the bytes that are not yet handled. */
+    uint64_t handled_offset, acknowledged_offset;
     uint64_t received_ms, acknowledged_ms, closed_ms; /* Monotonic times of the last such event. */
     char id[SYNC_ID_SIZE + 1], error[1024];
 };
@@ -278,15 +278,15 @@ void source_link_read(struct source_link *link, size_t size_max, struct buf *out
     }
 }
 
-void source_link_acknowledge(struct source_link *link, uint64_t offset)
+void source_link_advance(struct source_link *link, uint64_t offset, bool acknowledges)
 {
     const struct arrival *arrivals = (const void *)link->arrivals.data;
     size_t count = link->arrivals.size / sizeof(*arrivals), past = 0;
 
-    if (offset <= link->acknowledged_offset) {
+    if (offset <= link->handled_offset) {
         return;
     }
-    link->acknowledged_offset = offset;
+    link->handled_offset = offset;
     while (past < count &&
            (past + 1 < count ? arrivals[past + 1].offset : link->status.offset) <= offset) {
         past++;
@@ -294,7 +294,10 @@ void source_link_acknowledge(struct source_link *link, uint64_t offset)
     if (past > 0) {
         buf_consume(&link->arrivals, past * sizeof(*arrivals));
     }
-    send_acknowledgement(link);
+    if (acknowledges) {
+        link->acknowledged_offset = offset;
+        send_acknowledgement(link);
+    }
 }
 
 uint64_t source_link_lag_ms(const struct source_link *link)

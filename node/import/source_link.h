@@ -50,8 +50,8 @@ void source_link_poll(struct source_link *link, int timeout_ms);
 int source_link_take_snapshot(struct source_link *link);
 /* Move up to `size_max` bytes of the received stream to the end of `out`. */
 void source_link_read(struct source_link *link, size_t size_max, struct buf *out);
-/* Tell the source that the cluster has everything up to `offset`. WAIT counts the link from then.
- */
-void source_link_acknowledge(struct source_link *link, uint64_t offset);
-/* Return how long ago the first unacknowledged byte was received, or 0 if there is none. */
+/* Record that the stream has been handled up to `offset`. With `acknowledges`, also tell the source
+ * that the cluster has everything up to there; WAIT counts the link from then. */
+void source_link_advance(struct source_link *link, uint64_t offset, bool acknowledges);
+/* Return how long ago the first byte that is not yet handled was received, or 0 without one. */
 uint64_t source_link_lag_ms(const struct source_link *link);

@@ -16,16 +16,24 @@ void replication_stream_release(struct replication_stream *stream)
     resp_args_release(&stream->args);
 }
 
-/* Redis replicates an approximate trim as an exact one, but keeps its LIMIT, which only a replica
- * accepts. Remove that option from XADD or XTRIM, and return the new number of arguments. */
-static uint32_t remove_trim_limit(struct bytes *argv, uint32_t argc)
+/* Remove `count` arguments from index `at` on, and return the new number of arguments. */
+static uint32_t remove_arguments(struct bytes *argv, uint32_t argc, uint32_t at, uint32_t count)
 {
-    for (uint32_t i = 2; i + 1 < argc;) {
-        if (bytes_equal_nocase(argv[i], "LIMIT")) {
-            memmove(argv + i, argv + i + 2, (argc - i - 2) * sizeof(*argv));
-            return argc - 2;
-        }
-        if (command_has_word("maxlen minid", argv[i])) {
+    memmove(argv + at, argv + at + count, (argc - at - count) * sizeof(*argv));
+    return argc - count;
+}
+
+/* Redis replicates an approximate trim as an exact one, but keeps its LIMIT, which only a replica
+ * accepts. KEEPREF of Redis 8.2 names the behaviour of Redis 7.0. Remove both options from XADD or
+ * XTRIM, and return the new number of arguments. */
+static uint32_t remove_trim_options(struct bytes *argv, uint32_t argc)
+{
+    for (uint32_t i = 2; i < argc;) {
+        if (i + 1 < argc && bytes_equal_nocase(argv[i], "LIMIT")) {
+            argc = remove_arguments(argv, argc, i, 2);
+        } else if (bytes_equal_nocase(argv[i], "KEEPREF")) {
+            argc = remove_arguments(argv, argc, i, 1);
+        } else if (i + 1 < argc && command_has_word("maxlen minid", argv[i])) {
             i += command_has_word("= ~", argv[i + 1]) ? 3 : 2;
         } else if (bytes_equal_nocase(argv[i], "NOMKSTREAM")) {
             i++;
@@ -36,17 +44,47 @@ static uint32_t remove_trim_limit(struct bytes *argv, uint32_t argc)
     return argc;
 }
 
+/* Redis 8 replicates HINCRBYFLOAT as HSETEX key KEEPTTL FIELDS 1 field value. Without a condition
+ * or a TTL, HSETEX equals HSET on a hash whose fields have no TTLs, and the import reports every
+ * other hash. Rewrite that form, and return the new number of arguments. */
+static uint32_t rewrite_hsetex(struct bytes *argv, uint32_t argc)
+{
+    uint32_t at = argc > 2 && bytes_equal_nocase(argv[2], "KEEPTTL") ? 3 : 2;
+    int64_t fields_count;
+
+    if (argc < at + 4 || (argc - at) % 2 != 0 || !bytes_equal_nocase(argv[at], "FIELDS") ||
+        !bytes_to_i64(argv[at + 1], &fields_count) || fields_count != (argc - at - 2) / 2) {
+        return argc;
+    }
+    argv[0] = BYTES_LITERAL("HSET");
+    return remove_arguments(argv, argc, 2, at);
+}
+
+/* Return the database into which MOVE or COPY writes, or -1 if the command names none. */
+static int64_t destination_database(const struct replicated *write)
+{
+    uint32_t index = strcmp(write->command->name, "move") == 0 ? 2 : 0;
+    int64_t database;
+
+    for (uint32_t i = 3; strcmp(write->command->name, "copy") == 0 && i + 1 < write->argc; i++) {
+        index = bytes_equal_nocase(write->argv[i], "DB") ? i + 1 : index;
+    }
+    return index != 0 && bytes_to_i64(write->argv[index], &database) ? database : -1;
+}
+
 struct replicated replication_stream_classify(const struct replication_stream *stream,
                                               uint64_t database, struct bytes *argv, uint32_t argc)
 {
+    if (command_has_word("xadd xtrim", argv[0])) {
+        argc = remove_trim_options(argv, argc);
+    } else if (bytes_equal_nocase(argv[0], "HSETEX")) {
+        argc = rewrite_hsetex(argv, argc);
+    }
     const struct command *command = command_find_called(&stream->index, argv, argc);
     struct replicated out = {
         REPLICATED_UNSUPPORTED,        command, database, argv, argc, stream->offset,
         "the command is not supported"};
 
-    if (command != NULL && command_has_word("xadd xtrim", argv[0])) {
-        out.argc = remove_trim_limit(argv, argc);
-    }
     if (bytes_equal_nocase(argv[0], "SWAPDB")) {
         out.kind = REPLICATED_FATAL;
     } else if (bytes_equal_nocase(argv[0], "RESTORE-ASKING")) {
@@ -60,7 +98,8 @@ struct replicated replication_stream_classify(const struct replication_stream *s
     } else if (bytes_equal_nocase(argv[0], "FLUSHALL")) {
         out.kind = REPLICATED_FLUSH;
         out.database = 0;
-    } else if (database >= OPTIONS_DATABASES_COUNT) {
+    } else if (database >= OPTIONS_DATABASES_COUNT ||
+               destination_database(&out) >= OPTIONS_DATABASES_COUNT) {
         out.reason = "only databases 0 to 15 exist";
     } else if (bytes_equal_nocase(argv[0], "FLUSHDB")) {
         out.kind = REPLICATED_FLUSH;
@@ -146,19 +185,14 @@ struct replicated_key *replicated_keys(const struct replicated *write, struct ar
     struct command_keys positions = command_keys(write->command, write->argv, write->argc);
     struct replicated_key *keys = ARENA_ARRAY(arena, struct replicated_key, positions.count + 1);
     bool is_move = strcmp(write->command->name, "move") == 0;
-    uint32_t database_index = is_move ? 2 : 0;
-    int64_t database;
+    int64_t database = destination_database(write);
 
     *count = positions.count;
     for (uint32_t i = 0; i < positions.count; i++) {
         keys[i] = (struct replicated_key){(unsigned)write->database,
                                           write->argv[command_key_index(&positions, i)]};
     }
-    for (uint32_t i = 3; strcmp(write->command->name, "copy") == 0 && i + 1 < write->argc; i++) {
-        database_index = bytes_equal_nocase(write->argv[i], "DB") ? i + 1 : database_index;
-    }
-    if (database_index != 0 && bytes_to_i64(write->argv[database_index], &database) &&
-        database >= 0 && database < OPTIONS_DATABASES_COUNT) {
+    if (database >= 0) {
         keys[1] = (struct replicated_key){(unsigned)database, keys[is_move ? 0 : 1].name};
         *count = 2;
     }

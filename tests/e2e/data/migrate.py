@@ -5,12 +5,13 @@
 
 import os
 import signal
+import socket
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "compat", "differential"))
 import rdb
-from cluster import (Cluster, Connection, Error, arguments, check, check_equal, exit_of, main, read_text, run,
+from cluster import (Cluster, Connection, Error, Reader, arguments, check, check_equal, encode, exit_of, main, read_text, run,
                      run_claims, spawn, start_redis, stop, wait_until)
 
 FAR_MS = 4102444800000  # The year 2100.
@@ -211,6 +212,44 @@ def a_stream_that_cannot_be_followed_stops_the_import(world):
         check(text in read_text(world.log) and "Sanitizer" not in read_text(world.log), read_text(world.log))
 
 
+def acknowledged_by_import(world, snapshot, commands):
+    """Act as a source that sends `snapshot` and `commands`. Return the import's exit status, and whether it has
+    acknowledged any part of the commands."""
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        open(world.log, "wb").close()
+        process = spawn(world.command("--follow", f"redis://127.0.0.1:{listener.getsockname()[1]}"), world.log)
+        listener.settimeout(60)
+        link = listener.accept()[0]
+    with link, world.cluster[1].connect(60) as client:
+        reader = Reader()
+        reader.file = link.makefile("rb")
+        while reader.read()[0] != b"PSYNC":
+            link.sendall(b"+OK\r\n")
+        link.sendall(b"+FULLRESYNC %s 0\r\n$%d\r\n%s" % (b"a" * 40, len(snapshot), snapshot)
+                     + b"".join(encode(*command) for command in [*commands, ("SET", "last", 1)]))
+        wait_until(lambda: client.call("DEL", "last") == 1, lambda: f"the stream is applied: {read_text(world.log)}")
+        link.sendall(encode("SET", "last", 2))  # The import sends its acknowledgement before it applies this.
+        wait_until(lambda: client.call("DEL", "last") == 1, "the import goes on")
+        process.send_signal(signal.SIGINT)
+        status = process.wait(120)
+        return status, any(word.isdigit() and int(word) > 0 for word in reader.file.read().split())
+
+
+def nothing_is_acknowledged_after_a_loss(world):
+    empty = b"REDIS0010\xff" + bytes(8)
+    world.clear()
+    check_equal(acknowledged_by_import(world, empty, [("HSETEX", "h", "KEEPTTL", "FIELDS", 1, "f", "2.5"),
+                                                      ("XADD", "x", "KEEPREF", "MAXLEN", "=", 5, "1-1", "KEEPREF", 1)]),
+                (0, True), "the forms of Redis 8")
+    found = contents(world.cluster[1].port)
+    check_equal((found[0, b"h"][2], found[0, b"x"][2][0]), ([(b"f", b"2.5")], [[b"1-1", [b"KEEPREF", b"1"]]]), "their effect")
+    for snapshot, commands in ((rdb.UNSUPPORTED_FILE, []),
+                               (empty, [("HSETEX", "h", "PXAT", FAR_MS, "FIELDS", 1, "f", 1)]),
+                               (empty, [("MOVE", "h", 16)]),
+                               (empty, [("FUNCTION", "LOAD", "no library")])):
+        check_equal(acknowledged_by_import(world, snapshot, commands), (3, False), f"the result of {commands}")
+
+
 def late_writes_of_a_suspended_node_stop_the_import(world):
     """This takes over 20 s, for which the import waits before it repeats the writes elsewhere."""
     world.clear()
@@ -240,7 +279,8 @@ def body():
         try:
             run_claims([a_file_is_imported_only_if_it_is_intact, an_export_of_the_imported_keys_equals_the_source,
                         unsupported_keys_are_reported_by_name, a_server_is_imported_with_a_password_from_disk,
-                        the_stream_is_applied_once_across_faults, a_stream_that_cannot_be_followed_stops_the_import]
+                        the_stream_is_applied_once_across_faults, a_stream_that_cannot_be_followed_stops_the_import,
+                        nothing_is_acknowledged_after_a_loss]
                        + [late_writes_of_a_suspended_node_stop_the_import] * is_long,
                        World(cluster, port))
         finally:
