@@ -354,7 +354,7 @@ static void handle(struct node *node, const struct event *event)
 bool node_is_ready(struct node *node, struct buf *status)
 {
     ASSERT(node->clients != NULL);
-    return clients_page(node->clients, node->env.now, BYTES_LITERAL("/readyz"), status) == 200;
+    return clients_is_ready(node->clients, node->env.now, status);
 }
 
 void node_step(struct node *node, const struct event *event, struct effects *effects)

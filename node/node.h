@@ -38,7 +38,7 @@ void node_step(struct node *node, const struct event *event, struct effects *eff
 
 /* Return the current options, including changes by CONFIG SET. The node owns them. */
 const struct options *node_options(const struct node *node);
-/* Return whether the node is ready, as /readyz does, and append one line with the reason to
+/* Return whether the node is ready (node/info/alerts.h), and append one line with the reason to
  * `status`. Call it between steps, after EVENT_START. */
 bool node_is_ready(struct node *node, struct buf *status);
 /* For tests: return the quorum layer, or NULL before EVENT_START. */

@@ -44,13 +44,17 @@ static const struct subcommand SUBCOMMANDS[] = {
      "nodes on its port + 1000, and the console on its port + 2000.\n"
      "Data and logs are kept in DIR (default ./ringfort-demo) and reused by the next demo. All "
      "other options are passed to every node; see `ringfort help server`. Ctrl-C stops all nodes."},
-    {"status", status_main, "status [-h HOST] [-p PORT] [--json] [--wait [SECONDS]]",
+    {"status", status_main,
+     "status [-h HOST] [-p PORT] [--json] [--check traffic|restart] [--wait [SECONDS]]",
      "Show the state of the cluster as one node sees it.",
      "Queries the node at HOST (default 127.0.0.1) and PORT (default 6379). `ringfort --help` "
      "lists the flags for TLS and for logging in.\n"
      "The exit status is 0 if the node is ready and every partition has a quorum, 3 if not, and 1 "
      "if the node returned no status. A node is ready when it has caught up with its peers and "
      "counts in the quorums of all its partitions.\n"
+     "--check selects another condition for the exit status. With traffic, it is that clients can "
+     "be sent to the node, even if some partitions have no quorum. With restart, it is that the "
+     "node is safe to restart, because every partition has all its replicas.\n"
      "--wait retries until the exit status is 0, even while the node is down. SECONDS limits the "
      "wait."},
     {"ring", ring_main, "ring [-h HOST] [-p PORT] [--json | --svg]",

@@ -11,19 +11,44 @@
 
 enum { POLL_MS = 100, EXIT_NOT_READY = 3 };
 
+/* A condition that the node evaluates, and how the text and the JSON say that it holds. */
+struct check {
+    const char *name, *text, *json;
+};
+
+static const struct check CHECKS[] = {
+    {"traffic", "\naccepts_traffic:yes\n", "\"accepts_traffic\":true"},
+    {"restart", "\nsafe_to_restart:yes\n", "\"safe_to_restart\":true"},
+};
+
 struct status {
     const char *command;
     struct target target;
     bool has_svg;
-    bool checks_health; /* The exit status reports whether the node is ready. */
-    uint64_t wait_s;    /* The argument of --wait; 0 for a single attempt. */
-    const char *format; /* Output format: "JSON", "SVG", or NULL for text. */
+    bool checks_health;        /* The exit status reports whether the node is ready. */
+    uint64_t wait_s;           /* The argument of --wait; 0 for a single attempt. */
+    const struct check *check; /* The argument of --check, or NULL. */
+    const char *format;        /* Output format: "JSON", "SVG", or NULL for text. */
 };
 
 static const char *flag_name(unsigned index)
 {
-    static const char *const FLAGS[] = {"-h", "-p", "--json", "--svg", "--wait", "--help"};
+    static const char *const FLAGS[] = {"-h",     "-p",      "--json", "--svg",
+                                        "--wait", "--check", "--help"};
     return index < ARRAY_COUNT(FLAGS) ? FLAGS[index] : NULL;
+}
+
+/* Return false after printing an error. */
+static bool parse_check(struct status *status, const char *name)
+{
+    for (size_t i = 0; i < ARRAY_COUNT(CHECKS); i++) {
+        if (strcmp(name, CHECKS[i].name) == 0) {
+            status->check = &CHECKS[i];
+            return true;
+        }
+    }
+    fprintf(stderr, "ringfort status: --check needs traffic or restart, not '%s'\n", name);
+    return false;
 }
 
 /* Return false after printing an error. */
@@ -43,6 +68,12 @@ static bool status_parse(struct status *status, int count, char **arguments)
             status->wait_s = UINT64_MAX;
             i += i + 1 < count &&
                  parse_digits(arguments[i + 1], strlen(arguments[i + 1]), &status->wait_s);
+            continue;
+        }
+        if (status->checks_health && strcmp(flag, "--check") == 0) {
+            if (!parse_check(status, ++i < count ? arguments[i] : "")) {
+                return false;
+            }
             continue;
         }
         const char *nearest = parse_suggest(flag, flag_name);
@@ -79,9 +110,14 @@ static bool print_reply(const struct status *status, struct redis_client *redis,
     return true;
 }
 
-/* Whether a reply to RF.STATUS says that the node is ready and every partition has a quorum. */
+/* Whether a reply to RF.STATUS passes --check. Without that option, the node must be ready and
+ * every partition must have a quorum. */
 static bool is_healthy(const struct status *status, const char *text)
 {
+    if (status->check != NULL) {
+        return strstr(text, status->format == NULL ? status->check->text : status->check->json) !=
+               NULL;
+    }
     return status->format == NULL
                ? strstr(text, "\nready:yes\n") != NULL && strstr(text, "\nquorum:every") != NULL
                : strstr(text, "\"ready\":true") != NULL &&

@@ -10,6 +10,7 @@
 enum {
     MAX_AGE_MS = 100,
     ANNOUNCE_MS = 1000, /* A rebuilding member names its partitions within this time. */
+    CONNECT_MS = 10000, /* A member that has not connected by now is taken to be down. */
     REASON_SIZE = 512,
 };
 
@@ -227,6 +228,7 @@ static void fill_partitions(struct view_cache *cache)
     struct view *view = &cache->view;
 
     view->partitions_count = view->partitions_reachable = view->partitions_behind = view->lost = 0;
+    cache->catching_up = 0;
     cache->map = mem_resize(cache->map, count + 1);
     for (uint32_t p = 0; p < count; p++) {
         const struct replica_sets *replicas = quorum_replica_sets(quorum, (uint16_t)p);
@@ -236,7 +238,9 @@ static void fill_partitions(struct view_cache *cache)
             view->partitions_count++;
             view->partitions_reachable += reachable;
         }
-        view->partitions_behind += quorum_partition_behind(quorum, (uint16_t)p);
+        bool is_behind = quorum_partition_behind(quorum, (uint16_t)p);
+        view->partitions_behind += is_behind;
+        cache->catching_up += is_behind && reachable;
         view->lost += !reachable;
         cache->map[p] = (char)(!reachable ? VIEW_LOST : in_handoff ? VIEW_MOVES : VIEW_QUORUM);
     }
@@ -291,10 +295,25 @@ static void rebuild(struct view_cache *cache)
     /* A node without partitions is useful if it can forward to any partition. */
     bool has_quorum = view->partitions_count == 0 ? view->lost < env->options.partitions
                                                   : view->partitions_reachable > 0;
-    if (env->state == NODE_SERVING && has_quorum && !awaits_announcement(cache)) {
+    if (!cache->had_quorum && env->state == NODE_SERVING && has_quorum &&
+        !awaits_announcement(cache)) {
         cache->had_quorum = true;
+        cache->had_quorum_ns = env->now.ns;
     }
     cache->built_ns = env->now.ns;
+}
+
+/* A partition without a quorum cannot catch up. It is left out only once the other members have had
+ * time to connect, so that a restart in a healthy cluster waits for all partitions. */
+static bool is_caught_up(const struct view_cache *cache)
+{
+    const struct view *view = &cache->view;
+    bool has_quorums = view->partitions_count == 0
+                           ? view->lost == 0
+                           : view->partitions_reachable == view->partitions_count;
+
+    return view->ready && cache->catching_up == 0 &&
+           (has_quorums || node_env_since_ms(cache->env, cache->had_quorum_ns) >= CONNECT_MS);
 }
 
 static void fill_statistics(struct view_cache *cache)
@@ -332,6 +351,7 @@ const struct view *view_cache_get(struct view_cache *cache)
     view->serving = env->state == NODE_SERVING && !view->rebuilding && !view->has_duplicate &&
                     view->users == USERS_CURRENT;
     view->ready = view->serving && cache->had_quorum;
+    view->has_caught_up = view->has_caught_up || is_caught_up(cache);
     view->waiting = view->ready ? NULL : not_ready_reason(cache);
     view->identity.store_epoch = durability->marker.epoch;
     memcpy(view->cluster_id, cache->identity->cluster_id, sizeof(view->cluster_id));

@@ -36,6 +36,8 @@ struct view_cache {
     struct view view;
     uint64_t built_ns;
     bool had_quorum;             /* Some partition has had a live quorum since the start. */
+    uint64_t had_quorum_ns;      /* When had_quorum was set. */
+    unsigned catching_up;        /* Local partitions that have a quorum and are behind. */
     char *map;                   /* The memory of view.map. */
     struct view_member *entries; /* The memory of view.members. */
 };

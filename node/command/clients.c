@@ -14,6 +14,7 @@
 #include "node/command/table.h"
 #include "node/command/transact.h"
 #include "node/command/wait_queue.h"
+#include "node/info/alerts.h"
 #include "node/info/command_stats.h"
 #include "node/info/metrics.h"
 #include "node/script/scripts.h"
@@ -490,6 +491,16 @@ unsigned clients_page(struct clients *clients, struct now now, struct bytes path
     unsigned status = metrics_http_get(clients, path, out);
     arena_reset(&clients->arena);
     return status;
+}
+
+bool clients_is_ready(struct clients *clients, struct now now, struct buf *out)
+{
+    ASSERT(clients->depth == 0);
+    clients->now = now;
+    const char *problem = alerts_why_not_ready(clients);
+    buf_printf(out, "%s\n", problem == NULL ? "ready" : problem);
+    arena_reset(&clients->arena);
+    return problem == NULL;
 }
 
 void clients_on_member_down(struct clients *clients)

@@ -127,6 +127,9 @@ void clients_on_stats(struct clients *clients, struct now now);
 /* Append the HTTP page at `path` to `out`, and return its status: 200, 404 or 503. Not during an
  * event. */
 unsigned clients_page(struct clients *clients, struct now now, struct bytes path, struct buf *out);
+/* Return whether the node is ready, and append one line with the reason to `out`. Not during an
+ * event. */
+bool clients_is_ready(struct clients *clients, struct now now, struct buf *out);
 /* Report that a member has failed or is stopping, so that cluster-mode clients are rerouted at
  * once. */
 void clients_on_member_down(struct clients *clients);

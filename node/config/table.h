@@ -96,7 +96,7 @@ static const struct option OPTIONS[] = {
     {"cluster-listen", KIND_LISTEN, FIELD(cluster_listen), 0, 0, "off", NULL,
      "Address for Redis Cluster clients."},
     {"http-listen", KIND_LISTEN, FIELD(http_listen), 0, 0, "off", NULL,
-     "Address for the web console, /healthz, /readyz, /metrics and /v1/keys."},
+     "Address for the web console, the health checks, /metrics and /v1/keys."},
     {"peer-listen", KIND_LISTEN, FIELD(peer_listen), 0, 0, OPTIONS_PEER_LISTEN, NULL,
      "Address for the other nodes of the cluster (TCP and UDP)."},
     {"advertise-client", KIND_ADDRESS, FIELD(advertise_client), 0, 0, "", NULL,

@@ -97,6 +97,8 @@ struct view {
     /* The node is serving, and some partition has had a live quorum since the start. Commands are
      * attempted before that, because some of them need no quorum. */
     bool ready;
+    /* At some time since the start, the node had caught up on all partitions that had a quorum. */
+    bool has_caught_up;
     const char *waiting; /* Why the node is not ready ("waiting for members n2 n3"), or NULL. */
     uint8_t cluster_id[16];
     uint8_t context_key[16]; /* The SipHash key that authenticates contexts and session tokens. */

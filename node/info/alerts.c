@@ -283,3 +283,13 @@ const char *alerts_why_not_ready(struct clients *clients)
     }
     return NULL;
 }
+
+const char *alerts_why_no_traffic(struct clients *clients)
+{
+    const struct view *view = clients_view(clients);
+
+    if (!view->ready || !view->has_caught_up) {
+        return alerts_why_not_ready(clients);
+    }
+    return view->lost > 0 && view->lost == strlen(view->map) ? "no partition has a quorum" : NULL;
+}

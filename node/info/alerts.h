@@ -1,4 +1,4 @@
-/* node/info/alerts.h - the readiness signal, and the one list of states that need an operator.
+/* node/info/alerts.h - the readiness signals, and the one list of states that need an operator.
  *
  * RF.STATUS (text and JSON), INFO, /readyz, /metrics and the console all report what these
  * functions return, so a new alert appears everywhere at once. Pure. */
@@ -43,3 +43,7 @@ const char *alerts_kind_label(enum alert_kind kind);
  * up with the other replicas and counts in quorums. Otherwise return the reason, which lives in the
  * arena of `clients`. */
 const char *alerts_why_not_ready(struct clients *clients);
+/* Return NULL if clients should be sent to this node: it serves, has caught up once since its
+ * start, and reaches a quorum of some partition. The failure of other members does not change that,
+ * or a load balancer would drop all survivors. Otherwise return the reason, as above. */
+const char *alerts_why_no_traffic(struct clients *clients);

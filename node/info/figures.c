@@ -118,3 +118,16 @@ const struct figures *figures_take(struct clients *clients)
     take_partitions(clients, figures);
     return figures;
 }
+
+const char *figures_why_no_restart(struct clients *clients)
+{
+    const struct cluster_stats *cluster = &figures_take(clients)->cluster;
+    const char *not_ready = alerts_why_not_ready(clients);
+
+    if (not_ready != NULL || cluster->partitions_under_replicated == 0) {
+        return not_ready;
+    }
+    return arena_printf(&clients->arena, "%llu of %llu partitions lack a replica",
+                        (unsigned long long)cluster->partitions_under_replicated,
+                        (unsigned long long)cluster->partitions);
+}

@@ -21,7 +21,7 @@ static const struct metric METRICS[] = {
      "Always 1. The labels identify the node.",
      .labels = "cluster, node", .source = SOURCE_NODE},
     {"ringfort_ready", METRIC_GAUGE, UNIT_BASE,
-     "1 if the node serves and has caught up, as /readyz reports.",
+     "1 if the node serves, has caught up, and has a quorum for each of its partitions.",
      .series = {{NULL, AT(node.ready)}}},
     {"ringfort_serving", METRIC_GAUGE, UNIT_BASE,
      "1 if the node serves requests.",

@@ -6,5 +6,5 @@
 #include "node/session/env.h"
 
 /* Append the response body for `path` to `out`. Return the HTTP status: 200, 404 for an unknown
- * path, or 503 from /readyz if the node is not ready. */
+ * path, or 503 if the check of /readyz or /restartz fails. */
 unsigned metrics_http_get(struct clients *clients, struct bytes path, struct buf *out);

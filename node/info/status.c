@@ -93,15 +93,21 @@ static void put_syncing(struct clients *clients, struct buf *out)
     }
 }
 
+static void put_check(const char *name, const char *problem, struct buf *out)
+{
+    buf_printf(out, "%s:%s%s\n", name, problem == NULL ? "yes" : "no, ",
+               problem == NULL ? "" : problem);
+}
+
 /* Append the readiness, one line per alert, and the work in progress. */
 static void put_health(struct clients *clients, const struct view *view, struct buf *out)
 {
     const struct alert *alerts = alerts_list(clients);
-    const char *not_ready = alerts_why_not_ready(clients);
     const struct cluster_stats *cluster = &figures_take(clients)->cluster;
 
-    buf_printf(out, "ready:%s%s\n", not_ready == NULL ? "yes" : "no, ",
-               not_ready == NULL ? "" : not_ready);
+    put_check("ready", alerts_why_not_ready(clients), out);
+    put_check("accepts_traffic", alerts_why_no_traffic(clients), out);
+    put_check("safe_to_restart", figures_why_no_restart(clients), out);
     if (view->lost == 0) {
         buf_printf(out, "quorum:every partition in the cluster has a quorum\n");
     }
@@ -283,6 +289,9 @@ static void put_json_health(struct clients *clients, const struct view *view, st
                eta_s == ETA_UNKNOWN ? "null" : arena_printf(&clients->arena, "%u", eta_s),
                view->partitions_behind, json_bool(not_ready == NULL));
     format_json_string(out, "not_ready", not_ready == NULL ? "" : not_ready);
+    buf_printf(out, ",\"accepts_traffic\":%s,\"safe_to_restart\":%s",
+               json_bool(alerts_why_no_traffic(clients) == NULL),
+               json_bool(figures_why_no_restart(clients) == NULL));
     buf_printf(out, ",\"needs_operator\":%s,\"alerts\":[", json_bool(alerts != NULL));
     for (const struct alert *alert = alerts; alert != NULL; alert = alert->next) {
         buf_printf(out, "{\"kind\":\"%s\",", alerts_kind_name(alert->kind));

@@ -405,7 +405,7 @@ static void on_iteration_end(void *context)
     loop_deadline(&server->loop, server->deadline_ns);
 }
 
-/* Report to systemd what /readyz would answer. */
+/* Report to systemd whether the node is ready. */
 static void report_readiness(struct server *server)
 {
     struct buf status;

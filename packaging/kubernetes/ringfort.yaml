@@ -14,7 +14,7 @@ spec:
     - {name: gossip, port: 8379, protocol: UDP}
     - {name: http, port: 9379}
 ---
-# The address for applications. It leads only to ready nodes.
+# The address for applications. It leads only to the nodes that accept traffic.
 apiVersion: v1
 kind: Service
 metadata:
@@ -51,7 +51,7 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 30
+      terminationGracePeriodSeconds: 330 # The wait of preStop, and 30 s to stop.
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001
@@ -109,10 +109,17 @@ spec:
             httpGet: {path: /healthz, port: http}
             timeoutSeconds: 5
             failureThreshold: 6
+          # A new pod passes once it has caught up, which paces an update. It then stays in the Service when other pods fail.
           readinessProbe:
             httpGet: {path: /readyz, port: http}
             periodSeconds: 2
             timeoutSeconds: 2
+          # An update can delete a pod while another one is down. The node then keeps running until every partition has
+          # all its replicas again, for at most five minutes.
+          lifecycle:
+            preStop:
+              exec:
+                command: [ringfort, status, --password-file, /etc/ringfort/secrets/password, --check, restart, --wait, "300"]
           resources:
             requests: {cpu: "1", memory: 2Gi}
             limits: {memory: 2Gi} # A node sizes its caches and buffers by this limit.

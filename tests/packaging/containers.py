@@ -161,7 +161,11 @@ def stateful_set_forms_a_cluster_and_scales_up_and_down(image, directory):
         for index, pod in enumerate(running):
             pods.wait_ready(index, pod)
         check_equal(execute(running[0], "redis-cli set greeting hello"), "OK\n", "SET")
+        hook = pods.container["lifecycle"]["preStop"]["exec"]["command"]
+        check(succeeds(running[1], *hook), "the preStop hook succeeds in a healthy cluster")
         stop(running[1])
+        running[0].wait(lambda: not succeeds(running[0], *hook[:-1], "0"), "the hook waits while a pod is down")
+        check(pods.probe(0, "readinessProbe"), "the other pods stay in the Service")
         pods.wait_ready(1, pods.start(1))
         for _ in range(2):  # The second pod reuses the name of the first.
             added = pods.wait_ready(3, pods.start(3))

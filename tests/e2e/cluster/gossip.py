@@ -12,7 +12,7 @@ import urllib.error
 import urllib.request
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, arguments, check, check_equal, count, main, run_claims, wait_until
+from cluster import Cluster, arguments, check, check_equal, count, exit_of, main, run_claims, wait_until
 
 
 
@@ -122,15 +122,20 @@ def membership_is_served_over_http(cluster):
     samples = metrics(cluster[0])
     check(len(samples) > 100, f"only {len(samples)} samples")
     check_equal(samples['ringfort_member_gossip{member="n3"}'], 0, "n3 is alive")
-    for node in cluster.nodes[3:]:
-        node.kill()
-    wait_until(lambda: page(cluster[0], "/readyz")[0] == 503, "n1 lacks quorums without two of five")
-    check("!" in json.loads(page(cluster[0], "/status.json")[1])["map"], "the dashboard shows it")
+    wait_until(lambda: page(cluster[0], "/restartz")[0] == 200, "n1 is safe to restart")
+    cluster[4].kill()
+    wait_until(lambda: page(cluster[0], "/restartz")[0] == 503, "n1 must not stop while n5 is down")
+    cluster[3].kill()
+    wait_until(lambda: "!" in json.loads(page(cluster[0], "/status.json")[1])["map"], "some partitions lack a quorum")
+    check_equal(page(cluster[0], "/readyz")[0], 200, "status of /readyz without two of five")
+    for flags, expected in (([], 3), (["--check", "traffic"], 0), (["--json", "--check", "traffic"], 0),
+                            (["--check", "restart"], 3), (["--check", "other"], 2)):
+        check_equal(exit_of([cluster.binary, "status", "-p", str(cluster[0].port), *flags])[0], expected, f"status {flags}")
     check_equal(page(cluster[0], "/healthz")[0], 200, "status of /healthz")
     wait_until(lambda: metrics(cluster[0])['ringfort_member_gossip{member="n5"}'] == 2, "n5 is dead")
     for node in cluster.nodes[3:]:
         node.start()
-    wait_until(lambda: page(cluster[0], "/readyz")[0] == 200, "all quorums are back")
+    wait_until(lambda: page(cluster[0], "/restartz")[0] == 200, "all replicas are back")
 
 
 def body():
