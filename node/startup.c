@@ -209,6 +209,8 @@ static void load_meta(struct node *node, struct bytes name, struct bytes value)
         paxos_load(&node->paxos, value);
     } else if (is_named(name, ACTOR_GC_RECORD)) {
         actor_gc_load(&node->actor_gc, value);
+    } else if (is_named(name, LAST_BACKUP_RECORD)) {
+        last_backup_load(&node->last_backup, value);
     } else if (is_named(name, USER_SYNC_RECORD)) {
         suspect_corruption(node, user_sync_load(&node->user_sync, value),
                            "the record of the users");

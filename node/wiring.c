@@ -231,10 +231,12 @@ static void wire_member_modules(struct node *node)
                                    USES(node, topology)};
     node->liveness =
         (struct liveness){USES_PEERS(node), USES(node, identity), USES(node, durability)};
+    node->last_backup = (struct last_backup){USES(node, env)};
     node->heartbeat = (struct heartbeat){
-        USES_PEERS(node),     USES(node, clock_skew), USES(node, durability),
-        USES(node, records),  USES(node, duplicates), USES(node, topology),
-        USES(node, progress), USES(node, capacity),   USES(node, actor_gc),
+        USES_PEERS(node),        USES(node, clock_skew), USES(node, durability),
+        USES(node, records),     USES(node, duplicates), USES(node, topology),
+        USES(node, progress),    USES(node, capacity),   USES(node, actor_gc),
+        USES(node, last_backup),
     };
     node->bootstrap = (struct bootstrap){
         USES_PEERS(node),    USES(node, identity), USES(node, durability), USES(node, actor),
@@ -248,12 +250,13 @@ static void wire_member_modules(struct node *node)
         USES(node, user_sync),
     };
     node->view = (struct view_cache){
-        USES_PEERS(node),     USES(node, clock_skew),    USES(node, bus),
-        USES(node, identity), USES(node, durability),    USES(node, actor),
-        USES(node, records),  USES(node, duplicates),    USES(node, topology),
-        USES(node, progress), USES(node, capacity),      USES(node, disk_space),
-        USES(node, liveness), USES(node, heartbeat),     USES(node, handshake),
-        USES(node, rejoin),   USES(node, force_recover), USES(node, user_sync),
+        USES_PEERS(node),        USES(node, clock_skew),    USES(node, bus),
+        USES(node, identity),    USES(node, durability),    USES(node, actor),
+        USES(node, records),     USES(node, duplicates),    USES(node, topology),
+        USES(node, progress),    USES(node, capacity),      USES(node, disk_space),
+        USES(node, liveness),    USES(node, heartbeat),     USES(node, handshake),
+        USES(node, rejoin),      USES(node, force_recover), USES(node, user_sync),
+        USES(node, last_backup),
     };
 }
 
@@ -589,6 +592,11 @@ static void client_share_users(void *context, struct bytes catalog, uint64_t tok
     user_sync_share(&node_of(context)->user_sync, catalog, token);
 }
 
+static bool client_record_backup(void *context, uint64_t wall_ms)
+{
+    return last_backup_learn(&node_of(context)->last_backup, wall_ms);
+}
+
 static void client_change(void *context, const struct change_request *request,
                           struct change_result *out)
 {
@@ -653,6 +661,7 @@ void wiring_create_clients(struct node *node, uint64_t seed)
         .list = client_list,
         .count = client_count,
         .share_users = client_share_users,
+        .record_backup = client_record_backup,
         .change = client_change,
         .plan = client_plan,
         .recover = client_recover,

@@ -44,6 +44,7 @@ struct node {
     /* node/cluster */
     struct topology topology;
     struct user_sync user_sync;
+    struct last_backup last_backup;
     struct removed removed;
     struct rejoin rejoin;
     struct disk_space_monitor disk_space;

@@ -42,34 +42,49 @@ static bool check(const char *problem)
     return problem == NULL;
 }
 
+struct backup {
+    const char *directory;
+    struct manifest *manifest;
+    struct arena *arena;
+    struct buf users;
+};
+
+static bool write_users_and_manifest(void *context, const struct dump_result *result)
+{
+    struct backup *backup = context;
+    struct manifest *manifest = backup->manifest;
+    struct arena *arena = backup->arena;
+    struct progress progress = {0};
+
+    *manifest = (struct manifest){
+        .wall_ms = result->wall_ms, .keys = result->keys, .libraries = result->libraries};
+    for (size_t i = 0; i < sizeof(result->cluster_id); i++) {
+        snprintf(manifest->cluster_id + 2 * i, 3, "%02x", result->cluster_id[i]);
+    }
+    return check(manifest_write_file(manifest_path(backup->directory, BACKUP_USERS, arena),
+                                     buf_bytes(&backup->users), arena)) &&
+           check(manifest_write(backup->directory, manifest, &progress, arena));
+}
+
 static bool write_files(const struct cluster_snapshot_options *cluster, const char *directory,
                         struct manifest *manifest, struct arena *arena)
 {
-    struct progress progress = {0};
+    struct backup backup = {.directory = directory, .manifest = manifest, .arena = arena};
     struct dump_result result;
-    struct buf users;
 
-    buf_init(&users, SIZE_MAX);
+    buf_init(&backup.users, SIZE_MAX);
     const struct dump_options options = {
         .cluster = *cluster,
         .verb = "backing up",
         .data_path = manifest_path(directory, BACKUP_DATA, arena),
         .siblings_path = manifest_path(directory, BACKUP_SIBLINGS, arena),
-        .users = &users,
+        .users = &backup.users,
+        .complete = write_users_and_manifest,
+        .context = &backup,
     };
-    bool is_ok = dump_cluster(&options, &result) &&
-                 check(manifest_write_file(manifest_path(directory, BACKUP_USERS, arena),
-                                           buf_bytes(&users), arena));
-    buf_release(&users);
-    if (!is_ok) {
-        return false;
-    }
-    *manifest = (struct manifest){
-        .wall_ms = result.wall_ms, .keys = result.keys, .libraries = result.libraries};
-    for (size_t i = 0; i < sizeof(result.cluster_id); i++) {
-        snprintf(manifest->cluster_id + 2 * i, 3, "%02x", result.cluster_id[i]);
-    }
-    return check(manifest_write(directory, manifest, &progress, arena));
+    bool is_ok = dump_cluster(&options, &result);
+    buf_release(&backup.users);
+    return is_ok;
 }
 
 bool backup_create(const struct cluster_snapshot_options *cluster, const char *directory,

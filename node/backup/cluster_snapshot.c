@@ -445,3 +445,37 @@ bool cluster_snapshot_list_users(struct cluster_snapshot *snapshot, struct buf *
             problem);
     return false;
 }
+
+/* -- The time of the backup. */
+
+static bool record_on_member(struct cluster_snapshot *snapshot, unsigned index, int64_t wall_ms)
+{
+    struct member *member = &snapshot->members[index];
+    char digits[32];
+
+    member_disconnect(member); /* The connection may have been idle for long. */
+    probe(snapshot, index, false /* learns */, TAKE_TIMEOUT_MS);
+    if (!member->is_source) {
+        return false;
+    }
+    snprintf(digits, sizeof(digits), "%lld", (long long)wall_ms);
+    const struct bytes arguments[] = {BYTES_LITERAL("RF.SNAPSHOT"), BYTES_LITERAL("COMPLETE"),
+                                      bytes_of(digits)};
+    redis_client_append(member->client, ARRAY_COUNT(arguments), arguments);
+    freeReplyObject(member_read(snapshot, member, REDIS_REPLY_STATUS));
+    return member->is_source;
+}
+
+void cluster_snapshot_record_backup(struct cluster_snapshot *snapshot, int64_t wall_ms)
+{
+    bool is_recorded = false;
+
+    for (unsigned i = 0; i < snapshot->members_count; i++) {
+        if (snapshot->members[i].is_source) {
+            is_recorded |= record_on_member(snapshot, i, wall_ms);
+        }
+    }
+    if (!is_recorded) {
+        print_excluded(snapshot, "warning: the time of the backup was not recorded on");
+    }
+}

@@ -42,3 +42,6 @@ struct snapshot_reader *cluster_snapshot_reader(struct cluster_snapshot *snapsho
 /* Append the rules of all users to `out`, one line of ACL LIST each. Return false after printing an
  * error. */
 MUST_CHECK bool cluster_snapshot_list_users(struct cluster_snapshot *snapshot, struct buf *out);
+/* Tell the members that were read that the backup of the snapshot, which is from `wall_ms` in Unix
+ * ms, is complete. Print a warning if none accepts that. */
+void cluster_snapshot_record_backup(struct cluster_snapshot *snapshot, int64_t wall_ms);

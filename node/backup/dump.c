@@ -293,6 +293,12 @@ bool dump_cluster(const struct dump_options *options, struct dump_result *result
         fprintf(stderr, "ringfort %s: interrupted; the unfinished files were removed\n",
                 options->cluster.subcommand);
     }
+    if (is_done && options->complete != NULL) {
+        is_done = options->complete(options->context, result);
+        if (is_done) {
+            cluster_snapshot_record_backup(snapshot, result->wall_ms);
+        }
+    }
     cluster_snapshot_free(snapshot);
     return is_done;
 }

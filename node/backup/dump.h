@@ -10,12 +10,18 @@
 /* The key in database 0 that exists while a restore is unfinished. It is never dumped. */
 #define RESTORE_MARKER_KEY "ringfort:restore-in-progress"
 
+struct dump_result;
+
 struct dump_options {
     struct cluster_snapshot_options cluster;
     const char *verb; /* For the progress line. */
     const char *data_path;
     const char *siblings_path; /* NULL for an export. */
     struct buf *users;         /* If not NULL, it receives the lines of ACL LIST. */
+    /* If not NULL, this function makes the written files a backup, whose time is then recorded in
+     * the cluster. It returns false after printing an error. */
+    bool (*complete)(void *context, const struct dump_result *result);
+    void *context;
 };
 
 struct dump_result {

@@ -49,17 +49,19 @@ static void add_address(struct nodes *nodes, char *address)
     entry->port = (int)port;
 }
 
-/* Add all members but the answering node, which is known by the address that the user gave. */
+/* Add all members but the answering node, which is known by the address that the user gave, and
+ * the routers, which often listen only on their own machines. */
 static void add_members(struct nodes *nodes, const char *json)
 {
     char id[NODES_ID_SIZE], address[NODES_HOST_SIZE];
-    const char *at = json;
+    const char *at = json, *weight;
 
     while ((at = copy_string(at, "\"id\":\"", id, sizeof(id))) != NULL &&
-           (at = strstr(at, "\"self\":")) != NULL) {
+           (weight = strstr(at, "\"weight\":")) != NULL && (at = strstr(at, "\"self\":")) != NULL) {
         if (strncmp(at, "\"self\":true", 11) == 0) {
             memcpy(nodes->member_id, id, sizeof(id));
-        } else if (copy_string(at, "\"client\":\"", address, sizeof(address)) != NULL) {
+        } else if (strncmp(weight, "\"weight\":0,", 11) != 0 &&
+                   copy_string(at, "\"client\":\"", address, sizeof(address)) != NULL) {
             add_address(nodes, address);
         }
     }

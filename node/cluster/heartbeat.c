@@ -14,6 +14,7 @@ enum ping_field {
     PING_AVAILABLE_MB = 6, /* Absent if the sender cannot know. */
     PING_ACTOR_GC = 7,
     PING_TRANSFER_ETA_S = 8,
+    PING_BACKUP_MS = 9,
 };
 
 enum pong_field {
@@ -35,16 +36,21 @@ void heartbeat_ping(struct heartbeat *heartbeat, struct connection *connection)
 {
     uint32_t events = heartbeat->env->options.notify_events;
     uint64_t available = capacity_available_bytes(heartbeat->capacity, heartbeat->members->self);
+    uint64_t backup_ms = last_backup_wall_ms(heartbeat->last_backup);
     bool has_capacity = available != UINT64_MAX;
     bool has_progress = heartbeat->topology->latest.number > 1;
     struct buf body;
 
     ASSERT(connection->state >= CONNECTION_ESTABLISHED);
     buf_init(&body, SIZE_MAX);
-    pack_map(&body, 1U + (events != 0) + (has_capacity ? 2U : 0U) + (has_progress ? 4U : 0U));
+    pack_map(&body, 1U + (events != 0) + (backup_ms != 0) + (has_capacity ? 2U : 0U) +
+                        (has_progress ? 4U : 0U));
     pack_field(&body, PING_COMMIT, durability_reported_commit(heartbeat->durability));
     if (events != 0) {
         pack_field(&body, PING_EVENTS, events);
+    }
+    if (backup_ms != 0) {
+        pack_field(&body, PING_BACKUP_MS, backup_ms);
     }
     if (has_capacity) {
         pack_field(&body, PING_USED_MB, capacity_used_bytes(heartbeat->capacity) >> 20);
@@ -121,7 +127,7 @@ void heartbeat_on_ping(struct heartbeat *heartbeat, struct connection *connectio
 {
     struct unpack in = unpack_of(frame->body, &heartbeat->env->step);
     uint32_t fields = frame->body.size > 0 ? unpack_map(&in) : 0;
-    uint64_t values[PING_TRANSFER_ETA_S + 1] = {[PING_AVAILABLE_MB] = UINT64_MAX >> 20};
+    uint64_t values[PING_BACKUP_MS + 1] = {[PING_AVAILABLE_MB] = UINT64_MAX >> 20};
     uint16_t member = connection->member;
 
     ASSERT(frame->type == WIRE_PING);
@@ -149,6 +155,8 @@ void heartbeat_on_ping(struct heartbeat *heartbeat, struct connection *connectio
             actor_gc_on_state(heartbeat->actor_gc, member, values[field]);
         } else if (field == PING_TRANSFER_ETA_S) {
             progress_on_eta(heartbeat->progress, member, values[field]);
+        } else if (field == PING_BACKUP_MS) {
+            (void)last_backup_learn(heartbeat->last_backup, values[field]);
         }
     }
     /* An empty PING only carries the flags. In any other, an absent field has its default value. */

@@ -1,7 +1,8 @@
 /* node/cluster/heartbeat.h - the PING and PONG frames, on which other modules piggyback state.
  *
  *     PING   durable commit (peer_record.h), stored configuration and handoff reports (progress.h),
- *            disk usage (capacity.h), actor GC state (actor_gc.h), notify-keyspace-events
+ *            disk usage (capacity.h), actor GC state (actor_gc.h), notify-keyspace-events,
+ *            time of the latest backup (last_backup.h)
  *     PONG   wall clock (clock_skew.h), monotonic clock, recent run ids (duplicate.h)
  *
  * The request number of a PING is its send time, which the PONG repeats. A connection carries a
@@ -10,6 +11,7 @@
 
 #include "node/cluster/actor_gc.h"
 #include "node/cluster/capacity.h"
+#include "node/cluster/last_backup.h"
 #include "node/cluster/progress.h"
 #include "node/identity/duplicate.h"
 #include "node/peer/clock_skew.h"
@@ -27,6 +29,7 @@ struct heartbeat {
     struct progress_tracker *progress;
     struct capacity *capacity;
     struct actor_gc *actor_gc;
+    struct last_backup *last_backup;
 
     uint32_t announced_events; /* notify-keyspace-events, as last sent to all peers. */
     struct {

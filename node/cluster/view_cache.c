@@ -358,6 +358,7 @@ const struct view *view_cache_get(struct view_cache *cache)
     memcpy(view->context_key, cache->identity->token_key, sizeof(view->context_key));
     view->identity.actor = cache->actor->id;
     view->disk_space = cache->disk_space->level;
+    view->backup_ms = last_backup_wall_ms(cache->last_backup);
     view->newest_epoch = quorum_newest_epoch(env->quorum);
     quorum_effective(env->quorum, &n, &r, &w);
     view->n = n;

@@ -31,6 +31,7 @@ struct view_cache {
     const struct handshake *handshake;
     const struct rejoin *rejoin;
     struct user_sync *user_sync;
+    const struct last_backup *last_backup;
     const struct force_recover *force_recover;
 
     struct view view;

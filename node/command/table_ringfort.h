@@ -2,8 +2,8 @@
  *
  * This file is part of the initializer in node/command/table.c, which describes the columns. */
 /* clang-format off */
-    {"rf.activity", -1, EXCLUSIVE | COMMAND_NO_PAUSE, "noscript no_multi loading stale",
-     "slow dangerous", 0, 0, 0, NULL, "", "0.1.0", "module",
+    {"rf.activity", -1, EXCLUSIVE | COMMAND_NO_PAUSE | COMMAND_NO_SLOWLOG,
+     "noscript no_multi loading stale", "slow dangerous", 0, 0, 0, NULL, "", "0.1.0", "module",
      "Reports the recent requests, hot keys and events of all nodes, as JSON.",
      "[seconds:integer]", run_rf_activity, 0},
     {"rf.bulkload", 1, EXCLUSIVE, "admin noscript no_multi loading stale", "admin slow dangerous",
@@ -107,6 +107,10 @@
      "admin slow dangerous", 0, 0, 0, NULL, "", "0.1.0", "module",
      "Returns one chunk of a large value in the snapshot.",
      "chunk-key:string", run_rf_snapshot, SNAPSHOT_CHUNK},
+    {"rf.snapshot|complete", 3, EXCLUSIVE | COMMAND_NO_PAUSE, "admin noscript no_multi",
+     "admin slow dangerous", 0, 0, 0, NULL, "", "0.1.0", "module",
+     "Records that a backup of the snapshot with this time is complete.",
+     "unix-time-milliseconds:unix-time", run_rf_snapshot_complete, 0},
     {"rf.snapshot|create", 2, EXCLUSIVE | COMMAND_NO_PAUSE, "admin noscript no_multi",
      "admin slow dangerous", 0, 0, 0, NULL, "", "0.1.0", "module",
      "Takes a snapshot for this connection, and briefly delays the replies to later writes.",
@@ -120,7 +124,7 @@
      "", run_help, 0},
     {"rf.snapshot|members", 2, EXCLUSIVE | COMMAND_NO_PAUSE, "admin noscript no_multi",
      "admin slow dangerous", 0, 0, 0, NULL, "", "0.1.0", "module",
-     "Returns the client addresses of all members.",
+     "Returns the client addresses of the members that store data.",
      "", run_rf_snapshot_members, 0},
     {"rf.snapshot|resume", 2, EXCLUSIVE | COMMAND_NO_PAUSE, "admin noscript no_multi",
      "admin slow dangerous", 0, 0, 0, NULL, "", "0.1.0", "module",

@@ -164,6 +164,7 @@ struct options {
     uint64_t transfer_bytes_per_second;
     uint64_t scrub_bytes_per_second;
     uint32_t scrub_period_s;
+    uint32_t backup_max_age_s;
     uint32_t page_gc_period_s;
     uint64_t hint_bytes_max;
     uint64_t hint_bytes_per_second;

@@ -272,6 +272,8 @@ static const struct option OPTIONS[] = {
      NULL, "Maximum rate at which scrubbing reads stored data to detect corruption."},
     {"scrub-period-s", KIND_NUMBER, FIELD(scrub_period_s), 1, 31536000, "86400", NULL,
      "Time between the starts of two scrubs."},
+    {"backup-max-age-s", KIND_NUMBER, FIELD(backup_max_age_s), 0, 315360000, "172800", NULL,
+     "A cluster whose latest backup is older than this has an alert. 0 disables the alert."},
     {"page-gc-period-s", KIND_NUMBER, FIELD(page_gc_period_s), 1, 31536000, "600", NULL,
      "Pause between two searches for the leftover pages of deleted collections."},
     {"hint-bytes-max", KIND_SIZE, FIELD(hint_bytes_max), KB, 1024 * GB, "256mb", NULL,

@@ -43,6 +43,8 @@ struct shell_stats {
     uint64_t resident_bytes, cpu_user_us, cpu_system_us, disk_free_bytes;
     uint64_t machine_bytes; /* Physical memory of the machine. */
     uint32_t process_id;
+    uint64_t cpu_percent;                          /* Since the previous report; 100 is one core. */
+    uint64_t certificate_expiry_ms;                /* See certificate_expiry_ms(); 0 without TLS. */
     uint64_t syscalls_read, syscalls_write, syncs; /* Totals since the process started. */
     uint64_t slice_us_max; /* Longest time for which the event loop served no connection. */
     struct duration_histogram fsyncs; /* The durations of the syncs of the write-ahead log. */

@@ -89,6 +89,7 @@ struct view {
     const struct configuration *agreed; /* The latest configuration that this node knows. */
     uint64_t configuration;             /* The number of the configuration in effect. */
     uint64_t newest_epoch;              /* The highest epoch of any partition. */
+    uint64_t backup_ms;                 /* The latest backup, in Unix ms; 0 if none is known. */
     bool serving;
     enum users_state users;
     bool rebuilding;     /* This node lost data and serves nothing until it has caught up. */
@@ -211,6 +212,9 @@ struct clients_io {
     /* Install a catalog of users on this node and on all others. The answer is
      * clients_on_users_shared, and says whether a majority of the members has stored it. */
     void (*share_users)(void *context, struct bytes catalog, uint64_t token);
+    /* Record a complete backup as of `wall_ms`, in Unix ms. Return false if that is in the future
+     * or the node is not serving. */
+    bool (*record_backup)(void *context, uint64_t wall_ms);
     /* Request a membership change, or report its status. */
     void (*change)(void *context, const struct change_request *request, struct change_result *out);
     /* Describe the consequences of a membership change. Return why it is impossible, or NULL. */

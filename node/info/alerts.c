@@ -1,7 +1,9 @@
 #include "node/info/alerts.h"
 
 #include "node/info/format.h"
+#include "ring/change_request.h"
 
+#include <stdio.h>
 #include <string.h>
 
 typedef unsigned long long ull;
@@ -23,6 +25,8 @@ static const struct {
     [ALERT_DISK_FULL] = {"disk_full", "disk"},
     [ALERT_CORRUPTION] = {"corruption", "corruption"},
     [ALERT_CLOCK_SKEW] = {"clock_skew", "clock"},
+    [ALERT_CERTIFICATE_EXPIRY] = {"certificate_expiry", "certificate"},
+    [ALERT_BACKUP_OVERDUE] = {"backup_overdue", "backup"},
 };
 
 /* The list of alerts under construction. */
@@ -136,11 +140,65 @@ static void check_local_data(struct collector *to)
     }
 }
 
+static void check_certificate(struct collector *to)
+{
+    enum { WARNING_MS = 14 * 24 * 3600 * 1000 };
+    const struct shell_stats *shell = to->clients->io.shell_stats(to->clients->io.context);
+    char left[FORMAT_DURATION_SIZE];
+
+    if (shell == NULL || shell->certificate_expiry_ms == 0) {
+        return;
+    }
+    int64_t left_ms = (int64_t)shell->certificate_expiry_ms - to->clients->now.wall_ms;
+    if (left_ms < WARNING_MS) {
+        format_duration((uint64_t)MAX(left_ms, (int64_t)0), left);
+        add(to, ALERT_CERTIFICATE_EXPIRY,
+            arena_printf(to->arena,
+                         "a certificate in this node's tls-cert-file or tls-ca-cert-file %s%s: "
+                         "replace the file",
+                         left_ms > 0 ? "expires in " : "has expired", left_ms > 0 ? left : ""));
+    }
+}
+
+/* A cluster that has never had a backup may need none. */
+static void check_backup(struct collector *to)
+{
+    int64_t age_max_ms = (int64_t)to->clients->options->backup_max_age_s * 1000;
+    int64_t age_ms = to->clients->now.wall_ms - (int64_t)to->view->backup_ms;
+    char age[FORMAT_DURATION_SIZE];
+
+    if (to->view->backup_ms != 0 && age_max_ms != 0 && age_ms > age_max_ms) {
+        format_duration((uint64_t)age_ms, age);
+        add(to, ALERT_BACKUP_OVERDUE,
+            arena_printf(to->arena,
+                         "the latest backup is %s old: run `ringfort backup`, or change "
+                         "backup-max-age-s",
+                         age));
+    }
+}
+
+/* Return what to do about a member that is down. The advice names only a subcommand that the
+ * cluster would accept. */
+static const char *advice_for_down(struct collector *to, const char *name)
+{
+    struct change_request request = {.kind = CHANGE_REMOVE};
+
+    if (!to->view->can_agree) {
+        return "start it; too few members can vote to remove it";
+    }
+    snprintf(request.member.ring.name, sizeof(request.member.ring.name), "%s", name);
+    return arena_printf(to->arena,
+                        change_request_error(to->view->agreed, &request) == NULL
+                            ? "start it or, if it is permanently lost, run `ringfort remove %s`"
+                            : "start it or, if it is permanently lost, start a new node with "
+                              "`ringfort replace %s NEW-NAME HOST:PORT`",
+                        name);
+}
+
 /* `awaited` means that a handoff cannot finish without this member. */
 static void check_down(struct collector *to, uint16_t index, bool awaited)
 {
     const struct view_member *member = &to->view->members[index];
-    const char *advice = "start it or, if it is permanently lost, run";
 
     if (member->duplicated || member->refuses) {
         add(to, ALERT_DUPLICATE_NODE,
@@ -148,14 +206,13 @@ static void check_down(struct collector *to, uint16_t index, bool awaited)
                          to->view->members[member->duplicated ? index : to->view->self].name));
         return;
     }
+    const char *advice = advice_for_down(to, member->name);
     add(to, ALERT_MEMBER_DOWN,
-        arena_printf(to->arena, "%s is not reachable: %s `ringfort remove %s`", member->name,
-                     advice, member->name));
+        arena_printf(to->arena, "%s is not reachable: %s", member->name, advice));
     if (awaited) {
         add(to, ALERT_HANDOFF_BLOCKED,
-            arena_printf(to->arena,
-                         "handoff is waiting for %s, which is down: %s `ringfort remove %s`",
-                         member->name, advice, member->name));
+            arena_printf(to->arena, "handoff is waiting for %s, which is down: %s", member->name,
+                         advice));
     }
 }
 
@@ -237,6 +294,8 @@ const struct alert *alerts_list(struct clients *clients)
             check_member(&to, i);
         }
     }
+    check_certificate(&to);
+    check_backup(&to);
     return first;
 }
 

@@ -39,8 +39,10 @@ static void take_partitions(struct clients *clients, struct figures *figures)
     }
 }
 
-static struct cluster_stats cluster_stats_of(const struct view *view)
+static struct cluster_stats cluster_stats_of(const struct view *view, int64_t wall_ms)
 {
+    int64_t backup_age_ms = MAX(wall_ms - (int64_t)view->backup_ms, (int64_t)0);
+
     return (struct cluster_stats){
         .members = view->present_count,
         .members_live = format_live_count(view),
@@ -50,6 +52,7 @@ static struct cluster_stats cluster_stats_of(const struct view *view)
         .partitions_moving = view->moving,
         .copies_left = view->copies_left,
         .copies_eta_ms = eta_ms(view->copies_eta_s),
+        .backup_age_ms = view->backup_ms == 0 ? FIGURE_UNKNOWN : (uint64_t)backup_age_ms,
     };
 }
 
@@ -75,6 +78,8 @@ static struct node_stats node_stats_of(struct clients *clients, const struct fig
         .pubsub_delivered = clients->pubsub->delivered,
         .allocated_bytes = mem_used(),
         .cpu_us = shell->cpu_user_us + shell->cpu_system_us,
+        .certificate_expiry_ms =
+            shell->certificate_expiry_ms == 0 ? FIGURE_UNKNOWN : shell->certificate_expiry_ms,
         .disk_used_bytes = storage->disk_bytes + storage->unflushed_bytes,
         .disk_free_bytes = is_measured ? shell->disk_free_bytes : FIGURE_UNKNOWN,
         .disk_reserve_bytes = clients->options->disk_reserve_bytes,
@@ -114,7 +119,7 @@ const struct figures *figures_take(struct clients *clients)
     for (enum alert_kind kind = 0; kind < ALERT_KINDS_COUNT; kind++) {
         figures->node.alerts[kind] = alerts_count(alerts, kind);
     }
-    figures->cluster = cluster_stats_of(figures->view);
+    figures->cluster = cluster_stats_of(figures->view, clients->now.wall_ms);
     take_partitions(clients, figures);
     return figures;
 }

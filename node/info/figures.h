@@ -19,6 +19,7 @@ struct node_stats {
     uint64_t connections, connections_max, connections_queued, admission_limit;
     uint64_t pubsub_published, pubsub_delivered;
     uint64_t allocated_bytes, cpu_us;
+    uint64_t certificate_expiry_ms;
     uint64_t disk_used_bytes, disk_free_bytes, disk_reserve_bytes, write_stalled;
     uint64_t hints_max_bytes, hints_oldest_ms, scrub_period_ms, catch_up_eta_ms;
     uint64_t partitions_local, partitions_behind;
@@ -32,6 +33,7 @@ struct cluster_stats {
     uint64_t members, members_live, can_change, configuration, replication_factor;
     uint64_t partitions, partitions_under_replicated, partitions_unavailable, partitions_moving;
     uint64_t copies_left, copies_eta_ms;
+    uint64_t backup_age_ms;
 };
 
 struct figures {

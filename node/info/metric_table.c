@@ -38,6 +38,13 @@ static const struct metric METRICS[] = {
     {"ringfort_starts_total", METRIC_COUNTER, UNIT_BASE,
      "Starts of the node since its data directory was created.",
      .series = {{NULL, AT(node.starts)}}},
+    {"ringfort_certificate_expiry_timestamp_seconds", METRIC_GAUGE, UNIT_MS,
+     "Unix time at which the TLS certificate, one of its chain, or the last authority of "
+     "tls-ca-cert-file expires. Absent without TLS.",
+     .series = {{NULL, AT(node.certificate_expiry_ms)}}},
+    {"ringfort_backup_age_seconds", METRIC_GAUGE, UNIT_MS,
+     "Time since the snapshot of the cluster's latest complete backup. Absent before the first.",
+     .series = {{NULL, AT(cluster.backup_age_ms)}}},
     {"ringfort_event_loop_stall_max_seconds", METRIC_GAUGE, UNIT_US,
      "Longest time since the start for which the event loop served no connection.",
      .series = {{NULL, AT(shell.slice_us_max)}}},

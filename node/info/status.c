@@ -292,6 +292,9 @@ static void put_json_health(struct clients *clients, const struct view *view, st
     buf_printf(out, ",\"accepts_traffic\":%s,\"safe_to_restart\":%s",
                json_bool(alerts_why_no_traffic(clients) == NULL),
                json_bool(figures_why_no_restart(clients) == NULL));
+    buf_printf(out, ",\"last_backup_ms\":%s",
+               view->backup_ms == 0 ? "null"
+                                    : arena_printf(&clients->arena, "%llu", (ull)view->backup_ms));
     buf_printf(out, ",\"needs_operator\":%s,\"alerts\":[", json_bool(alerts != NULL));
     for (const struct alert *alert = alerts; alert != NULL; alert = alert->next) {
         buf_printf(out, "{\"kind\":\"%s\",", alerts_kind_name(alert->kind));

@@ -41,6 +41,7 @@ struct server {
     struct udp udp;
     struct http http;
     struct tls_reload tls;
+    uint64_t cpu_us, cpu_measured_us; /* The CPU time at the last report, and when that was. */
     struct datadir datadir;
     struct disk disk;
     struct systemd systemd;
@@ -331,6 +332,19 @@ static void stop_gracefully(struct server *server)
     step_all(server, &event);
 }
 
+/* Return the CPU use since the previous call, given the process's total. The first call gives 0. */
+static uint64_t measure_cpu_percent(struct server *server, uint64_t cpu_us)
+{
+    uint64_t now_us = uv_hrtime() / 1000, elapsed_us = now_us - server->cpu_measured_us;
+    uint64_t percent = server->cpu_measured_us == 0 || elapsed_us == 0
+                           ? 0
+                           : (cpu_us - server->cpu_us) * 100 / elapsed_us;
+
+    server->cpu_us = cpu_us;
+    server->cpu_measured_us = now_us;
+    return percent;
+}
+
 static void on_second(uv_timer_t *handle);
 
 static uint64_t space_check_bytes(const struct options *options)
@@ -429,6 +443,8 @@ static void on_second(uv_timer_t *handle)
                                 .syscalls_write = server->loop.syscalls_write,
                                 .slice_us_max = server->loop.slice_ns_max / 1000};
     process_stats(&stats);
+    stats.cpu_percent = measure_cpu_percent(server, stats.cpu_user_us + stats.cpu_system_us);
+    stats.certificate_expiry_ms = certificate_expiry_ms(&server->tls.certificate);
     datadir_check(&server->datadir);
     stats.disk_free_bytes = ballast_free_bytes(server->options);
     if (stats.disk_free_bytes != UINT64_MAX) {

@@ -56,6 +56,32 @@ static bool describe(const SSL_CTX *context, char out[DESCRIPTION_SIZE])
     return !is_early && !is_expired;
 }
 
+static int64_t expiry_s(const X509 *x509)
+{
+    struct tm time;
+
+    return ASN1_TIME_to_tm(X509_get0_notAfter(x509), &time) ? (int64_t)timegm(&time) : 0;
+}
+
+/* An expired authority beside a newer one is normal while authorities are replaced. */
+static uint64_t first_expiry_ms(SSL_CTX *context)
+{
+    STACK_OF(X509_OBJECT) *trusted = X509_STORE_get0_objects(SSL_CTX_get_cert_store(context));
+    int64_t first_s = expiry_s(SSL_CTX_get0_certificate(context)), authority_s = INT64_MIN;
+    STACK_OF(X509) *chain = NULL;
+
+    (void)SSL_CTX_get0_chain_certs(context, &chain);
+    for (int i = 0; i < sk_X509_num(chain); i++) {
+        first_s = MIN(first_s, expiry_s(sk_X509_value(chain, i)));
+    }
+    for (int i = 0; i < sk_X509_OBJECT_num(trusted); i++) {
+        const X509 *authority = X509_OBJECT_get0_X509(sk_X509_OBJECT_value(trusted, i));
+        authority_s = authority == NULL ? authority_s : MAX(authority_s, expiry_s(authority));
+    }
+    first_s = authority_s == INT64_MIN ? first_s : MIN(first_s, authority_s);
+    return (uint64_t)MAX(first_s, (int64_t)1) * 1000;
+}
+
 bool certificate_load(struct certificate *certificate, const struct options_tls *options,
                       char error[TLS_ERROR_SIZE])
 {
@@ -77,7 +103,8 @@ bool certificate_load(struct certificate *certificate, const struct options_tls 
         return false;
     }
     tls_context_free(certificate->context);
-    *certificate = (struct certificate){context, *options, version, version, 0};
+    *certificate =
+        (struct certificate){context, *options, version, version, first_expiry_ms(context), 0};
     return true;
 }
 
@@ -102,6 +129,11 @@ bool certificate_is_due(struct certificate *certificate)
 int64_t certificate_seconds_left(const struct certificate *certificate)
 {
     return seconds_until(X509_get0_notAfter(SSL_CTX_get0_certificate(certificate->context)));
+}
+
+uint64_t certificate_expiry_ms(const struct certificate *certificate)
+{
+    return certificate->expiry_ms;
 }
 
 bool certificate_describe(const struct certificate *certificate, char out[TLS_ERROR_SIZE])

@@ -14,6 +14,7 @@ struct certificate {
     struct options_tls options; /* Those of `context`. */
     uint64_t loaded_version;    /* Of the files, when they were last read. */
     uint64_t polled_version;    /* Of the files, at the last certificate_is_due(). */
+    uint64_t expiry_ms;
     unsigned polls_until_retry; /* After a failed reload; otherwise 0. */
 };
 
@@ -31,6 +32,9 @@ void certificate_release(struct certificate *certificate);
 bool certificate_is_due(struct certificate *certificate);
 /* Return the seconds until the loaded certificate expires, which are negative after that. */
 int64_t certificate_seconds_left(const struct certificate *certificate);
+/* Return the time in Unix ms from which clients cannot connect, or 0 without a certificate. That is
+ * when the certificate or one of its chain expires, or the last of the trusted authorities. */
+uint64_t certificate_expiry_ms(const struct certificate *certificate);
 /* Describe the loaded certificate, such as "/CN=db1 expires at 2027-01-31 12:00:00 UTC". Return
  * whether it is within its period of validity. */
 bool certificate_describe(const struct certificate *certificate, char out[TLS_ERROR_SIZE]);

@@ -204,3 +204,39 @@ groups:
         annotations:
           summary: "The clock of a member of {{ $labels.job }} differs from the others."
           runbook: docs/operating/monitor.md#ringfortclockskew
+
+      - alert: RingfortCertificateExpiring
+        expr: ringfort_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A TLS certificate of {{ $labels.instance }} expires within 14 days."
+          runbook: docs/operating/monitor.md#ringfortcertificateexpiring
+
+      - alert: RingfortCertificateExpiringToday
+        expr: ringfort_certificate_expiry_timestamp_seconds - time() < 86400
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A TLS certificate of {{ $labels.instance }} expires within a day, or has expired."
+          runbook: docs/operating/monitor.md#ringfortcertificateexpiringtoday
+
+      - alert: RingfortBackupOverdue
+        expr: min by (job) (ringfort_alert{kind="backup_overdue"}) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The latest backup of {{ $labels.job }} is older than backup-max-age-s."
+          runbook: docs/operating/monitor.md#ringfortbackupoverdue
+
+      - alert: RingfortBackupMissing
+        expr: count by (job) (ringfort_serving) unless count by (job) (ringfort_backup_age_seconds)
+        for: 2d
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.job }} has never been backed up."
+          runbook: docs/operating/monitor.md#ringfortbackupmissing

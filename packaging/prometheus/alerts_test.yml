@@ -340,3 +340,69 @@ tests:
             exp_annotations:
               summary: "The clock of a member of ringfort differs from the others."
               runbook: docs/operating/monitor.md#ringfortclockskew
+
+  - name: RingfortCertificateExpiring
+    interval: 1m
+    input_series:
+      - series: 'ringfort_certificate_expiry_timestamp_seconds{job="ringfort",instance="n1"}'
+        values: 1210800x100
+    alert_rule_test:
+      - {alertname: RingfortCertificateExpiring, eval_time: 25m, exp_alerts: []}
+      - alertname: RingfortCertificateExpiring
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ringfort, instance: n1}
+            exp_annotations:
+              summary: "A TLS certificate of n1 expires within 14 days."
+              runbook: docs/operating/monitor.md#ringfortcertificateexpiring
+
+  - name: RingfortCertificateExpiringToday
+    interval: 1m
+    input_series:
+      - series: 'ringfort_certificate_expiry_timestamp_seconds{job="ringfort",instance="n1"}'
+        values: 87600x100
+    alert_rule_test:
+      - {alertname: RingfortCertificateExpiringToday, eval_time: 21m, exp_alerts: []}
+      - alertname: RingfortCertificateExpiringToday
+        eval_time: 36m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: ringfort, instance: n1}
+            exp_annotations:
+              summary: "A TLS certificate of n1 expires within a day, or has expired."
+              runbook: docs/operating/monitor.md#ringfortcertificateexpiringtoday
+
+  - name: RingfortBackupOverdue
+    interval: 1m
+    input_series:
+      - series: 'ringfort_alert{job="ringfort",instance="n1",kind="backup_overdue"}'
+        values: 0x20 1x80
+      - series: 'ringfort_alert{job="ringfort",instance="n2",kind="backup_overdue"}'
+        values: 1x101
+    alert_rule_test:
+      - {alertname: RingfortBackupOverdue, eval_time: 25m, exp_alerts: []}
+      - alertname: RingfortBackupOverdue
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ringfort}
+            exp_annotations:
+              summary: "The latest backup of ringfort is older than backup-max-age-s."
+              runbook: docs/operating/monitor.md#ringfortbackupoverdue
+
+  - name: RingfortBackupMissing
+    interval: 1m
+    input_series:
+      - series: 'ringfort_serving{job="ringfort",instance="n1"}'
+        values: 1x3000
+      - series: 'ringfort_serving{job="ringfort-saved",instance="n2"}'
+        values: 1x3000
+      - series: 'ringfort_backup_age_seconds{job="ringfort-saved",instance="n2"}'
+        values: 60x3000
+    alert_rule_test:
+      - {alertname: RingfortBackupMissing, eval_time: 47h, exp_alerts: []}
+      - alertname: RingfortBackupMissing
+        eval_time: 49h
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ringfort}
+            exp_annotations:
+              summary: "ringfort has never been backed up."
+              runbook: docs/operating/monitor.md#ringfortbackupmissing

@@ -34,6 +34,7 @@ static const char *const CHANGEABLE[] = {
     "requirepass",
     "users-max-stale-ms",
     "disk-reserve",
+    "backup-max-age-s",
     "slowlog-log-slower-than",
     "slowlog-max-len",
     "pubsub-max-bytes",

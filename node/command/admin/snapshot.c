@@ -15,7 +15,7 @@ enum run run_rf_snapshot_members(struct invocation *in)
         const struct view_member *member = &view->members[i];
         bool is_standalone = member->client_port != 0;
         const char *host = is_standalone ? member->client_host : member->cluster_host;
-        if (member->status == MEMBER_GONE) {
+        if (member->status == MEMBER_GONE || (member->weight == 0 && !member->self)) {
             continue;
         }
         reply_array(&in->reply, 4);
@@ -26,6 +26,21 @@ enum run run_rf_snapshot_members(struct invocation *in)
         count++;
     }
     reply_array_since(&in->reply, start, count);
+    return RUN_REPLIED;
+}
+
+enum run run_rf_snapshot_complete(struct invocation *in)
+{
+    const struct clients_io *io = &in->clients->io;
+    int64_t wall_ms;
+
+    if (!bytes_to_i64(in->argv[2], &wall_ms) || wall_ms <= 0) {
+        reply_error(&in->reply, "ERR the time of a backup must be a positive number of Unix ms");
+    } else if (!io->record_backup(io->context, (uint64_t)wall_ms)) {
+        reply_error(&in->reply, "ERR the time is in the future, or the node is not serving");
+    } else {
+        reply_ok(&in->reply);
+    }
     return RUN_REPLIED;
 }
 

@@ -9,6 +9,7 @@ import signal
 import socket
 import ssl
 import sys
+import time
 
 import redis
 
@@ -189,6 +190,22 @@ def certificates_reload_and_bad_ones_change_nothing(cluster):
         check_equal(connection.call("PING"), "PONG", "the reply on the old connection")
 
 
+def a_certificate_near_its_expiry_raises_an_alert(cluster):
+    def scrape():
+        connection = http.client.HTTPSConnection(HOST, cluster[0].port + 2000, timeout=START_S,
+                                                 context=cluster.authority.context(cluster.client))
+        connection.request("GET", "/metrics")
+        samples = dict(line.rsplit(" ", 1) for line in connection.getresponse().read().decode().splitlines() if line)
+        connection.close()
+        days = (float(samples.get("ringfort_certificate_expiry_timestamp_seconds", 0)) - time.time()) / 86400
+        return round(days), samples['ringfort_alert{kind="certificate_expiry"}']
+    with cluster.connect(cluster.client) as connection:
+        # The authority expires after 30 days, before the server's certificate.
+        for identity, expected in ((cluster.authority.issue("brief", days=3), (3, "1")), (cluster.server, (30, "0"))):
+            check_equal(connection.call("CONFIG", "SET", "tls-cert-file", identity.cert, "tls-key-file", identity.key), "OK", "CONFIG SET")
+            wait_until(lambda: scrape() == expected, lambda: f"the days left and the alert are {expected}, not {scrape()}")
+
+
 def an_unusable_certificate_prevents_startup(cluster):
     for cert, key, text in (("/nonexistent", cluster.client.key, "tls-cert-file /nonexistent cannot be read"),
                             (cluster.client.cert, cluster.foreign.key, "does not match")):
@@ -236,6 +253,7 @@ def body():
             subcommands_connect_or_explain,
             a_flood_of_handshakes_displaces_itself,
             certificates_reload_and_bad_ones_change_nothing,
+            a_certificate_near_its_expiry_raises_an_alert,
             an_unusable_certificate_prevents_startup,
             an_expired_node_warns_and_a_certificate_is_no_secret,
         ], cluster)

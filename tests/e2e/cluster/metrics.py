@@ -158,6 +158,8 @@ def unknown_series(expression, text):
         series = re.findall(rf"^{name}[{{ ].*$", text, re.MULTILINE)
         wanted = [f'{label}="{value}"' for label, values in re.findall(r'(\w+)(?:=~|!=|=)"([^"$]*)"', matchers)
                   for value in values.split("|")]
+        if not series and re.search(rf"^# HELP {name} .* Absent ", text, re.MULTILINE):
+            continue
         if not series or not all(any(re.search(pattern, line) for line in series) for pattern in wanted):
             unknown.append(f"{name}{{{matchers}}}")
     return unknown

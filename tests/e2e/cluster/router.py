@@ -3,7 +3,9 @@
 
 import json
 import os
+import re
 import sys
+import urllib.request
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from cluster import (Cluster, Error, Node, arguments, check, check_equal, encode, main, remove_data, run, run_claims, spawn,
@@ -72,6 +74,23 @@ def a_router_joins_with_the_users_and_serves_every_kind_of_command(cluster):
     check_equal(shares, {"n1": 16, "n2": 16, "n3": 16, "n4": 0}, "partitions")
 
 
+def backup_age(node):
+    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://127.0.0.1:{node.port + 2000}/metrics") as page:
+        return re.findall(r"^ringfort_backup_age_seconds (.*)", page.read().decode(), re.MULTILINE)
+
+
+def a_backup_dials_no_router_and_its_time_reaches_every_node(cluster):
+    def connections():
+        return int(re.search(rb"total_connections_received:(\d+)", router.call("INFO", "stats"))[1])
+    check_equal(backup_age(cluster[0]), [], "the age before any backup")
+    with cluster[3].connect(60) as router:
+        before = connections()
+        run([cluster.binary, "backup", "-p", str(cluster[0].port), os.path.join(cluster.root, "backup")], 120)
+        check_equal(connections(), before, "the connections to the router")
+        wait_until(lambda: json.loads(router.call("RF.STATUS", "JSON"))["last_backup_ms"], "the router learns the time")
+    check_equal(len(backup_age(cluster[0])), 1, "samples of the age")
+
+
 def dead_routers_block_nothing(cluster):
     add_router(cluster)
     for node in cluster.nodes[2:]:  # Three of five members.
@@ -94,7 +113,8 @@ def a_router_returns_with_an_empty_directory(cluster):
 
 def body():
     with Cluster(arguments().ringfort, 3, OPTIONS) as cluster:
-        run_claims([a_router_joins_with_the_users_and_serves_every_kind_of_command, dead_routers_block_nothing,
+        run_claims([a_router_joins_with_the_users_and_serves_every_kind_of_command,
+                    a_backup_dials_no_router_and_its_time_reaches_every_node, dead_routers_block_nothing,
                     a_router_returns_with_an_empty_directory], cluster)
 
 
