@@ -52,6 +52,8 @@ static void put_figures(struct clients *clients, struct buf *out)
         [REPORT_CONNECTIONS] = figures->node.connections,
         [REPORT_PARTITIONS_BEHIND] = figures->node.partitions_behind,
         [REPORT_CATCH_UP_ETA_MS] = figures->node.catch_up_eta_ms,
+        [REPORT_CPU_PERCENT] = figures->shell.cpu_percent,
+        [REPORT_MEMORY_BYTES] = figures->shell.resident_bytes,
     };
 
     for (unsigned i = 0; i < QUORUM_DATABASES && figures->replicas.counted; i++) {

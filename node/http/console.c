@@ -65,6 +65,45 @@ void console_resume(struct exchange *exchange)
     run(exchange, "RF.RESUME", NULL, on_change);
 }
 
+/* ---- The slow log ---- */
+
+static void put_slow_request(struct buf *out, redisReply *const *fields)
+{
+    enum { TIME = 1, DURATION, ARGUMENTS, CLIENT, DETAILS };
+
+    buf_printf(out, "{\"time_ms\":%lld,\"duration_us\":%lld,", fields[TIME]->integer * 1000,
+               fields[DURATION]->integer);
+    json_put_binary_member(out, "client", exchange_reply_bytes(fields[CLIENT]));
+    buf_put_u8(out, ',');
+    json_put_binary_member(out, "details", exchange_reply_bytes(fields[DETAILS]));
+    buf_printf(out, ",\"arguments\":[");
+    for (size_t i = 0; i < fields[ARGUMENTS]->elements; i++) {
+        buf_put_bytes(out, bytes_of(i == 0 ? "{" : ",{"));
+        json_put_binary_member(out, "text", exchange_reply_bytes(fields[ARGUMENTS]->element[i]));
+        buf_put_u8(out, '}');
+    }
+    buf_printf(out, "]}");
+}
+
+static void on_slowlog(struct exchange *exchange, redisReply *const *replies)
+{
+    if (!exchange_check(exchange, replies[0])) {
+        return;
+    }
+    struct buf *out = exchange_respond(exchange, 200, JSON_CONTENT_TYPE);
+    buf_put_u8(out, '[');
+    for (size_t i = 0; i < replies[0]->elements; i++) {
+        buf_put_bytes(out, bytes_of(i == 0 ? "" : ","));
+        put_slow_request(out, replies[0]->element[i]->element);
+    }
+    buf_printf(out, "]\n");
+}
+
+void console_slowlog(struct exchange *exchange)
+{
+    run(exchange, "SLOWLOG", "GET", on_slowlog);
+}
+
 /* ---- One key ---- */
 
 /* Append a map of RESP2 as a JSON object. Its values are integers, strings or arrays of such maps.

@@ -20,3 +20,5 @@ void console_key(struct exchange *exchange);
 void console_pause(struct exchange *exchange);
 /* Submit RF.RESUME, and respond like console_pause. */
 void console_resume(struct exchange *exchange);
+/* Respond with the newest entries of this node's SLOWLOG, as a JSON array. */
+void console_slowlog(struct exchange *exchange);

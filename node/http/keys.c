@@ -189,6 +189,22 @@ static const redisReply *field(const redisReply *map, const char *name)
     return map->element[i + 1];
 }
 
+static void put_time(struct buf *out, const redisReply *sibling)
+{
+    long long timestamp = field(sibling, "timestamp")->integer;
+
+    if (timestamp == 0) {
+        buf_printf(out, ",\"timestamp\":null");
+    } else {
+        buf_printf(out, ",\"timestamp\":%lld", timestamp);
+    }
+    for (size_t i = 0; i < sibling->elements; i += 2) {
+        if (strcmp(sibling->element[i]->str, "approximate") == 0) {
+            buf_printf(out, ",\"approximate\":true");
+        }
+    }
+}
+
 static void on_siblings(struct exchange *exchange, redisReply *const *replies)
 {
     if (!exchange_check(exchange, replies[0])) {
@@ -201,8 +217,8 @@ static void on_siblings(struct exchange *exchange, redisReply *const *replies)
         const redisReply *sibling = siblings->element[i];
         buf_printf(out, i == 0 ? "{" : ",{");
         json_put_binary_member(out, "value", exchange_reply_bytes(field(sibling, "value")));
-        buf_printf(out, ",\"timestamp\":%lld,\"dot\":\"%s\"", field(sibling, "timestamp")->integer,
-                   field(sibling, "dot")->str);
+        put_time(out, sibling);
+        buf_printf(out, ",\"dot\":\"%s\"", field(sibling, "dot")->str);
         put_ttl(out, field(sibling, "ttl_ms")->integer);
         buf_put_u8(out, '}');
     }

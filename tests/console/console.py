@@ -50,6 +50,35 @@ def a_key_shows_its_replicas_and_siblings_as_text(cluster, browser):
     check_equal(browser.evaluate("document.querySelectorAll('main img, main script').length"), 0, "injected elements")
 
 
+def nodes_show_their_resources(cluster, browser):
+    browser.wait_for("#nodes tr:first-child td:nth-child(6)", "%")
+    browser.wait_for("#nodes tr:first-child td:nth-child(7)", "MB")
+    check_equal(browser.evaluate("document.querySelector('#nodes td:nth-child(4) .bar > div').style.width"), "0%",
+                "the disk bar of an almost empty node")
+    browser.wait_for("#backup", "No backup yet")
+    run([cluster.binary, "backup", "-p", str(cluster[1].port), os.path.join(cluster.root, "backup")], 120)
+    browser.wait_for("#backup", "Last backup")
+
+
+def the_time_of_a_transaction_is_approximate(cluster, browser):
+    with cluster[1].connect(60) as client:
+        wait_until(lambda: isinstance(client.call("INCR", "visits"), int), "the key is written")
+    browser.submit("#inspect", key="visits")
+    browser.wait_for("#inspection .sibling", "1 B")
+    for part in ".sibling", "table":
+        text = browser.text(f"#inspection {part}")
+        check("about " in text or "unknown time" in text, text)
+
+
+def slow_requests_are_listed_as_text(cluster, browser):
+    with cluster[0].connect(60) as client:
+        client.pipeline([("CONFIG", "SET", "slowlog-log-slower-than", 0), ("GET", HOSTILE_KEY),
+                         ("CONFIG", "SET", "slowlog-log-slower-than", 10_000_000)])
+        browser.wait_for("#slowlog", r"GET <img src=x onerror=alert(1)>\xff\x00")
+        client.call("CONFIG", "SET", "slowlog-log-slower-than", 10_000)
+    check_equal(browser.evaluate("document.querySelectorAll('main img').length"), 0, "injected elements")
+
+
 def load_appears_with_its_history(cluster, browser):
     run(bench(cluster, "--preload", "--requests", "1", "--pipeline", "16"), 300)
     cluster.load = spawn(bench(cluster, "--rate", "1500", "--reads", "75", "--distribution", "zipf", "--duration", "900"),
@@ -93,6 +122,7 @@ def dead_nodes_are_never_healthy(cluster, browser):
     browser.wait_for("#health", "Degraded")
     browser.wait_for("#nodes tr:first-child", "down")
     browser.wait_for("#events", "n3 is dead")
+    browser.wait_for("#alerts", "ringfort remove n3")  # Three members would remain.
     browser.screenshot(SHOTS / "one-dead.png")
     cluster[1].kill()
     browser.wait_for("#health", "Unavailable")
@@ -115,6 +145,11 @@ def a_password_requires_a_login(cluster, browser):
     browser.wait_for("#tiles", "1 of 1")
     browser.click("#logout")
     browser.wait_for("#login", "Log in")
+    with cluster[0].connect(60) as client:
+        client.pipeline([("AUTH", PASSWORD), "ACL SETUSER viewer on >secret +rf.status +rf.activity +rf.ring".split()])
+    browser.submit("#login", user="viewer", password="secret")
+    browser.wait_for("#slowlog", "NOPERM")
+    browser.wait_for("#tiles", "1 of 1")
 
 
 def test(cluster, claims):
@@ -133,7 +168,8 @@ def body():
     binary = arguments("directory").ringfort
     SHOTS.mkdir(parents=True, exist_ok=True)
     test(Cluster(binary, 3, {"partitions": 256, "transfer-bytes-per-second": 65536}),
-         [an_idle_cluster_is_healthy, a_key_shows_its_replicas_and_siblings_as_text, load_appears_with_its_history,
+         [an_idle_cluster_is_healthy, a_key_shows_its_replicas_and_siblings_as_text, nodes_show_their_resources,
+          the_time_of_a_transaction_is_approximate, slow_requests_are_listed_as_text, load_appears_with_its_history,
           a_join_can_be_paused_and_resumed, dead_nodes_are_never_healthy])
     test(Cluster(binary, 1, {"requirepass": PASSWORD}), [a_password_requires_a_login])
     print(f"The screenshots are in {SHOTS}.")

@@ -28,9 +28,24 @@ static int64_t ttl_ms(const struct version *version, int64_t wall_ms)
     return version->expiry_ms == 0 ? -1 : MAX(version->expiry_ms - wall_ms, (int64_t)0);
 }
 
+/* A transaction ranks its write by the version that it read, so the timestamp can be earlier than
+ * the write. */
+static bool has_approximate_time(const struct version *version)
+{
+    return (version->flags & VERSION_TRANSACTIONAL) != 0;
+}
+
+static void reply_if_approximate(struct reply *reply, const struct version *version)
+{
+    if (has_approximate_time(version)) {
+        reply_bulk_text(reply, "approximate");
+        reply_bool(reply, true);
+    }
+}
+
 static void reply_sibling(struct reply *reply, const struct version *version, int64_t wall_ms)
 {
-    reply_map(reply, 4);
+    reply_map(reply, 4U + has_approximate_time(version));
     reply_bulk_text(reply, "value");
     reply_bulk(reply, version->payload);
     reply_bulk_text(reply, "timestamp");
@@ -39,6 +54,7 @@ static void reply_sibling(struct reply *reply, const struct version *version, in
     reply_dot(reply, version->dot);
     reply_bulk_text(reply, "ttl_ms");
     reply_integer(reply, ttl_ms(version, wall_ms));
+    reply_if_approximate(reply, version);
 }
 
 /* ---- RF.GET ---- */
@@ -173,7 +189,7 @@ static void reply_version(struct reply *reply, const struct version *version, in
 {
     bool expired = version->kind != VERSION_TOMBSTONE && version_is_gone(version, wall_ms);
 
-    reply_map(reply, 6);
+    reply_map(reply, 6U + has_approximate_time(version));
     reply_bulk_text(reply, "dot");
     reply_dot(reply, version->dot);
     reply_bulk_text(reply, "timestamp");
@@ -192,6 +208,7 @@ static void reply_version(struct reply *reply, const struct version *version, in
         reply, (int64_t)(version->payload_absent ? version->payload_size : version->payload.size));
     reply_bulk_text(reply, "ttl_ms");
     reply_integer(reply, ttl_ms(version, wall_ms));
+    reply_if_approximate(reply, version);
 }
 
 static void reply_replica(struct reply *reply, const struct view *view,

@@ -5,6 +5,7 @@ const threeDigits = new Intl.NumberFormat("en", { maximumSignificantDigits: 3, n
 
 export const integer = known((value) => Math.round(value).toLocaleString("en"));
 export const compact = known((value) => threeDigits.format(value));
+export const percent = known((value) => `${integer(value)}%`);
 export const plural = (count, noun) => `${integer(count)} ${noun}${count === 1 ? "" : "s"}`;
 
 export const bytes = known((size) => {

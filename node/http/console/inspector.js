@@ -9,11 +9,16 @@ let serial = 0; // Of the latest inspection. The response to an earlier one is d
 
 const ttl = (ms) => (ms < 0 ? "none" : format.duration(ms));
 
+// The timestamp of a version that a transaction has written can be a few seconds too early. That of a
+// counter belongs to the value that it adds to.
+const written = ({ timestamp, approximate, kind }) =>
+  (timestamp === 0 || kind === "counter" ? "at an unknown time" : `${approximate ? "about " : ""}${format.time(timestamp)}`);
+
 function replicaRows(replica) {
   const state = replica.response === "read" ? badge("good", "responded")
     : badge("bad", replica.response === "unreadable" ? "unreadable" : replica.live ? "no response" : "down");
   const versions = replica.versions.map((version) =>
-    [element("code", version.dot), version.kind, format.bytes(version.bytes), format.time(version.timestamp), ttl(version.ttl_ms)]);
+    [element("code", version.dot), version.kind, format.bytes(version.bytes), written(version), ttl(version.ttl_ms)]);
 
   if (versions.length === 0) {
     versions.push([element("span.empty", replica.response === "read" ? "No version" : ""), "", "", "", ""]);
@@ -38,7 +43,7 @@ function replicas(placement) {
 
 function sibling(version) {
   const shown = format.bytesOfMember(version, "value");
-  const note = `${version.dot} · ${format.bytes(version.value_size)} · written ${format.time(version.timestamp)}`;
+  const note = `${version.dot} · ${format.bytes(version.value_size)} · written ${written(version)}`;
 
   return element("div.sibling", element("small", note),
                  element("code", format.escapeBinary(shown) + (shown.length < version.value_size ? "…" : "")));

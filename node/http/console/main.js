@@ -5,7 +5,7 @@ import { drawCharts } from "./charts.js";
 import { byId } from "./dom.js";
 import * as format from "./format.js";
 import "./inspector.js";
-import { drawPanels, requestRate } from "./panels.js";
+import { drawPanels, drawSlowlog, requestRate } from "./panels.js";
 import { drawRing } from "./ring.js";
 
 const POLL_MS = 2000;
@@ -13,7 +13,7 @@ const HISTORY_S = 900;
 const OVERLAP_S = 10; // Each poll repeats this much history, in case a node had not reported.
 const PAUSE_ATTEMPTS = 40;
 
-let latest = null; // { status, activity, ring, time } from the last successful poll.
+let latest = null; // { status, activity, ring, slowlog, time } from the last successful poll.
 let history = [];
 
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
@@ -21,6 +21,7 @@ const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 function draw() {
   if (latest !== null && !byId("console").hidden) {
     drawPanels(latest.status, latest.activity);
+    drawSlowlog(latest.status, latest.slowlog);
     drawRing(latest.status, latest.ring);
     drawCharts(history, Number(byId("range").value));
   }
@@ -50,8 +51,10 @@ async function fetchState() {
   const activity = await api.get(`console/api/activity?seconds=${Math.min(missing, HISTORY_S)}`);
   const isSameRing = latest?.ring.configuration === status.configuration && status.partitions_moving === 0;
   const ring = isSameRing ? latest.ring : await api.get("console/api/ring");
+  // A refused request is not repeated, because each would count as an error and appear in ACL LOG.
+  const slowlog = latest?.slowlog.status === 403 ? latest.slowlog : await api.get("console/api/slowlog").catch((error) => error);
 
-  latest = { status, activity, ring, time: Date.now() };
+  latest = { status, activity, ring, slowlog, time: Date.now() };
   mergeHistory(activity.history);
 }
 
@@ -70,6 +73,7 @@ function showFailure(error) {
     const reason = error.status === 401 ? "The user name or the password is wrong." : error.message;
     byId("login-error").textContent = api.hasCredentials() ? reason : "";
     api.clearCredentials();
+    latest = null;
     byId("inspection").replaceChildren();
     document.title = "Log in · Ringfort";
     show("login");

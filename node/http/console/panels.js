@@ -4,7 +4,7 @@ import { badge, bar, byId, element, fill, memberColor, swatch } from "./dom.js";
 import * as format from "./format.js";
 
 // These alerts concern only the node that raises them, so /status.json lacks those of other nodes.
-const LOCAL_ALERTS = ["corruption", "needs_recovery"];
+const LOCAL_ALERTS = ["corruption", "needs_recovery", "certificate_expiry"];
 
 const sum = (values) => values.reduce((total, value) => total + (value ?? 0), 0);
 const reportsByName = (activity) => new Map(activity.nodes.map((node) => [node.name, node]));
@@ -106,8 +106,7 @@ function stateBadges(member, report) {
 
 function drawNodes(status, activity) {
   const reports = reportsByName(activity);
-  const largest = (field) => Math.max(...activity.nodes.map((node) => node[field] ?? 0));
-  const [keysMax, diskMax] = [largest("keys"), largest("disk_used_bytes")];
+  const allKeys = sum(activity.nodes.map((node) => node.keys));
   const number = (...children) => element("td.number", ...children);
   const rows = status.members.map((member, index) => {
     const report = reports.get(member.name);
@@ -115,9 +114,11 @@ function drawNodes(status, activity) {
     return element("tr",
       element("td", swatch(memberColor(index)), element("b", member.name), element("small", `${member.client} ${member.rack}`)),
       element("td", ...stateBadges(member, report)),
-      number(format.integer(keys), bar(keys / keysMax)),
-      number(format.bytes(used), bar(used / diskMax)),
+      number(format.integer(keys), bar(keys / allKeys)),
+      number(format.bytes(used), bar(used / (used + free))),
       number(format.bytes(free)),
+      number(format.percent(report?.cpu_percent)),
+      number(format.bytes(report?.memory_bytes)),
       number(format.integer(member.partitions)),
       number(format.integer(requests)),
       number(format.latency(p99 || null)),
@@ -127,6 +128,7 @@ function drawNodes(status, activity) {
   // Members that are down come first, so that they are visible in a large cluster.
   fill(byId("nodes"), [false, true].flatMap((live) => rows.filter((_, i) => status.members[i].live === live)));
   byId("nodes-note").textContent = `As seen by ${status.node}`;
+  byId("backup").textContent = status.last_backup_ms === null ? "No backup yet" : `Last backup ${format.time(status.last_backup_ms)}`;
 }
 
 // ---- Transfers ----
@@ -188,6 +190,31 @@ function drawEvents({ events }) {
     element("small", event.nodes > 1 ? `on ${event.nodes} nodes` : `on ${event.node}`)));
 
   fill(byId("events"), rows.length > 0 ? rows : [element("li.empty", "Nothing has happened yet.")]);
+}
+
+// ---- Slow requests ----
+
+function slowRequestRow(request) {
+  const text = (object, name) => format.escapeBinary(format.bytesOfMember(object, name));
+  const waits = [...text(request, "details").matchAll(/(?:^| )(queue|replica|disk|execution)_us=(\d+)/g)].slice(-4)
+    .filter(([, , us]) => us > 0).map(([, cause, us]) => `${cause} ${format.latency(Number(us))}`);
+
+  return element("tr",
+    element("td", format.time(request.time_ms)),
+    element("td.number", format.latency(request.duration_us)),
+    element("td.command", element("code", request.arguments.map((argument) => text(argument, "text")).join(" "))),
+    element("td", element("small", waits.join(" · "))),
+    element("td", element("small", text(request, "client"))));
+}
+
+// `slowlog` is an array of requests, or the error that has prevented reading them.
+export function drawSlowlog(status, slowlog) {
+  const requests = Array.isArray(slowlog) ? slowlog : [];
+
+  byId("slowlog-note").textContent = `Of the clients of ${status.node}`;
+  byId("slowlog-empty").textContent = requests.length > 0 ? "" : slowlog.message ?? "No request has been slow.";
+  byId("slowlog-table").hidden = requests.length === 0;
+  fill(byId("slowlog-rows"), requests.map(slowRequestRow));
 }
 
 export function drawPanels(status, activity) {

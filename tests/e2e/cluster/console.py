@@ -55,9 +55,10 @@ def data_needs_a_login_and_permission(cluster):
     rules = "on >secret ~public* +rf.status +rf.activity +rf.ring +rf.explain".split()
     wait_until(lambda: call(node, ("ACL", "SETUSER", "viewer", *rules)) == ["OK"], "the user is created")
     for method, path in (("GET", "/status.json"), ("GET", "activity"), ("GET", "ring"), ("GET", "key?hex=00"),
-                         ("POST", "pause"), ("POST", "resume")):
+                         ("GET", "slowlog"), ("POST", "pause"), ("POST", "resume")):
         check_equal(request(node, path, None, method).status, 401, f"{path} without a login")
     check_equal(request(node, "activity", "viewer:wrong").status, 401, "a wrong password")
+    check_equal(request(node, "slowlog", VIEWER).status, 403, "the slow log without permission")
     check_equal(request(node, "pause", VIEWER, "POST").status, 403, "pause without permission")
     check_equal(request(node, "pause", ADMIN, "POST", {"Sec-Fetch-Site": "cross-site"}).status, 403, "pause from another site")
     check_equal(request(node, f"key?hex={KEY.hex()}", VIEWER).status, 403, "a key without permission")
@@ -77,6 +78,14 @@ def a_key_has_replicas_and_siblings(cluster):
     check_equal({sibling["value_size"] for sibling in key["values"]["siblings"]}, {4, 2000}, "the siblings")
 
 
+def only_the_time_of_a_transaction_is_approximate(cluster):
+    for command, expected in ((("SET", "plain", 1), None), (("INCR", "counted"), True)):
+        wait_until(lambda: call(cluster[1], command)[0] in ("OK", 1, 2, 3), "the key is written")
+        sibling, = get(cluster[0], f"/v1/keys/{command[1]}?siblings")["siblings"]
+        check_equal(sibling.get("approximate"), expected, f"the mark after {command[0]}")
+        check(sibling["timestamp"] is None or abs(sibling["timestamp"] / 1000 - time.time()) < 600, f"the time after {command[0]}: {sibling}")
+
+
 def the_activity_of_one_node_is_visible_on_another(cluster):
     def is_complete():
         time.sleep(0.2)
@@ -92,13 +101,16 @@ def a_dead_node_makes_every_partition_under_replicated(cluster):
         return status["partitions_under_replicated"] == 16 and status["map"] == "-" * 16
     cluster[2].kill()
     wait_until(is_degraded, "the status shows the missing replicas")
-    check(b"replication:16 of 16" in call(cluster[0], ("RF.STATUS",))[0], "the text shows them")
+    text, = call(cluster[0], ("RF.STATUS",))
+    check(b"replication:16 of 16" in text, "the text shows them")
+    check(b"ringfort remove" not in text, "the status advises no removal that would leave fewer than N members")
     wait_until(lambda: [node["name"] for node in get(cluster[0], "activity", VIEWER)["nodes"]] == ["n1", "n2"], "two nodes report")
 
 
 def body():
     with Cluster(arguments().ringfort, 3, OPTIONS) as cluster:
         run_claims([the_page_is_self_contained_and_has_a_policy, data_needs_a_login_and_permission, a_key_has_replicas_and_siblings,
+                    only_the_time_of_a_transaction_is_approximate,
                     the_activity_of_one_node_is_visible_on_another, a_dead_node_makes_every_partition_under_replicated], cluster)
 
 
