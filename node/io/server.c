@@ -45,11 +45,12 @@ struct server {
     struct datadir datadir;
     struct disk disk;
     struct systemd systemd;
-    const char *corruption; /* What the core could not read while loading, or NULL. */
-    struct buf joined;      /* The cluster configuration received by joining. */
+    struct systemd_keeper keeper; /* Runs whenever the event loop does not. */
+    const char *corruption;       /* What the core could not read while loading, or NULL. */
+    struct buf joined;            /* The cluster configuration received by joining. */
     struct node *node;
     uv_signal_t signals[3];
-    uv_timer_t second, stop_timeout;
+    uv_timer_t second, stop_timeout, keep_alive;
     uint64_t deadline_ns;
     bool is_stepping;
     bool has_stepped;         /* A step has run since the last EVENT_BATCH_END. */
@@ -310,6 +311,7 @@ static void restart_with_empty_store(struct server *server)
     char why[256];
     snprintf(why, sizeof(why), "%s cannot be read", server->corruption);
     server->corruption = NULL;
+    systemd_keeper_start(&server->keeper);
     datadir_quiesce(&server->datadir);
     disk_detach(&server->disk);
     if (!datadir_replace_store(&server->datadir, &server->log, server->options, why)) {
@@ -321,6 +323,7 @@ static void restart_with_empty_store(struct server *server)
     create_node(server);
     join_if_needed(server);
     start_node(server);
+    systemd_keeper_stop(&server->keeper);
 }
 
 static void stop_gracefully(struct server *server)
@@ -433,6 +436,12 @@ static void report_readiness(struct server *server)
     buf_release(&status);
 }
 
+static void on_keep_alive(uv_timer_t *handle)
+{
+    (void)handle;
+    systemd_keep_alive();
+}
+
 static void on_second(uv_timer_t *handle)
 {
     struct server *server = handle->data;
@@ -505,6 +514,7 @@ static void server_finish(struct server *server)
     }
     signal(SIGHUP, SIG_IGN); /* libuv has restored the default action. */
     uv_close((uv_handle_t *)&server->second, NULL);
+    uv_close((uv_handle_t *)&server->keep_alive, NULL);
     uv_close((uv_handle_t *)&server->stop_timeout, NULL);
     loop_release(&server->loop);
     client_set_release(&server->clients);
@@ -550,6 +560,10 @@ static void server_start(struct server *server)
     uv_timer_init(uv, &server->stop_timeout);
     server->second.data = server->stop_timeout.data = server;
     uv_timer_start(&server->second, on_second, 0, 1000);
+    uv_timer_init(uv, &server->keep_alive);
+    if (systemd_keep_alive_ms() > 0) {
+        uv_timer_start(&server->keep_alive, on_keep_alive, 0, systemd_keep_alive_ms());
+    }
     start_node(server);
 }
 
@@ -594,6 +608,7 @@ int server_run(struct options *options)
         mem_free(server);
         return 1;
     }
+    systemd_keeper_start(&server->keeper);
     systemd_report_starting("waiting for free disk space");
     ballast_wait_for_space(&server->log, options); /* Wait before any port is open. */
     systemd_report_starting("opening the store");
@@ -616,7 +631,9 @@ int server_run(struct options *options)
                   &server->datadir.file, server->datadir.shm);
         create_node(server);
         server_start(server);
+        systemd_keeper_stop(&server->keeper);
         loop_run(loop);
+        systemd_keeper_start(&server->keeper);
         server_finish(server);
         status = !server->restarts                   ? 0
                  : server->rejoin_address[0] != '\0' ? prepare_rejoin(server, options)
@@ -631,6 +648,7 @@ int server_run(struct options *options)
             ballast_retry_start();
         }
     }
+    systemd_keeper_stop(&server->keeper);
     tls_reload_release(&server->tls);
     buf_release(&server->joined);
     mem_free(server);

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/un.h>
+#include <time.h>
 #include <unistd.h>
 
 /* Return whether the datagram was sent. */
@@ -60,4 +61,61 @@ void systemd_report_starting(const char *step)
 void systemd_report_stopping(void)
 {
     (void)send_message("STOPPING=1\nSTATUS=stopping\n");
+}
+
+/* Return the number in an environment variable, or `absent` if there is none. */
+static int64_t number_in(const char *name, int64_t absent)
+{
+    const char *text = getenv(name);
+    int64_t number;
+
+    return text != NULL && bytes_to_i64(bytes_of(text), &number) ? number : absent;
+}
+
+uint64_t systemd_keep_alive_ms(void)
+{
+    int64_t timeout_us = number_in("WATCHDOG_USEC", 0);
+
+    if (timeout_us <= 0 || number_in("WATCHDOG_PID", getpid()) != getpid()) {
+        return 0;
+    }
+    return MAX((uint64_t)timeout_us / 4000, 1);
+}
+
+void systemd_keep_alive(void)
+{
+    (void)send_message("WATCHDOG=1\n");
+}
+
+static void *keeper_main(void *context)
+{
+    struct systemd_keeper *keeper = context;
+    uint64_t interval_ms = systemd_keep_alive_ms();
+    struct timespec until;
+
+    do {
+        systemd_keep_alive();
+        clock_gettime(CLOCK_MONOTONIC, &until);
+        uint64_t ms = (uint64_t)until.tv_nsec / 1000000 + interval_ms;
+        until = (struct timespec){until.tv_sec + (time_t)(ms / 1000), (long)(ms % 1000) * 1000000};
+    } while (sem_clockwait(&keeper->stop, CLOCK_MONOTONIC, &until) != 0);
+    return NULL;
+}
+
+void systemd_keeper_start(struct systemd_keeper *keeper)
+{
+    if (!keeper->is_running && systemd_keep_alive_ms() > 0) {
+        (void)sem_init(&keeper->stop, 0, 0);
+        keeper->is_running = pthread_create(&keeper->thread, NULL, keeper_main, keeper) == 0;
+    }
+}
+
+void systemd_keeper_stop(struct systemd_keeper *keeper)
+{
+    if (keeper->is_running) {
+        (void)sem_post(&keeper->stop);
+        (void)pthread_join(keeper->thread, NULL);
+        (void)sem_destroy(&keeper->stop);
+        keeper->is_running = false;
+    }
 }
