@@ -65,6 +65,7 @@ fuzzer(session fuzz_node)
 fuzzer(peer fuzz_node)
 fuzzer(signed fuzz_node)
 fuzzer(collection fuzz_node) # Each input runs about 20 commands.
+fuzzer(sandbox fuzz_node rf_node) # Many inputs run until their time limit.
 set(MUTATIONS 3000) # Each input gets a new Lua interpreter.
 fuzzer(script rf_node_pure)
 fuzzer(sketch rf_node_pure)

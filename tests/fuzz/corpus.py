@@ -4,6 +4,7 @@
 Each seed is one valid form of a grammar or one way to violate it. The fuzzers compute checksums
 themselves; the header of each fuzzer describes its input format.
 """
+import hashlib
 import itertools
 import os
 import sys
@@ -606,6 +607,11 @@ def seeds_script():
     for pattern in (b"(a*)(.-)%1", b"^%s*(%w+)$", b"%b()", b"%f[%w]%w+", b"[^]%-a-c]?()", b"((a)|[", b"%"):
         seed("script", 2, pattern, 0, b" aab (c(d)e) aa]")
     seed("script", 3, b'{"a":[1,2.5,"\\u00e9\\"",null,true],"b":{}}')
+
+
+def seeds_sandbox():
+    for number in range(200):  # Any bytes are a valid program.
+        seed("sandbox", hashlib.shake_128(b"%d" % number).digest(200))
 
 
 def seeds_rdb():
