@@ -185,8 +185,30 @@ static struct bytes request_key(const struct request *request)
     return (struct bytes){request->text + request->size, request->key_size};
 }
 
+/* Return true for the commands that run the top-level code of a library. */
+static bool runs_library(const struct request *request)
+{
+    static const char *const STARTS[] = {"\r\n$8\r\nFUNCTION\r\n$4\r\nLOAD\r\n",
+                                         "\r\n$8\r\nFUNCTION\r\n$7\r\nRESTORE\r\n"};
+    const uint8_t *at = memchr(request->text, '\r', request->size);
+    size_t left = request->size - (size_t)(at - request->text);
+
+    for (size_t i = 0; i < ARRAY_COUNT(STARTS); i++) {
+        if (bytes_equal_nocase((struct bytes){at, MIN(left, strlen(STARTS[i]))}, STARTS[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void report_uncertain(struct loader *loader, struct request *request)
 {
+    if (runs_library(request)) {
+        loader_stop(loader,
+                    "a node failed while it loaded a function library (%s); the library may "
+                    "be the cause, so it was not sent to another node",
+                    loader->nodes.error);
+    }
     request->was_uncertain = true;
     if (loader->options.on_uncertain != NULL && !request->keeps_reply && request->refused == NULL &&
         !loader->is_stopped) {

@@ -4,6 +4,7 @@
  * slot. It repeats a request through the next node after -TRYAGAIN, -UNCERTAIN, -BUSY, -LOADING, a
  * broken connection or 20 s of silence. If one request fails for two minutes, or an error affects
  * every key (-MISCONF, -NOAUTH), the loader prints the error and stops: all further calls fail.
+ * It also stops if a node fails while it loads a function library, which could stop the next node.
  * Any other error is printed with its key and counted, and loading continues.
  *
  * The loader has no thread, so it advances only inside its functions. The requests in flight are

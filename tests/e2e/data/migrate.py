@@ -155,6 +155,19 @@ def unsupported_keys_are_reported_by_name(world):
     check_equal(contents(world.cluster[1].port), {(0, b"kept"): ("string", -1, b"1")}, "the other keys")
 
 
+def a_library_is_not_sent_to_a_second_node(world):
+    data = rdb.file(b"\xf5" + rdb.string((LIBRARY % ("held", "held")).encode()))
+    with world.cluster[0].connect(60) as client:
+        client.call("CLIENT", "PAUSE", 600000, "WRITE")
+        process = spawn(world.command(world.file(data)), world.log)
+        line = wait_until(lambda: [line for line in client.call("CLIENT", "LIST").splitlines() if b"function|load" in line],
+                          "the import sends the library")[0]
+        client.call("CLIENT", "KILL", "ID", line.split()[0][len("id="):])
+        check_equal(process.wait(120), 1, f"the exit status: {read_text(world.log)}")
+        client.call("CLIENT", "UNPAUSE")
+    world.wait_for("not sent to another node")
+
+
 def a_server_is_imported_with_a_password_from_disk(world):
     world.clear()
     world.write(("CONFIG", "SET", "repl-diskless-sync", "no"), ("SET", "a", 1),
@@ -172,8 +185,9 @@ def the_stream_is_applied_once_across_faults(world):
                         ("APPEND", "text", i), ("SELECT", 0), ("EXEC",),
                         ("XADD", "events", "MAXLEN", "~", 5, "LIMIT", 100, "*", "n", i))
     process = world.follow()
-    world.write(("SET", "flushed", 1), ("FLUSHDB",), ("FUNCTION", "LOAD", LIBRARY % ("two", "two")),
-                ("SET", "ttl", 1, "EX", 100000), ("EVAL", "redis.call('SADD', KEYS[1], 1, 2, 3)", 1, "s"),
+    world.write(("SET", "flushed", 1), ("FLUSHDB",), ("FUNCTION", "LOAD", LIBRARY % ("two", "two")))
+    world.wait_acknowledged()
+    world.write(("SET", "ttl", 1, "EX", 100000), ("EVAL", "redis.call('SADD', KEYS[1], 1, 2, 3)", 1, "s"),
                 ("SPOP", "s"), ("SET", "chunks", "w" * 300000), ("PUBLISH", "channel", "message"))
     burst(1)
     world.cluster[0].kill()
@@ -280,7 +294,7 @@ def body():
             run_claims([a_file_is_imported_only_if_it_is_intact, an_export_of_the_imported_keys_equals_the_source,
                         unsupported_keys_are_reported_by_name, a_server_is_imported_with_a_password_from_disk,
                         the_stream_is_applied_once_across_faults, a_stream_that_cannot_be_followed_stops_the_import,
-                        nothing_is_acknowledged_after_a_loss]
+                        nothing_is_acknowledged_after_a_loss, a_library_is_not_sent_to_a_second_node]
                        + [late_writes_of_a_suspended_node_stop_the_import] * is_long,
                        World(cluster, port))
         finally:
