@@ -1,5 +1,6 @@
 #include "node/wiring.h"
 
+#include "base/refbuf.h"
 #include "quorum/maintenance.h"
 #include "quorum/membership.h"
 #include "quorum/subscription.h"
@@ -458,6 +459,7 @@ void wiring_create_quorum(struct node *node, uint64_t hash_seed)
         .txn_token_ttl_s = options->txn.token_ttl_s,
         .clock_exchange_ms = options->anti_entropy_interval_ms,
         .place = &node->topology.place,
+        .budget = &node->env.budget,
         .io = quorum_io_of(node),
     };
 
@@ -479,6 +481,7 @@ static void client_send(void *context, uint64_t client, struct bytes bytes)
 {
     node_env_effect(env_of(context), EFFECT_CLIENT_SEND)->client_send =
         (struct effect_client_send){.id = client, .bytes = client_keep(context, bytes)};
+    env_of(context)->budget.sending += bytes.size;
 }
 
 static void client_push(void *context, uint64_t client, struct bytes kept, size_t more)
@@ -491,6 +494,7 @@ static void client_pass(void *context, uint64_t client, struct refbuf *buffer, s
 {
     node_env_effect(env_of(context), EFFECT_CLIENT_SEND)->client_send =
         (struct effect_client_send){.id = client, .bytes = bytes, .share = buffer};
+    env_of(context)->budget.sending += list_empty(&buffer->link) ? bytes.size : 0;
     node_env_retain(env_of(context), buffer);
 }
 
@@ -646,6 +650,7 @@ void wiring_create_clients(struct node *node, uint64_t seed)
         .keep = client_keep,
         .push = client_push,
         .pass = client_pass,
+        .budget = &node->env.budget,
         .publish = client_publish,
         .may_publish = client_may_publish,
         .count_subscribers = client_count_subscribers,

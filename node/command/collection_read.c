@@ -27,8 +27,8 @@ static void on_read(struct call *call, uint32_t part, const struct op_result *re
     struct reply reply = call_reply(call);
 
     ASSERT(part == 0);
-    if (!outcome_check(&reply, result, false) || call->session == NULL ||
-        read_apply(call, result, &reply) ||
+    if (call_reply_if_refused(call, &reply) || !outcome_check(&reply, result, false) ||
+        call->session == NULL || read_apply(call, result, &reply) ||
         continue_as_transaction(call, result->found) == RUN_REPLIED) {
         call_finish(call);
     }

@@ -129,6 +129,10 @@ static void queue(struct invocation *in)
     if (!may_be_queued(in)) {
         transaction->failed = true;
         reply_error(&in->reply, "ERR Command not allowed inside a transaction");
+    } else if (!transaction->failed &&
+               !budget_admits_input(in->clients->io.budget, in->session->buffer_bytes)) {
+        transaction_fail(transaction);
+        reply_error(&in->reply, ERROR_NO_MEMORY);
     } else if (!transaction->failed && !transaction_add(transaction, in->argv, in->argc)) {
         transaction->failed = true;
         reply_error(&in->reply, "ERR the transaction is larger than max-request-bytes");
@@ -411,6 +415,7 @@ void multi_continue(struct invocation *in)
         return;
     }
     transaction->running = false;
+    buf_release(&transaction->results);
     session->last_command = in->command = transaction->exec;
     in->call = call_new(session, in->command);
     in->call->timing = transaction->timing;

@@ -178,6 +178,19 @@ static void fetch_next(struct call *call)
     call_finish(call);
 }
 
+static void reply_fetch_failure(struct call *call, const struct op_result *result)
+{
+    struct reply reply = call_reply(call);
+
+    if (call->writes) {
+        reply_error(&reply,
+                    "UNCERTAIN the command has been applied, but this node cannot fetch the "
+                    "large value of its reply");
+    } else if (!call_reply_if_refused(call, &reply)) {
+        (void)outcome_check(&reply, result, false);
+    }
+}
+
 static void on_fetched(struct call *call, uint32_t part, const struct op_result *result)
 {
     struct assembly *assembly = call->state;
@@ -188,41 +201,11 @@ static void on_fetched(struct call *call, uint32_t part, const struct op_result 
         fetch_next(call);
         return;
     }
-    struct reply reply = call_reply(call);
-    if (call->writes) {
-        reply_error(&reply,
-                    "UNCERTAIN the command has been applied, but this node cannot fetch the "
-                    "large value of its reply");
-    } else {
-        (void)outcome_check(&reply, result, false);
-    }
+    reply_fetch_failure(call, result);
     call_finish(call);
 }
 
-/* Return false after replying with an error if the values of a read exceed a memory limit. The
- * values of all calls must fit half of maxmemory-clients, because a reply is copied when it is
- * sent. */
-static bool check_memory(struct call *call, uint64_t size)
-{
-    const struct options *options = call->clients->options;
-    uint64_t budget = options->clients_max_bytes == 0 ? UINT64_MAX : options->clients_max_bytes / 2;
-
-    if (call->writes || (size <= options->client_output_max_bytes &&
-                         calls_kept_bytes(call->clients) + size <= budget)) {
-        return true;
-    }
-    struct reply reply = call_reply(call);
-    if (size > MIN(options->client_output_max_bytes, budget)) {
-        reply_error_printf(&reply, "ERR the reply is larger than %s; ask for fewer keys at a time",
-                           size > options->client_output_max_bytes ? "client-output-max-bytes"
-                                                                   : "half of maxmemory-clients");
-    } else {
-        (void)outcome_check(&reply, &(struct op_result){.outcome = OUTCOME_BUSY}, false);
-    }
-    return false;
-}
-
-static void assemble(struct call *call, const struct program_result *result, uint64_t large_bytes)
+static void assemble(struct call *call, const struct program_result *result)
 {
     struct assembly *assembly = mem_alloc_zero(1, sizeof(*assembly));
 
@@ -240,7 +223,6 @@ static void assemble(struct call *call, const struct program_result *result, uin
     call->on_free = free_assembly;
     call->on_op = on_fetched;
     call->value_use = VALUE_WHOLE;
-    call_keep_bytes(call, large_bytes);
     fetch_next(call);
 }
 
@@ -253,10 +235,11 @@ void result_reply(struct call *call, const struct program_result *result)
 
     call->value_bytes = MAX(call->value_bytes, (uint64_t)text.size);
     if (large_bytes > 0 && call->session != NULL && clients_quorum(call->clients) != NULL) {
-        if (check_memory(call, large_bytes + text.size)) {
-            assemble(call, result, large_bytes);
+        if (call_keep_bytes(call, large_bytes + text.size)) {
+            assemble(call, result);
             return;
         }
+        reply_fetch_failure(call, &(struct op_result){.outcome = OUTCOME_BUSY});
     } else if (text.data[0] == '-' && text.size > strlen("-\r\n")) {
         struct reply reply = call_reply(call);
         reply_error_bytes(&reply, (struct bytes){text.data + 1, text.size - strlen("-\r\n")});

@@ -18,6 +18,7 @@
 #include "node/types/string.h"
 
 enum { LARGE_VALUES_MAX = 1024 }; /* Of one command. They are stored in parallel. */
+enum { WAITED_KEY_SIZE = 512 };   /* The queue entry and the subscription of a blocked client. */
 
 struct transact {
     struct call *call;
@@ -182,6 +183,9 @@ static void reply_failure(struct reply *reply, const struct txn_result *result)
             "ERR the transaction uses more bytes than txn-max-bytes; nothing was applied",
         [TXN_STATUS_DECISION_LIMIT] = "ERR the names of the written keys together exceed "
                                       "max-value-bytes; nothing was applied",
+        [TXN_STATUS_NO_MEMORY] = ERROR_NO_MEMORY,
+        [TXN_STATUS_MEMORY_LIMIT] = "ERR the command needs more memory than three quarters of "
+                                    "maxmemory-clients; nothing was applied",
         [TXN_STATUS_TIME_LIMIT] =
             "TRYAGAIN the transaction did not commit within txn-max-time-ms; nothing was applied",
     };
@@ -265,7 +269,7 @@ static bool is_temporary(enum txn_status status)
 {
     return status == TXN_STATUS_NO_QUORUM || status == TXN_STATUS_NO_ROOM ||
            status == TXN_STATUS_BUSY || status == TXN_STATUS_UNREADABLE ||
-           status == TXN_STATUS_TIME_LIMIT;
+           status == TXN_STATUS_TIME_LIMIT || status == TXN_STATUS_NO_MEMORY;
 }
 
 static void on_waiters_served(struct call *call)
@@ -581,6 +585,10 @@ static enum run run_lone(struct invocation *in, void *owner,
         transact->large_offsets = ARENA_ARRAY(&transact->arena, size_t, large_count);
     }
     add_command(transact, in, call->database, large_indexes, large_count);
+    if (owner != NULL) {
+        call_count_request(call,
+                           transact->arena.used + (uint64_t)keys_count(transact) * WAITED_KEY_SIZE);
+    }
     transact->stream = transact_is_streamed(call) ? in->session->number : 0;
     if (large_count == 0) {
         transact_start(transact, on_end);

@@ -10,8 +10,8 @@
 
 enum {
     /* Unsent replies may use this fraction of maxmemory-clients: they are held twice, and requests
-       need memory too. */
-    PAUSE_DIVISOR = 8,
+       and running commands need memory too. */
+    PAUSE_DIVISOR = 16,
     PAUSE_SHARE_MIN = 16 * 1024,
 };
 

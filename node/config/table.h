@@ -224,9 +224,9 @@ static const struct option OPTIONS[] = {
      "A connection with more unsent replies than this is closed."},
     {"client-pause-bytes", KIND_SIZE, FIELD(client_pause_bytes), 4 * KB, GB, "1mb", NULL,
      "The node stops reading from a connection with more unsent replies than this."},
-    {"maxmemory-clients", KIND_SIZE, FIELD(clients_max_bytes), 0, 1024 * GB, "1gb", NULL,
-     "Memory limit for the buffers of all connections. Above it, the largest connections are "
-     "closed. 0 means no limit."},
+    {"maxmemory-clients", KIND_SIZE, FIELD(clients_max_bytes), 0, 1024 * GB, "4gb", NULL,
+     "Memory limit for all running commands and the buffers of all connections. Near it, large "
+     "commands fail with -BUSY. Above it, the largest connections are closed. 0 means no limit."},
     {"pubsub-max-bytes", KIND_SIZE, FIELD(pubsub_max_bytes), 0, 64 * GB, "256mb", NULL,
      "Memory limit for subscriptions. Above it, new subscriptions are refused."},
     {"pubsub-output-max-bytes", KIND_SIZE, FIELD(pubsub_output_max_bytes), 4 * KB,

@@ -12,6 +12,7 @@ void node_env_init(struct node_env *env, const struct options *options)
     ASSERT(env->state == NODE_STOPPED);
     env->options = *options;
     env->value_max = options->max_value_bytes;
+    env->budget.limit = &env->options.clients_max_bytes;
     arena_init(&env->step, 256 * 1024);
     list_init(&env->retained);
 }
@@ -49,6 +50,7 @@ void node_env_begin_step(struct node_env *env, struct now now)
     arena_reset(&env->step);
     drop_retained(env);
     env->effects_count = 0;
+    env->budget.sending = 0;
 }
 
 void node_env_move(struct node_env *env, enum node_state state)

@@ -10,6 +10,7 @@
 #pragma once
 
 #include "base/arena.h"
+#include "base/budget.h"
 #include "base/list.h"
 #include "base/prng.h"
 #include "node/config/options.h"
@@ -49,6 +50,8 @@ struct node_env {
     struct quorum *quorum;    /* NULL before EVENT_START. Startup may replace it. */
     struct shell_stats shell; /* From the last EVENT_STATS. */
     unsigned dirty;           /* A set of enum node_dirty. */
+
+    struct budget budget; /* The memory for clients, limited by maxmemory-clients. */
 
     struct prng prng;
     uint8_t seed[32];       /* Secret; keys all unpredictable randomness. */

@@ -77,6 +77,10 @@ static struct node_stats node_stats_of(struct clients *clients, const struct fig
         .pubsub_published = clients->pubsub->published,
         .pubsub_delivered = clients->pubsub->delivered,
         .allocated_bytes = mem_used(),
+        .budget_bytes = clients->options->clients_max_bytes,
+        .budget_commands = clients->io.budget->claimed,
+        .budget_buffers = clients->io.budget->buffers,
+        .budget_refusals = clients->io.budget->refusals,
         .cpu_us = shell->cpu_user_us + shell->cpu_system_us,
         .certificate_expiry_ms =
             shell->certificate_expiry_ms == 0 ? FIGURE_UNKNOWN : shell->certificate_expiry_ms,

@@ -20,6 +20,7 @@ struct node_stats {
     uint64_t pubsub_published, pubsub_delivered;
     uint64_t allocated_bytes, cpu_us;
     uint64_t certificate_expiry_ms;
+    uint64_t budget_bytes, budget_commands, budget_buffers, budget_refusals;
     uint64_t disk_used_bytes, disk_free_bytes, disk_reserve_bytes, write_stalled;
     uint64_t hints_max_bytes, hints_oldest_ms, scrub_period_ms, catch_up_eta_ms;
     uint64_t partitions_local, partitions_behind;

@@ -79,6 +79,11 @@ static void put_quorum(struct clients *clients, struct buf *out)
         {"large_chunks_fetched", s.large_chunks_fetched},
         {"large_messages_waiting", s.large_messages_waiting},
         {"large_bytes_in_memory", large_value_memory(clients)},
+        {"client_memory_max", clients->options->clients_max_bytes},
+        {"client_memory_commands", clients->io.budget->claimed},
+        {"client_memory_buffers", clients->io.budget->buffers},
+        {"client_memory_peak", clients->io.budget->peak},
+        {"client_memory_refusals", clients->io.budget->refusals},
     };
 
     put_fields(fields, ARRAY_COUNT(fields), out);

@@ -10,7 +10,7 @@
 #include <sys/socket.h>
 
 enum {
-    BACKLOG_DIVISOR = 4, /* All backlogs may use this fraction of maxmemory-clients. */
+    BACKLOG_DIVISOR = 8, /* All backlogs may use this fraction of maxmemory-clients. */
     BACKLOG_CHECK_MS = 100,
     BACKLOG_TIMEOUTS = 60, /* A stuck client is closed after this many request timeouts. */
     HANDSHAKE_TIMEOUT_MS = 10000,
@@ -34,6 +34,7 @@ struct client {
     struct buf backlog;       /* Requests that arrived while the client was stuck. */
     size_t backlog_at;        /* Bytes of `backlog` that the core has received. */
     size_t last_pending;      /* Unsent reply bytes at the last check. */
+    size_t last_backlog;      /* The size of `backlog` at the last check. */
     uint64_t next_check_ms;   /* Time of the next check. */
     bool is_stuck;            /* The client read no reply between two checks. */
     uint64_t full_since_ns;   /* Start of the time for which the backlog has been full, or 0. */
@@ -168,9 +169,13 @@ static void backlog_check(struct client *client)
         return;
     }
     client->is_stuck = client->is_stuck || pending >= client->last_pending;
+    /* The core takes a report as a sign that the client is not stalled. */
+    bool has_changed =
+        pending != client->last_pending || client->backlog.size != client->last_backlog;
     client->last_pending = pending;
-    if (client->is_stuck) {
-        update_reading(client);
+    client->last_backlog = client->backlog.size;
+    update_reading(client);
+    if (has_changed && pending > 0) {
         struct event event = {.type = EVENT_CLIENT_BLOCKED,
                               .client_blocked = {.id = client->id,
                                                  .unsent_bytes = stream_memory(&client->stream) +
@@ -505,10 +510,14 @@ static void client_send(struct client *client, const struct effect_client_send *
         client_abort(client, "more than client-output-max-bytes of unread replies");
         return;
     }
-    if (!client->is_overflowing && stream_pending(stream) > pause_bytes(set)) {
+    bool overflows = !client->is_overflowing && stream_pending(stream) > pause_bytes(set);
+    if (overflows) {
         client->is_overflowing = true;
         backlog_watch(client);
         update_reading(client);
+    }
+    /* The core counts the unsent bytes in its memory budget. */
+    if (overflows || (client->is_overflowing && effect->bytes.size > pause_bytes(set))) {
         struct deferred_event *later = loop_defer_event(set->loop, EVENT_CLIENT_BLOCKED, 1);
         later->event.client_blocked.id = client->id;
         later->event.client_blocked.unsent_bytes = stream_memory(stream);

@@ -7,7 +7,7 @@
  * Many client libraries send a whole pipeline before they read the first reply, so pausing them
  * would deadlock. A paused client that reads nothing for 100 ms counts as stuck. Its requests are
  * read into a backlog, which the core receives once the replies have drained. A backlog is limited
- * to half of max-request-bytes, and all backlogs together to a quarter of maxmemory-clients. A
+ * to half of max-request-bytes, and all backlogs together to an eighth of maxmemory-clients. A
  * client that stays stuck with a full backlog is closed. */
 #pragma once
 

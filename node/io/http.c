@@ -16,6 +16,7 @@ enum {
     BODY_MAX = 8 * 1024 * 1024,
     REPLY_MAX = BODY_MAX + 64 * 1024,
     BUFFERED_MAX = 8 * BODY_MAX, /* Bodies and replies of all requests together. */
+    BUFFERED_DIVISOR = 16,       /* They may also use only this fraction of maxmemory-clients. */
     BACKLOG = 1024,
     ROUNDS_MAX = 16,
 };
@@ -111,6 +112,14 @@ static void fail_busy(struct exchange *exchange)
     exchange_fail(exchange, 503, "BUSY", "too many HTTP requests in flight; nothing was applied");
 }
 
+static bool may_buffer(const struct http *http, size_t size)
+{
+    uint64_t share = http->host.options->clients_max_bytes / BUFFERED_DIVISOR;
+    uint64_t limit = share == 0 ? BUFFERED_MAX : MIN(share, (uint64_t)BUFFERED_MAX);
+
+    return http->buffered_bytes + size <= MAX(limit, (uint64_t)2 * REPLY_MAX);
+}
+
 static void on_session_output(struct request *request, struct bytes bytes)
 {
     struct http *http = request->http;
@@ -122,7 +131,7 @@ static void on_session_output(struct request *request, struct bytes bytes)
     }
     if (request->reply_bytes + bytes.size > REPLY_MAX) {
         exchange_fail(exchange, 413, "TOOLARGE", "the value exceeds 8 MB; use a Redis client");
-    } else if (is_value && http->buffered_bytes + bytes.size > BUFFERED_MAX) {
+    } else if (is_value && !may_buffer(http, bytes.size)) {
         fail_busy(exchange);
     } else {
         request->reply_bytes += bytes.size;
@@ -304,7 +313,7 @@ static void on_body(struct request *request, struct bytes bytes)
         !check_body_size(exchange, exchange->body.size + bytes.size)) {
         return;
     }
-    if (request->http->buffered_bytes + bytes.size > BUFFERED_MAX) {
+    if (!may_buffer(request->http, bytes.size)) {
         fail_busy(exchange);
         return;
     }

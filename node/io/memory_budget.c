@@ -12,8 +12,8 @@ enum {
     /* Fractions of the usable memory. The store uses up to seven write buffers. */
     CACHE_DIVISOR = 8,
     WRITE_BUFFER_DIVISOR = 64,
-    CLIENTS_DIVISOR = 4,
-    OUTPUT_DIVISOR = 4, /* The output of one connection. */
+    CLIENTS_DIVISOR = 2,
+    OUTPUT_DIVISOR = 8, /* The output of one connection. */
     PEER_QUEUE_DIVISOR = 16,
     REQUEST_BYTES = MEGABYTE, /* Per admitted request, whose value has up to large-value-bytes. */
 };

@@ -423,15 +423,23 @@ size_t stream_pending(const struct stream *stream)
            uv_stream_get_write_queue_size((const uv_stream_t *)&stream->tcp);
 }
 
+/* A buffer stays in memory until its last byte is sent. */
+static size_t part_memory(const struct stream_part *part)
+{
+    /* The core's reference ends with the step whose effects are being executed. */
+    uint32_t users = part->share->references - !list_empty(&part->share->link);
+
+    return part->share->buf.size / MAX(users, 1U);
+}
+
 size_t stream_memory(const struct stream *stream)
 {
-    size_t size = stream_pending(stream);
+    size_t size = stream->ciphertext.size + stream->out.size + stream->writing.size;
 
     LIST_FOR (link, &stream->parts) {
-        const struct stream_part *part = CONTAINER_OF(link, struct stream_part, link);
-        size -= part->bytes.size - part->bytes.size / part->share->references;
+        size += part_memory(CONTAINER_OF(link, struct stream_part, link));
     }
-    return size;
+    return size + (stream->writing_part != NULL ? part_memory(stream->writing_part) : 0);
 }
 
 void stream_read(struct stream *stream, bool on)

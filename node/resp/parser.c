@@ -355,3 +355,44 @@ enum resp_result resp_parse(struct resp_parser *parser, const struct resp_limits
     }
     return parse_inline(parser, in, arena, args, used);
 }
+
+struct bytes resp_first_argument(struct bytes in)
+{
+    struct bytes count, length;
+    int64_t size = 0;
+
+    if (line_at(in, 0, &count) != LINE_COMPLETE ||
+        line_at(in, count.size + 2, &length) != LINE_COMPLETE || length.size == 0 ||
+        !length_of((struct bytes){length.data + 1, length.size - 1}, &size)) {
+        return (struct bytes){NULL, 0};
+    }
+    size_t at = count.size + length.size + 4;
+    return (struct bytes){in.data + at, (uint64_t)size <= in.size - at ? (size_t)size : 0};
+}
+
+enum resp_result resp_skip(struct resp_parser *parser, const struct resp_limits *limits,
+                           struct bytes in, struct resp_args *args, size_t *used)
+{
+    enum resp_result result = RESP_REQUEST;
+
+    ASSERT(parser->args_left > 0);
+    while (parser->args_left > 0) {
+        if (parser->bulk_size < 0 &&
+            (result = parse_length(parser, limits, in, args)) != RESP_REQUEST) {
+            break;
+        }
+        size_t size = MIN((size_t)parser->bulk_size, in.size - parser->at);
+        parser->at += size;
+        parser->bulk_size -= (int64_t)size;
+        if (in.size - parser->at < 2) {
+            result = RESP_MORE;
+            break;
+        }
+        parser->at += 2;
+        parser->bulk_size = -1;
+        parser->args_left--;
+    }
+    *used = parser->at;
+    parser->at = 0;
+    return result;
+}

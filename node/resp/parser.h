@@ -60,6 +60,15 @@ MUST_CHECK enum resp_result resp_parse(struct resp_parser *parser, const struct 
                                        struct bytes in, struct arena *arena, struct resp_args *args,
                                        size_t *used);
 
+/* Return the command name of an incomplete array in `in`, or no bytes if it has not arrived. The
+ * parser must have scanned `in` without an error. */
+struct bytes resp_first_argument(struct bytes in);
+/* Discard the rest of an array for which resp_parse has returned RESP_MORE with `args_left` > 0.
+ * The caller drops the first `*used` bytes of `in` after every call. RESP_REQUEST means that the
+ * request has ended, and that the parser is reset. */
+MUST_CHECK enum resp_result resp_skip(struct resp_parser *parser, const struct resp_limits *limits,
+                                      struct bytes in, struct resp_args *args, size_t *used);
+
 /* Split a line into arguments with Redis's quoting rules. Double quotes allow the escapes \n \r
  * \t \b \a \xHH, and single quotes allow only \'. Return false if a quote is unbalanced, or if a
  * closing quote is followed by anything but white space. The arguments are allocated in `arena`. */

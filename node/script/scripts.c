@@ -187,7 +187,7 @@ static const char *abort_reason(struct execution *run, enum vm_status status)
 }
 
 /* Run the task for one time slice, if it has an interpreter or can get one. */
-static enum vm_status run_slice(struct execution *run, const struct data_call *call,
+static enum vm_status run_slice(struct execution *run, struct data_call *call,
                                 int (*task)(struct lua_State *))
 {
     struct data_context *context = call->context;
@@ -204,6 +204,10 @@ static enum vm_status run_slice(struct execution *run, const struct data_call *c
     enum vm_status status = vm_resume(run->vm);
     context->suspender = own;
     context->host.scripts->unyielded_ns += vm_used_ns(run->vm) - used_ns;
+    /* Only one script runs at a time, so the budget is exceeded by at most one slice's growth. */
+    context->script_size = vm_heap_size(run->vm) + run->output.size + run->call_output.capacity +
+                           run->shared.arena.used;
+    data_claim_memory(call, 0);
     return status;
 }
 
@@ -236,6 +240,7 @@ void scripts_run(struct data_call *call, int (*task)(struct lua_State *lua))
     ASSERT(run->output.size > 0);
     buf_put_bytes(call->reply->buf, buf_bytes(&run->output));
     context->database = database;
+    context->script_size = 0;
     context->cleanup = (struct txn_continuation){0};
     run_free(run);
 }

@@ -9,15 +9,15 @@
 
 enum {
     POOL_MAX = 4096,
-    RETAINED_BYTES = 1024, /* Memory that each buffer of a pooled call keeps. */
-    TYPICAL_DECAY = 8,     /* typical_bytes loses an eighth with each call. */
+    RETAINED_BYTES = 1024,        /* Memory that each buffer of a pooled call keeps. */
+    COUNTED_REQUEST_BYTES = 1024, /* requests-max bounds the sum of smaller requests. */
+    TYPICAL_DECAY = 8,            /* typical_bytes loses an eighth with each call. */
 };
 
 struct calls {
     struct list pool;
     struct list sleeping; /* Sorted by wake_ns. */
     uint32_t count, pool_count;
-    uint64_t kept_bytes;
 };
 
 /* ---- The pool ---- */
@@ -65,12 +65,10 @@ static struct call *take_from_pool(struct calls *calls)
 
 static void free_handler_state(struct call *call)
 {
-    struct calls *calls = call->clients->calls;
-
     ASSERT(call->pending == 0);
-    ASSERT(calls->kept_bytes >= call->kept_bytes);
-    calls->kept_bytes -= call->kept_bytes;
-    call->kept_bytes = 0;
+    if (call->claim.size > 0) {
+        budget_shrink(&call->claim, 0);
+    }
     if (call->on_free != NULL) {
         call->on_free(call);
         call->on_free = NULL;
@@ -144,6 +142,9 @@ struct call *call_new(struct session *session, const struct command *command)
     list_push_back(&session->calls.list, &call->link);
     session->calls.count++;
     clients->calls->count++;
+    if (session->input.request_size > COUNTED_REQUEST_BYTES) {
+        call_count_request(call, session->input.request_size);
+    }
     return call;
 }
 
@@ -213,7 +214,12 @@ void call_finish(struct call *call)
         calls->typical_bytes = MAX(calls->typical_bytes, call->value_bytes);
     }
     key_order_release(call);
+    bool changes_memory = calls->held_bytes > 0 || call->request_bytes > 0;
+    calls->request_bytes -= call->request_bytes;
     send_finished(session);
+    if (changes_memory) {
+        session_update_memory(session);
+    }
     if (session->closing && calls->count == 0) {
         lifecycle_close_after_replies(session);
     } else if (session->block == BLOCK_FULL || key_order_first_runnable(session) != NULL ||
@@ -239,15 +245,55 @@ void calls_detach(struct session *session)
     session->calls.count = 0;
 }
 
-void call_keep_bytes(struct call *call, uint64_t size)
+/* ---- Memory ---- */
+
+void call_count_request(struct call *call, uint64_t size)
 {
-    call->kept_bytes += size;
-    call->clients->calls->kept_bytes += size;
+    if (call->session != NULL) {
+        call->request_bytes += size;
+        call->session->calls.request_bytes += size;
+    }
 }
 
-uint64_t calls_kept_bytes(const struct clients *clients)
+bool call_claim(struct call *call, uint64_t size)
 {
-    return clients->calls->kept_bytes;
+    call->claim.budget = call->clients->io.budget;
+    enum budget_answer answer = budget_resize(&call->claim, call->claim.size + size);
+    call->lacks_memory = call->lacks_memory || answer != BUDGET_GRANTED;
+    if (answer == BUDGET_TOO_LARGE) {
+        call->exceeded_limit = "three quarters of maxmemory-clients";
+    }
+    return answer == BUDGET_GRANTED;
+}
+
+void call_unclaim(struct call *call, uint64_t size)
+{
+    ASSERT(call->claim.size >= size);
+    budget_shrink(&call->claim, call->claim.size - size);
+}
+
+bool call_keep_bytes(struct call *call, uint64_t size)
+{
+    if (call->kept_bytes + size > call->clients->options->client_output_max_bytes) {
+        call->exceeded_limit = "client-output-max-bytes";
+        return false;
+    }
+    if (!call_claim(call, size)) {
+        return false;
+    }
+    call->kept_bytes += size;
+    return true;
+}
+
+bool call_reply_if_refused(const struct call *call, struct reply *reply)
+{
+    if (call->exceeded_limit != NULL) {
+        reply_error_printf(reply, "ERR the reply is larger than %s; ask for fewer keys at a time",
+                           call->exceeded_limit);
+    } else if (call->lacks_memory) {
+        reply_error(reply, ERROR_NO_MEMORY);
+    }
+    return call->exceeded_limit != NULL || call->lacks_memory;
 }
 
 /* ---- Sleeping ---- */

@@ -12,6 +12,9 @@
 #include "node/session/key_order.h"
 #include "node/session/timing.h"
 
+#define ERROR_NO_MEMORY                                                                            \
+    "BUSY other clients hold the memory of maxmemory-clients; nothing was applied"
+
 /* What a handler needs of a value that is stored in chunks (large_value.h). */
 enum value_use {
     VALUE_WHOLE,    /* All bytes, in memory. */
@@ -31,10 +34,13 @@ struct call {
     bool silent;                   /* CLIENT REPLY discards the reply. */
     bool done, failed;             /* The reply is complete; the reply has an error. */
     bool timed_out;       /* This call, or the one before it on its key, found no quorum in time. */
+    bool lacks_memory;    /* call_claim has failed. */
     uint8_t fallbacks;    /* The most fallback acknowledgements among its writes. */
     uint32_t pending;     /* Operations and large values in flight. */
     uint64_t value_bytes; /* The largest value that the call has read or written. */
     uint64_t kept_bytes;  /* Values that the handler keeps for the reply; see call_keep_bytes. */
+    uint64_t request_bytes;     /* See call_count_request. */
+    struct budget_claim claim;  /* See call_claim. */
     const char *exceeded_limit; /* The name of a limit that the reply would exceed, or NULL. */
     struct consistency_options consistency;
     struct call_key key;
@@ -94,10 +100,20 @@ void calls_detach(struct session *session);
 /* Free a detached call with nothing in flight, without finishing it. For shutdown. */
 void call_free(struct call *call);
 
-/* Count `size` more bytes of values as kept by the call until it ends. */
-void call_keep_bytes(struct call *call, uint64_t size);
-/* Return the bytes that all calls keep together. */
-uint64_t calls_kept_bytes(const struct clients *clients);
+/* Count `size` bytes toward the buffers of the call's connection until the call finishes. This is
+ * for what a call keeps of its request, because a blocked call can keep that for any time. */
+void call_count_request(struct call *call, uint64_t size);
+/* Take `size` more bytes from the memory budget, until call_unclaim or the end of the call. Return
+ * false, and note the reason in the call, if the budget refuses. */
+MUST_CHECK bool call_claim(struct call *call, uint64_t size);
+/* Give back `size` bytes of call_claim. */
+void call_unclaim(struct call *call, uint64_t size);
+/* Claim `size` bytes for the reply, like call_claim. Also return false if all such bytes together
+ * would exceed client-output-max-bytes. */
+MUST_CHECK bool call_keep_bytes(struct call *call, uint64_t size);
+/* If call_claim or call_keep_bytes has failed, write the error and return true. The error is -BUSY
+ * unless the call exceeds a limit by itself. */
+bool call_reply_if_refused(const struct call *call, struct reply *reply);
 
 /* Call `on_wake` at the monotonic time `wake_ns`, or earlier if the node begins to stop. */
 void call_sleep(struct call *call, uint64_t wake_ns, void (*on_wake)(struct call *));

@@ -6,6 +6,7 @@
 #pragma once
 
 #include "base/arena.h"
+#include "base/budget.h"
 #include "base/duration_histogram.h"
 #include "base/stopwatch.h"
 #include "node/env/view.h"

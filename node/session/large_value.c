@@ -77,6 +77,7 @@ static struct large_value *value_new(struct call *call, uint32_t part, enum larg
 static struct call *value_detach(struct large_value *value)
 {
     list_remove(&value->link);
+    call_unclaim(value->call, value->memory);
     value->call->pending--;
     return value->call;
 }
@@ -107,11 +108,10 @@ void large_value_release(struct clients *clients)
     mem_free(clients->large_values);
 }
 
-/* Count a value that is held as a whole. Return false if that exceeds the limit for all sessions.
- */
+/* Count a value that is held as a whole. Return false if the memory budget refuses. */
 static bool reserve_memory(struct clients *clients, struct large_value *value, uint64_t size)
 {
-    if (clients->large_values->memory + size > clients->options->client_output_max_bytes) {
+    if (!call_claim(value->call, size)) {
         return false;
     }
     clients->large_values->memory += size;
@@ -398,14 +398,6 @@ bool large_value_takes_result(struct call *call, uint32_t part, const struct op_
         value->siblings[i].payload = arena_copy_bytes(&value->arena, result->siblings[i].payload);
     }
     if (!reserve_memory(clients, value, size)) {
-        if (call->session !=
-            NULL) { /* A retry cannot help if this session alone exceeds the limit. */
-            uint64_t call_bytes =
-                call->kept_bytes + large_value_session_memory(call->session) + size;
-            if (call_bytes > clients->options->client_output_max_bytes) {
-                call->exceeded_limit = "client-output-max-bytes";
-            }
-        }
         end_assembly(clients, value, OUTCOME_BUSY);
         return true;
     }

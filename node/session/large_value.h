@@ -4,8 +4,8 @@
  *     GET         the operation -> STREAMING: each chunk is sent as soon as it is read
  *     other read  the operation -> ASSEMBLING: the handler gets the whole value
  *
- * The replication layer stores the chunks and sets the pace. All values that are held in memory as
- * a whole share the limit client-output-max-bytes. Pure. */
+ * The replication layer stores the chunks and sets the pace. A value that is held in memory as a
+ * whole counts toward the claim of its call on the memory budget. Pure. */
 #pragma once
 
 #include "node/session/env.h"

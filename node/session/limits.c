@@ -13,16 +13,21 @@
 #include <stdio.h>
 
 static const uint64_t SECOND_NS = 1000000000;
+static const uint64_t STALLED_NS = 10ULL * 1000000000;
+
+enum { STALLED_BYTES_MIN = 1024 * 1024 };
 
 /* ---- Memory ---- */
 
-static struct session *largest_evictable(const struct clients *clients)
+/* Consider only the sessions that have neither sent nor read anything after `silent_since_ns`. */
+static struct session *largest_evictable(const struct clients *clients, uint64_t silent_since_ns)
 {
     struct session *largest = NULL;
 
     LIST_FOR (item, sessions_all(clients)) {
         struct session *session = CONTAINER_OF(item, struct session, link);
         if (!session->mode.no_evict &&
+            MAX(session->active_ns, session->output.reported_ns) <= silent_since_ns &&
             (largest == NULL || session->buffer_bytes > largest->buffer_bytes)) {
             largest = session;
         }
@@ -31,11 +36,11 @@ static struct session *largest_evictable(const struct clients *clients)
 }
 
 /* These evictions are not logged, because unauthenticated clients must not fill the log. */
-static void evict_unauthenticated(struct clients *clients, uint64_t limit)
+static void evict_unauthenticated(struct clients *clients)
 {
     LIST_FOR_SAFE (item, after, login_unauthenticated(clients)) {
         struct session *session = CONTAINER_OF(item, struct session, login.unauthenticated_link);
-        if (sessions_buffer_bytes(clients) <= limit || login_is_authenticated(session)) {
+        if (!budget_is_exceeded(clients->io.budget) || login_is_authenticated(session)) {
             return;
         }
         if (session->buffer_bytes > 0) {
@@ -45,42 +50,66 @@ static void evict_unauthenticated(struct clients *clients, uint64_t limit)
     }
 }
 
+static void evict(struct session *session)
+{
+    struct clients *clients = session->clients;
+    char text[200];
+
+    snprintf(text, sizeof(text),
+             "client %s closed: it holds %llu MB, and all clients together may hold %llu MB "
+             "(maxmemory-clients)",
+             session->address, (unsigned long long)session->buffer_bytes >> 20,
+             (unsigned long long)clients->options->clients_max_bytes >> 20);
+    clients_log(clients, LOG_WARNING, text);
+    clients->stats.evicted++;
+    lifecycle_close(session);
+}
+
+/* Clients that never read their replies or finish their requests must not keep the large commands
+ * of all others from running. A client whose command is still running is not at fault. */
+static void evict_stalled(struct clients *clients)
+{
+    struct session *session = clients->now.ns < STALLED_NS
+                                  ? NULL
+                                  : largest_evictable(clients, clients->now.ns - STALLED_NS);
+
+    if (session != NULL && session->buffer_bytes >= STALLED_BYTES_MIN &&
+        (session->calls.count == 0 || session->wait.call != NULL ||
+         session->output.unread_bytes > 0)) {
+        evict(session);
+    }
+}
+
 void limits_evict(struct clients *clients)
 {
-    uint64_t limit = clients->options->clients_max_bytes;
+    struct budget *budget = clients->io.budget;
     struct session *session;
 
     while ((session = output_first_evicted(clients)) != NULL) {
         lifecycle_close(session);
     }
-    if (limit == 0) {
+    if (budget->lacks_buffers) {
+        budget->lacks_buffers = false;
+        evict_stalled(clients);
+    }
+    if (!budget_is_exceeded(budget)) {
         return;
     }
-    evict_unauthenticated(clients, limit);
-    while (sessions_buffer_bytes(clients) > limit) {
-        session = largest_evictable(clients);
-        if (session == NULL || session->buffer_bytes == 0) {
-            return;
-        }
-        char text[200];
-        snprintf(text, sizeof(text),
-                 "client %s closed: it holds %llu MB, and all clients together may hold %llu MB "
-                 "(maxmemory-clients)",
-                 session->address, (unsigned long long)session->buffer_bytes >> 20,
-                 (unsigned long long)limit >> 20);
-        clients_log(clients, LOG_WARNING, text);
-        clients->stats.evicted++;
-        lifecycle_close(session);
+    evict_unauthenticated(clients);
+    while (budget_is_exceeded(budget) &&
+           (session = largest_evictable(clients, UINT64_MAX)) != NULL &&
+           session->buffer_bytes > 0) {
+        evict(session);
     }
 }
 
 size_t limits_session_memory(const struct session *session)
 {
     return sizeof(*session) + session->input.buf.capacity + session->keys.deferred_bytes +
-           (size_t)session->calls.held_bytes + (size_t)session->output.unread_bytes +
-           session->calls.count * sizeof(struct call) + large_value_session_memory(session) +
-           transaction_memory(session->transaction) + session->watches.capacity +
-           (size_t)session->subscriptions.bytes +
+           (size_t)session->calls.request_bytes + (size_t)session->calls.held_bytes +
+           (size_t)session->output.unread_bytes + session->calls.count * sizeof(struct call) +
+           large_value_session_memory(session) + transaction_memory(session->transaction) +
+           session->watches.capacity + (size_t)session->subscriptions.bytes +
            (session->guarantees != NULL ? sizeof(*session->guarantees) : 0) +
            (session->large_argument != NULL ? (size_t)BLOB_CHUNK_MAX : 0);
 }

@@ -7,9 +7,10 @@
 
 #include "node/session/env.h"
 
-/* Close the subscribers that have exceeded their output limit, and then sessions until the total of
- * their buffers is within maxmemory-clients. Unauthenticated sessions are closed first, then the
- * largest. CLIENT NO-EVICT exempts an authenticated session. */
+/* Close the subscribers that have exceeded their output limit, and then sessions until the memory
+ * budget is no longer exceeded. Unauthenticated sessions are closed first, then the largest. If
+ * buffers have kept a command from running, also close the largest session that has been silent for
+ * 10 seconds. CLIENT NO-EVICT exempts an authenticated session. */
 void limits_evict(struct clients *clients);
 /* Return the bytes of memory that a session holds, without its socket buffers. */
 size_t limits_session_memory(const struct session *session);

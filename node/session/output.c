@@ -1,10 +1,12 @@
 #include "node/session/output.h"
 
+#include "base/refbuf.h"
 #include "node/session/session.h"
 
 enum {
     FLUSH_BYTES = 256 * 1024,    /* The buffer is flushed early at this size. */
     RETAINED_BYTES = 256 * 1024, /* Memory that an empty buffer keeps. */
+    PASS_BYTES = 1024 * 1024,    /* From this size, the buffer is handed over instead of copied. */
 };
 
 struct output {
@@ -91,7 +93,13 @@ static void send_replies(struct clients *clients)
         session->output.replies =
             (struct event_bytes){clients->event_number, output_event_bytes(session)};
         count_sent(clients, output->replies.size);
-        clients->io.send(clients->io.context, session->id, buf_bytes(&output->replies));
+        if (output->replies.size < PASS_BYTES) {
+            clients->io.send(clients->io.context, session->id, buf_bytes(&output->replies));
+        } else {
+            struct refbuf *share = refbuf_from_buf(&output->replies);
+            clients->io.pass(clients->io.context, session->id, share, buf_bytes(&share->buf));
+            refbuf_release(share);
+        }
     }
     buf_clear_shrink(&output->replies, RETAINED_BYTES);
 }

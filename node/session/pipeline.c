@@ -12,6 +12,7 @@
 #include "node/session/login.h"
 #include "node/session/output.h"
 #include "node/session/session.h"
+#include "node/session/transaction.h"
 #include "node/types/data.h"
 #include "node/types/rdb/payload.h"
 
@@ -118,6 +119,28 @@ static bool execute(struct session *session, size_t before, size_t size, size_t 
     return true;
 }
 
+/* Discard input of a refused request, and reply at its end. Return the number of bytes consumed. */
+static size_t skip_refused(struct session *session, struct bytes bytes)
+{
+    struct session_input *input = &session->input;
+    struct resp_limits limits = parser_limits(session);
+    size_t used = 0;
+    enum resp_result result =
+        resp_skip(&input->parser, &limits, bytes, &session->clients->args, &used);
+
+    if (result == RESP_ERROR) {
+        fail(session, session->clients->args.error);
+    } else if (result == RESP_REQUEST) {
+        struct call *call = call_new(session, NULL);
+        struct reply reply = call_reply(call);
+        input->is_refused = false;
+        input->consumed = input->received - (bytes.size - used);
+        reply_error(&reply, ERROR_NO_MEMORY);
+        call_finish(call);
+    }
+    return used;
+}
+
 /* Execute the complete requests in `bytes`, and return the number of bytes consumed. */
 static size_t parse(struct session *session, struct bytes bytes)
 {
@@ -127,6 +150,12 @@ static size_t parse(struct session *session, struct bytes bytes)
     size_t at = 0;
 
     session->block = BLOCK_NONE;
+    if (session->input.is_refused && bytes.size > 0) {
+        at = skip_refused(session, bytes);
+        if (session->input.is_refused && !session->closing) {
+            return at;
+        }
+    }
     while (!session->closing && at < bytes.size) {
         struct bytes rest = {bytes.data + at, bytes.size - at};
         struct resp_limits limits = parser_limits(session);
@@ -169,6 +198,27 @@ static void parse_buffered(struct session *session)
     if (input->buf.size == 0) {
         buf_clear_shrink(&input->buf, RETAINED_BYTES);
     }
+}
+
+/* Refuse a large, incomplete request if the memory budget has no room for it. */
+static void check_input_memory(struct session *session)
+{
+    struct session_input *input = &session->input;
+
+    if (input->buf.size <= SESSION_BACKLOG_BYTES || input->parser.args_left == 0 ||
+        session->block != BLOCK_NONE || session->calls.count > 0 || session->closing ||
+        session->large_argument != NULL ||
+        budget_admits_input(session->clients->io.budget, session->buffer_bytes)) {
+        return;
+    }
+    struct bytes name = resp_first_argument(buf_bytes(&input->buf));
+    if (session->transaction != NULL) {
+        transaction_fail(session->transaction);
+    } else if (bytes_equal_nocase(name, "watch") || bytes_equal_nocase(name, "rf.with")) {
+        session->mode.watch_refused = true;
+    }
+    input->is_refused = true;
+    parse_buffered(session);
 }
 
 /* Append to the input buffer. If the bytes do not fit, fail the session and return false. */
@@ -301,8 +351,9 @@ static void run(struct session *session, struct bytes bytes)
     } else {
         return;
     }
-    if (session->input.buf.size > 0 && !session->closed) {
+    if (session->input.buf.size > 0 && !session->closed && !session->input.is_refused) {
         large_argument_try_begin(session);
+        check_input_memory(session);
     }
     schedule(session);
 }
@@ -346,6 +397,7 @@ void pipeline_on_end(struct session *session)
 void pipeline_on_backlog(struct session *session, uint64_t unread_bytes)
 {
     session->output.unread_bytes = unread_bytes;
+    session->output.reported_ns = session->clients->now.ns;
     session_update_memory(session);
     large_value_wake(session->clients);
     if (unread_bytes > 0 && !login_is_authenticated(session)) {

@@ -16,7 +16,6 @@ struct sessions {
     struct list open, closed;
     struct list queues[SESSION_QUEUES_COUNT];
     uint32_t count, paused_count, monitors_count;
-    uint64_t buffer_bytes;
     uint64_t last_number;
 };
 
@@ -66,11 +65,6 @@ uint32_t sessions_paused_count(const struct clients *clients)
 uint32_t sessions_monitors_count(const struct clients *clients)
 {
     return clients->sessions->monitors_count;
-}
-
-uint64_t sessions_buffer_bytes(const struct clients *clients)
-{
-    return clients->sessions->buffer_bytes;
 }
 
 uint64_t sessions_output_limit(const struct clients *clients)
@@ -187,13 +181,14 @@ void session_set_monitor(struct session *session, bool on)
 
 void session_update_memory(struct session *session)
 {
-    struct sessions *sessions = session->clients->sessions;
     uint64_t size = session->input.buf.capacity + session->keys.deferred_bytes +
-                    session->calls.held_bytes + session->output.unread_bytes +
-                    transaction_memory(session->transaction) + session->watches.capacity;
+                    session->calls.request_bytes + session->calls.held_bytes +
+                    session->output.unread_bytes + transaction_memory(session->transaction) +
+                    session->watches.capacity;
 
-    ASSERT(sessions->buffer_bytes >= session->buffer_bytes);
-    sessions->buffer_bytes -= session->buffer_bytes;
-    session->buffer_bytes = session->closed ? 0 : size;
-    sessions->buffer_bytes += session->buffer_bytes;
+    size = session->closed ? 0 : size;
+    if (size != session->buffer_bytes) {
+        budget_count_buffers(session->clients->io.budget, session->buffer_bytes, size);
+        session->buffer_bytes = size;
+    }
 }

@@ -60,6 +60,7 @@ struct session_input {
     struct arrival arrivals[2]; /* The oldest unparsed bytes, and all bytes after those. */
     uint64_t read_ns;           /* When bytes last arrived or reading resumed. */
     bool paused;                /* The socket is not being read. */
+    bool is_refused;            /* The current request is discarded, because memory is short. */
     bool ended;                 /* The client has closed its side of the connection. */
 
     /* The current request. */
@@ -76,6 +77,7 @@ struct session_calls {
     struct list list; /* Oldest first, which is the order of replies. */
     uint32_t count;
     bool exclusive;         /* An exclusive call is in flight. */
+    uint64_t request_bytes; /* The sum of call->request_bytes. */
     uint64_t held_bytes;    /* Complete replies that wait for an older call. */
     uint64_t typical_bytes; /* A decaying maximum of value sizes, without chunked values. */
 };
@@ -159,8 +161,6 @@ uint32_t sessions_count(const struct clients *clients);
 uint32_t sessions_paused_count(const struct clients *clients);
 /* Return the number of sessions in MONITOR mode. */
 uint32_t sessions_monitors_count(const struct clients *clients);
-/* Return the sum of session->buffer_bytes. */
-uint64_t sessions_buffer_bytes(const struct clients *clients);
 /* Return the bytes of replies that one session may have outstanding before it is blocked. The limit
  * falls as the number of sessions grows. */
 uint64_t sessions_output_limit(const struct clients *clients);
@@ -186,5 +186,6 @@ void sessions_wake(struct clients *clients, enum session_queue queue);
 void session_pause_reading(struct session *session, bool paused);
 /* Turn MONITOR mode on or off. */
 void session_set_monitor(struct session *session, bool on);
-/* Recompute session->buffer_bytes after the session's buffers have changed. */
+/* Recompute session->buffer_bytes after the session's buffers have changed, and count it in the
+ * memory budget. */
 void session_update_memory(struct session *session);

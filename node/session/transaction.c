@@ -39,6 +39,13 @@ bool transaction_add(struct transaction *transaction, const struct bytes *argv, 
     return true;
 }
 
+void transaction_fail(struct transaction *transaction)
+{
+    ASSERT(!transaction->running);
+    transaction->failed = true;
+    buf_release(&transaction->commands);
+}
+
 const struct bytes *transaction_read(const struct transaction *transaction, size_t *offset,
                                      struct arena *arena, uint32_t *argc)
 {
@@ -59,9 +66,9 @@ bool transaction_is_running(const struct transaction *transaction)
 
 size_t transaction_memory(const struct transaction *transaction)
 {
-    return transaction == NULL ? 0
-                               : transaction->commands.capacity + transaction->replies.capacity +
-                                     transaction->results.capacity;
+    return transaction == NULL
+               ? 0
+               : transaction->commands.size + transaction->replies.size + transaction->results.size;
 }
 
 int transaction_count(const struct transaction *transaction)

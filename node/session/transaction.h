@@ -35,13 +35,15 @@ void transaction_free(struct transaction *transaction);
  * size. */
 MUST_CHECK bool transaction_add(struct transaction *transaction, const struct bytes *argv,
                                 uint32_t argc);
+/* Make EXEC abort, and free the queued commands, which it will not read. */
+void transaction_fail(struct transaction *transaction);
 /* Return the arguments of the command at `*offset`, and advance `*offset` to the next command. The
  * array is allocated in `arena` and points into the transaction. */
 const struct bytes *transaction_read(const struct transaction *transaction, size_t *offset,
                                      struct arena *arena, uint32_t *argc);
 /* Return true if `transaction` is not NULL and EXEC is executing it. */
 bool transaction_is_running(const struct transaction *transaction);
-/* Return the bytes allocated for commands and replies, or 0 for NULL. */
+/* Return the bytes of the commands and replies, or 0 for NULL. */
 size_t transaction_memory(const struct transaction *transaction);
 /* Return the number of queued commands, or -1 for NULL, as CLIENT LIST shows it. */
 int transaction_count(const struct transaction *transaction);

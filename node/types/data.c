@@ -11,6 +11,11 @@
 enum { UNCHUNKED_SIZE_MAX = 8 * 1024 * 1024 };
 enum { SLICE_WORK = 32 * 1024 };        /* The units of data_charge in about 2 ms. */
 enum { ARENA_LIMIT_MIN = 1024 * 1024 }; /* Enough for small keys, whatever txn-max-bytes is. */
+enum {
+    CLAIM_STEP = 16 * 1024,          /* Memory is claimed ahead by this much. */
+    STACK_BYTES = 32 * 1024,         /* What a program typically touches of its fiber's stack. */
+    FETCHED_MEMORY_MAX = 512 * 1024, /* A collection read that needs more becomes a transaction. */
+};
 
 /* ---- Checks: each returns false after writing an error reply ---- */
 
@@ -141,6 +146,13 @@ static void check_output_size(struct data_call *call, size_t more)
     }
 }
 
+/* Return the bytes that an execution holds besides its view and the buffer of call->reply. */
+static uint64_t memory_of(const struct data_context *context)
+{
+    return context->scratch->used + context->script_size +
+           (context->effects == NULL ? 0 : context->effects->size);
+}
+
 void data_execute(struct data_call *call)
 {
     struct data_context *context = call->context;
@@ -173,6 +185,7 @@ bool data_execute_fetched(struct data_call *call)
 
     ASSERT(call->context->view == NULL);
     call->context->suspender = (struct data_suspender){leave_fetched, &start};
+    call->context->claimed = memory_of(call->context) + reply_start + FETCHED_MEMORY_MAX;
     if (setjmp(start) != 0) {
         call->reply->buf->size = reply_start;
         return false;
@@ -213,6 +226,25 @@ struct txn_view *data_view(struct data_context *context)
     return context->view;
 }
 
+void data_claim_memory(struct data_call *call, uint64_t more)
+{
+    struct data_context *context = call->context;
+    uint64_t held = memory_of(context) + more, reply_size = call->reply->buf->size;
+
+    if (held + reply_size <= context->claimed) {
+        return;
+    }
+    if (context->view != NULL) {
+        context->claimed = held + reply_size + CLAIM_STEP;
+        /* The view's owner knows the size of the output, but not that of a reply to a script. */
+        (void)txn_view_hold(context->view,
+                            STACK_BYTES + CLAIM_STEP + held + (call->from_script ? reply_size : 0));
+    } else if (context->pages == NULL && context->fetched != NULL &&
+               context->fetched->type != VALUE_STRING) {
+        data_suspend(context);
+    }
+}
+
 /* Abort the transaction if data_arena, with `more` bytes, is too large. Decoded pages and
  * intermediate results take a few times the bytes of the records. */
 static void check_arena_size(struct data_call *call, uint64_t more)
@@ -232,6 +264,7 @@ void data_charge(struct data_call *call, uint32_t units)
 
     check_output_size(call, 0);
     check_arena_size(call, 0);
+    data_claim_memory(call, 0);
     context->work += MIN(units, (uint32_t)SLICE_WORK);
     if (context->work >= SLICE_WORK || data_has_failed(context)) {
         data_suspend(context);
@@ -242,6 +275,10 @@ void *data_alloc_array(struct data_call *call, uint64_t count, size_t item_size)
 {
     ASSERT(item_size > 0);
     check_arena_size(call, MIN(count, INT64_MAX / item_size) * item_size);
+    data_claim_memory(call, count * item_size);
+    if (data_has_failed(call->context)) {
+        data_suspend(call->context);
+    }
     return arena_alloc(data_arena(call), count * item_size);
 }
 

@@ -78,6 +78,8 @@ struct data_context {
     size_t reply_start;       /* The offset of the running command's reply in its buffer. */
     struct bytes abort_error; /* Set by data_abort. */
     uint32_t skipped_count;   /* Commands that did not run because their script is unknown. */
+    uint64_t script_size;     /* Bytes that the running script holds. */
+    uint64_t claimed;         /* The memory of the execution is counted again above this size. */
     uint32_t work;            /* Units of data_charge since the last suspension. */
     struct data_suspender suspender;
     /* If set: `release` is called if the execution ends while the running command is suspended. */
@@ -109,6 +111,10 @@ void data_execute(struct data_call *call);
 MUST_CHECK bool data_execute_fetched(struct data_call *call);
 /* Return true if the transaction has failed, so that its suspended command must not be resumed. */
 bool data_has_failed(const struct data_context *context);
+
+/* Count the memory of the execution in the node's budget, with `more` bytes that the running
+ * command is about to allocate. If the budget refuses, the transaction has failed. */
+void data_claim_memory(struct data_call *call, uint64_t more);
 
 /* ---- For the implementations of commands ---- */
 

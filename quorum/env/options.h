@@ -1,6 +1,7 @@
 /* quorum/env/options.h - the settings of the quorum. */
 #pragma once
 
+#include "base/budget.h"
 #include "quorum/env/io.h"
 #include "ring/place.h"
 
@@ -27,5 +28,6 @@ struct quorum_options {
     uint64_t txn_bytes_max; /* The limits of one transaction, and the TTL of a token. */
     uint32_t txn_keys_max, txn_time_max_ms, txn_token_ttl_s;
     const struct place *place; /* The initial placement; read only during initialization. */
+    struct budget *budget;     /* Borrowed. The memory of transactions; NULL: no limit. */
     struct quorum_io io;
 };

@@ -45,6 +45,8 @@ enum txn_status {
     TXN_STATUS_SIZE_LIMIT,     /* The program exceeds txn-max-bytes. */
     TXN_STATUS_TIME_LIMIT,     /* The transaction did not commit within txn-max-time-ms. */
     TXN_STATUS_DECISION_LIMIT, /* The written keys together exceed max-value-bytes. */
+    TXN_STATUS_NO_MEMORY,      /* Other commands hold the node's memory budget. */
+    TXN_STATUS_MEMORY_LIMIT,   /* The program needs more of that budget than one command gets. */
     TXN_STATUS_END,            /* One past the last status. */
 };
 

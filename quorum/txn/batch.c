@@ -29,7 +29,7 @@ struct txn_batch {
     struct list jobs;
     size_t weight;
     struct timer backoff;
-    struct txn_executor attempt; /* Valid if `attempting`. */
+    struct txn_executor attempt; /* Has a view only if `attempting`. */
     bool attempting;
     uint64_t attempt_began_ns;
     int64_t started_ms; /* Of the oldest job. */
@@ -354,6 +354,7 @@ static void on_decision(struct txn_batch *batch)
     uint64_t programs_count = 0;
 
     ASSERT(attempt->outcome != TXN_CONFLICT);
+    end_attempt(batch); /* This frees the view before the outputs are copied. The result remains. */
     LIST_FOR_SAFE (item, after, &batch->jobs) {
         struct txn_job *job = job_at(item);
         if ((isolates && !declares_partition(batches->env, job, attempt->partition)) ||

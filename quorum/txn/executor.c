@@ -11,6 +11,7 @@ enum {
     LOADS_PER_RUN = 2048,
     PROGRAMS_PER_RUN = 512,
     VIEW_SIZE_MAX = 8 * 1024 * 1024, /* Further jobs are left to the next batch. */
+    OUTPUT_KEEP_SIZE = 64 * 1024,
     ALLOWANCE_PER_KEY_NS = 1000000,
     ALLOWANCE_PER_BYTE_NS = 100, /* For the written keys and values: 10 MB/s. */
 };
@@ -40,6 +41,28 @@ static uint64_t deadline_ns(const struct txn_executor *executor, uint64_t allowa
                executor->env->drain_ns);
 }
 
+static struct txn_job *current_job(const struct txn_executor *executor)
+{
+    ASSERT(executor->cursor != executor->jobs);
+    return CONTAINER_OF(executor->cursor, struct txn_job, link);
+}
+
+/* Have the current job claim what the view has gained since the previous job, and `more` bytes. */
+static enum txn_status claim_memory(const struct txn_executor *executor, uint64_t more)
+{
+    uint64_t size = txn_view_memory(executor->view);
+
+    if (executor->cursor == executor->jobs) {
+        return TXN_STATUS_DONE; /* The last job has left a read behind. */
+    }
+    return txn_job_claim(current_job(executor), size - MIN(size, executor->claimed) + more);
+}
+
+static enum txn_status on_view_growth(void *context)
+{
+    return claim_memory(context, 0);
+}
+
 /* -- Loading. */
 
 /* Charge a wait for the commit protocol, of which `disk_us` were disk time. */
@@ -57,11 +80,14 @@ static void on_read(void *context, uint64_t index, const struct txn_read_result 
     ASSERT(executor->loads_in_flight > 0);
     executor->loads_in_flight--;
     charge_protocol(executor, result->disk_us);
-    if (result->outcome == TXN_COMMITTED) {
+    enum txn_status status = result->outcome == TXN_COMMITTED
+                                 ? claim_memory(executor, result->record.value.size)
+                                 : txn_status_of(result->outcome);
+    if (status == TXN_STATUS_DONE) {
         txn_view_supply(executor->view, &result->record);
     } else {
-        executor->load_failure = txn_status_of(result->outcome);
-        txn_view_supply_failure(executor->view, (uint32_t)index, executor->load_failure);
+        executor->load_failure = status;
+        txn_view_supply_failure(executor->view, (uint32_t)index, status);
     }
     if (!executor->running && (executor->loads_in_flight == 0 || executor->wanted_count > 0)) {
         executor->hooks.wake(executor->hooks.context);
@@ -136,12 +162,6 @@ static bool is_loading(const struct txn_executor *executor)
 }
 
 /* -- Executing. */
-
-static struct txn_job *current_job(const struct txn_executor *executor)
-{
-    ASSERT(executor->cursor != executor->jobs);
-    return CONTAINER_OF(executor->cursor, struct txn_job, link);
-}
 
 static void next_job(struct txn_executor *executor)
 {
@@ -221,6 +241,19 @@ static uint16_t failed_partition(const struct txn_executor *executor)
     return 0;
 }
 
+/* Cut the job's output to `size` bytes, and free the memory of a large remainder. */
+static void drop_output(struct txn_job *job, size_t size)
+{
+    struct buf before = job->output;
+
+    job->output.size = size;
+    if (before.size - size > OUTPUT_KEEP_SIZE) {
+        buf_init(&job->output, before.size_max);
+        buf_put(&job->output, before.data, size);
+        buf_release(&before);
+    }
+}
+
 static void record_result(struct txn_executor *executor, struct txn_job *job,
                           enum txn_execution execution)
 {
@@ -228,6 +261,7 @@ static void record_result(struct txn_executor *executor, struct txn_job *job,
 
     ASSERT(job->output.size >= program->output_start);
     program->output_size = job->output.size - program->output_start;
+    (void)txn_view_hold(executor->view, 0); /* The status shows whether the output fits. */
     program->status = txn_view_status(executor->view);
     if (execution == TXN_EXECUTION_ABORT) {
         txn_view_rollback(executor->view, executor->program_start, true /* keep_reads */);
@@ -240,7 +274,7 @@ static void record_result(struct txn_executor *executor, struct txn_job *job,
     if (program->status != TXN_STATUS_DONE) {
         program->partition = failed_partition(executor);
         txn_view_rollback(executor->view, executor->program_start, false /* keep_reads */);
-        job->output.size = program->output_start;
+        drop_output(job, program->output_start);
     }
     program->wrote = txn_view_wrote_since(executor->view, executor->program_start);
 }
@@ -310,6 +344,7 @@ static bool execute(struct txn_executor *executor)
         evict_job(executor);
     } else if (++executor->program == job->programs_count) {
         next_job(executor);
+        executor->claimed = txn_view_memory(executor->view);
     }
     return true;
 }
@@ -404,6 +439,7 @@ void txn_executor_init(struct txn_executor *executor, struct env *env,
         .keys_max = env->options.txn_keys_max,
         .bytes_max = env->options.txn_bytes_max,
         .load = on_record_needed,
+        .claim = on_view_growth,
         .context = executor,
     };
 

@@ -7,7 +7,8 @@
  * All programs share one view. Each has its own savepoint, limits and result, so a program that
  * fails leaves the others intact. A program with a token also reads and writes the token's record.
  * The attempt makes progress only inside txn_executor_run, and does a bounded number of loads and
- * executions in each call. */
+ * executions in each call. The growth of the view counts toward the memory claim of the current
+ * job. */
 #pragma once
 
 #include "quorum/txn/commit.h"
@@ -62,6 +63,7 @@ struct txn_executor {
     uint32_t program;    /* The current program of that job. */
     bool resuming;       /* The current program has yielded. */
     struct txn_savepoint job_start, program_start;
+    uint64_t claimed; /* The part of txn_view_memory that the earlier jobs have claimed. */
 
     /* The result. The programs' results are in the jobs, and count only after TXN_COMMITTED. */
     enum txn_outcome outcome;

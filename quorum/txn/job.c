@@ -32,6 +32,7 @@ void txn_job_free(struct txn_job *job)
 {
     ASSERT(list_empty(&job->link));
     ASSERT(list_empty(&job->all));
+    budget_shrink(&job->claim, 0);
     arena_release(&job->arena);
     buf_release(&job->output);
     mem_free(job);
@@ -145,9 +146,30 @@ void txn_job_charge(struct txn_job *job, uint64_t now_ns)
     stopwatch_charge(&job->stopwatch, now_ns, CAUSES[job->state]);
 }
 
+static uint64_t own_size(const struct txn_job *job)
+{
+    return sizeof(*job) + job->arena.used;
+}
+
+enum txn_status txn_job_claim(struct txn_job *job, uint64_t more)
+{
+    static const enum txn_status STATUSES[] = {[BUDGET_GRANTED] = TXN_STATUS_DONE,
+                                               [BUDGET_BUSY] = TXN_STATUS_NO_MEMORY,
+                                               [BUDGET_TOO_LARGE] = TXN_STATUS_MEMORY_LIMIT};
+
+    /* The output is copied to its receiver once the execution's memory has been freed. */
+    uint64_t size = own_size(job) + job->output.size + MAX(more, (uint64_t)job->output.size);
+
+    return STATUSES[budget_resize(&job->claim, size)];
+}
+
 void txn_job_move(struct txn_job *job, enum txn_job_state state, uint64_t now_ns)
 {
     txn_job_charge(job, now_ns);
+    if (job->state == TXN_JOB_RUNNING) {
+        buf_release(&job->output);
+        budget_shrink(&job->claim, own_size(job));
+    }
     job->state = state;
 }
 

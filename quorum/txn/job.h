@@ -6,6 +6,7 @@
 #pragma once
 
 #include "base/arena.h"
+#include "base/budget.h"
 #include "base/list.h"
 #include "quorum/env/timers.h"
 #include "quorum/record/txn_request.h"
@@ -47,6 +48,7 @@ struct txn_job {
     uint32_t programs_count, programs_capacity, keys_count, keys_capacity;
     size_t size; /* Bytes of the programs, tokens and declared keys. */
     struct buf output;
+    struct budget_claim claim; /* The job, and what its execution holds. See txn_job_claim. */
     uint32_t timeout_ms;
     int64_t started_ms; /* Unix ms. The older job wins when reservations overlap. */
     uint64_t deadline_ns;
@@ -93,8 +95,12 @@ void txn_job_append(struct txn_job *job, const struct txn_request *request, uint
 void txn_job_add_key(struct txn_job *job, struct bytes key);
 /* Charge the time up to `now_ns` to what the job waits for in its current state. */
 void txn_job_charge(struct txn_job *job, uint64_t now_ns);
-/* Call txn_job_charge, and change the state. */
+/* Call txn_job_charge, and change the state. A job that leaves an attempt for another state has no
+ * valid output, and gives up the memory of its execution. */
 void txn_job_move(struct txn_job *job, enum txn_job_state state, uint64_t now_ns);
+/* Resize the job's claim to cover its programs, its keys, its output and `more` bytes. Return
+ * TXN_STATUS_DONE, TXN_STATUS_NO_MEMORY or TXN_STATUS_MEMORY_LIMIT. */
+MUST_CHECK enum txn_status txn_job_claim(struct txn_job *job, uint64_t more);
 /* Return the bytes that a request adds to the size of a new job. */
 size_t txn_request_size(const struct txn_request *request);
 /* Set the result of every program to `status`, which is not TXN_STATUS_DONE. */

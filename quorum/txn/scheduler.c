@@ -20,7 +20,6 @@
 enum {
     REROUTE_MS = 20,
     NS_PER_MS = 1000000,
-    QUEUE_BYTES_MIN = 64 * 1024 * 1024, /* The jobs may hold this much, or twice txn-max-bytes. */
     STREAM_JOB_SIZE_MAX = 64 * 1024,
     STEPS_PER_TURN = 4096,
     YIELDS_PER_TURN = 4,
@@ -66,6 +65,9 @@ static void send_reply(struct env *env, uint16_t to, uint64_t id, const struct t
     ASSERT(to != env->options.self);
     buf_init(&body, SIZE_MAX);
     txn_job_encode_reply(job, reply, &body);
+    if (env->options.budget != NULL) {
+        env->options.budget->sending += body.size;
+    }
     send_body(env, to, (struct message){.type = MESSAGE_TXN_RESULT, .request = id}, &body);
 }
 
@@ -84,6 +86,7 @@ static void deliver(struct env *env, uint64_t id, const struct txn_result *resul
     case TXN_STATUS_KEYS_LIMIT:
     case TXN_STATUS_SIZE_LIMIT:
     case TXN_STATUS_TIME_LIMIT:
+    case TXN_STATUS_MEMORY_LIMIT:
         stats->limit_exceeded++;
         break;
     default:
@@ -97,9 +100,8 @@ static void deliver(struct env *env, uint64_t id, const struct txn_result *resul
 static void unlink_job(struct txn_scheduler *scheduler, struct txn_job *job)
 {
     ASSERT(scheduler->programs_count >= job->programs_count);
-    ASSERT(scheduler->bytes >= job->size);
     scheduler->programs_count -= job->programs_count;
-    scheduler->bytes -= job->size;
+    budget_shrink(&job->claim, 0); /* The receiver of the output counts it from now on. */
     timer_cancel(&scheduler->env->timers, &job->timer);
     list_remove(&job->link);
     list_remove(&job->all);
@@ -300,7 +302,7 @@ static bool peer_was_unable(const struct txn_job *job)
     for (uint32_t i = 0; i < job->programs_count; i++) {
         enum txn_status status = job->programs[i].status;
         if (status != TXN_STATUS_NO_QUORUM && status != TXN_STATUS_NO_ROOM &&
-            status != TXN_STATUS_BUSY) {
+            status != TXN_STATUS_BUSY && status != TXN_STATUS_NO_MEMORY) {
             return false;
         }
     }
@@ -442,12 +444,16 @@ static void on_job_timer(void *context, struct timer *timer)
 
 /* -- Admission. */
 
-static bool has_capacity(const struct txn_scheduler *scheduler, size_t programs_count, size_t size)
+static bool has_capacity(const struct txn_scheduler *scheduler, size_t programs_count)
 {
-    const struct quorum_options *options = &scheduler->env->options;
+    return scheduler->programs_count + programs_count <= scheduler->env->options.requests_max;
+}
 
-    return scheduler->programs_count + programs_count <= options->requests_max &&
-           scheduler->bytes + size <= MAX(2 * options->txn_bytes_max, (uint64_t)QUEUE_BYTES_MIN);
+/* Make the first claim of a job. Return TXN_STATUS_DONE, or the reason for refusing the job. */
+static enum txn_status claim_memory(const struct env *env, struct txn_job *job)
+{
+    job->claim.budget = env->options.budget;
+    return txn_job_claim(job, 0);
 }
 
 static void adopt(struct txn_scheduler *scheduler, struct txn_job *job, uint64_t deadline_ns)
@@ -459,7 +465,6 @@ static void adopt(struct txn_scheduler *scheduler, struct txn_job *job, uint64_t
     job->timer = (struct timer){.fire = on_job_timer, .context = scheduler};
     list_push_back(&scheduler->jobs, &job->all);
     scheduler->programs_count += job->programs_count;
-    scheduler->bytes += job->size;
 }
 
 /* Return TXN_STATUS_DONE if the request is admitted, and otherwise the reason for refusing it. */
@@ -472,7 +477,7 @@ static enum txn_status admit(const struct txn_scheduler *scheduler,
         request->token.size > TXN_TOKEN_SIZE_MAX) {
         return TXN_STATUS_SIZE_LIMIT;
     }
-    if (env->now.ns >= env->drain_ns || !has_capacity(scheduler, 1, txn_request_size(request))) {
+    if (env->now.ns >= env->drain_ns || !has_capacity(scheduler, 1)) {
         return TXN_STATUS_BUSY;
     }
     return TXN_STATUS_DONE;
@@ -502,15 +507,20 @@ void txn_scheduler_start(struct txn_scheduler *scheduler, const struct txn_reque
     }
     uint64_t stream = request->stream;
     struct txn_job *last = stream != 0 ? map_get(&scheduler->streams, stream) : NULL;
-    if (last != NULL && can_append(last, request)) {
-        scheduler->bytes -= last->size;
+    if (last != NULL && can_append(last, request) &&
+        txn_job_claim(last, txn_request_size(request)) == TXN_STATUS_DONE) {
         txn_job_append(last, request, id);
         scheduler->programs_count++;
-        scheduler->bytes += last->size;
         return;
     }
     struct txn_job *job = txn_job_new();
     txn_job_append(job, request, id);
+    refusal = claim_memory(env, job);
+    if (refusal != TXN_STATUS_DONE) {
+        txn_job_free(job);
+        deliver(env, id, &(struct txn_result){.status = refusal});
+        return;
+    }
     job->started_ms = env->now.wall_ms;
     job->suspects_until_ns = env->now.ns + (uint64_t)job->timeout_ms * NS_PER_MS;
     job->stream = stream;
@@ -553,7 +563,8 @@ static void on_forward(struct txn_scheduler *scheduler, uint16_t from,
 
     env_note_request(env);
     if (job == NULL || since_ns == 0 || env->drain_ns != UINT64_MAX ||
-        !has_capacity(scheduler, job->programs_count, job->size)) {
+        !has_capacity(scheduler, job->programs_count) ||
+        claim_memory(env, job) != TXN_STATUS_DONE) {
         send_reply(env, from, message->request, NULL, (struct txn_job_reply){.declined = true});
         if (job != NULL) {
             txn_job_free(job);

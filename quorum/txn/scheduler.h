@@ -25,13 +25,13 @@ struct txn_scheduler {
     struct txn_reservations reservations;
     struct txn_batches batches;
 
-    struct list jobs;             /* All jobs, oldest first. */
-    struct list incoming;         /* Jobs to be routed. */
-    struct list forwarded;        /* Jobs that wait for a peer. */
-    struct list suspended;        /* Jobs that wait for suspect replicas. */
-    struct map forwards;          /* The forwarded jobs, by request id. */
-    struct map streams;           /* The last job of each stream and key. */
-    size_t programs_count, bytes; /* Of all jobs. */
+    struct list jobs;      /* All jobs, oldest first. */
+    struct list incoming;  /* Jobs to be routed. */
+    struct list forwarded; /* Jobs that wait for a peer. */
+    struct list suspended; /* Jobs that wait for suspect replicas. */
+    struct map forwards;   /* The forwarded jobs, by request id. */
+    struct map streams;    /* The last job of each stream and key. */
+    size_t programs_count; /* Of all jobs. */
     struct timer turn;
     bool in_turn;
 };

@@ -8,6 +8,9 @@
 enum {
     ARENA_BLOCK_SIZE = 1024,
     BUCKETS_MIN = 4,
+    /* A commit copies a write into the cache, the write batch and the messages to the replicas. */
+    COMMIT_COPIES = 3,
+    COMMIT_ENTRY_SIZE = 256,      /* The state of a commit for each key. */
     SHARED_KEYS_SIZE = 64 * 1024, /* A larger view reuses the encoded keys of its entries. */
 };
 
@@ -29,10 +32,11 @@ struct txn_view {
     uint32_t capacity; /* Of the three arrays above: 0 or a power of two. */
     struct change *changes;
     size_t changes_count, changes_capacity;
+    uint64_t written_size; /* The keys and values of the buffered writes. */
 
     /* The running program. */
     uint32_t program; /* Its number, from 1. */
-    uint64_t bytes;
+    uint64_t bytes, held;
     enum txn_status status;
     bool must_defer, is_provisional;
     struct txn_continuation continuation;
@@ -159,6 +163,22 @@ static void log_change(struct txn_view *view, uint32_t index, bool is_write)
         (struct change){index, is_write, entry->written, entry->live, entry->value};
 }
 
+static uint64_t written_size_of(const struct txn_view_entry *entry)
+{
+    return entry->written ? entry->base.key.size + entry->value.bytes.size : 0;
+}
+
+static void set_write(struct txn_view *view, const struct change *state)
+{
+    struct txn_view_entry *entry = &view->entries[state->index];
+
+    view->written_size -= written_size_of(entry);
+    entry->written = state->written;
+    entry->live = state->live;
+    entry->value = state->value;
+    view->written_size += written_size_of(entry);
+}
+
 static bool has_expired(const struct txn_view *view, int64_t expiry_ms)
 {
     return expiry_ms != 0 && expiry_ms <= view->options.now_ms;
@@ -182,6 +202,14 @@ static bool charge(struct txn_view *view, size_t size)
         return fail(view, TXN_STATUS_SIZE_LIMIT);
     }
     return true;
+}
+
+static bool claim(struct txn_view *view)
+{
+    enum txn_status status =
+        view->options.claim != NULL ? view->options.claim(view->options.context) : TXN_STATUS_DONE;
+
+    return status == TXN_STATUS_DONE || fail(view, status);
 }
 
 static bool use(struct txn_view *view, struct bytes key, uint32_t *index)
@@ -324,9 +352,9 @@ static bool write_entry(struct txn_view *view, uint32_t index, const struct txn_
         return fail(view, TXN_STATUS_SIBLINGS);
     }
     log_change(view, index, true /* is_write */);
-    entry->written = entry->live = true;
-    entry->value = *value;
-    return true;
+    set_write(view,
+              &(struct change){.index = index, .written = true, .live = true, .value = *value});
+    return claim(view);
 }
 
 bool txn_view_put(struct txn_view *view, struct bytes key, const struct txn_value *value)
@@ -382,10 +410,8 @@ bool txn_view_delete(struct txn_view *view, struct bytes key)
         return false;
     }
     log_change(view, index, true /* is_write */);
-    view->entries[index].written = true;
-    view->entries[index].live = false;
-    view->entries[index].value = (struct txn_value){0};
-    return true;
+    set_write(view, &(struct change){.index = index, .written = true});
+    return claim(view);
 }
 
 int64_t txn_view_written_ms(struct txn_view *view, struct bytes key)
@@ -429,6 +455,12 @@ struct arena *txn_view_arena(struct txn_view *view)
     return &view->arena;
 }
 
+bool txn_view_hold(struct txn_view *view, uint64_t size)
+{
+    view->held = size;
+    return view->status == TXN_STATUS_DONE && claim(view);
+}
+
 enum txn_status txn_view_status(const struct txn_view *view)
 {
     return view->status;
@@ -454,7 +486,7 @@ struct txn_savepoint txn_view_begin(struct txn_view *view)
     release_continuation(view);
     view->program++;
     view->used_count = 0;
-    view->bytes = 0;
+    view->bytes = view->held = 0;
     view->status = TXN_STATUS_DONE;
     view->must_defer = false;
     view->is_provisional = false;
@@ -470,9 +502,7 @@ void txn_view_rollback(struct txn_view *view, struct txn_savepoint savepoint, bo
         const struct change *change = &view->changes[i];
         struct txn_view_entry *entry = &view->entries[change->index];
         if (change->is_write) {
-            entry->written = change->written;
-            entry->live = change->live;
-            entry->value = change->value;
+            set_write(view, change);
         } else if (!keep_reads) {
             entry->read = false;
         }
@@ -561,4 +591,11 @@ const uint32_t *txn_view_used(const struct txn_view *view, uint32_t *count)
 size_t txn_view_size(const struct txn_view *view)
 {
     return view->arena.used;
+}
+
+uint64_t txn_view_memory(const struct txn_view *view)
+{
+    return view->arena.used + view->held + COMMIT_COPIES * view->written_size +
+           (uint64_t)view->count * (sizeof(struct txn_view_entry) + COMMIT_ENTRY_SIZE) +
+           view->changes_count * sizeof(struct change);
 }

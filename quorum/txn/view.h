@@ -79,6 +79,9 @@ int64_t txn_view_now_ms(const struct txn_view *view);
 uint64_t txn_view_random(struct txn_view *view);
 /* Return scratch memory that lives at least as long as the execution. */
 struct arena *txn_view_arena(struct txn_view *view);
+/* Report that the running program holds `size` bytes besides the view and its output, and have all
+ * three counted. Return false if the transaction has failed, for example for lack of memory. */
+bool txn_view_hold(struct txn_view *view, uint64_t size);
 /* Return TXN_STATUS_DONE, or the reason why the running program has failed. */
 enum txn_status txn_view_status(const struct txn_view *view);
 /* Mark the output of the running program as provisional: the request will be repeated, so the
@@ -101,6 +104,9 @@ struct txn_view_options {
      * txn_view_supply_failure, during the call or later. If NULL, the view is a plain map: a key
      * that was neither supplied nor written is absent. */
     void (*load)(void *context, uint32_t index, struct bytes key);
+    /* Called when txn_view_memory or the output may have grown. A status other than TXN_STATUS_DONE
+     * fails the running program. May be NULL. */
+    enum txn_status (*claim)(void *context);
     void *context;
 };
 
@@ -155,3 +161,6 @@ const struct txn_view_entry *txn_view_entry(const struct txn_view *view, uint32_
 const uint32_t *txn_view_used(const struct txn_view *view, uint32_t *count);
 /* Return the bytes of memory that the view holds for keys and values. */
 size_t txn_view_size(const struct txn_view *view);
+/* Return an estimate in bytes of all memory that the view needs: its own, that of txn_view_hold,
+ * and the copies that a commit makes of the writes. */
+uint64_t txn_view_memory(const struct txn_view *view);

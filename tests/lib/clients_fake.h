@@ -55,6 +55,7 @@ struct fake_pending {
 struct fake {
     struct clients *clients;
     struct options options;
+    struct budget budget;
     struct view view;
     struct view_member members[FAKE_MEMBERS];
     struct place place;
@@ -748,6 +749,7 @@ static inline void fake_start(struct fake *fake)
         .keep = fake_io_keep,
         .push = fake_io_push,
         .pass = fake_io_pass,
+        .budget = &fake->budget,
         .publish = fake_io_publish,
         .may_publish = fake_io_may_publish,
         .close = fake_io_close,
@@ -777,6 +779,7 @@ static inline void fake_start(struct fake *fake)
         .stop = fake_io_stop,
         .clock_ns = fake->clock_ns,
     };
+    fake->budget.limit = &fake->options.clients_max_bytes;
     fake->clients = clients_new(&fake->options, &io, fake->now, 42);
 }
 

@@ -19,8 +19,8 @@ enum run run_memory_doctor(struct invocation *in)
     const char *report = arena_printf(
         &clients->arena,
         "This node has allocated %.1f MB, not counting RocksDB. The record cache holds %.1f MB "
-        "(limited by cache-bytes) and client connections hold %.1f MB (limited by "
-        "maxmemory-clients).\n"
+        "(limited by cache-bytes) and client connections hold %.1f MB (limited, with running "
+        "commands, by maxmemory-clients).\n"
         "Values are stored on disk, so the data set can be larger than memory. See INFO memory and "
         "MEMORY STATS for details.\n",
         (double)mem_used() / MB, (double)quorum.cache_bytes / MB, (double)connections_bytes / MB);

@@ -10,10 +10,7 @@
 
 #include <string.h>
 
-enum {
-    FANOUT_BLOCK_SIZE = 4096,
-    FANOUT_MEMORY_DIVISOR = 2, /* All MGETs together may hold 1/2 of maxmemory-clients. */
-};
+enum { FANOUT_BLOCK_SIZE = 4096 };
 
 static void on_part(struct call *call, uint32_t part, const struct op_result *result);
 
@@ -33,6 +30,7 @@ struct fanout *fanout_new(struct call *call, uint32_t parts_count)
     arena_init(&fanout->arena, FANOUT_BLOCK_SIZE);
     fanout->parts = arena_alloc_zero(&fanout->arena, sizeof(*fanout->parts) * parts_count);
     fanout->parts_count = parts_count;
+    call_count_request(call, fanout->arena.used + call->request_bytes); /* Keys are kept twice. */
     call->fanout = fanout;
     call->on_free = fanout_free;
     call->on_op = on_part;
@@ -126,28 +124,13 @@ void fanout_fail(struct fanout *fanout, enum outcome outcome, const struct op_re
     }
 }
 
-/* Keep a value for the reply. The reply must fit client-output-max-bytes, and the values of all
- * calls must fit half of maxmemory-clients, because a reply is copied while it is sent. A call that
- * exceeds a limit by itself gets a permanent error instead of -BUSY. */
 static void keep_value(struct call *call, struct fanout_part *part, const struct op_result *result)
 {
-    struct fanout *fanout = call->fanout;
-    struct clients *clients = call->clients;
-    uint64_t budget = clients->options->clients_max_bytes / FANOUT_MEMORY_DIVISOR;
-    uint64_t call_bytes = call->kept_bytes + result->value.size;
-
-    if (call_bytes > clients->options->client_output_max_bytes) {
-        call->exceeded_limit = "client-output-max-bytes";
-    } else if (budget != 0 && call_bytes > budget) {
-        call->exceeded_limit = "half of maxmemory-clients";
-    }
-    if (call->exceeded_limit != NULL ||
-        (budget != 0 && calls_kept_bytes(clients) + result->value.size > budget)) {
+    if (call_keep_bytes(call, result->value.size)) {
+        part->value = arena_copy_bytes(&call->fanout->arena, result->value);
+    } else {
         part->outcome = OUTCOME_BUSY;
-        return;
     }
-    call_keep_bytes(call, result->value.size);
-    part->value = arena_copy_bytes(&fanout->arena, result->value);
 }
 
 /* Count a part that timed out. After FANOUT_TIMEOUTS_MAX of them, fail the parts that have not
@@ -193,10 +176,6 @@ static void on_part(struct call *call, uint32_t index, const struct op_result *r
 
 bool fanout_read_failed(struct call *call, struct reply *reply)
 {
-    if (call->exceeded_limit != NULL) {
-        reply_error_printf(reply, "ERR the reply is larger than %s; ask for fewer keys at a time",
-                           call->exceeded_limit);
-        return true;
-    }
-    return call->fanout->failed && !outcome_check(reply, &call->fanout->first_failure, false);
+    return call_reply_if_refused(call, reply) ||
+           (call->fanout->failed && !outcome_check(reply, &call->fanout->first_failure, false));
 }

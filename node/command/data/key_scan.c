@@ -204,6 +204,10 @@ static void on_listed(struct call *call, const struct list_result *result)
     if (crowded) {
         scan_crowded_position(call);
     }
+    if (scan->found.size > call->claim.size &&
+        !call_claim(call, scan->found.size - call->claim.size)) {
+        buf_release(&scan->found);
+    }
     key_scan_pump(call);
 }
 
@@ -222,7 +226,7 @@ static bool should_stop(struct call *call)
     struct key_scan *scan = call->scan;
 
     if (call->session == NULL || scan->failure.outcome != OUTCOME_DONE || scan->error != NULL ||
-        scan->found.size > call->clients->options->client_output_max_bytes) {
+        call->lacks_memory || scan->found.size > call->clients->options->client_output_max_bytes) {
         return true;
     }
     if (scan->kind == KEY_SCAN_RANDOM) {
@@ -306,6 +310,8 @@ static void reply_result(struct call *call)
         reply_error(&reply, scan->error);
     } else if (scan->found.size > call->clients->options->client_output_max_bytes) {
         reply_error(&reply, "ERR the reply is larger than client-output-max-bytes; use SCAN");
+    } else if (call->lacks_memory) {
+        (void)call_reply_if_refused(call, &reply);
     } else if (scan->kind == KEY_SCAN_DIGEST) {
         scan->put_reply(&reply, scan->digest);
     } else if (scan->kind == KEY_SCAN_PAGE) {

@@ -10,8 +10,8 @@
 
 /* EXISTS and TOUCH key ...: count the keys that exist, including repetitions. */
 enum run run_exists(struct invocation *in);
-/* MGET key ...: reply with each value or null. Values over client-output-max-bytes or half of
- * maxmemory-clients in total are an error. */
+/* MGET key ...: reply with each value or null. Values over client-output-max-bytes in
+ * total are an error. */
 enum run run_mget(struct invocation *in);
 /* DEL and UNLINK key ...: delete keys and reply with the number that existed. */
 enum run run_del(struct invocation *in);

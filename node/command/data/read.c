@@ -40,7 +40,8 @@ static void on_read(struct call *call, uint32_t part, const struct op_result *re
     struct reply reply = call_reply(call);
 
     ASSERT(part == 0);
-    if (outcome_check(&reply, result, false) && !read_apply(call, result, &reply)) {
+    if (!call_reply_if_refused(call, &reply) && outcome_check(&reply, result, false) &&
+        !read_apply(call, result, &reply)) {
         reply_error(&reply, "ERR the value is malformed; delete or overwrite the key");
     }
     call_finish(call);

@@ -15,7 +15,7 @@ static void on_get(struct call *call, uint32_t part, const struct op_result *res
     struct reply reply = call_reply(call);
 
     ASSERT(part == 0);
-    if (outcome_check_string(&reply, result, false)) {
+    if (!call_reply_if_refused(call, &reply) && outcome_check_string(&reply, result, false)) {
         if (result->found) {
             reply_bulk(&reply, result->value);
         } else {

@@ -4,6 +4,7 @@
 #include "node/resp/causal_token.h"
 #include "node/resp/redis_names.h"
 #include "node/resp/spec.h"
+#include "node/session/call.h"
 #include "node/session/env.h"
 #include "tests/lib/clients_fake.h"
 #include "tests/lib/unit.h"
@@ -397,9 +398,9 @@ TEST(replies_of_mget_are_bounded_together)
     fake_send_bytes(fake, 1, buf_bytes(&in));
     ck_assert_str_eq(fake_read(fake, 1), "+OK\r\n");
     for (int round = 0; round < 3; round++) { /* Each MGET must release the memory that it kept. */
-        expect_prefix(fake, "MGET a a", "*2\r\n$200000\r\n");
-        expect(fake, "MGET a a a",
-               "-ERR the reply is larger than half of maxmemory-clients; "
+        expect_prefix(fake, "MGET a a a", "*3\r\n$200000\r\n");
+        expect(fake, "MGET a a a a",
+               "-ERR the reply is larger than three quarters of maxmemory-clients; "
                "ask for fewer keys at a time\r\n");
     }
     fake_open(fake, 2, LISTENER_STANDALONE);
@@ -407,12 +408,10 @@ TEST(replies_of_mget_are_bounded_together)
     fake_send(fake, 1, "MGET a a\r\n");
     fake_send(fake, 2, "MGET a a\r\n");
     fake_answer(fake, 0);
-    fake_answer(fake, 1); /* Each MGET keeps one value, and a third value does not fit. */
-    fake_answer(fake, 0);
-    ck_assert_str_eq(fake_read(fake, 1),
-                     "-BUSY too many operations in flight; nothing was applied\r\n");
-    fake_answer(fake, 0);
-    ck_assert_int_eq(strncmp(fake_read(fake, 2), "*2\r\n$200000\r\n", 13), 0);
+    fake_answer(fake, 1); /* The first MGET keeps a value, so the second one cannot. */
+    fake_answer_all(fake);
+    ck_assert_str_eq(fake_read(fake, 2), "-" ERROR_NO_MEMORY "\r\n");
+    ck_assert_int_eq(strncmp(fake_read(fake, 1), "*2\r\n$200000\r\n", 13), 0);
     buf_release(&in);
     fake_free(fake);
 }

@@ -71,6 +71,8 @@ TEST(each_status_has_an_error_that_names_its_cause)
         [TXN_STATUS_SIZE_LIMIT] = {"-ERR ", "txn-max-bytes"},
         [TXN_STATUS_TIME_LIMIT] = {"-TRYAGAIN ", "txn-max-time-ms"},
         [TXN_STATUS_DECISION_LIMIT] = {"-ERR ", "max-value-bytes"},
+        [TXN_STATUS_NO_MEMORY] = {"-BUSY ", "maxmemory-clients"},
+        [TXN_STATUS_MEMORY_LIMIT] = {"-ERR ", "maxmemory-clients"},
     };
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
     fake_ask(fake, 1, "CONFIG SET notify-keyspace-events KEA");

@@ -103,7 +103,7 @@ static const struct limits SIZES[] = {
     {"transfer-bytes-per-second", "200mb", 64 << 10, 64ULL << 30},
     {"scrub-bytes-per-second", "4mb", 4 << 10, 64ULL << 30},
     {"disk-reserve", "2gb", 0, 1ULL << 40},
-    {"maxmemory-clients", "1gb", 0, 1ULL << 40},
+    {"maxmemory-clients", "4gb", 0, 1ULL << 40},
     {"pubsub-max-bytes", "256mb", 0, 64ULL << 30},
     {"script-max-memory-bytes", "64mb", 1 << 20, 1 << 30},
     {"txn-max-bytes", "256mb", 1 << 10, 16ULL << 30},
@@ -632,7 +632,7 @@ TEST(many_connections_share_the_memory_of_clients)
     options_init(&options);
     ck_assert_uint_eq(options_pause_bytes(&options, 0), 1 << 20);
     ck_assert_uint_eq(options_pause_bytes(&options, 128), 1 << 20);
-    ck_assert_uint_eq(options_pause_bytes(&options, 1024), 128 << 10);
+    ck_assert_uint_eq(options_pause_bytes(&options, 1024), 256 << 10);
     ck_assert_uint_eq(options_pause_bytes(&options, 1000000), 16 << 10);
     options.clients_max_bytes = 0; /* No limit. */
     ck_assert_uint_eq(options_pause_bytes(&options, 1000000), 1 << 20);

@@ -1,4 +1,5 @@
 /* tests/unit/node/session/test_limits.c - limits on the number and the memory of connections. */
+#include "node/session/call.h"
 #include "node/session/login.h"
 #include "tests/lib/clients_fake.h"
 
@@ -31,6 +32,84 @@ TEST(the_largest_session_is_evicted_above_maxmemory_clients)
     ck_assert(!fake->of[2].closed);
     ck_assert(!fake->of[4].closed);
     ck_assert_ptr_nonnull(strstr(fake_ask(fake, 5, "INFO stats"), "evicted_clients:1\r\n"));
+    fake_free(fake);
+}
+END_TEST
+
+enum { MB = 1024 * 1024 };
+
+/* Send the start of a request, and then `sent` arguments of one megabyte, each in pieces. */
+static void send_push(struct fake *fake, uint64_t client, const char *head, unsigned sent)
+{
+    char *value = mem_alloc_zero(1, MB);
+
+    fake_send(fake, client, head);
+    for (unsigned i = 0; i < sent; i++) {
+        fake_send(fake, client, "$1048576\r\n");
+        fake_send_bytes(fake, client, (struct bytes){(const uint8_t *)value, MB / 2});
+        fake_send_bytes(fake, client, (struct bytes){(const uint8_t *)value, MB / 2});
+        fake_send(fake, client, "\r");
+        fake_send(fake, client, "\n");
+    }
+    mem_free(value);
+}
+
+/* Return a node on which client 1 holds more than a quarter of the budget. */
+static struct fake *fake_crowded(void)
+{
+    struct fake *fake = fake_new(1);
+
+    fake->options.clients_max_bytes = 16 * MB;
+    fake_start(fake);
+    fake_open(fake, 1, LISTENER_STANDALONE);
+    fake_open(fake, 2, LISTENER_STANDALONE);
+    send_push(fake, 1, "*9\r\n$5\r\nRPUSH\r\n$1\r\nk\r\n", 5);
+    return fake;
+}
+
+TEST(a_large_request_is_discarded_while_others_hold_the_memory)
+{
+    struct fake *fake = fake_crowded();
+    uint64_t before = fake->budget.buffers;
+
+    send_push(fake, 2, "*6\r\n$5\r\nRPUSH\r\n$1\r\nk\r\n", 3);
+    ck_assert_uint_lt(fake->budget.buffers, before + MB);
+    ck_assert_str_eq(fake_read(fake, 2), "");
+    fake_send(fake, 2, "$1\r\nx\r\nEXISTS k\r\n");
+    ck_assert_str_eq(fake_read(fake, 2), "-" ERROR_NO_MEMORY "\r\n:0\r\n");
+    fake_free(fake);
+}
+END_TEST
+
+TEST(a_discarded_request_aborts_its_transaction)
+{
+    static const char *const HEADS[] = {"MULTI\r\n*5\r\n$5\r\nRPUSH\r\n$1\r\nk\r\n",
+                                        "*4\r\n$5\r\nWATCH\r\n"};
+
+    for (size_t i = 0; i < ARRAY_COUNT(HEADS); i++) {
+        struct fake *fake = fake_crowded();
+        send_push(fake, 2, HEADS[i], 3);
+        ck_assert_ptr_nonnull(strstr(fake_read(fake, 2), "-" ERROR_NO_MEMORY));
+        fake_send(fake, 2, "MULTI\r\nSET a 1\r\nEXEC\r\n");
+        ck_assert_ptr_nonnull(strstr(fake_read(fake, 2), "-EXECABORT"));
+        fake_free(fake);
+    }
+}
+END_TEST
+
+TEST(a_stalled_client_is_closed_only_when_others_need_its_memory)
+{
+    static const char HEAD[] = "*5\r\n$5\r\nRPUSH\r\n$1\r\nk\r\n";
+    struct fake *fake = fake_crowded();
+
+    send_push(fake, 2, HEAD, 3);
+    ck_assert_str_eq(fake_read(fake, 2), "-" ERROR_NO_MEMORY "\r\n");
+    fake->now.ns += 11ULL * 1000 * 1000 * 1000;
+    ck_assert_str_eq(fake_ask(fake, 2, "PING"), "+PONG\r\n");
+    ck_assert(!fake->of[1].closed);
+    send_push(fake, 2, HEAD, 3);
+    ck_assert(fake->of[1].closed);
+    ck_assert(!fake->of[2].closed);
     fake_free(fake);
 }
 END_TEST
@@ -72,5 +151,8 @@ TEST(the_cli_has_slots_beyond_max_clients)
 }
 END_TEST
 
-UNIT_MAIN(the_largest_session_is_evicted_above_maxmemory_clients,
+UNIT_MAIN(a_large_request_is_discarded_while_others_hold_the_memory,
+          a_discarded_request_aborts_its_transaction,
+          a_stalled_client_is_closed_only_when_others_need_its_memory,
+          the_largest_session_is_evicted_above_maxmemory_clients,
           a_connection_beyond_max_clients_gets_an_error, the_cli_has_slots_beyond_max_clients)

@@ -467,7 +467,37 @@ TEST(loading_stops_when_the_declared_keys_exceed_the_size_limit)
     world_release();
 }
 
-UNIT_MAIN(a_large_slow_transaction_commits_beside_plain_writes_of_all_its_keys,
+TEST(loading_stops_when_the_memory_budget_refuses)
+{
+    enum { KEYS = 1000, VALUE_SIZE = 64 * 1024, MB = 1024 * 1024 };
+    static const struct {
+        uint64_t limit, buffers;
+        enum txn_status status;
+    } CASES[] = {{8 * MB, 0, TXN_STATUS_MEMORY_LIMIT}, {16 * MB, 8 * MB, TXN_STATUS_NO_MEMORY}};
+
+    for (size_t c = 0; c < ARRAY_COUNT(CASES); c++) {
+        struct budget budget = {.limit = &CASES[c].limit, .buffers = CASES[c].buffers};
+        world_init(3);
+        world.nodes[0].env.options.budget = &budget;
+        struct bytes value = {arena_alloc_zero(&world.arena, VALUE_SIZE), VALUE_SIZE};
+        struct bytes *keys = ARENA_ARRAY(&world.arena, struct bytes, KEYS);
+        for (uint32_t i = 0; i < KEYS; i++) {
+            keys[i] = wide_key(&world.arena, i);
+            *cell_of(keys[i]) = (struct cell){.version = 1, .bytes = value};
+        }
+        const struct outcome_of_request *result =
+            start_request(0, (struct txn_request){bytes_of("m"), .keys = keys, .keys_count = KEYS});
+        run_to_end();
+        ck_assert_int_eq(result->status, CASES[c].status);
+        ck_assert_uint_lt(world.reads, KEYS / 2);
+        ck_assert_uint_le(budget.peak, CASES[c].limit);
+        ck_assert_uint_eq(budget.claimed, 0);
+        world_release();
+    }
+}
+
+UNIT_MAIN(loading_stops_when_the_memory_budget_refuses,
+          a_large_slow_transaction_commits_beside_plain_writes_of_all_its_keys,
           a_node_with_a_full_disk_forwards_its_writes,
           a_script_does_not_run_again_after_its_node_has_failed,
           a_forwarded_job_keeps_its_mark_as_a_script,

@@ -1,0 +1,106 @@
+#include "base/budget.h"
+
+enum { SMALL_MAX = 1024 * 1024 };
+
+static bool is_small(uint64_t limit, uint64_t size)
+{
+    return size <= MIN((uint64_t)SMALL_MAX, limit / 8);
+}
+
+/* Decide whether `claim` may grow to `size`. `largest` is then the size of the largest claim. */
+static enum budget_answer decide(struct budget *budget, const struct budget_claim *claim,
+                                 uint64_t size, uint64_t largest)
+{
+    uint64_t limit = *budget->limit, part = limit / 16;
+    uint64_t claimed = budget->claimed - claim->size + size;
+
+    if (limit == 0) {
+        return BUDGET_GRANTED;
+    }
+    if (size > 12 * part) {
+        return BUDGET_TOO_LARGE;
+    }
+    if (is_small(limit, size)) {
+        return claimed - largest <= 4 * part ? BUDGET_GRANTED : BUDGET_BUSY;
+    }
+    if (claim != budget->largest && claimed - largest > 3 * part) {
+        return BUDGET_BUSY;
+    }
+    if (claimed + budget->buffers + budget->sending > 15 * part) {
+        budget->lacks_buffers = budget->lacks_buffers || budget->buffers > 3 * part;
+        return BUDGET_BUSY;
+    }
+    return BUDGET_GRANTED;
+}
+
+enum budget_answer budget_resize(struct budget_claim *claim, uint64_t size)
+{
+    struct budget *budget = claim->budget;
+
+    if (size <= claim->size) {
+        budget_shrink(claim, size);
+        return BUDGET_GRANTED;
+    }
+    if (budget != NULL) {
+        uint64_t largest = MAX(size, budget->largest != NULL ? budget->largest->size : 0);
+        enum budget_answer answer = decide(budget, claim, size, largest);
+        if (answer != BUDGET_GRANTED) {
+            budget->refusals++;
+            return answer;
+        }
+        budget->largest = size == largest ? claim : budget->largest;
+        budget->claimed += size - claim->size;
+        budget->peak = MAX(budget->peak, budget_used(budget));
+    }
+    claim->size = size;
+    return BUDGET_GRANTED;
+}
+
+void budget_shrink(struct budget_claim *claim, uint64_t size)
+{
+    struct budget *budget = claim->budget;
+
+    if (size >= claim->size) {
+        return;
+    }
+    if (budget != NULL) {
+        ASSERT(budget->claimed >= claim->size);
+        budget->claimed -= claim->size - size;
+        budget->largest = size == 0 && budget->largest == claim ? NULL : budget->largest;
+    }
+    claim->size = size;
+}
+
+void budget_count_buffers(struct budget *budget, uint64_t before, uint64_t after)
+{
+    ASSERT(budget->buffers >= before);
+    budget->buffers += after - before;
+    budget->peak = MAX(budget->peak, budget_used(budget));
+}
+
+bool budget_admits_input(struct budget *budget, uint64_t own)
+{
+    uint64_t limit = *budget->limit;
+
+    ASSERT(budget->buffers >= own);
+    bool is_crowded = budget->buffers - own > limit / 4;
+    if (limit == 0 || own <= SMALL_MAX ||
+        (!is_crowded && budget_used(budget) - own <= limit / 4 * 3)) {
+        return true;
+    }
+    budget->refusals++;
+    budget->lacks_buffers = budget->lacks_buffers || is_crowded;
+    return false;
+}
+
+uint64_t budget_used(const struct budget *budget)
+{
+    return budget->claimed + budget->buffers;
+}
+
+bool budget_is_exceeded(const struct budget *budget)
+{
+    uint64_t limit = *budget->limit;
+
+    return budget_used(budget) > limit && limit != 0 && budget->buffers > limit / 8;
+}

@@ -1,0 +1,114 @@
+#!/usr/bin/python3 -B
+"""Checks the peak resident size of a node while many clients run large commands at once.
+
+Each load would take several times maxmemory-clients if all its commands ran together. Every client
+must get its result or -BUSY, at least one must get its result, and the resident size must grow by
+little more than the budget.
+"""
+
+import os
+import sys
+from concurrent.futures import ThreadPoolExecutor
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from cluster import Cluster, Error, Node, arguments, check, check_equal, encode, main, read_text, spawn, wait_until
+
+MB = 1 << 20
+BUDGET_MB = 32
+# The allocator keeps freed memory for a while, and AddressSanitizer adds its own.
+GROWTH_MB_MAX = 3 * BUDGET_MB
+CLIENTS = 32
+VALUE = b"x" * 100_000
+COUNT = 80  # Values in one request or reply: 8 MB.
+OPTIONS = {"maxmemory-clients": f"{BUDGET_MB}mb", "cache-bytes": "4mb", "write-buffer-bytes": "1mb", "partitions": 16,
+           "request-timeout-ms": 60000, "txn-max-time-ms": 60000, "script-max-time-ms": 60000}
+# The loop outlasts a time slice, so that the scripts hold their heaps at the same time.
+SCRIPT = "local t = {} for i = 1, 80 do t[i] = ARGV[1] .. i end for i = 1, 1000000 do end return #t"
+
+
+def status_mb(node, field):
+    lines = read_text(f"/proc/{node.pid}/status").splitlines()
+    return next(int(line.split()[1]) for line in lines if line.startswith(field)) >> 10
+
+
+def is_refusal(replies):
+    """Return whether the commands were refused for lack of memory, and check for other errors."""
+    errors = [reply for reply in replies if isinstance(reply, Error)]
+    check(not errors or errors[0].word() == "BUSY", f"the only error is -BUSY: {errors[:1]}")
+    return bool(errors)
+
+
+def run_load(cluster, node, name, commands_of, expected):
+    """Send commands_of(i) from each client i, and read no reply until all have been sent."""
+    connections = [node.connect(120) for _ in range(CLIENTS)]
+    before = [status_mb(each, "VmRSS") for each in cluster.nodes]
+    for each in cluster.nodes:
+        with open(f"/proc/{each.pid}/clear_refs", "w", encoding="ascii") as file:
+            file.write("5")  # Resets VmHWM.
+
+    def send(i):
+        commands = commands_of(i)
+        connections[i].send(b"".join(encode(*command) for command in commands))
+        return len(commands)
+
+    def receive(i, count):
+        with connections[i] as connection:
+            replies = [connection.read() for _ in range(count)]
+        return not is_refusal(replies) and check(replies[-1] == expected, f"{name}: the reply") is None
+
+    with ThreadPoolExecutor(CLIENTS) as pool:
+        counts = list(pool.map(send, range(CLIENTS)))
+        served = sum(pool.map(receive, range(CLIENTS), counts))
+    growth = max(status_mb(each, "VmHWM") - rss for each, rss in zip(cluster.nodes, before))
+    print(f"{name}: {served} of {CLIENTS} served, the resident size grew by {growth} MB", flush=True)
+    check(growth < GROWTH_MB_MAX, f"{name}: {growth} MB with a budget of {BUDGET_MB} MB")
+    for each in cluster.nodes:
+        with each.connect(60) as client:
+            wait_until(lambda: client.info()["client_memory_commands"] == "0", f"{name}: all claims end")
+    return served
+
+
+def add_router(cluster):
+    node = Node(cluster, len(cluster.nodes) + 1, None)
+    node.log = os.path.join(cluster.root, f"{node.name}.log")
+    options = [text for key, value in OPTIONS.items() if key != "partitions" for text in (f"--{key}", str(value))]
+    node.command = [cluster.binary, "join", f"127.0.0.1:{cluster[0].port}", "--node-name", node.name, "--weight", "0",
+                    "--data-dir", node.directory, "--client-listen", f"127.0.0.1:{node.port}",
+                    "--peer-listen", f"127.0.0.1:{node.peer_port}", *options]
+    node.process = spawn(node.command, node.log)
+    node.pid = node.process.pid
+    cluster.nodes.append(node)
+    node.wait_serving()
+    return node
+
+
+def body():
+    os.environ["ASAN_OPTIONS"] = os.environ.get("ASAN_OPTIONS", "") + ":quarantine_size_mb=1"
+    large = b"y" * (COUNT * len(VALUE) // 2)
+    reads = {
+        "SRANDMEMBER": (lambda i: [("SRANDMEMBER", f"set{i}", -COUNT)], [VALUE] * COUNT),
+        "MGET of large values": (lambda i: [("MGET", "large", "large")], [large] * 2),
+        "scripts": (lambda i: [("EVAL", SCRIPT, 1, f"set{i}", VALUE)], 80),
+    }
+    # Whether one of these finishes depends on how many of the others are still being received.
+    uploads = {
+        "MULTI": (lambda i: [("MULTI",), *[("SISMEMBER", f"set{i}", VALUE)] * COUNT, ("EXEC",)], [1] * COUNT),
+        "one large request": (lambda i: [("SMISMEMBER", f"set{i}", *[VALUE] * COUNT)], [1] * COUNT),
+    }
+    with Cluster(arguments().ringfort, 1, OPTIONS) as cluster:
+        with cluster[0].connect(60) as client:
+            client.pipeline([("SADD", f"set{i}", VALUE) for i in range(CLIENTS)])
+            check_equal(client.call("SET", "large", large), "OK", "SET")
+        for name, (commands_of, expected) in {**reads, **uploads}.items():
+            served = run_load(cluster, cluster[0], name, commands_of, expected)
+            check(served > 0 or name in uploads, f"{name}: one of the commands finishes")
+            with cluster[0].connect(60) as client:
+                check(client.pipeline(commands_of(0))[-1] == expected, f"{name}: it finishes on an idle node")
+        router = add_router(cluster)
+        for name in ("SRANDMEMBER", "scripts"):
+            served = run_load(cluster, router, f"{name} through a router", *reads[name])
+            check(served > 0, f"{name} through a router: one of the commands finishes")
+
+
+if __name__ == "__main__":
+    main(body)
