@@ -92,6 +92,8 @@ add_test(NAME range_tombstone_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DI
 add_test(NAME range_tombstone_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/range_tombstone_model.py --mutants)
 # test_model_replay covers most of this model. Partition transfers, crashes and counter TTLs run only here.
 add_test(NAME partition_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/partition_model.py 70 110900)
+add_test(NAME catch_up_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/catch_up_model.py 200 1)
+add_test(NAME catch_up_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/catch_up_model.py --mutants)
 add_test(NAME blob_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/blob_model.py 400 1)
 add_test(NAME blob_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/blob_model.py --mutants)
 add_test(NAME silent_loss_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/silent_loss_model.py 300 1)
