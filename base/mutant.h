@@ -140,8 +140,10 @@
     X(hint_counts_in_strict, "fallbacks count only in a sloppy quorum")                            \
     X(delete_leaves_no_hint, "a delete counts a fallback only if it stores a hint there")          \
     /* Partition transfer. */                                                                      \
-    X(catch_up_acks_writes, "a vnode that is catching up acknowledges no write")                   \
-    X(catch_up_serves_reads, "a vnode that is catching up serves no request")                      \
+    X(catch_up_acks_writes, "a vnode that may have lost data acknowledges no write")               \
+    X(catch_up_serves_reads, "a vnode that may have lost data serves no request")                  \
+    X(chunk_omits_range_tombstones, "the sender's range tombstones are stored before its keys")    \
+    X(repair_ignores_cursor, "a read restores no version that the transfer found replaced")        \
     X(chunk_live_vector, "a chunk carries the version vector from before its scan")                \
     X(chunk_early_vector, "the version vector is merged only after the last chunk")                \
     X(chunk_discarded_vector, "a chunk is void if a rebuild began during its scan")                \

@@ -131,7 +131,7 @@ struct partition_state quorum_partition_state(struct quorum *quorum, uint16_t pa
                             ? readiness_is_behind(&quorum->vnode.readiness, partition) &&
                                   writes_missing(&vnodes->partitions[partition], replicas) > 0
                             : replicas->self < 0 && rebuilding[replicas->members[i]];
-        healthy |= (uint32_t)(replica_is_ready(vnodes, partition, i) && !is_stale) << i;
+        healthy |= (uint32_t)(replica_is_current(vnodes, partition, i) && !is_stale) << i;
     }
     return (struct partition_state){
         .replicas = (uint8_t)replica_count(holders),

@@ -147,7 +147,8 @@ static const char *rebuilding_reason(const struct view_cache *cache)
                             durability->reason);
     }
     quorum_stats(cache->env->quorum, &stats);
-    uint64_t done = stats.syncing[SYNC_TRUNCATED] + stats.syncing[SYNC_NONE];
+    uint64_t done =
+        stats.syncing[SYNC_TRUNCATED] + stats.syncing[SYNC_SUSPECT] + stats.syncing[SYNC_NONE];
     return arena_printf(
         arena, "rebuilding after data loss: %llu of %llu partitions caught up%s",
         (unsigned long long)done, (unsigned long long)(done + stats.syncing[SYNC_DATA_LOSS]),

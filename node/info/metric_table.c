@@ -283,11 +283,12 @@ static const struct metric METRICS[] = {
      "The effective N.",
      .series = {{NULL, AT(cluster.replication_factor)}}},
     {"ringfort_vnodes", METRIC_GAUGE, UNIT_BASE,
-     "Local vnodes that are ready, are catching up after log truncation, data loss or "
-     "corruption, or take part in a handoff.",
+     "Local vnodes that are ready, are catching up after log truncation, suspected or certain "
+     "data loss or corruption, or take part in a handoff.",
      .labels = "state",
      .series = {{"ready", AT(quorum.syncing[SYNC_NONE])},
                 {"truncated", AT(quorum.syncing[SYNC_TRUNCATED])},
+                {"suspect", AT(quorum.syncing[SYNC_SUSPECT])},
                 {"data_loss", AT(quorum.syncing[SYNC_DATA_LOSS])},
                 {"corrupt", AT(quorum.syncing[SYNC_CORRUPT])},
                 {"joining", AT(quorum.syncing[SYNC_JOINING])},

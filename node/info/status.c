@@ -75,20 +75,26 @@ static void put_eta(uint32_t eta_s, struct buf *out)
     }
 }
 
+static uint64_t catching_up_count(const struct quorum_stats *stats)
+{
+    return stats->syncing[SYNC_TRUNCATED] + stats->syncing[SYNC_SUSPECT] +
+           stats->syncing[SYNC_DATA_LOSS] + stats->syncing[SYNC_CORRUPT];
+}
+
 /* Append a line if any local vnodes are catching up. */
 static void put_syncing(struct clients *clients, struct buf *out)
 {
     struct quorum_stats s;
 
     clients->io.quorum_stats(clients->io.context, &s);
-    uint64_t syncing =
-        s.syncing[SYNC_TRUNCATED] + s.syncing[SYNC_DATA_LOSS] + s.syncing[SYNC_CORRUPT];
+    uint64_t syncing = catching_up_count(&s);
     if (syncing > 0) {
         buf_printf(
             out,
-            "syncing:%llu partitions on this node are catching up (%llu after data loss) and "
-            "do not count toward quorums; %llu keys received",
-            (ull)syncing, (ull)s.syncing[SYNC_DATA_LOSS], (ull)s.sync_keys);
+            "syncing:%llu partitions on this node are catching up (%llu after data loss), of which "
+            "%llu do not count toward quorums; %llu keys received",
+            (ull)syncing, (ull)s.syncing[SYNC_DATA_LOSS],
+            (ull)(syncing - s.syncing[SYNC_TRUNCATED]), (ull)s.sync_keys);
         put_eta(s.sync_eta_s, out);
     }
 }
@@ -349,12 +355,11 @@ void status_put_json(struct clients *clients, struct buf *out)
     clients->io.quorum_stats(clients->io.context, &s);
     buf_printf(out, ",\"partitions\":%u,\"partitions_reachable\":%u", view->partitions_count,
                view->partitions_reachable);
-    buf_printf(
-        out,
-        ",\"paused\":%s,\"copies_left\":%u,\"partitions_moving\":%u,"
-        "\"partitions_syncing\":%llu",
-        json_bool(view->agreed->paused), view->copies_left, view->moving,
-        (ull)(s.syncing[SYNC_TRUNCATED] + s.syncing[SYNC_DATA_LOSS] + s.syncing[SYNC_CORRUPT]));
+    buf_printf(out,
+               ",\"paused\":%s,\"copies_left\":%u,\"partitions_moving\":%u,"
+               "\"partitions_syncing\":%llu",
+               json_bool(view->agreed->paused), view->copies_left, view->moving,
+               (ull)catching_up_count(&s));
     put_json_health(clients, view, out);
     put_json_partitions(clients, view, out);
     buf_printf(out, ",\"members\":[");

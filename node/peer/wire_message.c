@@ -47,7 +47,7 @@ struct binding {
     uint16_t count_offset; /* Of the length of an array; 0 for any other value. */
 };
 
-enum { FIELDS_MAX = 6 };
+enum { FIELDS_MAX = 7 };
 
 /* clang-format off */
 #define VALUE(field, member) {field, offsetof(struct message, member), 0}
@@ -113,7 +113,8 @@ static const struct binding LAYOUTS[MESSAGE_END][FIELDS_MAX] = {
                                VALUE(FIELD_COUNT_MAX, chunk_request.slot_end),
                                VALUE(FIELD_STORE_EPOCH, chunk_request.store_epoch),
                                VALUE(FIELD_CHUNK, chunk_request.after)},
-    [MESSAGE_CHUNK] = {VALUE(FIELD_CLOCKS, chunk.clock),
+    [MESSAGE_CHUNK] = {VALUE(FIELD_STATUSES, chunk.range_tombstones),
+                       VALUE(FIELD_CLOCKS, chunk.clock),
                        ARRAY(FIELD_KEYS, chunk.keys),
                        VALUE(FIELD_COMPLETE, chunk.complete),
                        VALUE(FIELD_COUNTS, chunk.digests),

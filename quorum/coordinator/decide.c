@@ -19,7 +19,7 @@
 #include "quorum/coordinator/ttl_update.h"
 #include "quorum/env/env.h"
 #include "quorum/vnode/health.h"
-#include "quorum/vnode/range_tombstone.h"
+#include "quorum/vnode/status.h"
 #include "quorum/vnode/vnodes.h"
 
 static const struct operation OPERATIONS[] = {
@@ -65,7 +65,7 @@ static void merge_responses(struct coordinator *coordinator, struct request *req
     }
     const struct merge_own own = {
         .object = found->local.object,
-        .clock = range_tombstone_dots(coordinator->vnodes, request->op.key, &scratch),
+        .clock = vnode_covered_dots(coordinator->vnodes, request->op.key, &scratch),
         .applied = &coordinator->vnodes->partitions[request->partition].clock,
         .wall_ms = request->wall_ms,
         .may_lack = health_may_lack(coordinator->health, request->partition, found->local.object),

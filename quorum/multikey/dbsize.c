@@ -123,20 +123,30 @@ static void finish(struct dbsize *dbsize, struct count_request *request, enum ou
     mem_free(request);
 }
 
+/* Return the mask of the replicas that may count a partition. A count uses one replica, so those
+ * that are catching up after log truncation qualify only if no other does. */
+static uint32_t counting_replicas(const struct dbsize *dbsize, uint16_t partition)
+{
+    uint32_t ready = 0, current = 0;
+
+    for (unsigned i = 0; i < dbsize->env->replicas[partition].count; i++) {
+        if (!replica_is_joining(dbsize->env, partition, i)) {
+            ready |= (uint32_t)replica_is_ready(dbsize->vnodes, partition, i) << i;
+            current |= (uint32_t)replica_is_current(dbsize->vnodes, partition, i) << i;
+        }
+    }
+    return current != 0 ? current : ready;
+}
+
 /* Choose the member that counts a partition. Other replicas are preferred while the local startup
  * scan runs. Return false if no replica is ready. */
 static bool choose_replica(const struct dbsize *dbsize, uint16_t partition, uint16_t *member)
 {
     const struct env *env = dbsize->env;
     const struct replica_list *replicas = &env->replicas[partition];
-    uint32_t usable = 0, others = 0;
+    uint32_t usable = counting_replicas(dbsize, partition);
+    uint32_t others = replicas->self >= 0 ? usable & ~(1U << replicas->self) : usable;
 
-    for (unsigned i = 0; i < replicas->count; i++) {
-        bool ready = replica_is_ready(dbsize->vnodes, partition, i) &&
-                     !replica_is_joining(env, partition, i);
-        usable |= (uint32_t)ready << i;
-        others |= (uint32_t)(ready && (int)i != replicas->self) << i;
-    }
     if (!summary_is_complete(dbsize->summary) && others != 0) {
         usable = others;
     }
@@ -215,8 +225,7 @@ static bool can_count(const struct dbsize *dbsize, uint16_t partition)
 {
     int self = dbsize->env->replicas[partition].self;
 
-    return self >= 0 && !vnode_is_syncing(dbsize->vnodes, partition) &&
-           !replica_is_joining(dbsize->env, partition, (unsigned)self);
+    return self >= 0 && (counting_replicas(dbsize, partition) >> self & 1) != 0;
 }
 
 static void on_request(struct dbsize *dbsize, uint16_t from, const struct message *message)

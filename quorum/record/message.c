@@ -245,6 +245,7 @@ static void copy_repair_body(struct message *copy, struct arena *arena)
     case MESSAGE_CHUNK:
         copy->chunk.last = arena_copy_bytes(arena, copy->chunk.last);
         copy->chunk.watermark = arena_copy_bytes(arena, copy->chunk.watermark);
+        copy->chunk.range_tombstones = arena_copy_bytes(arena, copy->chunk.range_tombstones);
         copy->chunk.digests = arena_copy_bytes(arena, copy->chunk.digests);
         copy->chunk.clock = copy_clock(copy->chunk.clock, arena);
         copy->chunk.keys = copy_keys(copy->chunk.keys, copy->chunk.keys_count, arena);

@@ -227,7 +227,8 @@ struct message_chunk_request {
 struct message_chunk {
     struct bytes watermark; /* The sender's GC watermark (record/rank.h); empty if it has none. */
     struct bytes last;      /* The end of the range, unless `complete`. It need not be a key. */
-    struct bytes digests;   /* transfer/digest.h has the format. Empty in a chunk of keys. */
+    struct bytes range_tombstones; /* All that the sender holds, as range_tombstone_put writes. */
+    struct bytes digests;          /* transfer/digest.h has the format. Empty in a chunk of keys. */
     const struct message_clock *clock; /* A dot in this set that no key holds was replaced. */
     const struct message_key *keys;    /* A value is absent if the request covered its dot. */
     uint32_t keys_count;

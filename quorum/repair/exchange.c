@@ -36,6 +36,7 @@ enum {
     CLOCK_ENTRIES_PER_MESSAGE = 16384,
     DIGEST_ROUNDS = 16,      /* Each member is sent the digests once in this many rounds. */
     REBUILDING_BIT = 0x8000, /* Set in a syncing partition's number: the vnode is being rebuilt. */
+    BEHIND_BIT = 0x4000, /* Set there instead: the vnode is in SYNC_TRUNCATED, and still counts. */
     /* After a change of replicas, this many rounds send digests to all members. */
     DIGEST_EAGER_ROUNDS = 4,
     SPLIT_PARTITIONS_MIN = 16, /* A round over fewer partitions is never split. */
@@ -108,11 +109,12 @@ void anti_entropy_release(struct anti_entropy *anti_entropy)
     mem_free(anti_entropy->pulls);
 }
 
-/* Return the digest of a report: the dot set, the epoch, and whether the vnode is syncing. */
-static uint64_t digest_of(const struct dotset *clock, uint64_t epoch, bool syncing)
+/* Return the digest of a report: the dot set, the epoch, and whether the vnode is catching up. */
+static uint64_t digest_of(const struct dotset *clock, uint64_t epoch, bool syncing, bool behind)
 {
     uint64_t digest = dotset_digest(clock) ^ (syncing ? 0x73796e63696e6721U : 0);
 
+    digest ^= behind ? 0x626568696e642121U : 0;
     digest ^= (epoch - 1) * 0x9e3779b97f4a7c15U;
 
     return MUTANT(digest_incomplete) ? digest & 1 : digest;
@@ -140,10 +142,11 @@ static void send_digests(struct anti_entropy *anti_entropy, uint16_t member)
         }
         const struct vnode *partition = &anti_entropy->vnodes->partitions[p];
         bool syncing = (partition->peers_syncing >> theirs & 1) != 0;
+        bool behind = (partition->peers_behind >> theirs & 1) != 0;
         /* There is no valid report. */
         uint64_t digest =
             partition->report_valid[theirs]
-                ? digest_of(&partition->reports[theirs], env->replicas[p].epoch, syncing)
+                ? digest_of(&partition->reports[theirs], env->replicas[p].epoch, syncing, behind)
                 : 0;
         be16_set(bytes + message.report.digests.size, (uint16_t)p);
         be64_set(bytes + message.report.digests.size + 2, digest);
@@ -173,7 +176,8 @@ static void compare_digests(struct anti_entropy *anti_entropy, uint16_t from,
         bool delivered = anti_entropy->vnodes->round - partition->sent_round[theirs] > 1;
         if (delivered && partition->sent_version[theirs] == partition->clock_version &&
             digest_of(&partition->clock, env->replicas[p].epoch,
-                      vnode_is_syncing(anti_entropy->vnodes, p)) != believed) {
+                      vnode_is_syncing(anti_entropy->vnodes, p),
+                      vnode_sync_reason(anti_entropy->vnodes, p) == SYNC_TRUNCATED) != believed) {
             env->stats.anti_entropy_digest_mismatches++;
             vnode_report_again(partition, (unsigned)theirs);
         }
@@ -227,6 +231,18 @@ static void flush_report(struct anti_entropy *anti_entropy, uint16_t member,
     message->report.syncing.size = 0;
 }
 
+/* Return the flags with which a report lists a vnode that is catching up. */
+static uint32_t status_bits(const struct vnodes *vnodes, uint16_t partition)
+{
+    enum sync_reason reason = vnode_sync_reason(vnodes, partition);
+
+    /* The push phase counts too: no other replica may start a rebuild during it. */
+    if (reason == SYNC_CORRUPT || vnode_is_untrusted(vnodes, partition)) {
+        return REBUILDING_BIT;
+    }
+    return reason == SYNC_TRUNCATED ? BEHIND_BIT : 0;
+}
+
 /* Send a member the dot sets that have changed since its last report. */
 static void send_reports(struct anti_entropy *anti_entropy, uint16_t member)
 {
@@ -259,13 +275,9 @@ static void send_reports(struct anti_entropy *anti_entropy, uint16_t member)
         vnode_note_reported(partition, (unsigned)theirs, anti_entropy->vnodes->round);
         clocks[message.report.clocks_count++] =
             (struct message_clock){(uint16_t)p, partition->clock};
-        if (vnode_is_syncing(anti_entropy->vnodes, (uint16_t)p)) {
-            /* The push phase counts too: no other replica may start a rebuild during it. */
-            bool rebuilds = vnode_sync_reason(anti_entropy->vnodes, (uint16_t)p) == SYNC_CORRUPT;
-            uint32_t rebuilding = rebuilds || vnode_is_untrusted(anti_entropy->vnodes, (uint16_t)p)
-                                      ? REBUILDING_BIT
-                                      : 0;
-            be16_set(flagged + message.report.syncing.size, (uint16_t)(p | rebuilding));
+        if (vnode_is_catching_up(anti_entropy->vnodes, (uint16_t)p)) {
+            be16_set(flagged + message.report.syncing.size,
+                     (uint16_t)(p | status_bits(anti_entropy->vnodes, (uint16_t)p)));
             message.report.syncing.size += 2;
         }
         env->stats.anti_entropy_vectors_sent++;
@@ -280,8 +292,13 @@ static void apply_syncing_flags(struct anti_entropy *anti_entropy, uint16_t from
 {
     for (size_t i = 0; i + 2 <= message->report.syncing.size; i += 2) {
         uint16_t reported = be16_at(message->report.syncing.data + i);
-        uint16_t partition = reported & (uint16_t)~REBUILDING_BIT;
-        if (partition < anti_entropy->env->options.partitions_count) {
+        uint16_t partition = reported & (uint16_t) ~(REBUILDING_BIT | BEHIND_BIT);
+        if (partition >= anti_entropy->env->options.partitions_count) {
+            continue;
+        }
+        if ((reported & BEHIND_BIT) != 0) {
+            health_note_peer_behind(anti_entropy->health, partition, from, true);
+        } else {
             health_note_peer_syncing(anti_entropy->health, partition, from, true);
             if ((reported & REBUILDING_BIT) != 0) {
                 health_note_peer_rebuilding(anti_entropy->health, partition, from);
@@ -311,6 +328,7 @@ void anti_entropy_on_report(struct anti_entropy *anti_entropy, uint16_t from,
             vnode_set_report(&anti_entropy->vnodes->partitions[reported->partition],
                              (unsigned)replica, &reported->clock);
             health_note_peer_syncing(anti_entropy->health, reported->partition, from, false);
+            health_note_peer_behind(anti_entropy->health, reported->partition, from, false);
         }
     }
     apply_syncing_flags(anti_entropy, from, message);

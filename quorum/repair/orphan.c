@@ -74,7 +74,7 @@ static void orphan_on_scan(void *context, uint64_t id, enum err err,
     }
     ASSERT(orphan_scan->due_count > 0);
     orphan_scan->scan_id = 0;
-    bool ready = !vnode_is_syncing(orphan_scan->vnodes, orphan_scan->partition);
+    bool ready = !vnode_is_catching_up(orphan_scan->vnodes, orphan_scan->partition);
     for (size_t i = 0; i < count && err == OK && ready; i++) {
         check_entry(orphan_scan, &entries[i]);
     }

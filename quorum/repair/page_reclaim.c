@@ -386,7 +386,7 @@ bool page_reclaims_is_responsible(const struct page_reclaims *all, uint16_t part
 
     ASSERT(partition < all->env->options.partitions_count);
     for (int i = 0; i <= replicas->self; i++) {
-        if (replica_is_ready(all->vnodes, partition, (unsigned)i) &&
+        if (replica_is_current(all->vnodes, partition, (unsigned)i) &&
             !replica_is_joining(all->env, partition, (unsigned)i) &&
             disk_space_at(all->env, replicas->members[i], true /* deletes */)) {
             return i == replicas->self;

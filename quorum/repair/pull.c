@@ -36,7 +36,9 @@ enum {
 /* -- Requests. */
 
 /* Begin a partition transfer if no live replica that has the missing dots can supply their writes.
- * Until the transfer ends, the vnode counts toward no quorum. */
+ * If only their logs are too short, the vnode keeps counting toward quorums. If a write has left no
+ * trace, some replica may have lost data, and the vnode counts toward none until the transfer ends.
+ */
 static void begin_transfer_if_needed(struct anti_entropy *anti_entropy, uint16_t index)
 {
     struct env *env = anti_entropy->env;
@@ -47,8 +49,10 @@ static void begin_transfer_if_needed(struct anti_entropy *anti_entropy, uint16_t
 
     ASSERT(env->replicas[index].self >= 0);
     uint32_t unable = pull->truncated_by | pull->unverified;
+    enum sync_reason reason = pull->unverified != 0 ? SYNC_SUSPECT : SYNC_TRUNCATED;
 
-    if (vnode_is_syncing(anti_entropy->vnodes, index)) {
+    if (vnode_is_syncing(anti_entropy->vnodes, index) ||
+        vnode_sync_reason(anti_entropy->vnodes, index) == reason) {
         return;
     }
     for (unsigned i = 0; i < count; i++) {
@@ -60,7 +64,7 @@ static void begin_transfer_if_needed(struct anti_entropy *anti_entropy, uint16_t
         }
     }
     env->stats.anti_entropy_unverified += pull->unverified != 0;
-    catchup_begin(anti_entropy->transfers, index, unable);
+    catchup_begin(anti_entropy->transfers, index, reason, unable);
 }
 
 void pull_update_lag(struct anti_entropy *anti_entropy, uint16_t index)
@@ -228,8 +232,8 @@ static bool omits_siblings(const struct message_key *key, const struct object *o
 /* Return the sender's versions, plus the local versions that the sender must have lost. A version
  * that is absent without explanation was not deleted: its tombstone would have reached this node
  * before the sender collected it (record/merge.c). If the sender may have lost data (`lacks`), its
- * siblings do not prove that a local sibling was replaced. A vnode in a transfer cannot draw these
- * conclusions. */
+ * siblings do not prove that a local sibling was replaced. A vnode that counts toward no quorum
+ * cannot draw these conclusions. */
 static struct object effective_versions(struct anti_entropy *anti_entropy,
                                         const struct message *response,
                                         const struct message_key *key, const struct object *own,
@@ -240,8 +244,13 @@ static struct object effective_versions(struct anti_entropy *anti_entropy,
                                 key->versions_count + own->versions_count),
     };
 
-    for (; held.versions_count < key->versions_count; held.versions_count++) {
-        held.versions[held.versions_count] = key->versions[held.versions_count];
+    for (uint32_t i = 0; i < key->versions_count; i++) {
+        struct dot dot = key->versions[i].dot;
+        /* Rule 4 of model/catch_up_model.py. */
+        if (object_find(own, dot) != NULL ||
+            !vnode_transfer_covers(anti_entropy->vnodes, response->partition, key->key, dot)) {
+            held.versions[held.versions_count++] = key->versions[i];
+        }
     }
     const struct object listed = held;
     bool syncing = vnode_is_syncing(anti_entropy->vnodes, response->partition);

@@ -15,7 +15,6 @@
 #include "quorum/vnode/commit.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/layer.h"
-#include "quorum/vnode/range_tombstone.h"
 #include "quorum/vnode/status.h"
 #include "quorum/vnode/store.h"
 #include "quorum/vnode/summary.h"
@@ -82,7 +81,7 @@ static void on_read(struct replica *replica, uint16_t from, const struct message
 {
     struct env *env = replica->env;
     struct dotset scratch;
-    const struct dotset *clock = range_tombstone_dots(replica->vnodes, read->key, &scratch);
+    const struct dotset *clock = vnode_covered_dots(replica->vnodes, read->key, &scratch);
     struct message response = {
         .type = MESSAGE_READ_RESPONSE,
         .partition = read->partition,

@@ -34,8 +34,8 @@ static bool replicas_agree(const struct actor_gc *actor_gc, uint16_t index, unsi
     const struct replica_list *replicas = &actor_gc->env->replicas[index];
 
     ASSERT(replicas->self >= 0);
-    if (partition->sync != NULL || partition->peers_syncing != 0 || replicas->old != 0 ||
-        actor_gc->env->replica_sets[index].leaving_count > 0) {
+    if (partition->sync != NULL || (partition->peers_syncing | partition->peers_behind) != 0 ||
+        replicas->old != 0 || actor_gc->env->replica_sets[index].leaving_count > 0) {
         return false;
     }
     for (int i = 0; i < replicas->count; i++) {

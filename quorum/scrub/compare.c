@@ -522,7 +522,7 @@ void scrub_verify(struct scrub *scrub, uint32_t first, uint32_t last, struct ver
         if (replica_index(env, (uint16_t)p, env->options.self) >= 0) {
             out->reading += disk_scan_is_due(scrub->disk_scan, (uint16_t)p);
             out->rebuilding += scrub->health->partitions[p].corrupt ||
-                               vnode_is_syncing(scrub->vnodes, (uint16_t)p);
+                               vnode_is_catching_up(scrub->vnodes, (uint16_t)p);
             out->oldest_scan_ms =
                 MAX(out->oldest_scan_ms, disk_scan_age_ms(scrub->disk_scan, (uint16_t)p));
         }

@@ -352,7 +352,7 @@ static bool may_discard_store(const struct disk_scan *disk_scan)
     for (uint32_t p = 0; p < env->options.partitions_count; p++) {
         (void)replicas_of(env, (uint16_t)p, &count);
         for (unsigned i = 0; i < count; i++) {
-            if (!replica_is_ready(disk_scan->vnodes, (uint16_t)p, i)) {
+            if (!replica_is_current(disk_scan->vnodes, (uint16_t)p, i)) {
                 return false;
             }
         }

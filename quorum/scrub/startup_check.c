@@ -108,7 +108,7 @@ uint32_t startup_check_comparable_replicas(const struct scrub *scrub, uint16_t p
     uint32_t present = 0;
 
     for (unsigned i = 0; i < replicas->count; i++) {
-        present |= (uint32_t)replica_is_ready(scrub->vnodes, partition, i) << i;
+        present |= (uint32_t)replica_is_current(scrub->vnodes, partition, i) << i;
     }
     return replicas->old != 0 ? present & replicas->old : present;
 }
@@ -155,12 +155,13 @@ static bool others_are_syncing(const struct scrub *scrub, uint16_t index)
 {
     const struct env *env = scrub->env;
     const struct vnode *partition = &scrub->vnodes->partitions[index];
+    uint32_t waiting = partition->peers_syncing | partition->peers_behind;
     unsigned count;
     const uint16_t *replicas = replicas_of(env, index, &count);
 
     for (unsigned i = 0; i < count; i++) {
         if (replicas[i] != env->options.self &&
-            (!member_is_live(env, replicas[i]) || (partition->peers_syncing >> i & 1) == 0)) {
+            (!member_is_live(env, replicas[i]) || (waiting >> i & 1) == 0)) {
             return false;
         }
     }

@@ -3,6 +3,7 @@
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/vnode/layer.h"
+#include "quorum/vnode/range_tombstone.h"
 #include "quorum/vnode/status.h"
 #include "ring/slot.h"
 
@@ -49,12 +50,7 @@ static void encode_partition(const struct vnode_layer *layer, uint16_t partition
     dotset_encode(&vnode->clock, out);
     buf_put_varint(out, vnode->range_tombstones_held);
     for (uint32_t i = 0; i < vnode->range_tombstones_held; i++) {
-        const struct range_tombstone *range = &vnode->range_tombstones[i];
-        buf_put_be64(out, range->dot.actor);
-        buf_put_be64(out, range->dot.counter);
-        buf_put_be64(out, range->timestamp);
-        buf_put_u8(out, range->database);
-        dotset_encode(&range->gone, out);
+        range_tombstone_put(&vnode->range_tombstones[i], out);
     }
 }
 
@@ -111,12 +107,7 @@ static void decode_partition(struct reader *in, struct snapshot_partition *out)
     out->range_tombstones = mem_alloc_zero(count, sizeof(*out->range_tombstones));
     out->range_tombstones_count = (uint32_t)count;
     for (uint32_t i = 0; i < count && !in->failed; i++) {
-        struct range_tombstone *range = &out->range_tombstones[i];
-        range->dot.actor = reader_be64(in);
-        range->dot.counter = reader_be64(in);
-        range->timestamp = reader_be64(in);
-        range->database = reader_u8(in);
-        require(in, dotset_decode(&range->gone, in, UINT32_MAX) == OK && range->dot.counter > 0);
+        require(in, range_tombstone_get(in, &out->range_tombstones[i]));
     }
 }
 

@@ -11,6 +11,7 @@
 #include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
 #include "quorum/record/message.h"
+#include "quorum/record/timestamp.h"
 #include "quorum/replica/lost_record.h"
 #include "quorum/transfer/digest.h"
 #include "quorum/transfer/estimate.h"
@@ -21,13 +22,16 @@
 #include "quorum/transfer/transfer.h"
 #include "quorum/vnode/commit.h"
 #include "quorum/vnode/gc_watermark.h"
+#include "quorum/vnode/handoff_state.h"
 #include "quorum/vnode/orphan_set.h"
 #include "quorum/vnode/quarantine.h"
+#include "quorum/vnode/range_tombstone.h"
 #include "quorum/vnode/status.h"
 #include "quorum/vnode/store.h"
 #include "quorum/vnode/store_discard.h"
 #include "quorum/vnode/summary.h"
 #include "quorum/vnode/vnodes.h"
+#include "ring/slot.h"
 
 /* While the node has clients, a chunk is merged over several event loop iterations. */
 enum { CHUNK_STEPS = 8, STEP_KEYS_MAX = 128 };
@@ -187,10 +191,83 @@ static void keep_own_versions(struct transfers *transfers, const struct transfer
     theirs->versions_count = count;
 }
 
+/* Return false for a vnode that is new or being rebuilt, whose copy no quorum relies on yet. */
+static bool is_relied_on(const struct transfers *transfers, const struct transfer *transfer)
+{
+    return !vnode_is_untrusted(transfers->vnodes, transfer->partition) &&
+           !handoff_is_joining(transfers->vnodes, transfer->partition);
+}
+
+static void on_range_tombstone_loaded(void *context, const struct load_waiter *waiter,
+                                      struct bytes key, enum err err)
+{
+    struct transfers *transfers = context;
+
+    (void)waiter;
+    (void)key;
+    transfers->at_ns = err == OK ? 0 : transfers->at_ns;
+}
+
+/* Store a range tombstone as read repair would. Return true once it is durable or obsolete here. */
+static bool store_range_tombstone(struct transfers *transfers, uint16_t partition,
+                                  const struct range_tombstone *range)
+{
+    struct env *env = transfers->env;
+    const struct vnode *vnode = &transfers->vnodes->partitions[partition];
+    uint32_t slot = slot_partition_first(partition, env->options.partitions_count);
+    struct bytes key = key_encode_range_tombstone(&env->step, range->database, (uint16_t)slot);
+    const struct load_waiter waiter = {.on_load = on_range_tombstone_loaded, .context = transfers};
+    const struct range_tombstone *held = range_tombstone_find(vnode, range->dot);
+    struct object before;
+    uint64_t sequence;
+
+    if (held != NULL) {
+        return held->sequence <= transfers->commit->durable;
+    }
+    /* The merge deals with an unreadable record. */
+    if (dotset_has(&vnode->clock, range->dot) || quarantine_has(transfers->quarantine, key)) {
+        return true;
+    }
+    if (store_is_loading(transfers->store, key) ||
+        store_load(transfers->store, key, waiter, &before, &sequence) == LOAD_WAITING) {
+        return false;
+    }
+    const struct version version = range_tombstone_version(range, &env->step);
+    struct object object = object_clone(&before, &env->step);
+    if (!vnode_repair(vnode, &object, &version, 1, NULL, 0, &env->step)) {
+        return sequence <= transfers->commit->durable; /* A later flush has replaced it. */
+    }
+    hlc_observe(env, version.timestamp);
+    store_save(transfers->store, key, &object, &before);
+    return false;
+}
+
+/* Rule 2 of model/catch_up_model.py. A power failure can drop an earlier batch and keep a later
+ * one, so the range tombstones must be durable before the first key is dropped. */
+bool transfer_store_range_tombstones(struct transfers *transfers, const struct transfer *transfer,
+                                     const struct message_chunk *response)
+{
+    struct reader in = reader_of(response->range_tombstones);
+    struct range_tombstone range;
+    bool are_stored = true;
+
+    if (!is_relied_on(transfers, transfer) || MUTANT(chunk_omits_range_tombstones)) {
+        return true;
+    }
+    while (reader_left(&in) > 0 && range_tombstone_get(&in, &range)) {
+        if (range.timestamp <= timestamp_limit(transfers->env->now.wall_ms)) {
+            are_stored =
+                store_range_tombstone(transfers, transfer->partition, &range) && are_stored;
+        }
+        dotset_release(&range.gone);
+    }
+    return are_stored;
+}
+
 /* Return false if the vnode has kept its data, and so needs no other GC watermark. */
 static bool takes_watermark(const struct transfer *transfer)
 {
-    return transfer->progress.reason != SYNC_TRUNCATED &&
+    return !sync_fetches_missed_writes(transfer->progress.reason) &&
            transfer->progress.reason != SYNC_DRAINING;
 }
 
@@ -239,7 +316,8 @@ static void merge_key(struct transfers *transfers, struct transfer *transfer,
     for (uint32_t i = 0; i < theirs.versions_count; i++) {
         hlc_observe(env, theirs.versions[i].timestamp);
     }
-    if (MUTANT(handoff_skips_orphans) && transfer->progress.reason >= SYNC_JOINING) {
+    if (MUTANT(handoff_skips_orphans) &&
+        (transfer->progress.reason == SYNC_JOINING || transfer->progress.reason == SYNC_DRAINING)) {
         theirs = covered_only(transfers, transfer->merge.chunk, theirs);
     }
     keep_own_versions(transfers, transfer, &theirs, before);

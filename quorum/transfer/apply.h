@@ -23,3 +23,7 @@ void transfer_apply_continue(struct transfers *transfers, struct transfer *trans
 bool transfer_has_unsynced_keys(const struct transfers *transfers, const struct transfer *transfer);
 /* Note that a record changes. If the current chunk covers the key, it is merged again. */
 void transfer_on_change(struct transfers *transfers, struct bytes key);
+/* Store the range tombstones of a sender's `response` that the vnode lacks. Return true once they
+ * are durable; until then, the caller must not merge the response and must call again. */
+bool transfer_store_range_tombstones(struct transfers *transfers, const struct transfer *transfer,
+                                     const struct message_chunk *response);

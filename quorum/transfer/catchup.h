@@ -1,7 +1,7 @@
 /* quorum/transfer/catchup.h - begins and ends the catch-up of a vnode. */
 #pragma once
 
-#include "base/base.h"
+#include "quorum/record/sync_reason.h"
 
 struct transfers;
 
@@ -16,7 +16,8 @@ void catchup_on_replicas(struct transfers *transfers, uint16_t index);
 void catchup_begin_push(struct transfers *transfers, uint16_t partition);
 /* Cancel the push phase, and return the vnode to its previous state. */
 void catchup_cancel_push(struct transfers *transfers, uint16_t partition);
-/* Begin to catch up by partition transfer, because no log has the missed writes any more. The
- * transfer ends once the vnode has all dots that the replicas in the bit mask `replicas` reported.
- */
-void catchup_begin(struct transfers *transfers, uint16_t index, uint32_t replicas);
+/* Begin to catch up by partition transfer, because anti-entropy cannot supply the missed writes.
+ * `reason` is SYNC_TRUNCATED or SYNC_SUSPECT. The transfer ends once the vnode has all dots that
+ * the replicas in the bit mask `replicas` reported. */
+void catchup_begin(struct transfers *transfers, uint16_t index, enum sync_reason reason,
+                   uint32_t replicas);

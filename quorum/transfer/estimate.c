@@ -84,6 +84,25 @@ uint32_t estimate_seconds(const struct transfers *transfers)
                                                                         : transfers->report.eta_s;
 }
 
+static void log_start(struct transfers *transfers)
+{
+    uint32_t behind = 0;
+
+    for (uint32_t p = 0; p < transfers->env->options.partitions_count; p++) {
+        const struct transfer *transfer = transfers->by_partition[p];
+        behind += transfer != NULL && transfer->progress.reason == SYNC_TRUNCATED;
+    }
+    if (behind > 0) {
+        env_log(transfers->env, 1,
+                "partition transfer started: %u partitions are behind, and keep serving", behind);
+    }
+    if (transfers->syncing_count > behind) {
+        env_log(transfers->env, 1,
+                "partition transfer started: %u partitions count toward no quorum until it ends",
+                transfers->syncing_count - behind);
+    }
+}
+
 static void log_progress(struct transfers *transfers)
 {
     struct env *env = transfers->env;
@@ -95,9 +114,7 @@ static void log_progress(struct transfers *transfers)
         report->began_ns = report->logged_ns = now_ns;
         report->bytes_before = env->stats.transfer_bytes_received;
         report->keys_before = env->stats.sync_keys;
-        env_log(env, 1,
-                "partition transfer started: %u partitions count toward no quorum until it ends",
-                left);
+        log_start(transfers);
         return;
     }
     if (report->began_ns == 0) {

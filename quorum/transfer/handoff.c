@@ -36,7 +36,8 @@ void handoff_on_transfer_done(struct transfers *transfers, const struct transfer
 {
     ASSERT(transfer->progress.reason != SYNC_DROPPING);
     if (transfers->env->replica_sets[transfer->partition].old.count > 0 &&
-        transfer->progress.reason != SYNC_TRUNCATED && transfer->progress.reason != SYNC_DRAINING) {
+        !sync_fetches_missed_writes(transfer->progress.reason) &&
+        transfer->progress.reason != SYNC_DRAINING) {
         handoff_state_set_joined(transfers->vnodes, transfer->partition);
     }
 }

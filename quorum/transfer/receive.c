@@ -310,6 +310,8 @@ static void take_response(struct transfers *transfers, struct transfer *transfer
         transfer_request_release(transfer); /* Only a part of the previous chunk was merged. */
         transfer->retry = false;
         transfers->at_ns = 0;
+    } else if (!transfer_store_range_tombstones(transfers, transfer, request->response)) {
+        transfers->waits_for_sync = true;
     } else if (!request->for_digests) {
         begin_merge(transfers, transfer);
     } else if (transfer_has_unsynced_keys(transfers, transfer)) {
@@ -325,7 +327,7 @@ static bool has_enough(const struct transfers *transfers, const struct transfer 
 {
     const struct vnode *vnode = &transfers->vnodes->partitions[transfer->partition];
 
-    if (transfer->progress.reason == SYNC_TRUNCATED) {
+    if (sync_fetches_missed_writes(transfer->progress.reason)) {
         return dotset_covers(&vnode->clock, &transfer->goal) ||
                (transfer_is_caught_up(transfers, transfer->partition) &&
                 !MUTANT(transfer_waits_for_lost));

@@ -350,6 +350,19 @@ static void set_chunk_end(struct transfers *transfers, const struct send_job *jo
     }
 }
 
+static struct bytes list_range_tombstones(const struct vnode *vnode, struct arena *arena)
+{
+    struct buf list;
+
+    buf_init(&list, SIZE_MAX);
+    for (uint32_t i = 0; i < vnode->range_tombstones_held; i++) {
+        range_tombstone_put(&vnode->range_tombstones[i], &list);
+    }
+    struct bytes copy = arena_copy_bytes(arena, buf_bytes(&list));
+    buf_release(&list);
+    return copy;
+}
+
 /* Return an empty response to a job, with the dot set `clock`, in the step's arena. */
 static struct message job_response(struct transfers *transfers, const struct send_job *job,
                                    const struct message_clock *clock)
@@ -357,11 +370,14 @@ static struct message job_response(struct transfers *transfers, const struct sen
     uint8_t *watermark = arena_alloc(&transfers->env->step, RANK_SIZE);
 
     rank_encode(gc_watermark_of(transfers->vnodes, job->partition), watermark);
-    return (struct message){.type = MESSAGE_CHUNK,
-                            .partition = job->partition,
-                            .request = job->request,
-                            .chunk.clock = clock,
-                            .chunk.watermark = {watermark, RANK_SIZE}};
+    return (struct message){
+        .type = MESSAGE_CHUNK,
+        .partition = job->partition,
+        .request = job->request,
+        .chunk.clock = clock,
+        .chunk.range_tombstones = list_range_tombstones(
+            &transfers->vnodes->partitions[job->partition], &transfers->env->step),
+        .chunk.watermark = {watermark, RANK_SIZE}};
 }
 
 /* Send the digests and the dot set, which are both in memory and so describe the same state. */

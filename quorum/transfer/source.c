@@ -39,7 +39,7 @@ const uint16_t *transfer_sources(const struct transfers *transfers, const struct
     const struct env *env = transfers->env;
     const struct replica_sets *replicas = &env->replica_sets[transfer->partition];
 
-    if (transfer->progress.reason == SYNC_TRUNCATED) {
+    if (sync_fetches_missed_writes(transfer->progress.reason)) {
         return replicas_of(env, transfer->partition, count);
     }
     if (transfer->progress.reason == SYNC_DRAINING) {
@@ -92,7 +92,7 @@ static uint64_t source_score(const struct transfers *transfers, const struct tra
     if (transfer->progress.reason == SYNC_DRAINING) {
         return handoff_has_drained(transfers->vnodes, transfer->partition, member) ? 0 : 1;
     }
-    if (transfer->progress.reason != SYNC_TRUNCATED) {
+    if (!sync_fetches_missed_writes(transfer->progress.reason)) {
         return transfer_has_merged(transfer, member) ? 0 : 1;
     }
     return partition->report_valid[replica]
@@ -108,7 +108,7 @@ void transfer_drop_sender(struct transfer *transfer)
     transfer->sender_down_ns = 0;
     transfer->slot_end = 0;
     transfer->needs_other_source = false;
-    if (transfer->progress.reason != SYNC_TRUNCATED) {
+    if (!sync_fetches_missed_writes(transfer->progress.reason)) {
         buf_clear(&transfer->progress.cursor);
         transfer->progress.clock.count = 0;
     }

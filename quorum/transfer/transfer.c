@@ -32,7 +32,8 @@ static struct bytes record_name(struct arena *arena, uint16_t partition)
 /* Return the counter that includes the transfers with this reason. */
 static uint32_t *count_of(struct transfers *transfers, enum sync_reason reason)
 {
-    return reason < SYNC_DROPPING ? &transfers->syncing_count : &transfers->moving_count;
+    return reason < SYNC_DROPPING || reason == SYNC_TRUNCATED ? &transfers->syncing_count
+                                                              : &transfers->moving_count;
 }
 
 struct transfer *transfer_new(struct transfers *transfers, uint16_t partition,
@@ -234,7 +235,8 @@ void transfer_begin(struct transfers *transfers, uint16_t partition, enum sync_r
         transfer_free(transfers, transfers->by_partition[partition]);
     }
     struct transfer *transfer = transfer_new(transfers, partition, reason);
-    transfers->env->stats.transfers_started += reason < SYNC_CORRUPT;
+    transfers->env->stats.transfers_started +=
+        sync_fetches_missed_writes(reason) || reason == SYNC_DATA_LOSS;
     vnode_mark_changed(p); /* The next report announces the transfer. */
     transfer_save(transfers, transfer);
     transfers->at_ns = 0;

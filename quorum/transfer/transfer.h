@@ -85,13 +85,14 @@ struct transfer {
     uint16_t merged[QUORUM_REPLICAS_MAX]; /* The members whose whole copy has been merged. */
     uint8_t merged_count;
     uint16_t sender; /* The current source, or QUORUM_MEMBER_NONE. */
-    /* For SYNC_TRUNCATED: the dots to obtain. During the push phase of a rebuild: the dots that the
+    /* For missed writes: the dots to obtain. During the push phase of a rebuild: the dots that the
      * other replicas must obtain. After that phase: the dots to restore when the rebuild ends. */
     struct dotset goal;
 
-    /* The remaining fields are not durable. These two serve the push phase (rebuild.c). */
+    /* The remaining fields are not durable. These three serve the push phase (rebuild.c). */
     uint64_t pushed_digests[QUORUM_REPLICAS_MAX]; /* Each replica's dot set at the last push. */
     uint64_t push_at_ns;                          /* When the next push is due. */
+    bool was_suspect;                             /* The phase has interrupted SYNC_SUSPECT. */
 
     struct chunk_request request;
     bool retry; /* The next request repeats an earlier one. For a cleanup: another pass is due. */

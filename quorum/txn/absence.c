@@ -105,7 +105,7 @@ void txn_absences_init(struct txn_absences *absences, struct vnodes *vnodes)
     absences->since_ns = mem_alloc_zero(vnodes->env->options.partitions_count, sizeof(uint64_t));
     vnodes_observe(vnodes, (struct vnode_observer){.context = absences,
                                                    .on_collected = on_collected,
-                                                   .on_caught_up = forget_partition});
+                                                   .on_rebuilt = forget_partition});
 }
 
 void txn_absences_release(struct txn_absences *absences)

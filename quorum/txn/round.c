@@ -13,7 +13,6 @@
 #include "quorum/replica/epoch_fence.h"
 #include "quorum/replica/lost_record.h"
 #include "quorum/vnode/layer.h"
-#include "quorum/vnode/range_tombstone.h"
 #include "quorum/vnode/status.h"
 
 enum {
@@ -435,7 +434,7 @@ static void merge(struct txn_op *op, const struct object *object, struct merged 
     struct dotset scratch;
     const struct merge_own own = {
         .object = object,
-        .clock = range_tombstone_dots(&layer->vnodes, op->key, &scratch),
+        .clock = vnode_covered_dots(&layer->vnodes, op->key, &scratch),
         .applied = &layer->vnodes.partitions[op->partition].clock,
         .wall_ms = op->wall_ms,
         .may_lack = health_may_lack(&layer->health, op->partition, object),
@@ -671,7 +670,7 @@ static void on_replica_reset(void *context, uint16_t partition, unsigned replica
     interrupt(context, partition, false);
 }
 
-static void on_caught_up(void *context, uint16_t partition)
+static void on_rebuilt(void *context, uint16_t partition)
 {
     interrupt(context, partition, true);
 }
@@ -685,7 +684,7 @@ void txn_ops_init(struct txn_ops *ops, struct vnode_layer *layer, struct blobs *
     vnodes_observe(&layer->vnodes, (struct vnode_observer){.context = ops,
                                                            .on_replicas = on_replicas,
                                                            .on_replica_reset = on_replica_reset,
-                                                           .on_caught_up = on_caught_up});
+                                                           .on_rebuilt = on_rebuilt});
 }
 
 void txn_ops_release(struct txn_ops *ops)

@@ -147,7 +147,7 @@ void txn_watches_init(struct txn_watches *watches, struct vnodes *vnodes)
                                                    .on_change = on_change,
                                                    .on_discard = on_discard,
                                                    .on_replicas = invalidate_partition,
-                                                   .on_caught_up = invalidate_partition});
+                                                   .on_rebuilt = invalidate_partition});
 }
 
 void txn_watches_release(struct txn_watches *watches)

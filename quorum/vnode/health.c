@@ -288,6 +288,16 @@ void health_note_peer_syncing(struct health *health, uint16_t partition, uint16_
     }
 }
 
+void health_note_peer_behind(struct health *health, uint16_t partition, uint16_t member, bool on)
+{
+    int replica = peer_replica_index(health, partition, member);
+
+    if (replica >= 0 &&
+        vnode_set_peer_behind(&health->vnodes->partitions[partition], (unsigned)replica, on)) {
+        health_recheck(health);
+    }
+}
+
 void health_note_peer_rebuilding(struct health *health, uint16_t partition, uint16_t member)
 {
     int replica = peer_replica_index(health, partition, member);

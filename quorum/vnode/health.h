@@ -56,9 +56,11 @@ bool health_checksums_reliable(const struct health *health);
 /* Restore the loss state of a partition from its meta record. Return ERR_MALFORMED for an unknown
  * partition or an invalid value. */
 MUST_CHECK enum err health_recover(struct health *health, uint16_t partition, struct bytes value);
-/* Record whether `member` is catching up. The call has no effect unless both `member` and this node
- * are replicas of the partition. */
+/* Record whether `member` counts toward no quorum. The call has no effect unless both `member` and
+ * this node are replicas of the partition. */
 void health_note_peer_syncing(struct health *health, uint16_t partition, uint16_t member, bool on);
+/* Record whether `member` is catching up after log truncation, under the same condition. */
+void health_note_peer_behind(struct health *health, uint16_t partition, uint16_t member, bool on);
 /* Record that `member` is rebuilding the partition, or is about to. The call has no effect unless
  * both `member` and this node are replicas. */
 void health_note_peer_rebuilding(struct health *health, uint16_t partition, uint16_t member);

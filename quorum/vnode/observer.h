@@ -30,6 +30,8 @@ struct vnode_observer {
     void (*on_replica_reset)(void *context, uint16_t partition, unsigned replica);
     /* A partition transfer into this vnode has ended. */
     void (*on_caught_up)(void *context, uint16_t partition);
+    /* The same, for a transfer that did more than supply missed writes. */
+    void (*on_rebuilt)(void *context, uint16_t partition);
     /* The rebuild of a vnode has begun, advanced or ended. Other replicas should learn it soon. */
     void (*on_rebuild)(void *context);
     /* The stored records of the partition may be corrupt and should be read again. */
@@ -55,6 +57,7 @@ void vnodes_notify_collected(const struct vnodes *vnodes, struct bytes key,
 void vnodes_notify_replicas(const struct vnodes *vnodes, uint16_t partition);
 void vnodes_notify_replica_reset(const struct vnodes *vnodes, uint16_t partition, unsigned replica);
 void vnodes_notify_caught_up(const struct vnodes *vnodes, uint16_t partition);
+void vnodes_notify_rebuilt(const struct vnodes *vnodes, uint16_t partition);
 void vnodes_notify_rebuild(const struct vnodes *vnodes);
 void vnodes_notify_suspect(const struct vnodes *vnodes, uint16_t partition);
 void vnodes_notify_scan_failed(const struct vnodes *vnodes, enum err err);

@@ -245,7 +245,7 @@ void orphan_set_resolve_due(struct orphan_set *orphans, struct orphan_resolver r
         if (!is_replica || (known && !note->compacts)) {
             note_free(orphans, note);
         } else if (note->due_ns <= env->now.ns && begun < OPEN_MAX &&
-                   !vnode_is_syncing(orphans->vnodes, note->partition) &&
+                   !vnode_is_catching_up(orphans->vnodes, note->partition) &&
                    (note->compacts || !is_known(orphans, note))) {
             ASSERT(note->tries <= RETRY_DOUBLED_MAX);
             uint64_t wait_ms = (uint64_t)RETRY_MS << note->tries;

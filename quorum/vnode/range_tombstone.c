@@ -137,6 +137,51 @@ static const struct range_tombstone *find(const struct range_tombstone *range_to
     return NULL;
 }
 
+const struct range_tombstone *range_tombstone_find(const struct vnode *vnode, struct dot dot)
+{
+    return find(vnode->range_tombstones, vnode->range_tombstones_held, dot);
+}
+
+struct version range_tombstone_version(const struct range_tombstone *range, struct arena *arena)
+{
+    struct bytes gone = range_tombstone_encode(&range->gone, arena);
+
+    return (struct version){
+        .dot = range->dot,
+        .timestamp = range->timestamp,
+        .kind = VERSION_RANGE_TOMBSTONE,
+        .flags = VERSION_CAUSAL,
+        .payload = gone,
+        .payload_size = gone.size,
+    };
+}
+
+void range_tombstone_put(const struct range_tombstone *range, struct buf *out)
+{
+    buf_put_be64(out, range->dot.actor);
+    buf_put_be64(out, range->dot.counter);
+    buf_put_be64(out, range->timestamp);
+    buf_put_u8(out, range->database);
+    dotset_encode(&range->gone, out);
+}
+
+bool range_tombstone_get(struct reader *in, struct range_tombstone *out)
+{
+    struct range_tombstone range = {0};
+
+    range.dot.actor = reader_be64(in);
+    range.dot.counter = reader_be64(in);
+    range.timestamp = reader_be64(in);
+    range.database = reader_u8(in);
+    if (dotset_decode(&range.gone, in, UINT32_MAX) != OK || range.dot.actor == 0 ||
+        range.dot.counter == 0 || range.database > KEY_DATABASE_ALL) {
+        dotset_release(&range.gone);
+        return false;
+    }
+    *out = range;
+    return true;
+}
+
 bool range_tombstone_decode(const struct version *version, uint8_t database,
                             struct range_tombstone *out)
 {

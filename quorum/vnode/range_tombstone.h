@@ -16,13 +16,15 @@
 #pragma once
 
 #include "base/bytes.h"
+#include "quorum/record/dotset.h"
 
 struct arena;
+struct buf;
 struct range_tombstone;
-struct dot;
-struct dotset;
+struct reader;
 struct object;
 struct version;
+struct vnode;
 struct vnodes;
 
 /* Return the payload of a range tombstone that deletes the dots `gone`, allocated from `arena`. */
@@ -33,6 +35,15 @@ bool range_tombstone_decode(const struct version *version, uint8_t database,
                             struct range_tombstone *out);
 /* Return true if `version` is a valid range tombstone that deletes `dot`. */
 bool range_tombstone_includes(const struct version *version, struct dot dot);
+/* Return the version that stores `range`, with its payload in `arena`. */
+struct version range_tombstone_version(const struct range_tombstone *range, struct arena *arena);
+/* Append a range tombstone: actor u64, counter u64, timestamp u64, database u8 and the dot set. */
+void range_tombstone_put(const struct range_tombstone *range, struct buf *out);
+/* Read what range_tombstone_put has written. Return false if it is malformed; otherwise the caller
+ * releases `out->gone`. */
+bool range_tombstone_get(struct reader *in, struct range_tombstone *out);
+/* Return the range tombstone with this dot that the vnode holds, or NULL. */
+const struct range_tombstone *range_tombstone_find(const struct vnode *vnode, struct dot dot);
 /* Replace the range tombstones of the key's database with those in `object`, written in batch
  * `sequence` (0: before the start). Return true if one of them is new. */
 bool range_tombstones_replace(struct vnodes *vnodes, struct bytes key, const struct object *object,

@@ -114,6 +114,6 @@ bool readiness_is_behind(struct readiness *readiness, uint16_t partition)
 
     readiness_update(readiness, partition);
     return readiness->env->replicas[partition].self >= 0 && !cleans_up &&
-           (vnode_is_syncing(readiness->vnodes, partition) ||
+           (vnode_is_catching_up(readiness->vnodes, partition) ||
             readiness->by_partition[partition].behind);
 }

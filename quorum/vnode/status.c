@@ -5,6 +5,7 @@
 #include "quorum/env/env.h"
 #include "quorum/env/members.h"
 #include "quorum/env/placement.h"
+#include "quorum/vnode/range_tombstone.h"
 
 enum sync_reason vnode_sync_reason(const struct vnodes *vnodes, uint16_t partition)
 {
@@ -27,6 +28,15 @@ bool replica_is_ready(const struct vnodes *vnodes, uint16_t partition, unsigned 
            (vnodes->partitions[partition].peers_syncing >> replica & 1) == 0;
 }
 
+bool replica_is_current(const struct vnodes *vnodes, uint16_t partition, unsigned replica)
+{
+    bool is_behind = (int)replica == vnodes->env->replicas[partition].self
+                         ? vnode_is_catching_up(vnodes, partition)
+                         : (vnodes->partitions[partition].peers_behind >> replica & 1) != 0;
+
+    return replica_is_ready(vnodes, partition, replica) && !is_behind;
+}
+
 bool vnode_is_untrusted(const struct vnodes *vnodes, uint16_t partition)
 {
     enum sync_reason reason = vnode_sync_reason(vnodes, partition);
@@ -35,13 +45,36 @@ bool vnode_is_untrusted(const struct vnodes *vnodes, uint16_t partition)
            (reason == SYNC_CORRUPT && !vnodes->partitions[partition].sync->sending_writes);
 }
 
+static bool has_merged(const struct sync_progress *sync, struct bytes key)
+{
+    return sync != NULL && sync->cursor.size > 0 &&
+           bytes_compare(key, buf_bytes(&sync->cursor)) <= 0;
+}
+
 bool vnode_transfer_covers(const struct vnodes *vnodes, uint16_t partition, struct bytes key,
                            struct dot dot)
 {
     const struct sync_progress *sync = vnodes->partitions[partition].sync;
 
-    return sync != NULL && sync->cursor.size > 0 && !MUTANT(transfer_applies_late_write) &&
-           bytes_compare(key, buf_bytes(&sync->cursor)) <= 0 && dotset_has(&sync->clock, dot);
+    return has_merged(sync, key) && dotset_has(&sync->clock, dot) &&
+           !MUTANT(transfer_applies_late_write);
+}
+
+/* Rule 4 of model/catch_up_model.py. */
+const struct dotset *vnode_covered_dots(const struct vnodes *vnodes, struct bytes key,
+                                        struct dotset *scratch)
+{
+    const struct dotset *dots = range_tombstone_dots(vnodes, key, scratch);
+    const struct sync_progress *sync = vnodes->partitions[partition_of_key(vnodes->env, key)].sync;
+
+    if (!has_merged(sync, key) || MUTANT(repair_ignores_cursor)) {
+        return dots;
+    }
+    if (dots != scratch) {
+        dotset_copy(scratch, dots);
+    }
+    dotset_join(scratch, &sync->clock);
+    return scratch;
 }
 
 bool vnodes_lost_data(const struct vnodes *vnodes)

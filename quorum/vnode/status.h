@@ -13,8 +13,11 @@ bool vnodes_lost_data(const struct vnodes *vnodes);
 enum sync_reason vnode_sync_reason(const struct vnodes *vnodes, uint16_t partition);
 /* Return true if enough replicas are ready for reads and writes with the default R and W. */
 bool vnode_has_quorum(const struct vnodes *vnodes, uint16_t partition);
-/* Return true if the replica with this index is live and not known to be catching up. */
+/* Return true if the replica with this index is live and, as far as known, counts toward quorums.
+ */
 bool replica_is_ready(const struct vnodes *vnodes, uint16_t partition, unsigned replica);
+/* Return true if the replica is ready, and not known to be catching up after log truncation. */
+bool replica_is_current(const struct vnodes *vnodes, uint16_t partition, unsigned replica);
 /* Return true if the vnode is being rebuilt or deleted, so that its data must not be sent to
  * others. */
 bool vnode_is_untrusted(const struct vnodes *vnodes, uint16_t partition);
@@ -22,14 +25,26 @@ bool vnode_is_untrusted(const struct vnodes *vnodes, uint16_t partition);
  * applied `dot`. A late write or repair with that dot must be ignored. */
 bool vnode_transfer_covers(const struct vnodes *vnodes, uint16_t partition, struct bytes key,
                            struct dot dot);
+/* Return the dots that count as applied for `key`: the vnode's dot set, the dots that its range
+ * tombstones delete, and those that vnode_transfer_covers. The result may point to `scratch`, which
+ * is always initialized and which the caller releases. */
+const struct dotset *vnode_covered_dots(const struct vnodes *vnodes, struct bytes key,
+                                        struct dotset *scratch);
 /* Publish the progress of the transfer into a vnode; NULL means that it has ended. `sync` must stay
  * valid, with the same reason, until it is replaced. */
 void vnode_set_sync(struct vnodes *vnodes, uint16_t partition, const struct sync_progress *sync);
 
-/* Return true if the vnode is catching up and counts toward no quorum. */
+/* Return true if the vnode may have lost data or is being deleted, and counts toward no quorum. */
 static inline bool vnode_is_syncing(const struct vnodes *vnodes, uint16_t partition)
 {
     const struct sync_progress *sync = vnodes->partitions[partition].sync;
 
     return sync != NULL && sync_excludes_from_quorum(sync->reason);
+}
+
+/* Return true if the vnode counts toward no quorum, or is catching up after log truncation. */
+static inline bool vnode_is_catching_up(const struct vnodes *vnodes, uint16_t partition)
+{
+    return vnode_is_syncing(vnodes, partition) ||
+           vnode_sync_reason(vnodes, partition) == SYNC_TRUNCATED;
 }

@@ -56,15 +56,7 @@ bool store_restore_range_tombstone(struct store *store, struct bytes key)
     for (uint32_t i = 0; i < partition->range_tombstones_held; i++) {
         const struct range_tombstone *range = &partition->range_tombstones[i];
         if (range->database == key_database(key)) {
-            struct bytes gone = range_tombstone_encode(&range->gone, &env->step);
-            object.versions[object.versions_count++] = (struct version){
-                .dot = range->dot,
-                .timestamp = range->timestamp,
-                .kind = VERSION_RANGE_TOMBSTONE,
-                .flags = VERSION_CAUSAL,
-                .payload = gone,
-                .payload_size = gone.size,
-            };
+            object.versions[object.versions_count++] = range_tombstone_version(range, &env->step);
         }
     }
     if (object.versions_count == 0) {

@@ -390,6 +390,15 @@ void vnode_report_again(struct vnode *vnode, unsigned replica)
     vnode->sent_version[replica] = 0;
 }
 
+bool vnode_set_peer_behind(struct vnode *vnode, unsigned replica, bool behind)
+{
+    uint32_t bit = 1U << replica, before = vnode->peers_behind;
+
+    ASSERT(replica < VNODE_REPLICAS_MAX);
+    vnode->peers_behind = behind ? before | bit : before & ~bit;
+    return !behind && (before & bit) != 0;
+}
+
 bool vnode_set_peer_syncing(struct vnode *vnode, unsigned replica, bool syncing)
 {
     uint32_t bit = 1U << replica, before = vnode->peers_syncing;
@@ -410,7 +419,7 @@ void vnode_set_peers_rebuilding(struct vnode *vnode, uint32_t replicas, bool reb
 
 void vnode_reset_peer_status(struct vnode *vnode)
 {
-    vnode->peers_syncing = vnode->peers_rebuilding = 0;
+    vnode->peers_syncing = vnode->peers_behind = vnode->peers_rebuilding = 0;
 }
 
 void vnode_on_replicas(struct vnode *vnode)

@@ -51,7 +51,8 @@ struct vnode {
     bool tombstones_due;              /* Tombstone GC may be able to make progress. */
     uint32_t reports_changed;         /* Bit i: report i changed since the last log collection. */
     const struct sync_progress *sync; /* Borrowed from the transfer in progress; NULL: none. */
-    uint32_t peers_syncing;           /* Bit i: replica i is catching up. */
+    uint32_t peers_syncing;           /* Bit i: replica i counts toward no quorum. */
+    uint32_t peers_behind;            /* Bit i: replica i is in SYNC_TRUNCATED. */
     uint32_t peers_rebuilding;        /* Bit i: replica i is rebuilding; its data is untrusted. */
     bool checkpoint_due;              /* `clock` has dots that neither checkpoint nor log has. */
     uint32_t checkpoint_round;        /* The anti-entropy round of the last checkpoint. */
@@ -126,7 +127,9 @@ void vnode_claim(struct vnode *vnode, const struct dotset *dots);
 void vnode_note_reported(struct vnode *vnode, unsigned replica, uint32_t round);
 /* Make the next anti-entropy round send the dot set to `replica` again. */
 void vnode_report_again(struct vnode *vnode, unsigned replica);
-/* Record whether another replica is catching up. Return true if it has just finished. */
+/* Record whether another replica is in SYNC_TRUNCATED. Return true if it has just finished. */
+bool vnode_set_peer_behind(struct vnode *vnode, unsigned replica, bool behind);
+/* Record whether another replica counts toward no quorum. Return true if it has just finished. */
 bool vnode_set_peer_syncing(struct vnode *vnode, unsigned replica, bool syncing);
 /* Record whether the replicas in the bit mask `replicas` are being rebuilt. */
 void vnode_set_peers_rebuilding(struct vnode *vnode, uint32_t replicas, bool rebuilding);

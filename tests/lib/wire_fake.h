@@ -348,6 +348,7 @@ static inline void fill_body(struct maker *maker, struct message *message)
         message->chunk.last = some_key(maker);
         message->chunk.watermark = some_bytes(maker, some(maker));
         message->chunk.digests = some_bytes(maker, some(maker));
+        message->chunk.range_tombstones = some_bytes(maker, some(maker));
         message->chunk.clock = some_clocks(maker, 1);
         message->chunk.keys = some_keys(maker, &message->chunk.keys_count);
         message->chunk.complete = prng_chance(&maker->prng, 2);

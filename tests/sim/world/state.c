@@ -23,6 +23,7 @@ static void print_transfer(FILE *out, const struct transfer *transfer)
     static const char *const NAMES[SYNC_REASONS] = {
         [SYNC_TRUNCATED] = "TRUNCATED", [SYNC_DATA_LOSS] = "AMNESIAC", [SYNC_CORRUPT] = "DAMAGED",
         [SYNC_DROPPING] = "DROPPING",   [SYNC_JOINING] = "JOINING",    [SYNC_DRAINING] = "DRAINING",
+        [SYNC_SUSPECT] = "SUSPECT",
     };
 
     (void)fprintf(out, "; %s%s", NAMES[transfer->progress.reason],

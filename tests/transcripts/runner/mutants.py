@@ -41,6 +41,8 @@ KILLED_BY = {
     "hint_for_removed_node": "a_hint_for_a_removed_member",
     "stale_epoch_ack": "an_ack_from_a_replica_that_then_loses_its_disk",
     "restored_replica_skips_transfer": "an_older_store_does_not_know_its_partitions",
+    "chunk_omits_range_tombstones": "a_flush_reaches_a_replica_before_its_effect",
+    "repair_ignores_cursor": "a_read_during_a_transfer_restores_no_sibling",
     "transfer_applies_late_write": "a_late_causal_write_is_no_sibling",
     "transfer_skips_differing_slot": "each_value_is_sent_once",
     "digest_omits_tombstones": "a_tombstone_alone_makes_a_slot_differ",

@@ -216,6 +216,7 @@ static bool body_equal(const struct message *a, const struct message *b)
     case MESSAGE_CHUNK:
         return bytes_equal(a->chunk.last, b->chunk.last) &&
                bytes_equal(a->chunk.digests, b->chunk.digests) &&
+               bytes_equal(a->chunk.range_tombstones, b->chunk.range_tombstones) &&
                bytes_equal(a->chunk.watermark, b->chunk.watermark) &&
                clocks_equal(a->chunk.clock, b->chunk.clock, a->chunk.clock != NULL,
                             b->chunk.clock != NULL) &&

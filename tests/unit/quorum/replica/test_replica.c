@@ -203,7 +203,7 @@ TEST(an_unreadable_record_is_refused_and_not_reported_as_absent)
 
 TEST(a_vnode_that_is_catching_up_applies_writes_and_counts_toward_no_quorum)
 {
-    const struct sync_progress progress = {.reason = SYNC_TRUNCATED};
+    const struct sync_progress progress = {.reason = SYNC_SUSPECT};
 
     begin();
     vnode_set_sync(replica.vnodes, fixture.partition, &progress);
