@@ -35,7 +35,7 @@ static bool resolve_dot(struct coordinator *coordinator, const struct request *r
 }
 
 static void resolve_record(struct coordinator *coordinator, struct request *request,
-                           const struct object *local)
+                           const struct object *local, bool with_residual)
 {
     struct env *env = coordinator->env;
     struct vnode *partition = &coordinator->vnodes->partitions[request->partition];
@@ -54,7 +54,7 @@ static void resolve_record(struct coordinator *coordinator, struct request *requ
         changed =
             (!implied && resolve_dot(coordinator, request, updated.versions[i].dot)) || changed;
     }
-    for (uint32_t i = 0; i < updated.residual_count; i++) {
+    for (uint32_t i = 0; i < updated.residual_count && with_residual; i++) {
         changed = resolve_dot(coordinator, request, updated.residual[i]) || changed;
     }
     if (changed) {
@@ -68,8 +68,10 @@ enum decision orphan_decide(struct coordinator *coordinator, struct request *req
                             const struct query_result *found)
 {
     ASSERT(request_queries_all(request));
-    if (found->merged.same) {
-        resolve_record(coordinator, request, found->local.object);
+    /* Read repair removes no range tombstone, so the replicas may never agree on that key. Once its
+     * dot is known, it is replicated and collected as usual. */
+    if (found->merged.same || key_is_range_tombstone(request->op.key)) {
+        resolve_record(coordinator, request, found->local.object, found->merged.same);
     }
     bool compacts = counter_compact_prepare(coordinator, request, &found->merged);
     return compacts ? DECISION_WRITE_ADMITTED : DECISION_READ;

@@ -122,6 +122,11 @@ static void profile_logs(struct swarm *swarm, struct prng *prng, bool any_shape)
     }
     /* A late plain version is hidden by its timestamp, but a late causal version is a sibling. */
     only_keys(swarm, prng_chance(prng, 2) ? KEY_PLAIN : KEY_CAUSAL, 6);
+    /* A replica that is only behind takes part in flushes and transactions. */
+    bool flush = swarm->keys[KEY_PLAIN] > 0 && prng_chance(prng, 3);
+    swarm->keys[KEY_PLAIN] = flush ? 4 : swarm->keys[KEY_PLAIN];
+    swarm->flush_percent = flush ? 2 : 0;
+    swarm->keys[KEY_LIST] = !flush && prng_chance(prng, 3) ? 3 : 0;
     only_faults(swarm, 1U << FAULT_RESET | 1U << FAULT_STALL | 1U << FAULT_KILL |
                            (prng_chance(prng, 2) ? 1U << FAULT_LINK : 1U << FAULT_POWER));
     wide_limits(swarm);
