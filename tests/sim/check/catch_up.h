@@ -1,4 +1,4 @@
-/* tests/sim/check/catch_up.h - checks that a vnode answers no request while it is catching up.
+/* tests/sim/check/catch_up.h - checks that a vnode answers no request while it may have lost data.
  *
  * Such a response is a bug even if the client histories stay correct, so the checker inspects the
  * frames. A vnode must not answer a read or acknowledge a write that was sent to it during its
