@@ -67,7 +67,7 @@ static bool write_users_and_manifest(void *context, const struct dump_result *re
 }
 
 static bool write_files(const struct cluster_snapshot_options *cluster, const char *directory,
-                        struct manifest *manifest, struct arena *arena)
+                        struct manifest *manifest, uint64_t *corrupt_keys, struct arena *arena)
 {
     struct backup backup = {.directory = directory, .manifest = manifest, .arena = arena};
     struct dump_result result;
@@ -83,12 +83,13 @@ static bool write_files(const struct cluster_snapshot_options *cluster, const ch
         .context = &backup,
     };
     bool is_ok = dump_cluster(&options, &result);
+    *corrupt_keys = is_ok ? result.corrupt_keys : 0;
     buf_release(&backup.users);
     return is_ok;
 }
 
 bool backup_create(const struct cluster_snapshot_options *cluster, const char *directory,
-                   struct manifest *manifest)
+                   struct manifest *manifest, uint64_t *corrupt_keys)
 {
     struct arena arena;
     bool is_created = mkdir(directory, 0700) == 0;
@@ -100,7 +101,7 @@ bool backup_create(const struct cluster_snapshot_options *cluster, const char *d
     arena_init(&arena, 4096);
     DIR *entries = opendir(directory);
     bool is_ok = check(claim(entries, directory, &arena));
-    if (is_ok && !write_files(cluster, directory, manifest, &arena)) {
+    if (is_ok && !write_files(cluster, directory, manifest, corrupt_keys, &arena)) {
         is_ok = false;
         manifest_remove_files(directory, &arena);
         if (is_created) {

@@ -97,12 +97,16 @@ static bool write_collection(struct dump *dump, const struct key_parts *key,
     if (exporter_convert(dump->exporter, head, (struct export_sink){append_part, dump})) {
         return true;
     }
-    if (dump->reader->failure == SNAPSHOT_FAILURE_NONE && proceed(dump)) {
-        report_key(dump, key,
-                   "the collection is corrupt: a page is missing or malformed; delete or overwrite "
-                   "the key");
+    if (dump->reader->failure != SNAPSHOT_FAILURE_NONE || !proceed(dump)) {
+        return false;
     }
-    return false;
+    report_key(dump, key,
+               "the collection is corrupt and was left out: a page is missing or malformed; delete "
+               "or overwrite the key");
+    rdb_writer_cancel_key(dump->data);
+    dump->result->keys--;
+    dump->result->corrupt_keys++;
+    return true;
 }
 
 static int compare_rank(const void *a, const void *b)

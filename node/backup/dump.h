@@ -27,10 +27,12 @@ struct dump_options {
 struct dump_result {
     uint64_t keys, libraries;
     uint64_t incomplete_keys; /* The keys whose further siblings were left out. */
+    uint64_t corrupt_keys;    /* The corrupt collections, which were left out. */
     int64_t wall_ms;          /* When the snapshot was taken, in Unix ms. */
     uint8_t cluster_id[SNAPSHOT_CLUSTER_ID_SIZE];
 };
 
 /* Take a snapshot of the cluster and write it durably. If too many members fail meanwhile, start
- * again with a new snapshot. Return false after printing an error; no partial file remains. */
+ * again with a new snapshot. A corrupt collection is printed, counted and left out. Return false
+ * after printing an error; no partial file remains. */
 MUST_CHECK bool dump_cluster(const struct dump_options *options, struct dump_result *result);

@@ -23,6 +23,8 @@ struct rdb_writer {
     unsigned database; /* Of the last key; UINT_MAX before the first one. */
     struct buf buffer;
     uint64_t written_size, crc; /* Of the bytes that have left the buffer. */
+    uint64_t key_at;            /* The offset at which the current key begins. */
+    uint64_t key_crc;           /* The checksum of the bytes before it, once they have left. */
 };
 
 struct rdb_writer *rdb_writer_new(const char *path)
@@ -75,7 +77,15 @@ static void write_bytes(struct rdb_writer *writer, struct bytes bytes)
 
 static void flush(struct rdb_writer *writer)
 {
-    write_bytes(writer, buf_bytes(&writer->buffer));
+    struct bytes rest = buf_bytes(&writer->buffer);
+
+    if (writer->key_at >= writer->written_size && rest.size > 0) {
+        size_t before = (size_t)(writer->key_at - writer->written_size);
+        write_bytes(writer, (struct bytes){rest.data, before});
+        writer->key_crc = writer->crc;
+        rest = (struct bytes){rest.data + before, rest.size - before};
+    }
+    write_bytes(writer, rest);
     buf_clear(&writer->buffer);
 }
 
@@ -86,7 +96,19 @@ void rdb_writer_begin_key(struct rdb_writer *writer, unsigned database, struct b
         writer->database = database;
         rdb_file_put_database(&writer->buffer, database);
     }
+    writer->key_at = rdb_writer_size(writer);
     rdb_file_put_key(&writer->buffer, key, expiry_ms, type_byte);
+}
+
+void rdb_writer_cancel_key(struct rdb_writer *writer)
+{
+    flush(writer);
+    writer->written_size = writer->key_at;
+    writer->crc = writer->key_crc;
+    if (writer->error == 0 && (ftruncate(writer->file, (off_t)writer->key_at) != 0 ||
+                               lseek(writer->file, 0, SEEK_END) < 0)) {
+        writer->error = errno;
+    }
 }
 
 void rdb_writer_append(struct rdb_writer *writer, struct bytes part)

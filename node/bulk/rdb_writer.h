@@ -21,6 +21,8 @@ void rdb_writer_begin_key(struct rdb_writer *writer, unsigned database, struct b
                           int64_t expiry_ms, uint8_t type_byte);
 /* Append a part of the current key's body. */
 void rdb_writer_append(struct rdb_writer *writer, struct bytes part);
+/* Remove the current key, with the parts of its body that were appended. */
+void rdb_writer_cancel_key(struct rdb_writer *writer);
 /* Append a library of functions, between two keys. */
 void rdb_writer_put_library(struct rdb_writer *writer, struct bytes code);
 

@@ -106,10 +106,23 @@ static bool verify(const struct request *request, const char *consequence,
     return problem == NULL;
 }
 
+/* Return the exit status of a dump that has left out `count` corrupt collections. */
+static int report_corrupt_keys(const struct request *request, uint64_t count)
+{
+    if (count == 0) {
+        return 0;
+    }
+    (void)fflush(stdout);
+    fprintf(stderr, "ringfort %s: %" PRIu64 " corrupt collections were left out, as listed above\n",
+            request->cluster.subcommand, count);
+    return EXIT_KEYS_REPORTED;
+}
+
 int backup_main(int count, char **arguments)
 {
     struct request request;
     struct manifest manifest;
+    uint64_t corrupt_keys = 0;
 
     if (!request_parse(&request, "backup", "DIR", ACCEPTS_NODES | ACCEPTS_VERIFY, count,
                        arguments)) {
@@ -118,13 +131,17 @@ int backup_main(int count, char **arguments)
     if (!request.verifies) {
         catch_signals();
     }
-    if (!(request.verifies ? verify(&request, "", &manifest)
-                           : backup_create(&request.cluster, request.path, &manifest))) {
+    if (!(request.verifies
+              ? verify(&request, "", &manifest)
+              : backup_create(&request.cluster, request.path, &manifest, &corrupt_keys))) {
         return 1;
     }
-    printf("The backup in %s is %s: ", request.path, request.verifies ? "intact" : "complete");
+    printf("The backup in %s is %s: ", request.path,
+           request.verifies   ? "intact"
+           : corrupt_keys > 0 ? "usable"
+                              : "complete");
     print_summary(&manifest);
-    return 0;
+    return report_corrupt_keys(&request, corrupt_keys);
 }
 
 int restore_main(int count, char **arguments)
@@ -170,6 +187,7 @@ int export_main(int count, char **arguments)
     }
     printf("Exported %" PRIu64 " keys and %" PRIu64 " function libraries to %s.\n", result.keys,
            result.libraries, request.path);
+    int status_of_keys = report_corrupt_keys(&request, result.corrupt_keys);
     if (result.incomplete_keys > 0) {
         (void)fflush(stdout);
         fprintf(stderr,
@@ -178,5 +196,5 @@ int export_main(int count, char **arguments)
                 result.incomplete_keys);
         return EXIT_KEYS_REPORTED;
     }
-    return 0;
+    return status_of_keys;
 }
