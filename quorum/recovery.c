@@ -110,7 +110,6 @@ void quorum_accept_loss(struct quorum *quorum, struct now now)
     env_enter(&quorum->env, now);
     data_loss_accept(&quorum->transfers);
     env_leave(&quorum->env);
-    ASSERT(!vnodes_lost_data(&quorum->vnode.vnodes));
 }
 
 bool quorum_has_lost_data(const struct quorum *quorum)

@@ -53,7 +53,8 @@ void quorum_set_identity(struct quorum *quorum, uint64_t actor, uint64_t hlc);
  * flight end. data_loss_begin (transfer/data_loss.h) describes `epoch`. The caller must set a new
  * actor with quorum_set_identity before the next operation. */
 void quorum_on_data_loss(struct quorum *quorum, struct now now, uint32_t epoch);
-/* End the rebuild on an operator's order: the stored data is accepted as complete. */
+/* Accept a loss of data on an operator's order. quorum_has_lost_data is true until the remains of
+ * the other replicas are merged; see data_loss_accept. */
 void quorum_accept_loss(struct quorum *quorum, struct now now);
 /* Return true while any vnode is being rebuilt after a data loss. */
 bool quorum_has_lost_data(const struct quorum *quorum);

@@ -79,7 +79,8 @@ static const struct subcommand SUBCOMMANDS[] = {
      "Back up a running cluster, or verify a backup.",
      "Writes a consistent snapshot of the whole cluster to DIR, which must be new or empty. The "
      "backup holds every write that was acknowledged before it began, and each transaction "
-     "completely or not at all. The cluster keeps serving clients, and a node may fail meanwhile.\n"
+     "completely or not at all. The cluster keeps serving clients, and a node may fail meanwhile. "
+     "A corrupt collection is named and left out, and the exit status is then 3.\n"
      "The subcommand connects to every member, at the addresses that the node at HOST (default "
      "127.0.0.1) and PORT (default 6379) reports. --nodes HOST:PORT,HOST:PORT... replaces those "
      "addresses.\n"
@@ -188,8 +189,9 @@ static const struct subcommand SUBCOMMANDS[] = {
      "Lost data (--data-dir): a node that may have lost acknowledged writes serves nothing until "
      "it has rebuilt its data from other replicas. That is impossible if it holds the only copy, "
      "or if too many nodes have lost data. In that case, stop the node and run this subcommand on "
-     "its data directory. The next start accepts the remaining data as complete: missing writes "
-     "are lost permanently, and deleted keys may reappear.\n"
+     "its data directory. The next start merges what the running members have left, and accepts "
+     "that as complete: missing writes are lost permanently, deleted keys may reappear, the last "
+     "transactions may be applied in part, and a collection that they changed may be corrupt.\n"
      "If you can, restore the lost files instead. If other nodes have joined this node, `ringfort "
      "join` rebuilds it from them."},
 };

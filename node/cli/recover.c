@@ -99,6 +99,12 @@ static int recover_members(const struct recover *recover)
 
 /* --- A node that has lost data ---------------------------------------------------------------- */
 
+static const char CONSEQUENCES[] =
+    "The last transactions may be applied in part, and a collection that they changed may be\n"
+    "corrupt; `ringfort backup` names such keys, and DEL removes them. The node first merges what\n"
+    "the other members have left, so start all of them. Empty the data directory of a member that\n"
+    "is down at that time, or its lost writes can later replace newer ones.\n";
+
 /* Read a record of the meta column family into `out`. Return false if that fails. */
 static bool read_meta(struct storage *storage, struct bytes name, struct buf *out)
 {
@@ -209,12 +215,11 @@ static int recover_run(struct recover *recover)
         fprintf(stderr, "ringfort recover: neither the store nor the commit marker can be read, so "
                         "the node that this directory belongs to is unknown\n");
     } else if (!recover->is_accepted) {
-        printf("Nothing was changed. Recovery permanently loses the acknowledged writes that are "
-               "missing\n"
-               "here, and deleted keys may reappear. If no other replica can rebuild this node and "
-               "no\n"
+        printf("Nothing was changed. Recovery permanently loses the acknowledged writes that no "
+               "replica\nhas left, and deleted keys may reappear.\n%s"
+               "If no other replica can rebuild this node and no\n"
                "backup can be restored, run: ringfort recover --data-dir %s --i-accept-data-loss\n",
-               recover->directory);
+               CONSEQUENCES, recover->directory);
     } else {
         struct commit_marker *from = is_found ? &commit_marker : &recover->store;
         error = accept_loss(&file, from);
@@ -223,7 +228,8 @@ static int recover_run(struct recover *recover)
             fprintf(stderr, "ringfort recover: %s/anchor cannot be written: %s\n",
                     recover->directory, strerror(error));
         } else {
-            printf("Done: the next start accepts the data in this directory as complete.\n");
+            printf("Done: the next start accepts the data in this directory as complete.\n%s",
+                   CONSEQUENCES);
         }
     }
     commit_marker_close(&file);

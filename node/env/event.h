@@ -59,6 +59,7 @@ struct commit_marker {
     char name[64];         /* Name of the node. */
     bool bootstrapped;     /* cluster_id is set, so the node may have acknowledged writes. */
     bool recovered;        /* `ringfort recover` declared the content of the store authoritative. */
+    bool unsynced;         /* The process acknowledges commits before it syncs them. */
     uint32_t epoch;        /* Epoch of the cluster configuration. */
     uint64_t boot;         /* Number of times the node has started. */
     uint64_t commit, hash; /* Number of the last commit, and the running hash of all commits. */

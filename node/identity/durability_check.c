@@ -199,6 +199,7 @@ void durability_begin_rebuild(struct durability *durability, uint32_t epoch, con
         return;
     }
     durability->rebuilding = true;
+    durability->is_accepted = false;
     durability->no_replicas = !has_replicas(durability);
     node_env_log(env, LOG_ERROR,
                  "data loss detected: %s. Acknowledged writes may be missing on this node. %s "
@@ -238,7 +239,7 @@ void durability_on_tick(struct durability *durability)
 {
     struct node_env *env = durability->env;
     bool can_rebuild = durability->rebuilding && !durability->no_replicas;
-    bool deadlocked = can_rebuild && is_deadlocked(durability);
+    bool deadlocked = can_rebuild && !durability->is_accepted && is_deadlocked(durability);
 
     if (deadlocked != durability->deadlocked) {
         node_env_mark(env, DIRTY_VIEW);
@@ -272,6 +273,7 @@ void durability_start(struct durability *durability, const struct event_start *e
         durability->previous = *event->last_commit;
     }
     (void)snprintf(marker->name, sizeof(marker->name), "%s", durability->env->options.node_name);
+    marker->unsynced = durability->env->options.sync != SYNC_ALWAYS;
     if (event->boot_id != NULL) {
         memcpy(marker->boot_id, event->boot_id, sizeof(marker->boot_id));
     }
@@ -298,6 +300,17 @@ bool durability_lost_nothing(const struct durability *durability)
         previous->commit == durability->store.commit && previous->hash == durability->store.hash;
 
     return previous->commit != 0 && (same || MUTANT(shared_marker_ignored));
+}
+
+/* Return true if the previous process acknowledged unsynced commits, and nothing proves that they
+ * have all reached the store. A process can die between a commit and its note in shared memory. */
+static bool may_lack_unsynced_commits(const struct durability *durability)
+{
+    uint64_t noted = durability->previous.commit;
+
+    return durability->has_found && durability->found.unsynced && durability->store.bootstrapped &&
+           !durability_lost_nothing(durability) &&
+           (noted == 0 || durability->store.commit <= noted);
 }
 
 /* Complete `store` with the loaded identity. */
@@ -327,6 +340,12 @@ bool durability_check(struct durability *durability)
     describe_store(durability);
     durability->result =
         durability_compare(store, found, durability->reason, sizeof(durability->reason));
+    if (durability->result == DURABILITY_INTACT && may_lack_unsynced_commits(durability)) {
+        durability->result = DURABILITY_DATA_LOST;
+        (void)snprintf(durability->reason, sizeof(durability->reason),
+                       "the machine or container stopped while sync was interval or os, so the "
+                       "last commits may be missing");
+    }
     if (found != NULL && strcmp(found->name, env->options.node_name) != 0) {
         node_env_fatal(env,
                        "the data directory %s belongs to node '%s', but this node is '%s': give "
@@ -377,6 +396,10 @@ void durability_apply_result(struct durability *durability)
         quorum_accept_loss(env->quorum, env->now);
         quorum_on_store_epoch(env->quorum, env->now, self, epoch + 1);
         durability->marker.epoch = epoch + 1;
+        durability->is_accepted = true;
+        durability->rebuilding = quorum_has_lost_data(env->quorum);
+        (void)snprintf(durability->reason, sizeof(durability->reason),
+                       "the node is merging what the other replicas have left");
         node_env_log(env, LOG_WARNING,
                      "recover: an operator has accepted the data loss, so this data directory is "
                      "treated as complete (store epoch %u)",

@@ -14,6 +14,9 @@
  *     same or ahead                   intact: every synced commit is present
  *     different node or cluster       mismatch: the node refuses to start
  *
+ * With `sync` other than always, the marker lags the acknowledgements, and says so until a graceful
+ * stop. Such a store is intact only if shared memory still holds the last commit of the process.
+ *
  * A node that lost data raises its store epoch and serves nothing until it has been rebuilt from
  * the other replicas. The marker reaches the disk up to commit-marker-sync-ms after the store. That
  * gap after a power failure, and an old copy of both files, are covered by peer_record.h. */
@@ -53,6 +56,7 @@ struct durability {
     bool batch_is_significant, in_insignificant_put;
 
     bool rebuilding;  /* Data was lost, and some partitions have not caught up yet. */
+    bool is_accepted; /* The rebuild follows `ringfort recover`, and needs no intact replica. */
     bool no_replicas; /* Data was lost, and n is 1, so the node cannot be rebuilt. */
     bool deadlocked;  /* So many members lost data that they cannot rebuild each other. */
     char reason[256]; /* How the loss was detected. */

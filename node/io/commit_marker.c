@@ -20,6 +20,7 @@ enum {
     FORMAT = 1,
     FLAG_BOOTSTRAPPED = 1,
     FLAG_RECOVERED = 2,
+    FLAG_UNSYNCED = 4,
     CHECKSUM_AT = COMMIT_MARKER_SLOT_SIZE - 8,
     FILE_MODE = 0600,
 };
@@ -34,7 +35,8 @@ void commit_marker_encode(const struct commit_marker *commit_marker, uint64_t se
     buf_put(&slot, MAGIC, 8);
     buf_put_u8(&slot, FORMAT);
     buf_put_u8(&slot, (uint8_t)((commit_marker->bootstrapped ? FLAG_BOOTSTRAPPED : 0) |
-                                (commit_marker->recovered ? FLAG_RECOVERED : 0)));
+                                (commit_marker->recovered ? FLAG_RECOVERED : 0) |
+                                (commit_marker->unsynced ? FLAG_UNSYNCED : 0)));
     buf_put_u8(&slot, (uint8_t)name_size);
     buf_put_be64(&slot, serial);
     buf_put(&slot, commit_marker->node_id, sizeof(commit_marker->node_id));
@@ -80,6 +82,7 @@ enum err commit_marker_decode(const uint8_t slot[COMMIT_MARKER_SLOT_SIZE],
     memcpy(out.name, reader_bytes(&in, name_size).data, name_size);
     out.bootstrapped = (flags & FLAG_BOOTSTRAPPED) != 0;
     out.recovered = (flags & FLAG_RECOVERED) != 0;
+    out.unsynced = (flags & FLAG_UNSYNCED) != 0;
     *commit_marker = out;
     *serial = number;
     return in.failed ? ERR_CORRUPT : OK;

@@ -1,6 +1,8 @@
 #include "node/io/disk.h"
 
+#include <errno.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/mutant.h"
 #include "node/io/ballast.h"
@@ -217,8 +219,9 @@ void disk_commit(struct disk *disk, uint64_t sequence, const struct commit_marke
         list_remove(&task->link);
         scan_start(task);
     }
-    if (disk->options->sync != SYNC_ALWAYS || (!was_written && all_reported) ||
-        MUTANT(disk_ack_unsynced)) {
+    /* The marker must say that commits are acknowledged unsynced before the first one is. */
+    bool may_skip_sync = disk->options->sync != SYNC_ALWAYS && disk->reported > 0;
+    if (may_skip_sync || (!was_written && all_reported) || MUTANT(disk_ack_unsynced)) {
         disk->reported = sequence;
         loop_defer_event(disk->loop, EVENT_DURABLE, 1)->event.durable.sequence = sequence;
     } else {
@@ -662,6 +665,11 @@ void disk_detach(struct disk *disk)
     commit_or_die(disk);
     sync_or_die(disk);
     if (disk->committed > 0) {
+        /* With `os`, neither the store nor the files of large values have been synced. */
+        if (disk->options->sync == SYNC_OS && syncfs(disk->commit_marker_file->fd) != 0) {
+            marker_or_die(disk, errno);
+        }
+        disk->commit_marker.unsynced = false;
         marker_or_die(disk, commit_marker_write(disk->commit_marker_file, &disk->commit_marker));
         marker_or_die(disk, commit_marker_sync(disk->commit_marker_file, uv_hrtime()));
     }

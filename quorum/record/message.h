@@ -221,6 +221,7 @@ struct message_chunk_request {
     uint32_t store_epoch; /* The sender's. */
     bool drained;    /* No chunk is wanted: all of the receiver's data is durable at the sender. */
     bool rebuilding; /* The sender has discarded its dot set. */
+    bool recovering; /* The sender wants the copy even if the receiver has lost data too. */
 };
 
 /* Partition transfer: all keys of a range, in order, or the digests of the remaining slots. */

@@ -407,10 +407,7 @@ static void sender_done(struct transfers *transfers, struct transfer *transfer)
     ASSERT(transfer->merge.chunk == NULL);
     vnode_join_clock(partition, &transfer->progress.clock);
     vnode_checkpoint(transfers->vnodes, transfer->partition);
-    if (transfer->merged_count < QUORUM_REPLICAS_MAX &&
-        !transfer_has_merged(transfer, transfer->sender)) {
-        transfer->merged[transfer->merged_count++] = transfer->sender;
-    }
+    transfer_add_merged(transfer, transfer->sender);
     if (transfer->progress.reason == SYNC_DRAINING) {
         handoff_on_drained(transfers, transfer->partition, transfer->sender);
     }

@@ -48,8 +48,18 @@ void data_loss_begin(struct transfers *transfers, uint32_t epoch)
 void data_loss_accept(struct transfers *transfers)
 {
     for (uint32_t p = 0; p < transfers->env->options.partitions_count; p++) {
-        if (vnode_sync_reason(transfers->vnodes, (uint16_t)p) == SYNC_DATA_LOSS) {
-            catchup_end(transfers, (uint16_t)p);
+        uint16_t partition = (uint16_t)p;
+        enum sync_reason reason = vnode_sync_reason(transfers->vnodes, partition);
+        if (transfers->env->replicas[p].self < 0 || reason == SYNC_DROPPING ||
+            reason == SYNC_CORRUPT) {
+            continue;
+        }
+        if (placement_has_other_copy(transfers->env, partition)) {
+            transfer_begin(transfers, partition, SYNC_DATA_LOSS);
+            transfers->by_partition[p]->is_accepted = true;
+            transfer_save(transfers, transfers->by_partition[p]);
+        } else if (reason == SYNC_DATA_LOSS) {
+            catchup_end(transfers, partition);
         }
     }
 }

@@ -11,6 +11,8 @@ struct transfers;
  * earlier store epoch of this node; each source records it before it sends a chunk. The caller must
  * set a new actor (vnodes_set_identity) before the next operation. */
 void data_loss_begin(struct transfers *transfers, uint32_t epoch);
-/* End SYNC_DATA_LOSS in all vnodes on an operator's order: the stored data is accepted as
- * complete. */
+/* Accept the loss on an operator's order. Each vnode merges what all other replicas have left, even
+ * if they have lost data too, and then serves. Were it to serve first, a write that only another
+ * replica kept could later outrank the writes made meanwhile. Replicas that refuse, or stay down
+ * for ten seconds, are left out. A vnode without another replica is ready at once. */
 void data_loss_accept(struct transfers *transfers);

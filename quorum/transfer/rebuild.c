@@ -108,8 +108,11 @@ void rebuild_restart(struct transfers *transfers, uint16_t partition)
 {
     ASSERT(vnode_is_untrusted(transfers->vnodes, partition));
     if (vnode_sync_reason(transfers->vnodes, partition) == SYNC_DATA_LOSS) {
+        bool is_accepted = transfers->by_partition[partition]->is_accepted;
         transfer_reset_vnode(transfers, partition);
         transfer_begin(transfers, partition, SYNC_DATA_LOSS);
+        transfers->by_partition[partition]->is_accepted = is_accepted;
+        transfer_save(transfers, transfers->by_partition[partition]);
         (void)store_discard_partition(transfers->store, partition);
         return;
     }

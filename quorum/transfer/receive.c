@@ -137,6 +137,7 @@ static void send_request(struct transfers *transfers, struct transfer *transfer,
         .partition = partition,
         .request = request->id,
         .chunk_request.after = after,
+        .chunk_request.recovering = transfer->is_accepted,
         .chunk_request.store_epoch = transfers->epochs->noted[env->options.self],
         .chunk_request.rebuilding = vnode_is_untrusted(transfers->vnodes, partition),
     };
@@ -323,7 +324,7 @@ static void take_response(struct transfers *transfers, struct transfer *transfer
 }
 
 /* Return true if the transfer has obtained all that it needs. */
-static bool has_enough(const struct transfers *transfers, const struct transfer *transfer)
+static bool has_enough(const struct transfers *transfers, struct transfer *transfer)
 {
     const struct vnode *vnode = &transfers->vnodes->partitions[transfer->partition];
 
@@ -331,6 +332,9 @@ static bool has_enough(const struct transfers *transfers, const struct transfer 
         return dotset_covers(&vnode->clock, &transfer->goal) ||
                (transfer_is_caught_up(transfers, transfer->partition) &&
                 !MUTANT(transfer_waits_for_lost));
+    }
+    if (transfer->is_accepted) {
+        return transfer_has_merged_survivors(transfers, transfer);
     }
     /* Without any source, only an operator can end the transfer. */
     unsigned needed = transfer_sources_needed(transfers, transfer);
@@ -549,6 +553,9 @@ void transfer_on_refuse(struct transfers *transfers, uint16_t from, const struct
     if (refuse->refusal.reason != REFUSE_BUSY) {
         /* Otherwise two rebuilding nodes could wait for each other forever. */
         transfer_drop_sender(transfer);
+        if (transfer->is_accepted) {
+            transfer_add_merged(transfer, from);
+        }
     }
 }
 

@@ -124,7 +124,11 @@ void transfer_send_on_request(struct transfers *transfers, uint16_t from,
         refuse(transfers, from, partition, request->request, REFUSE_NOT_REPLICA);
         return;
     }
-    if (vnode_is_untrusted(transfers->vnodes, partition)) {
+    /* After a data loss the dot set starts empty, so the chunks declare no version replaced that
+     * was only lost. */
+    bool sends_remains = request->chunk_request.recovering &&
+                         vnode_sync_reason(transfers->vnodes, partition) == SYNC_DATA_LOSS;
+    if (vnode_is_untrusted(transfers->vnodes, partition) && !sends_remains) {
         refuse(transfers, from, partition, request->request, REFUSE_SYNCING);
         return;
     }

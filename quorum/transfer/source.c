@@ -11,6 +11,8 @@
 
 /* A sender is replaced after it has been unavailable for this long. */
 enum { SENDER_DOWN_MS = 5000 };
+/* After `ringfort recover`, the other replicas have this long to start. */
+enum { RECOVERY_WAIT_MS = 10000 };
 
 unsigned transfer_sources_needed(const struct transfers *transfers, const struct transfer *transfer)
 {
@@ -25,6 +27,9 @@ unsigned transfer_sources_needed(const struct transfers *transfers, const struct
     }
     if (transfer->progress.reason == SYNC_DRAINING) {
         return 1;
+    }
+    if (transfer->is_accepted) {
+        return placement_other_copies(env, transfer->partition);
     }
     /* The push phase has sent the others every readable write. */
     if (transfer->progress.reason == SYNC_CORRUPT) {
@@ -59,6 +64,32 @@ bool transfer_has_merged(const struct transfer *transfer, uint16_t member)
         }
     }
     return false;
+}
+
+void transfer_add_merged(struct transfer *transfer, uint16_t member)
+{
+    if (transfer->merged_count < QUORUM_REPLICAS_MAX && !transfer_has_merged(transfer, member)) {
+        transfer->merged[transfer->merged_count++] = member;
+    }
+}
+
+bool transfer_has_merged_survivors(const struct transfers *transfers, struct transfer *transfer)
+{
+    const struct env *env = transfers->env;
+    unsigned count;
+    const uint16_t *sources = transfer_sources(transfers, transfer, &count);
+
+    ASSERT(transfer->is_accepted);
+    if (transfer->absent_at_ns == 0) {
+        transfer->absent_at_ns = env->now.ns + (uint64_t)RECOVERY_WAIT_MS * 1000000;
+    }
+    for (unsigned i = 0; i < count; i++) {
+        if (sources[i] != env->options.self && !transfer_has_merged(transfer, sources[i]) &&
+            (member_is_live(env, sources[i]) || env->now.ns < transfer->absent_at_ns)) {
+            return false;
+        }
+    }
+    return true;
 }
 
 bool transfer_is_caught_up(const struct transfers *transfers, uint16_t index)

@@ -24,3 +24,8 @@ void transfer_drop_sender(struct transfer *transfer);
 /* Return true if all other replicas are live and have reported no dot that this vnode lacks. A
  * catch-up then ends even without its goal, whose dots may have been discarded by a rebuild. */
 bool transfer_is_caught_up(const struct transfers *transfers, uint16_t index);
+/* Record that the transfer needs nothing more from `member`. */
+void transfer_add_merged(struct transfer *transfer, uint16_t member);
+/* Return true if a transfer after an accepted loss has merged every source that it waits for. The
+ * first call starts the wait for the sources that are down. */
+bool transfer_has_merged_survivors(const struct transfers *transfers, struct transfer *transfer);

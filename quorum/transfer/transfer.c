@@ -15,6 +15,7 @@
 
 enum {
     RECORD_FORMAT = 1,
+    RECORD_ACCEPTED = 0x80, /* A flag in the byte of the reason. */
     RECORD_INTERVALS_MAX = 65536,
     SLOT_CURSOR_SIZE = KEY_PREFIX_SIZE + 1,
     KEYS_BUSY_MAX = 500, /* Client requests wait for about 1 ms while so many keys are encoded. */
@@ -169,7 +170,8 @@ void transfer_save(struct transfers *transfers, const struct transfer *transfer)
     ASSERT(transfer->merged_count <= QUORUM_REPLICAS_MAX);
     buf_init(&value, SIZE_MAX);
     buf_put_u8(&value, RECORD_FORMAT);
-    buf_put_u8(&value, (uint8_t)transfer->progress.reason);
+    buf_put_u8(&value, (uint8_t)(transfer->progress.reason |
+                                 (transfer->is_accepted ? RECORD_ACCEPTED : 0)));
     buf_put_be16(&value, transfer->sender);
     buf_put_u8(&value, transfer->merged_count);
     for (unsigned i = 0; i < transfer->merged_count; i++) {
@@ -195,13 +197,14 @@ enum err transfer_recover(struct transfers *transfers, uint16_t partition, struc
     if (reader_u8(&in) != RECORD_FORMAT) {
         return ERR_UNSUPPORTED;
     }
-    uint8_t reason = reader_u8(&in);
+    uint8_t flagged = reader_u8(&in), reason = flagged & (uint8_t)~RECORD_ACCEPTED;
     uint16_t sender = reader_be16(&in);
     uint8_t merged = reader_u8(&in);
     if (reason == SYNC_NONE || reason >= SYNC_REASONS || merged > QUORUM_REPLICAS_MAX) {
         return ERR_MALFORMED;
     }
     struct transfer *transfer = transfer_new(transfers, partition, (enum sync_reason)reason);
+    transfer->is_accepted = flagged != reason && reason == SYNC_DATA_LOSS;
     transfer->sender = sender;
     transfer->merged_count = merged;
     for (unsigned i = 0; i < merged; i++) {

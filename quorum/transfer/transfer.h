@@ -88,6 +88,7 @@ struct transfer {
     /* For missed writes: the dots to obtain. During the push phase of a rebuild: the dots that the
      * other replicas must obtain. After that phase: the dots to restore when the rebuild ends. */
     struct dotset goal;
+    bool is_accepted; /* SYNC_DATA_LOSS: an operator has accepted the loss (data_loss.h). */
 
     /* The remaining fields are not durable. These three serve the push phase (rebuild.c). */
     uint64_t pushed_digests[QUORUM_REPLICAS_MAX]; /* Each replica's dot set at the last push. */
@@ -97,6 +98,7 @@ struct transfer {
     struct chunk_request request;
     bool retry; /* The next request repeats an earlier one. For a cleanup: another pass is due. */
     uint64_t requested_ns;   /* When the latest request was sent, or the current wait began. */
+    uint64_t absent_at_ns;   /* If is_accepted: from then on, a source that is down is left out. */
     uint64_t sender_down_ns; /* When the sender became unavailable; 0: it is available. */
     uint32_t refused;        /* Bit i: source i has refused recently. */
 

@@ -342,6 +342,7 @@ static inline void fill_body(struct maker *maker, struct message *message)
         message->chunk_request.slot_end = (uint32_t)(number(maker) % 16385);
         message->chunk_request.drained = prng_chance(&maker->prng, 2);
         message->chunk_request.rebuilding = prng_chance(&maker->prng, 2);
+        message->chunk_request.recovering = prng_chance(&maker->prng, 2);
         message->chunk_request.store_epoch = (uint32_t)number(maker);
         return;
     case MESSAGE_CHUNK:

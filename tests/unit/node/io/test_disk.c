@@ -285,11 +285,28 @@ TEST(one_sync_covers_all_commits_since_the_previous_one)
     ck_assert_uint_le(store.syncs, 3);
 }
 
+static void a_later_commit(void)
+{
+    disk.committed = disk.reported = 1;
+    put();
+    commit(2);
+}
+
+/* Until the marker is durable, nothing would show that acknowledged commits can be missing. */
+TEST(the_first_commit_is_synced_in_every_mode)
+{
+    options_init(&options);
+    options.sync = SYNC_INTERVAL;
+    options.sync_interval_ms = 60000; /* Longer than the test. */
+    run(one_commit, 1);
+    ck_assert_uint_eq(store.syncs, 2); /* Closing the disk syncs too. */
+}
+
 TEST(a_commit_is_reported_without_a_sync_when_sync_is_os)
 {
     options_init(&options);
     options.sync = SYNC_OS;
-    run(one_commit, 1);
+    run(a_later_commit, 1);
     ck_assert_int_eq(events[0].type, EVENT_DURABLE);
     ck_assert_uint_eq(store.syncs, 1); /* Closing the disk syncs. */
 }
@@ -446,7 +463,7 @@ static void a_large_value_that_goes_again(void)
                                               .key = {KEY, sizeof(KEY)},
                                               .value = BYTES_LITERAL("piece")});
     disk_delete(&disk, STORAGE_BLOB, (struct bytes){KEY, sizeof(KEY)});
-    one_commit();
+    a_later_commit();
 }
 
 static void a_large_value_that_goes_after_a_snapshot(void)
@@ -501,6 +518,7 @@ TEST(the_first_failed_commit_or_sync_ends_the_process)
 
 UNIT_MAIN(a_commit_is_reported_once_it_was_synced, a_slow_commit_is_logged,
           one_sync_covers_all_commits_since_the_previous_one,
+          the_first_commit_is_synced_in_every_mode,
           a_commit_is_reported_without_a_sync_when_sync_is_os,
           an_empty_commit_after_synced_ones_is_reported_at_once,
           an_empty_commit_never_overtakes_a_full_one, reads_after_the_first_miss_share_its_task,

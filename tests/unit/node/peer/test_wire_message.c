@@ -212,6 +212,7 @@ static bool body_equal(const struct message *a, const struct message *b)
                a->chunk_request.slot_end == b->chunk_request.slot_end &&
                a->chunk_request.drained == b->chunk_request.drained &&
                a->chunk_request.rebuilding == b->chunk_request.rebuilding &&
+               a->chunk_request.recovering == b->chunk_request.recovering &&
                a->chunk_request.store_epoch == b->chunk_request.store_epoch;
     case MESSAGE_CHUNK:
         return bytes_equal(a->chunk.last, b->chunk.last) &&
