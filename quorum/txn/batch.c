@@ -17,6 +17,12 @@ enum {
     RESERVE_ALL_KEYS_MAX = 64, /* A larger batch at first reserves only the keys that were stale. */
     RESERVE_ALL_AFTER_CONFLICTS = 4,
     RESERVATION_MIN_MS = 20,
+    /* A reservation that has not helped for so many attempts, and for so long, lets the waiting
+     * writes pass. The conflicts then have another cause. */
+    RESERVATION_ATTEMPTS_MAX = 3,
+    RESERVATION_PATIENCE_NS = 250000000,
+    SLOW_CONFLICTS_MAX = 3, /* So many slow attempts do not count toward the jobs' deadlines. */
+    SLOW_BACKOFF_MAX_NS = 250000000,
     BACKOFF_UNIT_NS = 250000,
     BACKOFF_DOUBLINGS_MAX = 6,
 };
@@ -34,9 +40,12 @@ struct txn_batch {
     uint64_t attempt_began_ns;
     int64_t started_ms; /* Of the oldest job. */
     uint32_t conflicts;
+    uint32_t slow_conflicts; /* Those that made a slow attempt useless. */
     uint32_t learned;   /* Keys added to the running job since its attempt or the last eviction. */
     uint64_t *reserved; /* The hashes of the reserved keys; NULL without a reservation. */
     uint32_t reserved_count;
+    uint32_t reserved_attempts; /* That have begun since the waiting writes last passed. */
+    uint64_t reserved_since_ns;
 };
 
 static struct txn_job *job_at(struct list *item)
@@ -186,7 +195,7 @@ static void announce(struct txn_batch *batch, uint32_t hold_ms)
     };
 
     ASSERT(batch->reserved != NULL);
-    ASSERT(batch->conflicts >= RESERVE_AFTER_CONFLICTS);
+    ASSERT(batch->conflicts > 0);
     txn_reservations_announce(batch->batches->reservations, &reservation);
 }
 
@@ -196,11 +205,19 @@ static void reserve(struct txn_batch *batch, uint64_t backoff_ns)
     const struct txn_executor *attempt = &batch->attempt;
     struct env *env = batch->batches->env;
     bool all = attempt->accessed_count <= RESERVE_ALL_KEYS_MAX ||
-               batch->conflicts >= RESERVE_ALL_AFTER_CONFLICTS;
+               batch->conflicts >= RESERVE_ALL_AFTER_CONFLICTS || batch->slow_conflicts > 1;
     uint32_t kept = all ? 0 : batch->reserved_count;
     uint32_t added = all ? attempt->accessed_count : attempt->stale_count;
 
     ASSERT(attempt->outcome == TXN_CONFLICT);
+    if (batch->reserved_attempts >= RESERVATION_ATTEMPTS_MAX &&
+        env->now.ns - batch->reserved_since_ns >= RESERVATION_PATIENCE_NS) {
+        announce(batch, 0 /* hold_ms */);
+        batch->reserved_attempts = 0;
+    }
+    if (batch->reserved_attempts++ == 0) {
+        batch->reserved_since_ns = env->now.ns;
+    }
     env->stats.scheduler.reservations += batch->reserved == NULL;
     batch->reserved = mem_resize(batch->reserved, ((size_t)kept + added + 1) * sizeof(uint64_t));
     batch->reserved_count = kept + added;
@@ -245,12 +262,22 @@ static void prepare_retry(struct txn_batch *batch)
     }
 }
 
+/* Give the jobs back the time of a slow attempt that other writers have made useless. */
+static void extend_deadlines(struct txn_batch *batch, uint64_t lost_ns)
+{
+    LIST_FOR (item, &batch->jobs) {
+        struct txn_job *job = job_at(item);
+        job->deadline_ns = MIN(job->deadline_ns + lost_ns, batch->batches->env->drain_ns);
+    }
+}
+
 static void on_conflict(struct txn_batch *batch)
 {
     const struct txn_executor *attempt = &batch->attempt;
     struct txn_batches *batches = batch->batches;
     struct env *env = batches->env;
-    uint64_t backoff_ns = 0;
+    uint64_t backoff_ns = 0, attempt_ns = env->now.ns - batch->attempt_began_ns;
+    bool is_slow = attempt_ns >= TXN_SLOW_ATTEMPT_MS * 1000000ULL && attempt->stale_count > 0;
 
     env->stats.scheduler.retries++;
     batch->conflicts++;
@@ -266,7 +293,15 @@ static void on_conflict(struct txn_batch *batch)
                            << MIN(batch->conflicts - 1, (uint32_t)BACKOFF_DOUBLINGS_MAX);
         backoff_ns = half_ns + prng_below(&env->prng, half_ns);
     }
-    if (batch->conflicts >= RESERVE_AFTER_CONFLICTS && attempt->blocker != env->options.self) {
+    if (is_slow && attempt->blocker == QUORUM_MEMBER_NONE) {
+        /* The writes that began before the reservation must end before the keys are read. */
+        backoff_ns = MAX(backoff_ns, MIN(attempt_ns / 4, (uint64_t)SLOW_BACKOFF_MAX_NS));
+    }
+    if (is_slow && ++batch->slow_conflicts <= SLOW_CONFLICTS_MAX) {
+        extend_deadlines(batch, attempt_ns + backoff_ns);
+    }
+    if (is_slow ||
+        (batch->conflicts >= RESERVE_AFTER_CONFLICTS && attempt->blocker != env->options.self)) {
         reserve(batch, backoff_ns);
     }
     prepare_retry(batch);

@@ -3,7 +3,7 @@
  * The jobs of a batch run in arrival order and commit as one transaction, so a hot key costs two
  * durable rounds per batch instead of per job. A batch keeps its place in the queue across
  * conflicts. After each conflict it backs off, gives up the jobs whose keys are busy at another
- * node, and from the second conflict on reserves its keys.
+ * node, and reserves its keys: from the second conflict on, or at once after a slow attempt.
  *
  *     queued -> ready -> attempt -> finished
  *                 ^         |

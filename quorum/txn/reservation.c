@@ -14,13 +14,13 @@
 enum {
     ACTIVE_MAX = 256,      /* Further reservations are ignored until some have ended. */
     PART_KEYS_MAX = 65536, /* Half of the smallest frame. */
-    HOLD_MAX_MS = 2000,
     NS_PER_MS = 1000000,
 };
 
 struct active {
     struct list link;
     struct txn_reservation reservation;
+    uint64_t serial; /* Kept when the reservation is announced again. */
     uint64_t until_ns;
     uint64_t hashes[]; /* Sorted. */
 };
@@ -30,8 +30,8 @@ struct delayed_write {
     struct arena arena;
     struct op op;
     struct op_waiter waiter;
-    uint64_t hash, since_ns;
-    uint64_t until_ns; /* Without the extension of a large reservation. */
+    uint64_t hash;
+    uint64_t serial; /* Of the newest reservation when the write arrived. */
 };
 
 static int compare_hashes(const void *a, const void *b)
@@ -48,29 +48,26 @@ static bool covers(const struct active *active, uint64_t hash)
                    compare_hashes) != NULL;
 }
 
-/* Return the time that `keys_count` keys add to a reservation, which is 0 unless it is large. */
-static uint32_t extension_ms_of(uint32_t keys_count)
+uint64_t txn_reservation_ns(const struct env *env, const struct txn_reservation *reservation)
 {
-    return keys_count > TXN_RESERVATION_SMALL_MAX
-               ? (uint32_t)(txn_allowance_ns(keys_count) / NS_PER_MS)
-               : 0;
+    uint64_t hold_ms =
+        MIN((uint64_t)reservation->hold_ms, 2 * (uint64_t)env->options.txn_time_max_ms);
+    uint32_t keys_count = MIN(reservation->keys_count, env->options.txn_keys_max);
+
+    return hold_ms * NS_PER_MS +
+           (keys_count > TXN_RESERVATION_SMALL_MAX ? txn_allowance_ns(keys_count) : 0);
 }
 
-/* Return the time until which `hash` is reserved against a write that would otherwise wait until
- * `until_ns`, or 0 if it is not reserved. */
-static uint64_t delayed_until_ns(const struct txn_reservations *reservations, uint64_t hash,
-                                 uint64_t until_ns)
+/* Return true if a reservation whose serial number is at most `serial` covers `hash`. */
+static bool is_reserved(const struct txn_reservations *reservations, uint64_t hash, uint64_t serial)
 {
-    uint64_t latest_ns = 0;
-
     LIST_FOR (item, &reservations->active) {
         const struct active *active = CONTAINER_OF(item, struct active, link);
-        if (covers(active, hash)) {
-            uint64_t extension_ms = extension_ms_of(active->reservation.keys_count);
-            latest_ns = MAX(latest_ns, until_ns + extension_ms * NS_PER_MS);
+        if (active->serial <= serial && covers(active, hash)) {
+            return true;
         }
     }
-    return latest_ns;
+    return false;
 }
 
 static void remove_active(struct txn_reservations *reservations, struct active *active)
@@ -115,13 +112,10 @@ static void on_timer(void *context, struct timer *timer)
     }
     LIST_FOR_SAFE (item, after, &reservations->writes) {
         struct delayed_write *write = CONTAINER_OF(item, struct delayed_write, link);
-        uint64_t until_ns = delayed_until_ns(reservations, write->hash, write->until_ns);
-        if (until_ns > now_ns && reservations->env->drain_ns == UINT64_MAX) {
-            wake_at(reservations, until_ns);
+        if (reservations->env->drain_ns == UINT64_MAX &&
+            is_reserved(reservations, write->hash, write->serial)) {
             continue;
         }
-        uint64_t waited_ms = (MIN(now_ns, write->until_ns) - write->since_ns) / NS_PER_MS;
-        write->op.timeout_ms -= (uint32_t)waited_ms;
         reservations->hooks.start_write(reservations->hooks.context, &write->op, write->waiter);
         free_write(reservations, write);
     }
@@ -152,12 +146,17 @@ static void apply(struct txn_reservations *reservations, const struct txn_reserv
 {
     uint64_t now_ns = reservations->env->now.ns;
     size_t size = reservation->hashes_count * sizeof(uint64_t);
+    uint64_t serial = 0;
 
     ASSERT(reservation->hashes_count <= PART_KEYS_MAX);
     LIST_FOR_SAFE (item, after, &reservations->active) {
         struct active *old = CONTAINER_OF(item, struct active, link);
-        if (reservation->first == 0 && old->reservation.member == reservation->member &&
-            old->reservation.id == reservation->id) {
+        if (old->reservation.member != reservation->member ||
+            old->reservation.id != reservation->id) {
+            continue;
+        }
+        serial = old->serial;
+        if (reservation->first == 0) {
             remove_active(reservations, old);
             wake_at(reservations, now_ns);
         }
@@ -168,9 +167,8 @@ static void apply(struct txn_reservations *reservations, const struct txn_reserv
     struct active *active = mem_alloc(sizeof(*active) + size);
     active->reservation = *reservation;
     active->reservation.hashes = active->hashes;
-    uint64_t hold_ms =
-        MIN(reservation->hold_ms, (uint64_t)HOLD_MAX_MS) + extension_ms_of(reservation->keys_count);
-    active->until_ns = now_ns + hold_ms * NS_PER_MS;
+    active->serial = serial != 0 ? serial : ++reservations->serial;
+    active->until_ns = now_ns + txn_reservation_ns(reservations->env, reservation);
     memcpy(active->hashes, reservation->hashes, size);
     qsort(active->hashes, reservation->hashes_count, sizeof(uint64_t), compare_hashes);
     list_push_back(&reservations->active, &active->link);
@@ -269,8 +267,7 @@ bool txn_reservations_delay_write(struct txn_reservations *reservations, const s
         return false;
     }
     uint64_t hash = hash_xxh3(op->key);
-    uint64_t until_ns = env->now.ns + (uint64_t)(op->timeout_ms / 4) * NS_PER_MS;
-    if (delayed_until_ns(reservations, hash, until_ns) == 0) {
+    if (!is_reserved(reservations, hash, reservations->serial)) {
         return false;
     }
     struct delayed_write *write = mem_alloc(sizeof(*write));
@@ -278,8 +275,7 @@ bool txn_reservations_delay_write(struct txn_reservations *reservations, const s
         .op = *op,
         .waiter = waiter,
         .hash = hash,
-        .since_ns = env->now.ns,
-        .until_ns = until_ns,
+        .serial = reservations->serial,
     };
     arena_init(&write->arena, 256);
     write->op.key = arena_copy_bytes(&write->arena, op->key);
@@ -289,7 +285,6 @@ bool txn_reservations_delay_write(struct txn_reservations *reservations, const s
     list_push_back(&reservations->writes, &write->link);
     reservations->writes_count++;
     env->stats.scheduler.writes_delayed++;
-    wake_at(reservations, write->until_ns);
     return true;
 }
 

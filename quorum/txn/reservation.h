@@ -5,16 +5,20 @@
  * then delays the plain writes of its own clients, and its younger transactions, on those keys.
  *
  * A reservation is advisory and is kept only in memory. It ends when its holder releases it or
- * after a short time, and a plain write is delayed by at most a quarter of its timeout. A large
- * reservation extends both limits by the time that its keys add to a commit. Safety never depends
- * on a reservation. */
+ * becomes unreachable, or after the announced time. A plain write waits only for the reservations
+ * that existed when it arrived, so it does not starve either, and the wait does not count toward
+ * its timeout. Safety never depends on a reservation. */
 #pragma once
 
 #include "base/list.h"
 #include "quorum/coordinator/request.h"
 #include "quorum/txn/job.h"
 
-enum { TXN_RESERVATION_SMALL_MAX = 256 }; /* More keys make a reservation large. */
+enum {
+    TXN_RESERVATION_SMALL_MAX = 256, /* More keys make a reservation large. */
+    /* An attempt that takes this long is too expensive to be repeated without a reservation. */
+    TXN_SLOW_ATTEMPT_MS = 100,
+};
 
 /* A reservation as it is announced. */
 struct txn_reservation {
@@ -41,7 +45,8 @@ struct txn_reservations {
     struct txn_reservation_hooks hooks;
     struct list active, writes; /* Reservations and delayed writes, oldest first. */
     uint32_t active_count, writes_count;
-    struct timer timer; /* The next end of a reservation or of a write's delay. */
+    uint64_t serial;    /* The number of reservations that have begun. */
+    struct timer timer; /* The next end of a reservation. */
 };
 
 /* Initialize an empty set. */
@@ -49,6 +54,9 @@ void txn_reservations_init(struct txn_reservations *reservations, struct env *en
                            struct txn_reservation_hooks hooks);
 /* Free all memory. Delayed writes are dropped without a callback. */
 void txn_reservations_release(struct txn_reservations *reservations);
+/* Return how long a reservation lasts in ns: its `hold_ms`, but at most twice txn-max-time-ms, plus
+ * the time that the keys of a large one add to a commit. */
+uint64_t txn_reservation_ns(const struct env *env, const struct txn_reservation *reservation);
 /* End the reservations of a member that is no longer reachable. */
 void txn_reservations_on_lost(struct txn_reservations *reservations, uint16_t member);
 /* Apply a copy of this node's own reservation, and send it to all live members. */

@@ -427,10 +427,13 @@ static void on_turn(void *context, struct timer *timer)
 
 static void on_job_timer(void *context, struct timer *timer)
 {
+    struct txn_scheduler *scheduler = context;
     struct txn_job *job = CONTAINER_OF(timer, struct txn_job, timer);
 
     if (job->state == TXN_JOB_FORWARDED) {
         on_forward_lost(context, job);
+    } else if (job->state == TXN_JOB_QUEUED && job->deadline_ns > scheduler->env->now.ns) {
+        arm(scheduler, job); /* The batch has extended the deadline. */
     } else if (job->state == TXN_JOB_QUEUED) {
         expire(context, job);
     } else if (job->state == TXN_JOB_SUSPENDED) {
@@ -580,6 +583,25 @@ static void on_forward(struct txn_scheduler *scheduler, uint16_t from,
 
 /* -- Other events. */
 
+/* A peer that repeats a slow attempt has extended the deadlines of its jobs. Go on waiting for the
+ * forwarded jobs that may be among them. */
+static void await_reservation(struct txn_scheduler *scheduler,
+                              const struct txn_reservation *reservation)
+{
+    struct env *env = scheduler->env;
+    uint64_t until_ns = MIN(env->now.ns + txn_reservation_ns(env, reservation), env->drain_ns);
+
+    LIST_FOR (item, &scheduler->forwarded) {
+        struct txn_job *job = CONTAINER_OF(item, struct txn_job, link);
+        /* A timer that is due has found the connection broken. */
+        if (job->started_ms >= reservation->started_ms && job->deadline_ns < until_ns &&
+            member_is_live(env, job->target) && job->timer.item.key > env->now.ns) {
+            job->deadline_ns = until_ns;
+            arm(scheduler, job);
+        }
+    }
+}
+
 void txn_scheduler_on_message(struct txn_scheduler *scheduler, uint16_t from,
                               const struct message *message)
 {
@@ -591,6 +613,9 @@ void txn_scheduler_on_message(struct txn_scheduler *scheduler, uint16_t from,
     } else {
         struct txn_reservation reservation =
             txn_reservations_on_message(&scheduler->reservations, from, message);
+        if (reservation.hashes_count > 0 && reservation.hold_ms >= TXN_SLOW_ATTEMPT_MS) {
+            await_reservation(scheduler, &reservation);
+        }
         /* The keys of a large reservation would displace all other routes. */
         bool is_small = reservation.keys_count <= TXN_RESERVATION_SMALL_MAX;
         for (uint32_t i = 0; is_small && i < reservation.hashes_count; i++) {

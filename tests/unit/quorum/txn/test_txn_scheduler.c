@@ -496,6 +496,47 @@ TEST(loading_stops_when_the_memory_budget_refuses)
     }
 }
 
+TEST(a_transaction_that_takes_nearly_its_time_limit_commits_beside_plain_writes)
+{
+    world_init(3);
+    contend_for_x(); /* The job is forwarded, so its sender must wait longer too. */
+    const uint64_t version = cell_of(letter_key('x'))->version;
+    const struct op set = {.kind = OP_SET, .key = letter_key('x'), .timeout_ms = 10};
+    unsigned writes = 0;
+
+    for (unsigned i = 0; i < NODES; i++) {
+        world.nodes[i].env.options.txn_time_max_ms = 10000;
+    }
+    world.commit_ms = 9900;
+    const struct outcome_of_request *result = start(1, "ix");
+    for (; !result->done; writes++) {
+        txn_scheduler_start_op(&world.nodes[writes % NODES].scheduler, &set, (struct op_waiter){0});
+        run_ms(100);
+    }
+    ck_assert_int_eq(result->status, TXN_STATUS_DONE);
+    ck_assert_uint_gt(stats_of(1).forwarded, 0);
+    ck_assert_uint_eq(cell_of(set.key)->version, version + writes + 1);
+    world_release();
+}
+
+TEST(plain_writes_pass_a_reservation_that_does_not_help)
+{
+    world_init(3);
+    const struct op set = {.kind = OP_SET, .key = letter_key('x'), .timeout_ms = TIMEOUT_MS};
+    cell_of(letter_key('y'))->intent = 1 + 2; /* Node 2 never resolves it. */
+    const struct outcome_of_request *result = start(0, "ixy");
+    run_ms(50);
+    for (uint64_t version = 0; version < 3; version++) {
+        txn_scheduler_start_op(&world.nodes[1].scheduler, &set, (struct op_waiter){0});
+        ck_assert_uint_eq(cell_of(set.key)->version, version);
+        run_ms(350);
+    }
+    ck_assert_uint_eq(cell_of(set.key)->version, 3);
+    ck_assert(!result->done);
+    run_to_end();
+    world_release();
+}
+
 UNIT_MAIN(loading_stops_when_the_memory_budget_refuses,
           a_large_slow_transaction_commits_beside_plain_writes_of_all_its_keys,
           a_node_with_a_full_disk_forwards_its_writes,
@@ -517,4 +558,6 @@ UNIT_MAIN(loading_stops_when_the_memory_budget_refuses,
           an_endless_program_meets_the_time_limit_and_writes_nothing,
           a_full_queue_and_a_shutdown_answer_busy,
           many_keys_are_loaded_in_bounded_steps_and_executed_once, truncated_messages_are_refused,
-          loading_stops_when_the_declared_keys_exceed_the_size_limit)
+          loading_stops_when_the_declared_keys_exceed_the_size_limit,
+          a_transaction_that_takes_nearly_its_time_limit_commits_beside_plain_writes,
+          plain_writes_pass_a_reservation_that_does_not_help)
