@@ -69,6 +69,7 @@ static void tick(struct node *node)
     peer_query_on_tick(&node->queries);
     link_dial(&node->links, node->rejoin.wait_until_ns);
     liveness_on_tick(&node->liveness);
+    clock_skew_on_tick(&node->clock_skew);
     peer_record_on_tick(&node->records);
     durability_on_tick(&node->durability);
     user_sync_on_tick(&node->user_sync);

@@ -204,6 +204,13 @@ void clock_skew_on_pong(struct clock_skew *skew, uint16_t member, uint64_t sent_
     }
 }
 
+void clock_skew_on_tick(struct clock_skew *skew)
+{
+    if (skew->members->count == 1 && skew->env->state == NODE_SERVING) {
+        quorum_observe_wall_clock(skew->env->quorum, skew->env->now, skew->own_ms);
+    }
+}
+
 void clock_skew_forget_member(struct clock_skew *skew, uint16_t member)
 {
     ASSERT(member_table_is_peer(skew->members, member));

@@ -43,5 +43,7 @@ void clock_skew_on_message(struct clock_skew *skew, const struct message *messag
  * compared once a second, and at once when a clock is new or has jumped. */
 void clock_skew_on_pong(struct clock_skew *skew, uint16_t member, uint64_t sent_ns,
                         int64_t wall_ms);
+/* Track the clock of a cluster of one node, which gets no PONG, so that a jump is noticed. */
+void clock_skew_on_tick(struct clock_skew *skew);
 /* Forget the clock of a member whose index passes to a new member. */
 void clock_skew_forget_member(struct clock_skew *skew, uint16_t member);

@@ -6,8 +6,11 @@
 #include "quorum/blob/fetch.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
+#include "quorum/env/hlc.h"
+#include "quorum/record/key.h"
 #include "quorum/txn/absence.h"
 #include "quorum/txn/decision.h"
+#include "quorum/txn/job.h"
 #include "quorum/txn/paxos.h"
 #include "quorum/txn/resolve.h"
 #include "quorum/txn/round.h"
@@ -69,10 +72,26 @@ static bool is_blocked(struct service *service, const struct object *object)
     return other != NULL;
 }
 
+/* Return the state of the key at `wall_ms`. A token that expired early would let its request be
+ * applied twice, so it expires by the clock that ignores a forward jump for a while. */
+static struct txn_record record_at(const struct txn_op *op, const struct object *object,
+                                   int64_t wall_ms, struct arena *arena)
+{
+    if (key_database(op->key) != TXN_DATABASE_TOKENS) {
+        return txn_record_of(op->key, object, wall_ms, arena);
+    }
+    struct txn_record record =
+        txn_record_of(op->key, object, MIN(wall_ms, wall_clock_ms(op->ops->env)), arena);
+    if (record.live) {
+        record.expiry_ms = 0; /* The coordinator must not apply its own clock. */
+    }
+    return record;
+}
+
 static bool shows_at(const struct service *service, const struct object *object, int64_t wall_ms)
 {
     struct txn_record record =
-        txn_record_of(service->op.key, object, wall_ms, &service->participant->env->step);
+        record_at(&service->op, object, wall_ms, &service->participant->env->step);
 
     return txn_record_same(&record, &service->call.access.read);
 }
@@ -105,7 +124,7 @@ static void serve_read(struct txn_op *op, const struct object *object)
     struct service *service = service_of(op);
     struct txn_record *record = &service->reply.record;
 
-    *record = txn_record_of(op->key, object, op->ops->env->now.wall_ms, &op->arena);
+    *record = record_at(op, object, op->ops->env->now.wall_ms, &op->arena);
     record->value = arena_copy_bytes(&op->arena, record->value); /* The caller may write the key. */
     if (!record->live) {
         txn_absences_describe(service->participant->absences, object, record);
@@ -217,7 +236,7 @@ static void serve_intend(struct txn_op *op, const struct object *object)
 
     ASSERT(access->writes);
     if (access->blind) {
-        access->read = txn_record_of(op->key, object, env->now.wall_ms, &env->step);
+        access->read = record_at(op, object, env->now.wall_ms, &env->step);
     }
     if (is_blocked(service, object) || !shows_at(service, object, env->now.wall_ms)) {
         conflict(op);
