@@ -39,6 +39,7 @@ void quorum_stats(const struct quorum *quorum, struct quorum_stats *out)
     struct txn_protocol_stats txn = txn_protocol_stats(&quorum->txn);
     out->txn_recoveries = txn.recoveries;
     out->txn_intents = txn.intents;
+    out->txn_blocked_intents = txn.blocked_intents;
     out->txn_oldest_intent_ms = txn.oldest_intent_ms;
     out->page_gc.pending = page_gc_pending(&quorum->page_gc);
     out->cache_hits = quorum->vnode.store.cache.hits;

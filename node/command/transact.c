@@ -232,6 +232,9 @@ static bool check_result(const struct transact *transact, const struct txn_resul
     if (result->status == TXN_STATUS_UNCERTAIN && transact->has_script && !transact->writes) {
         reply_error(&reply, "UNCERTAIN the node that ran the read-only script has not answered; "
                             "the script was not run again");
+    } else if (result->status == TXN_STATUS_BLOCKED) {
+        reply_error_bytes(&reply,
+                          outcome_blocked_error(transact->call->clients, result->partition));
     } else if (!is_done) {
         reply_failure(&reply, result);
     } else if (is_valid && !is_own && result->replayed) {
@@ -269,7 +272,8 @@ static bool is_temporary(enum txn_status status)
 {
     return status == TXN_STATUS_NO_QUORUM || status == TXN_STATUS_NO_ROOM ||
            status == TXN_STATUS_BUSY || status == TXN_STATUS_UNREADABLE ||
-           status == TXN_STATUS_TIME_LIMIT || status == TXN_STATUS_NO_MEMORY;
+           status == TXN_STATUS_TIME_LIMIT || status == TXN_STATUS_NO_MEMORY ||
+           status == TXN_STATUS_BLOCKED;
 }
 
 static void on_waiters_served(struct call *call)

@@ -289,6 +289,7 @@ void ringfort_sections_put_transactions(struct clients *clients, struct buf *out
         {"txn_writes_delayed", s.scheduler.writes_delayed},
         {"txn_recoveries", s.txn_recoveries},
         {"txn_intents", s.txn_intents},
+        {"txn_blocked_intents", s.txn_blocked_intents},
         {"txn_oldest_intent_ms", s.txn_oldest_intent_ms},
     };
 

@@ -105,6 +105,18 @@ static void put_check(const char *name, const char *problem, struct buf *out)
                problem == NULL ? "" : problem);
 }
 
+/* Append a line about the keys that the partitions without a quorum block in other partitions. */
+static void put_blocked(struct clients *clients, struct buf *out)
+{
+    struct quorum_stats s;
+
+    clients->io.quorum_stats(clients->io.context, &s);
+    buf_printf(out,
+               "transactions:%llu keys on this node are blocked by unfinished transactions whose "
+               "outcome is stored in a partition without a quorum; other nodes report their own\n",
+               (ull)s.txn_blocked_intents);
+}
+
 /* Append the readiness, one line per alert, and the work in progress. */
 static void put_health(struct clients *clients, const struct view *view, struct buf *out)
 {
@@ -123,6 +135,9 @@ static void put_health(struct clients *clients, const struct view *view, struct 
     }
     for (const struct alert *alert = alerts; alert != NULL; alert = alert->next) {
         buf_printf(out, "%s:%s\n", alerts_kind_label(alert->kind), alert->text);
+    }
+    if (view->lost > 0) {
+        put_blocked(clients, out);
     }
     if (view->moving + view->copies_left > 0) {
         buf_printf(out, "handoff:%u partitions are moving to new replicas; %u copies left",

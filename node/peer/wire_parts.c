@@ -16,6 +16,7 @@ enum {
     RESULT_PLAIN = 0x800,
     RESULT_VALUELESS = 0x1000,
     RESULT_TYPE_SHIFT = 16,
+    RESULT_BLOCKING_PARTITION_SHIFT = 32,
 };
 
 uint32_t wire_get_groups(struct unpack *in, uint32_t width)
@@ -220,7 +221,8 @@ void wire_put_result(struct buf *out, const struct op_result *result)
                       (result->large ? RESULT_LARGE : 0U) | (result->held ? RESULT_HELD : 0U) |
                       (result->plain ? RESULT_PLAIN : 0U) |
                       (result->valueless ? RESULT_VALUELESS : 0U) |
-                      (unsigned)result->type << RESULT_TYPE_SHIFT);
+                      (unsigned)result->type << RESULT_TYPE_SHIFT |
+                      (uint64_t)result->blocking_partition << RESULT_BLOCKING_PARTITION_SHIFT);
     pack_array(out, WAIT_CAUSES_COUNT);
     for (enum wait_cause cause = 0; cause < WAIT_CAUSES_COUNT; cause++) {
         pack_u64(out, result->waits.us[cause]);
@@ -272,10 +274,11 @@ void wire_get_result(struct unpack *in, struct arena *arena, struct op_result *r
     result->plain = (fallbacks & RESULT_PLAIN) != 0;
     result->valueless = (fallbacks & RESULT_VALUELESS) != 0;
     result->type = (uint8_t)(fallbacks >> RESULT_TYPE_SHIFT);
+    result->blocking_partition = (uint16_t)(fallbacks >> RESULT_BLOCKING_PARTITION_SHIFT);
     in->failed = unpack_array(in) != WAIT_CAUSES_COUNT || in->failed;
     for (enum wait_cause cause = 0; cause < WAIT_CAUSES_COUNT; cause++) {
         result->waits.us[cause] = (uint32_t)unpack_u64(in);
     }
     in->failed = in->failed || !blob_value_is_valid(result->type, result->large, result->value) ||
-                 outcome > OUTCOME_WRONG_TYPE;
+                 outcome > OUTCOME_BLOCKED;
 }

@@ -7,6 +7,7 @@
 #include "node/session/invocation.h"
 #include "node/session/keyspace_events.h"
 #include "node/session/large_value.h"
+#include "node/session/outcome.h"
 #include "quorum/snapshot/request.h"
 
 /* ---- Operations on one key ---- */
@@ -125,7 +126,13 @@ void operation_complete(struct clients *clients, uint64_t token, const struct op
 {
     struct inflight_entry entry = inflight_remove(clients, inflight_find(clients, token));
     struct call *call = entry.call;
+    struct op_result blocked;
 
+    if (result->outcome == OUTCOME_BLOCKED) {
+        blocked = *result;
+        blocked.value = outcome_blocked_error(clients, result->blocking_partition);
+        result = &blocked;
+    }
     /* The rest was spent behind a coalesced operation, or behind a transaction's reservation. */
     stopwatch_charge_parts(&call->timing.stopwatch, clients->now.ns, &result->waits, WAIT_QUEUE);
     if (retry_stale_read(&entry, result)) {

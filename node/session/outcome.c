@@ -4,6 +4,9 @@
 #include "node/session/call.h"
 #include "node/session/session.h"
 #include "node/types/data.h"
+#include "ring/slot.h"
+
+#define ERROR_BLOCKED "TRYAGAIN blocked: a key belongs to an unfinished transaction"
 
 static void reply_siblings_error(struct reply *reply)
 {
@@ -32,6 +35,46 @@ static void reply_no_quorum(struct reply *reply, const struct op_result *result,
             reply, "TRYAGAIN no quorum: slot %u needs %u of its replicas, %u answered in %u ms%s",
             result->slot, result->needed, result->got, result->waited_ms, suffix);
     }
+}
+
+static void reply_disk_full(struct reply *reply, const struct op_result *result, bool is_write)
+{
+    if (result->needed == 0) {
+        reply_error(reply, "MISCONF writes are refused: less than disk-reserve is free on this "
+                           "node; nothing was applied");
+        return;
+    }
+    reply_error_printf(
+        reply,
+        is_write ? "MISCONF writes are refused: slot %u needs %u of its replicas, %u "
+                   "with free space above disk-reserve; nothing was applied"
+                 : "MISCONF too few replicas have the newest value, and the others have no "
+                   "space for it: slot %u needs %u of its replicas, %u with free "
+                   "space above disk-reserve",
+        result->slot, result->needed, result->got);
+}
+
+struct bytes outcome_blocked_error(struct clients *clients, uint16_t partition)
+{
+    const struct view *view = clients_view(clients);
+    const struct place *place = view->place;
+    const char *names = "";
+
+    if (place == NULL || partition >= place->partitions_count) {
+        return BYTES_LITERAL(ERROR_BLOCKED);
+    }
+    for (unsigned i = 0; i < place_replicas_count(place); i++) {
+        const struct view_member *member = &view->members[place_replicas(place, partition)[i]];
+        names = arena_printf(&clients->arena, "%s%s%s%s", names, i > 0 ? ", " : "", member->name,
+                             member->live ? "" : " (down)");
+    }
+    return bytes_of(arena_printf(
+        &clients->arena,
+        ERROR_BLOCKED " whose outcome is stored in partition %u (slots %u-%u), which needs %u of "
+                      "%s; nothing was applied",
+        partition, slot_partition_first(partition, place->partitions_count),
+        slot_partition_first(partition + 1U, place->partitions_count) - 1U, MAX(view->r, view->w),
+        names));
 }
 
 bool outcome_check(struct reply *reply, const struct op_result *result, bool is_write)
@@ -67,19 +110,7 @@ bool outcome_check(struct reply *reply, const struct op_result *result, bool is_
             result->slot, result->needed, result->got);
         return false;
     case OUTCOME_DISK_FULL:
-        if (result->needed == 0) {
-            reply_error(reply, "MISCONF writes are refused: less than disk-reserve is free on this "
-                               "node; nothing was applied");
-            return false;
-        }
-        reply_error_printf(
-            reply,
-            is_write ? "MISCONF writes are refused: slot %u needs %u of its replicas, %u "
-                       "with free space above disk-reserve; nothing was applied"
-                     : "MISCONF too few replicas have the newest value, and the others have no "
-                       "space for it: slot %u needs %u of its replicas, %u with free "
-                       "space above disk-reserve",
-            result->slot, result->needed, result->got);
+        reply_disk_full(reply, result, is_write);
         return false;
     case OUTCOME_TOO_MANY_SIBLINGS:
         reply_siblings_error(reply);
@@ -102,6 +133,10 @@ bool outcome_check(struct reply *reply, const struct op_result *result, bool is_
         return false;
     case OUTCOME_WRONG_TYPE:
         reply_error(reply, ERROR_WRONG_TYPE);
+        return false;
+    case OUTCOME_BLOCKED:
+        reply_error_bytes(reply,
+                          result->value.size > 0 ? result->value : BYTES_LITERAL(ERROR_BLOCKED));
         return false;
     }
     return false;

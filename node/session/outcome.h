@@ -7,10 +7,14 @@
 #include "node/session/env.h"
 
 /* Return true if the operation succeeded. Otherwise write the error to `reply` and return false.
- * `is_write` tells whether the operation may have changed data. */
+ * `is_write` tells whether the operation may have changed data. The `value` of OUTCOME_BLOCKED
+ * is its error, if the result has passed through operation_complete. */
 bool outcome_check(struct reply *reply, const struct op_result *result, bool is_write);
 /* Check a result like outcome_check, and also fail with WRONGTYPE if it has found a collection. */
 bool outcome_check_string(struct reply *reply, const struct op_result *result, bool is_write);
+/* Return the error for a key that is blocked by a transaction whose decision is in `partition`. The
+ * text is in clients->arena. */
+struct bytes outcome_blocked_error(struct clients *clients, uint16_t partition);
 /* Record the result of a write in the call's session, for WAIT and RF.FALLBACKS. */
 void outcome_record_write(struct call *call, const struct op_result *result);
 /* A call->on_op for a write of one key: reply with +OK or the error, and finish the call. */

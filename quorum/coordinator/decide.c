@@ -11,6 +11,7 @@
 #include "quorum/coordinator/get.h"
 #include "quorum/coordinator/hooks.h"
 #include "quorum/coordinator/increment.h"
+#include "quorum/coordinator/intent_wait.h"
 #include "quorum/coordinator/operation.h"
 #include "quorum/coordinator/orphan.h"
 #include "quorum/coordinator/put.h"
@@ -138,7 +139,8 @@ void decide_request(struct coordinator *coordinator, struct request *request,
         complete_read(coordinator, request, &found);
         return;
     case DECISION_WRITE:
-        if (admission_before_write(coordinator, request)) {
+        if (!intent_wait_refuses(coordinator, request, &found, true /* is_write */) &&
+            admission_before_write(coordinator, request)) {
             start_write(coordinator, request, &found);
         }
         return;

@@ -62,6 +62,17 @@ static bool lacks_large_value(const struct coordinator *coordinator,
     return false;
 }
 
+bool intent_wait_refuses(struct coordinator *coordinator, struct request *request,
+                         const struct query_result *found, bool is_write)
+{
+    if (!intent_index_is_blocked(coordinator->intents, request->op.key, &found->merged.object,
+                                 !is_write /* with_sole */, &request->result.blocking_partition)) {
+        return false;
+    }
+    request_fail(coordinator, request, OUTCOME_BLOCKED, 0, 0);
+    return true;
+}
+
 bool intent_wait_suspends(struct coordinator *coordinator, struct request *request,
                           const struct query_result *found)
 {
@@ -72,6 +83,9 @@ bool intent_wait_suspends(struct coordinator *coordinator, struct request *reque
     if (!intent_is_present(&merged->object) || MUTANT(txn_read_no_wait) ||
         (request->intents.resolved && !has_newly_expired(request, &merged->object))) {
         return false;
+    }
+    if (intent_wait_refuses(coordinator, request, found, false /* is_write */)) {
+        return true;
     }
     if (lacks_large_value(coordinator, found)) {
         request_clear_responses(request);

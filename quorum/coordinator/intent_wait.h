@@ -10,6 +10,10 @@ struct coordinator;
 struct query_result;
 struct request;
 
+/* If the request would wait for an intent whose decision has no quorum, fail it and return true. A
+ * write must call this before it stores anything. */
+bool intent_wait_refuses(struct coordinator *coordinator, struct request *request,
+                         const struct query_result *found, bool is_write);
 /* Return false if the request may proceed. Otherwise store the merged responses in the local
  * record, and suspend the request until the intents in it are resolved. */
 bool intent_wait_suspends(struct coordinator *coordinator, struct request *request,

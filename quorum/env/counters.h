@@ -28,7 +28,8 @@ struct page_gc_stats {
 struct quorum_stats {
     struct page_gc_stats page_gc;
     struct scheduler_stats scheduler;
-    uint64_t txn_recoveries, txn_intents, txn_oldest_intent_ms; /* See struct txn_protocol_stats. */
+    /* See struct txn_protocol_stats. */
+    uint64_t txn_recoveries, txn_intents, txn_blocked_intents, txn_oldest_intent_ms;
     uint64_t ttl_ms[QUORUM_DATABASES]; /* The mean TTL of the local keys that have one. */
 
     /* Coordinator. */

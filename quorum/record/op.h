@@ -75,6 +75,7 @@ enum outcome {
     OUTCOME_NOT_FLOAT,
     OUTCOME_NOT_FINITE,
     OUTCOME_WRONG_TYPE, /* An operation on strings found a collection. */
+    OUTCOME_BLOCKED, /* The key has an intent whose decision has no quorum. Nothing was applied. */
 };
 
 /* One replica in the result of OP_EXPLAIN. */
@@ -97,7 +98,8 @@ struct op_result {
     uint8_t type;   /* The enum value_type of the value found. */
     uint16_t slot;
     uint16_t partition;
-    uint64_t epoch;      /* The partition's epoch. */
+    uint16_t blocking_partition; /* BLOCKED: the partition of the decision. */
+    uint64_t epoch;              /* The partition's epoch. */
     uint8_t needed, got; /* The replicas or fallbacks that were needed, and that responded. */
     uint8_t fallbacks;   /* How many of `got` were hints on fallbacks. */
     uint32_t waited_ms;

@@ -47,7 +47,8 @@ enum txn_status {
     TXN_STATUS_DECISION_LIMIT, /* The written keys together exceed max-value-bytes. */
     TXN_STATUS_NO_MEMORY,      /* Other commands hold the node's memory budget. */
     TXN_STATUS_MEMORY_LIMIT,   /* The program needs more of that budget than one command gets. */
-    TXN_STATUS_END,            /* One past the last status. */
+    TXN_STATUS_BLOCKED, /* A key has an intent whose decision, in `partition`, has no quorum. */
+    TXN_STATUS_END,     /* One past the last status. */
 };
 
 /* The result is borrowed for the duration of quorum_io.txn_done. */
@@ -55,7 +56,7 @@ struct txn_result {
     enum txn_status status;
     struct bytes output; /* DONE: what the execution appended to its buffer. */
     bool replayed;       /* DONE: the token was known. The side effects must not be repeated. */
-    uint16_t partition;  /* NO_QUORUM, NO_ROOM, UNREADABLE, UNCERTAIN: a partition involved. */
+    uint16_t partition;  /* After a failure: a partition that was involved. */
     struct waits waits;  /* What the transaction has waited for. */
 };
 

@@ -322,7 +322,9 @@ static bool declares_partition(const struct env *env, const struct txn_job *job,
 static void fail_job(struct txn_job *job, const struct txn_executor *attempt)
 {
     ASSERT(attempt->outcome != TXN_COMMITTED);
-    txn_job_fail(job, txn_status_of(attempt->outcome), attempt->partition);
+    txn_job_fail(job, txn_status_of(attempt->outcome),
+                 attempt->outcome == TXN_BLOCKED ? attempt->blocking_partition
+                                                 : attempt->partition);
     for (uint32_t i = 0; attempt->outcome == TXN_UNCERTAIN && i < job->programs_count; i++) {
         if (!job->programs[i].wrote) {
             job->programs[i].status = TXN_STATUS_NO_QUORUM;

@@ -211,7 +211,8 @@ static void on_reply(struct txn_calls *calls, uint16_t from, uint64_t id, struct
         return;
     }
     reply.member = from;
-    if (reply.outcome == TXN_COMMITTED || reply.outcome == TXN_CONFLICT) {
+    if (reply.outcome == TXN_COMMITTED || reply.outcome == TXN_CONFLICT ||
+        reply.outcome == TXN_BLOCKED) {
         finish(calls, pending, &reply);
         return;
     }

@@ -41,6 +41,7 @@ struct txn_reply {
     enum txn_outcome outcome;
     uint16_t member;  /* The replica that replied. */
     uint16_t blocker; /* The coordinator of an intent that was met, or QUORUM_MEMBER_NONE. */
+    uint16_t blocking_partition; /* TXN_BLOCKED: the partition of that intent's decision. */
     /* TXN_CONFLICT: the key has changed or has an intent. INQUIRE: the coordinator no longer works
      * on the transaction. */
     bool stale;

@@ -152,7 +152,7 @@ void txn_reply_send(struct env *env, struct txn_caller caller, const struct txn_
                (uint8_t)((record->live ? REPLY_LIVE : 0) | (record->large ? REPLY_LARGE : 0) |
                          (record->has_siblings ? REPLY_SIBLINGS : 0) |
                          (reply->stale ? REPLY_STALE : 0) | record->type << REPLY_TYPE_SHIFT));
-    buf_put_be16(&body, reply->blocker);
+    buf_put_be16(&body, reply->outcome == TXN_BLOCKED ? reply->blocking_partition : reply->blocker);
     buf_put_be64(&body, reply->dot.actor);
     buf_put_be64(&body, reply->dot.counter);
     buf_put_be64(&body, reply->watch);
@@ -180,6 +180,10 @@ bool txn_reply_decode(const struct message *message, struct txn_reply *out)
                    .has_siblings = (flags & REPLY_SIBLINGS) != 0},
     };
 
+    if (outcome == TXN_BLOCKED) { /* One field on the wire holds either. */
+        reply.blocking_partition = reply.blocker;
+        reply.blocker = QUORUM_MEMBER_NONE;
+    }
     reply.dot.actor = reader_be64(&in);
     reply.dot.counter = reader_be64(&in);
     reply.watch = reader_be64(&in);

@@ -141,6 +141,7 @@ static void note_failure(struct transaction *txn, uint32_t index, const struct t
     ASSERT(reply->outcome != TXN_COMMITTED);
     if (result->outcome == TXN_COMMITTED || result->outcome == TXN_CONFLICT) {
         result->outcome = outcome;
+        result->blocking_partition = reply->blocking_partition;
         result->partition = partition_of_key(txn->protocol->env, txn->items[index].access.read.key);
     }
     if (reply->stale) {

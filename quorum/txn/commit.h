@@ -24,6 +24,7 @@ enum txn_outcome {
     TXN_NO_ROOM,    /* Not applied: too few replicas have free disk space. */
     TXN_BUSY,       /* Not applied: a node is overloaded or stopping. */
     TXN_UNREADABLE, /* Not applied: no replica can read its copy of a key. */
+    TXN_BLOCKED,    /* Not applied: a key has an intent whose decision has no quorum. */
     TXN_UNCERTAIN,  /* The writes may have been applied, or may still be: all of them or none. */
     TXN_TOO_LARGE,  /* Not applied: the list of written keys does not fit in a frame. */
 };
@@ -55,7 +56,8 @@ struct txn_commit_result {
     uint32_t stale_count;
     uint16_t blocker;   /* The coordinator of an intent that was met, or QUORUM_MEMBER_NONE. */
     uint16_t partition; /* Any failure: the partition that caused it. */
-    uint32_t disk_us;   /* How long the serving replicas waited for their own disks. */
+    uint16_t blocking_partition; /* TXN_BLOCKED: the partition of the decision. */
+    uint32_t disk_us;            /* How long the serving replicas waited for their own disks. */
 };
 
 /* `on_read` is called exactly once, possibly before txn_read returns. */

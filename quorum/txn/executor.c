@@ -22,7 +22,7 @@ enum txn_status txn_status_of(enum txn_outcome outcome)
         [TXN_COMMITTED] = TXN_STATUS_DONE,           [TXN_NO_QUORUM] = TXN_STATUS_NO_QUORUM,
         [TXN_NO_ROOM] = TXN_STATUS_NO_ROOM,          [TXN_BUSY] = TXN_STATUS_BUSY,
         [TXN_UNREADABLE] = TXN_STATUS_UNREADABLE,    [TXN_UNCERTAIN] = TXN_STATUS_UNCERTAIN,
-        [TXN_TOO_LARGE] = TXN_STATUS_DECISION_LIMIT,
+        [TXN_TOO_LARGE] = TXN_STATUS_DECISION_LIMIT, [TXN_BLOCKED] = TXN_STATUS_BLOCKED,
     };
 
     ASSERT(outcome != TXN_CONFLICT);
@@ -369,6 +369,7 @@ static void on_commit(void *context, uint64_t token, const struct txn_commit_res
     executor->outcome = result->outcome;
     executor->blocker = result->blocker;
     executor->partition = result->partition;
+    executor->blocking_partition = result->blocking_partition;
     executor->stale = stale;
     executor->stale_count = stale_count;
     if (!executor->running) {

@@ -67,8 +67,8 @@ struct txn_executor {
 
     /* The result. The programs' results are in the jobs, and count only after TXN_COMMITTED. */
     enum txn_outcome outcome;
-    uint16_t blocker, partition; /* As in struct txn_commit_result. */
-    uint32_t *accessed;          /* The entry of each key that was committed or validated. */
+    uint16_t blocker, partition, blocking_partition; /* As in struct txn_commit_result. */
+    uint32_t *accessed; /* The entry of each key that was committed or validated. */
     uint32_t accessed_count;
     const uint64_t *stale; /* TXN_CONFLICT: the hashes of some keys that caused the conflict. */
     uint32_t stale_count;

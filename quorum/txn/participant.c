@@ -28,7 +28,8 @@ struct service {
     struct txn_caller caller;
     struct txn_call call;
     struct txn_reply reply;
-    struct rank rank; /* Of the intent. */
+    struct rank rank;         /* Of the intent. */
+    bool is_blocked_for_long; /* The key has an intent whose decision has no quorum. */
 };
 
 static struct service *service_of(struct txn_op *op)
@@ -55,8 +56,10 @@ static void finish(struct txn_op *op, enum txn_outcome outcome)
 
 static void conflict(struct txn_op *op)
 {
-    service_of(op)->reply.stale = true;
-    finish(op, TXN_CONFLICT);
+    struct service *service = service_of(op);
+
+    service->reply.stale = true;
+    finish(op, service->is_blocked_for_long ? TXN_BLOCKED : TXN_CONFLICT);
 }
 
 /* Return true if `object` holds an intent other than ours, and note its coordinator. */
@@ -69,6 +72,10 @@ static bool is_blocked(struct service *service, const struct object *object)
         intent.decision.member < service->participant->env->options.members_count) {
         service->reply.blocker = intent.decision.member;
     }
+    service->is_blocked_for_long =
+        other != NULL &&
+        intent_index_is_blocked(&service->op.ops->layer->intents, service->op.key, object,
+                                true /* with_sole */, &service->reply.blocking_partition);
     return other != NULL;
 }
 

@@ -75,5 +75,6 @@ struct txn_protocol_stats txn_protocol_stats(const struct txn_protocol *protocol
 
     return (struct txn_protocol_stats){.recoveries = protocol->recovery.recovered,
                                        .intents = index->intents_count,
+                                       .blocked_intents = intent_index_count_blocked(index),
                                        .oldest_intent_ms = intent_index_oldest_ns(index) / 1000000};
 }

@@ -40,6 +40,7 @@ struct txn_attempt {
 struct txn_protocol_stats {
     uint64_t recoveries;       /* The intents that this node has resolved by recovery. */
     uint64_t intents;          /* The unresolved intents that this node stores. */
+    uint64_t blocked_intents;  /* Those whose decision has no quorum. */
     uint64_t oldest_intent_ms; /* The age of the oldest of them; 0 if there is none. */
 };
 

@@ -8,12 +8,18 @@
 #include "quorum/record/key.h"
 #include "quorum/record/message.h"
 #include "quorum/vnode/observer.h"
+#include "quorum/vnode/status.h"
 #include "quorum/vnode/vnodes.h"
+#include "ring/slot.h"
 
 /* The first sweep of a large store takes minutes, and FLUSHALL must not time out meanwhile. An
  * intent from before the start matters only while its transaction is being prepared, which is
  * normally over after this time. */
 enum { COMPLETE_WAIT_NS = 900000000 };
+
+/* The coordinator may still resolve a younger intent without the replicas of the decision. Replicas
+ * that are only silent may be paused, and are given longer. */
+enum { BLOCKED_AFTER_MS = 500, BLOCKED_BY_SILENT_AFTER_MS = 5000 };
 
 /* Selects intents. */
 struct filter {
@@ -98,19 +104,20 @@ static void join_group(struct intent_index *index, struct intent_entry *entry)
 
     if (group == NULL) {
         group = mem_alloc(sizeof(*group));
-        group->hash = hash;
+        *group = (struct intent_group){.hash = hash};
         list_init(&group->entries);
         list_push_back(&index->groups, &group->link);
         (void)map_set(&index->by_decision, hash, group);
     }
     entry->group = group;
+    group->count++;
     list_push_back(&group->entries, &entry->group_link);
 }
 
 static void leave_group(struct intent_index *index, struct intent_entry *entry)
 {
     list_remove(&entry->group_link);
-    if (list_empty(&entry->group->entries)) {
+    if (--entry->group->count == 0) {
         (void)map_remove(&index->by_decision, entry->group->hash);
         list_remove(&entry->group->link);
         mem_free(entry->group);
@@ -309,6 +316,61 @@ bool intent_index_pins(const struct intent_index *index, struct bytes key, struc
     return find(index, &filter) != NULL;
 }
 
+static uint16_t decision_partition(const struct intent_index *index,
+                                   const struct intent_entry *entry)
+{
+    return slot_partition(entry->decision.slot, index->env->options.partitions_count);
+}
+
+static bool is_blocked(const struct intent_index *index, const struct intent_entry *entry)
+{
+    const struct env *env = index->env;
+    uint64_t age_ms = (env->now.ns - entry->since_ns) / 1000000;
+
+    if (age_ms < BLOCKED_AFTER_MS ||
+        vnode_has_quorum(index->vnodes, decision_partition(index, entry))) {
+        return false;
+    }
+    unsigned count;
+    const uint16_t *members = replicas_of(env, decision_partition(index, entry), &count);
+    bool any_silent = false;
+    for (unsigned i = 0; i < count; i++) {
+        any_silent = any_silent || env->members[members[i]].silent;
+    }
+    return !any_silent || age_ms >= BLOCKED_BY_SILENT_AFTER_MS;
+}
+
+bool intent_index_is_blocked(const struct intent_index *index, struct bytes key,
+                             const struct object *object, bool with_sole, uint16_t *partition)
+{
+    if (!intent_is_present(object)) {
+        return false;
+    }
+    for (const struct intent_entry *entry = map_get(&index->by_key, hash_of(index, key));
+         entry != NULL; entry = entry->next) {
+        if (entry->dot.counter != 0 && (with_sole || !entry->sole) &&
+            bytes_equal(entry->key, key) && object_find(object, entry->dot) != NULL &&
+            is_blocked(index, entry)) {
+            *partition = decision_partition(index, entry);
+            return true;
+        }
+    }
+    return false;
+}
+
+uint64_t intent_index_count_blocked(const struct intent_index *index)
+{
+    uint64_t count = 0;
+
+    LIST_FOR (link, &index->groups) {
+        const struct intent_group *group = CONTAINER_OF(link, struct intent_group, link);
+        if (is_blocked(index, CONTAINER_OF(group->entries.next, struct intent_entry, group_link))) {
+            count += group->count;
+        }
+    }
+    return count;
+}
+
 uint64_t intent_index_oldest_ns(const struct intent_index *index)
 {
     if (list_empty(&index->intents)) {
@@ -340,6 +402,7 @@ static void on_discard(void *context, struct bytes key, const struct object *cac
 void intent_index_init(struct intent_index *index, struct vnodes *vnodes)
 {
     *index = (struct intent_index){.env = vnodes->env,
+                                   .vnodes = vnodes,
                                    .timer = {.fire = on_timer, .context = index},
                                    .start_timer = {.fire = on_start_timer, .context = index}};
     list_init(&index->early);

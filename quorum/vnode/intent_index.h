@@ -19,6 +19,7 @@ struct vnodes;
 struct intent_group {
     struct list link;
     struct list entries; /* Oldest first, except that a postponed entry moves to the end. */
+    size_t count;
     uint64_t hash;
 };
 
@@ -50,6 +51,7 @@ struct intent_waiter {
 
 struct intent_index {
     struct env *env;
+    const struct vnodes *vnodes;
     struct map by_key;
     struct list intents, decisions; /* Oldest first. */
     struct map by_decision;
@@ -91,5 +93,13 @@ bool intent_index_wait_below(struct intent_index *index, const struct message *w
                              struct intent_waiter waiter);
 /* Return true if a key that the range tombstone `key` covers has an intent below `rank`. */
 bool intent_index_pins(const struct intent_index *index, struct bytes key, struct rank rank);
+/* Return true if waiting for an intent of `key` is futile, because the intent is no longer young
+ * and the partition of its decision has no quorum. That partition is stored in `*partition`. Only
+ * the intents that `object` holds too are considered, and those of single-key transactions only if
+ * `with_sole`. */
+bool intent_index_is_blocked(const struct intent_index *index, struct bytes key,
+                             const struct object *object, bool with_sole, uint16_t *partition);
+/* Return the number of intents for which waiting is futile in that sense. */
+uint64_t intent_index_count_blocked(const struct intent_index *index);
 /* Return the age of the oldest intent in ns, or 0 if there is none. */
 uint64_t intent_index_oldest_ns(const struct intent_index *index);

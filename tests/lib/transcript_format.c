@@ -196,6 +196,7 @@ static const char *format_outcome(enum outcome outcome)
         [OUTCOME_NOT_FLOAT] = "not a float",
         [OUTCOME_NOT_FINITE] = "not finite",
         [OUTCOME_WRONG_TYPE] = "wrong type",
+        [OUTCOME_BLOCKED] = "blocked",
     };
 
     return text[outcome];

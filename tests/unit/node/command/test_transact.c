@@ -73,6 +73,7 @@ TEST(each_status_has_an_error_that_names_its_cause)
         [TXN_STATUS_DECISION_LIMIT] = {"-ERR ", "max-value-bytes"},
         [TXN_STATUS_NO_MEMORY] = {"-BUSY ", "maxmemory-clients"},
         [TXN_STATUS_MEMORY_LIMIT] = {"-ERR ", "maxmemory-clients"},
+        [TXN_STATUS_BLOCKED] = {"-TRYAGAIN ", "unfinished transaction"},
     };
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
     fake_ask(fake, 1, "CONFIG SET notify-keyspace-events KEA");
