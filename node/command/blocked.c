@@ -11,7 +11,14 @@
 static const uint64_t NS_PER_MS = 1000000;
 
 /* The reason to end a wait without a result. */
-enum ending { ENDING_NONE, ENDING_TIMEOUT, ENDING_UNBLOCK, ENDING_SHUTDOWN, ENDING_LIMIT };
+enum ending {
+    ENDING_NONE,
+    ENDING_TIMEOUT,
+    ENDING_UNBLOCK,
+    ENDING_SHUTDOWN,
+    ENDING_LIMIT,
+    ENDING_MALFORMED
+};
 
 struct blocked {
     struct list calls;    /* Oldest first. */
@@ -26,6 +33,10 @@ struct blocked_call {
     struct heap_item timeout;
     enum ending ending; /* Takes effect when the attempt in flight has found nothing. */
     bool is_in_first_attempt;
+    /* Of a command that is tried in parts: its arguments, which point into call->args. */
+    struct bytes *argv;
+    uint32_t argc;
+    bool has_ids;              /* Each key has an ID, as in XREAD. */
     uint64_t waiting_since_ns; /* By clients_read_clock. */
 };
 
@@ -54,6 +65,7 @@ static struct call *release(struct blocked_call *blocked)
     wait_queues_remove(clients, &blocked->waiter);
     heap_remove(&clients->blocked->timeouts, &blocked->timeout);
     list_remove(&blocked->link);
+    mem_free(blocked->argv);
     mem_free(blocked);
     return call;
 }
@@ -66,6 +78,7 @@ static void end_wait(struct blocked_call *blocked, enum ending ending)
         [ENDING_SHUTDOWN] = "UNBLOCKED this node is shutting down; nothing was applied",
         [ENDING_LIMIT] = "BUSY the blocked clients of this node wait for too many keys; nothing "
                          "was applied",
+        [ENDING_MALFORMED] = "UNCERTAIN the coordinating node returned a malformed result",
     };
 
     ASSERT(ending != ENDING_NONE);
@@ -115,6 +128,32 @@ static void deliver(struct call *call, const struct program_result *result)
 
 /* ---- Attempts ---- */
 
+/* Keep the command for later attempts. Return false if the request, which may come from a peer,
+ * does not suit a command that must be divided. */
+static bool adopt_command(struct blocked_call *blocked, const struct blocking_request *request)
+{
+    struct call *call = blocked->call;
+
+    if (request->argc > 0) {
+        buf_clear(&call->args);
+        command_args_pack(&call->args, request->argv, request->argc);
+    }
+    if (request->keys_count <= BLOCKING_WHOLE_KEYS_MAX) {
+        return true;
+    }
+    const struct bytes *argv =
+        command_args_unpack(&call->clients->arena, buf_bytes(&call->args), &blocked->argc);
+    if (!command_arity_fits(call->command, blocked->argc)) {
+        return false;
+    }
+    struct command_keys keys = command_keys(call->command, argv, blocked->argc);
+    size_t size = blocked->argc * sizeof(*argv);
+    blocked->argv = memcpy(mem_alloc(size), argv, size);
+    blocked->has_ids = request->type == VALUE_STREAM;
+    return keys.count == request->keys_count &&
+           keys.first + keys.count * (blocked->has_ids ? 2 : 1) <= blocked->argc;
+}
+
 static void begin_wait(struct blocked_call *blocked, const struct blocking_request *request)
 {
     struct call *call = blocked->call;
@@ -132,13 +171,13 @@ static void begin_wait(struct blocked_call *blocked, const struct blocking_reque
         end_wait(blocked, blocked->ending);
         return;
     }
+    if (!adopt_command(blocked, request)) {
+        end_wait(blocked, ENDING_MALFORMED);
+        return;
+    }
     if (!wait_queues_add(&blocked->waiter, call, request)) {
         end_wait(blocked, ENDING_LIMIT);
         return;
-    }
-    if (request->argc > 0) {
-        buf_clear(&call->args);
-        command_args_pack(&call->args, request->argv, request->argc);
     }
     if (request->timeout_ms > 0 &&
         request->timeout_ms < (UINT64_MAX - call->started_ns) / NS_PER_MS) {
@@ -194,7 +233,33 @@ static void on_attempt_end(struct call *call, const struct bytes *results)
     }
 }
 
-static void start_attempt(struct waiter *waiter, struct bytes key)
+/* Append the command with only the keys of the attempt to `out`, as command_args_pack does. */
+static void pack_part(const struct blocked_call *blocked, const struct wait_attempt *attempt,
+                      struct buf *out)
+{
+    const struct bytes *argv = blocked->argv;
+    struct command_keys keys = command_keys(blocked->call->command, argv, blocked->argc);
+    bool has_count = !blocked->has_ids && keys.first > 1; /* As in BLMPOP timeout numkeys key... */
+    uint32_t end = keys.first + keys.count;
+
+    command_args_pack(out, argv, keys.first - has_count);
+    if (has_count) {
+        struct arena *arena = &blocked->call->clients->arena;
+        struct bytes count = bytes_of(arena_printf(arena, "%u", attempt->count));
+        command_args_pack(out, &count, 1);
+    }
+    for (uint32_t i = 0; i < attempt->count; i++) {
+        command_args_pack(out, &argv[keys.first + attempt->indexes[i]], 1);
+    }
+    for (uint32_t i = 0; blocked->has_ids && i < attempt->count; i++) {
+        command_args_pack(out, &argv[end + attempt->indexes[i]], 1);
+    }
+    if (!blocked->has_ids) {
+        command_args_pack(out, argv + end, blocked->argc - end);
+    }
+}
+
+static void start_attempt(struct waiter *waiter, const struct wait_attempt *attempt)
 {
     struct blocked_call *blocked = CONTAINER_OF(waiter, struct blocked_call, waiter);
     struct call *call = blocked->call;
@@ -204,8 +269,14 @@ static void start_attempt(struct waiter *waiter, struct bytes key)
     } else if (hold_is_paused(call->clients, call->command) ||
                !clients_view(call->clients)->serving) {
         continue_wait(blocked, ATTEMPT_REFUSED);
+    } else if (attempt->indexes == NULL) {
+        transact_retry(call, buf_bytes(&call->args), attempt->keys, 1, on_refused);
     } else {
-        transact_retry(call, buf_bytes(&call->args), key, on_refused);
+        struct buf part;
+        buf_init(&part, SIZE_MAX);
+        pack_part(blocked, attempt, &part);
+        transact_retry(call, buf_bytes(&part), attempt->keys, 1 + attempt->count, on_refused);
+        buf_release(&part);
     }
 }
 

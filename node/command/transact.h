@@ -40,11 +40,12 @@ void transact_start(struct transact *transact,
 /* Like run_transaction, but the command may ask to block, and `on_end` handles the result. */
 enum run transact_first_attempt(struct invocation *in, void *owner,
                                 void (*on_end)(struct call *, const struct bytes *results));
-/* Make another attempt with `command`, which is in the format of command_args_pack. Attempts for
- * the same encoded `key` run in order, on this node. If one fails without effect and may succeed
- * later, `on_refused` is called instead of `on_end`, and no reply is written. */
-void transact_retry(struct call *call, struct bytes command, struct bytes key,
-                    void (*on_refused)(struct call *));
+/* Make another attempt with `command`, which is in the format of command_args_pack. The encoded
+ * `keys` are loaded in parallel. Attempts with the same first key run in order, on this node. If
+ * one fails without effect and may succeed later, `on_refused` is called instead of `on_end`, and
+ * no reply is written. */
+void transact_retry(struct call *call, struct bytes command, const struct bytes *keys,
+                    uint32_t keys_count, void (*on_refused)(struct call *));
 /* Run another packed `command` on the keys of a call whose last attempt has ended. */
 void transact_follow_up(struct call *call, struct bytes command,
                         void (*on_end)(struct call *, const struct bytes *results));

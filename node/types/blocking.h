@@ -11,6 +11,9 @@
 #include "node/types/data.h"
 #include "quorum/record/value_type.h"
 
+/* A command with more keys is checked and subscribed to in parts (docs/internals/blocking.md). */
+enum { BLOCKING_WHOLE_KEYS_MAX = 256 };
+
 struct blocking_request {
     const struct bytes *keys; /* The keys whose change causes another attempt. Not empty. */
     uint32_t keys_count;
@@ -24,6 +27,7 @@ struct blocking_request {
      * replaced by an ID. Only the value of the first attempt counts. */
     const struct bytes *argv;
     uint32_t argc;
+    bool depends_on_reads; /* `argv` holds something that this attempt has read. */
 };
 
 /* Parse a timeout in seconds, which may have a fraction, and round it up to ms. If it is malformed,

@@ -10,6 +10,7 @@
 
 enum {
     BATCH_WEIGHT_MAX = 4096, /* Programs plus keys. A batch at this weight takes no more jobs. */
+    SAME_KEYS_JOBS_MAX = 64, /* But so many jobs of that weight can share the same keys. */
     REQUEUES_MAX = 3,        /* After that, a job relies on the commit protocol for its keys. */
     LEARNED_KEYS_MAX = 16,   /* Undeclared keys that one eviction adds to a job. */
     RESUMED_PER_TURN = 2,
@@ -109,13 +110,33 @@ static void batch_free(struct txn_batch *batch, void (*on_ready)(struct txn_queu
     mem_free(batch);
 }
 
-void txn_batches_add(struct txn_batches *batches, struct txn_job *job)
+/* Return the batch that a job of this weight joins. */
+static struct txn_batch *batch_for(struct txn_batches *batches, const struct txn_job *job,
+                                   size_t weight)
 {
     struct txn_queue_entry *entry = txn_queue_find(&batches->queue, job->keys, job->keys_count);
+
+    if (entry == NULL) {
+        return batch_new(batches);
+    }
+    struct txn_batch *batch = CONTAINER_OF(entry, struct txn_batch, entry);
+    if (weight < BATCH_WEIGHT_MAX && batch->weight < BATCH_WEIGHT_MAX) {
+        return batch;
+    }
+    if (weight >= BATCH_WEIGHT_MAX && batch->weight / weight < SAME_KEYS_JOBS_MAX &&
+        txn_queue_has_keys(&batches->queue, entry, job->keys, job->keys_count)) {
+        return batch; /* The keys are then loaded and validated once. */
+    }
+    if (batch->weight >= BATCH_WEIGHT_MAX) {
+        txn_queue_close(entry);
+    }
+    return batch_new(batches);
+}
+
+void txn_batches_add(struct txn_batches *batches, struct txn_job *job)
+{
     size_t weight = (size_t)job->programs_count + job->keys_count;
-    struct txn_batch *batch = entry != NULL && weight < BATCH_WEIGHT_MAX
-                                  ? CONTAINER_OF(entry, struct txn_batch, entry)
-                                  : batch_new(batches);
+    struct txn_batch *batch = batch_for(batches, job, weight);
 
     ASSERT(list_empty(&job->link));
     ASSERT(!batch->attempting);
@@ -124,9 +145,6 @@ void txn_batches_add(struct txn_batches *batches, struct txn_job *job)
     txn_queue_add_keys(&batches->queue, &batch->entry, job->keys, job->keys_count);
     batch->started_ms = MIN(batch->started_ms, job->started_ms);
     batch->weight += weight;
-    if (batch->weight >= BATCH_WEIGHT_MAX) {
-        txn_queue_close(&batch->entry);
-    }
     if (batch->entry.blockers == 0) {
         make_ready(batch);
     }

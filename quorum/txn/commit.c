@@ -21,8 +21,10 @@ enum {
     DECISION_SIZE_MIN = 1024 * 1024, /* A frame holds this much, or a value of the maximum size. */
     DECISION_ENTRY_SIZE = 16,        /* Beside the key. */
     CALLS_MAX = 1024,                /* In flight for one transaction. */
-    ITEMS_PER_RUN = 1024,            /* Calls that end at once must not hold up the event loop. */
-    RESOLVE_TIMEOUT_MS = 2000,       /* Of each call after the decision. */
+    /* The transactions with more keys share this many calls, so that they do not fill the links. */
+    LARGE_CALLS_MAX = 2048,
+    ITEMS_PER_RUN = 1024,      /* Calls that end at once must not hold up the event loop. */
+    RESOLVE_TIMEOUT_MS = 2000, /* Of each call after the decision. */
     STALE_MANY = 4, /* With this many stale keys, the keys that were not reached are refreshed. */
 };
 
@@ -290,9 +292,13 @@ static bool run_phase(struct transaction *txn)
 {
     struct env *env = txn->protocol->env;
     bool failed = false;
+    uint32_t calls_max = CALLS_MAX;
 
+    if (txn->count > CALLS_MAX) {
+        calls_max = MIN(calls_max, 1 + LARGE_CALLS_MAX / txn->protocol->large_count);
+    }
     timer_cancel(&env->timers, &txn->attempt.timer);
-    for (unsigned left = ITEMS_PER_RUN; txn->next < txn->count && txn->in_flight < CALLS_MAX;
+    for (unsigned left = ITEMS_PER_RUN; txn->next < txn->count && txn->in_flight < calls_max;
          left--) {
         if (left == 0) {
             timer_set(&env->timers, &txn->attempt.timer, env->now.ns + 1);
@@ -326,6 +332,7 @@ static void advance(struct transaction *txn)
                 txn_decision_leave(txn->decision, !txn->unresolved);
             }
             ASSERT(txn->replied);
+            txn->protocol->large_count -= txn->count > CALLS_MAX;
             attempt_free(&txn->attempt);
             return;
         }
@@ -419,6 +426,7 @@ void txn_commit(struct txn_protocol *protocol, const struct txn_access *accesses
     txn->waiter = waiter;
     txn->attempt.deadline_ns = deadline_ns;
     txn->count = count;
+    protocol->large_count += count > CALLS_MAX;
     txn->items = ARENA_ARRAY(arena, struct item, count);
     txn->stale = ARENA_ARRAY(arena, uint32_t, count);
     txn->result = (struct txn_commit_result){.stale = txn->stale, .blocker = QUORUM_MEMBER_NONE};

@@ -27,6 +27,7 @@ struct txn_protocol {
     struct txn_participant participant;
     struct txn_recovery recovery;
     struct list attempts; /* The calls of txn_commit and txn_read that have not ended. */
+    uint32_t large_count; /* The commits that share a limit on their calls. */
 };
 
 /* The head of an entry of `attempts`. Its arena holds the entry itself. */

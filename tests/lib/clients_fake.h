@@ -88,6 +88,7 @@ struct fake {
     enum txn_status txn_status;     /* If set: the status of every transaction. */
     struct buf token, token_output; /* The last idempotency token, and its output. */
     unsigned subscriptions;
+    uint32_t keys_used;  /* By the last transaction. */
     bool is_provisional; /* Of the last transaction's output. */
     uint8_t needed, got;
     struct version siblings[8];
@@ -490,6 +491,7 @@ static inline enum txn_status fake_execute(struct fake *fake, struct bytes progr
     } while (end == TXN_EXECUTION_YIELD);
     ck_assert(end != TXN_EXECUTION_NEEDS_RECORDS);
     enum txn_status status = fake_txn_status(fake, txn.view);
+    fake->keys_used = txn_view_count(txn.view);
     fake->is_provisional = txn_view_is_provisional(txn.view);
     for (uint32_t i = 0; i < txn_view_count(txn.view); i++) {
         const struct txn_view_entry *entry = txn_view_entry(txn.view, i);

@@ -55,6 +55,25 @@ static struct fake *during_attempt(const char *command, const char *write)
     return fake;
 }
 
+/* Return a command with `count` keys and a `suffix` for each. The key k is the last but one. */
+static const char *with_keys(struct fake *fake, const char *head, unsigned count,
+                             const char *suffix, const char *tail)
+{
+    struct buf line;
+
+    buf_init(&line, SIZE_MAX);
+    buf_printf(&line, "%s", head);
+    for (unsigned i = 0; i < count; i++) {
+        buf_printf(&line, " %s", i == count - 2 ? "k" : arena_printf(&fake->kept, "k%u", i));
+    }
+    for (unsigned i = 0; i < count; i++) {
+        buf_printf(&line, "%s", suffix);
+    }
+    const char *text = arena_printf(&fake->kept, "%.*s %s", (int)line.size, line.data, tail);
+    buf_release(&line);
+    return text;
+}
+
 TEST(list_commands_count_indexes_from_both_ends)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
@@ -291,6 +310,59 @@ TEST(an_unblock_reaches_a_command_that_waits_for_its_turn_and_no_later_one)
     fake_free(fake);
 }
 
+TEST(a_waiter_with_many_keys_reads_only_those_that_have_changed)
+{
+    static const char *const CASES[][5] = {
+        {"BLPOP", "", "0", "RPUSH k a", POPPED("a")},
+        {"BLMPOP 0 1000", "", "LEFT COUNT 2", "RPUSH k a b c",
+         "*2\r\n$1\r\nk\r\n*2\r\n$1\r\na\r\n$1\r\nb\r\n"},
+        {"BZPOPMIN", "", "0", "ZADD k 1 a", "*3\r\n$1\r\nk\r\n$1\r\na\r\n$1\r\n1\r\n"},
+        {"XREAD BLOCK 0 STREAMS", " $", "", "XADD k 1-1 a b",
+         "*1\r\n*2\r\n$1\r\nk\r\n*1\r\n*2\r\n$3\r\n1-1\r\n*2\r\n$1\r\na\r\n$1\r\nb\r\n"},
+    };
+
+    for (size_t i = 0; i < ARRAY_COUNT(CASES); i++) {
+        struct fake *fake = fake_ready(LISTENER_STANDALONE);
+        block(fake, 2, with_keys(fake, CASES[i][0], 1000, CASES[i][1], CASES[i][2]));
+        report_change(fake, "k7");
+        ck_assert_uint_eq(fake->keys_used, 1);
+        ck_assert_str_eq(fake_read(fake, 2), "");
+        write_elsewhere(fake, CASES[i][3]);
+        report_change(fake, "k");
+        ck_assert_str_eq(fake_read(fake, 2), CASES[i][4]);
+        ck_assert_uint_eq(fake->subscriptions, 0);
+        fake_free(fake);
+    }
+}
+
+TEST(many_keys_are_subscribed_to_and_tried_in_parts)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    block(fake, 2, with_keys(fake, "BLPOP", 1000, "", "5"));
+    ck_assert_uint_eq(fake->subscriptions, 256);
+    fake->later = true;
+    fake->transactions = 0;
+    for (unsigned i = 0; i < 256; i++) { /* Each new subscription reports a change. */
+        report_change(fake, arena_printf(&fake->kept, "k%u", i));
+    }
+    fake_answer(fake, 0);
+    ck_assert_uint_eq(fake->subscriptions, 256);
+    fake_answer(fake, 0);
+    ck_assert_uint_eq(fake->transactions, 2);
+    ck_assert_uint_eq(fake->keys_used, 255);
+    ck_assert_uint_eq(fake->subscriptions, 512);
+    pass_ms(fake, 200); /* Silent replicas do not stop the other subscriptions. */
+    ck_assert_uint_eq(fake->subscriptions, 768);
+    block(fake, 3, "BLPOP k 0"); /* Another client does not wait for the remaining parts. */
+    fake_answer_all(fake);
+    ck_assert_uint_eq(fake->subscriptions, 769);
+    pass_ms(fake, 5000);
+    ck_assert_str_eq(fake_read(fake, 2), "*-1\r\n");
+    ck_assert_uint_eq(fake->subscriptions, 1);
+    fake_free(fake);
+}
+
 UNIT_MAIN(list_commands_count_indexes_from_both_ends,
           a_change_costs_one_failed_attempt_however_many_clients_wait,
           a_burst_is_served_in_order_and_in_growing_rounds,
@@ -304,4 +376,6 @@ UNIT_MAIN(list_commands_count_indexes_from_both_ends,
           a_blocked_client_holds_its_pipeline_and_is_neither_idle_nor_slow,
           no_attempt_starts_during_a_pause, a_command_inside_multi_does_not_block,
           an_unblock_reaches_a_client_in_its_first_attempt,
-          an_unblock_reaches_a_command_that_waits_for_its_turn_and_no_later_one)
+          an_unblock_reaches_a_command_that_waits_for_its_turn_and_no_later_one,
+          a_waiter_with_many_keys_reads_only_those_that_have_changed,
+          many_keys_are_subscribed_to_and_tried_in_parts)

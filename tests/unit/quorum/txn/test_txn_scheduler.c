@@ -537,6 +537,25 @@ TEST(plain_writes_pass_a_reservation_that_does_not_help)
     world_release();
 }
 
+TEST(large_jobs_with_the_same_keys_share_their_reads)
+{
+    enum { KEYS = 5000, JOBS = 8 };
+
+    world_init(3);
+    world.wide_keys = KEYS;
+    struct bytes *keys = ARENA_ARRAY(&world.arena, struct bytes, KEYS);
+    for (uint32_t i = 0; i < KEYS; i++) {
+        keys[i] = wide_key(&world.arena, i);
+    }
+    for (unsigned i = 0; i < JOBS; i++) {
+        start_request(
+            1, (struct txn_request){.program = bytes_of("m"), .keys = keys, .keys_count = KEYS});
+    }
+    assert_all_done();
+    ck_assert_uint_eq(world.reads, KEYS);
+    world_release();
+}
+
 UNIT_MAIN(loading_stops_when_the_memory_budget_refuses,
           a_large_slow_transaction_commits_beside_plain_writes_of_all_its_keys,
           a_node_with_a_full_disk_forwards_its_writes,
@@ -560,4 +579,5 @@ UNIT_MAIN(loading_stops_when_the_memory_budget_refuses,
           many_keys_are_loaded_in_bounded_steps_and_executed_once, truncated_messages_are_refused,
           loading_stops_when_the_declared_keys_exceed_the_size_limit,
           a_transaction_that_takes_nearly_its_time_limit_commits_beside_plain_writes,
-          plain_writes_pass_a_reservation_that_does_not_help)
+          plain_writes_pass_a_reservation_that_does_not_help,
+          large_jobs_with_the_same_keys_share_their_reads)
