@@ -313,22 +313,16 @@ static bool is_about_to_block(const struct session *session)
            session->last_command != NULL && (session->last_command->traits & COMMAND_BLOCKING) != 0;
 }
 
-/* Return false if the session has no wait to end. */
-static bool unblock(struct session *session, bool is_error)
+/* Return the session's blocking call, or NULL if it has none or if its wait is already ending. */
+static struct blocked_call *find_call(const struct session *session)
 {
     LIST_FOR (item, &session->clients->blocked->calls) {
         struct blocked_call *blocked = CONTAINER_OF(item, struct blocked_call, link);
         if (blocked->call->session == session && blocked->ending == ENDING_NONE) {
-            end_wait(blocked, is_error ? ENDING_UNBLOCK : ENDING_TIMEOUT);
-            return true;
+            return blocked;
         }
     }
-    if (!is_about_to_block(session) || session->wait.unblocked_at == 1 + session->input.consumed) {
-        return false;
-    }
-    session->wait.unblocked_at = 1 + session->input.consumed;
-    session->wait.unblocks_with_error = is_error;
-    return true;
+    return NULL;
 }
 
 enum run run_client_unblock(struct invocation *in)
@@ -351,7 +345,16 @@ enum run run_client_unblock(struct invocation *in)
         struct session *session = CONTAINER_OF(item, struct session, link);
         target = session->number == (uint64_t)number ? session : target;
     }
-    reply_integer(&in->reply, target != NULL && unblock(target, is_error));
+    struct blocked_call *blocked = target != NULL ? find_call(target) : NULL;
+    bool is_early = target != NULL && is_about_to_block(target) &&
+                    target->wait.unblocked_at != 1 + target->input.consumed;
+    reply_integer(&in->reply, blocked != NULL || is_early); /* end_wait reuses the buffer. */
+    if (blocked != NULL) {
+        end_wait(blocked, is_error ? ENDING_UNBLOCK : ENDING_TIMEOUT);
+    } else if (is_early) {
+        target->wait.unblocked_at = 1 + target->input.consumed;
+        target->wait.unblocks_with_error = is_error;
+    }
     return RUN_REPLIED;
 }
 

@@ -363,6 +363,16 @@ TEST(many_keys_are_subscribed_to_and_tried_in_parts)
     fake_free(fake);
 }
 
+TEST(an_unblock_of_a_waiting_client_answers_both_clients)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    block(fake, 2, "BLPOP k 0");
+    expect(fake, "PING\r\nCLIENT UNBLOCK 2\r\nCLIENT UNBLOCK 2", "+PONG\r\n:1\r\n:0\r\n");
+    ck_assert_str_eq(fake_read(fake, 2), "*-1\r\n");
+    fake_free(fake);
+}
+
 UNIT_MAIN(list_commands_count_indexes_from_both_ends,
           a_change_costs_one_failed_attempt_however_many_clients_wait,
           a_burst_is_served_in_order_and_in_growing_rounds,
@@ -378,4 +388,5 @@ UNIT_MAIN(list_commands_count_indexes_from_both_ends,
           an_unblock_reaches_a_client_in_its_first_attempt,
           an_unblock_reaches_a_command_that_waits_for_its_turn_and_no_later_one,
           a_waiter_with_many_keys_reads_only_those_that_have_changed,
-          many_keys_are_subscribed_to_and_tried_in_parts)
+          many_keys_are_subscribed_to_and_tried_in_parts,
+          an_unblock_of_a_waiting_client_answers_both_clients)
