@@ -90,6 +90,7 @@ static void value_free(struct clients *clients, struct large_value *value)
         quorum_blob_close(clients_quorum(clients), clients->now, &value->pinned[i], is_written);
     }
     clients->large_values->memory -= value->memory;
+    mem_free(value->pinned);
     arena_release(&value->arena);
     mem_free(value);
 }
@@ -119,15 +120,18 @@ static bool reserve_memory(struct clients *clients, struct large_value *value, u
     return true;
 }
 
+/* Make `value` responsible for closing `count` values that are open. */
+static void add_pins(struct large_value *value, const struct blob_ref *refs, uint32_t count)
+{
+    ASSERT(count > 0);
+    value->pinned = mem_resize(value->pinned, (value->pinned_count + count) * sizeof(*refs));
+    memcpy(value->pinned + value->pinned_count, refs, count * sizeof(*refs));
+    value->pinned_count += count;
+}
+
 static void pin(struct clients *clients, struct large_value *value, const struct blob_ref *ref)
 {
-    struct blob_ref *pinned = ARENA_ARRAY(&value->arena, struct blob_ref, value->pinned_count + 1);
-
-    if (value->pinned_count > 0) {
-        memcpy(pinned, value->pinned, value->pinned_count * sizeof(*pinned));
-    }
-    pinned[value->pinned_count++] = *ref;
-    value->pinned = pinned;
+    add_pins(value, ref, 1);
     quorum_blob_open(clients_quorum(clients), clients->now, ref);
 }
 
@@ -158,6 +162,20 @@ static void copy_op(struct large_value *value, const struct op *op)
         arena_copy(&value->arena, op->context, op->context_count * sizeof(struct seen_dot));
 }
 
+/* A transaction begins when the last of its values is stored, which may be much later. Have another
+ * value of the call keep the chunks that `value` has kept. */
+static void pass_pins_on(struct clients *clients, struct large_value *value)
+{
+    LIST_FOR (link, &clients->large_values->list) {
+        struct large_value *other = CONTAINER_OF(link, struct large_value, link);
+        if (other != value && other->call == value->call) {
+            add_pins(other, value->pinned, value->pinned_count);
+            value->pinned_count = 0;
+            return;
+        }
+    }
+}
+
 /* Submit the write with a reference as its value, now that W replicas have the chunks. */
 static void submit_reference(struct clients *clients, struct large_value *value)
 {
@@ -170,6 +188,7 @@ static void submit_reference(struct clients *clients, struct large_value *value)
     op.sloppy = false; /* Fallback nodes do not store large values. */
     struct call *call = value_detach(value);
     if (call->on_stored != NULL) {
+        pass_pins_on(clients, value);
         call->on_stored(call, value->part, op.value);
     } else {
         operation_submit(call, value->part, &op);
