@@ -339,6 +339,8 @@ static void on_error(struct loader *loader, struct link *link, struct request *r
         loader_stop(loader, "the port is in cluster mode; use the node's client-listen port");
     } else if (has_code(error, "MISCONF NOAUTH")) {
         loader_stop(loader, "%s", error);
+    } else if (request->must_repeat && has_code(error, "EXECABORT")) {
+        return; /* A queued command has failed for a reason that may pass. */
     } else if (request->refused != NULL) {
         buf_put_bytes(request->refused, request_key(request));
     } else if (!request->keeps_reply) {
