@@ -1,6 +1,6 @@
 #include "base/budget.h"
 
-enum { SMALL_MAX = 1024 * 1024 };
+enum { SMALL_MAX = 1024 * 1024, INPUT_FREE_MAX = 64 * 1024 };
 
 static bool is_small(uint64_t limit, uint64_t size)
 {
@@ -83,9 +83,15 @@ bool budget_admits_input(struct budget *budget, uint64_t own)
     uint64_t limit = *budget->limit;
 
     ASSERT(budget->buffers >= own);
-    bool is_crowded = budget->buffers - own > limit / 4;
-    if (limit == 0 || own <= SMALL_MAX ||
-        (!is_crowded && budget_used(budget) - own <= limit / 4 * 3)) {
+    if (own <= INPUT_FREE_MAX || own > limit) { /* The latter includes a limit of 0. */
+        return true;
+    }
+    uint64_t eighth = limit / 8, used = budget_used(budget);
+    bool is_large = own > SMALL_MAX;
+    bool is_crowded = budget->buffers - own > (is_large ? 2 : 4) * eighth;
+    bool is_full = (used > 7 * eighth && used - own > 4 * eighth) || used > limit ||
+                   (is_large && used - own > 6 * eighth);
+    if (!is_crowded && !is_full) {
         return true;
     }
     budget->refusals++;

@@ -44,9 +44,10 @@ void budget_shrink(struct budget_claim *claim, uint64_t size);
 /* Record that the buffers of one connection have changed from `before` to `after` bytes. */
 void budget_count_buffers(struct budget *budget, uint64_t before, uint64_t after);
 /* Return true if a connection whose buffers are counted with `own` bytes may collect more input for
- * a command. Large input is refused while the other connections hold more than a quarter of the
- * limit, or three quarters with the claims, so that the commands which have been collected find
- * room to run. */
+ * a command. Input above 1 MB is refused while the other connections hold a quarter of the limit,
+ * or three quarters with the claims, so that the commands which have been collected find room to
+ * run. Input above 64 KB is refused before the limit is reached, so that no connection must be
+ * closed. */
 bool budget_admits_input(struct budget *budget, uint64_t own);
 /* Return the bytes of all claims and buffers. */
 uint64_t budget_used(const struct budget *budget);

@@ -129,8 +129,7 @@ static void queue(struct invocation *in)
     if (!may_be_queued(in)) {
         transaction->failed = true;
         reply_error(&in->reply, "ERR Command not allowed inside a transaction");
-    } else if (!transaction->failed &&
-               !budget_admits_input(in->clients->io.budget, in->session->buffer_bytes)) {
+    } else if (!transaction->failed && !session_may_buffer(in->session)) {
         transaction_fail(transaction);
         reply_error(&in->reply, ERROR_NO_MEMORY);
     } else if (!transaction->failed && !transaction_add(transaction, in->argv, in->argc)) {

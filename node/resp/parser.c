@@ -356,18 +356,24 @@ enum resp_result resp_parse(struct resp_parser *parser, const struct resp_limits
     return parse_inline(parser, in, arena, args, used);
 }
 
-struct bytes resp_first_argument(struct bytes in)
+struct bytes resp_argument_at(struct bytes in, unsigned index)
 {
-    struct bytes count, length;
+    struct bytes line;
     int64_t size = 0;
+    size_t at = line_at(in, 0, &line) == LINE_COMPLETE ? line.size + 2 : in.size;
 
-    if (line_at(in, 0, &count) != LINE_COMPLETE ||
-        line_at(in, count.size + 2, &length) != LINE_COMPLETE || length.size == 0 ||
-        !length_of((struct bytes){length.data + 1, length.size - 1}, &size)) {
-        return (struct bytes){NULL, 0};
+    for (unsigned i = 0; line_at(in, at, &line) == LINE_COMPLETE && line.size > 0; i++) {
+        at += line.size + 2;
+        if (!length_of((struct bytes){line.data + 1, line.size - 1}, &size) || size < 0 ||
+            (uint64_t)size + 2 > in.size - at) {
+            break;
+        }
+        if (i == index) {
+            return (struct bytes){in.data + at, (size_t)size};
+        }
+        at += (size_t)size + 2;
     }
-    size_t at = count.size + length.size + 4;
-    return (struct bytes){in.data + at, (uint64_t)size <= in.size - at ? (size_t)size : 0};
+    return (struct bytes){NULL, 0};
 }
 
 enum resp_result resp_skip(struct resp_parser *parser, const struct resp_limits *limits,

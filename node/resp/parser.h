@@ -60,9 +60,8 @@ MUST_CHECK enum resp_result resp_parse(struct resp_parser *parser, const struct 
                                        struct bytes in, struct arena *arena, struct resp_args *args,
                                        size_t *used);
 
-/* Return the command name of an incomplete array in `in`, or no bytes if it has not arrived. The
- * parser must have scanned `in` without an error. */
-struct bytes resp_first_argument(struct bytes in);
+/* Return argument `index` of the incomplete array in `in`, or no bytes if it has not arrived. */
+struct bytes resp_argument_at(struct bytes in, unsigned index);
 /* Discard the rest of an array for which resp_parse has returned RESP_MORE with `args_left` > 0.
  * The caller drops the first `*used` bytes of `in` after every call. RESP_REQUEST means that the
  * request has ended, and that the parser is reset. */

@@ -21,6 +21,7 @@ enum {
     ARENA_RESET_BYTES = 64 * 1024,
     SLICE_NS = 10 * 1000 * 1000,     /* A pipeline yields to the event loop after this time. */
     GIVE_UP_NS = 1000 * 1000 * 1000, /* See pipeline_on_end. */
+    WITH_WORDS_MAX = 16,             /* RF.WITH, its options and the name of the command. */
     ADMISSIONS_PER_EVENT = 256,
 };
 
@@ -200,6 +201,19 @@ static void parse_buffered(struct session *session)
     }
 }
 
+/* Return true if an incomplete request may be a WATCH, alone or behind the options of RF.WITH. */
+static bool is_watch(struct bytes request)
+{
+    bool has_options = bytes_equal_nocase(resp_argument_at(request, 0), "rf.with");
+
+    for (unsigned i = 0; i < (has_options ? WITH_WORDS_MAX : 1); i++) {
+        if (bytes_equal_nocase(resp_argument_at(request, i), "watch")) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Refuse a large, incomplete request if the memory budget has no room for it. */
 static void check_input_memory(struct session *session)
 {
@@ -207,14 +221,12 @@ static void check_input_memory(struct session *session)
 
     if (input->buf.size <= SESSION_BACKLOG_BYTES || input->parser.args_left == 0 ||
         session->block != BLOCK_NONE || session->calls.count > 0 || session->closing ||
-        session->large_argument != NULL ||
-        budget_admits_input(session->clients->io.budget, session->buffer_bytes)) {
+        session->large_argument != NULL || session_may_buffer(session)) {
         return;
     }
-    struct bytes name = resp_first_argument(buf_bytes(&input->buf));
     if (session->transaction != NULL) {
         transaction_fail(session->transaction);
-    } else if (bytes_equal_nocase(name, "watch") || bytes_equal_nocase(name, "rf.with")) {
+    } else if (is_watch(buf_bytes(&input->buf))) {
         session->mode.watch_refused = true;
     }
     input->is_refused = true;

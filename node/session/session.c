@@ -179,6 +179,13 @@ void session_set_monitor(struct session *session, bool on)
     session->mode.monitor = on;
 }
 
+bool session_may_buffer(struct session *session)
+{
+    session_update_memory(session);
+    return session->mode.no_evict ||
+           budget_admits_input(session->clients->io.budget, session->buffer_bytes);
+}
+
 void session_update_memory(struct session *session)
 {
     uint64_t size = session->input.buf.capacity + session->keys.deferred_bytes +

@@ -186,6 +186,9 @@ void sessions_wake(struct clients *clients, enum session_queue queue);
 void session_pause_reading(struct session *session, bool paused);
 /* Turn MONITOR mode on or off. */
 void session_set_monitor(struct session *session, bool on);
+/* Return true if the memory budget lets the session keep its incomplete request or its MULTI queue.
+ * CLIENT NO-EVICT exempts a session. */
+bool session_may_buffer(struct session *session);
 /* Recompute session->buffer_bytes after the session's buffers have changed, and count it in the
  * memory budget. */
 void session_update_memory(struct session *session);

@@ -77,6 +77,8 @@ TEST(buffers_take_the_room_of_large_claims_only)
     ck_assert_int_eq(budget_resize(&claim, 2 * MB), BUDGET_BUSY);
     ck_assert(budget.lacks_buffers);
     ck_assert(budget_admits_input(&budget, 150 * MB));
+    ck_assert(budget_admits_input(&budget, 1000));
+    ck_assert(!budget_admits_input(&budget, MB / 2));
     ck_assert(!budget_admits_input(&budget, 2 * MB));
     ck_assert(!budget_is_exceeded(&budget));
     budget_count_buffers(&budget, 0, 1);

@@ -72,11 +72,13 @@ TEST(a_large_request_is_discarded_while_others_hold_the_memory)
     struct fake *fake = fake_crowded();
     uint64_t before = fake->budget.buffers;
 
-    send_push(fake, 2, "*6\r\n$5\r\nRPUSH\r\n$1\r\nk\r\n", 3);
+    send_push(fake, 2, "*7\r\n$7\r\nRF.WITH\r\n$5\r\nRPUSH\r\n$1\r\nk\r\n", 3);
     ck_assert_uint_lt(fake->budget.buffers, before + MB);
     ck_assert_str_eq(fake_read(fake, 2), "");
     fake_send(fake, 2, "$1\r\nx\r\nEXISTS k\r\n");
     ck_assert_str_eq(fake_read(fake, 2), "-" ERROR_NO_MEMORY "\r\n:0\r\n");
+    fake_send(fake, 2, "MULTI\r\nEXEC\r\n");
+    ck_assert_str_eq(fake_read(fake, 2), "+OK\r\n*0\r\n");
     fake_free(fake);
 }
 END_TEST
@@ -84,7 +86,8 @@ END_TEST
 TEST(a_discarded_request_aborts_its_transaction)
 {
     static const char *const HEADS[] = {"MULTI\r\n*5\r\n$5\r\nRPUSH\r\n$1\r\nk\r\n",
-                                        "*4\r\n$5\r\nWATCH\r\n"};
+                                        "*4\r\n$5\r\nWATCH\r\n",
+                                        "*5\r\n$7\r\nRF.WITH\r\n$5\r\nWATCH\r\n"};
 
     for (size_t i = 0; i < ARRAY_COUNT(HEADS); i++) {
         struct fake *fake = fake_crowded();
