@@ -80,6 +80,7 @@ static const struct limits {
     {"anti-entropy-interval-ms", "1000", 10, 60000},
     {"actor-gc-threshold", "16", 0, 65536},
     {"scrub-period-s", "86400", 1, 31536000},
+    {"backup-max-age-s", "172800", 0, 315360000},
     {"script-max-time-ms", "5000", 1, 3600000},
     {"page-gc-period-s", "600", 1, 31536000},
     {"stream-node-max-entries", "100", 1, 1000000},
