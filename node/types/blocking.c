@@ -90,9 +90,8 @@ void blocking_wait(struct data_call *call, const struct blocking_request *reques
         });
     buf_release(&packed);
     txn_view_set_provisional(call->context->view);
-    /* The retries read every key again. What a later attempt takes over must be current, though. */
-    if (request->keys_count > BLOCKING_WHOLE_KEYS_MAX && !blocking_is_retry(call) &&
-        !request->depends_on_reads) {
+    /* The retries read every key again. */
+    if (request->keys_count > BLOCKING_WHOLE_KEYS_MAX && !blocking_is_retry(call)) {
         txn_view_waive_validation(call->context->view);
     }
 }

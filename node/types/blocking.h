@@ -27,7 +27,6 @@ struct blocking_request {
      * replaced by an ID. Only the value of the first attempt counts. */
     const struct bytes *argv;
     uint32_t argc;
-    bool depends_on_reads; /* `argv` holds something that this attempt has read. */
 };
 
 /* Parse a timeout in seconds, which may have a fraction, and round it up to ms. If it is malformed,

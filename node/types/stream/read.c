@@ -306,9 +306,6 @@ static void wait_for_entries(const struct read_request *request)
     } else {
         wait.argv = resolved_arguments(request);
         wait.argc = request->call->argc;
-        for (uint32_t i = wait.argc - request->keys_count; i < wait.argc; i++) {
-            wait.depends_on_reads |= bytes_equal(request->call->argv[i], BYTES_LITERAL("$"));
-        }
     }
     blocking_wait(request->call, &wait);
 }
