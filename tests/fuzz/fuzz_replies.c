@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-enum { DEPTH_MAX = 16 };
+enum { DEPTH_MAX = 1000 }; /* The deepest reply of a script. */
 
 /* Take the line at *at, without its terminator, and advance *at past it. */
 static bool take_line(struct bytes bytes, size_t *at, struct bytes *line)
@@ -41,6 +41,7 @@ static bool take_reply(struct bytes bytes, size_t *at, unsigned depth)
     switch (line.data[0]) {
     case '+':
     case '-':
+    case '(': /* As in Redis, a script may return any text as a big number. */
         return true;
     case ':':
         return counted;
@@ -53,7 +54,6 @@ static bool take_reply(struct bytes bytes, size_t *at, unsigned depth)
     case '#':
         return rest.size == 1 && (rest.data[0] == 't' || rest.data[0] == 'f');
     case ',':
-    case '(':
         return rest.size > 0;
     case '*':
     case '~':
