@@ -322,6 +322,18 @@ static void profile_handoff(struct swarm *swarm, struct prng *prng, bool any_sha
     swarm->moves_gap_ns = (5 + prng_below(prng, 20)) * MS;
 }
 
+/* Replicas collect range tombstones at different times, while replica sets change. Flushes are
+ * rare, so that the next one does not make up for a lost one. */
+static void profile_flushes(struct swarm *swarm, struct prng *prng, bool any_shape)
+{
+    profile_handoff(swarm, prng, any_shape);
+    swarm->flush_percent = 1 + (unsigned)prng_below(prng, 3);
+    swarm->think_ns = 20 * MS;
+    swarm->log_small = prng_chance(prng, 3);
+    swarm->log_partition_max_bytes = swarm->log_small ? 256 : swarm->log_partition_max_bytes;
+    swarm->moves_gap_ns = (20 + prng_below(prng, 200)) * MS;
+}
+
 /* Links break and stall constantly in a cluster with fallbacks, which strict writes must not
  * count. */
 static void profile_strict(struct swarm *swarm, struct prng *prng, bool any_shape)
@@ -736,6 +748,7 @@ static const struct {
     [PROFILE_EXPIRY] = {"expiry", profile_expiry},
     [PROFILE_SLOPPY] = {"sloppy", profile_sloppy},
     [PROFILE_HANDOFF] = {"moves", profile_handoff},
+    [PROFILE_FLUSHES] = {"flushes", profile_flushes},
     [PROFILE_STRICT] = {"strict", profile_strict},
     [PROFILE_DATA_LOSS] = {"forget", profile_data_loss},
     [PROFILE_STALE_DISK] = {"old", profile_stale_disk},

@@ -25,6 +25,7 @@ enum profile {
     PROFILE_EXPIRY,          /* Values expire while some replicas lack them. */
     PROFILE_SLOPPY,          /* Fallbacks store hints, and both replicas and fallbacks crash. */
     PROFILE_HANDOFF,         /* Replica sets change constantly while links break. */
+    PROFILE_FLUSHES,         /* Range tombstones are collected while replica sets change. */
     PROFILE_STRICT,          /* Strict quorums are used although fallbacks are available. */
     PROFILE_DATA_LOSS,       /* Disks lose synced data. */
     PROFILE_STALE_DISK,      /* Disks lose a long run of synced commits with many deletes. */
