@@ -28,10 +28,12 @@ Mutants: flush_into_clock (C enters the version vector), clear_own_clock (C is o
 clear_dots_only (no implied tombstone), clear_rank_only (no C), clear_hides_only (late versions in C are accepted),
 clear_forgotten_unswept (collected before keys are rewritten), clear_low_tag, clear_swallows (a later flush drops an
 earlier one's C), repair_drops_clear, range_tombstone_dropped (removed because another replica lacks it),
-transfer_drops_clear (the same in a partition transfer).
+transfer_drops_clear (the same in a partition transfer), chunk_without_clear (a chunk shows the effect of a range
+tombstone that it does not carry).
 
 Usage: range_tombstone_model.py [RUNS [SEED [MUTANT,...]]], or --mutants to check that every mutant is caught.
 """
+import copy
 import random
 import sys
 
@@ -242,8 +244,25 @@ class Run:
     def exchange(self, n):
         r, q = self.reps[n], self.reps[self.rnd.choice([m for m in self.replicas if m != n])]
         q.sync()
-        self.join(r, (q.answer(r.clock) if self.rnd.random() >= self.full else None) or q.full())
+        answer = q.answer(r.clock) if self.rnd.random() >= self.full else None
+        if not answer:
+            self.join_chunk(r, q, self.keys[0])
+        self.join(r, answer or q.full())
         self.report(q, r)
+
+    def join_chunk(self, r, q, key):
+        """Merge one chunk of a transfer that passed the key ALL before q's range tombstones were written. The
+        replica serves requests in this state, and only the end of the transfer changes its version vector."""
+        def top():
+            return max((tag(d, v) for d, v in r.seen_as(key).items()), default=None)
+
+        r, before = copy.deepcopy(r), top()
+        shown = any(v[0] is not None for v in r.seen_as(key).values())
+        keys = [key] if "chunk_without_clear" in MUTANTS else [ALL, key]
+        clock, _, hlc, records = q.state(keys, None)
+        r.join((clock, {}, hlc, records))
+        if shown and (not top() or top() < before):
+            self.fail("%s drops %s without the range tombstone that deleted it" % (r.node, key))
 
     def join(self, r, answer):
         gone, highest = r.gone(), r.highest_clear()
@@ -341,7 +360,7 @@ def run(seed):
 
 CAUGHT_BY = dict(flush_into_clock=50, clear_own_clock=14, clear_dots_only=1, clear_rank_only=1, clear_hides_only=39,
                  clear_forgotten_unswept=1, clear_low_tag=55, clear_swallows=356, repair_drops_clear=46,
-                 range_tombstone_dropped=1419, transfer_drops_clear=153)
+                 range_tombstone_dropped=1419, transfer_drops_clear=153, chunk_without_clear=48)
 
 
 if __name__ == "__main__":

@@ -22,7 +22,6 @@
 #include "quorum/transfer/transfer.h"
 #include "quorum/vnode/commit.h"
 #include "quorum/vnode/gc_watermark.h"
-#include "quorum/vnode/handoff_state.h"
 #include "quorum/vnode/orphan_set.h"
 #include "quorum/vnode/quarantine.h"
 #include "quorum/vnode/range_tombstone.h"
@@ -191,13 +190,6 @@ static void keep_own_versions(struct transfers *transfers, const struct transfer
     theirs->versions_count = count;
 }
 
-/* Return false for a vnode that is new or being rebuilt, whose copy no quorum relies on yet. */
-static bool is_relied_on(const struct transfers *transfers, const struct transfer *transfer)
-{
-    return !vnode_is_untrusted(transfers->vnodes, transfer->partition) &&
-           !handoff_is_joining(transfers->vnodes, transfer->partition);
-}
-
 static void on_range_tombstone_loaded(void *context, const struct load_waiter *waiter,
                                       struct bytes key, enum err err)
 {
@@ -243,7 +235,8 @@ static bool store_range_tombstone(struct transfers *transfers, uint16_t partitio
 }
 
 /* Rule 2 of model/catch_up_model.py. A power failure can drop an earlier batch and keep a later
- * one, so the range tombstones must be durable before the first key is dropped. */
+ * one, so the range tombstones must be durable before the first key is dropped. A new or rebuilt
+ * vnode needs them too, because it may serve before it learns of a flush that began meanwhile. */
 bool transfer_store_range_tombstones(struct transfers *transfers, const struct transfer *transfer,
                                      const struct message_chunk *response)
 {
@@ -251,7 +244,7 @@ bool transfer_store_range_tombstones(struct transfers *transfers, const struct t
     struct range_tombstone range;
     bool are_stored = true;
 
-    if (!is_relied_on(transfers, transfer) || MUTANT(chunk_omits_range_tombstones)) {
+    if (MUTANT(chunk_omits_range_tombstones)) {
         return true;
     }
     while (reader_left(&in) > 0 && range_tombstone_get(&in, &range)) {
