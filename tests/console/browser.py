@@ -6,7 +6,7 @@ import os
 import select
 import subprocess
 
-from cluster import check, stop, wait_until
+from cluster import Failed, check, stop, wait_until
 
 REPLY_S = 120
 
@@ -74,7 +74,12 @@ class Browser:
     def wait_for(self, selector, expected):
         def is_shown():
             check(not self.problems, f"the page has errors: {self.problems}")
-            return expected in self.text(selector)
+            try:
+                return expected in self.text(selector)
+            except Failed as failure:
+                if "navigated" not in str(failure):
+                    raise
+                return False  # The page is being reloaded.
         wait_until(is_shown, lambda: f"{selector} shows {expected!r}, not {self.text(selector)!r}", 120)
 
     def click(self, selector):
