@@ -28,6 +28,10 @@
     X(blind_del, "DEL runs the query phase before it writes")                                      \
     X(low_timestamp, "a write gets a timestamp above the versions that it replaces")               \
     X(ties_by_arrival, "the dot breaks a tie between equal timestamps")                            \
+    X(no_gap, "a transaction outranks the plain writes that are seconds older")                    \
+    X(absent_delete_leaves_nothing, "a delete of nothing leaves a tombstone if a replica is away") \
+    X(paused_write_applied, "a write is not applied after a long pause")                           \
+    X(hlc_stands_still, "a hybrid clock that is ahead of the wall clock keeps advancing")          \
     X(hlc_not_advanced, "the HLC advances past every timestamp that is applied")                   \
     X(hlc_reset_on_restart, "a restart restores the HLC")                                          \
     X(unsynced_reads, "a read response waits until the data in it is durable")                     \
@@ -276,6 +280,13 @@
     X(txn_abort_trusted, "the empty set after a proposal means -UNCERTAIN")                        \
     X(txn_resolve_dominated, "a resolution carries the highest version")                           \
     X(txn_no_reread, "recovery reads a quorum before it aborts an intent")                         \
+    X(txn_set_in_gap, "a replica does not acknowledge a SET that a transaction has skipped")       \
+    X(txn_flush_in_gap, "a replica acknowledges no flush below its horizon")                       \
+    X(txn_repair_in_gap, "a read does not return a value that a transaction has skipped")          \
+    X(txn_write_back_in_gap, "a transaction does not read a value that another has skipped")       \
+    X(txn_gap_ignores_intent, "an intent above a late write makes the replica refuse it")          \
+    X(txn_gap_ignores_gc, "a replica refuses a late value that it does not hold")                  \
+    X(txn_holder_has_intent, "a record with an intent does not count as holding a plain write")    \
     X(txn_delete_early, "a decision stays until its intents are resolved")
 
 /* Mutants of the page collector, after those of model/collection_model.py

@@ -115,8 +115,7 @@ static uint64_t next_deadline_ns(const struct node *node)
 
 static bool batch_is_pending(const struct node *node)
 {
-    return node->env.state != NODE_STOPPED &&
-           (quorum_batch_is_open(node->env.quorum) || actor_hlc_is_due(&node->actor));
+    return node->env.state != NODE_STOPPED && quorum_batch_is_open(node->env.quorum);
 }
 
 static void on_batch_end(struct node *node)

@@ -18,22 +18,30 @@
 #include "quorum/transfer/receive.h"
 #include "quorum/transfer/send.h"
 
+static void on_ack(struct quorum *quorum, uint16_t from, uint64_t id)
+{
+    if (id >> 63 != 0) {
+        hint_on_ack(&quorum->hints, from, id);
+    } else if (!txn_ops_on_ack(&quorum->txn.ops, from, id)) {
+        replicate_on_ack(&quorum->coordinator, from, id);
+    }
+}
+
 static void on_acks(struct quorum *quorum, uint16_t from, struct bytes ids)
 {
     for (size_t i = 0; i + 8 <= ids.size; i += 8) {
-        uint64_t id = be64_at(ids.data + i);
-        if (id >> 63 != 0) {
-            hint_on_ack(&quorum->hints, from, id);
-        } else if (!txn_ops_on_ack(&quorum->txn.ops, from, id)) {
-            replicate_on_ack(&quorum->coordinator, from, id);
-        }
+        on_ack(quorum, from, be64_at(ids.data + i));
     }
 }
 
 /* Route a refusal by the tag bits of its request id. */
 static void on_refuse(struct quorum *quorum, uint16_t from, const struct message *message)
 {
-    if (message->request >> 63 != 0) {
+    if (message->refusal.reason == REFUSE_LATE) {
+        if (!reroute_on_late(&quorum->coordinator, from, message->request)) {
+            on_ack(quorum, from, message->request);
+        }
+    } else if (message->request >> 63 != 0) {
         hint_on_refuse(&quorum->hints, from, message->request);
     } else if ((message->request & TRANSFER_ID) != 0) {
         transfer_on_refuse(&quorum->transfers, from, message);

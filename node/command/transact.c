@@ -186,8 +186,8 @@ static void reply_failure(struct reply *reply, const struct txn_result *result)
         [TXN_STATUS_NO_MEMORY] = ERROR_NO_MEMORY,
         [TXN_STATUS_MEMORY_LIMIT] = "ERR the command needs more memory than three quarters of "
                                     "maxmemory-clients; nothing was applied",
-        [TXN_STATUS_TIME_LIMIT] =
-            "TRYAGAIN the transaction did not commit within txn-max-time-ms; nothing was applied",
+        [TXN_STATUS_TIME_LIMIT] = "TRYAGAIN the transaction did not commit within txn-max-time-ms, "
+                                  "or its node was paused or cut off; nothing was applied",
     };
     enum txn_status status = result->status;
 

@@ -7,7 +7,9 @@
 #include "quorum/recovery.h"
 
 enum {
-    HLC_AHEAD_MS = 10000, /* The stored bound is this far ahead of the HLC. */
+    /* The stored bound is this far ahead of the HLC, and a crash advances the HLC by as much. A
+     * leap of more than RANK_GAP_MS would make the other nodes refuse flushes in flight. */
+    HLC_AHEAD_MS = 1000,
     MEMBER_BITS = 20,
     RANDOM_BITS = 64 - MEMBER_BITS - ACTOR_GENERATION_BITS,
 };
@@ -101,15 +103,17 @@ void actor_replace(struct actor *actor)
     durability_update_marker(actor->durability);
 }
 
-bool actor_hlc_is_due(const struct actor *actor)
+/* The bound needs to cover only what is stored, so it never causes a commit of its own. */
+static bool hlc_is_due(const struct actor *actor)
 {
     return actor->env->state >= NODE_IDENTIFYING && !actor->durability->no_replicas &&
+           quorum_batch_is_open(actor->env->quorum) &&
            quorum_hlc(actor->env->quorum) >= actor->hlc_bound;
 }
 
 void actor_extend_hlc(struct actor *actor)
 {
-    if (actor_hlc_is_due(actor)) {
+    if (hlc_is_due(actor)) {
         /* The bound shares a batch with the writes that advanced the HLC, so it never lags them. */
         actor->hlc_bound = quorum_hlc(actor->env->quorum) + ((uint64_t)HLC_AHEAD_MS << 16);
         node_env_put_meta_u64(actor->env, BYTES_LITERAL("hlc"), actor->hlc_bound);

@@ -40,9 +40,8 @@ void actor_activate(struct actor *actor);
 void actor_clear_stop_marks(struct actor *actor);
 /* Switch to a new actor, and add it and the boot count to the open batch. */
 void actor_replace(struct actor *actor);
-/* Return whether the HLC has reached its stored bound. */
-bool actor_hlc_is_due(const struct actor *actor);
-/* Raise the HLC bound if it is due. Call this function before the open batch is committed. */
+/* Raise the stored HLC bound in the open batch, if there is one and the HLC has reached the bound.
+ * Call this function before each batch is committed. */
 void actor_extend_hlc(struct actor *actor);
 /* Add the mark of a graceful shutdown to the open batch. Nothing may be written afterward. */
 void actor_mark_clean_stop(struct actor *actor);

@@ -278,8 +278,10 @@ void apply_bitop(struct data_call *call)
         key.value = (struct txn_value){.type = VALUE_STRING, .bytes = {result, size}};
         data_put(call, &key);
         data_notify(call, NOTIFY_STRING, "set", &key);
-    } else if (key.found) {
+    } else {
         data_delete(call, &key);
+    }
+    if (size == 0 && key.found) {
         data_notify(call, NOTIFY_GENERIC, "del", &key);
     }
     reply_integer(call->reply, (int64_t)size);

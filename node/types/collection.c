@@ -247,8 +247,10 @@ void collection_save(struct collection *collection, enum notify_class class, con
     if (event != NULL && !(is_empty && collection->is_created)) {
         data_notify(call, class, event, key);
     }
-    if (is_empty && key->found) { /* Any pages are left to the page collector. */
-        data_delete(call, key);
+    if (is_empty && (key->found || collection->is_created)) {
+        data_delete(call, key); /* Any pages are left to the page collector. */
+    }
+    if (is_empty && key->found) {
         data_notify(call, NOTIFY_GENERIC, "del", key);
     }
     if (is_empty) {

@@ -423,7 +423,10 @@ void data_put(struct data_call *call, const struct data_key *key)
 
 void data_delete(struct data_call *call, const struct data_key *key)
 {
-    (void)txn_view_delete(data_view(call->context), encoded_key(call, key->database, key->name));
+    struct txn_view *view = data_view(call->context);
+    struct bytes encoded = encoded_key(call, key->database, key->name);
+
+    (void)(key->found ? txn_view_delete(view, encoded) : txn_view_delete_absent(view, encoded));
     data_charge(call, 4);
 }
 

@@ -152,7 +152,8 @@ void data_put(struct data_call *call, const struct data_key *key);
 /* Write a page or a head under its encoded key. The value that the command has read from that key
  * becomes invalid. */
 void data_put_record(struct data_call *call, struct bytes key, const struct txn_value *value);
-/* Delete a key of any type. */
+/* Delete a key of any type. A command that promises the key's absence calls this even if the key
+ * was not found, because an unreachable replica may hold an older write. */
 void data_delete(struct data_call *call, const struct data_key *key);
 /* Buffer the keyspace event `event` if its class is enabled. */
 void data_notify(struct data_call *call, enum notify_class class, const char *event,

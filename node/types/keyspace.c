@@ -11,8 +11,8 @@ void apply_del(struct data_call *call)
 
     for (uint32_t i = 1; i < call->argc; i++) {
         struct data_key key = data_get(call, call->argv[i], 0);
+        data_delete(call, &key);
         if (key.found) {
-            data_delete(call, &key);
             data_notify(call, NOTIFY_GENERIC, "del", &key);
             count++;
         }

@@ -223,8 +223,8 @@ void apply_getdel(struct data_call *call)
         return;
     }
     data_reply_value(call, &key);
+    data_delete(call, &key);
     if (key.found) {
-        data_delete(call, &key);
         data_notify(call, NOTIFY_GENERIC, "del", &key);
     }
 }

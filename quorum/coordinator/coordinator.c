@@ -133,6 +133,15 @@ void coordinator_restart(struct coordinator *coordinator, struct request *reques
     begin(coordinator, request);
 }
 
+/* R responses could miss every replica that has refused, so the query asks max(R, W). */
+void coordinator_read_again(struct coordinator *coordinator, struct request *request)
+{
+    ASSERT(!request_writes(request));
+    request->op.r = MAX(request->op.r, MAX(request->w[0], request->w[1]));
+    request_renumber(coordinator, request);
+    coordinator_restart(coordinator, request);
+}
+
 void coordinator_on_forward(struct coordinator *coordinator, uint16_t from,
                             const struct message *message)
 {

@@ -78,5 +78,7 @@ void coordinator_load(struct coordinator *coordinator, struct request *request,
 /* Start a request from scratch, with the current replicas and its original deadline. The request
  * must not be in its write phase, and may have ended on return. */
 void coordinator_restart(struct coordinator *coordinator, struct request *request);
+/* Restart a read whose repair a replica has refused (vnode/settling.h). The request may end. */
+void coordinator_read_again(struct coordinator *coordinator, struct request *request);
 /* Return the number of requests that wait for suspect replicas to respond again. */
 uint32_t coordinator_suspect_waits(const struct coordinator *coordinator);

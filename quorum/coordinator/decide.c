@@ -20,6 +20,7 @@
 #include "quorum/coordinator/ttl_update.h"
 #include "quorum/env/env.h"
 #include "quorum/vnode/health.h"
+#include "quorum/vnode/settling.h"
 #include "quorum/vnode/status.h"
 #include "quorum/vnode/vnodes.h"
 
@@ -82,7 +83,8 @@ static void complete_read(struct coordinator *coordinator, struct request *reque
 {
     bool enough = request_has_quorum(request, request_responders(request), request->w) ||
                   MUTANT(write_back_needs_only_r);
-    bool agreed = found->merged.same && (enough || request->op.one_round);
+    bool agreed = found->merged.same && (request->op.one_round ||
+                                         (enough && !settling_is_contested(&found->merged.object)));
 
     ASSERT(!request_writes(request));
     get_fill_result(coordinator, request, &found->merged);

@@ -8,6 +8,7 @@
 #include "quorum/vnode/commit.h"
 #include "quorum/vnode/intent_index.h"
 #include "quorum/vnode/range_tombstone.h"
+#include "quorum/vnode/settling.h"
 #include "quorum/vnode/summary.h"
 #include "quorum/vnode/vnodes.h"
 
@@ -34,7 +35,8 @@ enum decision flush_decide(struct coordinator *coordinator, struct request *requ
 {
     ASSERT(key_is_range_tombstone(request->op.key));
     put_report_previous(coordinator, request, found);
-    if (!is_empty_everywhere(coordinator, request)) {
+    if (!is_empty_everywhere(coordinator, request) ||
+        settling_needs_tombstone(coordinator->vnodes, request->partition)) {
         return DECISION_WRITE;
     }
     /* The deletes that emptied the partition must be durable before the reply. */

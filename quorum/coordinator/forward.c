@@ -90,6 +90,9 @@ void forward_request(struct coordinator *coordinator, struct request *request)
         request_fail(coordinator, request, OUTCOME_NO_QUORUM, request->r[0], 0);
         return;
     }
+    if (request_fail_if_overdue(coordinator, request)) {
+        return;
+    }
     unsigned start = (unsigned)prng_below(&coordinator->env->prng, request->replicas_count);
     uint32_t eligible = eligible_coordinators(coordinator, request);
 

@@ -49,7 +49,8 @@ bool hooks_after_load(struct coordinator *coordinator, struct request *request, 
         forward_or_refuse(coordinator, request, REFUSE_BUSY);
         return false;
     }
-    return err == OK || handle_unreadable(coordinator, request, local);
+    return !request_fail_if_overdue(coordinator, request) &&
+           (err == OK || handle_unreadable(coordinator, request, local));
 }
 
 void hooks_before_query(struct coordinator *coordinator, struct request *request,

@@ -6,6 +6,7 @@
 #include "quorum/coordinator/get.h"
 #include "quorum/env/env.h"
 #include "quorum/env/hlc.h"
+#include "quorum/vnode/settling.h"
 #include "quorum/vnode/store.h"
 #include "quorum/vnode/store_discard.h"
 #include "quorum/vnode/vnodes.h"
@@ -33,7 +34,9 @@ enum decision put_decide_delete(struct coordinator *coordinator, struct request 
     }
     bool agreed =
         found->merged.same && request_has_quorum(request, request_responders(request), request->w);
-    return agreed && !has_value ? DECISION_REPLY : DECISION_WRITE;
+    bool is_needless =
+        agreed && !has_value && !settling_needs_tombstone(coordinator->vnodes, request->partition);
+    return is_needless ? DECISION_REPLY : DECISION_WRITE;
 }
 
 void put_report_previous(struct coordinator *coordinator, struct request *request,

@@ -43,6 +43,10 @@ void query_start(struct coordinator *coordinator, struct request *request,
     ASSERT(request->state == REQUEST_LOADING);
     ASSERT(request->query.responded == 0);
     keep_local_dots(request, local->object);
+    if (request_writes(request)) {
+        /* The read requests then tell the replicas about how late the write's timestamp will be. */
+        (void)hlc_next(coordinator->env, 0);
+    }
     hooks_before_query(coordinator, request, local->object);
     if (!all && request_has_quorum(request, self, request->r)) {
         decide_request(coordinator, request, local);

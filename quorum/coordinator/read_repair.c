@@ -8,6 +8,7 @@
 #include "quorum/env/env.h"
 #include "quorum/env/hlc.h"
 #include "quorum/vnode/commit.h"
+#include "quorum/vnode/settling.h"
 #include "quorum/vnode/store.h"
 #include "quorum/vnode/vnodes.h"
 
@@ -55,6 +56,11 @@ void read_repair_start(struct coordinator *coordinator, struct request *request,
         hlc_observe(env, found->merged.timestamp_max);
         store_save(coordinator->store, request->op.key, &updated, found->local.object);
         sequence = coordinator->commit->sequence;
+    }
+    if (request_is_ordered(request) && !found->merged.own_loss_detected &&
+        settling_refuses(env, request->write.message, &updated)) {
+        coordinator_read_again(coordinator, request);
+        return;
     }
     replicate_repair_when_durable(coordinator, request, sequence);
 }

@@ -34,7 +34,8 @@ _Static_assert((int)QUORUM_REPLICAS_MAX <= (int)REQUEST_NOT_REPLICA, "a replica 
  *
  * A read that meets intents goes from DECIDING to AWAITING_INTENTS, and then to LOADING.
  * Every state can move to DONE. Every state but WRITING can also restart in LOADING, or wait in
- * AWAITING_SUSPECTS. WRITING has no way back, because the write would then be applied twice. */
+ * AWAITING_SUSPECTS. Only a read repair can restart from WRITING, because a write would then be
+ * applied twice. */
 
 #define TO(state) (1U << REQUEST_##state)
 
@@ -47,7 +48,7 @@ static const unsigned TRANSITIONS[] = {
                          TO(REPLYING) | TO(REPAIRING) | TO(WRITING) | RETRY | TO(DONE),
     [REQUEST_REPLYING] = RETRY | TO(DONE),
     [REQUEST_REPAIRING] = TO(WRITING) | RETRY | TO(DONE),
-    [REQUEST_WRITING] = TO(DONE),
+    [REQUEST_WRITING] = TO(LOADING) | TO(DONE),
     [REQUEST_FORWARDED] = TO(FORWARDED) | TO(AWAITING_EPOCH) | RETRY | TO(DONE),
     [REQUEST_AWAITING_EPOCH] = RETRY | TO(DONE),
     [REQUEST_AWAITING_SUSPECTS] = RETRY | TO(DONE),
@@ -82,6 +83,9 @@ void request_move(struct coordinator *coordinator, struct request *request,
     ASSERT((TRANSITIONS[request->state] >> state & 1) != 0);
     if (state == REQUEST_REPAIRING || state == REQUEST_WRITING) {
         ASSERT(request->write.message != NULL);
+    }
+    if (request->state == REQUEST_WRITING && state == REQUEST_LOADING) {
+        ASSERT(!request_writes(request));
     }
     if (request->state == REQUEST_AWAITING_SUSPECTS) {
         ASSERT(coordinator->suspect_waits_count > 0);
@@ -205,12 +209,20 @@ void request_clear_responses(struct request *request)
     request->forward.first = QUORUM_MEMBER_NONE;
 }
 
+void request_renumber(struct coordinator *coordinator, struct request *request)
+{
+    (void)map_remove(&coordinator->requests, request->id);
+    request->id = env_next_id(coordinator->env);
+    (void)map_set(&coordinator->requests, request->id, request);
+}
+
 void request_reset(struct coordinator *coordinator, struct request *request)
 {
     request_move(coordinator, request, REQUEST_LOADING);
     request_set_replicas(coordinator, request);
     request_clear_responses(request);
     request->query.sent_ns = 0;
+    request->write.sent = 0;
     request->read_only = false;
     request->outcome = OUTCOME_DONE;
     request->counter.counted = NULL;
@@ -382,6 +394,17 @@ void request_fail_quorum(struct coordinator *coordinator, struct request *reques
     request_fail(coordinator, request, outcome, needed, got);
 }
 
+bool request_fail_if_overdue(struct coordinator *coordinator, struct request *request)
+{
+    ASSERT(request->state != REQUEST_WRITING);
+    if (!request->is_overdue) {
+        return false;
+    }
+    request->result.needed = request->w[0];
+    request_finish(coordinator, request, OUTCOME_NO_QUORUM);
+    return true;
+}
+
 void request_time_out(struct coordinator *coordinator, struct request *request)
 {
     bool writes = request_writes(request), uncertain = false;
@@ -523,6 +546,14 @@ bool request_deletes(const struct request *request)
 bool request_is_causal(const struct request *request)
 {
     return request->op.kind == OP_CAUSAL_SET || request->op.kind == OP_CAUSAL_DEL;
+}
+
+bool request_is_ordered(const struct request *request)
+{
+    enum op_kind kind = request->op.kind;
+
+    return !request->op.one_round &&
+           (kind == OP_GET || kind == OP_CAUSAL_GET || kind == OP_SET || kind == OP_DEL);
 }
 
 /* TTL updates and increments always query, because they are computed from the stored value. */

@@ -149,6 +149,7 @@ struct request {
     uint64_t wait_sequence; /* The batch that must be durable before the request proceeds. */
 
     bool read_only;       /* A write has found nothing to change, and continues as a read. */
+    bool is_overdue;      /* A write has met a long pause, and fails unless it is applied. */
     enum outcome outcome; /* The outcome to report in state REQUEST_REPLYING. */
     struct op_result result;
     const struct blob_ref *pinned; /* The large values that are pinned until the request ends. */
@@ -173,6 +174,10 @@ void request_move(struct coordinator *coordinator, struct request *request,
                   enum request_state state);
 /* Return a request to state REQUEST_LOADING, with the current replicas and no responses. */
 void request_reset(struct coordinator *coordinator, struct request *request);
+/* Give a request a new id, so that the responses and callbacks for the old one are ignored. */
+void request_renumber(struct coordinator *coordinator, struct request *request);
+/* Fail the request with OUTCOME_NO_QUORUM if it is overdue, and then return true. */
+bool request_fail_if_overdue(struct coordinator *coordinator, struct request *request);
 /* Discard all responses, failures and acknowledgements. The write phase must not have begun. */
 void request_clear_responses(struct request *request);
 /* Deliver the result to the waiter or to the forwarding member, and free the request. */
@@ -227,6 +232,9 @@ bool request_writes(const struct request *request);
 bool request_deletes(const struct request *request);
 /* Return true for RF.SET and RF.DEL, which replace exactly the versions in their context. */
 bool request_is_causal(const struct request *request);
+/* Return true if the operation must be ordered with transactions: a linearizable read, SET, DEL or
+ * flush. */
+bool request_is_ordered(const struct request *request);
 /* Return true for a write that skips the query phase. Such a write is not linearizable. */
 bool request_is_single_phase(const struct request *request);
 /* Return true if the result depends on the stored versions: for everything but a plain SET. */

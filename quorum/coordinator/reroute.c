@@ -264,6 +264,7 @@ void reroute_on_resume(struct coordinator *coordinator, uint64_t slept_ns)
 
     for (struct request *request; (request = request_next(coordinator, &all)) != NULL;) {
         request->deadline_ns += slept_ns; /* The timer reads the deadline again when it fires. */
+        request->is_overdue |= op_is_write(request->op.kind) && env_pause_is_long(slept_ns);
     }
 }
 
@@ -360,6 +361,23 @@ static void on_write_refused(struct coordinator *coordinator, struct request *re
         !request_has_quorum(request, remaining | request->write.acked, request->w)) {
         request_time_out(coordinator, request);
     }
+}
+
+bool reroute_on_late(struct coordinator *coordinator, uint16_t from, uint64_t id)
+{
+    struct request *request = request_find(coordinator, id);
+
+    if (request == NULL || request->state != REQUEST_WRITING || !request_is_ordered(request)) {
+        return false;
+    }
+    int replica = replica_index(coordinator->env, request->partition, from);
+    member_on_response(coordinator->env, from, LATENCY_ACK, id);
+    if (replica >= 0 && request_writes(request)) {
+        on_write_refused(coordinator, request, (unsigned)replica);
+    } else if (replica >= 0) {
+        coordinator_read_again(coordinator, request);
+    }
+    return true;
 }
 
 void reroute_on_refusal(struct coordinator *coordinator, uint16_t from,

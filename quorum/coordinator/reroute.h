@@ -42,3 +42,6 @@ void reroute_on_drain(struct coordinator *coordinator);
 /* Handle a refusal from member `from`, in any phase of a request. Late refusals are ignored. */
 void reroute_on_refusal(struct coordinator *coordinator, uint16_t from,
                         const struct message *message);
+/* Handle REFUSE_LATE from member `from` for request `id`: a write fails if W can no longer be
+ * reached, and a read starts again. Return false if the refusal counts as an acknowledgement. */
+bool reroute_on_late(struct coordinator *coordinator, uint16_t from, uint64_t id);

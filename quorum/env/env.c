@@ -28,6 +28,7 @@ void env_init(struct env *env, const struct quorum_options *options, struct disp
     *env = (struct env){
         .options = *options,
         .hlc = options->hlc,
+        .hlc_lead_ms = INT64_MIN,
         .drain_ns = UINT64_MAX,
         .id_last = MUTANT(request_ids_restart) ? 0 : first_request_id(options->hash_seed),
         .dispatcher = dispatcher,
@@ -65,11 +66,12 @@ void env_log(struct env *env, int level, const char *format, ...)
 void env_set_now(struct env *env, struct now now)
 {
     env->now = now;
+    hlc_note_time(env);
 }
 
 void env_enter(struct env *env, struct now now)
 {
-    env->now = now;
+    env_set_now(env, now);
     if (env->depth++ == 0) {
         arena_reset(&env->step);
     }
@@ -85,6 +87,13 @@ void env_serve(struct env *env)
 {
     env->serving = true;
     wall_clock_start(env);
+}
+
+bool env_pause_is_long(uint64_t paused_ns)
+{
+    const uint64_t long_ns = 2000000000;
+
+    return paused_ns > long_ns && !MUTANT(paused_write_applied);
 }
 
 void env_on_resume(struct env *env)

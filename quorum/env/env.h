@@ -47,7 +47,8 @@ struct env {
 
     /* Clocks: hlc.h. */
     uint64_t hlc;
-    int64_t common_wall_ms;      /* The cluster's wall clock minus our monotonic one; 0: unknown. */
+    int64_t hlc_lead_ms;    /* The hybrid clock minus the slowed monotonic one, at its highest. */
+    int64_t common_wall_ms; /* The cluster's wall clock minus our monotonic one; 0: unknown. */
     uint64_t wall_wait_until_ns; /* A starting node waits until then for the cluster's time. */
     uint64_t wall_jump_ns;       /* When the cluster's time jumped ahead; 0: it has not. */
 
@@ -84,6 +85,9 @@ void env_leave(struct env *env);
 void env_serve(struct env *env);
 /* Record that the process has just resumed from a pause. */
 void env_on_resume(struct env *env);
+/* Return true if a write that was begun before a pause of this length must not be applied after it.
+ * Its client may have given up, and may have written the key again through another node. */
+bool env_pause_is_long(uint64_t paused_ns);
 /* Begin a graceful shutdown: every request must end by `until_ns`. */
 void env_drain(struct env *env, uint64_t until_ns);
 /* Set the actor under which this node issues dots. */

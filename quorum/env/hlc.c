@@ -18,12 +18,27 @@ void hlc_observe(struct env *env, uint64_t hlc)
     }
 }
 
+/* The monotonic clock at 15/16 of its speed, so that the wall clock catches up with any lead. */
+static int64_t slowed_ms(const struct env *env)
+{
+    return (int64_t)((env->now.ns - env->now.ns / 16) / 1000000);
+}
+
+void hlc_note_time(struct env *env)
+{
+    const int64_t rounding_ms = 2; /* Rounding alone must not put the hybrid clock ahead. */
+
+    env->hlc_lead_ms =
+        MAX(env->hlc_lead_ms, (int64_t)(env->hlc >> 16) - slowed_ms(env) - rounding_ms);
+}
+
 uint64_t hlc_next(struct env *env, uint64_t seen)
 {
-    uint64_t wall = env->now.wall_ms > 0 ? (uint64_t)env->now.wall_ms << 16 : 0;
+    int64_t paced_ms = MUTANT(hlc_stands_still) ? 0 : env->hlc_lead_ms + slowed_ms(env);
+    uint64_t wall = (uint64_t)MAX(MAX(env->now.wall_ms, paced_ms), (int64_t)0) << 16;
 
     if (MUTANT(low_timestamp)) {
-        return MAX(wall, 1U);
+        return MAX((uint64_t)MAX(env->now.wall_ms, (int64_t)0) << 16, 1U);
     }
     env->hlc = MAX(MAX(env->hlc + 1, wall), seen + 1);
     ASSERT(env->hlc >= wall);

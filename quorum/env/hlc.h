@@ -16,8 +16,12 @@ void wall_clock_observe(struct env *env, int64_t common_ms);
 int64_t wall_clock_ms(const struct env *env);
 /* Return the wall clock in Unix ms, as read requests and responses report it. */
 uint64_t wall_clock_reported_ms(const struct env *env);
-/* Issue a timestamp above the hybrid clock, the wall clock and `seen`. */
+/* Issue a timestamp above the hybrid clock, the wall clock and `seen`. A hybrid clock that a wrong
+ * wall clock has put ahead keeps advancing at almost the speed of the monotonic clock, so that the
+ * difference of two timestamps still measures time (vnode/settling.h). */
 uint64_t hlc_next(struct env *env, uint64_t seen);
+/* Relate the hybrid clock to the monotonic one. Call this whenever `env->now` changes. */
+void hlc_note_time(struct env *env);
 /* Advance the hybrid clock to at least `hlc`. */
 void hlc_observe(struct env *env, uint64_t hlc);
 /* Begin the period in which a starting node does not trust its own wall clock for expiry. */

@@ -98,6 +98,9 @@ void member_set_reach(struct env *env, uint16_t index, enum reach reach, bool fr
     if (member->live != live && fresh) {
         member->lag.known = false; /* The member may run on another machine, with another clock. */
     }
+    if (live && !member->live) {
+        member->live_since_ns = env->now.ns;
+    }
     member->live = live;
     member->silent = reach == REACH_SUSPECT;
 }

@@ -18,8 +18,9 @@ struct member {
     uint64_t admitted; /* Tells apart the successive members of an index (ring/configuration.h). */
     bool shares_partition; /* The member and this node are replicas of a common partition. */
     bool live;
-    bool silent; /* The member is suspect: connected, but not responding. */
-    bool stops;  /* The member is shutting down and accepts no forwarded operations. */
+    uint64_t live_since_ns; /* When the member last became reachable. */
+    bool silent;            /* The member is suspect: connected, but not responding. */
+    bool stops;             /* The member is shutting down and accepts no forwarded operations. */
     struct latency latencies[LATENCY_KINDS];
     struct hedge_times times; /* Response times of read requests that were not hedged. */
     struct clock_offset lag;

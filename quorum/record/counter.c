@@ -5,8 +5,8 @@
 #include "base/mutant.h"
 
 /* Return the hybrid timestamp at which a counter TTL expires, saturated in the year 10889. The
- * result is above the version's own timestamp: a hybrid clock can be ahead of the wall clock (by 10
- * s after a crash), and the TTL must still end the counters that it was set for. */
+ * result is above the version's own timestamp: a hybrid clock can be ahead of the wall clock,
+ * and the TTL must still end the counters that it was set for. */
 static uint64_t ttl_end(const struct version *ttl)
 {
     uint64_t expiry_ms = (uint64_t)ttl->expiry_ms;

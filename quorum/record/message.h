@@ -61,6 +61,9 @@ enum refuse_reason {
     REFUSE_DISK_FULL, /* The disk is too full for a write, repair or hint. */
     REFUSE_VALUE,     /* The replica lacks the value that a TTL update refers to. */
     REFUSE_EPOCH,     /* The sender's epoch is stale: replica/epoch_fence.c. */
+    /* The write or repair is durable, but a transaction may have skipped it: vnode/settling.h. Only
+     * a linearizable operation does not count this as an acknowledgement. */
+    REFUSE_LATE,
 };
 
 /* The dot set of one vnode. */

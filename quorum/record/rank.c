@@ -34,6 +34,13 @@ struct rank rank_highest(const struct version *versions, uint32_t count)
     return highest;
 }
 
+int64_t rank_written_ms(struct rank rank)
+{
+    bool ends_gap = rank.touches > 0 && dot_equal(rank.origin, RANK_BOTTOM.origin);
+
+    return (int64_t)(rank.timestamp >> 16) + (ends_gap ? RANK_GAP_MS : 0);
+}
+
 void rank_assign(struct version *version, struct rank rank)
 {
     ASSERT(rank.origin.counter != 0);

@@ -1,13 +1,18 @@
 /* quorum/record/rank.h - the position of a version in the order of its key, without its dot.
  *
- * A transaction writes directly above the version that it read, by raising `touches` (Burke, Cheng
- * and Lloyd, Gryff, NSDI 2020). Several versions can have one rank: they are copies of one write.
+ * A transaction writes directly above a recent version that it read, by raising `touches` (Burke,
+ * Cheng and Lloyd, Gryff, NSDI 2020). Above an older version it leaves a gap (vnode/settling.h).
+ * Several versions can have one rank: they are copies of one write.
  */
 #pragma once
 
 #include "quorum/record/object.h"
 
 enum { RANK_SIZE = 32 };
+
+/* A transaction's timestamp is at most this far behind the hybrid clock of its issuer. The value is
+ * part of the peer protocol: serializability needs all members to use the same one. */
+enum { RANK_GAP_MS = 2000 };
 
 struct rank {
     uint64_t timestamp;
@@ -29,6 +34,9 @@ struct rank rank_max(struct rank a, struct rank b);
 /* Return the highest rank of `count` versions, intents excepted, or RANK_BOTTOM if that is higher.
  */
 struct rank rank_highest(const struct version *versions, uint32_t count);
+/* Return the time in Unix ms at which a version of this rank was written, by the hybrid clock. The
+ * result is up to RANK_GAP_MS early if a transaction has changed a value of about that age. */
+int64_t rank_written_ms(struct rank rank);
 /* Give `version` an explicit rank, and mark it as written by a transaction. */
 void rank_assign(struct version *version, struct rank rank);
 /* Write the RANK_SIZE bytes of a rank. */

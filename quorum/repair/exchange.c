@@ -326,7 +326,7 @@ void anti_entropy_on_report(struct anti_entropy *anti_entropy, uint16_t from,
             /* Check against the previous report first: under load, the new one is always ahead. */
             readiness_update(anti_entropy->readiness, reported->partition);
             vnode_set_report(&anti_entropy->vnodes->partitions[reported->partition],
-                             (unsigned)replica, &reported->clock);
+                             (unsigned)replica, &reported->clock, env->now.ns);
             health_note_peer_syncing(anti_entropy->health, reported->partition, from, false);
             health_note_peer_behind(anti_entropy->health, reported->partition, from, false);
         }

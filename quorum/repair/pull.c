@@ -92,6 +92,7 @@ void pull_update_lag(struct anti_entropy *anti_entropy, uint16_t index)
         }
     }
     pull->unverified = lacks ? pull->unverified : 0;
+    vnode_set_lags(partition, lacks);
 }
 
 static void send_pull(struct anti_entropy *anti_entropy, uint16_t index, uint16_t replica)

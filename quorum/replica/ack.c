@@ -8,19 +8,43 @@
 #include "quorum/vnode/status.h"
 #include "quorum/vnode/vnodes.h"
 
+/* Return true if the sender waits for a reply and may count this vnode. */
+static bool may_confirm(struct vnodes *vnodes, uint16_t to, const struct message *write)
+{
+    struct env *env = vnodes->env;
+
+    ASSERT(to < env->options.members_count);
+    if (write->request == 0) {
+        return false;
+    }
+    if (vnode_is_syncing(vnodes, write->partition) && !MUTANT(catch_up_acks_writes)) {
+        env->stats.replica_rejected_syncing++;
+        send_refusal(env, to, write, REFUSE_SYNCING);
+        return false;
+    }
+    return true;
+}
+
+void replica_refuse_late(struct vnodes *vnodes, uint16_t to, const struct message *refused,
+                         uint64_t sequence)
+{
+    const struct message refusal = {.type = MESSAGE_REFUSE,
+                                    .partition = refused->partition,
+                                    .request = refused->request,
+                                    .refusal.reason = REFUSE_LATE};
+
+    if (may_confirm(vnodes, to, refused)) {
+        send_when_durable(vnodes->commit, to, &refusal, sequence);
+    }
+}
+
 void replica_ack(struct vnodes *vnodes, uint16_t to, const struct message *acked, uint64_t sequence)
 {
     struct env *env = vnodes->env;
     uint64_t request = acked->request;
 
     ASSERT(sequence <= vnodes->commit->sequence);
-    ASSERT(to < env->options.members_count);
-    if (request == 0) {
-        return; /* The sender does not wait for a reply. */
-    }
-    if (vnode_is_syncing(vnodes, acked->partition) && !MUTANT(catch_up_acks_writes)) {
-        env->stats.replica_rejected_syncing++;
-        send_refusal(env, to, acked, REFUSE_SYNCING);
+    if (!may_confirm(vnodes, to, acked)) {
         return;
     }
     if (sequence <= vnodes->commit->durable || MUTANT(ack_unsynced)) {

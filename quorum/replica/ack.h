@@ -10,3 +10,6 @@ struct vnodes;
  * is catching up sends REFUSE_SYNCING instead. Request id 0 gets no reply. */
 void replica_ack(struct vnodes *vnodes, uint16_t to, const struct message *acked,
                  uint64_t sequence);
+/* Like replica_ack, but send REFUSE_LATE in place of the acknowledgement. */
+void replica_refuse_late(struct vnodes *vnodes, uint16_t to, const struct message *refused,
+                         uint64_t sequence);

@@ -15,6 +15,7 @@
 #include "quorum/vnode/commit.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/layer.h"
+#include "quorum/vnode/settling.h"
 #include "quorum/vnode/status.h"
 #include "quorum/vnode/store.h"
 #include "quorum/vnode/summary.h"
@@ -42,9 +43,9 @@ static void on_intents_resolved(void *context, const struct intent_waiter *waite
 }
 
 /* Rule 5 of model/txn_model.py: a write is ordered after the transactions whose intents rank below
- * it, so it is acknowledged only once they are decided. */
+ * it, so it is acknowledged only once they are decided. `object` is the record after the write. */
 static void acknowledge(struct replica *replica, uint16_t to, const struct message *write,
-                        uint64_t sequence)
+                        const struct object *object, uint64_t sequence)
 {
     const struct intent_waiter waiter = {.on_resolved = on_intents_resolved,
                                          .context = replica,
@@ -52,10 +53,16 @@ static void acknowledge(struct replica *replica, uint16_t to, const struct messa
                                          .member = to,
                                          .partition = write->partition};
 
-    if (write->request != 0 && !intent_index_wait_below(replica->intents, write, waiter)) {
+    if (write->request == 0) {
+        return;
+    }
+    if (settling_refuses(replica->env, write, object)) {
+        replica_refuse_late(replica->vnodes, to, write, sequence);
+    } else if (!intent_index_wait_below(replica->intents, write, waiter)) {
         replica_ack(replica->vnodes, to, write, sequence);
     }
 }
+
 /* Return one enum dot_status per requested dot, or no bytes if all are held. */
 static struct bytes statuses_of(struct replica *replica, const struct message *read,
                                 const struct object *object, const struct dotset *clock)
@@ -236,7 +243,7 @@ static void on_write(struct replica *replica, uint16_t from, const struct messag
             store_save(replica->store, write->key, &object, before);
         }
         /* The first copy may be in a batch that is not durable yet. */
-        acknowledge(replica, from, write, commit_newest(replica->commit));
+        acknowledge(replica, from, write, &object, commit_newest(replica->commit));
         return;
     }
     env->stats.replica_writes_applied++;
@@ -245,7 +252,7 @@ static void on_write(struct replica *replica, uint16_t from, const struct messag
     }
     store_save(replica->store, write->key, &object, before);
     ASSERT(commit_is_open(replica->commit));
-    acknowledge(replica, from, write, replica->commit->sequence);
+    acknowledge(replica, from, write, &object, replica->commit->sequence);
 }
 
 static void on_repair(struct replica *replica, uint16_t from, const struct message *repair,
@@ -278,7 +285,7 @@ static void on_repair(struct replica *replica, uint16_t from, const struct messa
         store_save(replica->store, repair->key, &object, before);
         sequence = replica->commit->sequence;
     }
-    acknowledge(replica, from, repair, sequence);
+    acknowledge(replica, from, repair, &object, sequence);
 }
 
 /* Return true if this node is too busy for the message. */

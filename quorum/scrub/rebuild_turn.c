@@ -135,7 +135,7 @@ bool rebuild_turn_on_response(struct scrub *scrub, uint16_t from, const struct m
     /* If the replica lacks nothing, the push phase can end immediately. */
     if (response->scrub_response.clock != NULL) {
         vnode_set_report(&scrub->vnodes->partitions[turn->partition], (unsigned)replica,
-                         &response->scrub_response.clock->clock);
+                         &response->scrub_response.clock->clock, scrub->env->now.ns);
     }
     turn->granted_mask |= 1U << replica;
     (void)replicas_of(env, turn->partition, &count);

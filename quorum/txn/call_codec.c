@@ -8,7 +8,15 @@
 #include "quorum/record/key.h"
 
 enum { CALL_LIVE = 1, CALL_BLIND = 2, CALL_SOLE = 4, CALL_FLAGS = 7 };
-enum { REPLY_LIVE = 1, REPLY_LARGE = 2, REPLY_SIBLINGS = 4, REPLY_STALE = 8, REPLY_TYPE_SHIFT = 4 };
+enum {
+    REPLY_LIVE = 1,
+    REPLY_LARGE = 2,
+    REPLY_SIBLINGS = 4,
+    REPLY_STALE = 8,
+    REPLY_TOMBSTONE = 128
+};
+enum { REPLY_TYPE_SHIFT = 4, REPLY_TYPE_MASK = 7 };
+_Static_assert((int)VALUE_TYPES_COUNT <= REPLY_TYPE_MASK + 1, "the type fits between the flags");
 enum { HEAD_SIZE_MAX = 112 };
 
 static bool has_stamp(enum txn_call_kind kind)
@@ -151,6 +159,7 @@ void txn_reply_send(struct env *env, struct txn_caller caller, const struct txn_
     buf_put_u8(&body,
                (uint8_t)((record->live ? REPLY_LIVE : 0) | (record->large ? REPLY_LARGE : 0) |
                          (record->has_siblings ? REPLY_SIBLINGS : 0) |
+                         (record->needs_tombstone ? REPLY_TOMBSTONE : 0) |
                          (reply->stale ? REPLY_STALE : 0) | record->type << REPLY_TYPE_SHIFT));
     buf_put_be16(&body, reply->outcome == TXN_BLOCKED ? reply->blocking_partition : reply->blocker);
     buf_put_be64(&body, reply->dot.actor);
@@ -175,7 +184,8 @@ bool txn_reply_decode(const struct message *message, struct txn_reply *out)
         .blocker = reader_be16(&in),
         .stale = (flags & REPLY_STALE) != 0,
         .record = {.live = (flags & REPLY_LIVE) != 0,
-                   .type = flags >> REPLY_TYPE_SHIFT,
+                   .type = flags >> REPLY_TYPE_SHIFT & REPLY_TYPE_MASK,
+                   .needs_tombstone = (flags & REPLY_TOMBSTONE) != 0,
                    .large = (flags & REPLY_LARGE) != 0,
                    .has_siblings = (flags & REPLY_SIBLINGS) != 0},
     };

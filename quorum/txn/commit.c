@@ -326,6 +326,10 @@ static void advance(struct transaction *txn)
     }
     txn->advancing = true;
     while (txn->phase != DECIDING && run_phase(txn)) {
+        if (txn->attempt.is_overdue && txn->phase != RESOLVING && txn->decision != NULL &&
+            txn->result.outcome == TXN_COMMITTED) {
+            txn->result.outcome = TXN_CONFLICT; /* The caller checks its own deadline. */
+        }
         bool good = txn->result.outcome == TXN_COMMITTED;
         if (txn->phase == RESOLVING) {
             if (txn->decision != NULL) {

@@ -17,6 +17,7 @@
 #include "quorum/txn/watch.h"
 #include "quorum/vnode/gc_watermark.h"
 #include "quorum/vnode/layer.h"
+#include "quorum/vnode/settling.h"
 
 enum { INQUIRY_VALUE_MAX = 64 * 1024 };
 enum { OPS_MIN = 4096 }; /* So many operations are admitted, however few requests are. */
@@ -28,7 +29,7 @@ struct service {
     struct txn_caller caller;
     struct txn_call call;
     struct txn_reply reply;
-    struct rank rank;         /* Of the intent. */
+    struct rank rank;         /* Of the intent, or of the version that is written back. */
     bool is_blocked_for_long; /* The key has an intent whose decision has no quorum. */
 };
 
@@ -135,6 +136,7 @@ static void serve_read(struct txn_op *op, const struct object *object)
     record->value = arena_copy_bytes(&op->arena, record->value); /* The caller may write the key. */
     if (!record->live) {
         txn_absences_describe(service->participant->absences, object, record);
+        record->needs_tombstone = settling_needs_tombstone(&op->ops->layer->vnodes, op->partition);
     }
     (void)is_blocked(service, object);
     finish(op, TXN_COMMITTED);
@@ -174,9 +176,9 @@ static void on_intent_acked(struct txn_op *op, const struct object *object)
     }
 }
 
-/* Rule 7: return the rank directly above the record, and above the GC watermark if the record has
- * no value. The implied tombstone of a FLUSHDB outlives higher tombstones of the key, which other
- * replicas may still hold. */
+/* Rules 7 and 20: return the lowest rank above the record and the gap, and above the GC watermark
+ * if the record has no value. The implied tombstone of a FLUSHDB outlives higher tombstones of the
+ * key, which other replicas may still hold. */
 static struct rank intent_rank(const struct txn_op *op, const struct object *object)
 {
     struct rank rank = rank_highest(object->versions, object->versions_count);
@@ -193,6 +195,7 @@ static struct rank intent_rank(const struct txn_op *op, const struct object *obj
             rank = (struct rank){version->timestamp + 1, RANK_BOTTOM.origin, 0};
         }
     }
+    rank = rank_max(rank, settling_gap_end(op->ops->env));
     rank.touches++;
     ASSERT(rank_compare(rank, RANK_BOTTOM) > 0);
     return rank;
@@ -273,10 +276,15 @@ static void serve_intend(struct txn_op *op, const struct object *object)
 
 /* -- Keys that are only read. */
 
-/* Rule 5. Any intent may rank below the version that was written back. */
+/* Rules 5 and 21. Any intent may rank below the version that was written back. The responses are
+ * merged, so the record shows whether a replica would have refused that version. */
 static void on_written_back(struct txn_op *op, const struct object *object)
 {
-    if (is_blocked(service_of(op), object)) {
+    struct service *service = service_of(op);
+    bool may_be_skipped = settling_is_late(op->ops->env, service->rank) &&
+                          !is_current(service, object) && !MUTANT(txn_write_back_in_gap);
+
+    if (is_blocked(service, object) || may_be_skipped) {
         conflict(op);
     } else {
         finish(op, TXN_COMMITTED);
@@ -293,10 +301,10 @@ static void on_confirm_read(struct txn_op *op, const struct object *object)
         return;
     }
     ASSERT(service->reply.watch == 0);
+    service->rank = rank_highest(object->versions, object->versions_count);
     if (!service->call.sole) {
-        service->reply.watch = txn_watch_begin(
-            service->participant->watches, op->key,
-            rank_highest(object->versions, object->versions_count), op->deadline_ns);
+        service->reply.watch =
+            txn_watch_begin(service->participant->watches, op->key, service->rank, op->deadline_ns);
     }
     if (txn_op_is_stable(op, object) || MUTANT(txn_no_write_back)) {
         finish(op, TXN_COMMITTED);

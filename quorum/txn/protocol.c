@@ -57,6 +57,7 @@ void txn_protocol_on_resume(struct txn_protocol *protocol, uint64_t paused_ns)
     LIST_FOR (link, &protocol->attempts) {
         struct txn_attempt *attempt = CONTAINER_OF(link, struct txn_attempt, link);
         attempt->deadline_ns += paused_ns;
+        attempt->is_overdue |= env_pause_is_long(paused_ns);
     }
     txn_decisions_on_resume(&protocol->decisions, paused_ns);
     txn_calls_on_resume(&protocol->calls, paused_ns);

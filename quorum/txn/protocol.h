@@ -36,6 +36,7 @@ struct txn_attempt {
     struct timer timer;
     struct arena arena;
     uint64_t deadline_ns; /* txn_commit: the end of the preparation. */
+    bool is_overdue;      /* The attempt has met a long pause, and must not propose. */
 };
 
 struct txn_protocol_stats {

@@ -26,9 +26,11 @@ struct txn_record {
     /* False if the key is absent, deleted or expired. A caller that treats a live record as
      * expired by its own clock must clear this field before it commits. */
     bool live;
-    uint8_t type;       /* enum value_type. */
-    bool large;         /* `value` is an encoded struct blob_ref. */
-    bool has_siblings;  /* Causal writes have left several values; `value` is the newest. */
+    uint8_t type;      /* enum value_type. */
+    bool large;        /* `value` is an encoded struct blob_ref. */
+    bool has_siblings; /* Causal writes have left several values; `value` is the newest. */
+    /* An absent key: an unreachable replica may hold a value, which a delete must outrank. */
+    bool needs_tombstone;
     struct bytes value; /* Convergent counters are returned as their sum. */
     /* Unix ms; 0: never. If the key is not live: that of an expired value that is still stored. */
     int64_t expiry_ms;

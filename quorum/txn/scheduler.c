@@ -347,6 +347,19 @@ static void on_result(struct txn_scheduler *scheduler, uint16_t from, const stru
     finish(scheduler, job, reply);
 }
 
+/* A member that has lost touch with this node soon reports its jobs as uncertain. They must not be
+ * applied long after that, over the later writes of their clients. */
+static void hurry_jobs_of(struct txn_scheduler *scheduler, uint16_t member)
+{
+    LIST_FOR (item, &scheduler->jobs) {
+        struct txn_job *job = CONTAINER_OF(item, struct txn_job, all);
+        if (job->origin == member && !job->read_only) {
+            job->deadline_ns = MIN(job->deadline_ns,
+                                   scheduler->env->now.ns + (uint64_t)job->timeout_ms * NS_PER_MS);
+        }
+    }
+}
+
 void txn_scheduler_on_member(struct txn_scheduler *scheduler, uint16_t member, bool reconnected)
 {
     struct env *env = scheduler->env;
@@ -355,6 +368,7 @@ void txn_scheduler_on_member(struct txn_scheduler *scheduler, uint16_t member, b
     resubmit_suspended(scheduler);
     if (!peer->live || reconnected) {
         txn_reservations_on_lost(&scheduler->reservations, member);
+        hurry_jobs_of(scheduler, member);
     }
     /* The timers do the work, because a result may start other requests. */
     LIST_FOR (item, &scheduler->forwarded) {
@@ -565,7 +579,9 @@ static void on_forward(struct txn_scheduler *scheduler, uint16_t from,
     struct txn_job *job = txn_job_decode(message->txn_schedule.body, &left_ms);
 
     env_note_request(env);
-    if (job == NULL || since_ns == 0 || env->drain_ns != UINT64_MAX ||
+    /* The sender of an old job may have reported it as uncertain. Otherwise it takes it back. */
+    bool is_old = job != NULL && env->now.ns - since_ns > (uint64_t)job->timeout_ms * NS_PER_MS;
+    if (job == NULL || since_ns == 0 || is_old || env->drain_ns != UINT64_MAX ||
         !has_capacity(scheduler, job->programs_count) ||
         claim_memory(env, job) != TXN_STATUS_DONE) {
         send_reply(env, from, message->request, NULL, (struct txn_job_reply){.declined = true});
@@ -648,15 +664,20 @@ static void on_reservation_end(void *context)
 
 void txn_scheduler_on_resume(struct txn_scheduler *scheduler, uint64_t paused_ns)
 {
+    struct env *env = scheduler->env;
+
     LIST_FOR (item, &scheduler->jobs) {
         struct txn_job *job = CONTAINER_OF(item, struct txn_job, all);
         if (job->origin == QUORUM_MEMBER_NONE) {
             job->suspects_until_ns += paused_ns;
-            job->deadline_ns = MIN(job->deadline_ns + paused_ns, scheduler->env->drain_ns);
+            job->deadline_ns = MIN(job->deadline_ns + paused_ns, env->drain_ns);
         }
         if (job->origin == QUORUM_MEMBER_NONE && job->timer.item.place != 0) {
-            timer_set(&scheduler->env->timers, &job->timer,
-                      MIN(job->timer.item.key + paused_ns, scheduler->env->drain_ns));
+            timer_set(&env->timers, &job->timer,
+                      MIN(job->timer.item.key + paused_ns, env->drain_ns));
+        }
+        if (!job->read_only && env_pause_is_long(paused_ns)) { /* No further attempt begins. */
+            job->deadline_ns = MIN(job->deadline_ns, env->now.ns);
         }
     }
 }

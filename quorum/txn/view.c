@@ -4,6 +4,7 @@
 #include "base/arena.h"
 #include "base/hash.h"
 #include "quorum/record/key.h"
+#include "quorum/record/rank.h"
 
 enum {
     ARENA_BLOCK_SIZE = 1024,
@@ -414,13 +415,27 @@ bool txn_view_delete(struct txn_view *view, struct bytes key)
     return claim(view);
 }
 
+bool txn_view_delete_absent(struct txn_view *view, struct bytes key)
+{
+    uint32_t index = 0;
+
+    if (!use(view, key, &index)) {
+        return false;
+    }
+    const struct txn_view_entry *entry = &view->entries[index];
+    return entry->written || !entry->base.needs_tombstone || txn_view_delete(view, key);
+}
+
 int64_t txn_view_written_ms(struct txn_view *view, struct bytes key)
 {
     uint32_t found = find(view, key, hash_seeded(key, view->options.hash_seed));
 
     ASSERT(found != 0);
     const struct txn_view_entry *entry = &view->entries[found - 1];
-    return entry->written ? view->options.now_ms : (int64_t)(entry->base.stamp.timestamp >> 16);
+    const struct txn_stamp *stamp = &entry->base.stamp;
+    return entry->written
+               ? view->options.now_ms
+               : rank_written_ms((struct rank){stamp->timestamp, stamp->origin, stamp->touches});
 }
 
 struct bytes txn_view_key(struct txn_view *view, uint8_t database, struct bytes user)

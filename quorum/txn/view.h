@@ -63,8 +63,11 @@ bool txn_view_put(struct txn_view *view, struct bytes key, const struct txn_valu
 bool txn_view_rewrite(struct txn_view *view, struct bytes key, const struct txn_value *value);
 /* Delete a key, which need not have been read. Return false if the transaction has failed. */
 bool txn_view_delete(struct txn_view *view, struct bytes key);
+/* Delete a key that txn_view_get has reported as absent. This writes nothing unless an unreachable
+ * replica may hold a value (vnode/settling.h). Return false if the transaction has failed. */
+bool txn_view_delete_absent(struct txn_view *view, struct bytes key);
 /* Return the time in Unix ms of a key that txn_view_get has found: now if the view has written it,
- * and otherwise its timestamp, which transactions do not advance. */
+ * and otherwise that of its rank (rank_written_ms). */
 int64_t txn_view_written_ms(struct txn_view *view, struct bytes key);
 /* Read the stamp of a key, for WATCH. `*stamp` is set for TXN_GET_FOUND and TXN_GET_ABSENT. A
  * program must not call this function for a key that it has written. */

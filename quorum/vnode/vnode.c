@@ -202,9 +202,16 @@ void vnode_join_clock(struct vnode *vnode, const struct dotset *theirs)
     vnode->tombstones_due = true;
 }
 
-void vnode_set_report(struct vnode *vnode, unsigned replica, const struct dotset *clock)
+void vnode_set_lags(struct vnode *vnode, bool lags)
+{
+    vnode->lags = lags;
+}
+
+void vnode_set_report(struct vnode *vnode, unsigned replica, const struct dotset *clock,
+                      uint64_t now_ns)
 {
     ASSERT(replica < VNODE_REPLICAS_MAX);
+    vnode->report_ns[replica] = now_ns;
     if (vnode->report_valid[replica] && dotset_equal(&vnode->reports[replica], clock)) {
         return; /* Reports are repeated after a reconnect. */
     }

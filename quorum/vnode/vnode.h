@@ -43,6 +43,8 @@ struct vnode {
     struct dotlog log;
     struct dotset reports[VNODE_REPLICAS_MAX]; /* By replica index. */
     bool report_valid[VNODE_REPLICAS_MAX];
+    bool lags; /* At the last anti-entropy round, `clock` lacked dots of some report. */
+    uint64_t report_ns[VNODE_REPLICAS_MAX];    /* When each report last arrived. */
     uint64_t clock_version;                    /* Increases with every change of `clock`. */
     uint64_t sent_version[VNODE_REPLICAS_MAX]; /* The clock_version last sent to each replica. */
     uint32_t sent_round[VNODE_REPLICAS_MAX];   /* The anti-entropy round in which it was sent. */
@@ -95,8 +97,11 @@ void vnode_join_key(const struct vnode *vnode, struct object *object, const stru
 /* Add all dots of `theirs` to the dot set, and schedule a checkpoint and tombstone GC. */
 void vnode_join_clock(struct vnode *vnode, const struct dotset *theirs);
 
-/* Store a copy of a replica's report. */
-void vnode_set_report(struct vnode *vnode, unsigned replica, const struct dotset *clock);
+/* Store a copy of a replica's report, which has arrived at `now_ns`. */
+void vnode_set_report(struct vnode *vnode, unsigned replica, const struct dotset *clock,
+                      uint64_t now_ns);
+/* Record whether this anti-entropy round has found dots in a report that the dot set lacks. */
+void vnode_set_lags(struct vnode *vnode, bool lags);
 /* Discard a replica's report, because the replica has lost data or was replaced. */
 void vnode_discard_report(struct vnode *vnode, unsigned replica);
 /* Return true if `dot` is applied here and every other replica has reported it as durable. */

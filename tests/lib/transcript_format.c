@@ -219,6 +219,8 @@ static const char *format_refusal(enum refuse_reason reason)
         return "I do not have its value";
     case REFUSE_EPOCH:
         return "it has newer replicas";
+    case REFUSE_LATE:
+        return "stored, but a transaction may have skipped it";
     }
     return "?";
 }

@@ -14,6 +14,10 @@ import sys
 
 # Mutants that need one exact order of events, and the transcript that produces it.
 KILLED_BY = {
+    "no_gap": "an_uncertain_set_undoes_no_later_write",
+    "absent_delete_leaves_nothing": "a_delete_of_nothing_outranks_an_uncertain_set",
+    "hlc_stands_still": "a_write_settles_after_a_clock_was_ahead",
+    "paused_write_applied": "a_write_is_not_applied_after_a_long_pause",
     "blind_del": "a_delete_beside_an_increment",
     "mset_partial_ok": "all_wait_for_a_suspect_replica",
     "dropped_log_returns": "a_corrupt_record_in_a_partition_being_deleted",

@@ -297,6 +297,130 @@ static bool a_decision_outlives_its_intents(struct txn_cluster *cluster)
     return shows(get(cluster, B, "x"), "1");
 }
 
+/* -- Rules 20 and 21: gaps. */
+
+/* C can query the others, but nothing that it stores reaches them. */
+static bool spreads_from_c(const struct envelope *e)
+{
+    enum message_type type = e->message->type;
+
+    return e->from == C &&
+           (type == MESSAGE_WRITE || type == MESSAGE_REPAIR || type == MESSAGE_REPORT ||
+            type == MESSAGE_READ_RESPONSE || type == MESSAGE_PULL_RESPONSE);
+}
+
+FILTER(hold_c, spreads_from_c(e) || (e->from == C && e->message->type == MESSAGE_TXN_CALL),
+       spreads_from_c(e) ? FATE_PARK : FATE_DROP)
+FILTER(mute_c, spreads_from_c(e), FATE_DROP)
+FILTER(hold_c_and_decisions, spreads_from_c(e) || is_about_decision(e), FATE_PARK)
+FILTER(hold_writes_of_c, e->from == C && e->message->type == MESSAGE_WRITE, FATE_PARK)
+FILTER(hold_resolutions_for_b, e->to == B && is_resolution(e), FATE_PARK)
+FILTER(hold_those_and_decisions, (e->to == B && is_resolution(e)) || is_about_decision(e),
+       FATE_PARK)
+
+/* Let the writes of C grow old, and then start a transaction on A that writes x. */
+static const struct outcome_of *skip(struct txn_cluster *cluster)
+{
+    txn_cluster_run(cluster, RANK_GAP_MS + 100);
+    return update(cluster, A, "x", "new");
+}
+
+static bool a_skipped_set_is_not_acknowledged(struct txn_cluster *cluster)
+{
+    txn_cluster_filter(cluster, hold_c);
+    const struct outcome_of *late = set(cluster, C, "x", "old");
+    ck_assert(skip(cluster)->ok);
+    txn_cluster_filter(cluster, NULL);
+    return late->done && !late->ok && shows(get(cluster, C, "x"), "new");
+}
+
+static bool a_set_below_an_intent_is_not_acknowledged(struct txn_cluster *cluster)
+{
+    txn_cluster_filter(cluster, hold_c_and_decisions);
+    const struct outcome_of *late = set(cluster, C, "x", "old");
+    const struct outcome_of *txn = skip(cluster);
+    txn_cluster_filter(cluster, park_decisions);
+    txn_cluster_filter(cluster, NULL);
+    return txn->ok && late->done && !late->ok;
+}
+
+static bool a_skipped_set_is_refused_after_tombstone_gc(struct txn_cluster *cluster)
+{
+    txn_cluster_filter(cluster, hold_c);
+    const struct outcome_of *late = set(cluster, C, "x", "old");
+    ck_assert(skip(cluster)->ok && update(cluster, A, "x", NULL)->ok);
+    txn_cluster_filter(cluster, hold_writes_of_c);
+    txn_cluster_run(cluster, 8000);
+    ck_assert_uint_eq(txn_cluster_leftovers(cluster), 0);
+    txn_cluster_filter(cluster, NULL);
+    return late->done && !late->ok;
+}
+
+static bool a_skipped_flush_is_not_acknowledged(struct txn_cluster *cluster)
+{
+    const struct env *env = &cluster->nodes[C].quorum->env;
+    uint32_t slot, end;
+
+    partition_slots(env, partition_of_key(env, txn_cluster_key(cluster, "x")), &slot, &end);
+    ck_assert(set(cluster, A, "x", "old")->ok);
+    txn_cluster_filter(cluster, hold_c);
+    struct bytes all = key_encode_range_tombstone(&cluster->arena, 0, (uint16_t)slot);
+    const struct outcome_of *flush =
+        txn_cluster_start(cluster, C, (struct op){.kind = OP_DEL, .key = all});
+    ck_assert(skip(cluster)->ok);
+    txn_cluster_filter(cluster, NULL);
+    return flush->done && !flush->ok && shows(get(cluster, C, "x"), "new");
+}
+
+/* Leave a value of x on C alone, and hold back whatever C sends of it later. */
+static void strand_on_c(struct txn_cluster *cluster)
+{
+    txn_cluster_filter(cluster, mute_c);
+    (void)set(cluster, C, "x", "old");
+    txn_cluster_filter(cluster, hold_c);
+}
+
+static bool a_skipped_value_is_not_read(struct txn_cluster *cluster)
+{
+    strand_on_c(cluster);
+    const struct outcome_of *read = get(cluster, C, "x");
+    ck_assert(skip(cluster)->ok);
+    txn_cluster_filter(cluster, NULL);
+    return shows(read, "new");
+}
+
+static bool a_skipped_value_is_not_confirmed(struct txn_cluster *cluster)
+{
+    strand_on_c(cluster);
+    const struct txn_access access = reads(cluster, C, "x");
+    const struct outcome_of *txn = txn_cluster_commit(cluster, C, &access, 1);
+    ck_assert(skip(cluster)->ok && !txn->done);
+    txn_cluster_filter(cluster, NULL);
+    txn_cluster_run(cluster, 100);
+    return txn->done && txn->outcome == TXN_CONFLICT;
+}
+
+/* The read has waited for one intent, and then finds a SET above the intent of an undecided
+ * transaction with two keys. */
+static bool a_set_above_an_intent_is_not_read(struct txn_cluster *cluster)
+{
+    txn_cluster_filter(cluster, park_decisions);
+    const struct outcome_of *first = update(cluster, A, "x", "1");
+    const struct outcome_of *read = get(cluster, B, "x");
+    txn_cluster_filter(cluster, hold_resolutions_for_b);
+    ck_assert(first->ok && !read->done);
+    txn_cluster_filter(cluster, hold_those_and_decisions);
+    (void)commit_two(cluster, A, writes(cluster, A, "x", "2"), writes(cluster, A, "y", "2"));
+    (void)set(cluster, C, "x", "3");
+    txn_cluster_filter(cluster, park_decisions);
+    txn_cluster_run(cluster, 10);
+    bool waited = !read->done;
+
+    txn_cluster_filter(cluster, NULL);
+    txn_cluster_run(cluster, 10);
+    return waited && shows(read, "3");
+}
+
 static const struct {
     enum mutant mutant;
     bool (*run)(struct txn_cluster *cluster);
@@ -327,6 +451,13 @@ static const struct {
     ROW(txn_resolve_dominated, a_resolution_carries_the_highest_version),
     ROW(txn_no_reread, a_deleted_decision_does_not_abort),
     ROW(txn_delete_early, a_decision_outlives_its_intents),
+    ROW(txn_set_in_gap, a_skipped_set_is_not_acknowledged),
+    ROW(txn_gap_ignores_intent, a_set_below_an_intent_is_not_acknowledged),
+    ROW(txn_gap_ignores_gc, a_skipped_set_is_refused_after_tombstone_gc),
+    ROW(txn_flush_in_gap, a_skipped_flush_is_not_acknowledged),
+    ROW(txn_repair_in_gap, a_skipped_value_is_not_read),
+    ROW(txn_write_back_in_gap, a_skipped_value_is_not_confirmed),
+    ROW(txn_holder_has_intent, a_set_above_an_intent_is_not_read),
 #undef ROW
 };
 
@@ -487,7 +618,8 @@ TEST(a_coordinator_without_a_quorum_gives_up_and_frees_its_keys)
     txn_cluster_free(cluster);
 }
 
-TEST(a_pause_extends_the_deadline_of_a_commit)
+/* Return the outcome of a commit with a timeout of a second whose coordinator is paused. */
+static enum txn_outcome commit_across_a_pause(uint32_t pause_ms)
 {
     struct txn_cluster *cluster = txn_cluster_new(3, 3, 2, 2);
 
@@ -496,14 +628,26 @@ TEST(a_pause_extends_the_deadline_of_a_commit)
     const struct outcome_of *txn =
         commit_two(cluster, A, writes(cluster, A, "x", "1"), reads(cluster, A, "y"));
     cluster->nodes[A].paused = true;
-    txn_cluster_run(cluster, 20000);
+    txn_cluster_run(cluster, pause_ms);
     cluster->nodes[A].paused = false;
-    quorum_on_resume(cluster->nodes[A].quorum, txn_cluster_now(cluster), 20000 * 1000000ULL);
+    quorum_on_resume(cluster->nodes[A].quorum, txn_cluster_now(cluster), pause_ms * 1000000ULL);
     txn_cluster_run(cluster, 100);
     txn_cluster_filter(cluster, NULL);
+    enum txn_outcome outcome = txn->outcome;
 
-    ck_assert(txn->ok);
+    ck_assert(txn->done);
     txn_cluster_free(cluster);
+    return outcome;
+}
+
+TEST(a_pause_extends_the_deadline_of_a_commit)
+{
+    ck_assert_int_eq(commit_across_a_pause(1900), TXN_COMMITTED);
+}
+
+TEST(a_long_pause_aborts_a_commit_that_is_not_proposed)
+{
+    ck_assert_int_eq(commit_across_a_pause(20000), TXN_CONFLICT);
 }
 
 TEST(recovery_ends_although_every_round_is_slow)
@@ -677,7 +821,9 @@ UNIT_MAIN(the_protocol_passes_every_scenario, every_mutant_fails_its_scenario,
           a_slow_coordinator_commits_after_its_deadline,
           a_coordinator_that_was_suspected_learns_of_its_abort,
           a_coordinator_without_a_quorum_gives_up_and_frees_its_keys,
-          a_pause_extends_the_deadline_of_a_commit, recovery_ends_although_every_round_is_slow,
+          a_pause_extends_the_deadline_of_a_commit,
+          a_long_pause_aborts_a_commit_that_is_not_proposed,
+          recovery_ends_although_every_round_is_slow,
           a_decision_is_deleted_although_no_replica_knows_its_intent,
           a_watch_sees_a_key_that_came_and_went_also_after_tombstone_gc,
           a_watch_ignores_tombstone_gc_and_deletes_of_other_keys,

@@ -134,7 +134,7 @@ static void collect(struct schedule *schedule)
     for (unsigned self = 0; self < 2; self++) {
         struct replica *replica = &schedule->replicas[self];
         vnode_set_report(&replica->partition, 1 - self,
-                         &schedule->replicas[1 - self].partition.clock);
+                         &schedule->replicas[1 - self].partition.clock, 0);
     }
     for (unsigned self = 0; self < 2; self++) {
         struct replica *replica = &schedule->replicas[self];
@@ -362,7 +362,7 @@ static void check_tombstone_gc(unsigned reported, unsigned has, unsigned more)
         if (more >> peer & 1) {
             (void)dotset_add(&clock, (struct dot){9, 1});
         }
-        vnode_set_report(&partition, peer, &clock);
+        vnode_set_report(&partition, peer, &clock, 0);
         if (!(reported >> peer & 1)) {
             vnode_discard_report(&partition, peer);
         }
@@ -401,7 +401,7 @@ TEST(a_missing_report_keeps_log_entries_up_to_the_size_limit)
         dotlog_append(&partition.log, &segments, (struct dot){1, i}, i, key);
     }
     size_t size = partition.log.entries.size;
-    vnode_set_report(&partition, 0, &partition.clock);
+    vnode_set_report(&partition, 0, &partition.clock, 0);
     ck_assert_uint_eq(vnode_collect_log(&partition, &segments, 3, 1, SIZE_MAX), 0);
     ck_assert_uint_eq(vnode_collect_log(&partition, &segments, 3, 1, size), 0);
     ck_assert(!partition.checkpoint_due);
@@ -409,7 +409,7 @@ TEST(a_missing_report_keeps_log_entries_up_to_the_size_limit)
     ck_assert_uint_eq(partition.log.truncated, 1);
     /* A checkpoint must precede the deletion of the segment. */
     ck_assert(partition.checkpoint_due);
-    vnode_set_report(&partition, 2, &partition.clock);
+    vnode_set_report(&partition, 2, &partition.clock, 0);
     ck_assert_uint_eq(vnode_collect_log(&partition, &segments, 3, 1, SIZE_MAX), 9);
     ck_assert_uint_eq(partition.log.truncated, 1);
     ck_assert_uint_eq(vnode_collect_log(&partition, &segments, 3, 1, 0), 0);

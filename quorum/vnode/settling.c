@@ -1,0 +1,109 @@
+/* quorum/vnode/settling.c - keeps a write with an unknown outcome from undoing later writes. */
+#include "quorum/vnode/settling.h"
+
+#include "base/mutant.h"
+#include "quorum/env/env.h"
+#include "quorum/env/hlc.h"
+#include "quorum/record/intent.h"
+#include "quorum/record/key.h"
+#include "quorum/record/message.h"
+#include "quorum/vnode/handoff_state.h"
+#include "quorum/vnode/status.h"
+
+/* A member that has been reachable for this many anti-entropy rounds has reported every change of
+ * its dot sets, and a round here has compared them with ours. */
+enum { STEADY_ROUNDS = 3 };
+
+static uint64_t horizon_of(uint64_t hlc)
+{
+    const uint64_t gap = (uint64_t)RANK_GAP_MS << 16;
+
+    return hlc > gap ? hlc - gap : 0;
+}
+
+struct rank settling_gap_end(struct env *env)
+{
+    struct rank end = {horizon_of(hlc_next(env, 0)), RANK_BOTTOM.origin, 0};
+
+    return MUTANT(no_gap) ? RANK_BOTTOM : rank_max(end, RANK_BOTTOM);
+}
+
+/* The tombstone that aborts an intent has the lowest rank, and stands for no write. */
+static bool is_plain(struct rank rank)
+{
+    return rank.touches == 0 && rank_compare(rank, RANK_BOTTOM) > 0;
+}
+
+bool settling_is_late(const struct env *env, struct rank rank)
+{
+    return is_plain(rank) && rank.timestamp < horizon_of(env->hlc);
+}
+
+bool settling_refuses(const struct env *env, const struct message *write,
+                      const struct object *object)
+{
+    struct object sent = {0};
+
+    /* The versions are only read. */
+    sent.versions = (struct version *)message_versions(write, &sent.versions_count);
+    if (key_is_range_tombstone(write->key)) { /* Any of its keys may have a gap. */
+        return write->type == MESSAGE_WRITE && settling_is_late(env, rank_of(sent.versions)) &&
+               !MUTANT(txn_flush_in_gap);
+    }
+    const struct version *top = object_top(&sent);
+    if (top == NULL || !settling_is_late(env, rank_of(top)) || key_is_decision(write->key) ||
+        (write->type == MESSAGE_WRITE ? MUTANT(txn_set_in_gap) : MUTANT(txn_repair_in_gap))) {
+        return false;
+    }
+    /* The reader may have proved that the disk, and not a write, has removed the version. */
+    bool is_held = write->type == MESSAGE_REPAIR && write->repair.loss_detected;
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        int order = rank_compare(rank_of(version), rank_of(top));
+        bool hides = version->kind <= VERSION_VALUE ||
+                     (version->kind == VERSION_INTENT && !MUTANT(txn_gap_ignores_intent));
+        if (order > 0 && hides) {
+            return true;
+        }
+        is_held = is_held || order == 0;
+    }
+    /* A value may have been skipped by a transaction whose tombstone is collected. A tombstone
+     * may have been collected itself, and agrees with an empty record in any case. */
+    return !is_held && top->kind == VERSION_VALUE && !MUTANT(txn_gap_ignores_gc);
+}
+
+bool settling_is_contested(const struct object *object)
+{
+    return intent_is_present(object) && !MUTANT(txn_holder_has_intent) &&
+           is_plain(rank_highest(object->versions, object->versions_count));
+}
+
+/* Return true if this vnode has all but the most recent writes of another replica. */
+static bool has_writes_of(const struct vnodes *vnodes, uint16_t partition, unsigned replica)
+{
+    const struct env *env = vnodes->env;
+    const struct vnode *vnode = &vnodes->partitions[partition];
+    const struct member *member = &env->members[env->replicas[partition].members[replica]];
+    uint64_t steady_ns = STEADY_ROUNDS * (uint64_t)env->options.clock_exchange_ms * 1000000;
+
+    if (!replica_is_ready(vnodes, partition, replica) || !vnode->report_valid[replica]) {
+        return false;
+    }
+    bool covers = dotset_covers(&vnode->clock, &vnode->reports[replica]);
+    if (env->now.ns - member->live_since_ns >= steady_ns) {
+        return covers || !vnode->lags; /* Writes that are merely in flight do not count. */
+    }
+    return covers && vnode->report_ns[replica] >= member->live_since_ns;
+}
+
+bool settling_needs_tombstone(const struct vnodes *vnodes, uint16_t partition)
+{
+    const struct replica_list *replicas = &vnodes->env->replicas[partition];
+    bool needs = handoff_keeps_tombstones(vnodes, partition);
+
+    ASSERT(replicas->self >= 0);
+    for (unsigned i = 0; i < replicas->count && !needs; i++) {
+        needs = (int)i != replicas->self && !has_writes_of(vnodes, partition, i);
+    }
+    return needs && !MUTANT(absent_delete_leaves_nothing);
+}

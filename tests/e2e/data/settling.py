@@ -1,0 +1,65 @@
+#!/usr/bin/python3 -B
+"""Tests guarantee 16 under kill -9: writes that only one node stores do not undo later writes."""
+
+import os
+import sys
+import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from cluster import Cluster, Error, arguments, check_equal, main, run_claims, wait_until
+
+GAP_S = 2  # A transaction ranks at most this far behind the clock.
+LATER = {  # key: (the later write, the value that must remain)
+    "deleted": (("DEL", "deleted"), None),
+    "created": (("DEL", "created"), None),
+    "counted": (("INCRBY", "counted", 6), b"7"),
+    "replaced": (("MSET", "replaced", 7, "other", 7), b"7"),
+    "existing": (("SET", "existing", 7, "XX"), b"7"),
+}
+
+
+def succeed(connection, *command):
+    """Repeat a command until it is not refused, and return its reply."""
+    def attempt():
+        reply = connection.call(*command)
+        return not (isinstance(reply, Error) and reply.word() in ("TRYAGAIN", "LOADING")) and [reply]
+    return wait_until(attempt, f"a reply to {command}")[0]
+
+
+def later_writes_stay_when_the_node_returns(cluster):
+    first, others = cluster[0], cluster.nodes[1:]
+    with first.connect() as connection:
+        for key in set(LATER) - {"created"}:
+            check_equal(succeed(connection, "RF.WITH", "W", 3, "SET", key, 1), "OK", key)
+        for node in others:
+            node.kill()
+        # The nodes are then in the same state as after an -UNCERTAIN write that reached no other node.
+        for key in [*LATER, "untouched"]:
+            check_equal(succeed(connection, "RF.WITH", "W", 1, "CONSISTENCY", "quorum", "SET", key, 100), "OK", key)
+    first.kill()
+    settled = time.monotonic() + GAP_S + 1
+    for node in others:
+        node.start()
+    for node in others:
+        node.wait_serving()
+    time.sleep(max(0, settled - time.monotonic()))
+    with others[0].connect() as connection:
+        for key, (command, value) in LATER.items():
+            succeed(connection, *command)
+            check_equal(succeed(connection, "GET", key), value, f"{key} after {command}")
+    first.start()
+    first.wait_serving()
+    cluster.wait_all_live()
+    with others[1].connect() as connection:
+        check_equal(succeed(connection, "RF.WITH", "R", 3, "GET", "untouched"), b"100", "the stranded write")
+        for key, (command, value) in LATER.items():
+            check_equal(succeed(connection, "RF.WITH", "R", 3, "GET", key), value, f"{key} after the return")
+
+
+def body():
+    with Cluster(arguments().ringfort) as cluster:
+        cluster.wait_all_live()
+        run_claims([later_writes_stay_when_the_node_returns], cluster)
+
+
+main(body)
