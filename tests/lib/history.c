@@ -174,6 +174,72 @@ enum lin_verdict history_check(const struct history *history, const struct histo
     return verdict;
 }
 
+static bool has_settled(const struct history_op *op, const struct history_op *later,
+                        uint64_t settling_ns)
+{
+    return op->status == HISTORY_UNKNOWN && op->abandoned_ns != 0 &&
+           op->abandoned_ns + settling_ns < later->invoke_ns;
+}
+
+/* Return the acknowledged write that began last among those that ended before `read`, or NULL. */
+static const struct history_op *last_write_before(const struct history *history,
+                                                  const struct history_op *read)
+{
+    const struct history_op *last = NULL;
+    for (size_t i = 0; i < history->count; i++) {
+        const struct history_op *op = &history->ops[i];
+        bool wrote = op->kind != LIN_GET && op->status == HISTORY_DONE &&
+                     (!op->is_conditional || op->result == 1);
+        if (wrote && op->ret < read->invoke && (last == NULL || op->invoke > last->invoke)) {
+            last = op;
+        }
+    }
+    return last;
+}
+
+/* Return whether only writes that had settled before `write` can explain the result of `read`. */
+static bool is_undone(const struct history *history, const struct history_op *write,
+                      const struct history_op *read, uint64_t settling_ns)
+{
+    bool has_settled_cause = false;
+    for (size_t i = 0; i < history->count; i++) {
+        const struct history_op *op = &history->ops[i];
+        bool explains = read->result != 0 ? op->value == read->result
+                                          : op->kind == LIN_DEL || op->expiry_ms != 0;
+        if (!explains || op->status == HISTORY_REFUSED || op->invoke > read->ret ||
+            (op->ret < write->invoke && op->expiry_ms == 0)) {
+            continue;
+        }
+        if (!has_settled(op, write, settling_ns)) {
+            return false;
+        }
+        has_settled_cause = true;
+    }
+    return has_settled_cause;
+}
+
+size_t history_find_unsettled(const struct history *history, uint64_t settling_ns)
+{
+    uint64_t first_ns = UINT64_MAX; /* No earlier read can fail the check. */
+    for (size_t i = 0; i < history->count; i++) {
+        const struct history_op *op = &history->ops[i];
+        if (op->status == HISTORY_UNKNOWN && op->kind != LIN_GET && op->abandoned_ns != 0) {
+            first_ns = MIN(first_ns, op->abandoned_ns + settling_ns);
+        }
+    }
+    for (size_t i = 0; i < history->count; i++) {
+        const struct history_op *read = &history->ops[i];
+        bool shows_value = (read->kind == LIN_GET || read->kind == LIN_GETSET) &&
+                           read->status == HISTORY_DONE && read->result != LIN_ANY;
+        const struct history_op *write =
+            shows_value && read->invoke_ns > first_ns ? last_write_before(history, read) : NULL;
+        if (write != NULL && is_undone(history, write, read, settling_ns)) {
+            return i;
+        }
+    }
+    return history->count;
+}
+
 static const char *const KIND_NAMES[] = {
     [LIN_SET] = "set",
     [LIN_GET] = "get",

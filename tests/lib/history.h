@@ -18,8 +18,10 @@ struct history_op {
     uint64_t result;      /* As in struct lin_op. */
     uint64_t invoke, ret; /* Logical times. `ret` is LIN_NEVER while the outcome is unknown. */
     uint64_t invoke_ns, ret_ns;
-    uint64_t expiry_ms; /* SET, GETSET: the TTL, or 0 for none. */
-    uint32_t client;    /* Used only in printed histories. */
+    uint64_t abandoned_ns; /* When the client learned that the outcome is unknown; 0: it has not. */
+    bool is_conditional; /* DEL: the command promises nothing about a key that it does not find. */
+    uint64_t expiry_ms;  /* SET, GETSET: the TTL, or 0 for none. */
+    uint32_t client;     /* Used only in printed histories. */
 };
 
 struct history {
@@ -56,5 +58,9 @@ void history_refused(struct history *history, size_t index);
 MUST_CHECK enum lin_verdict history_check(const struct history *history,
                                           const struct history_clocks *clocks, struct arena *arena,
                                           struct lin_report *out);
+/* Return the index of a read which shows that a write with an unknown outcome has overwritten an
+ * acknowledged write that began more than `settling_ns` after the first was abandoned. Return
+ * `history->count` if there is none. */
+size_t history_find_unsettled(const struct history *history, uint64_t settling_ns);
 /* Append the operations around index `failed` to `out`, one per line. */
 void history_print(const struct history *history, size_t failed, struct buf *out);

@@ -39,7 +39,7 @@ if(TARGET ringfort-sim)
 
   # A sample of mutants that a few seeds kill. `./dev sim --mutants` runs all of them.
   add_test(NAME sim_mutants COMMAND ringfort-sim-mutants --runs 150 --minutes 8 --jobs 1
-    --mutants=notfound_wins,gc_before_covered,reuse_actor,context_not_bound,hint_acked_unsynced,delete_leaves_no_hint,txn_rivals_ignored,txn_accepted_ignored)
+    --mutants=notfound_wins,gc_before_covered,reuse_actor,context_not_bound,hint_acked_unsynced,delete_leaves_no_hint,txn_rivals_ignored,txn_accepted_ignored,no_gap)
   set_tests_properties(sim_smoke sim_deterministic sim_mutants PROPERTIES TIMEOUT 600)
   busy(40 sim_smoke sim_mutants)
   busy(20 sim_deterministic)

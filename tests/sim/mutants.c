@@ -52,6 +52,8 @@ static const struct {
 
 /* The fault profile of each mutant that random runs expose too rarely. */
 static const enum profile PROFILES[TABLE_SIZE] = {
+    [MUTANT_no_gap] = PROFILE_SETTLING,
+    [MUTANT_absent_delete_leaves_nothing] = PROFILE_SETTLING,
     [MUTANT_ack_twice] = PROFILE_RESEND,
     [MUTANT_configuration_not_persisted] = PROFILE_MEMBERS,
     [MUTANT_cancel_not_reverted] = PROFILE_MEMBERS,
@@ -214,6 +216,8 @@ static const bool HAS_TRANSCRIPT[TABLE_SIZE] = {
     [MUTANT_new_actor_hides_lost_counter] = true,
     [MUTANT_ttl_hides_lost_counter] = true,
     [MUTANT_counter_ttl_below_hlc] = true,
+    [MUTANT_hlc_stands_still] = true,
+    [MUTANT_paused_write_applied] = true,
     [MUTANT_read_repair_adds_dots] = true,
     [MUTANT_expiry_by_own_clock] = true,
     [MUTANT_skewed_clock_used] = true,
@@ -330,6 +334,22 @@ static void print_progress(struct mutants *mutants, unsigned waiting)
 }
 
 /* Wait for any child and record whether its mutant was killed. */
+/* Return whether the last seed of a search passes without the mutant. */
+static bool passes_unchanged(const struct mutants *mutants, enum mutant mutant)
+{
+    uint64_t seed = mutants->arguments->run.swarm.seed + mutants->searches[mutant].seeds - 1;
+    int status = 1;
+
+    (void)fflush(stdout);
+    pid_t child = fork();
+    ASSERT(child >= 0);
+    if (child == 0) {
+        trial_quiet();
+        _exit(try_seed(mutants, MUTANT_none, PROFILES[mutant], seed) != CHECK_NONE);
+    }
+    return waitpid(child, &status, 0) == child && status == 0;
+}
+
 static void finish_one(struct mutants *mutants)
 {
     int status = 0;
@@ -341,8 +361,9 @@ static void finish_one(struct mutants *mutants)
     struct search *search = &mutants->searches[mutant];
     ASSERT(search->child == child);
     search->child = 0;
-    if (search->check == CHECK_NONE) {
-        search->check = trial_check_of_status(status);
+    enum check crash = search->check == CHECK_NONE ? trial_check_of_status(status) : CHECK_NONE;
+    if (crash != CHECK_NONE && (mutant == MUTANT_none || passes_unchanged(mutants, mutant))) {
+        search->check = crash;
     }
     mutants->active--;
     mutants->killed += mutant != MUTANT_none && search->check != CHECK_NONE;

@@ -35,6 +35,7 @@ struct sim_event {
     X(NONE, "passed")                                                                              \
     X(LINEARIZABLE, "linearizable")                                                                \
     X(SERIALIZABLE, "strictly serializable")                                                       \
+    X(SETTLING, "uncertain writes settle")                                                         \
     X(BANK, "transfers keep the total")                                                            \
     X(GAVE_UP, "checker gave up")                                                                  \
     X(UNWRITTEN_VALUE, "value never written")                                                      \
@@ -89,6 +90,7 @@ struct sim {
     struct marks marks;
     int64_t wall_low_ms, wall_high_ms;      /* Lowest and highest wall clock error seen so far. */
     bool faults_ended;                      /* The fault phase has ended. */
+    bool has_stranded;                      /* A node was cut off with its write. */
     bool converged;                         /* The replicas have converged. */
     uint64_t converged_ns, converged_stamp; /* When the replicas converged. */
     bool granted; /* The last operator command of tests/sim/faults/recover.c succeeded. */

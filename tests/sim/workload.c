@@ -278,6 +278,7 @@ static void send_del(struct sim *sim, struct sim_client *client, unsigned key)
         args_add(&args, "-1");
     }
     add_key(&command, key, begin_op(sim, client, key, LIN_DEL, 0, 0));
+    sim->workload.keys[key].history.ops[command.ops[0]].is_conditional = expire;
     client_send(sim, client, &command, args.items, args.count);
     if (sim->workload.keys[key].class == KEY_SLOPPY && alone) {
         const struct bytes fallbacks_args[] = {BYTES_LITERAL("RF.FALLBACKS")};

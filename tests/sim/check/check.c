@@ -39,6 +39,27 @@ static void check_register(struct sim *sim, const struct sim_key *key,
     arena_release(&arena);
 }
 
+/* Guarantee 16, for the writes that have ended with -UNCERTAIN. */
+static void check_settling(struct sim *sim, const struct sim_key *key)
+{
+    const uint64_t ms = 1000000, settling_ms = 5000 + (uint64_t)sim->swarm.request_timeout_ms;
+
+    if (clocks_of(sim).spread_ms > DRIFT_MAX_MS || sim->failed != CHECK_NONE) {
+        return;
+    }
+    size_t read = history_find_unsettled(&key->history, settling_ms * ms);
+    if (read < key->history.count) {
+        struct buf text;
+        buf_init(&text, TEXT_SIZE_MAX);
+        history_print(&key->history, read, &text);
+        sim_fail(sim, CHECK_SETTLING,
+                 "key %s: operation %zu shows that an uncertain write has undone a much later one",
+                 key->name, read);
+        sim_explain(sim, (const char *)text.data, text.size);
+        buf_release(&text);
+    }
+}
+
 /* Check a key with quorum consistency. Wall clocks order competing writes, so only keys with at
  * most one write are checked. */
 static void check_quorum(struct sim *sim, const struct sim_key *key)
@@ -155,6 +176,7 @@ void check_run(struct sim *sim)
         case KEY_EXPIRY:
             check_register(sim, key, &key->history, "key");
             check_register(sim, key, &key->expiries, "TTL of key");
+            check_settling(sim, key);
             break;
         case KEY_CAUSAL:
             causal_check(sim, i);

@@ -12,6 +12,7 @@
 #include "quorum/stats.h"
 #include "tests/sim/check/blobs.h"
 #include "tests/sim/check/tombstones.h"
+#include "tests/sim/faults/net_partition.h"
 #include "tests/sim/sim.h"
 
 enum { SLOTS_COUNT = 16384, ACTOR_RANDOM_BITS = 44 };
@@ -87,8 +88,10 @@ static void note_new(struct sim *sim, unsigned node, struct bytes key,
                      const struct version *version)
 {
     note_causal(sim, node, version);
-    /* TTL updates, increments and transactions keep the timestamp of an earlier write, so they are
-     * exempt. */
+    if ((version->flags & VERSION_TRANSACTIONAL) == 0 && !key_is_internal(key)) {
+        net_partition_on_write(sim, node);
+    }
+    /* TTL updates, increments and transactions take an earlier timestamp, so they are exempt. */
     bool own = version->dot.actor >> ACTOR_RANDOM_BITS == clone_member(sim, node) + 1 &&
                (version->flags & (VERSION_TTL_UPDATE | VERSION_TRANSACTIONAL)) == 0 &&
                version->kind <= VERSION_VALUE;

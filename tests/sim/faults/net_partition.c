@@ -165,3 +165,18 @@ void net_partition_end(struct sim *sim)
     sim_cancel(sim, &sim->flapping.event);
     sim->flapping.cut = false;
 }
+
+void net_partition_on_write(struct sim *sim, unsigned node)
+{
+    if (!sim->swarm.strands_write || sim->has_stranded || sim->faults_ended) {
+        return;
+    }
+    sim->has_stranded = true;
+    trace_line(&sim->trace, sim->now_ns, "partition: n%u is isolated with its write", node + 1);
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        if (i != node) {
+            net_block(sim, node, i, true);
+            net_block(sim, i, node, true);
+        }
+    }
+}

@@ -717,6 +717,33 @@ static void profile_outages(struct swarm *swarm, struct prng *prng, bool any_sha
     swarm->clock_exchange_ms = 200;
 }
 
+/* A node is cut off just as it stores a plain write, until the faults end. Few of the later writes
+ * are plain, because those would hide the uncertain one. */
+static void profile_settling(struct swarm *swarm, struct prng *prng, bool any_shape)
+{
+    bool flushes = prng_chance(prng, 3);
+
+    if (any_shape) {
+        swarm->shape =
+            prng_chance(prng, 4) ? (struct shape){5, 5, 3, 3} : (struct shape){3, 3, 2, 2};
+    }
+    only_keys(swarm, KEY_PLAIN, 4);
+    only_faults(swarm, 0);
+    wide_limits(swarm);
+    busy(swarm, 80);
+    swarm->strands_write = true;
+    swarm->partitions = 1;
+    swarm->load_ns = 16000 * MS;
+    swarm->think_ns = swarm->load_ns * swarm->clients_count / swarm->ops_max;
+    swarm->write_percent = 60;
+    swarm->delete_percent = flushes ? 50 : 80;
+    swarm->flush_percent = flushes ? 5 : 0;
+    swarm->ttl_percent = 0;
+    swarm->outage_ns = 14000 * MS;
+    swarm->peer_alive_ms = 1000;
+    swarm->wall_spread_ms = MIN(swarm->wall_spread_ms, (int64_t)100);
+}
+
 static void profile_overload(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     busy_transactions(swarm, prng, any_shape, 0, 20000);
@@ -767,6 +794,7 @@ static const struct {
     [PROFILE_ISOLATION] = {"isolation", profile_isolation},
     [PROFILE_BALLOTS] = {"ballots", profile_ballots},
     [PROFILE_OUTAGES] = {"outages", profile_outages},
+    [PROFILE_SETTLING] = {"settling", profile_settling},
     [PROFILE_OVERLOAD] = {"overload", profile_overload},
     [PROFILE_RECOVERY] = {"recovery", profile_recovery},
     [PROFILE_COLLECTIONS] = {"collections", profile_transactions}, /* See draw_collections. */

@@ -99,7 +99,8 @@ struct swarm {
     /* Faults. */
     bool faults[FAULTS_COUNT];
     bool faults_any;
-    bool only_slow;                         /* Requests may time out, but no node or link fails. */
+    bool strands_write; /* The first node that stores a plain write is cut off. */
+    bool only_slow;     /* Requests may time out, but no node or link fails. */
     uint64_t faults_from_ns, faults_gap_ns; /* Start of the faults; mean time between them. */
     uint64_t outage_ns;                     /* Mean duration of a fault. */
     unsigned down_max;                      /* Limit on nodes that are down or paused at once. */

@@ -115,10 +115,14 @@ static void on_error(struct sim *sim, struct sim_client *client, const struct co
         transactions_on_error(sim, client, command, refused);
         return;
     }
-    for (unsigned i = 0; refused && i < command->keys_count; i++) {
+    for (unsigned i = 0; i < command->keys_count; i++) {
         struct sim_key *key = &sim->workload.keys[command->keys[i]];
-        history_refused(&key->history, command->ops[i]);
-        ttl_op_refused(sim, key, command->ops[i]);
+        if (refused) {
+            history_refused(&key->history, command->ops[i]);
+            ttl_op_refused(sim, key, command->ops[i]);
+        } else {
+            key->history.ops[command->ops[i]].abandoned_ns = sim->now_ns;
+        }
     }
 }
 
