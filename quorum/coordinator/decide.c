@@ -94,8 +94,9 @@ static void complete_read(struct coordinator *coordinator, struct request *reque
     }
     if (agreed || MUTANT(no_write_back)) {
         replicate_reply_when_durable(coordinator, request, found->local.sequence);
-    } else if (hooks_before_read_repair(coordinator, request, &found->local)) {
-        read_repair_start(coordinator, request, found);
+    } else if (hooks_before_read_repair(coordinator, request, &found->local) &&
+               !read_repair_start(coordinator, request, found)) {
+        coordinator_read_again(coordinator, request);
     }
 }
 

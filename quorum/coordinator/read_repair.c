@@ -34,11 +34,12 @@ static struct message *repair_message(struct request *request, const struct merg
             arena_copy(&request->arena, merged->lost, merged->lost_count * sizeof(struct dot)),
         .repair.obsolete_count = merged->lost_count,
         .repair.loss_detected = merged->loss_detected,
+        .repair.may_be_absent = merged->falsely_denied || !request->result.found,
     };
     return message;
 }
 
-void read_repair_start(struct coordinator *coordinator, struct request *request,
+bool read_repair_start(struct coordinator *coordinator, struct request *request,
                        const struct query_result *found)
 {
     struct env *env = coordinator->env;
@@ -57,10 +58,9 @@ void read_repair_start(struct coordinator *coordinator, struct request *request,
         store_save(coordinator->store, request->op.key, &updated, found->local.object);
         sequence = coordinator->commit->sequence;
     }
-    if (request_is_ordered(request) && !found->merged.own_loss_detected &&
-        settling_refuses(env, request->write.message, &updated)) {
-        coordinator_read_again(coordinator, request);
-        return;
+    if (request_is_ordered(request) && settling_refuses(env, request->write.message, &updated)) {
+        return false;
     }
     replicate_repair_when_durable(coordinator, request, sequence);
+    return true;
 }

@@ -191,6 +191,7 @@ static bool is_obsolete(const struct merge_own *own, const struct response *resp
             return true;
         }
         own_unverified = denial == DENIAL_UNCONFIRMED;
+        out->falsely_denied = out->falsely_denied || denial == DENIAL_FALSE;
         out->own_loss_detected =
             out->own_loss_detected || (denial == DENIAL_FALSE && version_is_persistent(version));
         unconfirmed += own_unverified;
@@ -212,6 +213,7 @@ static bool is_obsolete(const struct merge_own *own, const struct response *resp
         if (denial == DENIAL_TRUSTED) {
             return true;
         }
+        out->falsely_denied = out->falsely_denied || denial == DENIAL_FALSE;
         out->loss_detected =
             out->loss_detected || (denial == DENIAL_FALSE && version_is_persistent(version));
         unconfirmed += denial == DENIAL_UNCONFIRMED;

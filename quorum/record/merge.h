@@ -43,6 +43,7 @@ struct merged {
     uint32_t unverified;
     bool own_unverified;    /* The coordinator's record may have lost a version. */
     bool own_loss_detected; /* The coordinator has certainly lost a version. */
+    bool falsely_denied;    /* A replica lacks a version that no write has replaced. */
     bool loss_detected;     /* Another replica has certainly lost a version. */
     /* These replicas may have lost records, but a healthy replica has applied all of their writes.
      * Their responses count if no other replica is available. */

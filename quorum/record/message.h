@@ -137,6 +137,8 @@ struct message_repair {
     const struct dot *obsolete; /* The versions that were replaced. */
     uint32_t obsolete_count;
     bool loss_detected; /* A replica that denies one of the versions has silently lost it. */
+    /* The value has expired for the reader, or a replica lacks it although no write replaced it. */
+    bool may_be_absent;
 };
 
 /* These writes, read repairs and hints are durable at the sender. */

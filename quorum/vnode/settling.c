@@ -55,8 +55,7 @@ bool settling_refuses(const struct env *env, const struct message *write,
         (write->type == MESSAGE_WRITE ? MUTANT(txn_set_in_gap) : MUTANT(txn_repair_in_gap))) {
         return false;
     }
-    /* The reader may have proved that the disk, and not a write, has removed the version. */
-    bool is_held = write->type == MESSAGE_REPAIR && write->repair.loss_detected;
+    bool is_held = write->type == MESSAGE_REPAIR && write->repair.may_be_absent;
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
         int order = rank_compare(rank_of(version), rank_of(top));

@@ -280,6 +280,7 @@ static inline void fill_body(struct maker *maker, struct message *message)
         message->repair.versions_count = some(maker);
         message->repair.versions = some_versions(maker, message->repair.versions_count, false);
         message->repair.loss_detected = prng_chance(&maker->prng, 2);
+        message->repair.may_be_absent = prng_chance(&maker->prng, 2);
         return;
     case MESSAGE_ACKS:
         message->acks.ids = some_bytes(maker, 8 * some(maker));

@@ -161,7 +161,8 @@ static bool body_equal(const struct message *a, const struct message *b)
                           b->repair.obsolete_count) &&
                versions_equal(a->repair.versions, b->repair.versions, a->repair.versions_count,
                               b->repair.versions_count) &&
-               a->repair.loss_detected == b->repair.loss_detected;
+               a->repair.loss_detected == b->repair.loss_detected &&
+               a->repair.may_be_absent == b->repair.may_be_absent;
     case MESSAGE_ACKS:
         return bytes_equal(a->acks.ids, b->acks.ids);
     case MESSAGE_REFUSE:

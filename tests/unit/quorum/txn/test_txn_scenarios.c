@@ -556,6 +556,26 @@ TEST(a_transfer_stores_a_range_tombstone_that_is_already_covered)
     txn_cluster_free(cluster);
 }
 
+/* C still stores a value that has expired, and that the other replicas have collected. */
+TEST(a_read_of_an_expired_value_is_not_refused)
+{
+    struct txn_cluster *cluster = txn_cluster_new(3, 3, 2, 2);
+
+    txn_cluster_run(cluster, 61000); /* A node that does not know the time expires nothing. */
+    const struct op op = {.kind = OP_SET,
+                          .key = txn_cluster_key(cluster, "x"),
+                          .expiry_ms = txn_cluster_now(cluster).wall_ms + 3000};
+    ck_assert(txn_cluster_start(cluster, A, op)->ok);
+    txn_cluster_run(cluster, 2500);
+    cluster->nodes[C].paused = true;
+    txn_cluster_run(cluster, 5000);
+    ck_assert(set(cluster, A, "y", "1")->ok);
+    ck_assert_uint_eq(cluster->nodes[A].records_count + 1, cluster->nodes[C].records_count);
+
+    ck_assert(shows(get(cluster, C, "x"), NULL));
+    txn_cluster_free(cluster);
+}
+
 /* -- Slow nodes. */
 
 FILTER(park_a, e->from == A || e->to == A, FATE_PARK)
@@ -818,7 +838,7 @@ UNIT_MAIN(the_protocol_passes_every_scenario, every_mutant_fails_its_scenario,
           a_key_is_created_above_the_watermark_while_a_flush_is_held,
           a_transfer_stores_a_tombstone_that_is_already_covered,
           a_transfer_stores_a_range_tombstone_that_is_already_covered,
-          a_slow_coordinator_commits_after_its_deadline,
+          a_read_of_an_expired_value_is_not_refused, a_slow_coordinator_commits_after_its_deadline,
           a_coordinator_that_was_suspected_learns_of_its_abort,
           a_coordinator_without_a_quorum_gives_up_and_frees_its_keys,
           a_pause_extends_the_deadline_of_a_commit,
