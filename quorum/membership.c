@@ -27,7 +27,7 @@ static void member_changed(struct quorum *quorum, uint16_t member, bool live, bo
         scrub_on_member_live(&quorum->scrub, member, fresh);
         readiness_on_live(&quorum->vnode.readiness, member);
         notifier_on_member_live(&quorum->notifier, member);
-        subscriber_on_member_live(&quorum->subscriber, member);
+        subscriber_on_member_live(&quorum->subscriber, member, fresh);
     }
     anti_entropy_on_member(&quorum->anti_entropy, member, live && fresh);
     reroute_on_member(&quorum->coordinator, member, live, fresh);

@@ -200,14 +200,16 @@ void subscriber_on_message(struct subscriber *subscriber, uint16_t from,
     }
 }
 
-void subscriber_on_member_live(struct subscriber *subscriber, uint16_t member)
+void subscriber_on_member_live(struct subscriber *subscriber, uint16_t member, bool reconnected)
 {
     ASSERT(member_is_live(subscriber->env, member));
     LIST_FOR (item, &subscriber->all) {
         struct subscription *subscription = CONTAINER_OF(item, struct subscription, link);
         struct target *target = target_of(subscription, member);
-        if (target != NULL && !MUTANT(notify_no_resubscribe)) { /* Rule 5. */
+        if (target != NULL && reconnected && !MUTANT(notify_no_resubscribe)) { /* Rule 5. */
             *target = (struct target){.member = member, .id = env_next_id(subscriber->env)};
+        }
+        if (target != NULL && target->seen == 0) {
             subscribe_soon(subscriber, subscription);
         }
     }

@@ -38,5 +38,7 @@ void subscriber_remove(struct subscriber *subscriber, struct bytes key);
 /* Handle MESSAGE_NOTIFY. */
 void subscriber_on_message(struct subscriber *subscriber, uint16_t from,
                            const struct message *message);
-/* Subscribe again at a member that has become live, because it may have lost its subscriptions. */
-void subscriber_on_member_live(struct subscriber *subscriber, uint16_t member);
+/* Send the subscriptions that waited for `member` to become live. If it is `reconnected`, it has
+ * lost the others, and they are sent too. Repeating them on the same connection could fill a queue
+ * again as soon as it has drained. */
+void subscriber_on_member_live(struct subscriber *subscriber, uint16_t member, bool reconnected);

@@ -215,6 +215,34 @@ TEST(a_commit_is_reported_once_and_an_idle_subscription_sends_nothing)
     txn_cluster_free(world.cluster);
 }
 
+static void set_reach_of_replicas(struct world *world, enum reach reach)
+{
+    for (unsigned i = 0; i < 3; i++) {
+        quorum_on_member(world->quorum, txn_cluster_now(world->cluster), world->replicas[i], reach,
+                         false /* fresh */);
+    }
+}
+
+/* A member is suspect while its queue is full. */
+TEST(a_drained_queue_gets_only_the_subscriptions_that_waited_for_it)
+{
+    struct world world = world_new();
+
+    set_reach_of_replicas(&world, REACH_SUSPECT);
+    ck_assert_uint_eq(subscribe(&world), 0);
+    set_reach_of_replicas(&world, REACH_LIVE);
+    ck_assert_uint_eq(reports(&world, 1), 3);
+
+    txn_cluster_filter(world.cluster, count_messages);
+    messages_count = 0;
+    set_reach_of_replicas(&world, REACH_SUSPECT);
+    set_reach_of_replicas(&world, REACH_LIVE);
+    ck_assert_uint_eq(reports(&world, 1000), 0);
+    ck_assert_uint_eq(messages_count, 0);
+    ck_assert_uint_eq(push(&world), 1);
+    txn_cluster_free(world.cluster);
+}
+
 TEST(a_commit_is_reported_although_its_coordinator_dies)
 {
     struct world world = world_new();
@@ -266,5 +294,6 @@ TEST(a_lost_unsubscription_is_repeated_at_the_next_change)
 
 UNIT_MAIN(each_scenario_succeeds_and_kills_its_mutant,
           a_commit_is_reported_once_and_an_idle_subscription_sends_nothing,
+          a_drained_queue_gets_only_the_subscriptions_that_waited_for_it,
           a_commit_is_reported_although_its_coordinator_dies, a_delete_and_a_flush_are_reported,
           a_lost_unsubscription_is_repeated_at_the_next_change)
