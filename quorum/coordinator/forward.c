@@ -201,9 +201,6 @@ uint64_t forward_start_by_ns(const struct coordinator *coordinator, uint16_t fro
     if (known && sender_ns + lag->least_ns > (int64_t)(now_ns + RESUME_GRACE_NS)) {
         return now_ns - 1; /* The send time is in the future, so this machine was suspended. */
     }
-    if (message->forward.op.large) {
-        return 0;
-    }
     if (!known) {
         return after_ns + timeout_ns + FORWARD_LATE_MS * 1000000ULL;
     }
