@@ -88,11 +88,16 @@ void quorum_free(struct quorum *quorum)
     mem_free(quorum);
 }
 
+bool quorum_is_overdue(const struct quorum *quorum, uint64_t arrived_ns)
+{
+    return env_is_overdue(&quorum->env, arrived_ns);
+}
+
 void quorum_on_resume(struct quorum *quorum, struct now now, uint64_t paused_ns)
 {
     ASSERT(quorum->env.depth == 0);
     env_enter(&quorum->env, now);
-    env_on_resume(&quorum->env);
+    env_on_resume(&quorum->env, paused_ns);
     reroute_on_resume(&quorum->coordinator, paused_ns);
     txn_protocol_on_resume(&quorum->txn, paused_ns);
     txn_scheduler_on_resume(&quorum->scheduler, paused_ns);

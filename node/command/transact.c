@@ -631,7 +631,8 @@ static struct txn_request rebuild(struct call *call, struct bytes command, enum 
     (void)program_add(&transact->program, call->database, argv, argc, 0);
     program_set_fingerprint(&transact->program, transact->fingerprint);
     buf_clear(&transact->results); /* `command` may point into this buffer. */
-    call->started_ns = call->clients->now.ns;
+    /* A blocked command may wait through a pause of the process, so this is a new request. */
+    call->arrived_ns = call->started_ns = call->clients->now.ns;
     return request_of(transact);
 }
 

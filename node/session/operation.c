@@ -69,6 +69,15 @@ static void begin_wait(struct call *call)
     }
 }
 
+/* Return true if the call must start no further write, because its request arrived before a long
+ * pause of the process. */
+static bool is_overdue(const struct call *call)
+{
+    const struct quorum *quorum = clients_quorum(call->clients);
+
+    return quorum != NULL && quorum_is_overdue(quorum, call->arrived_ns);
+}
+
 void operation_submit(struct call *call, uint32_t part, const struct op *op)
 {
     struct clients *clients = call->clients;
@@ -76,6 +85,15 @@ void operation_submit(struct call *call, uint32_t part, const struct op *op)
     uint64_t token;
 
     begin_wait(call);
+    if (op_is_write(op->kind) && is_overdue(call)) {
+        struct op_result overdue = {
+            .outcome = OUTCOME_NO_QUORUM,
+            .slot = key_slot(op->key),
+            .waited_ms = (uint32_t)((clients->now.ns - call->arrived_ns) / 1000000),
+        };
+        call->on_op(call, part, &overdue);
+        return;
+    }
     call->value_bytes = MAX(call->value_bytes, (uint64_t)op->value.size);
     struct inflight_entry *entry = inflight_add(call, part, op->value.size, &token);
     if (entry == NULL) {
@@ -218,6 +236,10 @@ void operation_transact(struct call *call, const struct txn_request *request,
     uint64_t token;
 
     begin_wait(call);
+    if (!request->read_only && is_overdue(call)) {
+        on_txn(call, &(struct txn_result){.status = TXN_STATUS_TIME_LIMIT});
+        return;
+    }
     struct inflight_entry *entry = inflight_add(call, 0, request->program.size, &token);
     if (entry == NULL) {
         on_txn(call, &(struct txn_result){.status = TXN_STATUS_BUSY});

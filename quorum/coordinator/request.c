@@ -397,7 +397,7 @@ void request_fail_quorum(struct coordinator *coordinator, struct request *reques
 bool request_fail_if_overdue(struct coordinator *coordinator, struct request *request)
 {
     ASSERT(request->state != REQUEST_WRITING);
-    if (!request->is_overdue) {
+    if (!op_is_write(request->op.kind) || !env_is_overdue(coordinator->env, request->start_ns)) {
         return false;
     }
     request->result.needed = request->w[0];

@@ -149,7 +149,6 @@ struct request {
     uint64_t wait_sequence; /* The batch that must be durable before the request proceeds. */
 
     bool read_only;       /* A write has found nothing to change, and continues as a read. */
-    bool is_overdue;      /* A write has met a long pause, and fails unless it is applied. */
     enum outcome outcome; /* The outcome to report in state REQUEST_REPLYING. */
     struct op_result result;
     const struct blob_ref *pinned; /* The large values that are pinned until the request ends. */
@@ -176,7 +175,7 @@ void request_move(struct coordinator *coordinator, struct request *request,
 void request_reset(struct coordinator *coordinator, struct request *request);
 /* Give a request a new id, so that the responses and callbacks for the old one are ignored. */
 void request_renumber(struct coordinator *coordinator, struct request *request);
-/* Fail the request with OUTCOME_NO_QUORUM if it is overdue, and then return true. */
+/* Fail a write with OUTCOME_NO_QUORUM if it has met a long pause, and then return true. */
 bool request_fail_if_overdue(struct coordinator *coordinator, struct request *request);
 /* Discard all responses, failures and acknowledgements. The write phase must not have begun. */
 void request_clear_responses(struct request *request);

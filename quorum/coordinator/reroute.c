@@ -264,7 +264,6 @@ void reroute_on_resume(struct coordinator *coordinator, uint64_t slept_ns)
 
     for (struct request *request; (request = request_next(coordinator, &all)) != NULL;) {
         request->deadline_ns += slept_ns; /* The timer reads the deadline again when it fires. */
-        request->is_overdue |= op_is_write(request->op.kind) && env_pause_is_long(slept_ns);
     }
 }
 

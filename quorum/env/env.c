@@ -96,8 +96,16 @@ bool env_pause_is_long(uint64_t paused_ns)
     return paused_ns > long_ns && !MUTANT(paused_write_applied);
 }
 
-void env_on_resume(struct env *env)
+bool env_is_overdue(const struct env *env, uint64_t arrived_ns)
 {
+    return arrived_ns < env->long_pause_end_ns;
+}
+
+void env_on_resume(struct env *env, uint64_t paused_ns)
+{
+    if (env_pause_is_long(paused_ns)) {
+        env->long_pause_end_ns = env->now.ns;
+    }
     env->woke_ns = env->now.ns;
 }
 

@@ -53,8 +53,9 @@ struct env {
     uint64_t wall_jump_ns;       /* When the cluster's time jumped ahead; 0: it has not. */
 
     /* Life cycle. */
-    bool serving;      /* Recovery has ended. */
-    uint64_t woke_ns;  /* When this process last resumed from a pause; 0: never. */
+    bool serving;               /* Recovery has ended. */
+    uint64_t woke_ns;           /* When this process last resumed from a pause; 0: never. */
+    uint64_t long_pause_end_ns; /* The same, for the pauses of env_pause_is_long. */
     uint64_t drain_ns; /* The deadline of a graceful shutdown; UINT64_MAX: none has begun. */
 
     /* Load, by which background work throttles itself: backpressure.h. */
@@ -84,10 +85,12 @@ void env_leave(struct env *env);
 /* Record that recovery has ended. */
 void env_serve(struct env *env);
 /* Record that the process has just resumed from a pause. */
-void env_on_resume(struct env *env);
+void env_on_resume(struct env *env, uint64_t paused_ns);
 /* Return true if a write that was begun before a pause of this length must not be applied after it.
  * Its client may have given up, and may have written the key again through another node. */
 bool env_pause_is_long(uint64_t paused_ns);
+/* Return true if such a pause has ended since the monotonic time `arrived_ns`. */
+bool env_is_overdue(const struct env *env, uint64_t arrived_ns);
 /* Begin a graceful shutdown: every request must end by `until_ns`. */
 void env_drain(struct env *env, uint64_t until_ns);
 /* Set the actor under which this node issues dots. */

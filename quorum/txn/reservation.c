@@ -7,6 +7,7 @@
 #include "base/hash.h"
 #include "quorum/env/env.h"
 #include "quorum/env/send.h"
+#include "quorum/record/key.h"
 #include "quorum/txn/executor.h"
 
 #include <stdlib.h>
@@ -32,6 +33,7 @@ struct delayed_write {
     struct op_waiter waiter;
     uint64_t hash;
     uint64_t serial; /* Of the newest reservation when the write arrived. */
+    uint64_t arrived_ns;
 };
 
 static int compare_hashes(const void *a, const void *b)
@@ -95,6 +97,23 @@ static void wake_at(struct txn_reservations *reservations, uint64_t at_ns)
     }
 }
 
+/* Start a write that has waited, or fail it if it has met a long pause. */
+static void end_delay(struct txn_reservations *reservations, const struct delayed_write *write)
+{
+    const struct env *env = reservations->env;
+
+    if (!env_is_overdue(env, write->arrived_ns)) {
+        reservations->hooks.start_write(reservations->hooks.context, &write->op, write->waiter);
+        return;
+    }
+    const struct op_result overdue = {
+        .outcome = OUTCOME_NO_QUORUM,
+        .slot = key_slot(write->op.key),
+        .waited_ms = (uint32_t)((env->now.ns - write->arrived_ns) / NS_PER_MS),
+    };
+    op_waiter_notify(&write->waiter, &overdue);
+}
+
 /* Drop the reservations that have expired, and start the writes that need not wait any longer. */
 static void on_timer(void *context, struct timer *timer)
 {
@@ -116,7 +135,7 @@ static void on_timer(void *context, struct timer *timer)
             is_reserved(reservations, write->hash, write->serial)) {
             continue;
         }
-        reservations->hooks.start_write(reservations->hooks.context, &write->op, write->waiter);
+        end_delay(reservations, write);
         free_write(reservations, write);
     }
     reservations->hooks.on_release(reservations->hooks.context);
@@ -276,6 +295,7 @@ bool txn_reservations_delay_write(struct txn_reservations *reservations, const s
         .waiter = waiter,
         .hash = hash,
         .serial = reservations->serial,
+        .arrived_ns = env->now.ns,
     };
     arena_init(&write->arena, 256);
     write->op.key = arena_copy_bytes(&write->arena, op->key);
