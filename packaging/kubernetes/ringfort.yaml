@@ -109,6 +109,7 @@ spec:
             httpGet: {path: /healthz, port: http}
             timeoutSeconds: 5
             failureThreshold: 6
+            terminationGracePeriodSeconds: 30 # A node that hangs must not wait for preStop.
           # A new pod passes once it has caught up, which paces an update. It then stays in the Service when other pods fail.
           readinessProbe:
             httpGet: {path: /readyz, port: http}
