@@ -37,8 +37,9 @@ struct rank rank_highest(const struct version *versions, uint32_t count)
 int64_t rank_written_ms(struct rank rank)
 {
     bool ends_gap = rank.touches > 0 && dot_equal(rank.origin, RANK_BOTTOM.origin);
+    int64_t timestamp_ms = (int64_t)(rank.timestamp >> 16);
 
-    return (int64_t)(rank.timestamp >> 16) + (ends_gap ? RANK_GAP_MS : 0);
+    return timestamp_ms + (ends_gap && timestamp_ms > 0 ? RANK_GAP_MS : 0);
 }
 
 void rank_assign(struct version *version, struct rank rank)

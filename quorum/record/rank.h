@@ -35,7 +35,8 @@ struct rank rank_max(struct rank a, struct rank b);
  */
 struct rank rank_highest(const struct version *versions, uint32_t count);
 /* Return the time in Unix ms at which a version of this rank was written, by the hybrid clock. The
- * result is up to RANK_GAP_MS early if a transaction has changed a value of about that age. */
+ * result is up to RANK_GAP_MS early if a transaction has changed a value of about that age.
+ * Return 0 if the rank has no time, as in the keys that transactions of older builds created. */
 int64_t rank_written_ms(struct rank rank);
 /* Give `version` an explicit rank, and mark it as written by a transaction. */
 void rank_assign(struct version *version, struct rank rank);

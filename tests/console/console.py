@@ -67,7 +67,7 @@ def the_time_of_a_transaction_is_approximate(cluster, browser):
     browser.wait_for("#inspection .sibling", "1 B")
     for part in ".sibling", "table":
         text = browser.text(f"#inspection {part}")
-        check("about " in text or "unknown time" in text, text)
+        check("about " in text and "unknown time" not in text, text)
 
 
 def slow_requests_are_listed_as_text(cluster, browser):

@@ -5,10 +5,11 @@
 #include "node/session/operation.h"
 #include "node/session/outcome.h"
 #include "node/types/expire.h"
+#include "quorum/record/rank.h"
 
 #include <string.h>
 
-enum { CONTEXT_HYBRID_SHIFT = 16, TEXT_SIZE_MAX = CAUSAL_TOKEN_SIZE_MAX * 2 };
+enum { TEXT_SIZE_MAX = CAUSAL_TOKEN_SIZE_MAX * 2 };
 
 /* ---- Formatting versions ---- */
 
@@ -28,8 +29,7 @@ static int64_t ttl_ms(const struct version *version, int64_t wall_ms)
     return version->expiry_ms == 0 ? -1 : MAX(version->expiry_ms - wall_ms, (int64_t)0);
 }
 
-/* A transaction ranks its write by the version that it read, so the timestamp can be earlier than
- * the write. */
+/* A transaction keeps the timestamp of a version that is less than RANK_GAP_MS old. */
 static bool has_approximate_time(const struct version *version)
 {
     return (version->flags & VERSION_TRANSACTIONAL) != 0;
@@ -49,7 +49,7 @@ static void reply_sibling(struct reply *reply, const struct version *version, in
     reply_bulk_text(reply, "value");
     reply_bulk(reply, version->payload);
     reply_bulk_text(reply, "timestamp");
-    reply_integer(reply, (int64_t)(version->timestamp >> CONTEXT_HYBRID_SHIFT));
+    reply_integer(reply, rank_written_ms(rank_of(version)));
     reply_bulk_text(reply, "dot");
     reply_dot(reply, version->dot);
     reply_bulk_text(reply, "ttl_ms");
@@ -193,7 +193,7 @@ static void reply_version(struct reply *reply, const struct version *version, in
     reply_bulk_text(reply, "dot");
     reply_dot(reply, version->dot);
     reply_bulk_text(reply, "timestamp");
-    reply_integer(reply, (int64_t)(version->timestamp >> CONTEXT_HYBRID_SHIFT));
+    reply_integer(reply, rank_written_ms(rank_of(version)));
     reply_bulk_text(reply, "kind");
     reply_bulk_text(reply, expired                                ? "expired"
                            : version->kind == VERSION_TOMBSTONE   ? "tombstone"

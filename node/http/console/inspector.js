@@ -9,7 +9,7 @@ let serial = 0; // Of the latest inspection. The response to an earlier one is d
 
 const ttl = (ms) => (ms < 0 ? "none" : format.duration(ms));
 
-// The timestamp of a version that a transaction has written can be a few seconds too early. That of a
+// The timestamp of a version that a transaction has written can be two seconds too early. That of a
 // counter belongs to the value that it adds to.
 const written = ({ timestamp, approximate, kind }) =>
   (timestamp === 0 || kind === "counter" ? "at an unknown time" : `${approximate ? "about " : ""}${format.time(timestamp)}`);

@@ -80,10 +80,11 @@ def a_key_has_replicas_and_siblings(cluster):
 
 def only_the_time_of_a_transaction_is_approximate(cluster):
     for command, expected in ((("SET", "plain", 1), None), (("INCR", "counted"), True)):
+        before_ms = int(time.time() * 1000)
         wait_until(lambda: call(cluster[1], command)[0] in ("OK", 1, 2, 3), "the key is written")
         sibling, = get(cluster[0], f"/v1/keys/{command[1]}?siblings")["siblings"]
         check_equal(sibling.get("approximate"), expected, f"the mark after {command[0]}")
-        check(sibling["timestamp"] is None or abs(sibling["timestamp"] / 1000 - time.time()) < 600, f"the time after {command[0]}: {sibling}")
+        check(before_ms - 500 <= sibling["timestamp"] <= time.time() * 1000 + 500, f"the time after {command[0]}: {sibling}")
 
 
 def the_activity_of_one_node_is_visible_on_another(cluster):

@@ -3,6 +3,7 @@
 
 #include "base/hash.h"
 #include "base/prng.h"
+#include "quorum/record/rank.h"
 #include "quorum/record/timestamp.h"
 #include "tests/lib/unit.h"
 
@@ -563,7 +564,17 @@ TEST(only_a_plain_value_can_have_a_type)
     arena_release(&arena);
 }
 
-UNIT_MAIN(only_a_plain_value_can_have_a_type,
+TEST(the_time_of_a_write_includes_the_gap_and_is_unknown_at_the_bottom)
+{
+    const uint64_t timestamp = 5000ULL << 16;
+
+    ck_assert_int_eq(rank_written_ms((struct rank){timestamp, {7, 1}, 3}), 5000);
+    ck_assert_int_eq(rank_written_ms((struct rank){timestamp, RANK_BOTTOM.origin, 1}), 7000);
+    ck_assert_int_eq(rank_written_ms((struct rank){1, RANK_BOTTOM.origin, 1}), 0);
+}
+
+UNIT_MAIN(the_time_of_a_write_includes_the_gap_and_is_unknown_at_the_bottom,
+          only_a_plain_value_can_have_a_type,
           a_record_with_a_timestamp_beyond_the_maximum_is_malformed,
           the_order_of_inserts_and_replacements_does_not_matter,
           only_causal_values_and_the_highest_rank_stay,
