@@ -1,5 +1,6 @@
 #include "node/command/blocked.h"
 
+#include "base/hash.h"
 #include "base/heap.h"
 #include "node/command/result.h"
 #include "node/command/transact.h"
@@ -9,6 +10,11 @@
 #include "node/session/lifecycle.h"
 
 static const uint64_t NS_PER_MS = 1000000;
+
+enum {
+    READING_KEYS_MAX = 32 * 1024, /* Of the first attempts with many keys that are in flight. */
+    PAUSE_POLL_MS = 100,
+};
 
 /* The reason to end a wait without a result. */
 enum ending {
@@ -23,6 +29,12 @@ enum ending {
 struct blocked {
     struct list calls;    /* Oldest first. */
     struct heap timeouts; /* Monotonic ns. */
+
+    /* Commands with many keys take turns at their first attempts. */
+    struct list deferred;   /* The calls that wait for their turn, oldest first. */
+    uint64_t turn_ns;       /* When to look at `deferred` next, or UINT64_MAX. */
+    uint64_t reading_count; /* The keys that the attempts in flight read. */
+    uint64_t reading_hash;  /* The keys_hash of the latest of those attempts, or 0. */
 };
 
 /* A call of a blocking command, from its first attempt on. call->args holds the command. */
@@ -33,6 +45,9 @@ struct blocked_call {
     struct heap_item timeout;
     enum ending ending; /* Takes effect when the attempt in flight has found nothing. */
     bool is_in_first_attempt;
+    struct list deferred; /* In blocked->deferred, or in no list. */
+    uint32_t keys_count;  /* What the first attempt adds to blocked->reading_count. */
+    uint64_t keys_hash;
     /* Of a command that is tried in parts: its arguments, which point into call->args. */
     struct bytes *argv;
     uint32_t argc;
@@ -65,6 +80,7 @@ static struct call *release(struct blocked_call *blocked)
     wait_queues_remove(clients, &blocked->waiter);
     heap_remove(&clients->blocked->timeouts, &blocked->timeout);
     list_remove(&blocked->link);
+    list_remove(&blocked->deferred);
     mem_free(blocked->argv);
     mem_free(blocked);
     return call;
@@ -126,6 +142,21 @@ static void deliver(struct call *call, const struct program_result *result)
     transact_follow_up(call, undo, on_undone);
 }
 
+/* Return the time `timeout_ms` after the start of a call, or UINT64_MAX if there is no timeout. */
+static uint64_t timeout_ns(const struct call *call, uint64_t timeout_ms)
+{
+    bool is_finite = timeout_ms > 0 && timeout_ms < (UINT64_MAX - call->started_ns) / NS_PER_MS;
+
+    return is_finite ? call->started_ns + timeout_ms * NS_PER_MS : UINT64_MAX;
+}
+
+static void set_timeout(struct blocked_call *blocked, uint64_t at_ns)
+{
+    if (at_ns != UINT64_MAX) {
+        heap_insert(&blocked->call->clients->blocked->timeouts, &blocked->timeout, at_ns);
+    }
+}
+
 /* ---- Attempts ---- */
 
 /* Keep the command for later attempts. Return false if the request, which may come from a peer,
@@ -167,8 +198,9 @@ static void begin_wait(struct blocked_call *blocked, const struct blocking_reque
         end_wait(blocked, call->session == NULL ? ENDING_TIMEOUT : ENDING_SHUTDOWN);
         return;
     }
-    if (blocked->ending != ENDING_NONE) {
-        end_wait(blocked, blocked->ending);
+    uint64_t until_ns = timeout_ns(call, request->timeout_ms);
+    if (blocked->ending != ENDING_NONE || until_ns <= clients->now.ns) {
+        end_wait(blocked, ENDING_TIMEOUT);
         return;
     }
     if (!adopt_command(blocked, request)) {
@@ -179,11 +211,7 @@ static void begin_wait(struct blocked_call *blocked, const struct blocking_reque
         end_wait(blocked, ENDING_LIMIT);
         return;
     }
-    if (request->timeout_ms > 0 &&
-        request->timeout_ms < (UINT64_MAX - call->started_ns) / NS_PER_MS) {
-        heap_insert(&clients->blocked->timeouts, &blocked->timeout,
-                    call->started_ns + request->timeout_ms * NS_PER_MS);
-    }
+    set_timeout(blocked, until_ns);
     blocked->waiting_since_ns = clients_read_clock(clients);
     session->wait = (struct session_wait){.call = blocked, .has_timeout = request->timeout_ms > 0};
     session_pause_reading(session, false); /* Only a read reveals that the client has gone. */
@@ -203,6 +231,19 @@ static void on_refused(struct call *call)
     continue_wait(transact_owner(call), ATTEMPT_REFUSED);
 }
 
+static void end_first_attempt(struct blocked_call *blocked)
+{
+    struct clients *clients = blocked->call->clients;
+    struct blocked *all = clients->blocked;
+
+    blocked->is_in_first_attempt = false;
+    if (blocked->keys_count > 0) {
+        all->reading_count -= blocked->keys_count;
+        all->reading_hash = all->reading_hash == blocked->keys_hash ? 0 : all->reading_hash;
+        all->turn_ns = list_empty(&all->deferred) ? UINT64_MAX : clients->now.ns;
+    }
+}
+
 static void on_attempt_end(struct call *call, const struct bytes *results)
 {
     struct blocked_call *blocked = transact_owner(call);
@@ -211,7 +252,9 @@ static void on_attempt_end(struct call *call, const struct bytes *results)
     struct blocking_request request;
     bool has_result = program_next_result(&in, &result);
 
-    blocked->is_in_first_attempt = false;
+    if (blocked->is_in_first_attempt) {
+        end_first_attempt(blocked);
+    }
     if (has_result && blocking_find_request(result.effects, &call->clients->arena, &request)) {
         if (is_waiting(blocked)) {
             continue_wait(blocked, ATTEMPT_EMPTY);
@@ -280,6 +323,72 @@ static void start_attempt(struct waiter *waiter, const struct wait_attempt *atte
     }
 }
 
+/* ---- The first attempt ---- */
+
+static void start_first_attempt(struct blocked_call *blocked)
+{
+    blocked->is_in_first_attempt = true;
+    transact_start(blocked->call->state, on_attempt_end);
+}
+
+/* Start the deferred first attempts, in order, for as long as their keys fit. */
+static void start_deferred(struct clients *clients)
+{
+    struct blocked *all = clients->blocked;
+
+    while (!list_empty(&all->deferred)) {
+        struct blocked_call *blocked =
+            CONTAINER_OF(all->deferred.next, struct blocked_call, deferred);
+        const struct session *session = blocked->call->session;
+        if (session == NULL || blocked->ending != ENDING_NONE) {
+            end_wait(blocked, ENDING_TIMEOUT);
+            continue;
+        }
+        if (hold_is_paused(clients, blocked->call->command) || !clients_view(clients)->serving) {
+            all->turn_ns = clients->now.ns + PAUSE_POLL_MS * NS_PER_MS;
+            return;
+        }
+        if (blocked->keys_hash == all->reading_hash) {
+            blocked->keys_count = 0; /* Transactions with the same keys share their reads. */
+        } else if (all->reading_count > 0 &&
+                   all->reading_count + blocked->keys_count > READING_KEYS_MAX) {
+            break;
+        }
+        all->reading_count += blocked->keys_count;
+        all->reading_hash = blocked->keys_hash;
+        list_remove(&blocked->deferred);
+        heap_remove(&all->timeouts, &blocked->timeout);
+        start_first_attempt(blocked);
+    }
+    all->turn_ns = UINT64_MAX;
+}
+
+/* Make a command with many keys wait for its turn. Return false for any other command. A command
+ * with a token may have to fetch an earlier reply, so it must not time out without an attempt. */
+static bool defer(struct blocked_call *blocked, const struct invocation *in)
+{
+    struct clients *clients = in->clients;
+    struct command_keys keys = command_keys(in->command, in->argv, in->argc);
+    uint64_t timeout_ms;
+
+    if (keys.count <= BLOCKING_WHOLE_KEYS_MAX || transact_has_token(in->call) ||
+        !blocking_find_timeout(in->argv, in->argc, keys.first, &clients->arena, &timeout_ms)) {
+        return false;
+    }
+    blocked->keys_count = keys.count;
+    blocked->keys_hash = clients->seed + in->call->database;
+    for (uint32_t i = 0; i < keys.count; i++) {
+        blocked->keys_hash = hash_seeded(in->argv[keys.first + i], blocked->keys_hash) | 1;
+    }
+    set_timeout(blocked, MAX(timeout_ns(in->call, timeout_ms),
+                             timeout_ns(in->call, clients->options->request_timeout_ms)));
+    list_push_back(&clients->blocked->deferred, &blocked->deferred);
+    if (clients->blocked->deferred.next == &blocked->deferred) {
+        start_deferred(clients);
+    }
+    return true;
+}
+
 enum run run_blocking(struct invocation *in)
 {
     struct blocked_call *blocked = mem_alloc_zero(1, sizeof(*blocked));
@@ -287,17 +396,20 @@ enum run run_blocking(struct invocation *in)
 
     ASSERT(in->call->exclusive);
     blocked->call = in->call;
-    blocked->is_in_first_attempt = true;
+    list_init(&blocked->deferred);
     if (wait->unblocked_at == 1 + in->session->input.request_start) {
         blocked->ending = wait->unblocks_with_error ? ENDING_UNBLOCK : ENDING_TIMEOUT;
     }
     list_push_back(&in->clients->blocked->calls, &blocked->link);
     invocation_keep_args(in);
-    if (transact_first_attempt(in, blocked, on_attempt_end) == RUN_STARTED) {
-        return RUN_STARTED;
+    if (!transact_new_attempt(in, blocked)) {
+        (void)release(blocked);
+        return RUN_REPLIED;
     }
-    (void)release(blocked);
-    return RUN_REPLIED;
+    if (!defer(blocked, in)) {
+        start_first_attempt(blocked);
+    }
+    return RUN_STARTED;
 }
 
 /* ---- Other ends of a wait ---- */
@@ -371,7 +483,7 @@ void blocked_drain(struct clients *clients)
 {
     LIST_FOR_SAFE (item, after, &clients->blocked->calls) {
         struct blocked_call *blocked = CONTAINER_OF(item, struct blocked_call, link);
-        if (is_waiting(blocked)) {
+        if (is_waiting(blocked) || !list_empty(&blocked->deferred)) {
             end_wait(blocked, ENDING_SHUTDOWN);
         }
     }
@@ -380,8 +492,9 @@ void blocked_drain(struct clients *clients)
 uint64_t blocked_deadline_ns(const struct clients *clients)
 {
     const struct heap_item *first = heap_first(&clients->blocked->timeouts);
+    uint64_t at_ns = MIN(first != NULL ? first->key : UINT64_MAX, clients->blocked->turn_ns);
 
-    return MIN(first != NULL ? first->key : UINT64_MAX, wait_queues_deadline_ns(clients));
+    return MIN(at_ns, wait_queues_deadline_ns(clients));
 }
 
 void blocked_on_timer(struct clients *clients)
@@ -389,6 +502,9 @@ void blocked_on_timer(struct clients *clients)
     struct heap *timeouts = &clients->blocked->timeouts;
     struct heap_item *first;
 
+    if (clients->blocked->turn_ns <= clients->now.ns) {
+        start_deferred(clients);
+    }
     while ((first = heap_first(timeouts)) != NULL && first->key <= clients->now.ns) {
         heap_remove(timeouts, first);
         end_wait(CONTAINER_OF(first, struct blocked_call, timeout), ENDING_TIMEOUT);
@@ -402,11 +518,13 @@ void blocked_init(struct clients *clients)
 {
     clients->blocked = mem_alloc_zero(1, sizeof(*clients->blocked));
     list_init(&clients->blocked->calls);
+    list_init(&clients->blocked->deferred);
+    clients->blocked->turn_ns = UINT64_MAX;
     heap_init(&clients->blocked->timeouts);
     wait_queues_init(clients, start_attempt);
 }
 
-/* The calls that are left have an attempt in flight or a delayed reply, and are freed with that. */
+/* A call that has an attempt in flight or a delayed reply is freed with that. */
 void blocked_release(struct clients *clients)
 {
     LIST_FOR_SAFE (item, after, &clients->blocked->calls) {
@@ -414,7 +532,11 @@ void blocked_release(struct clients *clients)
         if (is_waiting(blocked)) {
             wait_queues_end_attempt(clients, &blocked->waiter, ATTEMPT_SERVED);
         }
-        (void)release(blocked);
+        bool is_deferred = !list_empty(&blocked->deferred);
+        struct call *call = release(blocked);
+        if (is_deferred) {
+            call_free(call);
+        }
     }
     wait_queues_release(clients);
     heap_release(&clients->blocked->timeouts);

@@ -8,7 +8,10 @@
  * Each attempt is an ordinary transaction (node/types/blocking.h), and wait_queue.h decides when
  * one starts. A waiting call is exclusive and has no operation in flight. Whatever ends a wait
  * during an attempt takes effect only if that attempt finds nothing. If the client has disconnected
- * during an attempt that took elements, they are put back. Pure. */
+ * during an attempt that took elements, they are put back.
+ *
+ * Commands with many keys take turns at their first attempts, so that an attempt in flight ends
+ * soon. One whose wait ends before its turn makes no attempt. Pure. */
 #pragma once
 
 #include "node/session/env.h"
@@ -32,5 +35,6 @@ void blocked_drain(struct clients *clients);
 
 /* Return when blocked_on_timer is next due, or UINT64_MAX. */
 uint64_t blocked_deadline_ns(const struct clients *clients);
-/* End the waits whose timeout has passed, and run the timers of the wait queues. */
+/* Start the first attempts whose turn has come, end the waits whose timeout has passed, and run the
+ * timers of the wait queues. */
 void blocked_on_timer(struct clients *clients);

@@ -565,55 +565,60 @@ static void store_large_values(struct transact *transact, const struct invocatio
     }
 }
 
-static enum run run_lone(struct invocation *in, void *owner,
-                         void (*on_end)(struct call *, const struct bytes *))
+/* Return false after an error reply if a lone command cannot run as a transaction. */
+static bool check_lone(struct invocation *in)
 {
-    struct call *call = in->call;
+    uint8_t database = in->call->database;
     /* A command without keys, such as SCRIPT LOAD, works in any database. */
     bool has_keys = command_keys(in->command, in->argv, in->argc).count > 0;
 
-    if (has_keys && !options_has_transactions(in->clients->options, call->database)) {
-        data_reply_no_transactions(&in->reply, "ERR", in->command->name, call->database);
-        return RUN_REPLIED;
+    if (has_keys && !options_has_transactions(in->clients->options, database)) {
+        data_reply_no_transactions(&in->reply, "ERR", in->command->name, database);
+        return false;
     }
+    return transact_check_options(in);
+}
+
+enum run run_transaction(struct invocation *in)
+{
+    struct call *call = in->call;
     uint32_t large_indexes[LARGE_VALUES_MAX];
     uint32_t large_count = find_large_values(in, large_indexes);
-    if (!transact_check_options(in) || !check_large_values(in, large_indexes, large_count)) {
+
+    if (!check_lone(in) || !check_large_values(in, large_indexes, large_count)) {
         return RUN_REPLIED;
     }
-    struct transact *transact =
-        create(in, BYTES_LITERAL(""), owner != NULL ? ATTEMPT_FIRST : ATTEMPT_NONE);
-    transact->owner = owner;
-    transact->on_end = on_end;
+    struct transact *transact = create(in, BYTES_LITERAL(""), ATTEMPT_NONE);
+    transact->on_end = on_lone_end;
     if (large_count > 0) {
         transact->large_offsets = ARENA_ARRAY(&transact->arena, size_t, large_count);
     }
     add_command(transact, in, call->database, large_indexes, large_count);
-    if (owner != NULL) {
-        call_count_request(call,
-                           transact->arena.used + (uint64_t)keys_count(transact) * WAITED_KEY_SIZE);
-    }
     transact->stream = transact_is_streamed(call) ? in->session->number : 0;
     if (large_count == 0) {
-        transact_start(transact, on_end);
+        transact_start(transact, on_lone_end);
     } else {
         store_large_values(transact, in, large_indexes, large_count);
     }
     return RUN_STARTED;
 }
 
-enum run run_transaction(struct invocation *in)
-{
-    return run_lone(in, NULL, on_lone_end);
-}
-
 /* ---- Blocking commands ---- */
 
-enum run transact_first_attempt(struct invocation *in, void *owner,
-                                void (*on_end)(struct call *, const struct bytes *))
+bool transact_new_attempt(struct invocation *in, void *owner)
 {
-    ASSERT(owner != NULL);
-    return run_lone(in, owner, on_end);
+    struct call *call = in->call;
+
+    if (!check_lone(in)) {
+        return false;
+    }
+    struct transact *transact = create(in, BYTES_LITERAL(""), ATTEMPT_FIRST);
+    transact->owner = owner;
+    transact->stream = transact_is_streamed(call) ? in->session->number : 0;
+    transact_add(transact, in, call->database);
+    call_count_request(call,
+                       transact->arena.used + (uint64_t)keys_count(transact) * WAITED_KEY_SIZE);
+    return true;
 }
 
 /* Replace the program by one packed command, and return the request that runs it. */

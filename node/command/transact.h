@@ -37,9 +37,9 @@ void transact_start(struct transact *transact,
 
 /* ---- For blocking commands (blocked.h). `on_end` is as for transact_start. ---- */
 
-/* Like run_transaction, but the command may ask to block, and `on_end` handles the result. */
-enum run transact_first_attempt(struct invocation *in, void *owner,
-                                void (*on_end)(struct call *, const struct bytes *results));
+/* Make call->state the transaction of a lone command that may ask to block, for transact_start.
+ * Return false after an error of run_transaction. */
+MUST_CHECK bool transact_new_attempt(struct invocation *in, void *owner);
 /* Make another attempt with `command`, which is in the format of command_args_pack. The encoded
  * `keys` are loaded in parallel. Attempts with the same first key run in order, on this node. If
  * one fails without effect and may succeed later, `on_refused` is called instead of `on_end`, and
@@ -49,7 +49,7 @@ void transact_retry(struct call *call, struct bytes command, const struct bytes 
 /* Run another packed `command` on the keys of a call whose last attempt has ended. */
 void transact_follow_up(struct call *call, struct bytes command,
                         void (*on_end)(struct call *, const struct bytes *results));
-/* Return the `owner` of transact_first_attempt. */
+/* Return the `owner` of transact_new_attempt. */
 void *transact_owner(const struct call *call);
 /* Return true if the call's transaction has an idempotency token. */
 bool transact_has_token(const struct call *call);

@@ -277,9 +277,6 @@ static void record_result(struct txn_executor *executor, struct txn_job *job,
         drop_output(job, program->output_start);
     }
     program->wrote = txn_view_wrote_since(executor->view, executor->program_start);
-    if (!program->wrote && txn_view_is_validation_waived(executor->view)) {
-        txn_view_rollback(executor->view, executor->program_start, false /* keep_reads */);
-    }
 }
 
 /* Return false if the job, whose current program has just ended, must leave this attempt. */

@@ -39,7 +39,7 @@ struct txn_view {
     uint32_t program; /* Its number, from 1. */
     uint64_t bytes, held;
     enum txn_status status;
-    bool must_defer, is_provisional, is_validation_waived;
+    bool must_defer, is_provisional;
     struct txn_continuation continuation;
 };
 
@@ -505,7 +505,6 @@ struct txn_savepoint txn_view_begin(struct txn_view *view)
     view->status = TXN_STATUS_DONE;
     view->must_defer = false;
     view->is_provisional = false;
-    view->is_validation_waived = false;
     return (struct txn_savepoint){view->changes_count};
 }
 
@@ -551,16 +550,6 @@ void txn_view_set_provisional(struct txn_view *view)
 bool txn_view_is_provisional(const struct txn_view *view)
 {
     return view->is_provisional;
-}
-
-void txn_view_waive_validation(struct txn_view *view)
-{
-    view->is_validation_waived = true;
-}
-
-bool txn_view_is_validation_waived(const struct txn_view *view)
-{
-    return view->is_validation_waived;
 }
 
 bool txn_view_must_defer(const struct txn_view *view)

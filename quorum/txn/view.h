@@ -90,9 +90,6 @@ enum txn_status txn_view_status(const struct txn_view *view);
 /* Mark the output of the running program as provisional: the request will be repeated, so the
  * output is not stored under its token. */
 void txn_view_set_provisional(struct txn_view *view);
-/* Declare that the output of the running program is useful even if its reads were stale. They are
- * then not validated, unless the program has written. */
-void txn_view_waive_validation(struct txn_view *view);
 /* Attach state to the execution, which must not have any yet. */
 void txn_view_set_continuation(struct txn_view *view, struct txn_continuation continuation);
 /* Return the attached state, or NULL in the first call of an execution. */
@@ -153,8 +150,6 @@ bool txn_view_wrote_since(const struct txn_view *view, struct txn_savepoint save
 /* Return true if the running program asked for the stamp of a key that an earlier program has
  * written. That stamp exists only after the commit, so the program must run in a later view. */
 bool txn_view_must_defer(const struct txn_view *view);
-/* Return true if the running program has called txn_view_waive_validation. */
-bool txn_view_is_validation_waived(const struct txn_view *view);
 /* Return true if the running program has called txn_view_set_provisional. */
 bool txn_view_is_provisional(const struct txn_view *view);
 /* Store a copy of the loaded record of `record->key`, which must not have been supplied yet. */

@@ -373,7 +373,94 @@ TEST(an_unblock_of_a_waiting_client_answers_both_clients)
     fake_free(fake);
 }
 
-UNIT_MAIN(list_commands_count_indexes_from_both_ends,
+/* Send a BLPOP with as many keys as a node reads at once, and a timeout of 1 ms. */
+static void block_on_most_keys(struct fake *fake, uint64_t client)
+{
+    enum { KEYS = 32 * 1024 };
+    struct buf request;
+
+    buf_init(&request, SIZE_MAX);
+    buf_printf(&request, "*%u\r\n$5\r\nBLPOP\r\n", KEYS + 2);
+    for (unsigned i = 0; i < KEYS; i++) {
+        buf_printf(&request, "$4\r\n%04x\r\n", i);
+    }
+    fake_open(fake, client, LISTENER_STANDALONE);
+    fake_send(fake, client,
+              arena_printf(&fake->kept, "%.*s$5\r\n0.001\r\n", (int)request.size, request.data));
+    buf_release(&request);
+}
+
+/* Return a fake in which the first attempt of client 2 leaves no room for another one. */
+static struct fake *during_large_attempt(void)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    fake->later = true;
+    block_on_most_keys(fake, 2);
+    ck_assert_uint_eq(fake->pending_count, 1);
+    return fake;
+}
+
+TEST(a_command_with_many_keys_times_out_while_it_waits_for_its_turn)
+{
+    static const char *const CASES[][3] = {
+        {"BLPOP", "", "2"},
+        {"BZMPOP 2 300", "", "MIN"},
+        {"XREAD COUNT 1 BLOCK 2000 STREAMS", " $", ""},
+        {"XREADGROUP BLOCK 2000 GROUP BLOCK 0 STREAMS", " >", ""},
+    };
+    struct fake *fake = during_large_attempt();
+
+    for (size_t i = 0; i < ARRAY_COUNT(CASES); i++) {
+        block(fake, 3 + i, with_keys(fake, CASES[i][0], 300, CASES[i][1], CASES[i][2]));
+        pass_ms(fake, 1999);
+        ck_assert_str_eq(fake_read(fake, 3 + i), "");
+        pass_ms(fake, 1);
+        ck_assert_str_eq(fake_read(fake, 3 + i), "*-1\r\n");
+    }
+    ck_assert_uint_eq(fake->pending_count, 1);
+    fake_answer_all(fake);
+    ck_assert_str_eq(fake_read(fake, 2), "*-1\r\n");
+    ck_assert_uint_eq(fake->subscriptions, 0);
+    fake_free(fake);
+}
+
+TEST(a_command_with_many_keys_gets_its_turn_despite_a_short_timeout)
+{
+    struct fake *fake = during_large_attempt();
+
+    block(fake, 3, with_keys(fake, "BLPOP", 300, "", "0.001"));
+    pass_ms(fake, 100);
+    expect_of(fake, 1, "CLIENT PAUSE 200 WRITE", "+OK\r\n");
+    fake_answer_all(fake);
+    fake->later = false;
+    write_elsewhere(fake, "RPUSH k a");
+    pass_ms(fake, 100);
+    ck_assert_str_eq(fake_read(fake, 3), "");
+    pass_ms(fake, 100);
+    ck_assert_str_eq(fake_read(fake, 3), POPPED("a"));
+    fake_free(fake);
+}
+
+TEST(only_commands_with_other_keys_and_no_token_wait_for_their_turn)
+{
+    struct fake *fake = during_large_attempt();
+
+    block_on_most_keys(fake, 3);
+    block(fake, 4, with_keys(fake, "RF.WITH TOKEN t BLPOP", 300, "", "1"));
+    block(fake, 5, with_keys(fake, "XREAD STREAMS", 300, " 0", ""));
+    block(fake, 6, with_keys(fake, "BLPOP", 300, "", "0"));
+    block(fake, 7, with_keys(fake, "BLPOP", 300, "", "0")); /* It still waits at the end. */
+    ck_assert_uint_eq(fake->pending_count, 4);
+    expect_of(fake, 1, "CLIENT UNBLOCK 6", ":1\r\n");
+    ck_assert_str_eq(fake_read(fake, 6), "*-1\r\n");
+    fake_free(fake);
+}
+
+UNIT_MAIN(a_command_with_many_keys_times_out_while_it_waits_for_its_turn,
+          a_command_with_many_keys_gets_its_turn_despite_a_short_timeout,
+          only_commands_with_other_keys_and_no_token_wait_for_their_turn,
+          list_commands_count_indexes_from_both_ends,
           a_change_costs_one_failed_attempt_however_many_clients_wait,
           a_burst_is_served_in_order_and_in_growing_rounds,
           a_change_during_an_attempt_causes_another_attempt,

@@ -9,9 +9,7 @@
  *
  *     i  increment the keys, and output the last value     g  read the keys
  *     a  increment the keys, then abort                    w  read the stamps of the keys
- *     y  yield for ever                                    m  read WIDE_KEYS numbered keys
- *
- * If world.waives_validation is set, every program waives the validation of its reads. */
+ *     y  yield for ever                                    m  read WIDE_KEYS numbered keys */
 #pragma once
 
 #include "base/hash.h"
@@ -81,7 +79,6 @@ static struct {
     unsigned started, finished;
     unsigned executions, commits, commits_in_flight, reads, reads_in_flight, reads_in_flight_max;
     unsigned wide_keys, commit_ms; /* WIDE_KEYS and COMMIT_MS unless a test changes them. */
-    bool waives_validation;
     bool slow_reads, loses_results;
     enum txn_outcome failure; /* Of every commit that touches `failing_key`. */
     char failing_key;
@@ -249,9 +246,6 @@ static inline enum txn_execution execute(void *context, struct bytes program, st
 
     (void)context;
     world.executions++;
-    if (world.waives_validation) {
-        txn_view_waive_validation(view);
-    }
     for (uint32_t i = 0; i < (verb == 'm' ? world.wide_keys : program.size - 1); i++) {
         struct bytes key =
             verb == 'm' ? wide_key(txn_view_arena(view), i) : letter_key((char)program.data[i + 1]);

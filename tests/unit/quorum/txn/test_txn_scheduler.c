@@ -556,21 +556,6 @@ TEST(large_jobs_with_the_same_keys_share_their_reads)
     world_release();
 }
 
-TEST(only_a_program_that_writes_nothing_can_waive_validation)
-{
-    world_init(3);
-    world.waives_validation = true;
-    start(0, "gxy");
-    assert_all_done();
-    ck_assert_uint_eq(world.commits, 0);
-    start(0, "ix");
-    tick();
-    cell_of(letter_key('x'))->version++;
-    assert_all_done();
-    ck_assert_uint_eq(retries(), 1);
-    world_release();
-}
-
 UNIT_MAIN(loading_stops_when_the_memory_budget_refuses,
           a_large_slow_transaction_commits_beside_plain_writes_of_all_its_keys,
           a_node_with_a_full_disk_forwards_its_writes,
@@ -595,5 +580,4 @@ UNIT_MAIN(loading_stops_when_the_memory_budget_refuses,
           loading_stops_when_the_declared_keys_exceed_the_size_limit,
           a_transaction_that_takes_nearly_its_time_limit_commits_beside_plain_writes,
           plain_writes_pass_a_reservation_that_does_not_help,
-          large_jobs_with_the_same_keys_share_their_reads,
-          only_a_program_that_writes_nothing_can_waive_validation)
+          large_jobs_with_the_same_keys_share_their_reads)
