@@ -339,9 +339,9 @@ static void start_deferred(struct clients *clients)
     while (!list_empty(&all->deferred)) {
         struct blocked_call *blocked =
             CONTAINER_OF(all->deferred.next, struct blocked_call, deferred);
-        const struct session *session = blocked->call->session;
-        if (session == NULL || blocked->ending != ENDING_NONE) {
-            end_wait(blocked, ENDING_TIMEOUT);
+        if (blocked->call->session == NULL || blocked->ending != ENDING_NONE ||
+            hold_is_draining(clients)) {
+            end_wait(blocked, ENDING_SHUTDOWN); /* An earlier reason counts. */
             continue;
         }
         if (hold_is_paused(clients, blocked->call->command) || !clients_view(clients)->serving) {

@@ -457,7 +457,23 @@ TEST(only_commands_with_other_keys_and_no_token_wait_for_their_turn)
     fake_free(fake);
 }
 
-UNIT_MAIN(a_command_with_many_keys_times_out_while_it_waits_for_its_turn,
+TEST(a_shutdown_leaves_no_command_waiting_for_its_turn)
+{
+    struct fake *fake = during_large_attempt();
+
+    block(fake, 3, with_keys(fake, "BLPOP", 300, "", "0"));
+    block(fake, 4, with_keys(fake, "SET x 1\r\nBLPOP", 300, "", "0")); /* It starts later. */
+    fake->view.serving = false;
+    clients_drain(fake->clients, fake->now, true /* was_serving */);
+    fake_answer_all(fake);
+    ck_assert_ptr_nonnull(strstr(fake_read(fake, 3), "-UNBLOCKED"));
+    ck_assert_ptr_nonnull(strstr(fake_read(fake, 4), "-UNBLOCKED"));
+    ck_assert(clients_are_idle(fake->clients));
+    fake_free(fake);
+}
+
+UNIT_MAIN(a_shutdown_leaves_no_command_waiting_for_its_turn,
+          a_command_with_many_keys_times_out_while_it_waits_for_its_turn,
           a_command_with_many_keys_gets_its_turn_despite_a_short_timeout,
           only_commands_with_other_keys_and_no_token_wait_for_their_turn,
           list_commands_count_indexes_from_both_ends,
