@@ -30,7 +30,7 @@ def an_idle_cluster_is_healthy(cluster, browser):
     browser.call("Page.navigate", url=origin(cluster))
     browser.wait_for("#health", "Healthy")
     browser.wait_for("#tiles", "3 of 3")
-    check_equal(browser.text(".tile:nth-child(4) strong"), "0", "the request rate")
+    wait_until(lambda: browser.text(".tile:nth-child(4) strong") == "0", "the request rate is 0")
     browser.screenshot(SHOTS / "idle.png")
 
 
