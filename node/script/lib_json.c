@@ -580,12 +580,20 @@ static void set_function(lua_State *lua, const char *name, lua_CFunction functio
     lua_setfield(lua, -3, name);
 }
 
+/* Return another instance of the library, with its own settings. */
+static int json_new(lua_State *lua)
+{
+    lib_json_open(lua);
+    return 1;
+}
+
 void lib_json_open(lua_State *lua)
 {
     lua_newtable(lua);
     int *settings = lua_newuserdata(lua, SETTINGS_COUNT * sizeof(*settings));
     set_function(lua, "encode", json_encode, 0);
     set_function(lua, "decode", json_decode, 0);
+    set_function(lua, "new", json_new, 0);
     for (int i = 0; i < SETTINGS_COUNT; i++) {
         settings[i] = SETTINGS[i].initial;
         if (SETTINGS[i].function != NULL) {

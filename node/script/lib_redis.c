@@ -35,10 +35,12 @@ int lib_redis_raise(lua_State *lua, const char *text)
 /* ---- Commands ---- */
 
 /* Set the arguments of `call` to those of the Lua function. The Lua stack owns their memory. Return
- * NULL, or an error. */
+ * NULL, or an error. One string can be passed thousands of times, and commands copy or parse their
+ * arguments, so the sum of the sizes must fit the memory limit. */
 static const char *read_arguments(lua_State *lua, struct data_call *call)
 {
     int count = lua_gettop(lua);
+    size_t size = 0;
 
     if (count == 0) {
         return "ERR Please specify at least one argument for this redis lib call";
@@ -54,6 +56,8 @@ static const char *read_arguments(lua_State *lua, struct data_call *call)
             return "ERR Lua redis lib command arguments must be strings or integers";
         }
         argv[i - 1] = vm_check_bytes(lua, i);
+        size += argv[i - 1].size;
+        vm_check_size(lua, size);
         vm_charge(lua, 32 + argv[i - 1].size / 64);
     }
     call->argv = argv;

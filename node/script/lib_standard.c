@@ -83,6 +83,49 @@ static int bit_tohex(lua_State *lua)
     return call_original(lua);
 }
 
+/* Replace a numeric string by its number. Lua parses it with strtod, where the timer cannot suspend
+ * the interpreter, and one call can have the same long string as thousands of arguments. */
+static void convert_to_number(lua_State *lua, int index)
+{
+    if (lua_type(lua, index) != LUA_TSTRING) {
+        return;
+    }
+    vm_charge(lua, 8 + lua_objlen(lua, index) / 4);
+    if (lua_isnumber(lua, index)) {
+        lua_pushnumber(lua, lua_tonumber(lua, index));
+        lua_replace(lua, index);
+    }
+}
+
+/* For the functions that take any number of numbers. */
+static int call_with_numbers(lua_State *lua)
+{
+    for (int i = lua_gettop(lua); i > 0; i--) {
+        convert_to_number(lua, i);
+    }
+    return call_original(lua);
+}
+
+/* Every conversion except %s and %q takes a number. */
+static int string_format(lua_State *lua)
+{
+    struct bytes format = vm_check_bytes(lua, 1);
+    const char *at = (const char *)format.data, *end = at + format.size;
+
+    for (int i = 2; i <= lua_gettop(lua) && at < end; at++) {
+        if ((at = memchr(at, '%', (size_t)(end - at))) == NULL) {
+            break;
+        }
+        vm_charge(lua, 4);
+        at += 1 + strspn(at + 1, "-+ #.0123456789");
+        if (*at != '%' && *at != 's' && *at != 'q') {
+            convert_to_number(lua, i);
+        }
+        i += *at != '%';
+    }
+    return call_original(lua);
+}
+
 /* Call upvalue 1 with the arguments, or compare them if it is nil, and charge for the call. */
 static int charged_callback(lua_State *lua)
 {
@@ -190,6 +233,38 @@ static int string_rep(lua_State *lua)
     return 1;
 }
 
+static void append(lua_State *lua, const char *text, size_t size)
+{
+    memcpy(vm_scratch_reserve(lua, size), text, size);
+}
+
+/* The original spends its time on numbers in sprintf, which the timer cannot suspend. */
+static int table_concat(lua_State *lua)
+{
+    size_t separator_size, size;
+    const char *separator = luaL_optlstring(lua, 2, "", &separator_size);
+
+    luaL_checktype(lua, 1, LUA_TTABLE);
+    int first = luaL_optint(lua, 3, 1), last = luaL_optint(lua, 4, (lua_Integer)lua_objlen(lua, 1));
+    struct buf *out = vm_scratch(lua);
+    for (int64_t i = first; i <= last; i++) {
+        lua_rawgeti(lua, 1, (int)i);
+        vm_charge(lua, lua_type(lua, -1) == LUA_TNUMBER ? 32 : 2);
+        const char *text = lua_tolstring(lua, -1, &size);
+        if (text == NULL) {
+            return luaL_error(lua, "invalid value (%s) at index %d in table for 'concat'",
+                              luaL_typename(lua, -1), (int)i);
+        }
+        if (i > first && separator_size > 0) {
+            append(lua, separator, separator_size);
+        }
+        append(lua, text, size);
+        lua_pop(lua, 1);
+    }
+    vm_push_bytes(lua, buf_bytes(out));
+    return 1;
+}
+
 /* The length of a sparse table can be 2^30, so moving its elements must be charged. */
 static void move_element(lua_State *lua, int from, int to)
 {
@@ -282,6 +357,8 @@ static void open_string(lua_State *lua)
     lua_getglobal(lua, "string");
     lib_pattern_register(lua);
     set_function(lua, "rep", string_rep);
+    guard(lua, "char", call_with_numbers);
+    guard(lua, "format", string_format);
 
     /* getmetatable("") returns a read-only copy of the real metatable. */
     lua_pushliteral(lua, "");
@@ -299,6 +376,7 @@ static void open_table_math_bit(lua_State *lua)
 {
     open_library(lua, luaopen_table, "table");
     lua_getglobal(lua, "table");
+    set_function(lua, "concat", table_concat);
     set_function(lua, "insert", table_insert);
     set_function(lua, "remove", table_remove);
     guard(lua, "sort", table_with_callback);
@@ -309,10 +387,15 @@ static void open_table_math_bit(lua_State *lua)
     lua_getglobal(lua, "math");
     set_function(lua, "random", math_random);
     set_function(lua, "randomseed", math_randomseed);
+    guard(lua, "max", call_with_numbers);
+    guard(lua, "min", call_with_numbers);
 
     open_library(lua, luaopen_bit, "bit");
     lua_getglobal(lua, "bit");
     guard(lua, "tohex", bit_tohex);
+    guard(lua, "band", call_with_numbers);
+    guard(lua, "bor", call_with_numbers);
+    guard(lua, "bxor", call_with_numbers);
     lua_pop(lua, 3);
 }
 

@@ -19,6 +19,8 @@ enum {
      * string, and vm_interrupt can shorten the interval only for the main thread. */
     HOOK_INTERVAL = 256,
     HOOK_INTERVAL_COROUTINE = 4,
+    /* One instruction can also call hundreds of C functions as metamethods. */
+    HOOK_MASK_URGENT = LUA_MASKCOUNT | LUA_MASKCALL,
     /* An interpreter above either bound is replaced, which also empties its cache. */
     HEAP_KEEP_MAX = 8 << 20,
     CACHE_COUNT_MAX = 1024,
@@ -117,7 +119,7 @@ void vm_interrupt(struct vm *vm, bool is_in_lua)
         return;
     }
     vm->check_work = 0;
-    lua_sethook(vm->lua, on_instructions, LUA_MASKCOUNT, 1); /* Lua allows this in a handler. */
+    lua_sethook(vm->lua, on_instructions, HOOK_MASK_URGENT, 1); /* Allowed in a signal handler. */
     if (is_in_lua) {
         check_limits(vm);
     }
@@ -258,7 +260,7 @@ uint64_t vm_used_ns(const struct vm *vm)
 
 size_t vm_heap_size(const struct vm *vm)
 {
-    return vm->heap_size + vm->stack_peak;
+    return vm->heap_size + vm->scratch.capacity + vm->stack_peak;
 }
 
 uint32_t vm_cache_count(const struct vm *vm)
@@ -283,7 +285,7 @@ void vm_charge(lua_State *lua, size_t work)
 
 void vm_adopt_coroutine(lua_State *coroutine)
 {
-    lua_sethook(coroutine, on_instructions, LUA_MASKCOUNT, HOOK_INTERVAL_COROUTINE);
+    lua_sethook(coroutine, on_instructions, HOOK_MASK_URGENT, HOOK_INTERVAL_COROUTINE);
 }
 
 void vm_suspend(void *vm)

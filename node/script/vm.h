@@ -65,15 +65,16 @@ enum vm_status vm_resume(struct vm *vm);
 bool vm_is_reusable(const struct vm *vm);
 /* Return the time in ns that the current or last task has run. */
 uint64_t vm_used_ns(const struct vm *vm);
-/* Return the bytes in the Lua heap, and those of the C stack that have been used. */
+/* Return the bytes of the Lua heap, the scratch buffer and the used part of the C stack. */
 size_t vm_heap_size(const struct vm *vm);
 /* Return the number of entries that vm_cache_put has added. */
 uint32_t vm_cache_count(const struct vm *vm);
 
 /* -- For a signal handler on the thread that is inside vm_resume. */
 
-/* Make the task check its time at its next instruction or charge. If `is_in_lua`, the signal has
- * interrupted the code of the Lua library: the call then checks at once, and may never return. */
+/* Make the task check its time at its next instruction, call or charge. If `is_in_lua`, the signal
+ * has interrupted the code of the Lua library: this call then checks at once, and may never return.
+ * The C library cannot be suspended, so a loop that spends its time there must call vm_charge. */
 void vm_interrupt(struct vm *vm, bool is_in_lua);
 /* Return the address of a function of the Lua library. */
 uintptr_t vm_library_address(void);

@@ -19,6 +19,7 @@ struct fixture {
     uint8_t resp;
     struct bytes wanted; /* The key that the view has asked for, if records are loaded on demand. */
     unsigned yields_count;
+    uint64_t script_size_max; /* The most memory that a suspended script has reported. */
     unsigned log_count;
     char log[64];
 };
@@ -120,6 +121,7 @@ static const char *finish(struct fixture *f, struct started *s)
     buf_clear(&f->output);
     for (f->yields_count = 0; !runner_resume(s->runner) && !data_has_failed(&s->context);
          f->yields_count++) {
+        f->script_size_max = MAX(f->script_size_max, s->context.script_size);
         if (f->wanted.size > 0) {
             txn_view_supply(f->context.view, &(struct txn_record){.key = f->wanted});
             f->wanted.size = 0;
@@ -251,6 +253,15 @@ TEST(libraries_have_their_documented_behaviour)
          "return a == math.random(1e9) and a ~= math.random(1e9)",
          ":1"},
         {"local n = 0 for _ in pairs(struct) do n = n + 1 end return n", ":3"},
+        {"return ('%s%%%-3d%q%5.1f%s'):format('01', '02', '03', '0x4', '05')",
+         "$17 01%2  \"03\"  4.005"},
+        {"return {math.max('1', 3, '2'), string.char('65'), bit.bor('1', 2)}", "*3 :3 $1 A :3"},
+        {"math.min(1, 'x')", "~bad argument #2 to 'min' (number expected, got string)"},
+        {"string.format('%d %', 1, 2)", "~invalid option"},
+        {"return table.concat({1, 'b', 2.5}, ', ') .. table.concat({'x', 'y'}, 0, 2)",
+         "$10 1, b, 2.5y"},
+        {"return table.concat({}) .. table.concat({[2^31-1]='z'}, '', 2^31-1, 2^31-1)", "$1 z"},
+        {"table.concat({1, {}})", "~invalid value (table) at index 2 in table for 'concat'"},
     };
     struct fixture *f = fixture_new(false);
 
@@ -305,6 +316,7 @@ TEST(a_script_cannot_leave_the_sandbox_or_affect_the_next_script)
 }
 
 #define SHARED_TABLES "local t = {} for i = 1, 15 do t = {t, t, t, t, t, t} end "
+#define LONG_NUMBERS "local s, t = ('0'):rep(1e5), {} for i = 1, 500 do t[i] = s end "
 
 TEST(long_work_is_sliced_and_then_aborted_despite_pcall)
 {
@@ -324,6 +336,15 @@ TEST(long_work_is_sliced_and_then_aborted_despite_pcall)
         SHARED_TABLES "cjson.encode(t)",
         SHARED_TABLES "return t",
         SHARED_TABLES "cmsgpack.pack(t)",
+        /* The timer cannot suspend the C library, which does nearly all of this work. */
+        LONG_NUMBERS "math.max(unpack(t))",
+        LONG_NUMBERS "math.min(unpack(t))",
+        LONG_NUMBERS "string.char(unpack(t))",
+        LONG_NUMBERS "bit.band(unpack(t))",
+        LONG_NUMBERS "bit.bor(unpack(t))",
+        LONG_NUMBERS "bit.bxor(unpack(t))",
+        LONG_NUMBERS "string.format(('%%%-2d'):rep(500), unpack(t))",
+        "local t = {} for i = 1, 1e5 do t[i] = 1e9 end table.concat(t)",
     };
     struct fixture *f = fixture_new(false);
 
@@ -347,6 +368,7 @@ TEST(the_memory_limit_aborts_despite_pcall_and_frees_everything)
         "local s = ('x'):rep(7e6) pcall(cjson.decode, '[' .. ('{},'):rep(4e4) .. '1]')",
         "local s, t = ('x'):rep(1e6), {} for i = 1, 100 do t[i] = s end return t",
         "local s = ('x'):rep(1e6) cjson.encode({s, s, s, s, s, s, s, s, s})",
+        "local s = ('x'):rep(1e6) redis.pcall('pfadd', 'k', s, s, s, s, s, s, s, s, s)",
         /* Each handler runs on top of the C frames of the call that has failed. */
         "local function h() ('a'):rep(3000):find(('a?'):rep(3000)) end xpcall(h, h)",
     };
@@ -460,6 +482,45 @@ TEST(an_interrupt_ends_the_slice_at_the_next_instruction)
         ck_assert_uint_ge(f->yields_count, overhead + 25);
         fixture_free(f);
     }
+}
+
+/* One instruction calls the metamethod 59 times, and each call parses a string. */
+#define CONCATENATION                                                                              \
+    "local s, t = '1', setmetatable({}, {__concat = select}) "                                     \
+    "local f = loadstring('local s, t = ... return ' .. ('s .. '):rep(59) .. 't') "
+
+TEST(an_interrupt_ends_the_slice_at_the_next_call_of_a_c_function)
+{
+    static const char *const SOURCES[][2] = {{CONCATENATION "pcall(f)", CONCATENATION "f(s, t)"},
+                                             {CONCATENATION "coroutine.resume(coroutine.create(f))",
+                                              CONCATENATION
+                                              "coroutine.resume(coroutine.create(f), s, t)"}};
+    const struct scripts_io io = {.vm = {interrupting_clock_ns, watch}};
+
+    for (size_t i = 0; i < ARRAY_COUNT(SOURCES); i++) {
+        unsigned yields_count[2];
+        for (size_t j = 0; j < 2; j++) {
+            struct fixture *f = fixture_new(false);
+            scripts_free(f->context.host.scripts);
+            f->context.host.scripts = scripts_new(&io, 1);
+            f->options.script_max_time_ms = 1000000;
+            ck_assert_str_eq(EVAL(f, SOURCES[i][j]), "$-1");
+            yields_count[j] = f->yields_count;
+            fixture_free(f);
+        }
+        ck_assert_uint_ge(yields_count[1], yields_count[0] + 25);
+    }
+}
+
+TEST(the_buffer_of_a_library_counts_as_memory_of_the_script)
+{
+    struct fixture *f = fixture_new(false);
+
+    f->options.script_max_time_ms = 1000;
+    EVAL(f, "local s, t = ('x'):rep(1e4), {} for i = 1, 400 do t[i] = s end "
+            "t[401] = type pcall(cjson.encode, t) for i = 1, 1e6 do end");
+    ck_assert_uint_ge(f->script_size_max, 4000000);
+    fixture_free(f);
 }
 
 TEST(no_error_handler_runs_inside_the_parser)
@@ -607,6 +668,9 @@ TEST(json_is_read_and_written_as_in_redis)
         {"cjson.encode_invalid_numbers('null') return cjson.encode(1/0)", "$4 null"},
         {"cjson.encode({[true]=1})", "~boolean: table key must be a number or string"},
         {"cjson.encode(type)", "~Cannot serialise function: type not supported"},
+        {"local own = cjson.new() own.encode_number_precision(2) "
+         "return {own.encode(1/8), cjson.encode(1/8), own.null == cjson.null}",
+         "*3 $4 0.12 $5 0.125 :1"},
         {"cjson.encode_number_precision(15)", "~expected integer between 1 and 14"},
     };
     struct fixture *f = fixture_new(false);
@@ -713,6 +777,8 @@ UNIT_MAIN(values_and_errors_are_converted_as_in_redis, libraries_have_their_docu
           a_script_is_suspended_inside_pcall_until_its_record_arrives,
           other_scripts_run_beside_a_busy_script_until_it_is_killed, many_short_scripts_yield_too,
           an_interrupt_ends_the_slice_at_the_next_instruction,
+          an_interrupt_ends_the_slice_at_the_next_call_of_a_c_function,
+          the_buffer_of_a_library_counts_as_memory_of_the_script,
           no_error_handler_runs_inside_the_parser, a_large_heap_is_freed_in_slices,
           the_log_of_scripts_is_limited_in_lines_and_bytes,
           similar_strings_take_about_as_long_as_different_ones, similar_strings_are_created_once,
