@@ -13,6 +13,7 @@ enum { SLICE_WORK = 32 * 1024 };        /* The units of data_charge in about 2 m
 enum { ARENA_LIMIT_MIN = 1024 * 1024 }; /* Enough for small keys, whatever txn-max-bytes is. */
 enum {
     CLAIM_STEP = 16 * 1024,          /* Memory is claimed ahead by this much. */
+    BYTES_PER_WORK = 512,            /* New memory also counts as work: 16 MB fill a slice. */
     STACK_BYTES = 32 * 1024,         /* What a program typically touches of its fiber's stack. */
     FETCHED_MEMORY_MAX = 512 * 1024, /* A collection read that needs more becomes a transaction. */
 };
@@ -235,6 +236,8 @@ void data_claim_memory(struct data_call *call, uint64_t more)
         return;
     }
     if (context->view != NULL) {
+        uint64_t work = (held + reply_size - context->claimed) / BYTES_PER_WORK;
+        context->work += (uint32_t)MIN(work, (uint64_t)SLICE_WORK);
         context->claimed = held + reply_size + CLAIM_STEP;
         /* The view's owner knows the size of the output, but not that of a reply to a script. */
         (void)txn_view_hold(context->view,

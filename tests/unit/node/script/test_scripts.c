@@ -523,6 +523,26 @@ TEST(the_buffer_of_a_library_counts_as_memory_of_the_script)
     fixture_free(f);
 }
 
+TEST(a_reply_of_few_large_elements_is_built_in_slices)
+{
+    enum { COUNT = 40 };
+    struct fixture *f = fixture_new(false);
+    struct bytes argv[2 + COUNT] = {BYTES_LITERAL("HMGET"), BYTES_LITERAL("h")};
+
+    for (size_t i = 2; i < ARRAY_COUNT(argv); i++) {
+        argv[i] = BYTES_LITERAL("f");
+    }
+    ck_assert_str_eq(EVAL(f, "return redis.call('hset', 'h', 'f', ('x'):rep(1e6))"), ":1");
+    struct started *s = start(f, argv, ARRAY_COUNT(argv));
+    buf_clear(&f->output);
+    ck_assert(!runner_resume(s->runner));
+    ck_assert(!data_has_failed(&s->context));
+    ck_assert_uint_gt(f->output.size, 1000000);
+    ck_assert_uint_lt(f->output.size, COUNT / 2 * 1000000);
+    abandon(s);
+    fixture_free(f);
+}
+
 TEST(no_error_handler_runs_inside_the_parser)
 {
     struct fixture *f = fixture_new(false);
@@ -779,8 +799,8 @@ UNIT_MAIN(values_and_errors_are_converted_as_in_redis, libraries_have_their_docu
           an_interrupt_ends_the_slice_at_the_next_instruction,
           an_interrupt_ends_the_slice_at_the_next_call_of_a_c_function,
           the_buffer_of_a_library_counts_as_memory_of_the_script,
-          no_error_handler_runs_inside_the_parser, a_large_heap_is_freed_in_slices,
-          the_log_of_scripts_is_limited_in_lines_and_bytes,
+          a_reply_of_few_large_elements_is_built_in_slices, no_error_handler_runs_inside_the_parser,
+          a_large_heap_is_freed_in_slices, the_log_of_scripts_is_limited_in_lines_and_bytes,
           similar_strings_take_about_as_long_as_different_ones, similar_strings_are_created_once,
           json_is_read_and_written_as_in_redis,
           stored_scripts_are_bounded_and_loaded_ones_are_evicted_last,
