@@ -13,7 +13,7 @@ enum { SLICE_WORK = 32 * 1024 };        /* The units of data_charge in about 2 m
 enum { ARENA_LIMIT_MIN = 1024 * 1024 }; /* Enough for small keys, whatever txn-max-bytes is. */
 enum {
     CLAIM_STEP = 16 * 1024,          /* Memory is claimed ahead by this much. */
-    BYTES_PER_WORK = 512,            /* New memory also counts as work: 16 MB fill a slice. */
+    BYTES_PER_WORK = 512,            /* Allocating or reading 16 MB fills a slice. */
     STACK_BYTES = 32 * 1024,         /* What a program typically touches of its fiber's stack. */
     FETCHED_MEMORY_MAX = 512 * 1024, /* A collection read that needs more becomes a transaction. */
 };
@@ -272,6 +272,19 @@ void data_charge(struct data_call *call, uint32_t units)
     if (context->work >= SLICE_WORK || data_has_failed(context)) {
         data_suspend(context);
     }
+}
+
+void data_charge_bytes(struct data_call *call, size_t size)
+{
+    if (size >= BYTES_PER_WORK) {
+        data_charge(call, (uint32_t)MIN(size / BYTES_PER_WORK, (size_t)SLICE_WORK));
+    }
+}
+
+int data_compare(struct data_call *call, struct bytes left, struct bytes right)
+{
+    data_charge_bytes(call, MIN(left.size, right.size));
+    return bytes_compare(left, right);
 }
 
 void *data_alloc_array(struct data_call *call, uint64_t count, size_t item_size)

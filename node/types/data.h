@@ -179,6 +179,10 @@ uint64_t data_random(struct data_call *call);
  * abort the transaction if the reply or data_arena has outgrown its limit. The functions of
  * collection.h do so themselves; any other loop that a client can make long must call this one. */
 void data_charge(struct data_call *call, uint32_t units);
+/* Count one pass over `size` bytes, like data_charge. A short string costs nothing. */
+void data_charge_bytes(struct data_call *call, size_t size);
+/* Compare like bytes_compare, and count the work with data_charge_bytes. */
+int data_compare(struct data_call *call, struct bytes left, struct bytes right);
 /* Suspend the command until a later turn of the event loop, when all requested records are loaded.
  * Do not return if the transaction has failed. */
 void data_suspend(struct data_context *context);

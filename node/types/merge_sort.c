@@ -9,7 +9,7 @@ struct pass {
     uint8_t *from, *to;
     size_t size, item_size;
     size_t run_size; /* `from` consists of sorted runs of this size. */
-    int (*compare)(const void *, const void *);
+    int (*compare)(struct data_call *, const void *, const void *);
     size_t moves_count;
 };
 
@@ -21,7 +21,7 @@ static void merge_runs(struct data_call *call, struct pass *pass, size_t start)
     size_t left = start, right = middle;
 
     for (size_t out = start; out < end; out += pass->item_size) {
-        bool takes_left = right == end || (left < middle && pass->compare(pass->from + left,
+        bool takes_left = right == end || (left < middle && pass->compare(call, pass->from + left,
                                                                           pass->from + right) <= 0);
         size_t *taken = takes_left ? &left : &right;
         memcpy(pass->to + out, pass->from + *taken, pass->item_size);
@@ -33,7 +33,7 @@ static void merge_runs(struct data_call *call, struct pass *pass, size_t start)
 }
 
 void merge_sort(struct data_call *call, void *items, size_t count, size_t item_size,
-                int (*compare)(const void *, const void *))
+                int (*compare)(struct data_call *, const void *, const void *))
 {
     if (count < 2) {
         return;

@@ -220,6 +220,7 @@ static bool weigh(const struct sort *sort, struct items items)
     for (size_t i = 0; i < items.count; i++) {
         struct item *item = &items.at[i];
         item->has_weight = look_up(sort->call, &by, items, i, &item->weight);
+        data_charge_bytes(sort->call, item->has_weight ? item->weight.size : 0);
         if (item->has_weight && !sort->alpha) {
             ok &= parse_score(sort->call, item->weight, &item->score);
         } else if (sort->destination == NULL) {
@@ -229,35 +230,35 @@ static bool weigh(const struct sort *sort, struct items items)
     return ok;
 }
 
-static int compare_scores(const void *left, const void *right)
+static int compare_scores(struct data_call *call, const void *left, const void *right)
 {
     const struct item *a = left, *b = right;
 
-    return a->score == b->score ? bytes_compare(a->element, b->element)
+    return a->score == b->score ? data_compare(call, a->element, b->element)
                                 : (a->score > b->score) - (a->score < b->score);
 }
 
-static int compare_scores_descending(const void *left, const void *right)
+static int compare_scores_descending(struct data_call *call, const void *left, const void *right)
 {
-    return compare_scores(right, left);
+    return compare_scores(call, right, left);
 }
 
-static int compare_weights(const void *left, const void *right)
+static int compare_weights(struct data_call *call, const void *left, const void *right)
 {
     const struct item *a = left, *b = right;
 
-    return a->has_weight == b->has_weight ? bytes_compare(a->weight, b->weight)
+    return a->has_weight == b->has_weight ? data_compare(call, a->weight, b->weight)
                                           : a->has_weight - b->has_weight;
 }
 
-static int compare_weights_descending(const void *left, const void *right)
+static int compare_weights_descending(struct data_call *call, const void *left, const void *right)
 {
-    return compare_weights(right, left);
+    return compare_weights(call, right, left);
 }
 
 static void sort_items(const struct sort *sort, struct items items)
 {
-    static int (*const COMPARE[2][2])(const void *, const void *) = {
+    static int (*const COMPARE[2][2])(struct data_call *, const void *, const void *) = {
         {compare_scores, compare_scores_descending},
         {compare_weights, compare_weights_descending},
     };

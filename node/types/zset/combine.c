@@ -223,11 +223,11 @@ static struct result filter_first(struct data_call *call, const struct request *
     return result;
 }
 
-static int compare_members(const void *a, const void *b)
+static int compare_members(struct data_call *call, const void *a, const void *b)
 {
     const struct zset_entry *left = a, *right = b;
 
-    return bytes_compare(left->member, right->member);
+    return data_compare(call, left->member, right->member);
 }
 
 /* Compute a union. The sort is stable, so scores are aggregated in the order of the inputs. */
@@ -265,10 +265,11 @@ static struct result merge_all(struct data_call *call, const struct request *req
     return (struct result){entries, count};
 }
 
-static int compare_sizes(const void *a, const void *b)
+static int compare_sizes(struct data_call *call, const void *a, const void *b)
 {
     const struct input *left = a, *right = b;
 
+    (void)call;
     return (left->count > right->count) - (left->count < right->count);
 }
 
@@ -286,12 +287,12 @@ static struct result compute(struct data_call *call, struct request *request)
 
 /* ---- Commands ---- */
 
-static int compare_scores(const void *a, const void *b)
+static int compare_scores(struct data_call *call, const void *a, const void *b)
 {
     const struct zset_entry *left = a, *right = b;
 
     if (left->score == right->score) {
-        return bytes_compare(left->member, right->member);
+        return data_compare(call, left->member, right->member);
     }
     return left->score < right->score ? -1 : 1;
 }

@@ -231,16 +231,17 @@ static void add_match(struct data_call *call, struct matches *matches, struct ma
     matches->items[matches->count++] = match;
 }
 
-static int compare_ascending(const void *a, const void *b)
+static int compare_ascending(struct data_call *call, const void *a, const void *b)
 {
     const struct match *left = a, *right = b;
 
+    (void)call;
     return (left->distance_m > right->distance_m) - (left->distance_m < right->distance_m);
 }
 
-static int compare_descending(const void *a, const void *b)
+static int compare_descending(struct data_call *call, const void *a, const void *b)
 {
-    return compare_ascending(b, a);
+    return compare_ascending(call, b, a);
 }
 
 static struct matches find_matches(struct data_call *call, const struct search *search)

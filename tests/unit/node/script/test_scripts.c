@@ -543,6 +543,18 @@ TEST(a_reply_of_few_large_elements_is_built_in_slices)
     fixture_free(f);
 }
 
+/* Reading the weights takes 64 MB of work, and comparing them 192 MB. */
+TEST(a_sort_by_long_weights_runs_in_slices)
+{
+    struct fixture *f = fixture_new(false);
+
+    EVAL(f, "redis.call('set', 'w', ('x'):rep(1e6)) "
+            "for i = 1, 64 do redis.call('rpush', 'l', 'w') end");
+    ck_assert_str_eq(RUN(f, "SORT", "l", "BY", "*", "ALPHA", "LIMIT", "0", "1"), "*1 $1 w");
+    ck_assert_uint_ge(f->yields_count, 13);
+    fixture_free(f);
+}
+
 TEST(no_error_handler_runs_inside_the_parser)
 {
     struct fixture *f = fixture_new(false);
@@ -799,8 +811,9 @@ UNIT_MAIN(values_and_errors_are_converted_as_in_redis, libraries_have_their_docu
           an_interrupt_ends_the_slice_at_the_next_instruction,
           an_interrupt_ends_the_slice_at_the_next_call_of_a_c_function,
           the_buffer_of_a_library_counts_as_memory_of_the_script,
-          a_reply_of_few_large_elements_is_built_in_slices, no_error_handler_runs_inside_the_parser,
-          a_large_heap_is_freed_in_slices, the_log_of_scripts_is_limited_in_lines_and_bytes,
+          a_reply_of_few_large_elements_is_built_in_slices, a_sort_by_long_weights_runs_in_slices,
+          no_error_handler_runs_inside_the_parser, a_large_heap_is_freed_in_slices,
+          the_log_of_scripts_is_limited_in_lines_and_bytes,
           similar_strings_take_about_as_long_as_different_ones, similar_strings_are_created_once,
           json_is_read_and_written_as_in_redis,
           stored_scripts_are_bounded_and_loaded_ones_are_evicted_last,
