@@ -123,13 +123,14 @@ struct blobs {
     struct vnodes *vnodes;
     struct store *store;
 
-    struct map all;              /* The values, owned, by the first 8 bytes of their id. */
-    struct map reads;            /* The disk reads and syncs in flight, by id. */
-    struct list busy;            /* The values that are being fetched, replicated or deleted. */
-    uint64_t at_ns;              /* When the busy values take their next step. */
-    uint64_t throttled_until_ns; /* When the rate limit allows the next chunk. */
-    size_t sync_pending_size;    /* The chunk bytes for which no sync has been requested. */
-    size_t unsynced_size;        /* The chunk bytes that are not durable yet. */
+    struct map all;                /* The values, owned, by the first 8 bytes of their id. */
+    struct map reads;              /* The disk reads and syncs in flight, by id. */
+    struct list busy;              /* The values that are being fetched, replicated or deleted. */
+    uint64_t at_ns;                /* When the busy values take their next step. */
+    uint64_t throttled_until_ns;   /* When the rate limit allows the next chunk. */
+    uint64_t disk_behind_until_ns; /* The same, while too many bytes are not durable. */
+    size_t sync_pending_size;      /* The chunk bytes for which no sync has been requested. */
+    size_t unsynced_size;          /* The chunk bytes that are not durable yet. */
     uint64_t read_next, request_next;
     struct deferred_queue deferred; /* The messages that wait for a fetch. */
     uint64_t extended_ns;           /* When the deadlines of their requests were last extended. */

@@ -19,9 +19,12 @@ uint64_t blob_throttle(struct blobs *blobs, size_t size)
     uint64_t cost_ns = size * SECOND_NS / env->options.blob_bytes_per_second;
 
     ASSERT(size <= BLOB_CHUNK_MAX);
-    if (blobs->unsynced_size > BLOB_UNSYNCED_MAX) {
-        cost_ns += DISK_BEHIND_NS;
-    }
     blobs->throttled_until_ns = MAX(blobs->throttled_until_ns, earliest_ns) + cost_ns;
-    return MAX(blobs->throttled_until_ns, env->now.ns);
+    if (blobs->unsynced_size <= BLOB_UNSYNCED_MAX) {
+        return MAX(blobs->throttled_until_ns, env->now.ns);
+    }
+    /* This delay is not charged to the bucket. Hundreds of writers would run up a debt of many
+     * seconds, during which the disk is idle. */
+    blobs->disk_behind_until_ns = MAX(blobs->disk_behind_until_ns, env->now.ns) + DISK_BEHIND_NS;
+    return MAX(blobs->throttled_until_ns, blobs->disk_behind_until_ns);
 }

@@ -79,6 +79,18 @@ TEST(unsynced_bytes_slow_chunks_down)
     ck_assert_uint_le(handled_mb(), 3);
 }
 
+TEST(the_delay_ends_when_the_disk_has_caught_up)
+{
+    begin();
+    blobs.unsynced_size = BLOB_UNSYNCED_MAX + 1;
+    for (unsigned client = 0; client < 500; client++) {
+        ck_assert_uint_gt(blob_throttle(&blobs, CHUNK), env.now.ns + client * SECOND / 100);
+    }
+    blobs.unsynced_size = 0;
+    env.now.ns += SECOND;
+    ck_assert_uint_eq(blob_throttle(&blobs, CHUNK), env.now.ns);
+}
+
 /* -- Fetching many values from one member. */
 
 enum { VALUES = 12, CHUNKS = 8, SOURCE = 1 };
@@ -336,7 +348,8 @@ TEST(no_batch_depends_on_unsynced_metadata)
 }
 
 UNIT_MAIN(chunks_are_handled_at_the_configured_rate, unsynced_bytes_slow_chunks_down,
-          all_values_share_one_window_per_member, a_lost_chunk_halves_the_window,
-          a_full_disk_stops_a_fetch, a_fetched_value_is_complete_only_after_its_sync,
+          the_delay_ends_when_the_disk_has_caught_up, all_values_share_one_window_per_member,
+          a_lost_chunk_halves_the_window, a_full_disk_stops_a_fetch,
+          a_fetched_value_is_complete_only_after_its_sync,
           an_unreferenced_value_stays_while_a_member_fetches_it,
           a_fetched_value_survives_a_process_pause, no_batch_depends_on_unsynced_metadata)
