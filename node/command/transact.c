@@ -19,6 +19,7 @@
 
 enum { LARGE_VALUES_MAX = 1024 }; /* Of one command. They are stored in parallel. */
 enum { WAITED_KEY_SIZE = 512 };   /* The queue entry and the subscription of a blocked client. */
+enum { WAITED_COPIES = 7 };       /* The measured copies of a blocked client's keys. */
 
 struct transact {
     struct call *call;
@@ -616,8 +617,8 @@ bool transact_new_attempt(struct invocation *in, void *owner)
     transact->owner = owner;
     transact->stream = transact_is_streamed(call) ? in->session->number : 0;
     transact_add(transact, in, call->database);
-    call_count_request(call,
-                       transact->arena.used + (uint64_t)keys_count(transact) * WAITED_KEY_SIZE);
+    call_count_request(call, WAITED_COPIES * transact->arena.used +
+                                 (uint64_t)keys_count(transact) * WAITED_KEY_SIZE);
     return true;
 }
 

@@ -111,7 +111,10 @@ static void substitute_reference(struct session *session)
     struct bytes rest = large_argument_take(session, received);
     ASSERT(rest.size == 0 || session->large_argument->remaining_bytes == 0);
     rest = arena_copy_bytes(&session->clients->arena, rest);
-    input->buf.size = length_at - 1;
+    struct buf before = input->buf; /* Its capacity is not needed while the value bypasses it. */
+    buf_init(&input->buf, before.size_max);
+    buf_put(&input->buf, before.data, length_at - 1);
+    buf_release(&before);
     buf_printf(&input->buf, "$%d\r\n", BLOB_REF_SIZE);
     buf_put(&input->buf, reference, sizeof(reference));
     buf_put_bytes(&input->buf, rest);

@@ -68,6 +68,31 @@ def run_load(cluster, node, name, commands_of, expected):
     return served
 
 
+def check_is_counted(node, name, requests, is_held):
+    """Check that the budget counts most of the memory that waiting requests hold."""
+    with node.connect(60) as client:
+        before = client.info("everything")
+        connections = [node.connect(60) for _ in requests]
+        for connection, request in zip(connections, requests):
+            connection.send(request)
+        wait_until(lambda: is_held(client.info("everything")), f"{name}: the node holds the requests")
+        after = client.info("everything")
+        used, counted = (int(after[field]) - int(before[field]) for field in ("used_memory", "client_memory_buffers"))
+        print(f"{name}: {used} bytes are allocated and {counted} counted", flush=True)
+        check(used < 2 * counted, f"{name}: the budget counts the memory")
+        for connection in connections:
+            connection.close()
+        wait_until(lambda: int(client.info("everything")["client_memory_buffers"]) < MB, f"{name}: the memory is returned")
+
+
+def check_waiting_requests(node):
+    upload = encode("SET", "upload", b"x" * MB)[:60_000]
+    check_is_counted(node, "incomplete large values", [upload] * 100, lambda info: int(info["large_values"]) >= 100)
+    keys = [b"%d" % i + b"k" * 50_000 for i in range(40)]
+    check_is_counted(node, "a blocked client", [encode("BLPOP", *keys, 0)],
+                     lambda info: info["blocked_clients"] == "1" and info["client_memory_commands"] == "0")
+
+
 def add_router(cluster):
     node = Node(cluster, len(cluster.nodes) + 1, None)
     node.log = os.path.join(cluster.root, f"{node.name}.log")
@@ -104,6 +129,7 @@ def body():
             check(served > 0 or name in uploads, f"{name}: one of the commands finishes")
             with cluster[0].connect(60) as client:
                 check(client.pipeline(commands_of(0))[-1] == expected, f"{name}: it finishes on an idle node")
+        check_waiting_requests(cluster[0])
         router = add_router(cluster)
         for name in ("SRANDMEMBER", "scripts"):
             served = run_load(cluster, router, f"{name} through a router", *reads[name])
