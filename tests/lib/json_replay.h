@@ -296,7 +296,7 @@ static inline void act_collect(struct replay *replay, struct replica *replica, c
         self = replica == &replay->replicas[node] ? i : self;
         vnode_discard_report(&replica->partition, i);
         if (replica->reported_valid[node]) {
-            vnode_set_report(&replica->partition, i, &replica->reported[node]);
+            vnode_set_report(&replica->partition, i, &replica->reported[node], 0);
         }
     }
     ASSERT(self < count);
