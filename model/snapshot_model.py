@@ -25,7 +25,7 @@ import seeds
 from txn_model import INFINITE, MUTANTS, N, W, Replica
 from txn_world import Op, World, is_serializable
 
-CAUGHT_BY = {"no_barrier": 28, "too_few_replicas": 11, "old_set_ignored": 20423, "intents_aborted": 74,
+CAUGHT_BY = {"no_barrier": 28, "too_few_replicas": 11, "old_set_ignored": 26015, "intents_aborted": 74,
              "intents_committed": 4, "decision_read_again": 6869}
 
 

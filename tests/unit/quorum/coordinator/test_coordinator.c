@@ -274,11 +274,29 @@ TEST(a_del_of_a_missing_key_writes_nothing)
     struct fixture f;
 
     fixture_init(&f);
+    for (unsigned p = 0; p < f.env.options.partitions_count; p++) {
+        struct vnode *vnode = &f.layer.vnodes.partitions[p];
+        for (unsigned replica = 0; replica < MEMBERS; replica++) {
+            vnode_set_report(vnode, replica, &vnode->clock, f.env.now.ns);
+        }
+    }
     start(&f, OP_DEL, "");
     respond_same(&f);
     assert_outcome(&f, OUTCOME_DONE);
     ck_assert(!f.result.found);
     ck_assert(!commit_is_open(&f.layer.commit));
+    fixture_release(&f);
+}
+
+TEST(a_del_of_a_missing_key_leaves_a_tombstone_until_all_replicas_have_reported)
+{
+    struct fixture f;
+
+    fixture_init(&f);
+    start(&f, OP_DEL, "");
+    respond_same(&f);
+    ck_assert_int_eq(f.sent[1]->type, MESSAGE_WRITE);
+    ck_assert_int_eq(f.sent[1]->write.versions[0].kind, VERSION_TOMBSTONE);
     fixture_release(&f);
 }
 
@@ -448,7 +466,9 @@ TEST(a_request_beyond_the_limit_is_busy)
 UNIT_MAIN(a_set_queries_r_replicas_and_writes_to_all,
           a_set_replaces_the_version_that_it_found_with_a_newer_one,
           the_local_replica_counts_towards_w_only_after_its_sync,
-          a_del_of_a_missing_key_writes_nothing, a_get_returns_an_agreed_value_once_it_is_durable,
+          a_del_of_a_missing_key_writes_nothing,
+          a_del_of_a_missing_key_leaves_a_tombstone_until_all_replicas_have_reported,
+          a_get_returns_an_agreed_value_once_it_is_durable,
           a_get_repairs_w_replicas_before_it_returns_a_value_that_differs,
           a_set_without_a_quorum_fails_at_once_and_writes_nothing,
           another_replica_is_queried_when_the_first_one_fails, a_slow_replica_is_hedged,
