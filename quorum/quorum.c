@@ -262,6 +262,16 @@ bool quorum_batch_is_open(const struct quorum *quorum)
     return commit_is_open(&quorum->vnode.commit);
 }
 
+void quorum_require_sync(struct quorum *quorum)
+{
+    commit_require_sync(&quorum->vnode.commit);
+}
+
+bool quorum_must_sync(const struct quorum *quorum, uint64_t sequence)
+{
+    return quorum->vnode.commit.must_sync == sequence;
+}
+
 uint64_t quorum_close_batch(struct quorum *quorum, struct now now)
 {
     env_set_now(&quorum->env, now);

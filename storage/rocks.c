@@ -29,7 +29,6 @@ struct rocks {
     rocksdb_writeoptions_t *write;
     rocksdb_writebatch_t *batch; /* The open batch. Only the event loop uses it. */
     const rocksdb_snapshot_t *snapshots[STORAGE_SNAPSHOTS_MAX]; /* By number - 1; NULL: none. */
-    bool sync;
     struct rocks_counters counters;
     struct rocks_failures failures;
     atomic_uint_least64_t compactions_failed; /* Background errors attributed to a full disk. */
@@ -206,7 +205,7 @@ static enum err sync(struct storage *storage)
         return ERR_IO;
     }
     rocks_failure_set_syncing(true);
-    rocksdb_flush_wal(rocks->db.handle, rocks->sync, &status);
+    rocksdb_flush_wal(rocks->db.handle, true /* sync */, &status);
     rocks_failure_set_syncing(false);
     if (status != NULL) {
         enum err err = rocks_failure_on_write(&rocks->failures, "sync", status);
@@ -417,7 +416,6 @@ enum err rocks_open(const struct rocks_options *options, struct storage **out, s
     struct rocks *rocks = mem_alloc_zero(1, sizeof(*rocks));
     rocks->storage.functions = &rocks_functions;
     rocks->db = db;
-    rocks->sync = options->sync;
     rocks->read_all = rocksdb_readoptions_create();
     rocks->read_memory = rocksdb_readoptions_create();
     rocksdb_readoptions_set_verify_checksums(rocks->read_all, 1);

@@ -38,7 +38,6 @@ struct rocks_options {
     size_t cache_bytes;        /* Block cache, at least 1 MB. */
     unsigned files_open_max;   /* Table files that stay open; 0: 512. */
     size_t write_buffer_bytes; /* Data buffered before a flush; at least 64 KB. 0: 32 MB. */
-    bool sync;                 /* If false, storage_sync does not call fdatasync. */
     bool create;    /* Create the directory (mode 0700) and the store if they are missing. */
     bool low_space; /* Disk space is low: start with compaction disabled. */
     struct rocks_watcher watcher;

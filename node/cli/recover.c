@@ -147,7 +147,7 @@ static bool open_store(struct recover *recover)
     struct buf message;
 
     snprintf(path, sizeof(path), "%s/store", recover->directory);
-    const struct rocks_options rocks = {.directory = path, .cache_bytes = 1 << 20, .sync = true};
+    const struct rocks_options rocks = {.directory = path, .cache_bytes = 1 << 20};
     buf_init(&message, ROCKS_MESSAGE_SIZE_MIN);
     enum err err = rocks_open(&rocks, &storage, &message);
     if (err == OK) {

@@ -106,6 +106,7 @@ void node_env_put_meta(struct node_env *env, struct bytes name, const void *data
 
     ASSERT(name.size > 0);
     quorum_put_meta(env->quorum, name, &value);
+    quorum_require_sync(env->quorum); /* Votes, configurations and users are never lost. */
 }
 
 void node_env_put_meta_u64(struct node_env *env, struct bytes name, uint64_t value)

@@ -312,6 +312,7 @@ struct effect_disk_delete {
 struct effect_disk_commit {
     uint64_t sequence;
     const struct commit_marker *commit_marker;
+    bool must_sync; /* If false, `sync = interval` and `sync = os` report it without a sync. */
 };
 
 /* Take or release a snapshot of all earlier commits and of the large values that they refer to. */

@@ -22,8 +22,8 @@ static const char *sync_of(const struct options *options)
 {
     static const char *const NAMES[] = {
         [SYNC_ALWAYS] = "always",
-        [SYNC_INTERVAL] = "interval (writes survive a process crash but not a power loss)",
-        [SYNC_OS] = "os (writes survive a process crash but not a power loss)",
+        [SYNC_INTERVAL] = "interval (a power loss can undo the last plain writes)",
+        [SYNC_OS] = "os (a power loss can undo the last plain writes)",
     };
 
     return NAMES[options->sync];

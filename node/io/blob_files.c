@@ -107,9 +107,7 @@ static void exit_if_failed(struct blob_files *files)
 
 static void file_sync(struct blob_files *files, struct blob_file *file)
 {
-    bool syncs = files->options->sync != SYNC_OS && !MUTANT(disk_ack_unsynced);
-
-    if (syncs && fdatasync(file->fd) != 0) {
+    if (!MUTANT(disk_ack_unsynced) && fdatasync(file->fd) != 0) {
         die(files, "sync", errno);
     }
     file->is_dirty = false;
@@ -219,7 +217,7 @@ static void sync_value(struct blob_files *files, const struct job *job)
     }
     struct blob_file *file = file_of(files, job->id);
     file_sync(files, file);
-    int error = files->options->sync != SYNC_OS ? directory_sync_parent(path) : 0;
+    int error = directory_sync_parent(path);
     if (error != 0) {
         die(files, "sync", error);
     }
@@ -518,7 +516,7 @@ static bool is_truncated(const struct blob_files *files, const struct storage_en
     return stat(path, &status) == 0 ? status.st_size < size_of(&ref) : errno == ENOENT;
 }
 
-/* With `sync = os`, a power failure can lose a file but keep its records. Delete the metadata of
+/* A faulty disk can lose a file but keep its records. Delete the metadata of
  * such values, so that the core fetches them from the other replicas. */
 static void forget_truncated(struct blob_files *files, struct storage *storage)
 {

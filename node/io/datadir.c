@@ -223,7 +223,6 @@ static enum err open_storage(struct datadir *datadir, const struct options *opti
         .cache_bytes = options->cache_bytes / 2,
         .files_open_max = options->table_files_max,
         .write_buffer_bytes = options->write_buffer_bytes,
-        .sync = options->sync != SYNC_OS,
         .create = true,
         .low_space = datadir->is_low_on_space,
         .watcher = {on_failed_file, datadir},

@@ -1,6 +1,5 @@
 #include "node/io/disk.h"
 
-#include <errno.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -205,8 +204,13 @@ static void commit_timed(struct disk *disk)
     }
 }
 
-void disk_commit(struct disk *disk, uint64_t sequence, const struct commit_marker *commit_marker)
+void disk_commit(struct disk *disk, const struct effect_disk_commit *effect)
 {
+    const struct commit_marker *commit_marker = effect->commit_marker;
+    uint64_t sequence = effect->sequence;
+    /* The marker must say that commits are acknowledged unsynced before the first one is. */
+    bool must_sync = disk->options->sync == SYNC_ALWAYS || effect->must_sync || disk->reported == 0;
+
     ASSERT(sequence > disk->committed);
     bool was_written = disk->is_batch_open;
     commit_timed(disk);
@@ -219,19 +223,22 @@ void disk_commit(struct disk *disk, uint64_t sequence, const struct commit_marke
         list_remove(&task->link);
         scan_start(task);
     }
-    /* The marker must say that commits are acknowledged unsynced before the first one is. */
-    bool may_skip_sync = disk->options->sync != SYNC_ALWAYS && disk->reported > 0;
-    if (may_skip_sync || (!was_written && all_reported) || MUTANT(disk_ack_unsynced)) {
+    if (must_sync && (was_written || !all_reported) && !MUTANT(disk_ack_unsynced)) {
+        disk->required = sequence;
+        request_sync(disk);
+    } else if (all_reported) {
         disk->reported = sequence;
         loop_defer_event(disk->loop, EVENT_DURABLE, 1)->event.durable.sequence = sequence;
-    } else {
-        request_sync(disk);
     }
 }
 
 static void on_interval(uv_timer_t *handle)
 {
-    request_sync(handle->data);
+    struct disk *disk = handle->data;
+
+    if (disk->options->sync == SYNC_INTERVAL || !list_empty(&disk->removals)) {
+        request_sync(disk);
+    }
 }
 
 static void report_read(struct disk *disk, uint64_t request, enum err err)
@@ -255,9 +262,10 @@ static void on_synced(void *context)
     uint64_t synced = disk->synced;
     uv_mutex_unlock(&disk->mutex);
     remove_unreferenced(disk, synced);
-    if (synced > disk->reported) {
-        disk->reported = synced;
-        struct event event = {.type = EVENT_DURABLE, .durable = {.sequence = synced}};
+    uint64_t durable = synced >= disk->required ? disk->committed : synced;
+    if (durable > disk->reported) {
+        disk->reported = durable;
+        struct event event = {.type = EVENT_DURABLE, .durable = {.sequence = durable}};
         loop_event(disk->loop, &event);
     }
 }
@@ -614,7 +622,7 @@ void disk_attach(struct disk *disk, struct storage *storage,
     disk->storage = storage;
     disk->is_batch_open = disk->is_stopping = false;
     disk->compactions_failed = 0;
-    disk->committed = disk->reported = disk->wanted = disk->synced = 0;
+    disk->committed = disk->reported = disk->required = disk->wanted = disk->synced = 0;
     uv_mutex_init(&disk->mutex);
     uv_cond_init(&disk->wake_thread);
     int result = uv_thread_create(&disk->thread, sync_main, disk);
@@ -638,7 +646,7 @@ void disk_init(struct disk *disk, struct loop *loop, struct log *log, const stru
     wake_init(&disk->wake_loop, &loop->uv, on_synced, disk);
     uv_timer_init(&loop->uv, &disk->interval);
     disk->interval.data = disk;
-    if (options->sync != SYNC_ALWAYS) { /* With `os`, the timer only updates the commit marker. */
+    if (options->sync != SYNC_ALWAYS) { /* With `os`, the timer only frees large values. */
         uv_timer_start(&disk->interval, on_interval, options->sync_interval_ms,
                        options->sync_interval_ms);
     }
@@ -665,10 +673,6 @@ void disk_detach(struct disk *disk)
     commit_or_die(disk);
     sync_or_die(disk);
     if (disk->committed > 0) {
-        /* With `os`, neither the store nor the files of large values have been synced. */
-        if (disk->options->sync == SYNC_OS && syncfs(disk->commit_marker_file->fd) != 0) {
-            marker_or_die(disk, errno);
-        }
         disk->commit_marker.unsynced = false;
         marker_or_die(disk, commit_marker_write(disk->commit_marker_file, &disk->commit_marker));
         marker_or_die(disk, commit_marker_sync(disk->commit_marker_file, uv_hrtime()));

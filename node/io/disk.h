@@ -9,6 +9,9 @@
  * After each sync, and before EVENT_DURABLE, the thread writes the commit marker. It syncs the
  * marker within commit-marker-sync-ms.
  *
+ * With `sync = interval` or `sync = os`, a commit without `must_sync` needs no sync of its own. It
+ * is reported as soon as all earlier commits are.
+ *
  * The loop never waits for the disk to read. Scans and the reads that miss the store's caches go to
  * libuv's thread pool. The reads of one loop iteration share a task, because a task costs more than
  * a read from the page cache. A task reads its keys one after another, so the slower the disk, the
@@ -42,6 +45,7 @@ struct disk {
     bool is_batch_open;                            /* There are writes since the last commit. */
     uint64_t committed;                            /* Sequence of the last commit. */
     uint64_t reported;                             /* Sequence of the last EVENT_DURABLE. */
+    uint64_t required;                             /* The last commit that must be synced. */
     unsigned tasks_count;                          /* Tasks in flight. */
     unsigned running_count;                        /* Tasks in libuv's thread pool. */
     struct list tasks_waiting;                     /* Tasks that wait for the thread pool. */
@@ -79,7 +83,7 @@ void disk_put(struct disk *disk, const struct effect_disk_put *effect);
  * next commit is durable. */
 void disk_delete(struct disk *disk, enum storage_family family, struct bytes key);
 /* Commit the open batch. EVENT_DURABLE follows, and may cover later commits too. */
-void disk_commit(struct disk *disk, uint64_t sequence, const struct commit_marker *commit_marker);
+void disk_commit(struct disk *disk, const struct effect_disk_commit *effect);
 /* Read a record. EVENT_DISK_READ follows, perhaps only after disk_start_reads(). In
  * STORAGE_BLOB, a key that is only a value id syncs that value and yields ERR_NOT_FOUND. */
 void disk_read(struct disk *disk, uint64_t id, enum storage_family family, struct bytes key);

@@ -110,7 +110,7 @@ static void execute_disk(struct server *server, const struct effect *effect)
         disk_delete(&server->disk, effect->disk_delete.family, effect->disk_delete.key);
         break;
     case EFFECT_DISK_COMMIT:
-        disk_commit(&server->disk, effect->disk_commit.sequence, effect->disk_commit.commit_marker);
+        disk_commit(&server->disk, &effect->disk_commit);
         break;
     case EFFECT_DISK_SNAPSHOT:
         disk_snapshot(&server->disk, &effect->disk_snapshot);

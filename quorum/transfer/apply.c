@@ -123,6 +123,7 @@ static void record_save(const struct transfers *transfers, struct transfer *tran
     if (transfer->saved != transfers->commit->sequence) {
         transfer->saved_before = transfer->saved;
         transfer->saved = transfers->commit->sequence;
+        commit_require_sync(transfers->commit); /* A later cursor vouches for this batch. */
     }
 }
 

@@ -183,6 +183,7 @@ void transfer_save(struct transfers *transfers, const struct transfer *transfer)
     dotset_encode(&transfer->goal, &value);
     commit_set_meta(transfers->commit, record_name(&transfers->env->step, transfer->partition),
                     arena_copy_bytes(&transfers->env->step, buf_bytes(&value)));
+    commit_require_sync(transfers->commit); /* The sender may delete its copy afterwards. */
     buf_release(&value);
 }
 
@@ -274,4 +275,5 @@ void transfer_delete_record(struct transfers *transfers, uint16_t partition)
 {
     ASSERT(transfers->by_partition[partition] == NULL);
     commit_put_meta(transfers->commit, record_name(&transfers->env->step, partition), NULL);
+    commit_require_sync(transfers->commit);
 }

@@ -203,6 +203,11 @@ void commit_open(struct commit *commit)
     commit->batch_open = true;
 }
 
+void commit_require_sync(struct commit *commit)
+{
+    commit->must_sync = commit->sequence;
+}
+
 void commit_put(struct commit *commit, int family, struct bytes key, const struct bytes *value)
 {
     const struct quorum_io *io = &commit->env->options.io;

@@ -35,6 +35,7 @@ struct commit {
     uint64_t sequence;             /* The number of the open batch. */
     uint64_t durable;              /* The highest sequence that is known to be durable. */
     bool batch_open;               /* Something was written since the last commit_close. */
+    uint64_t must_sync;            /* The last batch for which commit_require_sync was called. */
     struct buf segment;            /* The dot log entries of the open batch. */
     struct durable_batch *batches; /* A ring, at sequence % capacity, for durable+1..sequence. */
     size_t batches_capacity;
@@ -66,6 +67,8 @@ uint64_t commit_newest(const struct commit *commit);
 void commit_set_meta(struct commit *commit, struct bytes key, struct bytes value);
 /* Mark the open batch as not empty, so that it is committed at the end of the iteration. */
 void commit_open(struct commit *commit);
+/* Have the open batch synced before it is reported durable, whatever the option `sync` says. */
+void commit_require_sync(struct commit *commit);
 /* Write `value` under `key` into the open batch; NULL deletes the key. Both are borrowed. */
 void commit_put(struct commit *commit, int family, struct bytes key, const struct bytes *value);
 /* Append a dot log entry to the segment of the open batch. dotlog.h describes the format. */

@@ -7,6 +7,7 @@
 #include "quorum/env/placement.h"
 #include "quorum/record/key.h"
 #include "quorum/record/message.h"
+#include "quorum/vnode/commit.h"
 #include "quorum/vnode/observer.h"
 #include "quorum/vnode/status.h"
 #include "quorum/vnode/vnodes.h"
@@ -380,11 +381,31 @@ uint64_t intent_index_oldest_ns(const struct intent_index *index)
            CONTAINER_OF(index->intents.next, struct intent_entry, link)->since_ns;
 }
 
+/* Return true if `object` has an intent or a transaction's version that `other` lacks. */
+static bool has_more_of_a_transaction(const struct object *object, const struct object *other)
+{
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        if ((version->kind == VERSION_INTENT || (version->flags & VERSION_TRANSACTIONAL) != 0) &&
+            object_find(other, version->dot) == NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void on_change(void *context, struct bytes key, const struct object *before,
                       const struct object *after)
 {
-    (void)before;
-    intent_index_note(context, key, after);
+    struct intent_index *index = context;
+
+    /* A power failure must not undo any step of a transaction. Nor may it undo a flush or a plain
+     * write that has ended a collection, because the pages are collected on that evidence. */
+    if (key_is_decision(key) || key_is_range_tombstone(key) ||
+        has_more_of_a_transaction(after, before) || has_more_of_a_transaction(before, after)) {
+        commit_require_sync(index->vnodes->commit);
+    }
+    intent_index_note(index, key, after);
 }
 
 static void on_load(void *context, struct bytes key, const struct object *object)

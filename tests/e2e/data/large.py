@@ -214,7 +214,7 @@ def a_slow_transfer_does_not_delay_shutdown(cluster):
 
 
 def a_value_that_has_lost_its_file_is_fetched_again(cluster):
-    """With sync = os, a power failure can keep the record but lose the file."""
+    """A faulty disk can keep the record but lose the file."""
     node, value = cluster[2], value_of(MAX)
     pieces = os.path.join(node.directory, "store", "pieces")
 

@@ -9,8 +9,7 @@
 /* Open the store. On failure, print the reason and return NULL. */
 static inline struct storage *store_open(const char *directory)
 {
-    const struct rocks_options options = {
-        .directory = directory, .cache_bytes = 8 << 20, .sync = true};
+    const struct rocks_options options = {.directory = directory, .cache_bytes = 8 << 20};
     struct storage *storage = NULL;
     struct buf words;
 

@@ -55,7 +55,7 @@ static void remove_parent(void)
 static enum err open_with(bool create, struct storage **storage, struct buf *message)
 {
     struct rocks_options options = {
-        .directory = directory, .cache_bytes = 8 << 20, .sync = true, .create = create};
+        .directory = directory, .cache_bytes = 8 << 20, .create = create};
     buf_clear(message);
     return rocks_open(&options, storage, message);
 }
@@ -77,7 +77,6 @@ static struct storage *open_small(void)
     struct rocks_options options = {.directory = directory,
                                     .cache_bytes = 8 << 20,
                                     .write_buffer_bytes = ROCKS_WRITE_BUFFER_BYTES_MIN,
-                                    .sync = true,
                                     .create = true};
     struct storage *storage = NULL;
     struct buf message;

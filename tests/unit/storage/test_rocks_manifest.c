@@ -36,8 +36,7 @@ static void remove_files(const char *path)
 
 static enum err try_open(struct storage **storage)
 {
-    struct rocks_options options = {
-        .directory = directory, .cache_bytes = 1 << 20, .sync = true, .create = true};
+    struct rocks_options options = {.directory = directory, .cache_bytes = 1 << 20, .create = true};
     struct buf message;
     buf_init(&message, 2 * ROCKS_MESSAGE_SIZE_MIN);
     enum err err = rocks_open(&options, storage, &message);

@@ -234,7 +234,7 @@ static void path_of_value(uint8_t number, char *path, size_t size)
     }
 }
 
-/* Simulate a power failure with `sync = os`. */
+/* Simulate a disk that loses synced data. */
 TEST(a_start_forgets_values_whose_files_are_gone_or_short)
 {
     char path[OPTIONS_TEXT_MAX + 64];

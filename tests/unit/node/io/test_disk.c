@@ -221,7 +221,7 @@ static void commit(uint64_t sequence)
 {
     const struct commit_marker commit_marker = {.name = "n1", .commit = sequence};
 
-    disk_commit(&disk, sequence, &commit_marker);
+    disk_commit(&disk, &(struct effect_disk_commit){sequence, &commit_marker, false});
 }
 
 static void put(void)
@@ -309,6 +309,27 @@ TEST(a_commit_is_reported_without_a_sync_when_sync_is_os)
     run(a_later_commit, 1);
     ck_assert_int_eq(events[0].type, EVENT_DURABLE);
     ck_assert_uint_eq(store.syncs, 1); /* Closing the disk syncs. */
+}
+
+static void a_plain_commit_behind_one_that_must_be_synced(void)
+{
+    const struct commit_marker commit_marker = {.name = "n1", .commit = 2};
+
+    disk.committed = disk.reported = 1;
+    put();
+    disk_commit(&disk, &(struct effect_disk_commit){2, &commit_marker, true /* must_sync */});
+    put();
+    commit(3);
+    ck_assert_ptr_null(loop_next_deferred(&loop));
+}
+
+TEST(no_commit_overtakes_one_that_must_be_synced)
+{
+    options_init(&options);
+    options.sync = SYNC_OS;
+    run(a_plain_commit_behind_one_that_must_be_synced, 1);
+    ck_assert_uint_eq(events[0].durable.sequence, 3);
+    ck_assert_uint_eq(store.syncs, 2); /* Closing the disk syncs too. */
 }
 
 static void empty_commits(void)
@@ -520,6 +541,7 @@ UNIT_MAIN(a_commit_is_reported_once_it_was_synced, a_slow_commit_is_logged,
           one_sync_covers_all_commits_since_the_previous_one,
           the_first_commit_is_synced_in_every_mode,
           a_commit_is_reported_without_a_sync_when_sync_is_os,
+          no_commit_overtakes_one_that_must_be_synced,
           an_empty_commit_after_synced_ones_is_reported_at_once,
           an_empty_commit_never_overtakes_a_full_one, reads_after_the_first_miss_share_its_task,
           the_number_of_running_reads_is_bounded,
