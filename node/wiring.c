@@ -52,6 +52,7 @@ static struct peer_status own_status(void *context)
     return (struct peer_status){
         .phase = node->identity.phase,
         .rebuilding = node->durability.rebuilding,
+        .is_unsynced = node->durability.is_unsynced,
         .stopping = node->env.state == NODE_STOPPING,
         .disk = node->disk_space.level,
     };

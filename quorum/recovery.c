@@ -101,8 +101,20 @@ void quorum_set_identity(struct quorum *quorum, uint64_t actor, uint64_t hlc)
 void quorum_on_data_loss(struct quorum *quorum, struct now now, uint32_t epoch)
 {
     env_enter(&quorum->env, now);
-    data_loss_begin(&quorum->transfers, epoch);
+    data_loss_begin(&quorum->transfers, epoch, false /* is_unsynced */);
     env_leave(&quorum->env);
+}
+
+void quorum_on_unsynced_loss(struct quorum *quorum, struct now now, uint32_t epoch)
+{
+    env_enter(&quorum->env, now);
+    data_loss_begin(&quorum->transfers, epoch, true /* is_unsynced */);
+    env_leave(&quorum->env);
+}
+
+bool quorum_loss_is_unsynced(const struct quorum *quorum)
+{
+    return data_loss_is_unsynced(&quorum->transfers);
 }
 
 void quorum_accept_loss(struct quorum *quorum, struct now now)

@@ -53,6 +53,10 @@ void quorum_set_identity(struct quorum *quorum, uint64_t actor, uint64_t hlc);
  * flight end. data_loss_begin (transfer/data_loss.h) describes `epoch`. The caller must set a new
  * actor with quorum_set_identity before the next operation. */
 void quorum_on_data_loss(struct quorum *quorum, struct now now, uint32_t epoch);
+/* As quorum_on_data_loss, if only unsynced commits can be missing. */
+void quorum_on_unsynced_loss(struct quorum *quorum, struct now now, uint32_t epoch);
+/* Return true while vnodes are being rebuilt, if all of them lack only unsynced commits. */
+bool quorum_loss_is_unsynced(const struct quorum *quorum);
 /* Accept a loss of data on an operator's order. quorum_has_lost_data is true until the remains of
  * the other replicas are merged; see data_loss_accept. */
 void quorum_accept_loss(struct quorum *quorum, struct now now);

@@ -188,9 +188,11 @@ static const struct subcommand SUBCOMMANDS[] = {
      "running anywhere.\n"
      "Lost data (--data-dir): a node that may have lost acknowledged writes serves nothing until "
      "it has rebuilt its data from other replicas. That is impossible if it holds the only copy, "
-     "or if too many nodes have lost data. In that case, stop the node and run this subcommand on "
+     "if too many nodes have lost synced data, or if a member never returns after a power failure "
+     "with sync = interval or os. In that case, stop the node and run this subcommand on "
      "its data directory. The next start merges what the running members have left, and accepts "
-     "that as complete: missing writes are lost permanently, deleted keys may reappear, the last "
+     "that as complete: missing writes are lost permanently, and deleted keys may reappear. If W "
+     "replicas have lost synced data or are absent, the last "
      "transactions may be applied in part, and a collection that they changed may be corrupt.\n"
      "If you can, restore the lost files instead. If other nodes have joined this node, `ringfort "
      "join` rebuilds it from them."},

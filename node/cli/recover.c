@@ -100,10 +100,12 @@ static int recover_members(const struct recover *recover)
 /* --- A node that has lost data ---------------------------------------------------------------- */
 
 static const char CONSEQUENCES[] =
-    "The last transactions may be applied in part, and a collection that they changed may be\n"
-    "corrupt; `ringfort backup` names such keys, and DEL removes them. The node first merges what\n"
-    "the other members have left, so start all of them. Empty the data directory of a member that\n"
-    "is down at that time, or its lost writes can later replace newer ones.\n";
+    "If W replicas have lost synced data or are absent, the last transactions may be applied in\n"
+    "part, and a collection that they changed may be corrupt. `ringfort backup` names such keys,\n"
+    "and DEL removes them.\n"
+    "The node first merges what the other members have left, so start all of them.\n"
+    "Empty the data directory of a member that is down at that time, or its lost writes can later\n"
+    "replace newer ones.\n";
 
 /* Read a record of the meta column family into `out`. Return false if that fails. */
 static bool read_meta(struct storage *storage, struct bytes name, struct buf *out)

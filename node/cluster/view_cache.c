@@ -153,7 +153,9 @@ static const char *rebuilding_reason(const struct view_cache *cache)
         arena, "rebuilding after data loss: %llu of %llu partitions caught up%s",
         (unsigned long long)done, (unsigned long long)(done + stats.syncing[SYNC_DATA_LOSS]),
         durability->deadlocked ? ", but too many nodes have lost data: see `ringfort help recover`"
-                               : "");
+        : durability->is_unsynced
+            ? "; if several nodes have lost power, all members must be started"
+            : "");
 }
 
 static const char *missing_members_reason(const struct view_cache *cache)

@@ -136,8 +136,9 @@ static const struct option OPTIONS[] = {
      "With consistency quorum: let fallback nodes acknowledge writes for replicas that are down "
      "(hinted handoff)."},
     {"sync", KIND_CHOICE, FIELD(sync), 0, 0, "always", SYNCS,
-     "When writes are synced to disk: before they are acknowledged (always), every "
-     "sync-interval-ms (interval), or when the operating system decides (os)."},
+     "When plain writes are synced to disk: before they are acknowledged (always), every "
+     "sync-interval-ms (interval), or when the operating system decides (os). Transactions are "
+     "always synced."},
     {"sync-interval-ms", KIND_NUMBER, FIELD(sync_interval_ms), 10, 60000, "1000", NULL,
      "Time between syncs if sync is interval."},
     {"commit-marker-sync-ms", KIND_NUMBER, FIELD(commit_marker_sync_ms), 0, 60000, "1000", NULL,

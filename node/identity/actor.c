@@ -61,7 +61,9 @@ static uint64_t current_generation(const struct actor *actor)
 void actor_choose(struct actor *actor)
 {
     const struct durability *durability = actor->durability;
-    bool lost_data = durability->result == DURABILITY_DATA_LOST && !MUTANT(data_loss_keeps_actor);
+    bool lost_data =
+        (durability->result == DURABILITY_DATA_LOST || durability->result == DURABILITY_UNSYNCED) &&
+        !MUTANT(data_loss_keeps_actor);
     bool remembers_dots = actor->stopped_cleanly || durability_lost_nothing(durability);
 
     ASSERT(actor->env->state == NODE_IDENTIFYING);

@@ -158,6 +158,9 @@ void durability_commit(struct durability *durability, uint64_t sequence)
 void durability_on_durable(struct durability *durability, uint64_t sequence)
 {
     durability->durable = MAX(durability->durable, sequence);
+    if (durability->is_unsynced) {
+        durability_on_tick(durability); /* A single node has no tick. */
+    }
 }
 
 uint64_t durability_reported_commit(const struct durability *durability)
@@ -200,7 +203,7 @@ void durability_begin_rebuild(struct durability *durability, uint32_t epoch, con
         return;
     }
     durability->rebuilding = true;
-    durability->is_accepted = false;
+    durability->is_accepted = durability->is_unsynced = false;
     durability->no_replicas = !has_replicas(durability);
     node_env_log(env, LOG_ERROR,
                  "data loss detected: %s. Acknowledged writes may be missing on this node. %s "
@@ -219,8 +222,24 @@ void durability_begin_rebuild(struct durability *durability, uint32_t epoch, con
     durability->marker.epoch = epoch;
 }
 
+/* Begin the rebuild after a loss of unsynced commits. A router has no vnodes to rebuild. */
+static void begin_merge(struct durability *durability, uint32_t epoch)
+{
+    struct node_env *env = durability->env;
+
+    quorum_on_unsynced_loss(env->quorum, env->now, epoch);
+    durability->marker.epoch = epoch;
+    durability->rebuilding = quorum_has_lost_data(env->quorum);
+    durability->is_unsynced = quorum_loss_is_unsynced(env->quorum);
+    node_env_mark(env, DIRTY_VIEW);
+    node_env_log(env, LOG_WARNING,
+                 "%s. The node serves once it has merged the copies of any other replicas "
+                 "(store epoch %u)",
+                 durability->reason, epoch);
+}
+
 /* A rebuild must read enough intact replicas to intersect every past quorum. That is impossible
- * once min(R, W) members have lost data. */
+ * once min(R, W) members have lost synced data. */
 static bool is_deadlocked(const struct durability *durability)
 {
     unsigned count = 0;
@@ -231,7 +250,8 @@ static bool is_deadlocked(const struct durability *durability)
     for (uint16_t i = 0; i < durability->members->count; i++) {
         const struct link_peer *peer = &durability->links->peers[i];
         count += member_table_stores(durability->members, i) &&
-                 (i == durability->members->self || (peer->live && peer->status.rebuilding));
+                 (i == durability->members->self ||
+                  (peer->live && peer->status.rebuilding && !peer->status.is_unsynced));
     }
     return count > 1 && count >= MIN(r, w);
 }
@@ -240,7 +260,8 @@ void durability_on_tick(struct durability *durability)
 {
     struct node_env *env = durability->env;
     bool can_rebuild = durability->rebuilding && !durability->no_replicas;
-    bool deadlocked = can_rebuild && !durability->is_accepted && is_deadlocked(durability);
+    bool deadlocked = can_rebuild && !durability->is_accepted && !durability->is_unsynced &&
+                      is_deadlocked(durability);
 
     if (deadlocked != durability->deadlocked) {
         node_env_mark(env, DIRTY_VIEW);
@@ -252,7 +273,7 @@ void durability_on_tick(struct durability *durability)
     }
     durability->deadlocked = deadlocked;
     if (can_rebuild && !quorum_has_lost_data(env->quorum)) {
-        durability->rebuilding = false;
+        durability->rebuilding = durability->is_unsynced = false;
         node_env_mark(env, DIRTY_VIEW);
         node_env_log(env, LOG_INFO,
                      "rebuild complete: all partitions have caught up, and this node serves again");
@@ -342,10 +363,10 @@ bool durability_check(struct durability *durability)
     durability->result =
         durability_compare(store, found, durability->reason, sizeof(durability->reason));
     if (durability->result == DURABILITY_INTACT && may_lack_unsynced_commits(durability)) {
-        durability->result = DURABILITY_DATA_LOST;
+        durability->result = DURABILITY_UNSYNCED;
         (void)snprintf(durability->reason, sizeof(durability->reason),
                        "the machine or container stopped while sync was interval or os, so the "
-                       "last commits may be missing");
+                       "last plain writes may be missing");
     }
     if (found != NULL && strcmp(found->name, env->options.node_name) != 0) {
         node_env_fatal(env,
@@ -393,6 +414,8 @@ void durability_apply_result(struct durability *durability)
     durability->marker.epoch = epoch;
     if (durability->result == DURABILITY_DATA_LOST) {
         durability_begin_rebuild(durability, epoch + 1, durability->reason);
+    } else if (durability->result == DURABILITY_UNSYNCED) {
+        begin_merge(durability, epoch + 1);
     } else if (durability->result == DURABILITY_ACCEPTED) {
         quorum_accept_loss(env->quorum, env->now);
         quorum_on_store_epoch(env->quorum, env->now, self, epoch + 1);
@@ -407,6 +430,7 @@ void durability_apply_result(struct durability *durability)
                      epoch + 1);
     } else if (quorum_has_lost_data(env->quorum)) {
         durability->rebuilding = true;
+        durability->is_unsynced = quorum_loss_is_unsynced(env->quorum);
         (void)snprintf(durability->reason, sizeof(durability->reason),
                        "a rebuild was in progress when the node stopped");
         node_env_log(env, LOG_WARNING, "still rebuilding: %s. %s", durability->reason,

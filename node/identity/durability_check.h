@@ -16,6 +16,7 @@
  *
  * With `sync` other than always, the marker lags the acknowledgements, and says so until a graceful
  * stop. Such a store is intact only if shared memory still holds the last commit of the process.
+ * Otherwise it is rebuilt too, but needs no intact replica, because it has all synced commits.
  *
  * A node that lost data raises its store epoch and serves nothing until it has been rebuilt from
  * the other replicas. The marker reaches the disk up to commit-marker-sync-ms after the store. That
@@ -29,6 +30,7 @@ enum durability_result {
     DURABILITY_NEW,
     DURABILITY_INTACT,
     DURABILITY_DATA_LOST,
+    DURABILITY_UNSYNCED, /* Commits that were acknowledged unsynced may be missing. */
     DURABILITY_ACCEPTED, /* An operator has accepted the store with `ringfort recover`. */
     DURABILITY_MISMATCH,
 };
@@ -57,6 +59,7 @@ struct durability {
 
     bool rebuilding;  /* Data was lost, and some partitions have not caught up yet. */
     bool is_accepted; /* The rebuild follows `ringfort recover`, and needs no intact replica. */
+    bool is_unsynced; /* Only unsynced commits were lost, so no intact replica is needed. */
     bool no_replicas; /* Data was lost, and n is 1, so the node cannot be rebuilt. */
     bool deadlocked;  /* So many members lost data that they cannot rebuild each other. */
     char reason[256]; /* How the loss was detected. */

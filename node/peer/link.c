@@ -29,6 +29,7 @@ enum {
     FLAGS_PHASE = 0xff,
     FLAG_REBUILDING = 0x100,
     FLAG_STOPPING = 0x200,
+    FLAG_UNSYNCED = 0x400,
     FLAGS_DISK_SHIFT = 12,
 };
 
@@ -95,7 +96,8 @@ void link_send_request(struct links *links, struct connection *connection, enum 
 {
     struct peer_status own = links->events.status(links->events.context);
     unsigned flags = (unsigned)own.phase | (own.rebuilding ? FLAG_REBUILDING : 0U) |
-                     (own.stopping ? FLAG_STOPPING : 0U) | (unsigned)own.disk << FLAGS_DISK_SHIFT;
+                     (own.is_unsynced ? FLAG_UNSYNCED : 0U) | (own.stopping ? FLAG_STOPPING : 0U) |
+                     (unsigned)own.disk << FLAGS_DISK_SHIFT;
     const struct frame frame = {
         .type = (uint8_t)type,
         .request = request,
@@ -253,6 +255,7 @@ struct peer_status link_on_status(struct links *links, uint16_t member, uint16_t
     peer->status = (struct peer_status){
         .phase = (enum bootstrap_phase)MIN(flags & FLAGS_PHASE, PHASE_SERVING),
         .rebuilding = (flags & FLAG_REBUILDING) != 0,
+        .is_unsynced = (flags & FLAG_UNSYNCED) != 0,
         .stopping = (flags & FLAG_STOPPING) != 0,
         .disk = (enum disk_space)MIN(flags >> FLAGS_DISK_SHIFT, (int)DISK_SPACE_FULL),
     };

@@ -16,7 +16,8 @@
 /* What a node reports about itself in the flags of every control frame. */
 struct peer_status {
     enum bootstrap_phase phase;
-    bool rebuilding; /* The node lost data and serves nothing until it has caught up. */
+    bool rebuilding;  /* The node lost data and serves nothing until it has caught up. */
+    bool is_unsynced; /* The node is rebuilding, but lost only unsynced commits. */
     bool stopping;
     enum disk_space disk;
 };

@@ -332,7 +332,7 @@ static void merge_key(struct transfers *transfers, struct transfer *transfer,
     bool last = transfer->merged_count + 1U >= transfer_sources_needed(transfers, transfer);
     bool resolved = (transfer->progress.reason == SYNC_DATA_LOSS ||
                      transfer->progress.reason == SYNC_CORRUPT) &&
-                    last &&
+                    last && !transfer_restores_dots(transfer) &&
                     vnode_resolve_orphans(transfers->vnodes, transfer->partition,
                                           &transfer->merge.chunk->clock->clock, key, &object);
     orphan_set_note(transfers->orphans, key, &object, &transfer->merge.chunk->clock->clock);

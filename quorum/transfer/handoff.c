@@ -35,7 +35,7 @@
 void handoff_on_transfer_done(struct transfers *transfers, const struct transfer *transfer)
 {
     ASSERT(transfer->progress.reason != SYNC_DROPPING);
-    if (transfers->env->replica_sets[transfer->partition].old.count > 0 && !transfer->is_accepted &&
+    if (transfers->env->replica_sets[transfer->partition].old.count > 0 && !transfer->merges_all &&
         !sync_fetches_missed_writes(transfer->progress.reason) &&
         transfer->progress.reason != SYNC_DRAINING) {
         handoff_state_set_joined(transfers->vnodes, transfer->partition);

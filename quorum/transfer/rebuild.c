@@ -112,6 +112,7 @@ void rebuild_restart(struct transfers *transfers, uint16_t partition)
         transfer_reset_vnode(transfers, partition);
         transfer_begin(transfers, partition, SYNC_DATA_LOSS);
         transfers->by_partition[partition]->is_accepted = is_accepted;
+        transfers->by_partition[partition]->merges_all = is_accepted;
         transfer_save(transfers, transfers->by_partition[partition]);
         (void)store_discard_partition(transfers->store, partition);
         return;

@@ -137,7 +137,7 @@ static void send_request(struct transfers *transfers, struct transfer *transfer,
         .partition = partition,
         .request = request->id,
         .chunk_request.after = after,
-        .chunk_request.recovering = transfer->is_accepted,
+        .chunk_request.recovering = transfer->merges_all,
         .chunk_request.store_epoch = transfers->epochs->noted[env->options.self],
         .chunk_request.rebuilding = vnode_is_untrusted(transfers->vnodes, partition),
     };
@@ -333,7 +333,7 @@ static bool has_enough(const struct transfers *transfers, struct transfer *trans
                (transfer_is_caught_up(transfers, transfer->partition) &&
                 !MUTANT(transfer_waits_for_lost));
     }
-    if (transfer->is_accepted) {
+    if (transfer->merges_all) {
         return transfer_has_merged_survivors(transfers, transfer);
     }
     /* Without any source, only an operator can end the transfer. */
@@ -350,6 +350,11 @@ static void finish(struct transfers *transfers, struct transfer *transfer)
     if (transfer_has_unsynced_keys(transfers, transfer)) {
         transfers->waits_for_sync = true;
         return;
+    }
+    if (transfer_restores_dots(transfer)) {
+        /* Every surviving version of these dots is here now. Without them, all keys would be
+         * orphans, and each overwritten version would leave a gap in the dot set for good. */
+        vnode_claim(&transfers->vnodes->partitions[partition], &transfer->goal);
     }
     handoff_on_transfer_done(transfers, transfer);
     catchup_end(transfers, partition);
@@ -556,6 +561,12 @@ void transfer_on_refuse(struct transfers *transfers, uint16_t from, const struct
         if (transfer->is_accepted) {
             transfer_add_merged(transfer, from);
         }
+    }
+    if (refuse->refusal.reason == REFUSE_SYNCING && transfer->is_unsynced &&
+        !transfer->merges_all && transfer_sources_are_live(transfers, transfer)) {
+        transfer->merges_all = true; /* The source has lost data too: see data_loss.h. */
+        transfer->refused = 0;
+        transfer_save(transfers, transfer);
     }
 }
 

@@ -28,7 +28,7 @@ unsigned transfer_sources_needed(const struct transfers *transfers, const struct
     if (transfer->progress.reason == SYNC_DRAINING) {
         return 1;
     }
-    if (transfer->is_accepted) {
+    if (transfer->merges_all) {
         return placement_other_copies(env, transfer->partition);
     }
     /* The push phase has sent the others every readable write. */
@@ -73,19 +73,52 @@ void transfer_add_merged(struct transfer *transfer, uint16_t member)
     }
 }
 
+bool transfer_restores_dots(const struct transfer *transfer)
+{
+    return transfer->merges_all && transfer->goal.count > 0;
+}
+
+/* Return true unless `member` is this node or has been removed from the cluster. */
+static bool is_other_copy(const struct env *env, uint16_t partition, uint16_t member)
+{
+    int replica = replica_index(env, partition, member);
+
+    return member != env->options.self &&
+           (replica < 0 || !replica_is_lost(env, partition, (unsigned)replica));
+}
+
+bool transfer_sources_are_live(const struct transfers *transfers, const struct transfer *transfer)
+{
+    const struct env *env = transfers->env;
+    unsigned count;
+    const uint16_t *sources = transfer_sources(transfers, transfer, &count);
+
+    for (unsigned i = 0; i < count; i++) {
+        if (is_other_copy(env, transfer->partition, sources[i]) &&
+            !member_is_live(env, sources[i])) {
+            return false;
+        }
+    }
+    return true;
+}
+
 bool transfer_has_merged_survivors(const struct transfers *transfers, struct transfer *transfer)
 {
     const struct env *env = transfers->env;
     unsigned count;
     const uint16_t *sources = transfer_sources(transfers, transfer, &count);
 
-    ASSERT(transfer->is_accepted);
+    ASSERT(transfer->merges_all);
     if (transfer->absent_at_ns == 0) {
         transfer->absent_at_ns = env->now.ns + (uint64_t)RECOVERY_WAIT_MS * 1000000;
     }
     for (unsigned i = 0; i < count; i++) {
+        bool is_awaited =
+            transfer->is_accepted
+                ? member_is_live(env, sources[i]) || env->now.ns < transfer->absent_at_ns
+                : is_other_copy(env, transfer->partition, sources[i]);
         if (sources[i] != env->options.self && !transfer_has_merged(transfer, sources[i]) &&
-            (member_is_live(env, sources[i]) || env->now.ns < transfer->absent_at_ns)) {
+            is_awaited) {
             return false;
         }
     }

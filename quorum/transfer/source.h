@@ -26,6 +26,10 @@ void transfer_drop_sender(struct transfer *transfer);
 bool transfer_is_caught_up(const struct transfers *transfers, uint16_t index);
 /* Record that the transfer needs nothing more from `member`. */
 void transfer_add_merged(struct transfer *transfer, uint16_t member);
-/* Return true if a transfer after an accepted loss has merged every source that it waits for. The
- * first call starts the wait for the sources that are down. */
+/* Return true if the vnode takes its earlier dot set back when the transfer ends. */
+bool transfer_restores_dots(const struct transfer *transfer);
+/* Return true if all sources that are still members are live. */
+bool transfer_sources_are_live(const struct transfers *transfers, const struct transfer *transfer);
+/* Return true if a transfer with `merges_all` has merged every source that it waits for. After an
+ * accepted loss, the first call starts a limited wait for the sources that are down. */
 bool transfer_has_merged_survivors(const struct transfers *transfers, struct transfer *transfer);

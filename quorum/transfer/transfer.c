@@ -15,7 +15,9 @@
 
 enum {
     RECORD_FORMAT = 1,
-    RECORD_ACCEPTED = 0x80, /* A flag in the byte of the reason. */
+    RECORD_ACCEPTED = 0x80, /* Flags in the byte of the reason. */
+    RECORD_UNSYNCED = 0x40,
+    RECORD_MERGES_ALL = 0x20,
     RECORD_INTERVALS_MAX = 65536,
     SLOT_CURSOR_SIZE = KEY_PREFIX_SIZE + 1,
     KEYS_BUSY_MAX = 500, /* Client requests wait for about 1 ms while so many keys are encoded. */
@@ -170,8 +172,10 @@ void transfer_save(struct transfers *transfers, const struct transfer *transfer)
     ASSERT(transfer->merged_count <= QUORUM_REPLICAS_MAX);
     buf_init(&value, SIZE_MAX);
     buf_put_u8(&value, RECORD_FORMAT);
-    buf_put_u8(&value, (uint8_t)(transfer->progress.reason |
-                                 (transfer->is_accepted ? RECORD_ACCEPTED : 0)));
+    buf_put_u8(&value,
+               (uint8_t)(transfer->progress.reason | (transfer->is_accepted ? RECORD_ACCEPTED : 0) |
+                         (transfer->is_unsynced ? RECORD_UNSYNCED : 0) |
+                         (transfer->is_unsynced && transfer->merges_all ? RECORD_MERGES_ALL : 0)));
     buf_put_be16(&value, transfer->sender);
     buf_put_u8(&value, transfer->merged_count);
     for (unsigned i = 0; i < transfer->merged_count; i++) {
@@ -198,14 +202,17 @@ enum err transfer_recover(struct transfers *transfers, uint16_t partition, struc
     if (reader_u8(&in) != RECORD_FORMAT) {
         return ERR_UNSUPPORTED;
     }
-    uint8_t flagged = reader_u8(&in), reason = flagged & (uint8_t)~RECORD_ACCEPTED;
+    uint8_t flagged = reader_u8(&in), reason = flagged & (RECORD_MERGES_ALL - 1);
     uint16_t sender = reader_be16(&in);
     uint8_t merged = reader_u8(&in);
     if (reason == SYNC_NONE || reason >= SYNC_REASONS || merged > QUORUM_REPLICAS_MAX) {
         return ERR_MALFORMED;
     }
     struct transfer *transfer = transfer_new(transfers, partition, (enum sync_reason)reason);
-    transfer->is_accepted = flagged != reason && reason == SYNC_DATA_LOSS;
+    uint8_t flags = reason == SYNC_DATA_LOSS ? flagged : 0;
+    transfer->is_accepted = (flags & RECORD_ACCEPTED) != 0;
+    transfer->is_unsynced = (flags & RECORD_UNSYNCED) != 0;
+    transfer->merges_all = (flags & (RECORD_MERGES_ALL | RECORD_ACCEPTED)) != 0;
     transfer->sender = sender;
     transfer->merged_count = merged;
     for (unsigned i = 0; i < merged; i++) {

@@ -86,9 +86,12 @@ struct transfer {
     uint8_t merged_count;
     uint16_t sender; /* The current source, or QUORUM_MEMBER_NONE. */
     /* For missed writes: the dots to obtain. During the push phase of a rebuild: the dots that the
-     * other replicas must obtain. After that phase: the dots to restore when the rebuild ends. */
+     * other replicas must obtain. After that phase: the dots to restore when the rebuild ends.
+     * After a loss of unsynced commits: the earlier dot set, which `merges_all` restores. */
     struct dotset goal;
     bool is_accepted; /* SYNC_DATA_LOSS: an operator has accepted the loss (data_loss.h). */
+    bool is_unsynced; /* SYNC_DATA_LOSS: only unsynced commits can be missing. */
+    bool merges_all;  /* Every other replica is a source, even one that has lost data. */
 
     /* The remaining fields are not durable. These three serve the push phase (rebuild.c). */
     uint64_t pushed_digests[QUORUM_REPLICAS_MAX]; /* Each replica's dot set at the last push. */

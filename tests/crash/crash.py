@@ -84,12 +84,20 @@ def sample(rig, given):
         faults.inject_named(rig, fault)
     for seed in range(given.seed, given.seed + STORIES):
         one_story(rig, seed)
+    transactions_survive_in_every_mode(rig, given.seed)
     for (call, fault, outcome), how in sorted(rig.outcomes.items()):
         print(f"   {call} {fault}: {outcome} ({how})")
     print("   " + ", ".join(f"{name} {number}" for name, number in sorted(rig.counts.items())), flush=True)
     for name in ("power_cuts", "injections", "injections_stopped", "writes_audited"):
         count(f"crash_{name}", rig.counts.get(name, 0))
     all_mutants(rig, given.seed)
+
+
+def transactions_survive_in_every_mode(rig, seed):
+    rig.set_command = "GETSET"
+    for number, options in enumerate(({"sync": "os"}, {"sync": "interval", "sync-interval-ms": 60000})):
+        cuts.any_story(rig, seed + number, cuts.CUTS // 2, options=options, depth=cuts.DEPTH_MAX)
+    rig.set_command = "SET"
 
 
 def one_story(rig, seed):

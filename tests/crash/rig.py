@@ -211,7 +211,8 @@ class Machine:
         # Compaction can fall behind briefly on a busy machine.
         behind = [line for line in self.log_lines("warning") if "write stall: compaction" in line]
         self.rig.count("compactions_behind", len(behind))
-        complaints = [line for line in self.log_lines("error", "warning") if line not in left + behind]
+        relaxed = [line for line in self.log_lines("warning") if "sync" in self.options and "while sync was" in line]
+        complaints = [line for line in self.log_lines("error", "warning") if line not in left + behind + relaxed]
         if complaints or LOG_ALARMS.search(text):
             raise Broken(f"{what}: the log complains:\n{tail(self.log)}")
 
@@ -241,6 +242,7 @@ class Rig:
         self.outcomes = {}  # (call, fault, outcome) -> replay arguments of its first occurrence.
         self.machines = []
         self.mutant = None
+        self.set_command = "SET"  # GETSET makes every write a transaction.
 
     def machine(self, options=None):
         self.number += 1
@@ -307,7 +309,8 @@ class Load:
             number = None if self.rng.random() < 0.1 else self.truth.number
             write = Write(number, self.machine.control.journal_size)
             self.truth.keys.setdefault(key, []).append(write)
-            commands.append((("DEL", key) if number is None else ("SET", key, value_of(number)), write))
+            command = ("DEL", key) if number is None else (self.machine.rig.set_command, key, value_of(number))
+            commands.append((command, write))
         return commands
 
     def round(self):
@@ -325,7 +328,7 @@ class Load:
                     self.refused += 1
                     self.refusal = reply
                     continue
-                check(reply == "OK" or command[0] == "DEL", f"{command[:2]} answers {reply}")
+                check(reply == "OK" or command[0] != "SET", f"{command[:2]} answers {reply}")
                 write.acknowledged = self.machine.control.journal_size
                 self.acknowledged += 1
                 self.acknowledged_late += injected != 0

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Tests `sync = interval` and `sync = os`: a node that may have lost unsynced commits is not trusted.
+"""Tests `sync = interval` and `sync = os`: a node that may have lost unsynced commits merges before it serves.
 
 A power failure is imitated by kill -9, the removal of the shared memory that a reboot discards, and
 for some nodes a copy of the data directory from before the last writes.
@@ -15,6 +15,7 @@ from cluster import (Cluster, Error, arguments, check, check_equal, exit_of, mai
                      run, run_claims, wait_until)
 
 DETECTED = "stopped while sync was interval or os"
+STUCK = "too many nodes have lost data"
 FIELDS = [f"{number:0100}" for number in range(300)]
 
 
@@ -38,7 +39,7 @@ def lose_power(node):
 def recover(cluster, node):
     node.kill()
     status, text = exit_of([cluster.binary, "recover", "--data-dir", node.directory, "--i-accept-data-loss"])
-    check(status == 0 and "applied in part" in text, text)
+    check(status == 0 and "Done" in text, text)
     node.start()
 
 
@@ -84,19 +85,58 @@ def a_power_failure_of_all_nodes_does_not_fork_the_history(cluster):
         remove_data(node.directory)
         os.rename(node.directory + ".synced", node.directory)
         node.start()
-    wait_until(lambda: "too many nodes have lost data" in read_text(cluster[0].log), "n1 waits for an operator")
+    for node in cluster.nodes[:2]:
+        wait_until(lambda: "catching up: member" in read_text(node.log).rpartition(DETECTED)[2], "the node runs")
     with cluster[0].connect() as connection:
         check(str(connection.call("INCRBY", "n", 1000)).startswith("LOADING"), "n1 serves nothing")
+    cluster[0].kill()  # The kind of the loss outlives a restart.
+    cluster[0].start()
     cluster[2].start()
-    wait_until(lambda: DETECTED in read_text(cluster[2].log), "n3 detects the loss")
-    for node in cluster.nodes[:2]:
-        recover(cluster, node)
-    for node in cluster.nodes[:2]:
-        node.wait_serving()
+    cluster[0].wait_serving()
     check_equal(call(cluster[0], "INCRBY", "n", 1000), 1004, "the first write builds on what n3 has left")
-    cluster[2].wait_serving()
+    for node in cluster:
+        node.wait_serving()
+        check(STUCK not in read_text(node.log), f"{node.name} asks for no operator")
     check_equal(call(cluster[2], "GET", "n"), b"1004", "GET")
     check_equal(call(cluster[2], "HVALS", "h"), [b"3"] + [b"0"] * (len(FIELDS) - 1), "HVALS")
+
+
+def one_lost_disk_in_a_power_failure_needs_no_operator(cluster):
+    for node in cluster:
+        lose_power(node)
+    shutil.rmtree(os.path.join(cluster[2].directory, "store"))
+    for node in cluster:
+        node.start()
+    for node in cluster:
+        node.wait_serving()
+    check_equal(call(cluster[2], "GET", "n"), b"1004", "GET")
+
+
+def two_lost_disks_wait_for_an_operator(cluster):
+    """A further power failure must not make the loss look like one of unsynced commits."""
+    for node in cluster:
+        lose_power(node)
+    for node in cluster.nodes[:2]:
+        os.unlink(os.path.join(node.directory, "anchor"))
+    for node in cluster:
+        node.start()
+    wait_until(lambda: STUCK in read_text(cluster[0].log), "n1 waits for an operator")
+    lose_power(cluster[0])
+    cluster[0].start()
+    wait_until(lambda: STUCK in read_text(cluster[0].log).rpartition(DETECTED)[2], "n1 still waits")
+    recover(cluster, cluster[0])
+    for node in cluster:
+        node.wait_serving()
+    check_equal(call(cluster[1], "GET", "n"), b"1004", "GET")
+
+
+def a_single_node_goes_on(cluster):
+    check_equal(call(cluster[0], "INCR", "n"), 1, "INCR")
+    lose_power(cluster[0])
+    cluster[0].start()
+    cluster[0].wait_serving()
+    check(DETECTED in read_text(cluster[0].log), "the node warns")
+    check_equal(call(cluster[0], "INCR", "n"), 2, "INCR")
 
 
 def a_corrupt_collection_is_left_out_of_a_backup_and_can_be_deleted(cluster, store_corrupt):
@@ -123,13 +163,16 @@ def a_corrupt_collection_is_left_out_of_a_backup_and_can_be_deleted(cluster, sto
 
 def body():
     given = arguments("store_corrupt")
-    with Cluster(given.ringfort, 1, {"partitions": 16}) as cluster:
+    with Cluster(given.ringfort, 1, {"partitions": 16, "sync": "os"}) as cluster:
         run_claims([a_corrupt_collection_is_left_out_of_a_backup_and_can_be_deleted], cluster, given.store_corrupt)
+        run_claims([a_single_node_goes_on], cluster)
     with Cluster(given.ringfort, options={"partitions": 16, "sync": "interval", "sync-interval-ms": 60000}) as cluster:
         run_claims([
             a_killed_or_stopped_process_has_lost_nothing,
             one_node_that_loses_power_rebuilds,
             a_power_failure_of_all_nodes_does_not_fork_the_history,
+            one_lost_disk_in_a_power_failure_needs_no_operator,
+            two_lost_disks_wait_for_an_operator,
         ], cluster)
 
 
