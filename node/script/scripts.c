@@ -81,7 +81,7 @@ struct scripts_stats scripts_stats(const struct scripts *scripts)
         const struct vm *vm = i < scripts->idle_count
                                   ? scripts->idle[i]
                                   : scripts->active[i - scripts->idle_count]->vm;
-        stats.heap_size += vm_heap_size(vm);
+        stats.heap_size += vm_objects_size(vm);
         stats.cached_count += vm_cache_count(vm);
     }
     return stats;

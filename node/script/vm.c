@@ -263,6 +263,12 @@ size_t vm_heap_size(const struct vm *vm)
     return vm->heap_size + vm->scratch.capacity + vm->stack_peak;
 }
 
+size_t vm_objects_size(const struct vm *vm)
+{
+    return (size_t)lua_gc(vm->lua, LUA_GCCOUNT, 0) * 1024 +
+           (size_t)lua_gc(vm->lua, LUA_GCCOUNTB, 0);
+}
+
 uint32_t vm_cache_count(const struct vm *vm)
 {
     return vm->cache_count;

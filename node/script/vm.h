@@ -67,6 +67,8 @@ bool vm_is_reusable(const struct vm *vm);
 uint64_t vm_used_ns(const struct vm *vm);
 /* Return the bytes of the Lua heap, the scratch buffer and the used part of the C stack. */
 size_t vm_heap_size(const struct vm *vm);
+/* Return the bytes of all Lua objects, as Lua counts them. */
+size_t vm_objects_size(const struct vm *vm);
 /* Return the number of entries that vm_cache_put has added. */
 uint32_t vm_cache_count(const struct vm *vm);
 
