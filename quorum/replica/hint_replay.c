@@ -192,6 +192,7 @@ static void window_read(struct hints *hints, uint16_t index)
     ASSERT(target->scan_id == 0);
     ASSERT(target->sent_count == 0);
     ASSERT(!hints->commit->batch_open);
+    hint_forget_notes(hints, index); /* Hints in flight must not be merged. */
     target->scan_id = ++hints->scan_next;
     hint_key(index, target->cursor, from);
     hint_key(index, UINT64_MAX, to);
@@ -305,7 +306,6 @@ void hint_on_member(struct hints *hints, uint16_t member, bool live, bool fresh)
         target->sent_count = fresh ? 0 : target->sent_count;
         target->cursor = fresh ? 0 : target->cursor;
         target->retry_at_ns = 0;
-        hint_forget_notes(hints, member); /* Hints in flight must not be merged. */
         hint_on_timer(hints);
     }
 }

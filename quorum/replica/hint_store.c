@@ -157,8 +157,10 @@ static void note_add(struct hints *hints, const struct hint *hint, uint64_t size
     uint16_t partition = partition_of_key(hints->env, hint->key);
     uint64_t name = note_name(hint->target, partition, hint->version.dot);
 
-    if (hints->env->members[hint->target].live || hints->notes_count == HINT_NOTES_MAX ||
-        dots >= HINT_JOINED_MAX || map_get(&hints->notes, name) != NULL) {
+    /* A scan in flight may still find the hint. */
+    if (hints->env->members[hint->target].live || hints->targets[hint->target].scan_id != 0 ||
+        hints->notes_count == HINT_NOTES_MAX || dots >= HINT_JOINED_MAX ||
+        map_get(&hints->notes, name) != NULL) {
         return; /* The hint will be delivered without being merged. */
     }
     struct hint_note *note = mem_alloc(sizeof(*note) + dots * sizeof(struct dot));
