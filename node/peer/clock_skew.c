@@ -77,9 +77,12 @@ int64_t clock_skew_now_ms(struct clock_skew *skew, const struct event *event)
 
 void clock_skew_on_message(struct clock_skew *skew, const struct message *message)
 {
-    if (message->type == MESSAGE_READ || message->type == MESSAGE_READ_RESPONSE) {
-        uint64_t wall_ms =
-            message->type == MESSAGE_READ ? message->read.wall_ms : message->read_response.wall_ms;
+    uint64_t wall_ms = message->type == MESSAGE_READ            ? message->read.wall_ms
+                       : message->type == MESSAGE_READ_RESPONSE ? message->read_response.wall_ms
+                       : message->type == MESSAGE_TXN_CALL      ? message->txn_call.wall_ms
+                                                                : 0;
+
+    if (wall_ms != 0) {
         advance(skew, (int64_t)MIN(wall_ms, (uint64_t)INT64_MAX / 4), 0);
     }
 }

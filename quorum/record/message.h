@@ -299,6 +299,7 @@ struct message_txn_call {
     const struct version *versions; /* The value to write, if any. */
     uint32_t versions_count;
     struct bytes body;
+    uint64_t wall_ms; /* The sender's wall clock, in Unix ms. */
 };
 
 /* The result of that step. */

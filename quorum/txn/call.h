@@ -35,6 +35,7 @@ struct txn_call {
     struct dot dot;                /* COMMIT, ABORT: the intent. */
     uint64_t watch;                /* VALIDATE, UNWATCH. */
     uint64_t deadline_ns;
+    int64_t wall_ms; /* Set by the receiver: the time of a remote caller, in Unix ms. */
 };
 
 struct txn_reply {

@@ -2,6 +2,7 @@
 #include "quorum/txn/call_codec.h"
 
 #include "quorum/env/env.h"
+#include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
 #include "quorum/record/blob_ref.h"
@@ -89,7 +90,8 @@ void txn_call_send(struct env *env, uint16_t member, uint64_t id, const struct t
         .partition = partition_of_key(env, access->read.key),
         .request = id,
         .key = access->read.key,
-        .txn_call = {&version, call->kind == TXN_CALL_INTEND, buf_bytes(&body)},
+        .txn_call = {&version, call->kind == TXN_CALL_INTEND, buf_bytes(&body),
+                     wall_clock_reported_ms(env)},
     };
     send_message(env, member, &message);
 }
@@ -145,6 +147,7 @@ bool txn_call_decode(const struct message *message, uint64_t now_ns, struct txn_
         (call.kind == TXN_CALL_INTEND && !decode_write(&message->txn_call, &call.access))) {
         return false;
     }
+    call.wall_ms = (int64_t)MIN(message->txn_call.wall_ms, (uint64_t)INT64_MAX);
     *out = call;
     return true;
 }

@@ -96,8 +96,13 @@ static struct txn_record record_at(const struct txn_op *op, const struct object 
     return record;
 }
 
+/* A value that has expired for the caller is expired here too, even if the caller's clock is too
+ * far ahead for this node to adopt it. Otherwise every attempt would conflict. */
 static bool shows_at(const struct service *service, const struct object *object, int64_t wall_ms)
 {
+    if (!service->call.access.read.live) {
+        wall_ms = MAX(wall_ms, service->call.wall_ms);
+    }
     struct txn_record record =
         record_at(&service->op, object, wall_ms, &service->participant->env->step);
 

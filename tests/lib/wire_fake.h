@@ -397,6 +397,7 @@ static inline void fill_body(struct maker *maker, struct message *message)
         message->txn_call.versions_count = some(maker);
         message->txn_call.versions = some_versions(maker, message->txn_call.versions_count, false);
         message->txn_call.body = some_bytes(maker, some(maker));
+        message->txn_call.wall_ms = number(maker);
         return;
     case MESSAGE_TXN_FORWARD:
     case MESSAGE_TXN_RESULT:

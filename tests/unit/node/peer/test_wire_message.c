@@ -258,7 +258,8 @@ static bool body_equal(const struct message *a, const struct message *b)
     case MESSAGE_TXN_CALL:
         return versions_equal(a->txn_call.versions, b->txn_call.versions,
                               a->txn_call.versions_count, b->txn_call.versions_count) &&
-               bytes_equal(a->txn_call.body, b->txn_call.body);
+               bytes_equal(a->txn_call.body, b->txn_call.body) &&
+               a->txn_call.wall_ms == b->txn_call.wall_ms;
     case MESSAGE_TXN_FORWARD:
     case MESSAGE_TXN_RESULT:
     case MESSAGE_TXN_RESERVE:

@@ -576,6 +576,30 @@ TEST(a_read_of_an_expired_value_is_not_refused)
     txn_cluster_free(cluster);
 }
 
+TEST(a_value_that_has_expired_only_for_the_coordinator_does_not_conflict)
+{
+    struct txn_cluster *cluster = txn_cluster_new(4, 3, 2, 2);
+    const struct env *env = &cluster->nodes[A].quorum->env;
+    const struct op op = {.kind = OP_SET,
+                          .key = txn_cluster_key(cluster, "x"),
+                          .expiry_ms = txn_cluster_now(cluster).wall_ms + 60000};
+    uint16_t ahead = A;
+
+    while (replica_index(env, partition_of_key(env, op.key), ahead) >= 0) {
+        ahead++;
+    }
+    ck_assert(txn_cluster_start(cluster, A, op)->ok);
+    struct txn_access access = writes(cluster, ahead, "x", "new");
+    access.read.live = false;
+    cluster->wall_offset_ms = 3600000;
+    const struct outcome_of *txn = txn_cluster_begin_commit(cluster, ahead, &access, 1);
+    cluster->wall_offset_ms = 0;
+    txn_cluster_run(cluster, 10);
+
+    ck_assert(txn->ok);
+    txn_cluster_free(cluster);
+}
+
 /* -- Slow nodes. */
 
 FILTER(park_a, e->from == A || e->to == A, FATE_PARK)
@@ -838,7 +862,9 @@ UNIT_MAIN(the_protocol_passes_every_scenario, every_mutant_fails_its_scenario,
           a_key_is_created_above_the_watermark_while_a_flush_is_held,
           a_transfer_stores_a_tombstone_that_is_already_covered,
           a_transfer_stores_a_range_tombstone_that_is_already_covered,
-          a_read_of_an_expired_value_is_not_refused, a_slow_coordinator_commits_after_its_deadline,
+          a_read_of_an_expired_value_is_not_refused,
+          a_value_that_has_expired_only_for_the_coordinator_does_not_conflict,
+          a_slow_coordinator_commits_after_its_deadline,
           a_coordinator_that_was_suspected_learns_of_its_abort,
           a_coordinator_without_a_quorum_gives_up_and_frees_its_keys,
           a_pause_extends_the_deadline_of_a_commit,
