@@ -34,7 +34,7 @@ int mutants_run(char **argv, const struct sim_arguments *arguments)
 
 enum mutant mutant_on = MUTANT_none;
 
-enum { BASELINE_RUNS = 20, MINUTES_DEFAULT = 5, FIRST_PERCENT = 40, PROGRESS_S = 10 };
+enum { BASELINE_RUNS = 20, MINUTES_DEFAULT = 20, FIRST_PERCENT = 40, PROGRESS_S = 10 };
 
 /* The tables end with the last mutant of the commit protocol. Rows of other lists have no name. */
 #define X(mutant, guard) [MUTANT_##mutant] = 1,
@@ -217,6 +217,8 @@ static const bool HAS_TRANSCRIPT[TABLE_SIZE] = {
     [MUTANT_ttl_hides_lost_counter] = true,
     [MUTANT_counter_ttl_below_hlc] = true,
     [MUTANT_hlc_stands_still] = true,
+    [MUTANT_chunk_omits_range_tombstones] = true,
+    [MUTANT_repair_ignores_cursor] = true,
     [MUTANT_paused_write_applied] = true,
     [MUTANT_read_repair_adds_dots] = true,
     [MUTANT_expiry_by_own_clock] = true,

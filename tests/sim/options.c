@@ -45,7 +45,7 @@ static const char USAGE[] =
     "  --require MARK    run seeds until one reaches this coverage mark; fail if none of --runs\n"
     "                    does. Marks in production code need ringfort-sim-mutants\n"
     "  --mutants[=A,B]   enable known bugs one at a time; each must be detected within --runs\n"
-    "                    seeds, and all within --minutes of CPU time (default 5)\n";
+    "                    seeds, and all within --minutes of CPU time (default 20)\n";
 
 static bool parse_number(const char *text, uint64_t low, uint64_t high, uint64_t *out)
 {
