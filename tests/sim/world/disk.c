@@ -333,6 +333,9 @@ enum data_loss disk_lose_data(struct sim *sim, unsigned index, enum data_loss ki
     if (kind == DATA_LOSS_MARKER || kind == DATA_LOSS_ALL) {
         disk->has_marker = false;
     }
+    if (kind == DATA_LOSS_ALL) {
+        disk->old_count = 0; /* A new data directory has no earlier state to return to. */
+    }
     return kind;
 }
 
