@@ -22,6 +22,7 @@ from transactions import check_holds, check_ids, check_totals, total_of
 from workload import elements_of
 
 CONVERGE_S = 30
+COLLECT_S = 100  # The page collector repeats a failed attempt after 30 s (quorum/repair/page_gc.c).
 BATCH = 200
 READER = 1000  # First client number used for the audit's own register reads.
 
@@ -223,7 +224,7 @@ def audit_pages(records, nodes, program, finding):
     before = count_pages(program, nodes)
     finding.looked += sum(before.values())
     read_all(nodes[0], [("DEL", key) for key in records.keys()])
-    deadline = time.monotonic() + CONVERGE_S
+    deadline = time.monotonic() + COLLECT_S
     counts = before
     while any(counts.values()) and time.monotonic() < deadline:
         time.sleep(1.5)  # The collector starts a second after a DEL, and counting is expensive.
