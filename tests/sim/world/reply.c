@@ -9,7 +9,8 @@
 #include "tests/sim/faults/recover.h"
 #include "tests/sim/sim.h"
 
-enum { CLEAN_FROM_MS = 3000 }; /* Without faults, every node is serving by this time. */
+enum { CLEAN_FROM_MS = 3000 };           /* Without faults, every node is serving by this time. */
+enum { CONTEXT_AHEAD_MS = 3600 * 1000 }; /* A node accepts a context that is this far ahead. */
 
 /* What an error reply says about the outcome of a write. */
 enum refusal {
@@ -17,6 +18,11 @@ enum refusal {
     REFUSAL_UNKNOWN,
     REFUSAL_INVALID,
 };
+
+static bool begins_with(const struct resp_value *reply, const char *text)
+{
+    return reply->text.size >= strlen(text) && memcmp(reply->text.data, text, strlen(text)) == 0;
+}
 
 static enum refusal classify(struct sim *sim, const struct command *command,
                              const struct resp_value *reply)
@@ -43,10 +49,12 @@ static enum refusal classify(struct sim *sim, const struct command *command,
             return ERRORS[i].refusal;
         }
     }
-    bool siblings = command->kind == COMMAND_CAUSAL_SET || command->kind == COMMAND_CAUSAL_DEL;
-    static const char TOO_MANY[] = "ERR too many siblings";
-    if (siblings && reply->text.size >= strlen(TOO_MANY) &&
-        memcmp(reply->text.data, TOO_MANY, strlen(TOO_MANY)) == 0) {
+    bool causal = command->kind == COMMAND_CAUSAL_SET || command->kind == COMMAND_CAUSAL_DEL;
+    /* A node refuses a context from a wrong clock until its own hybrid clock has followed. */
+    bool clocks_differ =
+        sim->marks.counts[MARK_CLOCK_JUMP] > 0 && sim->swarm.clock_jump_max_ms > CONTEXT_AHEAD_MS;
+    if (causal && (begins_with(reply, "ERR too many siblings") ||
+                   (clocks_differ && begins_with(reply, "ERR the context is far ahead")))) {
         sim_mark(sim, MARK_REPLY_OTHER);
         return REFUSAL_CERTAIN;
     }
