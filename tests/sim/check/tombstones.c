@@ -177,7 +177,10 @@ static const struct sim_dot *delete_above(const struct sim *sim, struct bytes de
     for (; dot != NULL; dot = dot->next_of_key) {
         bool deletes = key_is_range_tombstone(deleted) ||
                        (dot->is_tombstone && (dot->flags & VERSION_CAUSAL) == 0);
-        if (deletes && is_below(floor, dot->rank) && dotset_has(clock, dot->dot)) {
+        /* The dots of a retired actor are all covered, also those that a crash has lost. */
+        bool applied =
+            actor_generation(dot->dot.actor) >= dotset_closed(clock) && dotset_has(clock, dot->dot);
+        if (deletes && applied && is_below(floor, dot->rank)) {
             break;
         }
     }
