@@ -34,7 +34,7 @@ static bool is_rebuilding(const struct scrub *scrub, uint16_t partition)
 
 /* Return true if a corrupt vnode may be rebuilt now: all other replicas are live, and none is
  * rebuilding. A replica that is only behind is no obstacle, because it may be waiting for this
- * one's writes. */
+ * one's writes. A node that has become a replica again first finishes deleting its old data. */
 static bool may_rebuild(const struct scrub *scrub, uint16_t partition)
 {
     const struct env *env = scrub->env;
@@ -49,6 +49,7 @@ static bool may_rebuild(const struct scrub *scrub, uint16_t partition)
         }
     }
     return health->corrupt && !is_rebuilding(scrub, partition) &&
+           vnode_sync_reason(scrub->vnodes, partition) != SYNC_DROPPING &&
            placement_has_other_copy(env, partition) && health->not_before_ns <= env->now.ns &&
            scrub->vnodes->partitions[partition].peers_rebuilding == 0;
 }
