@@ -6,8 +6,10 @@
 
 #include "base/hash.h"
 #include "quorum/membership.h"
+#include "quorum/modules.h"
 #include "quorum/record/key.h"
 #include "quorum/replica/hint_store.h"
+#include "quorum/vnode/status.h"
 #include "storage/memory.h"
 #include "tests/sim/check/blobs.h"
 #include "tests/sim/sim.h"
@@ -21,6 +23,7 @@ struct sim_hint {
     uint64_t boots, committed;
     uint64_t stamp, sequence;
     uint64_t key_hash, value; /* Hash of the client key, and the value id (0 for a tombstone). */
+    struct bytes key;
     uint16_t target;
     bool gone, lost; /* Deleted by the node; lost in a crash. */
     uint32_t dots_count;
@@ -83,6 +86,7 @@ void hints_on_put(struct sim *sim, unsigned node, const struct effect_disk_put *
     size_t size = sizeof(struct sim_hint) + (kept.joined_count + 1) * sizeof(struct dot);
     struct sim_hint *hint = arena_alloc_zero(&sim->invariants.arena, size);
     hint->node = node;
+    hint->key = arena_copy_bytes(&sim->invariants.arena, kept.key);
     hint->partition = invariants_partition(sim, kept.key);
     hint->boots = sim->nodes[node].boots;
     hint->committed = sim->nodes[node].committed;
@@ -139,7 +143,10 @@ void hints_on_delete(struct sim *sim, unsigned node, const struct effect_disk_de
     }
     const struct dotset *clock = quorum_dotset(quorum, (uint16_t)hint->partition);
     for (uint32_t i = 0; i < hint->dots_count; i++) {
-        if (!dotset_has(clock, hint->dots[i]) && !is_carried(sim, hint, hint->dots[i])) {
+        bool has = dotset_has(clock, hint->dots[i]) ||
+                   vnode_transfer_covers(&quorum->vnode.vnodes, (uint16_t)hint->partition,
+                                         hint->key, hint->dots[i]);
+        if (!has && !is_carried(sim, hint, hint->dots[i])) {
             sim_fail(sim, CHECK_HINT,
                      "n%u deletes a hint for n%u, which lacks the write (%" PRIx64 ", %" PRIu64 ")",
                      node + 1, hint->target + 1U, hint->dots[i].actor, hint->dots[i].counter);
