@@ -15,24 +15,39 @@ struct rank gc_watermark_of(const struct vnodes *vnodes, uint16_t partition)
     return rank_max(vnodes->partitions[partition].gc_watermark, RANK_BOTTOM);
 }
 
-void gc_watermark_raise(struct vnodes *vnodes, uint16_t index, struct rank rank)
+static void write_watermark(struct vnodes *vnodes, uint16_t index)
 {
     struct vnode *partition = &vnodes->partitions[index];
-    struct rank before = gc_watermark_of(vnodes, index);
-    uint64_t written = partition->gc_watermark_sequence;
-    /* A power failure can drop an earlier batch and keep this one. */
-    bool at_risk = written > vnodes->commit->durable && written < vnodes->commit->sequence;
     uint8_t name[3] = {'w'}, value[RANK_SIZE];
 
-    if (rank_compare(rank, before) <= 0 && !at_risk) {
-        return;
-    }
-    partition->gc_watermark = rank_max(rank, before);
-    partition->gc_watermark_sequence = vnodes->commit->sequence;
+    partition->gc_watermark_written = vnodes->commit->sequence;
     be16_set(name + 1, index);
     rank_encode(partition->gc_watermark, value);
     commit_set_meta(vnodes->commit, (struct bytes){name, sizeof(name)},
                     (struct bytes){value, sizeof(value)});
+}
+
+void gc_watermark_repeat(struct vnodes *vnodes, uint16_t index)
+{
+    const struct vnode *partition = &vnodes->partitions[index];
+
+    if (partition->gc_watermark_raised > vnodes->commit->durable &&
+        partition->gc_watermark_written < vnodes->commit->sequence) {
+        write_watermark(vnodes, index);
+    }
+}
+
+void gc_watermark_raise(struct vnodes *vnodes, uint16_t index, struct rank rank)
+{
+    struct vnode *partition = &vnodes->partitions[index];
+
+    if (rank_compare(rank, gc_watermark_of(vnodes, index)) <= 0) {
+        gc_watermark_repeat(vnodes, index);
+        return;
+    }
+    partition->gc_watermark = rank;
+    partition->gc_watermark_raised = vnodes->commit->sequence;
+    write_watermark(vnodes, index);
 }
 
 void gc_watermark_on_collected(struct vnodes *vnodes, struct bytes key, const struct object *before,

@@ -8,6 +8,7 @@
 #include "quorum/env/placement.h"
 #include "quorum/record/message.h"
 #include "quorum/vnode/commit.h"
+#include "quorum/vnode/gc_watermark.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/observer.h"
 #include "quorum/vnode/orphan_set.h"
@@ -306,6 +307,7 @@ static struct bytes write_record(struct store *store, struct bytes key, struct o
     if (key_is_range_tombstone(key)) { /* Before cache_put, which may free the payloads. */
         store_save_range_tombstone(store, key, object, record);
     }
+    gc_watermark_repeat(store->vnodes, partition_of_key(store->env, key));
     commit_put(store->commit, QUORUM_FAMILY_DATA, key, record.size > 0 ? &record : NULL);
     return record;
 }

@@ -62,7 +62,8 @@ struct vnode {
     uint32_t range_tombstones_held;
     uint64_t range_tombstones_sequence; /* The batch that last changed them. */
     struct rank gc_watermark;           /* See quorum/vnode/gc_watermark.h. */
-    uint64_t gc_watermark_sequence;     /* The batch in which it was last written. */
+    uint64_t gc_watermark_raised;       /* The batch in which it was last raised. */
+    uint64_t gc_watermark_written;      /* The batch in which it was last written. */
 };
 
 /* Initialize an empty vnode. */

@@ -23,7 +23,7 @@ struct fixture {
     struct bytes key; /* The key that the tests use. */
     uint16_t partition;
 
-    unsigned reads_count, puts_count, sent_count, errors_count;
+    unsigned reads_count, puts_count, meta_puts_count, sent_count, errors_count;
     uint64_t read_id;           /* Of the last disk read. */
     struct bytes record;        /* The last record put into the data family; empty: a delete. */
     const struct message *sent; /* The last message to the peer. */
@@ -54,6 +54,7 @@ static inline void fixture_on_put(void *context, int family, struct bytes key,
     struct fixture *fixture = context;
 
     (void)key;
+    fixture->meta_puts_count += family == QUORUM_FAMILY_META;
     if (family == QUORUM_FAMILY_DATA) {
         fixture->puts_count++;
         fixture->record =
