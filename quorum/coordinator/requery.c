@@ -114,6 +114,9 @@ bool requery_without_differing(struct coordinator *coordinator, struct request *
             differing |= 1U << i;
         }
     }
+    if (differing == 0 && has_both_quorums(request, request_responders(request))) {
+        return false; /* They agree, yet the record needs a repair: settling_is_contested. */
+    }
     exclude(request, differing);
     uint32_t usable = request_ready(coordinator, request) & ~request->failed & ~self;
     if (!has_both_quorums(request, usable | self)) {

@@ -14,6 +14,7 @@ bool requery_untrusted(struct coordinator *coordinator, struct request *request,
 bool requery_incomplete(struct coordinator *coordinator, struct request *request,
                         const struct merged *merged);
 /* Query other replicas in place of those that differ from `local`, so that no read repair is
- * needed. Return false if the remaining replicas are too few. */
+ * needed. Return false if the remaining replicas are too few, or if none differs and no more are
+ * needed. */
 bool requery_without_differing(struct coordinator *coordinator, struct request *request,
                                const struct object *local);
