@@ -238,7 +238,8 @@ static void on_ending(struct sim *sim, struct sim_node *node, enum ending ending
     case PROCESS_REJOINS:
         member_rejoins(sim, node->index, text);
         process_end(sim, node, false);
-        break;
+        node_start_after(sim, node->index, 1000 * 1000); /* The program restarts itself. */
+        return;
     case FATAL:
         /* The node's store records its removal. */
         node->left = strstr(text, "has left this cluster") != NULL;
