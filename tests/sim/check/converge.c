@@ -50,7 +50,9 @@ static bool clocks_agree(struct sim *sim, unsigned partition, unsigned *replicas
             continue; /* A former replica may keep its version vector. */
         }
         *replicas |= 1U << i;
-        if (!invariants_clock_is_true(sim, partition, clock)) {
+        /* The checker learns of some dots only from the log segment, at the end of the batch. */
+        bool has_open_batch = sim->nodes[i].turn_open && sim->nodes[i].turn_writes;
+        if (!has_open_batch && !invariants_clock_is_true(sim, partition, clock)) {
             sim_fail(sim, CHECK_UNISSUED_DOT,
                      "the version vector of partition %u on n%u has unissued dots", partition,
                      i + 1);
