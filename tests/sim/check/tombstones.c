@@ -270,8 +270,8 @@ void tombstones_on_change(struct sim *sim, unsigned node, struct bytes key,
     }
     /* A rebuild discards the version vector, so late writes are stored until the rebuild ends. */
     enum sync_reason reason = quorum_sync_reason(quorum, partition);
-    bool rebuilds =
-        reason == SYNC_CORRUPT || (reason == SYNC_DATA_LOSS && sim->swarm.faults[FAULT_CORRUPTION]);
+    bool keeps_store = sim->swarm.faults[FAULT_CORRUPTION] || clone_is_duplicated(sim, node);
+    bool rebuilds = reason == SYNC_CORRUPT || (reason == SYNC_DATA_LOSS && keeps_store);
     if (rebuilds || sim->swarm.flush_percent + sim->collections.flushes_count >
                         0) { /* FLUSHDB deletes keys without a dot per key. */
         state->shows = false;
