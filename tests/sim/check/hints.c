@@ -138,7 +138,8 @@ void hints_on_delete(struct sim *sim, unsigned node, const struct effect_disk_de
     const struct sim_node *target = &sim->nodes[hint->target];
     const struct quorum *quorum = target->core == NULL ? NULL : node_quorum(target->core);
     if (quorum == NULL || target->durable == 0 ||
-        quorum_sync_reason(quorum, (uint16_t)hint->partition) == SYNC_CORRUPT) {
+        quorum_sync_reason(quorum, (uint16_t)hint->partition) == SYNC_CORRUPT ||
+        quorum_sync_reason(quorum, (uint16_t)hint->partition) == SYNC_DATA_LOSS) {
         return; /* The target has exited or discarded its version vector since it acknowledged. */
     }
     const struct dotset *clock = quorum_dotset(quorum, (uint16_t)hint->partition);
