@@ -128,7 +128,7 @@ struct blobs {
     struct list busy;              /* The values that are being fetched, replicated or deleted. */
     uint64_t at_ns;                /* When the busy values take their next step. */
     uint64_t throttled_until_ns;   /* When the rate limit allows the next chunk. */
-    uint64_t disk_behind_until_ns; /* The same, while too many bytes are not durable. */
+    uint64_t disk_behind_until_ns; /* When to retry after too many bytes were not durable. */
     size_t sync_pending_size;      /* The chunk bytes for which no sync has been requested. */
     size_t unsynced_size;          /* The chunk bytes that are not durable yet. */
     uint64_t read_next, request_next;

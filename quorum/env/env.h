@@ -55,7 +55,7 @@ struct env {
     /* Life cycle. */
     bool serving;               /* Recovery has ended. */
     uint64_t woke_ns;           /* When this process last resumed from a pause; 0: never. */
-    uint64_t long_pause_end_ns; /* The same, for the pauses of env_pause_is_long. */
+    uint64_t long_pause_end_ns; /* When the last long pause (env_pause_is_long) ended. */
     uint64_t drain_ns; /* The deadline of a graceful shutdown; UINT64_MAX: none has begun. */
 
     /* Load, by which background work throttles itself: backpressure.h. */

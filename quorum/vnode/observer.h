@@ -30,7 +30,7 @@ struct vnode_observer {
     void (*on_replica_reset)(void *context, uint16_t partition, unsigned replica);
     /* A partition transfer into this vnode has ended. */
     void (*on_caught_up)(void *context, uint16_t partition);
-    /* The same, for a transfer that did more than supply missed writes. */
+    /* A transfer that did more than supply missed writes has ended. */
     void (*on_rebuilt)(void *context, uint16_t partition);
     /* The rebuild of a vnode has begun, advanced or ended. Other replicas should learn it soon. */
     void (*on_rebuild)(void *context);
