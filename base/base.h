@@ -4,7 +4,7 @@
  * reaches other replicas. Assert only programmer errors, never a condition that a peer, client,
  * disk or operator can cause.
  *
- * Allocation aborts instead of returning NULL, because the options in node/config/options.h
+ * Allocation aborts instead of returning NULL, because the options in config/options.h
  * bound every size. Only base/ calls malloc and free. */
 #pragma once
 

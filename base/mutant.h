@@ -290,7 +290,7 @@
     X(txn_delete_early, "a decision stays until its intents are resolved")
 
 /* Mutants of the page collector, after those of model/collection_model.py
- * (tests/unit/quorum/repair/test_page_gc.c). */
+ * (tests/unit/quorum/gc/test_page_gc.c). */
 #define MUTANT_PAGE_GC_LIST(X)                                                                     \
     X(page_gc_descriptor_unvalidated, "a descriptor is deleted only if it is unchanged")           \
     X(page_gc_head_unvalidated, "the absence of a head is validated")                              \

@@ -20,7 +20,7 @@ import subprocess
 import sys
 
 HERE = pathlib.Path(__file__).resolve().parent
-TOP_FOLDERS = ("base", "ring", "gossip", "storage", "quorum", "node", "tests")
+TOP_FOLDERS = ("base", "ring", "gossip", "storage", "quorum", "config", "redis", "node", "cli", "tests")
 
 COLUMNS_MAX = 100
 FUNCTION_LINES_MAX = 70
@@ -28,12 +28,11 @@ CYCLE_FILES_MAX = 6
 
 # Libraries, and the only files that may include them.
 LIBRARIES = (
-    (r"msgpack(\.h|/)", ("base/pack.c", "node/script/lib_msgpack.c")),
-    (r"lua[a-z-]*\.h|lauxlib\.h", ("node/script/",)),
+    (r"msgpack(\.h|/)", ("base/pack.c", "redis/script/lib_msgpack.c")),
+    (r"lua[a-z-]*\.h|lauxlib\.h", ("redis/script/",)),
     (r"rocksdb/", ("storage/rocks.c", "storage/rocks_")),
-    (r"xxhash\.h|openssl/", ("base/hash.c", "node/backup/manifest.c", "node/http/", "node/tls/")),
-    (r"(uv|ini|hiredis|microhttpd)(\.h|/)",
-     ("node/backup/", "node/bench/", "node/bulk/", "node/import/", "node/http/", "node/thread/", "node/io/", "node/cli/")),
+    (r"xxhash\.h|openssl/", ("base/hash.c", "cli/backup/manifest.c", "node/http/", "node/tls/")),
+    (r"(uv|ini|hiredis|microhttpd)(\.h|/)", ("node/http/", "node/io/", "cli/")),
 )
 BANNED = {
     **dict.fromkeys(("strcpy", "strcat"), "it has no bound; use struct buf or arena_printf"),

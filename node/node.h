@@ -14,8 +14,8 @@
  * the random seed arrive in events, so the simulator can drive the same code as the server. */
 #pragma once
 
-#include "node/config/options.h"
-#include "node/config/tls_options.h"
+#include "config/options.h"
+#include "config/tls_options.h"
 #include "node/env/event.h"
 
 struct node;
@@ -27,7 +27,7 @@ struct node *node_new(const struct options *options);
 /* Give the node a monotonic clock in nanoseconds, before its first event. The clock times commands
  * and makes long pipelines yield; the protocol never reads it. The default is the events' time. */
 void node_set_clock(struct node *node, uint64_t (*clock_ns)(void));
-/* Give the node the means to interrupt a script (node/script/vm.h), before its first event. */
+/* Give the node the means to interrupt a script (redis/script/vm.h), before its first event. */
 void node_set_script_timer(struct node *node, void (*watch)(struct vm *vm));
 /* Give the node the means to load certificates for CONFIG SET, before its first event. */
 void node_set_tls_loader(struct node *node, struct tls_loader loader);
@@ -38,7 +38,7 @@ void node_step(struct node *node, const struct event *event, struct effects *eff
 
 /* Return the current options, including changes by CONFIG SET. The node owns them. */
 const struct options *node_options(const struct node *node);
-/* Return whether the node is ready (node/info/alerts.h), and append one line with the reason to
+/* Return whether the node is ready (redis/info/alerts.h), and append one line with the reason to
  * `status`. Call it between steps, after EVENT_START. */
 bool node_is_ready(struct node *node, struct buf *status);
 /* For tests: return the quorum layer, or NULL before EVENT_START. */

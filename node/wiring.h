@@ -12,13 +12,13 @@
 #include "node/cluster/dry_run.h"
 #include "node/cluster/membership.h"
 #include "node/cluster/view_cache.h"
-#include "node/command/clients.h"
 #include "node/frames.h"
 #include "node/peer/activity_query.h"
 #include "node/peer/subscriber_count.h"
 #include "node/shutdown.h"
 #include "node/snapshots.h"
 #include "node/startup.h"
+#include "redis/command/clients.h"
 
 /* The modules are listed from the bottom up. */
 struct node {

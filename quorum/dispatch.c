@@ -1,6 +1,7 @@
 /* quorum/dispatch.c - routes each incoming message to its module. */
 #include "quorum/dispatch.h"
 
+#include "quorum/anti_entropy/pull.h"
 #include "quorum/blob/fetch.h"
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/coordinator/forward.h"
@@ -9,12 +10,11 @@
 #include "quorum/coordinator/reroute.h"
 #include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
+#include "quorum/hints/hint_replay.h"
 #include "quorum/modules.h"
-#include "quorum/multikey/scan_replica.h"
-#include "quorum/repair/pull.h"
 #include "quorum/replica/actor_fence.h"
-#include "quorum/replica/hint_replay.h"
 #include "quorum/replica/missed_writes.h"
+#include "quorum/scan/scan_replica.h"
 #include "quorum/transfer/receive.h"
 #include "quorum/transfer/send.h"
 

@@ -1,7 +1,7 @@
 #include "node/cluster/handshake.h"
 
 #include "base/mutant.h"
-#include "node/config/address.h"
+#include "config/address.h"
 #include "node/peer/hello.h"
 #include "quorum/membership.h"
 

@@ -7,8 +7,8 @@
 #pragma once
 
 #include "gossip/gossip.h"
-#include "node/env/view.h"
 #include "node/identity/durability_check.h"
+#include "redis/host/view.h"
 
 /* The caller sets the first five fields and zeroes the rest. */
 struct liveness {

@@ -1,7 +1,7 @@
 #include "node/cluster/rejoin.h"
 
+#include "config/address.h"
 #include "gossip/datagram.h"
-#include "node/config/address.h"
 
 #include <string.h>
 

@@ -1,6 +1,6 @@
 #include "node/cluster/removed.h"
 
-#include "node/config/address.h"
+#include "config/address.h"
 
 #include <string.h>
 

@@ -1,9 +1,9 @@
 /* node/cluster/user_sync.h - keeps a durable copy of the catalog of users on every node.
  *
- * To this module, a catalog (node/acl/catalog.h) is a byte string that starts with its version, and
- * the highest version wins. Each node reports its stored version in HELLO and after each change.
- * The node that made a change sends the catalog to all peers at once. Any node sends its catalog to
- * a peer that connects with an older version, or that stays behind for a second.
+ * To this module, a catalog (redis/acl/catalog.h) is a byte string that starts with its version,
+ * and the highest version wins. Each node reports its stored version in HELLO and after each
+ * change. The node that made a change sends the catalog to all peers at once. Any node sends its
+ * catalog to a peer that connects with an older version, or that stays behind for a second.
  *
  * A change is acknowledged only when a majority of the members has stored it. A starting node
  * serves only when it has connected to at least half of the members, and none of them is ahead. The
@@ -12,9 +12,9 @@
  * not need that many members. model/user_sync_model.py is the specification. */
 #pragma once
 
-#include "node/env/view.h"
 #include "node/identity/durability_check.h"
 #include "node/peer/link.h"
+#include "redis/host/view.h"
 
 /* The name of the meta record that holds the catalog. */
 #define USER_SYNC_RECORD "users"

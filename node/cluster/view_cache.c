@@ -1,6 +1,6 @@
 #include "node/cluster/view_cache.h"
 
-#include "node/config/address.h"
+#include "config/address.h"
 #include "quorum/membership.h"
 
 #include <stdio.h>

@@ -7,8 +7,8 @@
 #include "node/cluster/disk_space.h"
 #include "node/cluster/force_recover.h"
 #include "node/cluster/handshake.h"
-#include "node/env/view.h"
 #include "node/peer/pubsub_bus.h"
+#include "redis/host/view.h"
 
 /* The caller sets the pointers to modules and zeroes the rest. */
 struct view_cache {

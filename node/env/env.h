@@ -13,10 +13,10 @@
 #include "base/budget.h"
 #include "base/list.h"
 #include "base/prng.h"
-#include "node/config/options.h"
+#include "config/options.h"
 #include "node/env/event.h"
-#include "node/env/event_log.h"
 #include "quorum/quorum.h"
+#include "redis/host/event_log.h"
 
 struct refbuf;
 

@@ -6,7 +6,7 @@
  * (topology_events). Whatever names a third member on the wire or on disk includes `admitted`. */
 #pragma once
 
-#include "node/config/options.h"
+#include "config/options.h"
 #include "ring/configuration.h"
 
 enum { NODE_ID_SIZE = 16 };

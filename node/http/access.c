@@ -1,6 +1,6 @@
 #include "node/http/access.h"
 
-#include "node/config/address.h"
+#include "config/address.h"
 
 #include <openssl/evp.h>
 #include <strings.h>

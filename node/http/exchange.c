@@ -1,7 +1,7 @@
 #include "node/http/exchange.h"
 
 #include "node/http/json.h"
-#include "node/session/login.h"
+#include "redis/session/login.h"
 
 #include <ctype.h>
 #include <stdlib.h>

@@ -12,7 +12,7 @@
 #pragma once
 
 #include "base/arena.h"
-#include "node/config/options.h"
+#include "config/options.h"
 
 #include <hiredis/hiredis.h>
 
@@ -30,7 +30,7 @@ typedef void exchange_next(struct exchange *exchange, redisReply *const *replies
 /* The node on which an exchange runs. */
 struct exchange_host {
     const struct options *options;
-    /* Append a page of the core (node/info/metrics.h) to `out`, and return its status. Return 0 if
+    /* Append a page of the core (redis/info/metrics.h) to `out`, and return its status. Return 0 if
      * the node has stopped. */
     unsigned (*page)(void *context, struct bytes path, struct buf *out);
     void *context;

@@ -2,7 +2,7 @@
 
 #include "node/http/etag.h"
 #include "node/http/json.h"
-#include "node/resp/spec.h"
+#include "redis/resp/spec.h"
 
 #define BINARY_CONTENT_TYPE "application/octet-stream"
 

@@ -2,7 +2,7 @@
 
 #include "base/mutant.h"
 #include "base/pack.h"
-#include "node/config/address.h"
+#include "config/address.h"
 #include "quorum/membership.h"
 
 #include <string.h>

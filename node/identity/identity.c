@@ -1,7 +1,7 @@
 #include "node/identity/identity.h"
 
 #include "base/hash.h"
-#include "node/config/secret.h"
+#include "config/secret.h"
 
 #include <string.h>
 

@@ -17,8 +17,8 @@
 
 #include "base/list.h"
 #include "node/io/log.h"
-#include "node/thread/relay.h"
-#include "node/thread/wake.h"
+#include "node/io/relay.h"
+#include "node/io/wake.h"
 #include "quorum/quorum.h"
 #include "storage/storage.h"
 

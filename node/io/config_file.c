@@ -1,8 +1,8 @@
 #include "node/io/config_file.h"
 
-#include "node/acl/acl.h"
-#include "node/command/table.h"
-#include "node/config/parse.h"
+#include "config/parse.h"
+#include "redis/acl/acl.h"
+#include "redis/command/table.h"
 
 #include <ctype.h>
 #include <errno.h>

@@ -8,7 +8,7 @@
  * message contains a password. */
 #pragma once
 
-#include "node/config/options.h"
+#include "config/options.h"
 
 /* Apply one file to `options`. Return OK; ERR_IO if it cannot be read; or ERR_INVALID with
  * "PATH:LINE: message" for the first bad line, in which case the earlier lines have been

@@ -29,7 +29,7 @@
 #include "node/io/commit_shm.h"
 #include "node/io/log.h"
 #include "node/io/loop.h"
-#include "node/thread/wake.h"
+#include "node/io/wake.h"
 
 enum { DISK_RUNNING_MAX = 16, DISK_CHUNK_READS_MAX = 16, DISK_SLOW_MS = 1000 };
 

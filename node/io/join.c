@@ -1,7 +1,7 @@
 #include "node/io/join.h"
 
-#include "node/config/address.h"
-#include "node/config/secret.h"
+#include "config/address.h"
+#include "config/secret.h"
 #include "node/env/event.h"
 #include "node/io/ballast.h"
 #include "node/io/process.h"

@@ -5,7 +5,7 @@
  * before the event loop starts. options->join must not be empty. */
 #pragma once
 
-#include "node/config/options.h"
+#include "config/options.h"
 #include "node/io/log.h"
 
 struct commit_marker;

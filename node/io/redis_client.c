@@ -1,6 +1,6 @@
 #include "node/io/redis_client.h"
 
-#include "node/config/options.h"
+#include "config/options.h"
 #include "node/tls/session.h"
 
 #include <arpa/inet.h>

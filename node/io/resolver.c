@@ -1,6 +1,6 @@
 #include "node/io/resolver.h"
 
-#include "node/config/address.h"
+#include "config/address.h"
 
 #include <pthread.h>
 #include <stdio.h>

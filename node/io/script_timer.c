@@ -1,6 +1,6 @@
 #include "node/io/script_timer.h"
 
-#include "node/script/vm.h"
+#include "redis/script/vm.h"
 
 #include <errno.h>
 #include <link.h>

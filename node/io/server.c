@@ -13,10 +13,10 @@
 #include "node/io/process.h"
 #include "node/io/script_timer.h"
 #include "node/io/socket.h"
+#include "node/io/systemd.h"
 #include "node/io/tls_reload.h"
 #include "node/io/udp.h"
 #include "node/node.h"
-#include "node/systemd/notify.h"
 
 #include <errno.h>
 #include <signal.h>

@@ -3,7 +3,7 @@
  * The server passes each event to node_step() and executes the resulting effects in order. */
 #pragma once
 
-#include "node/config/options.h"
+#include "config/options.h"
 
 enum { SERVER_STOP_MS = 10000, SERVER_RESTART = -1 };
 

@@ -1,6 +1,6 @@
 #include "node/io/socket.h"
 
-#include "node/config/address.h"
+#include "config/address.h"
 
 #include <errno.h>
 #include <stdio.h>

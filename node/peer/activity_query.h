@@ -1,7 +1,7 @@
 /* node/peer/activity_query.h - fetches the activity reports of the other nodes, for RF.ACTIVITY.
  *
  * Reports travel only on request, so a cluster that nobody watches has no such traffic. A frame's
- * body is one byte (0 request, 1 response) and then bytes that node/activity/report.h defines. */
+ * body is one byte (0 request, 1 response) and then bytes that redis/activity/report.h defines. */
 #pragma once
 
 #include "node/peer/peer_query.h"

@@ -1,6 +1,6 @@
 #include "node/peer/connection.h"
 
-#include "node/config/address.h"
+#include "config/address.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -9,8 +9,8 @@
  * between the chunks, and the next large message waits. */
 #pragma once
 
-#include "node/env/view.h"
 #include "node/peer/link.h"
+#include "redis/host/view.h"
 
 struct pubsub_bus_events {
     void *context;

@@ -5,8 +5,8 @@
  * member that does not answer within request-timeout-ms counts as having no subscribers. */
 #pragma once
 
-#include "node/env/view.h"
 #include "node/peer/peer_query.h"
+#include "redis/host/view.h"
 
 struct subscriber_count_events {
     void *context;

@@ -5,7 +5,7 @@
  * connections keep the context with which they began. */
 #pragma once
 
-#include "node/config/options.h"
+#include "config/options.h"
 #include "node/tls/context.h"
 
 /* A zeroed struct has no certificate. */

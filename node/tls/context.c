@@ -1,6 +1,6 @@
 #include "node/tls/context.h"
 
-#include "node/config/options.h"
+#include "config/options.h"
 
 #include <errno.h>
 #include <openssl/err.h>

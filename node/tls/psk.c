@@ -1,6 +1,6 @@
 #include "node/tls/psk.h"
 
-#include "node/config/secret.h"
+#include "config/secret.h"
 
 #include <openssl/rand.h>
 #include <openssl/ssl.h>

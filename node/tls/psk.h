@@ -2,7 +2,7 @@
  *
  * Connections use TLS 1.3 with an external pre-shared key and an ephemeral Diffie-Hellman exchange
  * (RFC 8446 section 2.2, psk_dhe_ke), so they need no certificates and have forward secrecy. The
- * key and its identity are MACs of the secret (node/config/secret.h). A dialer offers the key of
+ * key and its identity are MACs of the secret (config/secret.h). A dialer offers the key of
  * `secret-file`, and an acceptor also knows that of `accept-secret-file`.
  *
  * Gossip must reach a member whose connection is broken, so datagrams are encrypted one by one:
@@ -13,7 +13,7 @@
  * replays. Every function requires options with a secret. */
 #pragma once
 
-#include "node/config/options.h"
+#include "config/options.h"
 
 struct ssl_ctx_st;
 

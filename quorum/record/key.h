@@ -25,7 +25,8 @@ enum {
     KEY_PAGE_SIZE = KEY_PREFIX_SIZE + 26,
     KEY_DATABASE_PAGES = 254,
     KEY_DATABASE_DECISIONS = 255,
-    KEY_DATABASE_ALL = 16, /* The database of FLUSHALL's range tombstone. */
+    KEY_DATABASE_ALL = 16,    /* The database of FLUSHALL's range tombstone. */
+    KEY_DATABASE_TOKENS = 17, /* Holds the idempotency tokens of transactions. */
     KEY_USER_MAX = 60 * 1024
 };
 

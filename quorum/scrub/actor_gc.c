@@ -3,7 +3,7 @@
 
 #include "base/mutant.h"
 #include "quorum/env/env.h"
-#include "quorum/replica/hint_store.h"
+#include "quorum/hints/hint_store.h"
 #include "quorum/scrub/compare.h"
 #include "quorum/transfer/transfer.h"
 #include "quorum/vnode/health.h"

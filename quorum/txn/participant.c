@@ -10,7 +10,6 @@
 #include "quorum/record/key.h"
 #include "quorum/txn/absence.h"
 #include "quorum/txn/decision.h"
-#include "quorum/txn/job.h"
 #include "quorum/txn/paxos.h"
 #include "quorum/txn/resolve.h"
 #include "quorum/txn/round.h"
@@ -85,7 +84,7 @@ static bool is_blocked(struct service *service, const struct object *object)
 static struct txn_record record_at(const struct txn_op *op, const struct object *object,
                                    int64_t wall_ms, struct arena *arena)
 {
-    if (key_database(op->key) != TXN_DATABASE_TOKENS) {
+    if (key_database(op->key) != KEY_DATABASE_TOKENS) {
         return txn_record_of(op->key, object, wall_ms, arena);
     }
     struct txn_record record =

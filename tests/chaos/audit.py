@@ -22,7 +22,7 @@ from transactions import check_holds, check_ids, check_totals, total_of
 from workload import elements_of
 
 CONVERGE_S = 30
-COLLECT_S = 100  # The page collector repeats a failed attempt after 30 s (quorum/repair/page_gc.c).
+COLLECT_S = 100  # The page collector repeats a failed attempt after 30 s (quorum/gc/page_gc.c).
 BATCH = 200
 READER = 1000  # First client number used for the audit's own register reads.
 

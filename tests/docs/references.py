@@ -13,7 +13,7 @@ import subprocess
 import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-FOLDERS = ["base", "ring", "gossip", "quorum", "storage", "node", "model", "tests", "cmake"]
+FOLDERS = ["base", "ring", "gossip", "quorum", "storage", "config", "redis", "node", "cli", "model", "tests", "cmake"]
 PATH = rf"(?<![\w-])((?:{'|'.join(FOLDERS)}|docs)/[\w/-]*\w(?:\.\w+)?)(?![\w*-])"
 TEST = r"`(?:ctest -R )?((?:e2e|test|chaos|gray)_\w+|crash|sessions|expiries)`"
 NAME = r"`([a-z][a-z0-9]*(?:[-_][a-z0-9]+)+)`"  # An option, an INFO field or an identifier.
@@ -23,9 +23,6 @@ README_LINES_MAX = 155
 NAMES_UNCHECKED = {"docs/clients/libraries.md", "docs/internals/style.md", "docs/reference/configuration.md"}
 # Scripts that contain invented paths or path prefixes.
 SOURCES_UNCHECKED = {"references.py", "tidy.py", "tidy_test.py"}
-# Paths in the planned source layout. Remove each entry when its file has moved there.
-PLANNED = {"quorum/record/object.c", "quorum/vnode/vnode.c", "quorum/coordinator/request.c",
-           "quorum/coordinator/query.c", "quorum/coordinator/put.c", "quorum/replica/replica.c"}
 
 
 def read_pages():
@@ -68,7 +65,7 @@ class Checker:
         self.scripts = set(re.findall(r'^@script\("([\w-]+)"', self.sources["tests/chaos/scripts.py"], re.MULTILINE))
 
     def missing_paths(self, text):
-        return [f"{path}: no such file" for path in sorted(set(re.findall(PATH, text)) - PLANNED)
+        return [f"{path}: no such file" for path in sorted(set(re.findall(PATH, text)))
                 if not (ROOT / path).exists() and not (self.build / path).exists()]
 
     def missing_subcommands(self, text):

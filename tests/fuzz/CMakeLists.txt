@@ -6,7 +6,7 @@ set(SEEDS ${CMAKE_BINARY_DIR}/corpus)
 
 add_library(fuzz_common OBJECT fuzz.c fuzz_object.c)
 add_library(fuzz_node STATIC fuzz_node.c fuzz_replies.c)
-target_link_libraries(fuzz_node PUBLIC rf_node_pure rf_storage_memory)
+target_link_libraries(fuzz_node PUBLIC rf_node)
 add_library(fuzz_replay OBJECT replay_main.c)
 
 find_program(PYTHON3 python3)
@@ -51,12 +51,12 @@ function(fuzzer name)
   busy(10 fuzz_${name})
 endfunction()
 
-fuzzer(resp rf_node_pure)
-fuzzer(wire rf_node_pure)
-fuzzer(context rf_node_pure)
-fuzzer(record rf_node_pure)
-fuzzer(gossip rf_node_pure)
-fuzzer(rdb rf_node_pure)
+fuzzer(resp rf_node)
+fuzzer(wire rf_node)
+fuzzer(context rf_node)
+fuzzer(record rf_node)
+fuzzer(gossip rf_node)
+fuzzer(rdb rf_node rf_cli_import_replication)
 
 # Starting a node per input takes about a millisecond, mostly for the expiry table.
 set(MUTATIONS 400)
@@ -65,15 +65,15 @@ fuzzer(session fuzz_node)
 fuzzer(peer fuzz_node)
 fuzzer(signed fuzz_node)
 fuzzer(collection fuzz_node) # Each input runs about 20 commands.
-fuzzer(sandbox fuzz_node rf_node) # Many inputs run until their time limit.
+fuzzer(sandbox fuzz_node rf_node_io) # Many inputs run until their time limit.
 set(MUTATIONS 3000) # Each input gets a new Lua interpreter.
-fuzzer(script rf_node_pure)
-fuzzer(sketch rf_node_pure)
-fuzzer(config rf_node)
+fuzzer(script rf_node)
+fuzzer(sketch rf_node)
+fuzzer(config rf_node_io)
 set(MUTATIONS 20000)
 
 # Negative test: the fuzzer must find a parser bug that depends on where the stream is split.
-fuzz_program(canary_resp fuzz_resp.c rf_node_pure)
+fuzz_program(canary_resp fuzz_resp.c rf_node)
 target_compile_definitions(canary_resp PRIVATE FUZZ_CANARY)
 fuzz_inputs(resp inputs)
 if(RINGFORT_FUZZ)

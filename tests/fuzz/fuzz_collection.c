@@ -11,11 +11,11 @@
  * - every command ends with one well-formed reply, or aborts its transaction;
  * - no command aborts without an edit;
  * - an accepted request to block has keys of a valid size, and a valid type. */
-#include "node/command/table.h"
-#include "node/types/blocking.h"
-#include "node/types/program.h"
-#include "node/types/runner.h"
 #include "quorum/record/key.h"
+#include "redis/command/table.h"
+#include "redis/types/blocking.h"
+#include "redis/types/program.h"
+#include "redis/types/runner.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/fuzz_replies.h"
 

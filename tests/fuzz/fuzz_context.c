@@ -6,7 +6,7 @@
  * - a token that is truncated, modified, or from another key, cluster or secret is rejected with
  *   the matching error;
  * - an error leaves the out-parameters unchanged, and memory use is linear in the token size. */
-#include "node/resp/causal_token.h"
+#include "redis/resp/causal_token.h"
 
 #include "base/hash.h"
 #include "tests/fuzz/fuzz.h"

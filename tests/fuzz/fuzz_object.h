@@ -1,8 +1,8 @@
 /* tests/fuzz/fuzz_object.h - builds and validates stored records and keys for the fuzzers. */
 #pragma once
 
-#include "node/resp/causal_token.h"
 #include "quorum/record/object.h"
+#include "redis/resp/causal_token.h"
 
 /* Years ahead of the fuzzers' clocks, and within timestamp_limit. */
 #define FUZZ_TIMESTAMP_MAX (1ULL << 58)

@@ -9,15 +9,15 @@
  * - a refused payload leaves the key as it was;
  * - the DUMP of an accepted value is accepted too, and gives the same DUMP again;
  * - both payloads have the same digest. */
-#include "node/command/table.h"
-#include "node/replication/expiries.h"
-#include "node/replication/sync.h"
-#include "node/types/generic/digest.h"
-#include "node/types/program.h"
-#include "node/types/rdb/crc64.h"
-#include "node/types/rdb/file.h"
-#include "node/types/rdb/payload.h"
-#include "node/types/runner.h"
+#include "cli/import/replication/expiries.h"
+#include "cli/import/replication/sync.h"
+#include "redis/command/table.h"
+#include "redis/rdb/crc64.h"
+#include "redis/rdb/file.h"
+#include "redis/rdb/payload.h"
+#include "redis/types/generic/digest.h"
+#include "redis/types/program.h"
+#include "redis/types/runner.h"
 #include "tests/fuzz/fuzz.h"
 
 enum { INPUT_SIZE_MAX = 32 * 1024, OUTPUT_SIZE_MAX = 1 << 30 };

@@ -5,7 +5,7 @@
  * - no request is parsed after an error;
  * - a parsed request round-trips through the array encoding;
  * - arguments respect the limits, and memory use is linear in the bytes received. */
-#include "node/resp/parser.h"
+#include "redis/resp/parser.h"
 #include "tests/fuzz/fuzz.h"
 
 #include <string.h>

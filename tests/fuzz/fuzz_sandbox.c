@@ -4,10 +4,10 @@
  * further byte chooses a rule of the grammar below. Whatever the program does, no time slice is
  * long, the reply is well-formed, the next script works, and all memory is freed. The limits use
  * CPU time, so the point at which a program is aborted varies between runs. */
-#include "node/command/table.h"
 #include "node/io/script_timer.h"
-#include "node/script/scripts.h"
-#include "node/types/runner.h"
+#include "redis/command/table.h"
+#include "redis/script/scripts.h"
+#include "redis/types/runner.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/fuzz_replies.h"
 

@@ -3,8 +3,8 @@
  * Input: one byte selects cmsgpack, struct, patterns or cjson. For struct and patterns, a NUL
  * separates the format from the data. Each mode is a Lua function that returns whether the library
  * accepted the input, and that raises an error if a property does not hold. */
-#include "node/script/sandbox.h"
-#include "node/script/vm.h"
+#include "redis/script/sandbox.h"
+#include "redis/script/vm.h"
 #include "tests/fuzz/fuzz.h"
 
 #include <lua.h>

@@ -8,10 +8,10 @@
  * - every command can read the accepted data, which is unchanged after a crash and restart;
  * - memory use is linear in the bytes received. */
 #include "base/hash.h"
-#include "node/resp/parser.h"
-#include "node/types/rdb/payload.h"
 #include "quorum/record/key.h"
 #include "quorum/record/object.h"
+#include "redis/rdb/payload.h"
+#include "redis/resp/parser.h"
 #include "storage/memory.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/fuzz_node.h"
@@ -59,7 +59,7 @@ static const struct options *options_of(bool password)
     return &options[password];
 }
 
-/* Start a node and advance time, because DBSIZE waits after startup (quorum/repair/sweep.c). */
+/* Start a node and advance time, because DBSIZE waits after startup (quorum/gc/sweep.c). */
 static void start(struct fuzz_node *node, const struct options *options, struct storage *storage,
                   uint64_t seed)
 {

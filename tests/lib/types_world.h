@@ -1,11 +1,12 @@
-/* tests/lib/types_world.h - runs data commands over a plain map, for the unit tests of node/types/.
+/* tests/lib/types_world.h - runs data commands over a plain map, for the unit tests of
+ * redis/types/.
  */
 #pragma once
 
-#include "node/command/table.h"
-#include "node/types/effects.h"
-#include "node/types/program.h"
-#include "node/types/runner.h"
+#include "redis/command/table.h"
+#include "redis/types/effects.h"
+#include "redis/types/program.h"
+#include "redis/types/runner.h"
 #include "tests/lib/unit.h"
 
 enum { WORLD_ARGS_MAX = 2048 };

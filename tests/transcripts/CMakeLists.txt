@@ -3,7 +3,7 @@ file(GLOB TRANSCRIPTS CONFIGURE_DEPENDS */*.txt)
 file(GLOB RUNNER_FILES CONFIGURE_DEPENDS runner/*.c)
 list(FILTER RUNNER_FILES EXCLUDE REGEX "/mutants\\.c$")
 add_executable(transcripts ${RUNNER_FILES})
-target_link_libraries(transcripts PRIVATE rf_testlib rf_node_pure rf_storage_memory m)
+target_link_libraries(transcripts PRIVATE rf_testlib)
 add_test(NAME transcripts COMMAND transcripts ${TRANSCRIPTS})
 
 # Negative test: the runner must report a wrong transcript.

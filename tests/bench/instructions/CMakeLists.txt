@@ -6,21 +6,20 @@ endif()
 add_executable(instructions main.c cluster.c)
 if(NOT CMAKE_C_FLAGS MATCHES "-fsanitize=address")
   # Other presets build the program for profiling only, because their counts differ from the recorded ones.
-  target_link_libraries(instructions PRIVATE rf_node_pure rf_storage_memory)
+  target_link_libraries(instructions PRIVATE rf_node)
   return()
 endif()
 
 # Valgrind cannot run code that is built with AddressSanitizer, so the core is compiled a second time.
 # Folders that take no part in SET, GET or HSET are not optimised, which shortens the build.
-set(files ${BASE_FILES} ${RING_FILES} ${GOSSIP_FILES} ${QUORUM_FILES} ${STORAGE_FILES} ${NODE_PURE_FILES})
-set(cold ${files})
+set(cold ${CORE_FILES})
 list(FILTER cold INCLUDE REGEX
-  "/(gossip|storage|quorum/(blob|multikey|notify|scrub|snapshot|transfer|repair)|node/(cluster|replication|config|identity|info|script|command/admin|types/(generic|rdb|sort|stream|zset)))/[^/]*$")
+  "/(gossip|storage|config|quorum/(blob|scan|notify|scrub|snapshot|transfer|anti_entropy|gc)|node/(cluster|identity)|cli/.*|redis/(rdb|info|script|command/admin|types/(generic|sort|stream|zset)))/[^/]*$")
 set_source_files_properties(${cold} PROPERTIES COMPILE_OPTIONS -O0)
-add_library(unsanitized_core STATIC ${files})
+add_library(unsanitized_core STATIC ${CORE_FILES})
 target_compile_options(unsanitized_core PUBLIC -O2 -g0 -fno-sanitize=all -w)
 target_link_options(unsanitized_core PUBLIC -fno-sanitize=all)
-target_link_libraries(unsanitized_core PUBLIC ${BASE_LIBRARIES} PkgConfig::LUA m)
+target_link_libraries(unsanitized_core PUBLIC ${OUTSIDE_base} PkgConfig::LUA)
 target_link_libraries(instructions PRIVATE unsanitized_core)
 
 string(REGEX MATCH "^[0-9]+" compiler_major ${CMAKE_C_COMPILER_VERSION})

@@ -25,7 +25,7 @@ def body():
         with open(os.path.join(build, "compile_commands.json"), encoding="utf-8") as file:
             commands = [entry["command"] for entry in json.load(file)]
     shipped = [command for command in commands
-               if re.search(r"CMakeFiles/(ringfort|rf_(base|ring|gossip|quorum|storage\w*|node\w*))\.dir", command)]
+               if re.search(r"CMakeFiles/(ringfort|rf_(?!mutant|testlib)\w+)\.dir", command)]
     check(len(shipped) > 100, f"only {len(shipped)} source files were found")
     for command in shipped:
         check(all(flag in command.split() for flag in FLAGS), f"one of {FLAGS} is missing from: {command}")

@@ -40,7 +40,7 @@ DATA = [
     (0, ["FUNCTION", "LOAD", LIBRARY], ["FCALL", "answer", 0]),
     (1, ["SADD", "set", *(f"member {i}" for i in range(600))], ["SORT", "set", "ALPHA"]),
     (1, ["ZADD", "zset", *(x for i in range(300) for x in (i, f"member {i}"))], ["ZRANGE", "zset", 0, -1, "WITHSCORES"]),
-    # These two need several parts (node/types/generic/export.c).
+    # These two need several parts (redis/types/generic/export.c).
     (2, ["RPUSH", "list", *(b"%d" % i + LARGE[:60_000] for i in range(40))], ["LRANGE", "list", 0, -1]),
     (2, ["HSET", "hash", *(x for i in range(40) for x in (i, LARGE[i:60_000]))], ["HMGET", "hash", *range(40)]),
     (3, ["EVAL", "for i = 1, 250 do redis.call('XADD', KEYS[1], i .. '-1', 'n', i) end", 1, "stream"],

@@ -5,10 +5,10 @@
 #include <string.h>
 
 #include "base/hash.h"
+#include "quorum/hints/hint_store.h"
 #include "quorum/membership.h"
 #include "quorum/modules.h"
 #include "quorum/record/key.h"
-#include "quorum/replica/hint_store.h"
 #include "quorum/vnode/status.h"
 #include "storage/memory.h"
 #include "tests/sim/check/blobs.h"

@@ -6,10 +6,10 @@
 #include <stdio.h>
 
 #include "base/hash.h"
-#include "node/types/tree/node.h"
 #include "quorum/record/key.h"
 #include "quorum/record/object.h"
 #include "quorum/record/page.h"
+#include "redis/types/tree/node.h"
 #include "tests/sim/sim.h"
 
 struct stored {

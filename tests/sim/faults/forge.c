@@ -58,7 +58,7 @@ static struct bytes encode(struct bytes raw, struct arena *arena)
     return (struct bytes){out, size};
 }
 
-/* node/resp/causal_token.h describes the layout. */
+/* redis/resp/causal_token.h describes the layout. */
 uint32_t forge_dots(struct bytes token, struct arena *arena, struct dot **out)
 {
     struct bytes raw = decode(token, arena);

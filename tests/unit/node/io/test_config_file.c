@@ -6,7 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "node/config/parse.h"
+#include "config/parse.h"
 #include "tests/lib/unit.h"
 
 static struct options options;

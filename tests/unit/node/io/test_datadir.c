@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "node/config/options.h"
+#include "config/options.h"
 #include "node/node.h"
 #include "quorum/record/blob_ref.h"
 #include "storage/storage.h"

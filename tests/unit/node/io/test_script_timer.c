@@ -1,7 +1,7 @@
 /* The timer suspends an interpreter inside a step of Lua that never calls back. */
 #include "node/io/script_timer.h"
 
-#include "node/script/vm.h"
+#include "redis/script/vm.h"
 #include "tests/lib/unit.h"
 
 #include <lua.h>

@@ -1,0 +1,481 @@
+#include "cli/backup/cluster_snapshot.h"
+
+#include "config/address.h"
+#include "node/io/process.h"
+
+#include <hiredis/hiredis.h>
+#include <stdio.h>
+
+enum {
+    TAKE_TIMEOUT_MS = 3000,  /* A member that is silent for this long is left out. */
+    READ_TIMEOUT_MS = 20000, /* The longest silence at the first contact, and while reading. */
+    QUORUM_WAIT_MS = 10000,
+    LEASE_WAIT_MS = 60000, /* For how long attempts are repeated whose barriers have expired. */
+    RETRY_MS = 250,
+    KEEPALIVE_MS = 5000,
+    STRICT_ATTEMPTS = 3, /* In these first attempts, every member must keep its barrier. */
+};
+
+struct member {
+    char name[64], host[256];
+    int port;
+    struct redis_client *client; /* NULL while there is no connection. */
+    bool is_source;              /* The member's snapshot is in use. */
+    unsigned unanswered;
+    char problem[256]; /* Why the member is no source. */
+};
+
+struct cluster_snapshot {
+    struct cluster_snapshot_options options;
+    struct progress *progress;
+    struct member *members; /* The index of a member is its number as a source. */
+    unsigned members_count;
+    struct snapshot_sources sources;
+    struct snapshot_reader reader; /* Zeroed until a snapshot is taken. */
+    uint64_t keepalive_ms;
+    bool is_refused; /* A member has refused the user, so another attempt is pointless. */
+};
+
+/* -- Connections. */
+
+static struct member *member_add(struct cluster_snapshot *snapshot, const char *name)
+{
+    snapshot->members =
+        mem_resize(snapshot->members, (snapshot->members_count + 1) * sizeof(struct member));
+    struct member *member = &snapshot->members[snapshot->members_count++];
+    *member = (struct member){.problem = "its client address is unknown"};
+    snprintf(member->name, sizeof(member->name), "%s", name);
+    return member;
+}
+
+static void member_exclude(struct member *member, const char *problem)
+{
+    snprintf(member->problem, sizeof(member->problem), "%s", problem);
+    member->is_source = false;
+}
+
+static void member_disconnect(struct member *member)
+{
+    redis_client_free(member->client);
+    member->client = NULL;
+    member->unanswered = 0;
+}
+
+/* Return the next reply if it has `type`; the caller frees it. Otherwise exclude the member. */
+static redisReply *member_read(struct cluster_snapshot *snapshot, struct member *member, int type)
+{
+    redisReply *reply = redis_client_read_reply(member->client);
+
+    if (reply == NULL) {
+        snapshot->is_refused |= redis_client_was_refused(member->client);
+        member_exclude(member, redis_client_error(member->client));
+        member_disconnect(member);
+    } else if (reply->type != type) {
+        member_exclude(member, reply->type == REDIS_REPLY_ERROR ? reply->str : "unexpected reply");
+        snapshot->is_refused |= strncmp(member->problem, "NOPERM", 6) == 0 ||
+                                strncmp(member->problem, "NOAUTH", 6) == 0 ||
+                                strncmp(member->problem, "ERR unknown", 11) == 0;
+        freeReplyObject(reply);
+        reply = NULL;
+    }
+    return reply;
+}
+
+static void member_send(struct member *member, const struct snapshot_request *request)
+{
+    static const struct {
+        const char *name;
+        size_t arguments_count;
+    } COMMANDS[] = {[SNAPSHOT_CREATE] = {"CREATE", 2},
+                    [SNAPSHOT_RESUME] = {"RESUME", 2},
+                    [SNAPSHOT_SCAN] = {"SCAN", 4},
+                    [SNAPSHOT_GET] = {"GET", 3},
+                    [SNAPSHOT_CHUNK] = {"CHUNK", 3}};
+    const struct bytes arguments[] = {BYTES_LITERAL("RF.SNAPSHOT"),
+                                      bytes_of(COMMANDS[request->action].name), request->key,
+                                      request->end};
+
+    redis_client_append(member->client, COMMANDS[request->action].arguments_count, arguments);
+}
+
+/* Send the queued requests of all sources, so that they work in parallel. */
+static void flush_all(struct cluster_snapshot *snapshot)
+{
+    for (unsigned i = 0; i < snapshot->members_count; i++) {
+        bool is_sent =
+            !snapshot->members[i].is_source || redis_client_flush(snapshot->members[i].client);
+        MAYBE(is_sent); /* The next read reports a failure. */
+    }
+}
+
+/* -- Finding the members. */
+
+/* Add or update the members in a reply to RF.SNAPSHOT MEMBERS from the member at `asked`. */
+static void learn_members(struct cluster_snapshot *snapshot, unsigned asked, const redisReply *list)
+{
+    for (size_t i = 0; i < list->elements; i++) {
+        redisReply *const *fields = list->element[i]->element;
+        if (list->element[i]->elements < 4 || fields[0]->str == NULL || fields[1]->str == NULL) {
+            continue;
+        }
+        struct member *member = fields[3]->integer != 0 ? &snapshot->members[asked] : NULL;
+        for (unsigned j = 0; j < snapshot->members_count && member == NULL; j++) {
+            member = strcmp(snapshot->members[j].name, fields[0]->str) == 0 ? &snapshot->members[j]
+                                                                            : NULL;
+        }
+        member = member != NULL ? member : member_add(snapshot, fields[0]->str);
+        snprintf(member->name, sizeof(member->name), "%s", fields[0]->str);
+        if (member->client == NULL && fields[2]->integer != 0) {
+            snprintf(member->host, sizeof(member->host), "%s", fields[1]->str);
+            member->port = (int)fields[2]->integer;
+        }
+    }
+}
+
+/* Connect to a member, and make it a source if it responds. A member that hangs must be found now,
+ * because waiting for it later would let the others' barriers expire. */
+static void probe(struct cluster_snapshot *snapshot, unsigned index, bool learns, int timeout_ms)
+{
+    static const struct bytes MEMBERS[] = {{(const uint8_t *)"RF.SNAPSHOT", 11},
+                                           {(const uint8_t *)"MEMBERS", 7}};
+    struct member *member = &snapshot->members[index];
+
+    if (member->port == 0) {
+        return;
+    }
+    if (member->client == NULL) {
+        member->client =
+            redis_client_connect(member->host, member->port, &snapshot->options.client);
+    }
+    redis_client_set_timeout(member->client, timeout_ms);
+    redis_client_append(member->client, ARRAY_COUNT(MEMBERS), MEMBERS);
+    redisReply *list = member_read(snapshot, member, REDIS_REPLY_ARRAY);
+    member->is_source = list != NULL;
+    if (list != NULL && learns) {
+        learn_members(snapshot, index, list);
+    }
+    freeReplyObject(list);
+}
+
+static bool add_listed_nodes(struct cluster_snapshot *snapshot)
+{
+    const char *list = snapshot->options.nodes;
+    char address[OPTIONS_TEXT_MAX];
+    uint16_t port;
+
+    do {
+        struct member *member = member_add(snapshot, "node");
+        if (!address_list_next(&list, address) || !address_parse(address, member->host, &port)) {
+            fprintf(stderr, "ringfort %s: --nodes needs HOST:PORT,HOST:PORT..., not '%s'\n",
+                    snapshot->options.subcommand, snapshot->options.nodes);
+            return false;
+        }
+        member->port = port;
+    } while (*list != '\0');
+    return true;
+}
+
+static bool add_first_node(struct cluster_snapshot *snapshot)
+{
+    const struct cluster_snapshot_options *options = &snapshot->options;
+    struct member *first = member_add(snapshot, "node");
+
+    snprintf(first->host, sizeof(first->host), "%s", options->host);
+    first->port = options->port;
+    probe(snapshot, 0, true /* learns */, READ_TIMEOUT_MS);
+    if (!snapshot->members[0].is_source) {
+        fprintf(stderr, "ringfort %s: %s:%d: %s\n", options->subcommand, options->host,
+                options->port, snapshot->members[0].problem);
+    }
+    return snapshot->members[0].is_source;
+}
+
+struct cluster_snapshot *cluster_snapshot_new(const struct cluster_snapshot_options *options,
+                                              struct progress *progress)
+{
+    struct cluster_snapshot *snapshot = mem_alloc_zero(1, sizeof(*snapshot));
+
+    snapshot->options = *options;
+    snapshot->progress = progress;
+    if (!(options->nodes != NULL ? add_listed_nodes(snapshot) : add_first_node(snapshot))) {
+        cluster_snapshot_free(snapshot);
+        return NULL;
+    }
+    return snapshot;
+}
+
+static void forget_snapshot(struct cluster_snapshot *snapshot)
+{
+    if (snapshot->reader.sources != NULL) {
+        snapshot_reader_release(&snapshot->reader);
+    }
+    snapshot->reader = (struct snapshot_reader){0};
+    snapshot_sources_release(&snapshot->sources);
+}
+
+void cluster_snapshot_free(struct cluster_snapshot *snapshot)
+{
+    if (snapshot == NULL) {
+        return;
+    }
+    for (unsigned i = 0; i < snapshot->members_count; i++) {
+        member_disconnect(&snapshot->members[i]);
+    }
+    forget_snapshot(snapshot);
+    mem_free(snapshot->members);
+    mem_free(snapshot);
+}
+
+/* -- Reading. */
+
+static void io_send(void *context, unsigned source, const struct snapshot_request *request)
+{
+    struct member *member = &((struct cluster_snapshot *)context)->members[source];
+
+    if (member->is_source) {
+        member_send(member, request);
+        member->unanswered++;
+    }
+}
+
+/* Return a source's next reply, or NULL after warning that the source has failed. */
+static redisReply *source_read(struct cluster_snapshot *snapshot, struct member *member)
+{
+    redisReply *reply = member_read(snapshot, member, REDIS_REPLY_STRING);
+
+    if (reply == NULL) {
+        member_disconnect(member); /* Further replies may be in flight. */
+        progress_clear(snapshot->progress);
+        fprintf(stderr, "ringfort %s: warning: lost %s (%s:%d): %s\n", snapshot->options.subcommand,
+                member->name, member->host, member->port, member->problem);
+    }
+    return reply;
+}
+
+/* Keep the snapshots of the members that hold none of the data being read. */
+static void keep_alive(struct cluster_snapshot *snapshot)
+{
+    if (progress_now_ms() < snapshot->keepalive_ms) {
+        return;
+    }
+    for (unsigned i = 0; i < snapshot->members_count; i++) {
+        struct member *member = &snapshot->members[i];
+        if (member->is_source && member->unanswered == 0) {
+            member_send(member, &(struct snapshot_request){.action = SNAPSHOT_RESUME});
+            freeReplyObject(source_read(snapshot, member));
+        }
+    }
+    snapshot->keepalive_ms = progress_now_ms() + KEEPALIVE_MS;
+}
+
+static bool io_receive(void *context, unsigned source, struct arena *arena, struct bytes *body)
+{
+    struct cluster_snapshot *snapshot = context;
+    struct member *member = &snapshot->members[source];
+
+    if (!member->is_source) {
+        return false;
+    }
+    flush_all(snapshot);
+    redisReply *reply = source_read(snapshot, member);
+    if (reply == NULL) {
+        return false;
+    }
+    member->unanswered--;
+    *body = arena_copy_bytes(arena, (struct bytes){(const uint8_t *)reply->str, reply->len});
+    freeReplyObject(reply);
+    keep_alive(snapshot);
+    return true;
+}
+
+struct snapshot_reader *cluster_snapshot_reader(struct cluster_snapshot *snapshot)
+{
+    ASSERT(snapshot->reader.sources != NULL);
+    return &snapshot->reader;
+}
+
+/* -- Taking the snapshot. */
+
+static void send_to_sources(struct cluster_snapshot *snapshot, enum snapshot_action action)
+{
+    for (unsigned i = 0; i < snapshot->members_count; i++) {
+        if (snapshot->members[i].is_source) {
+            member_send(&snapshot->members[i], &(struct snapshot_request){.action = action});
+        }
+    }
+    flush_all(snapshot);
+}
+
+/* Make one attempt. Return false if the barrier of some member has expired too early. */
+static bool attempt(struct cluster_snapshot *snapshot)
+{
+    bool is_in_time = true;
+
+    for (unsigned i = 0; i < snapshot->members_count; i++) {
+        probe(snapshot, i, snapshot->options.nodes == NULL, TAKE_TIMEOUT_MS);
+    }
+    redisReply **descriptions = mem_alloc_zero(snapshot->members_count, sizeof(*descriptions));
+    forget_snapshot(snapshot);
+    snapshot_sources_init(&snapshot->sources, snapshot->members_count);
+    send_to_sources(snapshot, SNAPSHOT_CREATE);
+    for (unsigned i = 0; i < snapshot->members_count; i++) {
+        if (snapshot->members[i].is_source) {
+            descriptions[i] = member_read(snapshot, &snapshot->members[i], REDIS_REPLY_STRING);
+        }
+    }
+    send_to_sources(snapshot, SNAPSHOT_RESUME);
+    for (unsigned i = 0; i < snapshot->members_count; i++) {
+        struct member *member = &snapshot->members[i];
+        if (descriptions[i] == NULL) {
+            continue;
+        }
+        const struct bytes description = {(const uint8_t *)descriptions[i]->str,
+                                          descriptions[i]->len};
+        redisReply *resumed = member_read(snapshot, member, REDIS_REPLY_STRING);
+        const char *problem =
+            resumed == NULL ? NULL : snapshot_sources_add(&snapshot->sources, i, description);
+        if (resumed == NULL && strncmp(member->problem, "TRYAGAIN", 8) == 0) {
+            problem = "the members took longer than a quarter of request-timeout-ms to respond";
+            is_in_time = false;
+        }
+        if (problem != NULL) {
+            member_exclude(member, problem);
+        }
+        freeReplyObject(resumed);
+        freeReplyObject(descriptions[i]);
+    }
+    mem_free(descriptions);
+    return is_in_time;
+}
+
+static bool has_quorums(const struct snapshot_sources *sources)
+{
+    for (uint32_t p = 0; p < sources->partitions_count; p++) {
+        const struct snapshot_copies copies = snapshot_sources_copies(sources, (uint16_t)p);
+        if (!snapshot_sources_have_quorum(sources, &copies)) {
+            return false;
+        }
+    }
+    return sources->partitions_count > 0;
+}
+
+static void print_excluded(struct cluster_snapshot *snapshot, const char *prefix)
+{
+    progress_clear(snapshot->progress);
+    for (unsigned i = 0; i < snapshot->members_count; i++) {
+        const struct member *member = &snapshot->members[i];
+        if (!member->is_source) {
+            fprintf(stderr, "ringfort %s: %s %s (%s:%d): %s\n", snapshot->options.subcommand,
+                    prefix, member->name, member->host, member->port, member->problem);
+        }
+    }
+}
+
+static void begin_reading(struct cluster_snapshot *snapshot)
+{
+    print_excluded(snapshot, "warning: continuing without");
+    for (unsigned i = 0; i < snapshot->members_count; i++) {
+        if (snapshot->members[i].is_source) {
+            redis_client_set_timeout(snapshot->members[i].client, READ_TIMEOUT_MS);
+        } else {
+            member_disconnect(&snapshot->members[i]);
+        }
+    }
+    snapshot->keepalive_ms = progress_now_ms() + KEEPALIVE_MS;
+    snapshot_reader_init(&snapshot->reader, &snapshot->sources,
+                         (struct snapshot_io){snapshot, io_send, io_receive});
+}
+
+bool cluster_snapshot_take(struct cluster_snapshot *snapshot)
+{
+    uint64_t began_ms = progress_now_ms();
+
+    for (unsigned attempts = 1;; attempts++) {
+        bool is_in_time = attempt(snapshot);
+        if (has_quorums(&snapshot->sources) && (is_in_time || attempts >= STRICT_ATTEMPTS)) {
+            begin_reading(snapshot);
+            return true;
+        }
+        if ((snapshot->is_refused && is_in_time) ||
+            (attempts >= STRICT_ATTEMPTS &&
+             progress_now_ms() - began_ms >= (is_in_time ? QUORUM_WAIT_MS : LEASE_WAIT_MS))) {
+            break;
+        }
+        if (*snapshot->options.is_interrupted) {
+            return false;
+        }
+        progress_printf(snapshot->progress, "waiting for a quorum of every partition");
+        process_sleep_ms(RETRY_MS);
+    }
+    print_excluded(snapshot, "cannot use");
+    fprintf(stderr,
+            "ringfort %s: some partitions have too few available replicas, so acknowledged writes "
+            "could be missing; see `ringfort status`\n",
+            snapshot->options.subcommand);
+    return false;
+}
+
+/* -- Users. */
+
+bool cluster_snapshot_list_users(struct cluster_snapshot *snapshot, struct buf *out)
+{
+    const char *problem = "no member is available";
+    char error[256];
+
+    for (unsigned i = 0; i < snapshot->members_count; i++) {
+        if (!snapshot->members[i].is_source) {
+            continue;
+        }
+        redisReply *reply = redis_client_command(snapshot->members[i].client, "ACL LIST");
+        bool is_list = reply != NULL && reply->type == REDIS_REPLY_ARRAY;
+        for (size_t j = 0; is_list && j < reply->elements; j++) {
+            buf_put(out, reply->element[j]->str, reply->element[j]->len);
+            buf_put_u8(out, '\n');
+        }
+        if (reply != NULL && reply->type == REDIS_REPLY_ERROR) {
+            snprintf(error, sizeof(error), "%s", reply->str);
+            problem = error;
+        }
+        freeReplyObject(reply);
+        if (is_list) {
+            return true;
+        }
+    }
+    fprintf(stderr, "ringfort %s: cannot list the users: %s\n", snapshot->options.subcommand,
+            problem);
+    return false;
+}
+
+/* -- The time of the backup. */
+
+static bool record_on_member(struct cluster_snapshot *snapshot, unsigned index, int64_t wall_ms)
+{
+    struct member *member = &snapshot->members[index];
+    char digits[32];
+
+    member_disconnect(member); /* The connection may have been idle for long. */
+    probe(snapshot, index, false /* learns */, TAKE_TIMEOUT_MS);
+    if (!member->is_source) {
+        return false;
+    }
+    snprintf(digits, sizeof(digits), "%lld", (long long)wall_ms);
+    const struct bytes arguments[] = {BYTES_LITERAL("RF.SNAPSHOT"), BYTES_LITERAL("COMPLETE"),
+                                      bytes_of(digits)};
+    redis_client_append(member->client, ARRAY_COUNT(arguments), arguments);
+    freeReplyObject(member_read(snapshot, member, REDIS_REPLY_STATUS));
+    return member->is_source;
+}
+
+void cluster_snapshot_record_backup(struct cluster_snapshot *snapshot, int64_t wall_ms)
+{
+    bool is_recorded = false;
+
+    for (unsigned i = 0; i < snapshot->members_count; i++) {
+        if (snapshot->members[i].is_source) {
+            is_recorded |= record_on_member(snapshot, i, wall_ms);
+        }
+    }
+    if (!is_recorded) {
+        print_excluded(snapshot, "warning: the time of the backup was not recorded on");
+    }
+}

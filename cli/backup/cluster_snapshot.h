@@ -1,0 +1,47 @@
+/* cli/backup/cluster_snapshot.h - takes a consistent snapshot of a running cluster, over client
+ * connections to its members.
+ *
+ *     client     CREATE to all ... every reply has arrived ... RESUME to all ... reads
+ *     member       [ barrier: at most a quarter of request-timeout-ms ]
+ *
+ * A member that accepts RESUME has held its barrier since CREATE. All such members have therefore
+ * held their barriers at one instant, as model/snapshot_model.py requires. The members release
+ * their snapshots when the connections close. */
+#pragma once
+
+#include "cli/bulk/progress.h"
+#include "node/io/redis_client.h"
+#include "quorum/snapshot/reader.h"
+
+#include <signal.h>
+
+struct cluster_snapshot;
+
+/* The strings are borrowed. */
+struct cluster_snapshot_options {
+    const char *subcommand; /* Its name, for messages. */
+    const char *host;       /* A member, which supplies the addresses of the others. */
+    int port;
+    const char *nodes; /* If not NULL: the addresses to use instead, as HOST:PORT,HOST:PORT... */
+    struct redis_client_options client;
+    const volatile sig_atomic_t *is_interrupted; /* A signal handler sets it to end the work. */
+};
+
+/* Find the members. `progress` is borrowed, and is cleared before each message. Return NULL after
+ * printing an error. */
+struct cluster_snapshot *cluster_snapshot_new(const struct cluster_snapshot_options *options,
+                                              struct progress *progress);
+/* Close the connections and free everything. NULL is allowed. */
+void cluster_snapshot_free(struct cluster_snapshot *snapshot);
+/* Take a snapshot, which replaces the previous one, and warn of each member that takes no part.
+ * Wait some seconds if a partition lacks a quorum. Return false after printing an error, or
+ * silently after an interruption. */
+MUST_CHECK bool cluster_snapshot_take(struct cluster_snapshot *snapshot);
+/* Return the reader of the snapshot. It is valid until the next cluster_snapshot_take. */
+struct snapshot_reader *cluster_snapshot_reader(struct cluster_snapshot *snapshot);
+/* Append the rules of all users to `out`, one line of ACL LIST each. Return false after printing an
+ * error. */
+MUST_CHECK bool cluster_snapshot_list_users(struct cluster_snapshot *snapshot, struct buf *out);
+/* Tell the members that were read that the backup of the snapshot, which is from `wall_ms` in Unix
+ * ms, is complete. Print a warning if none accepts that. */
+void cluster_snapshot_record_backup(struct cluster_snapshot *snapshot, int64_t wall_ms);

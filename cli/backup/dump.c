@@ -1,0 +1,308 @@
+#include "cli/backup/dump.h"
+
+#include "cli/bulk/rdb_writer.h"
+#include "quorum/record/counter.h"
+#include "quorum/record/key.h"
+#include "redis/rdb/object.h"
+#include "redis/script/catalog.h"
+#include "redis/types/generic/export.h"
+#include "ring/slot.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum { SNAPSHOTS_MAX = 3, KEEP_SIZE = 1 << 20, QUOTED_SIZE_MAX = 200 };
+
+/* The state of one pass over a snapshot. */
+struct dump {
+    const struct dump_options *options;
+    struct dump_result *result;
+    struct progress *progress;
+    struct snapshot_reader *reader;
+    struct exporter *exporter;
+    struct rdb_writer *data, *siblings;
+    struct buf text;    /* The bytes of one string, or one type byte. */
+    struct arena arena; /* The memory of one key. */
+    uint16_t slot;      /* Of the current key. */
+};
+
+static void report_key(struct dump *dump, const struct key_parts *key, const char *text)
+{
+    progress_clear(dump->progress);
+    fprintf(stderr, "ringfort %s: database %u, key \"", dump->options->cluster.subcommand,
+            key->database);
+    for (size_t i = 0; i < MIN(key->user.size, (size_t)QUOTED_SIZE_MAX); i++) {
+        uint8_t byte = key->user.data[i];
+        fprintf(stderr, byte < ' ' || byte > '~' || byte == '"' || byte == '\\' ? "\\x%02x" : "%c",
+                byte);
+    }
+    fprintf(stderr, "%s\": %s\n", key->user.size > QUOTED_SIZE_MAX ? "..." : "", text);
+}
+
+/* Show the progress, and return false after an interruption or if a file cannot be written. */
+static bool proceed(struct dump *dump)
+{
+    progress_update(dump->progress, dump->options->verb, dump->result->keys, dump->slot,
+                    SLOTS_COUNT);
+    return !*dump->options->cluster.is_interrupted && rdb_writer_error(dump->data) == 0 &&
+           (dump->siblings == NULL || rdb_writer_error(dump->siblings) == 0);
+}
+
+static void begin_key(struct dump *dump, struct rdb_writer *file, const struct key_parts *key,
+                      const struct version *value)
+{
+    buf_clear_shrink(&dump->text, KEEP_SIZE);
+    rdb_object_put_type(&dump->text, value->type);
+    rdb_writer_begin_key(file, key->database, key->user, value->expiry_ms, dump->text.data[0]);
+    buf_clear(&dump->text);
+}
+
+/* Append the bytes of a string to dump->text. */
+static bool read_string(struct dump *dump, struct bytes stored_key, const struct version *value)
+{
+    struct blob_ref ref;
+
+    if (value->kind == VERSION_VALUE && version_blob(value, &ref)) {
+        return snapshot_reader_get_large(dump->reader, stored_key, &ref, &dump->text);
+    }
+    buf_put_bytes(&dump->text, value->payload);
+    return true;
+}
+
+static bool write_string(struct dump *dump, struct rdb_writer *file, struct bytes stored_key,
+                         const struct key_parts *key, const struct version *value)
+{
+    begin_key(dump, file, key, value);
+    if (!read_string(dump, stored_key, value)) {
+        return false;
+    }
+    rdb_wrap_string(&dump->text, 0);
+    rdb_writer_append(file, buf_bytes(&dump->text));
+    return true;
+}
+
+static bool append_part(void *context, struct bytes part)
+{
+    struct dump *dump = context;
+
+    rdb_writer_append(dump->data, part);
+    return proceed(dump);
+}
+
+static bool write_collection(struct dump *dump, const struct key_parts *key,
+                             const struct version *head)
+{
+    begin_key(dump, dump->data, key, head);
+    if (exporter_convert(dump->exporter, head, (struct export_sink){append_part, dump})) {
+        return true;
+    }
+    if (dump->reader->failure != SNAPSHOT_FAILURE_NONE || !proceed(dump)) {
+        return false;
+    }
+    report_key(dump, key,
+               "the collection is corrupt and was left out: a page is missing or malformed; delete "
+               "or overwrite the key");
+    rdb_writer_cancel_key(dump->data);
+    dump->result->keys--;
+    dump->result->corrupt_keys++;
+    return true;
+}
+
+static int compare_rank(const void *a, const void *b)
+{
+    return version_compare_rank(a, b);
+}
+
+/* Return the live values of a key from the oldest to the newest, or none if no causal write is
+ * among them. */
+static struct version *find_siblings(struct dump *dump, const struct object *object,
+                                     uint32_t *count)
+{
+    struct version *siblings = ARENA_ARRAY(&dump->arena, struct version, object->versions_count);
+    bool is_causal = false;
+
+    *count = 0;
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        if (version->kind == VERSION_VALUE && !version_is_head(version) &&
+            !version_is_gone(version, dump->result->wall_ms)) {
+            is_causal = is_causal || (version->flags & VERSION_CAUSAL) != 0;
+            siblings[(*count)++] = *version;
+        }
+    }
+    *count = is_causal ? *count : 0;
+    qsort(siblings, *count, sizeof(*siblings), compare_rank);
+    return siblings;
+}
+
+/* Write a key whose visible value is `shown`. */
+static bool write_key(struct dump *dump, struct bytes stored_key, const struct key_parts *key,
+                      const struct object *object, const struct version *shown)
+{
+    uint32_t count;
+    struct version *siblings = find_siblings(dump, object, &count);
+    bool is_head = version_is_head(shown);
+
+    dump->result->keys++;
+    if ((dump->siblings == NULL || is_head) && count + is_head > 1) {
+        report_key(dump, key,
+                   "only the newest sibling was written, because RDB has one value per key");
+        dump->result->incomplete_keys++;
+    }
+    if (dump->siblings == NULL || count == 0 || is_head) {
+        return is_head ? write_collection(dump, key, shown)
+                       : write_string(dump, dump->data, stored_key, key, shown);
+    }
+    siblings[count - 1] = *shown; /* This value includes the key's counters. */
+    for (uint32_t i = 0; i < count; i++) {
+        if (!write_string(dump, dump->siblings, stored_key, key, &siblings[i])) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool write_library(struct dump *dump, struct bytes stored_key, const struct version *code)
+{
+    buf_clear(&dump->text);
+    if (!read_string(dump, stored_key, code)) {
+        return false;
+    }
+    rdb_writer_put_library(dump->data, buf_bytes(&dump->text));
+    dump->result->libraries++;
+    return true;
+}
+
+static bool visit(void *context, struct bytes stored_key, const struct object *object)
+{
+    struct dump *dump = context;
+    struct key_parts key;
+    struct version shown;
+
+    arena_reset(&dump->arena);
+    if (key_decode(stored_key, &key) != OK ||
+        !object_visible_value(object, dump->result->wall_ms, &dump->arena, &shown)) {
+        return true;
+    }
+    dump->slot = key.slot;
+    if (key.database >= QUORUM_DATABASES) {
+        return !catalog_is_code_record(key.database, key.user) ||
+               write_library(dump, stored_key, &shown);
+    }
+    if (key.database == 0 && bytes_equal(key.user, BYTES_LITERAL(RESTORE_MARKER_KEY))) {
+        report_key(dump, &key, "warning: a restore into this cluster has not finished");
+        return true;
+    }
+    return write_key(dump, stored_key, &key, object, &shown) && proceed(dump);
+}
+
+/* Return true if `error` is 0. Otherwise print it. */
+static bool check_file(struct dump *dump, const char *path, int error)
+{
+    if (error != 0) {
+        progress_clear(dump->progress);
+        fprintf(stderr, "ringfort %s: cannot write %s: %s\n", dump->options->cluster.subcommand,
+                path, strerror(error));
+    }
+    return error == 0;
+}
+
+static bool open_file(struct dump *dump, const char *path, struct rdb_writer **file)
+{
+    *file = path == NULL ? NULL : rdb_writer_new(path);
+    return path == NULL || *file != NULL || check_file(dump, path, errno);
+}
+
+static bool end_file(struct dump *dump, const char *path, struct rdb_writer *file, bool is_complete)
+{
+    return file == NULL ||
+           check_file(dump, path, is_complete ? rdb_writer_finish(file) : rdb_writer_error(file));
+}
+
+static bool write_snapshot(struct dump *dump)
+{
+    const struct dump_options *options = dump->options;
+    const struct snapshot_sources *sources = dump->reader->sources;
+    bool is_ok = open_file(dump, options->data_path, &dump->data) &&
+                 open_file(dump, options->siblings_path, &dump->siblings);
+
+    *dump->result = (struct dump_result){.wall_ms = sources->wall_ms};
+    memcpy(dump->result->cluster_id, sources->cluster_id, sizeof(sources->cluster_id));
+    dump->exporter = exporter_new(dump->reader);
+    buf_init(&dump->text, SIZE_MAX);
+    arena_init(&dump->arena, 4096);
+    progress_begin(dump->progress);
+    for (uint32_t p = 0; is_ok && p < sources->partitions_count; p++) {
+        is_ok =
+            snapshot_reader_scan(dump->reader, (uint16_t)p, (struct snapshot_visitor){visit, dump});
+    }
+    is_ok = end_file(dump, options->siblings_path, dump->siblings, is_ok) && is_ok;
+    is_ok = end_file(dump, options->data_path, dump->data, is_ok) && is_ok;
+    progress_clear(dump->progress);
+    if (is_ok) {
+        progress_end(dump->progress, options->verb, dump->result->keys);
+    }
+    arena_release(&dump->arena);
+    buf_release(&dump->text);
+    exporter_free(dump->exporter);
+    rdb_writer_free(dump->siblings);
+    rdb_writer_free(dump->data);
+    return is_ok;
+}
+
+/* Print why the reader has failed, if it has. Return true if a new snapshot can help. */
+static bool report_failure(const struct dump *dump, bool may_retry)
+{
+    const struct snapshot_reader *reader = dump->reader;
+    const char *subcommand = dump->options->cluster.subcommand;
+    uint32_t partitions_count = reader->sources->partitions_count;
+    unsigned first = slot_partition_first(reader->failed_partition, partitions_count);
+    unsigned last = slot_partition_first(reader->failed_partition + 1U, partitions_count) - 1U;
+
+    if (reader->failure == SNAPSHOT_FAILURE_CORRUPT) {
+        fprintf(stderr,
+                "ringfort %s: too few replicas can read a record in slots %u-%u; run `ringfort "
+                "repair --slots %u-%u` on them\n",
+                subcommand, first, last, first, last);
+    } else if (reader->failure == SNAPSHOT_FAILURE_QUORUM) {
+        fprintf(stderr, "ringfort %s: too few replicas of slots %u-%u remain; %s\n", subcommand,
+                first, last, may_retry ? "starting again with a new snapshot" : "giving up");
+    }
+    return may_retry && reader->failure == SNAPSHOT_FAILURE_QUORUM;
+}
+
+bool dump_cluster(const struct dump_options *options, struct dump_result *result)
+{
+    struct progress progress = {0};
+    struct cluster_snapshot *snapshot = cluster_snapshot_new(&options->cluster, &progress);
+    bool is_done = false, goes_on = snapshot != NULL;
+
+    for (unsigned count = 1; goes_on && cluster_snapshot_take(snapshot); count++) {
+        struct dump dump = {.options = options,
+                            .result = result,
+                            .progress = &progress,
+                            .reader = cluster_snapshot_reader(snapshot)};
+        if (options->users != NULL) {
+            buf_clear(options->users);
+            if (!cluster_snapshot_list_users(snapshot, options->users)) {
+                break;
+            }
+        }
+        is_done = write_snapshot(&dump);
+        goes_on = !is_done && report_failure(&dump, count < SNAPSHOTS_MAX);
+    }
+    if (!is_done && *options->cluster.is_interrupted) {
+        progress_clear(&progress);
+        fprintf(stderr, "ringfort %s: interrupted; the unfinished files were removed\n",
+                options->cluster.subcommand);
+    }
+    if (is_done && options->complete != NULL) {
+        is_done = options->complete(options->context, result);
+        if (is_done) {
+            cluster_snapshot_record_backup(snapshot, result->wall_ms);
+        }
+    }
+    cluster_snapshot_free(snapshot);
+    return is_done;
+}

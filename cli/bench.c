@@ -1,0 +1,235 @@
+#include "cli/bench.h"
+
+#include "cli/bench/generator.h"
+#include "cli/bench/options.h"
+#include "cli/target.h"
+#include "config/address.h"
+#include "node/io/process.h"
+
+#include <hiredis/hiredis.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+/* Preloading and cleanup keep this much in flight on each connection. */
+enum { PASS_PIPELINE_MAX = 32, PASS_BYTES = 256 << 10 };
+
+struct bench {
+    struct bench_options options;
+    struct target *targets;
+    unsigned targets_count;
+    struct redis_client **connections; /* NULL where closed. */
+    struct workload workload;
+    struct results *results;
+};
+
+static volatile sig_atomic_t interrupted;
+
+static void on_interrupt(int number)
+{
+    interrupted = number;
+}
+
+static void print_progress(const struct generator_progress *progress)
+{
+    char left[32] = "unknown time";
+
+    if (progress->seconds_left >= 0) {
+        bool is_long = progress->seconds_left >= 100;
+        snprintf(left, sizeof(left), "%.0f %s", progress->seconds_left / (is_long ? 60 : 1),
+                 is_long ? "min" : "s");
+    }
+    /* On a terminal, the next output overwrites the line. */
+    fprintf(stderr, "%3.0f%%  %llu done, %llu failed, %.0f/s, p99 %.2f ms, %s left%s",
+            100 * progress->fraction, (unsigned long long)progress->succeeded,
+            (unsigned long long)progress->failed, progress->requests_per_second, progress->p99_ms,
+            left, isatty(STDERR_FILENO) ? "\033[K\r" : "\n");
+}
+
+/* Make one target for each entry of --nodes, or use `given` alone. Return false after printing an
+ * error. */
+static bool list_targets(struct bench *bench, struct target *given, struct arena *arena)
+{
+    const char *list = bench->options.nodes;
+
+    if (list == NULL) {
+        bench->targets = given;
+        bench->targets_count = 1;
+        return true;
+    }
+    bench->targets = ARENA_ARRAY(arena, struct target, strlen(list) + 1);
+    do {
+        char address[OPTIONS_TEXT_MAX], host[128];
+        uint16_t port;
+        if (!address_list_next(&list, address) || !address_parse(address, host, &port)) {
+            fprintf(stderr, "ringfort bench: --nodes must be HOST:PORT[,HOST:PORT...], not '%s'\n",
+                    bench->options.nodes);
+            return false;
+        }
+        struct target *target = &bench->targets[bench->targets_count++];
+        *target = *given;
+        target->host = arena_printf(arena, "%s", host);
+        target->port = port;
+    } while (*list != '\0');
+    if (bench->targets_count > bench->options.connections) {
+        fprintf(stderr, "ringfort bench: --connections must be at least the number of --nodes\n");
+        return false;
+    }
+    return true;
+}
+
+/* Open the connections, round-robin over the targets. Return false after printing an error. */
+static bool connect_all(struct bench *bench)
+{
+    struct rlimit files;
+
+    if (getrlimit(RLIMIT_NOFILE, &files) == 0) {
+        files.rlim_cur = files.rlim_max;
+        (void)setrlimit(RLIMIT_NOFILE, &files); /* A connect reports a limit that is too low. */
+    }
+    for (unsigned i = 0; i < bench->options.connections; i++) {
+        struct target *target = &bench->targets[i % bench->targets_count];
+        target->options.loopback_source = NULL; /* Leave the reserved connections to operators. */
+        target->options.timeout_ms = (int)(bench->options.timeout_s * 1000);
+        bench->connections[i] = target_connect(target);
+        if (bench->connections[i] == NULL) {
+            return false;
+        }
+        /* A reply shows that the server has admitted the connection. A user may lack PING. */
+        redisReply *reply = redis_client_command(bench->connections[i], "PING");
+        bool is_admitted = reply != NULL && (reply->type != REDIS_REPLY_ERROR ||
+                                             strncmp(reply->str, "NOPERM", 6) == 0);
+        if (!is_admitted) {
+            fprintf(stderr, "ringfort bench: %s:%d: %s\n", target->host, target->port,
+                    reply != NULL ? reply->str : redis_client_error(bench->connections[i]));
+        }
+        freeReplyObject(reply);
+        if (!is_admitted) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Complete `plan` from the options and run it, replacing bench->results. */
+static void run_plan(struct bench *bench, struct generator_plan plan)
+{
+    plan.timeout_ns = (uint64_t)(bench->options.timeout_s * 1e9);
+    plan.interrupted = &interrupted;
+    plan.report = bench->options.quiet ? NULL : print_progress;
+    memset(bench->results, 0, sizeof(*bench->results));
+    generator_run(bench->connections, (unsigned)bench->options.connections, &bench->workload, &plan,
+                  bench->results);
+    if (!bench->options.quiet && isatty(STDERR_FILENO)) {
+        fputs("\033[K", stderr);
+    }
+}
+
+/* Write or delete every key from `first_key` on. Return false after printing an error. */
+static bool run_pass(struct bench *bench, enum workload_operation operation, uint64_t first_key)
+{
+    const struct workload_options *workload = &bench->options.workload;
+    const char *action = operation == WORKLOAD_WRITE ? "Preloading" : "Deleting";
+    unsigned long long count = workload->keys_count - first_key;
+    uint64_t pipeline = 1 + PASS_BYTES / (workload->value_size + 1);
+
+    if (!bench->options.quiet) {
+        fprintf(stderr, "%s %llu keys with the prefix %s\n", action, count, workload->prefix);
+    }
+    run_plan(bench, (struct generator_plan){.requests_max = count,
+                                            .pipeline = (unsigned)MIN(pipeline, PASS_PIPELINE_MAX),
+                                            .is_sequential = true,
+                                            .operation = operation,
+                                            .first_key = first_key});
+    if (bench->results->all.count < count) {
+        fprintf(stderr, "ringfort bench: %s stopped after %llu of %llu keys: %s\n", action,
+                (unsigned long long)bench->results->all.count, count,
+                bench->results->failed > 0 ? bench->results->errors[0].example
+                : interrupted              ? "interrupted"
+                                           : "no connection is left");
+    }
+    return bench->results->all.count == count;
+}
+
+static void print_json(const struct bench *bench)
+{
+    const struct bench_options *options = &bench->options;
+
+    printf("{\"nodes\": %u, \"connections\": %llu, \"pipeline\": %llu, \"rate\": %llu, "
+           "\"keys\": %llu, \"value_size\": %llu, \"read_percent\": %llu, \"zipf_exponent\": %g, ",
+           bench->targets_count, (unsigned long long)options->connections,
+           (unsigned long long)options->pipeline, (unsigned long long)options->rate,
+           (unsigned long long)options->workload.keys_count,
+           (unsigned long long)options->workload.value_size,
+           (unsigned long long)options->workload.read_percent, options->workload.zipf_exponent);
+    results_print_json(bench->results, options->command == NULL, stdout);
+    puts("}");
+}
+
+/* Run the workload and print the results. Return whether every request succeeded. */
+static bool measure(struct bench *bench)
+{
+    const struct bench_options *options = &bench->options;
+
+    if (!options->quiet) {
+        fprintf(stderr, "Running %s loop with %llu connections and a pipeline of %llu\n",
+                options->rate > 0 ? "an open" : "a closed",
+                (unsigned long long)options->connections, (unsigned long long)options->pipeline);
+    }
+    run_plan(bench, (struct generator_plan){.requests_max = options->requests,
+                                            .duration_ns = (uint64_t)(options->duration_s * 1e9),
+                                            .rate = options->rate,
+                                            .pipeline = (unsigned)options->pipeline});
+    if (options->json) {
+        print_json(bench);
+    } else {
+        results_print(bench->results, options->command == NULL, stdout);
+    }
+    if (fflush(stdout) != 0) {
+        perror("ringfort bench: cannot write the results");
+        return false;
+    }
+    return bench->results->failed == 0;
+}
+
+static bool run(struct bench *bench)
+{
+    const struct bench_options *options = &bench->options;
+    /* The first Ctrl-C ends the current phase, and a second one ends the process. */
+    struct sigaction action = {.sa_handler = on_interrupt, .sa_flags = (int)SA_RESETHAND};
+
+    if (!connect_all(bench)) {
+        return false;
+    }
+    sigaction(SIGINT, &action, NULL);
+    bool is_ok = options->preload_from == BENCH_UNSET ||
+                 run_pass(bench, WORKLOAD_WRITE, options->preload_from);
+    is_ok = is_ok && (options->requests == 0 || measure(bench));
+    interrupted = 0;
+    return (!options->cleanup || run_pass(bench, WORKLOAD_DELETE, 0)) && is_ok;
+}
+
+int bench_main(int count, char **arguments)
+{
+    struct bench bench = {0};
+    struct target target;
+    struct arena arena;
+    int status = 2;
+
+    arena_init(&arena, 4096);
+    if (target_parse(&target, "bench", &count, arguments) &&
+        bench_options_parse(&bench.options, count, arguments, &arena) &&
+        list_targets(&bench, &target, &arena)) {
+        bench.connections =
+            arena_alloc_zero(&arena, bench.options.connections * sizeof(*bench.connections));
+        bench.results = arena_alloc(&arena, sizeof(*bench.results));
+        workload_init(&bench.workload, &bench.options.workload,
+                      process_now_ms() << 22 | (uint64_t)getpid());
+        status = run(&bench) ? 0 : 1;
+        for (unsigned i = 0; i < bench.options.connections; i++) {
+            redis_client_free(bench.connections[i]);
+        }
+        workload_release(&bench.workload);
+    }
+    arena_release(&arena);
+    return status;
+}

@@ -1,0 +1,132 @@
+#include "cli/bench/results.h"
+
+static const double PERCENTILES[] = {50, 90, 99, 99.9, 99.99};
+
+void results_add(struct results *results, enum workload_operation operation, uint64_t latency_ns)
+{
+    histogram_add(&results->all, latency_ns);
+    histogram_add(operation == WORKLOAD_READ ? &results->reads : &results->writes, latency_ns);
+}
+
+/* Copy a server's text so that it is safe on a terminal and in a JSON string. */
+static void copy_printable(char *to, size_t size, const char *from)
+{
+    size_t i = 0;
+
+    for (; i + 1 < size && from[i] != '\0'; i++) {
+        bool is_safe = from[i] >= ' ' && from[i] <= '~' && from[i] != '\\';
+        to[i] = from[i] == '"' ? '\'' : is_safe ? from[i] : '?';
+    }
+    to[i] = '\0';
+}
+
+void results_add_errors(struct results *results, const char *message, uint64_t count)
+{
+    char kind[sizeof(results->errors[0].kind)];
+    unsigned at = 0;
+
+    if (count == 0) {
+        return;
+    }
+    copy_printable(kind, sizeof(kind), message);
+    kind[strcspn(kind, " :")] = '\0';
+    while (at < results->errors_count && at < RESULTS_ERROR_KINDS_MAX - 1 &&
+           strcmp(results->errors[at].kind, kind) != 0) {
+        at++;
+    }
+    struct results_error *error = &results->errors[at];
+    if (at == results->errors_count) {
+        results->errors_count++;
+        snprintf(error->kind, sizeof(error->kind), "%s",
+                 at == RESULTS_ERROR_KINDS_MAX - 1 ? "other" : kind);
+        copy_printable(error->example, sizeof(error->example), message);
+    }
+    error->count += count;
+    results->failed += count;
+}
+
+static double seconds(const struct results *results)
+{
+    return (double)MAX(results->elapsed_ns, 1) / 1e9;
+}
+
+static double mean_ms(const struct histogram *latency)
+{
+    return (double)latency->sum / (double)MAX(latency->count, 1) / 1e6;
+}
+
+static void print_row(const char *name, const struct histogram *latency, FILE *out)
+{
+    if (latency->count == 0) {
+        return;
+    }
+    fprintf(out, "%-4s %10llu %8.3f", name, (unsigned long long)latency->count, mean_ms(latency));
+    for (size_t i = 0; i < ARRAY_COUNT(PERCENTILES); i++) {
+        fprintf(out, " %8.3f", (double)histogram_percentile(latency, PERCENTILES[i]) / 1e6);
+    }
+    fprintf(out, " %8.3f\n", (double)latency->max / 1e6);
+}
+
+void results_print(const struct results *results, bool is_mix, FILE *out)
+{
+    fprintf(out, "%llu requests succeeded and %llu failed in %.2f s: %.0f requests/s\n",
+            (unsigned long long)results->all.count, (unsigned long long)results->failed,
+            seconds(results), (double)results->all.count / seconds(results));
+    if (results->all.count > 0) {
+        fprintf(out, "\nLatency in milliseconds:\n%15s %8s", "requests", "mean");
+        for (size_t i = 0; i < ARRAY_COUNT(PERCENTILES); i++) {
+            char name[16];
+            snprintf(name, sizeof(name), "p%g", PERCENTILES[i]);
+            fprintf(out, " %8s", name);
+        }
+        fprintf(out, " %8s\n", "max");
+    }
+    if (is_mix) {
+        print_row("GET", &results->reads, out);
+        print_row("SET", &results->writes, out);
+    }
+    print_row("all", &results->all, out);
+    if (results->misses > 0) {
+        fprintf(out, "\n%llu GETs found no key. Use --preload to write every key first.\n",
+                (unsigned long long)results->misses);
+    }
+    for (unsigned i = 0; i < results->errors_count; i++) {
+        fprintf(out, "%s%15llu %s\n", i == 0 ? "\nErrors, with the first of each kind:\n" : "",
+                (unsigned long long)results->errors[i].count, results->errors[i].example);
+    }
+}
+
+static void print_json_latency(const char *name, const struct histogram *latency, FILE *out)
+{
+    fprintf(out, "\"%s\": {\"requests\": %llu, \"mean\": %.4f", name,
+            (unsigned long long)latency->count, mean_ms(latency));
+    for (size_t i = 0; i < ARRAY_COUNT(PERCENTILES); i++) {
+        fprintf(out, ", \"p%g\": %.4f", PERCENTILES[i],
+                (double)histogram_percentile(latency, PERCENTILES[i]) / 1e6);
+    }
+    fprintf(out, ", \"max\": %.4f}", (double)latency->max / 1e6);
+}
+
+void results_print_json(const struct results *results, bool is_mix, FILE *out)
+{
+    fprintf(out,
+            "\"seconds\": %.6f, \"requests\": %llu, \"failed\": %llu, \"misses\": %llu, "
+            "\"requests_per_second\": %.1f, \"latency_ms\": {",
+            seconds(results), (unsigned long long)results->all.count,
+            (unsigned long long)results->failed, (unsigned long long)results->misses,
+            (double)results->all.count / seconds(results));
+    print_json_latency("all", &results->all, out);
+    if (is_mix) {
+        fputs(", ", out);
+        print_json_latency("get", &results->reads, out);
+        fputs(", ", out);
+        print_json_latency("set", &results->writes, out);
+    }
+    fputs("}, \"errors\": {", out);
+    for (unsigned i = 0; i < results->errors_count; i++) {
+        const struct results_error *error = &results->errors[i];
+        fprintf(out, "%s\"%s\": {\"count\": %llu, \"example\": \"%s\"}", i == 0 ? "" : ", ",
+                error->kind, (unsigned long long)error->count, error->example);
+    }
+    fputs("}", out);
+}

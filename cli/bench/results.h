@@ -1,0 +1,36 @@
+/* cli/bench/results.h - the counts, latencies and errors of one run, and their reports. */
+#pragma once
+
+#include "cli/bench/histogram.h"
+#include "cli/bench/workload.h"
+
+#include <stdio.h>
+
+enum { RESULTS_ERROR_KINDS_MAX = 16 };
+
+struct results_error {
+    char kind[24];     /* The error's prefix, such as TRYAGAIN, or a failure such as "timeout". */
+    char example[200]; /* The first message of this kind, in printable ASCII. */
+    uint64_t count;
+};
+
+/* All zero: no request has ended. Latencies are in nanoseconds and cover successful requests. */
+struct results {
+    struct histogram all, reads, writes;
+    uint64_t misses; /* Reads of keys that do not exist. */
+    uint64_t failed;
+    uint64_t elapsed_ns;
+    /* The last entry collects all kinds for which there is no room, as "other". */
+    struct results_error errors[RESULTS_ERROR_KINDS_MAX];
+    unsigned errors_count;
+};
+
+/* Record a successful request. */
+void results_add(struct results *results, enum workload_operation operation, uint64_t latency_ns);
+/* Record `count` failed requests. The first word of `message` is the kind of error. */
+void results_add_errors(struct results *results, const char *message, uint64_t count);
+/* Print the throughput, a table of percentiles and the errors. With `is_mix`, the table shows GET
+ * and SET separately. */
+void results_print(const struct results *results, bool is_mix, FILE *out);
+/* Print the same figures as the members of a JSON object, without the enclosing braces. */
+void results_print_json(const struct results *results, bool is_mix, FILE *out);

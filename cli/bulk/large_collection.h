@@ -1,0 +1,21 @@
+/* cli/bulk/large_collection.h - writes a collection that is too large for one RESTORE.
+ *
+ * The key is deleted, filled by a series of transactions, and given its TTL last. Each transaction
+ * has an idempotency token, so a retry never appends twice. Clients can see the key partly filled.
+ *
+ * What a transaction costs depends on the pages that it touches and on the cluster's limits. A part
+ * that is refused is therefore halved, down to one element, group, consumer or pending entry.
+ *
+ * Hashes, sets and sorted sets are stored in hash order (redis/types/member.h). Their elements are
+ * therefore sorted in runs of 32 MB, so that one transaction changes few pages. */
+#pragma once
+
+#include "redis/rdb/file.h"
+
+struct loader;
+
+/* Replace the key of `record`, a collection from rdb_file_next. If the cluster refuses an element,
+ * the key is deleted and reported through the loader. `on_progress` is called like that of struct
+ * rdb_file, with an offset in the body. */
+void large_collection_load(struct loader *loader, const struct rdb_record *record,
+                           void (*on_progress)(void *context, size_t offset), void *context);

@@ -1,0 +1,628 @@
+/* cli/bulk/loader.c - writes many commands to a cluster, pipelined over all its nodes. */
+#include "cli/bulk/loader.h"
+
+#include "base/list.h"
+#include "cli/bulk/abandoned.h"
+#include "cli/bulk/nodes.h"
+#include "config/options.h"
+#include "redis/resp/spec.h"
+#include "ring/slot.h"
+
+#include <hiredis/hiredis.h>
+#include <inttypes.h>
+#include <poll.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <sys/random.h>
+
+enum {
+    WINDOW_PER_NODE = 1024, /* The default of client-pipeline-max. */
+    WINDOW_SIZE_MAX = 16 << 20,
+    TICK_MS = 50,
+    PAUSE_MS = 100, /* Before a retry, for each attempt so far. */
+    PAUSE_MAX_MS = 1000,
+    SILENCE_MS = 20 * 1000,  /* A node replies to a transaction within 15 s by default. */
+    GIVE_UP_MS = 120 * 1000, /* This must be well below txn-token-ttl-s. */
+    KEY_SHOWN_MAX = 1024,
+    /* A node runs a connection's plain SETs concurrently and commits its transactions together, but
+     * each switch between the two kinds waits. Each kind therefore has its own connection. */
+    KINDS_COUNT = 2,
+    LINKS_COUNT = NODES_COUNT_MAX * OPTIONS_DATABASES_COUNT * KINDS_COUNT,
+};
+
+/* One or more commands that are sent and repeated together. */
+struct request {
+    struct list item; /* In a link's `requests`, or in the loader's `waiting`. */
+    unsigned database;
+    unsigned node;       /* The preferred node, modulo their number. */
+    bool is_set;         /* The command is SET. */
+    bool keeps_reply;    /* The last reply goes to the caller. */
+    bool has_token;      /* The cluster applies it at most once. */
+    bool must_repeat;    /* A reply of this attempt was a temporary error. */
+    bool is_divisible;   /* The caller can do the same work with smaller requests. */
+    bool was_uncertain;  /* An earlier attempt may have been applied, or may still be. */
+    struct buf *refused; /* Of loader_try. */
+    uint32_t commands_count, replies_left, attempts;
+    uint64_t failed_ms; /* The monotonic time of the first failure. */
+    uint64_t due_ms;    /* The monotonic time of the next attempt. */
+    size_t size, key_size;
+    uint8_t text[]; /* The encoded commands, and then the key or the note of loader_try. */
+};
+
+/* A connection for one node, database and kind of command. */
+struct link {
+    struct redis_client *client; /* NULL if it is closed. */
+    struct list item;            /* In the loader's `open_links`. */
+    struct list requests;        /* The requests that await replies, in order. */
+    unsigned node;
+    uint64_t active_ms; /* The monotonic time of the last traffic. */
+};
+
+struct loader {
+    struct loader_options options;
+    struct nodes nodes;
+    struct link links[LINKS_COUNT];
+    struct list open_links;
+    struct list waiting;                  /* The requests that will be repeated. */
+    size_t requests_count, requests_size; /* All requests that exist. */
+    struct abandoned abandoned;
+    struct buf scratch;
+    redisReply *reply;  /* The result of the current call. */
+    unsigned call_node; /* The node that has answered the last call. */
+    uint64_t token_prefix[2], tokens_count;
+    uint64_t failures_count, tick_ms;
+    bool requires_order, is_stopped;
+    struct progress progress;
+    char size_error[128];
+};
+
+/* ---- Messages ---- */
+
+static void print(struct loader *loader, const char *format, va_list arguments)
+{
+    progress_clear(&loader->progress);
+    fprintf(stderr, "ringfort %s: ", loader->options.subcommand);
+    vfprintf(stderr, format, arguments);
+    fputc('\n', stderr);
+}
+
+void loader_report(struct loader *loader, const char *format, ...)
+{
+    va_list arguments;
+
+    loader->failures_count++;
+    va_start(arguments, format);
+    print(loader, format, arguments);
+    va_end(arguments);
+}
+
+void loader_stop(struct loader *loader, const char *format, ...)
+{
+    va_list arguments;
+
+    if (!loader->is_stopped) {
+        loader->is_stopped = true;
+        va_start(arguments, format);
+        print(loader, format, arguments);
+        va_end(arguments);
+    }
+}
+
+/* The key is quoted as redis-cli accepts it. */
+void loader_report_key(struct loader *loader, uint64_t database, struct bytes key,
+                       const char *reason)
+{
+    char text[4 * KEY_SHOWN_MAX + 1] = "", *at = text;
+
+    for (size_t i = 0; i < key.size && i < KEY_SHOWN_MAX; i++) {
+        uint8_t byte = key.data[i];
+        bool is_plain = byte >= ' ' && byte <= '~' && byte != '"' && byte != '\\';
+        at += snprintf(at, sizeof("\\xff"), is_plain ? "%c" : "\\x%02x", byte);
+    }
+    loader_report(loader, "database %" PRIu64 ", key \"%s\"%s: %s", database, text,
+                  key.size > KEY_SHOWN_MAX ? "..." : "", reason);
+}
+
+uint64_t loader_failures_count(const struct loader *loader)
+{
+    return loader->failures_count;
+}
+
+size_t loader_value_size_max(const struct loader *loader)
+{
+    return loader->nodes.value_size_max;
+}
+
+const char *loader_check_arguments(struct loader *loader, const struct bytes *argv, size_t argc)
+{
+    for (size_t i = 0; i < argc; i++) {
+        if (argv[i].size > loader->nodes.argument_size_max) {
+            snprintf(loader->size_error, sizeof(loader->size_error),
+                     "a value of %zu bytes is larger than the cluster's max-value-bytes (%zu)",
+                     argv[i].size, loader->nodes.value_size_max);
+            return loader->size_error;
+        }
+    }
+    return NULL;
+}
+
+struct progress *loader_progress(struct loader *loader)
+{
+    return &loader->progress;
+}
+
+/* ---- Requests ---- */
+
+/* Return a request for the commands in `loader->scratch`. */
+static struct request *request_new(struct loader *loader, unsigned database, struct bytes key,
+                                   uint32_t commands_count)
+{
+    size_t size = loader->scratch.size;
+
+    ASSERT(database < OPTIONS_DATABASES_COUNT);
+    buf_put_bytes(&loader->scratch, key);
+    struct request *request = mem_alloc(sizeof(*request) + loader->scratch.size);
+    *request = (struct request){
+        .database = database, .commands_count = commands_count, .size = size, .key_size = key.size};
+    list_init(&request->item);
+    memcpy(request->text, loader->scratch.data, loader->scratch.size);
+    buf_clear_shrink(&loader->scratch, WINDOW_SIZE_MAX);
+    loader->requests_count++;
+    loader->requests_size += size;
+    return request;
+}
+
+static void request_free(struct loader *loader, struct request *request)
+{
+    list_remove(&request->item);
+    loader->requests_count--;
+    loader->requests_size -= request->size;
+    mem_free(request);
+}
+
+static struct bytes request_key(const struct request *request)
+{
+    return (struct bytes){request->text + request->size, request->key_size};
+}
+
+/* Return true for the commands that run the top-level code of a library. */
+static bool runs_library(const struct request *request)
+{
+    static const char *const STARTS[] = {"\r\n$8\r\nFUNCTION\r\n$4\r\nLOAD\r\n",
+                                         "\r\n$8\r\nFUNCTION\r\n$7\r\nRESTORE\r\n"};
+    const uint8_t *at = memchr(request->text, '\r', request->size);
+    size_t left = request->size - (size_t)(at - request->text);
+
+    for (size_t i = 0; i < ARRAY_COUNT(STARTS); i++) {
+        if (bytes_equal_nocase((struct bytes){at, MIN(left, strlen(STARTS[i]))}, STARTS[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void report_uncertain(struct loader *loader, struct request *request)
+{
+    if (runs_library(request)) {
+        loader_stop(loader,
+                    "a node failed while it loaded a function library (%s); the library may "
+                    "be the cause, so it was not sent to another node",
+                    loader->nodes.error);
+    }
+    request->was_uncertain = true;
+    if (loader->options.on_uncertain != NULL && !request->keeps_reply && request->refused == NULL &&
+        !loader->is_stopped) {
+        loader->options.on_uncertain(loader->options.context, request->database,
+                                     request_key(request));
+    }
+}
+
+/* Schedule another attempt, through the next node. The cause is in `loader->nodes.error`. */
+static void repeat_later(struct loader *loader, struct request *request)
+{
+    uint64_t now_ms = progress_now_ms();
+
+    if (request->attempts++ == 0) {
+        request->failed_ms = now_ms;
+    } else if (now_ms - request->failed_ms > GIVE_UP_MS) {
+        loader_stop(loader, "the cluster has not accepted a write for %d s: %s", GIVE_UP_MS / 1000,
+                    loader->nodes.error);
+    }
+    request->node++;
+    request->due_ms = now_ms + MIN(request->attempts * PAUSE_MS, (uint32_t)PAUSE_MAX_MS);
+    list_remove(&request->item);
+    list_push_back(&loader->waiting, &request->item);
+}
+
+/* Return the open link for a request, or NULL if no node can be reached now. */
+static struct link *find_link(struct loader *loader, const struct request *request)
+{
+    int node = nodes_choose(&loader->nodes, request->node, progress_now_ms());
+    bool is_denied;
+
+    if (node < 0) {
+        return NULL;
+    }
+    unsigned pair = (unsigned)node * OPTIONS_DATABASES_COUNT + request->database;
+    struct link *link = &loader->links[pair * KINDS_COUNT + request->is_set];
+    if (link->client != NULL) {
+        return link;
+    }
+    link->client = nodes_connect(&loader->nodes, (unsigned)node, request->database, &is_denied);
+    if (is_denied) {
+        loader_stop(loader, "cannot select database %u: %s", request->database,
+                    loader->nodes.error);
+    }
+    if (link->client == NULL) {
+        return NULL;
+    }
+    link->node = (unsigned)node;
+    list_init(&link->requests);
+    list_push_back(&loader->open_links, &link->item);
+    return link;
+}
+
+static void dispatch(struct loader *loader, struct request *request)
+{
+    struct link *link = loader->is_stopped ? NULL : find_link(loader, request);
+
+    if (link == NULL) {
+        repeat_later(loader, request);
+        return;
+    }
+    if (list_empty(&link->requests)) {
+        link->active_ms = progress_now_ms();
+    }
+    request->node = link->node;
+    request->replies_left = request->commands_count;
+    request->must_repeat = false;
+    list_remove(&request->item);
+    list_push_back(&link->requests, &request->item);
+    redis_client_append_raw(link->client, (struct bytes){request->text, request->size});
+}
+
+static void close_link(struct loader *loader, struct link *link)
+{
+    LIST_FOR_SAFE (item, after, &link->requests) {
+        report_uncertain(loader, CONTAINER_OF(item, struct request, item));
+        repeat_later(loader, CONTAINER_OF(item, struct request, item));
+    }
+    list_remove(&link->item);
+    redis_client_free(link->client);
+    link->client = NULL;
+}
+
+/* Keep watching a silent link if its node could still apply one of the requests a second time. */
+static void abandon_link(struct loader *loader, struct link *link)
+{
+    LIST_FOR (item, &link->requests) {
+        if (!CONTAINER_OF(item, struct request, item)->has_token) {
+            abandoned_add(&loader->abandoned, redis_client_pollfd(link->client).fd, link->node);
+            return;
+        }
+    }
+}
+
+/* ---- Replies ---- */
+
+/* Return whether an error's code is in the space-separated `codes`. EXEC quotes such errors. */
+static bool has_code(const char *error, const char *codes)
+{
+    static const char ABORTED[] = "EXECABORT Transaction discarded because of: ";
+
+    if (strncmp(error, ABORTED, sizeof(ABORTED) - 1) == 0) {
+        error += sizeof(ABORTED) - 1;
+    }
+    return command_has_word(codes, (struct bytes){(const uint8_t *)error, strcspn(error, " ")});
+}
+
+/* Return whether a request seems too large to commit in time, and certainly has had no effect. */
+static bool is_too_slow(const struct request *request, const char *error)
+{
+    return request->is_divisible && request->attempts > 0 && !request->was_uncertain &&
+           has_code(error, "TRYAGAIN") && strstr(error, "txn-max-time-ms") != NULL;
+}
+
+static void on_error(struct loader *loader, struct link *link, struct request *request,
+                     const char *error)
+{
+    if (has_code(error, "LOADING")) {
+        request->must_repeat = true;
+        nodes_fail(&loader->nodes, link->node, error);
+    } else if (has_code(error, "TRYAGAIN UNCERTAIN BUSY") && !is_too_slow(request, error)) {
+        request->must_repeat = true;
+        snprintf(loader->nodes.error, sizeof(loader->nodes.error), "%s", error);
+        if (has_code(error, "UNCERTAIN")) {
+            report_uncertain(loader, request);
+        }
+    } else if (has_code(error, "MOVED CROSSSLOT CLUSTERDOWN")) {
+        loader_stop(loader, "the port is in cluster mode; use the node's client-listen port");
+    } else if (has_code(error, "MISCONF NOAUTH")) {
+        loader_stop(loader, "%s", error);
+    } else if (request->must_repeat && has_code(error, "EXECABORT")) {
+        return; /* A queued command has failed for a reason that may pass. */
+    } else if (request->refused != NULL) {
+        buf_put_bytes(request->refused, request_key(request));
+    } else if (!request->keeps_reply) {
+        loader_report_key(loader, request->database, request_key(request), error);
+    }
+}
+
+static void on_reply(struct loader *loader, struct link *link, redisReply *reply)
+{
+    struct request *request = CONTAINER_OF(link->requests.next, struct request, item);
+
+    if (reply->type == REDIS_REPLY_ERROR) {
+        on_error(loader, link, request, reply->str);
+    }
+    if (--request->replies_left == 0 && request->must_repeat) {
+        repeat_later(loader, request);
+    } else if (request->replies_left == 0) {
+        if (request->keeps_reply) {
+            loader->reply = reply;
+            loader->call_node = link->node;
+            reply = NULL;
+        }
+        request_free(loader, request);
+    }
+    freeReplyObject(reply);
+}
+
+static void serve_link(struct loader *loader, struct link *link, bool is_ready)
+{
+    const char *error = NULL;
+
+    if (is_ready) {
+        link->active_ms = progress_now_ms();
+        (void)!redis_client_transfer(link->client);
+        for (redisReply *reply; !list_empty(&link->requests) &&
+                                (reply = redis_client_take_reply(link->client)) != NULL;) {
+            on_reply(loader, link, reply);
+        }
+        error = redis_client_error(link->client);
+    } else if (!list_empty(&link->requests) && progress_now_ms() - link->active_ms > SILENCE_MS) {
+        error = "the node does not reply";
+        abandon_link(loader, link);
+    }
+    if (error != NULL) {
+        nodes_fail(&loader->nodes, link->node, error);
+        close_link(loader, link);
+    }
+}
+
+static void check_late_writes(struct loader *loader)
+{
+    int node = abandoned_drain(&loader->abandoned);
+
+    if (node >= 0 && loader->requires_order) {
+        loader_stop(loader,
+                    "%s:%d has resumed and run old commands, which may have overwritten newer "
+                    "values; empty the cluster with FLUSHALL, and start again",
+                    loader->nodes.entries[node].host, loader->nodes.entries[node].port);
+    }
+}
+
+bool loader_tick(struct loader *loader)
+{
+    uint64_t now_ms = progress_now_ms();
+
+    if (!loader->is_stopped && now_ms - loader->tick_ms >= TICK_MS) {
+        loader->tick_ms = now_ms;
+        check_late_writes(loader);
+        if (loader->options.on_tick != NULL) {
+            loader->options.on_tick(loader->options.context);
+        }
+    }
+    return !loader->is_stopped;
+}
+
+void loader_require_order(struct loader *loader)
+{
+    check_late_writes(loader);
+    loader->requires_order = true;
+}
+
+/* Send the requests that are due, wait briefly for the links, and handle their replies. */
+static void step(struct loader *loader)
+{
+    struct pollfd polls[LINKS_COUNT];
+    uint64_t now_ms = progress_now_ms();
+    nfds_t count = 0;
+
+    LIST_FOR_SAFE (item, after, &loader->waiting) {
+        struct request *request = CONTAINER_OF(item, struct request, item);
+        if (request->due_ms <= now_ms) {
+            dispatch(loader, request);
+        }
+    }
+    LIST_FOR (item, &loader->open_links) {
+        polls[count++] = redis_client_pollfd(CONTAINER_OF(item, struct link, item)->client);
+    }
+    if (poll(polls, count, TICK_MS) >= 0) {
+        count = 0;
+        LIST_FOR_SAFE (item, after, &loader->open_links) {
+            serve_link(loader, CONTAINER_OF(item, struct link, item), polls[count++].revents != 0);
+        }
+    }
+    (void)loader_tick(loader);
+}
+
+/* ---- Queued commands ---- */
+
+bool loader_try(struct loader *loader, unsigned database, const struct bytes *argv, uint32_t argc,
+                struct bytes note, struct buf *refused)
+{
+    size_t window = (size_t)WINDOW_PER_NODE * loader->nodes.count;
+
+    ASSERT(argc >= 2);
+    if (loader->requests_count >= window || loader->requests_size >= WINDOW_SIZE_MAX) {
+        /* Waiting for a quarter of the window keeps the writes to the sockets large. */
+        while (!loader->is_stopped && (loader->requests_count > window / 4 * 3 ||
+                                       loader->requests_size > WINDOW_SIZE_MAX / 4 * 3)) {
+            step(loader);
+        }
+    }
+    if (loader->is_stopped) {
+        return false;
+    }
+    redis_client_encode(&loader->scratch, argc, argv);
+    struct request *request = request_new(loader, database, note, 1);
+    request->refused = refused;
+    request->is_divisible = refused != NULL;
+    request->is_set = bytes_equal_nocase(argv[0], "SET");
+    request->node = slot_of(argv[1]) * loader->nodes.count / SLOTS_COUNT;
+    dispatch(loader, request);
+    return !loader->is_stopped;
+}
+
+bool loader_send(struct loader *loader, unsigned database, const struct bytes *argv, uint32_t argc)
+{
+    const char *reason = loader_check_arguments(loader, argv, argc);
+
+    if (reason != NULL) {
+        loader_report_key(loader, database, argv[1], reason);
+        return !loader->is_stopped;
+    }
+    return loader_try(loader, database, argv, argc, argv[1], NULL /* refused */);
+}
+
+bool loader_flush(struct loader *loader)
+{
+    while (!loader->is_stopped && loader->requests_count > 0) {
+        step(loader);
+    }
+    return !loader->is_stopped;
+}
+
+/* ---- Calls ---- */
+
+void loader_batch_init(struct loader_batch *batch)
+{
+    buf_init(&batch->text, SIZE_MAX);
+    batch->count = 0;
+    batch->is_divisible = false;
+}
+
+void loader_batch_release(struct loader_batch *batch)
+{
+    buf_release(&batch->text);
+    batch->count = 0;
+}
+
+void loader_batch_add(struct loader_batch *batch, const struct bytes *argv, uint32_t argc)
+{
+    redis_client_encode(&batch->text, argc, argv);
+    batch->count++;
+}
+
+/* Run the commands in `loader->scratch`, and return the last reply. `batch` is NULL unless they are
+ * a transaction with a token. */
+static redisReply *call(struct loader *loader, unsigned database, uint32_t commands_count,
+                        const struct loader_batch *batch)
+{
+    struct request *request = request_new(loader, database, (struct bytes){0}, commands_count);
+
+    request->keeps_reply = true;
+    request->has_token = batch != NULL;
+    request->is_divisible = batch != NULL && batch->is_divisible;
+    request->node = loader->call_node;
+    dispatch(loader, request);
+    while (!loader->is_stopped && loader->reply == NULL) {
+        step(loader);
+    }
+    redisReply *reply = loader->reply;
+    loader->reply = NULL;
+    if (loader->is_stopped) {
+        freeReplyObject(reply);
+        return NULL;
+    }
+    return reply;
+}
+
+redisReply *loader_call(struct loader *loader, unsigned database, const struct bytes *argv,
+                        uint32_t argc)
+{
+    redis_client_encode(&loader->scratch, argc, argv);
+    return call(loader, database, 1, NULL /* batch */);
+}
+
+/* Append `command`, an encoded command, with the arguments RF.WITH TOKEN id in front. */
+static void put_with_token(struct loader *loader, struct bytes command)
+{
+    const uint8_t *arguments = (const uint8_t *)memchr(command.data, '\n', command.size) + 1;
+    size_t header_size = (size_t)(arguments - command.data);
+    int64_t argc = 0;
+
+    ASSERT(bytes_to_i64((struct bytes){command.data + 1, header_size - 3}, &argc));
+    buf_printf(&loader->scratch,
+               "*%" PRId64 "\r\n$7\r\nRF.WITH\r\n$5\r\nTOKEN\r\n$48\r\n%016" PRIx64 "%016" PRIx64
+               "%016" PRIx64 "\r\n",
+               argc + 3, loader->token_prefix[0], loader->token_prefix[1], loader->tokens_count++);
+    buf_put(&loader->scratch, arguments, command.size - header_size);
+}
+
+redisReply *loader_transact(struct loader *loader, unsigned database,
+                            const struct loader_batch *batch)
+{
+    ASSERT(batch->count > 0);
+    if (batch->count == 1) {
+        put_with_token(loader, buf_bytes(&batch->text));
+        return call(loader, database, 1, batch);
+    }
+    buf_put_bytes(&loader->scratch, BYTES_LITERAL("*1\r\n$5\r\nMULTI\r\n"));
+    buf_put_bytes(&loader->scratch, buf_bytes(&batch->text));
+    put_with_token(loader, BYTES_LITERAL("*1\r\n$4\r\nEXEC\r\n"));
+    return call(loader, database, batch->count + 2, batch);
+}
+
+/* ---- Life cycle ---- */
+
+struct loader *loader_new(const struct loader_options *options)
+{
+    struct loader *loader = mem_alloc_zero(1, sizeof(*loader));
+
+    loader->options = *options;
+    list_init(&loader->open_links);
+    list_init(&loader->waiting);
+    abandoned_init(&loader->abandoned);
+    buf_init(&loader->scratch, SIZE_MAX);
+    progress_begin(&loader->progress);
+    if (getrandom(loader->token_prefix, sizeof(loader->token_prefix), 0) < 0) {
+        loader_stop(loader, "the system provides no random numbers");
+    } else if (!nodes_init(&loader->nodes, options->host, options->port, options->client)) {
+        loader_stop(loader, "cannot use the node at %s", loader->nodes.error);
+    }
+    if (loader->is_stopped) {
+        loader_free(loader);
+        return NULL;
+    }
+    return loader;
+}
+
+void loader_free(struct loader *loader)
+{
+    if (loader == NULL) {
+        return;
+    }
+    loader->is_stopped = true;
+    progress_clear(&loader->progress);
+    LIST_FOR_SAFE (item, after, &loader->open_links) {
+        close_link(loader, CONTAINER_OF(item, struct link, item));
+    }
+    LIST_FOR_SAFE (item, after, &loader->waiting) {
+        request_free(loader, CONTAINER_OF(item, struct request, item));
+    }
+    (void)abandoned_drain(&loader->abandoned);
+    for (unsigned i = 0; i < loader->nodes.count; i++) {
+        if (abandoned_has(&loader->abandoned, i)) {
+            fprintf(stderr,
+                    "ringfort %s: warning: %s:%d has left writes unanswered; if it is suspended, "
+                    "restart it instead of resuming it, or they can overwrite newer values\n",
+                    loader->options.subcommand, loader->nodes.entries[i].host,
+                    loader->nodes.entries[i].port);
+        }
+    }
+    abandoned_release(&loader->abandoned);
+    buf_release(&loader->scratch);
+    mem_free(loader);
+}

@@ -1,0 +1,96 @@
+/* cli/bulk/loader.h - writes many commands to a cluster, pipelined over all its nodes.
+ *
+ * The loader finds the other members through the first node, and spreads the keys over them by
+ * slot. It repeats a request through the next node after -TRYAGAIN, -UNCERTAIN, -BUSY, -LOADING, a
+ * broken connection or 20 s of silence. If one request fails for two minutes, or an error affects
+ * every key (-MISCONF, -NOAUTH), the loader prints the error and stops: all further calls fail.
+ * It also stops if a node fails while it loads a function library, which could stop the next node.
+ * Any other error is printed with its key and counted, and loading continues.
+ *
+ * The loader has no thread, so it advances only inside its functions. The requests in flight are
+ * limited in number and size, and a call waits while they are at the limit. */
+#pragma once
+
+#include "base/bytes.h"
+#include "cli/bulk/progress.h"
+
+struct loader;
+struct redisReply;
+struct redis_client_options;
+
+struct loader_options {
+    const char *subcommand; /* Its name, for error messages. */
+    const char *host;       /* The first node. */
+    int port;
+    const struct redis_client_options *client;
+    /* If not NULL, this function is called at least ten times per second, except while a connection
+     * is opened. It may call loader_stop. */
+    void (*on_tick)(void *context);
+    void *context;
+    /* If not NULL, this function takes the key of each queued command that is repeated although it
+     * may have been applied. */
+    void (*on_uncertain)(void *context, unsigned database, struct bytes key);
+};
+
+/* Commands that are encoded for loader_transact. */
+struct loader_batch {
+    struct buf text;
+    uint32_t count;
+    bool is_divisible; /* The caller can send less, so exceeding txn-max-time-ms is a refusal. */
+};
+
+/* Connect to the cluster. The options' pointers are borrowed. Return NULL after printing an error.
+ */
+struct loader *loader_new(const struct loader_options *options);
+/* Free the loader, and abandon the requests in flight. Warn of each silent node that could still
+ * apply writes (abandoned.h). NULL is allowed. */
+void loader_free(struct loader *loader);
+
+/* Queue a command whose key is argv[1]. The command must be safe to repeat, and queued commands can
+ * take effect in any order. The arguments are copied, and one that is too large is reported. Return
+ * false if the loader has stopped. */
+bool loader_send(struct loader *loader, unsigned database, const struct bytes *argv, uint32_t argc);
+/* Queue a command like loader_send. If the cluster refuses it, or repeatedly cannot commit it in
+ * time, report nothing and append a copy of `note` to `refused`, which must outlive the command. */
+bool loader_try(struct loader *loader, unsigned database, const struct bytes *argv, uint32_t argc,
+                struct bytes note, struct buf *refused);
+/* Wait for the replies to all queued commands. Return false if the loader has stopped. */
+MUST_CHECK bool loader_flush(struct loader *loader);
+/* Declare that keys will be written again. From now on, the loader stops if a silent node resumes
+ * and runs commands that were repeated elsewhere, because they could undo later ones. */
+void loader_require_order(struct loader *loader);
+
+/* Initialize an empty batch. */
+void loader_batch_init(struct loader_batch *batch);
+/* Free the batch's memory. It is then empty, and can be used again. */
+void loader_batch_release(struct loader_batch *batch);
+/* Append a command. */
+void loader_batch_add(struct loader_batch *batch, const struct bytes *argv, uint32_t argc);
+/* Run a command that is safe to repeat, and return its reply, which can be an error. The caller
+ * frees the reply. Return NULL if the loader has stopped. */
+struct redisReply *loader_call(struct loader *loader, unsigned database, const struct bytes *argv,
+                               uint32_t argc);
+/* Run a batch exactly once, as one transaction with an idempotency token. The result is like that
+ * of loader_call: the command's reply if the batch has one command, and otherwise that of EXEC. A
+ * batch that contains SELECT must end in `database`. */
+struct redisReply *loader_transact(struct loader *loader, unsigned database,
+                                   const struct loader_batch *batch);
+
+/* Print that a key was not loaded, and count it as a failure. */
+void loader_report_key(struct loader *loader, uint64_t database, struct bytes key,
+                       const char *reason);
+/* Print that something other than a key was not loaded, and count it as a failure. */
+void loader_report(struct loader *loader, const char *format, ...) PRINTF_LIKE(2, 3);
+/* Print an error and stop the loader, unless it has already stopped. */
+void loader_stop(struct loader *loader, const char *format, ...) PRINTF_LIKE(2, 3);
+/* Call `on_tick`, for a caller that is busy elsewhere. Return false if the loader has stopped. */
+bool loader_tick(struct loader *loader);
+/* Return NULL if the nodes accept arguments of these sizes. Otherwise return the reason, which is
+ * valid until the next call. A node would close the connection instead of running the command. */
+const char *loader_check_arguments(struct loader *loader, const struct bytes *argv, size_t argc);
+/* Return the cluster's max-value-bytes, or 512 MB if the user may not read it. */
+size_t loader_value_size_max(const struct loader *loader);
+/* Return the number of failures that were reported. */
+uint64_t loader_failures_count(const struct loader *loader);
+/* Return the progress line, which the loader clears before it prints. */
+struct progress *loader_progress(struct loader *loader);

@@ -1,0 +1,187 @@
+/* cli/bulk/nodes.c - the nodes of the cluster that a loader writes to, and their health. */
+#include "cli/bulk/nodes.h"
+
+#include "cli/bulk/progress.h"
+#include "config/parse.h"
+#include "quorum/record/key.h"
+#include "redis/rdb/payload.h"
+#include "redis/types/data.h"
+
+#include <hiredis/hiredis.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum {
+    AVOID_MIN_MS = 2000,
+    AVOID_MAX_MS = 120 * 1000,
+    RECONNECT_MS = 500,
+    FIRST_TIMEOUT_MS = 30 * 1000,
+    VALUE_SIZE_MAX = 512 << 20,
+};
+
+/* Copy the JSON string that follows `prefix` in `json` to `out`. Return its end, or NULL. */
+static const char *copy_string(const char *json, const char *prefix, char *out, size_t size)
+{
+    const char *start = strstr(json, prefix);
+
+    if (start == NULL) {
+        return NULL;
+    }
+    start += strlen(prefix);
+    size_t length = strcspn(start, "\"");
+    snprintf(out, size, "%.*s", (int)length, start);
+    return start + length;
+}
+
+static void add_address(struct nodes *nodes, char *address)
+{
+    char *colon = strrchr(address, ':');
+    uint64_t port;
+
+    if (colon == NULL || colon == address || nodes->count == NODES_COUNT_MAX ||
+        !parse_digits(colon + 1, strlen(colon + 1), &port) || port == 0 || port > UINT16_MAX) {
+        return;
+    }
+    struct nodes_entry *entry = &nodes->entries[nodes->count++];
+    bool has_brackets = address[0] == '[';
+    colon[has_brackets ? -1 : 0] = '\0';
+    snprintf(entry->host, sizeof(entry->host), "%s", address + has_brackets);
+    entry->port = (int)port;
+}
+
+/* Add all members but the answering node, which is known by the address that the user gave, and
+ * the routers, which often listen only on their own machines. */
+static void add_members(struct nodes *nodes, const char *json)
+{
+    char id[NODES_ID_SIZE], address[NODES_HOST_SIZE];
+    const char *at = json, *weight;
+
+    while ((at = copy_string(at, "\"id\":\"", id, sizeof(id))) != NULL &&
+           (weight = strstr(at, "\"weight\":")) != NULL && (at = strstr(at, "\"self\":")) != NULL) {
+        if (strncmp(at, "\"self\":true", 11) == 0) {
+            memcpy(nodes->member_id, id, sizeof(id));
+        } else if (strncmp(weight, "\"weight\":0,", 11) != 0 &&
+                   copy_string(at, "\"client\":\"", address, sizeof(address)) != NULL) {
+            add_address(nodes, address);
+        }
+    }
+}
+
+static size_t read_value_size_max(struct redis_client *client)
+{
+    redisReply *reply = redis_client_command(client, "CONFIG GET max-value-bytes");
+    uint64_t size = VALUE_SIZE_MAX;
+
+    if (reply != NULL && reply->elements == 2 && reply->element[1]->type == REDIS_REPLY_STRING &&
+        !parse_digits(reply->element[1]->str, reply->element[1]->len, &size)) {
+        size = VALUE_SIZE_MAX;
+    }
+    freeReplyObject(reply);
+    return size;
+}
+
+/* Return whether the node has raised the limits of the connection. */
+static bool raise_limits(struct redis_client *client)
+{
+    redisReply *reply = redis_client_command(client, "RF.BULKLOAD");
+    bool is_raised = reply != NULL && reply->type != REDIS_REPLY_ERROR;
+
+    freeReplyObject(reply);
+    return is_raised;
+}
+
+bool nodes_init(struct nodes *nodes, const char *host, int port,
+                const struct redis_client_options *options)
+{
+    struct redis_client_options patient = *options;
+
+    *nodes = (struct nodes){.options = options, .count = 1, .entries[0].port = port};
+    snprintf(nodes->entries[0].host, NODES_HOST_SIZE, "%s", host);
+    patient.timeout_ms = FIRST_TIMEOUT_MS;
+    struct redis_client *client = redis_client_connect(host, port, &patient);
+    redisReply *reply = redis_client_command(client, "RF.STATUS JSON");
+    if (reply == NULL) {
+        nodes_fail(nodes, 0, redis_client_error(client));
+    } else if (reply->type == REDIS_REPLY_STRING) {
+        add_members(nodes, reply->str);
+    } else if (reply->type != REDIS_REPLY_ERROR || strstr(reply->str, "unknown command") != NULL) {
+        nodes_fail(nodes, 0, "the server is not a Ringfort node; select a node with -h and -p");
+    } else if (strncmp(reply->str, "NOPERM", 6) != 0 && !redis_client_is_retryable(reply)) {
+        nodes_fail(nodes, 0, reply->str);
+    }
+    nodes->value_size_max = read_value_size_max(client);
+    nodes->argument_size_max =
+        MAX(nodes->value_size_max + RDB_OVERHEAD_MAX,
+            raise_limits(client) ? (size_t)DATA_RECORD_LIMIT_MIN : (size_t)KEY_USER_MAX);
+    freeReplyObject(reply);
+    redis_client_free(client);
+    return nodes->error[0] == '\0';
+}
+
+void nodes_fail(struct nodes *nodes, unsigned index, const char *reason)
+{
+    struct nodes_entry *entry = &nodes->entries[index];
+    uint64_t now_ms = progress_now_ms();
+
+    snprintf(nodes->error, sizeof(nodes->error), "%s:%d: %s", entry->host, entry->port, reason);
+    if (now_ms - entry->failed_ms >= entry->avoid_ms) {
+        entry->avoid_ms = MIN(2 * entry->avoid_ms + AVOID_MIN_MS, (uint64_t)AVOID_MAX_MS);
+    }
+    entry->failed_ms = now_ms;
+}
+
+int nodes_choose(const struct nodes *nodes, unsigned preferred, uint64_t now_ms)
+{
+    int fallback = -1;
+
+    for (unsigned i = 0; i < nodes->count; i++) {
+        unsigned index = (preferred + i) % nodes->count;
+        const struct nodes_entry *entry = &nodes->entries[index];
+        if (now_ms >= entry->failed_ms + entry->avoid_ms) {
+            return (int)index;
+        }
+        if (fallback < 0 && now_ms >= entry->failed_ms + RECONNECT_MS) {
+            fallback = (int)index;
+        }
+    }
+    return fallback;
+}
+
+static bool is_same_cluster(const struct nodes *nodes, struct redis_client *client)
+{
+    if (nodes->member_id[0] == '\0') {
+        return true;
+    }
+    redisReply *reply = redis_client_command(client, "RF.STATUS JSON");
+    bool is_same = reply != NULL && reply->type == REDIS_REPLY_STRING &&
+                   strstr(reply->str, nodes->member_id) != NULL;
+    freeReplyObject(reply);
+    return is_same;
+}
+
+struct redis_client *nodes_connect(struct nodes *nodes, unsigned index, unsigned database,
+                                   bool *is_denied)
+{
+    const struct nodes_entry *entry = &nodes->entries[index];
+    struct redis_client *client = redis_client_connect(entry->host, entry->port, nodes->options);
+    const char *error = NULL;
+    redisReply *reply = NULL;
+
+    *is_denied = false;
+    (void)raise_limits(client);
+    if (!is_same_cluster(nodes, client)) {
+        error = "the server at this address is not a member of the cluster";
+    } else if (database != 0) {
+        reply = redis_client_command(client, "SELECT %u", database);
+        error = reply != NULL && reply->type == REDIS_REPLY_ERROR ? reply->str : NULL;
+        *is_denied = error != NULL && !redis_client_is_retryable(reply);
+    }
+    error = redis_client_error(client) != NULL ? redis_client_error(client) : error;
+    if (error != NULL) {
+        nodes_fail(nodes, index, error);
+        redis_client_free(client);
+        client = NULL;
+    }
+    freeReplyObject(reply);
+    return client;
+}

@@ -1,0 +1,43 @@
+/* cli/bulk/snapshot.h - verifies an RDB file on disk and loads it into a cluster.
+ *
+ * The file is mapped into memory and its pages are dropped behind the reader, so the memory needed
+ * does not depend on the size of the file or of a collection. The file must not be truncated while
+ * it is open. Each key replaces the key of the same name, so a load can be repeated. */
+#pragma once
+
+#include "base/bytes.h"
+
+struct loader;
+struct snapshot;
+
+struct snapshot_counts {
+    uint64_t keys;      /* The keys that were sent, including those that the cluster refused. */
+    uint64_t expired;   /* The keys that were skipped because they had expired. */
+    uint64_t libraries; /* Libraries of functions. */
+};
+
+struct snapshot_observer {
+    /* Take a key that has a TTL, even if it has expired. `expiry_ms` is in Unix ms. */
+    void (*on_expiry)(void *context, unsigned database, struct bytes key, int64_t expiry_ms);
+    void *context;
+};
+
+/* Open the regular file `path`. Return NULL with errno set on failure. */
+struct snapshot *snapshot_open(const char *path);
+/* Open the file with the descriptor `file`, which the caller may then close. Return NULL with errno
+ * set on failure. */
+struct snapshot *snapshot_open_descriptor(int file);
+/* Unmap the file. NULL is allowed. */
+void snapshot_free(struct snapshot *snapshot);
+
+/* Check the structure of every value and the checksum. `loader` shows the progress and may be NULL.
+ * Return NULL, or a text such as "it is damaged: ...", which the snapshot owns. */
+const char *snapshot_verify(struct snapshot *snapshot, struct loader *loader);
+/* Return the database in which the source's replication stream continues after a verified file. */
+uint64_t snapshot_stream_database(const struct snapshot *snapshot);
+/* Write all keys and libraries, wait for the replies, and add to `counts`. Whatever is unsupported
+ * or refused is reported through the loader. `observer` may be NULL. Return false if the loader has
+ * stopped, which a malformed file also causes. */
+MUST_CHECK bool snapshot_load(struct snapshot *snapshot, struct loader *loader,
+                              const struct snapshot_observer *observer,
+                              struct snapshot_counts *counts);

@@ -1,0 +1,562 @@
+#include "cli/demo.h"
+
+#include "cli/demo_config.h"
+#include "cli/demo_probe.h"
+#include "node/io/memory_budget.h"
+#include "node/io/process.h"
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <netinet/in.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/signalfd.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+enum {
+    DEMO_START_MS = 15000,
+    DEMO_STOP_MS = 10000,
+    DUPLICATE_SIGNAL_MS = 300, /* A signal within this time of the first one is a duplicate. */
+    TAIL_BYTES = 4096,
+    TAIL_LINES = 10,
+};
+
+struct demo_node {
+    unsigned number; /* Counted from 1. */
+    pid_t pid;       /* 0 once the process has exited. */
+    int exit_status; /* From waitpid(). */
+    struct demo_probe probe;
+};
+
+struct demo {
+    struct demo_config config;
+    char directory_full[OPTIONS_TEXT_MAX * 4]; /* Absolute path of config.directory. */
+    char program[OPTIONS_TEXT_MAX * 4];        /* Absolute path of this executable. */
+    struct demo_node nodes[DEMO_NODES_MAX];
+    int signal_fd;
+};
+
+/* --- Directories and configuration files ------------------------------------------------------ */
+
+static bool port_is_free(unsigned port)
+{
+    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    int on = 1;
+    struct sockaddr_in address = {.sin_family = AF_INET,
+                                  .sin_port = htons((uint16_t)port),
+                                  .sin_addr = {htonl(INADDR_LOOPBACK)}};
+    setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
+    bool is_free = bind(fd, (struct sockaddr *)&address, sizeof(address)) == 0;
+    if (!is_free) {
+        fprintf(stderr,
+                "ringfort demo: port %u is taken: %s; stop the program that uses it, or choose "
+                "other ports with --port\n",
+                port, strerror(errno));
+    }
+    close(fd);
+    return is_free;
+}
+
+static bool ports_are_free(const struct demo *demo)
+{
+    for (unsigned i = 0; i < demo->config.nodes_count; i++) {
+        unsigned port = demo->config.port + i;
+        if (!port_is_free(port) || !port_is_free(port + DEMO_CLUSTER_PORT) ||
+            !port_is_free(port + DEMO_PEER_PORT) || !port_is_free(port + DEMO_HTTP_PORT)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool make_directory(const char *path)
+{
+    if (mkdir(path, 0700) != 0 && errno != EEXIST) {
+        fprintf(stderr, "ringfort demo: cannot create %s: %s\n", path, strerror(errno));
+        return false;
+    }
+    return true;
+}
+
+static bool write_configuration(const struct demo *demo, unsigned number)
+{
+    char path[OPTIONS_TEXT_MAX * 4 + 64];
+    snprintf(path, sizeof(path), "%s/n%u", demo->directory_full, number);
+    if (!make_directory(path)) {
+        return false;
+    }
+    snprintf(path, sizeof(path), "%s/n%u/ringfort.conf", demo->directory_full, number);
+    FILE *file = fopen(path, "we");
+    if (file == NULL) {
+        fprintf(stderr, "ringfort demo: %s cannot be written: %s\n", path, strerror(errno));
+        return false;
+    }
+    unsigned port = demo->config.port + number - 1;
+    fprintf(file, "# ringfort demo rewrites this file at every start.\n");
+    fprintf(file, "node-name = n%u\ndata-dir = %s/n%u\n", number, demo->directory_full, number);
+    fprintf(file, "client-listen = 127.0.0.1:%u\n", port);
+    fprintf(file, "cluster-listen = 127.0.0.1:%u\n", port + DEMO_CLUSTER_PORT);
+    fprintf(file, "peer-listen = 127.0.0.1:%u\n", port + DEMO_PEER_PORT);
+    fprintf(file, "http-listen = 127.0.0.1:%u\n", port + DEMO_HTTP_PORT);
+    fprintf(file, "initial-members = ");
+    for (unsigned i = 0; i < demo->config.nodes_count; i++) {
+        fprintf(file, "%sn%u@127.0.0.1:%u", i == 0 ? "" : ", ", i + 1,
+                demo->config.port + DEMO_PEER_PORT + i);
+    }
+    fprintf(file, "\nn = %u\nr = %u\nw = %u\n", demo->config.options->n, demo->config.options->r,
+            demo->config.options->w);
+    if (!demo_config_has(&demo->config, "enable-debug-command")) {
+        fprintf(file, "enable-debug-command = local\n"); /* The demo is meant for experiments. */
+    }
+    for (unsigned i = 0; i < demo->config.passed_count; i++) {
+        fprintf(file, "%s = %s\n", demo->config.passed[i][0], demo->config.passed[i][1]);
+    }
+    if (demo->config.options->cache_bytes == OPTIONS_AUTO) { /* The nodes share the memory. */
+        fprintf(file, "cache-bytes = %llumb\n",
+                (unsigned long long)memory_budget_cache_bytes(demo->config.nodes_count) >> 20);
+    }
+    bool is_ok = ferror(file) == 0;
+    if (fclose(file) != 0 || !is_ok) {
+        fprintf(stderr, "ringfort demo: %s cannot be written: %s\n", path, strerror(errno));
+        return false;
+    }
+    return true;
+}
+
+/* Return the number of nodes of an earlier demo whose data is in the directory, or 0. */
+static unsigned previous_nodes_count(const struct demo *demo)
+{
+    char path[OPTIONS_TEXT_MAX * 4 + 64], line[DEMO_NODES_MAX * 32];
+    unsigned count = 0;
+
+    for (unsigned number = 1; number <= DEMO_NODES_MAX && count == 0; number++) {
+        snprintf(path, sizeof(path), "%s/n%u/anchor", demo->directory_full, number);
+        if (access(path, F_OK) != 0) {
+            continue;
+        }
+        snprintf(path, sizeof(path), "%s/n%u/ringfort.conf", demo->directory_full, number);
+        FILE *file = fopen(path, "re");
+        while (file != NULL && fgets(line, sizeof(line), file) != NULL) {
+            bool is_list = strncmp(line, "initial-members", 15) == 0;
+            for (const char *at = line; is_list && (at = strchr(at, '@')) != NULL; at++) {
+                count++;
+            }
+        }
+        if (file != NULL) {
+            fclose(file);
+        }
+    }
+    return count;
+}
+
+static bool prepare(struct demo *demo)
+{
+    umask(077);
+    ssize_t size = readlink("/proc/self/exe", demo->program, sizeof(demo->program) - 1);
+    if (size <= 0) {
+        fprintf(stderr, "ringfort demo: /proc/self/exe: %s\n", strerror(errno));
+        return false;
+    }
+    if (!ports_are_free(demo) || !make_directory(demo->config.directory)) {
+        return false;
+    }
+    char full[4096];
+    if (realpath(demo->config.directory, full) == NULL || strlen(full) >= OPTIONS_TEXT_MAX - 16) {
+        fprintf(stderr, "ringfort demo: the path of %s is longer than %d characters\n",
+                demo->config.directory, OPTIONS_TEXT_MAX - 17);
+        return false;
+    }
+    if (!demo_config_is_writable(full)) {
+        fprintf(stderr, "ringfort demo: the path %s cannot be written to a file\n", full);
+        return false;
+    }
+    snprintf(demo->directory_full, sizeof(demo->directory_full), "%s", full);
+    unsigned before = previous_nodes_count(demo);
+    if (before != 0 && before != demo->config.nodes_count) {
+        fprintf(stderr,
+                "ringfort demo: %s holds a demo of %u nodes: start it with --nodes %u, or name "
+                "another directory with --dir\n",
+                demo->config.directory, before, before);
+        return false;
+    }
+    for (unsigned number = 1; number <= demo->config.nodes_count; number++) {
+        if (!write_configuration(demo, number)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* --- Processes -------------------------------------------------------------------------------- */
+
+/* Execute the node. This runs in the child process. */
+NORETURN static void node_exec(const struct demo *demo, unsigned number, pid_t parent)
+{
+    char path[OPTIONS_TEXT_MAX * 4 + 64];
+    snprintf(path, sizeof(path), "%s/n%u/log", demo->directory_full, number);
+    int log = open(path, O_WRONLY | O_CREAT | O_APPEND, 0600);
+    int null = open("/dev/null", O_RDONLY);
+    if (log < 0 || null < 0) {
+        _exit(1);
+    }
+    dup2(null, STDIN_FILENO);
+    dup2(log, STDOUT_FILENO);
+    dup2(log, STDERR_FILENO);
+    /* Use a separate process group, so that Ctrl-C reaches only the demo, which stops the nodes. */
+    setpgid(0, 0);
+    prctl(PR_SET_PDEATHSIG, SIGTERM);
+    if (getppid() != parent) {
+        _exit(1);
+    }
+    sigset_t none;
+    sigemptyset(&none);
+    sigprocmask(SIG_SETMASK, &none, NULL);
+    close_range(3, ~0U, 0);
+    snprintf(path, sizeof(path), "%s/n%u/ringfort.conf", demo->directory_full, number);
+    execl(demo->program, "ringfort", "server", "-c", path, (char *)NULL);
+    _exit(1);
+}
+
+static bool nodes_start(struct demo *demo)
+{
+    pid_t parent = getpid();
+    for (unsigned i = 0; i < demo->config.nodes_count; i++) {
+        struct demo_node *node = &demo->nodes[i];
+        node->number = i + 1;
+        demo_probe_init(&node->probe, demo->config.port + i, demo->config.options);
+        fflush(NULL);
+        pid_t pid = fork();
+        if (pid == 0) {
+            node_exec(demo, node->number, parent);
+        }
+        if (pid < 0) {
+            fprintf(stderr, "ringfort demo: cannot start n%u: %s\n", node->number, strerror(errno));
+            return false;
+        }
+        node->pid = pid;
+    }
+    return true;
+}
+
+/* Collect one child that has exited and return its node, or NULL if there is none. */
+static struct demo_node *reap_node(struct demo *demo)
+{
+    int status;
+    pid_t pid = waitpid(-1, &status, WNOHANG);
+    for (unsigned i = 0; pid > 0 && i < demo->config.nodes_count; i++) {
+        if (demo->nodes[i].pid == pid) {
+            demo->nodes[i].pid = 0;
+            demo->nodes[i].exit_status = status;
+            return &demo->nodes[i];
+        }
+    }
+    return NULL;
+}
+
+static unsigned running_count(const struct demo *demo)
+{
+    unsigned count = 0;
+    for (unsigned i = 0; i < demo->config.nodes_count; i++) {
+        count += demo->nodes[i].pid != 0 ? 1 : 0;
+    }
+    return count;
+}
+
+static void signal_all(const struct demo *demo, int number)
+{
+    for (unsigned i = 0; i < demo->config.nodes_count; i++) {
+        if (demo->nodes[i].pid != 0) {
+            kill(demo->nodes[i].pid, number);
+        }
+    }
+}
+
+/* Send SIGTERM to all nodes, and SIGKILL after DEMO_STOP_MS or a second Ctrl-C. An immediate second
+ * signal is ignored, because timeout(1) signals both the process and its group. */
+static void nodes_stop(struct demo *demo)
+{
+    uint64_t begun_ms = process_now_ms(), until_ms = begun_ms + DEMO_STOP_MS;
+    signal_all(demo, SIGTERM);
+    for (;;) {
+        while (reap_node(demo) != NULL) {
+        }
+        if (running_count(demo) == 0) {
+            return;
+        }
+        uint64_t now_ms = process_now_ms();
+        struct pollfd wait = {.fd = demo->signal_fd, .events = POLLIN};
+        struct signalfd_siginfo info = {0};
+        if (now_ms < until_ms && poll(&wait, 1, (int)(until_ms - now_ms)) > 0) {
+            ssize_t size = read(demo->signal_fd, &info, sizeof(info));
+            (void)size;
+        }
+        bool asked = info.ssi_signo == SIGINT || info.ssi_signo == SIGTERM;
+        if (now_ms >= until_ms || (asked && process_now_ms() >= begun_ms + DUPLICATE_SIGNAL_MS)) {
+            fprintf(stderr, "ringfort demo: killing %u nodes that have not stopped\n",
+                    running_count(demo));
+            signal_all(demo, SIGKILL);
+            until_ms = now_ms + DEMO_STOP_MS;
+        }
+    }
+}
+
+/* --- Waiting until the nodes serve ------------------------------------------------------------ */
+
+/* Fill in what to poll, and return the poll timeout in milliseconds. */
+static int probes_prepare(struct demo *demo, struct pollfd *polls, uint64_t until_ms)
+{
+    uint64_t now_ms = process_now_ms();
+    uint64_t next_ms = until_ms;
+    for (unsigned i = 0; i < demo->config.nodes_count; i++) {
+        uint64_t retry_ms = demo_probe_prepare(&demo->nodes[i].probe, &polls[i]);
+        next_ms = MIN(next_ms, retry_ms);
+    }
+    return next_ms > now_ms ? (int)(next_ms - now_ms) : 0;
+}
+
+static bool all_serve(const struct demo *demo)
+{
+    for (unsigned i = 0; i < demo->config.nodes_count; i++) {
+        if (!demo->nodes[i].probe.serves) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static void print_log_tail(const struct demo *demo, const struct demo_node *node)
+{
+    char path[OPTIONS_TEXT_MAX * 4 + 64];
+    snprintf(path, sizeof(path), "%s/n%u/log", demo->directory_full, node->number);
+    FILE *file = fopen(path, "re");
+    if (file == NULL) {
+        return;
+    }
+    char text[TAIL_BYTES + 1];
+    if (fseek(file, -TAIL_BYTES, SEEK_END) != 0) {
+        rewind(file);
+    }
+    size_t size = fread(text, 1, TAIL_BYTES, file);
+    fclose(file);
+    text[size] = '\0';
+    char *from = text + size;
+    for (int lines = 0; from > text; from--) {
+        if (from[-1] == '\n' && from != text + size && ++lines == TAIL_LINES) {
+            break;
+        }
+    }
+    fprintf(stderr, "The end of %s:\n%s%s", path, from,
+            size > 0 && text[size - 1] != '\n' ? "\n" : "");
+}
+
+/* Report the node that exited or did not start in time, with the end of its log. */
+static void report_failure(const struct demo *demo, const struct demo_node *ended)
+{
+    if (ended != NULL) {
+        fprintf(stderr, "ringfort demo: n%u exited during startup\n", ended->number);
+        print_log_tail(demo, ended);
+        fprintf(stderr,
+                "ringfort demo: to start without the data of earlier demos, delete %s or choose "
+                "another directory with --dir\n",
+                demo->config.directory);
+        return;
+    }
+    for (unsigned i = 0; i < demo->config.nodes_count; i++) {
+        const struct demo_node *node = &demo->nodes[i];
+        if (!node->probe.serves) {
+            fprintf(stderr, "ringfort demo: n%u is not ready after %d s: %s\n", node->number,
+                    DEMO_START_MS / 1000, node->probe.reason);
+            print_log_tail(demo, node);
+            return;
+        }
+    }
+}
+
+/* Return true once all nodes serve. Return false after printing an error if a node exits or
+ * DEMO_START_MS pass, or with `*interrupted` set if a signal arrives. */
+static bool wait_until_serving(struct demo *demo, bool *interrupted)
+{
+    uint64_t until_ms = process_now_ms() + DEMO_START_MS;
+    bool failed = false;
+    while (!failed && !*interrupted && !all_serve(demo)) {
+        struct pollfd polls[DEMO_NODES_MAX + 1];
+        int timeout_ms = probes_prepare(demo, polls, until_ms);
+        polls[demo->config.nodes_count] = (struct pollfd){.fd = demo->signal_fd, .events = POLLIN};
+        int ready = poll(polls, demo->config.nodes_count + 1, timeout_ms);
+        for (unsigned i = 0; ready > 0 && i < demo->config.nodes_count; i++) {
+            if (polls[i].fd >= 0 && polls[i].revents != 0) {
+                demo_probe_on_ready(&demo->nodes[i].probe);
+            }
+        }
+        struct signalfd_siginfo info;
+        if (ready > 0 && polls[demo->config.nodes_count].revents != 0 &&
+            read(demo->signal_fd, &info, sizeof(info)) == (ssize_t)sizeof(info)) {
+            *interrupted = info.ssi_signo != SIGCHLD;
+        }
+        const struct demo_node *ended = reap_node(demo);
+        failed = ended != NULL || (process_now_ms() >= until_ms && !all_serve(demo));
+        if (failed) {
+            report_failure(demo, ended);
+        }
+    }
+    bool serving = !failed && !*interrupted;
+    for (unsigned i = 0; i < demo->config.nodes_count; i++) {
+        demo_probe_release(&demo->nodes[i].probe);
+    }
+    return serving;
+}
+
+/* --- Output ----------------------------------------------------------------------------------- */
+
+/* Return the flags that redis-cli and the subcommands need, with placeholders for the files. */
+static const char *tls_flags(const struct options_tls *tls)
+{
+    bool needs_cert = tls->ca_cert_file[0] != '\0' && tls->auth_clients == TLS_AUTH_YES;
+
+    return tls->cert_file[0] == '\0' ? ""
+           : needs_cert              ? " --tls --cacert CA --cert CERT --key KEY"
+                                     : " --tls --cacert CA";
+}
+
+static void print_banner(const struct demo *demo, uint64_t took_ms)
+{
+    const struct options *options = demo->config.options;
+    bool is_alone = demo->config.nodes_count == 1;
+    unsigned last = demo->config.nodes_count;
+    bool has_password = options->requirepass[0] != '\0';
+    const char *tls = tls_flags(&options->tls), *scheme = options->tls.http ? "https" : "http";
+    char auth[64];
+    snprintf(auth, sizeof(auth), "%s%s", tls, has_password ? " -a PASSWORD" : "");
+    printf("%u node%s ready after %.1f s, with N=%u replicas per key, R=%u and W=%u. Data is in "
+           "%s\n\n",
+           last, is_alone ? " is" : "s are", (double)took_ms / 1000,
+           MIN(options->n, demo->config.nodes_count), options->r, options->w,
+           demo->config.directory);
+    printf("  node  pid      clients          cluster clients  peers            console\n");
+    for (unsigned i = 0; i < last; i++) {
+        unsigned port = demo->config.port + i;
+        printf("  n%-4u %-8d 127.0.0.1:%-6u 127.0.0.1:%-6u 127.0.0.1:%-6u %s://127.0.0.1:%u\n",
+               i + 1, (int)demo->nodes[i].pid, port, port + DEMO_CLUSTER_PORT,
+               port + DEMO_PEER_PORT, scheme, port + DEMO_HTTP_PORT);
+    }
+    printf("\nIn another terminal:\n  redis-cli -p %u%s set greeting hello\n", demo->config.port,
+           auth);
+    printf("  redis-cli -p %u%s get greeting\n", demo->config.port + (is_alone ? 0 : 1), auth);
+    if (!is_alone) {
+        printf("  kill -9 %d\n", (int)demo->nodes[last - 1].pid);
+        printf("  redis-cli -p %u%s get greeting\n", demo->config.port, auth);
+    }
+    printf("  %s%s status -p %u%s\n\nCtrl-C stops all nodes.\n",
+           has_password ? "REDISCLI_AUTH=PASSWORD " : "", demo->program, demo->config.port, tls);
+}
+
+/* Print `text`, quoted for a shell if necessary. */
+static void print_shell_quoted(const char *text)
+{
+    if (strpbrk(text, " \t'\"$`\\&;|<>()*?[]#~!{}") == NULL) {
+        printf("%s", text);
+        return;
+    }
+    putchar('\'');
+    for (; *text != '\0'; text++) {
+        printf(*text == '\'' ? "'\\''" : "%c", *text);
+    }
+    putchar('\'');
+}
+
+static void print_node_exit(const struct demo *demo, const struct demo_node *node, pid_t pid)
+{
+    char path[OPTIONS_TEXT_MAX * 4 + 64];
+    snprintf(path, sizeof(path), "%s/n%u/ringfort.conf", demo->directory_full, node->number);
+    int status = node->exit_status;
+    printf("n%u (pid %d) ", node->number, (int)pid);
+    if (WIFSIGNALED(status)) {
+        printf("was killed by signal %d", WTERMSIG(status));
+    } else {
+        printf("exited with status %d", WEXITSTATUS(status));
+    }
+    printf("%s; start it again with: ",
+           running_count(demo) > 0 ? "; the other nodes keep running" : "; no node is left");
+    print_shell_quoted(demo->program);
+    printf(" server -c ");
+    print_shell_quoted(path);
+    printf("\n");
+}
+
+/* Report exiting nodes until a signal arrives or no node is left. Return the exit status. */
+static int watch(struct demo *demo)
+{
+    while (running_count(demo) > 0) {
+        struct signalfd_siginfo info;
+        if (read(demo->signal_fd, &info, sizeof(info)) != (ssize_t)sizeof(info)) {
+            continue;
+        }
+        if (info.ssi_signo != SIGCHLD) {
+            return 0;
+        }
+        pid_t pids[DEMO_NODES_MAX];
+        for (unsigned i = 0; i < demo->config.nodes_count; i++) {
+            pids[i] = demo->nodes[i].pid;
+        }
+        struct demo_node *node;
+        while ((node = reap_node(demo)) != NULL) {
+            print_node_exit(demo, node, pids[node->number - 1]);
+        }
+    }
+    return 1;
+}
+
+static int demo_run(struct demo *demo)
+{
+    setvbuf(stdout, NULL, _IOLBF, 0);
+    if (!prepare(demo)) {
+        return 1;
+    }
+    sigset_t signals;
+    sigemptyset(&signals);
+    sigaddset(&signals, SIGCHLD);
+    sigaddset(&signals, SIGINT);
+    sigaddset(&signals, SIGTERM);
+    sigaddset(&signals, SIGHUP);
+    sigprocmask(SIG_BLOCK, &signals, NULL);
+    signal(SIGPIPE, SIG_IGN);
+    demo->signal_fd = signalfd(-1, &signals, SFD_CLOEXEC);
+    if (demo->signal_fd < 0) {
+        fprintf(stderr, "ringfort demo: signalfd: %s\n", strerror(errno));
+        return 1;
+    }
+    uint64_t begin_ms = process_now_ms();
+    bool interrupted = false;
+    int status = 1;
+    if (nodes_start(demo) && wait_until_serving(demo, &interrupted)) {
+        print_banner(demo, process_now_ms() - begin_ms);
+        status = watch(demo);
+    } else if (interrupted) {
+        status = 0;
+    }
+    nodes_stop(demo);
+    close(demo->signal_fd);
+    return status;
+}
+
+int demo_main(int count, char **arguments)
+{
+    struct demo *demo = mem_alloc_zero(1, sizeof(*demo));
+    demo->config.options = mem_alloc(sizeof(*demo->config.options));
+    options_init(demo->config.options);
+    demo->config.nodes_count = 3;
+    demo->config.port = 7001;
+    snprintf(demo->config.directory, sizeof(demo->config.directory), "%s", "./ringfort-demo");
+    int status = demo_config_parse(&demo->config, count, arguments) ? demo_run(demo) : 2;
+    mem_free(demo->config.options);
+    mem_free(demo);
+    return status;
+}

@@ -1,0 +1,151 @@
+#include "cli/demo_config.h"
+
+#include "config/parse.h"
+#include "node/io/config_file.h"
+#include "node/io/redis_client.h"
+
+#include <stdio.h>
+#include <string.h>
+
+static bool is_own_key(const char *key)
+{
+    static const char *const KEYS[] = {
+        "data-dir",         "client-listen",     "cluster-listen", "peer-listen", "node-name",
+        "advertise-client", "advertise-cluster", "advertise-peer", "http-listen", "rack",
+        "weight",           "initial-members"};
+    for (size_t i = 0; i < ARRAY_COUNT(KEYS); i++) {
+        if (strcmp(KEYS[i], key) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool parse_number(const char *name, const char *value, unsigned max, unsigned *out)
+{
+    uint64_t number;
+    if (!parse_digits(value, strlen(value), &number) || number < 1 || number > max) {
+        fprintf(stderr, "ringfort demo: %s must be a number from 1 to %u, not '%s'\n", name, max,
+                value);
+        return false;
+    }
+    *out = (unsigned)number;
+    return true;
+}
+
+bool demo_config_is_writable(const char *value)
+{
+    size_t size = strlen(value);
+    bool has_border = size > 0 && (strchr(" \t", value[0]) != NULL ||
+                                   strchr(" \t", value[size - 1]) != NULL || value[0] == ';');
+    return !has_border && strpbrk(value, "\r\n") == NULL && strstr(value, " ;") == NULL &&
+           strstr(value, "\t;") == NULL;
+}
+
+/* Record an option for the nodes. Validate it here, so that an error does not end up in their
+ * logs. */
+static bool parse_passed(struct demo_config *config, const char *key, const char *value)
+{
+    if (is_own_key(key)) {
+        fprintf(stderr,
+                "ringfort demo: --%s cannot be given, because the demo sets it for each node\n",
+                key);
+        return false;
+    }
+    if (!demo_config_is_writable(value)) {
+        fprintf(stderr, "ringfort demo: the value of --%s cannot be written to a file\n", key);
+        return false;
+    }
+    if (config->passed_count == DEMO_PASSED_MAX) {
+        fprintf(stderr, "ringfort demo: more than %d options for the nodes\n", DEMO_PASSED_MAX);
+        return false;
+    }
+    struct buf error;
+    buf_init(&error, 2048);
+    enum err err = options_set(config->options, key, value, &error);
+    if (err != OK) {
+        fprintf(stderr, "ringfort demo: %.*s%s\n", (int)error.size, (const char *)error.data,
+                err == ERR_NOT_FOUND ? "; see ringfort help demo" : "");
+    }
+    buf_release(&error);
+    config->passed[config->passed_count][0] = key;
+    config->passed[config->passed_count++][1] = value;
+    return err == OK;
+}
+
+static bool parse_one(struct demo_config *config, char *key, const char *value)
+{
+    if (strcmp(key, "nodes") == 0) {
+        return parse_number("--nodes", value, DEMO_NODES_MAX, &config->nodes_count);
+    }
+    if (strcmp(key, "port") == 0) {
+        return parse_number("--port", value, UINT16_MAX - DEMO_HTTP_PORT - DEMO_NODES_MAX,
+                            &config->port);
+    }
+    if (strcmp(key, "dir") == 0) {
+        if (value[0] == '\0' || strlen(value) >= OPTIONS_TEXT_MAX - 16) {
+            fprintf(stderr, "ringfort demo: --dir must be a directory of at most %d characters\n",
+                    OPTIONS_TEXT_MAX - 17);
+            return false;
+        }
+        snprintf(config->directory, sizeof(config->directory), "%s", value);
+        return true;
+    }
+    return parse_passed(config, key, value);
+}
+
+bool demo_config_has(const struct demo_config *config, const char *key)
+{
+    for (unsigned i = 0; i < config->passed_count; i++) {
+        if (strcmp(config->passed[i][0], key) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool demo_config_parse(struct demo_config *config, int count, char **arguments)
+{
+    for (int i = 0; i < count; i++) {
+        char *argument = arguments[i];
+        if (!config_file_is_option(argument)) {
+            struct buf shown;
+            buf_init(&shown, 1024);
+            config_file_put_unexpected(&shown, arguments, i);
+            fprintf(stderr, "ringfort demo: expected --key value, not %.*s\n", (int)shown.size,
+                    (const char *)shown.data);
+            buf_release(&shown);
+            return false;
+        }
+        char *equals = strchr(argument, '=');
+        const char *value = equals != NULL ? equals + 1 : arguments[i + 1];
+        if (equals != NULL) {
+            *equals = '\0';
+        } else if (++i == count) {
+            fprintf(stderr, "ringfort demo: %s needs a value\n", argument);
+            return false;
+        }
+        if (!parse_one(config, argument + 2, value)) {
+            return false;
+        }
+    }
+    if (redis_client_options_from_environment().uses_tls &&
+        !demo_config_has(config, "tls-cert-file")) {
+        fprintf(stderr, "ringfort demo: --tls needs --tls-cert-file and --tls-key-file\n");
+        return false;
+    }
+    /* R and W default to a majority of the replicas. */
+    struct options *options = config->options;
+    options->n = demo_config_has(config, "n") ? options->n : MIN(3, config->nodes_count);
+    options->r = demo_config_has(config, "r") ? options->r : options->n / 2 + 1;
+    options->w = demo_config_has(config, "w") ? options->w : options->n / 2 + 1;
+    struct buf error;
+    buf_init(&error, 2048);
+    bool is_ok =
+        config_file_resolve_password(options, &error) == OK && options_check(options, &error) == OK;
+    if (!is_ok) {
+        fprintf(stderr, "ringfort demo: %.*s\n", (int)error.size, (const char *)error.data);
+    }
+    buf_release(&error);
+    return is_ok;
+}

@@ -1,0 +1,347 @@
+/* cli/import.c - the subcommand `ringfort import`, which copies the data of a Redis server. */
+#include "cli/import.h"
+
+#include "cli/bulk/loader.h"
+#include "cli/bulk/snapshot.h"
+#include "cli/import/follower.h"
+#include "cli/import/replication/expiries.h"
+#include "cli/target.h"
+#include "node/io/config_file.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+enum { POLL_MS = 100, SOURCE_TIMEOUT_MS = 10 * 1000 };
+enum { EXIT_USAGE = 2, EXIT_KEYS_REPORTED = 3 };
+
+struct import {
+    struct target target;
+    struct source source;
+    const char *name; /* The file, or the server's host and port. */
+    const char *temporary_directory;
+    bool is_server, follows;
+    char password[OPTIONS_TEXT_MAX];
+    struct arena arena;
+    struct loader *loader;
+    struct source_link *link;  /* NULL for a file, and when it is no longer needed. */
+    struct follower *follower; /* NULL until the snapshot has been loaded. */
+    struct expiries expiries;
+    bool was_link_up;
+};
+
+static volatile sig_atomic_t is_interrupted;
+
+static void on_signal(int number)
+{
+    (void)number;
+    is_interrupted = 1;
+}
+
+/* ---- Arguments ---- */
+
+static bool refuse(const char *problem, const char *argument)
+{
+    fprintf(stderr, "ringfort import: %s%s; see ringfort help import\n", problem, argument);
+    return false;
+}
+
+static const char *variable(const char *name, const char *otherwise)
+{
+    const char *value = getenv(name);
+
+    return value != NULL && value[0] != '\0' ? value : otherwise;
+}
+
+static bool read_password(struct import *import, const char *path)
+{
+    struct buf error;
+
+    buf_init(&error, SIZE_MAX);
+    bool is_ok =
+        config_file_read_password("--source-password-file", path, import->password, &error) == OK;
+    if (!is_ok) {
+        fprintf(stderr, "ringfort import: %.*s\n", (int)error.size, (const char *)error.data);
+    }
+    import->source.options.password = import->password;
+    buf_release(&error);
+    return is_ok;
+}
+
+static bool parse_source(struct import *import, char *text)
+{
+    const struct redis_client_options *options = &import->source.options;
+
+    import->name = text;
+    import->is_server = source_is_url(text);
+    if (!import->is_server) {
+        return !import->follows || refuse("--follow needs a redis:// or rediss:// URL", "");
+    }
+    const char *problem = source_parse_url(&import->source, text, &import->arena);
+    if (problem != NULL) {
+        return refuse(problem, "");
+    }
+    import->name = arena_printf(&import->arena, "%s:%d", import->source.host, import->source.port);
+    if (options->user != NULL && options->password == NULL) {
+        return refuse("the source's user needs a password", "");
+    }
+    return options->uses_tls || (options->tls.ca_file == NULL && options->tls.cert_file == NULL) ||
+           refuse("certificates for the source need a rediss:// URL", "");
+}
+
+static bool parse_arguments(struct import *import, int count, char **arguments)
+{
+    struct redis_client_options *options = &import->source.options;
+    const char *password_file = NULL;
+    const struct {
+        const char *name, **value;
+    } flags[] = {
+        {"--source-user", &options->user},
+        {"--source-password-file", &password_file},
+        {"--source-cacert", &options->tls.ca_file},
+        {"--source-cert", &options->tls.cert_file},
+        {"--source-key", &options->tls.key_file},
+        {"--source-sni", &options->server_name},
+        {"--temp-dir", &import->temporary_directory},
+    };
+    char *source = NULL;
+
+    options->user = variable("RINGFORT_SOURCE_USER", NULL);
+    options->password = variable("RINGFORT_SOURCE_PASSWORD", NULL);
+    options->timeout_ms = SOURCE_TIMEOUT_MS;
+    import->temporary_directory = variable("TMPDIR", "/tmp");
+    for (int i = 0; i < count; i++) {
+        size_t flag = 0, size = strcspn(arguments[i], "=");
+        const char *name = arena_printf(&import->arena, "%.*s", (int)size, arguments[i]);
+        while (flag < ARRAY_COUNT(flags) && strcmp(name, flags[flag].name) != 0) {
+            flag++;
+        }
+        if (flag < ARRAY_COUNT(flags)) {
+            bool is_joined = arguments[i][size] == '=';
+            if (!is_joined && ++i == count) {
+                return refuse("a value must follow ", name);
+            }
+            *flags[flag].value = arguments[i] + (is_joined ? size + 1 : 0);
+        } else if (strcmp(arguments[i], "--follow") == 0) {
+            import->follows = true;
+        } else if (strcmp(arguments[i], "--source-insecure") == 0) {
+            options->tls.is_insecure = true;
+        } else if (name[0] == '-') {
+            return refuse("unknown option ", name);
+        } else if (source != NULL) {
+            return refuse("there is more than one SOURCE", "");
+        } else {
+            source = arguments[i];
+        }
+    }
+    if (source == NULL) {
+        return refuse("SOURCE is missing: give an RDB file or a redis:// URL", "");
+    }
+    return (password_file == NULL || read_password(import, password_file)) &&
+           parse_source(import, source);
+}
+
+/* ---- Progress ---- */
+
+static void show_link(struct import *import)
+{
+    const struct source_link_status *status = source_link_status(import->link);
+    struct progress *progress = loader_progress(import->loader);
+    bool is_up = status->state == SOURCE_LINK_UP;
+
+    if (is_up != import->was_link_up && status->state != SOURCE_LINK_FAILED) {
+        import->was_link_up = is_up;
+        progress_clear(progress);
+        if (is_up) {
+            fprintf(stderr, "resumed the replication stream of %s\n", import->name);
+        } else {
+            fprintf(stderr, "lost the link to %s: %s; reconnecting\n", import->name, status->error);
+        }
+    }
+    if (import->follower != NULL) {
+        uint64_t offset = follower_offset(import->follower);
+        progress_printf(progress,
+                        "following: lag %" PRIu64 " bytes, %.1f s; offset %" PRIu64 ", %" PRIu64
+                        " commands applied%s%s",
+                        status->offset - offset, (double)source_link_lag_ms(import->link) / 1000,
+                        offset, follower_commands_count(import->follower),
+                        loader_failures_count(import->loader) == 0
+                            ? ""
+                            : "; INCOMPLETE, so WAIT cannot succeed",
+                        is_up ? "" : "; LINK DOWN");
+    }
+}
+
+static void on_tick(void *context)
+{
+    struct import *import = context;
+
+    if (is_interrupted && import->follower == NULL) {
+        loader_stop(import->loader, "interrupted before the snapshot was loaded completely");
+    } else if (import->link != NULL) {
+        source_link_poll(import->link, 0);
+        show_link(import);
+    }
+}
+
+/* ---- The snapshot ---- */
+
+/* Return the server's snapshot, or NULL after printing an error. */
+static struct snapshot *receive_snapshot(struct import *import)
+{
+    struct source_link *link =
+        source_link_new(&import->source, import->temporary_directory, import->follows);
+    const struct source_link_status *status = source_link_status(link);
+    struct snapshot *snapshot = NULL;
+
+    while (status->state == SOURCE_LINK_SNAPSHOT && loader_tick(import->loader)) {
+        source_link_poll(link, POLL_MS);
+        progress_update(loader_progress(import->loader),
+                        status->snapshot_received_size == 0 ? "waiting for the source's snapshot"
+                                                            : "receiving the snapshot",
+                        0, status->snapshot_received_size, status->snapshot_size);
+    }
+    if (status->state == SOURCE_LINK_SNAPSHOT || status->state == SOURCE_LINK_FAILED) {
+        loader_stop(import->loader, "cannot get a snapshot from %s: %s", import->name,
+                    status->error);
+    } else {
+        int file = source_link_take_snapshot(link);
+        if ((snapshot = snapshot_open_descriptor(file)) == NULL) {
+            loader_stop(import->loader, "cannot read the temporary file: %s", strerror(errno));
+        }
+        (void)close(file);
+    }
+    if (import->follows) {
+        import->link = link;
+        import->was_link_up = true;
+    } else {
+        source_link_free(link);
+    }
+    return snapshot;
+}
+
+static void on_expiry(void *context, unsigned database, struct bytes key, int64_t expiry_ms)
+{
+    expiries_set(context, (struct replicated_key){database, key}, expiry_ms);
+}
+
+static bool load_snapshot(struct import *import, struct snapshot *snapshot)
+{
+    const struct snapshot_observer observer = {on_expiry, &import->expiries};
+    uint64_t began_ms = progress_now_ms();
+    const char *problem = snapshot_verify(snapshot, import->loader);
+    struct snapshot_counts counts = {0};
+
+    if (problem != NULL) {
+        loader_stop(import->loader, "cannot import %s%s: %s; nothing was written",
+                    import->is_server ? "the snapshot of " : "", import->name, problem);
+        return false;
+    }
+    if (!snapshot_load(snapshot, import->loader, import->follows ? &observer : NULL, &counts)) {
+        return false;
+    }
+    double seconds = (double)(progress_now_ms() - began_ms + 1) / 1000;
+    printf("%s %" PRIu64 " keys and %" PRIu64
+           " function libraries in %.1f s (%.0f keys/s); skipped %" PRIu64 " expired keys.\n",
+           loader_failures_count(import->loader) == 0 ? "Imported" : "Sent", counts.keys,
+           counts.libraries, seconds, (double)counts.keys / seconds, counts.expired);
+    (void)fflush(stdout);
+    return true;
+}
+
+/* ---- The stream ---- */
+
+/* Apply the stream until a signal, and then up to what had arrived by that time. Return whether the
+ * import has ended that way, with the link up. */
+static bool follow(struct import *import, uint64_t database)
+{
+    const struct source_link_status *status = source_link_status(import->link);
+    uint64_t stop_offset = UINT64_MAX;
+    bool is_busy = true;
+
+    loader_require_order(import->loader);
+    import->follower = follower_new(&(struct follower_options){
+        &import->source, import->link, import->loader, &import->expiries, database});
+    printf("Following %s. Stop with Ctrl-C.\n", import->name);
+    (void)fflush(stdout);
+    while (loader_tick(import->loader) && follower_offset(import->follower) < stop_offset) {
+        bool is_stopping = is_interrupted;
+        source_link_poll(import->link, is_busy ? 0 : POLL_MS);
+        stop_offset = is_stopping ? MIN(stop_offset, status->offset) : stop_offset;
+        is_busy = follower_step(import->follower);
+        if (!is_busy && status->state != SOURCE_LINK_UP &&
+            (is_stopping || status->state == SOURCE_LINK_FAILED)) {
+            break;
+        }
+    }
+    if (status->state != SOURCE_LINK_UP) {
+        loader_stop(import->loader,
+                    "the link to %s is down, so its latest writes may be missing: %s", import->name,
+                    status->error);
+    }
+    bool is_complete = loader_tick(import->loader);
+    progress_clear(loader_progress(import->loader));
+    printf("Stopped at replication offset %" PRIu64 " after %" PRIu64 " commands.\n",
+           follower_offset(import->follower), follower_commands_count(import->follower));
+    follower_free(import->follower);
+    return is_complete;
+}
+
+static int run(struct import *import)
+{
+    struct snapshot *snapshot = import->is_server ? NULL : snapshot_open(import->name);
+
+    if (!import->is_server && snapshot == NULL) {
+        fprintf(stderr, "ringfort import: cannot read %s: %s\n", import->name,
+                errno == ESPIPE ? "it is not a regular file" : strerror(errno));
+        return EXIT_FAILURE;
+    }
+    import->loader = loader_new(&(struct loader_options){.subcommand = "import",
+                                                         .host = import->target.host,
+                                                         .port = import->target.port,
+                                                         .client = &import->target.options,
+                                                         .on_tick = on_tick,
+                                                         .context = import});
+    if (import->loader != NULL && import->is_server) {
+        snapshot = receive_snapshot(import);
+    }
+    bool is_done = import->loader != NULL && snapshot != NULL && load_snapshot(import, snapshot);
+    uint64_t database = is_done ? snapshot_stream_database(snapshot) : 0;
+    snapshot_free(snapshot);
+    if (!is_done || (import->follows && !follow(import, database))) {
+        return EXIT_FAILURE;
+    }
+    if (loader_failures_count(import->loader) > 0) {
+        fprintf(stderr,
+                "ringfort import: the import is incomplete: %" PRIu64
+                " keys or commands were not imported, as listed above\n",
+                loader_failures_count(import->loader));
+        return EXIT_KEYS_REPORTED;
+    }
+    return EXIT_SUCCESS;
+}
+
+int import_main(int count, char **arguments)
+{
+    /* A second signal ends the process at once. */
+    const struct sigaction action = {.sa_handler = on_signal,
+                                     .sa_flags = (int)(SA_RESETHAND | SA_RESTART)};
+    struct import import = {0};
+    int status = EXIT_USAGE;
+
+    arena_init(&import.arena, 1024);
+    if (target_parse(&import.target, "import", &count, arguments) &&
+        parse_arguments(&import, count, arguments)) {
+        (void)sigaction(SIGINT, &action, NULL);
+        (void)sigaction(SIGTERM, &action, NULL);
+        status = run(&import);
+    }
+    source_link_free(import.link);
+    loader_free(import.loader);
+    expiries_release(&import.expiries);
+    arena_release(&import.arena);
+    return status;
+}

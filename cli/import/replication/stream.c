@@ -1,0 +1,200 @@
+/* cli/import/replication/stream.c - decodes the replication stream of a Redis server. */
+#include "cli/import/replication/stream.h"
+
+#include "config/options.h"
+#include "redis/command/table.h"
+
+void replication_stream_init(struct replication_stream *stream, uint64_t offset, uint64_t database)
+{
+    *stream = (struct replication_stream){.offset = offset, .database = database};
+    command_index_init(&stream->index, &COMMAND_TABLE);
+    resp_args_init(&stream->args);
+}
+
+void replication_stream_release(struct replication_stream *stream)
+{
+    resp_args_release(&stream->args);
+}
+
+/* Remove `count` arguments from index `at` on, and return the new number of arguments. */
+static uint32_t remove_arguments(struct bytes *argv, uint32_t argc, uint32_t at, uint32_t count)
+{
+    memmove(argv + at, argv + at + count, (argc - at - count) * sizeof(*argv));
+    return argc - count;
+}
+
+/* Redis replicates an approximate trim as an exact one, but keeps its LIMIT, which only a replica
+ * accepts. KEEPREF of Redis 8.2 names the behaviour of Redis 7.0. Remove both options from XADD or
+ * XTRIM, and return the new number of arguments. */
+static uint32_t remove_trim_options(struct bytes *argv, uint32_t argc)
+{
+    for (uint32_t i = 2; i < argc;) {
+        if (i + 1 < argc && bytes_equal_nocase(argv[i], "LIMIT")) {
+            argc = remove_arguments(argv, argc, i, 2);
+        } else if (bytes_equal_nocase(argv[i], "KEEPREF")) {
+            argc = remove_arguments(argv, argc, i, 1);
+        } else if (i + 1 < argc && command_has_word("maxlen minid", argv[i])) {
+            i += command_has_word("= ~", argv[i + 1]) ? 3 : 2;
+        } else if (bytes_equal_nocase(argv[i], "NOMKSTREAM")) {
+            i++;
+        } else {
+            break;
+        }
+    }
+    return argc;
+}
+
+/* Redis 8 replicates HINCRBYFLOAT as HSETEX key KEEPTTL FIELDS 1 field value. Without a condition
+ * or a TTL, HSETEX equals HSET on a hash whose fields have no TTLs, and the import reports every
+ * other hash. Rewrite that form, and return the new number of arguments. */
+static uint32_t rewrite_hsetex(struct bytes *argv, uint32_t argc)
+{
+    uint32_t at = argc > 2 && bytes_equal_nocase(argv[2], "KEEPTTL") ? 3 : 2;
+    int64_t fields_count;
+
+    if (argc < at + 4 || (argc - at) % 2 != 0 || !bytes_equal_nocase(argv[at], "FIELDS") ||
+        !bytes_to_i64(argv[at + 1], &fields_count) || fields_count != (argc - at - 2) / 2) {
+        return argc;
+    }
+    argv[0] = BYTES_LITERAL("HSET");
+    return remove_arguments(argv, argc, 2, at);
+}
+
+/* Return the database into which MOVE or COPY writes, or -1 if the command names none. */
+static int64_t destination_database(const struct replicated *write)
+{
+    uint32_t index = strcmp(write->command->name, "move") == 0 ? 2 : 0;
+    int64_t database;
+
+    for (uint32_t i = 3; strcmp(write->command->name, "copy") == 0 && i + 1 < write->argc; i++) {
+        index = bytes_equal_nocase(write->argv[i], "DB") ? i + 1 : index;
+    }
+    return index != 0 && bytes_to_i64(write->argv[index], &database) ? database : -1;
+}
+
+struct replicated replication_stream_classify(const struct replication_stream *stream,
+                                              uint64_t database, struct bytes *argv, uint32_t argc)
+{
+    if (command_has_word("xadd xtrim", argv[0])) {
+        argc = remove_trim_options(argv, argc);
+    } else if (bytes_equal_nocase(argv[0], "HSETEX")) {
+        argc = rewrite_hsetex(argv, argc);
+    }
+    const struct command *command = command_find_called(&stream->index, argv, argc);
+    struct replicated out = {
+        REPLICATED_UNSUPPORTED,        command, database, argv, argc, stream->offset,
+        "the command is not supported"};
+
+    if (bytes_equal_nocase(argv[0], "SWAPDB")) {
+        out.kind = REPLICATED_FATAL;
+    } else if (bytes_equal_nocase(argv[0], "RESTORE-ASKING")) {
+        out.kind = REPLICATED_FATAL;
+        out.reason = "the source cluster is moving slots, which an import cannot follow";
+    } else if (command == NULL || !command_arity_fits(command, out.argc)) {
+        out.command = NULL;
+    } else if (command_has_word("function script", argv[0])) {
+        out.kind = REPLICATED_SCRIPTING;
+        out.database = 0;
+    } else if (bytes_equal_nocase(argv[0], "FLUSHALL")) {
+        out.kind = REPLICATED_FLUSH;
+        out.database = 0;
+    } else if (database >= OPTIONS_DATABASES_COUNT ||
+               destination_database(&out) >= OPTIONS_DATABASES_COUNT) {
+        out.reason = "only databases 0 to 15 exist";
+    } else if (bytes_equal_nocase(argv[0], "FLUSHDB")) {
+        out.kind = REPLICATED_FLUSH;
+    } else if (command->apply != NULL && command_accesses_data(command)) {
+        out.kind = REPLICATED_WRITE;
+    }
+    return out;
+}
+
+/* The state within one unit. */
+struct unit {
+    uint64_t database;
+    bool is_in_multi;
+};
+
+/* Handle the command in `stream->args`. Return false with `stream->error` set. */
+static bool add_command(struct replication_stream *stream, struct unit *unit, struct arena *arena,
+                        struct buf *out)
+{
+    const struct bytes *argv = stream->args.items;
+    uint32_t argc = stream->args.count;
+    int64_t database;
+
+    if (argc == 0 || command_has_word("ping replconf publish spublish", argv[0])) {
+        return true;
+    }
+    if (command_has_word("multi exec", argv[0])) {
+        bool is_multi = bytes_equal_nocase(argv[0], "MULTI");
+        stream->error = is_multi == unit->is_in_multi ? "MULTI and EXEC do not match" : NULL;
+        unit->is_in_multi = is_multi;
+    } else if (!bytes_equal_nocase(argv[0], "SELECT")) {
+        struct replicated command = replication_stream_classify(
+            stream, unit->database, arena_copy(arena, argv, argc * sizeof(*argv)), argc);
+        buf_put(out, &command, sizeof(command));
+    } else if (argc == 2 && bytes_to_i64(argv[1], &database) && database >= 0) {
+        unit->database = (uint64_t)database;
+    } else {
+        stream->error = "SELECT has no valid database";
+    }
+    return stream->error == NULL;
+}
+
+enum resp_result replication_stream_next(struct replication_stream *stream, struct bytes input,
+                                         struct arena *arena, struct buf *out)
+{
+    static const struct resp_limits LIMITS = {true, UINT32_MAX, UINT32_MAX};
+    struct unit unit = {.database = stream->database};
+    size_t at = 0, out_size = out->size;
+    enum resp_result result;
+
+    do {
+        struct resp_parser parser;
+        size_t used = 0;
+        resp_parser_init(&parser);
+        if (at == input.size) {
+            result = RESP_MORE;
+        } else if (input.data[at] != '*') {
+            stream->error = "a command does not begin with '*'";
+        } else if ((result = resp_parse(&parser, &LIMITS,
+                                        (struct bytes){input.data + at, input.size - at}, arena,
+                                        &stream->args, &used)) == RESP_ERROR) {
+            stream->error = stream->args.error;
+        }
+        if (stream->error != NULL ||
+            (result == RESP_REQUEST && !add_command(stream, &unit, arena, out))) {
+            result = RESP_ERROR;
+        }
+        at += used;
+    } while (result == RESP_REQUEST && unit.is_in_multi);
+    if (result == RESP_REQUEST) {
+        stream->offset += at;
+        stream->database = unit.database;
+    } else {
+        out->size = out_size;
+    }
+    return result;
+}
+
+struct replicated_key *replicated_keys(const struct replicated *write, struct arena *arena,
+                                       uint32_t *count)
+{
+    ASSERT(write->kind == REPLICATED_WRITE);
+    struct command_keys positions = command_keys(write->command, write->argv, write->argc);
+    struct replicated_key *keys = ARENA_ARRAY(arena, struct replicated_key, positions.count + 1);
+    bool is_move = strcmp(write->command->name, "move") == 0;
+    int64_t database = destination_database(write);
+
+    *count = positions.count;
+    for (uint32_t i = 0; i < positions.count; i++) {
+        keys[i] = (struct replicated_key){(unsigned)write->database,
+                                          write->argv[command_key_index(&positions, i)]};
+    }
+    if (database >= 0) {
+        keys[1] = (struct replicated_key){(unsigned)database, keys[is_move ? 0 : 1].name};
+        *count = 2;
+    }
+    return keys;
+}

@@ -1,0 +1,92 @@
+/* cli/import/source.c - the address and the credentials of the Redis server that is imported. */
+#include "cli/import/source.h"
+
+#include "config/parse.h"
+
+#include <ctype.h>
+#include <hiredis/hiredis.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum { REDIS_PORT = 6379 };
+
+bool source_is_url(const char *text)
+{
+    return strncmp(text + strcspn(text, ":/"), "://", 3) == 0;
+}
+
+/* Return the text from `at` to `end` with its %XX escapes decoded. */
+static const char *decode(const char *at, const char *end, struct arena *arena)
+{
+    char *text = arena_alloc_zero(arena, (size_t)(end - at) + 1), *out = text;
+
+    while (at < end) {
+        if (*at == '%' && end - at >= 3 && isxdigit((uint8_t)at[1]) && isxdigit((uint8_t)at[2])) {
+            *out++ = (char)strtol((char[]){at[1], at[2], '\0'}, NULL, 16);
+            at += 3;
+        } else {
+            *out++ = *at++;
+        }
+    }
+    return text;
+}
+
+static void take_credentials(struct source *source, char *at, const char *end, struct arena *arena)
+{
+    const char *colon = memchr(at, ':', (size_t)(end - at));
+    const char *password = colon == NULL ? at : colon + 1;
+
+    if (colon != NULL && colon > at) {
+        source->options.user = decode(at, colon, arena);
+    }
+    if (password < end) {
+        source->options.password = decode(password, end, arena);
+    }
+    memset(at, '*', (size_t)(end - at));
+}
+
+const char *source_parse_url(struct source *source, char *url, struct arena *arena)
+{
+    ASSERT(source_is_url(url));
+    char *at = strstr(url, "://") + 3, *end = strrchr(at, '@');
+    uint64_t port = REDIS_PORT;
+
+    if (end != NULL) {
+        take_credentials(source, at, end, arena);
+        at = end + 1;
+    }
+    source->options.uses_tls = strncmp(url, "rediss://", 9) == 0;
+    if (!source->options.uses_tls && strncmp(url, "redis://", 8) != 0) {
+        return "the URL must begin with redis:// or rediss://";
+    }
+    bool has_brackets = *at == '[';
+    size_t size = strcspn(at + has_brackets, has_brackets ? "]" : ":/");
+    source->host = arena_printf(arena, "%.*s", (int)size, at + has_brackets);
+    at += has_brackets + size;
+    if (size == 0 || (has_brackets && *at++ != ']')) {
+        return "the URL has no valid host";
+    }
+    size = *at == ':' ? strcspn(at, "/") : 0;
+    if (size > 0 && (!parse_digits(at + 1, size - 1, &port) || port < 1 || port > UINT16_MAX)) {
+        return "the port in the URL must be from 1 to 65535";
+    }
+    source->port = (int)port;
+    at += size;
+    return *at == '\0' || strcmp(at, "/") == 0 || strcmp(at, "/0") == 0
+               ? NULL
+               : "the URL cannot select a database or options: all databases are imported";
+}
+
+bool source_info_field(const struct redisReply *info, const char *field, char *out, size_t size)
+{
+    char prefix[64];
+
+    snprintf(prefix, sizeof(prefix), "\n%s:", field);
+    const char *at =
+        info != NULL && info->type == REDIS_REPLY_STRING ? strstr(info->str, prefix) : NULL;
+    if (at != NULL) {
+        at += strlen(prefix);
+        snprintf(out, size, "%.*s", (int)strcspn(at, "\r\n"), at);
+    }
+    return at != NULL;
+}

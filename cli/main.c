@@ -1,0 +1,415 @@
+/* cli/main.c - the entry point of the `ringfort` program, with the table of subcommands and
+ * their help. */
+#include "cli/backup.h"
+#include "cli/bench.h"
+#include "cli/demo.h"
+#include "cli/import.h"
+#include "cli/join.h"
+#include "cli/members.h"
+#include "cli/recover.h"
+#include "cli/repair.h"
+#include "cli/server.h"
+#include "cli/status.h"
+#include "cli/target.h"
+#include "config/options.h"
+#include "config/parse.h"
+#include "node/io/config_file.h"
+#include "redis/command/admin/help.h"
+#include "redis/command/table.h"
+#include "redis/info/prometheus.h"
+
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+enum { HELP_COLUMNS = 80 };
+
+struct subcommand {
+    const char *name;
+    int (*run)(int count, char **arguments);
+    const char *usage, *summary;
+    const char *help; /* One paragraph per line. */
+};
+
+static const struct subcommand SUBCOMMANDS[] = {
+    {"server", server_main, "server [-c FILE] [--KEY VALUE ...]", "Run one node.",
+     "Runs one node until it receives SIGTERM or SIGINT. FILE contains lines of the form `key = "
+     "value`. Every option can also be given as --key value, which overrides the file."},
+    {"demo", demo_main, "demo [--nodes 3] [--dir DIR] [--port 7001] [--KEY VALUE ...]",
+     "Run a cluster on this machine, with one process per node.",
+     "Starts 1 to 64 nodes on 127.0.0.1. The nodes serve Redis clients on consecutive ports, "
+     "starting at --port. Each node also serves Redis Cluster clients on its port + 100, other "
+     "nodes on its port + 1000, and the console on its port + 2000.\n"
+     "Data and logs are kept in DIR (default ./ringfort-demo) and reused by the next demo. All "
+     "other options are passed to every node; see `ringfort help server`. Ctrl-C stops all nodes."},
+    {"status", status_main,
+     "status [-h HOST] [-p PORT] [--json] [--check traffic|restart] [--wait [SECONDS]]",
+     "Show the state of the cluster as one node sees it.",
+     "Queries the node at HOST (default 127.0.0.1) and PORT (default 6379). `ringfort --help` "
+     "lists the flags for TLS and for logging in.\n"
+     "The exit status is 0 if the node is ready and every partition has a quorum, 3 if not, and 1 "
+     "if the node returned no status. A node is ready when it has caught up with its peers and "
+     "counts in the quorums of all its partitions.\n"
+     "--check selects another condition for the exit status. With traffic, it is that clients can "
+     "be sent to the node, even if some partitions have no quorum. With restart, it is that the "
+     "node is safe to restart, because every partition has all its replicas.\n"
+     "--wait retries until the exit status is 0, even while the node is down. SECONDS limits the "
+     "wait."},
+    {"ring", ring_main, "ring [-h HOST] [-p PORT] [--json | --svg]",
+     "Draw the hash ring and show each node's share of it.",
+     "Queries the node at HOST (default 127.0.0.1) and PORT (default 6379). Each letter in the "
+     "drawing stands for a node. The replicas of a partition are drawn from the outside in, in the "
+     "order of its preference list.\n"
+     "--json lists every partition with its slots and replicas. --svg produces an image: ringfort "
+     "ring --svg > ring.svg"},
+    {"repair", repair_main,
+     "repair [-h HOST] [-p PORT] [--slots FIRST-LAST | --key KEY] [--rebuild]",
+     "Check a node's data and rebuild corrupt partitions.",
+     "The node at HOST (default 127.0.0.1) and PORT (default 6379) verifies all checksums, "
+     "compares its data with the other replicas, and fetches corrupt partitions from them. It "
+     "keeps serving clients. Scrubbing also runs automatically every scrub-period-s.\n"
+     "--slots and --key limit the repair to the partitions of those slots or that key. --rebuild "
+     "replaces the node's copy with that of the other replicas even if it looks intact. If there "
+     "is no other replica, --rebuild discards the records that cannot be read.\n"
+     "If a replica is down, the comparison waits for it for up to a minute. The exit status is 0 "
+     "if all replicas are identical afterwards."},
+    {"backup", backup_main, "backup [-h HOST] [-p PORT] [--nodes LIST] [--verify] DIR",
+     "Back up a running cluster, or verify a backup.",
+     "Writes a consistent snapshot of the whole cluster to DIR, which must be new or empty. The "
+     "backup holds every write that was acknowledged before it began, and each transaction "
+     "completely or not at all. The cluster keeps serving clients, and a node may fail meanwhile. "
+     "A corrupt collection is named and left out, and the exit status is then 3.\n"
+     "The subcommand connects to every member, at the addresses that the node at HOST (default "
+     "127.0.0.1) and PORT (default 6379) reports. --nodes HOST:PORT,HOST:PORT... replaces those "
+     "addresses.\n"
+     "--verify checks the existing backup in DIR instead, and needs no cluster. The exit status is "
+     "0 only if the backup is complete and intact."},
+    {"restore", restore_main, "restore [-h HOST] [-p PORT] DIR",
+     "Load a backup into an empty cluster of any size.",
+     "Verifies the backup in DIR, and then writes its keys, function libraries and users to the "
+     "cluster of the node at HOST (default 127.0.0.1) and PORT (default 6379). Nothing is written "
+     "if the backup is damaged or incomplete, or if the cluster has any key.\n"
+     "The key ringfort:restore-in-progress exists until the restore has finished. After an "
+     "interruption, run the same command again."},
+    {"export", export_main, "export [-h HOST] [-p PORT] [--nodes LIST] FILE",
+     "Write all data to an RDB file that Redis can load.",
+     "Writes a consistent snapshot of the cluster's keys and function libraries to FILE, for Redis "
+     "7.0 or later and Valkey. The options are those of `ringfort backup`. An existing FILE is "
+     "replaced once the new one is complete.\n"
+     "RDB has one value per key. A key with several siblings is exported with the value that GET "
+     "returns, and is listed on standard error. The exit status is then 3."},
+    {"bench", bench_main, "bench [-h HOST] [-p PORT] [--rate N] [--duration SECONDS] [OPTION ...]",
+     "Generate load, and measure throughput and latency.",
+     "Sends GETs and SETs to a node or a Redis server, or to each of --nodes HOST:PORT,... Every "
+     "key starts with --prefix (default ringfort-bench:). --preload first writes every key, "
+     "--preload-from N starts at key number N, and --cleanup deletes the keys at the end.\n"
+     "Workload: --reads PERCENT (default 50), --keys N (100000), --value-size BYTES (100), and "
+     "--distribution uniform or zipf, with --zipf-exponent X (0.99). --command 'HSET __key__ "
+     "__number__ __value__' sends that command instead; the word ; separates several commands.\n"
+     "Load: each of --connections N (50) sends --pipeline N (1) requests and waits for the "
+     "replies. With --rate N, requests are sent at N per second regardless of the replies, and "
+     "latency counts from the time when a request was due.\n"
+     "The run ends after --duration SECONDS (10), after --requests N, or on Ctrl-C. A connection "
+     "is closed if a reply takes longer than --timeout SECONDS (10). --json prints the results as "
+     "JSON, and --quiet hides the progress. The exit status is 1 if any request failed."},
+    {"join", join_main, "join HOST:PORT[,HOST:PORT...] [--plan] [-c FILE] [--KEY VALUE ...]",
+     "Run a node that joins a running cluster.",
+     "Runs one node, like `ringfort server --join HOST:PORT`. HOST:PORT is the client address of "
+     "any member. If that member fails, the node continues with another one. The new node needs an "
+     "empty data directory, a unique node-name, and a peer-listen address that the members can "
+     "reach.\n"
+     "The node receives its share of the partitions while the cluster keeps serving; `ringfort "
+     "status` shows the progress. Later starts do not need --join.\n"
+     "--plan only shows what would be copied and what each member would store."},
+    {"replace", replace_main, "replace OLD NEW HOST:PORT [--plan] [-c FILE] [--KEY VALUE ...]",
+     "Run a node that replaces a member.",
+     "Runs one node, like `ringfort join HOST:PORT --node-name NEW --replace OLD`. The new node "
+     "receives the partitions of OLD, which then leaves the cluster. OLD may be dead."},
+    {"leave", leave_main, "leave [-h HOST] [-p PORT] [--plan] [--force] NODE",
+     "Make a node hand off its partitions and leave the cluster.",
+     "Sends the request to any member, at HOST (default 127.0.0.1) and PORT (default 6379), and "
+     "waits until NODE has left. The change continues if this subcommand is interrupted. NODE then "
+     "stops, and its data directory can be deleted. A new, empty node may use its name.\n"
+     "Without --force, the request is refused if fewer than n members would remain. --plan only "
+     "shows what would be copied."},
+    {"remove", remove_main, "remove [-h HOST] [-p PORT] [--plan] [--force] NODE",
+     "Remove a node that is permanently dead.",
+     "Works like `ringfort leave`, for a node that is down and will never run again. The remaining "
+     "replicas restore the missing copies. Data that only NODE stored is lost."},
+    {"rebalance", rebalance_main, "rebalance [-h HOST] [-p PORT] [--plan] [NODE=WEIGHT ...]",
+     "Change the share of the data that nodes store.",
+     "A node's share is proportional to its weight, which ranges from 1 (the default) to 1000. "
+     "Waits until the partitions have moved. The change continues if this subcommand is "
+     "interrupted. --plan only shows what would be copied."},
+    {"set-n", set_n_main, "set-n [-h HOST] [-p PORT] [--plan] N [R W]",
+     "Change the replication factor.",
+     "Stores N replicas of every key. Reads then wait for R replicas and writes for W; both "
+     "default to a majority of N. The cluster keeps serving clients. --plan only shows what would "
+     "be copied."},
+    {"pause", pause_main, "pause [-h HOST] [-p PORT]",
+     "Pause the partition transfers of a membership change.",
+     "Pauses the transfers that join, replace, leave, remove, rebalance and set-n have started. "
+     "All members stay paused, even across restarts, until `ringfort resume`. The cluster keeps "
+     "serving clients, but the partitions of a removed node have one replica fewer until their "
+     "transfers finish."},
+    {"resume", resume_main, "resume [-h HOST] [-p PORT]", "Resume paused partition transfers.",
+     "Resumes the transfers that `ringfort pause` has paused."},
+    {"cancel", cancel_main, "cancel [-h HOST] [-p PORT] [--plan]",
+     "Cancel the membership change in progress.",
+     "Leaving nodes stay, joining nodes are removed, and weights and n return to their previous "
+     "values. Partitions that have already moved are moved back. A node that has finished leaving, "
+     "or was removed, does not return. --plan only shows what would be copied."},
+    {"import", import_main, "import [-h HOST] [-p PORT] [--follow] SOURCE",
+     "Copy the data of a Redis or Valkey server into the cluster.",
+     "SOURCE is an RDB file, or a URL of the form redis://[[USER]:PASSWORD@]HOST[:PORT], with "
+     "rediss:// for TLS. All keys, TTLs, databases and function libraries are copied through the "
+     "node at HOST (default 127.0.0.1) and PORT (default 6379). Keys of the same name are "
+     "replaced. A damaged snapshot is refused before anything is written.\n"
+     "--follow then keeps applying the server's writes and shows the lag. To cut over, stop "
+     "writing to the server, wait until the lag is 0 or WAIT on the server succeeds, and press "
+     "Ctrl-C.\n"
+     "The server's credentials can also come from --source-user NAME and --source-password-file "
+     "FILE, or from the environment variables RINGFORT_SOURCE_USER and RINGFORT_SOURCE_PASSWORD. "
+     "TLS to the server takes --source-cacert FILE, --source-cert FILE, --source-key FILE, "
+     "--source-sni NAME and --source-insecure. --temp-dir DIR (default TMPDIR or /tmp) needs space "
+     "for its snapshot.\n"
+     "Anything that cannot be imported is listed by key, and the exit status is then 3."},
+    {"recover", recover_main,
+     "recover [-h HOST] [-p PORT] | --data-dir DIR [--plan | --i-accept-data-loss]",
+     "Accept a loss of nodes or data that cannot be repaired.",
+     "This is a last resort. Without --i-accept-data-loss, or with --plan, it only reports what "
+     "would be lost.\n"
+     "Lost members (-h, -p): if half of the members or more are permanently lost or were restored "
+     "from a backup, the cluster cannot agree on membership changes. Run this subcommand against a "
+     "surviving member to make the survivors continue alone. Lost members are rejected if they "
+     "return. First start every member that can be started, and make sure that the others are not "
+     "running anywhere.\n"
+     "Lost data (--data-dir): a node that may have lost acknowledged writes serves nothing until "
+     "it has rebuilt its data from other replicas. That is impossible if it holds the only copy, "
+     "if too many nodes have lost synced data, or if a member never returns after a power failure "
+     "with sync = interval or os. In that case, stop the node and run this subcommand on "
+     "its data directory. The next start merges what the running members have left, and accepts "
+     "that as complete: missing writes are lost permanently, and deleted keys may reappear. If W "
+     "replicas have lost synced data or are absent, the last "
+     "transactions may be applied in part, and a collection that they changed may be corrupt.\n"
+     "If you can, restore the lost files instead. If other nodes have joined this node, `ringfort "
+     "join` rebuilds it from them."},
+};
+
+static const char *subcommand_name(unsigned index)
+{
+    return index < ARRAY_COUNT(SUBCOMMANDS) ? SUBCOMMANDS[index].name : NULL;
+}
+
+static const struct subcommand *subcommand_find(const char *name)
+{
+    for (size_t i = 0; i < ARRAY_COUNT(SUBCOMMANDS); i++) {
+        if (strcmp(SUBCOMMANDS[i].name, name) == 0) {
+            return &SUBCOMMANDS[i];
+        }
+    }
+    fprintf(stderr, "ringfort: unknown subcommand '%s'", name);
+    const char *nearest = parse_suggest(name, subcommand_name);
+    if (nearest != NULL) {
+        fprintf(stderr, "; did you mean %s?\n", nearest);
+    } else {
+        fprintf(stderr, "; see ringfort --help\n");
+    }
+    return NULL;
+}
+
+static void print_help(void)
+{
+    printf("ringfort %s: a leaderless key-value store that speaks the Redis "
+           "protocol\n\nSubcommands:\n",
+           RINGFORT_VERSION);
+    for (size_t i = 0; i < ARRAY_COUNT(SUBCOMMANDS); i++) {
+        printf("  ringfort %s\n      %s\n", SUBCOMMANDS[i].usage, SUBCOMMANDS[i].summary);
+    }
+    printf("  ringfort help SUBCOMMAND\n"
+           "      Show the details of a subcommand.\n"
+           "  ringfort help commands|config|metrics [--markdown]\n"
+           "      List the Redis commands, the options, or the Prometheus metrics.\n"
+           "  ringfort --version\n\n"
+           "Every subcommand that connects to a node takes these flags, or the environment\n"
+           "variables beside them:\n"
+           "  --user NAME            RINGFORT_USER      The ACL user.\n"
+           "  --password-file FILE   RINGFORT_PASSWORD  The password; also REDISCLI_AUTH.\n"
+           "  --tls                  RINGFORT_TLS       Connect with TLS.\n"
+           "  --cacert FILE          RINGFORT_CACERT    The authorities to trust.\n"
+           "  --cert FILE            RINGFORT_CERT      The client certificate.\n"
+           "  --key FILE             RINGFORT_KEY       Its private key.\n"
+           "  --sni NAME             RINGFORT_SNI       The name in the node's certificate.\n"
+           "  --insecure             RINGFORT_INSECURE  Do not verify that certificate.\n\n"
+           "Exit status: 0 success, 1 failure, 2 bad usage, 3 not ready (status) or some\n"
+           "keys left out (import, export).\n");
+}
+
+/* Print one paragraph, wrapped at spaces, and return the text after it. */
+static const char *print_paragraph(const char *text, int indent)
+{
+    size_t width = (size_t)(HELP_COLUMNS - indent);
+    const char *end = text + strcspn(text, "\n");
+
+    while (text < end) {
+        const char *space = (size_t)(end - text) > width ? memrchr(text, ' ', width + 1) : NULL;
+        printf("%*s%.*s\n", indent, "", (int)((space != NULL ? space : end) - text), text);
+        text = space != NULL ? space + 1 : end;
+    }
+    return *end == '\0' ? end : end + 1;
+}
+
+static void print_options(void)
+{
+    struct buf allowed;
+
+    buf_init(&allowed, SIZE_MAX);
+    printf("Options. Sizes take the units kb, mb and gb. The db.0.* options exist for each\n"
+           "database from 0 to 15.\n\n");
+    for (unsigned i = 0; options_key(i) != NULL; i++) {
+        const char *key = options_key(i), *initial = options_default(i);
+        if (strncmp(key, "db.", 3) == 0 && strncmp(key, "db.0.", 5) != 0) {
+            continue;
+        }
+        buf_clear(&allowed);
+        options_put_allowed(i, &allowed);
+        printf("  %s (%.*s%s%s)\n", key, (int)allowed.size, (const char *)allowed.data,
+               initial[0] == '\0' ? "" : "; default: ", initial);
+        (void)print_paragraph(options_help(i), 6);
+    }
+    buf_release(&allowed);
+}
+
+static int print_subcommand(const struct subcommand *subcommand)
+{
+    printf("Usage: ringfort %s\n", subcommand->usage);
+    for (const char *text = subcommand->help; *text != '\0';) {
+        putchar('\n');
+        text = print_paragraph(text, 0);
+    }
+    if (subcommand->run == server_main) {
+        putchar('\n');
+        print_options();
+    }
+    return 0;
+}
+
+/* Run `ringfort help commands|config|metrics [--markdown]`. */
+static int print_reference(int count, char **arguments)
+{
+    bool markdown = count == 2 && strcmp(arguments[1], "--markdown") == 0;
+    struct buf text;
+
+    if (count > 1 && !markdown) {
+        fprintf(stderr, "ringfort: usage: ringfort help %s [--markdown]\n", arguments[0]);
+        return 2;
+    }
+    buf_init(&text, SIZE_MAX);
+    if (strcmp(arguments[0], "commands") == 0) {
+        help_command_reference(&COMMAND_TABLE, &text, markdown);
+    } else if (strcmp(arguments[0], "metrics") == 0) {
+        prometheus_put_reference(&text, markdown);
+    } else if (markdown) {
+        help_config_reference(&text);
+    } else {
+        print_options();
+    }
+    bool written = text.size == 0 || fwrite(text.data, text.size, 1, stdout) == 1;
+    buf_release(&text);
+    if (!written || fflush(stdout) != 0) {
+        perror("ringfort: cannot write the reference");
+        return 1;
+    }
+    return 0;
+}
+
+static int help_main(int count, char **arguments)
+{
+    if (count == 0) {
+        print_help();
+        return 0;
+    }
+    if (strcmp(arguments[0], "commands") == 0 || strcmp(arguments[0], "config") == 0 ||
+        strcmp(arguments[0], "metrics") == 0) {
+        return print_reference(count, arguments);
+    }
+    const struct subcommand *subcommand = subcommand_find(arguments[0]);
+    return subcommand == NULL ? 2 : print_subcommand(subcommand);
+}
+
+/* Open /dev/null on any standard descriptor that the parent process has closed. Otherwise a file of
+ * the store could get that descriptor and receive log output. */
+static void keep_standard_files(void)
+{
+    int file;
+
+    do {
+        file = open("/dev/null", O_RDWR);
+    } while (file >= 0 && file <= STDERR_FILENO);
+    if (file >= 0) {
+        close(file);
+    }
+}
+
+/* Return false after printing an error if an argument looks like a password option. The error for
+ * an unknown option would print the password. */
+static bool check_no_password(const struct subcommand *subcommand, int count, char **arguments)
+{
+    for (int i = 0; i < count; i++) {
+        if (strcmp(arguments[i], "--key") == 0) {
+            i++; /* A key can have any name. */
+        } else if (strcmp(arguments[i], "-a") == 0 || strncmp(arguments[i], "--pass", 6) == 0 ||
+                   strncmp(arguments[i], "--requirepass", 13) == 0) {
+            fprintf(stderr,
+                    "ringfort %s: give the password with --password-file FILE or in the "
+                    "environment variable REDISCLI_AUTH\n",
+                    subcommand->name);
+            return false;
+        }
+    }
+    return true;
+}
+
+static int run_subcommand(const struct subcommand *subcommand, int count, char **arguments)
+{
+    bool runs_node =
+        strstr(subcommand->usage, "--KEY VALUE") != NULL; /* Nodes use requirepass-file. */
+    struct arena arena;
+
+    if (!target_take_flags(subcommand->name, &count, arguments) ||
+        (!runs_node && !check_no_password(subcommand, count, arguments))) {
+        return 2;
+    }
+    arena_init(&arena, 1024);
+    config_file_hide_passwords(count, arguments, &arena);
+    int status = subcommand->run(count, arguments);
+    arena_release(&arena);
+    return status;
+}
+
+int main(int count, char **arguments)
+{
+    keep_standard_files();
+    if (count < 2) {
+        print_help();
+        return 2;
+    }
+    const char *name = arguments[1];
+    if (strcmp(name, "--version") == 0) {
+        printf("ringfort %s\n", RINGFORT_VERSION);
+        return 0;
+    }
+    if (strcmp(name, "--help") == 0 || strcmp(name, "-h") == 0 || strcmp(name, "help") == 0) {
+        return help_main(count - 2, arguments + 2);
+    }
+    const struct subcommand *subcommand = subcommand_find(name);
+    if (subcommand == NULL) {
+        return 2;
+    }
+    if (count > 2 && strcmp(arguments[2], "--help") == 0) {
+        return print_subcommand(subcommand);
+    }
+    return run_subcommand(subcommand, count - 2, arguments + 2);
+}

@@ -1,0 +1,297 @@
+#include "cli/members.h"
+
+#include "cli/target.h"
+#include "node/io/process.h"
+#include "node/io/redis_client.h"
+
+#include <hiredis/hiredis.h>
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+
+enum { ARGS_MAX = 2 * 256 + 2, POLL_MS = 100, STALL_S = 10 };
+
+static const char PARTITIONS[] = "partitions left to hand off";
+static const char COPIES[] = "partition copies left to make";
+
+struct subcommand {
+    const char *name, *command;
+    int args_min, args_max;
+    const char *missing; /* The error message for too few arguments. */
+    const char *left;    /* The unit of the progress count. */
+    const char *done;    /* The message on success. */
+};
+
+struct request {
+    const struct subcommand *subcommand;
+    struct target target;
+    bool plan_only, follows, force;
+    const char *args[ARGS_MAX]; /* The RF.* command and its arguments. */
+    int count;
+};
+
+/* --- The command line ------------------------------------------------------------------------- */
+
+/* Append an argument; NODE=WEIGHT becomes two. Return false if there are too many. */
+static bool add_argument(struct request *request, char *argument)
+{
+    char *equals = strchr(argument, '=');
+
+    if (request->count + 3 > ARGS_MAX) {
+        return false;
+    }
+    request->args[request->count++] = argument;
+    if (equals != NULL) {
+        *equals = '\0';
+        request->args[request->count++] = equals + 1;
+    }
+    return true;
+}
+
+static bool parse(struct request *request, int count, char **arguments)
+{
+    const struct subcommand *subcommand = request->subcommand;
+
+    request->args[request->count++] = subcommand->command;
+    for (int i = 0; i < count; i++) {
+        if (strcmp(arguments[i], "--plan") == 0) {
+            request->plan_only = true;
+        } else if (strcmp(arguments[i], "--force") == 0 && subcommand->left == PARTITIONS) {
+            request->force = true;
+        } else if (arguments[i][0] == '-' || request->count > subcommand->args_max ||
+                   !add_argument(request, arguments[i])) {
+            fprintf(stderr, "ringfort %s: unexpected argument '%s'; see ringfort help %s\n",
+                    subcommand->name, arguments[i], subcommand->name);
+            return false;
+        }
+    }
+    if (request->count <= subcommand->args_min) {
+        fprintf(stderr, "ringfort %s: %s\n", subcommand->name, subcommand->missing);
+        return false;
+    }
+    if (request->force) {
+        request->args[request->count++] = "FORCE";
+    }
+    if (request->plan_only) {
+        request->args[request->count++] = "PLAN";
+    }
+    return true;
+}
+
+/* --- Progress --------------------------------------------------------------------------------- */
+
+struct progress {
+    struct redis_client *redis;
+    long long left, began; /* The current count, and the count when the estimate started. */
+    time_t began_at, printed_at;
+    bool paused, waits;
+};
+
+/* Print the lines of RF.STATUS that start with either prefix. Return whether there were any. */
+static bool print_status_lines(struct redis_client *redis, const char *prefix, const char *other)
+{
+    redisReply *reply = redis_client_command(redis, "RF.STATUS");
+    bool found = false;
+
+    for (char *line = reply == NULL ? NULL : reply->str, *end; line != NULL; line = end) {
+        end = strchr(line, '\n');
+        end = end == NULL ? NULL : end + 1;
+        if (strncmp(line, prefix, strlen(prefix)) == 0 ||
+            strncmp(line, other, strlen(other)) == 0) {
+            const char *text = strchr(line, ':') + 1;
+            printf("%.*s\n", (int)strcspn(text, "\n"), text);
+            found = true;
+        }
+    }
+    freeReplyObject(reply);
+    return found;
+}
+
+static void print_progress(const struct request *request, struct progress *progress, long long left)
+{
+    time_t now = time(NULL);
+
+    if (left == progress->left && !progress->paused) {
+        if (now - progress->printed_at >= STALL_S) {
+            progress->printed_at = now;
+            printf("%lld %s; no progress for %d s\n", left, request->subcommand->left, STALL_S);
+            if (!print_status_lines(progress->redis, "blocked:", "stuck:")) {
+                printf("`ringfort status` may show why\n");
+            }
+            fflush(stdout);
+        }
+        return;
+    }
+    if (now == progress->printed_at && !progress->paused) {
+        return; /* Print at most one line per second. */
+    }
+    progress->printed_at = now;
+    bool is_first = progress->left < 0;
+    if (is_first || left > progress->began || progress->paused) {
+        progress->began = left;
+        progress->began_at = now;
+    }
+    progress->left = left;
+    progress->paused = false;
+    printf("%lld %s", left, request->subcommand->left);
+    if (left < progress->began && now > progress->began_at) {
+        printf(", about %lld s",
+               (long long)(now - progress->began_at) * left / (progress->began - left) + 1);
+    }
+    printf("\n");
+    if (is_first) {
+        (void)print_status_lines(progress->redis, "blocked:", "space:");
+    }
+    fflush(stdout);
+}
+
+/* Report that the members have not agreed yet: at once if the node names an obstacle, and otherwise
+ * every STALL_S. */
+static void print_waiting(const redisReply *reply, struct progress *progress)
+{
+    bool waits = reply->type == REDIS_REPLY_ERROR;
+    time_t now = time(NULL);
+
+    progress->printed_at = progress->printed_at == 0 ? now : progress->printed_at;
+    if (now - progress->printed_at >= STALL_S || (waits && !progress->waits)) {
+        progress->printed_at = now;
+        printf("%s\n", waits ? strchr(reply->str, ' ') + 1
+                             : "the members have not agreed yet; a majority of them must be up");
+        (void)print_status_lines(progress->redis, "changes:", "changes:");
+        fflush(stdout);
+    }
+    progress->waits = waits;
+}
+
+/* Return the exit status, or -1 to poll again. */
+static int on_reply(const struct request *request, const redisReply *reply,
+                    struct progress *progress)
+{
+    if (redis_client_is_retryable(reply)) {
+        print_waiting(reply, progress);
+        return -1;
+    }
+    if (reply->type == REDIS_REPLY_INTEGER) {
+        print_progress(request, progress, reply->integer);
+        return -1;
+    }
+    if (reply->type == REDIS_REPLY_STRING) {
+        fwrite(reply->str, 1, (size_t)reply->len, stdout);
+        return 0;
+    }
+    if (reply->type == REDIS_REPLY_STATUS && strcmp(reply->str, "PAUSED") == 0) {
+        if (!progress->paused) {
+            printf(
+                "paused: `ringfort resume` continues the change, `ringfort cancel` reverts it\n");
+            fflush(stdout);
+        }
+        progress->paused = true;
+        return -1;
+    }
+    if (reply->type == REDIS_REPLY_STATUS) {
+        const char *about = request->subcommand->args_max == 1 ? request->args[1] : "";
+        printf("%s%s%s\n", about, about[0] == '\0' ? "" : " ", request->subcommand->done);
+        if (request->subcommand->left == COPIES || request->force) {
+            (void)print_status_lines(progress->redis, "replicas:", "replicas:");
+        }
+        return 0;
+    }
+    fprintf(stderr, "ringfort %s: %s:%d answered: %s\n", request->subcommand->name,
+            request->target.host, request->target.port,
+            reply->str == NULL ? "an unexpected reply" : reply->str);
+    return 1;
+}
+
+static int run(const struct subcommand *subcommand, int count, char **arguments)
+{
+    struct request request = {.subcommand = subcommand};
+    struct progress progress = {.left = -1};
+    int status = -1;
+
+    if (!target_parse(&request.target, subcommand->name, &count, arguments) ||
+        !parse(&request, count, arguments)) {
+        return 2;
+    }
+    struct redis_client *redis = target_connect(&request.target);
+    progress.redis = redis;
+    while (redis != NULL && status < 0) {
+        redisReply *reply = redis_client_command_argv(redis, request.count, request.args);
+        if (reply == NULL) {
+            fprintf(stderr, "ringfort %s: %s:%d gave no answer: %s%s\n", subcommand->name,
+                    request.target.host, request.target.port, redis_client_error(redis),
+                    progress.left >= 0 ? "; the change continues in the cluster" : "");
+            break;
+        }
+        status = on_reply(&request, reply, &progress);
+        bool agreed = status < 0 && !redis_client_is_retryable(reply);
+        freeReplyObject(reply);
+        /* From now on only observe the change. Repeating the request could undo a concurrent
+         * change, such as a cancel. */
+        if (agreed && !request.follows) {
+            request.args[request.count++] = "FOLLOW";
+            request.follows = true;
+        }
+        if (status < 0) {
+            process_sleep_ms(POLL_MS);
+        }
+    }
+    redis_client_free(redis);
+    return status < 0 ? 1 : status;
+}
+
+/* --- The subcommands -------------------------------------------------------------------------- */
+
+static const char MISSING_NODE[] = "missing the node name; `ringfort status` lists the members";
+
+int leave_main(int count, char **arguments)
+{
+    static const struct subcommand LEAVE = {
+        "leave", "RF.LEAVE", 1, 1, MISSING_NODE, PARTITIONS, "has left the cluster"};
+    return run(&LEAVE, count, arguments);
+}
+
+int remove_main(int count, char **arguments)
+{
+    static const struct subcommand REMOVE = {"remove",   "RF.REMOVE",           1, 1, MISSING_NODE,
+                                             PARTITIONS, "has left the cluster"};
+    return run(&REMOVE, count, arguments);
+}
+
+int rebalance_main(int count, char **arguments)
+{
+    static const struct subcommand REBALANCE = {
+        "rebalance", "RF.REBALANCE", 0, ARGS_MAX, "", COPIES, "the cluster is balanced"};
+    return run(&REBALANCE, count, arguments);
+}
+
+int set_n_main(int count, char **arguments)
+{
+    static const struct subcommand SET_N = {
+        "set-n",
+        "RF.SETN",
+        1,
+        3,
+        "missing the replication factor. Usage: ringfort set-n N [R W]",
+        COPIES,
+        "the replication factor has been changed"};
+    return run(&SET_N, count, arguments);
+}
+
+int pause_main(int count, char **arguments)
+{
+    static const struct subcommand PAUSE = {"pause", "RF.PAUSE", 0, 0, "", "", "paused"};
+    return run(&PAUSE, count, arguments);
+}
+
+int resume_main(int count, char **arguments)
+{
+    static const struct subcommand RESUME = {"resume", "RF.RESUME", 0, 0, "", "", "resumed"};
+    return run(&RESUME, count, arguments);
+}
+
+int cancel_main(int count, char **arguments)
+{
+    static const struct subcommand CANCEL = {
+        "cancel", "RF.CANCEL", 0, 0, "", COPIES, "no change is in progress any more"};
+    return run(&CANCEL, count, arguments);
+}

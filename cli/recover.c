@@ -1,0 +1,250 @@
+#include "cli/recover.h"
+
+#include "cli/target.h"
+#include "config/parse.h"
+#include "node/io/commit_marker.h"
+#include "node/io/datadir.h"
+#include "node/io/redis_client.h"
+#include "storage/rocks.h"
+
+#include <hiredis/hiredis.h>
+#include <stdio.h>
+#include <string.h>
+
+struct recover {
+    const char *directory; /* The argument of --data-dir; NULL to recover from lost members. */
+    struct target target;
+    bool is_accepted, is_plan;
+    /* What the store records; the name is empty if it records nothing. */
+    struct commit_marker store;
+    char problem[512]; /* Why the store cannot be opened. */
+};
+
+static bool recover_parse(struct recover *recover, int count, char **arguments)
+{
+    for (int i = 0; i < count; i++) {
+        const char *value = i + 1 < count ? arguments[i + 1] : "";
+        if (strcmp(arguments[i], "--i-accept-data-loss") == 0) {
+            recover->is_accepted = true;
+            continue;
+        }
+        if (strcmp(arguments[i], "--plan") == 0) {
+            recover->is_plan = true;
+            continue;
+        }
+        if (strcmp(arguments[i], "--data-dir") == 0 && value[0] != '\0') {
+            recover->directory = value;
+        } else {
+            fprintf(stderr,
+                    "ringfort recover: unexpected argument '%s'; see ringfort help recover\n",
+                    arguments[i]);
+            return false;
+        }
+        i++;
+    }
+    recover->is_accepted = recover->is_accepted && !recover->is_plan;
+    if (recover->directory != NULL && strlen(recover->directory) >= OPTIONS_TEXT_MAX) {
+        fprintf(stderr, "ringfort recover: the name of the directory is too long\n");
+        return false;
+    }
+    return true;
+}
+
+/* --- Lost members ----------------------------------------------------------------------------- */
+
+static int recover_members(const struct recover *recover)
+{
+    struct redis_client *redis = target_connect(&recover->target);
+    const char *command[] = {"RF.RECOVER", "I-ACCEPT-DATA-LOSS"};
+
+    if (redis == NULL) {
+        return 1;
+    }
+    redisReply *reply = redis_client_command_argv(redis, recover->is_accepted ? 2 : 1, command);
+    bool is_ok = reply != NULL && reply->type == REDIS_REPLY_STRING;
+    bool none_lost = is_ok && strncmp(reply->str, "lost: none\n", 11) == 0;
+    if (!is_ok) {
+        fprintf(stderr, "ringfort recover: %s:%d: %s\n", recover->target.host, recover->target.port,
+                reply == NULL        ? redis_client_error(redis)
+                : reply->str != NULL ? reply->str
+                                     : "an unexpected reply");
+    } else if (none_lost) { /* For example, after a restore from a backup. */
+        printf("%s", reply->str);
+        if (recover->is_accepted) {
+            printf("The members can agree on changes again and are comparing all replicas; see "
+                   "ringfort status.\n");
+        } else {
+            printf("Nothing was changed. To let the members agree on changes again, without "
+                   "removing any:\n"
+                   "ringfort recover -h %s -p %d --i-accept-data-loss\n",
+                   recover->target.host, recover->target.port);
+        }
+    } else if (recover->is_accepted) {
+        printf("%sThe surviving members continue without the lost ones and restore the missing "
+               "replicas.\n"
+               "ringfort status shows the progress.\n",
+               reply->str);
+    } else {
+        printf("%sNothing was changed. Recovery permanently rejects the lost members, even if they "
+               "are still\n"
+               "running out of this node's reach, and loses all data that only they have. If none "
+               "of them\n"
+               "can be started again, run: ringfort recover -h %s -p %d --i-accept-data-loss\n",
+               reply->str, recover->target.host, recover->target.port);
+    }
+    freeReplyObject(reply);
+    redis_client_free(redis);
+    return is_ok ? 0 : 1;
+}
+
+/* --- A node that has lost data ---------------------------------------------------------------- */
+
+static const char CONSEQUENCES[] =
+    "If W replicas have lost synced data or are absent, the last transactions may be applied in\n"
+    "part, and a collection that they changed may be corrupt. `ringfort backup` names such keys,\n"
+    "and DEL removes them.\n"
+    "The node first merges what the other members have left, so start all of them.\n"
+    "Empty the data directory of a member that is down at that time, or its lost writes can later\n"
+    "replace newer ones.\n";
+
+/* Read a record of the meta column family into `out`. Return false if that fails. */
+static bool read_meta(struct storage *storage, struct bytes name, struct buf *out)
+{
+    buf_clear(out);
+    return storage_get(storage, STORAGE_META, name, STORAGE_TIER_ALL, out) == OK;
+}
+
+static void read_store(struct recover *recover, struct storage *storage)
+{
+    struct commit_marker *store = &recover->store;
+    struct buf value;
+
+    buf_init(&value, 64 * 1024);
+    if (read_meta(storage, BYTES_LITERAL("name"), &value) && value.size < sizeof(store->name)) {
+        memcpy(store->name, value.data, value.size);
+    }
+    if (read_meta(storage, BYTES_LITERAL("node"), &value) && value.size == sizeof(store->node_id)) {
+        memcpy(store->node_id, value.data, value.size);
+    }
+    if (read_meta(storage, BYTES_LITERAL("cluster"), &value) && value.size > 16) {
+        memcpy(store->cluster_id, value.data, 16);
+        store->bootstrapped = true;
+    }
+    if (read_meta(storage, BYTES_LITERAL("boot"), &value) && value.size == 8) {
+        store->boot = be64_at(value.data);
+    }
+    if (read_meta(storage, BYTES_LITERAL("commit"), &value) && value.size >= 16) {
+        store->commit = be64_at(value.data);
+        store->hash = be64_at(value.data + 8);
+    }
+    buf_release(&value);
+}
+
+/* Read the identity and last commit of the store, which may be corrupt or missing. Return false
+ * after printing an error if the store is in use or has an unsupported format. */
+static bool open_store(struct recover *recover)
+{
+    char path[OPTIONS_TEXT_MAX + 16];
+    struct storage *storage = NULL;
+    struct buf message;
+
+    snprintf(path, sizeof(path), "%s/store", recover->directory);
+    const struct rocks_options rocks = {.directory = path, .cache_bytes = 1 << 20};
+    buf_init(&message, ROCKS_MESSAGE_SIZE_MIN);
+    enum err err = rocks_open(&rocks, &storage, &message);
+    if (err == OK) {
+        err = datadir_check_format(storage, recover->directory, &message);
+        read_store(recover, storage);
+        storage_close(storage);
+    }
+    if (err != OK) {
+        snprintf(recover->problem, sizeof(recover->problem), "%.*s", (int)message.size,
+                 (const char *)message.data);
+    }
+    buf_release(&message);
+    if (err != OK && err != ERR_CORRUPT && err != ERR_NOT_FOUND) {
+        fprintf(stderr, "ringfort recover: %s\n", recover->problem);
+        return false;
+    }
+    return true;
+}
+
+static void explain(const struct recover *recover, const struct commit_marker *commit_marker)
+{
+    const struct commit_marker *store = &recover->store;
+
+    printf("%s\n", recover->directory);
+    if (commit_marker != NULL) {
+        printf("  commit marker: node %s, commit %llu was durable\n", commit_marker->name,
+               (unsigned long long)commit_marker->commit);
+    } else {
+        printf("  commit marker: missing or corrupt\n");
+    }
+    if (store->name[0] != '\0') {
+        printf("  store:         node %s, ends at commit %llu\n", store->name,
+               (unsigned long long)store->commit);
+    } else {
+        printf("  store:         %s\n", recover->problem[0] != '\0' ? recover->problem : "empty");
+    }
+}
+
+/* Set the `recovered` flag in the commit marker file. Return 0 or an errno value. */
+static int accept_loss(struct commit_marker_file *file, struct commit_marker *commit_marker)
+{
+    commit_marker->recovered = true;
+    int error = commit_marker_write(file, commit_marker);
+    return error != 0 ? error : commit_marker_sync(file, 0);
+}
+
+static int recover_run(struct recover *recover)
+{
+    struct commit_marker_file file;
+    struct commit_marker commit_marker;
+    bool is_found = false;
+
+    if (!open_store(recover)) {
+        return 1;
+    }
+    int error = commit_marker_open(&file, recover->directory, &commit_marker, &is_found);
+    if (error != 0) {
+        fprintf(stderr, "ringfort recover: %s/anchor cannot be used: %s\n", recover->directory,
+                strerror(error));
+        return 1;
+    }
+    explain(recover, is_found ? &commit_marker : NULL);
+    int status = 1;
+    if (!is_found && recover->store.name[0] == '\0') {
+        fprintf(stderr, "ringfort recover: neither the store nor the commit marker can be read, so "
+                        "the node that this directory belongs to is unknown\n");
+    } else if (!recover->is_accepted) {
+        printf("Nothing was changed. Recovery permanently loses the acknowledged writes that no "
+               "replica\nhas left, and deleted keys may reappear.\n%s"
+               "If no other replica can rebuild this node and no\n"
+               "backup can be restored, run: ringfort recover --data-dir %s --i-accept-data-loss\n",
+               CONSEQUENCES, recover->directory);
+    } else {
+        struct commit_marker *from = is_found ? &commit_marker : &recover->store;
+        error = accept_loss(&file, from);
+        status = error != 0;
+        if (error != 0) {
+            fprintf(stderr, "ringfort recover: %s/anchor cannot be written: %s\n",
+                    recover->directory, strerror(error));
+        } else {
+            printf("Done: the next start accepts the data in this directory as complete.\n%s",
+                   CONSEQUENCES);
+        }
+    }
+    commit_marker_close(&file);
+    return status;
+}
+
+int recover_main(int count, char **arguments)
+{
+    struct recover recover = {0};
+
+    if (!target_parse(&recover.target, "recover", &count, arguments) ||
+        !recover_parse(&recover, count, arguments)) {
+        return 2;
+    }
+    return recover.directory == NULL ? recover_members(&recover) : recover_run(&recover);
+}

@@ -1,0 +1,212 @@
+#include "cli/repair.h"
+
+#include "cli/target.h"
+#include "config/parse.h"
+#include "node/io/process.h"
+#include "node/io/redis_client.h"
+#include "ring/slot.h"
+
+#include <hiredis/hiredis.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { POLL_MS = 200, UNKNOWN_MAX_MS = 60000 };
+
+struct repair {
+    struct target target;
+    const char *key;
+    uint64_t first, last; /* The range of slots, inclusive. */
+    bool rebuild;
+};
+
+/* The reply to RF.VERIFY. */
+struct progress {
+    long long identical, differing, unknown, elsewhere, oldest_ms, reading, damaged;
+};
+
+static const char *flag_name(unsigned index)
+{
+    static const char *const FLAGS[] = {"--slots", "--key", "--rebuild", "--help"};
+    return index < ARRAY_COUNT(FLAGS) ? FLAGS[index] : NULL;
+}
+
+/* Parse FIRST or FIRST-LAST. */
+static bool parse_slots(struct repair *repair, const char *text)
+{
+    const char *dash = strchr(text, '-');
+    size_t size = dash == NULL ? strlen(text) : (size_t)(dash - text);
+
+    return parse_digits(text, size, &repair->first) &&
+           parse_digits(dash == NULL ? text : dash + 1, strlen(dash == NULL ? text : dash + 1),
+                        &repair->last) &&
+           repair->first <= repair->last && repair->last < SLOTS_COUNT;
+}
+
+/* Return false after printing an error. */
+static bool parse_value(struct repair *repair, const char *flag, const char *value)
+{
+    if (strcmp(flag, "--key") == 0) {
+        repair->key = value;
+        repair->first = repair->last = slot_of(bytes_of(value));
+    } else if (!parse_slots(repair, value)) {
+        fprintf(stderr, "ringfort repair: --slots must be SLOT or FIRST-LAST, 0 to %d, not '%s'\n",
+                SLOTS_COUNT - 1, value);
+        return false;
+    }
+    return true;
+}
+
+static bool repair_parse(struct repair *repair, int count, char **arguments)
+{
+    for (int i = 0; i < count; i++) {
+        const char *flag = arguments[i];
+        bool known = false;
+        for (unsigned j = 0; flag_name(j) != NULL; j++) {
+            known = known || strcmp(flag, flag_name(j)) == 0;
+        }
+        if (!known) {
+            const char *nearest = parse_suggest(flag, flag_name);
+            fprintf(stderr, "ringfort repair: unknown option '%s'%s%s%s\n", flag,
+                    nearest == NULL ? "" : "; did you mean ", nearest == NULL ? "" : nearest,
+                    nearest == NULL ? "; see ringfort help repair" : "?");
+            return false;
+        }
+        if (strcmp(flag, "--rebuild") == 0) {
+            repair->rebuild = true;
+        } else if (++i == count) {
+            fprintf(stderr, "ringfort repair: %s needs a value\n", flag);
+            return false;
+        } else if (!parse_value(repair, flag, arguments[i])) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static long long field(const redisReply *map, const char *name)
+{
+    for (size_t i = 0; i + 1 < map->elements; i += 2) {
+        if (map->element[i]->type == REDIS_REPLY_STRING &&
+            strcmp(map->element[i]->str, name) == 0) {
+            return map->element[i + 1]->integer;
+        }
+    }
+    return 0;
+}
+
+/* Send `command` for the selected slots and return its reply, or NULL after printing an error. */
+static redisReply *send_command(const struct repair *repair, struct redis_client *redis,
+                                const char *command)
+{
+    redisReply *reply = redis_client_command(redis, "%s %lld %lld", command,
+                                             (long long)repair->first, (long long)repair->last);
+    if (reply == NULL || reply->type == REDIS_REPLY_ERROR) {
+        fprintf(stderr, "ringfort repair: %s:%d: %s\n", repair->target.host, repair->target.port,
+                reply == NULL ? redis_client_error(redis) : reply->str);
+        freeReplyObject(reply);
+        return NULL;
+    }
+    return reply;
+}
+
+static bool fetch_progress(const struct repair *repair, struct redis_client *redis,
+                           struct progress *out)
+{
+    redisReply *reply = send_command(repair, redis, "RF.VERIFY");
+    if (reply == NULL) {
+        return false;
+    }
+    *out = (struct progress){
+        .identical = field(reply, "identical"),
+        .differing = field(reply, "differing"),
+        .unknown = field(reply, "unknown"),
+        .elsewhere = field(reply, "elsewhere"),
+        .oldest_ms = field(reply, "oldest-ms"),
+        .reading = field(reply, "scrubbing"),
+        .damaged = field(reply, "damaged"),
+    };
+    freeReplyObject(reply);
+    return true;
+}
+
+/* Poll until the node has read and rebuilt all partitions and has then compared them with the other
+ * replicas. Return false after printing an error. */
+static bool watch(const struct repair *repair, struct redis_client *redis,
+                  struct progress *progress, long long partitions)
+{
+    long long idle_since = 0;
+    struct progress printed = {.reading = -1};
+
+    for (;;) {
+        if (!fetch_progress(repair, redis, progress)) {
+            return false;
+        }
+        long long now = (long long)process_now_ms();
+        bool working = progress->reading + progress->damaged > 0;
+        if (working &&
+            (progress->reading != printed.reading || progress->damaged != printed.damaged)) {
+            printed = *progress;
+            printf("  %lld of %lld partitions read, %lld to be rebuilt\n",
+                   partitions - progress->reading, partitions, progress->damaged);
+            fflush(stdout);
+        }
+        idle_since = working ? 0 : idle_since == 0 ? now : idle_since;
+        long long idle_ms = working ? 0 : now - idle_since;
+        bool compared = progress->unknown == 0 && progress->oldest_ms < idle_ms;
+        if (!working && (compared || idle_ms > UNKNOWN_MAX_MS)) {
+            return true;
+        }
+        process_sleep_ms(POLL_MS);
+    }
+}
+
+static int repair_run(const struct repair *repair, struct redis_client *redis)
+{
+    struct progress progress;
+    long long begun = (long long)process_now_ms();
+    redisReply *reply = send_command(repair, redis, repair->rebuild ? "RF.REPAIR" : "RF.SCRUB");
+
+    if (reply == NULL) {
+        return 1;
+    }
+    long long partitions = reply->integer;
+    freeReplyObject(reply);
+    if (partitions == 0) {
+        fprintf(stderr,
+                "ringfort repair: %s:%d has no replica of these slots that it could repair; run "
+                "this on one of their replicas (%s lists them)\n",
+                repair->target.host, repair->target.port,
+                repair->key != NULL ? "RF.EXPLAIN KEY" : "ringfort ring --json");
+        return 1;
+    }
+    printf("%s:%d %s %lld partitions\n", repair->target.host, repair->target.port,
+           repair->rebuild ? "is rebuilding" : "is scrubbing", partitions);
+    fflush(stdout);
+    if (!watch(repair, redis, &progress, partitions)) {
+        return 1;
+    }
+    printf("done in %lld s: of %lld slots, %lld are identical on all replicas, %lld differ, and "
+           "%lld could not be compared (they changed, or a replica is down)\n",
+           ((long long)process_now_ms() - begun) / 1000,
+           progress.identical + progress.differing + progress.unknown, progress.identical,
+           progress.differing, progress.unknown);
+    return progress.differing + progress.unknown == 0 ? 0 : 1;
+}
+
+int repair_main(int count, char **arguments)
+{
+    struct repair repair = {.last = SLOTS_COUNT - 1};
+
+    if (!target_parse(&repair.target, "repair", &count, arguments) ||
+        !repair_parse(&repair, count, arguments)) {
+        return 2;
+    }
+    struct redis_client *redis = target_connect(&repair.target);
+    if (redis == NULL) {
+        return 1;
+    }
+    int status = repair_run(&repair, redis);
+    redis_client_free(redis);
+    return status;
+}

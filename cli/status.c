@@ -1,0 +1,177 @@
+#include "cli/status.h"
+
+#include "cli/target.h"
+#include "config/parse.h"
+#include "node/io/process.h"
+#include "node/io/redis_client.h"
+
+#include <hiredis/hiredis.h>
+#include <stdio.h>
+#include <string.h>
+
+enum { POLL_MS = 100, EXIT_NOT_READY = 3 };
+
+/* A condition that the node evaluates, and how the text and the JSON say that it holds. */
+struct check {
+    const char *name, *text, *json;
+};
+
+static const struct check CHECKS[] = {
+    {"traffic", "\naccepts_traffic:yes\n", "\"accepts_traffic\":true"},
+    {"restart", "\nsafe_to_restart:yes\n", "\"safe_to_restart\":true"},
+};
+
+struct status {
+    const char *command;
+    struct target target;
+    bool has_svg;
+    bool checks_health;        /* The exit status reports whether the node is ready. */
+    uint64_t wait_s;           /* The argument of --wait; 0 for a single attempt. */
+    const struct check *check; /* The argument of --check, or NULL. */
+    const char *format;        /* Output format: "JSON", "SVG", or NULL for text. */
+};
+
+static const char *flag_name(unsigned index)
+{
+    static const char *const FLAGS[] = {"-h",     "-p",      "--json", "--svg",
+                                        "--wait", "--check", "--help"};
+    return index < ARRAY_COUNT(FLAGS) ? FLAGS[index] : NULL;
+}
+
+/* Return false after printing an error. */
+static bool parse_check(struct status *status, const char *name)
+{
+    for (size_t i = 0; i < ARRAY_COUNT(CHECKS); i++) {
+        if (strcmp(name, CHECKS[i].name) == 0) {
+            status->check = &CHECKS[i];
+            return true;
+        }
+    }
+    fprintf(stderr, "ringfort status: --check needs traffic or restart, not '%s'\n", name);
+    return false;
+}
+
+/* Return false after printing an error. */
+static bool status_parse(struct status *status, int count, char **arguments)
+{
+    for (int i = 0; i < count; i++) {
+        const char *flag = arguments[i];
+        if (strcmp(flag, "--json") == 0) {
+            status->format = "JSON";
+            continue;
+        }
+        if (status->has_svg && strcmp(flag, "--svg") == 0) {
+            status->format = "SVG";
+            continue;
+        }
+        if (status->checks_health && strcmp(flag, "--wait") == 0) {
+            status->wait_s = UINT64_MAX;
+            i += i + 1 < count &&
+                 parse_digits(arguments[i + 1], strlen(arguments[i + 1]), &status->wait_s);
+            continue;
+        }
+        if (status->checks_health && strcmp(flag, "--check") == 0) {
+            if (!parse_check(status, ++i < count ? arguments[i] : "")) {
+                return false;
+            }
+            continue;
+        }
+        const char *nearest = parse_suggest(flag, flag_name);
+        fprintf(stderr, "ringfort %s: unknown option '%s'%s%s%s\n", status->target.subcommand, flag,
+                nearest == NULL ? "; see ringfort help " : "; did you mean ",
+                nearest == NULL ? status->target.subcommand : nearest, nearest == NULL ? "" : "?");
+        return false;
+    }
+    return true;
+}
+
+/* Print the text of a reply. Return false after printing an error. */
+static bool print_reply(const struct status *status, struct redis_client *redis, redisReply *reply)
+{
+    if (reply == NULL) {
+        fprintf(stderr, "ringfort %s: %s:%d gave no answer: %s\n", status->target.subcommand,
+                status->target.host, status->target.port, redis_client_error(redis));
+        return false;
+    }
+    if (reply->type == REDIS_REPLY_ERROR || reply->str == NULL) {
+        fprintf(stderr, "ringfort %s: %s:%d answered: %s%s\n", status->target.subcommand,
+                status->target.host, status->target.port,
+                reply->str == NULL ? "an unexpected reply" : reply->str,
+                reply->str != NULL && strncmp(reply->str, "NOAUTH", 6) == 0
+                    ? " Use --password-file or REDISCLI_AUTH and, for an ACL user, --user or "
+                      "RINGFORT_USER."
+                    : "");
+        return false;
+    }
+    fwrite(reply->str, 1, (size_t)reply->len, stdout);
+    if (reply->len > 0 && reply->str[reply->len - 1] != '\n') {
+        putchar('\n');
+    }
+    return true;
+}
+
+/* Whether a reply to RF.STATUS passes --check. Without that option, the node must be ready and
+ * every partition must have a quorum. */
+static bool is_healthy(const struct status *status, const char *text)
+{
+    if (status->check != NULL) {
+        return strstr(text, status->format == NULL ? status->check->text : status->check->json) !=
+               NULL;
+    }
+    return status->format == NULL
+               ? strstr(text, "\nready:yes\n") != NULL && strstr(text, "\nquorum:every") != NULL
+               : strstr(text, "\"ready\":true") != NULL &&
+                     strstr(text, "\"partitions_without_quorum\":0,") != NULL;
+}
+
+/* Query the node once and return the exit status. With `may_retry`, print nothing and return -1 if
+ * the node is down or not ready. */
+static int query_once(const struct status *status, bool may_retry)
+{
+    if (may_retry && !target_is_up(&status->target)) {
+        return -1;
+    }
+    struct redis_client *redis = target_connect(&status->target);
+    if (redis == NULL) {
+        return 1;
+    }
+    const char *command[] = {status->command, status->format};
+    redisReply *reply = redis_client_command_argv(redis, status->format == NULL ? 1 : 2, command);
+    bool not_ready = status->checks_health && reply != NULL && reply->type == REDIS_REPLY_STRING &&
+                     !is_healthy(status, reply->str);
+    int exit_status = -1;
+    if (!may_retry || (reply != NULL && !not_ready)) {
+        exit_status = !print_reply(status, redis, reply) ? 1 : not_ready ? EXIT_NOT_READY : 0;
+    }
+    freeReplyObject(reply);
+    redis_client_free(redis);
+    return exit_status;
+}
+
+static int query(struct status *status, const char *name, int count, char **arguments)
+{
+    uint64_t began_ms = process_now_ms();
+    int exit_status;
+
+    if (!target_parse(&status->target, name, &count, arguments) ||
+        !status_parse(status, count, arguments)) {
+        return 2;
+    }
+    while ((exit_status =
+                query_once(status, (process_now_ms() - began_ms) / 1000 < status->wait_s)) < 0) {
+        process_sleep_ms(POLL_MS);
+    }
+    return exit_status;
+}
+
+int status_main(int count, char **arguments)
+{
+    struct status status = {.command = "RF.STATUS", .checks_health = true};
+    return query(&status, "status", count, arguments);
+}
+
+int ring_main(int count, char **arguments)
+{
+    struct status status = {.command = "RF.RING", .has_svg = true};
+    return query(&status, "ring", count, arguments);
+}

@@ -1,0 +1,698 @@
+#include "config/options.h"
+
+#include "config/address.h"
+#include "config/parse.h"
+#include "config/table.h"
+#include "config/tls_options.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum {
+    /* Unsent replies may use this fraction of maxmemory-clients: they are held twice, and requests
+       and running commands need memory too. */
+    PAUSE_DIVISOR = 16,
+    PAUSE_SHARE_MIN = 16 * 1024,
+};
+
+static const struct option *option_find(const char *key)
+{
+    for (size_t i = 0; i < ARRAY_COUNT(OPTIONS); i++) {
+        if (strcmp(OPTIONS[i].name, key) == 0) {
+            return &OPTIONS[i];
+        }
+    }
+    return NULL;
+}
+
+/* Append "NAME must be ALLOWED, not 'VALUE'" and return ERR_INVALID. */
+static enum err refuse(struct buf *error, const char *name, const char *allowed, const char *value)
+{
+    buf_printf(error, "%s must be %s, not ", name, allowed);
+    parse_put_quoted(error, value);
+    return ERR_INVALID;
+}
+
+static void put_choices(struct buf *error, const char *const *choices)
+{
+    for (size_t i = 0; choices[i] != NULL; i++) {
+        const char *between = i == 0 ? "" : choices[i + 1] == NULL ? " or " : ", ";
+        buf_printf(error, "%s%s", between, choices[i]);
+    }
+}
+
+static bool parse_size(const char *text, uint64_t *out)
+{
+    static const struct {
+        const char *suffix;
+        uint64_t unit;
+    } UNITS[] = {{"kb", KB}, {"mb", MB}, {"gb", GB}};
+    size_t size = strlen(text);
+    uint64_t unit = 1;
+    for (size_t i = 0; i < ARRAY_COUNT(UNITS); i++) {
+        if (size > 2 && bytes_equal_nocase(bytes_of(text + size - 2), UNITS[i].suffix)) {
+            unit = UNITS[i].unit;
+            size -= 2;
+            break;
+        }
+    }
+    uint64_t value;
+    if (!parse_digits(text, size, &value) || value > UINT64_MAX / unit) {
+        return false;
+    }
+    *out = value * unit;
+    return true;
+}
+
+/* Write the shortest form that parse_size() accepts, such as 64mb, and return `text`. */
+static const char *size_text(uint64_t value, char text[32])
+{
+    static const char *const SUFFIXES[] = {"", "kb", "mb", "gb"};
+    size_t i = 0;
+    while (i < 3 && value != 0 && value % 1024 == 0) {
+        value /= 1024;
+        i++;
+    }
+    snprintf(text, 32, "%llu%s", (unsigned long long)value, SUFFIXES[i]);
+    return text;
+}
+
+/* --- Setting and getting one option ----------------------------------------------------------- */
+
+static enum err set_number(const struct option *option, void *field, const char *value,
+                           struct buf *error)
+{
+    uint64_t number;
+    bool fits = parse_digits(value, strlen(value), &number) && number >= option->min &&
+                number <= option->max;
+    if (option->kind == KIND_OR_DEFAULT && strcmp(value, "default") == 0) {
+        fits = true;
+        number = 0;
+    }
+    if (option->kind == KIND_OR_NEVER && strcmp(value, "-1") == 0) {
+        fits = true;
+        number = UINT32_MAX;
+    }
+    if (option->kind == KIND_POWER && fits) {
+        fits = (number & (number - 1)) == 0;
+    }
+    if (fits) {
+        uint32_t stored = (uint32_t)number;
+        ASSERT(option->size == sizeof(stored));
+        memcpy(field, &stored, sizeof(stored));
+        return OK;
+    }
+    char allowed[96];
+    snprintf(allowed, sizeof(allowed), "%s from %llu to %llu%s",
+             option->kind == KIND_POWER ? "a power of two" : "a number",
+             (unsigned long long)option->min, (unsigned long long)option->max,
+             option->kind == KIND_OR_DEFAULT ? " or default"
+             : option->kind == KIND_OR_NEVER ? " or -1"
+                                             : "");
+    return refuse(error, option->name, allowed, value);
+}
+
+static enum err set_size(const struct option *option, void *field, const char *value,
+                         struct buf *error)
+{
+    uint64_t number = OPTIONS_AUTO;
+    bool is_auto = strcmp(value, "auto") == 0 && strcmp(option->initial, "auto") == 0;
+    if (is_auto || (parse_size(value, &number) && number >= option->min && number <= option->max)) {
+        ASSERT(option->size == sizeof(number));
+        memcpy(field, &number, sizeof(number));
+        return OK;
+    }
+    char min[32];
+    char max[32];
+    size_text(option->min, min);
+    size_text(option->max, max);
+    char allowed[128];
+    snprintf(allowed, sizeof(allowed), "a size from %s to %s (kb, mb and gb are powers of 1024)",
+             min, max);
+    return refuse(error, option->name, allowed, value);
+}
+
+static enum err set_choice(const struct option *option, void *field, const char *value,
+                           struct buf *error)
+{
+    for (uint32_t i = 0; option->choices[i] != NULL; i++) {
+        if (strcmp(option->choices[i], value) != 0) {
+            continue;
+        }
+        if (option->kind == KIND_CONSISTENCY) { /* "default" comes first. */
+            struct options_database *database = field;
+            database->consistency_set = i != 0;
+            database->consistency = i == 0 ? CONSISTENCY_LINEARIZABLE : (enum consistency)(i - 1);
+        } else {
+            memcpy(field, &i, sizeof(i));
+        }
+        return OK;
+    }
+    buf_printf(error, "%s must be ", option->name);
+    put_choices(error, option->choices);
+    buf_printf(error, ", not ");
+    parse_put_quoted(error, value);
+    return ERR_INVALID;
+}
+
+static bool are_addresses(const char *list)
+{
+    char address[OPTIONS_TEXT_MAX];
+
+    while (address_list_next(&list, address)) {
+    }
+    return *list == '\0';
+}
+
+static enum err set_text(const struct option *option, char *field, const char *value,
+                         struct buf *error)
+{
+    char host[128];
+    uint16_t port;
+    size_t size = strlen(value);
+    if (option->kind == KIND_LISTEN && strcmp(value, "off") == 0) {
+        value = "";
+        size = 0;
+    } else if (option->kind == KIND_LISTEN && !address_parse(value, host, &port)) {
+        return refuse(error, option->name, "host:port or off", value);
+    } else if (option->kind == KIND_ADDRESS && size > 0 && !address_parse(value, host, &port)) {
+        return refuse(error, option->name, "host:port", value);
+    } else if (option->kind == KIND_ADDRESSES && !are_addresses(value)) {
+        return refuse(error, option->name, "host:port,host:port...", value);
+    } else if (option->kind == KIND_NAME && !parse_is_name(value, "._-")) {
+        return refuse(error, option->name, "1 to 63 letters, digits, '.', '_' and '-'", value);
+    } else if (option->kind == KIND_RACK && size > 0 && !parse_is_name(value, "._-/")) {
+        return refuse(error, option->name,
+                      "a path of at most 63 letters, digits, '.', '_' and '-', such as dc1/r1",
+                      value);
+    }
+    /* The message omits the value, which may be a password. */
+    if (size < option->min || size >= option->size) {
+        buf_printf(error, "%s must have %llu to %zu characters, not %zu", option->name,
+                   (unsigned long long)option->min, option->size - 1, size);
+        return ERR_INVALID;
+    }
+    memset(field, 0, option->size);
+    memcpy(field, value, size);
+    return OK;
+}
+
+static enum err set_members(struct options *options, const char *value, struct buf *error)
+{
+    struct options *changed = mem_alloc(sizeof(*changed));
+    *changed = *options;
+    enum err err = parse_initial_members(changed, value, error);
+    if (err == OK) {
+        *options = *changed;
+    }
+    mem_free(changed);
+    return err;
+}
+
+/* Return the option that an unknown key probably means, either as a Redis setting or as a typo.
+ * Return NULL if there is none. */
+static const char *suggest_key(const char *key)
+{
+    static const char *const REDIS_NAMES[][2] = {{"port", "client-listen"},
+                                                 {"bind", "client-listen"},
+                                                 {"dir", "data-dir"},
+                                                 {"appendfsync", "sync"},
+                                                 {"cluster-enabled", "cluster-listen"}};
+
+    for (size_t i = 0; i < ARRAY_COUNT(REDIS_NAMES); i++) {
+        if (strcmp(key, REDIS_NAMES[i][0]) == 0) {
+            return REDIS_NAMES[i][1];
+        }
+    }
+    return parse_suggest(key, options_key);
+}
+
+static enum err set(struct options *options, const struct option *option, const char *value,
+                    struct buf *error)
+{
+    void *field = (char *)options + option->offset;
+    char text[sizeof(options->latency_percentiles)] = "";
+    switch (option->kind) {
+    case KIND_NUMBER:
+    case KIND_POWER:
+    case KIND_OR_DEFAULT:
+    case KIND_OR_NEVER:
+        return set_number(option, field, value, error);
+    case KIND_SIZE:
+        return set_size(option, field, value, error);
+    case KIND_SWITCH:
+        if (strcmp(value, "yes") != 0 && strcmp(value, "no") != 0) {
+            return refuse(error, option->name, "yes or no", value);
+        }
+        *(bool *)field = value[0] == 'y';
+        return OK;
+    case KIND_CHOICE:
+    case KIND_CONSISTENCY:
+        return set_choice(option, field, value, error);
+    case KIND_MEMBERS:
+        return set_members(options, value, error);
+    case KIND_EVENTS:
+        if (!parse_notify_events(value, field)) { /* The error text is Redis's. */
+            buf_printf(error, "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.");
+            return ERR_INVALID;
+        }
+        return OK;
+    case KIND_PERCENTILES:
+        if (!parse_percentiles(value, text, sizeof(text))) {
+            return refuse(error, option->name, "a list of numbers from 0 to 100", value);
+        }
+        memcpy(field, text, sizeof(text));
+        return OK;
+    case KIND_TEXT:
+    case KIND_SECRET:
+    case KIND_NAME:
+    case KIND_RACK:
+    case KIND_LISTEN:
+    case KIND_ADDRESS:
+    case KIND_ADDRESSES:
+        break;
+    }
+    return set_text(option, field, value, error);
+}
+
+enum err options_set(struct options *options, const char *key, const char *value, struct buf *error)
+{
+    const struct option *option = option_find(key);
+
+    if (option == NULL) {
+        buf_printf(error, "unknown key ");
+        parse_put_quoted(error, key);
+        const char *nearest = suggest_key(key);
+        if (nearest != NULL) {
+            buf_printf(error, "; did you mean %s?", nearest);
+        }
+        return ERR_NOT_FOUND;
+    }
+    enum err err = set(options, option, value, error);
+    options->tls.has_auth_clients |= err == OK && strcmp(key, "tls-auth-clients") == 0;
+    return err;
+}
+
+void options_init(struct options *options)
+{
+    memset(options, 0, sizeof(*options));
+    struct buf error;
+    buf_init(&error, 1024);
+    for (size_t i = 0; i < ARRAY_COUNT(OPTIONS); i++) {
+        if (OPTIONS[i].kind == KIND_NAME && OPTIONS[i].initial[0] == '\0') {
+            continue; /* The shell sets node-name to the host name. */
+        }
+        enum err err = set(options, &OPTIONS[i], OPTIONS[i].initial, &error);
+        ASSERT(err == OK);
+    }
+    buf_release(&error);
+}
+
+bool options_range(const char *key, int64_t *min, int64_t *max)
+{
+    const struct option *option = option_find(key);
+
+    if (option == NULL || (option->kind != KIND_NUMBER && option->kind != KIND_OR_NEVER)) {
+        return false;
+    }
+    *min = option->kind == KIND_OR_NEVER ? -1 : (int64_t)option->min;
+    *max = (int64_t)option->max;
+    return true;
+}
+
+const char *options_get(const struct options *options, const char *key, struct arena *arena)
+{
+    const struct option *option = option_find(key);
+    if (option == NULL) {
+        return NULL;
+    }
+    const void *field = (const char *)options + option->offset;
+    uint32_t number = 0;
+    if (option->size == sizeof(number)) {
+        memcpy(&number, field, sizeof(number));
+    }
+    switch (option->kind) {
+    case KIND_OR_DEFAULT:
+        if (number == 0) {
+            return "default";
+        }
+        return arena_printf(arena, "%u", number);
+    case KIND_OR_NEVER:
+        if (number == UINT32_MAX) {
+            return "-1";
+        }
+        return arena_printf(arena, "%u", number);
+    case KIND_NUMBER:
+    case KIND_POWER:
+        return arena_printf(arena, "%u", number);
+    case KIND_SIZE:
+        if (*(const uint64_t *)field == OPTIONS_AUTO) {
+            return "auto";
+        }
+        return size_text(*(const uint64_t *)field, arena_alloc(arena, 32));
+    case KIND_SWITCH:
+        return *(const bool *)field ? "yes" : "no";
+    case KIND_CHOICE:
+        return option->choices[number];
+    case KIND_CONSISTENCY: {
+        const struct options_database *database = field;
+        return option->choices[database->consistency_set ? database->consistency + 1 : 0];
+    }
+    case KIND_MEMBERS:
+        return parse_format_members(options, arena);
+    case KIND_EVENTS:
+        return parse_format_notify_events(number, arena);
+    case KIND_SECRET:
+        return *(const char *)field == '\0' ? "" : "(set)";
+    case KIND_LISTEN:
+        return *(const char *)field == '\0' ? "off" : field;
+    case KIND_PERCENTILES:
+    case KIND_TEXT:
+    case KIND_NAME:
+    case KIND_RACK:
+    case KIND_ADDRESS:
+    case KIND_ADDRESSES:
+        break;
+    }
+    return field;
+}
+
+uint64_t options_pause_bytes(const struct options *options, uint32_t connections)
+{
+    uint64_t share = options->clients_max_bytes / PAUSE_DIVISOR / MAX(connections, 1U);
+
+    return options->clients_max_bytes == 0
+               ? options->client_pause_bytes
+               : MIN(options->client_pause_bytes, MAX(share, (uint64_t)PAUSE_SHARE_MIN));
+}
+
+uint64_t options_usable_disk_bytes(const struct options *options, uint64_t free_bytes)
+{
+    uint64_t kept = options->disk_reserve_bytes + options->disk_reserve_bytes / 4;
+
+    return free_bytes == UINT64_MAX ? free_bytes : free_bytes - MIN(free_bytes, kept);
+}
+
+const char *options_key(unsigned index)
+{
+    return index < ARRAY_COUNT(OPTIONS) ? OPTIONS[index].name : NULL;
+}
+
+const char *options_help(unsigned index)
+{
+    return index < ARRAY_COUNT(OPTIONS) ? OPTIONS[index].help : NULL;
+}
+
+const char *options_default(unsigned index)
+{
+    ASSERT(index < ARRAY_COUNT(OPTIONS));
+    return OPTIONS[index].initial;
+}
+
+void options_put_allowed(unsigned index, struct buf *out)
+{
+    static const char *const FORMS[] = {
+        [KIND_POWER] = ", a power of two",
+        [KIND_OR_NEVER] = ", or -1",
+        [KIND_OR_DEFAULT] = ", or default",
+        [KIND_SWITCH] = "yes or no",
+        [KIND_TEXT] = "text",
+        [KIND_SECRET] = "text",
+        [KIND_NAME] = "name",
+        [KIND_RACK] = "name",
+        [KIND_LISTEN] = "host:port, or off",
+        [KIND_ADDRESS] = "host:port",
+        [KIND_ADDRESSES] = "list of host:port",
+        [KIND_MEMBERS] = "list of name@host:port",
+        [KIND_EVENTS] = "event class letters",
+        [KIND_PERCENTILES] = "list of percentiles",
+    };
+    char min[32], max[32];
+
+    ASSERT(index < ARRAY_COUNT(OPTIONS));
+    const struct option *option = &OPTIONS[index];
+    enum kind kind = option->kind;
+    if (option->choices != NULL) {
+        put_choices(out, option->choices);
+    } else if (kind == KIND_SIZE) {
+        buf_printf(out, "%s to %s", size_text(option->min, min), size_text(option->max, max));
+    } else if (kind == KIND_NUMBER || kind == KIND_POWER || kind == KIND_OR_NEVER ||
+               kind == KIND_OR_DEFAULT) {
+        buf_printf(out, "%llu to %llu", (unsigned long long)option->min,
+                   (unsigned long long)option->max);
+    }
+    if ((size_t)kind < ARRAY_COUNT(FORMS) && FORMS[kind] != NULL) {
+        buf_printf(out, "%s", FORMS[kind]);
+    }
+}
+
+/* --- Checks across options -------------------------------------------------------------------- */
+
+/* With R + W > N, every read quorum intersects every write quorum (Attiya, Bar-Noy and Dolev 1995).
+ * It is enough to check the settings of each database, because a request can only raise R and W. */
+static enum err check_database(const struct options *options, unsigned index, struct buf *error)
+{
+    const struct options_database *database = &options->databases[index];
+    unsigned r = database->r != 0 ? database->r : options->r;
+    unsigned w = database->w != 0 ? database->w : options->w;
+    if (r > options->n || w > options->n) {
+        bool is_r = r > options->n;
+        unsigned own = is_r ? database->r : database->w;
+        if (own != 0) {
+            buf_printf(error, "db.%u.", index);
+        }
+        buf_printf(error, "%s must be at most n, which is %u, not %u", is_r ? "r" : "w", options->n,
+                   is_r ? r : w);
+        return ERR_INVALID;
+    }
+    enum consistency consistency =
+        database->consistency_set ? database->consistency : options->consistency;
+    if (consistency == CONSISTENCY_QUORUM || r + w > options->n) {
+        return OK;
+    }
+    bool is_own = database->r != 0 || database->w != 0 || database->consistency_set;
+    if (is_own) {
+        buf_printf(error, "database %u: ", index);
+    }
+    buf_printf(error,
+               "consistency linearizable needs r + w above n, but r %u and w %u are not above n "
+               "%u; raise r or w, or set consistency quorum",
+               r, w, options->n);
+    return ERR_INVALID;
+}
+
+uint16_t options_quorum_databases(const struct options *options)
+{
+    unsigned mask = 0;
+
+    for (unsigned i = 0; i < OPTIONS_DATABASES_COUNT; i++) {
+        const struct options_database *own = &options->databases[i];
+        enum consistency mode = own->consistency_set ? own->consistency : options->consistency;
+        mask |= (unsigned)(mode == CONSISTENCY_QUORUM) << i;
+    }
+    return (uint16_t)mask;
+}
+
+enum err options_set_quorum_databases(struct options *options, uint16_t mask, struct buf *error)
+{
+    unsigned changed = options_quorum_databases(options) ^ mask;
+    enum err err = OK;
+
+    _Static_assert(OPTIONS_DATABASES_COUNT == 16, "the mask has a bit for each database");
+    if (mask == 0 || mask == UINT16_MAX) {
+        options->consistency = mask == 0 ? CONSISTENCY_LINEARIZABLE : CONSISTENCY_QUORUM;
+    }
+    for (unsigned i = 0; i < OPTIONS_DATABASES_COUNT; i++) {
+        struct options_database *own = &options->databases[i];
+        own->consistency = (mask >> i & 1) != 0 ? CONSISTENCY_QUORUM : CONSISTENCY_LINEARIZABLE;
+        own->consistency_set = own->consistency_set || own->consistency != options->consistency;
+        if (err == OK && (changed >> i & 1) != 0) {
+            err = check_database(options, i, error);
+        }
+    }
+    return err;
+}
+
+bool options_has_transactions(const struct options *options, unsigned database)
+{
+    ASSERT(database < OPTIONS_DATABASES_COUNT);
+    const struct options_database *own = &options->databases[database];
+
+    enum consistency mode = own->consistency_set ? own->consistency : options->consistency;
+
+    /* Transactions use the node's R and W, which must overlap the quorums of plain commands. */
+    return mode == CONSISTENCY_LINEARIZABLE && options->r + options->w > options->n &&
+           (own->r == 0 || own->r >= options->r) && (own->w == 0 || own->w >= options->w);
+}
+
+uint64_t options_transactional_databases(const struct options *options)
+{
+    uint64_t mask = 0;
+
+    for (unsigned i = 0; i < OPTIONS_DATABASES_COUNT; i++) {
+        mask |= (uint64_t)options_has_transactions(options, i) << i;
+    }
+    return mask;
+}
+
+bool options_database_sloppy(const struct options *options, unsigned index)
+{
+    const struct options_database *database = &options->databases[index];
+    enum consistency consistency =
+        database->consistency_set ? database->consistency : options->consistency;
+    bool wanted = database->sloppy == SLOPPY_DEFAULT ? options->sloppy_quorum
+                                                     : database->sloppy == SLOPPY_YES;
+
+    return wanted && consistency == CONSISTENCY_QUORUM;
+}
+
+/* With a sloppy quorum, read and write quorums need not intersect, so it cannot be linearizable. */
+static enum err check_sloppy(const struct options *options, struct buf *error)
+{
+    static const char WHY[] = "a read may miss a write that fallback nodes acknowledged";
+
+    if (options->sloppy_quorum && options->consistency == CONSISTENCY_LINEARIZABLE) {
+        buf_printf(error,
+                   "sloppy-quorum yes needs consistency quorum, not linearizable: %s; set "
+                   "consistency quorum, or db.N.consistency and db.N.sloppy-quorum of one database",
+                   WHY);
+        return ERR_INVALID;
+    }
+    for (unsigned i = 0; i < OPTIONS_DATABASES_COUNT; i++) {
+        if (options->databases[i].sloppy == SLOPPY_YES && !options_database_sloppy(options, i)) {
+            buf_printf(error,
+                       "db.%u.sloppy-quorum yes needs consistency quorum, not linearizable: %s; "
+                       "set db.%u.consistency quorum",
+                       i, WHY, i);
+            return ERR_INVALID;
+        }
+    }
+    return OK;
+}
+
+/* A listener needs authentication if other hosts can reach it, and an advertised address if it is a
+ * wildcard. */
+struct listen_rule {
+    const char *key, *listen, *advertise_key, *advertise, *guard_key;
+    bool guarded;
+};
+
+/* HTTP can be opened separately, because it serves keys to other hosts only with a password. */
+static bool may_be_open(const struct options *options, const struct listen_rule *rule)
+{
+    return options->allow_open == ALLOW_OPEN_YES ||
+           (options->allow_open == ALLOW_OPEN_HTTP && rule->listen == options->http_listen);
+}
+
+static enum err check_listen(const struct options *options, const struct listen_rule *rule,
+                             struct buf *error)
+{
+    char host[128];
+    uint16_t port;
+    if (!address_parse(rule->listen, host, &port)) {
+        return OK; /* The listener is off. */
+    }
+    if (address_is_wildcard(host) && rule->advertise[0] == '\0') {
+        buf_printf(error,
+                   "%s %s is a wildcard: set %s to the host:port at which others reach this node",
+                   rule->key, rule->listen, rule->advertise_key);
+        return ERR_INVALID;
+    }
+    if (!address_is_loopback(host) && !rule->guarded && !may_be_open(options, rule)) {
+        buf_printf(error,
+                   "%s %s can be reached from other hosts: set %s, or set allow-open %s to accept "
+                   "the risk",
+                   rule->key, rule->listen, rule->guard_key,
+                   rule->listen == options->http_listen ? "http" : "yes");
+        return ERR_INVALID;
+    }
+    return OK;
+}
+
+static enum err check_members(const struct options *options, struct buf *error)
+{
+    if (options->join[0] != '\0' &&
+        (options->members_count > 0 || options->peer_listen[0] == '\0')) {
+        buf_printf(error, options->members_count > 0
+                              ? "join and initial-members cannot be used together: a joining node "
+                                "gets the member list from the cluster"
+                              : "peer-listen must not be off with join");
+        return ERR_INVALID;
+    }
+    if (options->join[0] != '\0' && strcmp(options->join, options->client_listen) == 0) {
+        buf_printf(
+            error,
+            "join must name another node, not this one's own client-listen %s; the first node "
+            "of a cluster starts without join",
+            options->client_listen);
+        return ERR_INVALID;
+    }
+    if (options->members_count == 0) {
+        return OK;
+    }
+    for (unsigned i = 0; i < options->members_count; i++) {
+        if (strcmp(options->members[i].name, options->node_name) == 0) {
+            if (options->peer_listen[0] == '\0' && options->members_count > 1) {
+                buf_printf(error, "peer-listen must not be off when initial-members names others");
+                return ERR_INVALID;
+            }
+            return OK;
+        }
+    }
+    buf_printf(error, "node-name ");
+    parse_put_quoted(error, options->node_name);
+    buf_printf(error, " is not among initial-members:");
+    for (unsigned i = 0; i < options->members_count && i < 8; i++) {
+        buf_printf(error, " %s", options->members[i].name);
+    }
+    if (options->members_count > 8) {
+        buf_printf(error, " and %u more", options->members_count - 8);
+    }
+    return ERR_INVALID;
+}
+
+bool options_has_password(const struct options *options)
+{
+    return options->default_user == DEFAULT_USER_AS_REQUIREPASS
+               ? options->requirepass[0] != '\0'
+               : options->default_user == DEFAULT_USER_CLOSED;
+}
+
+enum err options_check(const struct options *options, struct buf *error)
+{
+    bool has_password = options_has_password(options);
+    const char *password = options->default_user == DEFAULT_USER_OPEN
+                               ? "a password for the user default in users-file"
+                               : "requirepass";
+    const struct listen_rule rules[] = {
+        {"client-listen", options->client_listen, "advertise-client", options->advertise_client,
+         password, has_password},
+        {"cluster-listen", options->cluster_listen, "advertise-cluster", options->advertise_cluster,
+         password, has_password},
+        {"peer-listen", options->peer_listen, "advertise-peer", options->advertise_peer,
+         "secret-file", options->secret_file[0] != '\0'},
+        {"http-listen", options->http_listen, "", "any" /* The address is never advertised. */,
+         "it to 127.0.0.1 behind a proxy that authenticates requests", false},
+    };
+    for (unsigned i = 0; i < OPTIONS_DATABASES_COUNT; i++) {
+        enum err err = check_database(options, i, error);
+        if (err != OK) {
+            return err;
+        }
+    }
+    enum err sloppy = check_sloppy(options, error);
+    if (sloppy != OK) {
+        return sloppy;
+    }
+    for (size_t i = 0; i < ARRAY_COUNT(rules); i++) {
+        enum err err = check_listen(options, &rules[i], error);
+        if (err != OK) {
+            return err;
+        }
+    }
+    if (options->max_request_bytes < options->max_value_bytes) {
+        buf_printf(error, "max-request-bytes must not be smaller than max-value-bytes");
+        return ERR_INVALID;
+    }
+    return tls_options_check(options, error) == OK ? check_members(options, error) : ERR_INVALID;
+}

@@ -1,0 +1,228 @@
+/* config/options.h - all options of a node, and their validation.
+ *
+ * Pure: this module converts between text and struct options, and node/io/config_file.h reads the
+ * text from files and the command line. Sizes are in bytes; in text, kb, mb and gb are powers of
+ * 1024. */
+#pragma once
+
+#include "base/arena.h"
+#include "base/bytes.h"
+#include "gossip/timing.h"
+
+enum {
+    OPTIONS_TEXT_MAX = 256,
+    OPTIONS_SECRET_MAX = 256,
+    OPTIONS_MEMBERS_MAX = 1024,
+    OPTIONS_DATABASES_COUNT = 16,
+    OPTIONS_N_MAX = 7,
+};
+
+/* The default of peer-listen, which other machines cannot reach. */
+#define OPTIONS_PEER_LISTEN "127.0.0.1:8379"
+
+enum consistency { CONSISTENCY_LINEARIZABLE, CONSISTENCY_QUORUM };
+enum sloppy_option { SLOPPY_DEFAULT, SLOPPY_YES, SLOPPY_NO }; /* db.N.sloppy-quorum */
+enum sync_mode { SYNC_ALWAYS, SYNC_INTERVAL, SYNC_OS };
+enum debug_command_option { DEBUG_COMMAND_NO, DEBUG_COMMAND_YES, DEBUG_COMMAND_LOCAL };
+/* Classes of notify-keyspace-events. Bit i is letter i of "g$lshzxetdnKEm", as in Redis. */
+enum notify_class {
+    NOTIFY_GENERIC = 1,
+    NOTIFY_STRING = 2,
+    NOTIFY_LIST = 1 << 2,
+    NOTIFY_SET = 1 << 3,
+    NOTIFY_HASH = 1 << 4,
+    NOTIFY_ZSET = 1 << 5,
+    NOTIFY_EXPIRED = 1 << 6,
+    NOTIFY_STREAM = 1 << 8,
+    NOTIFY_ALL = (1 << 10) - 1, /* The letter A: every class below NOTIFY_NEW. */
+    NOTIFY_NEW = 1 << 10,
+    NOTIFY_KEYSPACE = 1 << 11,
+    NOTIFY_KEYEVENT = 1 << 12,
+    NOTIFY_MISS = 1 << 13,
+};
+enum log_format { LOG_FORMAT_TEXT, LOG_FORMAT_JSON };
+
+struct options_tls {
+    char cert_file[OPTIONS_TEXT_MAX]; /* "" if the client listeners do not use TLS. */
+    char key_file[OPTIONS_TEXT_MAX], ca_cert_file[OPTIONS_TEXT_MAX];
+    enum tls_auth_option { TLS_AUTH_YES, TLS_AUTH_NO, TLS_AUTH_OPTIONAL } auth_clients;
+    bool has_auth_clients; /* tls-auth-clients was set, and is not merely the default. */
+    bool http;
+};
+
+struct options_member {
+    char name[64], address[128], rack[64];
+    unsigned weight;
+};
+
+struct options_database {
+    unsigned r, w;        /* 0 selects the node's r or w. */
+    bool consistency_set; /* If false, the node's consistency applies. */
+    enum consistency consistency;
+    enum sloppy_option sloppy;
+};
+
+/* Largest value of the output limits. It stands for Redis's "no limit". */
+#define OPTIONS_OUTPUT_MAX ((uint64_t)16 << 30)
+
+/* The value "auto" of a size option. */
+#define OPTIONS_AUTO UINT64_MAX
+
+/* A field is named after its option; config/table.h describes each option. */
+struct options {
+    /* Addresses and paths. A listener that is off is "". */
+    char data_dir[OPTIONS_TEXT_MAX];
+    char client_listen[OPTIONS_TEXT_MAX], cluster_listen[OPTIONS_TEXT_MAX];
+    char peer_listen[OPTIONS_TEXT_MAX], http_listen[OPTIONS_TEXT_MAX];
+    char advertise_client[OPTIONS_TEXT_MAX], advertise_cluster[OPTIONS_TEXT_MAX];
+    char advertise_peer[OPTIONS_TEXT_MAX];
+
+    /* Identity and membership. */
+    struct options_member members[OPTIONS_MEMBERS_MAX];
+    unsigned members_count; /* 0 for a single-node store. */
+    char join[OPTIONS_TEXT_MAX];
+    char replace[64];
+    char cluster_name[64], node_name[64], rack[64];
+    unsigned weight, partitions;
+
+    /* Replication and durability. */
+    unsigned n, r, w;
+    enum consistency consistency;
+    bool sloppy_quorum;
+    struct options_database databases[OPTIONS_DATABASES_COUNT];
+    enum sync_mode sync;
+    uint32_t sync_interval_ms, commit_marker_sync_ms;
+    uint32_t request_timeout_ms, max_clock_drift_ms;
+
+    /* Authentication. */
+    char secret_file[OPTIONS_TEXT_MAX];
+    uint8_t secret[OPTIONS_SECRET_MAX];
+    size_t secret_size; /* The shell reads the secret from secret_file; 0 if there is none. */
+    char accept_secret_file[OPTIONS_TEXT_MAX];
+    uint8_t accept_secret[OPTIONS_SECRET_MAX];
+    size_t accept_secret_size;
+    struct options_tls tls;
+    char users_file[OPTIONS_TEXT_MAX];
+    char users[16 * 1024]; /* Content of users_file, read by the shell. */
+    uint32_t users_max_stale_ms;
+    enum default_user {
+        DEFAULT_USER_AS_REQUIREPASS, /* users_file does not define the default user. */
+        DEFAULT_USER_OPEN,           /* users_file defines it without a password. */
+        DEFAULT_USER_CLOSED,         /* users_file gives it a password or disables it. */
+    } default_user;
+    char requirepass[OPTIONS_TEXT_MAX], requirepass_file[OPTIONS_TEXT_MAX];
+    enum allow_open_option { ALLOW_OPEN_NO, ALLOW_OPEN_HTTP, ALLOW_OPEN_YES } allow_open;
+
+    /* Logging and monitoring. */
+    enum log_level_option {
+        OPTION_LOG_DEBUG,
+        OPTION_LOG_INFO,
+        OPTION_LOG_WARNING,
+        OPTION_LOG_ERROR
+    } log_level;
+    enum log_format log_format;
+    enum debug_command_option enable_debug_command;
+    uint32_t slowlog_slower_than_us; /* UINT32_MAX disables the slow log. */
+    uint32_t slowlog_max_len;
+    uint32_t latency_threshold_ms;
+    bool latency_tracking;
+    char latency_percentiles[128];
+    uint32_t notify_events; /* Mask of enum notify_class. */
+
+    /* Limits. Reaching one causes an error reply, a counted drop, or back-pressure. */
+    uint32_t max_clients;
+    uint32_t table_files_max; /* Open RocksDB table files; the shell derives it from ulimit -n. */
+    uint32_t client_idle_s;   /* The option `timeout`. */
+    uint64_t max_value_bytes, max_request_bytes;
+    uint64_t cache_bytes; /* The shell replaces OPTIONS_AUTO by a size. */
+    uint64_t large_value_bytes;
+    uint64_t large_bytes_per_second;
+    uint64_t write_buffer_bytes;
+    uint32_t client_pipeline_max;
+    uint64_t client_output_max_bytes;
+    uint64_t clients_max_bytes; /* The option `maxmemory-clients`. */
+    uint64_t client_pause_bytes;
+    uint64_t pubsub_max_bytes;
+    uint32_t script_max_time_ms;
+    uint64_t script_max_memory_bytes;
+    uint32_t stream_node_max_entries;
+    uint64_t pubsub_output_max_bytes, pubsub_output_soft_bytes;
+    uint32_t pubsub_output_soft_ms;
+    uint32_t requests_max;
+    uint32_t admitted_requests_max;
+    uint64_t peer_queue_max_bytes;
+
+    /* Transactions. */
+    struct {
+        uint32_t keys_max, time_max_ms, token_ttl_s;
+        uint64_t bytes_max;
+    } txn;
+
+    /* Background work and failure detection. */
+    uint64_t log_partition_max_bytes;
+    uint32_t transfer_chunk_keys;
+    uint64_t transfer_bytes_per_second;
+    uint64_t scrub_bytes_per_second;
+    uint32_t scrub_period_s;
+    uint32_t backup_max_age_s;
+    uint32_t page_gc_period_s;
+    uint64_t hint_bytes_max;
+    uint64_t hint_bytes_per_second;
+    uint32_t siblings_max;
+    uint32_t hedge_ms;
+    uint32_t peer_alive_ms;
+    struct gossip_timing gossip;
+    uint32_t gossip_push_pull_ms;
+    uint32_t anti_entropy_interval_ms;
+    uint32_t actor_gc_threshold;
+    uint64_t disk_reserve_bytes;
+};
+
+/* Set every option to its default. node_name stays empty; the shell sets it to the host name. */
+void options_init(struct options *options);
+/* Set one option from text. Return OK; ERR_INVALID for a bad value; or ERR_NOT_FOUND for an unknown
+ * key. An error changes nothing and appends a message of at most 1024 bytes to `error`, such as
+ * "r must be a number from 1 to 7, not '9'". */
+MUST_CHECK enum err options_set(struct options *options, const char *key, const char *value,
+                                struct buf *error);
+/* Check the rules that involve several options: quorum sizes, sloppy quorums, unprotected or
+ * wildcard listeners, size limits and membership. Return OK, or ERR_INVALID with a message in
+ * `error`. */
+MUST_CHECK enum err options_check(const struct options *options, struct buf *error);
+/* Return the value of an option in the syntax of options_set(), or NULL for an unknown key. A
+ * password is shown as "(set)". The result points into `options` or `arena`, or is a constant. */
+const char *options_get(const struct options *options, const char *key, struct arena *arena);
+/* Get the range of a plain numeric option. Return false, and change nothing, for any other key. */
+MUST_CHECK bool options_range(const char *key, int64_t *min, int64_t *max);
+
+/* Return the name of option number `index`, or NULL past the last option. */
+const char *options_key(unsigned index);
+/* Return the description of option number `index`, or NULL past the last option. */
+const char *options_help(unsigned index);
+/* Return the default of option number `index`, which must exist. */
+const char *options_default(unsigned index);
+/* Append the values that option number `index` accepts, such as "1 to 7". The option must exist. */
+void options_put_allowed(unsigned index, struct buf *out);
+
+/* Return whether the default user needs a password. */
+bool options_has_password(const struct options *options);
+/* Return whether writes to database `index` use a sloppy quorum. That requires consistency quorum,
+ * and sloppy-quorum for the database or else for the node. */
+bool options_database_sloppy(const struct options *options, unsigned index);
+/* Return a mask with bit i set if database i has consistency = quorum. */
+uint16_t options_quorum_databases(const struct options *options);
+/* Give consistency = quorum to the databases in `mask`, and linearizable to all others. Return
+ * ERR_INVALID, with a message in `error`, if a database that changes has an unsuitable R or W. */
+MUST_CHECK enum err options_set_quorum_databases(struct options *options, uint16_t mask,
+                                                 struct buf *error);
+/* Return true if `database` offers transactions: it has consistency = linearizable, and its R and W
+ * are at least those of the node, which overlap. */
+bool options_has_transactions(const struct options *options, unsigned database);
+/* Return a mask with bit i set if database i offers transactions. All members must agree on it. */
+uint64_t options_transactional_databases(const struct options *options);
+/* Return the size of unsent replies at which the node stops reading from a connection:
+ * client-pause-bytes, or less if many `connections` share a small maxmemory-clients. */
+uint64_t options_pause_bytes(const struct options *options, uint32_t connections);
+/* Return how much of `free_bytes` is available for incoming partitions: the part above 1.25 times
+ * disk-reserve. UINT64_MAX, which means unknown, is returned unchanged. */
+uint64_t options_usable_disk_bytes(const struct options *options, uint64_t free_bytes);

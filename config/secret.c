@@ -1,0 +1,74 @@
+#include "config/secret.h"
+
+#include "base/hash.h"
+#include "config/options.h"
+#include "ring/change_request.h"
+
+#include <stdio.h>
+
+void secret_sign(const struct options *options, enum secret which, const char *label,
+                 struct bytes text, uint8_t out[SECRET_MAC_SIZE])
+{
+    struct bytes secret = {options->secret, options->secret_size};
+    struct buf message;
+
+    ASSERT(which != SECRET_UNKNOWN);
+    if (which == SECRET_ACCEPTED && options->accept_secret_size > 0) {
+        secret = (struct bytes){options->accept_secret, options->accept_secret_size};
+    }
+    buf_init(&message, SIZE_MAX);
+    buf_put_bytes(&message, bytes_of(label));
+    buf_put_bytes(&message, text);
+    hash_hmac_sha256(secret, buf_bytes(&message), out);
+    buf_release(&message);
+}
+
+enum secret secret_verify(const struct options *options, const char *label, struct bytes text,
+                          struct bytes mac)
+{
+    uint8_t expected[SECRET_MAC_SIZE];
+
+    ASSERT(mac.size >= 8);
+    ASSERT(mac.size <= SECRET_MAC_SIZE);
+    for (enum secret which = SECRET_OWN; which != SECRET_UNKNOWN; which++) {
+        secret_sign(options, which, label, text, expected);
+        if (hash_equal(expected, mac.data, mac.size)) {
+            return which;
+        }
+    }
+    return SECRET_UNKNOWN;
+}
+
+void secret_sign_join(const struct options *options, enum secret which,
+                      const struct change_request *join, char out[SECRET_JOIN_PROOF_SIZE + 1])
+{
+    const struct ring_member *ring = &join->member.ring;
+    uint8_t mac[SECRET_MAC_SIZE];
+    struct buf text;
+
+    buf_init(&text, SIZE_MAX);
+    buf_printf(&text, "|%s|%s|%s|%u|%s", ring->name, join->member.address, ring->rack, ring->weight,
+               join->replaces);
+    secret_sign(options, which, "join", buf_bytes(&text), mac);
+    buf_release(&text);
+    for (size_t i = 0; i < sizeof(mac); i++) {
+        (void)snprintf(out + 2 * i, 3, "%02x", mac[i]);
+    }
+}
+
+bool secret_verify_join(const struct options *options, const struct change_request *join,
+                        struct bytes proof)
+{
+    char expected[SECRET_JOIN_PROOF_SIZE + 1];
+
+    if (proof.size != SECRET_JOIN_PROOF_SIZE) {
+        return proof.size == 0 && options->secret_size == 0;
+    }
+    for (enum secret which = SECRET_OWN; which != SECRET_UNKNOWN; which++) {
+        secret_sign_join(options, which, join, expected);
+        if (hash_equal((const uint8_t *)expected, proof.data, proof.size)) {
+            return true;
+        }
+    }
+    return false;
+}

@@ -1,0 +1,494 @@
+/* quorum/anti_entropy/exchange.c - anti-entropy rounds: garbage collection, pulls and dot set
+ * reports.
+ *
+ * In each round a node reports the durable dot sets that have changed to the other replicas. It
+ * also sends a few members a digest of their last reports, so that a lost report is noticed within
+ * DIGEST_ROUNDS rounds. An idle node therefore contacts only a few members per round. */
+#include "quorum/anti_entropy/exchange.h"
+
+#include "base/mutant.h"
+#include "quorum/anti_entropy/orphan.h"
+#include "quorum/anti_entropy/pull.h"
+#include "quorum/coordinator/counter_compact.h"
+#include "quorum/env/env.h"
+#include "quorum/env/members.h"
+#include "quorum/env/placement.h"
+#include "quorum/env/send.h"
+#include "quorum/gc/log_gc.h"
+#include "quorum/gc/sweep.h"
+#include "quorum/gc/tombstone_gc.h"
+#include "quorum/transfer/handoff.h"
+#include "quorum/transfer/transfer.h"
+#include "quorum/vnode/commit.h"
+#include "quorum/vnode/handoff_state.h"
+#include "quorum/vnode/health.h"
+#include "quorum/vnode/layer.h"
+#include "quorum/vnode/observer.h"
+#include "quorum/vnode/orphan_set.h"
+#include "quorum/vnode/readiness.h"
+#include "quorum/vnode/status.h"
+#include "quorum/vnode/vnodes.h"
+
+#include <string.h>
+
+enum {
+    CLOCKS_PER_MESSAGE = 256,
+    /* At up to 30 bytes each, these fill half of the smallest frame. */
+    CLOCK_ENTRIES_PER_MESSAGE = 16384,
+    DIGEST_ROUNDS = 16,      /* Each member is sent the digests once in this many rounds. */
+    REBUILDING_BIT = 0x8000, /* Set in a syncing partition's number: the vnode is being rebuilt. */
+    BEHIND_BIT = 0x4000, /* Set there instead: the vnode is in SYNC_TRUNCATED, and still counts. */
+    /* After a change of replicas, this many rounds send digests to all members. */
+    DIGEST_EAGER_ROUNDS = 4,
+    SPLIT_PARTITIONS_MIN = 16, /* A round over fewer partitions is never split. */
+    ROUND_PARTS = 4,           /* A split round visits the partitions in this many steps. */
+};
+
+static const uint64_t ROUND_STEP_NS = 1000000;
+
+static void on_replicas(void *context, uint16_t partition)
+{
+    struct anti_entropy *anti_entropy = context;
+    struct pull_state *pull = &anti_entropy->pulls[partition];
+
+    memset(pull->missing_since_ns, 0, sizeof(pull->missing_since_ns));
+    pull->truncated_by = 0;
+    anti_entropy->replicas_changed = anti_entropy->vnodes->round;
+    anti_entropy->next_round_ns = MIN(anti_entropy->next_round_ns, anti_entropy->env->now.ns);
+}
+
+static void on_replica_reset(void *context, uint16_t partition, unsigned replica)
+{
+    struct anti_entropy *anti_entropy = context;
+
+    ASSERT(replica < VNODE_REPLICAS_MAX);
+    anti_entropy->pulls[partition].missing_since_ns[replica] = 0;
+}
+
+static void on_caught_up(void *context, uint16_t partition)
+{
+    struct anti_entropy *anti_entropy = context;
+
+    anti_entropy->pulls[partition].truncated_by = 0;
+}
+
+static void on_rebuild(void *context)
+{
+    anti_entropy_run_now(context);
+}
+
+void anti_entropy_init(struct anti_entropy *anti_entropy, struct vnode_layer *layer,
+                       struct transfers *transfers, struct sweep *sweep,
+                       struct orphan_scan *orphan_scan)
+{
+    *anti_entropy = (struct anti_entropy){
+        .env = layer->env,
+        .commit = &layer->commit,
+        .vnodes = &layer->vnodes,
+        .orphans = &layer->orphans,
+        .health = &layer->health,
+        .store = &layer->store,
+        .readiness = &layer->readiness,
+        .coordinator = transfers->coordinator,
+        .transfers = transfers,
+        .sweep = sweep,
+        .orphan_scan = orphan_scan,
+    };
+    anti_entropy->pulls =
+        mem_alloc_zero(anti_entropy->env->options.partitions_count, sizeof(struct pull_state));
+    anti_entropy->replicas_changed = 0U - 64U; /* Far in the past. */
+    vnodes_observe(anti_entropy->vnodes,
+                   (struct vnode_observer){.context = anti_entropy,
+                                           .on_replicas = on_replicas,
+                                           .on_replica_reset = on_replica_reset,
+                                           .on_caught_up = on_caught_up,
+                                           .on_rebuild = on_rebuild});
+}
+
+void anti_entropy_release(struct anti_entropy *anti_entropy)
+{
+    mem_free(anti_entropy->pulls);
+}
+
+/* Return the digest of a report: the dot set, the epoch, and whether the vnode is catching up. */
+static uint64_t digest_of(const struct dotset *clock, uint64_t epoch, bool syncing, bool behind)
+{
+    uint64_t digest = dotset_digest(clock) ^ (syncing ? 0x73796e63696e6721U : 0);
+
+    digest ^= behind ? 0x626568696e642121U : 0;
+    digest ^= (epoch - 1) * 0x9e3779b97f4a7c15U;
+
+    return MUTANT(digest_incomplete) ? digest & 1 : digest;
+}
+
+/* Send a member the digests of its last reports, if its turn has come. */
+static void send_digests(struct anti_entropy *anti_entropy, uint16_t member)
+{
+    ASSERT(member != anti_entropy->env->options.self);
+
+    struct env *env = anti_entropy->env;
+    uint32_t partitions = env->options.partitions_count;
+    /* A member that did not know the new epoch has ignored its reports, so check soon. */
+    bool soon = anti_entropy->vnodes->round - anti_entropy->replicas_changed < DIGEST_EAGER_ROUNDS;
+    if (!soon && (anti_entropy->vnodes->round + member) % DIGEST_ROUNDS != 0) {
+        return;
+    }
+    uint8_t *bytes = arena_alloc(&env->step, 10 * (size_t)partitions);
+    struct message message = {.type = MESSAGE_REPORT, .report.digests = {bytes, 0}};
+
+    for (uint32_t p = 0; p < partitions; p++) {
+        int theirs = replica_index(env, (uint16_t)p, member);
+        if (theirs < 0 || replica_index(env, (uint16_t)p, env->options.self) < 0) {
+            continue;
+        }
+        const struct vnode *partition = &anti_entropy->vnodes->partitions[p];
+        bool syncing = (partition->peers_syncing >> theirs & 1) != 0;
+        bool behind = (partition->peers_behind >> theirs & 1) != 0;
+        /* There is no valid report. */
+        uint64_t digest =
+            partition->report_valid[theirs]
+                ? digest_of(&partition->reports[theirs], env->replicas[p].epoch, syncing, behind)
+                : 0;
+        be16_set(bytes + message.report.digests.size, (uint16_t)p);
+        be64_set(bytes + message.report.digests.size + 2, digest);
+        message.report.digests.size += 10;
+        env->stats.anti_entropy_digests_sent++;
+    }
+    if (message.report.digests.size > 0) {
+        send_message(env, member, &message);
+    }
+}
+
+/* Schedule a new report wherever a member's digest differs from what it was sent at least a round
+ * ago. */
+static void compare_digests(struct anti_entropy *anti_entropy, uint16_t from,
+                            const struct message *message)
+{
+    struct env *env = anti_entropy->env;
+
+    for (size_t i = 0; i + 10 <= message->report.digests.size; i += 10) {
+        uint16_t p = be16_at(message->report.digests.data + i);
+        int theirs = p < env->options.partitions_count ? replica_index(env, p, from) : -1;
+        if (theirs < 0 || replica_index(env, p, env->options.self) < 0) {
+            continue;
+        }
+        struct vnode *partition = &anti_entropy->vnodes->partitions[p];
+        uint64_t believed = be64_at(message->report.digests.data + i + 2);
+        bool delivered = anti_entropy->vnodes->round - partition->sent_round[theirs] > 1;
+        if (delivered && partition->sent_version[theirs] == partition->clock_version &&
+            digest_of(&partition->clock, env->replicas[p].epoch,
+                      vnode_is_syncing(anti_entropy->vnodes, p),
+                      vnode_sync_reason(anti_entropy->vnodes, p) == SYNC_TRUNCATED) != believed) {
+            env->stats.anti_entropy_digest_mismatches++;
+            vnode_report_again(partition, (unsigned)theirs);
+        }
+    }
+}
+
+/* Include a partition in the next report to `member`, if that is one of its replicas. */
+static void report_again(struct anti_entropy *anti_entropy, uint16_t partition, uint16_t member)
+{
+    int replica = replica_index(anti_entropy->env, partition, member);
+
+    if (replica >= 0) {
+        vnode_report_again(&anti_entropy->vnodes->partitions[partition], (unsigned)replica);
+    }
+}
+
+/* Send a report whose dots have become durable. If the member is not live, its queue may drop the
+ * report, so the dot sets are left for a later round. */
+static void on_report_durable(void *context, const struct durable_waiter *waiter)
+{
+    struct anti_entropy *anti_entropy = context;
+    const struct message *message = waiter->message;
+
+    if (member_is_live(anti_entropy->env, waiter->member)) {
+        send_message(anti_entropy->env, waiter->member, waiter->message);
+        return;
+    }
+    for (uint32_t i = 0; i < message->report.clocks_count; i++) {
+        report_again(anti_entropy, message->report.clocks[i].partition, waiter->member);
+    }
+}
+
+/* Send a report once its dots are durable. All dot sets in it have the epoch of the partition in
+ * its header. */
+static void flush_report(struct anti_entropy *anti_entropy, uint16_t member,
+                         struct message *message)
+{
+    uint64_t sequence = MUTANT(gc_unsynced_report) ? 0 : commit_newest(anti_entropy->commit);
+    const struct durable_waiter waiter = {
+        .on_durable = on_report_durable, .context = anti_entropy, .member = member};
+
+    ASSERT(message->report.clocks_count > 0);
+    ASSERT(message->report.clocks_count <= CLOCKS_PER_MESSAGE);
+    ASSERT(message->report.syncing.size <= 2 * (size_t)message->report.clocks_count);
+    if (commit_may_reveal(anti_entropy->commit, sequence)) {
+        send_message(anti_entropy->env, member, message);
+    } else {
+        commit_wait_with_message(anti_entropy->commit, sequence, waiter, message);
+    }
+    message->report.clocks_count = 0;
+    message->report.syncing.size = 0;
+}
+
+/* Return the flags with which a report lists a vnode that is catching up. */
+static uint32_t status_bits(const struct vnodes *vnodes, uint16_t partition)
+{
+    enum sync_reason reason = vnode_sync_reason(vnodes, partition);
+
+    /* The push phase counts too: no other replica may start a rebuild during it. */
+    if (reason == SYNC_CORRUPT || vnode_is_untrusted(vnodes, partition)) {
+        return REBUILDING_BIT;
+    }
+    return reason == SYNC_TRUNCATED ? BEHIND_BIT : 0;
+}
+
+/* Send a member the dot sets that have changed since its last report. */
+static void send_reports(struct anti_entropy *anti_entropy, uint16_t member)
+{
+    struct env *env = anti_entropy->env;
+    struct message_clock *clocks =
+        ARENA_ARRAY(&env->step, struct message_clock, CLOCKS_PER_MESSAGE);
+    struct message message = {.type = MESSAGE_REPORT, .report.clocks = clocks};
+    uint32_t entries = 0;
+    uint8_t *flagged = arena_alloc(&env->step, 2 * (size_t)CLOCKS_PER_MESSAGE);
+
+    ASSERT(member != env->options.self);
+    message.report.syncing.data = flagged;
+
+    for (uint32_t p = 0; p < env->options.partitions_count; p++) {
+        struct vnode *partition = &anti_entropy->vnodes->partitions[p];
+        int theirs = replica_index(env, (uint16_t)p, member);
+        int ours = replica_index(env, (uint16_t)p, env->options.self);
+        if (theirs < 0 || ours < 0 || partition->sent_version[theirs] == partition->clock_version) {
+            continue;
+        }
+        bool full = message.report.clocks_count == CLOCKS_PER_MESSAGE ||
+                    entries + partition->clock.count > CLOCK_ENTRIES_PER_MESSAGE;
+        if (message.report.clocks_count > 0 &&
+            (full || env->replicas[message.partition].epoch != env->replicas[p].epoch)) {
+            flush_report(anti_entropy, member, &message);
+            entries = 0;
+        }
+        entries += partition->clock.count;
+        message.partition = message.report.clocks_count == 0 ? (uint16_t)p : message.partition;
+        vnode_note_reported(partition, (unsigned)theirs, anti_entropy->vnodes->round);
+        clocks[message.report.clocks_count++] =
+            (struct message_clock){(uint16_t)p, partition->clock};
+        if (vnode_is_catching_up(anti_entropy->vnodes, (uint16_t)p)) {
+            be16_set(flagged + message.report.syncing.size,
+                     (uint16_t)(p | status_bits(anti_entropy->vnodes, (uint16_t)p)));
+            message.report.syncing.size += 2;
+        }
+        env->stats.anti_entropy_vectors_sent++;
+    }
+    if (message.report.clocks_count > 0) {
+        flush_report(anti_entropy, member, &message);
+    }
+}
+
+static void apply_syncing_flags(struct anti_entropy *anti_entropy, uint16_t from,
+                                const struct message *message)
+{
+    for (size_t i = 0; i + 2 <= message->report.syncing.size; i += 2) {
+        uint16_t reported = be16_at(message->report.syncing.data + i);
+        uint16_t partition = reported & (uint16_t) ~(REBUILDING_BIT | BEHIND_BIT);
+        if (partition >= anti_entropy->env->options.partitions_count) {
+            continue;
+        }
+        if ((reported & BEHIND_BIT) != 0) {
+            health_note_peer_behind(anti_entropy->health, partition, from, true);
+        } else {
+            health_note_peer_syncing(anti_entropy->health, partition, from, true);
+            if ((reported & REBUILDING_BIT) != 0) {
+                health_note_peer_rebuilding(anti_entropy->health, partition, from);
+            }
+        }
+    }
+}
+
+void anti_entropy_on_report(struct anti_entropy *anti_entropy, uint16_t from,
+                            const struct message *message)
+{
+    struct env *env = anti_entropy->env;
+
+    for (uint32_t i = 0; i < message->report.clocks_count; i++) {
+        const struct message_clock *reported = &message->report.clocks[i];
+        if (reported->partition >= env->options.partitions_count) {
+            continue;
+        }
+        int replica = replica_index(env, reported->partition, from);
+        uint64_t epoch = env->replicas[reported->partition].epoch;
+        if (message->epoch > epoch) {
+            report_newer_epoch(env, from, reported->partition, message->epoch);
+            /* A report is valid for one epoch only. */
+        } else if (message->epoch == epoch && replica >= 0) {
+            /* Check against the previous report first: under load, the new one is always ahead. */
+            readiness_update(anti_entropy->readiness, reported->partition);
+            vnode_set_report(&anti_entropy->vnodes->partitions[reported->partition],
+                             (unsigned)replica, &reported->clock, env->now.ns);
+            health_note_peer_syncing(anti_entropy->health, reported->partition, from, false);
+            health_note_peer_behind(anti_entropy->health, reported->partition, from, false);
+        }
+    }
+    apply_syncing_flags(anti_entropy, from, message);
+    compare_digests(anti_entropy, from, message);
+}
+
+/* Do one partition's share of a round. If the partition exhausts the log budget, the next round
+ * starts after it, so that no partition starves. */
+static void round_visit_partition(struct anti_entropy *anti_entropy, uint16_t index)
+{
+    struct env *env = anti_entropy->env;
+    struct anti_entropy_round *round = &anti_entropy->round;
+    struct vnode *partition = &anti_entropy->vnodes->partitions[index];
+    int self = replica_index(env, index, env->options.self);
+    unsigned replicas_count;
+
+    ASSERT(round->step > 0);
+    (void)replicas_of(env, index, &replicas_count);
+    if (self < 0) {
+        return;
+    }
+    if (round->log_left > 0) {
+        round->log_left -= MIN(round->log_left, log_gc(anti_entropy->vnodes, index));
+        round->next = round->log_left == 0 ? index + 1U : round->next;
+    }
+    if (env->replica_sets[index].leaving_count > 0 &&
+        (anti_entropy->vnodes->round + index) % DIGEST_ROUNDS == 0) {
+        handoff_confirm_drained(anti_entropy->transfers, index);
+    }
+    if (partition->tombstones_due && round->tombstones_left > 0 &&
+        !handoff_keeps_tombstones(anti_entropy->vnodes, index) &&
+        vnode_may_collect_tombstones(partition, replicas_count, (unsigned)self)) {
+        round->tombstones_left -= tombstone_gc(anti_entropy->sweep, index, round->tombstones_left);
+    }
+    pull_update_lag(anti_entropy, index);
+    readiness_update(anti_entropy->readiness, index);
+    if (partition->checkpoint_due && !MUTANT(checkpoint_missing)) {
+        vnode_checkpoint(anti_entropy->vnodes, index);
+    }
+}
+
+static void round_begin(struct anti_entropy *anti_entropy)
+{
+    struct env *env = anti_entropy->env;
+    struct anti_entropy_round *round = &anti_entropy->round;
+    uint32_t start = round->next % env->options.partitions_count;
+
+    ASSERT(round->step == 0);
+    anti_entropy->next_round_ns = env->now.ns + (uint64_t)env->options.clock_exchange_ms * 1000000;
+    vnodes_begin_round(anti_entropy->vnodes);
+    *round = (struct anti_entropy_round){
+        .start = start,
+        .next = start + 61, /* A prime stride rotates through the partitions. */
+        .log_left = ROUND_LOG_BYTES_MAX,
+        .tombstones_left = ROUND_TOMBSTONES_MAX,
+        .is_split = env->options.partitions_count >= SPLIT_PARTITIONS_MIN &&
+                    anti_entropy->commit->sequence != round->sequence,
+        .sequence = anti_entropy->commit->sequence,
+        .checkpointed = anti_entropy->vnodes->checkpointed <= anti_entropy->commit->durable ||
+                        MUTANT(checkpoint_unsynced),
+    };
+    counter_compact_prune(anti_entropy->coordinator);
+}
+
+/* Visit part `n` of the partitions. */
+static void round_visit_part(struct anti_entropy *anti_entropy, unsigned n, unsigned parts)
+{
+    uint32_t count = anti_entropy->env->options.partitions_count;
+
+    ASSERT(n < parts);
+    for (uint32_t i = n * count / parts; i < (n + 1) * count / parts; i++) {
+        round_visit_partition(anti_entropy, (uint16_t)((anti_entropy->round.start + i) % count));
+    }
+    /* A segment may be deleted only with or after the checkpoint that replaces it. That checkpoint
+     * is in this batch, or is already durable. */
+    if (n == 0 && anti_entropy->round.checkpointed) {
+        vnodes_delete_segments(anti_entropy->vnodes, ROUND_SEGMENTS_MAX);
+    }
+}
+
+/* Report to the first live member from index `member` on that shares a partition with this node.
+ * Return false if no member follows. */
+static bool round_report_to(struct anti_entropy *anti_entropy, unsigned member)
+{
+    struct env *env = anti_entropy->env;
+
+    ASSERT(anti_entropy->round.step > 0);
+    members_find_sharing(env);
+    while (member < env->options.members_count &&
+           (member == env->options.self || !env->members[member].shares_partition ||
+            !member_is_live(env, (uint16_t)member))) {
+        member++;
+        anti_entropy->round.step++;
+    }
+    if (member < env->options.members_count) {
+        send_reports(anti_entropy, (uint16_t)member);
+        send_digests(anti_entropy, (uint16_t)member);
+    }
+    return member + 1U < env->options.members_count;
+}
+
+void anti_entropy_on_timer(void *context)
+{
+    struct anti_entropy *anti_entropy = context;
+    struct anti_entropy_round *round = &anti_entropy->round;
+    bool more = true;
+
+    do {
+        if (round->step == 0) {
+            round_begin(anti_entropy);
+        }
+        unsigned parts = round->is_split ? ROUND_PARTS : 1;
+        unsigned step = round->step++;
+        if (step < parts) {
+            round_visit_part(anti_entropy, step, parts);
+        } else if (step == parts) {
+            pull_request(anti_entropy);
+            orphan_resolve_due(anti_entropy->orphan_scan);
+        } else {
+            more = round_report_to(anti_entropy, step - parts - 1);
+        }
+    } while (more && !round->is_split);
+    round->step = more ? round->step : 0;
+    round->at_ns = anti_entropy->env->now.ns + ROUND_STEP_NS;
+}
+
+uint64_t anti_entropy_deadline_ns(const void *context)
+{
+    const struct anti_entropy *anti_entropy = context;
+
+    return anti_entropy->round.step != 0 ? anti_entropy->round.at_ns : anti_entropy->next_round_ns;
+}
+
+void anti_entropy_on_member(struct anti_entropy *anti_entropy, uint16_t member, bool reconnected)
+{
+    struct env *env = anti_entropy->env;
+
+    orphan_set_retry(anti_entropy->orphans);
+    /* The same connection has lost nothing. Messages that were repeated whenever a full queue had
+     * drained could fill it again at once, and forever. */
+    if (!reconnected) {
+        return;
+    }
+    /* The member's reports were durable and stay valid, but it may have missed this node's. */
+    for (uint32_t p = 0; p < env->options.partitions_count; p++) {
+        if (!MUTANT(digest_incomplete)) {
+            report_again(anti_entropy, (uint16_t)p, member);
+        }
+        if (env->replica_sets[p].leaving_count > 0) {
+            /* The member may have restarted and forgotten the confirmation. */
+            handoff_confirm_drained(anti_entropy->transfers, (uint16_t)p);
+        }
+    }
+    if (env->serving) {
+        anti_entropy->next_round_ns = env->now.ns;
+    }
+}
+
+void anti_entropy_run_now(struct anti_entropy *anti_entropy)
+{
+    anti_entropy->next_round_ns = anti_entropy->env->now.ns;
+}

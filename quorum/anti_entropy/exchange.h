@@ -1,0 +1,104 @@
+/* quorum/anti_entropy/exchange.h - anti-entropy: replicas exchange their durable dot sets in
+ * rounds.
+ *
+ * Anti-entropy is the background repair of replicas that have missed writes (Dynamo, section 4.7).
+ * Dynamo finds the differences with Merkle trees. Ringfort compares dot sets, as in DottedDB
+ * (Goncalves et al., SRDS 2017, section 4.2): each write has a dot, so two dot sets show exactly
+ * which writes a replica lacks, and the dot log maps those dots to keys.
+ *
+ *   exchange.h      reports the dot sets, and drives the rounds
+ *   pull.h          fetches the missed writes; falls back to a partition transfer (transfer/)
+ *   log_gc.h        truncates the dot log once all replicas have a write
+ *   tombstone_gc.h  removes tombstones once all replicas have them
+ *   orphan.h        finds stored versions whose dots are in no dot set
+ *
+ * Equal dot sets do not prove equal data on a faulty disk: scrub/compare.h compares checksums. Read
+ * repair is in coordinator/, and hinted handoff in replica/. */
+#pragma once
+
+#include "quorum/vnode/vnode.h"
+
+struct commit;
+struct coordinator;
+struct env;
+struct health;
+struct message;
+struct orphan_scan;
+struct orphan_set;
+struct readiness;
+struct store;
+struct sweep;
+struct transfers;
+struct vnode_layer;
+struct vnodes;
+
+/* The progress of one anti-entropy round. A busy node splits a round into steps. */
+struct anti_entropy_round {
+    unsigned step;            /* The next step; 0: no round is in progress. */
+    uint64_t at_ns;           /* When the next step is due. */
+    uint32_t start;           /* The partition at which this round starts. */
+    uint32_t next;            /* The partition at which the next round starts. */
+    size_t log_left;          /* The remaining budget of log bytes. */
+    uint32_t tombstones_left; /* The remaining budget of tombstone keys. */
+    bool is_split;            /* The round yields between its steps. */
+    uint64_t sequence;        /* The open batch when the round began. */
+    bool checkpointed;        /* The last checkpoint was durable when the round began. */
+};
+
+/* The garbage collection budgets of one round. */
+enum {
+    ROUND_SEGMENTS_MAX = 128 * 1024,       /* Dot log segments. */
+    ROUND_TOMBSTONES_MAX = 8192,           /* Keys that may hold a tombstone. */
+    ROUND_LOG_BYTES_MAX = 4 * 1024 * 1024, /* Bytes of dot log entries. */
+};
+
+/* What one vnode lacks of the other replicas' writes. Masks have bit i set for replica i. */
+struct pull_state {
+    uint64_t missing_since_ns[VNODE_REPLICAS_MAX]; /* By replica; 0: nothing is missing. */
+    uint64_t requested_ns; /* When the open request was sent; 0: there is none. */
+    uint32_t truncated_by; /* The replica's log no longer has the missed writes. */
+    uint32_t unverified;   /* The replica has a write's dot, but no trace of its version. */
+};
+
+/* The anti-entropy rounds of this node. */
+struct anti_entropy {
+    struct env *env;
+    struct commit *commit;
+    struct vnodes *vnodes;
+    struct orphan_set *orphans;
+    struct health *health;
+    struct store *store;
+    struct readiness *readiness;
+    struct coordinator *coordinator;
+    struct transfers *transfers;
+    struct sweep *sweep;
+    struct orphan_scan *orphan_scan;
+
+    struct anti_entropy_round round; /* The round in progress. */
+    uint64_t next_round_ns;
+    uint32_t replicas_changed; /* The round in which some partition last got new replicas. */
+    struct pull_state *pulls;  /* By partition. */
+    uint32_t pull_cursor;      /* The partition that is considered next. */
+    uint32_t pulls_open;       /* The requests whose last response has not arrived. */
+};
+
+/* Initialize the module. All arguments must outlive it. */
+void anti_entropy_init(struct anti_entropy *anti_entropy, struct vnode_layer *layer,
+                       struct transfers *transfers, struct sweep *sweep,
+                       struct orphan_scan *orphan_scan);
+/* Free the module's memory. */
+void anti_entropy_release(struct anti_entropy *anti_entropy);
+/* Handle a MESSAGE_REPORT: record the sender's dot sets and vnode states, and check its digests.
+ * Dot sets of another epoch are ignored. */
+void anti_entropy_on_report(struct anti_entropy *anti_entropy, uint16_t from,
+                            const struct message *message);
+/* Handle a change in a member's liveness. If it has become live on a new connection, it is sent all
+ * dot sets again. */
+void anti_entropy_on_member(struct anti_entropy *anti_entropy, uint16_t member, bool reconnected);
+/* Return when anti_entropy_on_timer must run next. `context` is the struct anti_entropy. */
+uint64_t anti_entropy_deadline_ns(const void *context);
+/* Run a round, or its next step. A round over many partitions with new writes is split, because it
+ * would delay requests by a millisecond. An idle node wakes only once per round. */
+void anti_entropy_on_timer(void *context);
+/* Begin the next round at once. */
+void anti_entropy_run_now(struct anti_entropy *anti_entropy);

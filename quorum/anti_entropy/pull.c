@@ -1,0 +1,474 @@
+/* quorum/anti_entropy/pull.c - anti-entropy: requests the writes that this node has missed, and
+ * merges the responses.
+ *
+ * If a replica reports dots that this node still lacks after a grace period, the node has missed
+ * writes. It sends its dot set, and the replica responds with the keys of the missing dots from its
+ * dot log, each key once (DottedDB, section 4.2). Many pulls are open at a time so that a returning
+ * node catches up quickly, but fewer while clients keep the node busy. */
+#include "quorum/anti_entropy/pull.h"
+
+#include "base/hash.h"
+#include "base/mutant.h"
+#include "quorum/anti_entropy/exchange.h"
+#include "quorum/env/backpressure.h"
+#include "quorum/env/deferred.h"
+#include "quorum/env/env.h"
+#include "quorum/env/hlc.h"
+#include "quorum/env/members.h"
+#include "quorum/env/placement.h"
+#include "quorum/env/send.h"
+#include "quorum/replica/lost_record.h"
+#include "quorum/transfer/catchup.h"
+#include "quorum/vnode/handoff_state.h"
+#include "quorum/vnode/range_tombstone.h"
+#include "quorum/vnode/status.h"
+#include "quorum/vnode/store.h"
+#include "quorum/vnode/vnodes.h"
+
+enum {
+    PULL_GRACE_MS = 1500,    /* Writes that were in flight have arrived by then. */
+    PULLS_OPEN_MAX = 32,     /* The pulls that may await their last response. */
+    PULLS_OPEN_BUSY_MAX = 8, /* The limit while the node is busy. */
+    BUSY_REQUESTS = 64,      /* The node is busy with this many requests in flight. */
+    PULL_TIMEOUT_MS = 3000,
+};
+
+/* -- Requests. */
+
+/* Begin a partition transfer if no live replica that has the missing dots can supply their writes.
+ * If only their logs are too short, the vnode keeps counting toward quorums. If a write has left no
+ * trace, some replica may have lost data, and the vnode counts toward none until the transfer ends.
+ */
+static void begin_transfer_if_needed(struct anti_entropy *anti_entropy, uint16_t index)
+{
+    struct env *env = anti_entropy->env;
+    struct vnode *partition = &anti_entropy->vnodes->partitions[index];
+    struct pull_state *pull = &anti_entropy->pulls[index];
+    unsigned count;
+    const uint16_t *replicas = replicas_of(env, index, &count);
+
+    ASSERT(env->replicas[index].self >= 0);
+    uint32_t unable = pull->truncated_by | pull->unverified;
+    enum sync_reason reason = pull->unverified != 0 ? SYNC_SUSPECT : SYNC_TRUNCATED;
+
+    if (vnode_is_syncing(anti_entropy->vnodes, index) ||
+        vnode_sync_reason(anti_entropy->vnodes, index) == reason) {
+        return;
+    }
+    for (unsigned i = 0; i < count; i++) {
+        bool has_missing = replicas[i] != env->options.self && partition->report_valid[i] &&
+                           member_is_live(env, replicas[i]) &&
+                           !dotset_covers(&partition->clock, &partition->reports[i]);
+        if (has_missing && (unable >> i & 1) == 0) {
+            return;
+        }
+    }
+    env->stats.anti_entropy_unverified += pull->unverified != 0;
+    catchup_begin(anti_entropy->transfers, index, reason, unable);
+}
+
+void pull_update_lag(struct anti_entropy *anti_entropy, uint16_t index)
+{
+    struct env *env = anti_entropy->env;
+    struct vnode *partition = &anti_entropy->vnodes->partitions[index];
+    struct pull_state *pull = &anti_entropy->pulls[index];
+    unsigned count;
+    const uint16_t *replicas = replicas_of(env, index, &count);
+    bool lacks = false;
+
+    ASSERT(count <= VNODE_REPLICAS_MAX);
+    for (unsigned i = 0; i < count; i++) {
+        if (replicas[i] == env->options.self || !partition->report_valid[i]) {
+            continue;
+        }
+        if (dotset_covers(&partition->clock, &partition->reports[i])) {
+            pull->missing_since_ns[i] = 0;
+            pull->truncated_by &= ~(1U << i);
+            continue;
+        }
+        lacks = true;
+        if (pull->missing_since_ns[i] == 0) {
+            pull->missing_since_ns[i] = env->now.ns;
+        }
+    }
+    pull->unverified = lacks ? pull->unverified : 0;
+    vnode_set_lags(partition, lacks);
+}
+
+static void send_pull(struct anti_entropy *anti_entropy, uint16_t index, uint16_t replica)
+{
+    struct message_clock clock = {.partition = index,
+                                  .clock = anti_entropy->vnodes->partitions[index].clock};
+    struct message message = {.type = MESSAGE_PULL, .partition = index, .pull.clock = &clock};
+
+    ASSERT(!vnode_is_untrusted(anti_entropy->vnodes, index));
+    /* A continuation may be requested after its pull has timed out. */
+    anti_entropy->pulls_open += anti_entropy->pulls[index].requested_ns == 0;
+    anti_entropy->pulls[index].requested_ns = anti_entropy->env->now.ns;
+    send_message(anti_entropy->env, replica, &message);
+}
+
+/* Pull from one replica whose dots this vnode has lacked for longer than the grace period. */
+static void pull_partition(struct anti_entropy *anti_entropy, uint16_t index)
+{
+    struct env *env = anti_entropy->env;
+    struct vnode *partition = &anti_entropy->vnodes->partitions[index];
+    struct pull_state *pull = &anti_entropy->pulls[index];
+    unsigned count;
+    const uint16_t *replicas = replicas_of(env, index, &count);
+
+    ASSERT(pull->requested_ns == 0);
+    /* A transfer is copying the whole partition. */
+    if (replica_index(env, index, env->options.self) < 0 ||
+        vnode_is_untrusted(anti_entropy->vnodes, index) ||
+        handoff_is_joining(anti_entropy->vnodes, index)) {
+        return;
+    }
+    for (unsigned step = 0; step < count; step++) {
+        /* Rotate through the replicas, because one may be unable to read the records. */
+        unsigned i = (unsigned)((step + anti_entropy->vnodes->round) % count);
+        uint64_t since_ns = pull->missing_since_ns[i];
+        if (since_ns == 0 || env->now.ns - since_ns < (uint64_t)PULL_GRACE_MS * 1000000 ||
+            !member_is_live(env, replicas[i]) ||
+            dotset_covers(&partition->clock, &partition->reports[i])) {
+            continue;
+        }
+        if ((pull->truncated_by >> i & 1) != 0) {
+            begin_transfer_if_needed(anti_entropy, index);
+            continue; /* Another replica's log may still have the writes. */
+        }
+        send_pull(anti_entropy, index, replicas[i]);
+        return;
+    }
+}
+
+/* Return true if a pull is in flight. A pull that has timed out is closed. */
+static bool is_open(struct anti_entropy *anti_entropy, struct pull_state *pull)
+{
+    uint64_t timeout_ns = (uint64_t)PULL_TIMEOUT_MS * 1000000;
+
+    if (pull->requested_ns != 0 && anti_entropy->env->now.ns - pull->requested_ns >= timeout_ns) {
+        ASSERT(anti_entropy->pulls_open > 0);
+        pull->requested_ns = 0;
+        anti_entropy->pulls_open--;
+    }
+    return pull->requested_ns != 0;
+}
+
+void pull_request(struct anti_entropy *anti_entropy)
+{
+    struct env *env = anti_entropy->env;
+
+    if (!disk_space_here(env, false)) {
+        return;
+    }
+    uint32_t partitions = env->options.partitions_count;
+    bool busy = env->requests_in_flight >= BUSY_REQUESTS;
+    uint32_t open_max = busy ? PULLS_OPEN_BUSY_MAX : PULLS_OPEN_MAX;
+
+    /* Lost pulls may occupy all slots, so close those that have timed out. */
+    bool full = anti_entropy->pulls_open >= open_max && !MUTANT(lost_exchange_not_retried);
+    for (uint32_t p = 0; p < partitions && full; p++) {
+        (void)is_open(anti_entropy, &anti_entropy->pulls[p]);
+    }
+    for (uint32_t i = 0; i < partitions && anti_entropy->pulls_open < open_max; i++) {
+        uint32_t p = anti_entropy->pull_cursor;
+        anti_entropy->pull_cursor = (p + 1) % partitions;
+        if (!is_open(anti_entropy, &anti_entropy->pulls[p])) {
+            pull_partition(anti_entropy, (uint16_t)p);
+        }
+    }
+}
+
+/* Close a pull after its last response, and start another. */
+static void pull_end(struct anti_entropy *anti_entropy, struct pull_state *pull)
+{
+    if (pull->requested_ns != 0) {
+        pull->requested_ns = 0;
+        anti_entropy->pulls_open--;
+        ASSERT(anti_entropy->pulls_open < anti_entropy->env->options.partitions_count);
+        pull_request(anti_entropy);
+    }
+}
+
+/* -- Responses. */
+
+/* Add the dot of a write whose effect has been merged. */
+static void add_dot(struct anti_entropy *anti_entropy, uint16_t index, struct dot dot,
+                    struct bytes key)
+{
+    ASSERT(partition_of_key(anti_entropy->env, key) == index);
+    if (vnode_add_dot(anti_entropy->vnodes, index, dot, key)) {
+        vnode_recheck_tombstones(&anti_entropy->vnodes->partitions[index]);
+    }
+}
+
+/* Return true if the sender's disk may have lost a part of this key (compare health_may_lack). */
+static bool may_lack(const struct message *response, const struct message_key *key)
+{
+    const struct version *only = key->versions;
+
+    return response->pull_response.may_lack && !MUTANT(suspect_replica_trusted) &&
+           (key->versions_count != 1 || only->kind > VERSION_VALUE ||
+            (only->flags & VERSION_CAUSAL) != 0);
+}
+
+/* Return true if the sender has nothing for a key of which this node holds siblings. Either they
+ * were replaced and then deleted, or the sender has silently lost the record. */
+static bool omits_siblings(const struct message_key *key, const struct object *own)
+{
+    bool causal = false, deleted = false;
+
+    for (uint32_t i = 0; i < own->versions_count; i++) {
+        const struct version *version = &own->versions[i];
+        deleted = deleted || version->kind == VERSION_TOMBSTONE;
+        /* Each replica collects a range tombstone in its own time. */
+        causal = causal || ((version->flags & VERSION_CAUSAL) != 0 &&
+                            version->kind != VERSION_RANGE_TOMBSTONE);
+    }
+    return key->versions_count == 0 && key->residual_count == 0 && causal && !deleted &&
+           !MUTANT(empty_record_drops_siblings);
+}
+
+/* Return the sender's versions, plus the local versions that the sender must have lost. A version
+ * that is absent without explanation was not deleted: its tombstone would have reached this node
+ * before the sender collected it (record/merge.c). If the sender may have lost data (`lacks`), its
+ * siblings do not prove that a local sibling was replaced. A vnode that counts toward no quorum
+ * cannot draw these conclusions. */
+static struct object effective_versions(struct anti_entropy *anti_entropy,
+                                        const struct message *response,
+                                        const struct message_key *key, const struct object *own,
+                                        bool lacks)
+{
+    struct object held = {
+        .versions = ARENA_ARRAY(&anti_entropy->env->step, struct version,
+                                key->versions_count + own->versions_count),
+    };
+
+    for (uint32_t i = 0; i < key->versions_count; i++) {
+        struct dot dot = key->versions[i].dot;
+        /* Rule 4 of model/catch_up_model.py. */
+        if (object_find(own, dot) != NULL ||
+            !vnode_transfer_covers(anti_entropy->vnodes, response->partition, key->key, dot)) {
+            held.versions[held.versions_count++] = key->versions[i];
+        }
+    }
+    const struct object listed = held;
+    bool syncing = vnode_is_syncing(anti_entropy->vnodes, response->partition);
+    for (uint32_t i = 0; i < own->versions_count; i++) {
+        const struct version *version = &own->versions[i];
+        bool causal = (version->flags & VERSION_CAUSAL) != 0;
+        bool unreliable = causal && lacks;
+        bool plain = (!causal || unreliable) && (version->flags & VERSION_IMPLIED) == 0 &&
+                     version->kind != VERSION_TOMBSTONE;
+        bool gone =
+            (object_explains(&listed, version) && !unreliable) || MUTANT(silent_loss_as_delete);
+        for (uint32_t j = 0; j < key->residual_count; j++) {
+            gone = gone || dot_equal(key->residual[j], version->dot);
+        }
+        if (plain && !gone && !syncing && object_find(&listed, version->dot) == NULL) {
+            held.versions[held.versions_count++] = *version;
+        }
+    }
+    ASSERT(held.versions_count <= key->versions_count + own->versions_count);
+    return held;
+}
+
+/* Return true if the sender has applied `dot` but shows no trace of it, and this node knows of no
+ * delete. Tombstones stay until all replicas have them, so the sender may have lost the record. */
+static bool is_unexplained(const struct message_key *key, const struct object *own, struct dot dot)
+{
+    bool explained =
+        key->versions_count > 0 || key->residual_count > 0 || object_residual_has(own, dot);
+
+    for (uint32_t i = 0; i < own->versions_count && !explained; i++) {
+        explained = own->versions[i].kind == VERSION_TOMBSTONE ||
+                    range_tombstone_includes(&own->versions[i], dot);
+    }
+    return !explained && !MUTANT(silent_loss_as_delete);
+}
+
+/* Merge one key, and add the dots that its versions and the sender's log name for it. Return false
+ * if some dots were left for another replica to supply. `last_source` means that no other replica
+ * is left to ask. */
+static bool merge_key(struct anti_entropy *anti_entropy, const struct message *response,
+                      const uint64_t *hashes, const struct message_key *key,
+                      const struct object *before, bool last_source)
+{
+    struct env *env = anti_entropy->env;
+    struct vnode *partition = &anti_entropy->vnodes->partitions[response->partition];
+    struct object object = object_clone(before, &env->step);
+    uint64_t hash = hash_xxh3(key->key);
+    /* If the sender may have lost siblings, add none of its dots. With those dots in the dot set,
+     * no other replica would send the key. */
+    bool omitted = !last_source && omits_siblings(key, before);
+    bool lacks = omitted || (!last_source && may_lack(response, key)), merged_all = !lacks;
+
+    ASSERT(partition_of_key(env, key->key) == response->partition);
+    for (uint32_t i = 0; i < key->versions_count; i++) {
+        hlc_observe(env, key->versions[i].timestamp);
+    }
+    lost_record_on_versions(anti_entropy->health, response->partition, before, key->versions,
+                            key->versions_count);
+    const struct object held =
+        effective_versions(anti_entropy, response, key, before, omitted || may_lack(response, key));
+    vnode_join_key(partition, &object, &response->pull_response.clock->clock, held.versions,
+                   held.versions_count, key->residual, key->residual_count, &env->step);
+    for (uint32_t i = 0; i < key->versions_count; i++) {
+        /* A version whose write the sender has not applied is of unknown ancestry. */
+        bool implied = (key->versions[i].flags & VERSION_IMPLIED) != 0;
+        if (!lacks && !implied &&
+            dotset_has(&response->pull_response.clock->clock, key->versions[i].dot)) {
+            add_dot(anti_entropy, response->partition, key->versions[i].dot, key->key);
+        }
+    }
+    for (uint32_t i = 0; i < response->pull_response.logged_count; i++) {
+        const struct message_logged *logged = &response->pull_response.logged[i];
+        if (hashes[i] != hash || !bytes_equal(logged->key, key->key)) {
+            continue;
+        }
+        if (lacks || (!last_source && is_unexplained(key, before, logged->dot))) {
+            merged_all = false;
+        } else {
+            add_dot(anti_entropy, response->partition, logged->dot, key->key);
+        }
+    }
+    object_prune_residual(&object, &partition->clock);
+    store_save(anti_entropy->store, key->key, &object, before);
+    return merged_all;
+}
+
+/* Return true if all other replicas have already failed to explain a missing write. */
+static bool is_last_source(const struct anti_entropy *anti_entropy, uint16_t index, int replica)
+{
+    const struct env *env = anti_entropy->env;
+    unsigned count;
+    int self = replica_index(env, index, env->options.self);
+
+    ASSERT(self >= 0);
+    ASSERT(replica >= 0);
+    (void)replicas_of(env, index, &count);
+    uint32_t tried = anti_entropy->pulls[index].unverified | 1U << replica | 1U << self |
+                     env->replicas[index].lost;
+    return (unsigned)__builtin_popcount(tried) == count;
+}
+
+/* Return true if every other replica is live and has reported its dot set. */
+static bool all_have_reported(const struct anti_entropy *anti_entropy, uint16_t index)
+{
+    const struct env *env = anti_entropy->env;
+    unsigned count;
+    const uint16_t *replicas = replicas_of(env, index, &count);
+
+    for (unsigned i = 0; i < count; i++) {
+        if (replicas[i] != env->options.self && !replica_is_lost(env, index, i) &&
+            (!member_is_live(env, replicas[i]) ||
+             !anti_entropy->vnodes->partitions[index].report_valid[i])) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Return true if the sender has dots that this vnode still lacks. A response may be stale, for
+ * example after waiting for a large value. */
+static bool has_new_dots(const struct vnode *partition, const struct message *response)
+{
+    return !dotset_covers(&partition->clock, &response->pull_response.clock->clock);
+}
+
+/* Continue with the rest of a response whose first key cannot be read locally. */
+static void skip_unreadable(struct anti_entropy *anti_entropy, uint16_t from,
+                            const struct message *response)
+{
+    struct message rest = *response;
+
+    ASSERT(response->pull_response.keys_count > 0);
+    rest.pull_response.keys++;
+    rest.pull_response.keys_count--;
+    rest.pull_response.complete = true; /* A continuation would list the same key again. */
+    rest.pull_response.log_truncated = false;
+    pull_on_response(anti_entropy, from, &rest);
+}
+
+static void on_load(void *context, const struct load_waiter *waiter, struct bytes key, enum err err)
+{
+    struct anti_entropy *anti_entropy = context;
+
+    (void)key;
+    if (err == OK) {
+        dispatch_again(anti_entropy->env, waiter->from, waiter->message);
+    } else {
+        anti_entropy->env->stats.outcome_corrupt++;
+        skip_unreadable(anti_entropy, waiter->from, waiter->message);
+    }
+}
+
+void pull_on_response(struct anti_entropy *anti_entropy, uint16_t from,
+                      const struct message *response)
+{
+    struct env *env = anti_entropy->env;
+    struct vnode *partition = &anti_entropy->vnodes->partitions[response->partition];
+    struct pull_state *pull = &anti_entropy->pulls[response->partition];
+
+    int replica = replica_index(env, response->partition, from);
+    if (response->pull_response.clock == NULL || replica < 0 ||
+        vnode_is_untrusted(anti_entropy->vnodes, response->partition) ||
+        replica_index(env, response->partition, env->options.self) < 0) {
+        return;
+    }
+    uint64_t *hashes = ARENA_ARRAY(&env->step, uint64_t, response->pull_response.logged_count);
+    for (uint32_t i = 0; i < response->pull_response.logged_count; i++) {
+        hashes[i] = hash_xxh3(response->pull_response.logged[i].key);
+    }
+    bool last_source = is_last_source(anti_entropy, response->partition, replica);
+    uint64_t version = partition->clock_version;
+    for (uint32_t i = 0; i < response->pull_response.keys_count; i++) {
+        /* The remainder, in case this key must be read from the disk. */
+        struct message rest = *response;
+        const struct load_waiter waiter = {
+            .on_load = on_load, .context = anti_entropy, .from = from, .message = &rest};
+        struct object object;
+        rest.pull_response.keys = &response->pull_response.keys[i];
+        rest.pull_response.keys_count = response->pull_response.keys_count - i;
+        if (partition_of_key(env, response->pull_response.keys[i].key) != response->partition) {
+            return; /* No correct member sends this. */
+        }
+        if (store_load_first(anti_entropy->store, rest.pull_response.keys,
+                             rest.pull_response.keys_count, waiter, &object) == LOAD_WAITING) {
+            return;
+        }
+        if (!merge_key(anti_entropy, response, hashes, &response->pull_response.keys[i], &object,
+                       last_source) &&
+            has_new_dots(partition, response)) {
+            pull->unverified |= 1U << replica;
+        }
+        rest.pull_response.keys_count = 1;
+        env->stats.anti_entropy_bytes_received += message_keys_bytes(&rest);
+    }
+    if (MUTANT(partial_state_adds_dots)) {
+        vnode_join_clock(partition, &response->pull_response.clock->clock);
+    }
+    env->stats.anti_entropy_responses_applied++;
+    if (response->pull_response.log_truncated && response->pull_response.complete &&
+        has_new_dots(partition, response)) {
+        pull->truncated_by |= 1U << replica;
+        begin_transfer_if_needed(anti_entropy, response->partition);
+    }
+    /* Without progress, a continuation would return the same keys. */
+    bool progressed = partition->clock_version != version;
+    if (!progressed && (pull->unverified >> replica & 1) != 0 &&
+        has_new_dots(partition, response) && all_have_reported(anti_entropy, response->partition)) {
+        /* The other replicas lack the dots, or their logs do. */
+        begin_transfer_if_needed(anti_entropy, response->partition);
+    }
+    if (!response->pull_response.complete && response->pull_response.keys_count > 0 && progressed) {
+        send_pull(anti_entropy, response->partition, from);
+        return;
+    }
+    if (pull->missing_since_ns[replica] != 0) {
+        /* The sender has listed all that it can. Wait a grace period before pulling the rest. */
+        pull->missing_since_ns[replica] = env->now.ns;
+    }
+    pull_end(anti_entropy, pull);
+}

@@ -1,0 +1,18 @@
+/* quorum/anti_entropy/pull.h - anti-entropy: requests the writes that this node has missed, and
+ * merges the responses. */
+#pragma once
+
+#include "base/base.h"
+
+struct anti_entropy;
+struct message;
+
+/* Merge a MESSAGE_PULL_RESPONSE, which is borrowed, and request its next part. If the sender's log
+ * no longer has the missed writes and no other replica can help, begin a partition transfer. */
+void pull_on_response(struct anti_entropy *anti_entropy, uint16_t from,
+                      const struct message *response);
+/* Record, for each replica of a partition, since when it has had dots that this node lacks. */
+void pull_update_lag(struct anti_entropy *anti_entropy, uint16_t index);
+/* Send pulls for the partitions that have lacked dots for the grace period, up to a limit of open
+ * pulls. Nothing is sent while disk space is low. */
+void pull_request(struct anti_entropy *anti_entropy);

@@ -1,0 +1,346 @@
+/* quorum/gc/page_gc.c - the page collector: finds the collections that may have ended. */
+#include "quorum/gc/page_gc.h"
+
+#include "base/mutant.h"
+#include "quorum/env/env.h"
+#include "quorum/env/placement.h"
+#include "quorum/env/range_scan.h"
+#include "quorum/record/key.h"
+#include "quorum/vnode/layer.h"
+#include "quorum/vnode/observer.h"
+#include "ring/slot.h"
+
+static const uint64_t MS = 1000000;
+
+enum {
+    /* By then the other replicas have the write too, and have published the event of an expiry. */
+    CANDIDATE_DELAY_MS = 1000,
+    QUEUE_MAX = 64 * 1024,
+    CANDIDATES_PER_RUN = 1024,
+    PASS_SOON_MS = 5000, /* Events within this time share one pass. */
+    PASS_AFTER_FAILURE_MS = 30000,
+    SEEK_PAUSE_MS = 2,
+    BUSY_PAUSE_MS = 10, /* A pass waits this long if all reclaims are in use. */
+    /* One empty visit is not enough, because a seek does not see the open batch. */
+    VISITS = 2,
+};
+
+/* -- The pass. */
+
+/* Make the next pass start within `delay_ms`, or after the current one if that ends later. */
+static void plan_pass(struct page_gc *gc, uint64_t delay_ms)
+{
+    uint64_t due_ns = gc->env->now.ns + delay_ms * MS;
+
+    if (gc->slots_count > 0 && due_ns < gc->pass_due_ns && !MUTANT(page_gc_no_pass)) {
+        gc->pass_due_ns = due_ns;
+        if (!gc->in_pass) {
+            timer_set(&gc->env->timers, &gc->pass_timer, due_ns);
+        }
+    }
+}
+
+static uint64_t period_ms(const struct page_gc *gc)
+{
+    return (uint64_t)gc->env->options.page_gc_period_s * 1000;
+}
+
+static void note_slot(struct page_gc *gc, uint16_t slot)
+{
+    ASSERT(slot < SLOTS_COUNT);
+    gc->slots_count += gc->visits[slot] == 0;
+    gc->visits[slot] = VISITS;
+}
+
+static void end_pass(struct page_gc *gc)
+{
+    ASSERT(gc->in_pass);
+    gc->in_pass = false;
+    gc->env->stats.page_gc.passes++;
+    if (gc->pass_due_ns != UINT64_MAX) {
+        timer_set(&gc->env->timers, &gc->pass_timer, MAX(gc->pass_due_ns, gc->env->now.ns + MS));
+    }
+    plan_pass(gc, period_ms(gc));
+}
+
+static void next_slot(struct page_gc *gc)
+{
+    gc->slot++;
+    buf_clear(&gc->from_key);
+}
+
+/* Count a visit that has found no page in the current slot. */
+static void note_empty(struct page_gc *gc)
+{
+    ASSERT(gc->visits[gc->slot] > 0);
+    ASSERT(gc->slots_count > 0);
+    gc->slots_count -= --gc->visits[gc->slot] == 0;
+}
+
+static void on_seek(void *context, uint64_t token, enum err err,
+                    const struct quorum_scanned *entries, size_t count, bool more)
+{
+    struct page_gc *gc = context;
+    struct collection_id id;
+    uint64_t number;
+
+    (void)token, (void)more;
+    ASSERT(gc->in_pass);
+    timer_set(&gc->env->timers, &gc->pass_timer, gc->env->now.ns + SEEK_PAUSE_MS * MS);
+    if (err != OK) {
+        plan_pass(gc, PASS_AFTER_FAILURE_MS);
+        next_slot(gc);
+        return;
+    }
+    if (count == 0) {
+        if (gc->from_key.size == 0) {
+            note_empty(gc);
+        }
+        next_slot(gc);
+        return;
+    }
+    struct bytes last = entries[0].key;
+    note_slot(gc, (uint16_t)gc->slot);
+    if (page_key_parse(last, &id, &number)) {
+        if (gc->reclaims.count == PAGE_RECLAIMS_MAX) {
+            return; /* The seek is repeated. */
+        }
+        if (!page_reclaims_has(&gc->reclaims, &id)) {
+            page_reclaim_start(&gc->reclaims, &id);
+        }
+        last = page_key(&gc->env->step, &id, UINT64_MAX);
+        /* Only a corrupt key sorts above the last possible page of its id. */
+        last = bytes_compare(last, entries[0].key) > 0 ? last : entries[0].key;
+    }
+    buf_clear(&gc->from_key);
+    buf_put_bytes(&gc->from_key, last);
+    buf_put_u8(&gc->from_key, 0); /* The zero byte gives the next possible key. */
+}
+
+/* Advance to the next slot in which this node must look for collections, or to SLOTS_COUNT. */
+static void find_slot(struct page_gc *gc)
+{
+    for (; gc->slot < SLOTS_COUNT; next_slot(gc)) {
+        if (gc->visits[gc->slot] == 0) {
+            continue;
+        }
+        uint16_t partition =
+            (uint16_t)slot_partition((uint16_t)gc->slot, gc->env->options.partitions_count);
+        if (page_reclaims_is_responsible(&gc->reclaims, partition)) {
+            return;
+        }
+    }
+}
+
+static void on_pass_timer(void *context, struct timer *timer)
+{
+    struct page_gc *gc = context;
+    struct env *env = gc->env;
+
+    ASSERT(timer == &gc->pass_timer);
+    if (!gc->in_pass) {
+        gc->in_pass = true;
+        gc->pass_due_ns = UINT64_MAX;
+        gc->slot = 0;
+    }
+    find_slot(gc);
+    if (gc->slot == SLOTS_COUNT) {
+        end_pass(gc);
+    } else if (gc->reclaims.count == PAGE_RECLAIMS_MAX || env->drain_ns != UINT64_MAX) {
+        timer_set(&env->timers, timer, env->now.ns + BUSY_PAUSE_MS * MS);
+    } else {
+        struct bytes first = key_at_database(&env->step, (uint16_t)gc->slot, KEY_DATABASE_PAGES);
+        struct bytes end = key_at_database(&env->step, (uint16_t)gc->slot, KEY_DATABASE_PAGES + 1);
+        range_scan(env, (struct scan_waiter){on_seek, gc, 0},
+                   (struct scan_range){gc->from_key.size > 0 ? buf_bytes(&gc->from_key) : first,
+                                       end, 1, UINT32_MAX});
+    }
+}
+
+/* -- The queue. */
+
+static void grow_queue(struct page_gc *gc)
+{
+    uint32_t capacity = MAX(16U, 2 * gc->queue_capacity);
+
+    ASSERT(gc->queue_count == gc->queue_capacity);
+    gc->queue = mem_resize(gc->queue, capacity * sizeof(gc->queue[0]));
+    /* The entries that had wrapped around now follow the others. */
+    memcpy(gc->queue + gc->queue_capacity, gc->queue, gc->queue_first * sizeof(gc->queue[0]));
+    gc->queue_capacity = capacity;
+}
+
+static void arm_queue(struct page_gc *gc)
+{
+    if (gc->queue_count > 0 && gc->reclaims.count < PAGE_RECLAIMS_MAX) {
+        timer_set(&gc->env->timers, &gc->queue_timer,
+                  MAX(gc->queue[gc->queue_first].due_ns, gc->env->now.ns + 1));
+    }
+}
+
+static void enqueue(struct page_gc *gc, const struct collection_id *id, uint16_t partition)
+{
+    if (MUTANT(page_gc_no_queue)) {
+        return;
+    }
+    if (gc->queue_count == QUEUE_MAX) {
+        plan_pass(gc, PASS_SOON_MS);
+        return;
+    }
+    if (gc->queue_count == gc->queue_capacity) {
+        grow_queue(gc);
+    }
+    gc->queue[(gc->queue_first + gc->queue_count++) % gc->queue_capacity] =
+        (struct page_gc_candidate){*id, gc->env->now.ns + CANDIDATE_DELAY_MS * MS, partition};
+    ASSERT(gc->queue_count <= QUEUE_MAX);
+    arm_queue(gc);
+}
+
+static void on_queue_timer(void *context, struct timer *timer)
+{
+    struct page_gc *gc = context;
+
+    ASSERT(timer == &gc->queue_timer);
+    for (unsigned left = CANDIDATES_PER_RUN; left > 0 && gc->queue_count > 0; left--) {
+        const struct page_gc_candidate candidate = gc->queue[gc->queue_first];
+        if (candidate.due_ns > gc->env->now.ns || gc->reclaims.count == PAGE_RECLAIMS_MAX) {
+            break;
+        }
+        gc->queue_first = (gc->queue_first + 1) % gc->queue_capacity;
+        gc->queue_count--;
+        if (!page_reclaims_is_responsible(&gc->reclaims, candidate.partition)) {
+            continue;
+        }
+        if (page_reclaims_has(&gc->reclaims, &candidate.id)) {
+            enqueue(gc, &candidate.id,
+                    candidate.partition); /* That reclaim may have read the head. */
+        } else {
+            page_reclaim_start(&gc->reclaims, &candidate.id);
+        }
+    }
+    arm_queue(gc);
+}
+
+static void on_reclaim_end(void *context, bool failed)
+{
+    struct page_gc *gc = context;
+
+    if (failed) {
+        plan_pass(gc, PASS_AFTER_FAILURE_MS);
+    }
+    arm_queue(gc);
+}
+
+/* -- Events. */
+
+/* Return true and set `*id` if `version` is the head of a collection with pages. */
+static bool head_id(const struct version *version, struct collection_id *id)
+{
+    struct reader in = reader_of(version->payload);
+
+    return version_is_head(version) && page_head_read(&in, id);
+}
+
+static bool has_head(const struct object *object, const struct collection_id *id)
+{
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        struct collection_id held;
+        if (head_id(&object->versions[i], &held) && memcmp(&held, id, sizeof(held)) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool has_value(const struct object *object)
+{
+    const struct version *top = object_top(object);
+
+    return top != NULL && !version_deletes(top);
+}
+
+static void on_change(void *context, struct bytes key, const struct object *before,
+                      const struct object *after)
+{
+    struct page_gc *gc = context;
+    struct collection_id id;
+    uint64_t number;
+
+    if (page_key_parse(key, &id, &number)) {
+        note_slot(gc, key_slot(key));
+        plan_pass(gc, period_ms(gc));
+        /* A new descriptor counts too: its transaction may also have replaced the head, which is
+         * then never stored. A local reclaim that deletes a descriptor goes on to the pages by
+         * itself. */
+        if (number == PAGE_DESCRIPTOR && has_value(before) != has_value(after) &&
+            !page_reclaims_has(&gc->reclaims, &id)) {
+            enqueue(gc, &id, partition_of_key(gc->env, key));
+        }
+        return;
+    }
+    /* `before` no longer shows a head that a range tombstone has deleted. */
+    const struct object stored = gc->vnodes->range_tombstones_count > 0
+                                     ? store_stored_object(gc->store, key, before)
+                                     : *before;
+    for (uint32_t i = 0; i < stored.versions_count; i++) {
+        if (head_id(&stored.versions[i], &id) && !has_head(after, &id)) {
+            enqueue(gc, &id, partition_of_key(gc->env, key));
+        }
+    }
+}
+
+static void on_partition(void *context, uint16_t partition)
+{
+    (void)partition;
+    plan_pass(context, PASS_SOON_MS);
+}
+
+static void on_counted(void *context)
+{
+    plan_pass(context, PASS_SOON_MS);
+}
+
+void page_gc_on_page_found(struct page_gc *gc, uint16_t slot)
+{
+    note_slot(gc, slot);
+}
+
+void page_gc_on_member(struct page_gc *gc)
+{
+    plan_pass(gc, PASS_SOON_MS);
+}
+
+uint32_t page_gc_pending(const struct page_gc *gc)
+{
+    return gc->queue_count + gc->reclaims.count;
+}
+
+void page_gc_init(struct page_gc *gc, struct vnode_layer *layer, struct coordinator *coordinator,
+                  struct txn_protocol *protocol)
+{
+    *gc = (struct page_gc){
+        .env = layer->env,
+        .vnodes = &layer->vnodes,
+        .store = &layer->store,
+        .queue_timer = {.fire = on_queue_timer, .context = gc},
+        .visits = mem_alloc_zero(SLOTS_COUNT, 1),
+        .pass_timer = {.fire = on_pass_timer, .context = gc},
+        .pass_due_ns = UINT64_MAX,
+    };
+    buf_init(&gc->from_key, SIZE_MAX);
+    page_reclaims_init(&gc->reclaims, gc->vnodes, coordinator, protocol,
+                       (struct page_reclaim_hooks){on_reclaim_end, gc});
+    vnodes_observe(gc->vnodes, (struct vnode_observer){.context = gc,
+                                                       .on_change = on_change,
+                                                       .on_replicas = on_partition,
+                                                       .on_caught_up = on_partition,
+                                                       .on_counted = on_counted});
+}
+
+void page_gc_release(struct page_gc *gc)
+{
+    page_reclaims_release(&gc->reclaims);
+    buf_release(&gc->from_key);
+    mem_free(gc->visits);
+    mem_free(gc->queue);
+}

@@ -1,0 +1,424 @@
+/* quorum/gc/page_reclaim.c - proves that a collection has ended, and deletes its pages.
+ *
+ *     read_descriptor --> read_head --> the key is absent: delete_descriptor_and_key --+
+ *        |                  |     |                                                    |
+ *        | absent           |     +---> another value: get_head --> delete_descriptor -+
+ *        |                  +--> the collection is live: end                           |
+ *        v                                                                             |
+ *     scan_pages <---------------------------------------------------------------------+
+ *        |    ^
+ *        v    |
+ *     delete_pages
+ *
+ * Each step runs from the timer, because a result can arrive inside the call that requested it. A
+ * step that fails leads back to read_descriptor. */
+#include "quorum/gc/page_reclaim.h"
+
+#include "base/mutant.h"
+#include "quorum/coordinator/coordinator.h"
+#include "quorum/coordinator/request.h"
+#include "quorum/env/backpressure.h"
+#include "quorum/env/env.h"
+#include "quorum/env/placement.h"
+#include "quorum/env/range_scan.h"
+#include "quorum/txn/commit.h"
+#include "quorum/vnode/status.h"
+#include "ring/slot.h"
+
+static const uint64_t MS = 1000000;
+
+enum {
+    TIMEOUT_MS = 5000, /* Of one step. */
+    RETRY_MS = 20,     /* The pause after the first failure. It doubles with each further one. */
+    FAILURES_MAX = 8,
+    BATCH_PAGES = 64,
+    BATCH_BYTES = 1024 * 1024,
+    PAGE_NS = 250000,       /* The throttle: 4,000 pages per second. */
+    PAGE_URGENT_NS = 50000, /* The throttle while the disk is too full for writes. */
+};
+
+static void read_descriptor(struct page_reclaim *reclaim);
+static void scan_pages(struct page_reclaim *reclaim);
+
+/* -- Steps. */
+
+static void schedule(struct page_reclaim *reclaim, void (*step)(struct page_reclaim *),
+                     uint64_t delay_ns)
+{
+    struct env *env = reclaim->all->env;
+
+    ASSERT(step != NULL);
+    reclaim->step = step;
+    timer_set(&env->timers, &reclaim->timer, env->now.ns + delay_ns);
+}
+
+static void end(struct page_reclaim *reclaim, bool failed)
+{
+    struct page_reclaims *all = reclaim->all;
+
+    ASSERT(reclaim->step != NULL);
+    ASSERT(all->count > 0);
+    arena_release(&reclaim->arena);
+    reclaim->step = NULL;
+    all->count--;
+    all->env->stats.page_gc.failures += failed;
+    all->hooks.on_end(all->hooks.context, failed);
+}
+
+static void retry(struct page_reclaim *reclaim)
+{
+    ASSERT(reclaim->failures <= FAILURES_MAX);
+    if (reclaim->failures == FAILURES_MAX) {
+        end(reclaim, true /* failed */);
+    } else {
+        schedule(reclaim, read_descriptor, RETRY_MS * MS << reclaim->failures++);
+    }
+}
+
+static void on_timer(void *context, struct timer *timer)
+{
+    struct page_reclaim *reclaim = context;
+
+    ASSERT(timer == &reclaim->timer);
+    if (reclaim->all->env->drain_ns != UINT64_MAX) {
+        end(reclaim, false /* failed */); /* The next responsible replica finds the rest. */
+    } else {
+        reclaim->step(reclaim);
+    }
+}
+
+static uint64_t deadline_ns(const struct page_reclaim *reclaim)
+{
+    return reclaim->all->env->now.ns + TIMEOUT_MS * MS;
+}
+
+/* -- Rule 7: the pages. */
+
+static void next_batch(struct page_reclaim *reclaim)
+{
+    reclaim->failures = 0;
+    if (reclaim->batch_end == 0) {
+        end(reclaim, false /* failed */);
+        return;
+    }
+    ASSERT(reclaim->batch_end > reclaim->next_page);
+    reclaim->next_page = reclaim->batch_end;
+    schedule(reclaim, scan_pages, MS);
+}
+
+static void on_pages_deleted(void *context, uint64_t token, const struct txn_commit_result *result)
+{
+    struct page_reclaim *reclaim = context;
+
+    (void)token;
+    if (result->outcome == TXN_COMMITTED) {
+        reclaim->all->env->stats.page_gc.pages_deleted += reclaim->pages_count;
+        next_batch(reclaim);
+    } else {
+        retry(reclaim);
+    }
+}
+
+static void delete_pages(struct page_reclaim *reclaim)
+{
+    struct arena *step = &reclaim->all->env->step;
+    struct txn_access *accesses = ARENA_ARRAY(step, struct txn_access, reclaim->pages_count + 1);
+    uint32_t count = 0;
+
+    ASSERT(reclaim->pages_count > 0);
+    if (!MUTANT(page_gc_absence_unvalidated)) {
+        accesses[count++] =
+            (struct txn_access){.read.key = page_key(step, &reclaim->id, PAGE_DESCRIPTOR)};
+    }
+    for (uint32_t i = 0; i < reclaim->pages_count; i++) {
+        accesses[count++] =
+            (struct txn_access){.read.key = page_key(step, &reclaim->id, reclaim->pages[i]),
+                                .blind = true,
+                                .writes = true};
+    }
+    txn_commit(reclaim->all->protocol, accesses, count, deadline_ns(reclaim),
+               (struct txn_commit_waiter){on_pages_deleted, reclaim, 0});
+}
+
+/* Return true if a stored record has a value, or is corrupt and may have one. */
+static bool needs_delete(const struct quorum_scanned *entry, struct arena *arena)
+{
+    struct object object;
+
+    if (object_decode(entry->value, entry->key, arena, &object) != OK) {
+        return true;
+    }
+    const struct version *top = object_top(&object);
+    return top != NULL && !version_deletes(top);
+}
+
+/* Reserve the time for a batch, and return how long the batch must wait. */
+static uint64_t throttle(struct page_reclaims *all, uint32_t pages_count)
+{
+    uint64_t start_ns = MAX(all->next_batch_ns, all->env->now.ns);
+    uint64_t page_ns = disk_space_here(all->env, false /* deletes */) ? PAGE_NS : PAGE_URGENT_NS;
+
+    ASSERT(pages_count <= BATCH_PAGES);
+    all->next_batch_ns = start_ns + pages_count * page_ns;
+    return start_ns - all->env->now.ns;
+}
+
+static void on_scanned(void *context, uint64_t token, enum err err,
+                       const struct quorum_scanned *entries, size_t count, bool more)
+{
+    struct page_reclaim *reclaim = context;
+
+    (void)token;
+    if (err != OK) {
+        retry(reclaim);
+        return;
+    }
+    ASSERT(count <= BATCH_PAGES);
+    reclaim->pages = ARENA_ARRAY(&reclaim->arena, uint64_t, count);
+    reclaim->pages_count = 0;
+    reclaim->batch_end = 0;
+    for (size_t i = 0; i < count; i++) {
+        struct collection_id id;
+        uint64_t number;
+        if (!page_key_parse(entries[i].key, &id, &number) ||
+            number < MAX(reclaim->next_page, reclaim->batch_end)) {
+            continue; /* The key is corrupt. */
+        }
+        reclaim->batch_end = more ? number + 1 : 0;
+        if (needs_delete(&entries[i], &reclaim->all->env->step)) {
+            reclaim->pages[reclaim->pages_count++] = number;
+        }
+    }
+    if (reclaim->pages_count > 0) {
+        schedule(reclaim, delete_pages, throttle(reclaim->all, reclaim->pages_count));
+    } else {
+        next_batch(reclaim);
+    }
+}
+
+static void scan_pages(struct page_reclaim *reclaim)
+{
+    struct env *env = reclaim->all->env;
+    const struct scan_range range = {page_key(&env->step, &reclaim->id, reclaim->next_page),
+                                     page_key(&env->step, &reclaim->id, UINT64_MAX), BATCH_PAGES,
+                                     BATCH_BYTES};
+
+    ASSERT(reclaim->next_page > PAGE_DESCRIPTOR);
+    if (!page_reclaims_is_responsible(reclaim->all, partition_of_key(env, range.from))) {
+        end(reclaim, false /* failed */);
+        return;
+    }
+    arena_reset(&reclaim->arena);
+    range_scan(env, (struct scan_waiter){on_scanned, reclaim, 0}, range);
+}
+
+/* -- Rule 6: the descriptor. */
+
+static void on_descriptor_deleted(void *context, uint64_t token,
+                                  const struct txn_commit_result *result)
+{
+    struct page_reclaim *reclaim = context;
+
+    (void)token;
+    if (result->outcome == TXN_COMMITTED) {
+        reclaim->all->env->stats.page_gc.collections_ended++;
+        reclaim->failures = 0;
+        schedule(reclaim, scan_pages, 0);
+    } else {
+        retry(reclaim);
+    }
+}
+
+/* Delete the first `count` of: the descriptor, if it is unchanged, and the key, if it is absent. */
+static void commit_end(struct page_reclaim *reclaim, uint32_t count)
+{
+    const struct txn_access accesses[] = {
+        {.read = reclaim->descriptor,
+         .blind = MUTANT(page_gc_descriptor_unvalidated),
+         .writes = true},
+        {.read.key = reclaim->head_key, .writes = !MUTANT(page_gc_expired_head_kept)},
+    };
+
+    ASSERT(reclaim->descriptor.live);
+    ASSERT(count <= ARRAY_COUNT(accesses));
+    txn_commit(reclaim->all->protocol, accesses, count, deadline_ns(reclaim),
+               (struct txn_commit_waiter){on_descriptor_deleted, reclaim, 0});
+}
+
+static void delete_descriptor(struct page_reclaim *reclaim)
+{
+    commit_end(reclaim, 1);
+}
+
+/* Another replica may still hold an expired head, which would return if the clocks were set back.
+ * The new tombstone replaces that head. */
+static void delete_descriptor_and_key(struct page_reclaim *reclaim)
+{
+    commit_end(reclaim, MUTANT(page_gc_head_unvalidated) ? 1 : 2);
+}
+
+/* Return true if a live value is the collection's head, or is a head that cannot be decoded. */
+static bool may_be_head(const struct page_reclaim *reclaim, uint8_t type, struct bytes value)
+{
+    struct reader in = reader_of(value);
+    struct collection_id id;
+
+    if (type == VALUE_STRING) {
+        return false;
+    }
+    return page_head_read(&in, &id) ? memcmp(&id, &reclaim->id, sizeof(id)) == 0 : in.failed;
+}
+
+static void on_head_got(void *context, uint64_t token, const struct op_result *result)
+{
+    struct page_reclaim *reclaim = context;
+
+    (void)token;
+    if (result->outcome != OUTCOME_DONE || !result->found) {
+        retry(reclaim);
+    } else if (may_be_head(reclaim, result->type, result->value)) {
+        end(reclaim, false /* failed */);
+    } else {
+        schedule(reclaim, delete_descriptor, 0);
+    }
+}
+
+/* A key in constant use would fail every validation, but a linearizable GET does not starve. The
+ * descriptor is unchanged from before the GET until its deletion, so the head was in no other key.
+ */
+static void get_head(struct page_reclaim *reclaim)
+{
+    const struct op op = {.kind = OP_GET, .timeout_ms = TIMEOUT_MS, .key = reclaim->head_key};
+
+    coordinator_start(reclaim->all->coordinator, &op, (struct op_waiter){on_head_got, reclaim, 0});
+}
+
+/* Return true for an expired value that active expiry has not yet deleted. Active expiry publishes
+ * the key's "expired" event. After a jump of the clocks it waits for minutes, and the value returns
+ * if the clocks are corrected. */
+static bool awaits_expiry(const struct txn_record *head)
+{
+    return !head->live && head->expiry_ms != 0 && !MUTANT(page_gc_jump_ignored);
+}
+
+static void on_head_read(void *context, uint64_t token, const struct txn_read_result *result)
+{
+    struct page_reclaim *reclaim = context;
+    const struct txn_record *head = &result->record;
+
+    (void)token;
+    if (result->outcome != TXN_COMMITTED || awaits_expiry(head)) {
+        retry(reclaim);
+    } else if (!head->live) {
+        schedule(reclaim, delete_descriptor_and_key, 0);
+    } else if (head->has_siblings || may_be_head(reclaim, head->type, head->value)) {
+        end(reclaim, false /* failed */); /* A causal value can hide the head for a time. */
+    } else {
+        schedule(reclaim, MUTANT(page_gc_head_not_confirmed) ? delete_descriptor : get_head, 0);
+    }
+}
+
+static void read_head(struct page_reclaim *reclaim)
+{
+    txn_read_latest(reclaim->all->protocol, reclaim->head_key, deadline_ns(reclaim),
+                    (struct txn_read_waiter){on_head_read, reclaim, 0});
+}
+
+static void on_descriptor_read(void *context, uint64_t token, const struct txn_read_result *result)
+{
+    struct page_reclaim *reclaim = context;
+    uint8_t database;
+    struct bytes name;
+
+    (void)token;
+    if (result->outcome != TXN_COMMITTED) {
+        retry(reclaim);
+    } else if (!result->record.live) {
+        schedule(reclaim, scan_pages, 0);
+    } else if (page_descriptor_decode(result->record.value, &database, &name)) {
+        reclaim->descriptor =
+            (struct txn_record){.key = arena_copy_bytes(&reclaim->arena, result->record.key),
+                                .live = true,
+                                .stamp = result->record.stamp};
+        reclaim->head_key = key_encode(&reclaim->arena, database, name);
+        schedule(reclaim, read_head, 0);
+    } else {
+        env_log(reclaim->all->env, 3,
+                "the descriptor of a collection in slot %u is malformed; its pages are kept",
+                key_slot(result->record.key));
+        end(reclaim, false /* failed */);
+    }
+}
+
+static void read_descriptor(struct page_reclaim *reclaim)
+{
+    arena_reset(&reclaim->arena);
+    txn_read_latest(reclaim->all->protocol,
+                    page_key(&reclaim->arena, &reclaim->id, PAGE_DESCRIPTOR), deadline_ns(reclaim),
+                    (struct txn_read_waiter){on_descriptor_read, reclaim, 0});
+}
+
+/* -- The set of reclaims. */
+
+void page_reclaims_init(struct page_reclaims *all, struct vnodes *vnodes,
+                        struct coordinator *coordinator, struct txn_protocol *protocol,
+                        struct page_reclaim_hooks hooks)
+{
+    *all = (struct page_reclaims){.env = vnodes->env,
+                                  .vnodes = vnodes,
+                                  .coordinator = coordinator,
+                                  .protocol = protocol,
+                                  .hooks = hooks};
+}
+
+void page_reclaims_release(struct page_reclaims *all)
+{
+    for (unsigned i = 0; i < PAGE_RECLAIMS_MAX; i++) {
+        if (all->entries[i].step != NULL) {
+            arena_release(&all->entries[i].arena);
+        }
+    }
+}
+
+bool page_reclaims_is_responsible(const struct page_reclaims *all, uint16_t partition)
+{
+    const struct replica_list *replicas = &all->env->replicas[partition];
+
+    ASSERT(partition < all->env->options.partitions_count);
+    for (int i = 0; i <= replicas->self; i++) {
+        if (replica_is_current(all->vnodes, partition, (unsigned)i) &&
+            !replica_is_joining(all->env, partition, (unsigned)i) &&
+            disk_space_at(all->env, replicas->members[i], true /* deletes */)) {
+            return i == replicas->self;
+        }
+    }
+    return false;
+}
+
+bool page_reclaims_has(const struct page_reclaims *all, const struct collection_id *id)
+{
+    for (unsigned i = 0; i < PAGE_RECLAIMS_MAX; i++) {
+        if (all->entries[i].step != NULL && memcmp(&all->entries[i].id, id, sizeof(*id)) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void page_reclaim_start(struct page_reclaims *all, const struct collection_id *id)
+{
+    struct page_reclaim *reclaim = all->entries;
+
+    ASSERT(all->count < PAGE_RECLAIMS_MAX);
+    while (reclaim->step != NULL) {
+        reclaim++;
+    }
+    *reclaim = (struct page_reclaim){.all = all,
+                                     .timer = {.fire = on_timer, .context = reclaim},
+                                     .id = *id,
+                                     .next_page = PAGE_DESCRIPTOR + 1};
+    arena_init(&reclaim->arena, 960);
+    all->count++;
+    all->env->stats.page_gc.collections_checked++;
+    schedule(reclaim, read_descriptor, 0);
+}

@@ -1,0 +1,72 @@
+/* quorum/gc/page_reclaim.h - proves that a collection has ended, and deletes its pages.
+ *
+ * This module implements rules 6 and 7 of model/collection_model.py. Local records only suggest
+ * what to delete. The descriptor is deleted once its key is proved to hold no head with its id, and
+ * each batch of pages is deleted by a transaction that finds the descriptor absent. A reclaim can
+ * therefore stop at any step, and any number of nodes can repeat it. Pure. */
+#pragma once
+
+#include "quorum/env/timers.h"
+#include "quorum/record/page.h"
+#include "quorum/txn/record.h"
+
+struct coordinator;
+struct env;
+struct txn_protocol;
+struct vnodes;
+
+enum { PAGE_RECLAIMS_MAX = 16 };
+
+/* The work on one collection. */
+struct page_reclaim {
+    struct page_reclaims *all;
+    /* What `timer` does next; NULL if this entry is free. */
+    void (*step)(struct page_reclaim *reclaim);
+    struct timer timer;
+    struct collection_id id;
+    unsigned failures;  /* Since the last progress. */
+    uint64_t next_page; /* The local pages with lower numbers are deleted. */
+
+    /* The current attempt or batch. */
+    struct arena arena;
+    struct txn_record descriptor; /* As it was read. */
+    struct bytes head_key;
+    uint64_t *pages; /* The numbers of the pages to delete. */
+    uint32_t pages_count;
+    uint64_t batch_end; /* The next value of `next_page`; 0: no page follows the batch. */
+};
+
+/* `on_end` is called when a reclaim has ended. `failed` means that garbage may be left because a
+ * step failed repeatedly. The hook must not start a reclaim. */
+struct page_reclaim_hooks {
+    void (*on_end)(void *context, bool failed);
+    void *context;
+};
+
+/* The reclaims of this node. The struct must not move after page_reclaims_init. */
+struct page_reclaims {
+    struct env *env;
+    struct vnodes *vnodes;
+    struct coordinator *coordinator;
+    struct txn_protocol *protocol;
+    struct page_reclaim_hooks hooks;
+    struct page_reclaim entries[PAGE_RECLAIMS_MAX];
+    unsigned count;         /* The entries in use. */
+    uint64_t next_batch_ns; /* The throttle lets no batch start earlier. */
+};
+
+/* Initialize without reclaims. All arguments must outlive the struct. */
+void page_reclaims_init(struct page_reclaims *all, struct vnodes *vnodes,
+                        struct coordinator *coordinator, struct txn_protocol *protocol,
+                        struct page_reclaim_hooks hooks);
+/* Free all memory, without a callback. */
+void page_reclaims_release(struct page_reclaims *all);
+/* Return true if this node collects for `partition`: it is the first replica that is ready and has
+ * disk space for deletes. Nodes can disagree for a moment, which only repeats or delays work. */
+bool page_reclaims_is_responsible(const struct page_reclaims *all, uint16_t partition);
+/* Return true if a reclaim of collection `id` is in progress. */
+bool page_reclaims_has(const struct page_reclaims *all, const struct collection_id *id);
+/* Start to reclaim a collection, which may turn out to be live. Fewer than PAGE_RECLAIMS_MAX
+ * reclaims must be in progress. A node that is not responsible for the partition of the pages
+ * deletes only the descriptor. */
+void page_reclaim_start(struct page_reclaims *all, const struct collection_id *id);

@@ -1,0 +1,311 @@
+/* quorum/hints/hint_replay.c - hinted handoff: delivers stored hints once their target is
+ * reachable. */
+#include "quorum/hints/hint_replay.h"
+
+#include "base/mutant.h"
+#include "quorum/env/env.h"
+#include "quorum/env/members.h"
+#include "quorum/env/placement.h"
+#include "quorum/env/range_scan.h"
+#include "quorum/env/send.h"
+#include "quorum/hints/hint_store.h"
+#include "quorum/vnode/commit.h"
+
+enum {
+    WINDOW_BYTES = 256 * 1024,
+    WINDOW_TIMEOUT_MS = 5000,
+    RETRY_MS = 1000, /* The delay after a refusal or a read error. */
+    DAY_MS = 86400000,
+    WRITTEN_MS = 1, /* The delay until the open batch has been written. */
+};
+
+static const uint64_t MILLI = 1000000;
+
+/* -- The rate limit: a token bucket of bytes. */
+
+static void tokens_fill(struct hints *hints)
+{
+    uint64_t rate = hints->env->options.hint_bytes_per_second;
+    int64_t full = (int64_t)MAX(rate / 4, (uint64_t)1);
+    uint64_t ms = (hints->env->now.ns - hints->tokens_at_ns) / MILLI;
+
+    hints->tokens_at_ns += ms * MILLI;
+    ms = MIN(ms, (uint64_t)DAY_MS);
+    hints->tokens = MIN(full, hints->tokens + (int64_t)(rate * ms / 1000));
+}
+
+static uint64_t tokens_at_ns(const struct hints *hints)
+{
+    uint64_t rate = hints->env->options.hint_bytes_per_second;
+
+    ASSERT(rate > 0);
+    if (hints->tokens > 0) {
+        return 0;
+    }
+    return hints->tokens_at_ns + ((uint64_t)(-hints->tokens) * 1000 / rate + 2) * MILLI;
+}
+
+/* -- Reading. */
+
+/* Return true if the member replicates no partition. Its hints then go to the current replicas. */
+static bool is_removed(const struct hints *hints, uint16_t index)
+{
+    const struct env *env = hints->env;
+    struct hint_target *target = &hints->targets[index];
+
+    if (target->checked_at != env->replica_changes) {
+        target->checked_at = env->replica_changes;
+        target->is_replica = false;
+        for (uint32_t p = 0; p < env->options.partitions_count && !target->is_replica; p++) {
+            target->is_replica = replica_index(env, (uint16_t)p, index) >= 0;
+        }
+    }
+    return !target->is_replica;
+}
+
+static bool deliverable(const struct hints *hints, uint16_t index)
+{
+    const struct hint_target *target = &hints->targets[index];
+
+    return hints->env->serving && target->count > 0 && target->scan_id == 0 &&
+           (hints->env->members[index].live || is_removed(hints, index)) &&
+           !MUTANT(hint_never_delivered);
+}
+
+/* -- Sending. */
+
+/* Return the hint's target if that is still a replica of the key, or else another live replica, or
+ * else QUORUM_MEMBER_NONE. */
+static uint16_t destination(const struct hints *hints, const struct hint *hint)
+{
+    const struct env *env = hints->env;
+    uint16_t partition = partition_of_key(env, hint->key);
+    unsigned count;
+    const uint16_t *replicas = replicas_of(env, partition, &count);
+
+    if (replica_index(env, partition, hint->target) >= 0 || MUTANT(hint_for_removed_node)) {
+        return hint->target;
+    }
+    for (unsigned i = 0; i < count; i++) {
+        if (replicas[i] != env->options.self && member_is_live(env, replicas[i])) {
+            return replicas[i];
+        }
+    }
+    return QUORUM_MEMBER_NONE;
+}
+
+static bool hint_send(struct hints *hints, const struct hint *hint, uint64_t size)
+{
+    struct env *env = hints->env;
+    struct hint_target *target = &hints->targets[hint->target];
+    uint16_t to = destination(hints, hint);
+    struct message write = {
+        .type = MESSAGE_WRITE,
+        .partition = partition_of_key(env, hint->key),
+        .request = hints->ids | (uint32_t)hint->sequence,
+        .key = hint->key,
+        .write.versions = &hint->version,
+        .write.versions_count = 1,
+        .write.replaced = hint->replaced,
+        .write.replaced_count = hint->replaced_count,
+        .write.joined = hint->joined,
+        .write.joined_count = hint->joined_count,
+        .write.beside = hint->beside,
+        .write.beside_count = hint->beside_count,
+    };
+
+    if (to == QUORUM_MEMBER_NONE) {
+        return false;
+    }
+    hints->tokens -= (int64_t)size;
+    ASSERT(target->sent_count < HINT_WINDOW);
+    target->window[target->sent_count++] =
+        (struct hint_sent){write.request, to, hint->sequence, size};
+    target->window_end_ns = env->now.ns + WINDOW_TIMEOUT_MS * MILLI;
+    send_message(env, to, &write);
+    if (MUTANT(hint_dropped_before_ack)) {
+        hint_on_ack(hints, to, write.request);
+    }
+    return true;
+}
+
+static struct hint_target *target_of_scan(struct hints *hints, uint64_t id)
+{
+    ASSERT(id != 0);
+    for (uint16_t i = 0; i < hints->env->options.members_count; i++) {
+        if (hints->targets[i].scan_id == id) {
+            return &hints->targets[i];
+        }
+    }
+    return NULL;
+}
+
+static void hint_on_scan(void *context, uint64_t id, enum err err,
+                         const struct quorum_scanned *entries, size_t count, bool more)
+{
+    struct hints *hints = context;
+    struct env *env = hints->env;
+    struct hint_target *target = target_of_scan(hints, id);
+
+    (void)more;
+    if (target == NULL) {
+        return; /* The scan was cancelled. */
+    }
+    target->scan_id = 0;
+    if (err != OK) {
+        env_log(env, 2, "cannot read hints: %s; retrying", err_text(err));
+    }
+    if (err != OK || count == 0) {
+        target->cursor = 0;
+        target->retry_at_ns = env->now.ns + RETRY_MS * MILLI;
+        return;
+    }
+    if (target->cursor == 0 && count > 0) {
+        target->oldest_ms = INT64_MAX;
+    }
+    for (size_t i = 0; i < count && i < HINT_WINDOW; i++) {
+        uint64_t size = entries[i].key.size + entries[i].value.size;
+        struct hint hint;
+        err = hint_decode(entries[i].key, entries[i].value, &env->step, &hint);
+        if (err != OK) {
+            env_log(env, 3, "dropped an unreadable hint: %s; anti-entropy will deliver the write",
+                    err_text(err));
+            hint_drop(hints, (uint16_t)(target - hints->targets), be64_at(entries[i].key.data + 2),
+                      size, HINT_CORRUPT);
+            continue;
+        }
+        target->oldest_ms = MIN(target->oldest_ms, hint.stored_ms);
+        target->cursor = hint.sequence + 1;
+        if (!hint_send(hints, &hint, size)) {
+            target->retry_at_ns = env->now.ns + RETRY_MS * MILLI;
+        }
+    }
+}
+
+static void window_read(struct hints *hints, uint16_t index)
+{
+    struct env *env = hints->env;
+    struct hint_target *target = &hints->targets[index];
+    uint64_t bytes = MAX(env->options.hint_bytes_per_second / 4, (uint64_t)4096);
+    uint8_t from[HINT_KEY_SIZE], to[HINT_KEY_SIZE];
+
+    ASSERT(target->scan_id == 0);
+    ASSERT(target->sent_count == 0);
+    ASSERT(!hints->commit->batch_open);
+    hint_forget_notes(hints, index); /* Hints in flight must not be merged. */
+    target->scan_id = ++hints->scan_next;
+    hint_key(index, target->cursor, from);
+    hint_key(index, UINT64_MAX, to);
+    range_scan_hints(env, (struct scan_waiter){hint_on_scan, hints, target->scan_id},
+                     (struct scan_range){(struct bytes){from, sizeof(from)},
+                                         (struct bytes){to, sizeof(to)}, HINT_WINDOW,
+                                         (uint32_t)MIN(bytes, (uint64_t)WINDOW_BYTES)});
+}
+
+void hint_on_timer(void *context)
+{
+    struct hints *hints = context;
+    struct env *env = hints->env;
+
+    if (hints->count == 0) {
+        return;
+    }
+    tokens_fill(hints);
+    for (uint16_t i = 0; i < env->options.members_count; i++) {
+        struct hint_target *target = &hints->targets[i];
+        if (target->sent_count > 0 && target->window_end_ns <= env->now.ns) {
+            target->sent_count = 0; /* The window has timed out: start again with the first hint. */
+            target->cursor = 0;
+        }
+        bool due = deliverable(hints, i) && target->sent_count == 0 &&
+                   target->retry_at_ns <= env->now.ns && hints->tokens > 0;
+        if (due && hints->commit->batch_open) {
+            /* A scan could still find hints that the open batch deletes, and they would be dropped
+             * twice. */
+            target->retry_at_ns = env->now.ns + WRITTEN_MS * MILLI;
+        } else if (due) {
+            window_read(hints, i);
+        }
+    }
+}
+
+uint64_t hint_deadline_ns(const void *context)
+{
+    const struct hints *hints = context;
+
+    if (hints->count == 0) {
+        return UINT64_MAX;
+    }
+    uint64_t deadline = UINT64_MAX, tokens_ns = tokens_at_ns(hints);
+    for (uint16_t i = 0; i < hints->env->options.members_count; i++) {
+        const struct hint_target *target = &hints->targets[i];
+        if (target->sent_count > 0) {
+            deadline = MIN(deadline, target->window_end_ns);
+        } else if (deliverable(hints, i)) {
+            deadline = MIN(deadline, MAX(target->retry_at_ns, tokens_ns));
+        }
+    }
+    return deadline;
+}
+
+/* -- Responses. */
+
+/* Remove a hint from its window. Return false if no such hint is in flight to `from`. */
+static bool window_take(struct hints *hints, uint16_t from, uint64_t id, uint16_t *index,
+                        struct hint_sent *out)
+{
+    for (uint16_t i = 0; i < hints->env->options.members_count; i++) {
+        struct hint_target *target = &hints->targets[i];
+        ASSERT(target->sent_count <= HINT_WINDOW);
+        for (unsigned k = 0; k < target->sent_count; k++) {
+            if (target->window[k].id == id && target->window[k].to == from) {
+                *index = i;
+                *out = target->window[k];
+                target->window[k] = target->window[--target->sent_count];
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+void hint_on_ack(struct hints *hints, uint16_t from, uint64_t id)
+{
+    struct hint_sent sent;
+    uint16_t index;
+
+    ASSERT(id >> 63 != 0);
+    if (window_take(hints, from, id, &index, &sent)) {
+        hint_drop(hints, index, sent.sequence, sent.size, HINT_DELIVERED);
+        hint_on_timer(hints);
+    }
+}
+
+void hint_on_refuse(struct hints *hints, uint16_t from, uint64_t id)
+{
+    struct hint_sent sent;
+    uint16_t index;
+
+    ASSERT(id >> 63 != 0);
+    if (window_take(hints, from, id, &index, &sent)) {
+        hints->targets[index].retry_at_ns = hints->env->now.ns + RETRY_MS * MILLI;
+    }
+}
+
+void hint_on_member(struct hints *hints, uint16_t member, bool live, bool fresh)
+{
+    struct hint_target *target = &hints->targets[member];
+
+    ASSERT(member < hints->env->options.members_count);
+    /* Acknowledgements of hints in flight still count while the member is not live. After a
+     * reconnect, all hints are sent again under the same ids. On the same connection the window is
+     * kept, because a window that fills the send queue would otherwise be repeated forever. A
+     * running scan is cancelled, because its hints may yet be merged into later ones. */
+    target->scan_id = 0;
+    if (live) {
+        target->sent_count = fresh ? 0 : target->sent_count;
+        target->cursor = fresh ? 0 : target->cursor;
+        target->retry_at_ns = 0;
+        hint_on_timer(hints);
+    }
+}

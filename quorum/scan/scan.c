@@ -1,0 +1,596 @@
+/* quorum/scan/scan.c - SCAN: merges pages of keys from R replicas. */
+#include "quorum/scan/scan.h"
+
+#include "quorum/coordinator/coordinator.h"
+#include "quorum/coordinator/request.h"
+#include "quorum/env/env.h"
+#include "quorum/env/send.h"
+#include "quorum/scan/scan_replica.h"
+#include "quorum/scan/scan_request.h"
+#include "quorum/scan/scan_targets.h"
+#include "quorum/vnode/layer.h"
+#include "ring/slot.h"
+
+#include <stdlib.h>
+
+enum {
+    VERIFY_IN_FLIGHT_MAX = 32,         /* Quorum reads in flight for one request. */
+    RESULT_SIZE_MAX = 4 * 1024 * 1024, /* No page is added to a result of this size. */
+    RETRY_DELAY_MS = 10,               /* The delay before replicas that refused are tried again. */
+};
+
+static void page_verify(struct key_scans *scans, struct scan_request *request);
+
+void key_scans_init(struct key_scans *scans, struct vnode_layer *layer,
+                    struct coordinator *coordinator)
+{
+    *scans = (struct key_scans){
+        .env = layer->env,
+        .commit = &layer->commit,
+        .vnodes = &layer->vnodes,
+        .summary = &layer->summary,
+        .intents = &layer->intents,
+        .coordinator = coordinator,
+    };
+    map_init(&scans->requests);
+    map_init(&scans->local_scans);
+}
+
+static uint64_t page_id(const struct scan_request *request)
+{
+    return request->id << 24 | (request->page & 0xffffff);
+}
+
+static void scan_request_free(struct key_scans *scans, struct scan_request *request)
+{
+    ASSERT(map_get(&scans->requests, request->id) == request);
+    (void)map_remove(&scans->requests, request->id);
+    arena_release(&request->arena);
+    arena_release(&request->page_arena);
+    mem_free(request->keys);
+    mem_free(request->types);
+    mem_free(request);
+}
+
+void key_scans_release(struct key_scans *scans)
+{
+    MAP_FOR (i, &scans->requests) {
+        struct scan_request *request = scans->requests.slots[i].value;
+        arena_release(&request->arena);
+        arena_release(&request->page_arena);
+        mem_free(request->keys);
+        mem_free(request->types);
+        mem_free(request);
+    }
+    map_release(&scans->requests);
+    MAP_FOR (i, &scans->local_scans) {
+        mem_free(scans->local_scans.slots[i].value);
+    }
+    map_release(&scans->local_scans);
+}
+
+static void finish(struct key_scans *scans, struct scan_request *request, enum outcome outcome,
+                   unsigned needed, unsigned got)
+{
+    struct env *env = scans->env;
+    struct list_result result = {
+        .outcome = outcome,
+        .needed = (uint8_t)needed,
+        .got = (uint8_t)got,
+        .slot = (uint16_t)MIN(request->position >> 32, (uint64_t)SLOTS_COUNT - 1),
+        .waited_ms = (uint32_t)((env->now.ns - request->start_ns) / 1000000),
+        .keys = request->keys,
+        .types = request->types,
+        .keys_count = request->keys_count,
+        .position_next = request->position,
+        .after = request->last,
+    };
+
+    env->options.io.listed(env->options.io.context, request->token, &result);
+    scan_request_free(scans, request);
+}
+
+static struct scan_request *scan_request_new(struct key_scans *scans, uint32_t timeout_ms,
+                                             uint64_t token)
+{
+    struct env *env = scans->env;
+    struct scan_request *request = mem_alloc_zero(1, sizeof(*request));
+
+    request->id = env_next_id(env) & 0xffffffffffU;
+    request->token = token;
+    request->refused = UINT32_MAX;
+    request->slow_member = QUORUM_MEMBER_NONE;
+    arena_init(&request->arena, 4096);
+    arena_init(&request->page_arena, 4096);
+    request->start_ns = env->now.ns;
+    request->deadline_ns = env->now.ns + (uint64_t)timeout_ms * 1000000;
+    (void)map_set(&scans->requests, request->id, request);
+    return request;
+}
+
+/* -- Requesting a page. */
+
+static void send_to_targets(struct key_scans *scans, struct scan_request *request)
+{
+    struct message message = {
+        .type = MESSAGE_SCAN,
+        .partition = key_scan_newest_partition(scans, request->position, request->position_end),
+        .request = page_id(request),
+        .scan.database = request->query.database,
+        .scan.position = request->position,
+        .scan.position_end = request->position_end,
+        .scan.after =
+            request->position == request->query.position ? request->query.after : (struct bytes){0},
+        .scan.count_max =
+            request->query.count_max - MIN(request->keys_count, request->query.count_max - 1),
+    };
+
+    ASSERT(request->targets_count > 0);
+    ASSERT(request->position < request->position_end);
+    ASSERT(request->query.count_max > 0);
+    for (unsigned i = 0; i < request->targets_count; i++) {
+        if (request->targets[i] == scans->env->options.self) {
+            key_scan_read_page(scans, QUORUM_MEMBER_NONE, &message);
+        } else {
+            send_message(scans->env, request->targets[i], &message);
+        }
+    }
+}
+
+/* Too few replicas can list the partition. If some have only refused, all are tried again later.
+ * Otherwise the request fails. */
+static void retry_or_fail(struct key_scans *scans, struct scan_request *request, unsigned needed)
+{
+    ASSERT(request->targets_count < needed);
+    if (request->refusers_count == 0 || request->unreadable) {
+        finish(scans, request, request->unreadable ? OUTCOME_UNREADABLE : OUTCOME_NO_QUORUM, needed,
+               request->targets_count);
+        return;
+    }
+    request->refusers_count = 0;
+    request->targets_count = needed; /* A timeout reports this number. */
+    request->retry_ns = scans->env->now.ns + (uint64_t)RETRY_DELAY_MS * 1000000;
+}
+
+/* Start the next page, or finish the request. A slow request, such as one over many deleted keys,
+ * finishes early, and the client continues from the returned position. */
+static void next_page(struct key_scans *scans, struct scan_request *request)
+{
+    uint32_t partitions = scans->env->options.partitions_count;
+    bool late =
+        request->position > request->query.position && scans->env->now.ns > request->enough_ns;
+
+    if (late || request->position >= request->query.position_end ||
+        request->keys_count >= request->query.count_max || request->keys_bytes >= RESULT_SIZE_MAX) {
+        finish(scans, request, OUTCOME_DONE, 0, 0);
+        return;
+    }
+    uint32_t partition = slot_partition((uint16_t)(request->position >> 32), partitions);
+    request->page++; /* Responses for earlier pages are ignored from now on. */
+    request->retry_ns = 0;
+    request->slow_at_ns = 0;
+    unsigned missing = key_scan_choose_targets(scans, request, (uint16_t)partition);
+    if (missing > 0 && request->slow_member != QUORUM_MEMBER_NONE) {
+        request->slow_member = QUORUM_MEMBER_NONE; /* The slow replica is needed. */
+        missing = key_scan_choose_targets(scans, request, (uint16_t)partition);
+    }
+    if (missing > 0) {
+        retry_or_fail(scans, request, request->targets_count + missing);
+        return;
+    }
+    uint32_t end = partition + 1;
+    while (end < partitions && partition != request->refused && end != request->refused &&
+           key_scan_targets_cover(scans, request, (uint16_t)end)) {
+        end++;
+    }
+    uint64_t slot_end = (uint64_t)end * (SLOTS_COUNT / partitions);
+    request->position_end = MIN(slot_end << 32, request->query.position_end);
+    arena_reset(&request->page_arena);
+    request->candidates_count = request->verifying = request->verify_next = 0;
+    for (unsigned i = 0; i < QUORUM_REPLICAS_MAX; i++) {
+        request->pages[i] = (struct scan_page){0};
+    }
+    send_to_targets(scans, request);
+}
+
+void key_scan_start(struct key_scans *scans, const struct list_query *query, uint64_t token)
+{
+    struct scan_request *request = scan_request_new(scans, query->timeout_ms, token);
+    request->query = *query;
+    request->query.after = arena_copy_bytes(&request->arena, query->after);
+    request->query.count_max = MAX(query->count_max, 1U);
+    request->position = query->position;
+    request->enough_ns =
+        scans->env->now.ns +
+        (query->enough_ms != 0 ? query->enough_ms * 1000000ULL : query->timeout_ms * 500000ULL);
+    next_page(scans, request);
+}
+
+/* -- Merging a page. */
+
+static void keys_add(struct scan_request *request, struct bytes user, uint8_t type)
+{
+    if (request->keys_count == request->keys_capacity) {
+        request->keys_capacity = MAX(64U, request->keys_capacity * 2);
+        request->keys =
+            mem_resize(request->keys, request->keys_capacity * sizeof(request->keys[0]));
+        request->types = mem_resize(request->types, request->keys_capacity);
+    }
+    request->types[request->keys_count] = type;
+    request->keys[request->keys_count++] = arena_copy_bytes(&request->arena, user);
+    request->keys_bytes += user.size;
+}
+
+static void page_end(struct key_scans *scans, struct scan_request *request)
+{
+    ASSERT(request->verifying == 0);
+    ASSERT(request->verify_next == request->candidates_count);
+    for (uint32_t i = 0; i < request->candidates_count; i++) {
+        if (request->candidates[i].accepted) {
+            keys_add(request, request->candidates[i].user, request->candidates[i].type);
+        }
+    }
+    if (request->last.size > 0) {
+        finish(scans, request, OUTCOME_DONE, 0, 0);
+        return;
+    }
+    request->position = request->position_end;
+    next_page(scans, request);
+}
+
+/* Shorten a slow page, so that it ends before the first key that has not been verified. Keys with
+ * the same position stay together. */
+static void page_shorten(struct scan_request *request)
+{
+    uint32_t next = request->verify_next;
+
+    ASSERT(next <= request->candidates_count);
+    if (next == request->candidates_count ||
+        request->candidates[next].position == request->position) {
+        return;
+    }
+    request->position_end = request->candidates[next].position;
+    while (next > 0 && request->candidates[next - 1].position == request->position_end) {
+        next--;
+    }
+    request->candidates_count = request->verify_next = next;
+}
+
+static void on_verified(void *context, uint64_t token, const struct op_result *result)
+{
+    struct key_scans *scans = context;
+    struct scan_request *request = map_get(&scans->requests, token >> 23);
+    uint32_t index = token & 0x7fffff;
+
+    if (request == NULL) {
+        return;
+    }
+    if (index >= request->candidates_count || request->verifying == 0) {
+        return;
+    }
+    if (result->outcome != OUTCOME_DONE) {
+        finish(scans, request, result->outcome, result->needed, result->got);
+        return;
+    }
+    request->candidates[index].accepted = result->found;
+    request->candidates[index].type = result->type;
+    if (--request->verifying == 0) {
+        page_verify(scans, request);
+    }
+}
+
+/* Read the keys on which the replicas differ with a quorum, in batches of limited size. */
+static void page_verify(struct key_scans *scans, struct scan_request *request)
+{
+    struct env *env = scans->env;
+    uint64_t id = request->id, page = request->page;
+
+    ASSERT(request->verifying == 0);
+    if (request->verify_next > 0 && env->now.ns > request->enough_ns) {
+        page_shorten(request);
+    }
+    request->verifying++; /* Keeps an immediate result from ending the page during the loop. */
+    while (request->verify_next < request->candidates_count &&
+           request->verifying <= VERIFY_IN_FLIGHT_MAX) {
+        uint32_t index = request->verify_next++;
+        struct scan_candidate *candidate = &request->candidates[index];
+        if (candidate->live == 0 || candidate->accepted) {
+            continue;
+        }
+        uint64_t left_ms =
+            env->now.ns < request->deadline_ns ? (request->deadline_ns - env->now.ns) / 1000000 : 0;
+        struct op op = {
+            .kind = OP_GET,
+            .key = key_encode(&env->step, request->query.database, candidate->user),
+            .r = request->query.r,
+            .timeout_ms = (uint32_t)MAX(left_ms, 1U),
+        };
+        request->verifying++;
+        coordinator_start(scans->coordinator, &op,
+                          (struct op_waiter){on_verified, scans, id << 23 | (index & 0x7fffff)});
+        request = map_get(&scans->requests, id);
+        if (request == NULL || request->page != page) {
+            return;
+        }
+    }
+    if (--request->verifying == 0 && request->verify_next >= request->candidates_count) {
+        page_end(scans, request);
+    }
+}
+
+static int candidate_compare(const void *a, const void *b)
+{
+    const struct scan_candidate *x = a, *y = b;
+
+    if (x->position != y->position) {
+        return x->position < y->position ? -1 : 1;
+    }
+    return bytes_compare(x->user, y->user);
+}
+
+/* Return true if every replica's page reaches this key. */
+static bool page_covers(struct scan_request *request, const struct message_listed *item)
+{
+    if (request->last.size == 0) {
+        return item->position < request->position_end && item->position >= request->position;
+    }
+    return item->position == request->position &&
+           bytes_compare(key_encode(&request->page_arena, request->query.database, item->user),
+                         request->last) <= 0;
+}
+
+/* Merge the pages of all targets, up to the end of the shortest one. */
+static void page_merge(struct key_scans *scans, struct scan_request *request)
+{
+    uint32_t total = 0, kept = 0;
+
+    ASSERT(request->candidates_count == 0);
+    for (unsigned i = 0; i < request->targets_count; i++) {
+        ASSERT(request->pages[i].received);
+        total += request->pages[i].count;
+        request->position_end = MIN(request->position_end, request->pages[i].position_end);
+        struct bytes last = request->pages[i].last;
+        if (last.size > 0 && (request->last.size == 0 || bytes_compare(last, request->last) < 0)) {
+            request->last = last;
+        }
+    }
+    if (request->last.size > 0 && request->position > request->query.position) {
+        request->last = (struct bytes){0}; /* The next query starts at the colliding keys. */
+        finish(scans, request, OUTCOME_DONE, 0, 0);
+        return;
+    }
+    request->candidates = ARENA_ARRAY(&request->page_arena, struct scan_candidate, total);
+    total = 0;
+    for (unsigned i = 0; i < request->targets_count; i++) {
+        for (uint32_t j = 0; j < request->pages[i].count; j++) {
+            const struct message_listed *item = &request->pages[i].listed[j];
+            if (page_covers(request, item)) {
+                request->candidates[total++] = (struct scan_candidate){
+                    .user = item->user,
+                    .position = item->position,
+                    .live = item->live,
+                    .full_copies = item->live && (request->joining >> i & 1) == 0,
+                    .disputed = !item->live,
+                    .type = item->type,
+                };
+            }
+        }
+    }
+    qsort(request->candidates, total, sizeof(request->candidates[0]), candidate_compare);
+    for (uint32_t i = 0; i < total; i++) {
+        struct scan_candidate *last = kept > 0 ? &request->candidates[kept - 1] : NULL;
+        if (last != NULL && bytes_equal(last->user, request->candidates[i].user)) {
+            last->live += request->candidates[i].live;
+            last->full_copies += request->candidates[i].full_copies;
+            last->disputed |=
+                request->candidates[i].disputed || last->type != request->candidates[i].type;
+        } else {
+            request->candidates[kept++] = request->candidates[i];
+        }
+    }
+    request->candidates_count = kept;
+    unsigned full_copies = request->targets_count - (unsigned)__builtin_popcount(request->joining);
+    for (uint32_t i = 0; i < kept; i++) {
+        struct scan_candidate *candidate = &request->candidates[i];
+        candidate->accepted = candidate->full_copies >= full_copies && !candidate->disputed;
+    }
+    page_verify(scans, request);
+}
+
+/* Restart the page with other replicas after a refusal. */
+static void page_refused(struct key_scans *scans, struct scan_request *request, uint16_t from,
+                         const struct message *response)
+{
+    struct env *env = scans->env;
+    uint32_t partitions = env->options.partitions_count;
+    uint32_t first = slot_partition((uint16_t)(request->position >> 32), partitions);
+    uint32_t last = slot_partition((uint16_t)((request->position_end - 1) >> 32), partitions);
+    bool inside = response->partition >= first && response->partition <= last;
+    uint32_t refused = inside ? response->partition : first;
+
+    ASSERT(response->scan_page.reason != 0);
+    if (inside && response->epoch > env->replicas[refused].epoch) {
+        report_newer_epoch(env, from, (uint16_t)refused, response->epoch);
+    }
+    if (request->refused != refused) {
+        request->refused = refused;
+        request->refusers_count = 0;
+        request->unreadable = false;
+    }
+    if (request->refusers_count < ARRAY_COUNT(request->refusers)) {
+        request->refusers[request->refusers_count++] = from;
+    }
+    request->unreadable = request->unreadable || response->scan_page.reason == REFUSE_UNREADABLE;
+    next_page(scans, request);
+}
+
+void key_scan_on_page(struct key_scans *scans, uint16_t from, const struct message *response)
+{
+    struct scan_request *request = map_get(&scans->requests, response->request >> 24);
+    unsigned received = 0;
+
+    ASSERT(response->type == MESSAGE_SCAN_PAGE);
+    if (request == NULL || page_id(request) != response->request) {
+        return;
+    }
+    if (response->scan_page.reason != 0) {
+        page_refused(scans, request, from, response);
+        return;
+    }
+    for (unsigned i = 0; i < request->targets_count; i++) {
+        struct scan_page *page = &request->pages[i];
+        if (request->targets[i] == from && !page->received) {
+            struct message *copy = message_copy(response, &request->page_arena);
+            *page =
+                (struct scan_page){true, response->scan_page.position_end, copy->scan_page.listed,
+                                   copy->scan_page.listed_count, copy->scan_page.last};
+        }
+        received += page->received;
+    }
+    if (received < request->targets_count && request->slow_member == QUORUM_MEMBER_NONE) {
+        uint64_t left_ns = request->deadline_ns - MIN(scans->env->now.ns, request->deadline_ns);
+        request->slow_at_ns = scans->env->now.ns + left_ns / 2;
+    }
+    if (received == request->targets_count && request->candidates_count == 0 &&
+        request->verifying == 0) {
+        page_merge(scans, request);
+    }
+}
+
+/* -- Timeouts and membership changes. */
+
+/* Return another member whose page is outstanding, or QUORUM_MEMBER_NONE. */
+static uint16_t pending_target(const struct key_scans *scans, const struct scan_request *request)
+{
+    for (unsigned i = 0; i < request->targets_count && request->retry_ns == 0; i++) {
+        if (!request->pages[i].received && request->targets[i] != scans->env->options.self) {
+            return request->targets[i];
+        }
+    }
+    return QUORUM_MEMBER_NONE;
+}
+
+/* Exclude a slow target, which may have failed without being detected yet. Return false if no other
+ * replica can take its place. */
+static bool skip_slow_target(struct key_scans *scans, struct scan_request *request)
+{
+    uint32_t partitions = scans->env->options.partitions_count;
+    struct scan_request before = *request;
+
+    ASSERT(request->slow_at_ns != 0);
+    request->slow_member = pending_target(scans, request);
+    if (key_scan_choose_targets(
+            scans, request, slot_partition((uint16_t)(request->position >> 32), partitions)) == 0) {
+        return true;
+    }
+    *request = before;
+    request->slow_at_ns = 0;
+    return false;
+}
+
+static bool has_slow_target(const struct key_scans *scans, const struct scan_request *request)
+{
+    return request->slow_at_ns != 0 && pending_target(scans, request) != QUORUM_MEMBER_NONE;
+}
+
+uint64_t key_scans_deadline_ns(const void *context)
+{
+    const struct key_scans *scans = context;
+    uint64_t deadline = UINT64_MAX;
+
+    if (scans->requests.count == 0) {
+        return deadline; /* The common case: this function runs after every step. */
+    }
+    MAP_FOR (i, &scans->requests) {
+        const struct scan_request *request = scans->requests.slots[i].value;
+        deadline = MIN(deadline, request->deadline_ns);
+        deadline = request->retry_ns != 0 ? MIN(deadline, request->retry_ns) : deadline;
+        deadline = has_slow_target(scans, request) ? MIN(deadline, request->slow_at_ns) : deadline;
+    }
+    return deadline;
+}
+
+/* Return true if a retry or timeout is due, or if the request waits for `member`, which is
+ * unreachable. `member` may be QUORUM_MEMBER_NONE. */
+static bool is_due(const struct key_scans *scans, const struct scan_request *request,
+                   uint16_t member)
+{
+    const struct env *env = scans->env;
+
+    if (request->deadline_ns <= env->now.ns) {
+        return true;
+    }
+    if (request->retry_ns != 0) {
+        return request->retry_ns <= env->now.ns;
+    }
+    if (has_slow_target(scans, request) && request->slow_at_ns <= env->now.ns) {
+        return true;
+    }
+    for (unsigned t = 0; t < request->targets_count && member != QUORUM_MEMBER_NONE; t++) {
+        if (request->targets[t] == member && !request->pages[t].received) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Finish or restart the requests that are due, lowest id first. The search is repeated each time,
+ * because a callback may start another request. */
+static void run_due(struct key_scans *scans, uint16_t member)
+{
+    struct env *env = scans->env;
+
+    for (;;) {
+        struct scan_request *found = NULL;
+        MAP_FOR (i, &scans->requests) {
+            struct scan_request *request = scans->requests.slots[i].value;
+            if (is_due(scans, request, member) && (found == NULL || request->id < found->id)) {
+                found = request;
+            }
+        }
+        if (found == NULL) {
+            return;
+        }
+        if (found->deadline_ns <= env->now.ns && found->position > found->query.position) {
+            finish(scans, found, OUTCOME_DONE, 0, 0); /* The partial result is valid. */
+        } else if (found->deadline_ns <= env->now.ns) {
+            finish(scans, found, OUTCOME_NO_QUORUM, MAX(found->targets_count, 1U), 0);
+        } else if (!has_slow_target(scans, found) || found->slow_at_ns > env->now.ns ||
+                   skip_slow_target(scans, found)) {
+            next_page(scans, found);
+        }
+    }
+}
+
+void key_scans_drain(struct key_scans *scans)
+{
+    ASSERT(scans->env->drain_ns != UINT64_MAX);
+    MAP_FOR (i, &scans->requests) {
+        struct scan_request *request = scans->requests.slots[i].value;
+        request->deadline_ns = MIN(request->deadline_ns, scans->env->drain_ns);
+        request->enough_ns = MIN(request->enough_ns, request->deadline_ns);
+    }
+}
+
+void key_scans_on_timer(void *context)
+{
+    struct key_scans *scans = context;
+
+    run_due(scans, QUORUM_MEMBER_NONE);
+}
+
+void key_scans_on_resume(struct key_scans *scans, uint64_t slept_ns)
+{
+    MAP_FOR (i, &scans->requests) {
+        struct scan_request *request = scans->requests.slots[i].value;
+        request->deadline_ns += slept_ns;
+        request->enough_ns += slept_ns;
+    }
+}
+
+void key_scans_on_member(struct key_scans *scans, uint16_t member, bool live)
+{
+    if (!live) {
+        run_due(scans, member);
+    }
+}

@@ -1,0 +1,62 @@
+/* quorum/scan/scan.h - SCAN: merges pages of keys from R replicas.
+ *
+ * A page covers consecutive partitions that can be read from the same replicas. Each of R replicas
+ * lists the keys that it holds. A key that is live on all of them is returned. Any other live key
+ * is first read with a quorum, so that a missed write does not hide it and a missed delete does not
+ * show it.
+ *
+ * While a partition moves, R old and R new replicas are queried. A joining replica may lack most
+ * keys, so a key that is missing from its page means nothing. A replica refuses while it catches
+ * up, or if its placement differs. Other replicas are then tried, and finally all of them again
+ * after a delay, so a SCAN does not fail because partitions move.
+ *
+ * A position is slot << 32 | key hash. */
+#pragma once
+
+#include "base/map.h"
+
+struct commit;
+struct coordinator;
+struct env;
+struct list_query;
+struct message;
+struct intent_index;
+struct summary;
+struct vnode_layer;
+struct vnodes;
+
+/* The SCAN requests of this node, and the local scans that it runs for any node's SCAN. */
+struct key_scans {
+    struct env *env;
+    struct commit *commit;
+    struct vnodes *vnodes;
+    struct summary *summary;
+    struct intent_index *intents;
+    struct coordinator *coordinator;
+
+    struct map requests;    /* Each struct scan_request, by id. Owned. */
+    struct map local_scans; /* Each struct local_scan (scan_replica.c), by id. Owned. */
+};
+
+/* Initialize the module. All arguments must outlive it. */
+void key_scans_init(struct key_scans *scans, struct vnode_layer *layer,
+                    struct coordinator *coordinator);
+/* Free all requests and local scans without a callback. */
+void key_scans_release(struct key_scans *scans);
+/* Start listing keys. The query is copied. The `listed` callback receives `token` exactly once,
+ * possibly before this function returns. The result may end early, at `position_next`. The outcome
+ * is OUTCOME_NO_QUORUM or OUTCOME_UNREADABLE if too few replicas list a page, or that of a failed
+ * quorum read. */
+void key_scan_start(struct key_scans *scans, const struct list_query *query, uint64_t token);
+/* Handle one replica's page or refusal. `from` may be this node. Late pages are ignored. */
+void key_scan_on_page(struct key_scans *scans, uint16_t from, const struct message *response);
+/* Restart the pages that wait for `member`, unless it is `live`. */
+void key_scans_on_member(struct key_scans *scans, uint16_t member, bool live);
+/* Shorten all deadlines to that of the graceful shutdown. */
+void key_scans_drain(struct key_scans *scans);
+/* Extend all deadlines by `slept_ns`, the time for which the process was paused. */
+void key_scans_on_resume(struct key_scans *scans, uint64_t slept_ns);
+/* Return the time of the next retry or timeout, or UINT64_MAX. `context` is the module. */
+uint64_t key_scans_deadline_ns(const void *context);
+/* Run the retries and timeouts that are due. `context` is the module. */
+void key_scans_on_timer(void *context);

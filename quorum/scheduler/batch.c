@@ -1,0 +1,558 @@
+/* quorum/scheduler/batch.c - the life cycle of a batch. */
+#include "quorum/scheduler/batch.h"
+
+#include "base/hash.h"
+#include "quorum/env/env.h"
+#include "quorum/env/placement.h"
+#include "quorum/scheduler/executor.h"
+#include "quorum/scheduler/reservation.h"
+#include "quorum/scheduler/route.h"
+
+enum {
+    BATCH_WEIGHT_MAX = 4096, /* Programs plus keys. A batch at this weight takes no more jobs. */
+    SAME_KEYS_JOBS_MAX = 64, /* But so many jobs of that weight can share the same keys. */
+    REQUEUES_MAX = 3,        /* After that, a job relies on the commit protocol for its keys. */
+    LEARNED_KEYS_MAX = 16,   /* Undeclared keys that one eviction adds to a job. */
+    RESUMED_PER_TURN = 2,
+    RESERVE_AFTER_CONFLICTS = 2,
+    RESERVE_ALL_KEYS_MAX = 64, /* A larger batch at first reserves only the keys that were stale. */
+    RESERVE_ALL_AFTER_CONFLICTS = 4,
+    RESERVATION_MIN_MS = 20,
+    /* A reservation that has not helped for so many attempts, and for so long, lets the waiting
+     * writes pass. The conflicts then have another cause. */
+    RESERVATION_ATTEMPTS_MAX = 3,
+    RESERVATION_PATIENCE_NS = 250000000,
+    SLOW_CONFLICTS_MAX = 3, /* So many slow attempts do not count toward the jobs' deadlines. */
+    SLOW_BACKOFF_MAX_NS = 250000000,
+    BACKOFF_UNIT_NS = 250000,
+    BACKOFF_DOUBLINGS_MAX = 6,
+};
+
+struct txn_batch {
+    struct txn_batches *batches;
+    struct txn_queue_entry entry;
+    struct list all;
+    struct list link; /* In `ready`, `yielded` or `blocked`, or in no list. */
+    struct list jobs;
+    size_t weight;
+    struct timer backoff;
+    struct txn_executor attempt; /* Has a view only if `attempting`. */
+    bool attempting;
+    uint64_t attempt_began_ns;
+    int64_t started_ms; /* Of the oldest job. */
+    uint32_t conflicts;
+    uint32_t slow_conflicts; /* Those that made a slow attempt useless. */
+    uint32_t learned;   /* Keys added to the running job since its attempt or the last eviction. */
+    uint64_t *reserved; /* The hashes of the reserved keys; NULL without a reservation. */
+    uint32_t reserved_count;
+    uint32_t reserved_attempts; /* That have begun since the waiting writes last passed. */
+    uint64_t reserved_since_ns;
+};
+
+static struct txn_job *job_at(struct list *item)
+{
+    return CONTAINER_OF(item, struct txn_job, link);
+}
+
+static void make_ready(struct txn_batch *batch)
+{
+    struct txn_batches *batches = batch->batches;
+
+    if (list_empty(&batch->link)) {
+        list_push_back(&batches->ready, &batch->link);
+        batches->hooks.wake(batches->hooks.context);
+    }
+}
+
+static void on_unblocked(struct txn_queue_entry *entry)
+{
+    ASSERT(entry->blockers == 0);
+    make_ready(CONTAINER_OF(entry, struct txn_batch, entry));
+}
+
+static void on_backoff(void *context, struct timer *timer)
+{
+    (void)timer;
+    make_ready(context);
+}
+
+static struct txn_batch *batch_new(struct txn_batches *batches)
+{
+    struct txn_batch *batch = mem_alloc_zero(1, sizeof(*batch));
+
+    batch->batches = batches;
+    batch->backoff = (struct timer){.fire = on_backoff, .context = batch};
+    batch->started_ms = INT64_MAX;
+    list_init(&batch->link);
+    list_init(&batch->jobs);
+    list_push_back(&batches->all, &batch->all);
+    txn_queue_push(&batches->queue, &batch->entry);
+    return batch;
+}
+
+static void end_attempt(struct txn_batch *batch)
+{
+    if (batch->attempting) {
+        txn_executor_release(&batch->attempt);
+        batch->attempting = false;
+    }
+}
+
+static void batch_free(struct txn_batch *batch, void (*on_ready)(struct txn_queue_entry *entry))
+{
+    ASSERT(list_empty(&batch->jobs));
+    end_attempt(batch);
+    timer_cancel(&batch->batches->env->timers, &batch->backoff);
+    txn_queue_remove(&batch->batches->queue, &batch->entry, on_ready);
+    list_remove(&batch->link);
+    list_remove(&batch->all);
+    mem_free(batch->reserved);
+    mem_free(batch);
+}
+
+/* Return the batch that a job of this weight joins. */
+static struct txn_batch *batch_for(struct txn_batches *batches, const struct txn_job *job,
+                                   size_t weight)
+{
+    struct txn_queue_entry *entry = txn_queue_find(&batches->queue, job->keys, job->keys_count);
+
+    if (entry == NULL) {
+        return batch_new(batches);
+    }
+    struct txn_batch *batch = CONTAINER_OF(entry, struct txn_batch, entry);
+    if (weight < BATCH_WEIGHT_MAX && batch->weight < BATCH_WEIGHT_MAX) {
+        return batch;
+    }
+    if (weight >= BATCH_WEIGHT_MAX && batch->weight / weight < SAME_KEYS_JOBS_MAX &&
+        txn_queue_has_keys(&batches->queue, entry, job->keys, job->keys_count)) {
+        return batch; /* The keys are then loaded and validated once. */
+    }
+    if (batch->weight >= BATCH_WEIGHT_MAX) {
+        txn_queue_close(entry);
+    }
+    return batch_new(batches);
+}
+
+void txn_batches_add(struct txn_batches *batches, struct txn_job *job)
+{
+    size_t weight = (size_t)job->programs_count + job->keys_count;
+    struct txn_batch *batch = batch_for(batches, job, weight);
+
+    ASSERT(list_empty(&job->link));
+    ASSERT(!batch->attempting);
+    txn_job_move(job, TXN_JOB_QUEUED, batches->env->now.ns);
+    list_insert_before(job->runs_first ? batch->jobs.next : &batch->jobs, &job->link);
+    txn_queue_add_keys(&batches->queue, &batch->entry, job->keys, job->keys_count);
+    batch->started_ms = MIN(batch->started_ms, job->started_ms);
+    batch->weight += weight;
+    if (batch->entry.blockers == 0) {
+        make_ready(batch);
+    }
+}
+
+/* -- The hooks of an attempt. */
+
+/* Give a job that leaves the attempt the waits of that attempt. */
+static void charge_attempt(const struct txn_batch *batch, struct txn_job *job)
+{
+    ASSERT(job->state == TXN_JOB_RUNNING);
+    stopwatch_charge_parts(&job->stopwatch, batch->batches->env->now.ns,
+                           &batch->attempt.stopwatch.waits, WAIT_EXECUTION);
+}
+
+static void on_attempt_wake(void *context)
+{
+    make_ready(context);
+}
+
+static void on_attempt_evict(void *context, struct txn_job *job)
+{
+    struct txn_batch *batch = context;
+
+    ASSERT(batch->attempting);
+    ASSERT(list_empty(&job->link));
+    charge_attempt(batch, job);
+    job->requeues = (uint8_t)(job->requeues + (batch->learned > 0));
+    batch->learned = 0;
+    batch->batches->hooks.on_evict(batch->batches->hooks.context, job);
+}
+
+/* An undeclared key that is busy in another batch or at another node becomes one of the job's keys,
+ * so that the job is queued and routed by it. */
+static bool may_use(void *context, struct txn_job *job, struct bytes key)
+{
+    struct txn_batch *batch = context;
+    struct txn_batches *batches = batch->batches;
+    uint64_t hash = hash_xxh3(key);
+    bool is_elsewhere = txn_routes_lookup(batches->routes, hash) != batches->env->options.self &&
+                        txn_route_may_forward(batches->env, job);
+
+    ASSERT(job->requeues <= REQUEUES_MAX);
+    if ((!is_elsewhere && txn_queue_claim(&batches->queue, &batch->entry, hash)) ||
+        job->requeues == REQUEUES_MAX) {
+        return true;
+    }
+    if (batch->learned < LEARNED_KEYS_MAX) {
+        batch->learned++;
+        txn_job_add_key(job, key);
+    }
+    return false;
+}
+
+/* -- Reservations. */
+
+static void announce(struct txn_batch *batch, uint32_t hold_ms)
+{
+    const struct txn_reservation reservation = {
+        .member = batch->batches->env->options.self,
+        .id = batch->entry.sequence,
+        .started_ms = batch->started_ms,
+        .hold_ms = hold_ms,
+        .hashes = batch->reserved,
+        .hashes_count = hold_ms > 0 ? batch->reserved_count : 0,
+    };
+
+    ASSERT(batch->reserved != NULL);
+    ASSERT(batch->conflicts > 0);
+    txn_reservations_announce(batch->batches->reservations, &reservation);
+}
+
+/* Reserve the keys of the attempt that has just failed, for long enough to cover the next one. */
+static void reserve(struct txn_batch *batch, uint64_t backoff_ns)
+{
+    const struct txn_executor *attempt = &batch->attempt;
+    struct env *env = batch->batches->env;
+    bool all = attempt->accessed_count <= RESERVE_ALL_KEYS_MAX ||
+               batch->conflicts >= RESERVE_ALL_AFTER_CONFLICTS || batch->slow_conflicts > 1;
+    uint32_t kept = all ? 0 : batch->reserved_count;
+    uint32_t added = all ? attempt->accessed_count : attempt->stale_count;
+
+    ASSERT(attempt->outcome == TXN_CONFLICT);
+    if (batch->reserved_attempts >= RESERVATION_ATTEMPTS_MAX &&
+        env->now.ns - batch->reserved_since_ns >= RESERVATION_PATIENCE_NS) {
+        announce(batch, 0 /* hold_ms */);
+        batch->reserved_attempts = 0;
+    }
+    if (batch->reserved_attempts++ == 0) {
+        batch->reserved_since_ns = env->now.ns;
+    }
+    env->stats.scheduler.reservations += batch->reserved == NULL;
+    batch->reserved = mem_resize(batch->reserved, ((size_t)kept + added + 1) * sizeof(uint64_t));
+    batch->reserved_count = kept + added;
+    for (uint32_t i = 0; i < added; i++) {
+        batch->reserved[kept + i] =
+            all ? hash_xxh3(txn_view_entry(attempt->view, attempt->accessed[i])->base.key)
+                : attempt->stale[i];
+    }
+    uint64_t hold_ns = backoff_ns + 4 * (env->now.ns - batch->attempt_began_ns);
+    announce(batch, (uint32_t)MIN(RESERVATION_MIN_MS + hold_ns / 1000000, (uint64_t)UINT32_MAX));
+}
+
+static bool is_blocked(struct txn_batch *batch)
+{
+    LIST_FOR (item, &batch->jobs) {
+        const struct txn_job *job = job_at(item);
+        if (!job->read_only &&
+            txn_reservations_block(batch->batches->reservations, job, batch->started_ms)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* -- The end of an attempt. */
+
+static void batch_finish(struct txn_batch *batch)
+{
+    if (batch->reserved != NULL) {
+        announce(batch, 0 /* hold_ms */);
+    }
+    batch_free(batch, on_unblocked);
+}
+
+static void prepare_retry(struct txn_batch *batch)
+{
+    ASSERT(batch->attempt.phase == TXN_EXECUTOR_DECIDED);
+    ASSERT(batch->attempt.outcome != TXN_UNCERTAIN);
+    end_attempt(batch);
+    LIST_FOR (item, &batch->jobs) {
+        txn_job_move(job_at(item), TXN_JOB_QUEUED, batch->batches->env->now.ns);
+    }
+}
+
+/* Give the jobs back the time of a slow attempt that other writers have made useless. */
+static void extend_deadlines(struct txn_batch *batch, uint64_t lost_ns)
+{
+    LIST_FOR (item, &batch->jobs) {
+        struct txn_job *job = job_at(item);
+        job->deadline_ns = MIN(job->deadline_ns + lost_ns, batch->batches->env->drain_ns);
+    }
+}
+
+static void on_conflict(struct txn_batch *batch)
+{
+    const struct txn_executor *attempt = &batch->attempt;
+    struct txn_batches *batches = batch->batches;
+    struct env *env = batches->env;
+    uint64_t backoff_ns = 0, attempt_ns = env->now.ns - batch->attempt_began_ns;
+    bool is_slow = attempt_ns >= TXN_SLOW_ATTEMPT_MS * 1000000ULL && attempt->stale_count > 0;
+
+    env->stats.scheduler.retries++;
+    batch->conflicts++;
+    LIST_FOR (item, &batch->jobs) {
+        txn_routes_learn_job(batches->routes, job_at(item), attempt->blocker);
+    }
+    for (uint32_t i = 0; i < attempt->stale_count; i++) {
+        txn_routes_learn(batches->routes, attempt->stale[i], attempt->blocker);
+    }
+    /* A first conflict without an intent means a stale read, which the conflict has refreshed. */
+    if (batch->conflicts > 1 || attempt->blocker != QUORUM_MEMBER_NONE) {
+        uint64_t half_ns = (uint64_t)BACKOFF_UNIT_NS
+                           << MIN(batch->conflicts - 1, (uint32_t)BACKOFF_DOUBLINGS_MAX);
+        backoff_ns = half_ns + prng_below(&env->prng, half_ns);
+    }
+    if (is_slow && attempt->blocker == QUORUM_MEMBER_NONE) {
+        /* The writes that began before the reservation must end before the keys are read. */
+        backoff_ns = MAX(backoff_ns, MIN(attempt_ns / 4, (uint64_t)SLOW_BACKOFF_MAX_NS));
+    }
+    if (is_slow && ++batch->slow_conflicts <= SLOW_CONFLICTS_MAX) {
+        extend_deadlines(batch, attempt_ns + backoff_ns);
+    }
+    if (is_slow ||
+        (batch->conflicts >= RESERVE_AFTER_CONFLICTS && attempt->blocker != env->options.self)) {
+        reserve(batch, backoff_ns);
+    }
+    prepare_retry(batch);
+    timer_set(&env->timers, &batch->backoff, env->now.ns + MAX(backoff_ns, 1U));
+}
+
+static bool declares_partition(const struct env *env, const struct txn_job *job, uint16_t partition)
+{
+    for (uint32_t i = 0; i < job->keys_count; i++) {
+        if (partition_of_key(env, job->keys[i].key) == partition) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Set the results of a job whose attempt did not commit. */
+static void fail_job(struct txn_job *job, const struct txn_executor *attempt)
+{
+    ASSERT(attempt->outcome != TXN_COMMITTED);
+    txn_job_fail(job, txn_status_of(attempt->outcome),
+                 attempt->outcome == TXN_BLOCKED ? attempt->blocking_partition
+                                                 : attempt->partition);
+    for (uint32_t i = 0; attempt->outcome == TXN_UNCERTAIN && i < job->programs_count; i++) {
+        if (!job->programs[i].wrote) {
+            job->programs[i].status = TXN_STATUS_NO_QUORUM;
+        }
+    }
+}
+
+/* Return true if the attempt's failure is certain and can be attributed to particular jobs. */
+static bool can_isolate_failure(struct txn_batch *batch)
+{
+    const struct txn_executor *attempt = &batch->attempt;
+
+    if (attempt->outcome == TXN_COMMITTED || attempt->outcome == TXN_UNCERTAIN) {
+        return false;
+    }
+    LIST_FOR (item, &batch->jobs) {
+        if (declares_partition(batch->batches->env, job_at(item), attempt->partition)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool has_written(const struct txn_job *job)
+{
+    for (uint32_t i = 0; i < job->programs_count; i++) {
+        if (job->programs[i].wrote) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Return true if the attempt has certainly failed, and a job that writes may have caused that.
+ * `isolates` limits the suspects to the jobs that need the failed partition. */
+static bool writer_has_failed(struct txn_batch *batch, bool isolates)
+{
+    const struct txn_executor *attempt = &batch->attempt;
+
+    if (attempt->outcome == TXN_COMMITTED || attempt->outcome == TXN_UNCERTAIN) {
+        return false;
+    }
+    LIST_FOR (item, &batch->jobs) {
+        const struct txn_job *job = job_at(item);
+        if (has_written(job) &&
+            (!isolates || declares_partition(batch->batches->env, job, attempt->partition))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Finish the jobs. If one partition has failed, the jobs that do not need it are tried again. So
+ * are those that only read beside a failed write, because a read needs no disk space and no
+ * decision. At least one job finishes. */
+static void on_decision(struct txn_batch *batch)
+{
+    const struct txn_executor *attempt = &batch->attempt;
+    struct txn_batches *batches = batch->batches;
+    struct scheduler_stats *stats = &batches->env->stats.scheduler;
+    bool isolates = can_isolate_failure(batch);
+    bool spares_readers = writer_has_failed(batch, isolates);
+    bool contended = batch->jobs.next != batch->jobs.prev || batch->entry.dependents_count > 0;
+    uint64_t programs_count = 0;
+
+    ASSERT(attempt->outcome != TXN_CONFLICT);
+    end_attempt(batch); /* This frees the view before the outputs are copied. The result remains. */
+    LIST_FOR_SAFE (item, after, &batch->jobs) {
+        struct txn_job *job = job_at(item);
+        if ((isolates && !declares_partition(batches->env, job, attempt->partition)) ||
+            (spares_readers && !has_written(job))) {
+            continue;
+        }
+        if (attempt->outcome != TXN_COMMITTED) {
+            fail_job(job, attempt);
+        }
+        programs_count += job->programs_count;
+        list_remove(item);
+        batches->hooks.on_finish(batches->hooks.context, job, contended);
+    }
+    if (attempt->outcome == TXN_COMMITTED && programs_count > 0) {
+        stats->batches++;
+        stats->batched += programs_count;
+        stats->batch_size_max = MAX(stats->batch_size_max, programs_count);
+    }
+    if (list_empty(&batch->jobs)) {
+        batch_finish(batch);
+    } else {
+        prepare_retry(batch);
+        make_ready(batch);
+    }
+}
+
+/* -- Running. */
+
+/* Return false if the batch has finished, or must wait. */
+static bool begin_attempt(struct txn_batch *batch)
+{
+    struct txn_batches *batches = batch->batches;
+    struct env *env = batches->env;
+
+    ASSERT(!batch->attempting);
+    ASSERT(batch->entry.blockers == 0);
+    txn_queue_close(&batch->entry);
+    LIST_FOR_SAFE (item, after, &batch->jobs) {
+        struct txn_job *job = job_at(item);
+        if (job->deadline_ns <= env->now.ns ||
+            txn_routes_choose(batches->routes, job, true /* can_commit */) != env->options.self) {
+            list_remove(item);
+            batches->hooks.on_evict(batches->hooks.context, job);
+        }
+    }
+    if (list_empty(&batch->jobs)) {
+        batch_finish(batch);
+        return false;
+    }
+    if (is_blocked(batch)) {
+        list_push_back(&batches->blocked, &batch->link);
+        return false;
+    }
+    LIST_FOR (item, &batch->jobs) {
+        txn_job_move(job_at(item), TXN_JOB_RUNNING, env->now.ns);
+        job_at(item)->sealed = true;
+    }
+    txn_executor_init(
+        &batch->attempt, env, batches->protocol, &batch->jobs,
+        (struct txn_executor_hooks){on_attempt_wake, may_use, on_attempt_evict, batch});
+    batch->attempting = true;
+    batch->attempt_began_ns = env->now.ns;
+    return true;
+}
+
+bool txn_batches_run_next(struct txn_batches *batches, unsigned *yields)
+{
+    if (list_empty(&batches->ready)) {
+        return false;
+    }
+    struct txn_batch *batch = CONTAINER_OF(batches->ready.next, struct txn_batch, link);
+    list_remove(&batch->link);
+    /* A job that joined after the batch became ready may have added a blocker. */
+    if (batch->entry.blockers > 0 || (!batch->attempting && !begin_attempt(batch))) {
+        return true;
+    }
+    switch (txn_executor_run(&batch->attempt)) {
+    case TXN_EXECUTOR_WAITING:
+        break;
+    case TXN_EXECUTOR_YIELDED:
+        list_push_back(&batches->yielded, &batch->link);
+        ++*yields;
+        break;
+    case TXN_EXECUTOR_ENDED:
+        LIST_FOR (item, &batch->jobs) {
+            charge_attempt(batch, job_at(item));
+        }
+        if (batch->attempt.outcome == TXN_CONFLICT) {
+            on_conflict(batch);
+        } else {
+            on_decision(batch);
+        }
+        break;
+    }
+    return true;
+}
+
+void txn_batches_begin_turn(struct txn_batches *batches)
+{
+    for (unsigned i = 0; i < RESUMED_PER_TURN && !list_empty(&batches->yielded); i++) {
+        struct list *first = batches->yielded.next;
+        list_remove(first);
+        list_push_back(&batches->ready, first);
+    }
+}
+
+bool txn_batches_have_work(const struct txn_batches *batches)
+{
+    return !list_empty(&batches->ready) || !list_empty(&batches->yielded);
+}
+
+void txn_batches_unblock(struct txn_batches *batches)
+{
+    LIST_FOR_SAFE (item, after, &batches->blocked) {
+        list_remove(item);
+        make_ready(CONTAINER_OF(item, struct txn_batch, link));
+    }
+}
+
+void txn_batches_init(struct txn_batches *batches)
+{
+    ASSERT(batches->hooks.wake != NULL);
+    txn_queue_init(&batches->queue, batches->env->options.hash_seed);
+    list_init(&batches->all);
+    list_init(&batches->ready);
+    list_init(&batches->yielded);
+    list_init(&batches->blocked);
+}
+
+static void ignore_unblocked(struct txn_queue_entry *entry)
+{
+    (void)entry;
+}
+
+void txn_batches_release(struct txn_batches *batches)
+{
+    /* A batch depends only on older ones, so each has no blockers when its turn comes. */
+    LIST_FOR_SAFE (item, after, &batches->all) {
+        struct txn_batch *batch = CONTAINER_OF(item, struct txn_batch, all);
+        while (!list_empty(&batch->jobs)) {
+            list_remove(batch->jobs.next);
+        }
+        batch_free(batch, ignore_unblocked);
+    }
+    txn_queue_release(&batches->queue);
+}

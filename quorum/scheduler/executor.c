@@ -1,0 +1,505 @@
+/* quorum/scheduler/executor.c - loads records, executes programs, and hands the result to
+ * txn_commit. */
+#include "quorum/scheduler/executor.h"
+
+#include "base/hash.h"
+#include "quorum/env/env.h"
+#include "quorum/env/placement.h"
+#include "quorum/scheduler/route.h"
+
+enum {
+    LOADS_IN_FLIGHT_MAX = 256,
+    LOADS_PER_RUN = 2048,
+    PROGRAMS_PER_RUN = 512,
+    VIEW_SIZE_MAX = 8 * 1024 * 1024, /* Further jobs are left to the next batch. */
+    OUTPUT_KEEP_SIZE = 64 * 1024,
+    ALLOWANCE_PER_KEY_NS = 1000000,
+    ALLOWANCE_PER_BYTE_NS = 100, /* For the written keys and values: 10 MB/s. */
+};
+
+enum txn_status txn_status_of(enum txn_outcome outcome)
+{
+    static const enum txn_status STATUSES[] = {
+        [TXN_COMMITTED] = TXN_STATUS_DONE,           [TXN_NO_QUORUM] = TXN_STATUS_NO_QUORUM,
+        [TXN_NO_ROOM] = TXN_STATUS_NO_ROOM,          [TXN_BUSY] = TXN_STATUS_BUSY,
+        [TXN_UNREADABLE] = TXN_STATUS_UNREADABLE,    [TXN_UNCERTAIN] = TXN_STATUS_UNCERTAIN,
+        [TXN_TOO_LARGE] = TXN_STATUS_DECISION_LIMIT, [TXN_BLOCKED] = TXN_STATUS_BLOCKED,
+    };
+
+    ASSERT(outcome != TXN_CONFLICT);
+    ASSERT(outcome < ARRAY_COUNT(STATUSES));
+    return STATUSES[outcome];
+}
+
+uint64_t txn_allowance_ns(size_t keys_count)
+{
+    return keys_count > 1 ? (uint64_t)(keys_count - 1) * ALLOWANCE_PER_KEY_NS : 0;
+}
+
+static uint64_t deadline_ns(const struct txn_executor *executor, uint64_t allowance_ns)
+{
+    return MIN(executor->env->now.ns + executor->timeout_ns + allowance_ns,
+               executor->env->drain_ns);
+}
+
+static struct txn_job *current_job(const struct txn_executor *executor)
+{
+    ASSERT(executor->cursor != executor->jobs);
+    return CONTAINER_OF(executor->cursor, struct txn_job, link);
+}
+
+/* Have the current job claim what the view has gained since the previous job, and `more` bytes. */
+static enum txn_status claim_memory(const struct txn_executor *executor, uint64_t more)
+{
+    uint64_t size = txn_view_memory(executor->view);
+
+    if (executor->cursor == executor->jobs) {
+        return TXN_STATUS_DONE; /* The last job has left a read behind. */
+    }
+    return txn_job_claim(current_job(executor), size - MIN(size, executor->claimed) + more);
+}
+
+static enum txn_status on_view_growth(void *context)
+{
+    return claim_memory(context, 0);
+}
+
+/* -- Loading. */
+
+/* Charge a wait for the commit protocol, of which `disk_us` were disk time. */
+static void charge_protocol(struct txn_executor *executor, uint32_t disk_us)
+{
+    const struct waits known = {.us[WAIT_DISK] = disk_us};
+
+    stopwatch_charge_parts(&executor->stopwatch, executor->env->now.ns, &known, WAIT_REPLICA);
+}
+
+static void on_read(void *context, uint64_t index, const struct txn_read_result *result)
+{
+    struct txn_executor *executor = context;
+
+    ASSERT(executor->loads_in_flight > 0);
+    executor->loads_in_flight--;
+    charge_protocol(executor, result->disk_us);
+    enum txn_status status = result->outcome == TXN_COMMITTED
+                                 ? claim_memory(executor, result->record.value.size)
+                                 : txn_status_of(result->outcome);
+    if (status == TXN_STATUS_DONE) {
+        txn_view_supply(executor->view, &result->record);
+    } else {
+        executor->load_failure = status;
+        txn_view_supply_failure(executor->view, (uint32_t)index, status);
+    }
+    if (!executor->running && (executor->loads_in_flight == 0 || executor->wanted_count > 0)) {
+        executor->hooks.wake(executor->hooks.context);
+    }
+}
+
+static bool may_start_load(const struct txn_executor *executor)
+{
+    return executor->loads_budget > 0 && executor->loads_in_flight < LOADS_IN_FLIGHT_MAX;
+}
+
+static void start_load(struct txn_executor *executor, uint32_t index)
+{
+    const struct txn_view_entry *entry = txn_view_entry(executor->view, index);
+
+    ASSERT(may_start_load(executor));
+    if (executor->loads_in_flight == 0) {
+        stopwatch_charge(&executor->stopwatch, executor->env->now.ns, WAIT_EXECUTION);
+    }
+    executor->loads_budget--;
+    executor->loads_in_flight++;
+    (entry->wants_latest ? txn_read_latest
+                         : txn_read)(executor->protocol, entry->base.key, deadline_ns(executor, 0),
+                                     (struct txn_read_waiter){on_read, executor, index});
+}
+
+static void on_record_needed(void *context, uint32_t index, struct bytes key)
+{
+    struct txn_executor *executor = context;
+    uint32_t end = executor->wanted_first + executor->wanted_count;
+
+    ASSERT(executor->phase == TXN_EXECUTOR_EXECUTING);
+    ASSERT(end <= executor->wanted_capacity);
+    (void)key;
+    if (may_start_load(executor)) {
+        start_load(executor, index);
+        return;
+    }
+    if (end == executor->wanted_capacity) {
+        executor->wanted_capacity = MAX(8U, 2 * executor->wanted_capacity);
+        executor->wanted =
+            mem_resize(executor->wanted, executor->wanted_capacity * sizeof(uint32_t));
+    }
+    executor->wanted[end] = index;
+    executor->wanted_count++;
+}
+
+static void start_wanted_loads(struct txn_executor *executor)
+{
+    /* After a failure, the queued reads are not tried, because each could wait for a timeout. */
+    while (executor->wanted_count > 0 &&
+           (executor->load_failure != TXN_STATUS_DONE || may_start_load(executor))) {
+        uint32_t index = executor->wanted[executor->wanted_first++];
+        executor->wanted_count--;
+        /* The declared keys are loaded before a program is charged for them. A view of this size
+         * runs only its first job, whose keys were queued first. */
+        if (txn_view_size(executor->view) >
+            2 * executor->env->options.txn_bytes_max + VIEW_SIZE_MAX) {
+            executor->load_failure = TXN_STATUS_SIZE_LIMIT;
+        }
+        if (executor->load_failure != TXN_STATUS_DONE) {
+            txn_view_supply_failure(executor->view, index, executor->load_failure);
+        } else {
+            start_load(executor, index);
+        }
+    }
+}
+
+static bool is_loading(const struct txn_executor *executor)
+{
+    return executor->loads_in_flight > 0 || executor->wanted_count > 0;
+}
+
+/* -- Executing. */
+
+static void next_job(struct txn_executor *executor)
+{
+    ASSERT(executor->cursor != executor->jobs);
+    executor->cursor = executor->cursor->next;
+    executor->program = 0;
+    executor->resuming = false;
+    executor->job_start = txn_view_begin(executor->view);
+}
+
+static void evict_job(struct txn_executor *executor)
+{
+    struct txn_job *job = current_job(executor);
+
+    ASSERT(job->state == TXN_JOB_RUNNING);
+    txn_view_rollback(executor->view, executor->job_start, false /* keep_reads */);
+    next_job(executor);
+    list_remove(&job->link);
+    executor->hooks.on_evict(executor->hooks.context, job);
+}
+
+/* Call the program, unless the record of its token holds the output of an earlier commit. */
+static enum txn_execution call_program(struct txn_executor *executor, struct txn_job *job,
+                                       struct txn_program *program)
+{
+    const struct quorum_io *io = &executor->env->options.io;
+    struct txn_view *view = executor->view;
+
+    if (!executor->resuming && program->token.size > 0) {
+        struct txn_value first;
+        struct bytes key = txn_view_key(view, KEY_DATABASE_TOKENS, program->token);
+        enum txn_get found = txn_view_get(view, key, &first);
+        if (found == TXN_GET_FOUND) {
+            buf_put_bytes(&job->output, first.bytes);
+            program->replayed = true;
+            return TXN_EXECUTION_DONE;
+        }
+        if (found != TXN_GET_ABSENT) {
+            return TXN_EXECUTION_NEEDS_RECORDS;
+        }
+    }
+    return io->txn_execute(io->context, program->code, view, &job->output);
+}
+
+/* Write the program's output to the record of its token. Return the status of the program. */
+static enum txn_status store_token(struct txn_executor *executor, const struct txn_program *program,
+                                   struct bytes output)
+{
+    const struct quorum_options *options = &executor->env->options;
+    struct txn_view *view = executor->view;
+    const struct txn_value value = {
+        .bytes = output,
+        .expiry_ms = txn_view_now_ms(view) + (int64_t)options->txn_token_ttl_s * 1000,
+    };
+
+    ASSERT(!program->replayed);
+    ASSERT(program->token.size > 0);
+    if (output.size > options->value_max_bytes) {
+        return TXN_STATUS_SIZE_LIMIT;
+    }
+    txn_view_put(view, txn_view_key(view, KEY_DATABASE_TOKENS, program->token), &value);
+    return txn_view_status(view);
+}
+
+/* Return the partition of a key that the running program could not load, or 0. */
+static uint16_t failed_partition(const struct txn_executor *executor)
+{
+    uint32_t count;
+    const uint32_t *used = txn_view_used(executor->view, &count);
+
+    for (uint32_t i = 0; i < count; i++) {
+        const struct txn_view_entry *entry = txn_view_entry(executor->view, used[i]);
+        if (entry->failure != TXN_STATUS_DONE) {
+            return partition_of_key(executor->env, entry->base.key);
+        }
+    }
+    return 0;
+}
+
+/* Cut the job's output to `size` bytes, and free the memory of a large remainder. */
+static void drop_output(struct txn_job *job, size_t size)
+{
+    struct buf before = job->output;
+
+    job->output.size = size;
+    if (before.size - size > OUTPUT_KEEP_SIZE) {
+        buf_init(&job->output, before.size_max);
+        buf_put(&job->output, before.data, size);
+        buf_release(&before);
+    }
+}
+
+static void record_result(struct txn_executor *executor, struct txn_job *job,
+                          enum txn_execution execution)
+{
+    struct txn_program *program = &job->programs[executor->program];
+
+    ASSERT(job->output.size >= program->output_start);
+    program->output_size = job->output.size - program->output_start;
+    (void)txn_view_hold(executor->view, 0); /* The status shows whether the output fits. */
+    program->status = txn_view_status(executor->view);
+    if (execution == TXN_EXECUTION_ABORT) {
+        txn_view_rollback(executor->view, executor->program_start, true /* keep_reads */);
+    }
+    if (program->status == TXN_STATUS_DONE && program->token.size > 0 && !program->replayed &&
+        !txn_view_is_provisional(executor->view)) {
+        program->status =
+            store_token(executor, program, txn_job_result(job, executor->program).output);
+    }
+    if (program->status != TXN_STATUS_DONE) {
+        program->partition = failed_partition(executor);
+        txn_view_rollback(executor->view, executor->program_start, false /* keep_reads */);
+        drop_output(job, program->output_start);
+    }
+    program->wrote = txn_view_wrote_since(executor->view, executor->program_start);
+}
+
+/* Return false if the job, whose current program has just ended, must leave this attempt. */
+static bool may_stay(struct txn_executor *executor, struct txn_job *job)
+{
+    uint32_t count;
+    const uint32_t *used = txn_view_used(executor->view, &count);
+    bool stays = true;
+
+    ASSERT(!executor->resuming);
+    if (txn_view_must_defer(executor->view)) {
+        /* At the front of a batch, the write is one of the job itself, so the program fails. */
+        stays = job->runs_first && executor->cursor == executor->jobs->next;
+        job->runs_first = true;
+        return stays;
+    }
+    if (job->hops > 0 && job->output.size > txn_route_size_max(executor->env, job)) {
+        job->local = true; /* The scheduler declines a forwarded job with this much output. */
+        return false;
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        struct bytes key = txn_view_entry(executor->view, used[i])->base.key;
+        if (used[i] >= executor->declared &&
+            !executor->hooks.may_use(executor->hooks.context, job, key)) {
+            stays = false;
+        }
+    }
+    return stays;
+}
+
+/* Run the current program once. Return false if it has to wait for records or for its next turn. */
+static bool execute(struct txn_executor *executor)
+{
+    struct txn_job *job = current_job(executor);
+    struct txn_program *program = &job->programs[executor->program];
+    bool is_new_job = executor->program == 0 && !executor->resuming;
+
+    ASSERT(executor->program < job->programs_count);
+    ASSERT(!is_loading(executor));
+    if (job->deadline_ns <= executor->env->now.ns ||
+        (is_new_job && executor->cursor != executor->jobs->next &&
+         txn_view_size(executor->view) > VIEW_SIZE_MAX)) {
+        evict_job(executor);
+        return true;
+    }
+    if (!executor->resuming) {
+        executor->program_start = txn_view_begin(executor->view);
+        program->output_start = job->output.size;
+        program->replayed = false;
+        program->partition = 0;
+    }
+    enum txn_execution execution = call_program(executor, job, program);
+    bool has_failed = txn_view_status(executor->view) != TXN_STATUS_DONE;
+    executor->resuming = execution == TXN_EXECUTION_YIELD && !has_failed;
+    if (executor->resuming) {
+        return false;
+    }
+    if (execution == TXN_EXECUTION_NEEDS_RECORDS && !has_failed) {
+        txn_view_rollback(executor->view, executor->program_start, false /* keep_reads */);
+        job->output.size = program->output_start;
+        return false;
+    }
+    record_result(executor, job, execution);
+    if (!may_stay(executor, job)) {
+        evict_job(executor);
+    } else if (++executor->program == job->programs_count) {
+        next_job(executor);
+        executor->claimed = txn_view_memory(executor->view);
+    }
+    return true;
+}
+
+/* -- Committing. */
+
+static void on_commit(void *context, uint64_t token, const struct txn_commit_result *result)
+{
+    struct txn_executor *executor = context;
+    uint32_t stale_count = result->outcome == TXN_CONFLICT ? result->stale_count : 0;
+    uint64_t *stale = ARENA_ARRAY(txn_view_arena(executor->view), uint64_t, stale_count);
+
+    (void)token;
+    ASSERT(executor->phase == TXN_EXECUTOR_COMMITTING);
+    for (uint32_t i = 0; i < stale_count; i++) {
+        ASSERT(result->stale[i] < executor->accessed_count);
+        uint32_t index = executor->accessed[result->stale[i]];
+        stale[i] = hash_xxh3(txn_view_entry(executor->view, index)->base.key);
+    }
+    charge_protocol(executor, result->disk_us);
+    executor->phase = TXN_EXECUTOR_DECIDED;
+    executor->outcome = result->outcome;
+    executor->blocker = result->blocker;
+    executor->partition = result->partition;
+    executor->blocking_partition = result->blocking_partition;
+    executor->stale = stale;
+    executor->stale_count = stale_count;
+    if (!executor->running) {
+        executor->hooks.wake(executor->hooks.context);
+    }
+}
+
+static struct txn_access access_of(const struct txn_view_entry *entry)
+{
+    ASSERT(entry->read || entry->written);
+    ASSERT(!entry->read || entry->loaded);
+    return (struct txn_access){
+        .read = entry->base,
+        .blind = !entry->read,
+        .writes = entry->written,
+        .write = {.key = entry->base.key,
+                  .live = entry->live,
+                  .type = entry->value.type,
+                  .large = entry->value.large,
+                  .value = entry->value.bytes,
+                  .expiry_ms = entry->value.expiry_ms},
+    };
+}
+
+static void commit(struct txn_executor *executor)
+{
+    uint32_t entries_count = txn_view_count(executor->view), count = 0;
+    uint64_t written_size = 0;
+    struct txn_access *accesses =
+        ARENA_ARRAY(&executor->env->step, struct txn_access, entries_count);
+
+    ASSERT(executor->cursor == executor->jobs);
+    ASSERT(!is_loading(executor));
+    executor->accessed = ARENA_ARRAY(txn_view_arena(executor->view), uint32_t, entries_count);
+    for (uint32_t i = 0; i < entries_count; i++) {
+        const struct txn_view_entry *entry = txn_view_entry(executor->view, i);
+        if (entry->read || entry->written) {
+            executor->accessed[count] = i;
+            accesses[count++] = access_of(entry);
+            written_size += entry->written ? entry->base.key.size + entry->value.bytes.size : 0;
+        }
+    }
+    executor->accessed_count = count;
+    if (count == 0) {
+        executor->phase = TXN_EXECUTOR_DECIDED;
+        executor->outcome = TXN_COMMITTED;
+        return;
+    }
+    executor->phase = TXN_EXECUTOR_COMMITTING;
+    stopwatch_charge(&executor->stopwatch, executor->env->now.ns, WAIT_EXECUTION);
+    /* Only whole milliseconds are added, so a small transaction keeps its timeout. */
+    uint64_t transfer_ns = written_size * ALLOWANCE_PER_BYTE_NS / 1000000 * 1000000;
+    txn_commit(executor->protocol, accesses, count,
+               deadline_ns(executor, txn_allowance_ns(count) + transfer_ns),
+               (struct txn_commit_waiter){on_commit, executor, 0});
+}
+
+/* -- The attempt. */
+
+void txn_executor_init(struct txn_executor *executor, struct env *env,
+                       struct txn_protocol *protocol, struct list *jobs,
+                       struct txn_executor_hooks hooks)
+{
+    const struct txn_view_options options = {
+        .now_ms = env->now.wall_ms,
+        .hash_seed = env->options.hash_seed,
+        .prng = &env->prng,
+        .keys_max = env->options.txn_keys_max,
+        .bytes_max = env->options.txn_bytes_max,
+        .load = on_record_needed,
+        .claim = on_view_growth,
+        .context = executor,
+    };
+
+    *executor = (struct txn_executor){
+        .env = env,
+        .protocol = protocol,
+        .hooks = hooks,
+        .jobs = jobs,
+        .stopwatch = stopwatch_start(env->now.ns),
+        .view = txn_view_new(&options),
+        .cursor = jobs->next,
+    };
+    LIST_FOR (item, jobs) {
+        struct txn_job *job = CONTAINER_OF(item, struct txn_job, link);
+        executor->timeout_ns = MAX(executor->timeout_ns, (uint64_t)job->timeout_ms * 1000000);
+        buf_clear(&job->output);
+        for (uint32_t i = 0; i < job->keys_count; i++) {
+            txn_view_prefetch(executor->view, job->keys[i].key);
+        }
+    }
+    executor->declared = txn_view_count(executor->view);
+    ASSERT(executor->loads_in_flight == 0); /* The budget is 0, so the reads are only queued. */
+}
+
+void txn_executor_release(struct txn_executor *executor)
+{
+    ASSERT(!executor->running);
+    txn_view_free(executor->view);
+    mem_free(executor->wanted);
+}
+
+static enum txn_executor_progress run(struct txn_executor *executor)
+{
+    if (executor->phase == TXN_EXECUTOR_EXECUTING) {
+        bool proceeds = true;
+        executor->loads_budget = LOADS_PER_RUN;
+        start_wanted_loads(executor);
+        for (unsigned left = PROGRAMS_PER_RUN;
+             left > 0 && proceeds && !is_loading(executor) && executor->cursor != executor->jobs;
+             left--) {
+            proceeds = execute(executor);
+        }
+        if (executor->loads_in_flight > 0) {
+            return TXN_EXECUTOR_WAITING;
+        }
+        if (executor->wanted_count > 0 || executor->cursor != executor->jobs) {
+            return TXN_EXECUTOR_YIELDED;
+        }
+        commit(executor);
+    }
+    return executor->phase == TXN_EXECUTOR_DECIDED ? TXN_EXECUTOR_ENDED : TXN_EXECUTOR_WAITING;
+}
+
+enum txn_executor_progress txn_executor_run(struct txn_executor *executor)
+{
+    ASSERT(!executor->running);
+    executor->running = true;
+    enum txn_executor_progress progress = run(executor);
+    executor->running = false;
+    return progress;
+}

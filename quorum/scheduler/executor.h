@@ -1,0 +1,90 @@
+/* quorum/scheduler/executor.h - one attempt to execute a list of jobs and commit them as one
+ * transaction.
+ *
+ *     load the declared keys -> execute each program in order -> commit -> ended
+ *                                  |                    ^
+ *                                  +-> load other keys -+
+ *
+ * All programs share one view. Each has its own savepoint, limits and result, so a program that
+ * fails leaves the others intact. A program with a token also reads and writes the token's record.
+ * The attempt makes progress only inside txn_executor_run, and does a bounded number of loads and
+ * executions in each call. The growth of the view counts toward the memory claim of the current
+ * job. */
+#pragma once
+
+#include "quorum/scheduler/job.h"
+#include "quorum/scheduler/view.h"
+#include "quorum/txn/commit.h"
+
+struct env;
+
+struct txn_executor_hooks {
+    /* What the attempt was waiting for has happened. The hook must not call txn_executor_run. */
+    void (*wake)(void *context);
+    /* `job` has used a key that no job declared. Return false to evict the job. */
+    bool (*may_use)(void *context, struct txn_job *job, struct bytes key);
+    /* `job` has no effect on this attempt and is in no list. It must be routed again. */
+    void (*on_evict)(void *context, struct txn_job *job);
+    void *context;
+};
+
+enum txn_executor_progress {
+    TXN_EXECUTOR_WAITING, /* hooks.wake will be called. */
+    TXN_EXECUTOR_YIELDED, /* Run the attempt again on a later turn of the event loop. */
+    TXN_EXECUTOR_ENDED,   /* The result is valid. */
+};
+
+enum txn_executor_phase {
+    TXN_EXECUTOR_EXECUTING,
+    TXN_EXECUTOR_COMMITTING,
+    TXN_EXECUTOR_DECIDED,
+};
+
+struct txn_executor {
+    struct env *env;
+    struct txn_protocol *protocol;
+    struct txn_executor_hooks hooks;
+    struct list *jobs;
+    struct stopwatch stopwatch; /* Since the attempt began. */
+    struct txn_view *view;
+    enum txn_executor_phase phase;
+    bool running;        /* txn_executor_run is on the stack. */
+    uint64_t timeout_ns; /* For one read, and for the commit. */
+    uint32_t declared;   /* The entries of the view below this index are declared keys. */
+
+    /* Loads. `wanted` is a queue of the entries whose read has not started. */
+    uint32_t *wanted;
+    uint32_t wanted_first, wanted_count, wanted_capacity;
+    uint32_t loads_in_flight;
+    uint32_t loads_budget;        /* Reads that may still start in this call. */
+    enum txn_status load_failure; /* Of the last failed read; else TXN_STATUS_DONE. */
+
+    /* The position of the execution. */
+    struct list *cursor; /* The current job, or `jobs` at the end. */
+    uint32_t program;    /* The current program of that job. */
+    bool resuming;       /* The current program has yielded. */
+    struct txn_savepoint job_start, program_start;
+    uint64_t claimed; /* The part of txn_view_memory that the earlier jobs have claimed. */
+
+    /* The result. The programs' results are in the jobs, and count only after TXN_COMMITTED. */
+    enum txn_outcome outcome;
+    uint16_t blocker, partition, blocking_partition; /* As in struct txn_commit_result. */
+    uint32_t *accessed; /* The entry of each key that was committed or validated. */
+    uint32_t accessed_count;
+    const uint64_t *stale; /* TXN_CONFLICT: the hashes of some keys that caused the conflict. */
+    uint32_t stale_count;
+};
+
+/* Begin an attempt for the jobs in the list `jobs`, which must not change until the attempt ends,
+ * except by eviction. The attempt must stay at its address. */
+void txn_executor_init(struct txn_executor *executor, struct env *env,
+                       struct txn_protocol *protocol, struct list *jobs,
+                       struct txn_executor_hooks hooks);
+/* Free an attempt that has ended, or whose protocol will call no more waiters. */
+void txn_executor_release(struct txn_executor *executor);
+/* Continue the attempt. A job whose deadline has passed before its execution ends is evicted. */
+enum txn_executor_progress txn_executor_run(struct txn_executor *executor);
+/* Return the status that corresponds to an outcome other than TXN_CONFLICT. */
+enum txn_status txn_status_of(enum txn_outcome outcome);
+/* Return the extra time in ns that a transaction of `keys_count` keys is given. */
+uint64_t txn_allowance_ns(size_t keys_count);

@@ -1,0 +1,118 @@
+/* quorum/scheduler/job.h - transactions that are routed, queued and retried as one unit.
+ *
+ * A job usually holds one program. Pipelined requests of one connection for one key are appended to
+ * the same job, which keeps them in order wherever the job runs. The job owns copies of its
+ * programs and keys, and holds the results of its latest execution. */
+#pragma once
+
+#include "base/arena.h"
+#include "base/budget.h"
+#include "base/list.h"
+#include "quorum/env/timers.h"
+#include "quorum/record/txn_request.h"
+
+enum {
+    TXN_JOB_PROGRAMS_MAX = 256,
+};
+
+struct txn_key {
+    struct bytes key;
+    uint64_t hash; /* hash_xxh3 of the key, which is the same on every node. */
+};
+
+struct txn_program {
+    struct bytes code, token;
+    uint64_t id; /* For io.txn_done; unused in a job from a peer. */
+
+    /* The result of the latest execution. */
+    enum txn_status status;
+    bool replayed, wrote;
+    uint16_t partition;
+    size_t output_start, output_size; /* A range of the job's output. */
+};
+
+enum txn_job_state {
+    TXN_JOB_HELD,      /* Behind an earlier job of its stream. */
+    TXN_JOB_INCOMING,  /* To be routed in the next turn of the scheduler. */
+    TXN_JOB_QUEUED,    /* In a batch, outside an attempt. */
+    TXN_JOB_RUNNING,   /* In an attempt. */
+    TXN_JOB_FORWARDED, /* Sent to another node. */
+    TXN_JOB_SUSPENDED, /* Found no quorum, and waits for suspect replicas to respond. */
+};
+
+struct txn_job {
+    struct arena arena;
+    struct txn_program *programs;
+    struct txn_key *keys; /* The declared keys, and contended keys that an execution has used. */
+    uint32_t programs_count, programs_capacity, keys_count, keys_capacity;
+    size_t size; /* Bytes of the programs, tokens and declared keys. */
+    struct buf output;
+    struct budget_claim claim; /* The job, and what its execution holds. See txn_job_claim. */
+    uint32_t timeout_ms;
+    int64_t started_ms; /* Unix ms. The older job wins when reservations overlap. */
+    uint64_t deadline_ns;
+    uint64_t suspects_until_ns; /* The job waits for suspect replicas until this time. */
+    bool read_only, local, has_script;
+    bool from_router; /* The node of the client cannot commit, so the job must be forwarded. */
+
+    /* The peer that forwarded the job, or QUORUM_MEMBER_NONE, and that peer's request id. */
+    uint16_t origin;
+    uint64_t origin_id;
+    uint8_t hops; /* How often the job has been forwarded. */
+
+    /* The remaining fields belong to the scheduler. */
+    enum txn_job_state state;   /* Only txn_job_move changes it. */
+    struct stopwatch stopwatch; /* Since this node received the job. */
+    struct list link;           /* In the list that corresponds to `state`. */
+    struct list all;            /* In the list of all jobs. */
+    struct timer timer;         /* Set while the job is queued, forwarded or suspended. */
+    uint64_t stream;            /* txn_request.stream. */
+    struct txn_job *follower;   /* The next job of the stream. */
+    bool sealed;                /* The job has run or was forwarded, and takes no more programs. */
+    bool runs_first;     /* The job reads stamps, so it must precede the writes of a batch. */
+    uint8_t requeues;    /* How often the job left a batch because of an undeclared key. */
+    uint16_t target;     /* FORWARDED: the peer. */
+    uint64_t forward_id; /* FORWARDED: the request id. */
+};
+
+/* How a peer answers a forwarded job. */
+struct txn_job_reply {
+    bool declined;        /* Nothing was applied, and the sender should run the job itself. */
+    bool contended;       /* The job shared its batch, so its keys are busy at `coordinator`. */
+    uint16_t coordinator; /* The member that ran the job. */
+    struct waits waits;   /* What the job has waited for there. */
+};
+
+/* Create a job without programs or keys. The caller frees it with txn_job_free. */
+struct txn_job *txn_job_new(void);
+/* Free a job that is in no list and whose timer is not set. */
+void txn_job_free(struct txn_job *job);
+/* Append a copy of the request's program, of the keys that the job lacks, and of its token's key.
+ */
+void txn_job_append(struct txn_job *job, const struct txn_request *request, uint64_t id);
+/* Add a copy of `key` to the job's keys. */
+void txn_job_add_key(struct txn_job *job, struct bytes key);
+/* Charge the time up to `now_ns` to what the job waits for in its current state. */
+void txn_job_charge(struct txn_job *job, uint64_t now_ns);
+/* Call txn_job_charge, and change the state. A job that leaves an attempt for another state has no
+ * valid output, and gives up the memory of its execution. */
+void txn_job_move(struct txn_job *job, enum txn_job_state state, uint64_t now_ns);
+/* Resize the job's claim to cover its programs, its keys, its output and `more` bytes. Return
+ * TXN_STATUS_DONE, TXN_STATUS_NO_MEMORY or TXN_STATUS_MEMORY_LIMIT. */
+MUST_CHECK enum txn_status txn_job_claim(struct txn_job *job, uint64_t more);
+/* Return the bytes that a request adds to the size of a new job. */
+size_t txn_request_size(const struct txn_request *request);
+/* Set the result of every program to `status`, which is not TXN_STATUS_DONE. */
+void txn_job_fail(struct txn_job *job, enum txn_status status, uint16_t partition);
+/* Return the result of program `index`. The output is borrowed from the job. */
+struct txn_result txn_job_result(const struct txn_job *job, uint32_t index);
+/* Append the body of MESSAGE_TXN_FORWARD. `left_ms` is the time until the job's deadline. */
+void txn_job_encode(const struct txn_job *job, uint32_t left_ms, struct buf *out);
+/* Return a new job from the body of MESSAGE_TXN_FORWARD, or NULL if the body is malformed. */
+struct txn_job *txn_job_decode(struct bytes body, uint32_t *left_ms);
+/* Append the body of MESSAGE_TXN_RESULT. `job` may be NULL if the reply declines it. */
+void txn_job_encode_reply(const struct txn_job *job, struct txn_job_reply reply, struct buf *out);
+/* Store the results from the body of MESSAGE_TXN_RESULT in the job. Return false if the body is
+ * malformed, in which case the job's results are unspecified. */
+MUST_CHECK bool txn_job_decode_reply(struct txn_job *job, struct bytes body,
+                                     struct txn_job_reply *reply);

@@ -1,0 +1,337 @@
+/* quorum/scheduler/reservation.c - active reservations, and the plain writes that wait for them.
+ *
+ * The body of MESSAGE_TXN_RESERVE is started_ms be64, hold_ms be32, keys_count be32,
+ * first be32, and one be64 for each key of the part. */
+#include "quorum/scheduler/reservation.h"
+
+#include "base/hash.h"
+#include "quorum/env/env.h"
+#include "quorum/env/send.h"
+#include "quorum/record/key.h"
+#include "quorum/scheduler/executor.h"
+
+#include <stdlib.h>
+
+enum {
+    ACTIVE_MAX = 256,      /* Further reservations are ignored until some have ended. */
+    PART_KEYS_MAX = 65536, /* Half of the smallest frame. */
+    NS_PER_MS = 1000000,
+};
+
+struct active {
+    struct list link;
+    struct txn_reservation reservation;
+    uint64_t serial; /* Kept when the reservation is announced again. */
+    uint64_t until_ns;
+    uint64_t hashes[]; /* Sorted. */
+};
+
+struct delayed_write {
+    struct list link;
+    struct arena arena;
+    struct op op;
+    struct op_waiter waiter;
+    uint64_t hash;
+    uint64_t serial; /* Of the newest reservation when the write arrived. */
+    uint64_t arrived_ns;
+};
+
+static int compare_hashes(const void *a, const void *b)
+{
+    uint64_t left = *(const uint64_t *)a, right = *(const uint64_t *)b;
+
+    return (left > right) - (left < right);
+}
+
+static bool covers(const struct active *active, uint64_t hash)
+{
+    ASSERT(active->reservation.hashes_count > 0);
+    return bsearch(&hash, active->hashes, active->reservation.hashes_count, sizeof(hash),
+                   compare_hashes) != NULL;
+}
+
+uint64_t txn_reservation_ns(const struct env *env, const struct txn_reservation *reservation)
+{
+    uint64_t hold_ms =
+        MIN((uint64_t)reservation->hold_ms, 2 * (uint64_t)env->options.txn_time_max_ms);
+    uint32_t keys_count = MIN(reservation->keys_count, env->options.txn_keys_max);
+
+    return hold_ms * NS_PER_MS +
+           (keys_count > TXN_RESERVATION_SMALL_MAX ? txn_allowance_ns(keys_count) : 0);
+}
+
+/* Return true if a reservation whose serial number is at most `serial` covers `hash`. */
+static bool is_reserved(const struct txn_reservations *reservations, uint64_t hash, uint64_t serial)
+{
+    LIST_FOR (item, &reservations->active) {
+        const struct active *active = CONTAINER_OF(item, struct active, link);
+        if (active->serial <= serial && covers(active, hash)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void remove_active(struct txn_reservations *reservations, struct active *active)
+{
+    ASSERT(reservations->active_count > 0);
+    reservations->active_count--;
+    list_remove(&active->link);
+    mem_free(active);
+}
+
+static void free_write(struct txn_reservations *reservations, struct delayed_write *write)
+{
+    ASSERT(reservations->writes_count > 0);
+    reservations->writes_count--;
+    list_remove(&write->link);
+    arena_release(&write->arena);
+    mem_free(write);
+}
+
+static void wake_at(struct txn_reservations *reservations, uint64_t at_ns)
+{
+    ASSERT(at_ns >= reservations->env->now.ns);
+    if (reservations->timer.item.place == 0 || at_ns < reservations->timer.item.key) {
+        timer_set(&reservations->env->timers, &reservations->timer, at_ns);
+    }
+}
+
+/* Start a write that has waited, or fail it if it has met a long pause. */
+static void end_delay(struct txn_reservations *reservations, const struct delayed_write *write)
+{
+    const struct env *env = reservations->env;
+
+    if (!env_is_overdue(env, write->arrived_ns)) {
+        reservations->hooks.start_write(reservations->hooks.context, &write->op, write->waiter);
+        return;
+    }
+    const struct op_result overdue = {
+        .outcome = OUTCOME_NO_QUORUM,
+        .slot = key_slot(write->op.key),
+        .waited_ms = (uint32_t)((env->now.ns - write->arrived_ns) / NS_PER_MS),
+    };
+    op_waiter_notify(&write->waiter, &overdue);
+}
+
+/* Drop the reservations that have expired, and start the writes that need not wait any longer. */
+static void on_timer(void *context, struct timer *timer)
+{
+    struct txn_reservations *reservations = context;
+    uint64_t now_ns = reservations->env->now.ns;
+
+    ASSERT(timer == &reservations->timer);
+    LIST_FOR_SAFE (item, after, &reservations->active) {
+        struct active *active = CONTAINER_OF(item, struct active, link);
+        if (active->until_ns <= now_ns) {
+            remove_active(reservations, active);
+        } else {
+            wake_at(reservations, active->until_ns);
+        }
+    }
+    LIST_FOR_SAFE (item, after, &reservations->writes) {
+        struct delayed_write *write = CONTAINER_OF(item, struct delayed_write, link);
+        if (reservations->env->drain_ns == UINT64_MAX &&
+            is_reserved(reservations, write->hash, write->serial)) {
+            continue;
+        }
+        end_delay(reservations, write);
+        free_write(reservations, write);
+    }
+    reservations->hooks.on_release(reservations->hooks.context);
+}
+
+void txn_reservations_init(struct txn_reservations *reservations, struct env *env,
+                           struct txn_reservation_hooks hooks)
+{
+    *reservations = (struct txn_reservations){
+        .env = env, .hooks = hooks, .timer = {.fire = on_timer, .context = reservations}};
+    list_init(&reservations->active);
+    list_init(&reservations->writes);
+}
+
+void txn_reservations_release(struct txn_reservations *reservations)
+{
+    timer_cancel(&reservations->env->timers, &reservations->timer);
+    LIST_FOR_SAFE (item, after, &reservations->active) {
+        remove_active(reservations, CONTAINER_OF(item, struct active, link));
+    }
+    LIST_FOR_SAFE (item, after, &reservations->writes) {
+        free_write(reservations, CONTAINER_OF(item, struct delayed_write, link));
+    }
+}
+
+static void apply(struct txn_reservations *reservations, const struct txn_reservation *reservation)
+{
+    uint64_t now_ns = reservations->env->now.ns;
+    size_t size = reservation->hashes_count * sizeof(uint64_t);
+    uint64_t serial = 0;
+
+    ASSERT(reservation->hashes_count <= PART_KEYS_MAX);
+    LIST_FOR_SAFE (item, after, &reservations->active) {
+        struct active *old = CONTAINER_OF(item, struct active, link);
+        if (old->reservation.member != reservation->member ||
+            old->reservation.id != reservation->id) {
+            continue;
+        }
+        serial = old->serial;
+        if (reservation->first == 0) {
+            remove_active(reservations, old);
+            wake_at(reservations, now_ns);
+        }
+    }
+    if (reservation->hold_ms == 0 || size == 0 || reservations->active_count == ACTIVE_MAX) {
+        return;
+    }
+    struct active *active = mem_alloc(sizeof(*active) + size);
+    active->reservation = *reservation;
+    active->reservation.hashes = active->hashes;
+    active->serial = serial != 0 ? serial : ++reservations->serial;
+    active->until_ns = now_ns + txn_reservation_ns(reservations->env, reservation);
+    memcpy(active->hashes, reservation->hashes, size);
+    qsort(active->hashes, reservation->hashes_count, sizeof(uint64_t), compare_hashes);
+    list_push_back(&reservations->active, &active->link);
+    reservations->active_count++;
+    wake_at(reservations, active->until_ns);
+}
+
+void txn_reservations_on_lost(struct txn_reservations *reservations, uint16_t member)
+{
+    ASSERT(member < reservations->env->options.members_count);
+    LIST_FOR_SAFE (item, after, &reservations->active) {
+        struct active *active = CONTAINER_OF(item, struct active, link);
+        if (active->reservation.member == member) {
+            remove_active(reservations, active);
+            wake_at(reservations, reservations->env->now.ns);
+        }
+    }
+}
+
+static void announce_part(struct txn_reservations *reservations,
+                          const struct txn_reservation *reservation)
+{
+    struct env *env = reservations->env;
+    struct buf body;
+
+    ASSERT(reservation->member == env->options.self);
+    apply(reservations, reservation);
+    buf_init(&body, SIZE_MAX);
+    buf_put_be64(&body, (uint64_t)reservation->started_ms);
+    buf_put_be32(&body, reservation->hold_ms);
+    buf_put_be32(&body, reservation->keys_count);
+    buf_put_be32(&body, reservation->first);
+    for (uint32_t i = 0; i < reservation->hashes_count; i++) {
+        buf_put_be64(&body, reservation->hashes[i]);
+    }
+    for (uint16_t member = 0; member < env->options.members_count; member++) {
+        struct message message = {
+            .type = MESSAGE_TXN_RESERVE,
+            .request = reservation->id,
+            .txn_schedule.body = buf_bytes(&body),
+        };
+        if (member != env->options.self && member_is_live(env, member)) {
+            send_message(env, member, &message);
+        }
+    }
+    buf_release(&body);
+}
+
+void txn_reservations_announce(struct txn_reservations *reservations,
+                               const struct txn_reservation *reservation)
+{
+    struct txn_reservation part = *reservation;
+
+    part.keys_count = reservation->hashes_count;
+    part.first = 0;
+    do {
+        part.hashes = reservation->hashes + part.first;
+        part.hashes_count = MIN(part.keys_count - part.first, (uint32_t)PART_KEYS_MAX);
+        announce_part(reservations, &part);
+        part.first += part.hashes_count;
+    } while (part.first < part.keys_count);
+}
+
+struct txn_reservation txn_reservations_on_message(struct txn_reservations *reservations,
+                                                   uint16_t from, const struct message *message)
+{
+    struct reader in = reader_of(message->txn_schedule.body);
+    struct txn_reservation reservation = {.member = from, .id = message->request};
+
+    ASSERT(message->type == MESSAGE_TXN_RESERVE);
+    reservation.started_ms = (int64_t)reader_be64(&in);
+    reservation.hold_ms = reader_be32(&in);
+    reservation.keys_count = reader_be32(&in);
+    reservation.first = reader_be32(&in);
+    size_t count = reader_left(&in) / sizeof(uint64_t);
+    if (in.failed || reader_left(&in) % sizeof(uint64_t) != 0 || count > PART_KEYS_MAX) {
+        return reservation;
+    }
+    uint64_t *hashes = ARENA_ARRAY(&reservations->env->step, uint64_t, count);
+    for (size_t i = 0; i < count; i++) {
+        hashes[i] = reader_be64(&in);
+    }
+    reservation.hashes = hashes;
+    reservation.hashes_count = (uint32_t)count;
+    apply(reservations, &reservation);
+    return reservation;
+}
+
+bool txn_reservations_delay_write(struct txn_reservations *reservations, const struct op *op,
+                                  struct op_waiter waiter)
+{
+    struct env *env = reservations->env;
+
+    if (reservations->active_count == 0 || !op_is_write(op->kind) || env->drain_ns != UINT64_MAX ||
+        reservations->writes_count >= env->options.requests_max) {
+        return false;
+    }
+    uint64_t hash = hash_xxh3(op->key);
+    if (!is_reserved(reservations, hash, reservations->serial)) {
+        return false;
+    }
+    struct delayed_write *write = mem_alloc(sizeof(*write));
+    *write = (struct delayed_write){
+        .op = *op,
+        .waiter = waiter,
+        .hash = hash,
+        .serial = reservations->serial,
+        .arrived_ns = env->now.ns,
+    };
+    arena_init(&write->arena, 256);
+    write->op.key = arena_copy_bytes(&write->arena, op->key);
+    write->op.value = arena_copy_bytes(&write->arena, op->value);
+    write->op.context =
+        arena_copy(&write->arena, op->context, op->context_count * sizeof(*op->context));
+    list_push_back(&reservations->writes, &write->link);
+    reservations->writes_count++;
+    env->stats.scheduler.writes_delayed++;
+    return true;
+}
+
+void txn_reservations_drain(struct txn_reservations *reservations)
+{
+    ASSERT(reservations->env->drain_ns != UINT64_MAX);
+    if (reservations->writes_count > 0) {
+        wake_at(reservations, reservations->env->now.ns);
+    }
+}
+
+bool txn_reservations_block(const struct txn_reservations *reservations, const struct txn_job *job,
+                            int64_t started_ms)
+{
+    uint16_t self = reservations->env->options.self;
+
+    ASSERT(!job->read_only);
+    LIST_FOR (item, &reservations->active) {
+        const struct active *active = CONTAINER_OF(item, struct active, link);
+        const struct txn_reservation *other = &active->reservation;
+        bool is_older = other->started_ms < started_ms ||
+                        (other->started_ms == started_ms && other->member < self);
+        for (uint32_t i = 0; other->member != self && is_older && i < job->keys_count; i++) {
+            if (covers(active, job->keys[i].hash)) {
+                return true;
+            }
+        }
+    }
+    return false;
+}

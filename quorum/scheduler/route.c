@@ -1,0 +1,134 @@
+/* quorum/scheduler/route.c - the table of contended keys, and the choice of a coordinator. */
+#include "quorum/scheduler/route.h"
+
+#include "quorum/env/env.h"
+#include "quorum/env/placement.h"
+
+enum {
+    MESSAGE_SIZE_MIN = 1024 * 1024, /* A message may be this large whatever max-value-bytes is. */
+    KEY_ENCODING_SIZE_MAX = 3,      /* The bytes that precede each key of a forwarded job. */
+};
+
+static const uint64_t ROUTE_TTL_NS = 1000000000;
+
+void txn_routes_init(struct txn_routes *routes, struct env *env)
+{
+    *routes = (struct txn_routes){.env = env};
+}
+
+void txn_routes_release(struct txn_routes *routes)
+{
+    mem_free(routes->slots);
+}
+
+void txn_routes_learn(struct txn_routes *routes, uint64_t hash, uint16_t member)
+{
+    if (member >= routes->env->options.self) {
+        return;
+    }
+    if (routes->slots == NULL) {
+        routes->slots = mem_alloc_zero(TXN_ROUTE_SLOTS, sizeof(*routes->slots));
+    }
+    routes->until_ns = routes->env->now.ns + ROUTE_TTL_NS;
+    routes->slots[hash % TXN_ROUTE_SLOTS] = (struct txn_route){hash, routes->until_ns, member};
+}
+
+void txn_routes_learn_job(struct txn_routes *routes, const struct txn_job *job, uint16_t member)
+{
+    for (uint32_t i = 0; job->keys_count <= TXN_ROUTE_KEYS_MAX && i < job->keys_count; i++) {
+        txn_routes_learn(routes, job->keys[i].hash, member);
+    }
+}
+
+void txn_routes_forget(struct txn_routes *routes, uint16_t member)
+{
+    ASSERT(member != routes->env->options.self);
+    for (unsigned i = 0; routes->until_ns > routes->env->now.ns && i < TXN_ROUTE_SLOTS; i++) {
+        if (routes->slots[i].member == member) {
+            routes->slots[i].until_ns = 0;
+        }
+    }
+}
+
+static bool accepts_jobs(const struct env *env, uint16_t member)
+{
+    ASSERT(member < env->options.members_count);
+    return member != env->options.self && member_is_live(env, member) &&
+           !env->members[member].stops;
+}
+
+uint16_t txn_routes_lookup(const struct txn_routes *routes, uint64_t hash)
+{
+    const struct env *env = routes->env;
+
+    if (routes->until_ns <= env->now.ns) {
+        return env->options.self;
+    }
+    const struct txn_route *route = &routes->slots[hash % TXN_ROUTE_SLOTS];
+    bool valid = route->hash == hash && route->until_ns > env->now.ns;
+    valid = valid && env->members[route->member].disk_space == DISK_SPACE_OK;
+    return valid && accepts_jobs(env, route->member) ? route->member : env->options.self;
+}
+
+size_t txn_route_size_max(const struct env *env, const struct txn_job *job)
+{
+    return job->from_router ? MAX((size_t)env->options.value_max_bytes, (size_t)MESSAGE_SIZE_MIN)
+                            : TXN_ROUTE_SIZE_MAX;
+}
+
+bool txn_route_may_forward(const struct env *env, const struct txn_job *job)
+{
+    size_t key_sizes = job->from_router ? KEY_ENCODING_SIZE_MAX * (size_t)job->keys_count : 0;
+
+    return !job->local && job->hops < TXN_ROUTE_HOPS_MAX &&
+           job->size + key_sizes <= txn_route_size_max(env, job) &&
+           (job->keys_count <= TXN_ROUTE_KEYS_MAX || job->from_router);
+}
+
+/* Return the first other replica of a partition that accepts jobs and whose disk is at most as full
+ * as `fullest`. Return this node if there is none. */
+static uint16_t first_replica(const struct env *env, uint16_t partition, enum disk_space fullest)
+{
+    unsigned count;
+    const uint16_t *members = replicas_of(env, partition, &count);
+
+    ASSERT(count <= QUORUM_REPLICAS_MAX);
+    for (unsigned i = 0; i < count; i++) {
+        if (accepts_jobs(env, members[i]) && !replica_is_joining(env, partition, i) &&
+            env->members[members[i]].disk_space <= fullest) {
+            return members[i];
+        }
+    }
+    return env->options.self;
+}
+
+uint16_t txn_routes_choose(const struct txn_routes *routes, const struct txn_job *job,
+                           bool can_commit)
+{
+    const struct env *env = routes->env;
+    uint16_t self = env->options.self, target = self;
+
+    if (!txn_route_may_forward(env, job)) {
+        return self;
+    }
+    for (uint32_t i = 0; i < job->keys_count; i++) {
+        uint16_t member = txn_routes_lookup(routes, job->keys[i].hash);
+        target = MIN(target, member);
+    }
+    if (target != self || job->hops > 0) {
+        return target;
+    }
+    uint16_t partition = job->keys_count > 0 ? partition_of_key(env, job->keys[0].key) : 0;
+    bool is_replica = job->keys_count == 0 || replica_index(env, partition, self) >= 0;
+    enum disk_space own = env->members[self].disk_space;
+    bool is_suitable = is_replica && (can_commit || job->read_only);
+    if (is_suitable && (job->read_only || own == DISK_SPACE_OK)) {
+        return self;
+    }
+    /* A coordinator stores the decision, so a replica with more free space is the better one. */
+    target = first_replica(env, partition, DISK_SPACE_OK);
+    if (target == self && (!is_suitable || own == DISK_SPACE_FULL)) {
+        target = first_replica(env, partition, DISK_SPACE_LOW);
+    }
+    return target == self && !is_suitable ? first_replica(env, partition, DISK_SPACE_FULL) : target;
+}

@@ -1,0 +1,62 @@
+/* quorum/scheduler/scheduler.h - takes a transaction from its start to its result.
+ *
+ * The scheduler admits a request, turns it into a job, and either adds the job to a local batch
+ * (batch.h) or forwards it to another node (route.h). Conflicts are retried, so a caller never sees
+ * one. docs/internals/transactions.md describes the design.
+ *
+ * A job is applied at most once. It is in one place at a time, and a node takes a forwarded job
+ * back only if the peer has answered that nothing was applied, or if the job cannot write.
+ *
+ * Events only record their work, and a timer that is due at once performs it. All requests of one
+ * turn of the event loop can thus share a batch, and no callback re-enters the scheduler. */
+#pragma once
+
+#include "quorum/scheduler/batch.h"
+#include "quorum/scheduler/reservation.h"
+#include "quorum/scheduler/route.h"
+
+struct coordinator;
+
+struct txn_scheduler {
+    struct env *env;
+    struct coordinator *coordinator;
+    struct txn_protocol *protocol;
+    struct txn_routes routes;
+    struct txn_reservations reservations;
+    struct txn_batches batches;
+
+    struct list jobs;      /* All jobs, oldest first. */
+    struct list incoming;  /* Jobs to be routed. */
+    struct list forwarded; /* Jobs that wait for a peer. */
+    struct list suspended; /* Jobs that wait for suspect replicas. */
+    struct map forwards;   /* The forwarded jobs, by request id. */
+    struct map streams;    /* The last job of each stream and key. */
+    size_t programs_count; /* Of all jobs. */
+    struct timer turn;
+    bool in_turn;
+};
+
+/* Initialize the scheduler, which must stay at its address. */
+void txn_scheduler_init(struct txn_scheduler *scheduler, struct env *env,
+                        struct coordinator *coordinator, struct txn_protocol *protocol);
+/* Free all memory. Jobs are dropped without a callback, and the protocol must call no waiter
+ * afterwards. */
+void txn_scheduler_release(struct txn_scheduler *scheduler);
+/* Start a transaction: see quorum_txn_start. A request that is refused, because it is too large or
+ * too much is in flight, gets its result before this function returns. */
+void txn_scheduler_start(struct txn_scheduler *scheduler, const struct txn_request *request,
+                         uint64_t id);
+/* Start an operation on one key. A write of a reserved key is delayed for a bounded time. */
+void txn_scheduler_start_op(struct txn_scheduler *scheduler, const struct op *op,
+                            struct op_waiter waiter);
+/* Handle MESSAGE_TXN_FORWARD, MESSAGE_TXN_RESULT or MESSAGE_TXN_RESERVE. */
+void txn_scheduler_on_message(struct txn_scheduler *scheduler, uint16_t from,
+                              const struct message *message);
+/* React to a change in the reachability of a member. `reconnected` means a new connection. */
+void txn_scheduler_on_member(struct txn_scheduler *scheduler, uint16_t member, bool reconnected);
+/* Extend the deadlines of this node's own jobs by the length of a pause of the process. */
+void txn_scheduler_on_resume(struct txn_scheduler *scheduler, uint64_t paused_ns);
+/* Shorten all deadlines to that of the graceful shutdown, which env_drain has set. */
+void txn_scheduler_drain(struct txn_scheduler *scheduler);
+/* Return true if no job or delayed write is in flight. */
+bool txn_scheduler_is_idle(const struct txn_scheduler *scheduler);

@@ -1,0 +1,616 @@
+/* quorum/scheduler/view.c - the entries of a view, their hash index, and the undo log. */
+#include "quorum/scheduler/view.h"
+
+#include "base/arena.h"
+#include "base/hash.h"
+#include "quorum/record/key.h"
+#include "quorum/record/rank.h"
+
+enum {
+    ARENA_BLOCK_SIZE = 1024,
+    BUCKETS_MIN = 4,
+    /* A commit copies a write into the cache, the write batch and the messages to the replicas. */
+    COMMIT_COPIES = 3,
+    COMMIT_ENTRY_SIZE = 256,      /* The state of a commit for each key. */
+    SHARED_KEYS_SIZE = 64 * 1024, /* A larger view reuses the encoded keys of its entries. */
+};
+
+/* The state of an entry before its first read, or before a write. */
+struct change {
+    uint32_t index;
+    bool is_write;
+    bool written, live;
+    struct txn_value value;
+};
+
+struct txn_view {
+    struct txn_view_options options;
+    struct arena arena;
+    struct txn_view_entry *entries;
+    uint32_t *buckets; /* 1 + the index of the first entry of each chain; 0: none. */
+    uint32_t *used;    /* The entries that the running program has used. */
+    uint32_t count, used_count;
+    uint32_t capacity; /* Of the three arrays above: 0 or a power of two. */
+    struct change *changes;
+    size_t changes_count, changes_capacity;
+    uint64_t written_size; /* The keys and values of the buffered writes. */
+
+    /* The running program. */
+    uint32_t program; /* Its number, from 1. */
+    uint64_t bytes, held;
+    enum txn_status status;
+    bool must_defer, is_provisional;
+    struct txn_continuation continuation;
+};
+
+struct txn_view *txn_view_new(const struct txn_view_options *options)
+{
+    struct txn_view *view = mem_alloc_zero(1, sizeof(*view));
+
+    view->options = *options;
+    view->program = 1;
+    arena_init(&view->arena, ARENA_BLOCK_SIZE);
+    return view;
+}
+
+static void release_continuation(struct txn_view *view)
+{
+    struct txn_continuation continuation = view->continuation;
+
+    view->continuation = (struct txn_continuation){0};
+    if (continuation.release != NULL) {
+        continuation.release(continuation.state);
+    }
+}
+
+void txn_view_free(struct txn_view *view)
+{
+    release_continuation(view);
+    arena_release(&view->arena);
+    mem_free(view->entries);
+    mem_free(view->buckets);
+    mem_free(view->changes);
+    mem_free(view);
+}
+
+/* -- Entries. */
+
+static void link_entry(struct txn_view *view, uint32_t index)
+{
+    uint32_t *bucket = &view->buckets[view->entries[index].hash & (view->capacity - 1)];
+
+    ASSERT(index < view->capacity);
+    view->entries[index].next = *bucket;
+    *bucket = index + 1;
+}
+
+static void grow(struct txn_view *view)
+{
+    ASSERT(view->capacity < UINT32_MAX / 2);
+    uint32_t capacity = MAX((uint32_t)BUCKETS_MIN, view->capacity * 2);
+    uint32_t *buckets = mem_alloc_zero(2 * (size_t)capacity, sizeof(*buckets));
+
+    if (view->used_count > 0) {
+        memcpy(buckets + capacity, view->used, view->used_count * sizeof(*buckets));
+    }
+    mem_free(view->buckets);
+    view->buckets = buckets;
+    view->used = buckets + capacity;
+    view->capacity = capacity;
+    view->entries = mem_resize(view->entries, capacity * sizeof(*view->entries));
+    for (uint32_t i = 0; i < view->count; i++) {
+        link_entry(view, i);
+    }
+}
+
+/* Return 1 + the index of the entry of `key`, or 0 if there is none. */
+static uint32_t find(const struct txn_view *view, struct bytes key, uint64_t hash)
+{
+    uint32_t next = view->capacity == 0 ? 0 : view->buckets[hash & (view->capacity - 1)];
+
+    for (; next != 0; next = view->entries[next - 1].next) {
+        const struct txn_view_entry *entry = &view->entries[next - 1];
+        if (entry->hash == hash && bytes_equal(entry->base.key, key)) {
+            break;
+        }
+    }
+    return next;
+}
+
+/* Return the index of the entry of `key`, which is created if necessary. */
+static uint32_t index_of(struct txn_view *view, struct bytes key)
+{
+    uint64_t hash = hash_seeded(key, view->options.hash_seed);
+    uint32_t found = find(view, key, hash);
+
+    if (found != 0) {
+        return found - 1;
+    }
+    if (view->count == view->capacity) {
+        grow(view);
+    }
+    view->entries[view->count] =
+        (struct txn_view_entry){.base.key = arena_copy_bytes(&view->arena, key), .hash = hash};
+    link_entry(view, view->count);
+    return view->count++;
+}
+
+static void request(struct txn_view *view, uint32_t index)
+{
+    struct txn_view_entry *entry = &view->entries[index];
+
+    ASSERT(index < view->count);
+    if (entry->requested) {
+        return;
+    }
+    entry->requested = true;
+    if (view->options.load == NULL) {
+        entry->loaded = true;
+    } else {
+        view->options.load(view->options.context, index, entry->base.key);
+    }
+}
+
+static void log_change(struct txn_view *view, uint32_t index, bool is_write)
+{
+    const struct txn_view_entry *entry = &view->entries[index];
+
+    ASSERT(entry->used_by == view->program);
+    if (view->changes_count == view->changes_capacity) {
+        view->changes_capacity = MAX((size_t)4, view->changes_capacity * 2);
+        view->changes = mem_resize(view->changes, view->changes_capacity * sizeof(*view->changes));
+    }
+    view->changes[view->changes_count++] =
+        (struct change){index, is_write, entry->written, entry->live, entry->value};
+}
+
+static uint64_t written_size_of(const struct txn_view_entry *entry)
+{
+    return entry->written ? entry->base.key.size + entry->value.bytes.size : 0;
+}
+
+static void set_write(struct txn_view *view, const struct change *state)
+{
+    struct txn_view_entry *entry = &view->entries[state->index];
+
+    view->written_size -= written_size_of(entry);
+    entry->written = state->written;
+    entry->live = state->live;
+    entry->value = state->value;
+    view->written_size += written_size_of(entry);
+}
+
+static bool has_expired(const struct txn_view *view, int64_t expiry_ms)
+{
+    return expiry_ms != 0 && expiry_ms <= view->options.now_ms;
+}
+
+/* -- Limits. Each function returns false if the program has failed. */
+
+static bool fail(struct txn_view *view, enum txn_status status)
+{
+    ASSERT(status != TXN_STATUS_DONE);
+    if (view->status == TXN_STATUS_DONE) {
+        view->status = status;
+    }
+    return false;
+}
+
+static bool charge(struct txn_view *view, size_t size)
+{
+    view->bytes += size;
+    if (view->options.bytes_max != 0 && view->bytes > view->options.bytes_max) {
+        return fail(view, TXN_STATUS_SIZE_LIMIT);
+    }
+    return true;
+}
+
+static bool claim(struct txn_view *view)
+{
+    enum txn_status status =
+        view->options.claim != NULL ? view->options.claim(view->options.context) : TXN_STATUS_DONE;
+
+    return status == TXN_STATUS_DONE || fail(view, status);
+}
+
+static bool use(struct txn_view *view, struct bytes key, uint32_t *index)
+{
+    if (view->status != TXN_STATUS_DONE) {
+        return false;
+    }
+    *index = index_of(view, key);
+    if (view->entries[*index].used_by == view->program) {
+        return true;
+    }
+    if (view->options.keys_max != 0 && view->used_count == view->options.keys_max) {
+        return fail(view, TXN_STATUS_KEYS_LIMIT);
+    }
+    ASSERT(view->used_count < view->capacity);
+    view->entries[*index].used_by = view->program;
+    view->used[view->used_count++] = *index;
+    return charge(view, key.size);
+}
+
+/* -- For programs. */
+
+static enum txn_get peek_entry(struct txn_view *view, struct bytes key, uint32_t *index)
+{
+    if (!use(view, key, index)) {
+        return TXN_GET_FAILED;
+    }
+    if (view->entries[*index].written) {
+        return view->entries[*index].live ? TXN_GET_FOUND : TXN_GET_ABSENT;
+    }
+    request(view, *index);
+    struct txn_view_entry *entry = &view->entries[*index];
+    if (entry->failure != TXN_STATUS_DONE) {
+        fail(view, entry->failure);
+        return TXN_GET_FAILED;
+    }
+    if (!entry->loaded) {
+        return TXN_GET_NOT_LOADED;
+    }
+    if (entry->read_by != view->program && !charge(view, entry->base.value.size)) {
+        return TXN_GET_FAILED;
+    }
+    entry->read_by = view->program;
+    return entry->base.live ? TXN_GET_FOUND : TXN_GET_ABSENT;
+}
+
+static enum txn_get read_entry(struct txn_view *view, struct bytes key, uint32_t *index)
+{
+    enum txn_get found = peek_entry(view, key, index);
+
+    if ((found == TXN_GET_FOUND || found == TXN_GET_ABSENT) && !view->entries[*index].written &&
+        !view->entries[*index].read) {
+        log_change(view, *index, false /* is_write */);
+        view->entries[*index].read = true;
+    }
+    return found;
+}
+
+static struct txn_value value_of(const struct txn_view_entry *entry)
+{
+    const struct txn_record *base = &entry->base;
+
+    ASSERT(entry->written ? entry->live : base->live);
+    return entry->written
+               ? entry->value
+               : (struct txn_value){base->type, base->large, base->value, base->expiry_ms};
+}
+
+enum txn_get txn_view_get(struct txn_view *view, struct bytes key, struct txn_value *value)
+{
+    uint32_t index = 0;
+    enum txn_get found = read_entry(view, key, &index);
+
+    if (found == TXN_GET_FOUND) {
+        *value = value_of(&view->entries[index]);
+    }
+    return found;
+}
+
+enum txn_get txn_view_peek(struct txn_view *view, struct bytes key, struct txn_value *value)
+{
+    uint32_t index = 0;
+    enum txn_get found = peek_entry(view, key, &index);
+
+    if (found == TXN_GET_FOUND) {
+        *value = value_of(&view->entries[index]);
+    }
+    return found;
+}
+
+void txn_view_reload(struct txn_view *view, struct bytes key)
+{
+    uint32_t index = index_of(view, key);
+    struct txn_view_entry *entry = &view->entries[index];
+
+    if (entry->loaded && !entry->read && !entry->written && !entry->wants_latest) {
+        entry->requested = entry->loaded = false;
+        entry->wants_latest = true;
+    }
+}
+
+enum txn_get txn_view_stamp(struct txn_view *view, struct bytes key, struct txn_stamp *stamp)
+{
+    uint32_t index = 0;
+    enum txn_get found = read_entry(view, key, &index);
+
+    if ((found == TXN_GET_FOUND || found == TXN_GET_ABSENT) && view->entries[index].written) {
+        view->must_defer = true;
+        fail(view, TXN_STATUS_BUSY);
+        return TXN_GET_FAILED;
+    }
+    if (found == TXN_GET_FOUND) {
+        *stamp = view->entries[index].base.stamp;
+    } else if (found == TXN_GET_ABSENT) {
+        *stamp = txn_stamp_absent(&view->entries[index].base.stamp, view->options.now_ms);
+    }
+    return found;
+}
+
+enum txn_get txn_view_check_stamp(struct txn_view *view, struct bytes key,
+                                  const struct txn_stamp *stamp, bool *unchanged)
+{
+    uint32_t index = 0;
+    enum txn_get found = read_entry(view, key, &index);
+
+    if (found == TXN_GET_FOUND || found == TXN_GET_ABSENT) {
+        const struct txn_view_entry *entry = &view->entries[index];
+        *unchanged = !entry->written && txn_record_is_unchanged(&entry->base, stamp);
+    }
+    return found;
+}
+
+/* Make `value` the buffered write of an entry. Its bytes must belong to the view. */
+static bool write_entry(struct txn_view *view, uint32_t index, const struct txn_value *value)
+{
+    struct txn_view_entry *entry = &view->entries[index];
+
+    if (!entry->written && entry->read_by == view->program && entry->base.live &&
+        entry->base.has_siblings) {
+        return fail(view, TXN_STATUS_SIBLINGS);
+    }
+    log_change(view, index, true /* is_write */);
+    set_write(view,
+              &(struct change){.index = index, .written = true, .live = true, .value = *value});
+    return claim(view);
+}
+
+bool txn_view_put(struct txn_view *view, struct bytes key, const struct txn_value *value)
+{
+    struct txn_value copy = *value;
+    uint32_t index = 0;
+
+    if (has_expired(view, value->expiry_ms)) {
+        return txn_view_delete(view, key);
+    }
+    if (!use(view, key, &index) || !charge(view, sizeof(struct change) + value->bytes.size)) {
+        return false;
+    }
+    copy.bytes = arena_copy_bytes(&view->arena, value->bytes);
+    return write_entry(view, index, &copy);
+}
+
+bool txn_view_rewrite(struct txn_view *view, struct bytes key, const struct txn_value *value)
+{
+    struct txn_value copy = *value;
+    size_t size = value->bytes.size;
+    uint32_t index = 0;
+
+    if (has_expired(view, value->expiry_ms)) {
+        return txn_view_delete(view, key);
+    }
+    if (!use(view, key, &index) || !charge(view, sizeof(struct change))) {
+        return false;
+    }
+    struct txn_view_entry *entry = &view->entries[index];
+    bool is_first = entry->buffer_of != view->program;
+    if (is_first || size > entry->buffer_size) {
+        size_t buffer_size = is_first ? size : size + size / 2;
+        if (!charge(view, buffer_size)) {
+            return false;
+        }
+        entry->buffer = arena_alloc(&view->arena, buffer_size);
+        entry->buffer_size = buffer_size;
+        entry->buffer_of = view->program;
+    }
+    if (size > 0) {
+        memmove(entry->buffer, value->bytes.data, size);
+    }
+    copy.bytes.data = entry->buffer;
+    return write_entry(view, index, &copy);
+}
+
+bool txn_view_delete(struct txn_view *view, struct bytes key)
+{
+    uint32_t index = 0;
+
+    if (!use(view, key, &index) || !charge(view, sizeof(struct change))) {
+        return false;
+    }
+    log_change(view, index, true /* is_write */);
+    set_write(view, &(struct change){.index = index, .written = true});
+    return claim(view);
+}
+
+bool txn_view_delete_absent(struct txn_view *view, struct bytes key)
+{
+    uint32_t index = 0;
+
+    if (!use(view, key, &index)) {
+        return false;
+    }
+    const struct txn_view_entry *entry = &view->entries[index];
+    return entry->written || !entry->base.needs_tombstone || txn_view_delete(view, key);
+}
+
+int64_t txn_view_written_ms(struct txn_view *view, struct bytes key)
+{
+    uint32_t found = find(view, key, hash_seeded(key, view->options.hash_seed));
+
+    ASSERT(found != 0);
+    const struct txn_view_entry *entry = &view->entries[found - 1];
+    const struct txn_stamp *stamp = &entry->base.stamp;
+    return entry->written
+               ? view->options.now_ms
+               : rank_written_ms((struct rank){stamp->timestamp, stamp->origin, stamp->touches});
+}
+
+struct bytes txn_view_key(struct txn_view *view, uint8_t database, struct bytes user)
+{
+    struct arena scratch;
+
+    if (view->arena.used < SHARED_KEYS_SIZE) {
+        return key_encode(&view->arena, database, user);
+    }
+    /* The limits count a key once, so a loop over one key must not allocate it each time. */
+    arena_init(&scratch, ARENA_BLOCK_SIZE);
+    struct bytes key = key_encode(&scratch, database, user);
+    uint32_t found = find(view, key, hash_seeded(key, view->options.hash_seed));
+    key = found != 0 ? view->entries[found - 1].base.key : arena_copy_bytes(&view->arena, key);
+    arena_release(&scratch);
+    return key;
+}
+
+int64_t txn_view_now_ms(const struct txn_view *view)
+{
+    return view->options.now_ms;
+}
+
+uint64_t txn_view_random(struct txn_view *view)
+{
+    ASSERT(view->options.prng != NULL);
+    return prng_next(view->options.prng);
+}
+
+struct arena *txn_view_arena(struct txn_view *view)
+{
+    return &view->arena;
+}
+
+bool txn_view_hold(struct txn_view *view, uint64_t size)
+{
+    view->held = size;
+    return view->status == TXN_STATUS_DONE && claim(view);
+}
+
+enum txn_status txn_view_status(const struct txn_view *view)
+{
+    return view->status;
+}
+
+void txn_view_set_continuation(struct txn_view *view, struct txn_continuation continuation)
+{
+    ASSERT(view->continuation.state == NULL);
+    ASSERT(continuation.state != NULL);
+    view->continuation = continuation;
+}
+
+void *txn_view_continuation(const struct txn_view *view)
+{
+    return view->continuation.state;
+}
+
+/* -- For the owner of a view. */
+
+struct txn_savepoint txn_view_begin(struct txn_view *view)
+{
+    ASSERT(view->program < UINT32_MAX);
+    release_continuation(view);
+    view->program++;
+    view->used_count = 0;
+    view->bytes = view->held = 0;
+    view->status = TXN_STATUS_DONE;
+    view->must_defer = false;
+    view->is_provisional = false;
+    return (struct txn_savepoint){view->changes_count};
+}
+
+void txn_view_rollback(struct txn_view *view, struct txn_savepoint savepoint, bool keep_reads)
+{
+    size_t kept = savepoint.changes_count;
+
+    ASSERT(kept <= view->changes_count);
+    for (size_t i = view->changes_count; i-- > savepoint.changes_count;) {
+        const struct change *change = &view->changes[i];
+        struct txn_view_entry *entry = &view->entries[change->index];
+        if (change->is_write) {
+            set_write(view, change);
+        } else if (!keep_reads) {
+            entry->read = false;
+        }
+    }
+    /* The reads that remain stay in the log, so that an earlier savepoint can still undo them. */
+    for (size_t i = savepoint.changes_count; keep_reads && i < view->changes_count; i++) {
+        if (!view->changes[i].is_write) {
+            view->changes[kept++] = view->changes[i];
+        }
+    }
+    view->changes_count = kept;
+}
+
+bool txn_view_wrote_since(const struct txn_view *view, struct txn_savepoint savepoint)
+{
+    ASSERT(savepoint.changes_count <= view->changes_count);
+    for (size_t i = savepoint.changes_count; i < view->changes_count; i++) {
+        if (view->changes[i].is_write) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void txn_view_set_provisional(struct txn_view *view)
+{
+    view->is_provisional = true;
+}
+
+bool txn_view_is_provisional(const struct txn_view *view)
+{
+    return view->is_provisional;
+}
+
+bool txn_view_must_defer(const struct txn_view *view)
+{
+    return view->must_defer;
+}
+
+void txn_view_prefetch(struct txn_view *view, struct bytes key)
+{
+    request(view, index_of(view, key));
+}
+
+void txn_view_supply(struct txn_view *view, const struct txn_record *record)
+{
+    uint32_t index = index_of(view, record->key);
+    struct txn_view_entry *entry = &view->entries[index];
+    struct bytes key = entry->base.key;
+
+    ASSERT(!entry->loaded);
+    entry->requested = entry->loaded = true;
+    entry->base = *record;
+    entry->base.key = key;
+    entry->base.live = record->live && !has_expired(view, record->expiry_ms);
+    entry->base.value =
+        entry->base.live ? arena_copy_bytes(&view->arena, record->value) : (struct bytes){NULL, 0};
+}
+
+void txn_view_supply_failure(struct txn_view *view, uint32_t index, enum txn_status status)
+{
+    ASSERT(index < view->count);
+    ASSERT(!view->entries[index].loaded);
+    ASSERT(status != TXN_STATUS_DONE);
+    view->entries[index].failure = status;
+}
+
+uint32_t txn_view_count(const struct txn_view *view)
+{
+    return view->count;
+}
+
+const struct txn_view_entry *txn_view_entry(const struct txn_view *view, uint32_t index)
+{
+    ASSERT(index < view->count);
+    return &view->entries[index];
+}
+
+const uint32_t *txn_view_used(const struct txn_view *view, uint32_t *count)
+{
+    ASSERT(view->used_count <= view->count);
+    *count = view->used_count;
+    return view->used;
+}
+
+size_t txn_view_size(const struct txn_view *view)
+{
+    return view->arena.used;
+}
+
+uint64_t txn_view_memory(const struct txn_view *view)
+{
+    return view->arena.used + view->held + COMMIT_COPIES * view->written_size +
+           (uint64_t)view->count * (sizeof(struct txn_view_entry) + COMMIT_ENTRY_SIZE) +
+           view->changes_count * sizeof(struct change);
+}

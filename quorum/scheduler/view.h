@@ -1,0 +1,169 @@
+/* quorum/scheduler/view.h - the records that a transaction reads, and the writes that it buffers.
+ *
+ * A program sees the database only through a view. The view loads each record once, notes which
+ * records were read, and keeps all writes in memory. Several programs can run in one view, one
+ * after another: each sees the writes of the earlier ones and can be rolled back to a savepoint.
+ *
+ * The first part of this header is for programs, and the second part is for the owner of a view.
+ * All keys are in the form that key_encode makes. The view copies what it keeps, and everything
+ * that it returns stays valid until the program ends. Pure. */
+#pragma once
+
+#include "base/prng.h"
+#include "quorum/record/txn_request.h"
+#include "quorum/txn/record.h"
+
+struct txn_view;
+
+/* -- For programs. */
+
+/* The value of a live key. */
+struct txn_value {
+    uint8_t type;       /* enum value_type. */
+    bool large;         /* `bytes` is an encoded struct blob_ref. */
+    struct bytes bytes; /* The contents. */
+    int64_t expiry_ms;  /* Unix ms; 0: never. */
+};
+
+enum txn_get {
+    TXN_GET_FOUND,
+    TXN_GET_ABSENT,
+    /* The program may ask for further keys, so that they are loaded together. It must then end with
+     * TXN_EXECUTION_NEEDS_RECORDS, or with TXN_EXECUTION_YIELD and repeat the call later. */
+    TXN_GET_NOT_LOADED,
+    /* The transaction has failed, for example at a limit. The program should end at once. */
+    TXN_GET_FAILED,
+};
+
+/* State that a program keeps between TXN_EXECUTION_YIELD and the next call. */
+struct txn_continuation {
+    void *state;
+    void (*release)(void *state); /* Called once, when the execution ends or is abandoned. */
+};
+
+/* Return the encoded form of a key of at most KEY_USER_MAX bytes. The view owns the memory. */
+struct bytes txn_view_key(struct txn_view *view, uint8_t database, struct bytes user);
+/* Read a key. `*value` is set only for TXN_GET_FOUND. An expired key is absent, and a key with
+ * causal siblings shows its newest value. */
+enum txn_get txn_view_get(struct txn_view *view, struct bytes key, struct txn_value *value);
+/* Read a key like txn_view_get, but do not have the commit validate it. The value can be stale, so
+ * the program must be able to tell from a validated record whether it is the right one. */
+enum txn_get txn_view_peek(struct txn_view *view, struct bytes key, struct txn_value *value);
+/* Discard a loaded copy that was only peeked at, so that the key is next loaded from a quorum. Do
+ * nothing if the key has been read, written or reloaded. */
+void txn_view_reload(struct txn_view *view, struct bytes key);
+/* Start to load the record of `key` unless it has been requested, without counting it as read. */
+void txn_view_prefetch(struct txn_view *view, struct bytes key);
+/* Set a key, which need not have been read. A value that has already expired deletes the key.
+ * Return false if the transaction has failed: at a limit, or because the program has read the key
+ * and the key has causal siblings. The program should then end at once. */
+bool txn_view_put(struct txn_view *view, struct bytes key, const struct txn_value *value);
+/* Set a key like txn_view_put, and reuse the memory of the program's previous txn_view_rewrite of
+ * it. That value becomes invalid, and only growth counts toward the limit. */
+bool txn_view_rewrite(struct txn_view *view, struct bytes key, const struct txn_value *value);
+/* Delete a key, which need not have been read. Return false if the transaction has failed. */
+bool txn_view_delete(struct txn_view *view, struct bytes key);
+/* Delete a key that txn_view_get has reported as absent. This writes nothing unless an unreachable
+ * replica may hold a value (vnode/settling.h). Return false if the transaction has failed. */
+bool txn_view_delete_absent(struct txn_view *view, struct bytes key);
+/* Return the time in Unix ms of a key that txn_view_get has found: now if the view has written it,
+ * and otherwise that of its rank (rank_written_ms). */
+int64_t txn_view_written_ms(struct txn_view *view, struct bytes key);
+/* Read the stamp of a key, for WATCH. `*stamp` is set for TXN_GET_FOUND and TXN_GET_ABSENT. A
+ * program must not call this function for a key that it has written. */
+enum txn_get txn_view_stamp(struct txn_view *view, struct bytes key, struct txn_stamp *stamp);
+/* Set `*unchanged` to whether the key still has a stamp that txn_view_stamp returned earlier, for
+ * EXEC. `*unchanged` is set for TXN_GET_FOUND and TXN_GET_ABSENT. */
+enum txn_get txn_view_check_stamp(struct txn_view *view, struct bytes key,
+                                  const struct txn_stamp *stamp, bool *unchanged);
+/* Return the time of the transaction in Unix ms. It does not change during an execution. */
+int64_t txn_view_now_ms(const struct txn_view *view);
+/* Return 64 random bits. */
+uint64_t txn_view_random(struct txn_view *view);
+/* Return scratch memory that lives at least as long as the execution. */
+struct arena *txn_view_arena(struct txn_view *view);
+/* Report that the running program holds `size` bytes besides the view and its output, and have all
+ * three counted. Return false if the transaction has failed, for example for lack of memory. */
+bool txn_view_hold(struct txn_view *view, uint64_t size);
+/* Return TXN_STATUS_DONE, or the reason why the running program has failed. */
+enum txn_status txn_view_status(const struct txn_view *view);
+/* Mark the output of the running program as provisional: the request will be repeated, so the
+ * output is not stored under its token. */
+void txn_view_set_provisional(struct txn_view *view);
+/* Attach state to the execution, which must not have any yet. */
+void txn_view_set_continuation(struct txn_view *view, struct txn_continuation continuation);
+/* Return the attached state, or NULL in the first call of an execution. */
+void *txn_view_continuation(const struct txn_view *view);
+
+/* -- For the owner of a view. */
+
+struct txn_view_options {
+    int64_t now_ms;
+    uint64_t hash_seed;
+    struct prng *prng;  /* Borrowed. May be NULL if no program calls txn_view_random. */
+    uint32_t keys_max;  /* Distinct keys of one program; 0: no limit. */
+    uint64_t bytes_max; /* Bytes that one program reads and writes; 0: no limit. */
+    /* Called once for each record that is needed. The owner answers with txn_view_supply or
+     * txn_view_supply_failure, during the call or later. If NULL, the view is a plain map: a key
+     * that was neither supplied nor written is absent. */
+    void (*load)(void *context, uint32_t index, struct bytes key);
+    /* Called when txn_view_memory or the output may have grown. A status other than TXN_STATUS_DONE
+     * fails the running program. May be NULL. */
+    enum txn_status (*claim)(void *context);
+    void *context;
+};
+
+/* The state of one key of a view. */
+struct txn_view_entry {
+    struct txn_record base;  /* The record as it was loaded. `base.key` is always valid. */
+    struct txn_value value;  /* The buffered write, if `written` and `live`. */
+    uint64_t hash;           /* hash_seeded of the key. */
+    uint32_t next;           /* 1 + the index of the next entry in the hash chain; 0: none. */
+    uint32_t used_by;        /* The number of the last program that used the key. */
+    uint32_t read_by;        /* The number of the last program that read the key. */
+    enum txn_status failure; /* Why the record could not be loaded; else TXN_STATUS_DONE. */
+    uint8_t *buffer;         /* The memory of txn_view_rewrite, if `buffer_of` is this program. */
+    size_t buffer_size;
+    uint32_t buffer_of;
+    bool requested, loaded;
+    bool wants_latest; /* The owner must load the record from a quorum. */
+    bool read;         /* A program depends on `base`, which must therefore be validated. */
+    bool written;      /* A program has set (`live`) or deleted the key. */
+    bool live;
+};
+
+/* A position in the history of a view. */
+struct txn_savepoint {
+    size_t changes_count;
+};
+
+/* Create an empty view, in which a first program can run at once. */
+struct txn_view *txn_view_new(const struct txn_view_options *options);
+/* Free the view, and release its continuation. */
+void txn_view_free(struct txn_view *view);
+/* Begin the next program: release the continuation, and reset the status and the limits. */
+struct txn_savepoint txn_view_begin(struct txn_view *view);
+/* Undo the writes since `savepoint`. Undo the reads too unless `keep_reads` is set. */
+void txn_view_rollback(struct txn_view *view, struct txn_savepoint savepoint, bool keep_reads);
+/* Return true if a write has been buffered since `savepoint`. */
+bool txn_view_wrote_since(const struct txn_view *view, struct txn_savepoint savepoint);
+/* Return true if the running program asked for the stamp of a key that an earlier program has
+ * written. That stamp exists only after the commit, so the program must run in a later view. */
+bool txn_view_must_defer(const struct txn_view *view);
+/* Return true if the running program has called txn_view_set_provisional. */
+bool txn_view_is_provisional(const struct txn_view *view);
+/* Store a copy of the loaded record of `record->key`, which must not have been supplied yet. */
+void txn_view_supply(struct txn_view *view, const struct txn_record *record);
+/* Record that entry `index` cannot be loaded. A program that reads it fails with `status`. */
+void txn_view_supply_failure(struct txn_view *view, uint32_t index, enum txn_status status);
+/* Return the number of entries. An entry keeps its index for the life of the view. */
+uint32_t txn_view_count(const struct txn_view *view);
+/* Return an entry. The pointer is valid until the view is used again. */
+const struct txn_view_entry *txn_view_entry(const struct txn_view *view, uint32_t index);
+/* Return the indexes of the entries that the running program has used, and set `*count`. */
+const uint32_t *txn_view_used(const struct txn_view *view, uint32_t *count);
+/* Return the bytes of memory that the view holds for keys and values. */
+size_t txn_view_size(const struct txn_view *view);
+/* Return an estimate in bytes of all memory that the view needs: its own, that of txn_view_hold,
+ * and the copies that a commit makes of the writes. */
+uint64_t txn_view_memory(const struct txn_view *view);

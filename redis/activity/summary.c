@@ -1,0 +1,281 @@
+#include "redis/activity/summary.h"
+
+#include "redis/acl/acl.h"
+#include "redis/info/figures.h"
+#include "redis/info/format.h"
+
+#include <stdlib.h>
+
+typedef unsigned long long ull;
+
+enum {
+    EVENTS_MAX = 50,
+    SAME_EVENT_MS = 5000, /* Several nodes that log the same text within this time saw one event. */
+};
+
+struct node_event {
+    struct report_event event;
+    unsigned member, nodes_count;
+    unsigned order; /* Among the events of its node, the newest first. */
+};
+
+/* The arrays are in the arena of `clients`. */
+struct summary {
+    struct clients *clients;
+    const struct view *view;
+    const struct report_request *request;
+    struct timeline_counts *samples; /* The sum over all nodes, per interval. */
+    struct hot_key *keys;            /* The hot keys of all nodes. */
+    struct node_event *events;       /* The events of all nodes. */
+    unsigned nodes_count, keys_count, events_count;
+};
+
+/* ---- Nodes ---- */
+
+static double per_second(uint64_t count)
+{
+    return (double)count * 1000 / TIMELINE_INTERVAL_MS;
+}
+
+static void put_node(const struct summary *summary, unsigned member, const struct report *report,
+                     struct buf *out)
+{
+    static const char *const NAMES[REPORT_FIGURES] = {
+        [REPORT_UPTIME_MS] = "uptime_ms",
+        [REPORT_KEYS] = "keys",
+        [REPORT_DISK_USED_BYTES] = "disk_used_bytes",
+        [REPORT_DISK_FREE_BYTES] = "disk_free_bytes",
+        [REPORT_CONNECTIONS] = "connections",
+        [REPORT_PARTITIONS_BEHIND] = "partitions_behind",
+        [REPORT_CATCH_UP_ETA_MS] = "catch_up_eta_ms",
+        [REPORT_CPU_PERCENT] = "cpu_percent",
+        [REPORT_MEMORY_BYTES] = "memory_bytes",
+    };
+    const struct timeline_counts *last = &report->samples[summary->request->intervals_count - 1];
+    const char *comma = "";
+
+    buf_printf(out, summary->nodes_count == 0 ? "{" : ",{");
+    format_json_string(out, "name", summary->view->members[member].name);
+    buf_printf(out, ",\"ready\":%s", report->figures[REPORT_READY] != 0 ? "true" : "false");
+    for (unsigned i = 0; i < REPORT_FIGURES; i++) {
+        if (NAMES[i] != NULL && report->figures[i] != FIGURE_UNKNOWN) {
+            buf_printf(out, ",\"%s\":%llu", NAMES[i], (ull)report->figures[i]);
+        }
+    }
+    buf_printf(out, ",\"requests\":%.1f,\"p99_us\":%llu,\"alerts\":[",
+               per_second(last->of[TIMELINE_READS] + last->of[TIMELINE_WRITES] +
+                          last->of[TIMELINE_TRANSACTIONS]),
+               (ull)timeline_percentile_us(last, 0.99));
+    for (enum alert_kind kind = 0; kind < ALERT_KINDS_COUNT; kind++) {
+        if ((report->figures[REPORT_ALERTS] >> kind & 1) != 0) {
+            buf_printf(out, "%s\"%s\"", comma, alerts_kind_name(kind));
+            comma = ",";
+        }
+    }
+    buf_printf(out, "]}");
+}
+
+/* Append a node's own figures to `out`, and add the rest of its report to the summary. */
+static void add_report(struct summary *summary, unsigned member, const struct report *report,
+                       struct buf *out)
+{
+    put_node(summary, member, report, out);
+    summary->nodes_count++;
+    for (uint32_t at = 0; at < summary->request->intervals_count; at++) {
+        for (unsigned i = 0; i < TIMELINE_COUNTERS; i++) {
+            summary->samples[at].of[i] += report->samples[at].of[i];
+        }
+    }
+    for (unsigned i = 0; i < report->hot_keys.count; i++) {
+        summary->keys[summary->keys_count++] = report->hot_keys.keys[i];
+    }
+    for (unsigned i = 0; i < report->events_count; i++) {
+        summary->events[summary->events_count++] = (struct node_event){
+            .event = report->events[i], .member = member, .nodes_count = 1, .order = i};
+    }
+}
+
+/* ---- History ---- */
+
+static void put_history(const struct summary *summary, struct buf *out)
+{
+    static const char *const NAMES[TIMELINE_DURATIONS] = {
+        [TIMELINE_READS] = "reads",
+        [TIMELINE_WRITES] = "writes",
+        [TIMELINE_TRANSACTIONS] = "transactions",
+        [TIMELINE_REJECTED] = "rejected",
+        [TIMELINE_UNCERTAIN] = "uncertain",
+        [TIMELINE_CLIENT_ERRORS] = "client_errors",
+    };
+
+    buf_printf(out, ",\"interval_ms\":%d,\"history\":[", TIMELINE_INTERVAL_MS);
+    for (uint32_t at = 0; at < summary->request->intervals_count; at++) {
+        const struct timeline_counts *sample = &summary->samples[at];
+        uint64_t end_ms = (summary->request->first_interval + at + 1) * TIMELINE_INTERVAL_MS;
+        buf_printf(out, "%s{\"time_ms\":%llu", at == 0 ? "" : ",", (ull)end_ms);
+        for (unsigned i = 0; i < TIMELINE_DURATIONS; i++) {
+            buf_printf(out, ",\"%s\":%.1f", NAMES[i], per_second(sample->of[i]));
+        }
+        buf_printf(out, ",\"p50_us\":%llu,\"p99_us\":%llu}",
+                   (ull)timeline_percentile_us(sample, 0.5),
+                   (ull)timeline_percentile_us(sample, 0.99));
+    }
+    buf_printf(out, "]");
+}
+
+/* ---- Hot keys ---- */
+
+static int compare_keys(const void *left, const void *right)
+{
+    const struct hot_key *a = left, *b = right;
+
+    if (a->database != b->database) {
+        return a->database - b->database;
+    }
+    if (a->size != b->size) {
+        return a->size < b->size ? -1 : 1;
+    }
+    return bytes_compare(hot_keys_name(a), hot_keys_name(b));
+}
+
+static bool may_inspect(const struct clients *clients, const struct acl_user *user,
+                        const struct hot_key *key)
+{
+    const struct bytes argv[] = {BYTES_LITERAL("RF.EXPLAIN"), hot_keys_name(key)};
+    const struct command *command = command_find_called(&clients->index, argv, 1);
+    uint32_t denied_at;
+
+    if (key->size > argv[1].size) { /* A pattern may match the prefix but not the whole name. */
+        return acl_may_read_all_keys(user, command, argv, 2);
+    }
+    return acl_check(user, command, argv, 2, &denied_at) == ACL_ALLOWED;
+}
+
+static void put_hot_keys(struct summary *summary, const struct acl_user *user, struct buf *out)
+{
+    struct hot_key *keys = summary->keys;
+    struct hot_keys_top top = {.count = 0};
+
+    qsort(keys, summary->keys_count, sizeof(keys[0]), compare_keys);
+    for (unsigned i = 0; i < summary->keys_count; i++) {
+        if (i + 1 < summary->keys_count && compare_keys(&keys[i], &keys[i + 1]) == 0) {
+            keys[i + 1].count += keys[i].count;
+        } else {
+            hot_keys_rank(&top, &keys[i]);
+        }
+    }
+    buf_printf(out, ",\"hot_keys\":[");
+    for (const struct hot_key *key = top.keys; key < top.keys + top.count; key++) {
+        buf_printf(out, "%s{\"requests\":%.1f", key == top.keys ? "" : ",",
+                   per_second(key->count * ACTIVITY_SAMPLE_EVERY) / ACTIVITY_WINDOW_INTERVALS);
+        if (may_inspect(summary->clients, user, key)) {
+            buf_printf(out, ",\"db\":%u,\"key_size\":%llu,\"key_hex\":\"", key->database,
+                       (ull)key->size);
+            for (size_t i = 0; i < hot_keys_name(key).size; i++) {
+                buf_printf(out, "%02x", key->name[i]);
+            }
+            buf_put_u8(out, '"');
+        }
+        buf_put_u8(out, '}');
+    }
+    buf_printf(out, "]");
+}
+
+/* ---- Events ---- */
+
+/* Order events from the newest to the oldest. */
+static int compare_events(const void *left, const void *right)
+{
+    const struct node_event *a = left, *b = right;
+
+    if (a->event.wall_ms != b->event.wall_ms) {
+        return a->event.wall_ms > b->event.wall_ms ? -1 : 1;
+    }
+    return a->member != b->member ? (int)a->member - (int)b->member : (int)a->order - (int)b->order;
+}
+
+/* Move the newest distinct events to the front of the array, and return their number. */
+static unsigned merge_events(struct node_event *events, unsigned count)
+{
+    unsigned kept = 0;
+
+    qsort(events, count, sizeof(events[0]), compare_events);
+    for (const struct node_event *next = events; next < events + count; next++) {
+        struct node_event *same = events;
+        while (same < events + kept && (same->member == next->member ||
+                                        same->event.wall_ms - next->event.wall_ms > SAME_EVENT_MS ||
+                                        !bytes_equal(same->event.text, next->event.text))) {
+            same++;
+        }
+        if (same < events + kept) {
+            same->nodes_count++;
+        } else if (kept < EVENTS_MAX) {
+            events[kept++] = *next;
+        }
+    }
+    return kept;
+}
+
+static void put_events(struct summary *summary, struct buf *out)
+{
+    unsigned count = merge_events(summary->events, summary->events_count);
+
+    buf_printf(out, ",\"events\":[");
+    for (const struct node_event *it = summary->events; it < summary->events + count; it++) {
+        char text[EVENT_LOG_TEXT_SIZE + 1] = "";
+        for (size_t i = 0; i < it->event.text.size; i++) {
+            uint8_t byte = it->event.text.data[i];
+            text[i] = byte < 0x80 ? (char)byte : '?'; /* JSON must be valid UTF-8. */
+        }
+        buf_printf(out, "%s{\"time_ms\":%llu,\"level\":\"%s\",\"nodes\":%u,",
+                   it == summary->events ? "" : ",", (ull)it->event.wall_ms,
+                   it->event.level == LOG_ERROR     ? "error"
+                   : it->event.level == LOG_WARNING ? "warning"
+                                                    : "info",
+                   it->nodes_count);
+        format_json_string(out, "node", summary->view->members[it->member].name);
+        buf_put_u8(out, ',');
+        format_json_string(out, "text", text);
+        buf_put_u8(out, '}');
+    }
+    buf_printf(out, "]");
+}
+
+void summary_put_json(struct clients *clients, const struct report_request *request,
+                      const struct bytes *reports, unsigned count, const struct acl_user *user,
+                      struct buf *out)
+{
+    struct arena *arena = &clients->arena;
+    size_t samples_size = request->intervals_count * sizeof(struct timeline_counts);
+    struct report_request own_request = *request;
+    struct report report = {.samples = arena_alloc(arena, samples_size)};
+    struct buf own;
+
+    ASSERT(request->intervals_count > 0);
+    own_request.events_max = EVENT_LOG_SIZE;
+    buf_init(&own, SIZE_MAX);
+    report_put(clients, &own_request, &own);
+    struct summary summary = {
+        .clients = clients,
+        .view = clients_view(clients),
+        .request = request,
+        .samples = arena_alloc_zero(arena, samples_size),
+        .keys = ARENA_ARRAY(arena, struct hot_key, (count + 1) * HOT_KEYS_TOP),
+        .events =
+            ARENA_ARRAY(arena, struct node_event, count * request->events_max + EVENT_LOG_SIZE),
+    };
+    buf_printf(out, "{\"nodes\":[");
+    for (unsigned i = 0; i < summary.view->members_count; i++) {
+        if (i == summary.view->self
+                ? report_get(buf_bytes(&own), &own_request, &report)
+                : i < count && reports[i].size > 0 && report_get(reports[i], request, &report)) {
+            add_report(&summary, i, &report, out);
+        }
+    }
+    buf_printf(out, "]");
+    put_history(&summary, out);
+    put_hot_keys(&summary, user, out);
+    put_events(&summary, out);
+    buf_printf(out, "}\n");
+    buf_release(&own);
+}

@@ -1,0 +1,53 @@
+/* redis/command/admin/client.h - the CLIENT command, which names, describes and controls
+ * connections.
+ *
+ * Every subcommand acts on the connections of this node only. */
+#pragma once
+
+#include "redis/session/env.h"
+
+/* CLIENT ID: reply with the connection's id, which is unique within this process. */
+enum run run_client_id(struct invocation *in);
+/* CLIENT GETNAME: reply with the connection's name, or with null. */
+enum run run_client_getname(struct invocation *in);
+/* Copy `name` to the connection. Return false after replying with an error if it is too long, or
+ * has a space or an unprintable byte. */
+bool client_set_name(struct invocation *in, struct bytes name);
+/* CLIENT SETNAME name: see client_set_name. */
+enum run run_client_setname(struct invocation *in);
+/* CLIENT SETINFO LIB-NAME|LIB-VER value: record the client library. The value has the restrictions
+ * of client_set_name. */
+enum run run_client_setinfo(struct invocation *in);
+/* CLIENT NO-EVICT (variant 0) and NO-TOUCH (1) ON|OFF: NO-EVICT exempts the connection from
+ * maxmemory-clients. With NO-TOUCH, its reads do not reset OBJECT IDLETIME. */
+enum run run_client_flag(struct invocation *in);
+/* Append the session's line of CLIENT LIST, including the newline. */
+void client_describe(struct buf *out, struct session *session);
+/* CLIENT INFO: reply with this connection's line of CLIENT LIST. */
+enum run run_client_info(struct invocation *in);
+/* CLIENT LIST [TYPE type | ID id ...]: describe this node's connections. An unknown type or a
+ * non-integer id is an error. */
+enum run run_client_list(struct invocation *in);
+
+/* CLIENT PAUSE ms [WRITE|ALL]: delay commands on this node. As in Redis, an active pause is never
+ * shortened, or weakened from ALL to WRITE. */
+enum run run_client_pause(struct invocation *in);
+/* CLIENT UNPAUSE: end the pause and resume the delayed connections. */
+enum run run_client_unpause(struct invocation *in);
+/* CLIENT REPLY ON|OFF|SKIP: turn the connection's replies on or off, or skip the next one. */
+enum run run_client_reply(struct invocation *in);
+/* CLIENT KILL ip:port, or CLIENT KILL filter value ...: close the matching connections. The first
+ * form replies with OK, or with an error if none matches; the second replies with their number. */
+enum run run_client_kill(struct invocation *in);
+/* CLIENT TRACKING ON|OFF [option ...]: accept only OFF. A node cannot send invalidations, because
+ * it does not see writes made through other nodes. */
+enum run run_client_tracking(struct invocation *in);
+/* CLIENT TRACKINGINFO: report that tracking is off. */
+enum run run_client_trackinginfo(struct invocation *in);
+/* CLIENT GETREDIR: reply with -1, which means that tracking is off. */
+enum run run_client_getredir(struct invocation *in);
+/* CLIENT CACHING: always reply with an error, because tracking is off. */
+enum run run_client_caching(struct invocation *in);
+/* CLIENT MAINT_NOTIFICATIONS ON|OFF [moving-endpoint-type type]: turn SMIGRATED pushes on or off.
+ * The command has no effect in standalone mode. */
+enum run run_client_maint_notifications(struct invocation *in);

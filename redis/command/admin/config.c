@@ -1,0 +1,571 @@
+#include "redis/command/admin/config.h"
+
+#include "config/address.h"
+#include "config/redis_settings.h"
+#include "redis/acl/catalog.h"
+#include "redis/command/admin/output_limits.h"
+#include "redis/command/admin/users.h"
+#include "redis/info/audit.h"
+#include "redis/info/command_stats.h"
+#include "redis/resp/glob.h"
+#include "redis/session/invocation.h"
+#include "redis/session/limits.h"
+
+#include <string.h>
+
+/* Redis settings that are Ringfort options under another name. */
+static const struct {
+    const char *name, *key;
+} ALIASES[] = {{"maxclients", "max-clients"}, {"dir", "data-dir"}};
+
+/* The options that CONFIG SET can change. The code reads them at every use and keeps no copy,
+ * except for the tls-* options, which apply_tls() passes to the shell. */
+static const char *const CHANGEABLE[] = {
+    "max-clients",
+    "max-value-bytes",
+    "max-request-bytes",
+    "request-timeout-ms",
+    "client-pipeline-max",
+    "client-pause-bytes",
+    "client-output-max-bytes",
+    "pubsub-output-max-bytes",
+    "pubsub-output-soft-bytes",
+    "pubsub-output-soft-ms",
+    "requirepass",
+    "users-max-stale-ms",
+    "disk-reserve",
+    "backup-max-age-s",
+    "slowlog-log-slower-than",
+    "slowlog-max-len",
+    "pubsub-max-bytes",
+    "script-max-time-ms",
+    "stream-node-max-entries",
+    "script-max-memory-bytes",
+    "maxmemory-clients",
+    "notify-keyspace-events",
+    "latency-monitor-threshold",
+    "latency-tracking",
+    "latency-tracking-info-percentiles",
+    "timeout",
+    "tls-cert-file",
+    "tls-key-file",
+    "tls-ca-cert-file",
+    "tls-auth-clients",
+};
+
+struct config_state {
+    struct redis_settings redis_settings;
+    uint32_t max_clients_start; /* max-clients at startup. */
+    uint64_t max_value_start;   /* max-value-bytes at startup. */
+};
+
+void config_state_init(struct clients *clients)
+{
+    struct config_state *config = mem_alloc_zero(1, sizeof(*config));
+
+    redis_settings_init(&config->redis_settings, clients->options);
+    config->max_clients_start = clients->options->max_clients;
+    config->max_value_start = clients->options->max_value_bytes;
+    clients->config = config;
+}
+
+void config_state_release(struct clients *clients)
+{
+    mem_free(clients->config);
+}
+
+/* ---- CONFIG GET ---- */
+
+struct shown {
+    struct invocation *in;
+    bool count_only; /* Count the matches without replying. */
+    size_t count;
+};
+
+static bool is_pattern(struct bytes word)
+{
+    for (size_t i = 0; i < word.size; i++) {
+        if (word.data[i] == '*' || word.data[i] == '?' || word.data[i] == '[') {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Return the name under which CONFIG GET reports a setting, or empty bytes if no argument matches.
+ * An exact match keeps the client's spelling, as in Redis. */
+static struct bytes reply_name(const struct invocation *in, const char *name)
+{
+    for (uint32_t i = 2; i < in->argc; i++) {
+        if (is_pattern(in->argv[i])) {
+            if (glob_match_name(in->argv[i], name)) {
+                return bytes_of(name);
+            }
+        } else if (bytes_equal_nocase(in->argv[i], name)) {
+            return in->argv[i];
+        }
+    }
+    return (struct bytes){0};
+}
+
+static bool is_named(const struct invocation *in, const char *name)
+{
+    for (uint32_t i = 2; i < in->argc; i++) {
+        if (bytes_equal_nocase(in->argv[i], name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_wanted(const struct shown *shown, const char *name)
+{
+    return reply_name(shown->in, name).size > 0;
+}
+
+static void show(struct shown *shown, const char *name, const char *value)
+{
+    shown->count++;
+    if (!shown->count_only) {
+        reply_bulk(&shown->in->reply, reply_name(shown->in, name));
+        reply_bulk_text(&shown->in->reply, value);
+    }
+}
+
+struct pair {
+    const char *name, *value;
+};
+
+enum { COMPUTED_COUNT = 8 };
+
+/* Compute the Redis settings that depend on the node's options or on the listener. */
+static void compute(struct invocation *in, struct pair out[COMPUTED_COUNT])
+{
+    const struct options *options = in->clients->options;
+    struct arena *arena = &in->clients->arena;
+    bool cluster = in->session->listener_mode == LISTENER_CLUSTER;
+    const char *listen = cluster ? options->cluster_listen : options->client_listen;
+    const char *colon = strrchr(listen, ':');
+    const struct view *view = clients_view(in->clients);
+    const char *host = view->members_count > 0 ? view->members[view->self].cluster_host : "";
+    bool named = address_is_hostname(host);
+    const struct pair computed[COMPUTED_COUNT] = {
+        {"bind", colon == NULL ? "" : arena_printf(arena, "%.*s", (int)(colon - listen), listen)},
+        {"client-output-buffer-limit", output_limits_text(options, arena)},
+        {"cluster-announce-hostname", named ? host : ""},
+        {"cluster-enabled", cluster ? "yes" : "no"},
+        {"cluster-preferred-endpoint-type", named ? "hostname" : "ip"},
+        {"loglevel", options->log_level == OPTION_LOG_DEBUG  ? "debug"
+                     : options->log_level == OPTION_LOG_INFO ? "notice"
+                                                             : "warning"},
+        {"port", colon == NULL ? "0" : colon + 1},
+        {"proto-max-bulk-len",
+         arena_printf(arena, "%llu",
+                      (unsigned long long)MAX(options->max_value_bytes, (uint64_t)KEY_USER_MAX))},
+    };
+
+    memcpy(out, computed, sizeof(computed));
+}
+
+static void show_redis_settings(struct shown *shown)
+{
+    for (unsigned i = 0; redis_setting_at(i) != NULL; i++) {
+        const struct redis_setting *setting = redis_setting_at(i);
+        const char *value =
+            redis_settings_get(&shown->in->clients->config->redis_settings, setting);
+        bool visible = setting->kind != SETTING_HIDDEN || is_named(shown->in, setting->name);
+        if (visible && is_wanted(shown, setting->name)) {
+            show(shown, setting->name, value);
+        }
+        if (setting->alias != NULL && is_wanted(shown, setting->alias)) {
+            show(shown, setting->alias, value);
+        }
+    }
+}
+
+/* Format an option. Sizes have a unit, except maxmemory-clients, which Redis tools parse as a plain
+ * number. */
+static const char *option_text(const struct options *options, const char *key, struct arena *arena)
+{
+    if (strcmp(key, "maxmemory-clients") == 0) {
+        return arena_printf(arena, "%llu", (unsigned long long)options->clients_max_bytes);
+    }
+    return options_get(options, key, arena);
+}
+
+static void show_all(struct shown *shown)
+{
+    struct invocation *in = shown->in;
+    const struct options *options = in->clients->options;
+    struct arena *arena = &in->clients->arena;
+
+    for (size_t i = 0; i < ARRAY_COUNT(ALIASES); i++) {
+        if (is_wanted(shown, ALIASES[i].name)) {
+            show(shown, ALIASES[i].name, options_get(options, ALIASES[i].key, arena));
+        }
+    }
+    struct pair computed[COMPUTED_COUNT];
+    compute(in, computed);
+    for (size_t i = 0; i < COMPUTED_COUNT; i++) {
+        if (is_wanted(shown, computed[i].name)) {
+            show(shown, computed[i].name, computed[i].value);
+        }
+    }
+    show_redis_settings(shown);
+    for (unsigned i = 0; options_key(i) != NULL; i++) {
+        if (is_wanted(shown, options_key(i))) {
+            show(shown, options_key(i), option_text(options, options_key(i), arena));
+        }
+    }
+}
+
+enum run run_config_get(struct invocation *in)
+{
+    struct shown counted = {.in = in, .count_only = true};
+    struct shown shown = {.in = in};
+    size_t patterns_size = 0;
+
+    for (uint32_t i = 2; i < in->argc; i++) {
+        patterns_size += is_pattern(in->argv[i]) ? in->argv[i].size : 0;
+    }
+    if (patterns_size > GLOB_NAME_PATTERN_MAX) {
+        reply_error(&in->reply, ERROR_PATTERN_COST);
+        return RUN_REPLIED;
+    }
+    show_all(&counted);
+    reply_map(&in->reply, counted.count);
+    show_all(&shown);
+    ASSERT(shown.count == counted.count);
+    return RUN_REPLIED;
+}
+
+/* ---- CONFIG SET ---- */
+
+static char *lower_text(struct arena *arena, struct bytes text)
+{
+    char *out = arena_alloc(arena, text.size + 1);
+
+    for (size_t i = 0; i < text.size; i++) {
+        uint8_t byte = text.data[i];
+        out[i] = (char)(byte >= 'A' && byte <= 'Z' ? byte | 0x20 : byte);
+    }
+    out[text.size] = '\0';
+    return out;
+}
+
+static void refuse_set(struct invocation *in, const char *name, const char *error)
+{
+    reply_error_printf(&in->reply, "ERR CONFIG SET failed (possibly related to argument '%s') - %s",
+                       name, error);
+}
+
+bool config_is_changeable(const char *key)
+{
+    for (size_t i = 0; i < ARRAY_COUNT(CHANGEABLE); i++) {
+        if (strcmp(CHANGEABLE[i], key) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Return the value of a Redis setting that is derived from the node's options, or NULL. */
+static const char *computed_value(struct invocation *in, const char *name)
+{
+    struct pair computed[COMPUTED_COUNT];
+
+    compute(in, computed);
+    for (size_t i = 0; i < COMPUTED_COUNT; i++) {
+        if (strcmp(computed[i].name, name) == 0) {
+            return computed[i].value;
+        }
+    }
+    return NULL;
+}
+
+/* Return the option that a Redis setting is an alias of, or `name` itself. */
+static const char *key_of_name(const char *name)
+{
+    for (size_t i = 0; i < ARRAY_COUNT(ALIASES); i++) {
+        if (strcmp(ALIASES[i].name, name) == 0) {
+            return ALIASES[i].key;
+        }
+    }
+    return name;
+}
+
+/* Reply with an error and return true if a limit exceeds its startup value. File descriptors and
+ * peer frames are sized once, at startup. */
+static bool refuse_above_startup_value(struct invocation *in, const struct options *changed,
+                                       const char *name)
+{
+    const struct clients *clients = in->clients;
+    const char *error = NULL;
+
+    if (strcmp(key_of_name(name), "max-clients") == 0 &&
+        changed->max_clients > clients->config->max_clients_start) {
+        error = arena_printf(&in->clients->arena,
+                             "the maximum is %u, because file descriptors are reserved at startup; "
+                             "restart the node to raise it",
+                             clients->config->max_clients_start);
+    } else if (strcmp(name, "max-value-bytes") == 0 &&
+               changed->max_value_bytes > clients->config->max_value_start) {
+        error = arena_printf(&in->clients->arena,
+                             "the maximum is %llu, because peer messages are sized at startup; "
+                             "restart every node to raise it",
+                             (unsigned long long)clients->config->max_value_start);
+    }
+    if (error != NULL) {
+        refuse_set(in, name, error);
+    }
+    return error != NULL;
+}
+
+/* A copy of the settings, which CONFIG SET changes and validates before it commits them. */
+struct changed {
+    struct options options;
+    struct redis_settings redis_settings;
+};
+
+/* Accept only the `current` value for a setting that cannot change. Return false after replying
+ * with an error. */
+static bool require_current_value(struct invocation *in, const char *name, const char *value,
+                                  const char *current, bool immutable)
+{
+    if (strcmp(current, value) == 0) {
+        return true;
+    }
+    refuse_set(in, name,
+               strcmp(name, "dir") == 0 ? "can't set protected config"
+               : immutable              ? "can't set immutable config"
+                           : arena_printf(&in->clients->arena, "the only supported value is '%s'",
+                                          current));
+    return false;
+}
+
+/* Return Redis's error text for an invalid number, boolean or percentile list. Return NULL for an
+ * option of another type. */
+static const char *redis_error_text(const char *key, const char *current, struct bytes value,
+                                    struct arena *arena)
+{
+    int64_t min, max, number;
+
+    if (strcmp(current, "yes") == 0 || strcmp(current, "no") == 0) {
+        return "argument must be 'yes' or 'no'";
+    }
+    if (strcmp(key, "latency-tracking-info-percentiles") == 0) {
+        for (size_t i = 0; i < value.size; i++) {
+            if (strchr("0123456789.+- ", value.data[i]) == NULL) {
+                return "Invalid latency-tracking-info-percentiles parameters";
+            }
+        }
+        return "latency-tracking-info-percentiles parameters should sit between [0.0,100.0]";
+    }
+    if (!options_range(key, &min, &max)) {
+        return NULL;
+    }
+    if (!bytes_to_i64(value, &number)) {
+        return "argument couldn't be parsed into an integer";
+    }
+    return arena_printf(arena, "argument must be between %lld and %lld inclusive", (long long)min,
+                        (long long)max);
+}
+
+/* Apply one name and value to `changed`. Return false after replying with an error. */
+static bool set_pair(struct invocation *in, struct changed *changed, struct bytes name_bytes,
+                     struct bytes value_bytes)
+{
+    struct arena *arena = &in->clients->arena;
+    const char *name = lower_text(arena, name_bytes);
+    const char *value = arena_printf(arena, "%.*s", (int)value_bytes.size,
+                                     value_bytes.size == 0 ? "" : (const char *)value_bytes.data);
+    const char *key = key_of_name(name);
+    const char *computed = computed_value(in, name);
+    const struct redis_setting *setting = redis_setting_find(name);
+
+    if (value_bytes.size > 0 && memchr(value_bytes.data, '\0', value_bytes.size) != NULL) {
+        refuse_set(in, name, "the value must not contain a NUL byte");
+        return false;
+    }
+    if (strcmp(name, "client-output-buffer-limit") == 0) {
+        const char *problem = output_limits_set(&changed->options, value_bytes, arena);
+        if (problem != NULL) {
+            refuse_set(in, name, problem);
+        }
+        return problem == NULL;
+    }
+    if (computed != NULL) {
+        return require_current_value(in, name, value, computed, false);
+    }
+    if (setting != NULL) {
+        const char *problem =
+            redis_settings_set(&changed->redis_settings, setting, value_bytes, arena);
+        if (problem != NULL) {
+            refuse_set(in, name, problem);
+        }
+        return problem == NULL;
+    }
+    const char *current = options_get(&changed->options, key, arena);
+    if (!config_is_changeable(key)) {
+        return require_current_value(in, name, value, current, true);
+    }
+    struct buf error;
+    buf_init(&error, 4096);
+    bool ok = options_set(&changed->options, key, value, &error) == OK;
+    if (!ok) {
+        const char *as_redis = redis_error_text(key, current, value_bytes, arena);
+        refuse_set(in, name,
+                   as_redis != NULL
+                       ? as_redis
+                       : arena_printf(arena, "%.*s", (int)error.size, (char *)error.data));
+    }
+    buf_release(&error);
+    return ok && !refuse_above_startup_value(in, &changed->options, name);
+}
+
+static bool is_known(struct invocation *in, struct bytes word, const char *name)
+{
+
+    if (strlen(name) != word.size) { /* The name contains a NUL byte. */
+        return false;
+    }
+    return computed_value(in, name) != NULL || redis_setting_find(name) != NULL ||
+           options_get(in->clients->options, key_of_name(name), &in->clients->arena) != NULL;
+}
+
+/* Check that every name is known and occurs once. Return false after replying with an error. */
+static bool check_names(struct invocation *in)
+{
+    struct arena *arena = &in->clients->arena;
+
+    for (uint32_t i = 2; i < in->argc; i += 2) {
+        const char *name = lower_text(arena, in->argv[i]);
+        if (!is_known(in, in->argv[i], name)) {
+            reply_error_with_argument(
+                &in->reply, "ERR Unknown option or number of arguments for CONFIG SET - '",
+                in->argv[i], "'");
+            return false;
+        }
+        for (uint32_t j = 2; j < i; j += 2) {
+            const char *before = key_of_name(lower_text(arena, in->argv[j]));
+            if (strcmp(key_of_name(name), before) == 0) { /* Aliases count as duplicates. */
+                refuse_set(in, name, "duplicate parameter");
+                return false;
+            }
+        }
+    }
+    return true;
+}
+
+/* Load the certificate again if the command names a tls-* option, even with its current value.
+ * Return false after replying with an error. */
+static bool apply_tls(struct invocation *in, const struct options_tls *tls, struct buf *error)
+{
+    const struct tls_loader *loader = &in->clients->io.tls_loader;
+    bool is_on = in->clients->options->tls.cert_file[0] != '\0';
+    const char *name = NULL;
+
+    for (uint32_t i = 2; i < in->argc && name == NULL; i += 2) {
+        const char *key = lower_text(&in->clients->arena, in->argv[i]);
+        name = strncmp(key, "tls-", 4) == 0 ? key : NULL;
+    }
+    if (name == NULL) {
+        return true;
+    }
+    if (is_on != (tls->cert_file[0] != '\0')) {
+        refuse_set(in, name, "turning TLS on or off requires a restart");
+        return false;
+    }
+    if (is_on && loader->load != NULL && !loader->load(loader->context, tls, error)) {
+        refuse_set(in, name,
+                   arena_printf(&in->clients->arena, "Unable to update TLS configuration: %.*s",
+                                (int)error->size, (const char *)error->data));
+        return false;
+    }
+    return true;
+}
+
+/* Reply to a CONFIG SET that has been applied. Once ACL SETUSER has changed the user "default",
+ * requirepass has no effect by itself, so the password is changed for the whole cluster. */
+static enum run finish_set(struct invocation *in, bool password_has_changed)
+{
+    const char *password = in->clients->options->requirepass;
+    bool sets_password = password_has_changed;
+
+    for (uint32_t i = 2; i < in->argc; i += 2) { /* The command may be a retry. */
+        sets_password |= password[0] != '\0' && bytes_equal_nocase(in->argv[i], "requirepass");
+    }
+    if (sets_password && acl_catalog_has(in->clients->acl, BYTES_LITERAL("default"))) {
+        return users_set_default_password(in, password);
+    }
+    reply_ok(&in->reply);
+    return RUN_REPLIED;
+}
+
+enum run run_config_set(struct invocation *in)
+{
+    enum { PAIRS_MAX = 64 };
+    struct buf error;
+
+    if (in->argc % 2 != 0 || in->argc > 2 + 2 * PAIRS_MAX) {
+        reply_error(&in->reply, "ERR syntax error");
+        return RUN_REPLIED;
+    }
+    struct changed *changed = mem_alloc(sizeof(*changed));
+    changed->options = *in->clients->options;
+    changed->redis_settings = in->clients->config->redis_settings;
+    bool ok = check_names(in);
+    for (uint32_t i = 2; ok && i < in->argc; i += 2) {
+        ok = set_pair(in, changed, in->argv[i], in->argv[i + 1]);
+    }
+    const char *password = changed->options.requirepass;
+    bool has_changed = strcmp(password, in->clients->options->requirepass) != 0;
+    if (has_changed) {
+        changed->options.default_user = DEFAULT_USER_AS_REQUIREPASS;
+    }
+    buf_init(&error, 4096);
+    if (ok && options_check(&changed->options, &error) != OK) {
+        reply_error_printf(&in->reply, "ERR CONFIG SET failed - %.*s", (int)error.size,
+                           (const char *)error.data);
+        ok = false;
+    }
+    ok = ok && apply_tls(in, &changed->options.tls, &error);
+    if (ok) {
+        audit_log_command(in);
+        if (has_changed) {
+            acl_catalog_configure_password(in->clients->acl, password);
+        }
+        *in->clients->options = changed->options;
+        limits_on_options_changed(in->clients); /* `timeout` may have been lowered. */
+        in->clients->config->redis_settings = changed->redis_settings;
+    }
+    buf_release(&error);
+    mem_free(changed);
+    return ok ? finish_set(in, has_changed) : RUN_REPLIED;
+}
+
+enum run run_config_rewrite(struct invocation *in)
+{
+    reply_error(&in->reply, "ERR The server is running without a config file that it may write: "
+                            "edit the file to make CONFIG SET changes permanent");
+    return RUN_REPLIED;
+}
+
+enum run run_config_resetstat(struct invocation *in)
+{
+    struct clients *clients = in->clients;
+    struct clients_stats *stats = &clients->stats;
+    struct quorum_stats quorum;
+
+    clients->io.quorum_stats(clients->io.context, &quorum);
+    command_stats_reset(clients);
+    clients->errors = (struct reply_errors){.count = 0};
+    *stats = (struct clients_stats){
+        .sample_ns = stats->sample_ns,
+        .expired_before = quorum.versions_expired,
+        .clients_peak = sessions_count(clients),
+        .memory_peak = mem_used(),
+    };
+    reply_ok(&in->reply);
+    return RUN_REPLIED;
+}

@@ -1,0 +1,133 @@
+#include "redis/command/admin/info.h"
+
+#include "redis/activity/summary.h"
+#include "redis/info/info.h"
+#include "redis/info/ring_svg.h"
+#include "redis/info/ring_view.h"
+#include "redis/info/status.h"
+#include "redis/session/invocation.h"
+#include "redis/session/operation.h"
+
+enum {
+    INFO_TEXT_MAX = 64 * 1024 * 1024,
+    ACTIVITY_DEFAULT_S = 60,
+    ACTIVITY_MAX_S = TIMELINE_INTERVALS * TIMELINE_INTERVAL_MS / 1000,
+    ACTIVITY_PEER_EVENTS = 1024, /* The other nodes together send at most about this many. */
+};
+
+static void reply_info(struct call *call, enum listener_mode listener_mode,
+                       const struct count_result *counts)
+{
+    struct reply reply = call_reply(call);
+    struct buf text;
+
+    buf_init(&text, INFO_TEXT_MAX);
+    info_put(call->clients, listener_mode, (unsigned)call->numbers[0], counts, &text);
+    reply_verbatim(&reply, buf_bytes(&text));
+    buf_release(&text);
+}
+
+static void on_counted(struct call *call, const struct count_result *result)
+{
+    if (call->session != NULL) {
+        reply_info(call, call->session->listener_mode, result);
+    }
+    call_finish(call);
+}
+
+enum run run_info(struct invocation *in)
+{
+    struct call *call = in->call;
+
+    call->numbers[0] = info_sections(in->argv + 1, in->argc - 1);
+    if (((unsigned)call->numbers[0] & INFO_KEYSPACE) != 0 && clients_view(in->clients)->serving) {
+        operation_count(call, in->clients->options->request_timeout_ms, on_counted);
+        return RUN_STARTED;
+    }
+    reply_info(call, in->session->listener_mode, NULL);
+    return RUN_REPLIED;
+}
+
+enum run run_rf_status(struct invocation *in)
+{
+    bool json = in->argc == 2 && bytes_equal_nocase(in->argv[1], "JSON");
+    struct buf text;
+
+    if (in->argc > 1 && !json) {
+        return invocation_syntax_error(in);
+    }
+    buf_init(&text, INFO_TEXT_MAX);
+    if (json) {
+        status_put_json(in->clients, &text);
+    } else {
+        status_put_text(in->clients, &text);
+    }
+    reply_verbatim(&in->reply, buf_bytes(&text));
+    buf_release(&text);
+    return RUN_REPLIED;
+}
+
+enum run run_rf_ring(struct invocation *in)
+{
+    bool json = in->argc == 2 && bytes_equal_nocase(in->argv[1], "JSON");
+    bool svg = in->argc == 2 && bytes_equal_nocase(in->argv[1], "SVG");
+    struct buf text;
+
+    if (in->argc > 1 && !json && !svg) {
+        return invocation_syntax_error(in);
+    }
+    buf_init(&text, INFO_TEXT_MAX);
+    (json  ? ring_view_put_json
+     : svg ? ring_svg_put
+           : ring_view_put_text)(clients_view(in->clients), &text);
+    reply_verbatim(&in->reply, buf_bytes(&text));
+    buf_release(&text);
+    return RUN_REPLIED;
+}
+
+static struct report_request report_request_of(const struct call *call)
+{
+    return (struct report_request){.first_interval = (uint64_t)call->numbers[0],
+                                   .intervals_count = (uint32_t)call->numbers[1],
+                                   .events_max = (uint32_t)call->numbers[2]};
+}
+
+static void on_reports(struct call *call, const struct bytes *reports, unsigned count)
+{
+    if (call->session != NULL) {
+        struct report_request request = report_request_of(call);
+        struct buf text;
+        buf_init(&text, INFO_TEXT_MAX);
+        summary_put_json(call->clients, &request, reports, count, call->session->user, &text);
+        struct reply reply = call_reply(call);
+        reply_verbatim(&reply, buf_bytes(&text));
+        buf_release(&text);
+    }
+    call_finish(call);
+}
+
+enum run run_rf_activity(struct invocation *in)
+{
+    unsigned events_max = 1 + ACTIVITY_PEER_EVENTS / (clients_view(in->clients)->present_count + 1);
+    int64_t seconds = ACTIVITY_DEFAULT_S;
+    struct buf encoded;
+
+    if (in->argc > 2) {
+        return invocation_syntax_error(in);
+    }
+    if (in->argc == 2 &&
+        (!bytes_to_i64(in->argv[1], &seconds) || seconds < 1 || seconds > ACTIVITY_MAX_S)) {
+        reply_error_printf(&in->reply, "ERR seconds must be between 1 and %d", ACTIVITY_MAX_S);
+        return RUN_REPLIED;
+    }
+    int64_t intervals = (seconds * 1000 + TIMELINE_INTERVAL_MS - 1) / TIMELINE_INTERVAL_MS;
+    in->call->numbers[0] = (int64_t)activity_interval(in->clients) - intervals;
+    in->call->numbers[1] = intervals;
+    in->call->numbers[2] = MIN(events_max, (unsigned)EVENT_LOG_SIZE);
+    struct report_request request = report_request_of(in->call);
+    buf_init(&encoded, SIZE_MAX);
+    report_put_request(&request, &encoded);
+    operation_fetch_reports(in->call, buf_bytes(&encoded), on_reports);
+    buf_release(&encoded);
+    return RUN_STARTED;
+}

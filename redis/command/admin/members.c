@@ -1,0 +1,357 @@
+#include "redis/command/admin/members.h"
+
+#include "config/address.h"
+#include "config/secret.h"
+#include "redis/info/audit.h"
+#include "redis/session/invocation.h"
+
+#include <string.h>
+
+/* Copy a name, rack or address to `out`. Return false after replying with an error. */
+static bool parse_text(struct invocation *in, struct bytes text, char *out, size_t size,
+                       const char *what, const char *characters)
+{
+    if (text.size >= size) {
+        reply_error_printf(&in->reply, "ERR %s is too long", what);
+        return false;
+    }
+    if (!bytes_is_alphanumeric(text, characters)) {
+        reply_error_printf(&in->reply, "ERR %s may contain only letters, digits and any of %s",
+                           what, characters);
+        return false;
+    }
+    memcpy(out, text.data, text.size);
+    out[text.size] = '\0';
+    return true;
+}
+
+static bool reply_if_error(struct invocation *in, const struct change_request *request,
+                           const char *problem)
+{
+    const char *name = request->member.ring.name;
+
+    if (problem != NULL) {
+        reply_error_printf(&in->reply, "ERR %s%s%s", name, name[0] == '\0' ? "" : ": ", problem);
+    }
+    return problem != NULL;
+}
+
+/* Submit a change request. An optional PLAN or FOLLOW comes after the first `args_count` arguments:
+ * PLAN describes the effect without applying it, and FOLLOW only asks for the progress. Return true
+ * if `result` is set, and false if the reply has been written. */
+static bool change(struct invocation *in, struct change_request *request, unsigned args_count,
+                   struct change_result *result)
+{
+    const struct clients_io *io = &in->clients->io;
+    struct buf text;
+
+    request->follows = in->argc > args_count && bytes_equal_nocase(in->argv[args_count], "follow");
+    bool plan_only = in->argc > args_count && bytes_equal_nocase(in->argv[args_count], "plan");
+    if (in->argc > args_count + 1 + (request->capacity_bytes > 0) ||
+        (in->argc > args_count && !plan_only && !request->follows)) {
+        (void)invocation_syntax_error(in);
+        return false;
+    }
+    const struct view *view = clients_view(in->clients);
+    if (!view->serving && (view->users != USERS_UNCONFIRMED || view->rebuilding)) {
+        reply_error(&in->reply, "LOADING this node is not serving requests yet");
+        return false;
+    }
+    if (!plan_only) {
+        io->change(io->context, request, result);
+        if (result->proposed) {
+            audit_log_command(in);
+        }
+        return !reply_if_error(in, request, result->problem);
+    }
+    request->force = true; /* The plan itself reports missing copies. */
+    buf_init(&text, SIZE_MAX);
+    if (!reply_if_error(in, request, io->plan(io->context, request, &text))) {
+        reply_verbatim(&in->reply, buf_bytes(&text));
+    }
+    buf_release(&text);
+    return false;
+}
+
+/* Return whether `text` begins with the 16 bytes of `id` in lower-case hexadecimal. */
+static bool is_hex_of(const uint8_t *text, const uint8_t id[16])
+{
+    static const uint8_t HEX[] = "0123456789abcdef";
+    bool equal = true;
+
+    for (size_t i = 0; i < 16; i++) {
+        equal = equal && text[2 * i] == HEX[id[i] >> 4] && text[2 * i + 1] == HEX[id[i] & 15];
+    }
+    return equal;
+}
+
+/* Return why a node may not join with its data directory, or NULL. `ids` is the cluster id and the
+ * node id in that directory, in hexadecimal. */
+static const char *directory_problem(const struct view *view, struct bytes ids)
+{
+    const struct configuration *agreed = view->agreed;
+
+    if (ids.size != 64) {
+        return "DIRECTORY needs 64 hexadecimal digits: a cluster id and a node id";
+    }
+    if (!view->serving || agreed->number == 1 || !is_hex_of(ids.data, agreed->cluster_id)) {
+        return NULL;
+    }
+    for (unsigned i = 0; i < agreed->members_count; i++) {
+        if (agreed->members[i].status != MEMBER_GONE &&
+            is_hex_of(ids.data + 32, agreed->members[i].id)) {
+            return NULL;
+        }
+    }
+    return "the data directory is that of a node that has left this cluster or was removed from "
+           "it, so its data is obsolete: join with an empty data-dir";
+}
+
+/* Parse the name, address, rack and weight of RF.JOIN. Return false after replying with an error.
+ */
+static bool parse_joiner(struct invocation *in, struct configured_member *member)
+{
+    int64_t weight = 0;
+    char host[128];
+    uint16_t port;
+
+    if (!parse_text(in, in->argv[1], member->ring.name, sizeof(member->ring.name), "the name",
+                    CONFIGURATION_NAME_CHARACTERS) ||
+        !parse_text(in, in->argv[2], member->address, sizeof(member->address), "the address",
+                    CONFIGURATION_ADDRESS_CHARACTERS) ||
+        !parse_text(in, in->argv[3], member->ring.rack, sizeof(member->ring.rack), "the rack",
+                    CONFIGURATION_RACK_CHARACTERS) ||
+        !invocation_parse_i64(in, in->argv[4], &weight)) {
+        return false;
+    }
+    if (member->ring.name[0] == '\0' || !address_parse(member->address, host, &port) ||
+        weight < 0 || weight > RING_WEIGHT_MAX) {
+        reply_error(&in->reply, "ERR RF.JOIN needs a node name, a peer address (host:port), a rack "
+                                "and a weight from 0 to 1000");
+        return false;
+    }
+    member->ring.weight = (unsigned)weight;
+    return true;
+}
+
+enum run run_rf_join(struct invocation *in)
+{
+    struct change_request request = {.kind = CHANGE_JOIN};
+    struct change_result result;
+
+    if (!parse_joiner(in, &request.member)) {
+        return RUN_REPLIED;
+    }
+    bool replaces = in->argc > 6 && bytes_equal_nocase(in->argv[5], "replace");
+    if (replaces && !parse_text(in, in->argv[6], request.replaces, sizeof(request.replaces),
+                                "the name of the replaced node", CONFIGURATION_NAME_CHARACTERS)) {
+        return RUN_REPLIED;
+    }
+    unsigned args_count = replaces ? 7 : 5;
+    struct bytes proof = {NULL, 0};
+    if (in->argc > args_count + 1 && bytes_equal_nocase(in->argv[args_count], "proof")) {
+        proof = in->argv[args_count + 1];
+        args_count += 2;
+    }
+    if (in->argc > args_count + 1 && bytes_equal_nocase(in->argv[args_count], "directory")) {
+        if (reply_if_error(
+                in, &request,
+                directory_problem(clients_view(in->clients), in->argv[args_count + 1]))) {
+            return RUN_REPLIED;
+        }
+        args_count += 2;
+    }
+    bool plan_only = in->argc > args_count && bytes_equal_nocase(in->argv[args_count], "plan");
+    if (!plan_only && !secret_verify_join(in->clients->options, &request, proof)) {
+        reply_error(&in->reply, "ERR the joining node does not know the cluster's secret: start "
+                                "'ringfort join' with the same secret-file as the members");
+        return RUN_REPLIED;
+    }
+    int64_t capacity_bytes = 0;
+    if (in->argc == args_count + 2 && plan_only &&
+        !invocation_parse_i64(in, in->argv[args_count + 1], &capacity_bytes)) {
+        return RUN_REPLIED;
+    }
+    request.capacity_bytes = (uint64_t)MAX(capacity_bytes, (int64_t)0);
+    if (change(in, &request, args_count, &result)) {
+        if (result.agreed) {
+            reply_bulk(&in->reply, result.configuration);
+        } else if (result.waits != NULL) {
+            reply_error_printf(&in->reply, "TRYAGAIN %s", result.waits);
+        } else {
+            reply_null(&in->reply);
+        }
+    }
+    return RUN_REPLIED;
+}
+
+/* Submit a change request and reply with its progress. */
+static enum run submit_and_reply(struct invocation *in, struct change_request *request,
+                                 unsigned args_count)
+{
+    struct change_result result;
+
+    if (!change(in, request, args_count, &result)) {
+        return RUN_REPLIED;
+    }
+    if (result.done) {
+        reply_ok(&in->reply);
+    } else if (result.agreed && result.paused) {
+        reply_simple(&in->reply, "PAUSED");
+    } else if (result.agreed) {
+        reply_integer(&in->reply, result.left);
+    } else if (result.waits != NULL) {
+        reply_error_printf(&in->reply, "TRYAGAIN %s; retry when that change has finished",
+                           result.waits);
+    } else {
+        reply_null(&in->reply);
+    }
+    return RUN_REPLIED;
+}
+
+static enum run leave(struct invocation *in, enum change_kind kind)
+{
+    struct change_request request = {.kind = kind};
+
+    if (!parse_text(in, in->argv[1], request.member.ring.name, sizeof(request.member.ring.name),
+                    "the name", CONFIGURATION_NAME_CHARACTERS)) {
+        return RUN_REPLIED;
+    }
+    request.force = in->argc > 2 && bytes_equal_nocase(in->argv[2], "force");
+    return submit_and_reply(in, &request, request.force ? 3 : 2);
+}
+
+enum run run_rf_leave(struct invocation *in)
+{
+    return leave(in, CHANGE_LEAVE);
+}
+
+enum run run_rf_remove(struct invocation *in)
+{
+    return leave(in, CHANGE_REMOVE);
+}
+
+enum run run_rf_pause(struct invocation *in)
+{
+    return submit_and_reply(in, &(struct change_request){.kind = CHANGE_PAUSE}, 1);
+}
+
+enum run run_rf_resume(struct invocation *in)
+{
+    return submit_and_reply(in, &(struct change_request){.kind = CHANGE_RESUME}, 1);
+}
+
+enum run run_rf_cancel(struct invocation *in)
+{
+    return submit_and_reply(in, &(struct change_request){.kind = CHANGE_CANCEL}, 1);
+}
+
+/* Parse the node name and weight at argv[at]. Return false after replying with an error. */
+static bool parse_weight(struct invocation *in, unsigned at, struct change_request *request)
+{
+    const struct configuration *agreed = clients_view(in->clients)->agreed;
+    char name[64];
+    int64_t weight;
+
+    if (!parse_text(in, in->argv[at], name, sizeof(name), "the name",
+                    CONFIGURATION_NAME_CHARACTERS) ||
+        !invocation_parse_i64(in, in->argv[at + 1], &weight)) {
+        return false;
+    }
+    int index = configuration_find(agreed, name);
+    if (index < 0 || agreed->members[index].status == MEMBER_GONE) {
+        reply_error_printf(&in->reply, "ERR %s: no member has this name", name);
+        return false;
+    }
+    if (weight < 1 || weight > RING_WEIGHT_MAX) {
+        reply_error_printf(
+            &in->reply, "ERR %s: the weight must be from 1 to %d, not %lld%s", name,
+            RING_WEIGHT_MAX, (long long)weight,
+            weight == 0 ? "; to make it a router, let it leave and join with weight 0" : "");
+        return false;
+    }
+    request->weights[index] = (uint16_t)weight;
+    return true;
+}
+
+enum run run_rf_rebalance(struct invocation *in)
+{
+    struct change_request request = {.kind = CHANGE_WEIGHTS};
+    unsigned args_count =
+        in->argc - (in->argc % 2 == 0); /* An unpaired last argument is PLAN or FOLLOW. */
+
+    for (unsigned at = 1; at < args_count; at += 2) {
+        if (!parse_weight(in, at, &request)) {
+            return RUN_REPLIED;
+        }
+    }
+    return submit_and_reply(in, &request, args_count);
+}
+
+/* Validate N, R and W against this node's other options. Return false after replying with an
+ * error. */
+static bool check_quorum_options(struct invocation *in, struct configured_replication shape)
+{
+    struct options *changed = mem_alloc(sizeof(*changed));
+    struct buf error;
+
+    buf_init(&error, 4096);
+    *changed = *in->clients->options;
+    changed->n = shape.n;
+    changed->r = shape.r;
+    changed->w = shape.w;
+    bool fits = options_check(changed, &error) == OK;
+    if (!fits) {
+        reply_error_printf(&in->reply, "ERR %.*s", (int)error.size, (const char *)error.data);
+    }
+    buf_release(&error);
+    mem_free(changed);
+    return fits;
+}
+
+enum run run_rf_setn(struct invocation *in)
+{
+    struct change_request request = {.kind = CHANGE_REPLICATION};
+    bool all = in->argc > 3;
+    int64_t n, r, w;
+
+    if (!invocation_parse_i64(in, in->argv[1], &n)) {
+        return RUN_REPLIED;
+    }
+    r = w = n / 2 + 1;
+    if (all && (!invocation_parse_i64(in, in->argv[2], &r) ||
+                !invocation_parse_i64(in, in->argv[3], &w))) {
+        return RUN_REPLIED;
+    }
+    if (n < 1 || n > CONFIGURATION_REPLICAS_MAX || r < 1 || r > n || w < 1 || w > n) {
+        reply_error_printf(&in->reply, "ERR N must be from 1 to %d, and R and W from 1 to N",
+                           CONFIGURATION_REPLICAS_MAX);
+        return RUN_REPLIED;
+    }
+    request.replication = (struct configured_replication){(uint8_t)n, (uint8_t)r, (uint8_t)w};
+    return check_quorum_options(in, request.replication)
+               ? submit_and_reply(in, &request, all ? 4 : 2)
+               : RUN_REPLIED;
+}
+
+enum run run_rf_recover(struct invocation *in)
+{
+    bool accept = in->argc == 2 && bytes_equal_nocase(in->argv[1], "i-accept-data-loss");
+    struct buf text;
+
+    if (in->argc > 1 && !accept) {
+        return invocation_syntax_error(in);
+    }
+    buf_init(&text, SIZE_MAX);
+    const char *problem = in->clients->io.recover(in->clients->io.context, accept, &text);
+    if (problem != NULL) {
+        reply_error_printf(&in->reply, "ERR %s", problem);
+    } else {
+        reply_verbatim(&in->reply, buf_bytes(&text));
+    }
+    if (problem == NULL && accept) {
+        audit_log_command(in);
+    }
+    buf_release(&text);
+    return RUN_REPLIED;
+}

@@ -1,0 +1,44 @@
+/* redis/command/admin/members.h - the RF.* commands that change the membership, the weights or N.
+ *
+ * A command proposes a change and replies at once. The client repeats it to poll, as the `ringfort`
+ * subcommands do. Except for RF.JOIN and RF.RECOVER, the replies are:
+ *
+ *     null       the members have not agreed yet
+ *     integer    agreed; this many partition transfers remain
+ *     +PAUSED    agreed, but the transfers are paused
+ *     +OK        finished
+ *     -TRYAGAIN  a conflicting change must finish first
+ *     -LOADING   this node is not serving
+ *     -ERR       the change is invalid
+ *
+ * A final PLAN describes the change without proposing it. A final FOLLOW only reports its
+ * progress. */
+#pragma once
+
+#include "redis/session/env.h"
+
+/* RF.JOIN name address rack weight [REPLACE name] [PROOF proof]: add a node. Reply with null until
+ * the change is agreed, then with the encoded configuration. An invalid argument, or a proof that
+ * does not match the cluster secret, is an error. */
+enum run run_rf_join(struct invocation *in);
+/* RF.LEAVE name [FORCE]: make a node hand off its partitions and leave. FORCE allows fewer than N
+ * members to remain. */
+enum run run_rf_leave(struct invocation *in);
+/* RF.REMOVE name [FORCE]: remove a dead node and re-replicate its partitions. FORCE allows fewer
+ * than N members to remain. */
+enum run run_rf_remove(struct invocation *in);
+/* RF.PAUSE: suspend partition transfers. */
+enum run run_rf_pause(struct invocation *in);
+/* RF.RESUME: resume partition transfers. */
+enum run run_rf_resume(struct invocation *in);
+/* RF.CANCEL: cancel the change in progress. Leaving nodes stay, and joining nodes are removed. */
+enum run run_rf_cancel(struct invocation *in);
+/* RF.REBALANCE [name weight ...]: set weights from 1 to RING_WEIGHT_MAX and redistribute the
+ * partitions. */
+enum run run_rf_rebalance(struct invocation *in);
+/* RF.SETN n [r w]: change the replication factor. R and W default to majorities, and must be valid
+ * with this node's other options. */
+enum run run_rf_setn(struct invocation *in);
+/* RF.RECOVER [I-ACCEPT-DATA-LOSS]: force the cluster to continue without permanently lost members,
+ * and reply with a report or -ERR. Without the argument, only report what would be lost. */
+enum run run_rf_recover(struct invocation *in);

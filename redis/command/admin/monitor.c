@@ -1,0 +1,123 @@
+#include "redis/command/admin/monitor.h"
+
+#include "redis/session/invocation.h"
+#include "redis/session/output.h"
+
+#include <string.h>
+
+/* Quoting is slow, so a line shows at most SHOWN_SIZE_MAX bytes of a command. */
+enum { SHOWN_SIZE_MAX = 1024 * 1024, LINE_SIZE_MAX = 8 * SHOWN_SIZE_MAX };
+
+/* Append `text` in double quotes with Redis's escapes, such as \x00. */
+static void put_quoted(struct buf *out, struct bytes text)
+{
+    static const char SPECIAL[] = "\n\r\t\a\b\\\"";
+    static const char ESCAPES[] = "nrtab\\\"";
+
+    buf_put_u8(out, '"');
+    for (size_t i = 0; i < text.size; i++) {
+        uint8_t byte = text.data[i];
+        const char *at = byte == 0 ? NULL : strchr(SPECIAL, byte);
+        if (at != NULL) {
+            buf_put_u8(out, '\\');
+            buf_put_u8(out, (uint8_t)ESCAPES[at - SPECIAL]);
+        } else if (byte >= 0x20 && byte < 0x7f) {
+            buf_put_u8(out, byte);
+        } else {
+            buf_printf(out, "\\x%02x", byte);
+        }
+    }
+    buf_put_u8(out, '"');
+}
+
+/* Whether an argument before `index` announces a password. All later arguments are then hidden,
+ * because a password with an unquoted space arrives as several. */
+static bool follows_password_key(const struct invocation *in, uint32_t index)
+{
+    enum { LOOK_MAX = 32 }; /* SLOWLOG keeps at most this many arguments. */
+    static const char *const KEYS[] = {
+        "requirepass", "masterauth", "masteruser", "tls-key-file-pass", "tls-client-key-file-pass",
+        "auth",        "auth2",      "setuser"};
+
+    for (uint32_t i = 1; i < MIN(index, (uint32_t)LOOK_MAX); i++) {
+        for (size_t key = 0; key < ARRAY_COUNT(KEYS); key++) {
+            if (bytes_equal_nocase(in->argv[i], KEYS[key])) {
+                return true;
+            }
+        }
+    }
+    return index > LOOK_MAX;
+}
+
+bool monitor_is_secret(const struct invocation *in, uint32_t index)
+{
+    const char *name = in->command->name;
+
+    if (strcmp(name, "auth") == 0) {
+        return index > 0;
+    }
+    if (strcmp(name, "hello") == 0) {
+        return (index >= 2 && bytes_match_option(in->argv[index - 1], "AUTH")) ||
+               (index >= 3 && bytes_match_option(in->argv[index - 2], "AUTH"));
+    }
+    if (strcmp(name, "rf.join") == 0) {
+        return index > 5 && bytes_equal_nocase(in->argv[index - 1], "PROOF");
+    }
+    if (strcmp(name, "config|set") == 0 || strcmp(name, "acl|dryrun") == 0 ||
+        strcmp(name, "migrate") == 0) {
+        return follows_password_key(in, index);
+    }
+    return strcmp(name, "acl|setuser") == 0 && index >= 2;
+}
+
+void monitor_feed(struct invocation *in)
+{
+    monitor_feed_from(in, in->session->database, in->session->address);
+}
+
+void monitor_feed_from(struct invocation *in, uint8_t database, const char *source)
+{
+    struct clients *clients = in->clients;
+    const struct session *from = in->session;
+    int64_t wall_ms = clients->now.wall_ms;
+    struct buf line;
+
+    /* Scripts have the flag skip_monitor for compatibility, but Redis shows them too. */
+    if (strstr(in->command->flags, "admin") != NULL ||
+        (strstr(in->command->flags, "skip_monitor") != NULL &&
+         (in->command->traits & COMMAND_SCRIPT) == 0)) {
+        return;
+    }
+    buf_init(&line, LINE_SIZE_MAX);
+    buf_printf(&line, "+%lld.%06lld [%u %s]", (long long)(wall_ms / 1000),
+               (long long)(wall_ms % 1000 * 1000), database, source);
+    size_t left = SHOWN_SIZE_MAX;
+    for (uint32_t i = 0; i < in->argc; i++) {
+        struct bytes word = monitor_is_secret(in, i) ? BYTES_LITERAL("(redacted)") : in->argv[i];
+        buf_put_u8(&line, ' ');
+        put_quoted(&line, (struct bytes){word.data, MIN(word.size, left)});
+        if (word.size >= left) {
+            buf_printf(&line, " \"(truncated)\"");
+            break;
+        }
+        left -= word.size + 1;
+    }
+    buf_put(&line, "\r\n", 2);
+    LIST_FOR (item, sessions_all(clients)) {
+        struct session *session = CONTAINER_OF(item, struct session, link);
+        bool resets = session == from && strcmp(in->command->name, "reset") == 0;
+        if (session->mode.monitor && !resets && !session->mode.reply_off) {
+            output_push(session, buf_bytes(&line));
+        }
+    }
+    buf_release(&line);
+}
+
+enum run run_monitor(struct invocation *in)
+{
+    if (!in->session->mode.monitor) {
+        session_set_monitor(in->session, true);
+        reply_ok(&in->reply);
+    }
+    return RUN_REPLIED;
+}

@@ -1,0 +1,73 @@
+#include "redis/command/admin/snapshot.h"
+
+#include "config/address.h"
+#include "quorum/snapshot/request.h"
+#include "redis/info/audit.h"
+#include "redis/session/invocation.h"
+#include "redis/session/operation.h"
+
+enum run run_rf_snapshot_members(struct invocation *in)
+{
+    const struct view *view = clients_view(in->clients);
+    size_t start = in->reply.buf->size, count = 0;
+
+    for (unsigned i = 0; i < view->members_count; i++) {
+        const struct view_member *member = &view->members[i];
+        bool is_standalone = member->client_port != 0;
+        const char *host = is_standalone ? member->client_host : member->cluster_host;
+        if (member->status == MEMBER_GONE || (member->weight == 0 && !member->self)) {
+            continue;
+        }
+        reply_array(&in->reply, 4);
+        reply_bulk_text(&in->reply, member->name);
+        reply_bulk_text(&in->reply, address_is_wildcard(host) ? member->peer_host : host);
+        reply_integer(&in->reply, is_standalone ? member->client_port : member->cluster_port);
+        reply_integer(&in->reply, member->self);
+        count++;
+    }
+    reply_array_since(&in->reply, start, count);
+    return RUN_REPLIED;
+}
+
+enum run run_rf_snapshot_complete(struct invocation *in)
+{
+    const struct clients_io *io = &in->clients->io;
+    int64_t wall_ms;
+
+    if (!bytes_to_i64(in->argv[2], &wall_ms) || wall_ms <= 0) {
+        reply_error(&in->reply, "ERR the time of a backup must be a positive number of Unix ms");
+    } else if (!io->record_backup(io->context, (uint64_t)wall_ms)) {
+        reply_error(&in->reply, "ERR the time is in the future, or the node is not serving");
+    } else {
+        reply_ok(&in->reply);
+    }
+    return RUN_REPLIED;
+}
+
+static void on_reply(struct call *call, const struct snapshot_reply *result)
+{
+    struct reply reply = call_reply(call);
+
+    if (result->error != NULL) {
+        reply_error(&reply, result->error);
+    } else {
+        reply_bulk(&reply, result->body);
+    }
+    call_finish(call);
+}
+
+enum run run_rf_snapshot(struct invocation *in)
+{
+    const struct snapshot_request request = {(enum snapshot_action)in->command->variant,
+                                             invocation_arg(in, 2), invocation_arg(in, 3)};
+
+    if (request.action == SNAPSHOT_CHUNK && request.key.size != BLOB_CHUNK_KEY_SIZE) {
+        reply_error(&in->reply, "ERR the key of a chunk must have 20 bytes");
+        return RUN_REPLIED;
+    }
+    if (request.action == SNAPSHOT_CREATE) {
+        audit_log_command(in);
+    }
+    operation_snapshot(in->call, &request, on_reply);
+    return RUN_STARTED;
+}

@@ -1,0 +1,18 @@
+/* redis/command/admin/snapshot.h - RF.SNAPSHOT, through which `ringfort backup` and `ringfort
+ * export` read a node's store. node/snapshots.h holds the snapshots. */
+#pragma once
+
+#include "redis/session/env.h"
+
+/* RF.SNAPSHOT MEMBERS: reply with the name, client host and client port of each member, and 1 for
+ * the node that replies or else 0. The port is 0 while it is unknown. Other routers are left out,
+ * because they store nothing. */
+enum run run_rf_snapshot_members(struct invocation *in);
+/* RF.SNAPSHOT COMPLETE unix-ms: record the time of a backup, which the node then stores and passes
+ * to the others in the background. Errors: -ERR for a time that is not positive or in the future.
+ */
+enum run run_rf_snapshot_complete(struct invocation *in);
+/* RF.SNAPSHOT CREATE, RESUME, SCAN, GET and CHUNK, whose variant is an enum snapshot_action: reply
+ * with a bulk string (quorum/snapshot/request.h). Errors: -LOADING, -BUSY with too many snapshots,
+ * -TRYAGAIN without a snapshot, and -ERR for an invalid key or an unreadable store. */
+enum run run_rf_snapshot(struct invocation *in);

@@ -1,0 +1,30 @@
+/* redis/command/admin/users.h - changes the cluster's users, and applies changes to connections.
+ *
+ *     ACL SETUSER --> transaction --> clients_io.share_users --> users_install, on every node
+ *                                             |
+ *                                             +--> reply, once a majority has stored the catalog
+ *
+ * The catalog (redis/acl/catalog.h) is a record of an internal database, as the libraries of
+ * functions are, and a transaction on that record orders concurrent changes. Passwords are
+ * hashed before the transaction starts. Authentication cannot wait for a
+ * quorum, so each node also keeps a copy of the catalog (node/cluster/user_sync.h). Pure. */
+#pragma once
+
+#include "redis/session/env.h"
+
+struct data_call;
+
+/* ACL SETUSER name [rule ...] and ACL DELUSER name ...: change the users of the cluster. Reply with
+ * OK, or with the number of deleted users. An invalid rule or the deletion of "default" is an error
+ * and changes nothing, as do -LOADING, -TRYAGAIN and -MISCONF. -UNCERTAIN is possible. */
+enum run run_acl_change(struct invocation *in);
+/* The transaction of run_acl_change. Its reply is a bulk string of the number of deleted users
+ * (u32) and the new catalog, or an error. */
+void apply_acl_change(struct data_call *call);
+/* Make `password` the only password of "default" in the cluster, and reply like ACL SETUSER. The
+ * empty string removes the password. */
+enum run users_set_default_password(struct invocation *in, const char *password);
+
+/* Apply a catalog to this node. Close the connections of deleted and disabled users, and those that
+ * subscribe, block or monitor without permission. Return false if the catalog is malformed. */
+MUST_CHECK bool users_install(struct clients *clients, struct bytes catalog);

@@ -1,0 +1,40 @@
+/* redis/command/blocked.h - runs the commands that can block their client, such as BLPOP.
+ *
+ *     first attempt --nothing--> waiting <--nothing, or no effect--+
+ *          |                      |   +---- key changed ----> attempt
+ *          v                      v                              |
+ *        reply     timeout, CLIENT UNBLOCK, shutdown           reply
+ *
+ * Each attempt is an ordinary transaction (redis/types/blocking.h), and wait_queue.h decides when
+ * one starts. A waiting call is exclusive and has no operation in flight. Whatever ends a wait
+ * during an attempt takes effect only if that attempt finds nothing. If the client has disconnected
+ * during an attempt that took elements, they are put back.
+ *
+ * Commands with many keys take turns at their first attempts, so that an attempt in flight ends
+ * soon. One whose wait ends before its turn makes no attempt. Pure. */
+#pragma once
+
+#include "redis/session/env.h"
+
+/* Create clients->blocked and clients->wait_queues. */
+void blocked_init(struct clients *clients);
+/* Free both. All sessions must have been detached. */
+void blocked_release(struct clients *clients);
+
+/* Run a checked request whose command has COMMAND_BLOCKING, outside MULTI. The errors are those of
+ * run_transaction, -BUSY if the node waits for too many keys, and -UNBLOCKED. */
+enum run run_blocking(struct invocation *in);
+/* CLIENT UNBLOCK id [TIMEOUT|ERROR]: end the wait of a client of this node, and reply with 1. Reply
+ * with 0 if there is no such client, if it runs no blocking command, or if its wait is already
+ * ending. A client counts as blocked before its first attempt has ended, or even begun. */
+enum run run_client_unblock(struct invocation *in);
+/* End the wait of a blocked session whose calls have just been detached. */
+void blocked_on_close(struct session *session);
+/* End all waits with an error, because the node is shutting down. */
+void blocked_drain(struct clients *clients);
+
+/* Return when blocked_on_timer is next due, or UINT64_MAX. */
+uint64_t blocked_deadline_ns(const struct clients *clients);
+/* Start the first attempts whose turn has come, end the waits whose timeout has passed, and run the
+ * timers of the wait queues. */
+void blocked_on_timer(struct clients *clients);

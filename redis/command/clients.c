@@ -1,0 +1,546 @@
+#include "redis/command/clients.h"
+
+#include "base/hash.h"
+#include "redis/acl/catalog.h"
+#include "redis/activity/report.h"
+#include "redis/command/admin/acl_log.h"
+#include "redis/command/admin/config.h"
+#include "redis/command/admin/latency.h"
+#include "redis/command/admin/slowlog.h"
+#include "redis/command/admin/users.h"
+#include "redis/command/blocked.h"
+#include "redis/command/data/access_time.h"
+#include "redis/command/dispatch.h"
+#include "redis/command/table.h"
+#include "redis/command/transact.h"
+#include "redis/command/wait_queue.h"
+#include "redis/info/alerts.h"
+#include "redis/info/command_stats.h"
+#include "redis/info/metrics.h"
+#include "redis/script/scripts.h"
+#include "redis/session/admission.h"
+#include "redis/session/call.h"
+#include "redis/session/hold.h"
+#include "redis/session/inflight.h"
+#include "redis/session/keyspace_events.h"
+#include "redis/session/large_argument.h"
+#include "redis/session/large_value.h"
+#include "redis/session/lifecycle.h"
+#include "redis/session/limits.h"
+#include "redis/session/login.h"
+#include "redis/session/operation.h"
+#include "redis/session/output.h"
+#include "redis/session/pipeline.h"
+#include "redis/session/pubsub.h"
+#include "redis/session/routing.h"
+#include "redis/session/session.h"
+#include "redis/types/runner.h"
+
+enum { ARENA_BLOCK_SIZE = 64 * 1024, SAMPLE_NS = 1000 * 1000 * 1000 };
+
+static struct acl *load_users(const struct options *options)
+{
+    struct acl *acl = acl_new(&COMMAND_TABLE, options->requirepass);
+    struct buf error;
+
+    buf_init(&error, 4096);
+    bool is_valid = acl_load(acl, bytes_of(options->users), &error);
+    ASSERT(is_valid); /* The users were validated when the configuration was loaded. */
+    buf_release(&error);
+    acl_catalog_init(acl);
+    return acl;
+}
+
+static void log_for_script(void *context, enum script_log_level level, const char *text)
+{
+    static const enum log_level LEVELS[] = {[SCRIPT_DEBUG] = LOG_DEBUG,
+                                            [SCRIPT_VERBOSE] = LOG_DEBUG,
+                                            [SCRIPT_NOTICE] = LOG_INFO,
+                                            [SCRIPT_WARNING] = LOG_WARNING};
+
+    clients_log(context, LEVELS[level], text);
+}
+
+struct clients *clients_new(struct options *options, const struct clients_io *io, struct now now,
+                            uint64_t seed)
+{
+    struct clients *clients = mem_alloc_zero(1, sizeof(*clients));
+
+    clients->options = options;
+    clients->io = *io;
+    clients->hooks = (struct session_hooks){.execute = dispatch_execute,
+                                            .resume = dispatch_resume,
+                                            .on_done = dispatch_on_done,
+                                            .on_blocked_close = blocked_on_close};
+    clients->commands = &COMMAND_TABLE;
+    clients->now = now;
+    clients->started_ns = now.ns;
+    clients->seed = seed;
+    command_index_init(&clients->index, clients->commands);
+    arena_init(&clients->arena, ARENA_BLOCK_SIZE);
+    resp_args_init(&clients->args);
+
+    clients->acl = load_users(options);
+    sessions_init(clients);
+    output_init(clients);
+    login_init(clients);
+    pubsub_init(clients);
+    routing_init(clients);
+    hold_init(clients);
+    inflight_init(clients);
+    admission_init(clients);
+    calls_init(clients);
+    large_value_init(clients);
+    large_argument_init(clients);
+    clients->programs.scripts = scripts_new(
+        &(struct scripts_io){
+            .vm = {io->clock_ns, io->watch_script}, .log = log_for_script, .context = clients},
+        hash_seeded(BYTES_LITERAL("math.random"), seed));
+    clients->programs.runners = runners_new();
+    command_stats_init(clients);
+    activity_init(clients);
+    dispatch_init(clients);
+    blocked_init(clients);
+    access_time_init(clients);
+    config_state_init(clients);
+    return clients;
+}
+
+void clients_free(struct clients *clients)
+{
+    ASSERT(clients->depth == 0);
+    LIST_FOR_SAFE (item, after, sessions_all(clients)) {
+        lifecycle_detach(CONTAINER_OF(item, struct session, link));
+    }
+    sessions_free_closed(clients);
+
+    blocked_release(clients);
+    latency_monitor_release(clients);
+    acl_log_release(clients);
+    slowlog_release(clients);
+    config_state_release(clients);
+    access_time_release(clients);
+    dispatch_release(clients);
+    activity_release(clients);
+    command_stats_release(clients);
+    runners_free(clients->programs.runners);
+    scripts_free(clients->programs.scripts);
+    large_argument_release(clients);
+    large_value_release(clients);
+    operation_abandon_all(clients);
+    calls_release(clients);
+    admission_release(clients);
+    hold_release(clients);
+    routing_release(clients);
+    pubsub_release(clients);
+    login_release(clients);
+    output_release(clients);
+    sessions_release(clients);
+    acl_free(clients->acl);
+
+    resp_args_release(&clients->args);
+    arena_release(&clients->arena);
+    mem_free(clients);
+}
+
+/* ---- The frame around every event ---- */
+
+/* Update the rates for INFO, at most once a second. */
+static void sample_rates(struct clients *clients)
+{
+    struct clients_stats *stats = &clients->stats;
+    uint64_t elapsed_ns = clients->now.ns - stats->sample_ns;
+
+    if (elapsed_ns < SAMPLE_NS) {
+        return;
+    }
+    double seconds = (double)elapsed_ns / SAMPLE_NS;
+    stats->commands_per_second = (double)(stats->commands - stats->sample_commands) / seconds;
+    stats->in_kbps = (double)(stats->in_bytes - stats->sample_in) / 1024 / seconds;
+    stats->out_kbps = (double)(stats->out_bytes - stats->sample_out) / 1024 / seconds;
+    stats->sample_ns = clients->now.ns;
+    stats->sample_commands = stats->commands;
+    stats->sample_in = stats->in_bytes;
+    stats->sample_out = stats->out_bytes;
+    stats->memory_peak = MAX(stats->memory_peak, mem_used());
+}
+
+static void enter(struct clients *clients, struct now now)
+{
+    clients->event_number += clients->depth == 0;
+    clients->depth++;
+    clients->now = now;
+    sample_rates(clients);
+    activity_on_event(clients);
+}
+
+/* Only the outermost call runs the ready sessions, so that no handler starts inside another. */
+static void leave(struct clients *clients)
+{
+    if (clients->depth == 1) {
+        (void)wait_queues_run(clients); /* Blocked clients come before new commands. */
+        do {
+            pipeline_run_ready(clients);
+            limits_evict(clients);
+        } while (wait_queues_run(clients));
+        output_flush(clients);
+        sessions_free_closed(clients);
+        arena_reset(&clients->arena);
+    }
+    clients->depth--;
+}
+
+/* ---- Connections ---- */
+
+void clients_on_open(struct clients *clients, struct now now, uint64_t client,
+                     enum listener_mode listener_mode, const char *address)
+{
+    enter(clients, now);
+    lifecycle_open(clients, client, listener_mode, address);
+    leave(clients);
+}
+
+void clients_on_bytes(struct clients *clients, struct now now, uint64_t client, struct bytes bytes)
+{
+    struct session *session = sessions_find(clients, client);
+
+    if (session != NULL) {
+        enter(clients, now);
+        pipeline_on_bytes(session, bytes);
+        leave(clients);
+    }
+}
+
+void clients_on_blocked(struct clients *clients, struct now now, uint64_t client,
+                        uint64_t unread_bytes)
+{
+    struct session *session = sessions_find(clients, client);
+
+    if (session != NULL) {
+        enter(clients, now);
+        pipeline_on_backlog(session, unread_bytes);
+        leave(clients);
+    }
+}
+
+void clients_on_ended(struct clients *clients, struct now now, uint64_t client)
+{
+    struct session *session = sessions_find(clients, client);
+
+    if (session != NULL) {
+        enter(clients, now);
+        pipeline_on_end(session);
+        leave(clients);
+    }
+}
+
+bool clients_is_open(const struct clients *clients, uint64_t client)
+{
+    return sessions_find(clients, client) != NULL;
+}
+
+void clients_on_closed(struct clients *clients, struct now now, uint64_t client)
+{
+    struct session *session = sessions_find(clients, client);
+
+    if (session != NULL) {
+        enter(clients, now);
+        lifecycle_detach(session);
+        leave(clients);
+    }
+}
+
+/* ---- Results ---- */
+
+void clients_on_op(struct clients *clients, struct now now, uint64_t token,
+                   const struct op_result *result)
+{
+    if (inflight_find(clients, token) != NULL) {
+        enter(clients, now);
+        operation_on_result(clients, token, result);
+        leave(clients);
+    }
+}
+
+void clients_on_chunk(struct clients *clients, struct now now, uint64_t token, enum err err,
+                      struct bytes chunk)
+{
+    enter(clients, now);
+    large_value_on_chunk(clients, token, err, chunk);
+    leave(clients);
+}
+
+/* If the query `token` is in flight, move its entry to `*ended`, enter the event and return true.
+ */
+static bool enter_query(struct clients *clients, struct now now, uint64_t token,
+                        struct inflight_entry *ended)
+{
+    struct inflight_entry *entry = inflight_find(clients, token);
+
+    if (entry == NULL) {
+        return false;
+    }
+    ASSERT(entry->is_query);
+    *ended = inflight_remove(clients, entry);
+    enter(clients, now);
+    return true;
+}
+
+void clients_on_listed(struct clients *clients, struct now now, uint64_t token,
+                       const struct list_result *result)
+{
+    struct inflight_entry ended;
+
+    if (enter_query(clients, now, token, &ended)) {
+        ended.query.on_listed(ended.call, result);
+        leave(clients);
+    }
+}
+
+void clients_on_snapshot(struct clients *clients, struct now now, uint64_t token,
+                         const struct snapshot_reply *reply)
+{
+    struct inflight_entry ended;
+
+    if (enter_query(clients, now, token, &ended)) {
+        ended.query.on_snapshot(ended.call, reply);
+        leave(clients);
+    }
+}
+
+void clients_on_counted(struct clients *clients, struct now now, uint64_t token,
+                        const struct count_result *result)
+{
+    struct inflight_entry ended;
+
+    if (enter_query(clients, now, token, &ended)) {
+        ended.query.on_counted(ended.call, result);
+        leave(clients);
+    }
+}
+
+void clients_on_txn(struct clients *clients, struct now now, uint64_t token,
+                    const struct txn_result *result)
+{
+    struct inflight_entry ended;
+
+    if (enter_query(clients, now, token, &ended)) {
+        ended.query.on_txn(ended.call, result);
+        leave(clients);
+    }
+}
+
+void clients_on_key_changed(struct clients *clients, struct now now, struct bytes key)
+{
+    enter(clients, now);
+    wait_queues_on_change(clients, key);
+    leave(clients);
+}
+
+enum txn_execution clients_txn_execute(struct clients *clients, struct now now,
+                                       struct bytes program, struct txn_view *view,
+                                       struct buf *output)
+{
+    (void)now; /* A program takes its time from the view. */
+    return transact_execute(clients, program, view, output);
+}
+
+void clients_on_subscriber_counts(struct clients *clients, struct now now, uint64_t token,
+                                  const uint64_t *counts)
+{
+    struct inflight_entry ended;
+
+    if (enter_query(clients, now, token, &ended)) {
+        ended.query.on_subscribers(ended.call, counts);
+        leave(clients);
+    }
+}
+
+/* ---- Activity reports ---- */
+
+bool clients_put_report(struct clients *clients, struct now now, struct bytes request,
+                        struct buf *out)
+{
+    struct report_request decoded;
+
+    if (!report_get_request(request, &decoded)) {
+        return false;
+    }
+    /* No session may run here, because a command could close the connection of the request. */
+    ASSERT(clients->depth == 0);
+    clients->now = now;
+    activity_on_event(clients);
+    report_put(clients, &decoded, out);
+    arena_reset(&clients->arena);
+    return true;
+}
+
+void clients_on_reports(struct clients *clients, struct now now, uint64_t token,
+                        const struct bytes *reports, unsigned count)
+{
+    struct inflight_entry ended;
+
+    if (enter_query(clients, now, token, &ended)) {
+        ended.query.on_reports(ended.call, reports, count);
+        leave(clients);
+    }
+}
+
+/* ---- Users ---- */
+
+bool clients_on_users(struct clients *clients, struct now now, struct bytes catalog)
+{
+    enter(clients, now);
+    bool is_valid = users_install(clients, catalog);
+    leave(clients);
+    return is_valid;
+}
+
+void clients_on_users_shared(struct clients *clients, struct now now, uint64_t token,
+                             bool is_stored)
+{
+    struct inflight_entry ended;
+
+    if (enter_query(clients, now, token, &ended)) {
+        ended.query.on_shared(ended.call, is_stored);
+        leave(clients);
+    }
+}
+
+/* ---- Pub/sub ---- */
+
+uint64_t clients_subscribers_count(const struct clients *clients, enum channel_kind kind,
+                                   struct bytes channel)
+{
+    return pubsub_count(clients->pubsub, kind, channel);
+}
+
+void clients_on_published(struct clients *clients, struct now now,
+                          const struct publication *message)
+{
+    enter(clients, now);
+    pubsub_deliver(clients, message);
+    leave(clients);
+}
+
+void clients_on_peers_writable(struct clients *clients, struct now now)
+{
+    if (sessions_first(clients, SESSIONS_PUBLISHING) != NULL) {
+        enter(clients, now);
+        sessions_wake(clients, SESSIONS_PUBLISHING);
+        leave(clients);
+    }
+}
+
+void clients_set_peer_notify_events(struct clients *clients, uint32_t events)
+{
+    clients->peer_notify_events = events;
+}
+
+void clients_on_expired(struct clients *clients, struct now now, struct bytes key)
+{
+    enter(clients, now);
+    keyspace_events_on_expired(clients, key);
+    leave(clients);
+}
+
+/* ---- Time, HTTP and the cluster ---- */
+
+uint64_t clients_deadline_ns(const struct clients *clients)
+{
+    if (admission_has_next(clients) || sessions_first(clients, SESSIONS_YIELDED) != NULL) {
+        return 0;
+    }
+    const uint64_t deadlines_ns[] = {
+        calls_deadline_ns(clients),          large_value_deadline_ns(clients),
+        large_argument_deadline_ns(clients), hold_deadline_ns(clients),
+        routing_deadline_ns(clients),        limits_deadline_ns(clients),
+        login_deadline_ns(clients),          blocked_deadline_ns(clients),
+    };
+    uint64_t earliest_ns = UINT64_MAX;
+    for (size_t i = 0; i < ARRAY_COUNT(deadlines_ns); i++) {
+        earliest_ns = MIN(earliest_ns, deadlines_ns[i]);
+    }
+    return earliest_ns;
+}
+
+void clients_on_timer(struct clients *clients, struct now now)
+{
+    enter(clients, now);
+    sessions_wake(clients, SESSIONS_YIELDED);
+    calls_wake(clients, now.ns);
+    large_value_on_timer(clients);
+    large_argument_on_timer(clients, pipeline_run);
+    hold_on_timer(clients);
+    routing_on_timer(clients);
+    limits_on_timer(clients);
+    login_on_timer(clients);
+    blocked_on_timer(clients);
+    leave(clients);
+}
+
+void clients_on_stats(struct clients *clients, struct now now)
+{
+    scripts_tick(clients->programs.scripts, now.ns);
+}
+
+unsigned clients_page(struct clients *clients, struct now now, struct bytes path, struct buf *out)
+{
+    ASSERT(clients->depth == 0);
+    clients->now = now;
+    unsigned status = metrics_http_get(clients, path, out);
+    arena_reset(&clients->arena);
+    return status;
+}
+
+bool clients_is_ready(struct clients *clients, struct now now, struct buf *out)
+{
+    ASSERT(clients->depth == 0);
+    clients->now = now;
+    const char *problem = alerts_why_not_ready(clients);
+    buf_printf(out, "%s\n", problem == NULL ? "ready" : problem);
+    arena_reset(&clients->arena);
+    return problem == NULL;
+}
+
+void clients_on_member_down(struct clients *clients)
+{
+    routing_check_soon(clients);
+}
+
+/* ---- Graceful shutdown ---- */
+
+void clients_drain(struct clients *clients, struct now now, bool was_serving)
+{
+    enter(clients, now);
+    hold_drain(clients, was_serving);
+    routing_drain(clients);
+    calls_wake(clients, UINT64_MAX);
+    large_value_drain(clients);
+    blocked_drain(clients);
+    leave(clients);
+}
+
+void clients_close_standalone(struct clients *clients, struct now now)
+{
+    enter(clients, now);
+    LIST_FOR_SAFE (item, after, sessions_all(clients)) {
+        struct session *session = CONTAINER_OF(item, struct session, link);
+        if (session->listener_mode == LISTENER_STANDALONE && !session->closing) {
+            lifecycle_close_after_replies(session);
+        }
+    }
+    leave(clients);
+}
+
+bool clients_are_idle(const struct clients *clients)
+{
+    return admission_queued_count(clients) == 0 &&
+           sessions_first(clients, SESSIONS_YIELDED) == NULL && calls_count(clients) == 0 &&
+           inflight_count(clients) == 0 && output_is_empty(clients);
+}
+
+bool clients_are_redirected(const struct clients *clients, uint64_t since_ns)
+{
+    return routing_is_quiet(clients, since_ns);
+}

@@ -1,0 +1,149 @@
+/* redis/command/clients.h - the entry point of a node's client side: RESP requests in, replies out.
+ *
+ * The rest of the node reports events through these functions, and the client side acts only
+ * through `struct clients_io`. Any clients_io function may be called during any event. The result
+ * functions, such as clients_on_op, may be called from inside the clients_io function that started
+ * the work. Pure.
+ *
+ * The path of `SET k v`:
+ *
+ *     clients_on_bytes          command/clients.c     finds the session
+ *     pipeline_on_bytes         session/pipeline.c    parses the request
+ *     dispatch_execute          command/dispatch.c    looks up and checks it, creates the call
+ *     run_set                   command/data/string.c builds the struct op
+ *     operation_start           session/operation.c   passes the op to clients_io.start
+ *       ... the coordinator writes to W replicas ...
+ *     clients_on_op             command/clients.c
+ *     operation_on_result       session/operation.c   finds the call
+ *     on_set                    command/data/string.c writes +OK
+ *     call_finish               session/call.c        puts the reply in request order
+ *     output_flush              session/output.c      passes the reply to clients_io.send
+ *
+ * In all functions, `client` is the IO layer's id of a connection, and byte strings and results are
+ * borrowed for the call. Events for a closed connection, and results whose token is no longer in
+ * flight, are ignored. */
+#pragma once
+
+#include "redis/host/view.h"
+
+struct clients;
+struct snapshot_reply;
+
+/* Create the client side of a node that starts at `now`. `options` is borrowed and must be valid;
+ * CONFIG SET changes it. `io` is copied. `seed` keys the hash tables. */
+struct clients *clients_new(struct options *options, const struct clients_io *io, struct now now,
+                            uint64_t seed);
+/* Free everything, including unfinished calls, without closing connections. Not during an event. */
+void clients_free(struct clients *clients);
+
+/* ---- Connections ---- */
+
+/* Accept a connection from `address` (host:port), or close it if max-clients has been reached. */
+void clients_on_open(struct clients *clients, struct now now, uint64_t client,
+                     enum listener_mode listener_mode, const char *address);
+/* Process the next bytes of a connection's request stream. */
+void clients_on_bytes(struct clients *clients, struct now now, uint64_t client, struct bytes bytes);
+/* Report that a client's unread output is over the limit, or with 0 that it no longer is. */
+void clients_on_blocked(struct clients *clients, struct now now, uint64_t client,
+                        uint64_t unread_bytes);
+/* Report the end of a request stream. The received requests are answered, then the connection
+ * closes.
+ */
+void clients_on_ended(struct clients *clients, struct now now, uint64_t client);
+/* Report that a connection is gone. Its operations in flight continue. */
+void clients_on_closed(struct clients *clients, struct now now, uint64_t client);
+/* Return true if the connection is open. */
+bool clients_is_open(const struct clients *clients, uint64_t client);
+
+/* ---- Results ---- */
+
+/* Deliver the result of clients_io.start. */
+void clients_on_op(struct clients *clients, struct now now, uint64_t token,
+                   const struct op_result *result);
+/* Deliver the result of clients_io.txn_start. */
+void clients_on_txn(struct clients *clients, struct now now, uint64_t token,
+                    const struct txn_result *result);
+/* Handle the report that a key of clients_io.subscribe may have changed. `key` is borrowed. */
+void clients_on_key_changed(struct clients *clients, struct now now, struct bytes key);
+/* Run a transaction's program, which may come from any node: see quorum_io.txn_execute. The call
+ * may be nested in clients_io.txn_start, and uses no session. */
+enum txn_execution clients_txn_execute(struct clients *clients, struct now now,
+                                       struct bytes program, struct txn_view *view,
+                                       struct buf *output);
+/* Deliver a chunk of a large value that was read, or report the end of its replication. */
+void clients_on_chunk(struct clients *clients, struct now now, uint64_t token, enum err err,
+                      struct bytes chunk);
+/* Deliver the result of clients_io.list. */
+void clients_on_listed(struct clients *clients, struct now now, uint64_t token,
+                       const struct list_result *result);
+/* Deliver the result of clients_io.count. */
+void clients_on_counted(struct clients *clients, struct now now, uint64_t token,
+                        const struct count_result *result);
+/* Deliver the result of clients_io.snapshot. */
+void clients_on_snapshot(struct clients *clients, struct now now, uint64_t token,
+                         const struct snapshot_reply *reply);
+/* Deliver the subscriber counts of the other nodes, one for each channel of the query. */
+void clients_on_subscriber_counts(struct clients *clients, struct now now, uint64_t token,
+                                  const uint64_t *counts);
+/* Deliver the result of clients_io.fetch_reports: `count` reports by member index, of which the
+ * missing ones are empty. */
+void clients_on_reports(struct clients *clients, struct now now, uint64_t token,
+                        const struct bytes *reports, unsigned count);
+/* Append this node's activity report for another node. Return false if `request` is malformed. */
+bool clients_put_report(struct clients *clients, struct now now, struct bytes request,
+                        struct buf *out);
+
+/* ---- Users ---- */
+
+/* Apply a newer catalog of users. Return false, and change nothing, if it is malformed. */
+MUST_CHECK bool clients_on_users(struct clients *clients, struct now now, struct bytes catalog);
+/* Deliver the result of clients_io.share_users. */
+void clients_on_users_shared(struct clients *clients, struct now now, uint64_t token,
+                             bool is_stored);
+
+/* ---- Pub/sub ---- */
+
+/* Return the number of this node's subscribers of a channel. */
+uint64_t clients_subscribers_count(const struct clients *clients, enum channel_kind kind,
+                                   struct bytes channel);
+/* Deliver a message that was published on another node. */
+void clients_on_published(struct clients *clients, struct now now,
+                          const struct publication *message);
+/* Retry the blocked publishers, because clients_io.may_publish may now return true. */
+void clients_on_peers_writable(struct clients *clients, struct now now);
+/* Set the keyspace events (enum notify_class) that other nodes need this node to publish. */
+void clients_set_peer_notify_events(struct clients *clients, uint32_t events);
+/* Report that this replica has found an encoded key to be expired. */
+void clients_on_expired(struct clients *clients, struct now now, struct bytes key);
+
+/* ---- Time, HTTP and the cluster ---- */
+
+/* Return the monotonic time at which clients_on_timer is next due, or UINT64_MAX. */
+uint64_t clients_deadline_ns(const struct clients *clients);
+/* Do all work that is due. */
+void clients_on_timer(struct clients *clients, struct now now);
+/* Do the housekeeping that needs no timer of its own. Call for each EVENT_STATS. */
+void clients_on_stats(struct clients *clients, struct now now);
+/* Append the HTTP page at `path` to `out`, and return its status: 200, 404 or 503. Not during an
+ * event. */
+unsigned clients_page(struct clients *clients, struct now now, struct bytes path, struct buf *out);
+/* Return whether the node is ready, and append one line with the reason to `out`. Not during an
+ * event. */
+bool clients_is_ready(struct clients *clients, struct now now, struct buf *out);
+/* Report that a member has failed or is stopping, so that cluster-mode clients are rerouted at
+ * once. */
+void clients_on_member_down(struct clients *clients);
+
+/* ---- Graceful shutdown ---- */
+
+/* Start no new commands, and finish those in flight. If the node `was_serving`, also finish the
+ * requests that have already arrived. */
+void clients_drain(struct clients *clients, struct now now, bool was_serving);
+/* Close the standalone-mode connections after their replies. These clients cannot be redirected, so
+ * they should not wait while the node redirects cluster-mode clients. */
+void clients_close_standalone(struct clients *clients, struct now now);
+/* Return true if no command is queued or in flight and every reply has been sent. */
+bool clients_are_idle(const struct clients *clients);
+/* Return true if there are no cluster-mode clients, or none has needed a redirection since the
+ * monotonic time `since_ns`. */
+bool clients_are_redirected(const struct clients *clients, uint64_t since_ns);

@@ -1,0 +1,14 @@
+/* redis/command/collection_read.h - a lone read of one collection.
+ *
+ * The command runs over the head that a quorum read returns, which is all of a small collection. A
+ * command that needs a page becomes a transaction. */
+#pragma once
+
+#include "redis/session/env.h"
+
+/* Run a command that reads one key with collection_open, such as HGET. */
+enum run run_collection_read(struct invocation *in);
+/* Run a command that reads one key of any type, in any database, such as DUMP. */
+enum run run_value_read(struct invocation *in);
+/* Run such a command that needs no bytes of a large string, such as MEMORY USAGE. */
+enum run run_value_inspect(struct invocation *in);

@@ -1,0 +1,273 @@
+#include "redis/command/data/causal.h"
+
+#include "quorum/record/rank.h"
+#include "redis/resp/causal_token.h"
+#include "redis/session/invocation.h"
+#include "redis/session/operation.h"
+#include "redis/session/outcome.h"
+#include "redis/types/expire.h"
+
+#include <string.h>
+
+enum { TEXT_SIZE_MAX = CAUSAL_TOKEN_SIZE_MAX * 2 };
+
+/* ---- Formatting versions ---- */
+
+static void reply_dot(struct reply *reply, struct dot dot)
+{
+    struct buf text;
+
+    buf_init(&text, 64);
+    buf_printf(&text, "%016llx:%llu", (unsigned long long)dot.actor,
+               (unsigned long long)dot.counter);
+    reply_bulk(reply, buf_bytes(&text));
+    buf_release(&text);
+}
+
+static int64_t ttl_ms(const struct version *version, int64_t wall_ms)
+{
+    return version->expiry_ms == 0 ? -1 : MAX(version->expiry_ms - wall_ms, (int64_t)0);
+}
+
+/* A transaction keeps the timestamp of a version that is less than RANK_GAP_MS old. */
+static bool has_approximate_time(const struct version *version)
+{
+    return (version->flags & VERSION_TRANSACTIONAL) != 0;
+}
+
+static void reply_if_approximate(struct reply *reply, const struct version *version)
+{
+    if (has_approximate_time(version)) {
+        reply_bulk_text(reply, "approximate");
+        reply_bool(reply, true);
+    }
+}
+
+static void reply_sibling(struct reply *reply, const struct version *version, int64_t wall_ms)
+{
+    reply_map(reply, 4U + has_approximate_time(version));
+    reply_bulk_text(reply, "value");
+    reply_bulk(reply, version->payload);
+    reply_bulk_text(reply, "timestamp");
+    reply_integer(reply, rank_written_ms(rank_of(version)));
+    reply_bulk_text(reply, "dot");
+    reply_dot(reply, version->dot);
+    reply_bulk_text(reply, "ttl_ms");
+    reply_integer(reply, ttl_ms(version, wall_ms));
+    reply_if_approximate(reply, version);
+}
+
+/* ---- RF.GET ---- */
+
+static void on_rf_get(struct call *call, uint32_t part, const struct op_result *result)
+{
+    struct clients *clients = call->clients;
+    struct reply reply = call_reply(call);
+
+    ASSERT(part == 0);
+    if (outcome_check(&reply, result, false)) {
+        struct bytes key = {call->reply_key, call->reply_key_size};
+        struct causal_token_binding binding = clients_token_binding(clients, key);
+        struct buf token;
+        buf_init(&token, TEXT_SIZE_MAX);
+        causal_token_encode(&binding, result->context, result->context_count, &clients->arena,
+                            &token);
+        reply_map(&reply, 2);
+        reply_bulk_text(&reply, "context");
+        reply_bulk(&reply, buf_bytes(&token));
+        reply_bulk_text(&reply, "siblings");
+        reply_array(&reply, result->siblings_count);
+        for (uint32_t i = 0; i < result->siblings_count; i++) {
+            reply_sibling(&reply, result->siblings + i, clients->now.wall_ms);
+        }
+        buf_release(&token);
+        clients->stats.hits += result->siblings_count > 0;
+        clients->stats.misses += result->siblings_count == 0;
+    }
+    call_finish(call);
+}
+
+/* Copy the stored key into the call, because the context token in the reply is bound to it. */
+static void keep_key(struct invocation *in)
+{
+    uint8_t *copy = mem_alloc(in->key.size);
+
+    ASSERT(in->call->reply_key == NULL);
+    memcpy(copy, in->key.data, in->key.size);
+    in->call->reply_key = copy;
+    in->call->reply_key_size = in->key.size;
+}
+
+enum run run_rf_get(struct invocation *in)
+{
+    struct op op = operation_for_request(in, OP_CAUSAL_GET);
+
+    keep_key(in);
+    in->call->on_op = on_rf_get;
+    operation_start(in->call, 0, &op);
+    return RUN_STARTED;
+}
+
+/* ---- RF.SET, RF.DEL ---- */
+
+/* Parse [CONTEXT token] [EX s | PX ms | EXAT s | PXAT ms], in any order, from argv[at] onward. A
+ * write without a context replaces nothing and becomes a sibling. Return false after replying with
+ * an error. */
+static bool causal_options(struct invocation *in, uint32_t at, bool may_expire, struct op *op)
+{
+    enum expiry_unit unit = EXPIRY_NONE;
+    struct bytes token = {NULL, 0};
+    struct bytes expiry = {NULL, 0};
+
+    for (; at < in->argc; at += 2) {
+        enum expiry_unit this_unit = may_expire ? expiry_unit_of(in->argv[at]) : EXPIRY_NONE;
+        if (at + 1 < in->argc && bytes_match_option(in->argv[at], "CONTEXT")) {
+            token = in->argv[at + 1];
+        } else if (at + 1 < in->argc && this_unit != EXPIRY_NONE &&
+                   (unit == EXPIRY_NONE || unit == this_unit)) {
+            unit = this_unit;
+            expiry = in->argv[at + 1];
+        } else {
+            invocation_syntax_error(in);
+            return false;
+        }
+    }
+    if (!expiry_parse(&in->reply, in->command, unit, expiry, in->clients->now.wall_ms,
+                      &op->expiry_ms)) {
+        return false;
+    }
+    if (token.data == NULL) {
+        return true;
+    }
+    struct causal_token_binding binding = clients_token_binding(in->clients, in->key);
+    struct seen_dot *dots = NULL;
+    enum causal_token_result result =
+        causal_token_decode(&binding, token, &in->clients->arena, &dots, &op->context_count);
+    /* Only session tokens use actor 0, which no write has. The dots are sorted by actor. */
+    if (result == CAUSAL_TOKEN_OK && op->context_count > 0 && dots[0].dot.actor == 0) {
+        result = CAUSAL_TOKEN_MALFORMED;
+    }
+    if (result != CAUSAL_TOKEN_OK) {
+        reply_error_printf(&in->reply, "ERR %s; nothing was written",
+                           causal_token_error_text(result));
+        return false;
+    }
+    op->context = dots;
+    return true;
+}
+
+enum run run_rf_set(struct invocation *in)
+{
+    struct op op = operation_for_request(in, OP_CAUSAL_SET);
+
+    op.value = in->argv[2];
+    op.restores = in->session->mode.bulk_load;
+    if (!data_check_size(&in->reply, in->clients->options, op.value.size) ||
+        !causal_options(in, 3, true, &op)) {
+        return RUN_REPLIED;
+    }
+    in->call->on_op = outcome_on_written;
+    operation_start(in->call, 0, &op);
+    return RUN_STARTED;
+}
+
+enum run run_rf_del(struct invocation *in)
+{
+    struct op op = operation_for_request(in, OP_CAUSAL_DEL);
+
+    if (!causal_options(in, 2, false, &op)) {
+        return RUN_REPLIED;
+    }
+    in->call->on_op = outcome_on_removed;
+    operation_start(in->call, 0, &op);
+    return RUN_STARTED;
+}
+
+/* ---- RF.EXPLAIN ---- */
+
+static void reply_version(struct reply *reply, const struct version *version, int64_t wall_ms)
+{
+    bool expired = version->kind != VERSION_TOMBSTONE && version_is_gone(version, wall_ms);
+
+    reply_map(reply, 6U + has_approximate_time(version));
+    reply_bulk_text(reply, "dot");
+    reply_dot(reply, version->dot);
+    reply_bulk_text(reply, "timestamp");
+    reply_integer(reply, rank_written_ms(rank_of(version)));
+    reply_bulk_text(reply, "kind");
+    reply_bulk_text(reply, expired                                ? "expired"
+                           : version->kind == VERSION_TOMBSTONE   ? "tombstone"
+                           : version->kind == VERSION_INTENT      ? "intent"
+                           : version->kind == VERSION_COUNTER     ? "counter"
+                           : version->kind == VERSION_COUNTER_TTL ? "span"
+                                                                  : value_type_name(version->type));
+    reply_bulk_text(reply, "causal");
+    reply_bool(reply, (version->flags & VERSION_CAUSAL) != 0);
+    reply_bulk_text(reply, "bytes");
+    reply_integer(
+        reply, (int64_t)(version->payload_absent ? version->payload_size : version->payload.size));
+    reply_bulk_text(reply, "ttl_ms");
+    reply_integer(reply, ttl_ms(version, wall_ms));
+    reply_if_approximate(reply, version);
+}
+
+static void reply_replica(struct reply *reply, const struct view *view,
+                          const struct replica_view *replica, int64_t wall_ms)
+{
+    bool known = replica->member < view->members_count;
+
+    reply_map(reply, 4);
+    reply_bulk_text(reply, "member");
+    reply_bulk_text(reply, known ? view->members[replica->member].name : "?");
+    reply_bulk_text(reply, "live");
+    reply_bool(reply, replica->live);
+    reply_bulk_text(reply, "response");
+    reply_bulk_text(reply, !replica->answered    ? "none"
+                           : replica->unreadable ? "unreadable"
+                                                 : "read");
+    reply_bulk_text(reply, "versions");
+    reply_array(reply, replica->versions_count);
+    for (uint32_t i = 0; i < replica->versions_count; i++) {
+        reply_version(reply, replica->versions + i, wall_ms);
+    }
+}
+
+static void on_rf_explain(struct call *call, uint32_t part, const struct op_result *result)
+{
+    struct reply reply = call_reply(call);
+
+    ASSERT(part == 0);
+    if (outcome_check(&reply, result, false)) {
+        const struct view *view = clients_view(call->clients);
+        reply_map(&reply, 8);
+        reply_bulk_text(&reply, "slot");
+        reply_integer(&reply, result->slot);
+        reply_bulk_text(&reply, "partition");
+        reply_integer(&reply, result->partition);
+        reply_bulk_text(&reply, "epoch");
+        reply_integer(&reply, (int64_t)result->epoch);
+        reply_bulk_text(&reply, "n");
+        reply_integer(&reply, view->n);
+        reply_bulk_text(&reply, "r");
+        reply_integer(&reply, call->consistency.r);
+        reply_bulk_text(&reply, "w");
+        reply_integer(&reply, call->consistency.w);
+        reply_bulk_text(&reply, "consistency");
+        reply_bulk_text(&reply, call->consistency.one_round ? "quorum" : "linearizable");
+        reply_bulk_text(&reply, "replicas");
+        reply_array(&reply, result->owners_count);
+        for (uint32_t i = 0; i < result->owners_count; i++) {
+            reply_replica(&reply, view, result->owners + i, call->clients->now.wall_ms);
+        }
+    }
+    call_finish(call);
+}
+
+enum run run_rf_explain(struct invocation *in)
+{
+    struct op op = operation_for_request(in, OP_EXPLAIN);
+
+    in->call->on_op = on_rf_explain;
+    operation_start(in->call, 0, &op);
+    return RUN_STARTED;
+}

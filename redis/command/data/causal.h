@@ -1,0 +1,18 @@
+/* redis/command/data/causal.h - commands that expose siblings and causal contexts.
+ *
+ * As in Dynamo section 4.4, a read returns all concurrent versions and a context. A write that
+ * carries the context replaces exactly those versions. The context is an authenticated token that
+ * is valid only for its key and cluster. */
+#pragma once
+
+#include "redis/session/env.h"
+
+/* RF.GET key: reply with a context and all siblings. */
+enum run run_rf_get(struct invocation *in);
+/* RF.SET key value [CONTEXT token] [EX|PX|EXAT|PXAT time]: write a version that replaces those in
+ * the context. An invalid token or time, or a value over max-value-bytes, is an error. */
+enum run run_rf_set(struct invocation *in);
+/* RF.DEL key [CONTEXT token]: delete the versions in the context. An invalid token is an error. */
+enum run run_rf_del(struct invocation *in);
+/* RF.EXPLAIN key: reply with the key's placement and the versions on each replica. */
+enum run run_rf_explain(struct invocation *in);

@@ -1,0 +1,11 @@
+/* redis/command/data/counter.h - the increment commands in a database without transactions.
+ *
+ * Concurrent increments on different nodes are never lost, because the value is a replicated
+ * counter. See docs/concepts/consistency.md. */
+#pragma once
+
+#include "redis/session/env.h"
+
+/* INCR, DECR, INCRBY, DECRBY and INCRBYFLOAT: add to a counter and reply with the result. A
+ * non-numeric argument or value, or an overflow, is an error. */
+enum run run_incr(struct invocation *in);

@@ -1,0 +1,181 @@
+#include "redis/command/data/fanout.h"
+
+#include "redis/command/data/access_time.h"
+#include "redis/session/admission.h"
+#include "redis/session/call.h"
+#include "redis/session/consistency.h"
+#include "redis/session/operation.h"
+#include "redis/session/outcome.h"
+#include "redis/session/session.h"
+
+#include <string.h>
+
+enum { FANOUT_BLOCK_SIZE = 4096 };
+
+static void on_part(struct call *call, uint32_t part, const struct op_result *result);
+
+void fanout_free(struct call *call)
+{
+    struct fanout *fanout = call->fanout;
+
+    arena_release(&fanout->arena);
+    mem_free(fanout);
+}
+
+struct fanout *fanout_new(struct call *call, uint32_t parts_count)
+{
+    struct fanout *fanout = mem_alloc_zero(1, sizeof(*fanout));
+
+    ASSERT(call->fanout == NULL);
+    arena_init(&fanout->arena, FANOUT_BLOCK_SIZE);
+    fanout->parts = arena_alloc_zero(&fanout->arena, sizeof(*fanout->parts) * parts_count);
+    fanout->parts_count = parts_count;
+    call_count_request(call, fanout->arena.used + call->request_bytes); /* Keys are kept twice. */
+    call->fanout = fanout;
+    call->on_free = fanout_free;
+    call->on_op = on_part;
+    return fanout;
+}
+
+void fanout_set_key(struct call *call, struct fanout_part *part, struct bytes user)
+{
+    struct fanout *fanout = call->fanout;
+
+    part->key = key_encode(&fanout->arena, call->database, user);
+    part->user = arena_copy_bytes(&fanout->arena, user);
+    if ((call->command->traits & COMMAND_RESETS_IDLE) != 0 && !call->session->mode.no_touch) {
+        access_time_record(call->clients, call->database, key_position(part->key));
+    }
+}
+
+/* Return true if no more parts should start: the client has disconnected, or a read has failed. The
+ * failure of one write does not cancel the others. */
+static bool is_cancelled(const struct call *call)
+{
+    const struct fanout *fanout = call->fanout;
+
+    return call->session == NULL || (fanout->failed && !call->writes);
+}
+
+static void start_part(struct call *call, uint32_t index)
+{
+    struct fanout *fanout = call->fanout;
+    struct fanout_part *part = fanout->parts + index;
+    struct op op = operation_for_key(call, fanout->kind, part->key);
+
+    if (fanout->kind == OP_SET) {
+        op.value = part->value;
+    }
+    fanout->in_flight++;
+    call->value_use = fanout->keep_values ? VALUE_WHOLE : VALUE_UNUSED;
+    operation_start(call, index, &op);
+}
+
+/* Return true if another part may start. An otherwise idle node allows more parts, because they
+ * share one fsync. With `try_all`, parts that only wait for unresponsive replicas do not count, so
+ * that their timeouts overlap. */
+static bool may_start(const struct call *call)
+{
+    uint32_t in_flight = call->fanout->in_flight;
+    uint32_t stalled = call->fanout->try_all ? admission_stalled_count(call->clients) : 0;
+
+    return in_flight < FANOUT_CONCURRENCY + MIN(stalled, (uint32_t)FANOUT_STALLED_MAX) ||
+           (in_flight < FANOUT_CONCURRENCY_MAX && admission_has_spare(call->clients));
+}
+
+void fanout_pump(struct call *call)
+{
+    struct fanout *fanout = call->fanout;
+
+    if (fanout->pumping) {
+        return; /* A part completed synchronously. The outer call continues the loop. */
+    }
+    fanout->pumping = true;
+    uint32_t yield_at = fanout->next + FANOUT_SLICE;
+    while (fanout->next < fanout->parts_count && may_start(call) && !is_cancelled(call)) {
+        if (fanout->next == yield_at) {
+            fanout->pumping = false;
+            if (fanout->in_flight == 0) { /* Otherwise the next completion resumes the loop. */
+                call_sleep(call, call->clients->now.ns + 1, fanout_pump);
+            }
+            return;
+        }
+        start_part(call, fanout->next++);
+    }
+    fanout->pumping = false;
+    if (fanout->in_flight == 0) {
+        fanout->on_end(call);
+    }
+}
+
+/* ---- Results ---- */
+
+void fanout_fail(struct fanout *fanout, enum outcome outcome, const struct op_result *result)
+{
+    if (!fanout->failed) {
+        fanout->failed = true;
+        fanout->first_failure = (struct op_result){
+            .outcome = outcome,
+            .slot = result->slot,
+            .needed = result->needed,
+            .got = result->got,
+            .waited_ms = result->waited_ms,
+        };
+    }
+}
+
+static void keep_value(struct call *call, struct fanout_part *part, const struct op_result *result)
+{
+    if (call_keep_bytes(call, result->value.size)) {
+        part->value = arena_copy_bytes(&call->fanout->arena, result->value);
+    } else {
+        part->outcome = OUTCOME_BUSY;
+    }
+}
+
+/* Count a part that timed out. After FANOUT_TIMEOUTS_MAX of them, fail the parts that have not
+ * started. Otherwise unresponsive replicas could delay a large write for minutes. */
+static void count_timeout(struct call *call, const struct op_result *result)
+{
+    struct fanout *fanout = call->fanout;
+
+    if (fanout->try_all || result->outcome == OUTCOME_DONE ||
+        result->waited_ms < call->consistency.timeout_ms / 2 ||
+        ++fanout->timeouts < FANOUT_TIMEOUTS_MAX) {
+        return;
+    }
+    while (fanout->next < fanout->parts_count) {
+        fanout->parts[fanout->next++].outcome = OUTCOME_NO_QUORUM;
+    }
+}
+
+static void on_part(struct call *call, uint32_t index, const struct op_result *result)
+{
+    struct fanout *fanout = call->fanout;
+    struct fanout_part *part = fanout->parts + index;
+
+    ASSERT(index < fanout->parts_count);
+    ASSERT(fanout->in_flight > 0);
+    fanout->in_flight--;
+    part->outcome = result->outcome;
+    part->found = result->found;
+    part->type = result->type;
+    count_timeout(call, result);
+    if (call->writes) {
+        outcome_record_write(call, result);
+    }
+    if (result->outcome == OUTCOME_DONE && fanout->keep_values && result->found &&
+        result->type == VALUE_STRING) {
+        keep_value(call, part, result);
+    }
+    if (part->outcome != OUTCOME_DONE) {
+        fanout_fail(fanout, part->outcome, result);
+    }
+    fanout_pump(call);
+}
+
+bool fanout_read_failed(struct call *call, struct reply *reply)
+{
+    return call_reply_if_refused(call, reply) ||
+           (call->fanout->failed && !outcome_check(reply, &call->fanout->first_failure, false));
+}

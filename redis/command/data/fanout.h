@@ -1,0 +1,57 @@
+/* redis/command/data/fanout.h - runs one command as many single-key operations.
+ *
+ * MGET, MSET, DEL, EXISTS and FLUSHALL have one part per key or partition. A bounded number of
+ * parts is in flight, and the reply is written after the last one. The parts are not a transaction:
+ * a failure does not undo the parts that succeeded. */
+#pragma once
+
+#include "redis/session/env.h"
+
+enum {
+    FANOUT_CONCURRENCY = 64,      /* Parts in flight per call. */
+    FANOUT_CONCURRENCY_MAX = 256, /* The limit on an otherwise idle node. */
+    FANOUT_STALLED_MAX = 4096,    /* Extra parts that only wait for unresponsive replicas. */
+    FANOUT_SLICE = 1024,          /* Parts started before the call yields to the event loop. */
+    FANOUT_TIMEOUTS_MAX = 5 * FANOUT_CONCURRENCY /* After this many, no more parts start. */
+};
+
+/* One key of a call, and its result. */
+struct fanout_part {
+    struct bytes user;  /* The key as the client sent it. */
+    struct bytes key;   /* The stored key. */
+    struct bytes value; /* The value to write (MSET), or the value read (MGET). */
+    enum outcome outcome;
+    bool found;
+    bool expires; /* DEBUG DIGEST: the value has a TTL. */
+    uint8_t type; /* The enum value_type that was found. Only a string is kept in `value`. */
+};
+
+/* The caller sets `kind`, `on_end` and the parts before it calls fanout_pump. */
+struct fanout {
+    struct arena arena; /* Copies of the keys and values, which outlive the input buffer. */
+    struct fanout_part *parts;
+    uint32_t parts_count, in_flight;
+    uint32_t next;                  /* The index of the next part to start. */
+    uint32_t timeouts;              /* The number of parts that timed out. */
+    enum op_kind kind;              /* The operation of every part. */
+    bool pumping;                   /* fanout_pump is running. */
+    bool failed;                    /* `first_failure` is set. */
+    bool try_all;                   /* Start every part, regardless of timeouts. */
+    bool keep_values;               /* Keep the values read, for the reply. */
+    struct op_result first_failure; /* The first failure. Holds no borrowed pointers. */
+    void (*on_end)(struct call *);  /* Replies and finishes the call after the last part. */
+};
+
+/* Create the fan-out state of a call, with `parts_count` zeroed parts. The call owns the state. */
+struct fanout *fanout_new(struct call *call, uint32_t parts_count);
+/* Copy a client's key into `part` and encode it for the call's database. */
+void fanout_set_key(struct call *call, struct fanout_part *part, struct bytes user);
+/* Start parts up to the concurrency limit. After the last part, call on_end, which may happen
+ * before this function returns and may free the call. */
+void fanout_pump(struct call *call);
+/* Reply with an error and return true if any read failed or the values exceeded a limit. */
+bool fanout_read_failed(struct call *call, struct reply *reply);
+/* Mark the call as failed. The first failure is kept for the reply. */
+void fanout_fail(struct fanout *fanout, enum outcome outcome, const struct op_result *result);
+/* Free the call's fan-out state. This is the call's on_free function. */
+void fanout_free(struct call *call);

@@ -1,0 +1,73 @@
+#include "redis/command/data/flush.h"
+
+#include "redis/command/data/fanout.h"
+#include "redis/info/audit.h"
+#include "redis/resp/slot_map.h"
+#include "redis/session/consistency.h"
+#include "redis/session/invocation.h"
+#include "redis/session/outcome.h"
+#include "redis/session/routing.h"
+#include "ring/slot.h"
+
+/* Reply with OK, with the first error if nothing was deleted, or with counts after a partial
+ * flush. */
+static void on_end_flush(struct call *call)
+{
+    struct fanout *fanout = call->fanout;
+    struct reply reply = call_reply(call);
+    uint32_t done = 0;
+    uint32_t unknown = 0;
+
+    for (uint32_t i = 0; i < fanout->parts_count; i++) {
+        done += fanout->parts[i].outcome == OUTCOME_DONE;
+        unknown += fanout->parts[i].outcome == OUTCOME_UNCERTAIN;
+    }
+    if (done == fanout->parts_count) {
+        reply_ok(&reply);
+    } else if (done + unknown == 0) {
+        outcome_check(&reply, &fanout->first_failure, true);
+    } else {
+        reply_error_printf(&reply,
+                           "UNCERTAIN %s: done in %u of %u partitions, unknown in %u, nothing "
+                           "deleted in %u",
+                           call->command->variant == 1 ? "FLUSHALL" : "FLUSHDB", done,
+                           fanout->parts_count, unknown, fanout->parts_count - done - unknown);
+    }
+    call_finish(call);
+}
+
+enum run run_flush(struct invocation *in)
+{
+    const struct view *view = clients_view(in->clients);
+    bool known = in->argc == 1 || bytes_match_option(in->argv[1], "ASYNC") ||
+                 bytes_match_option(in->argv[1], "SYNC");
+    uint8_t database = in->command->variant == 1 ? KEY_DATABASE_ALL : in->session->database;
+
+    if (in->argc > 2 || !known) {
+        return invocation_syntax_error(in);
+    }
+    audit_log_command(in);
+    uint32_t partitions = view->place == NULL ? 0 : view->place->partitions_count;
+    struct fanout *fanout = fanout_new(in->call, partitions);
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < partitions; i++) {
+        if (in->session->listener_mode == LISTENER_STANDALONE || slot_map_is_local(view, i) ||
+            routing_was_local(in->session, i)) {
+            uint16_t slot = (uint16_t)slot_partition_first(i, partitions);
+            fanout->parts[count++].key = key_encode_range_tombstone(&fanout->arena, database, slot);
+        }
+    }
+    /* Use at least majority quorums, whatever the database's options are, so that the flush covers
+     * every write that a majority holds. */
+    struct consistency_options *consistency = &in->call->consistency;
+    unsigned majority = view->n / 2 + 1;
+    consistency->one_round = consistency->sloppy = false;
+    consistency->r = (uint8_t)MAX(consistency->r == 0 ? view->r : consistency->r, majority);
+    consistency->w = (uint8_t)MAX(consistency->w == 0 ? view->w : consistency->w, majority);
+    fanout->parts_count = count;
+    fanout->kind = OP_SET;
+    fanout->try_all = true; /* Otherwise no retry might ever reach the last partitions. */
+    fanout->on_end = on_end_flush;
+    fanout_pump(in->call);
+    return RUN_STARTED;
+}

@@ -1,0 +1,11 @@
+/* redis/command/data/flush.h - FLUSHALL and FLUSHDB.
+ *
+ * A flush writes one range tombstone per partition and is not atomic. In cluster mode it covers
+ * only the partitions advertised at this node, because cluster clients send it to every node. */
+#pragma once
+
+#include "redis/session/env.h"
+
+/* FLUSHDB (variant 0) and FLUSHALL (1) [ASYNC|SYNC]: reply when all partitions are done, with
+ * either option. A partial flush gives -UNCERTAIN. */
+enum run run_flush(struct invocation *in);

@@ -1,0 +1,546 @@
+#include "redis/command/data/key_scan.h"
+
+#include "base/hash.h"
+#include "redis/resp/glob.h"
+#include "redis/resp/slot_map.h"
+#include "redis/session/invocation.h"
+#include "redis/session/operation.h"
+#include "redis/session/outcome.h"
+#include "redis/session/routing.h"
+#include "redis/types/member.h"
+#include "ring/slot.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum {
+    PAGE_KEYS = 1000,
+    SCAN_PAGES_MAX = 64,           /* The most pages that one SCAN reads. */
+    SCAN_REPLY_SIZE = 1024 * 1024, /* A SCAN stops reading at this reply size. */
+    SCAN_MS = 100,                 /* A SCAN stops reading after this time. */
+    RANDOM_KEYS = 16,              /* RANDOMKEY picks one of this many adjacent keys. */
+    POSITION_BITS = 46,
+    BUCKETS_COUNT = 1 << (64 - POSITION_BITS),
+    CROWDED_REPLY_PART = 8, /* Colliding keys may fill 1/8 of client-output-max-bytes. */
+};
+
+static const uint64_t POSITION_END = (uint64_t)SLOTS_COUNT << 32;
+
+/* ---- Ranges ---- */
+
+static uint64_t slot_position(const struct place *place, uint32_t partition)
+{
+    return (uint64_t)slot_partition_first(partition, place->partitions_count) << 32;
+}
+
+/* Return true if the scan covers the partition in cluster mode. SCAN includes partitions that have
+ * just moved away, because it may return a key twice but must not miss one. */
+static bool covers_partition(const struct call *call, uint32_t partition)
+{
+    return slot_map_is_local(clients_view(call->clients), partition) ||
+           (call->scan->kind == KEY_SCAN_PAGE && routing_was_local(call->session, partition));
+}
+
+/* Set `position` and `end` to the next range to read. Return false if none is left. */
+static bool next_range(struct call *call, struct key_scan *scan)
+{
+    const struct view *view = clients_view(call->clients);
+    bool whole = call->session->listener_mode == LISTENER_STANDALONE;
+
+    if (scan->position >= scan->limit || (!whole && view->place == NULL)) {
+        return false;
+    }
+    if (whole) {
+        scan->end = scan->limit;
+        return true;
+    }
+    const struct place *place = view->place;
+    uint32_t partition = slot_partition((uint16_t)(scan->position >> 32), place->partitions_count);
+    while (partition < place->partitions_count && !covers_partition(call, partition)) {
+        partition++;
+    }
+    scan->position = MAX(scan->position, slot_position(place, partition));
+    while (partition < place->partitions_count && covers_partition(call, partition)) {
+        partition++;
+    }
+    scan->end = MIN(scan->limit, slot_position(place, partition));
+    return scan->position < scan->end;
+}
+
+/* ---- Pages ---- */
+
+static uint64_t random_below(struct clients *clients, uint64_t end)
+{
+    uint64_t number;
+
+    clients->io.random(clients->io.context, (uint8_t *)&number, sizeof(number));
+    return number % end;
+}
+
+/* One hash tag can hold most keys, and a random position rarely falls into its slot. If the page
+ * ends inside the slot of the chosen key, draw again within that slot. The first choice stays if
+ * no key follows the new position. */
+static void take_random_key(struct call *call, const struct list_result *result)
+{
+    struct key_scan *scan = call->scan;
+    struct reply found = {.buf = &scan->found, .resp = call->resp};
+    struct bytes key = result->keys[random_below(call->clients, result->keys_count)];
+    uint64_t slot = slot_of(key);
+
+    buf_clear(&scan->found);
+    reply_bulk(&found, key);
+    if (!scan->redrawn && result->position_next >> 32 == slot) {
+        scan->redrawn = true;
+        scan->position = slot << 32 | random_below(call->clients, 1ULL << 32);
+        scan->limit = (slot + 1) << 32;
+        scan->begin = scan->seen = scan->pages = 0;
+        buf_clear(&scan->after);
+    }
+}
+
+static bool is_in_buckets(const struct call *call, struct bytes key)
+{
+    const struct key_scan *scan = call->scan;
+    uint8_t secret[16], hash[16];
+
+    if (scan->bucket == 0 && scan->bucket_end == BUCKETS_COUNT) {
+        return true;
+    }
+    hash_siphash128(BYTES_LITERAL("scan"), clients_view(call->clients)->context_key, secret);
+    hash_siphash128(key, secret, hash);
+    uint32_t bucket = be32_at(hash) % BUCKETS_COUNT;
+    return bucket >= scan->bucket && bucket < scan->bucket_end;
+}
+
+/* A SCAN call reads a crowded position alone and to its end. If the reply grows too large, the call
+ * starts again with half as many buckets. */
+static void scan_crowded_position(struct call *call)
+{
+    struct key_scan *scan = call->scan;
+    uint32_t buckets = scan->bucket_end - scan->bucket;
+
+    scan->limit = scan->position + 1;
+    if (buckets > 1 &&
+        scan->found.size > call->clients->options->client_output_max_bytes / CROWDED_REPLY_PART) {
+        scan->bucket_end = scan->bucket + buckets / 2;
+        scan->matched = scan->seen = scan->pages = 0;
+        buf_clear(&scan->found);
+        buf_clear(&scan->after);
+    }
+}
+
+static void take_keys(struct call *call, const struct list_result *result)
+{
+    struct key_scan *scan = call->scan;
+    struct reply found = {.buf = &scan->found, .resp = call->resp};
+
+    scan->seen += result->keys_count;
+    if (scan->kind == KEY_SCAN_DIGEST) {
+        scan->on_page(call, result);
+        return;
+    }
+    if (scan->kind == KEY_SCAN_COUNT || result->keys_count == 0) {
+        return;
+    }
+    if (scan->kind == KEY_SCAN_RANDOM) {
+        take_random_key(call, result);
+        return;
+    }
+    uint64_t budget = GLOB_STEPS;
+    for (uint32_t i = 0; i < result->keys_count && scan->error == NULL; i++) {
+        struct bytes key = result->keys[i];
+        if ((scan->skipped_types >> result->types[i] & 1) != 0) {
+            continue;
+        }
+        enum glob_result match =
+            scan->all_keys ? GLOB_MATCH : glob_match(scan->pattern, key, &budget);
+        scan->error = match == GLOB_OVER_BUDGET ? ERROR_PATTERN_COST : NULL;
+        if (match == GLOB_MATCH && is_in_buckets(call, key)) {
+            scan->matched++;
+            reply_bulk(&found, key);
+        }
+    }
+}
+
+void key_scan_fail(struct key_scan *scan, const struct op_result *result)
+{
+    scan->failure = (struct op_result){
+        .outcome = result->outcome,
+        .slot = result->slot,
+        .needed = result->needed,
+        .got = result->got,
+        .waited_ms = result->waited_ms,
+    };
+}
+
+static void on_listed(struct call *call, const struct list_result *result)
+{
+    struct key_scan *scan = call->scan;
+
+    ASSERT(scan->listing);
+    scan->listing = false;
+    if (result->outcome != OUTCOME_DONE) {
+        scan->failure = (struct op_result){
+            .outcome = result->outcome,
+            .slot = result->slot,
+            .needed = result->needed,
+            .got = result->got,
+            .waited_ms = result->waited_ms,
+        };
+        key_scan_pump(call);
+        return;
+    }
+    bool crowded = scan->kind == KEY_SCAN_PAGE && result->after.size > 0;
+    if (crowded && scan->after.size == 0 && scan->seen > 0) {
+        scan->limit = scan->position; /* The next SCAN call begins with this position. */
+        key_scan_pump(call);
+        return;
+    }
+    ASSERT(result->position_next > scan->position || result->after.size > 0);
+    scan->position = result->position_next;
+    buf_clear(&scan->after);
+    buf_put_bytes(&scan->after, result->after);
+    take_keys(call, result);
+    if (crowded) {
+        scan_crowded_position(call);
+    }
+    if (scan->found.size > call->claim.size &&
+        !call_claim(call, scan->found.size - call->claim.size)) {
+        buf_release(&scan->found);
+    }
+    key_scan_pump(call);
+}
+
+/* ---- The scan loop ---- */
+
+static uint32_t scan_left_ms(const struct call *call)
+{
+    uint64_t passed_ms = (call->clients->now.ns - call->started_ns) / 1000000;
+
+    return SCAN_MS - (uint32_t)MIN(passed_ms, (uint64_t)SCAN_MS);
+}
+
+/* Return true if the scan should stop, because it failed or reached a limit. */
+static bool should_stop(struct call *call)
+{
+    struct key_scan *scan = call->scan;
+
+    if (call->session == NULL || scan->failure.outcome != OUTCOME_DONE || scan->error != NULL ||
+        call->lacks_memory || scan->found.size > call->clients->options->client_output_max_bytes) {
+        return true;
+    }
+    if (scan->kind == KEY_SCAN_RANDOM) {
+        return scan->seen > 0;
+    }
+    if (scan->kind == KEY_SCAN_PAGE && scan->after.size > 0) {
+        return false; /* A cursor cannot point between two pages of one position. */
+    }
+    if (scan->kind == KEY_SCAN_PAGE && scan->pages > 0 && scan_left_ms(call) == 0) {
+        return true;
+    }
+    return (scan->kind == KEY_SCAN_PAGE || scan->kind == KEY_SCAN_SLOT) &&
+           (scan->seen >= scan->wanted || scan->pages >= SCAN_PAGES_MAX ||
+            scan->found.size > SCAN_REPLY_SIZE);
+}
+
+/* Request the next page. Return false at the end of the scan. */
+static bool next_page(struct call *call)
+{
+    struct key_scan *scan = call->scan;
+
+    while (!next_range(call, scan)) {
+        if (scan->kind == KEY_SCAN_RANDOM && scan->begin > 0) { /* Wrap around. */
+            scan->limit = scan->begin;
+            scan->position = scan->begin = 0;
+            continue;
+        }
+        if (scan->kind == KEY_SCAN_DIGEST && scan->database + 1 < QUORUM_DATABASES) {
+            scan->database++;
+            scan->digest_has_database = false;
+            scan->position = 0;
+            continue;
+        }
+        scan->position = scan->limit;
+        return false;
+    }
+    /* RANDOMKEY reads full pages after the first, because many deleted keys may precede a live
+     * one. */
+    bool all = scan->wanted == 0 || (scan->kind == KEY_SCAN_PAGE && scan->after.size > 0) ||
+               (scan->kind == KEY_SCAN_RANDOM && scan->pages > 0);
+    uint64_t wanted = all ? PAGE_KEYS : scan->wanted - scan->seen;
+    struct list_query query = {
+        .database = scan->database,
+        .r = call->consistency.r,
+        .position = scan->position,
+        .position_end = scan->end,
+        .after = buf_bytes(&scan->after),
+        .count_max = (uint32_t)MIN(wanted, (uint64_t)PAGE_KEYS),
+        .timeout_ms = call->consistency.timeout_ms,
+        .enough_ms = scan->kind == KEY_SCAN_PAGE ? scan_left_ms(call) : 0,
+    };
+    scan->listing = true;
+    scan->pages++;
+    operation_list(call, &query, on_listed);
+    return true;
+}
+
+static void reply_scan(struct reply *reply, const struct key_scan *scan)
+{
+    char cursor[24];
+    uint64_t next = scan->position % POSITION_END;
+
+    if (scan->bucket_end < BUCKETS_COUNT) {
+        next = (uint64_t)scan->bucket_end << POSITION_BITS | (scan->limit - 1);
+    }
+    snprintf(cursor, sizeof(cursor), "%llu", (unsigned long long)next);
+    reply_array(reply, 2);
+    reply_bulk_text(reply, cursor);
+    reply_array(reply, scan->matched);
+    buf_put_bytes(reply->buf, buf_bytes(&scan->found));
+}
+
+static void reply_result(struct call *call)
+{
+    struct key_scan *scan = call->scan;
+    struct reply reply = call_reply(call);
+
+    if (scan->failure.outcome != OUTCOME_DONE) {
+        outcome_check(&reply, &scan->failure, false);
+    } else if (scan->error != NULL) {
+        reply_error(&reply, scan->error);
+    } else if (scan->found.size > call->clients->options->client_output_max_bytes) {
+        reply_error(&reply, "ERR the reply is larger than client-output-max-bytes; use SCAN");
+    } else if (call->lacks_memory) {
+        (void)call_reply_if_refused(call, &reply);
+    } else if (scan->kind == KEY_SCAN_DIGEST) {
+        scan->put_reply(&reply, scan->digest);
+    } else if (scan->kind == KEY_SCAN_PAGE) {
+        reply_scan(&reply, scan);
+    } else if (scan->kind == KEY_SCAN_RANDOM && scan->found.size == 0) {
+        reply_null(&reply);
+    } else if (scan->kind == KEY_SCAN_RANDOM) {
+        buf_put_bytes(reply.buf, buf_bytes(&scan->found));
+    } else if (scan->kind == KEY_SCAN_ALL || scan->kind == KEY_SCAN_SLOT) {
+        reply_array(&reply, scan->matched);
+        buf_put_bytes(reply.buf, buf_bytes(&scan->found));
+    } else {
+        reply_integer(&reply, (int64_t)scan->seen);
+    }
+}
+
+void key_scan_pump(struct call *call)
+{
+    struct key_scan *scan = call->scan;
+
+    if (scan->pumping || scan->finished) {
+        return;
+    }
+    scan->pumping = true;
+    while (!scan->listing && !scan->paused && !scan->finished) {
+        if (should_stop(call) || !next_page(call)) {
+            scan->finished = true;
+        }
+    }
+    scan->pumping = false;
+    if (scan->finished) {
+        reply_result(call);
+        call_finish(call);
+    }
+}
+
+void key_scan_free(struct call *call)
+{
+    struct key_scan *scan = call->scan;
+
+    buf_release(&scan->found);
+    buf_release(&scan->after);
+    mem_free((void *)(uintptr_t)scan->pattern.data);
+    mem_free(scan);
+}
+
+struct key_scan *key_scan_new(struct invocation *in, enum key_scan_kind kind)
+{
+    struct call *call = in->call;
+    struct key_scan *scan = mem_alloc_zero(1, sizeof(*scan));
+
+    ASSERT(call->scan == NULL);
+    call->scan = scan;
+    call->on_free = key_scan_free;
+    buf_init(&scan->found, (size_t)1 << 46);
+    buf_init(&scan->after, (size_t)2 * KEY_USER_MAX);
+    scan->kind = kind;
+    scan->all_keys = true;
+    scan->database = call->database;
+    scan->limit = POSITION_END;
+    scan->bucket_end = BUCKETS_COUNT;
+    return scan;
+}
+
+static void set_pattern(struct key_scan *scan, struct bytes pattern)
+{
+    uint8_t *copy = mem_alloc(pattern.size + 1);
+
+    memcpy(copy, pattern.data, pattern.size);
+    mem_free((void *)(uintptr_t)scan->pattern.data);
+    scan->pattern = (struct bytes){copy, pattern.size};
+    scan->all_keys = pattern.size == 1 && pattern.data[0] == '*';
+}
+
+/* ---- Commands ---- */
+
+enum run run_keys(struct invocation *in)
+{
+    set_pattern(key_scan_new(in, KEY_SCAN_ALL), in->argv[1]);
+    key_scan_pump(in->call);
+    return RUN_STARTED;
+}
+
+/* Return a bit for each enum value_type whose name is not `name`. */
+static unsigned types_other_than(struct bytes name)
+{
+    unsigned types = 0;
+
+    for (unsigned type = 0; type < VALUE_TYPES_COUNT; type++) {
+        types |= (unsigned)!bytes_match_option(name, value_type_name(type)) << type;
+    }
+    return types;
+}
+
+/* Parse [MATCH pattern] [COUNT count] [TYPE type]. Return false after replying with an error. */
+static bool scan_options(struct invocation *in, struct key_scan *scan)
+{
+    for (uint32_t i = 2; i < in->argc; i += 2) {
+        struct bytes word = in->argv[i];
+        struct bytes value = invocation_arg(in, i + 1);
+        bool has_value = i + 1 < in->argc;
+        if (bytes_match_option(word, "COUNT") && has_value) {
+            int64_t count;
+            if (!invocation_parse_i64(in, value, &count)) {
+                return false;
+            }
+            if (count < 1) {
+                invocation_syntax_error(in);
+                return false;
+            }
+            scan->wanted = (uint32_t)MIN(count, (int64_t)PAGE_KEYS);
+        } else if (bytes_match_option(word, "MATCH") && has_value) {
+            set_pattern(scan, value);
+        } else if (bytes_match_option(word, "TYPE") && has_value) {
+            scan->skipped_types = types_other_than(value);
+        } else {
+            invocation_syntax_error(in);
+            return false;
+        }
+    }
+    return true;
+}
+
+enum run run_scan(struct invocation *in)
+{
+    uint64_t cursor;
+
+    if (!member_parse_cursor(&in->reply, in->argv[1], &cursor)) {
+        return RUN_REPLIED;
+    }
+    struct key_scan *scan = key_scan_new(in, KEY_SCAN_PAGE);
+    scan->wanted = 10;
+    scan->position = cursor % POSITION_END;
+    scan->bucket = (uint32_t)(cursor >> POSITION_BITS);
+    scan->limit = scan->bucket > 0 ? scan->position + 1 : POSITION_END;
+    if (!scan_options(in, scan)) {
+        return RUN_REPLIED;
+    }
+    key_scan_pump(in->call);
+    return RUN_STARTED;
+}
+
+enum run run_randomkey(struct invocation *in)
+{
+    struct key_scan *scan = key_scan_new(in, KEY_SCAN_RANDOM);
+
+    scan->wanted = RANDOM_KEYS;
+    scan->position = scan->begin = random_below(in->clients, POSITION_END);
+    key_scan_pump(in->call);
+    return RUN_STARTED;
+}
+
+static void on_counted(struct call *call, const struct count_result *result)
+{
+    struct reply reply = call_reply(call);
+    struct op_result outcome = {.outcome = result->outcome};
+
+    if (result->outcome == OUTCOME_DONE) {
+        reply_integer(&reply, (int64_t)result->keys[call->database]);
+    } else if (result->outcome == OUTCOME_BUSY) {
+        outcome_check(&reply, &outcome, false);
+    } else {
+        reply_error(&reply, "TRYAGAIN not enough nodes answered to count all keys");
+    }
+    call_finish(call);
+}
+
+enum run run_dbsize(struct invocation *in)
+{
+    if (in->session->listener_mode == LISTENER_CLUSTER) { /* Count this node's slots only. */
+        key_scan_new(in, KEY_SCAN_COUNT);
+        key_scan_pump(in->call);
+        return RUN_STARTED;
+    }
+    operation_count(in->call, in->call->consistency.timeout_ms, on_counted);
+    return RUN_STARTED;
+}
+
+/* Parse the slot in argv[2]. Return false after replying with an error, which is `error` for a slot
+ * out of range. */
+static bool slot_parse(struct invocation *in, int64_t *slot, const char *error)
+{
+    if (!invocation_require_cluster_mode(in)) {
+        return false;
+    }
+    int64_t count;
+    /* Redis parses both numbers before it checks their ranges. */
+    if (!invocation_parse_i64(in, in->argv[2], slot) ||
+        (in->argc > 3 && !invocation_parse_i64(in, in->argv[3], &count))) {
+        return false;
+    }
+    if (*slot < 0 || *slot >= SLOTS_COUNT) {
+        reply_error(&in->reply, error);
+        return false;
+    }
+    return true;
+}
+
+enum run run_cluster_getkeysinslot(struct invocation *in)
+{
+    int64_t slot;
+    int64_t count;
+
+    if (!slot_parse(in, &slot, "ERR Invalid slot or number of keys") ||
+        !invocation_parse_i64(in, in->argv[3], &count)) {
+        return RUN_REPLIED;
+    }
+    if (count < 0) {
+        reply_error(&in->reply, "ERR Invalid slot or number of keys");
+        return RUN_REPLIED;
+    }
+    struct key_scan *scan = key_scan_new(in, KEY_SCAN_SLOT);
+    scan->wanted = (uint32_t)MIN(count, (int64_t)PAGE_KEYS);
+    scan->position = (uint64_t)slot << 32;
+    scan->limit = (uint64_t)(slot + 1) << 32;
+    key_scan_pump(in->call);
+    return RUN_STARTED;
+}
+
+enum run run_cluster_countkeysinslot(struct invocation *in)
+{
+    int64_t slot;
+
+    if (!slot_parse(in, &slot, "ERR Invalid slot")) {
+        return RUN_REPLIED;
+    }
+    struct key_scan *scan = key_scan_new(in, KEY_SCAN_COUNT);
+    scan->position = (uint64_t)slot << 32;
+    scan->limit = (uint64_t)(slot + 1) << 32;
+    key_scan_pump(in->call);
+    return RUN_STARTED;
+}

@@ -1,0 +1,254 @@
+#include "redis/command/data/keyspace.h"
+
+#include "base/hash.h"
+#include "base/map.h"
+#include "base/mutant.h"
+#include "redis/command/data/fanout.h"
+#include "redis/command/data/read.h"
+#include "redis/session/invocation.h"
+#include "redis/session/operation.h"
+#include "redis/session/outcome.h"
+#include "redis/types/data.h"
+
+/* ---- One key ---- */
+
+static void on_del(struct call *call, uint32_t part, const struct op_result *result)
+{
+    struct reply reply = call_reply(call);
+
+    ASSERT(part == 0);
+    outcome_record_write(call, result);
+    if (outcome_check(&reply, result, true)) {
+        reply_integer(&reply, result->found ? 1 : 0);
+    }
+    call_finish(call);
+}
+
+/* ---- Several keys ---- */
+
+/* Create one part for each of the keys argv[1], argv[1 + step] and so on. */
+static struct fanout *fanout_of_keys(struct invocation *in, uint32_t step, enum op_kind kind)
+{
+    uint32_t count = (in->argc - 1) / step;
+    struct fanout *fanout = fanout_new(in->call, count);
+
+    fanout->kind = kind;
+    for (uint32_t i = 0; i < count; i++) {
+        fanout_set_key(in->call, fanout->parts + i, in->argv[1 + i * step]);
+        if (step == 2) {
+            fanout->parts[i].value = arena_copy_bytes(&fanout->arena, in->argv[2 + i * step]);
+        }
+    }
+    return fanout;
+}
+
+static void on_end_exists(struct call *call)
+{
+    struct fanout *fanout = call->fanout;
+    struct reply reply = call_reply(call);
+
+    if (!fanout_read_failed(call, &reply)) {
+        int64_t count = 0;
+        for (uint32_t i = 0; i < fanout->parts_count; i++) {
+            count += fanout->parts[i].found;
+        }
+        reply_integer(&reply, count);
+    }
+    call_finish(call);
+}
+
+enum run run_exists(struct invocation *in)
+{
+    if (in->argc == 2) {
+        return run_read_metadata(in);
+    }
+    fanout_of_keys(in, 1, OP_GET)->on_end = on_end_exists;
+    fanout_pump(in->call);
+    return RUN_STARTED;
+}
+
+static void on_end_mget(struct call *call)
+{
+    struct fanout *fanout = call->fanout;
+    struct reply reply = call_reply(call);
+
+    if (!fanout_read_failed(call, &reply)) {
+        reply_array(&reply, fanout->parts_count);
+        for (uint32_t i = 0; i < fanout->parts_count; i++) {
+            if (fanout->parts[i].found && fanout->parts[i].type == VALUE_STRING) {
+                reply_bulk(&reply, fanout->parts[i].value);
+            } else {
+                reply_null(&reply);
+            }
+        }
+    }
+    call_finish(call);
+}
+
+enum run run_mget(struct invocation *in)
+{
+    struct fanout *fanout = fanout_of_keys(in, 1, OP_GET);
+    fanout->keep_values = true;
+    fanout->on_end = on_end_mget;
+    fanout_pump(in->call);
+    return RUN_STARTED;
+}
+
+/* ---- Writes of several keys ---- */
+
+/* Merge parts with equal keys; the last value wins. DEL a a counts once, and MSET a 1 a 2 writes
+ * 2. */
+static void drop_duplicates(struct clients *clients, struct fanout *fanout)
+{
+    struct map seen;
+    uint32_t kept = 0;
+
+    map_init(&seen);
+    for (uint32_t i = 0; i < fanout->parts_count; i++) {
+        struct fanout_part *part = fanout->parts + i;
+        /* Hash collisions are resolved by linear probing. */
+        uint64_t hash = hash_seeded(part->user, clients->seed);
+        struct fanout_part *other = map_get(&seen, hash);
+        while (other != NULL && !bytes_equal(other->user, part->user)) {
+            other = map_get(&seen, ++hash);
+        }
+        if (other != NULL) {
+            other->value = part->value;
+            continue;
+        }
+        fanout->parts[kept] = *part;
+        map_set(&seen, hash, fanout->parts + kept);
+        kept++;
+    }
+    fanout->parts_count = kept;
+    map_release(&seen);
+}
+
+enum { NAMES_SIZE_MAX = 512 };
+
+/* Append `title` and up to NAMES_SIZE_MAX bytes of the keys whose writes are uncertain (`unknown`)
+ * or were refused. Unprintable bytes become '?'. */
+static void put_names(struct buf *message, const struct fanout *fanout, const char *title,
+                      bool unknown)
+{
+    size_t start = message->size;
+    bool first = true;
+
+    for (uint32_t i = 0; i < fanout->parts_count; i++) {
+        const struct fanout_part *part = fanout->parts + i;
+        bool is_unknown = part->outcome == OUTCOME_UNCERTAIN;
+        if (part->outcome == OUTCOME_DONE || is_unknown != unknown) {
+            continue;
+        }
+        buf_printf(message, "%s ", first ? title : "");
+        first = false;
+        if (message->size - start + MIN(part->user.size, (size_t)64) > NAMES_SIZE_MAX) {
+            buf_printf(message, "...");
+            return;
+        }
+        for (size_t at = 0; at < MIN(part->user.size, (size_t)64); at++) {
+            uint8_t byte = part->user.data[at];
+            buf_put_u8(message, byte > ' ' && byte < 0x7f ? byte : '?');
+        }
+    }
+}
+
+/* Reply with -UNCERTAIN and the keys that were not written, or may not have been. */
+static void reply_partial(struct call *call, struct reply *reply, const char *name, uint32_t done,
+                          uint32_t unknown)
+{
+    struct fanout *fanout = call->fanout;
+    struct buf message;
+
+    buf_init(&message, 4096);
+    buf_printf(&message, "UNCERTAIN %s: done %u of %u", name, done, fanout->parts_count);
+    if (unknown > 0) {
+        put_names(&message, fanout, ", unknown:", true);
+    }
+    if (done + unknown < fanout->parts_count) {
+        put_names(&message, fanout, ", not written:", false);
+    }
+    reply_error_bytes(reply, buf_bytes(&message));
+    buf_release(&message);
+}
+
+/* Return true if every write succeeded. Otherwise reply with an error. */
+static bool writes_done(struct call *call, struct reply *reply, const char *name)
+{
+    struct fanout *fanout = call->fanout;
+    uint32_t done = 0;
+    uint32_t unknown = 0;
+
+    for (uint32_t i = 0; i < fanout->parts_count; i++) {
+        done += fanout->parts[i].outcome == OUTCOME_DONE;
+        unknown += fanout->parts[i].outcome == OUTCOME_UNCERTAIN;
+    }
+    if (done == fanout->parts_count || MUTANT(mset_partial_ok)) {
+        return true;
+    }
+    if (done == 0 && unknown == 0) {
+        outcome_check(reply, &fanout->first_failure, true);
+    } else {
+        reply_partial(call, reply, name, done, unknown);
+    }
+    return false;
+}
+
+static void on_end_del(struct call *call)
+{
+    struct fanout *fanout = call->fanout;
+    struct reply reply = call_reply(call);
+
+    if (writes_done(call, &reply, "DEL")) {
+        int64_t count = 0;
+        for (uint32_t i = 0; i < fanout->parts_count; i++) {
+            count += fanout->parts[i].found;
+        }
+        reply_integer(&reply, count);
+    }
+    call_finish(call);
+}
+
+enum run run_del(struct invocation *in)
+{
+    if (in->argc == 2) {
+        struct op op = operation_for_request(in, OP_DEL);
+        in->call->on_op = on_del;
+        in->call->value_use = VALUE_UNUSED;
+        operation_start(in->call, 0, &op);
+        return RUN_STARTED;
+    }
+    struct fanout *fanout = fanout_of_keys(in, 1, OP_DEL);
+    drop_duplicates(in->clients, fanout);
+    fanout->on_end = on_end_del;
+    fanout_pump(in->call);
+    return RUN_STARTED;
+}
+
+static void on_end_mset(struct call *call)
+{
+    struct reply reply = call_reply(call);
+
+    if (writes_done(call, &reply, "MSET")) {
+        reply_ok(&reply);
+    }
+    call_finish(call);
+}
+
+enum run run_mset(struct invocation *in)
+{
+    if (in->argc % 2 == 0) {
+        reply_error(&in->reply, "ERR wrong number of arguments for 'mset' command");
+        return RUN_REPLIED;
+    }
+    for (uint32_t i = 2; i < in->argc; i += 2) {
+        if (!data_check_size(&in->reply, in->clients->options, in->argv[i].size)) {
+            return RUN_REPLIED;
+        }
+    }
+    struct fanout *fanout = fanout_of_keys(in, 2, OP_SET);
+    drop_duplicates(in->clients, fanout);
+    fanout->on_end = on_end_mset;
+    fanout_pump(in->call);
+    return RUN_STARTED;
+}

@@ -1,0 +1,239 @@
+#include "redis/command/data/pubsub.h"
+
+#include "base/refbuf.h"
+#include "redis/resp/glob.h"
+#include "redis/session/invocation.h"
+#include "redis/session/operation.h"
+#include "redis/session/pipeline.h"
+#include "redis/session/pubsub.h"
+
+enum { NUMSUB_SIZE_MAX = 256 * 1024 }; /* The size of the channel names in one query to peers. */
+
+/* Write one subscribe or unsubscribe confirmation, which is a push in RESP3. `name` is NULL if the
+ * session had no subscription. */
+static void reply_confirmation(struct reply *reply, const char *word, const struct bytes *name,
+                               uint32_t count)
+{
+    if (reply->resp >= 3) {
+        reply_push(reply, 3);
+    } else {
+        reply_array(reply, 3);
+    }
+    reply_bulk_text(reply, word);
+    if (name == NULL) {
+        reply_null(reply);
+    } else {
+        reply_bulk(reply, *name);
+    }
+    reply_integer(reply, count);
+}
+
+/* Return the count for a confirmation. Channels and patterns share one; shard channels have their
+ * own. */
+static uint32_t count_of(const struct session *session, enum channel_kind kind)
+{
+    const uint32_t *counts = session->subscriptions.counts;
+
+    return kind == CHANNEL_SHARD ? counts[kind] : counts[CHANNEL_NAME] + counts[CHANNEL_PATTERN];
+}
+
+/* Send confirmations even after CLIENT REPLY OFF, as Redis does. */
+static void unsilence(struct invocation *in)
+{
+    in->call->silent = false;
+    in->reply = call_reply(in->call);
+}
+
+/* Check that all the subscriptions fit the size and memory limits. Return false after replying with
+ * an error. */
+static bool check_subscription_limits(struct invocation *in)
+{
+    const struct clients *clients = in->clients;
+    uint64_t cost = 0;
+
+    for (uint32_t i = 1; i < in->argc; i++) {
+        cost += pubsub_cost(in->argv[i]);
+        if (in->argv[i].size > KEY_USER_MAX) {
+            reply_error_printf(&in->reply, "ERR the channel name is longer than %d bytes",
+                               KEY_USER_MAX);
+            return false;
+        }
+    }
+    if (in->command->variant == CHANNEL_PATTERN &&
+        clients->pubsub->counts[CHANNEL_PATTERN] + in->argc - 1 > PUBSUB_PATTERNS_MAX) {
+        reply_error_printf(&in->reply, "ERR a node takes at most %d subscribed patterns",
+                           PUBSUB_PATTERNS_MAX);
+        return false;
+    }
+    if (clients->pubsub->bytes + cost > clients->options->pubsub_max_bytes) {
+        reply_error(&in->reply, "ERR the subscriptions of this node would need more than "
+                                "pubsub-max-bytes of memory");
+        return false;
+    }
+    return true;
+}
+
+/* Reply with an error and return true if the client subscribes to invalidation messages. CLIENT
+ * TRACKING is not supported, so the client would otherwise wait for them indefinitely. */
+static bool refuse_invalidation_channel(struct invocation *in)
+{
+    for (uint32_t i = 1; i < in->argc; i++) {
+        if (bytes_equal(in->argv[i], BYTES_LITERAL("__redis__:invalidate"))) {
+            reply_error_printf(
+                &in->reply,
+                "ERR __redis__:invalidate never receives messages: CLIENT TRACKING is not in "
+                "Ringfort %s",
+                RINGFORT_VERSION);
+            return true;
+        }
+    }
+    return false;
+}
+
+enum run run_subscribe(struct invocation *in)
+{
+    enum channel_kind kind = in->command->variant;
+
+    if ((kind == CHANNEL_NAME && refuse_invalidation_channel(in)) ||
+        !check_subscription_limits(in)) {
+        return RUN_REPLIED;
+    }
+    unsilence(in);
+    for (uint32_t i = 1; i < in->argc; i++) {
+        pubsub_subscribe(in->session, kind, in->argv[i]);
+        reply_confirmation(&in->reply, in->command->name, &in->argv[i],
+                           count_of(in->session, kind));
+    }
+    return RUN_REPLIED;
+}
+
+enum run run_unsubscribe(struct invocation *in)
+{
+    enum channel_kind kind = in->command->variant;
+    const struct topic *topic;
+
+    unsilence(in);
+    for (uint32_t i = 1; i < in->argc; i++) {
+        pubsub_unsubscribe(in->session, kind, in->argv[i]);
+        reply_confirmation(&in->reply, in->command->name, &in->argv[i],
+                           count_of(in->session, kind));
+    }
+    if (in->argc > 1) {
+        return RUN_REPLIED;
+    }
+    if (pubsub_first(in->session, kind) == NULL) {
+        reply_confirmation(&in->reply, in->command->name, NULL, count_of(in->session, kind));
+    }
+    while ((topic = pubsub_first(in->session, kind)) != NULL) {
+        struct bytes name =
+            arena_copy_bytes(&in->clients->arena, (struct bytes){topic->name, topic->size});
+        pubsub_unsubscribe(in->session, kind, name);
+        reply_confirmation(&in->reply, in->command->name, &name, count_of(in->session, kind));
+    }
+    return RUN_REPLIED;
+}
+
+enum run run_publish(struct invocation *in)
+{
+    if (in->argv[1].size > KEY_USER_MAX) {
+        reply_error_printf(&in->reply, "ERR the channel name is longer than %d bytes",
+                           KEY_USER_MAX);
+        return RUN_REPLIED;
+    }
+    struct publication publication = {
+        .kind = in->command->variant, .channel = in->argv[1], .message = in->argv[2]};
+    if (publication.channel.size + publication.message.size > PUBLICATION_LARGE_SIZE) {
+        publication.share = pipeline_share_argument(in->session, &publication.message);
+    }
+    uint32_t receivers = pubsub_publish(in->clients, in->session, &publication);
+    refbuf_release(publication.share);
+    in->reply =
+        call_reply(in->call); /* A subscribed publisher has received its own message first. */
+    reply_integer(&in->reply, receivers);
+    return RUN_REPLIED;
+}
+
+/* ---- PUBSUB ---- */
+
+enum run run_pubsub_channels(struct invocation *in)
+{
+    const struct list *topics = &in->clients->pubsub->kinds[in->command->variant];
+    uint64_t budget = GLOB_STEPS;
+    size_t count = 0;
+
+    if (in->argc > 3) {
+        return invocation_subcommand_error(in);
+    }
+    struct bytes *names = ARENA_ARRAY(&in->clients->arena, struct bytes,
+                                      in->clients->pubsub->counts[in->command->variant]);
+    LIST_FOR (item, topics) {
+        const struct topic *topic = CONTAINER_OF(item, struct topic, link);
+        struct bytes name = {topic->name, topic->size};
+        enum glob_result result =
+            in->argc == 3 ? glob_match(in->argv[2], name, &budget) : GLOB_MATCH;
+        if (result == GLOB_OVER_BUDGET) {
+            reply_error(&in->reply, ERROR_PATTERN_COST);
+            return RUN_REPLIED;
+        }
+        if (result == GLOB_MATCH) {
+            names[count++] = name;
+        }
+    }
+    reply_array(&in->reply, count);
+    for (size_t i = 0; i < count; i++) {
+        reply_bulk(&in->reply, names[i]);
+    }
+    return RUN_REPLIED;
+}
+
+static void on_listeners(struct call *call, const uint64_t *others)
+{
+    struct clients *clients = call->clients;
+    struct reply reply = call_reply(call);
+    uint32_t count;
+    const struct bytes *names =
+        command_args_unpack(&clients->arena, buf_bytes(&call->args), &count);
+
+    if (others == NULL) {
+        reply_error(&reply, "BUSY too many operations in flight");
+        call_finish(call);
+        return;
+    }
+    reply_array(&reply, 2 * (size_t)count);
+    for (uint32_t i = 0; i < count; i++) {
+        uint64_t local = pubsub_count(clients->pubsub, call->variant, names[i]);
+        reply_bulk(&reply, names[i]);
+        reply_integer(&reply, (int64_t)(local + others[i]));
+    }
+    call_finish(call);
+}
+
+enum run run_pubsub_numsub(struct invocation *in)
+{
+    struct call *call = in->call;
+    struct subscribers_query query = {
+        .kind = in->command->variant, .names = in->argv + 2, .names_count = in->argc - 2};
+
+    call->variant = in->command->variant;
+    command_args_pack(&call->args, query.names, query.names_count);
+    if (call->args.size > NUMSUB_SIZE_MAX) {
+        reply_error(&in->reply,
+                    "ERR the channel names are too long in total; send fewer at a time");
+        return RUN_REPLIED;
+    }
+
+    if (query.names_count == 0 || in->session->listener_mode == LISTENER_CLUSTER ||
+        clients_view(in->clients)->members_count < 2) {
+        on_listeners(call, arena_alloc_zero(&in->clients->arena,
+                                            (query.names_count + 1) * sizeof(uint64_t)));
+    } else {
+        operation_count_subscribers(call, &query, on_listeners);
+    }
+    return RUN_STARTED;
+}
+
+enum run run_pubsub_numpat(struct invocation *in)
+{
+    reply_integer(&in->reply, in->clients->pubsub->counts[CHANNEL_PATTERN]);
+    return RUN_REPLIED;
+}

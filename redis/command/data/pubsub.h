@@ -1,0 +1,26 @@
+/* redis/command/data/pubsub.h - the publish and subscribe commands.
+ *
+ * redis/session/pubsub.h owns the subscriptions. A command's variant is its enum channel_kind. */
+#pragma once
+
+#include "redis/session/env.h"
+
+/* SUBSCRIBE, PSUBSCRIBE and SSUBSCRIBE name ...: subscribe to all the names or none. Errors are a
+ * name over KEY_USER_MAX bytes, too many patterns, exceeding pubsub-max-bytes, and
+ * __redis__:invalidate. */
+enum run run_subscribe(struct invocation *in);
+/* UNSUBSCRIBE, PUNSUBSCRIBE and SUNSUBSCRIBE [name ...]: end the named subscriptions, or all of
+ * that kind. */
+enum run run_unsubscribe(struct invocation *in);
+/* PUBLISH and SPUBLISH channel message: deliver to subscribers on all nodes. The reply counts only
+ * this node's receivers, as in Redis Cluster. A channel name over KEY_USER_MAX bytes is an
+ * error. */
+enum run run_publish(struct invocation *in);
+/* PUBSUB CHANNELS and SHARDCHANNELS [pattern]: list the channels with subscribers on this node. A
+ * pattern that costs too much to match is an error. */
+enum run run_pubsub_channels(struct invocation *in);
+/* PUBSUB NUMSUB and SHARDNUMSUB [channel ...]: count subscribers on all nodes, or in cluster mode
+ * on this node, because the client adds the counts. Names over 256 KB in total are an error. */
+enum run run_pubsub_numsub(struct invocation *in);
+/* PUBSUB NUMPAT: count the distinct patterns on this node. */
+enum run run_pubsub_numpat(struct invocation *in);

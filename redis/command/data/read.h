@@ -1,0 +1,23 @@
+/* redis/command/data/read.h - a lone read of one key: a quorum read, then the command's pure
+ * function.
+ *
+ * The handlers differ in how much of a large value they fetch. */
+#pragma once
+
+#include "redis/session/env.h"
+
+/* Run the pure function of `call`, whose arguments were kept, over the result of a successful read.
+ * Return false, without a reply, if the function needs a transaction. */
+MUST_CHECK bool read_apply(const struct call *call, const struct op_result *result,
+                           struct reply *reply);
+/* If the pure function of `in`, whose arguments were kept, fails before it asks for its key, reply
+ * with that error and return true. Such a request needs no read and counts as no lookup. */
+MUST_CHECK bool read_rejects_arguments(struct invocation *in);
+/* Run a command that needs the whole value. */
+enum run run_read(struct invocation *in);
+/* Run a command that needs no bytes of a large value, such as TTL or STRLEN. */
+enum run run_read_metadata(struct invocation *in);
+/* Run GETRANGE, which needs only its range. */
+enum run run_getrange(struct invocation *in);
+/* Run GETBIT, which needs only one byte. */
+enum run run_getbit(struct invocation *in);

@@ -1,0 +1,88 @@
+#include "redis/command/data/string.h"
+
+#include "redis/session/invocation.h"
+#include "redis/session/large_argument.h"
+#include "redis/session/operation.h"
+#include "redis/session/outcome.h"
+#include "redis/types/string.h"
+
+#include <stdio.h>
+
+/* ---- GET ---- */
+
+static void on_get(struct call *call, uint32_t part, const struct op_result *result)
+{
+    struct reply reply = call_reply(call);
+
+    ASSERT(part == 0);
+    if (!call_reply_if_refused(call, &reply) && outcome_check_string(&reply, result, false)) {
+        if (result->found) {
+            reply_bulk(&reply, result->value);
+        } else {
+            reply_null(&reply);
+        }
+    }
+    call_finish(call);
+}
+
+enum run run_get(struct invocation *in)
+{
+    struct op op = operation_for_request(in, OP_GET);
+
+    in->call->on_op = on_get;
+    in->call->value_use = VALUE_STREAMED;
+    operation_start(in->call, 0, &op);
+    return RUN_STARTED;
+}
+
+/* ---- SET ---- */
+
+enum { SET_WANTS_OLD = 1 };
+
+static void on_set(struct call *call, uint32_t part, const struct op_result *result)
+{
+    struct reply reply = call_reply(call);
+
+    ASSERT(part == 0);
+    outcome_record_write(call, result);
+    if (outcome_check(&reply, result, true)) {
+        if (call->variant != SET_WANTS_OLD && call->consistency.reports_fallbacks) {
+            char text[64];
+            snprintf(text, sizeof(text), "OK %u of %u durable, %u on fallbacks", result->got,
+                     result->needed, result->fallbacks);
+            reply_simple(&reply, text);
+        } else if (call->variant != SET_WANTS_OLD) {
+            reply_ok(&reply);
+        } else if (result->found) {
+            reply_bulk(&reply, result->value);
+        } else {
+            reply_null(&reply);
+        }
+    }
+    call_finish(call);
+}
+
+enum run run_set(struct invocation *in)
+{
+    struct op op = operation_for_request(in, OP_SET);
+    struct set_request request;
+
+    if (!string_parse_set(in->command, in->argv, in->argc, &request)) {
+        return invocation_syntax_error(in);
+    }
+    ASSERT(request.condition == SET_ALWAYS);
+    op.value = in->argv[request.value_index];
+    op.large = large_argument_is_reference(in->session, request.value_index);
+    op.keep_expiry = request.keep_expiry;
+    op.want_old = op.string_only = request.get;
+    if (!expiry_parse(&in->reply, in->command, request.unit, request.expiry,
+                      in->clients->now.wall_ms, &op.expiry_ms) ||
+        !data_check_size(&in->reply, in->clients->options, op.value.size)) {
+        return RUN_REPLIED;
+    }
+    in->call->variant = request.get ? SET_WANTS_OLD : 0;
+    in->call->value_use = request.get ? VALUE_WHOLE : VALUE_UNUSED;
+    in->call->on_op = on_set;
+    operation_start(in->call, 0, &op);
+    return RUN_STARTED;
+}

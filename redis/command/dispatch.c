@@ -1,0 +1,563 @@
+#include "redis/command/dispatch.h"
+
+#include "redis/acl/acl.h"
+#include "redis/activity/activity.h"
+#include "redis/command/admin/acl.h"
+#include "redis/command/admin/latency.h"
+#include "redis/command/admin/monitor.h"
+#include "redis/command/admin/slowlog.h"
+#include "redis/command/blocked.h"
+#include "redis/command/collection_read.h"
+#include "redis/command/data/access_time.h"
+#include "redis/command/multi.h"
+#include "redis/command/order.h"
+#include "redis/command/transact.h"
+#include "redis/command/unsupported.h"
+#include "redis/info/command_stats.h"
+#include "redis/session/admission.h"
+#include "redis/session/consistency.h"
+#include "redis/session/hold.h"
+#include "redis/session/invocation.h"
+#include "redis/session/key_order.h"
+#include "redis/session/large_argument.h"
+#include "redis/session/lifecycle.h"
+#include "redis/session/login.h"
+#include "redis/session/pubsub.h"
+#include "redis/session/routing.h"
+#include "redis/session/transaction.h"
+#include "ring/slot.h"
+
+#include <string.h>
+
+struct dispatcher {
+    struct buf early_reply; /* A reply that is written before the request has a call. */
+};
+
+void dispatch_init(struct clients *clients)
+{
+    clients->dispatcher = mem_alloc_zero(1, sizeof(*clients->dispatcher));
+    buf_init(&clients->dispatcher->early_reply, CLIENTS_BUF_SIZE_MAX);
+}
+
+void dispatch_release(struct clients *clients)
+{
+    buf_release(&clients->dispatcher->early_reply);
+    mem_free(clients->dispatcher);
+}
+
+static bool has_trait(const struct invocation *in, unsigned traits)
+{
+    return (in->command->traits & traits) != 0;
+}
+
+/* ---- Checks: each returns false after writing an error to in->reply ---- */
+
+static bool check_expensive(struct invocation *in)
+{
+    size_t size = 0;
+
+    if (in->argc > COMMAND_EXPENSIVE_ARGS_MAX) {
+        reply_error_printf(&in->reply, "ERR '%s' takes at most %d arguments at a time",
+                           in->command->name, COMMAND_EXPENSIVE_ARGS_MAX);
+        return false;
+    }
+    for (uint32_t i = 0; i < in->argc; i++) {
+        size += in->argv[i].size;
+    }
+    if (size > COMMAND_EXPENSIVE_BYTES_MAX) {
+        reply_error_printf(&in->reply, "ERR '%s' takes at most %d bytes of arguments",
+                           in->command->name, COMMAND_EXPENSIVE_BYTES_MAX);
+        return false;
+    }
+    return true;
+}
+
+/* Set in->command, and check the number of arguments. */
+static bool look_up(struct invocation *in)
+{
+    const struct command_index *index = &in->clients->index;
+    const struct command *command = command_find_called(index, in->argv, 1);
+
+    in->session->last_command = NULL;
+    if (command == NULL) {
+        unsupported_command(in);
+        return false;
+    }
+    in->command = command;
+    if (has_trait(in, COMMAND_CONTAINER) && in->argc >= 2) {
+        in->command = command_find_called(index, in->argv, in->argc);
+        if (in->command == NULL) {
+            unsupported_subcommand(in, command);
+            return false;
+        }
+    }
+    in->session->last_command = in->command;
+    if (!command_arity_fits(in->command, in->argc)) {
+        reply_error_printf(&in->reply, "ERR wrong number of arguments for '%s' command",
+                           in->command->name);
+        return false;
+    }
+    return !has_trait(in, COMMAND_EXPENSIVE) || check_expensive(in);
+}
+
+/* Check the size of each key, and in cluster mode that all keys have the same slot. */
+static bool check_keys(struct invocation *in)
+{
+    struct command_keys keys = command_keys(in->command, in->argv, in->argc);
+    uint32_t count = keys.count;
+    bool needs_one_slot = in->session->listener_mode == LISTENER_CLUSTER && count > 1;
+    unsigned slot = needs_one_slot ? slot_of(in->argv[command_key_index(&keys, 0)]) : 0;
+
+    for (uint32_t i = 0; i < count; i++) {
+        struct bytes key = in->argv[command_key_index(&keys, i)];
+        if (key.size > KEY_USER_MAX) {
+            reply_error_printf(&in->reply, "ERR key is longer than %d bytes", KEY_USER_MAX);
+            return false;
+        }
+        if (needs_one_slot && slot_of(key) != slot) {
+            reply_error(&in->reply, "CROSSSLOT Keys in request don't hash to the same slot");
+            return false;
+        }
+    }
+    in->keyed = count == 1;
+    if (in->keyed) {
+        in->key = key_encode(&in->clients->arena, in->session->database,
+                             in->argv[command_key_index(&keys, 0)]);
+    }
+    in->exclusive = has_trait(in, COMMAND_EXCLUSIVE | COMMAND_SCRIPT | COMMAND_OTHER_DATABASE) ||
+                    count > 1 || in->consistency.token.size > 0;
+    return true;
+}
+
+/* Check that the session's user and mode allow the command. */
+static bool check_session(struct invocation *in)
+{
+    const struct session *session = in->session;
+
+    if (!has_trait(in, COMMAND_NO_AUTH) && !login_is_authenticated(session)) {
+        reply_error(&in->reply, "NOAUTH Authentication required.");
+        return false;
+    }
+    if (!session->user->unrestricted && !acl_authorize(in)) {
+        return false;
+    }
+    if (session->resp == 2 && !has_trait(in, COMMAND_SUBSCRIBER) && pubsub_is_subscriber(session)) {
+        if (check_keys(in)) { /* Redis reports CROSSSLOT first. */
+            reply_error_printf(&in->reply,
+                               "ERR Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / "
+                               "PING / QUIT / RESET are allowed in this context",
+                               in->command->name);
+        }
+        return false;
+    }
+    /* Redis treats a monitor as a replica, which explains the wording. */
+    if (session->mode.monitor && has_trait(in, COMMAND_READ | COMMAND_WRITE | COMMAND_PUBLISH)) {
+        reply_error(&in->reply, "ERR Replica can't interact with the keyspace");
+        return false;
+    }
+    return true;
+}
+
+static bool has_space(enum disk_space space, bool is_delete)
+{
+    return space == DISK_SPACE_OK || (space == DISK_SPACE_LOW && is_delete);
+}
+
+/* Return true if another member could coordinate the write. The coordinator checks for each key
+ * whether enough replicas have space. */
+static bool peer_has_space(const struct view *view, bool is_delete)
+{
+    for (unsigned i = 0; i < view->members_count; i++) {
+        const struct view_member *member = &view->members[i];
+        if (!member->self && member->live && has_space(member->disk_space, is_delete)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool check_disk_space(struct invocation *in, const struct view *view)
+{
+    const struct shell_stats *shell = in->clients->io.shell_stats(in->clients->io.context);
+    const struct options *options = in->clients->options;
+    bool is_delete = has_trait(in, COMMAND_DELETE);
+    bool discarded = large_argument_was_discarded(in->session);
+
+    if (view->disk_space == DISK_SPACE_OK && discarded) {
+        reply_error(&in->reply, "MISCONF free disk space fell below disk-reserve while this value "
+                                "was being received; nothing was applied");
+        return false;
+    }
+    if (has_space(view->disk_space, is_delete) || shell == NULL ||
+        (!discarded && peer_has_space(view, is_delete))) {
+        return true;
+    }
+    reply_error_printf(&in->reply,
+                       "MISCONF %s are refused: %llu MB free%s on %s, disk-reserve is %llu MB; "
+                       "free some space or lower disk-reserve",
+                       is_delete ? "deletes" : "writes",
+                       (unsigned long long)shell->disk_free_bytes >> 20,
+                       shell->disk_free_bytes == 0 ? " (or no inodes)" : "", options->data_dir,
+                       (unsigned long long)options->disk_reserve_bytes >> 20);
+    return false;
+}
+
+/* A starting node holds every command until it knows the users. After that, a node with unconfirmed
+ * users runs only the commands that concern itself, so that an operator can examine it. */
+static bool check_node_without_data(struct invocation *in, const struct view *view)
+{
+    bool has_users = view->users == USERS_CURRENT;
+    bool needs_peers = has_trait(in, COMMAND_NEEDS_PEERS | COMMAND_PASSWORD) ||
+                       (has_trait(in, COMMAND_PASSWORD_OPTION) && in->argc >= 5);
+
+    in->must_hold = (needs_peers || !has_users) && !view->serving &&
+                    !hold_is_draining(in->clients) && hold_should_wait(in->session, in->call, view);
+    if (!in->must_hold && !has_users && has_trait(in, COMMAND_NEEDS_PEERS)) {
+        reply_error_printf(&in->reply, "LOADING Ringfort is %s", view->waiting);
+        return false;
+    }
+    return true;
+}
+
+/* Check that the node can run the command, or set in->must_hold if it soon may. */
+static bool check_node(struct invocation *in)
+{
+    const struct view *view = clients_view(in->clients);
+    bool draining = hold_is_draining(in->clients);
+
+    if (!command_accesses_data(in->command)) {
+        return check_node_without_data(in, view);
+    }
+    if (routing_redirect(in)) {
+        return false;
+    }
+    if (hold_may_serve(in->session, in->call, view)) {
+        return !has_trait(in, COMMAND_WRITE) || check_disk_space(in, view);
+    }
+    in->must_hold = hold_should_wait(in->session, in->call, view);
+    if (!in->must_hold) {
+        const char *reason = view->waiting == NULL ? "starting" : view->waiting;
+        reply_error_printf(&in->reply, "LOADING Ringfort is %s", draining ? "stopping" : reason);
+    }
+    return in->must_hold;
+}
+
+static bool check_command(struct invocation *in)
+{
+    return look_up(in) && check_session(in) && check_node(in);
+}
+
+/* Parse the options of RF.WITH, and continue with the command that follows them. */
+static bool unwrap_with(struct invocation *in)
+{
+    uint32_t at = 1;
+
+    if (!consistency_parse(in, &at, false, &in->consistency)) {
+        return false;
+    }
+    if (at == in->argc) {
+        reply_error(&in->reply, "ERR RF.WITH needs a command after its options");
+        return false;
+    }
+    in->has_options = true;
+    in->argv += at;
+    in->argc -= at;
+    if (!check_command(in)) {
+        return false;
+    }
+    if (!has_trait(in, COMMAND_TUNABLE)) {
+        reply_error_printf(&in->reply, "ERR RF.WITH does not take the command '%s'",
+                           in->command->name);
+        return false;
+    }
+    if (in->consistency.token.size > 0 && in->command->apply == NULL &&
+        in->command->run != run_exec) {
+        reply_error_printf(&in->reply,
+                           "ERR RF.WITH TOKEN needs a transaction, which '%s' cannot be",
+                           in->command->name);
+        return false;
+    }
+    return true;
+}
+
+bool dispatch_check(struct invocation *in)
+{
+    return check_command(in) && (!has_trait(in, COMMAND_WITH) || unwrap_with(in)) && check_keys(in);
+}
+
+/* ---- Waiting ---- */
+
+enum session_block dispatch_wait_reason(struct invocation *in)
+{
+    struct session *session = in->session;
+    bool has_password = has_trait(in, COMMAND_PASSWORD) ||
+                        (has_trait(in, COMMAND_PASSWORD_OPTION) && in->argc >= 5);
+    size_t published_size = session->subscriptions.transaction_size;
+
+    if (in->must_hold) {
+        hold_schedule_retry(in->clients);
+        return BLOCK_START;
+    }
+    if (hold_is_paused(in->clients, in->command)) {
+        return BLOCK_PAUSE;
+    }
+    if (in->exclusive && session->calls.count > 0) {
+        return BLOCK_IDLE;
+    }
+    if (order_must_wait(in, in->order)) {
+        return BLOCK_ORDER;
+    }
+    if (has_password && login_must_wait(session)) {
+        return BLOCK_LOGIN;
+    }
+    if (has_trait(in, COMMAND_PUBLISH) &&
+        !pubsub_may_publish(session, in->argv[1].size + in->argv[2].size)) {
+        return BLOCK_PEERS;
+    }
+    /* A transaction's messages are known only after its commit, and cannot wait then. The session's
+     * next transaction waits instead, until the links have room for as many bytes again. */
+    if ((has_trait(in, COMMAND_SCRIPT) || session->transaction != NULL) && published_size > 0 &&
+        !pubsub_may_publish(session, published_size)) {
+        return BLOCK_PEERS;
+    }
+    if (command_accesses_data(in->command) && !admission_try(session)) {
+        return BLOCK_ADMISSION;
+    }
+    return BLOCK_NONE;
+}
+
+/* Defer a request whose key is in flight. `argv` is the whole request, including any RF.WITH. */
+static void defer(struct invocation *in, const struct bytes *argv, uint32_t argc)
+{
+    uint64_t position = key_position(in->key);
+    enum coalesce_kind kind = in->has_options || transact_is_needed(in) ? COALESCE_NONE
+                              : in->command->run == run_collection_read
+                                  ? COALESCE_TXN
+                                  : command_coalesce_kind(in->command, argc);
+
+    if (key_order_reserve(in->session, position)) {
+        struct call *call = call_new(in->session, in->command);
+        key_order_hold(call, position);
+        key_order_enter(call, in->order);
+        key_order_defer(call, kind, argv, argc);
+    }
+}
+
+/* ---- Running ---- */
+
+static struct invocation invocation_of(struct session *session, const struct bytes *argv,
+                                       uint32_t argc)
+{
+    struct clients *clients = session->clients;
+    struct buf *early_reply = &clients->dispatcher->early_reply;
+
+    ASSERT(argc > 0);
+    buf_clear(early_reply);
+    clients_read_clock(clients);
+    return (struct invocation){
+        .clients = clients,
+        .session = session,
+        .argv = argv,
+        .argc = argc,
+        .reply = {.buf = early_reply, .resp = session->resp, .errors = &clients->errors},
+    };
+}
+
+/* Finish `call` with the reply that is already in in->reply. If in->command is set, that command
+ * counts as rejected. */
+static void reply_early(struct invocation *in, struct call *call)
+{
+    struct reply reply = call_reply(call);
+
+    if (in->command != NULL) {
+        command_stats_add_rejected(in->clients, in->command);
+    }
+    buf_put_bytes(reply.buf, buf_bytes(in->reply.buf));
+    call->command = NULL;
+    call_finish(call);
+}
+
+static bool resolve_consistency(struct invocation *in)
+{
+    struct call *call = in->call;
+
+    if (!command_accesses_data(in->command)) {
+        return true;
+    }
+    if (!consistency_resolve(in->session, &in->consistency, &call->consistency, &in->reply)) {
+        return false;
+    }
+    call->consistency.waited_ms = (uint32_t)((in->clients->now.ns - call->arrived_ns) / 1000000);
+    return true;
+}
+
+void dispatch_announce(struct invocation *in)
+{
+    if (sessions_monitors_count(in->clients) > 0 && !has_trait(in, COMMAND_MONITOR_AFTER)) {
+        monitor_feed(in);
+    }
+    slowlog_capture(in);
+    activity_on_request(in);
+    in->clients->stats.commands++;
+    in->call->writes = has_trait(in, COMMAND_WRITE);
+}
+
+static enum run run_command(struct invocation *in)
+{
+    if (has_trait(in, COMMAND_BLOCKING)) {
+        return run_blocking(in);
+    }
+    bool is_transaction = transact_is_streamed(in->call) || transact_is_needed(in);
+    return is_transaction ? run_transaction(in) : in->command->run(in);
+}
+
+static void run_handler(struct invocation *in)
+{
+    struct call *call = in->call;
+    bool is_monitored = sessions_monitors_count(in->clients) > 0;
+
+    dispatch_announce(in);
+    in->reply = call_reply(call);
+    if (!resolve_consistency(in) || run_command(in) == RUN_REPLIED) {
+        call_finish(call);
+    }
+    if (is_monitored && has_trait(in, COMMAND_MONITOR_AFTER)) {
+        monitor_feed(in);
+    }
+}
+
+static void start_call(struct invocation *in)
+{
+    struct session *session = in->session;
+
+    in->call = call_new(session, in->command);
+    if (in->keyed) {
+        uint64_t position = key_position(in->key);
+        key_order_hold(in->call, position);
+        if (has_trait(in, COMMAND_RESETS_IDLE) && !session->mode.no_touch) {
+            access_time_record(in->clients, session->database, position);
+        }
+    }
+    key_order_enter(in->call, in->order);
+    if (in->exclusive) {
+        call_set_exclusive(in->call);
+    }
+    run_handler(in);
+}
+
+/* A web page can make a browser send HTTP to this port, with commands in the body. As in Redis, the
+ * connection is closed at the first sign of HTTP. */
+static bool close_if_http(struct session *session, struct bytes name)
+{
+    if (!bytes_equal_nocase(name, "post") && !bytes_equal_nocase(name, "host:")) {
+        return false;
+    }
+    if (login_is_authenticated(session)) { /* Unauthenticated clients must not fill the log. */
+        clients_log(session->clients, LOG_WARNING,
+                    "a client sent POST or Host:, which may be a cross-protocol attack from a web "
+                    "page; its connection is closed");
+    }
+    lifecycle_close_after_replies(session);
+    return true;
+}
+
+/* Return true if a request must wait for an earlier call on its key. */
+static bool is_behind_key(const struct invocation *in)
+{
+    return in->keyed && in->order < ORDER_JOINED &&
+           key_order_is_held(in->session, key_position(in->key));
+}
+
+/* Run, defer or block a request. `argv` is the whole request, including any RF.WITH. */
+static void execute_checked(struct invocation *in, const struct bytes *argv, uint32_t argc)
+{
+    in->order = order_classify(in);
+    in->session->block = dispatch_wait_reason(in);
+    if (in->session->block != BLOCK_NONE) {
+        return;
+    }
+    if (is_behind_key(in)) {
+        defer(in, argv, argc);
+    } else {
+        start_call(in);
+    }
+}
+
+void dispatch_execute(struct session *session, const struct bytes *argv, uint32_t argc)
+{
+    struct invocation in = invocation_of(session, argv, argc);
+
+    if (session->calls.exclusive) {
+        session->block = BLOCK_IDLE;
+        return;
+    }
+    if (transaction_is_running(session->transaction)) {
+        multi_continue(&in);
+        return;
+    }
+    if (close_if_http(session, argv[0])) {
+        return;
+    }
+    bool accepted = dispatch_check(&in);
+    enum multi_action action = multi_intercept(&in, accepted);
+    if (action == MULTI_PASS && accepted) {
+        execute_checked(&in, argv, argc);
+    } else if (action != MULTI_HANDLED) {
+        reply_early(&in, call_new(session, NULL));
+    }
+}
+
+void dispatch_execute_queued(struct session *session, const struct bytes *argv, uint32_t argc)
+{
+    struct invocation in = invocation_of(session, argv, argc);
+
+    if (dispatch_check(&in)) {
+        execute_checked(&in, argv, argc);
+    } else {
+        reply_early(&in, call_new(session, NULL));
+    }
+}
+
+void dispatch_resume(struct call *call)
+{
+    struct clients *clients = call->clients;
+    uint64_t timeout_ns = (uint64_t)clients->options->request_timeout_ms * 1000000;
+    /* The arguments are copied because a coalesced operation can outlive this call. */
+    struct bytes packed = arena_copy_bytes(&clients->arena, buf_bytes(&call->args));
+    uint32_t argc;
+    const struct bytes *argv = command_args_unpack(&clients->arena, packed, &argc);
+    struct invocation in = invocation_of(call->session, argv, argc);
+
+    in.call = call;
+    /* Without this check, each command on the key would wait for a full timeout in turn. */
+    if (call->timed_out && clients->now.ns - call->arrived_ns >= timeout_ns) {
+        reply_error(&in.reply, "TRYAGAIN no quorum: this command timed out behind an earlier "
+                               "command on the same key; nothing was applied");
+        reply_early(&in, call);
+        return;
+    }
+    call->timed_out = false;
+    call->started_ns = clients->now.ns;
+    call->timing = call_timing_start(call->session, call->arrived_ns);
+    if (dispatch_check(&in)) {
+        run_handler(&in);
+    } else {
+        reply_early(&in, call);
+    }
+}
+
+void dispatch_on_done(struct call *call)
+{
+    struct clients *clients = call->clients;
+    uint64_t us = (clients_read_clock(clients) - call->timing.clock_ns) / 1000;
+    struct call_duration duration = call_timing_finish(&call->timing, us);
+
+    multi_on_done(call);
+    command_stats_add(clients, call->command, us, call->failed);
+    latency_monitor_add(clients, call->command, us);
+    /* EXEC is one request, whatever it contains. */
+    if (call->session == NULL || !transaction_is_running(call->session->transaction)) {
+        command_stats_add_request(clients, call->command, &duration);
+    }
+    slowlog_add(call, &duration);
+}

@@ -1,0 +1,16 @@
+/* redis/command/result.h - performs the side effects of a committed transaction, and sends replies.
+ *
+ * All results must have been validated by program_output_parse. Pure. */
+#pragma once
+
+#include "redis/session/env.h"
+#include "redis/types/program.h"
+
+/* Publish the messages and keyspace events of all `results`, in order. The call's session may be
+ * closed. Return the results, in which each PUBLISH command has the number of its local receivers;
+ * they are either `results` or the contents of the empty buffer `copy`. */
+struct bytes result_publish(struct call *call, struct bytes results, struct buf *copy);
+/* Record one command's result in the statistics, MONITOR and ACL LOG, write its reply, and finish
+ * `call`. Large values are fetched first, so the call may finish later, or with an error. `result`
+ * is borrowed. */
+void result_reply(struct call *call, const struct program_result *result);

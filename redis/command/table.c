@@ -1,0 +1,122 @@
+#include "redis/command/table.h"
+
+#include "quorum/snapshot/request.h"
+#include "redis/command/admin/acl.h"
+#include "redis/command/admin/acl_log.h"
+#include "redis/command/admin/client.h"
+#include "redis/command/admin/cluster.h"
+#include "redis/command/admin/command.h"
+#include "redis/command/admin/config.h"
+#include "redis/command/admin/connection.h"
+#include "redis/command/admin/consistency.h"
+#include "redis/command/admin/debug.h"
+#include "redis/command/admin/help.h"
+#include "redis/command/admin/info.h"
+#include "redis/command/admin/latency.h"
+#include "redis/command/admin/members.h"
+#include "redis/command/admin/memory.h"
+#include "redis/command/admin/monitor.h"
+#include "redis/command/admin/scrub.h"
+#include "redis/command/admin/server.h"
+#include "redis/command/admin/slowlog.h"
+#include "redis/command/admin/snapshot.h"
+#include "redis/command/admin/syntax.h"
+#include "redis/command/admin/users.h"
+#include "redis/command/blocked.h"
+#include "redis/command/collection_read.h"
+#include "redis/command/data/causal.h"
+#include "redis/command/data/counter.h"
+#include "redis/command/data/dump.h"
+#include "redis/command/data/expire.h"
+#include "redis/command/data/flush.h"
+#include "redis/command/data/key_scan.h"
+#include "redis/command/data/keyspace.h"
+#include "redis/command/data/lcs.h"
+#include "redis/command/data/object.h"
+#include "redis/command/data/pubsub.h"
+#include "redis/command/data/read.h"
+#include "redis/command/data/string.h"
+#include "redis/command/multi.h"
+#include "redis/command/transact.h"
+#include "redis/script/eval.h"
+#include "redis/script/function.h"
+#include "redis/types/bitfield.h"
+#include "redis/types/bitmap.h"
+#include "redis/types/connection.h"
+#include "redis/types/expire.h"
+#include "redis/types/generic/dump.h"
+#include "redis/types/generic/object.h"
+#include "redis/types/hash.h"
+#include "redis/types/hyperloglog.h"
+#include "redis/types/keyspace.h"
+#include "redis/types/lcs.h"
+#include "redis/types/list.h"
+#include "redis/types/set.h"
+#include "redis/types/sort/sort.h"
+#include "redis/types/stream/entries.h"
+#include "redis/types/stream/pending.h"
+#include "redis/types/stream/read.h"
+#include "redis/types/stream/xgroup.h"
+#include "redis/types/stream/xinfo.h"
+#include "redis/types/string.h"
+#include "redis/types/zset/combine.h"
+#include "redis/types/zset/geo.h"
+#include "redis/types/zset/geo_search.h"
+#include "redis/types/zset/members.h"
+#include "redis/types/zset/pop.h"
+#include "redis/types/zset/range.h"
+
+/* Each table_*.h holds the rows of one group. The columns are the fields of struct command:
+ *
+ *     name, arity, traits, flags, ACL categories, first key, last key, key step, key flags, tips,
+ *     since, group,
+ *     summary,
+ *     syntax, handler, variant, and for a command that transactions can run, its pure function,
+ *     the flags of its further keys, and `.keys` if their positions depend on the arguments
+ *
+ * Clients route by arity, flags and key positions, so these match Redis 7.0.15. The summary says
+ * what the command does in Ringfort. */
+
+/* Short names for the traits column. */
+enum {
+    READ = COMMAND_READ | COMMAND_TUNABLE,
+    ACCESS = READ | COMMAND_RESETS_IDLE,
+    WRITE = COMMAND_WRITE | COMMAND_TUNABLE,
+    DELETE = WRITE | COMMAND_DELETE,
+    GET = ACCESS | COMMAND_SEES_VALUE | COMMAND_COALESCE_GET,
+    SET = WRITE | COMMAND_SEES_VALUE | COMMAND_COALESCE_SET | COMMAND_LARGE_VALUE,
+    INCR = WRITE | COMMAND_SEES_VALUE | COMMAND_COALESCE_INCR,
+    INCR_FLOAT = WRITE | COMMAND_SEES_VALUE, /* A floating-point sum depends on the order. */
+    BLOCKING = COMMAND_BLOCKING | COMMAND_EXCLUSIVE,
+    CONTAINER = COMMAND_CONTAINER,
+    EXCLUSIVE = COMMAND_EXCLUSIVE,
+    EXPENSIVE = COMMAND_EXPENSIVE,
+    NEEDS_PEERS = COMMAND_NEEDS_PEERS,
+    NO_AUTH = COMMAND_NO_AUTH,
+    SCRIPT = COMMAND_SCRIPT,
+    SUBSCRIBER = COMMAND_SUBSCRIBER,
+};
+
+#pragma GCC diagnostic ignored "-Wmissing-field-initializers" /* The last columns are optional. */
+
+static const struct command ROWS[] = {
+#include "redis/command/table_bitmap.h"
+#include "redis/command/table_cluster.h"
+#include "redis/command/table_connection.h"
+#include "redis/command/table_generic.h"
+#include "redis/command/table_geo.h"
+#include "redis/command/table_hash.h"
+#include "redis/command/table_hyperloglog.h"
+#include "redis/command/table_list.h"
+#include "redis/command/table_pubsub.h"
+#include "redis/command/table_ringfort.h"
+#include "redis/command/table_scripting.h"
+#include "redis/command/table_server.h"
+#include "redis/command/table_set.h"
+#include "redis/command/table_sorted_set.h"
+#include "redis/command/table_stream.h"
+#include "redis/command/table_string.h"
+#include "redis/command/table_transactions.h"
+};
+
+const struct command_table COMMAND_TABLE = {ROWS, ARRAY_COUNT(ROWS)};

@@ -1,0 +1,25 @@
+/* redis/command/table_transactions.h - table rows for MULTI and its related commands.
+ *
+ * This file is part of the initializer in redis/command/table.c, which describes the columns. */
+/* clang-format off */
+    {"discard", 1, 0, "noscript loading stale fast allow_busy", "fast transaction", 0, 0, 0, NULL,
+     "", "2.0.0", "transactions",
+     "Drops the commands queued since MULTI.",
+     "", run_discard, 0},
+    {"exec", 1, COMMAND_TUNABLE | COMMAND_NO_SLOWLOG, "noscript loading stale skip_slowlog",
+     "slow transaction", 0, 0, 0, NULL, "", "1.2.0", "transactions",
+     "Runs the commands queued since MULTI as one transaction.",
+     "", run_exec, 0},
+    {"multi", 1, 0, "noscript loading stale fast allow_busy", "fast transaction", 0, 0, 0, NULL, "",
+     "1.2.0", "transactions",
+     "Queues the following commands for EXEC.",
+     "", run_multi, 0},
+    {"unwatch", 1, 0, "noscript loading stale fast allow_busy", "fast transaction", 0, 0, 0, NULL,
+     "", "2.2.0", "transactions",
+     "Forgets all watched keys.",
+     "", run_unwatch, 0},
+    {"watch", -2, COMMAND_READ | EXCLUSIVE, "noscript loading stale fast allow_busy",
+     "fast transaction", 1, -1, 1, "RO", "", "2.2.0", "transactions",
+     "Makes the next EXEC fail if one of the keys changes.",
+     "key:key...", run_transaction, 0, apply_watch},
+    /* clang-format on */

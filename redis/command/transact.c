@@ -1,0 +1,707 @@
+#include "redis/command/transact.h"
+
+#include "base/hash.h"
+#include "base/mutant.h"
+#include "redis/acl/acl.h"
+#include "redis/command/data/access_time.h"
+#include "redis/command/result.h"
+#include "redis/command/wait_queue.h"
+#include "redis/session/admission.h"
+#include "redis/session/guarantees.h"
+#include "redis/session/invocation.h"
+#include "redis/session/keyspace_events.h"
+#include "redis/session/large_argument.h"
+#include "redis/session/large_value.h"
+#include "redis/session/operation.h"
+#include "redis/session/outcome.h"
+#include "redis/types/generic/dump.h"
+#include "redis/types/string.h"
+
+enum { LARGE_VALUES_MAX = 1024 }; /* Of one command. They are stored in parallel. */
+enum { WAITED_KEY_SIZE = 512 };   /* The queue entry and the subscription of a blocked client. */
+enum { WAITED_COPIES = 7 };       /* The measured copies of a blocked client's keys. */
+
+struct transact {
+    struct call *call;
+    struct arena arena; /* The keys and the token. */
+    struct buf program;
+    struct buf keys;              /* The declared keys, encoded: an array of struct bytes. */
+    struct buf results;           /* The results after publishing. */
+    struct program_header header; /* Without the user and the watches. */
+    struct bytes token;
+    uint64_t fingerprint; /* A hash of the user and the commands; 0 without a token. */
+    uint64_t stream;
+    uint32_t commands_count;
+    uint32_t checked_count; /* The keys that have been checked for weak writes of the session. */
+    size_t *large_offsets;  /* The places of the references to large values in the program. */
+    uint32_t storing_count; /* The large values that are still being stored. */
+    struct op_result store_failure; /* Its outcome is OUTCOME_DONE if no large value has failed. */
+    bool writes, has_script;
+    bool is_restricted; /* The user has ACL rules, which may come from this node's users-file. */
+    void (*on_end)(struct call *, const struct bytes *);
+    void (*on_refused)(struct call *); /* See transact_retry. */
+    void *owner;
+};
+
+static uint32_t keys_count(const struct transact *transact)
+{
+    return (uint32_t)(transact->keys.size / sizeof(struct bytes));
+}
+
+static const struct bytes *keys_of(const struct transact *transact)
+{
+    return (const void *)transact->keys.data;
+}
+
+/* ---- Building the program ---- */
+
+static void free_state(struct call *call)
+{
+    struct transact *transact = call->state;
+
+    arena_release(&transact->arena);
+    buf_release(&transact->program);
+    buf_release(&transact->keys);
+    buf_release(&transact->results);
+    mem_free(transact);
+}
+
+static void add_key(struct transact *transact, uint8_t database, struct bytes name)
+{
+    struct bytes key = key_encode(&transact->arena, database, name);
+
+    buf_put(&transact->keys, &key, sizeof(key));
+}
+
+bool transact_check_options(struct invocation *in)
+{
+    const struct options *options = in->clients->options;
+
+    if (in->consistency.r > options->r || in->consistency.w > options->w) {
+        reply_error_printf(&in->reply,
+                           "ERR this command is a transaction, which uses R %u and W %u; RF.WITH "
+                           "cannot raise them",
+                           options->r, options->w);
+        return false;
+    }
+    return true;
+}
+
+static struct transact *create(const struct invocation *in, struct bytes watches,
+                               enum attempt attempt)
+{
+    const struct session *session = in->session;
+    struct transact *transact = mem_alloc_zero(1, sizeof(*transact));
+    struct reader watched = reader_of(watches);
+    struct program_watch watch;
+
+    ASSERT(in->call->on_free == NULL);
+    in->call->state = transact;
+    in->call->on_free = free_state;
+    transact->call = in->call;
+    arena_init(&transact->arena, 256);
+    buf_init(&transact->program, CLIENTS_BUF_SIZE_MAX);
+    buf_init(&transact->keys, CLIENTS_BUF_SIZE_MAX);
+    buf_init(&transact->results, CLIENTS_BUF_SIZE_MAX);
+    transact->is_restricted = !session->user->unrestricted;
+    if (in->consistency.token.size > 0) {
+        transact->token = arena_copy_bytes(&transact->arena, in->consistency.token);
+        transact->fingerprint = hash_seeded(session->user->name, session->resp);
+    }
+    struct program_header header = {
+        .resp = session->resp,
+        .cluster_mode = session->listener_mode == LISTENER_CLUSTER,
+        .monitored = sessions_monitors_count(in->clients) > 0,
+        .notify_events = keyspace_events_enabled(in->clients),
+        .reports_writes = !wait_queues_are_empty(in->clients),
+        .attempt = attempt,
+    };
+    transact->header = header;
+    header.restricted = transact->is_restricted;
+    header.user = transact->is_restricted ? session->user->name : BYTES_LITERAL("");
+    header.watches = watches;
+    program_begin(&transact->program, &header);
+    while (program_next_watch(&watched, &watch)) {
+        add_key(transact, watch.database, watch.key);
+    }
+    return transact;
+}
+
+struct transact *transact_new(const struct invocation *in, struct bytes watches)
+{
+    return create(in, watches, ATTEMPT_NONE);
+}
+
+static void add_command(struct transact *transact, const struct invocation *in, uint8_t database,
+                        const uint32_t *large_indexes, uint32_t large_count)
+{
+    unsigned traits = in->command->traits;
+    struct command_keys keys = command_keys(in->command, in->argv, in->argc);
+    uint32_t count = command_accesses_data(in->command) ? keys.count : 0;
+
+    if (large_count == 0) {
+        (void)program_add(&transact->program, database, in->argv, in->argc, 0);
+    } else if (in->command->apply == apply_mset) {
+        program_add_marked(&transact->program, database, in->argv, in->argc, large_indexes,
+                           large_count, transact->large_offsets);
+    } else {
+        transact->large_offsets[0] =
+            program_add(&transact->program, database, in->argv, in->argc, large_indexes[0]);
+    }
+    transact->commands_count++;
+    transact->writes = transact->writes || (traits & COMMAND_WRITE) != 0;
+    transact->has_script = transact->has_script || (traits & COMMAND_SCRIPT) != 0;
+    for (uint32_t i = 0; i < count; i++) {
+        add_key(transact, database, in->argv[command_key_index(&keys, i)]);
+        if ((traits & COMMAND_WRITE) != 0 || /* A transaction does not advance the timestamp. */
+            ((traits & COMMAND_RESETS_IDLE) != 0 && !in->session->mode.no_touch)) {
+            access_time_record(in->clients, database,
+                               key_position(keys_of(transact)[keys_count(transact) - 1]));
+        }
+    }
+    for (uint32_t i = 0; i < in->argc && transact->token.size > 0; i++) {
+        struct bytes word = i == 0 ? bytes_of(in->command->name) : in->argv[i];
+        transact->fingerprint = hash_seeded(word, transact->fingerprint + database);
+    }
+}
+
+void transact_add(struct transact *transact, const struct invocation *in, uint8_t database)
+{
+    add_command(transact, in, database, NULL, 0);
+}
+
+/* ---- The result ---- */
+
+static void reply_failure(struct reply *reply, const struct txn_result *result)
+{
+    static const char *const TEXTS[TXN_STATUS_END] = {
+        [TXN_STATUS_BUSY] = "BUSY too many operations in flight; nothing was applied",
+        [TXN_STATUS_SIBLINGS] = "ERR this key holds several concurrent versions; read them with "
+                                "RF.GET and write one with that context first; nothing was written",
+        [TXN_STATUS_KEYS_LIMIT] =
+            "ERR the transaction uses more keys than txn-max-keys; nothing was applied",
+        [TXN_STATUS_SIZE_LIMIT] =
+            "ERR the transaction uses more bytes than txn-max-bytes; nothing was applied",
+        [TXN_STATUS_DECISION_LIMIT] = "ERR the names of the written keys together exceed "
+                                      "max-value-bytes; nothing was applied",
+        [TXN_STATUS_NO_MEMORY] = ERROR_NO_MEMORY,
+        [TXN_STATUS_MEMORY_LIMIT] = "ERR the command needs more memory than three quarters of "
+                                    "maxmemory-clients; nothing was applied",
+        [TXN_STATUS_TIME_LIMIT] = "TRYAGAIN the transaction did not commit within txn-max-time-ms, "
+                                  "or its node was paused or cut off; nothing was applied",
+    };
+    enum txn_status status = result->status;
+
+    if (status == TXN_STATUS_NO_QUORUM ||
+        (status == TXN_STATUS_UNCERTAIN && MUTANT(timeout_means_failed))) {
+        reply_error_printf(reply,
+                           "TRYAGAIN no quorum: too few replicas of partition %u answered; nothing "
+                           "was applied",
+                           result->partition);
+    } else if (status == TXN_STATUS_UNREADABLE) {
+        reply_error_printf(reply,
+                           "TRYAGAIN unreadable: too few replicas of partition %u can read the key",
+                           result->partition);
+    } else if (status == TXN_STATUS_NO_ROOM) {
+        reply_error_printf(reply,
+                           "MISCONF writes are refused: too few replicas of partition %u have free "
+                           "space above disk-reserve; nothing was applied",
+                           result->partition);
+    } else if (status < TXN_STATUS_END && TEXTS[status] != NULL) {
+        reply_error(reply, TEXTS[status]);
+    } else {
+        reply_error_printf(reply,
+                           "UNCERTAIN too few replicas of partition %u confirmed the outcome; the "
+                           "transaction may still take effect, as a whole",
+                           result->partition);
+    }
+}
+
+/* Return true if every command has a result. Otherwise write the call's reply. */
+static bool check_result(const struct transact *transact, const struct txn_result *result,
+                         struct program_output *output)
+{
+    bool is_done = result->status == TXN_STATUS_DONE;
+    bool is_valid = is_done && program_output_parse(result->output, output);
+    bool is_own = is_valid && output->fingerprint == transact->fingerprint;
+
+    if (is_own && output->outcome == PROGRAM_RAN &&
+        output->results_count == transact->commands_count) {
+        return true;
+    }
+    struct reply reply = call_reply(transact->call);
+    if (result->status == TXN_STATUS_UNCERTAIN && transact->has_script && !transact->writes) {
+        reply_error(&reply, "UNCERTAIN the node that ran the read-only script has not answered; "
+                            "the script was not run again");
+    } else if (result->status == TXN_STATUS_BLOCKED) {
+        reply_error_bytes(&reply,
+                          outcome_blocked_error(transact->call->clients, result->partition));
+    } else if (!is_done) {
+        reply_failure(&reply, result);
+    } else if (is_valid && !is_own && result->replayed) {
+        reply_error(&reply, "ERR this token has been used for another request, by another user or "
+                            "with another protocol version; nothing was applied");
+    } else if (!is_own || output->outcome == PROGRAM_RAN) {
+        reply_error(&reply, "UNCERTAIN the coordinating node returned a malformed result");
+    } else if (output->outcome == PROGRAM_ABORTED) {
+        reply_error_bytes(&reply, output->body);
+    } else {
+        reply_null_array(&reply);
+    }
+    return false;
+}
+
+/* Keep read-your-writes and monotonic reads for the session's later reads with a low R. */
+static void update_guarantees(const struct transact *transact)
+{
+    const struct session *session = transact->call->session;
+
+    if (session == NULL || session->guarantees == NULL) {
+        return;
+    }
+    for (uint32_t i = 0; i < keys_count(transact); i++) {
+        guarantees_record_transaction(session->guarantees,
+                                      guarantees_key_hash(keys_of(transact)[i]));
+    }
+    if (transact->has_script) {
+        guarantees_record_unknown_keys(session->guarantees);
+    }
+}
+
+/* Return true for a failure that had no effect and whose cause may pass. */
+static bool is_temporary(enum txn_status status)
+{
+    return status == TXN_STATUS_NO_QUORUM || status == TXN_STATUS_NO_ROOM ||
+           status == TXN_STATUS_BUSY || status == TXN_STATUS_UNREADABLE ||
+           status == TXN_STATUS_TIME_LIMIT || status == TXN_STATUS_NO_MEMORY ||
+           status == TXN_STATUS_BLOCKED;
+}
+
+static void on_waiters_served(struct call *call)
+{
+    struct transact *transact = call->state;
+    struct bytes results = buf_bytes(&transact->results);
+
+    transact->on_end(call, &results);
+}
+
+static void on_result(struct call *call, const struct txn_result *result)
+{
+    struct transact *transact = call->state;
+    struct clients *clients = call->clients;
+    uint32_t elapsed_ms = (uint32_t)((clients->now.ns - call->started_ns) / 1000000);
+    struct program_output output;
+    bool is_retry = transact->header.attempt == ATTEMPT_RETRY;
+
+    stopwatch_charge_parts(&call->timing.stopwatch, clients->now.ns, &result->waits, WAIT_QUEUE);
+    admission_on_result(clients, elapsed_ms);
+    if (is_retry && is_temporary(result->status)) {
+        transact->on_refused(call);
+        return;
+    }
+    bool has_results = check_result(transact, result, &output);
+    call->timed_out =
+        (result->status == TXN_STATUS_NO_QUORUM || result->status == TXN_STATUS_TIME_LIMIT) &&
+        call->consistency.waited_ms + elapsed_ms >= call->consistency.timeout_ms;
+    if (transact->writes) {
+        call->consistency.w = 0; /* A transaction uses the cluster's W. */
+        outcome_record_write(
+            call, &(struct op_result){.outcome = has_results ? OUTCOME_DONE : OUTCOME_NO_QUORUM});
+    }
+    if (!has_results) {
+        transact->on_end(call, NULL);
+        return;
+    }
+    update_guarantees(transact);
+    struct bytes results =
+        result->replayed ? output.body : result_publish(call, output.body, &transact->results);
+    if (is_retry || !wait_queues_on_write(call, results, on_waiters_served)) {
+        transact->on_end(call, &results);
+    } else if (transact->results.size == 0) {
+        buf_put_bytes(&transact->results, results);
+    }
+}
+
+/* ---- Starting ---- */
+
+static struct txn_request request_of(const struct transact *transact)
+{
+    return (struct txn_request){
+        .program = buf_bytes(&transact->program),
+        .keys = keys_of(transact),
+        .keys_count = keys_count(transact),
+        .token = transact->token,
+        .stream = transact->stream,
+        .timeout_ms = transact->call->consistency.timeout_ms,
+        .read_only = !transact->writes && transact->token.size == 0,
+        .local = transact->has_script && transact->is_restricted,
+        .has_script = transact->has_script,
+    };
+}
+
+static void submit(struct transact *transact)
+{
+    struct call *call = transact->call;
+
+    program_set_fingerprint(&transact->program, transact->fingerprint);
+    struct txn_request request = request_of(transact);
+    operation_transact(call, &request, on_result);
+}
+
+/* A write of this session with a low W may be missing from the replicas that the transaction reads.
+ * A linearizable read under the session's guarantees finds such a write and repairs them. */
+static void repair_next_key(struct transact *transact)
+{
+    struct call *call = transact->call;
+    const struct guarantees *guarantees = call->session == NULL ? NULL : call->session->guarantees;
+
+    while (guarantees != NULL && transact->checked_count < keys_count(transact)) {
+        struct bytes key = keys_of(transact)[transact->checked_count++];
+        const struct view *view = clients_view(call->clients);
+        if (guarantees_query_scope(guarantees, guarantees_key_hash(key), false,
+                                   view->newest_epoch) != QUERY_DEFAULT) {
+            call->value_use = VALUE_UNUSED;
+            operation_start(call, 0,
+                            &(struct op){.kind = OP_GET,
+                                         .key = key,
+                                         .r = (uint8_t)view->r,
+                                         .w = (uint8_t)view->w,
+                                         .timeout_ms = call->consistency.timeout_ms});
+            return;
+        }
+    }
+    submit(transact);
+}
+
+/* A read may complete inside operation_start, so the next one starts from the timer. */
+static void on_wake(struct call *call)
+{
+    repair_next_key(call->state);
+}
+
+/* Handle the result of a repairing read, or the failure to store a large value. */
+static void on_op(struct call *call, uint32_t part, const struct op_result *result)
+{
+    struct transact *transact = call->state;
+
+    ASSERT(part == 0);
+    if (result->outcome == OUTCOME_DONE) {
+        call_sleep(call, call->clients->now.ns, on_wake);
+        return;
+    }
+    struct reply reply = call_reply(call);
+    (void)outcome_check(&reply, result, false);
+    transact->on_end(call, NULL);
+}
+
+void transact_start(struct transact *transact,
+                    void (*on_end)(struct call *call, const struct bytes *results))
+{
+    transact->on_end = on_end;
+    transact->call->on_op = on_op;
+    repair_next_key(transact);
+}
+
+/* ---- A lone command ---- */
+
+bool transact_is_streamed(const struct call *call)
+{
+    return call->key.order >= ORDER_JOINED || call->key.kind == COALESCE_TXN;
+}
+
+bool transact_is_needed(const struct invocation *in)
+{
+    const struct command *command = in->command;
+    struct set_request set;
+
+    if (command->apply == NULL || !command_accesses_data(command)) {
+        return false;
+    }
+    if (command->run == run_transaction || in->consistency.token.size > 0) {
+        return true;
+    }
+    bool is_offered = options_has_transactions(in->clients->options, in->session->database);
+    if (command->apply == apply_set) {
+        return in->argc > 3 && string_parse_set(command, in->argv, in->argc, &set) &&
+               (set.condition != SET_ALWAYS || (is_offered && (set.get || set.keep_expiry)));
+    }
+    if (command->apply == apply_restore) {
+        return !dump_restore_is_plain(in->argv, in->argc);
+    }
+    bool is_weak = in->call != NULL && in->call->consistency.one_round;
+    return is_offered && ((command->traits & COMMAND_WRITE) != 0 || (!in->keyed && !is_weak));
+}
+
+/* Add the stamps in the reply of apply_watch to the session's watches. */
+static void reply_to_watch(struct call *call, struct bytes stamps)
+{
+    const struct transact *transact = call->state;
+    struct session *session = call->session;
+    struct reply reply = call_reply(call);
+    size_t size = (size_t)keys_count(transact) * TXN_STAMP_SIZE + 2; /* With the final CRLF. */
+
+    if (session == NULL || stamps.size < size ||
+        session->watches.size + transact->program.size + size >
+            call->clients->options->max_request_bytes) {
+        reply_error(&reply, "ERR the watched keys are larger than max-request-bytes");
+        return;
+    }
+    struct reader in = reader_of((struct bytes){stamps.data + stamps.size - size, size});
+    for (uint32_t i = 0; i < keys_count(transact); i++) {
+        struct key_parts parts;
+        enum err err = key_decode(keys_of(transact)[i], &parts);
+        ASSERT(err == OK);
+        program_add_watch(&session->watches,
+                          &(struct program_watch){.database = parts.database,
+                                                  .key = parts.user,
+                                                  .stamp = txn_stamp_decode(&in)});
+    }
+    reply_ok(&reply);
+}
+
+static void on_lone_end(struct call *call, const struct bytes *results)
+{
+    struct reader in = reader_of(results == NULL ? BYTES_LITERAL("") : *results);
+    struct program_result result;
+    bool has_result = program_next_result(&in, &result);
+
+    if (has_result && call->command->apply != apply_watch) {
+        result_reply(call, &result);
+        return;
+    }
+    if (has_result) {
+        reply_to_watch(call, result.reply);
+    }
+    call_finish(call);
+}
+
+static void end_store(struct transact *transact)
+{
+    ASSERT(transact->storing_count > 0);
+    if (--transact->storing_count > 0) {
+        return;
+    }
+    if (transact->store_failure.outcome == OUTCOME_DONE) {
+        transact_start(transact, transact->on_end);
+    } else {
+        on_op(transact->call, 0, &transact->store_failure);
+    }
+}
+
+static void on_stored(struct call *call, uint32_t part, struct bytes reference)
+{
+    struct transact *transact = call->state;
+
+    ASSERT(reference.size == BLOB_REF_SIZE);
+    memcpy(transact->program.data + transact->large_offsets[part], reference.data, reference.size);
+    end_store(transact);
+}
+
+static void on_store_failed(struct call *call, uint32_t part, const struct op_result *result)
+{
+    struct transact *transact = call->state;
+
+    (void)part;
+    ASSERT(result->outcome != OUTCOME_DONE);
+    transact->store_failure = (struct op_result){.outcome = result->outcome, .slot = result->slot};
+    end_store(transact);
+}
+
+/* Find the arguments that must be stored in chunks first, and return their number. `indexes` has
+ * room for LARGE_VALUES_MAX. Further values stay in the program. */
+static uint32_t find_large_values(const struct invocation *in, uint32_t *indexes)
+{
+    const struct options *options = in->clients->options;
+    bool is_mset = in->command->apply == apply_mset;
+    uint32_t first = is_mset ? 2 : command_large_value_index(in->command);
+    uint32_t end = is_mset ? in->argc : first + 1, count = 0;
+
+    if (first == 0 || clients_quorum(in->clients) == NULL) {
+        return 0;
+    }
+    for (uint32_t i = first; i < end && count < LARGE_VALUES_MAX; i += 2) {
+        size_t size = in->argv[i].size;
+        if (large_argument_is_reference(in->session, i) ||
+            (size >= options->large_value_bytes && size <= options->max_value_bytes)) {
+            indexes[count++] = i;
+        }
+    }
+    return count;
+}
+
+/* Return false after an error reply if an MSET's large values cannot be in memory together. */
+static bool check_large_values(struct invocation *in, const uint32_t *indexes, uint32_t count)
+{
+    uint64_t size = 0;
+
+    for (uint32_t i = 0; i < count; i++) {
+        size += in->argv[indexes[i]].size;
+    }
+    if (in->command->apply == apply_mset && size > in->clients->options->client_output_max_bytes) {
+        reply_error(&in->reply, "ERR the large values of this command are together larger than "
+                                "client-output-max-bytes; nothing was applied");
+        return false;
+    }
+    return true;
+}
+
+/* Store the large values in chunks, and then start the transaction. */
+static void store_large_values(struct transact *transact, const struct invocation *in,
+                               const uint32_t *indexes, uint32_t count)
+{
+    bool is_mset = in->command->apply == apply_mset;
+
+    transact->storing_count = count;
+    transact->store_failure.outcome = OUTCOME_DONE;
+    in->call->on_op = on_store_failed;
+    in->call->on_stored = on_stored;
+    for (uint32_t i = 0; i < count; i++) {
+        struct op op = {.kind = OP_SET,
+                        .key = is_mset ? keys_of(transact)[indexes[i] / 2 - 1] : in->key,
+                        .value = in->argv[indexes[i]],
+                        .large = large_argument_is_reference(in->session, indexes[i]),
+                        .w = (uint8_t)clients_view(in->clients)->w};
+        bool is_taken = large_value_takes_op(in->call, i, &op);
+        ASSERT(is_taken);
+    }
+}
+
+/* Return false after an error reply if a lone command cannot run as a transaction. */
+static bool check_lone(struct invocation *in)
+{
+    uint8_t database = in->call->database;
+    /* A command without keys, such as SCRIPT LOAD, works in any database. */
+    bool has_keys = command_keys(in->command, in->argv, in->argc).count > 0;
+
+    if (has_keys && !options_has_transactions(in->clients->options, database)) {
+        data_reply_no_transactions(&in->reply, "ERR", in->command->name, database);
+        return false;
+    }
+    return transact_check_options(in);
+}
+
+enum run run_transaction(struct invocation *in)
+{
+    struct call *call = in->call;
+    uint32_t large_indexes[LARGE_VALUES_MAX];
+    uint32_t large_count = find_large_values(in, large_indexes);
+
+    if (!check_lone(in) || !check_large_values(in, large_indexes, large_count)) {
+        return RUN_REPLIED;
+    }
+    struct transact *transact = create(in, BYTES_LITERAL(""), ATTEMPT_NONE);
+    transact->on_end = on_lone_end;
+    if (large_count > 0) {
+        transact->large_offsets = ARENA_ARRAY(&transact->arena, size_t, large_count);
+    }
+    add_command(transact, in, call->database, large_indexes, large_count);
+    transact->stream = transact_is_streamed(call) ? in->session->number : 0;
+    if (large_count == 0) {
+        transact_start(transact, on_lone_end);
+    } else {
+        store_large_values(transact, in, large_indexes, large_count);
+    }
+    return RUN_STARTED;
+}
+
+/* ---- Blocking commands ---- */
+
+bool transact_new_attempt(struct invocation *in, void *owner)
+{
+    struct call *call = in->call;
+
+    if (!check_lone(in)) {
+        return false;
+    }
+    struct transact *transact = create(in, BYTES_LITERAL(""), ATTEMPT_FIRST);
+    transact->owner = owner;
+    transact->stream = transact_is_streamed(call) ? in->session->number : 0;
+    transact_add(transact, in, call->database);
+    call_count_request(call, WAITED_COPIES * transact->arena.used +
+                                 (uint64_t)keys_count(transact) * WAITED_KEY_SIZE);
+    return true;
+}
+
+/* Replace the program by one packed command, and return the request that runs it. */
+static struct txn_request rebuild(struct call *call, struct bytes command, enum attempt attempt)
+{
+    struct transact *transact = call->state;
+    uint32_t argc;
+    const struct bytes *argv = command_args_unpack(&call->clients->arena, command, &argc);
+
+    transact->header.attempt = attempt;
+    transact->header.reports_writes = !wait_queues_are_empty(call->clients);
+    transact->header.notify_events = keyspace_events_enabled(call->clients);
+    buf_clear(&transact->program);
+    program_begin(&transact->program, &transact->header);
+    (void)program_add(&transact->program, call->database, argv, argc, 0);
+    program_set_fingerprint(&transact->program, transact->fingerprint);
+    buf_clear(&transact->results); /* `command` may point into this buffer. */
+    /* A blocked command may wait through a pause of the process, so this is a new request. */
+    call->arrived_ns = call->started_ns = call->clients->now.ns;
+    return request_of(transact);
+}
+
+void transact_retry(struct call *call, struct bytes command, const struct bytes *keys,
+                    uint32_t keys_count, void (*on_refused)(struct call *))
+{
+    struct txn_request request = rebuild(call, command, ATTEMPT_RETRY);
+
+    ((struct transact *)call->state)->on_refused = on_refused;
+    request.keys = keys;
+    request.keys_count = keys_count;
+    request.stream =
+        hash_seeded(keys[0], call->clients->seed) | 1ULL << 63; /* No session's number. */
+    request.local = true; /* The death of another coordinator would make it uncertain. */
+    operation_transact(call, &request, on_result);
+}
+
+void transact_follow_up(struct call *call, struct bytes command,
+                        void (*on_end)(struct call *, const struct bytes *))
+{
+    struct txn_request request = rebuild(call, command, ATTEMPT_NONE);
+
+    ((struct transact *)call->state)->on_end = on_end;
+    operation_transact(call, &request, on_result);
+}
+
+void *transact_owner(const struct call *call)
+{
+    return ((const struct transact *)call->state)->owner;
+}
+
+bool transact_has_token(const struct call *call)
+{
+    return ((const struct transact *)call->state)->token.size > 0;
+}
+
+/* ---- Executing ---- */
+
+static uint64_t subscribers_count(const void *context, bool is_shard, struct bytes channel)
+{
+    const struct clients *clients = context;
+
+    return pubsub_count(clients->pubsub, is_shard ? CHANNEL_SHARD : CHANNEL_NAME, channel);
+}
+
+static int64_t idle_s(const void *context, struct bytes key, int64_t written_ms)
+{
+    return access_time_idle_s(context, key_database(key), key_position(key), written_ms);
+}
+
+enum txn_execution transact_execute(struct clients *clients, struct bytes program,
+                                    struct txn_view *view, struct buf *output)
+{
+    const struct data_host host = {
+        .options = clients->options,
+        .index = &clients->index,
+        .acl = clients->acl,
+        .scripts = clients->programs.scripts,
+        .runners = clients->programs.runners,
+        .subscribers_count = subscribers_count,
+        .idle_s = idle_s,
+        .context = clients,
+    };
+
+    return program_execute(&host, program, view, output);
+}

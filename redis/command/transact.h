@@ -1,0 +1,59 @@
+/* redis/command/transact.h - runs a client's commands as a transaction.
+ *
+ *     build the program -> [store a large value] -> [repair the session's weak writes]
+ *         -> clients_io.txn_start -> validate the output -> publish -> reply
+ *
+ * A lone command is a program of one command, and EXEC (multi.h) builds longer ones. Pure. */
+#pragma once
+
+#include "redis/session/env.h"
+#include "redis/types/program.h"
+
+struct transact;
+
+/* Return true if a checked request runs as a transaction instead of through its handler. For a read
+ * of several keys, in->call must have its consistency options. */
+bool transact_is_needed(const struct invocation *in);
+/* Return true if a call runs as a transaction of its session's stream (order.h). */
+bool transact_is_streamed(const struct call *call);
+/* Run the request's `apply` function as a transaction of its own, and reply with its result. A
+ * database without transactions, and an R or W above the cluster's, are errors. */
+enum run run_transaction(struct invocation *in);
+
+/* Return true unless the request's RF.WITH asks for more replicas than transactions use. In that
+ * case write an error to in->reply. */
+bool transact_check_options(struct invocation *in);
+/* Begin the transaction of in->call, which owns the result. `watches` (program_add_watch) and the
+ * request's token are copied. */
+struct transact *transact_new(const struct invocation *in, struct bytes watches);
+/* Append the checked request `in`, to run in `database`. */
+void transact_add(struct transact *transact, const struct invocation *in, uint8_t database);
+/* Start the transaction. `on_end` is called once, possibly before this function returns, and must
+ * finish the call. Its `results` have one struct program_result for each command, and are borrowed.
+ * If `results` is NULL, no command took effect for certain, and the call's reply has been written:
+ * an error, or the null array for a changed watch. Messages and events have been published. */
+void transact_start(struct transact *transact,
+                    void (*on_end)(struct call *call, const struct bytes *results));
+
+/* ---- For blocking commands (blocked.h). `on_end` is as for transact_start. ---- */
+
+/* Make call->state the transaction of a lone command that may ask to block, for transact_start.
+ * Return false after an error of run_transaction. */
+MUST_CHECK bool transact_new_attempt(struct invocation *in, void *owner);
+/* Make another attempt with `command`, which is in the format of command_args_pack. The encoded
+ * `keys` are loaded in parallel. Attempts with the same first key run in order, on this node. If
+ * one fails without effect and may succeed later, `on_refused` is called instead of `on_end`, and
+ * no reply is written. */
+void transact_retry(struct call *call, struct bytes command, const struct bytes *keys,
+                    uint32_t keys_count, void (*on_refused)(struct call *));
+/* Run another packed `command` on the keys of a call whose last attempt has ended. */
+void transact_follow_up(struct call *call, struct bytes command,
+                        void (*on_end)(struct call *, const struct bytes *results));
+/* Return the `owner` of transact_new_attempt. */
+void *transact_owner(const struct call *call);
+/* Return true if the call's transaction has an idempotency token. */
+bool transact_has_token(const struct call *call);
+
+/* Execute a program for any node; see clients_txn_execute. */
+enum txn_execution transact_execute(struct clients *clients, struct bytes program,
+                                    struct txn_view *view, struct buf *output);

@@ -1,0 +1,650 @@
+#include "redis/command/wait_queue.h"
+
+#include "base/hash.h"
+#include "quorum/notify/notifier.h"
+#include "quorum/record/key.h"
+#include "redis/session/call.h"
+#include "redis/types/effects.h"
+#include "redis/types/program.h"
+
+#include <stdlib.h>
+
+enum {
+    WINDOW_GROWTH = 4,
+    WINDOW_MAX = 256,                 /* Attempts of one round. */
+    PAUSE_NS = 100 * 1000 * 1000,     /* After a refused attempt. */
+    ENTRIES_MAX = 1 << 20,            /* Pairs of a waiter and a key. */
+    PART_KEYS = 256,                  /* Keys that are subscribed to, or tried, together. */
+    PARTS_MAX = 64,                   /* A waiter with more changed keys tries larger parts. */
+    PART_WAIT_NS = 200 * 1000 * 1000, /* The next part is subscribed to after this time at most. */
+};
+
+struct wait_queues {
+    struct map by_key;    /* Chains of queues, by the hash of the key. */
+    struct list ready;    /* Queues that wait_queues_run must look at. */
+    struct list paused;   /* Queues, by paused_until_ns. */
+    struct list delays;   /* Oldest first. */
+    struct list starting; /* Waiters that a round has chosen, in order. */
+    uint32_t entries_count;
+    size_t keys_size; /* Of the distinct keys, as NOTIFY_MEMBER_BYTES_MAX counts them. */
+    void (*attempt)(struct waiter *, const struct wait_attempt *);
+
+    /* The next part of `unsubscribed` follows when all queues of the last one have been tried. */
+    struct list unsubscribed; /* Queues, oldest first. */
+    uint64_t part;            /* The number of the last part, from 1. */
+    uint32_t part_left;
+    uint64_t part_until_ns;
+};
+
+/* Changes are numbered from 1. A waiter is up to date once an attempt that began after the latest
+ * change has found nothing: its own attempt, or that of any waiter that competes with it. */
+struct wait_queue {
+    struct list link;         /* In `ready` or `paused`, or in no list. */
+    struct list unsubscribed; /* In no list once the node has subscribed to the key. */
+    uint64_t part; /* The part that has subscribed to the key, until an attempt has tried it. */
+    struct wait_queue *next; /* The next queue with the same key hash. */
+    struct list entries;     /* In arrival order. */
+    struct list holds;       /* Oldest first. */
+    struct bytes key, group;
+    uint64_t hash;
+    enum value_type type;
+    bool is_independent;
+    uint64_t changes;
+    uint64_t empty_at;        /* The latest change after which the key had nothing for anyone. */
+    uint64_t paused_until_ns; /* 0 unless the queue is paused. */
+    uint32_t window, attempts_count;
+};
+
+struct wait_entry {
+    struct list link;
+    struct list changed; /* In waiter->changed, or in no list. */
+    struct wait_queue *queue;
+    struct waiter *waiter;
+    uint64_t attempt_at; /* queue->changes when the waiter's last attempt began. */
+    uint64_t empty_at;   /* The latest change after which the key had nothing for this waiter. */
+};
+
+/* The delay of the reply to a write. */
+struct delay {
+    struct list link;
+    struct call *call; /* NULL once the call has been resumed. */
+    void (*resume)(struct call *);
+    uint64_t since_ns, until_ns;
+    uint32_t holds_count;
+};
+
+/* A delay lasts until the waiters that are older than it have seen change number `change`. */
+struct delay_hold {
+    struct list link;
+    struct delay *delay;
+    uint64_t change;
+};
+
+/* ---- Queues ---- */
+
+void wait_queues_init(struct clients *clients,
+                      void (*attempt)(struct waiter *, const struct wait_attempt *))
+{
+    struct wait_queues *queues = mem_alloc_zero(1, sizeof(*queues));
+
+    map_init(&queues->by_key);
+    list_init(&queues->ready);
+    list_init(&queues->paused);
+    list_init(&queues->delays);
+    list_init(&queues->starting);
+    list_init(&queues->unsubscribed);
+    queues->attempt = attempt;
+    clients->wait_queues = queues;
+}
+
+bool wait_queues_are_empty(const struct clients *clients)
+{
+    return clients->wait_queues->entries_count == 0;
+}
+
+/* Return the first queue of `key` in a chain, or NULL. */
+static struct wait_queue *match(struct wait_queue *queue, struct bytes key)
+{
+    while (queue != NULL && !bytes_equal(queue->key, key)) {
+        queue = queue->next;
+    }
+    return queue;
+}
+
+static struct wait_queue *first_of(const struct clients *clients, struct bytes key)
+{
+    return match(map_get(&clients->wait_queues->by_key, hash_seeded(key, clients->seed)), key);
+}
+
+static void make_ready(struct wait_queues *queues, struct wait_queue *queue)
+{
+    if (list_empty(&queue->link)) {
+        list_push_back(&queues->ready, &queue->link);
+    }
+}
+
+static bool is_subscribed(const struct wait_queue *queue)
+{
+    return list_empty(&queue->unsubscribed);
+}
+
+/* Subscribe to the key of a queue, for all its queues. Return false if that is not possible. */
+static bool subscribe(struct clients *clients, const struct wait_queue *queue)
+{
+    if (is_subscribed(queue)) {
+        return true;
+    }
+    if (!clients->io.subscribe(clients->io.context, queue->key)) {
+        return false;
+    }
+    for (struct wait_queue *same = first_of(clients, queue->key); same != NULL;
+         same = match(same->next, queue->key)) {
+        list_remove(&same->unsubscribed);
+    }
+    return true;
+}
+
+/* Return when the next part of the keys is due for its subscriptions, or UINT64_MAX. */
+static uint64_t next_part_ns(const struct wait_queues *queues)
+{
+    return list_empty(&queues->unsubscribed) ? UINT64_MAX : queues->part_until_ns;
+}
+
+static void subscribe_part(struct clients *clients)
+{
+    struct wait_queues *queues = clients->wait_queues;
+
+    queues->part++;
+    queues->part_until_ns = clients->now.ns + PART_WAIT_NS;
+    for (queues->part_left = 0; queues->part_left < PART_KEYS && !list_empty(&queues->unsubscribed);
+         queues->part_left++) {
+        struct wait_queue *queue =
+            CONTAINER_OF(queues->unsubscribed.next, struct wait_queue, unsubscribed);
+        if (!subscribe(clients, queue)) {
+            return;
+        }
+        queue->part = queues->part;
+    }
+}
+
+/* Record that a queue has been tried, or needs no attempt any more. */
+static void leave_part(struct wait_queues *queues, struct wait_queue *queue)
+{
+    if (queue->part != 0 && queue->part == queues->part && --queues->part_left == 0) {
+        queues->part_until_ns = 0;
+    }
+    queue->part = 0;
+}
+
+/* Find or create a queue. Return NULL if the node could not subscribe to another key. */
+static struct wait_queue *open_queue(struct clients *clients, struct bytes key,
+                                     const struct blocking_request *request)
+{
+    struct wait_queues *queues = clients->wait_queues;
+    struct wait_queue *first = first_of(clients, key), *queue;
+    size_t size = first == NULL ? key.size + NOTIFY_KEY_OVERHEAD : 0;
+
+    for (queue = first; queue != NULL; queue = match(queue->next, key)) {
+        if (queue->type == request->type && queue->is_independent == request->is_independent &&
+            bytes_equal(queue->group, request->group)) {
+            return queue;
+        }
+    }
+    if (queues->keys_size + size > NOTIFY_MEMBER_BYTES_MAX) {
+        return NULL;
+    }
+    queues->keys_size += size;
+    queue = mem_alloc(sizeof(*queue) + key.size + request->group.size);
+    uint8_t *names = (uint8_t *)(queue + 1);
+    *queue = (struct wait_queue){
+        .key = {memcpy(names, key.data, key.size), key.size},
+        .group = {memcpy(names + key.size, request->group.data, request->group.size),
+                  request->group.size},
+        .hash = hash_seeded(key, clients->seed),
+        .type = request->type,
+        .is_independent = request->is_independent,
+        /* A write may have followed the first attempt. A new subscription reports that itself. */
+        .changes = first != NULL ? 1 : 0,
+        .window = 1,
+    };
+    list_init(&queue->link);
+    list_init(&queue->entries);
+    list_init(&queue->holds);
+    list_init(&queue->unsubscribed);
+    if (first == NULL || !is_subscribed(first)) {
+        list_push_back(&queues->unsubscribed, &queue->unsubscribed);
+    }
+    queue->next = map_set(&queues->by_key, queue->hash, queue);
+    return queue;
+}
+
+static void close_queue(struct clients *clients, struct wait_queue *queue)
+{
+    struct wait_queues *queues = clients->wait_queues;
+    struct wait_queue *chain = map_remove(&queues->by_key, queue->hash), **at = &chain;
+
+    ASSERT(list_empty(&queue->entries) && list_empty(&queue->holds));
+    while (*at != queue) {
+        at = &(*at)->next;
+    }
+    *at = queue->next;
+    if (chain != NULL) {
+        (void)map_set(&queues->by_key, queue->hash, chain);
+    }
+    if (match(chain, queue->key) == NULL) {
+        queues->keys_size -= queue->key.size + NOTIFY_KEY_OVERHEAD;
+        if (is_subscribed(queue)) {
+            clients->io.unsubscribe(clients->io.context, queue->key);
+        }
+    }
+    leave_part(queues, queue);
+    list_remove(&queue->unsubscribed);
+    list_remove(&queue->link);
+    mem_free(queue);
+}
+
+/* ---- Waiters ---- */
+
+static struct wait_entry *entry_of(const struct list *link)
+{
+    return CONTAINER_OF(link, struct wait_entry, link);
+}
+
+bool wait_queues_add(struct waiter *waiter, const struct call *call,
+                     const struct blocking_request *request)
+{
+    struct clients *clients = call->clients;
+    struct wait_queues *queues = clients->wait_queues;
+
+    ASSERT(waiter->entries == NULL);
+    if (request->keys_count > ENTRIES_MAX - queues->entries_count) {
+        return false;
+    }
+    waiter->arrived_ns = call->started_ns;
+    list_init(&waiter->changed);
+    waiter->entries = mem_alloc_zero(request->keys_count, sizeof(*waiter->entries));
+    for (uint32_t i = 0; i < request->keys_count; i++) {
+        struct bytes key = key_encode(&clients->arena, call->database, request->keys[i]);
+        struct wait_queue *queue = open_queue(clients, key, request);
+        if (queue != NULL) {
+            make_ready(queues, queue); /* That closes a queue which stays empty. */
+        }
+        if (queue == NULL ||
+            (request->keys_count <= BLOCKING_WHOLE_KEYS_MAX && !subscribe(clients, queue))) {
+            wait_queues_remove(clients, waiter);
+            return false;
+        }
+        struct list *next = &queue->entries; /* First attempts may end in any order. */
+        while (next->prev != &queue->entries &&
+               entry_of(next->prev)->waiter->arrived_ns > waiter->arrived_ns) {
+            next = next->prev;
+        }
+        waiter->entries[i] = (struct wait_entry){.queue = queue, .waiter = waiter};
+        list_init(&waiter->entries[i].changed);
+        list_insert_before(next, &waiter->entries[i].link);
+        waiter->entries_count++;
+        queues->entries_count++;
+    }
+    return true;
+}
+
+void wait_queues_remove(struct clients *clients, struct waiter *waiter)
+{
+    struct wait_queues *queues = clients->wait_queues;
+
+    ASSERT(waiter->attempting == NULL);
+    for (uint32_t i = 0; i < waiter->entries_count; i++) {
+        list_remove(&waiter->entries[i].link);
+        make_ready(queues, waiter->entries[i].queue);
+    }
+    queues->entries_count -= waiter->entries_count;
+    mem_free(waiter->entries);
+    *waiter = (struct waiter){.entries = NULL};
+}
+
+static bool has_seen(const struct wait_entry *entry, uint64_t change)
+{
+    return MAX(entry->empty_at, entry->queue->empty_at) >= change;
+}
+
+/* ---- Delayed replies ---- */
+
+static void resume_delayed(struct delay *delay)
+{
+    struct call *call = delay->call;
+
+    if (call != NULL) {
+        delay->call = NULL;
+        list_remove(&delay->link);
+        delay->resume(call);
+    }
+}
+
+static void release_hold(struct delay_hold *hold)
+{
+    struct delay *delay = hold->delay;
+
+    list_remove(&hold->link);
+    mem_free(hold);
+    if (--delay->holds_count == 0) {
+        resume_delayed(delay);
+        mem_free(delay);
+    }
+}
+
+static struct delay_hold *oldest_hold(const struct wait_queue *queue)
+{
+    return list_empty(&queue->holds) ? NULL
+                                     : CONTAINER_OF(queue->holds.next, struct delay_hold, link);
+}
+
+static bool is_satisfied(const struct wait_queue *queue, const struct delay_hold *hold)
+{
+    if (queue->paused_until_ns != 0 || queue->empty_at >= hold->change) {
+        return true;
+    }
+    LIST_FOR (item, &queue->entries) {
+        if (!has_seen(entry_of(item), hold->change)) {
+            return entry_of(item)->waiter->arrived_ns > hold->delay->since_ns;
+        }
+    }
+    return true;
+}
+
+/* Count a change in each queue of `key`. If `delay` is not NULL, make it wait for those queues. */
+static void count_change(struct clients *clients, struct bytes key, struct delay *delay)
+{
+    for (struct wait_queue *queue = first_of(clients, key); queue != NULL;
+         queue = match(queue->next, key)) {
+        queue->changes++;
+        make_ready(clients->wait_queues, queue);
+        if (delay != NULL && queue->paused_until_ns == 0) {
+            struct delay_hold *hold = mem_alloc(sizeof(*hold));
+            *hold = (struct delay_hold){.delay = delay, .change = queue->changes};
+            list_push_back(&queue->holds, &hold->link);
+            delay->holds_count++;
+        }
+    }
+}
+
+static void count_writes(struct clients *clients, struct bytes results, struct delay *delay)
+{
+    struct reader in = reader_of(results);
+    struct program_result result;
+    struct side_effect effect;
+
+    while (program_next_result(&in, &result)) {
+        for (struct reader effects = reader_of(result.effects); effects_next(&effects, &effect);) {
+            if (effect.kind == EFFECT_WRITTEN) {
+                count_change(clients, effect.first, delay);
+            }
+        }
+    }
+}
+
+void wait_queues_on_change(struct clients *clients, struct bytes key)
+{
+    count_change(clients, key, NULL);
+}
+
+bool wait_queues_on_write(struct call *call, struct bytes results, void (*resume)(struct call *))
+{
+    struct clients *clients = call->clients;
+
+    if (wait_queues_are_empty(clients)) {
+        return false;
+    }
+    struct delay *delay = mem_alloc(sizeof(*delay));
+    *delay = (struct delay){
+        .call = call,
+        .resume = resume,
+        .since_ns = clients->now.ns,
+        .until_ns = clients->now.ns + (uint64_t)clients->options->request_timeout_ms * 1000000 / 4,
+    };
+    count_writes(clients, results, delay);
+    if (delay->holds_count == 0) {
+        mem_free(delay);
+        return false;
+    }
+    list_push_back(&clients->wait_queues->delays, &delay->link);
+    return true;
+}
+
+void wait_queues_on_attempt_write(struct clients *clients, const struct waiter *waiter,
+                                  struct bytes results)
+{
+    const struct delay_hold *cause = oldest_hold(waiter->attempting);
+
+    count_writes(clients, results, cause != NULL ? cause->delay : NULL);
+}
+
+/* ---- Rounds of attempts ---- */
+
+static struct wait_entry *tried_entry(const struct waiter *waiter, uint32_t i)
+{
+    ASSERT(i < waiter->tried_count);
+    return &waiter->entries[waiter->tried != NULL ? waiter->tried[i] : i];
+}
+
+void wait_queues_end_attempt(struct clients *clients, struct waiter *waiter,
+                             enum attempt_result result)
+{
+    struct wait_queues *queues = clients->wait_queues;
+    struct wait_queue *origin = waiter->attempting;
+
+    ASSERT(origin->attempts_count > 0);
+    origin->attempts_count--;
+    waiter->attempting = NULL;
+    if (result != ATTEMPT_SERVED) {
+        origin->window = 1;
+    }
+    for (uint32_t i = 0; i < waiter->tried_count; i++) {
+        struct wait_entry *entry = tried_entry(waiter, i);
+        struct wait_queue *queue = entry->queue;
+        if (result == ATTEMPT_EMPTY) {
+            entry->empty_at = entry->attempt_at;
+            queue->empty_at = queue->is_independent ? 0 : MAX(queue->empty_at, entry->empty_at);
+        }
+        /* The attempt would fail in the same way for each other key of a part. */
+        if (result == ATTEMPT_REFUSED && (queue == origin || waiter->tried != NULL) &&
+            queue->paused_until_ns == 0) {
+            queue->paused_until_ns = clients->now.ns + PAUSE_NS;
+        }
+        leave_part(queues, queue);
+        make_ready(queues, queue);
+    }
+    LIST_FOR_SAFE (item, after, &waiter->changed) {
+        list_remove(item);
+        make_ready(queues, CONTAINER_OF(item, struct wait_entry, changed)->queue);
+    }
+    mem_free(waiter->tried);
+    waiter->tried = NULL;
+}
+
+/* Choose the waiters of the next round, and return their number. */
+static uint32_t choose_round(struct wait_queues *queues, struct wait_queue *queue)
+{
+    uint32_t count = 0, window = queue->is_independent ? WINDOW_MAX : queue->window;
+
+    for (struct list *item = queue->entries.next; item != &queue->entries && count < window;
+         item = item->next) {
+        struct wait_entry *entry = entry_of(item);
+        struct waiter *waiter = entry->waiter;
+        bool is_busy = waiter->attempting != NULL;
+        if (has_seen(entry, queue->changes)) {
+            continue;
+        }
+        if (is_busy && !queue->is_independent && count > 0) {
+            break; /* The end of the round makes the queue ready. */
+        }
+        if (list_empty(&entry->changed)) {
+            list_push_back(&waiter->changed, &entry->changed);
+        }
+        if (is_busy && !queue->is_independent) {
+            break; /* Nobody overtakes a waiter whose attempt for another key may find nothing. */
+        }
+        if (!is_busy) {
+            waiter->attempting = queue;
+            list_push_back(&queues->starting, &waiter->link);
+            count++;
+        }
+    }
+    return count;
+}
+
+static int compare_indexes(const void *a, const void *b)
+{
+    uint32_t left = *(const uint32_t *)a, right = *(const uint32_t *)b;
+
+    return (left > right) - (left < right);
+}
+
+/* Choose the changed keys that a waiter with many keys tries next. The first of them has caused the
+ * attempt. The others are visited again after each attempt, hence the limit on the parts. */
+static void choose_part(struct waiter *waiter)
+{
+    uint32_t changed_count = 0;
+
+    LIST_FOR (item, &waiter->changed) {
+        changed_count++;
+    }
+    uint32_t size = MAX((uint32_t)PART_KEYS, waiter->entries_count / PARTS_MAX);
+    waiter->tried_count = MIN(changed_count, size);
+    waiter->tried = mem_alloc(waiter->tried_count * sizeof(*waiter->tried));
+    struct list *item = waiter->changed.next;
+    for (uint32_t i = 0; i < waiter->tried_count; i++, item = item->next) {
+        waiter->tried[i] =
+            (uint32_t)(CONTAINER_OF(item, struct wait_entry, changed) - waiter->entries);
+    }
+    qsort(waiter->tried, waiter->tried_count, sizeof(*waiter->tried), compare_indexes);
+}
+
+static void start_attempt(struct clients *clients, struct waiter *waiter)
+{
+    struct wait_attempt attempt = {.indexes = NULL};
+
+    waiter->tried_count = waiter->entries_count;
+    if (waiter->entries_count > BLOCKING_WHOLE_KEYS_MAX) {
+        choose_part(waiter);
+        attempt = (struct wait_attempt){.indexes = waiter->tried, .count = waiter->tried_count};
+    }
+    struct bytes *keys = ARENA_ARRAY(&clients->arena, struct bytes, 1 + attempt.count);
+    keys[0] = waiter->attempting->key;
+    for (uint32_t i = 0; i < waiter->tried_count; i++) {
+        struct wait_entry *entry = tried_entry(waiter, i);
+        entry->attempt_at = entry->queue->changes;
+        if (i < attempt.count) {
+            keys[1 + i] = entry->queue->key;
+        }
+    }
+    attempt.keys = keys;
+    clients->wait_queues->attempt(waiter, &attempt);
+}
+
+static void run_queue(struct clients *clients, struct wait_queue *queue)
+{
+    struct wait_queues *queues = clients->wait_queues;
+
+    if (queue->attempts_count > 0) {
+        return; /* The end of each attempt makes the queue ready. */
+    }
+    while (oldest_hold(queue) != NULL && is_satisfied(queue, oldest_hold(queue))) {
+        release_hold(oldest_hold(queue));
+    }
+    if (list_empty(&queue->entries)) {
+        close_queue(clients, queue);
+    } else if (queue->paused_until_ns != 0) {
+        list_remove(&queue->link);
+        queue->paused_until_ns = clients->now.ns + PAUSE_NS; /* Keeps the list sorted. */
+        list_push_back(&queues->paused, &queue->link);
+    } else if (queue->empty_at < queue->changes) {
+        uint32_t count = choose_round(queues, queue);
+        queue->attempts_count = count;
+        if (count == queue->window) {
+            queue->window = MIN(count * WINDOW_GROWTH, (uint32_t)WINDOW_MAX);
+        }
+    }
+}
+
+bool wait_queues_run(struct clients *clients)
+{
+    struct wait_queues *queues = clients->wait_queues;
+    bool has_work = !list_empty(&queues->ready);
+
+    /* The attempts start after the queues have run, so that one attempt covers many changes. */
+    while (!list_empty(&queues->ready) || !list_empty(&queues->starting)) {
+        bool is_queue = !list_empty(&queues->ready);
+        struct list *first = is_queue ? queues->ready.next : queues->starting.next;
+        list_remove(first);
+        if (is_queue) {
+            run_queue(clients, CONTAINER_OF(first, struct wait_queue, link));
+        } else {
+            start_attempt(clients, CONTAINER_OF(first, struct waiter, link));
+        }
+    }
+    if (next_part_ns(queues) <= clients->now.ns) {
+        subscribe_part(clients);
+    }
+    return has_work;
+}
+
+/* ---- Time ---- */
+
+static struct wait_queue *first_paused(const struct wait_queues *queues)
+{
+    return list_empty(&queues->paused) ? NULL
+                                       : CONTAINER_OF(queues->paused.next, struct wait_queue, link);
+}
+
+static struct delay *first_delay(const struct wait_queues *queues)
+{
+    return list_empty(&queues->delays) ? NULL
+                                       : CONTAINER_OF(queues->delays.next, struct delay, link);
+}
+
+uint64_t wait_queues_deadline_ns(const struct clients *clients)
+{
+    const struct wait_queue *queue = first_paused(clients->wait_queues);
+    const struct delay *delay = first_delay(clients->wait_queues);
+    uint64_t at_ns = MIN(queue != NULL ? queue->paused_until_ns : UINT64_MAX,
+                         delay != NULL ? delay->until_ns : UINT64_MAX);
+
+    return MIN(at_ns, next_part_ns(clients->wait_queues));
+}
+
+static void end_pauses(struct wait_queues *queues, uint64_t until_ns)
+{
+    struct wait_queue *queue;
+
+    while ((queue = first_paused(queues)) != NULL && queue->paused_until_ns <= until_ns) {
+        queue->paused_until_ns = 0;
+        list_remove(&queue->link);
+        make_ready(queues, queue);
+    }
+}
+
+void wait_queues_on_timer(struct clients *clients)
+{
+    struct delay *delay;
+
+    end_pauses(clients->wait_queues, clients->now.ns);
+    while ((delay = first_delay(clients->wait_queues)) != NULL &&
+           delay->until_ns <= clients->now.ns) {
+        resume_delayed(delay);
+    }
+}
+
+void wait_queues_release(struct clients *clients)
+{
+    struct wait_queues *queues = clients->wait_queues;
+
+    ASSERT(queues->entries_count == 0);
+    LIST_FOR (item, &queues->delays) {
+        CONTAINER_OF(item, struct delay, link)->resume = call_free;
+    }
+    end_pauses(queues, UINT64_MAX);
+    (void)wait_queues_run(clients);
+    ASSERT(queues->by_key.count == 0 && list_empty(&queues->delays));
+    map_release(&queues->by_key);
+    mem_free(queues);
+}

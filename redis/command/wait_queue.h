@@ -1,0 +1,83 @@
+/* redis/command/wait_queue.h - decides which blocked clients of this node try their command again.
+ *
+ * The clients that wait for the same elements of one key form a queue, in arrival order. The node
+ * subscribes to the key while it has a queue. After a change of the key, the first waiter makes an
+ * attempt. While all attempts are served, the next round has four times as many, which share one
+ * transaction batch. The first attempt that finds nothing ends the rounds, unless the waiters are
+ * independent (redis/types/blocking.h).
+ *
+ * A waiter with more than BLOCKING_WHOLE_KEYS_MAX keys tries only those that have changed, and the
+ * node subscribes to the keys of such waiters a part at a time.
+ *
+ * Redis serves blocked clients before it runs another command. To come close to that, the reply to
+ * a write waits until this node's waiters of the written keys have had their attempts. Pure. */
+#pragma once
+
+#include "base/list.h"
+#include "redis/session/env.h"
+#include "redis/types/blocking.h"
+
+/* The owner embeds and zeroes a waiter. Only this module writes the fields. */
+struct waiter {
+    uint64_t arrived_ns;
+    struct wait_entry *entries; /* Its place in the queue of each key. */
+    uint32_t entries_count;
+    struct wait_queue *attempting; /* The queue that has started an attempt, or NULL. */
+    struct list link;              /* In the list of attempts that are about to start. */
+    struct list changed;           /* The entries whose queues wait for the attempt to end. */
+    uint32_t *tried;               /* The indexes of the entries in the attempt; NULL means all. */
+    uint32_t tried_count;
+};
+
+/* The keys that an attempt must read. The arrays are borrowed until the attempt ends. */
+struct wait_attempt {
+    const uint32_t *indexes; /* In the waiter's request, ascending. NULL means all keys. */
+    uint32_t count;          /* Of `indexes`. */
+    /* Encoded: the key whose change has caused the attempt, and then the keys of `indexes`. */
+    const struct bytes *keys;
+};
+
+enum attempt_result {
+    ATTEMPT_SERVED,  /* The wait is over. */
+    ATTEMPT_EMPTY,   /* No key has anything for the waiter. */
+    ATTEMPT_REFUSED, /* The attempt had no effect. The queue is tried again after a pause. */
+};
+
+/* Create clients->wait_queues. `attempt` starts an attempt.
+ * It must lead to one call of wait_queues_end_attempt, possibly before it returns. */
+void wait_queues_init(struct clients *clients,
+                      void (*attempt)(struct waiter *, const struct wait_attempt *));
+/* Free clients->wait_queues, and the calls whose replies wait. No waiter may be left. */
+void wait_queues_release(struct clients *clients);
+/* Return true if no client of this node waits for a key. */
+bool wait_queues_are_empty(const struct clients *clients);
+
+/* Add `waiter` to the queue of each key of `request`, in the database of `call` and in the order of
+ * call->started_ns. Return false, and add nothing, if this node waits for too many keys. */
+MUST_CHECK bool wait_queues_add(struct waiter *waiter, const struct call *call,
+                                const struct blocking_request *request);
+/* Remove a waiter from its queues, if it is in any. It must have no attempt in flight. */
+void wait_queues_remove(struct clients *clients, struct waiter *waiter);
+/* Record the end of a waiter's attempt. The waiter stays in its queues. */
+void wait_queues_end_attempt(struct clients *clients, struct waiter *waiter,
+                             enum attempt_result result);
+
+/* Record that the encoded key `key` may have changed. */
+void wait_queues_on_change(struct clients *clients, struct bytes key);
+/* Record the changes that the validated `results` of `call` report. Return false if they concern no
+ * waiter. Otherwise return true, and call `resume` later: when the waiters have had their attempts,
+ * or after a quarter of request-timeout-ms. */
+MUST_CHECK bool wait_queues_on_write(struct call *call, struct bytes results,
+                                     void (*resume)(struct call *));
+/* Record the changes that a waiter's attempt in flight has made, as BLMOVE does. The write that has
+ * caused the attempt then waits for the waiters of those keys too. */
+void wait_queues_on_attempt_write(struct clients *clients, const struct waiter *waiter,
+                                  struct bytes results);
+
+/* Start the attempts and resume the calls that are due. Return true if there was any work. Must not
+ * be called from inside a handler. */
+bool wait_queues_run(struct clients *clients);
+/* Return when wait_queues_on_timer is next due, or UINT64_MAX. */
+uint64_t wait_queues_deadline_ns(const struct clients *clients);
+/* End the pauses, and the delays of replies, that are due. */
+void wait_queues_on_timer(struct clients *clients);

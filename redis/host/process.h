@@ -1,0 +1,26 @@
+/* redis/host/process.h - what the Redis server knows of the process that runs it. */
+#pragma once
+
+#include "base/duration_histogram.h"
+#include "storage/storage.h"
+
+/* The kind of Redis server that a client port presents. */
+enum listener_mode {
+    LISTENER_STANDALONE, /* client-listen: a standalone Redis server. */
+    LISTENER_CLUSTER,    /* cluster-listen: a Redis Cluster node. */
+};
+
+enum log_level { LOG_DEBUG, LOG_INFO, LOG_WARNING, LOG_ERROR };
+
+/* Process statistics that the shell measures and the core reports in INFO and `status`. */
+struct shell_stats {
+    uint64_t resident_bytes, cpu_user_us, cpu_system_us, disk_free_bytes;
+    uint64_t machine_bytes; /* Physical memory of the machine. */
+    uint32_t process_id;
+    uint64_t cpu_percent;                          /* Since the previous report; 100 is one core. */
+    uint64_t certificate_expiry_ms;                /* See certificate_expiry_ms(); 0 without TLS. */
+    uint64_t syscalls_read, syscalls_write, syncs; /* Totals since the process started. */
+    uint64_t slice_us_max; /* Longest time for which the event loop served no connection. */
+    struct duration_histogram fsyncs; /* The durations of the syncs of the write-ahead log. */
+    struct storage_stats storage;
+};

@@ -1,0 +1,240 @@
+/* redis/host/view.h - the interface between the client side and the cluster side of a node.
+ *
+ * The client side reads a snapshot of the cluster (struct view) and makes requests through
+ * struct clients_io. node/wiring.c implements both, so neither side includes the other. */
+#pragma once
+
+#include "base/eta.h"
+#include "config/options.h"
+#include "config/tls_options.h"
+#include "gossip/gossip.h"
+#include "quorum/quorum.h"
+#include "quorum/stats.h"
+#include "redis/host/process.h"
+#include "ring/change.h"
+#include "ring/place.h"
+
+struct vm;
+
+struct event_log;
+struct refbuf;
+struct snapshot_request;
+
+/* The state of one member according to gossip. */
+struct verdict {
+    bool is_known; /* Gossip has reported on the member at least once. */
+    enum rumor_state state;
+    uint64_t incarnation; /* Grows with each restart and each refuted suspicion. */
+    uint64_t since_ms;    /* Time spent in `state`. */
+    /* The members that reported the failure, separated by spaces. */
+    char accusers[RUMOR_ACCUSERS_MAX * 64];
+};
+
+/* One member of the cluster. Strings are NUL-terminated. */
+struct view_member {
+    char name[64], rack[64];
+    char id[41]; /* 40 hex digits: node id (32) and store epoch (8). All '0' while unknown. */
+    char client_host[128], cluster_host[128], peer_host[128]; /* As advertised; "" while unknown. */
+    char cluster_ip[128]; /* The IP address of cluster_host, or cluster_host if that is unknown. */
+    uint16_t client_port, cluster_port, peer_port; /* 0 if the listener is off or unknown. */
+    unsigned weight;
+    enum member_status status; /* A MEMBER_GONE member keeps its index but is not displayed. */
+    bool self, live, connected;
+    bool bootstrapping; /* The member is reachable but has no cluster id yet. */
+    bool exited;        /* The process has exited, as opposed to being partitioned away. */
+    bool duplicated;    /* Two processes use the member's node id, and both are refused. */
+    bool refuses;       /* The member refuses this node, because this node has a duplicate. */
+    bool rebuilding;    /* The member lost data and serves nothing until it has caught up. */
+    bool stopping;      /* The member is shutting down gracefully. */
+    struct verdict verdict;
+    enum disk_space disk_space; /* The level of free space on the member's disk. */
+    uint32_t incoming;          /* Partitions that the member has yet to receive. */
+    uint64_t missing;    /* Estimated bytes of those partitions that do not fit on its disk. */
+    bool at_capacity;    /* Not even one more partition fits on the member's disk. */
+    uint64_t boot;       /* The member's number of starts, as last reported. */
+    uint64_t since_ms;   /* Time since `live` last changed. */
+    bool waits_for_pong; /* Nothing was received since the last PING. */
+    bool has_pong;       /* Something was received at least once, so pong_ms_ago is valid. */
+    uint64_t ping_ms_ago, pong_ms_ago;
+    int64_t wall_ahead_ms; /* Offset of the member's wall clock from the cluster's median. */
+    bool clock_skewed;     /* The offset exceeds max-clock-drift-ms. */
+};
+
+/* The characters of view.map: the partition has a quorum, is in handoff, or has no quorum. */
+enum { VIEW_QUORUM = '.', VIEW_MOVES = '>', VIEW_LOST = '!' };
+
+/* Whether a node may rely on its copy of the users. It serves only with USERS_CURRENT. */
+enum users_state {
+    USERS_CURRENT,
+    USERS_LOADING,     /* The node is starting. */
+    USERS_UNCONFIRMED, /* The node has started, but reaches too few members to know. */
+};
+
+/* Return whether a member counts toward the majority that must store a change of users. */
+static inline bool member_confirms_users(enum member_status status, unsigned weight)
+{
+    return (status == MEMBER_ACTIVE || status == MEMBER_LEAVING) && weight > 0;
+}
+
+/* A snapshot of the cluster as one node sees it. The node owns the snapshot and everything that it
+ * points to; a caller must not keep it beyond the current step. */
+struct view {
+    const struct view_member *members;
+    unsigned members_count, self;
+    unsigned present_count;    /* Members that have not left. */
+    unsigned stuck;            /* Partitions with too few live replicas for a handoff. */
+    bool can_agree;            /* A majority of the voters is available for membership changes. */
+    uint32_t copies_eta_s;     /* Estimated time until copies_left is 0, or ETA_UNKNOWN. */
+    unsigned moving;           /* Partitions in handoff. */
+    const struct place *place; /* The replicas of each partition, as shown to clients. */
+    const struct configuration *agreed; /* The latest configuration that this node knows. */
+    uint64_t configuration;             /* The number of the configuration in effect. */
+    uint64_t newest_epoch;              /* The highest epoch of any partition. */
+    uint64_t backup_ms;                 /* The latest backup, in Unix ms; 0 if none is known. */
+    bool serving;
+    enum users_state users;
+    bool rebuilding;     /* This node lost data and serves nothing until it has caught up. */
+    bool needs_recovery; /* This node lost data, and its peers cannot rebuild it. */
+    bool has_duplicate;  /* Another process uses this node's id. */
+    /* The node is serving, and some partition has had a live quorum since the start. Commands are
+     * attempted before that, because some of them need no quorum. */
+    bool ready;
+    /* At some time since the start, the node had caught up on all partitions that had a quorum. */
+    bool has_caught_up;
+    const char *waiting; /* Why the node is not ready ("waiting for members n2 n3"), or NULL. */
+    uint8_t cluster_id[16];
+    uint8_t context_key[16]; /* The SipHash key that authenticates contexts and session tokens. */
+    char cluster_name[64];
+    struct {
+        uint64_t actor;
+        uint32_t store_epoch;
+    } identity;
+    enum disk_space disk_space; /* The level of free space on this node's disk. */
+    unsigned n, r, w; /* Effective values, which are lower while there are fewer than n members. */
+    unsigned partitions_count;     /* Partitions of which this node is a replica. */
+    unsigned partitions_reachable; /* Local partitions that have a live quorum. */
+    unsigned partitions_behind;    /* Local partitions that are catching up. */
+    const char *map;      /* One VIEW_* character per partition of the cluster, NUL-terminated. */
+    unsigned lost;        /* Partitions of the cluster that have no quorum. */
+    uint32_t copies_left; /* Partition replicas that handoff has yet to create. */
+    uint64_t peer_messages_sent, peer_messages_received, peer_bytes_sent, peer_bytes_received;
+    uint64_t peer_writes_dropped, peer_publishes_dropped;
+    struct gossip_stats gossip;
+};
+
+/* The three namespaces of Redis pub/sub. */
+enum channel_kind {
+    CHANNEL_NAME,    /* SUBSCRIBE, PUBLISH */
+    CHANNEL_PATTERN, /* PSUBSCRIBE */
+    CHANNEL_SHARD,   /* SSUBSCRIBE, SPUBLISH */
+    CHANNEL_KINDS_COUNT,
+};
+
+/* A published message and its channel. */
+struct publication {
+    enum channel_kind kind; /* CHANNEL_NAME or CHANNEL_SHARD. */
+    struct bytes channel, message;
+    struct refbuf *share; /* The refcounted buffer that holds a large message, otherwise NULL. */
+};
+
+/* A publication is large if its channel and message together exceed this many bytes. */
+enum { PUBLICATION_LARGE_SIZE = 256 * 1024 };
+
+/* The status of a membership change. */
+struct change_result {
+    const char *problem;        /* Why the change is refused, or NULL. */
+    const char *waits;          /* What must finish before the change is proposed, or NULL. */
+    bool proposed;              /* This call submitted the change for a vote. */
+    bool agreed;                /* The configuration contains the change. If false, ask again. */
+    bool done;                  /* The change is complete, including handoff. */
+    bool paused;                /* Handoff is paused until RESUME. */
+    uint32_t left;              /* Partitions or replicas that handoff has yet to move. */
+    struct bytes configuration; /* For a join: the new member's first configuration, encoded. */
+};
+
+/* The channels whose subscribers are to be counted. */
+struct subscribers_query {
+    enum channel_kind kind;
+    const struct bytes *names;
+    uint32_t names_count;
+};
+
+/* What the client side can ask of its node. A request with a `token` gets exactly one answer
+ * through redis/command/clients.h with that token, possibly before the request returns. */
+struct clients_io {
+    void *context;
+    /* Append a copy of `bytes` to the client's output. */
+    void (*send)(void *context, uint64_t client, struct bytes bytes);
+    /* Return a copy of `bytes` that stays valid until the effects of this step are carried out. */
+    struct bytes (*keep)(void *context, struct bytes bytes);
+    /* Begin a pub/sub message with bytes that `keep` returned; `more` further bytes will follow.
+     * A client that leaves too many such messages unread is disconnected. */
+    void (*push)(void *context, uint64_t client, struct bytes kept, size_t more);
+    /* The memory budget that the clients share with the transactions of the node. */
+    struct budget *budget;
+    /* Append bytes that lie in a refcounted buffer to the client's output, without copying them. */
+    void (*pass)(void *context, uint64_t client, struct refbuf *share, struct bytes bytes);
+    /* Send a publication to the other nodes, at most once. Return the serial number of a large
+     * publication, which stays in flight for some time, and otherwise 0. */
+    uint64_t (*publish)(void *context, const struct publication *publication);
+    /* Return whether a client may publish `size` bytes now; `last` is the result of that client's
+     * last `publish`. After a false result, the client side is notified when to try again. */
+    bool (*may_publish)(void *context, size_t size, uint64_t last);
+    /* Count the subscribers of some channels on the other nodes. */
+    void (*count_subscribers)(void *context, const struct subscribers_query *query, uint64_t token);
+    /* Fetch the activity reports of the other nodes. The answer is clients_on_reports. */
+    void (*fetch_reports)(void *context, struct bytes request, uint64_t token);
+    /* Close the client's connection once its output is sent. */
+    void (*close)(void *context, uint64_t client);
+    /* Stop or resume reading from the client. */
+    void (*pause)(void *context, uint64_t client, bool on);
+    /* Start an operation on one key. The quorum layer forwards it to a replica if necessary. */
+    void (*start)(void *context, const struct op *op, uint64_t token);
+    /* Start a transaction. The answer is clients_on_txn. */
+    void (*txn_start)(void *context, const struct txn_request *request, uint64_t token);
+    /* Subscribe to the changes of an encoded key; see quorum_subscribe. The reports arrive through
+     * clients_on_key_changed. Return false if there are too many subscriptions. */
+    bool (*subscribe)(void *context, struct bytes key);
+    /* End a subscription. */
+    void (*unsubscribe)(void *context, struct bytes key);
+    /* Return the quorum layer, for access to large values. If NULL, every value is small. */
+    struct quorum *(*quorum)(void *context);
+    /* Fetch a page of keys. */
+    void (*list)(void *context, const struct list_query *query, uint64_t token);
+    /* Count the keys of the cluster. */
+    void (*count)(void *context, uint32_t timeout_ms, uint64_t token);
+    /* Take or read the connection's snapshot of the store. The answer is clients_on_snapshot. */
+    void (*snapshot)(void *context, uint64_t client, const struct snapshot_request *request,
+                     uint64_t token);
+    /* Report whether the replicas of the slots first..last are known to be identical. */
+    void (*verify)(void *context, uint32_t first, uint32_t last, struct verify_result *out);
+    /* Scrub the partitions first..last; see quorum_scrub. */
+    uint32_t (*scrub)(void *context, uint16_t first, uint16_t last);
+    /* Rebuild the local replica of a partition. Return false if this node has none. */
+    bool (*repair)(void *context, uint16_t partition);
+    /* Install a catalog of users on this node and on all others. The answer is
+     * clients_on_users_shared, and says whether a majority of the members has stored it. */
+    void (*share_users)(void *context, struct bytes catalog, uint64_t token);
+    /* Record a complete backup as of `wall_ms`, in Unix ms. Return false if that is in the future
+     * or the node is not serving. */
+    bool (*record_backup)(void *context, uint64_t wall_ms);
+    /* Request a membership change, or report its status. */
+    void (*change)(void *context, const struct change_request *request, struct change_result *out);
+    /* Describe the consequences of a membership change. Return why it is impossible, or NULL. */
+    const char *(*plan)(void *context, const struct change_request *request, struct buf *out);
+    /* Describe the data loss of a forced reconfiguration, and carry it out if `accept` is set.
+     * Return why it is refused, or NULL. */
+    const char *(*recover)(void *context, bool accept, struct buf *out);
+    const struct view *(*view)(void *context);
+    void (*quorum_stats)(void *context, struct quorum_stats *out);
+    const struct shell_stats *(*shell_stats)(void *context);
+    /* Write cryptographically secure random bytes. */
+    void (*random)(void *context, uint8_t *out, size_t size);
+    void (*log)(void *context, enum log_level level, const char *text);
+    /* Begin a graceful shutdown. */
+    void (*stop)(void *context);
+    uint64_t (*clock_ns)(void);          /* See node_set_clock. May be NULL. */
+    void (*watch_script)(struct vm *vm); /* See node_set_script_timer. May be NULL. */
+    const struct event_log *events;      /* The node's recent changes of state. */
+    struct tls_loader tls_loader;
+};

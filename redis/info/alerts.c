@@ -1,0 +1,354 @@
+#include "redis/info/alerts.h"
+
+#include "redis/info/format.h"
+#include "ring/change_request.h"
+
+#include <stdio.h>
+#include <string.h>
+
+typedef unsigned long long ull;
+
+static const struct {
+    const char *name, *label;
+} KINDS[ALERT_KINDS_COUNT] = {
+    [ALERT_NO_QUORUM] = {"no_quorum", "quorum"},
+    [ALERT_NEEDS_RECOVERY] = {"needs_recovery", "recovery"},
+    [ALERT_DUPLICATE_NODE] = {"duplicate_node", "duplicate"},
+    [ALERT_CHANGES_BLOCKED] = {"changes_blocked", "changes"},
+    [ALERT_MEMBER_DOWN] = {"member_down", "down"},
+    [ALERT_TOO_FEW_MEMBERS] = {"too_few_members", "replicas"},
+    [ALERT_TOO_FEW_RACKS] = {"too_few_racks", "racks"},
+    [ALERT_HANDOFF_PAUSED] = {"handoff_paused", "paused"},
+    [ALERT_HANDOFF_BLOCKED] = {"handoff_blocked", "blocked"},
+    [ALERT_HANDOFF_LACKS_SPACE] = {"handoff_lacks_space", "space"},
+    [ALERT_HANDOFF_STUCK] = {"handoff_stuck", "stuck"},
+    [ALERT_DISK_FULL] = {"disk_full", "disk"},
+    [ALERT_CORRUPTION] = {"corruption", "corruption"},
+    [ALERT_CLOCK_SKEW] = {"clock_skew", "clock"},
+    [ALERT_CERTIFICATE_EXPIRY] = {"certificate_expiry", "certificate"},
+    [ALERT_BACKUP_OVERDUE] = {"backup_overdue", "backup"},
+};
+
+/* The list of alerts under construction. */
+struct collector {
+    struct clients *clients;
+    const struct view *view;
+    struct arena *arena;
+    struct alert **tail;
+};
+
+static void add(struct collector *to, enum alert_kind kind, const char *text)
+{
+    struct alert *alert = arena_alloc(to->arena, sizeof(*alert));
+
+    *alert = (struct alert){.kind = kind, .text = text};
+    *to->tail = alert;
+    to->tail = &alert->next;
+}
+
+static void check_quorum(struct collector *to)
+{
+    enum { NAMED_MAX = 8 };
+    const struct view *view = to->view;
+    unsigned named = 0, all = (unsigned)strlen(view->map);
+    const char *numbers = "";
+
+    if (view->lost == 0) {
+        return;
+    }
+    for (unsigned p = 0; p < all && named < NAMED_MAX; p++) {
+        if (view->map[p] == VIEW_LOST) {
+            numbers = arena_printf(to->arena, "%s %u", numbers, p);
+            named++;
+        }
+    }
+    add(to, ALERT_NO_QUORUM,
+        arena_printf(to->arena, "%u of %u partitions have no quorum:%s%s", view->lost, all, numbers,
+                     view->lost > named ? " ..." : ""));
+}
+
+static void check_membership(struct collector *to)
+{
+    const struct view *view = to->view;
+    const struct configuration *agreed = view->agreed;
+
+    if (view->ready && !view->can_agree) {
+        add(to, ALERT_CHANGES_BLOCKED,
+            format_live_count(view) < view->present_count
+                ? "membership changes are blocked because too few members can vote: start the "
+                  "members that are down, or see `ringfort help recover`"
+                : "membership changes are blocked because too many members have lost their votes, "
+                  "as after a restore: run `ringfort recover -p PORT --i-accept-data-loss` once");
+    }
+    if (agreed->n > view->n) {
+        add(to, ALERT_TOO_FEW_MEMBERS,
+            arena_printf(to->arena,
+                         "the cluster is configured for n %u, r %u, w %u, but each key has %u "
+                         "replicas until more nodes join: add nodes, or run `ringfort set-n`",
+                         agreed->n, agreed->r, agreed->w, view->n));
+    }
+    unsigned racks = configuration_count_racks(agreed, view->n);
+    if (racks > 1 && racks < view->n) {
+        add(to, ALERT_TOO_FEW_RACKS,
+            arena_printf(to->arena,
+                         "the members are in only %u racks, so several of the %u replicas of a key "
+                         "share a rack: add a node in another rack",
+                         racks, view->n));
+    }
+    if (agreed->paused) {
+        add(to, ALERT_HANDOFF_PAUSED,
+            arena_printf(to->arena, "handoff is paused with %u copies left: run `ringfort resume`",
+                         view->copies_left));
+    }
+    if (view->stuck > 0) {
+        add(to, ALERT_HANDOFF_STUCK,
+            arena_printf(to->arena,
+                         "%u partitions have too few live replicas to copy from: start the "
+                         "members that are down, or see `ringfort help recover`",
+                         view->stuck));
+    }
+}
+
+static void check_local_data(struct collector *to)
+{
+    const struct view *view = to->view;
+    struct quorum_stats stats;
+
+    if (view->has_duplicate || view->needs_recovery) {
+        add(to, view->has_duplicate ? ALERT_DUPLICATE_NODE : ALERT_NEEDS_RECOVERY,
+            arena_printf(to->arena, "this node is %s", view->waiting));
+    }
+    to->clients->io.quorum_stats(to->clients->io.context, &stats);
+    if (stats.scrub_rebuilds_pending + stats.records_quarantined > 0) {
+        add(to, ALERT_CORRUPTION,
+            arena_printf(to->arena,
+                         "%llu partitions on this node need a rebuild, and %llu records cannot "
+                         "be read: check the disk, and see `ringfort help repair`",
+                         (ull)stats.scrub_rebuilds_pending, (ull)stats.records_quarantined));
+    }
+    if (stats.scrub_undecided > 0) {
+        add(to, ALERT_CORRUPTION,
+            arena_printf(
+                to->arena,
+                "the two replicas of %llu partitions differ: run `ringfort repair --rebuild` "
+                "on the node that is corrupt",
+                (ull)stats.scrub_undecided));
+    }
+    if (stats.startup_check_failures > 0 && view->n == 1) {
+        add(to, ALERT_CORRUPTION,
+            "records were missing at startup, and no other replica exists: restore a backup");
+    }
+}
+
+static void check_certificate(struct collector *to)
+{
+    enum { WARNING_MS = 14 * 24 * 3600 * 1000 };
+    const struct shell_stats *shell = to->clients->io.shell_stats(to->clients->io.context);
+    char left[FORMAT_DURATION_SIZE];
+
+    if (shell == NULL || shell->certificate_expiry_ms == 0) {
+        return;
+    }
+    int64_t left_ms = (int64_t)shell->certificate_expiry_ms - to->clients->now.wall_ms;
+    if (left_ms < WARNING_MS) {
+        format_duration((uint64_t)MAX(left_ms, (int64_t)0), left);
+        add(to, ALERT_CERTIFICATE_EXPIRY,
+            arena_printf(to->arena,
+                         "a certificate in this node's tls-cert-file or tls-ca-cert-file %s%s: "
+                         "replace the file",
+                         left_ms > 0 ? "expires in " : "has expired", left_ms > 0 ? left : ""));
+    }
+}
+
+/* A cluster that has never had a backup may need none. */
+static void check_backup(struct collector *to)
+{
+    int64_t age_max_ms = (int64_t)to->clients->options->backup_max_age_s * 1000;
+    int64_t age_ms = to->clients->now.wall_ms - (int64_t)to->view->backup_ms;
+    char age[FORMAT_DURATION_SIZE];
+
+    if (to->view->backup_ms != 0 && age_max_ms != 0 && age_ms > age_max_ms) {
+        format_duration((uint64_t)age_ms, age);
+        add(to, ALERT_BACKUP_OVERDUE,
+            arena_printf(to->arena,
+                         "the latest backup is %s old: run `ringfort backup`, or change "
+                         "backup-max-age-s",
+                         age));
+    }
+}
+
+/* Return what to do about a member that is down. The advice names only a subcommand that the
+ * cluster would accept. */
+static const char *advice_for_down(struct collector *to, const char *name)
+{
+    struct change_request request = {.kind = CHANGE_REMOVE};
+
+    if (!to->view->can_agree) {
+        return "start it; too few members can vote to remove it";
+    }
+    snprintf(request.member.ring.name, sizeof(request.member.ring.name), "%s", name);
+    return arena_printf(to->arena,
+                        change_request_error(to->view->agreed, &request) == NULL
+                            ? "start it or, if it is permanently lost, run `ringfort remove %s`"
+                            : "start it or, if it is permanently lost, start a new node with "
+                              "`ringfort replace %s NEW-NAME HOST:PORT`",
+                        name);
+}
+
+/* `awaited` means that a handoff cannot finish without this member. */
+static void check_down(struct collector *to, uint16_t index, bool awaited)
+{
+    const struct view_member *member = &to->view->members[index];
+
+    if (member->duplicated || member->refuses) {
+        add(to, ALERT_DUPLICATE_NODE,
+            arena_printf(to->arena, "two processes run as %s: stop one of them",
+                         to->view->members[member->duplicated ? index : to->view->self].name));
+        return;
+    }
+    const char *advice = advice_for_down(to, member->name);
+    add(to, ALERT_MEMBER_DOWN,
+        arena_printf(to->arena, "%s is not reachable: %s", member->name, advice));
+    if (awaited) {
+        add(to, ALERT_HANDOFF_BLOCKED,
+            arena_printf(to->arena, "handoff is waiting for %s, which is down: %s", member->name,
+                         advice));
+    }
+}
+
+/* The sizes are extrapolated from this node's own partitions. */
+static void check_space(struct collector *to, const struct view_member *member, bool awaited)
+{
+    const struct shell_stats *shell = to->clients->io.shell_stats(to->clients->io.context);
+    ull missing_mb = (ull)(member->missing >> 20) + 1;
+
+    if (member->missing > 0 && member->at_capacity) {
+        add(to, ALERT_HANDOFF_BLOCKED,
+            arena_printf(to->arena,
+                         "handoff is waiting for %s, which has no disk space for %u incoming "
+                         "partitions: free about %llu MB on it, or run `ringfort cancel`",
+                         member->name, member->incoming, missing_mb));
+    } else if (member->missing > 0) {
+        add(to, ALERT_HANDOFF_LACKS_SPACE,
+            arena_printf(to->arena,
+                         "%s has too little disk space for its %u incoming partitions: free about "
+                         "%llu MB on it",
+                         member->name, member->incoming, missing_mb));
+    } else if (member->disk_space != DISK_SPACE_OK && awaited) {
+        add(to, ALERT_HANDOFF_BLOCKED,
+            arena_printf(to->arena, "handoff is waiting for %s, whose disk is nearly full: %s",
+                         member->name,
+                         member->status == MEMBER_ACTIVE
+                             ? "free disk space on it, or run `ringfort leave` for it"
+                             : "the member is still handing off its partitions"));
+    }
+    if (member->disk_space != DISK_SPACE_OK && member->self && shell != NULL) {
+        add(to, ALERT_DISK_FULL,
+            arena_printf(to->arena,
+                         "this node has %llu MB free and disk-reserve is %llu MB, so it stores "
+                         "%s: free disk space",
+                         (ull)shell->disk_free_bytes >> 20,
+                         (ull)to->clients->options->disk_reserve_bytes >> 20,
+                         member->disk_space == DISK_SPACE_LOW ? "only deletes" : "nothing"));
+    } else if (member->disk_space != DISK_SPACE_OK) {
+        add(to, ALERT_DISK_FULL,
+            arena_printf(to->arena, "%s has less than disk-reserve free: free disk space on it",
+                         member->name));
+    }
+}
+
+static void check_member(struct collector *to, uint16_t index)
+{
+    const struct view *view = to->view;
+    const struct view_member *member = &view->members[index];
+    bool awaited = (!member->live || member->disk_space != DISK_SPACE_OK) &&
+                   index < view->agreed->members_count && change_awaits(view->agreed, index);
+
+    if (member->live) {
+        check_space(to, member, awaited);
+    } else {
+        check_down(to, index, awaited);
+    }
+    if (member->clock_skewed) {
+        bool ahead = member->wall_ahead_ms > 0;
+        char age[FORMAT_DURATION_SIZE];
+        format_duration((uint64_t)(ahead ? member->wall_ahead_ms : -member->wall_ahead_ms), age);
+        add(to, ALERT_CLOCK_SKEW,
+            arena_printf(to->arena,
+                         "the clock of %s is %s %s the other members: correct that clock",
+                         member->name, age, ahead ? "ahead of" : "behind"));
+    }
+}
+
+const struct alert *alerts_list(struct clients *clients)
+{
+    struct alert *first = NULL;
+    struct collector to = {clients, clients_view(clients), &clients->arena, &first};
+
+    check_quorum(&to);
+    check_local_data(&to);
+    check_membership(&to);
+    for (uint16_t i = 0; i < to.view->members_count; i++) {
+        const struct view_member *member = &to.view->members[i];
+        if (member->status < MEMBER_REMOVED && (member->live || member->weight > 0)) {
+            check_member(&to, i);
+        }
+    }
+    check_certificate(&to);
+    check_backup(&to);
+    return first;
+}
+
+unsigned alerts_count(const struct alert *list, enum alert_kind kind)
+{
+    unsigned count = 0;
+
+    for (; list != NULL; list = list->next) {
+        count += kind == ALERT_KINDS_COUNT || list->kind == kind;
+    }
+    return count;
+}
+
+const char *alerts_kind_name(enum alert_kind kind)
+{
+    ASSERT(kind < ALERT_KINDS_COUNT);
+    return KINDS[kind].name;
+}
+
+const char *alerts_kind_label(enum alert_kind kind)
+{
+    ASSERT(kind < ALERT_KINDS_COUNT);
+    return KINDS[kind].label;
+}
+
+const char *alerts_why_not_ready(struct clients *clients)
+{
+    const struct view *view = clients_view(clients);
+
+    if (!view->ready) {
+        return view->waiting != NULL ? view->waiting : "starting";
+    }
+    if (view->partitions_reachable < view->partitions_count) {
+        return arena_printf(&clients->arena, "%u of %u partitions have a quorum",
+                            view->partitions_reachable, view->partitions_count);
+    }
+    if (view->members[view->self].weight == 0 && view->lost > 0) { /* A router needs them all. */
+        return arena_printf(&clients->arena, "%u partitions have no quorum", view->lost);
+    }
+    if (view->partitions_behind > 0) {
+        return arena_printf(&clients->arena,
+                            "%u partitions have not caught up with the other replicas",
+                            view->partitions_behind);
+    }
+    return NULL;
+}
+
+const char *alerts_why_no_traffic(struct clients *clients)
+{
+    const struct view *view = clients_view(clients);
+
+    if (!view->ready || !view->has_caught_up) {
+        return alerts_why_not_ready(clients);
+    }
+    return view->lost > 0 && view->lost == strlen(view->map) ? "no partition has a quorum" : NULL;
+}

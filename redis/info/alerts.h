@@ -1,0 +1,51 @@
+/* redis/info/alerts.h - the readiness signals, and the one list of states that need an operator.
+ *
+ * RF.STATUS (text and JSON), INFO, /readyz, /metrics and the console all report what these
+ * functions return, so a new alert appears everywhere at once. Pure. */
+#pragma once
+
+#include "redis/session/env.h"
+
+enum alert_kind {
+    ALERT_NO_QUORUM,
+    ALERT_NEEDS_RECOVERY,
+    ALERT_DUPLICATE_NODE,
+    ALERT_CHANGES_BLOCKED,
+    ALERT_MEMBER_DOWN,
+    ALERT_TOO_FEW_MEMBERS,
+    ALERT_TOO_FEW_RACKS,
+    ALERT_HANDOFF_PAUSED,
+    ALERT_HANDOFF_BLOCKED,
+    ALERT_HANDOFF_LACKS_SPACE,
+    ALERT_HANDOFF_STUCK,
+    ALERT_DISK_FULL,
+    ALERT_CORRUPTION,
+    ALERT_CLOCK_SKEW,
+    ALERT_CERTIFICATE_EXPIRY,
+    ALERT_BACKUP_OVERDUE,
+    ALERT_KINDS_COUNT,
+};
+
+struct alert {
+    enum alert_kind kind;
+    const char *text; /* One line: what is wrong, and what the operator can do. */
+    struct alert *next;
+};
+
+/* Return the current alerts as a list, or NULL if there are none. The list lives in the arena of
+ * `clients`. */
+const struct alert *alerts_list(struct clients *clients);
+/* Return how many alerts of `list` have this kind; ALERT_KINDS_COUNT counts all of them. */
+unsigned alerts_count(const struct alert *list, enum alert_kind kind);
+/* Return the name of a kind in JSON and metrics. */
+const char *alerts_kind_name(enum alert_kind kind);
+/* Return the word that starts the alert's line in the text of RF.STATUS. */
+const char *alerts_kind_label(enum alert_kind kind);
+/* Return NULL if this node is ready: it serves, and each of its partitions has a quorum, has caught
+ * up with the other replicas and counts in quorums. Otherwise return the reason, which lives in the
+ * arena of `clients`. */
+const char *alerts_why_not_ready(struct clients *clients);
+/* Return NULL if clients should be sent to this node: it serves, has caught up once since its
+ * start, and reaches a quorum of some partition. The failure of other members does not change that,
+ * or a load balancer would drop all survivors. Otherwise return the reason, as above. */
+const char *alerts_why_no_traffic(struct clients *clients);

@@ -1,0 +1,32 @@
+#include "redis/info/metrics.h"
+
+#include "redis/info/alerts.h"
+#include "redis/info/figures.h"
+#include "redis/info/prometheus.h"
+
+static unsigned put_probe(const char *problem, const char *success, struct buf *out)
+{
+    buf_printf(out, "%s\n", problem == NULL ? success : problem);
+    return problem == NULL ? 200 : 503;
+}
+
+unsigned metrics_http_get(struct clients *clients, struct bytes path, struct buf *out)
+{
+    if (bytes_equal(path, BYTES_LITERAL("/healthz"))) {
+        buf_printf(out, "ok\n"); /* Liveness only. */
+        return 200;
+    }
+    if (bytes_equal(path, BYTES_LITERAL("/readyz"))) {
+        return put_probe(alerts_why_no_traffic(clients), "ready", out);
+    }
+    if (bytes_equal(path, BYTES_LITERAL("/restartz"))) {
+        return put_probe(figures_why_no_restart(clients), "safe to restart", out);
+    }
+    if (bytes_equal(path, BYTES_LITERAL("/metrics"))) {
+        prometheus_put(clients, out);
+        return 200;
+    }
+    buf_printf(out, "not found; the paths are /, /healthz, /readyz, /restartz, /metrics, "
+                    "/status.json and /v1/keys/KEY\n");
+    return 404;
+}

@@ -1,0 +1,10 @@
+/* redis/info/metrics.h - the HTTP endpoints for health checks and Prometheus metrics.
+ *
+ * Their data comes from the same functions as INFO and RF.STATUS. Pure. */
+#pragma once
+
+#include "redis/session/env.h"
+
+/* Append the response body for `path` to `out`. Return the HTTP status: 200, 404 for an unknown
+ * path, or 503 if the check of /readyz or /restartz fails. */
+unsigned metrics_http_get(struct clients *clients, struct bytes path, struct buf *out);

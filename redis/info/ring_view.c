@@ -1,0 +1,175 @@
+#include "redis/info/ring_view.h"
+
+#include "redis/info/format.h"
+#include "ring/slot.h"
+
+#include <math.h>
+#include <string.h>
+
+enum {
+    RADIUS = 10, /* Rows from the center to the outermost circle. */
+    BAR_SIZE = 24,
+};
+
+static const char LETTERS[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789";
+
+const struct configured_set *ring_view_replicas(const struct view *view, uint32_t partition)
+{
+    const struct configured_partition *of = &view->agreed->partitions[partition];
+
+    return of->old.count > 0 ? &of->old : &of->new;
+}
+
+void ring_view_loads(const struct view *view, struct ring_load *loads)
+{
+    memset(loads, 0, view->agreed->members_count * sizeof(loads[0]));
+    for (uint32_t p = 0; p < view->agreed->partitions_count; p++) {
+        const struct configured_set *replicas = ring_view_replicas(view, p);
+        for (unsigned i = 0; i < replicas->count; i++) {
+            loads[replicas->members[i]].partitions++;
+        }
+        loads[replicas->members[0]].primaries++;
+    }
+}
+
+bool ring_view_shows(const struct view *view, unsigned member)
+{
+    return member < view->members_count && view->agreed->members[member].status != MEMBER_GONE;
+}
+
+/* ---- Text ---- */
+
+/* Return a member's letter. Members beyond the alphabet share the last letter. */
+static char letter_of(const struct view *view, unsigned member)
+{
+    unsigned before = 0;
+
+    for (unsigned i = 0; i < member; i++) {
+        before += ring_view_shows(view, i);
+    }
+    return LETTERS[MIN(before, (unsigned)sizeof(LETTERS) - 2)];
+}
+
+/* Return the character at an offset from the center. Slots run clockwise from the top. */
+static char cell_of(const struct view *view, int right, int down)
+{
+    const double turn = 2 * acos(-1);
+    int depth = RADIUS - (int)lround(hypot(right, down));
+
+    if (depth < 0 || depth >= CONFIGURATION_REPLICAS_MAX) {
+        return ' ';
+    }
+    double angle = atan2(right, -down);
+    double place = (angle < 0 ? angle + turn : angle) / turn * view->agreed->partitions_count;
+    const struct configured_set *replicas =
+        ring_view_replicas(view, (uint32_t)place % view->agreed->partitions_count);
+    return depth < replicas->count ? letter_of(view, replicas->members[depth]) : ' ';
+}
+
+static void put_circle(const struct view *view, struct buf *out)
+{
+    for (int down = -RADIUS; down <= RADIUS; down++) {
+        char line[4 * RADIUS + 2];
+        unsigned size = 0;
+        for (int right = -RADIUS; right <= RADIUS; right++) {
+            line[size++] = cell_of(view, right, down);
+            line[size++] = ' ';
+        }
+        while (size > 0 && line[size - 1] == ' ') {
+            size--;
+        }
+        buf_printf(out, "    %.*s\n", (int)size, line);
+    }
+}
+
+void ring_view_put_text(const struct view *view, struct buf *out)
+{
+    const struct configuration *agreed = view->agreed;
+    struct ring_load loads[CONFIGURATION_MEMBERS_MAX];
+    uint32_t load_max = 1, moving = change_moving(agreed);
+
+    ring_view_loads(view, loads);
+    for (unsigned i = 0; i < agreed->members_count; i++) {
+        load_max = MAX(load_max, loads[i].partitions);
+    }
+    buf_printf(out,
+               "%s: %u partitions, clockwise from the top.\n"
+               "Each circle shows one replica; the outermost is the primary.\n\n",
+               view->cluster_name, agreed->partitions_count);
+    put_circle(view, out);
+    buf_printf(out, "\n   %-16s %-13s %-*s %10s %8s\n", "member", "state", BAR_SIZE, "load",
+               "partitions", "primary");
+    for (unsigned i = 0; i < agreed->members_count; i++) {
+        if (ring_view_shows(view, i)) {
+            char bar[BAR_SIZE + 1] = "";
+            memset(bar, '#', (size_t)loads[i].partitions * BAR_SIZE / load_max);
+            buf_printf(out, " %c %-16s %-13s %-*s %10u %8u\n", letter_of(view, i),
+                       agreed->members[i].ring.name, format_member_state(&view->members[i]),
+                       BAR_SIZE, bar, loads[i].partitions, loads[i].primaries);
+        }
+    }
+    if (moving > 0) {
+        buf_printf(out, "\n%u partitions are moving to new replicas\n", moving);
+    }
+}
+
+/* ---- JSON ---- */
+
+static void put_names(const struct view *view, const char *name, const uint16_t *members,
+                      unsigned count, struct buf *out)
+{
+    buf_printf(out, ",\"%s\":[", name);
+    for (unsigned i = 0; i < count; i++) {
+        buf_printf(out, "%s\"%s\"", i == 0 ? "" : ",", view->agreed->members[members[i]].ring.name);
+    }
+    buf_printf(out, "]");
+}
+
+static void put_json_partition(const struct view *view, uint32_t p, struct buf *out)
+{
+    const struct configured_partition *partition = &view->agreed->partitions[p];
+    const struct configured_set *replicas = ring_view_replicas(view, p);
+    uint32_t count = view->agreed->partitions_count;
+
+    buf_printf(out, "%s\n{\"slots\":[%u,%u]", p == 0 ? "" : ",", slot_partition_first(p, count),
+               slot_partition_first(p + 1, count) - 1U);
+    put_names(view, "replicas", replicas->members, replicas->count, out);
+    if (partition->old.count > 0) {
+        put_names(view, "new_replicas", partition->new.members, partition->new.count, out);
+    }
+    if (partition->leaving_count > 0) {
+        put_names(view, "leaving", partition->leaving, partition->leaving_count, out);
+    }
+    buf_printf(out, "}");
+}
+
+void ring_view_put_json(const struct view *view, struct buf *out)
+{
+    const struct configuration *agreed = view->agreed;
+    struct ring_load loads[CONFIGURATION_MEMBERS_MAX];
+    const char *comma = "";
+
+    ring_view_loads(view, loads);
+    buf_printf(out, "{");
+    format_json_string(out, "cluster", view->cluster_name);
+    buf_printf(out, ",\"configuration\":%llu,\"n\":%u,\"partitions_moving\":%u,\"members\":[",
+               (unsigned long long)agreed->number, agreed->n, change_moving(agreed));
+    for (unsigned i = 0; i < agreed->members_count; i++) {
+        if (ring_view_shows(view, i)) {
+            buf_printf(out, "%s\n{", comma);
+            format_json_string(out, "name", agreed->members[i].ring.name);
+            buf_printf(out, ",");
+            format_json_string(out, "rack", agreed->members[i].ring.rack);
+            buf_printf(out, ",");
+            format_json_string(out, "state", format_member_state(&view->members[i]));
+            buf_printf(out, ",\"weight\":%u,\"partitions\":%u,\"partitions_primary\":%u}",
+                       agreed->members[i].ring.weight, loads[i].partitions, loads[i].primaries);
+            comma = ",";
+        }
+    }
+    buf_printf(out, "],\"partitions\":[");
+    for (uint32_t p = 0; p < agreed->partitions_count; p++) {
+        put_json_partition(view, p, out);
+    }
+    buf_printf(out, "]}\n");
+}

@@ -1,0 +1,375 @@
+/* redis/rdb/file.c - RDB files: the snapshots of Redis and Valkey. */
+#include "redis/rdb/file.h"
+
+#include "redis/rdb/crc64.h"
+
+enum opcode {
+    OPCODE_SLOT_IMPORT = 0xf3, /* Only in Valkey. */
+    OPCODE_SLOT_INFO = 0xf4,
+    OPCODE_LIBRARY = 0xf5,
+    OPCODE_MODULE_DATA = 0xf7,
+    OPCODE_IDLE = 0xf8,
+    OPCODE_FREQUENCY = 0xf9,
+    OPCODE_METADATA = 0xfa,
+    OPCODE_SIZES = 0xfb,
+    OPCODE_EXPIRY_MS = 0xfc,
+    OPCODE_EXPIRY_S = 0xfd,
+    OPCODE_DATABASE = 0xfe,
+    OPCODE_END = 0xff,
+};
+
+/* The types that the reader can only step over. */
+enum {
+    TYPE_MODULE = 7,
+    TYPE_VALKEY_HASH_TTLS = 22,  /* count | (field | value | expiry i64)... */
+    TYPE_HASH_TTLS = 24,         /* earliest expiry i64 | count | (TTL | field | value)... */
+    TYPE_HASH_LISTPACK_TTLS = 25 /* earliest expiry i64 | listpack */
+};
+
+/* A module writes a sequence of tagged values. */
+enum { MODULE_END, MODULE_SIGNED, MODULE_UNSIGNED, MODULE_FLOAT, MODULE_DOUBLE, MODULE_STRING };
+
+enum { HEADER_SIZE = 9, TIME_SIZE = 8, CRC_SIZE = 8, CRC_VERSION_MIN = 5, KEY_SHOWN_MAX = 100 };
+
+/* Counts the elements of one value. */
+struct census {
+    struct rdb_file *file;
+    struct rdb_record *record;
+};
+
+void rdb_file_init(struct rdb_file *file, struct bytes bytes)
+{
+    *file = (struct rdb_file){
+        .bytes = bytes,
+        .input = {.reader = reader_of(bytes),
+                  .arena = &file->arena,
+                  .size_max = RDB_FILE_STRING_MAX},
+    };
+    arena_init(&file->arena, 4096);
+    struct bytes header = reader_bytes(&file->input.reader, HEADER_SIZE);
+    bool is_valid = header.size == HEADER_SIZE;
+
+    file->is_valkey = is_valid && memcmp(header.data, "VALKEY", 6) == 0;
+    is_valid = is_valid && (file->is_valkey || memcmp(header.data, "REDIS", 5) == 0);
+    for (size_t i = file->is_valkey ? 6 : 5; is_valid && i < HEADER_SIZE; i++) {
+        is_valid = header.data[i] >= '0' && header.data[i] <= '9';
+        file->version = 10 * file->version + (header.data[i] & 0x0fU);
+    }
+    if (!is_valid || file->version == 0) {
+        file->error = "it is not an RDB file: it does not begin with REDIS or VALKEY and a version";
+    }
+}
+
+void rdb_file_release(struct rdb_file *file)
+{
+    arena_release(&file->arena);
+}
+
+size_t rdb_file_offset(const struct rdb_file *file)
+{
+    return file->bytes.size == 0 ? 0 : (size_t)(file->input.reader.at - file->bytes.data);
+}
+
+static void report_progress(struct rdb_file *file)
+{
+    size_t offset = rdb_file_offset(file);
+
+    if (file->on_progress != NULL && offset - file->reported_offset >= RDB_FILE_PROGRESS_BYTES) {
+        file->reported_offset = offset;
+        file->on_progress(file->context, offset);
+    }
+}
+
+/* ---- Supported values ---- */
+
+static bool count_element(void *context, const struct rdb_element *element)
+{
+    struct census *census = context;
+
+    census->record->elements_count++;
+    census->record->decoded_size += element->name.size + element->value.size;
+    report_progress(census->file);
+    return true;
+}
+
+static void count_entry(void *context, const struct rdb_stream_entry *entry)
+{
+    struct census *census = context;
+
+    census->record->elements_count++;
+    for (size_t i = 0; i < 2 * entry->fields_count; i++) {
+        census->record->decoded_size += entry->strings[i].size;
+    }
+    report_progress(census->file);
+}
+
+static void accept_summary(void *context, const struct rdb_stream_summary *summary)
+{
+    (void)context, (void)summary;
+}
+
+/* Return false if the value is an empty collection. */
+static bool read_value(struct rdb_file *file, struct rdb_record *record)
+{
+    static const struct rdb_sink SINK = {count_element,
+                                         {.entry = count_entry, .summary = accept_summary}};
+    const uint8_t *start = file->input.reader.at;
+
+    if (record->type == VALUE_STRING) {
+        record->body = rdb_read_string(&file->input, &(struct rdb_text){0});
+        return true;
+    }
+    enum rdb_result result =
+        rdb_object_read(&file->input, record->type_byte, &SINK, &(struct census){file, record});
+    record->body = (struct bytes){start, (size_t)(file->input.reader.at - start)};
+    return result != RDB_EMPTY;
+}
+
+/* ---- Unsupported values ---- */
+
+static void skip_lengths(struct rdb_input *input, uint64_t count)
+{
+    for (; count > 0 && !input->reader.failed; count--) {
+        (void)rdb_read_length(input);
+    }
+}
+
+/* Step over a module's id and data. Return the name of its type, which the id holds in 9 digits of
+ * 6 bits. */
+static const char *skip_module(struct rdb_file *file)
+{
+    static const char DIGITS[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+    struct rdb_input *input = &file->input;
+    struct rdb_text text = {0};
+    uint64_t id = rdb_read_length(input);
+    char *name = arena_alloc_zero(&file->arena, 10);
+
+    for (unsigned i = 0; i < 9; i++) {
+        name[i] = DIGITS[id >> (58 - 6 * i) & 63];
+    }
+    for (uint64_t tag; (tag = rdb_read_length(input)) != MODULE_END && !input->reader.failed;) {
+        if (tag == MODULE_SIGNED || tag == MODULE_UNSIGNED) {
+            skip_lengths(input, 1);
+        } else if (tag == MODULE_FLOAT || tag == MODULE_DOUBLE) {
+            (void)reader_bytes(&input->reader, tag == MODULE_FLOAT ? 4 : 8);
+        } else if (rdb_require(input, tag == MODULE_STRING)) {
+            (void)rdb_read_string(input, &text);
+        }
+        report_progress(file);
+    }
+    return name;
+}
+
+static void skip_hash_with_ttls(struct rdb_file *file, uint8_t type_byte)
+{
+    struct rdb_input *input = &file->input;
+    struct rdb_text text = {0};
+
+    (void)reader_bytes(&input->reader, file->is_valkey ? 0 : TIME_SIZE);
+    if (type_byte == TYPE_HASH_LISTPACK_TTLS) {
+        (void)rdb_read_string(input, &text);
+        return;
+    }
+    for (uint64_t left = rdb_read_count(input, 3); left > 0 && !input->reader.failed; left--) {
+        skip_lengths(input, file->is_valkey ? 0 : 1);
+        (void)rdb_read_string(input, &text);
+        (void)rdb_read_string(input, &text);
+        (void)reader_bytes(&input->reader, file->is_valkey ? TIME_SIZE : 0);
+        report_progress(file);
+    }
+}
+
+static void skip_value(struct rdb_file *file, struct rdb_record *record)
+{
+    uint8_t type = record->type_byte;
+
+    record->kind = RDB_RECORD_UNSUPPORTED_KEY;
+    if (type == TYPE_MODULE) {
+        record->reason =
+            arena_printf(&file->arena, "the module type %s is not supported", skip_module(file));
+    } else if (file->is_valkey ? type == TYPE_VALKEY_HASH_TTLS
+                               : type == TYPE_HASH_TTLS || type == TYPE_HASH_LISTPACK_TTLS) {
+        skip_hash_with_ttls(file, type);
+        record->reason = "TTLs on hash fields are not supported";
+    } else {
+        rdb_fail(&file->input, RDB_UNSUPPORTED_TYPE);
+    }
+}
+
+/* ---- Items ---- */
+
+static void read_metadata(struct rdb_file *file)
+{
+    struct bytes name = rdb_read_string(&file->input, &(struct rdb_text){0});
+    struct bytes value = rdb_read_string(&file->input, &(struct rdb_text){0});
+    int64_t database;
+
+    if (bytes_equal(name, BYTES_LITERAL("repl-stream-db")) && bytes_to_i64(value, &database) &&
+        database >= 0) {
+        file->stream_database = (uint64_t)database;
+    }
+}
+
+/* Read an item that is no record. Return false if `opcode` does not begin such an item. */
+static bool read_setting(struct rdb_file *file, uint8_t opcode, struct rdb_record *record)
+{
+    struct rdb_input *input = &file->input;
+
+    if (opcode == OPCODE_EXPIRY_MS || opcode == OPCODE_EXPIRY_S) {
+        int64_t expiry_ms = opcode == OPCODE_EXPIRY_MS
+                                ? rdb_read_signed(&input->reader, TIME_SIZE)
+                                : (int64_t)rdb_read_le(&input->reader, 4) * 1000;
+        record->expiry_ms = MAX(expiry_ms, (int64_t)1);
+    } else if (opcode == OPCODE_DATABASE) {
+        file->database = rdb_read_length(input);
+    } else if (opcode == OPCODE_METADATA) {
+        read_metadata(file);
+    } else if (opcode == OPCODE_FREQUENCY) {
+        (void)reader_u8(&input->reader);
+    } else if (opcode == OPCODE_IDLE || opcode == OPCODE_SIZES || opcode == OPCODE_SLOT_INFO) {
+        skip_lengths(input, opcode == OPCODE_IDLE ? 1 : opcode == OPCODE_SIZES ? 2 : 3);
+    } else if (opcode == OPCODE_SLOT_IMPORT && file->is_valkey) {
+        (void)rdb_read_string(input, &(struct rdb_text){0});
+        skip_lengths(input, 2 * rdb_read_count(input, 2));
+    } else {
+        return false;
+    }
+    return true;
+}
+
+/* Read the record that `opcode` begins. Return false if it is an empty collection. */
+static bool read_record(struct rdb_file *file, uint8_t opcode, struct rdb_record *record)
+{
+    record->database = file->database;
+    record->type_byte = opcode;
+    if (opcode == OPCODE_LIBRARY) {
+        record->kind = RDB_RECORD_LIBRARY;
+        record->body = rdb_read_string(&file->input, &(struct rdb_text){0});
+        return true;
+    }
+    if (opcode == OPCODE_MODULE_DATA) {
+        record->kind = RDB_RECORD_MODULE_DATA;
+        record->reason = arena_printf(&file->arena, "the data of the module %s is not supported",
+                                      skip_module(file));
+        return true;
+    }
+    record->key = rdb_read_string(&file->input, &(struct rdb_text){0});
+    if (!rdb_object_type(opcode, &record->type)) {
+        skip_value(file, record);
+        return true;
+    }
+    return read_value(file, record);
+}
+
+static void read_end(struct rdb_file *file)
+{
+    size_t expected = file->version >= CRC_VERSION_MIN ? CRC_SIZE : 0;
+    size_t left = reader_left(&file->input.reader);
+
+    if (left != expected) {
+        file->error = left < expected
+                          ? "it is truncated: the checksum is missing"
+                          : "it is damaged, or is an append-only file: data follows the checksum";
+    }
+}
+
+static void describe_failure(struct rdb_file *file, const struct rdb_record *record, size_t offset)
+{
+    enum rdb_result result = rdb_status(&file->input);
+    size_t size = MIN(record->key.size, (size_t)KEY_SHOWN_MAX);
+    char *key = arena_alloc_zero(&file->arena, size + 1);
+    const char *cause = "it is truncated or damaged";
+
+    for (size_t i = 0; i < size; i++) {
+        key[i] =
+            (char)(record->key.data[i] >= ' ' && record->key.data[i] <= '~' ? record->key.data[i]
+                                                                            : '?');
+    }
+    if (result == RDB_TOO_LARGE) {
+        cause = "a string or stream entry is larger than 1 GB";
+    } else if (result == RDB_UNSUPPORTED_TYPE) {
+        cause = arena_printf(&file->arena,
+                             "it is damaged or too new (RDB version %u): type %u is unknown",
+                             file->version, record->type_byte);
+    }
+    file->error =
+        arena_printf(&file->arena, size == 0 ? "%s at byte %zu%s" : "%s at byte %zu (key \"%s\")",
+                     cause, offset, key);
+}
+
+bool rdb_file_next(struct rdb_file *file, struct rdb_record *record)
+{
+    *record = (struct rdb_record){0};
+    while (file->error == NULL) {
+        size_t offset = rdb_file_offset(file);
+        uint8_t opcode = reader_u8(&file->input.reader);
+        if (opcode == OPCODE_END) {
+            read_end(file);
+            return false;
+        }
+        arena_reset(&file->arena);
+        report_progress(file);
+        bool is_setting = read_setting(file, opcode, record);
+        bool has_record = !is_setting && read_record(file, opcode, record);
+        if (file->input.reader.failed) {
+            describe_failure(file, record, offset);
+        } else if (has_record) {
+            return true;
+        } else if (!is_setting) {
+            *record = (struct rdb_record){0};
+        }
+    }
+    return false;
+}
+
+bool rdb_file_check_crc(struct rdb_file *file)
+{
+    size_t size = rdb_file_offset(file);
+    uint64_t crc = 0;
+
+    ASSERT(file->error == NULL);
+    uint64_t stored =
+        file->version < CRC_VERSION_MIN ? 0 : rdb_read_le(&file->input.reader, CRC_SIZE);
+    for (size_t at = 0; stored != 0 && at < size; at += RDB_FILE_PROGRESS_BYTES) {
+        size_t part = MIN(size - at, (size_t)RDB_FILE_PROGRESS_BYTES);
+        crc = crc64_update(crc, (struct bytes){file->bytes.data + at, part});
+        if (file->on_progress != NULL) {
+            file->on_progress(file->context, at + part);
+        }
+    }
+    if (crc != stored) { /* A stored 0 means that the server has `rdbchecksum no`. */
+        file->error = "it is damaged: the checksum is wrong";
+    }
+    return file->error == NULL;
+}
+
+/* ---- Writing ---- */
+
+void rdb_file_put_header(struct buf *out)
+{
+    buf_put_bytes(out, BYTES_LITERAL("REDIS0010"));
+}
+
+void rdb_file_put_database(struct buf *out, uint64_t database)
+{
+    buf_put_u8(out, OPCODE_DATABASE);
+    rdb_put_length(out, database);
+}
+
+void rdb_file_put_key(struct buf *out, struct bytes key, int64_t expiry_ms, uint8_t type_byte)
+{
+    if (expiry_ms != 0) {
+        buf_put_u8(out, OPCODE_EXPIRY_MS);
+        rdb_put_le(out, (uint64_t)expiry_ms, TIME_SIZE);
+    }
+    buf_put_u8(out, type_byte);
+    rdb_put_string(out, key);
+}
+
+void rdb_file_put_end(struct buf *out, uint64_t crc)
+{
+    const uint8_t opcode = OPCODE_END;
+
+    buf_put_u8(out, opcode);
+    rdb_put_le(out, crc64_update(crc, (struct bytes){&opcode, 1}), CRC_SIZE);
+}

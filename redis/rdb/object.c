@@ -1,0 +1,249 @@
+/* redis/rdb/object.c - the value of one key in the RDB format. */
+#include "redis/rdb/object.h"
+
+#include "redis/rdb/packed.h"
+
+#include <math.h>
+#include <stdlib.h>
+
+enum type_byte {
+    TYPE_STRING = 0,
+    TYPE_LIST = 1,
+    TYPE_SET = 2,
+    TYPE_ZSET_TEXT = 3,
+    TYPE_HASH = 4,
+    TYPE_ZSET_BINARY = 5,
+    TYPE_HASH_ZIPMAP = 9,
+    TYPE_LIST_ZIPLIST = 10,
+    TYPE_SET_INTSET = 11,
+    TYPE_ZSET_ZIPLIST = 12,
+    TYPE_HASH_ZIPLIST = 13,
+    TYPE_QUICKLIST_1 = 14,
+    TYPE_STREAM_1 = 15,
+    TYPE_HASH_LISTPACK = 16,
+    TYPE_ZSET_LISTPACK = 17,
+    TYPE_QUICKLIST_2 = 18,
+    TYPE_STREAM_2 = 19,
+    TYPE_SET_LISTPACK = 20,
+    TYPE_STREAM_3 = 21,
+};
+
+enum layout {
+    LAYOUT_UNKNOWN,
+    LAYOUT_STRING,
+    LAYOUT_PLAIN,     /* A count and the elements. */
+    LAYOUT_PACKED,    /* One compact sequence. */
+    LAYOUT_QUICKLIST, /* A count and the nodes. */
+    LAYOUT_STREAM,
+};
+
+enum {
+    NODE_PLAIN = 1, /* A node of TYPE_QUICKLIST_2 is one element, or a listpack. */
+    NODE_PACKED = 2,
+    SCORE_NAN = 253, /* A score of TYPE_ZSET_TEXT begins with one of these, or with its length. */
+    SCORE_INFINITY = 254,
+    SCORE_MINUS_INFINITY = 255,
+};
+
+static const struct encoding {
+    enum value_type type;
+    enum layout layout;
+    enum rdb_packing packing;
+    unsigned stream_format;
+} ENCODINGS[] = {
+    [TYPE_STRING] = {.type = VALUE_STRING, .layout = LAYOUT_STRING},
+    [TYPE_LIST] = {.type = VALUE_LIST, .layout = LAYOUT_PLAIN},
+    [TYPE_SET] = {.type = VALUE_SET, .layout = LAYOUT_PLAIN},
+    [TYPE_ZSET_TEXT] = {.type = VALUE_ZSET, .layout = LAYOUT_PLAIN},
+    [TYPE_HASH] = {.type = VALUE_HASH, .layout = LAYOUT_PLAIN},
+    [TYPE_ZSET_BINARY] = {.type = VALUE_ZSET, .layout = LAYOUT_PLAIN},
+    [TYPE_HASH_ZIPMAP] = {VALUE_HASH, LAYOUT_PACKED, .packing = RDB_ZIPMAP},
+    [TYPE_LIST_ZIPLIST] = {VALUE_LIST, LAYOUT_PACKED, .packing = RDB_ZIPLIST},
+    [TYPE_SET_INTSET] = {VALUE_SET, LAYOUT_PACKED, .packing = RDB_INTSET},
+    [TYPE_ZSET_ZIPLIST] = {VALUE_ZSET, LAYOUT_PACKED, .packing = RDB_ZIPLIST},
+    [TYPE_HASH_ZIPLIST] = {VALUE_HASH, LAYOUT_PACKED, .packing = RDB_ZIPLIST},
+    [TYPE_QUICKLIST_1] = {VALUE_LIST, LAYOUT_QUICKLIST, .packing = RDB_ZIPLIST},
+    [TYPE_STREAM_1] = {VALUE_STREAM, LAYOUT_STREAM, .stream_format = 1},
+    [TYPE_HASH_LISTPACK] = {VALUE_HASH, LAYOUT_PACKED, .packing = RDB_LISTPACK},
+    [TYPE_ZSET_LISTPACK] = {VALUE_ZSET, LAYOUT_PACKED, .packing = RDB_LISTPACK},
+    [TYPE_QUICKLIST_2] = {VALUE_LIST, LAYOUT_QUICKLIST, .packing = RDB_LISTPACK},
+    [TYPE_STREAM_2] = {VALUE_STREAM, LAYOUT_STREAM, .stream_format = 2},
+    [TYPE_SET_LISTPACK] = {VALUE_SET, LAYOUT_PACKED, .packing = RDB_LISTPACK},
+    [TYPE_STREAM_3] = {VALUE_STREAM, LAYOUT_STREAM, .stream_format = 3},
+};
+
+struct decoder {
+    struct rdb_input *input;
+    uint8_t type_byte;
+    const struct encoding *encoding;
+    const struct rdb_sink *sink;
+    void *context;
+    struct rdb_text name, value; /* `name` also holds a compact sequence. */
+    uint64_t count;              /* The elements that the sink has received. */
+};
+
+/* ---- Decoding ---- */
+
+bool rdb_object_type(uint8_t type_byte, enum value_type *type)
+{
+    if (type_byte >= ARRAY_COUNT(ENCODINGS) || ENCODINGS[type_byte].layout == LAYOUT_UNKNOWN) {
+        return false;
+    }
+    *type = ENCODINGS[type_byte].type;
+    return true;
+}
+
+static void emit(struct decoder *decoder, const struct rdb_element *element)
+{
+    if (rdb_require(decoder->input, !isnan(element->score))) {
+        (void)rdb_require(decoder->input, decoder->sink->element(decoder->context, element));
+        decoder->count++;
+    }
+}
+
+/* Return NaN unless all of `text` is a number. */
+static double parse_score(struct bytes text)
+{
+    char copy[SCORE_NAN], *end;
+
+    if (text.size == 0 || text.size >= sizeof(copy)) {
+        return NAN;
+    }
+    memcpy(copy, text.data, text.size);
+    copy[text.size] = '\0';
+    double score = strtod(copy, &end);
+    return end == copy + text.size ? score : NAN;
+}
+
+static double read_score(struct decoder *decoder)
+{
+    struct reader *in = &decoder->input->reader;
+
+    if (decoder->type_byte == TYPE_ZSET_BINARY) {
+        uint64_t bits = rdb_read_le(in, sizeof(bits));
+        double score;
+        memcpy(&score, &bits, sizeof(score));
+        return score;
+    }
+    uint8_t first = reader_u8(in);
+    return first == SCORE_INFINITY         ? INFINITY
+           : first == SCORE_MINUS_INFINITY ? -INFINITY
+           : first == SCORE_NAN            ? NAN
+                                           : parse_score(reader_bytes(in, first));
+}
+
+static void read_element(struct decoder *decoder)
+{
+    struct rdb_element element = {.name = rdb_read_string(decoder->input, &decoder->name)};
+
+    if (decoder->encoding->type == VALUE_HASH) {
+        element.value = rdb_read_string(decoder->input, &decoder->value);
+    } else if (decoder->encoding->type == VALUE_ZSET) {
+        element.score = read_score(decoder);
+    }
+    emit(decoder, &element);
+}
+
+static void read_packed(struct decoder *decoder)
+{
+    struct rdb_input *input = decoder->input;
+    enum value_type type = decoder->encoding->type;
+    struct rdb_packed packed =
+        rdb_packed_open(decoder->encoding->packing, rdb_read_string(input, &decoder->name));
+    struct rdb_item name, value;
+
+    while (!input->reader.failed && rdb_packed_next(&packed, &name)) {
+        struct rdb_element element = {.name = rdb_item_text(&name)};
+        if (type == VALUE_HASH) {
+            rdb_packed_take(&packed, &value);
+            element.value = rdb_item_text(&value);
+        } else if (type == VALUE_ZSET) {
+            rdb_packed_take(&packed, &value);
+            element.score = value.is_integer ? (double)value.integer : parse_score(value.string);
+        }
+        (void)rdb_require(input, !packed.reader.failed);
+        emit(decoder, &element);
+    }
+    (void)rdb_require(input, !packed.reader.failed);
+}
+
+static void read_quicklist_node(struct decoder *decoder)
+{
+    uint64_t kind =
+        decoder->type_byte == TYPE_QUICKLIST_2 ? rdb_read_length(decoder->input) : NODE_PACKED;
+
+    if (kind == NODE_PLAIN) {
+        read_element(decoder);
+    } else if (rdb_require(decoder->input, kind == NODE_PACKED)) {
+        read_packed(decoder);
+    }
+}
+
+static void read_each(struct decoder *decoder, void (*read)(struct decoder *decoder))
+{
+    struct rdb_input *input = decoder->input;
+
+    for (uint64_t left = rdb_read_count(input, 1); left > 0 && !input->reader.failed; left--) {
+        read(decoder);
+    }
+}
+
+enum rdb_result rdb_object_read(struct rdb_input *input, uint8_t type_byte,
+                                const struct rdb_sink *sink, void *context)
+{
+    struct decoder decoder = {
+        .input = input, .type_byte = type_byte, .sink = sink, .context = context};
+    enum value_type type;
+
+    if (!rdb_object_type(type_byte, &type)) {
+        rdb_fail(input, RDB_UNSUPPORTED_TYPE);
+        return rdb_status(input);
+    }
+    decoder.encoding = &ENCODINGS[type_byte];
+    switch (decoder.encoding->layout) {
+    case LAYOUT_PLAIN:
+        read_each(&decoder, read_element);
+        break;
+    case LAYOUT_PACKED:
+        read_packed(&decoder);
+        break;
+    case LAYOUT_QUICKLIST:
+        read_each(&decoder, read_quicklist_node);
+        break;
+    case LAYOUT_STREAM:
+        rdb_stream_read(input, decoder.encoding->stream_format, &sink->stream, context);
+        return rdb_status(input);
+    default:
+        ASSERT(type == VALUE_STRING);
+        read_element(&decoder);
+        break;
+    }
+    return rdb_status(input) == RDB_OK && decoder.count == 0 ? RDB_EMPTY : rdb_status(input);
+}
+
+/* ---- Encoding ---- */
+
+void rdb_object_put_type(struct buf *out, enum value_type type)
+{
+    static const uint8_t WRITTEN[VALUE_TYPES_COUNT] = {
+        [VALUE_STRING] = TYPE_STRING,    [VALUE_LIST] = TYPE_LIST, [VALUE_SET] = TYPE_SET,
+        [VALUE_ZSET] = TYPE_ZSET_BINARY, [VALUE_HASH] = TYPE_HASH, [VALUE_STREAM] = TYPE_STREAM_2,
+    };
+
+    ASSERT(type < VALUE_TYPES_COUNT);
+    buf_put_u8(out, WRITTEN[type]);
+}
+
+void rdb_object_put_element(struct buf *out, enum value_type type,
+                            const struct rdb_element *element)
+{
+    ASSERT(type != VALUE_STREAM);
+    rdb_put_string(out, element->name);
+    if (type == VALUE_HASH) {
+        rdb_put_string(out, element->value);
+    } else if (type == VALUE_ZSET) {
+        uint64_t bits;
+        memcpy(&bits, &element->score, sizeof(bits));
+        rdb_put_le(out, bits, sizeof(bits));
+    }
+}

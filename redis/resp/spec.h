@@ -1,0 +1,180 @@
+/* redis/resp/spec.h - the description of a command, lookup by name, and the positions of its keys.
+ *
+ * A description holds what COMMAND reports to clients, and the traits that tell the lower layers
+ * how to treat the command, so that those layers never compare names or handlers. The descriptions
+ * themselves are in redis/command/table.c. Pure. */
+#pragma once
+
+#include "base/arena.h"
+#include "base/bytes.h"
+
+/* The Redis version that a node reports. Clients enable features by this version. */
+#define REDIS_VERSION "7.0.15"
+
+/* The error for GLOB_OVER_BUDGET, and for a pattern longer than GLOB_NAME_PATTERN_MAX. */
+#define ERROR_PATTERN_COST "ERR matching this pattern would block the node; use a shorter pattern"
+
+enum command_trait {
+    /* Form. */
+    COMMAND_CONTAINER = 1 << 0, /* The second argument names a subcommand, as in CLIENT ID. */
+    COMMAND_WITH = 1 << 1,      /* RF.WITH: consistency options, then another command. */
+    COMMAND_TUNABLE = 1 << 2,   /* May follow RF.WITH. */
+    COMMAND_EXPENSIVE = 1 << 3, /* Each argument costs much work, so their number is limited. */
+
+    /* Data access. A node that is not serving refuses reads and writes. */
+    COMMAND_READ = 1 << 4,
+    COMMAND_WRITE = 1 << 5,
+    COMMAND_DELETE = 1 << 6,      /* A write that is still allowed when disk space is low. */
+    COMMAND_PUBLISH = 1 << 7,     /* Publishes argument 2 on the channel in argument 1. */
+    COMMAND_LARGE_VALUE = 1 << 8, /* The last required argument may be stored in chunks. */
+
+    /* Scheduling. */
+    COMMAND_EXCLUSIVE = 1 << 9,        /* Runs while no other call of the session is in flight. */
+    COMMAND_NO_AUTH = 1 << 10,         /* Allowed before AUTH. */
+    COMMAND_SUBSCRIBER = 1 << 11,      /* Allowed on a RESP2 connection that has subscriptions. */
+    COMMAND_NO_PAUSE = 1 << 12,        /* Runs during CLIENT PAUSE ALL. */
+    COMMAND_NEEDS_PEERS = 1 << 13,     /* Waits while a starting node connects to its peers. */
+    COMMAND_PASSWORD = 1 << 14,        /* Checks a password, so login throttling applies. */
+    COMMAND_PASSWORD_OPTION = 1 << 15, /* Can check a password if it has 5 or more arguments. */
+
+    /* Request coalescing (redis/session/coalesce.h). */
+    COMMAND_COALESCE_GET = 1 << 16,
+    COMMAND_COALESCE_SET = 1 << 17,
+    COMMAND_COALESCE_INCR = 1 << 18,
+    COMMAND_SEES_VALUE = 1 << 19, /* The operation reveals the size of the key's value. */
+
+    /* Statistics and notifications. */
+    COMMAND_RESETS_IDLE = 1 << 20,   /* Resets OBJECT IDLETIME of its keys. */
+    COMMAND_LOOKUP = 1 << 21,        /* A write that counts as a keyspace hit or miss. */
+    COMMAND_NO_LOOKUP = 1 << 22,     /* A read that counts as neither a hit nor a miss. */
+    COMMAND_RESTORE = 1 << 23,       /* The keyspace event is "restore" instead of "set". */
+    COMMAND_MONITOR_AFTER = 1 << 24, /* MONITOR shows the command after it has run, as in Redis. */
+
+    /* Transactions. */
+    /* EVAL, FCALL and their kin: may use undeclared keys, and checks the user's permissions for
+     * each command that it calls. Such a command also has COMMAND_READ or COMMAND_WRITE. */
+    COMMAND_SCRIPT = 1 << 26,
+    COMMAND_OTHER_DATABASE = 1 << 27, /* MOVE: also uses its key in another database. */
+    COMMAND_NO_SLOWLOG = 1 << 28,     /* EXEC: SLOWLOG shows the queued commands instead. */
+    COMMAND_BLOCKING = 1 << 29,       /* May wait for a key to change (redis/types/blocking.h). */
+};
+
+/* How the keys of a request are found among its arguments. */
+enum key_layout {
+    KEYS_FIXED,                 /* By `first`, `last` and `step` of struct command. */
+    KEYS_COUNT_AT_1,            /* Argument 1 is the number of keys, which follow it: ZUNION. */
+    KEYS_COUNT_AT_2,            /* Argument 2 is the number of keys, which follow it: EVAL. */
+    KEYS_DESTINATION_AND_COUNT, /* Argument 1, then as for KEYS_COUNT_AT_2: ZUNIONSTORE. */
+    KEYS_AFTER_STREAMS,         /* The first half of the arguments after STREAMS: XREAD. */
+    KEYS_SORT,                  /* Argument 1, and for a write the argument of STORE. */
+    KEYS_GEORADIUS,             /* Argument 1, and the arguments of STORE and STOREDIST. */
+};
+
+enum {
+    /* Limits for COMMAND_EXPENSIVE. COMMAND DOCS with a million names would produce gigabytes. */
+    COMMAND_EXPENSIVE_ARGS_MAX = 1024,
+    COMMAND_EXPENSIVE_BYTES_MAX = 64 * 1024,
+    COMMAND_INDEX_SIZE = 2048,
+};
+
+/* The result of a command's handler. */
+enum run {
+    RUN_REPLIED, /* The reply is complete, and the dispatcher finishes the call. */
+    RUN_STARTED, /* A callback finishes the call, and may have done so already. */
+};
+
+/* COALESCE_TXN is for reads of one collection that have waited for their key. They are not merged
+ * here: each becomes a transaction, and the scheduler batches them. */
+enum coalesce_kind { COALESCE_NONE, COALESCE_SET, COALESCE_GET, COALESCE_INCR, COALESCE_TXN };
+
+struct data_call;
+struct invocation;
+
+struct command {
+    const char *name;      /* Lower case. A subcommand is named like "client|id". */
+    int arity;             /* Number of arguments including the name; -n means at least n. */
+    unsigned traits;       /* Bits of enum command_trait. */
+    const char *flags;     /* Flags for COMMAND INFO, separated by spaces. */
+    const char *acl;       /* ACL categories without '@', separated by spaces. */
+    int first, last, step; /* Key positions; first is 0 without keys, last -1 means the end. */
+    const char *key_flags; /* Flags of the key specification, or NULL without keys. */
+    const char *tips;      /* Routing tips for cluster clients. */
+    const char *since, *group, *summary;
+    const char *syntax; /* Arguments, in the grammar of redis/command/admin/command.c. */
+    enum run (*run)(struct invocation *);
+    uint8_t variant; /* Distinguishes commands that share a handler. */
+    /* Run the command inside a transaction. NULL if it cannot be part of one. */
+    void (*apply)(struct data_call *);
+    const char *other_key_flags; /* If not NULL: the flags of all keys but the first. */
+    enum key_layout keys;
+};
+
+/* The keys of one request: first those at `singles`, then a range of evenly spaced arguments. */
+struct command_keys {
+    uint32_t count; /* All keys. */
+    uint32_t singles[3], singles_count;
+    uint32_t first, step; /* The range. */
+};
+
+struct command_table {
+    const struct command *rows;
+    unsigned count;
+};
+
+/* A hash index of a table by name, with linear probing. */
+struct command_index {
+    const struct command_table *table;
+    uint16_t slots[COMMAND_INDEX_SIZE]; /* Row number + 1, or 0 if the slot is empty. */
+};
+
+/* Index `table`, which is borrowed and must have fewer than COMMAND_INDEX_SIZE / 2 rows. */
+void command_index_init(struct command_index *index, const struct command_table *table);
+/* Return the command `name`, or its subcommand `sub` if `sub` is not empty. Case is ignored. Return
+ * NULL if there is no such command. */
+const struct command *command_find(const struct command_index *index, struct bytes name,
+                                   struct bytes sub);
+/* Return the command with a full name such as "get" or "client|id", in any case, or NULL. */
+const struct command *command_find_full(const struct command_index *index, struct bytes name);
+/* Return the command or subcommand that a request calls, without checking its arity. Return NULL if
+ * it is unknown; "client|id" as one argument is unknown. `argc` must be positive. */
+const struct command *command_find_called(const struct command_index *index,
+                                          const struct bytes *argv, uint32_t argc);
+/* Return the row number of `command`, which must be a row of `table`. */
+unsigned command_number(const struct command_table *table, const struct command *command);
+
+/* Return true if the lower-case name `full` is `name`, or "name|sub" if `sub` is not empty. The
+ * case of `name` and `sub` is ignored. */
+bool command_is_named(const char *full, struct bytes name, struct bytes sub);
+/* Return true if `command` is a subcommand of `container`. */
+bool command_is_sub_of(const struct command *command, const struct command *container);
+/* Return true if the space-separated `list`, such as a command's flags, has `word` in any case. */
+bool command_has_word(const char *list, struct bytes word);
+/* Return true if the command accepts `argc` arguments, including its name. */
+bool command_arity_fits(const struct command *command, uint32_t argc);
+/* Return true if the command reads or writes stored data. */
+bool command_accesses_data(const struct command *command);
+
+/* Find the keys of a request whose arity fits. A request with an invalid number of keys, or without
+ * STREAMS, has none. Of a repeated STORE option, the last one counts, as it does for the command.
+ */
+struct command_keys command_keys(const struct command *command, const struct bytes *argv,
+                                 uint32_t argc);
+/* Return the index among the arguments of key number `key`, which must be below keys->count. */
+uint32_t command_key_index(const struct command_keys *keys, uint32_t key);
+/* Return the index of the first argument that can be an option of XREAD or GEORADIUS and their
+ * variants. */
+uint32_t command_options_index(const struct command *command);
+/* Return the flags of key number `key` of a request, as COMMAND GETKEYSANDFLAGS reports them. The
+ * flags of SET and BITFIELD depend on their options. The command must have keys. */
+const char *command_key_flags(const struct command *command, const struct bytes *argv,
+                              uint32_t argc, uint32_t key);
+/* Return the index of the argument that may be stored in chunks, or 0 if there is none. */
+uint32_t command_large_value_index(const struct command *command);
+/* Return the kind of operation that a request of `argc` arguments can share with others. */
+enum coalesce_kind command_coalesce_kind(const struct command *command, uint32_t argc);
+
+/* Append arguments to `out` for later use, each as a big-endian u32 size and its bytes. */
+void command_args_pack(struct buf *out, const struct bytes *argv, uint32_t argc);
+/* Return the arguments in the output of command_args_pack, and their number in `*argc`. The array
+ * is allocated in `arena` and points into `packed`. */
+const struct bytes *command_args_unpack(struct arena *arena, struct bytes packed, uint32_t *argc);

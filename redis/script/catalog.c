@@ -1,0 +1,185 @@
+#include "redis/script/catalog.h"
+
+#include "redis/script/vm.h"
+#include "redis/types/effects.h"
+
+#include <lua.h>
+
+#define RECORD_CATALOG "catalog"
+#define RECORD_LIBRARY "library"
+
+static struct library *append(struct arena *arena, struct catalog *catalog)
+{
+    if (catalog->count == catalog->capacity) {
+        catalog->capacity = 2 * catalog->capacity + 4;
+        struct library *grown = ARENA_ARRAY(arena, struct library, catalog->capacity);
+        for (uint32_t i = 0; i < catalog->count; i++) {
+            grown[i] = catalog->libraries[i];
+        }
+        catalog->libraries = grown;
+    }
+    return &catalog->libraries[catalog->count++];
+}
+
+static bool read_library(struct reader *in, struct arena *arena, struct library *library)
+{
+    *library = (struct library){.name = effects_read_string(in)};
+    struct bytes sha = reader_bytes(in, SCRIPT_SHA_SIZE);
+    uint64_t count = reader_varint(in);
+
+    if (in->failed || count > LIBRARY_FUNCTIONS_MAX) {
+        return false;
+    }
+    memcpy(library->sha, sha.data, sha.size);
+    library->functions_count = (uint32_t)count;
+    library->functions = ARENA_ARRAY(arena, struct library_function, count);
+    for (uint64_t i = 0; i < count; i++) {
+        struct library_function *function = &library->functions[i];
+        function->name = effects_read_string(in);
+        function->flags = reader_u8(in);
+        function->description = reader_u8(in) != 0 ? effects_read_string(in) : (struct bytes){0};
+    }
+    return !in->failed;
+}
+
+struct catalog catalog_read(lua_State *lua)
+{
+    struct script_run *run = script_run_of(lua);
+    struct catalog catalog = {0};
+    struct bytes record;
+
+    if (!script_record_get(lua, RECORD_CATALOG, "", &record)) {
+        return catalog;
+    }
+    for (struct reader in = reader_of(record); reader_left(&in) > 0;) {
+        if (!read_library(&in, &run->arena, append(&run->arena, &catalog))) {
+            data_abort(run->context, BYTES_LITERAL("ERR the stored list of functions is damaged"));
+            vm_fail(lua);
+        }
+        vm_charge(lua, 16 + 8 * catalog.libraries[catalog.count - 1].functions_count);
+    }
+    return catalog;
+}
+
+static void write_library(struct buf *out, const struct library *library)
+{
+    effects_put_string(out, library->name);
+    buf_put(out, library->sha, SCRIPT_SHA_SIZE);
+    buf_put_varint(out, library->functions_count);
+    for (uint32_t i = 0; i < library->functions_count; i++) {
+        const struct library_function *function = &library->functions[i];
+        effects_put_string(out, function->name);
+        buf_put_u8(out, function->flags);
+        buf_put_u8(out, function->description.data != NULL);
+        if (function->description.data != NULL) {
+            effects_put_string(out, function->description);
+        }
+    }
+}
+
+void catalog_save(lua_State *lua, const struct catalog *catalog)
+{
+    struct catalog old = catalog_read(lua);
+    struct buf *out = vm_scratch(lua);
+
+    for (uint32_t i = 0; i < old.count; i++) {
+        bool kept = false;
+        for (uint32_t j = 0; j < catalog->count && !kept; j++) {
+            kept = strcmp(catalog->libraries[j].sha, old.libraries[i].sha) == 0;
+        }
+        vm_charge(lua, catalog->count);
+        if (!kept) {
+            script_record_put(lua, RECORD_LIBRARY, old.libraries[i].sha, NULL);
+        }
+    }
+    for (uint32_t i = 0; i < catalog->count; i++) {
+        const struct library *library = &catalog->libraries[i];
+        write_library(out, library);
+        vm_check_size(lua, out->size);
+        vm_charge(lua, 8 * library->functions_count);
+        if (library->code.size > 0) {
+            script_record_put(lua, RECORD_LIBRARY, library->sha, &library->code);
+        }
+    }
+    struct bytes record = buf_bytes(out);
+    if (old.count > 0 || catalog->count > 0) {
+        script_record_put(lua, RECORD_CATALOG, "", catalog->count > 0 ? &record : NULL);
+    }
+}
+
+struct bytes catalog_code(lua_State *lua, const struct library *library)
+{
+    struct bytes code;
+
+    script_record_get(lua, RECORD_LIBRARY, library->sha, &code);
+    return code;
+}
+
+bool catalog_remove(struct catalog *catalog, struct bytes name)
+{
+    uint32_t kept = 0, count = catalog->count;
+
+    for (uint32_t i = 0; i < count; i++) {
+        if (!bytes_equal(catalog->libraries[i].name, name)) {
+            catalog->libraries[kept++] = catalog->libraries[i];
+        }
+    }
+    catalog->count = kept;
+    return kept < count;
+}
+
+const struct library *catalog_add(lua_State *lua, struct catalog *catalog, struct bytes code,
+                                  bool replace)
+{
+    struct script_run *run = script_run_of(lua);
+    const struct library *other;
+    struct library library;
+
+    if (!library_parse(lua, code, &library)) {
+        return NULL;
+    }
+    if (catalog_remove(catalog, library.name) && !replace) {
+        reply_error_with_argument(&run->reply, "ERR Library '", library.name, "' already exists");
+        return NULL;
+    }
+    if (catalog->count >= CATALOG_LIBRARIES_MAX) {
+        reply_error_printf(&run->reply, "ERR there are already %d libraries; delete one first",
+                           CATALOG_LIBRARIES_MAX);
+        return NULL;
+    }
+    if (!library_load(lua, &library)) {
+        return NULL;
+    }
+    lua_pop(lua, 1);
+    for (uint32_t i = 0; i < library.functions_count; i++) {
+        struct bytes name = library.functions[i].name;
+        if (catalog_find(lua, catalog, name, &other) != NULL) {
+            reply_error_with_argument(&run->reply, "ERR Function ", name, " already exists");
+            return NULL;
+        }
+    }
+    struct library *entry = append(&run->arena, catalog);
+    *entry = library;
+    return entry;
+}
+
+const struct library_function *catalog_find(lua_State *lua, const struct catalog *catalog,
+                                            struct bytes name, const struct library **library)
+{
+    for (uint32_t i = 0; i < catalog->count; i++) {
+        const struct library_function *function = library_find(lua, &catalog->libraries[i], name);
+        if (function != NULL) {
+            *library = &catalog->libraries[i];
+            return function;
+        }
+    }
+    return NULL;
+}
+
+bool catalog_is_code_record(uint8_t database, struct bytes name)
+{
+    const struct bytes prefix = BYTES_LITERAL(RECORD_LIBRARY ":");
+
+    return database == SCRIPTS_DATABASE && name.size > prefix.size &&
+           memcmp(name.data, prefix.data, prefix.size) == 0;
+}

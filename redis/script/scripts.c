@@ -1,0 +1,392 @@
+#include "redis/script/scripts.h"
+
+#include "base/hash.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+enum {
+    ACTIVE_MAX = 32, /* Commands that have an interpreter. Further commands wait. */
+    IDLE_MAX = 4,
+    /* What all scripts of a node may write with redis.log in one second. */
+    LOG_LINES_MAX = 100,
+    LOG_BYTES_MAX = 16 * 1024,
+};
+
+struct execution {
+    struct script_run shared;
+    struct scripts *scripts; /* NULL after scripts_free. */
+    struct vm *vm;           /* NULL until the command has started. */
+    struct buf output, call_output;
+    bool killable, killed;
+};
+
+struct scripts {
+    struct scripts_io io;
+    struct prng prng;
+    struct execution *active[ACTIVE_MAX]; /* Oldest first. */
+    struct vm *idle[IDLE_MAX];
+    unsigned active_count, idle_count;
+    /* The execution time since a script was last suspended. Many short scripts in one batch or one
+     * MULTI must not block the node either. */
+    uint64_t unyielded_ns;
+    struct log_usage {
+        uint64_t second, lines_count, size, suppressed_count;
+    } logged;
+};
+
+struct scripts *scripts_new(const struct scripts_io *io, uint64_t seed)
+{
+    struct scripts *scripts = mem_alloc_zero(1, sizeof(*scripts));
+
+    scripts->io = *io;
+    prng_init(&scripts->prng, seed);
+    return scripts;
+}
+
+void scripts_free(struct scripts *scripts)
+{
+    for (unsigned i = 0; i < scripts->active_count; i++) {
+        scripts->active[i]->scripts = NULL;
+    }
+    for (unsigned i = 0; i < scripts->idle_count; i++) {
+        vm_free(scripts->idle[i]);
+    }
+    mem_free(scripts);
+}
+
+void scripts_tick(struct scripts *scripts, uint64_t now_ns)
+{
+    uint64_t second = now_ns / 1000000000;
+    char text[128];
+
+    if (second == scripts->logged.second) {
+        return;
+    }
+    if (scripts->logged.suppressed_count > 0) {
+        snprintf(text, sizeof(text),
+                 "suppressed %" PRIu64
+                 " lines of redis.log; scripts may log %d lines and %d bytes per second",
+                 scripts->logged.suppressed_count, LOG_LINES_MAX, LOG_BYTES_MAX);
+        scripts->io.log(scripts->io.context, SCRIPT_WARNING, text);
+    }
+    scripts->logged = (struct log_usage){.second = second};
+}
+
+struct scripts_stats scripts_stats(const struct scripts *scripts)
+{
+    struct scripts_stats stats = {0};
+
+    for (unsigned i = 0; i < scripts->idle_count + scripts->active_count; i++) {
+        const struct vm *vm = i < scripts->idle_count
+                                  ? scripts->idle[i]
+                                  : scripts->active[i - scripts->idle_count]->vm;
+        stats.heap_size += vm_objects_size(vm);
+        stats.cached_count += vm_cache_count(vm);
+    }
+    return stats;
+}
+
+/* ---- Running a command ---- */
+
+static void release_vm(struct execution *run)
+{
+    struct scripts *scripts = run->scripts;
+
+    if (scripts != NULL) {
+        unsigned kept = 0;
+        for (unsigned i = 0; i < scripts->active_count; i++) {
+            scripts->active[kept] = scripts->active[i];
+            kept += scripts->active[i] != run;
+        }
+        ASSERT(kept + 1 == scripts->active_count);
+        scripts->active_count = kept;
+    }
+    if (scripts != NULL && scripts->idle_count < IDLE_MAX && vm_is_reusable(run->vm)) {
+        scripts->idle[scripts->idle_count++] = run->vm;
+    } else {
+        vm_free(run->vm);
+    }
+}
+
+static void run_free(void *state)
+{
+    struct execution *run = state;
+
+    if (run->vm != NULL) {
+        release_vm(run);
+    }
+    arena_release(&run->shared.arena);
+    buf_release(&run->output);
+    buf_release(&run->call_output);
+    mem_free(run);
+}
+
+static struct execution *run_new(const struct data_call *call)
+{
+    struct execution *run = mem_alloc_zero(1, sizeof(*run));
+
+    run->shared.context = call->context;
+    run->shared.reply = (struct reply){.buf = &run->output, .resp = call->reply->resp};
+    run->shared.call_reply = (struct reply){.buf = &run->call_output, .resp = 2};
+    run->shared.read_only = (call->command->traits & COMMAND_WRITE) == 0;
+    arena_init(&run->shared.arena, 1024);
+    buf_init(&run->output, SIZE_MAX / 2);
+    buf_init(&run->call_output, SIZE_MAX / 2);
+    return run;
+}
+
+/* Give the command an interpreter. Return false if it must wait for a later turn. */
+static bool run_start(struct execution *run, const struct data_call *call,
+                      int (*task)(struct lua_State *))
+{
+    struct scripts *scripts = call->context->host.scripts;
+    const struct options *options = call->context->host.options;
+
+    if (scripts->active_count == ACTIVE_MAX || scripts->unyielded_ns >= VM_SLICE_NS) {
+        return false;
+    }
+    run->shared.argv = call->argv;
+    run->shared.argc = call->argc;
+    run->scripts = scripts;
+    run->vm =
+        scripts->idle_count > 0 ? scripts->idle[--scripts->idle_count] : vm_new(scripts->io.vm);
+    scripts->active[scripts->active_count++] = run;
+    vm_start(run->vm, &(struct vm_task){.main = task,
+                                        .context = run,
+                                        .time_max_ms = options->script_max_time_ms,
+                                        .memory_max = options->script_max_memory_bytes,
+                                        .seed = prng_next(&scripts->prng)});
+    return true;
+}
+
+static const char *abort_reason(struct execution *run, enum vm_status status)
+{
+    const struct options *options = run->shared.context->host.options;
+
+    if (run->killed) {
+        return run->shared.is_function ? "ERR Script killed by user with FUNCTION KILL..."
+                                       : "ERR Script killed by user with SCRIPT KILL...";
+    }
+    if (status == VM_OUT_OF_TIME && run->shared.loading != NULL) {
+        return "ERR Error registering functions: ERR FUNCTION LOAD timeout";
+    }
+    if (status == VM_OUT_OF_TIME) {
+        return arena_printf(&run->shared.arena,
+                            "ERR the script ran for longer than script-max-time-ms (%" PRIu32
+                            "); nothing was applied",
+                            options->script_max_time_ms);
+    }
+    if (status == VM_OUT_OF_MEMORY) {
+        return arena_printf(&run->shared.arena,
+                            "ERR the script needs more than script-max-memory-bytes (%" PRIu64
+                            "); nothing was applied",
+                            options->script_max_memory_bytes);
+    }
+    return "ERR the Lua interpreter has failed; nothing was applied";
+}
+
+/* Run the task for one time slice, if it has an interpreter or can get one. */
+static enum vm_status run_slice(struct execution *run, struct data_call *call,
+                                int (*task)(struct lua_State *))
+{
+    struct data_context *context = call->context;
+    const struct data_suspender own = context->suspender;
+
+    if (run->killed) {
+        return VM_FAILED;
+    }
+    if (run->vm == NULL && !run_start(run, call, task)) {
+        return VM_WAITING;
+    }
+    uint64_t used_ns = vm_used_ns(run->vm);
+    context->suspender = (struct data_suspender){vm_suspend, run->vm};
+    enum vm_status status = vm_resume(run->vm);
+    context->suspender = own;
+    context->host.scripts->unyielded_ns += vm_used_ns(run->vm) - used_ns;
+    /* Only one script runs at a time, so the budget is exceeded by at most one slice's growth. */
+    context->script_size = vm_heap_size(run->vm) + run->output.size + run->call_output.capacity +
+                           run->shared.arena.used;
+    data_claim_memory(call, 0);
+    return status;
+}
+
+void scripts_run(struct data_call *call, int (*task)(struct lua_State *lua))
+{
+    struct data_context *context = call->context;
+    struct execution *run = run_new(call);
+    uint8_t database = context->database; /* SELECT in a script does not change the caller's. */
+    enum vm_status status;
+
+    context->cleanup = (struct txn_continuation){run, run_free};
+    while ((status = run_slice(run, call, task)) == VM_WAITING || status == VM_PREEMPTED ||
+           data_has_failed(context)) {
+        context->host.scripts->unyielded_ns = 0;
+        data_suspend(context);
+    }
+    const char *error = status != VM_FINISHED ? abort_reason(run, status) : NULL;
+    run->killable = false;
+    while (!vm_is_reusable(run->vm) && !vm_free_some(run->vm)) {
+        data_suspend(context);
+    }
+    if (error != NULL) {
+        data_abort(context, bytes_of(error));
+    }
+    if (call->reply->buf->size + run->output.size >
+        context->host.options->client_output_max_bytes) {
+        data_abort(context, BYTES_LITERAL("ERR the reply is larger than client-output-max-bytes; "
+                                          "nothing was applied"));
+    }
+    ASSERT(run->output.size > 0);
+    buf_put_bytes(call->reply->buf, buf_bytes(&run->output));
+    context->database = database;
+    context->script_size = 0;
+    context->cleanup = (struct txn_continuation){0};
+    run_free(run);
+}
+
+/* ---- Busy scripts ---- */
+
+static bool is_busy(const struct execution *run, bool is_function)
+{
+    return run->killable && run->shared.is_function == is_function &&
+           vm_used_ns(run->vm) >= VM_SLICE_NS;
+}
+
+const struct script_run *scripts_find_busy(const struct scripts *scripts, bool is_function,
+                                           uint64_t *duration_ms)
+{
+    for (unsigned i = 0; i < scripts->active_count; i++) {
+        if (is_busy(scripts->active[i], is_function)) {
+            *duration_ms = vm_used_ns(scripts->active[i]->vm) / 1000000;
+            return &scripts->active[i]->shared;
+        }
+    }
+    return NULL;
+}
+
+void scripts_kill(struct scripts *scripts, bool is_function, struct reply *reply)
+{
+    bool found = false;
+
+    for (unsigned i = 0; i < scripts->active_count; i++) {
+        if (is_busy(scripts->active[i], is_function)) {
+            scripts->active[i]->killed = found = true;
+        }
+    }
+    if (found) {
+        reply_ok(reply);
+    } else {
+        reply_error(reply, "NOTBUSY No scripts in execution right now.");
+    }
+}
+
+/* ---- Services for tasks ---- */
+
+struct script_run *script_run_of(struct lua_State *lua)
+{
+    struct execution *run = vm_context(lua);
+
+    return &run->shared;
+}
+
+void script_set_killable(struct lua_State *lua)
+{
+    struct execution *run = vm_context(lua);
+
+    run->killable = true;
+}
+
+/* Lines that log-level discards do not count against the allowance. */
+static enum script_log_level level_min(const struct options *options)
+{
+    return options->log_level == OPTION_LOG_DEBUG  ? SCRIPT_DEBUG
+           : options->log_level == OPTION_LOG_INFO ? SCRIPT_NOTICE
+                                                   : SCRIPT_WARNING;
+}
+
+void script_log(struct lua_State *lua, enum script_log_level level, const char *text)
+{
+    const struct execution *run = vm_context(lua);
+    struct scripts *scripts = run->scripts;
+    size_t size = strlen(text);
+
+    vm_charge(lua, 1000);
+    if (level < level_min(run->shared.context->host.options)) {
+        return;
+    }
+    if (scripts->logged.lines_count == LOG_LINES_MAX ||
+        scripts->logged.size + size > LOG_BYTES_MAX) {
+        scripts->logged.suppressed_count++;
+        return;
+    }
+    scripts->logged.lines_count++;
+    scripts->logged.size += size;
+    scripts->io.log(scripts->io.context, level, text);
+}
+
+void script_sha(struct lua_State *lua, struct bytes text, char sha[SCRIPT_SHA_SIZE + 1])
+{
+    static const char DIGITS[] = "0123456789abcdef";
+    uint8_t digest[SCRIPT_SHA_SIZE / 2];
+
+    hash_sha1(text, digest);
+    for (size_t i = 0; i < sizeof(digest); i++) {
+        sha[2 * i] = DIGITS[digest[i] >> 4];
+        sha[2 * i + 1] = DIGITS[digest[i] & 15];
+    }
+    sha[SCRIPT_SHA_SIZE] = '\0';
+    vm_charge(lua, 32 + text.size / 8);
+}
+
+static struct bytes record_key(struct lua_State *lua, const char *kind, const char *name)
+{
+    char key[2 * SCRIPT_SHA_SIZE];
+
+    vm_charge(lua, 64);
+    ASSERT(snprintf(key, sizeof(key), "%s:%s", kind, name) < (int)sizeof(key));
+    return txn_view_key(script_run_of(lua)->context->view, SCRIPTS_DATABASE, bytes_of(key));
+}
+
+bool script_record_get(struct lua_State *lua, const char *kind, const char *name,
+                       struct bytes *value)
+{
+    struct bytes key = record_key(lua, kind, name);
+    struct txn_value found;
+    enum txn_get got;
+
+    while ((got = txn_view_get(script_run_of(lua)->context->view, key, &found)) ==
+           TXN_GET_NOT_LOADED) {
+        vm_wait(lua);
+    }
+    if (got == TXN_GET_FAILED) {
+        vm_fail(lua);
+    }
+    *value = got == TXN_GET_FOUND ? found.bytes : (struct bytes){0};
+    return got == TXN_GET_FOUND;
+}
+
+void script_record_request(struct lua_State *lua, const char *kind, const char *name)
+{
+    struct bytes key = record_key(lua, kind, name);
+    struct txn_value unused;
+
+    if (txn_view_get(script_run_of(lua)->context->view, key, &unused) == TXN_GET_FAILED) {
+        vm_fail(lua);
+    }
+}
+
+void script_record_put(struct lua_State *lua, const char *kind, const char *name,
+                       const struct bytes *value)
+{
+    struct bytes key = record_key(lua, kind, name);
+    struct txn_view *view = script_run_of(lua)->context->view;
+    bool written =
+        value == NULL
+            ? txn_view_delete(view, key)
+            : txn_view_put(view, key, &(struct txn_value){.type = VALUE_STRING, .bytes = *value});
+
+    if (!written) {
+        vm_fail(lua);
+    }
+}

@@ -1,0 +1,87 @@
+/* redis/script/scripts.h - runs scripting commands inside transactions, on a pool of interpreters.
+ *
+ * EVAL, FCALL, SCRIPT and FUNCTION are data commands (redis/types/data.h). Each runs as a task of
+ * an interpreter (vm.h), which is suspended when a record is not loaded and when its time slice
+ * ends. The command is then suspended too, and keeps its interpreter while the node serves other
+ * clients.
+ *
+ * Scripts and libraries are records of an internal database, so they are replicated like any key.
+ * An interpreter caches their compiled code by SHA-1. Pure. */
+#pragma once
+
+#include "redis/script/vm.h"
+#include "redis/types/data.h"
+
+enum {
+    SCRIPT_SHA_SIZE = 40,  /* Hexadecimal digits. */
+    SCRIPTS_DATABASE = 18, /* An internal database: see key_is_internal. */
+};
+
+enum script_log_level { SCRIPT_DEBUG, SCRIPT_VERBOSE, SCRIPT_NOTICE, SCRIPT_WARNING };
+
+struct library;
+struct lua_State;
+struct scripts;
+
+struct scripts_io {
+    struct vm_io vm;
+    void (*log)(void *context, enum script_log_level level, const char *text);
+    void *context;
+};
+
+/* The state of one command that its task may use. */
+struct script_run {
+    struct data_context *context;
+    const struct bytes *argv; /* The command, which stays valid during the execution. */
+    uint32_t argc;
+    struct arena arena;      /* Memory that lives as long as the command. */
+    struct reply reply;      /* The command's reply, in a buffer of its own. */
+    struct reply call_reply; /* The reply of the current redis.call. */
+    bool read_only;          /* The script may not call commands that write. */
+    bool is_function;        /* FCALL, as opposed to EVAL. */
+    struct library *loading; /* The library whose top-level code is running, or NULL. */
+};
+
+struct scripts_stats {
+    uint64_t heap_size;    /* Bytes in the Lua heaps of all interpreters. */
+    uint64_t cached_count; /* Compiled scripts and libraries in all interpreters. */
+};
+
+/* Create the pool, which has no interpreter until one is needed. `seed` seeds math.random. */
+struct scripts *scripts_new(const struct scripts_io *io, uint64_t seed);
+/* Free the pool. A command that is still suspended may only be abandoned afterwards. */
+void scripts_free(struct scripts *scripts);
+/* Renew the allowance of redis.log if a new second has begun, and log the number of lines that were
+ * suppressed. Call at least once a second. `now_ns` is monotonic. */
+void scripts_tick(struct scripts *scripts, uint64_t now_ns);
+/* Return the current use of resources. */
+struct scripts_stats scripts_stats(const struct scripts *scripts);
+/* Run `call`, whose work is done by `task`, and append the task's reply. Abort the transaction if
+ * the task exceeds script-max-time-ms or script-max-memory-bytes, or is killed. */
+void scripts_run(struct data_call *call, int (*task)(struct lua_State *lua));
+/* Return the oldest script or function that has used more than one time slice, or NULL. Set
+ * `*duration_ms` to its execution time. */
+const struct script_run *scripts_find_busy(const struct scripts *scripts, bool is_function,
+                                           uint64_t *duration_ms);
+/* Make all busy scripts, or all busy functions, abort. Reply with OK, or -NOTBUSY if none is. */
+void scripts_kill(struct scripts *scripts, bool is_function, struct reply *reply);
+
+/* -- For tasks. Each function may suspend the task, and ends it if the transaction fails. */
+
+/* Return the command that the interpreter is running. */
+struct script_run *script_run_of(struct lua_State *lua);
+/* Note that the command has begun to execute a script or a function, so it can be killed. */
+void script_set_killable(struct lua_State *lua);
+/* Write a message to the node's log, or count it if scripts have used up this second's allowance.
+ */
+void script_log(struct lua_State *lua, enum script_log_level level, const char *text);
+/* Write the SHA-1 of `text` to `sha` as a C string of lower-case digits. */
+void script_sha(struct lua_State *lua, struct bytes text, char sha[SCRIPT_SHA_SIZE + 1]);
+/* Read the record `kind`:`name`. Return false if it is absent. The view owns `*value`. */
+bool script_record_get(struct lua_State *lua, const char *kind, const char *name,
+                       struct bytes *value);
+/* Begin to load a record, so that several records are loaded together. */
+void script_record_request(struct lua_State *lua, const char *kind, const char *name);
+/* Write a record, or delete it if `value` is NULL. */
+void script_record_put(struct lua_State *lua, const char *kind, const char *name,
+                       const struct bytes *value);

@@ -1,0 +1,172 @@
+#include "redis/session/admission.h"
+
+#include "redis/session/inflight.h"
+#include "redis/session/session.h"
+
+enum {
+    WINDOW_MIN = 32,
+    WINDOW_INITIAL = 128,
+    RESULTS_PER_STEP = 8, /* Fast results that move the window by one. */
+};
+
+enum admission_queue { QUEUE_SINGLE, QUEUE_PIPELINED, QUEUE_LARGE, QUEUES_COUNT };
+
+struct admission {
+    struct list queues[QUEUES_COUNT];
+    enum admission_queue last_served;
+    uint32_t queued_count;
+    uint32_t window;
+    uint32_t fast_results; /* Since the last step. */
+    uint64_t halved_ns;
+    bool fanout_waits; /* A multi-key command has been refused extra operations. */
+};
+
+void admission_init(struct clients *clients)
+{
+    struct admission *admission = mem_alloc_zero(1, sizeof(*admission));
+
+    for (size_t i = 0; i < QUEUES_COUNT; i++) {
+        list_init(&admission->queues[i]);
+    }
+    admission->window = MIN(clients->options->admitted_requests_max, (uint32_t)WINDOW_INITIAL);
+    clients->admission = admission;
+}
+
+void admission_release(struct clients *clients)
+{
+    mem_free(clients->admission);
+}
+
+void admission_attach(struct session *session)
+{
+    list_init(&session->admission.link);
+}
+
+void admission_detach(struct session *session)
+{
+    if (!list_empty(&session->admission.link)) {
+        list_remove(&session->admission.link);
+        session->clients->admission->queued_count--;
+    }
+}
+
+/* ---- Queues ---- */
+
+static bool window_is_open(const struct clients *clients, bool large)
+{
+    uint32_t used = large ? inflight_weight(clients) : inflight_running(clients);
+
+    return used < clients->admission->window + admission_stalled_count(clients);
+}
+
+static bool has_competitors(const struct admission *admission, bool large)
+{
+    const struct list *queues = admission->queues;
+
+    return large ? !list_empty(&queues[QUEUE_LARGE])
+                 : !list_empty(&queues[QUEUE_SINGLE]) || !list_empty(&queues[QUEUE_PIPELINED]);
+}
+
+bool admission_try(struct session *session)
+{
+    struct admission *admission = session->clients->admission;
+    bool large = inflight_weight_of(session->input.request_size) > 1;
+
+    if (!list_empty(&session->admission.link)) {
+        return false; /* New input made a queued session parse its request again. */
+    }
+    if ((session->admission.granted || !has_competitors(admission, large)) &&
+        window_is_open(session->clients, large)) {
+        session->admission.granted = false;
+        return true;
+    }
+    enum admission_queue queue = large                     ? QUEUE_LARGE
+                                 : session->input.has_more ? QUEUE_PIPELINED
+                                                           : QUEUE_SINGLE;
+    list_push_back(&admission->queues[queue], &session->admission.link);
+    admission->queued_count++;
+    return false;
+}
+
+static bool can_serve(const struct clients *clients, enum admission_queue queue)
+{
+    return !list_empty(&clients->admission->queues[queue]) &&
+           window_is_open(clients, queue == QUEUE_LARGE);
+}
+
+bool admission_has_next(const struct clients *clients)
+{
+    return clients->admission->queued_count > 0 &&
+           (can_serve(clients, QUEUE_SINGLE) || can_serve(clients, QUEUE_PIPELINED) ||
+            can_serve(clients, QUEUE_LARGE));
+}
+
+struct session *admission_next(struct clients *clients)
+{
+    struct admission *admission = clients->admission;
+
+    if (!admission_has_next(clients)) {
+        return NULL;
+    }
+    do {
+        admission->last_served = (admission->last_served + 1) % QUEUES_COUNT;
+    } while (!can_serve(clients, admission->last_served));
+    struct list *first = admission->queues[admission->last_served].next;
+    struct session *session = CONTAINER_OF(first, struct session, admission.link);
+    admission_detach(session);
+    session->admission.granted = true;
+    return session;
+}
+
+/* ---- The window ---- */
+
+void admission_on_result(struct clients *clients, uint32_t elapsed_ms)
+{
+    struct admission *admission = clients->admission;
+    uint32_t window_max = clients->options->admitted_requests_max;
+    uint32_t timeout_ms = clients->options->request_timeout_ms;
+
+    if (elapsed_ms >= timeout_ms) {
+        /* An operation that started before the last halving says nothing about the new window. */
+        if (clients->now.ns >= admission->halved_ns + elapsed_ms * 1000000ULL) {
+            admission->window = MAX(admission->window / 2, MIN(window_max, (uint32_t)WINDOW_MIN));
+            admission->halved_ns = clients->now.ns;
+        }
+    } else if (elapsed_ms < timeout_ms / 2 && ++admission->fast_results >= RESULTS_PER_STEP) {
+        bool unused = inflight_weight(clients) < admission->window / 2;
+        if (admission->queued_count > 0 || admission->fanout_waits) {
+            admission->window = MIN(admission->window + 1, window_max);
+        } else if (unused && admission->window > WINDOW_INITIAL) {
+            admission->window--;
+        }
+        admission->fast_results = 0;
+        admission->fanout_waits = false;
+    }
+}
+
+bool admission_has_spare(struct clients *clients)
+{
+    struct admission *admission = clients->admission;
+    bool spare = admission->queued_count == 0 &&
+                 inflight_weight(clients) < admission->window - admission->window / 4;
+
+    admission->fanout_waits = admission->fanout_waits || !spare;
+    return spare;
+}
+
+uint32_t admission_stalled_count(const struct clients *clients)
+{
+    const struct quorum *quorum = clients_quorum(clients);
+
+    return quorum != NULL ? quorum_suspect_waits(quorum) : 0;
+}
+
+uint32_t admission_window(const struct clients *clients)
+{
+    return clients->admission->window;
+}
+
+uint32_t admission_queued_count(const struct clients *clients)
+{
+    return clients->admission->queued_count;
+}

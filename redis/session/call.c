@@ -1,0 +1,333 @@
+#include "redis/session/call.h"
+
+#include "base/mutant.h"
+#include "redis/session/key_order.h"
+#include "redis/session/lifecycle.h"
+#include "redis/session/output.h"
+#include "redis/session/session.h"
+#include "redis/session/transaction.h"
+
+enum {
+    POOL_MAX = 4096,
+    RETAINED_BYTES = 1024,        /* Memory that each buffer of a pooled call keeps. */
+    COUNTED_REQUEST_BYTES = 1024, /* requests-max bounds the sum of smaller requests. */
+    TYPICAL_DECAY = 8,            /* typical_bytes loses an eighth with each call. */
+};
+
+struct calls {
+    struct list pool;
+    struct list sleeping; /* Sorted by wake_ns. */
+    uint32_t count, pool_count;
+};
+
+/* ---- The pool ---- */
+
+void calls_init(struct clients *clients)
+{
+    clients->calls = mem_alloc_zero(1, sizeof(*clients->calls));
+    list_init(&clients->calls->pool);
+    list_init(&clients->calls->sleeping);
+}
+
+void calls_release(struct clients *clients)
+{
+    LIST_FOR_SAFE (item, after, &clients->calls->sleeping) {
+        call_free(CONTAINER_OF(item, struct call, sleep_link));
+    }
+    LIST_FOR_SAFE (item, after, &clients->calls->pool) {
+        call_free(CONTAINER_OF(item, struct call, link));
+    }
+    mem_free(clients->calls);
+}
+
+uint32_t calls_count(const struct clients *clients)
+{
+    return clients->calls->count;
+}
+
+static struct call *take_from_pool(struct calls *calls)
+{
+    struct call *call;
+
+    if (list_empty(&calls->pool)) {
+        call = mem_alloc_zero(1, sizeof(*call));
+        buf_init(&call->reply, CLIENTS_BUF_SIZE_MAX);
+        buf_init(&call->args, CLIENTS_BUF_SIZE_MAX);
+        buf_init(&call->slowlog_args, CLIENTS_BUF_SIZE_MAX);
+    } else {
+        call = CONTAINER_OF(calls->pool.next, struct call, link);
+        list_remove(&call->link);
+        calls->pool_count--;
+    }
+    ASSERT(call->reply.size == 0);
+    return call;
+}
+
+static void free_handler_state(struct call *call)
+{
+    ASSERT(call->pending == 0);
+    if (call->claim.size > 0) {
+        budget_shrink(&call->claim, 0);
+    }
+    if (call->on_free != NULL) {
+        call->on_free(call);
+        call->on_free = NULL;
+    }
+    mem_free(call->reply_key);
+    call->reply_key = NULL;
+}
+
+void call_free(struct call *call)
+{
+    free_handler_state(call);
+    buf_release(&call->reply);
+    buf_release(&call->args);
+    buf_release(&call->slowlog_args);
+    mem_free(call);
+}
+
+static void return_to_pool(struct call *call)
+{
+    struct calls *calls = call->clients->calls;
+
+    calls->count--;
+    if (calls->pool_count >= POOL_MAX) {
+        call_free(call);
+        return;
+    }
+    free_handler_state(call);
+    buf_clear_shrink(&call->reply, RETAINED_BYTES);
+    buf_clear_shrink(&call->args, RETAINED_BYTES);
+    buf_clear_shrink(&call->slowlog_args, RETAINED_BYTES);
+    list_push_front(&calls->pool, &call->link);
+    calls->pool_count++;
+}
+
+/* ---- From request to reply ---- */
+
+struct call_timing call_timing_start(const struct session *session, uint64_t arrived_ns)
+{
+    uint64_t clock_ns = session->clients->clock_ns;
+    uint64_t since_ns = MAX(arrived_ns, session->input.unblocked_ns);
+    bool has_queued = since_ns < clock_ns && !transaction_is_running(session->transaction);
+
+    return (struct call_timing){
+        .clock_ns = clock_ns,
+        .queued_us = has_queued ? (clock_ns - since_ns) / 1000 : 0,
+        .stopwatch = stopwatch_start(clock_ns),
+    };
+}
+
+struct call *call_new(struct session *session, const struct command *command)
+{
+    struct clients *clients = session->clients;
+    struct call *call = take_from_pool(clients->calls);
+
+    *call = (struct call){
+        .clients = clients,
+        .session = session,
+        .command = command,
+        .resp = session->resp,
+        .database = session->database,
+        .silent = session->mode.reply_off || session->mode.reply_skip,
+        .request_start = session->input.request_start,
+        .arrived_ns = session->input.arrived_ns,
+        .started_ns = clients->now.ns,
+        .timing = call_timing_start(session, session->input.arrived_ns),
+        .reply = call->reply,
+        .args = call->args,
+        .slowlog_args = call->slowlog_args,
+    };
+    session->mode.reply_skip = false;
+    list_push_back(&session->calls.list, &call->link);
+    session->calls.count++;
+    clients->calls->count++;
+    if (session->input.request_size > COUNTED_REQUEST_BYTES) {
+        call_count_request(call, session->input.request_size);
+    }
+    return call;
+}
+
+void call_set_exclusive(struct call *call)
+{
+    call->exclusive = call->session->calls.exclusive = true;
+}
+
+bool call_is_oldest(const struct call *call)
+{
+    return call->session->calls.list.next == &call->link;
+}
+
+struct reply call_reply(struct call *call)
+{
+    struct session *session = call->session;
+    struct buf *buf = &call->reply;
+
+    if (session == NULL || call->silent) {
+        buf = output_discard_buffer(call->clients);
+    } else if (transaction_is_running(session->transaction)) {
+        buf = &session->transaction->replies;
+    } else if (call_is_oldest(call) || MUTANT(reply_out_of_order)) {
+        buf = output_buffer(session);
+    }
+    return (struct reply){
+        .buf = buf, .resp = call->resp, .errors = &call->clients->errors, .failed = &call->failed};
+}
+
+/* Send the replies of the oldest calls, up to the first call that has not finished. */
+static void send_finished(struct session *session)
+{
+    while (!list_empty(&session->calls.list)) {
+        struct call *call = CONTAINER_OF(session->calls.list.next, struct call, link);
+        if (!call->done) {
+            return;
+        }
+        if (call->reply.size > 0) {
+            session->calls.held_bytes -= call->reply.size;
+            buf_put_bytes(output_buffer(session), buf_bytes(&call->reply));
+        }
+        list_remove(&call->link);
+        session->calls.count--;
+        return_to_pool(call);
+    }
+}
+
+void call_finish(struct call *call)
+{
+    struct session *session = call->session;
+
+    ASSERT(!call->done);
+    ASSERT(call->pending == 0);
+    call->done = true;
+    if (call->command != NULL) {
+        call->clients->hooks.on_done(call);
+    }
+    if (session == NULL) {
+        return_to_pool(call);
+        return;
+    }
+    struct session_calls *calls = &session->calls;
+    calls->exclusive = calls->exclusive && !call->exclusive;
+    calls->held_bytes += call->reply.size;
+    calls->typical_bytes -= calls->typical_bytes / TYPICAL_DECAY;
+    if (call->value_bytes < call->clients->options->large_value_bytes) {
+        calls->typical_bytes = MAX(calls->typical_bytes, call->value_bytes);
+    }
+    key_order_release(call);
+    bool changes_memory = calls->held_bytes > 0 || call->request_bytes > 0;
+    calls->request_bytes -= call->request_bytes;
+    send_finished(session);
+    if (changes_memory) {
+        session_update_memory(session);
+    }
+    if (session->closing && calls->count == 0) {
+        lifecycle_close_after_replies(session);
+    } else if (session->block == BLOCK_FULL || key_order_first_runnable(session) != NULL ||
+               (session->block == BLOCK_IDLE && calls->count == 0)) {
+        session_enqueue(session, SESSIONS_READY);
+    }
+}
+
+void calls_detach(struct session *session)
+{
+    LIST_FOR_SAFE (item, after, &session->calls.list) {
+        struct call *call = CONTAINER_OF(item, struct call, link);
+        bool is_running = !call->done && !call->key.deferred;
+        if (call->key.deferred) {
+            key_order_take(call);
+        }
+        list_remove(&call->link);
+        call->session = NULL;
+        if (!is_running) {
+            return_to_pool(call);
+        }
+    }
+    session->calls.count = 0;
+}
+
+/* ---- Memory ---- */
+
+void call_count_request(struct call *call, uint64_t size)
+{
+    if (call->session != NULL) {
+        call->request_bytes += size;
+        call->session->calls.request_bytes += size;
+    }
+}
+
+bool call_claim(struct call *call, uint64_t size)
+{
+    call->claim.budget = call->clients->io.budget;
+    enum budget_answer answer = budget_resize(&call->claim, call->claim.size + size);
+    call->lacks_memory = call->lacks_memory || answer != BUDGET_GRANTED;
+    if (answer == BUDGET_TOO_LARGE) {
+        call->exceeded_limit = "three quarters of maxmemory-clients";
+    }
+    return answer == BUDGET_GRANTED;
+}
+
+void call_unclaim(struct call *call, uint64_t size)
+{
+    ASSERT(call->claim.size >= size);
+    budget_shrink(&call->claim, call->claim.size - size);
+}
+
+bool call_keep_bytes(struct call *call, uint64_t size)
+{
+    if (call->kept_bytes + size > call->clients->options->client_output_max_bytes) {
+        call->exceeded_limit = "client-output-max-bytes";
+        return false;
+    }
+    if (!call_claim(call, size)) {
+        return false;
+    }
+    call->kept_bytes += size;
+    return true;
+}
+
+bool call_reply_if_refused(const struct call *call, struct reply *reply)
+{
+    if (call->exceeded_limit != NULL) {
+        reply_error_printf(reply, "ERR the reply is larger than %s; ask for fewer keys at a time",
+                           call->exceeded_limit);
+    } else if (call->lacks_memory) {
+        reply_error(reply, ERROR_NO_MEMORY);
+    }
+    return call->exceeded_limit != NULL || call->lacks_memory;
+}
+
+/* ---- Sleeping ---- */
+
+void call_sleep(struct call *call, uint64_t wake_ns, void (*on_wake)(struct call *))
+{
+    struct list *head = &call->clients->calls->sleeping;
+    struct list *next = head;
+
+    while (next->prev != head &&
+           CONTAINER_OF(next->prev, struct call, sleep_link)->wake_ns > wake_ns) {
+        next = next->prev;
+    }
+    call->wake_ns = wake_ns;
+    call->on_wake = on_wake;
+    list_init(&call->sleep_link);
+    list_insert_before(next, &call->sleep_link);
+}
+
+uint64_t calls_deadline_ns(const struct clients *clients)
+{
+    const struct list *head = &clients->calls->sleeping;
+
+    return list_empty(head) ? UINT64_MAX
+                            : CONTAINER_OF(head->next, struct call, sleep_link)->wake_ns;
+}
+
+void calls_wake(struct clients *clients, uint64_t until_ns)
+{
+    struct list *head = &clients->calls->sleeping;
+
+    while (!list_empty(head) && calls_deadline_ns(clients) <= until_ns) {
+        struct call *call = CONTAINER_OF(head->next, struct call, sleep_link);
+        list_remove(&call->sleep_link);
+        call->on_wake(call);
+    }
+}

@@ -1,0 +1,123 @@
+/* redis/session/call.h - a call: one accepted request, from its start until its reply is sent.
+ *
+ * The calls of a session finish in any order, but RESP requires replies in request order. The
+ * oldest call writes its reply straight to the output buffer; a younger call keeps its reply until
+ * all older calls have finished. A call outlives a closed session until its operations have ended.
+ * Calls are pooled, so a command normally allocates nothing. Pure. */
+#pragma once
+
+#include "base/list.h"
+#include "redis/session/consistency.h"
+#include "redis/session/env.h"
+#include "redis/session/key_order.h"
+#include "redis/session/timing.h"
+
+#define ERROR_NO_MEMORY                                                                            \
+    "BUSY other clients hold the memory of maxmemory-clients; nothing was applied"
+
+/* What a handler needs of a value that is stored in chunks (large_value.h). */
+enum value_use {
+    VALUE_WHOLE,    /* All bytes, in memory. */
+    VALUE_UNUSED,   /* No bytes; the handler gets the reference. */
+    VALUE_STREAMED, /* The value is the whole reply, and can be sent chunk by chunk. */
+    VALUE_RANGE,    /* Only the bytes numbers[0] to numbers[1], as in GETRANGE. */
+};
+
+struct call {
+    struct list link; /* In session->calls, or in the pool. */
+    struct clients *clients;
+    struct session *session;       /* NULL once the connection has closed. */
+    const struct command *command; /* NULL if the request was rejected. */
+    uint8_t resp, database;        /* Those of the session when the call was created. */
+    bool writes;                   /* The command has COMMAND_WRITE. */
+    bool exclusive;                /* No other call of the session runs at the same time. */
+    bool silent;                   /* CLIENT REPLY discards the reply. */
+    bool done, failed;             /* The reply is complete; the reply has an error. */
+    bool timed_out;       /* This call, or the one before it on its key, found no quorum in time. */
+    bool lacks_memory;    /* call_claim has failed. */
+    uint8_t fallbacks;    /* The most fallback acknowledgements among its writes. */
+    uint32_t pending;     /* Operations and large values in flight. */
+    uint64_t value_bytes; /* The largest value that the call has read or written. */
+    uint64_t kept_bytes;  /* Values that the handler keeps for the reply; see call_keep_bytes. */
+    uint64_t request_bytes;     /* See call_count_request. */
+    struct budget_claim claim;  /* See call_claim. */
+    const char *exceeded_limit; /* The name of a limit that the reply would exceed, or NULL. */
+    struct consistency_options consistency;
+    struct call_key key;
+
+    uint64_t request_start; /* Offset of the request in the session's stream. */
+    uint64_t arrived_ns, started_ns;
+    struct call_timing timing;
+    uint64_t wake_ns;
+    struct list sleep_link;
+
+    struct buf reply;        /* The reply, while an older call is in flight. */
+    struct buf args;         /* Arguments for later use, in the format of command_args_pack. */
+    struct buf slowlog_args; /* The shortened request, for SLOWLOG. */
+
+    /* The handler sets the remaining fields. */
+    void (*on_op)(struct call *, uint32_t part, const struct op_result *);
+    void (*on_wake)(struct call *);
+    /* If not NULL: takes the reference to a stored large value, and no write is submitted. */
+    void (*on_stored)(struct call *, uint32_t part, struct bytes reference);
+    void (*on_free)(struct call *); /* Frees `fanout`, `scan` and `state`. May be NULL. */
+    enum value_use value_use;
+    uint8_t variant;    /* Parsed options that the callback needs. */
+    int64_t numbers[3]; /* Parsed numbers that the callback needs. */
+    uint8_t *reply_key; /* An encoded key from mem_alloc, freed with the call. */
+    size_t reply_key_size;
+    struct fanout *fanout; /* The state of a multi-key command, or NULL. */
+    struct key_scan *scan; /* The state of a command that lists keys, or NULL. */
+    void *state;           /* The state of a transaction or of its reply, or NULL. */
+};
+
+/* Create clients->calls. */
+void calls_init(struct clients *clients);
+/* Free clients->calls with the pooled and the sleeping calls. */
+void calls_release(struct clients *clients);
+/* Return the number of calls whose replies have not been sent or discarded. */
+uint32_t calls_count(const struct clients *clients);
+
+/* Return the timing of a call that starts now, and whose request arrived at `arrived_ns`. The time
+ * behind a blocking command, or behind other commands within EXEC, does not count as queueing. */
+struct call_timing call_timing_start(const struct session *session, uint64_t arrived_ns);
+/* Append a call for the session's current request. `command` is NULL for a request that only gets a
+ * prepared reply. The call must be ended with call_finish. */
+struct call *call_new(struct session *session, const struct command *command);
+/* Block later requests of the call's session until the call has finished. */
+void call_set_exclusive(struct call *call);
+/* Return true if no older call of the session is unanswered. The session must be open. */
+bool call_is_oldest(const struct call *call);
+/* Return a writer for the call's reply. The caller must write the whole reply before it starts an
+ * operation or sends anything else, because the buffer may be shared. */
+struct reply call_reply(struct call *call);
+/* Mark the reply complete, and send all replies that are now in order. The call must have nothing
+ * in flight, and is invalid afterwards. This closes a session that was waiting for its last reply.
+ */
+void call_finish(struct call *call);
+/* Detach all calls from a session that is being closed. Running calls continue without a client. */
+void calls_detach(struct session *session);
+/* Free a detached call with nothing in flight, without finishing it. For shutdown. */
+void call_free(struct call *call);
+
+/* Count `size` bytes toward the buffers of the call's connection until the call finishes. This is
+ * for what a call keeps of its request, because a blocked call can keep that for any time. */
+void call_count_request(struct call *call, uint64_t size);
+/* Take `size` more bytes from the memory budget, until call_unclaim or the end of the call. Return
+ * false, and note the reason in the call, if the budget refuses. */
+MUST_CHECK bool call_claim(struct call *call, uint64_t size);
+/* Give back `size` bytes of call_claim. */
+void call_unclaim(struct call *call, uint64_t size);
+/* Claim `size` bytes for the reply, like call_claim. Also return false if all such bytes together
+ * would exceed client-output-max-bytes. */
+MUST_CHECK bool call_keep_bytes(struct call *call, uint64_t size);
+/* If call_claim or call_keep_bytes has failed, write the error and return true. The error is -BUSY
+ * unless the call exceeds a limit by itself. */
+bool call_reply_if_refused(const struct call *call, struct reply *reply);
+
+/* Call `on_wake` at the monotonic time `wake_ns`, or earlier if the node begins to stop. */
+void call_sleep(struct call *call, uint64_t wake_ns, void (*on_wake)(struct call *));
+/* Return the earliest wake-up time of a sleeping call, or UINT64_MAX. */
+uint64_t calls_deadline_ns(const struct clients *clients);
+/* Wake the sleeping calls that are due by `until_ns`. */
+void calls_wake(struct clients *clients, uint64_t until_ns);

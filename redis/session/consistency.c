@@ -1,0 +1,189 @@
+#include "redis/session/consistency.h"
+
+#include "redis/session/invocation.h"
+
+enum { TIMEOUT_MIN_MS = 10, TIMEOUT_MAX_MS = 60000 };
+
+/* ---- Resolving ---- */
+
+static uint32_t first_set(uint32_t preferred, uint32_t otherwise)
+{
+    return preferred != 0 ? preferred : otherwise;
+}
+
+static bool check_quorum_size(struct reply *reply, const char *name, int64_t value, unsigned n)
+{
+    if (value < 1 || value > n) {
+        reply_error_printf(reply,
+                           "ERR %s must be from 1 to %u (the replication factor N), not %lld", name,
+                           n, (long long)value);
+        return false;
+    }
+    return true;
+}
+
+bool consistency_resolve(const struct session *session, const struct consistency_request *request,
+                         struct consistency_options *options, struct reply *reply)
+{
+    const struct options *node = session->clients->options;
+    const struct options_database *database = &node->databases[session->database];
+    const struct consistency_request *saved = &session->consistency;
+    unsigned database_r = first_set(database->r, node->r);
+    unsigned database_w = first_set(database->w, node->w);
+    unsigned r = first_set(request->r, first_set(saved->r, database_r));
+    unsigned w = first_set(request->w, first_set(saved->w, database_w));
+    enum requested_mode mode = request->mode != REQUESTED_DEFAULT ? request->mode : saved->mode;
+    enum sloppy_option sloppy = request->sloppy != SLOPPY_DEFAULT ? request->sloppy : saved->sloppy;
+    enum consistency database_mode =
+        database->consistency_set ? database->consistency : node->consistency;
+    bool lowered = r < database_r || w < database_w;
+
+    if ((r > node->n && !check_quorum_size(reply, "R", r, node->n)) ||
+        (w > node->n && !check_quorum_size(reply, "W", w, node->n))) {
+        return false;
+    }
+    if (mode == REQUESTED_LINEARIZABLE && database_mode == CONSISTENCY_LINEARIZABLE && lowered) {
+        reply_error_printf(reply,
+                           "ERR linearizable needs R >= %u and W >= %u in this database; use "
+                           "CONSISTENCY quorum for lower values",
+                           database_r, database_w);
+        return false;
+    }
+    if (mode == REQUESTED_LINEARIZABLE && r + w <= node->n) {
+        reply_error_printf(reply, "ERR linearizable needs R + W > N, not R %u + W %u with N %u", r,
+                           w, node->n);
+        return false;
+    }
+    bool one_round = mode == REQUESTED_DEFAULT ? database_mode == CONSISTENCY_QUORUM || lowered
+                                               : mode == REQUESTED_QUORUM;
+    if (request->sloppy == SLOPPY_YES && !one_round) {
+        reply_error(reply, "ERR SLOPPY yes needs CONSISTENCY quorum: the next read may miss a "
+                           "write that fallback nodes acknowledged");
+        return false;
+    }
+    *options = (struct consistency_options){
+        .r = (uint8_t)r,
+        .w = (uint8_t)w,
+        .one_round = one_round,
+        .sloppy = one_round &&
+                  (sloppy == SLOPPY_DEFAULT ? options_database_sloppy(node, session->database)
+                                            : sloppy == SLOPPY_YES),
+        .reports_fallbacks = request->sloppy == SLOPPY_YES,
+        .timeout_ms =
+            first_set(request->timeout_ms, first_set(saved->timeout_ms, node->request_timeout_ms)),
+    };
+    return true;
+}
+
+/* ---- Parsing ---- */
+
+static bool parse_quorum_size(struct invocation *in, const char *name, struct bytes text,
+                              uint8_t *out)
+{
+    int64_t value;
+
+    if (!invocation_parse_i64(in, text, &value) ||
+        !check_quorum_size(&in->reply, name, value, in->clients->options->n)) {
+        return false;
+    }
+    *out = (uint8_t)value;
+    return true;
+}
+
+static bool parse_timeout(struct invocation *in, struct bytes text, uint32_t *out)
+{
+    int64_t value;
+
+    if (!invocation_parse_i64(in, text, &value)) {
+        return false;
+    }
+    if (value < TIMEOUT_MIN_MS || value > TIMEOUT_MAX_MS) {
+        reply_error_printf(&in->reply, "ERR TIMEOUT must be from %d to %d ms, not %lld",
+                           TIMEOUT_MIN_MS, TIMEOUT_MAX_MS, (long long)value);
+        return false;
+    }
+    *out = (uint32_t)value;
+    return true;
+}
+
+/* Return SLOPPY_DEFAULT if `text` is neither yes nor no. */
+static enum sloppy_option sloppy_of(struct bytes text)
+{
+    return bytes_equal_nocase(text, "yes")  ? SLOPPY_YES
+           : bytes_equal_nocase(text, "no") ? SLOPPY_NO
+                                            : SLOPPY_DEFAULT;
+}
+
+static bool parse_mode(struct bytes text, bool for_session, struct consistency_request *request)
+{
+    if (bytes_equal_nocase(text, "linearizable")) {
+        request->mode = REQUESTED_LINEARIZABLE;
+    } else if (bytes_equal_nocase(text, "quorum")) {
+        request->mode = REQUESTED_QUORUM;
+    } else if (bytes_equal_nocase(text, "sloppy") && for_session) {
+        request->mode = REQUESTED_QUORUM;
+        request->sloppy = SLOPPY_YES;
+    } else if (bytes_equal_nocase(text, "default")) {
+        *request = (struct consistency_request){.token = request->token};
+    } else {
+        return false;
+    }
+    return true;
+}
+
+bool consistency_parse(struct invocation *in, uint32_t *at, bool for_session,
+                       struct consistency_request *request)
+{
+    while (*at < in->argc) {
+        struct bytes name = in->argv[*at];
+        struct bytes value = invocation_arg(in, *at + 1);
+        bool is_r = bytes_equal_nocase(name, "R");
+        bool is_w = bytes_equal_nocase(name, "W");
+        bool is_timeout = bytes_equal_nocase(name, "TIMEOUT") && !for_session;
+        bool is_mode = bytes_equal_nocase(name, "CONSISTENCY");
+        /* For a session, "sloppy" is an option if yes or no follows, and a mode otherwise. */
+        bool is_sloppy = bytes_equal_nocase(name, "SLOPPY") &&
+                         (!for_session || sloppy_of(value) != SLOPPY_DEFAULT);
+
+        if (for_session && !is_sloppy && parse_mode(name, true, request)) {
+            *at += 1;
+            continue;
+        }
+        if (!for_session && bytes_equal_nocase(name, "TOKEN")) {
+            if (value.size == 0 || value.size > TXN_TOKEN_SIZE_MAX) {
+                reply_error_printf(&in->reply, "ERR TOKEN must have 1 to %d bytes",
+                                   TXN_TOKEN_SIZE_MAX);
+                return false;
+            }
+            request->token = value;
+            *at += 2;
+            continue;
+        }
+        if (!is_r && !is_w && !is_timeout && !is_mode && !is_sloppy) {
+            return true;
+        }
+        if (*at + 1 == in->argc || (is_mode && !parse_mode(value, false, request)) ||
+            (is_sloppy && sloppy_of(value) == SLOPPY_DEFAULT)) {
+            invocation_syntax_error(in);
+            return false;
+        }
+        if (is_sloppy) {
+            request->sloppy = sloppy_of(value);
+        }
+        if ((is_r && !parse_quorum_size(in, "R", value, &request->r)) ||
+            (is_w && !parse_quorum_size(in, "W", value, &request->w)) ||
+            (is_timeout && !parse_timeout(in, value, &request->timeout_ms))) {
+            return false;
+        }
+        *at += 2;
+    }
+    return true;
+}
+
+bool consistency_is_default(const struct session *session)
+{
+    const struct consistency_request *saved = &session->consistency;
+
+    return saved->r == 0 && saved->w == 0 && saved->mode == REQUESTED_DEFAULT &&
+           saved->sloppy == SLOPPY_DEFAULT;
+}

@@ -1,0 +1,49 @@
+/* redis/session/consistency.h - chooses R, W, the consistency mode and the timeout of a request.
+ *
+ * Each option comes from the first of these that sets it: the request (RF.WITH), the session
+ * (RF.CONSISTENCY SET), the database, the node. A linearizable database relies on overlapping
+ * quorums for all its clients, so a request may raise R and W but not lower them and stay
+ * linearizable. A lower R or W selects the one-round `quorum` mode. Pure. */
+#pragma once
+
+#include "config/options.h"
+#include "redis/resp/reply.h"
+
+struct invocation;
+struct session;
+
+enum requested_mode { REQUESTED_DEFAULT, REQUESTED_LINEARIZABLE, REQUESTED_QUORUM };
+
+/* The options that a request or a session asks for. Zero leaves an option unset. */
+struct consistency_request {
+    uint8_t r, w;
+    enum requested_mode mode;
+    enum sloppy_option sloppy;
+    uint32_t timeout_ms;
+    struct bytes token; /* RF.WITH TOKEN, borrowed from the request; empty without it. */
+};
+
+/* The options in effect for the operations of a call. */
+struct consistency_options {
+    uint8_t r, w;
+    bool one_round;         /* The `quorum` mode; otherwise linearizable. */
+    bool sloppy;            /* Fallback nodes may count towards W. */
+    bool reports_fallbacks; /* The request asked for SLOPPY yes, so its reply counts fallbacks. */
+    uint32_t timeout_ms;
+    uint32_t waited_ms; /* The time between the arrival and the start of the request. */
+};
+
+/* Compute the options for `request` in the session's database. Return false, with an error in
+ * `reply`, if R or W exceeds N, if a linearizable request has too low an R or W, or if the request
+ * asks for a sloppy quorum outside the `quorum` mode. */
+bool consistency_resolve(const struct session *session, const struct consistency_request *request,
+                         struct consistency_options *options, struct reply *reply);
+/* Return true if RF.CONSISTENCY SET has changed nothing for the session. */
+bool consistency_is_default(const struct session *session);
+/* Parse [R n] [W n] [CONSISTENCY mode] [SLOPPY yes|no] [TIMEOUT ms] [TOKEN id] into `request`, from
+ * argument
+ * `*at` up to the first other argument, and advance `*at`. With `for_session`, TIMEOUT and TOKEN
+ * are not options, a mode needs no keyword, and the mode "sloppy" means quorum with SLOPPY yes.
+ * Return false, with an error in in->reply, if a value is missing or invalid. */
+bool consistency_parse(struct invocation *in, uint32_t *at, bool for_session,
+                       struct consistency_request *request);

@@ -1,0 +1,36 @@
+#include "redis/session/env.h"
+
+const struct view *clients_view(const struct clients *clients)
+{
+    return clients->io.view(clients->io.context);
+}
+
+struct quorum *clients_quorum(const struct clients *clients)
+{
+    return clients->io.quorum != NULL ? clients->io.quorum(clients->io.context) : NULL;
+}
+
+uint64_t clients_read_clock(struct clients *clients)
+{
+    clients->clock_ns = clients->io.clock_ns != NULL ? clients->io.clock_ns() : clients->now.ns;
+    return clients->clock_ns;
+}
+
+void clients_log(const struct clients *clients, enum log_level level, const char *text)
+{
+    clients->io.log(clients->io.context, level, text);
+}
+
+struct causal_token_binding clients_token_binding(const struct clients *clients, struct bytes key)
+{
+    const struct view *view = clients_view(clients);
+    struct quorum *quorum = clients_quorum(clients);
+    uint64_t hlc = quorum != NULL ? quorum_hlc(quorum) : 0;
+
+    return (struct causal_token_binding){
+        .cluster_id = view->cluster_id,
+        .context_key = view->context_key,
+        .key = key,
+        .timestamp_max = causal_token_timestamp_max(hlc, clients->now.wall_ms),
+    };
+}

@@ -1,0 +1,127 @@
+/* redis/session/env.h - the environment that all client-side modules of a node share.
+ *
+ * `struct clients` holds the options, the time, the interface to the rest of the node and a scratch
+ * arena. The state of each module is behind a pointer to a struct that only that module defines.
+ * redis/command/clients.c creates the modules and delivers events to them. Pure. */
+#pragma once
+
+#include "base/arena.h"
+#include "base/budget.h"
+#include "base/duration_histogram.h"
+#include "base/stopwatch.h"
+#include "redis/host/view.h"
+#include "redis/resp/causal_token.h"
+#include "redis/resp/parser.h"
+#include "redis/resp/reply.h"
+#include "redis/resp/spec.h"
+
+/* The limit of a reply buffer. It is never reached, because other limits bound what is written. */
+#define CLIENTS_BUF_SIZE_MAX ((size_t)1 << 46)
+
+struct call;
+struct session;
+
+/* The only way from redis/session/ to the command layer above it. */
+struct session_hooks {
+    /* Execute or reject one request, or set session->block if the request must wait. */
+    void (*execute)(struct session *session, const struct bytes *argv, uint32_t argc);
+    /* Execute a call that has waited for an earlier call on the same key. */
+    void (*resume)(struct call *call);
+    /* Record a call whose command has run and whose reply is complete. */
+    void (*on_done)(struct call *call);
+    /* End the wait of a blocked session that is being closed. Its calls have been detached. */
+    void (*on_blocked_close)(struct session *session);
+};
+
+/* The groups of commands whose latency is recorded separately. */
+enum request_class {
+    REQUEST_CLASS_READ,
+    REQUEST_CLASS_WRITE,
+    REQUEST_CLASS_TRANSACTION, /* EXEC, scripts and functions. */
+    REQUEST_CLASS_OTHER,       /* Commands that access no key. */
+    REQUEST_CLASSES_COUNT,
+};
+
+/* Counters for INFO and the metrics. CONFIG RESETSTAT resets them. */
+struct clients_stats {
+    uint64_t commands, connections, connections_rejected, in_bytes, out_bytes;
+    uint64_t hits, misses;   /* Key lookups. */
+    uint64_t reads, writes;  /* Buffers received from and sent to clients. */
+    uint64_t evicted;        /* Connections closed to free memory. */
+    uint64_t expired_before; /* Versions that had expired before the last reset. */
+    uint32_t clients_peak;
+    uint64_t memory_peak;
+    uint64_t sample_ns, sample_commands, sample_in, sample_out; /* Totals at the last sample. */
+    double commands_per_second, in_kbps, out_kbps; /* Rates between the last two samples. */
+    struct duration_histogram durations[REQUEST_CLASSES_COUNT]; /* From arrival to reply. */
+    uint64_t waits_us[WAIT_CAUSES_COUNT];                       /* The parts of those durations. */
+};
+
+struct clients {
+    struct options *options; /* Borrowed. CONFIG SET changes them. */
+    struct clients_io io;
+    struct session_hooks hooks;
+    const struct command_table *commands;
+    struct command_index index;
+    uint64_t seed; /* For hash tables whose keys come from clients. */
+    uint64_t started_ns;
+
+    /* An event is one outermost call of a function in redis/command/clients.h. */
+    struct now now;
+    uint64_t clock_ns;     /* The latest result of clients_read_clock. */
+    uint64_t event_number; /* Increases with each event. */
+    unsigned depth;        /* Nesting of clients_* calls; 0 between events. */
+    struct arena arena;    /* Reset after each event, and between requests if it has grown. */
+    struct resp_args args; /* The request that was parsed last, from any session. */
+
+    struct clients_stats stats;
+    struct reply_errors errors;
+    uint32_t peer_notify_events; /* The union of notify-keyspace-events of the other nodes. */
+    uint64_t idle_check_ns;      /* When limits.c next looks for idle sessions. */
+
+    /* Modules in redis/acl/ and redis/session/. */
+    struct acl *acl;
+    struct sessions *sessions;
+    struct output *output;
+    struct logins *logins;
+    struct pubsub *pubsub;
+    struct routing *routing;
+    struct hold *hold;
+    struct inflight *inflight;
+    struct admission *admission;
+    struct calls *calls;
+    struct coalesce_group *open_group; /* NULL unless a group is collecting operations. */
+    struct large_values *large_values;
+    struct large_arguments *large_arguments;
+
+    /* Modules in redis/script/, redis/info/, redis/activity/ and redis/command/. */
+    struct {
+        struct scripts *scripts;
+        struct runners *runners;
+    } programs; /* The interpreters and fibers on which transactions run. */
+    struct command_stats *command_stats;
+    struct dispatcher *dispatcher;
+    struct blocked *blocked;
+    struct wait_queues *wait_queues;
+    struct access_time *access_times;
+    struct config_state *config;
+    struct activity *activity;
+    struct {
+        struct slowlog *slowlog;
+        struct acl_log *acl_log;
+        struct latency_events *latency_events;
+    } logs; /* Each is NULL until it is first used. */
+};
+
+/* Return this node's view of the cluster. The view is borrowed until the current event ends. */
+const struct view *clients_view(const struct clients *clients);
+/* Return the replication layer, or NULL in a test that runs without one. */
+struct quorum *clients_quorum(const struct clients *clients);
+/* Return the monotonic time in ns and store it in clients->clock_ns. Unlike clients->now, this
+ * clock advances during an event. */
+uint64_t clients_read_clock(struct clients *clients);
+/* Write one line to the node's log. */
+void clients_log(const struct clients *clients, enum log_level level, const char *text);
+/* Return the data that binds a causal token to this cluster and to the encoded key `key`. The
+ * result borrows `key` and the view. */
+struct causal_token_binding clients_token_binding(const struct clients *clients, struct bytes key);

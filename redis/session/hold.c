@@ -1,0 +1,155 @@
+#include "redis/session/hold.h"
+
+#include "redis/session/call.h"
+#include "redis/session/key_order.h"
+#include "redis/session/session.h"
+
+#include <string.h>
+
+static const uint64_t STARTUP_NS = 5000000000; /* After this, commands fail with -LOADING. */
+static const uint64_t RETRY_NS = 5000000;
+static const uint64_t DRAIN_NS = 2500000000; /* After this, a stopping node starts no command. */
+
+struct hold {
+    uint64_t pause_until_ns; /* 0 if no pause is in effect. */
+    bool pause_all;
+    uint64_t retry_ns; /* 0 if no command waits for startup. */
+    bool draining;
+    uint64_t drain_started_ns;
+};
+
+void hold_init(struct clients *clients)
+{
+    clients->hold = mem_alloc_zero(1, sizeof(*clients->hold));
+}
+
+void hold_release(struct clients *clients)
+{
+    mem_free(clients->hold);
+}
+
+/* A session that still has to wait blocks again. */
+static void wake_sessions(struct clients *clients)
+{
+    LIST_FOR (item, sessions_all(clients)) {
+        struct session *session = CONTAINER_OF(item, struct session, link);
+        if (session->block == BLOCK_PAUSE || session->block == BLOCK_START ||
+            key_order_first_runnable(session) != NULL) {
+            session_enqueue(session, SESSIONS_READY);
+        }
+    }
+}
+
+uint64_t hold_deadline_ns(const struct clients *clients)
+{
+    const struct hold *hold = clients->hold;
+
+    return MIN(hold->retry_ns != 0 ? hold->retry_ns : UINT64_MAX,
+               hold->pause_until_ns != 0 ? hold->pause_until_ns : UINT64_MAX);
+}
+
+void hold_on_timer(struct clients *clients)
+{
+    struct hold *hold = clients->hold;
+
+    if (hold->pause_until_ns <= clients->now.ns) {
+        hold_unpause(clients);
+    }
+    if (hold->retry_ns != 0 && hold->retry_ns <= clients->now.ns) {
+        hold->retry_ns = 0;
+        wake_sessions(clients);
+    }
+}
+
+/* ---- CLIENT PAUSE ---- */
+
+void hold_pause(struct clients *clients, uint64_t until_ns, bool all)
+{
+    struct hold *hold = clients->hold;
+
+    hold->pause_all = all || (hold->pause_until_ns != 0 && hold->pause_all);
+    hold->pause_until_ns = MAX(hold->pause_until_ns, until_ns);
+}
+
+void hold_unpause(struct clients *clients)
+{
+    if (clients->hold->pause_until_ns != 0) {
+        clients->hold->pause_until_ns = 0;
+        wake_sessions(clients);
+    }
+}
+
+bool hold_is_paused(const struct clients *clients, const struct command *command)
+{
+    const struct hold *hold = clients->hold;
+
+    if (hold->pause_until_ns == 0 || (command->traits & COMMAND_NO_PAUSE) != 0) {
+        return false;
+    }
+    /* Scripts and PFCOUNT can change their keys without the flag "write". Only the executing node
+     * reads a script's own flags, so every script that could write waits. */
+    bool may_write = command->key_flags != NULL && strstr(command->key_flags, "RW") != NULL;
+    return hold->pause_all || may_write || (command->traits & COMMAND_PUBLISH) != 0 ||
+           strstr(command->flags, "write") != NULL;
+}
+
+/* ---- Startup and shutdown ---- */
+
+bool hold_is_starting(const struct clients *clients, const struct view *view)
+{
+    return !clients->hold->draining && (!view->rebuilding || view->users != USERS_CURRENT) &&
+           !view->has_duplicate && clients->now.ns < clients->started_ns + STARTUP_NS;
+}
+
+void hold_drain(struct clients *clients, bool finish)
+{
+    struct hold *hold = clients->hold;
+
+    finish = finish && hold->pause_until_ns == 0;
+    LIST_FOR (item, sessions_all(clients)) {
+        struct session *session = CONTAINER_OF(item, struct session, link);
+        session->input.drain_end = finish ? session->input.received : 0;
+    }
+    hold->draining = true;
+    hold->drain_started_ns = clients->now.ns;
+    hold->pause_until_ns = 0;
+    wake_sessions(clients);
+}
+
+bool hold_is_draining(const struct clients *clients)
+{
+    return clients->hold->draining;
+}
+
+static bool arrived_before_drain(const struct session *session, const struct call *deferred)
+{
+    uint64_t start = deferred != NULL ? deferred->request_start : session->input.request_start;
+
+    return start < session->input.drain_end;
+}
+
+bool hold_may_serve(const struct session *session, const struct call *deferred,
+                    const struct view *view)
+{
+    const struct clients *clients = session->clients;
+
+    if (!clients->hold->draining) {
+        return view->serving;
+    }
+    return arrived_before_drain(session, deferred) &&
+           clients->now.ns < clients->hold->drain_started_ns + DRAIN_NS;
+}
+
+bool hold_should_wait(const struct session *session, const struct call *deferred,
+                      const struct view *view)
+{
+    const struct clients *clients = session->clients;
+
+    return deferred == NULL && !arrived_before_drain(session, NULL) &&
+           (clients->hold->draining || hold_is_starting(clients, view));
+}
+
+void hold_schedule_retry(struct clients *clients)
+{
+    clients->hold->retry_ns = clients->hold->draining ? 0 : clients->now.ns + RETRY_NS;
+}

@@ -1,0 +1,47 @@
+/* redis/session/hold.h - holds commands back during CLIENT PAUSE, startup and shutdown.
+ *
+ * A node listens before it serves, and usually serves within two seconds. Few clients retry after
+ * -LOADING, so commands wait during the first five seconds instead of failing. A stopping node
+ * finishes the commands that had already arrived and answers no new ones. Its connections close
+ * when the process exits, as those of redis-server do, and clients such as ioredis resend. Pure. */
+#pragma once
+
+#include "redis/session/env.h"
+
+/* Create clients->hold. */
+void hold_init(struct clients *clients);
+/* Free clients->hold. */
+void hold_release(struct clients *clients);
+/* Return when hold_on_timer is next due, or UINT64_MAX. */
+uint64_t hold_deadline_ns(const struct clients *clients);
+/* End an expired pause, and retry the commands that wait for startup. */
+void hold_on_timer(struct clients *clients);
+
+/* Pause writes, or `all` commands, until the monotonic time `until_ns`. As in Redis, a pause in
+ * effect is never shortened or narrowed. */
+void hold_pause(struct clients *clients, uint64_t until_ns, bool all);
+/* End the pause, if there is one, and make the paused sessions ready. */
+void hold_unpause(struct clients *clients);
+/* Return true if a pause in effect applies to `command`. */
+bool hold_is_paused(const struct clients *clients, const struct command *command);
+
+/* Return true during the startup period in which a node that is not serving holds commands. A node
+ * that has lost data or has a duplicate id will not serve soon, and has no such period, except that
+ * the former waits for the users. */
+bool hold_is_starting(const struct clients *clients, const struct view *view);
+/* Begin the shutdown. If `finish` is set and no pause is in effect, the requests that have already
+ * arrived may still run. */
+void hold_drain(struct clients *clients, bool finish);
+/* Return true once hold_drain has been called. */
+bool hold_is_draining(const struct clients *clients);
+
+/* Return true if a request may access data now. `deferred` is the request's call if it has waited
+ * for its key, and NULL for the session's current request. */
+bool hold_may_serve(const struct session *session, const struct call *deferred,
+                    const struct view *view);
+/* Return true if a request that cannot be served should wait instead of failing. A call that has
+ * already been `deferred` never waits again. */
+bool hold_should_wait(const struct session *session, const struct call *deferred,
+                      const struct view *view);
+/* Schedule a retry of the sessions with BLOCK_START. A stopping node never retries them. */
+void hold_schedule_retry(struct clients *clients);

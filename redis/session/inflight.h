@@ -1,0 +1,66 @@
+/* redis/session/inflight.h - the table of operations that are in flight for calls.
+ *
+ * The table has requests-max entries. The replication layer identifies an entry by a token,
+ * generation << 32 | index, so a repeated result cannot complete a later call. Admission control
+ * uses the number and the weight of the entries. Pure. */
+#pragma once
+
+#include "redis/session/env.h"
+
+struct snapshot_reply;
+
+struct inflight_entry {
+    struct call *call; /* NULL if the entry is free. */
+    uint32_t part;     /* Passed back to call->on_op. */
+    uint32_t weight;   /* 0 while another entry's operation runs on behalf of this one. */
+    uint32_t generation, next_free;
+    union {
+        /* An operation on one key. The pointers are owned and may be NULL. */
+        struct {
+            bool is_lookup; /* The result counts as a keyspace hit or miss. */
+            struct guarded_op *guarded;
+            struct keyspace_event *event;
+            struct coalesce_group *group;
+        } op;
+        /* The callback of any other query. */
+        struct {
+            void (*on_listed)(struct call *, const struct list_result *);
+            void (*on_counted)(struct call *, const struct count_result *);
+            void (*on_txn)(struct call *, const struct txn_result *);
+            void (*on_subscribers)(struct call *, const uint64_t *counts);
+            void (*on_snapshot)(struct call *, const struct snapshot_reply *);
+            void (*on_reports)(struct call *, const struct bytes *reports, unsigned count);
+            void (*on_shared)(struct call *, bool is_stored);
+        } query;
+    };
+    bool is_query;
+};
+
+/* Create clients->inflight. */
+void inflight_init(struct clients *clients);
+/* Free clients->inflight, after passing each remaining entry to `abandon`, which takes ownership of
+ * what the entry points to. */
+void inflight_release(struct clients *clients, void (*abandon)(struct inflight_entry *));
+
+/* Add an entry for an operation that writes `value_size` bytes, and increment call->pending. Return
+ * the entry and set `*token`, or return NULL if the table is full. */
+struct inflight_entry *inflight_add(struct call *call, uint32_t part, size_t value_size,
+                                    uint64_t *token);
+/* Return the entry of `token`, or NULL if that operation has already ended. */
+struct inflight_entry *inflight_find(const struct clients *clients, uint64_t token);
+/* Free an entry, decrement its call's `pending`, and return a copy of the entry. */
+struct inflight_entry inflight_remove(struct clients *clients, struct inflight_entry *entry);
+/* Change the weight of an entry. */
+void inflight_set_weight(struct clients *clients, struct inflight_entry *entry, uint32_t weight);
+
+/* Return the weight of a write of `size` bytes: 1, plus 1 for each 8 KiB. */
+uint32_t inflight_weight_of(size_t size);
+/* Return the sum of the weights of all entries. */
+uint32_t inflight_weight(const struct clients *clients);
+/* Return the number of entries in use. */
+uint32_t inflight_count(const struct clients *clients);
+/* Return the number of entries with a positive weight, which is the number of running operations.
+ */
+uint32_t inflight_running(const struct clients *clients);
+/* Return the size of the table. */
+uint32_t inflight_capacity(const struct clients *clients);

@@ -1,0 +1,76 @@
+/* redis/session/key_order.h - keeps a session's commands on one key in program order.
+ *
+ * The pipelined commands of a session run concurrently, but a command whose key is in flight is
+ * deferred: its call keeps a copy of the arguments, and commands on other keys continue. When a
+ * call ends, the oldest deferred call on its key becomes runnable, together with the following
+ * calls that can share one operation with it (coalesce.h). pipeline.c resumes the runnable calls.
+ *
+ * Keys are compared by ring position. A collision only delays a command. Pure. */
+#pragma once
+
+#include "base/list.h"
+#include "redis/resp/spec.h"
+
+enum { KEY_ORDER_BUCKETS = 64 };
+
+struct call;
+struct session;
+
+/* How a call is ordered among the others of its session (redis/command/order.h). */
+enum call_order {
+    ORDER_NONE, /* The call accesses no data. */
+    ORDER_PLAIN_READ,
+    ORDER_PLAIN_WRITE,
+    /* The remaining calls are transactions of the session's stream. */
+    ORDER_JOINED, /* A read or write of one key that would not need a transaction by itself. */
+    ORDER_ONE_KEY,
+    ORDER_ANY_KEYS, /* The call has several keys, or is a script. */
+    ORDERS_COUNT,
+};
+
+struct session_keys {
+    uint32_t counts[ORDERS_COUNT]; /* The unfinished calls of each order but ORDER_NONE. */
+    struct list runnable;          /* Deferred calls whose key is free, oldest first. */
+    uint32_t deferred_count;
+    size_t deferred_bytes;                   /* The copied arguments of all deferred calls. */
+    uint64_t blocked_position;               /* The key that BLOCK_KEY or BLOCK_ORDER waits for. */
+    struct call *buckets[KEY_ORDER_BUCKETS]; /* A hash table of the calls that hold a key. */
+};
+
+struct call_key {
+    uint64_t position; /* key_position of the call's only key. */
+    bool held;         /* The call is in the session's hash table. */
+    bool deferred;     /* The call has not run yet; call->args holds its request. */
+    bool coalesced;    /* The call shares an operation with the runnable call before it. */
+    enum call_order order;
+    enum coalesce_kind kind;
+    struct call *next, **previous_next; /* The chain of its bucket. */
+    struct list runnable_link;
+};
+
+/* Initialize session->keys. */
+void key_order_attach(struct session *session);
+
+/* Return true if a call of the session holds the key at `position`. */
+bool key_order_is_held(const struct session *session, uint64_t position);
+/* Return true if the key at `position` is held, and all its holders are in the stream. */
+bool key_order_is_streamed(const struct session *session, uint64_t position);
+/* Count a new call under its order until key_order_release. A key must be held before this. */
+void key_order_enter(struct call *call, enum call_order order);
+/* Make later commands on the key at `position` wait for `call`, which must hold no key yet. */
+void key_order_hold(struct call *call, uint64_t position);
+/* Release the order and the key of a finished call. If deferred calls or the blocked request can
+ * run, make the session ready. The call's session must be open. */
+void key_order_release(struct call *call);
+
+/* Return true if the session's current request may be deferred. If it is too large, block the
+ * session until the key at `position` is released and return false. */
+bool key_order_reserve(struct session *session, uint64_t position);
+/* Defer a new call that holds a key, and copy its arguments. `kind` tells which calls it may share
+ * an operation with. */
+void key_order_defer(struct call *call, enum coalesce_kind kind, const struct bytes *argv,
+                     uint32_t argc);
+/* Return the oldest runnable call of the session, or NULL. */
+struct call *key_order_first_runnable(const struct session *session);
+/* End the deferral of a call, because the caller is about to run or discard it. */
+void key_order_take(struct call *call);

@@ -1,0 +1,200 @@
+#include "redis/session/keyspace_events.h"
+
+#include "redis/resp/slot_map.h"
+#include "redis/session/call.h"
+#include "redis/session/pubsub.h"
+
+#include <string.h>
+
+/* The parts of an operation that determine its events. */
+struct keyspace_event {
+    enum op_kind kind;
+    bool expires, one_round, is_float;
+    bool returns_old; /* SET with the GET option. */
+    uint8_t touch;
+    uint8_t database;
+    size_t size;
+    uint8_t key[];
+};
+
+enum { CHANNEL_SLACK = 64 };
+
+static uint32_t enabled_classes(const struct clients *clients)
+{
+    return clients->options->notify_events | clients->peer_notify_events;
+}
+
+static void publish_message(struct clients *clients, struct bytes channel, struct bytes message)
+{
+    pubsub_publish(
+        clients, NULL,
+        &(struct publication){.kind = CHANNEL_NAME, .channel = channel, .message = message});
+}
+
+uint32_t keyspace_events_enabled(const struct clients *clients)
+{
+    uint32_t enabled = enabled_classes(clients);
+
+    return (enabled & (NOTIFY_KEYSPACE | NOTIFY_KEYEVENT)) == 0 ? 0 : enabled;
+}
+
+void keyspace_events_publish(struct clients *clients, uint32_t class, struct bytes name,
+                             uint8_t database, struct bytes key)
+{
+    uint32_t enabled = enabled_classes(clients);
+    struct buf channel;
+
+    if ((enabled & class) == 0) {
+        return;
+    }
+    buf_init(&channel, key.size + CHANNEL_SLACK);
+    if ((enabled & NOTIFY_KEYSPACE) != 0) {
+        buf_printf(&channel, "__keyspace@%u__:", database);
+        buf_put_bytes(&channel, key);
+        publish_message(clients, buf_bytes(&channel), name);
+        buf_clear(&channel);
+    }
+    if ((enabled & NOTIFY_KEYEVENT) != 0) {
+        buf_printf(&channel, "__keyevent@%u__:", database);
+        buf_put_bytes(&channel, name);
+        publish_message(clients, buf_bytes(&channel), key);
+    }
+    buf_release(&channel);
+}
+
+static void publish(struct clients *clients, enum notify_class class, const char *name,
+                    uint8_t database, struct bytes key)
+{
+    keyspace_events_publish(clients, class, bytes_of(name), database, key);
+}
+
+/* A command without key arguments, such as FLUSHALL, publishes nothing. */
+static struct keyspace_event *event_new(const struct call *call, const struct op *op)
+{
+    uint32_t enabled = enabled_classes(call->clients);
+    struct key_parts parts;
+
+    if ((enabled & (NOTIFY_KEYSPACE | NOTIFY_KEYEVENT)) == 0 || call->command->first == 0 ||
+        key_decode(op->key, &parts) != OK) {
+        return NULL;
+    }
+    struct keyspace_event *event = mem_alloc_zero(1, sizeof(*event) + parts.user.size);
+    event->kind = op->kind;
+    event->expires = op->expiry_ms != 0;
+    event->one_round = op->one_round;
+    event->is_float = op->is_float;
+    event->returns_old = op->kind == OP_SET && op->want_old;
+    event->touch = op->touch;
+    event->database = parts.database;
+    event->size = parts.user.size;
+    if (parts.user.size > 0) {
+        memcpy(event->key, parts.user.data, parts.user.size);
+    }
+    return event;
+}
+
+struct keyspace_event *keyspace_events_begin(const struct call *call, struct op *op)
+{
+    struct keyspace_event *event = event_new(call, op);
+
+    if ((enabled_classes(call->clients) & NOTIFY_NEW) != 0 && op->kind == OP_SET &&
+        !op->one_round) {
+        op->want_old = true;
+    }
+    return event;
+}
+
+static void publish_set(struct call *call, const struct keyspace_event *event, bool found,
+                        struct bytes key)
+{
+    struct clients *clients = call->clients;
+
+    if (event->kind == OP_SET && !event->one_round && !found) {
+        publish(clients, NOTIFY_NEW, "new", event->database, key);
+    }
+    if ((call->command->traits & COMMAND_RESTORE) != 0) {
+        publish(clients, NOTIFY_GENERIC, "restore", event->database, key);
+        return;
+    }
+    publish(clients, NOTIFY_STRING, "set", event->database, key);
+    if (event->expires) {
+        publish(clients, NOTIFY_GENERIC, "expire", event->database, key);
+    }
+}
+
+static void publish_result(struct call *call, const struct keyspace_event *event,
+                           const struct op_result *result, struct bytes key)
+{
+    struct clients *clients = call->clients;
+    uint8_t database = event->database;
+    bool reads = (event->kind == OP_GET && !call->writes) || event->returns_old ||
+                 (call->command->traits & COMMAND_LOOKUP) != 0;
+
+    /* As in Redis, subcommands such as MEMORY USAGE report no miss. */
+    if (reads && !result->found && strchr(call->command->name, '|') == NULL) {
+        publish(clients, NOTIFY_MISS, "keymiss", database, key);
+    }
+    switch (event->kind) {
+    case OP_SET:
+    case OP_CAUSAL_SET:
+        publish_set(call, event, result->found, key);
+        return;
+    case OP_DEL:
+        if (result->found ||
+            event->one_round) { /* A one-round delete cannot know whether the key existed. */
+            publish(clients, NOTIFY_GENERIC, "del", database, key);
+        }
+        return;
+    case OP_CAUSAL_DEL:
+        if (result->removed > 0) {
+            publish(clients, NOTIFY_GENERIC, "del", database, key);
+        }
+        return;
+    case OP_EXPIRE:
+        if (result->removed > 0) {
+            publish(clients, NOTIFY_GENERIC,
+                    (event->touch & TOUCH_ENDS) != 0      ? "del"
+                    : (event->touch & TOUCH_PERSIST) != 0 ? "persist"
+                                                          : "expire",
+                    database, key);
+        }
+        return;
+    case OP_INCREMENT:
+        if (!result->found) {
+            publish(clients, NOTIFY_NEW, "new", database, key);
+        }
+        publish(clients, NOTIFY_STRING, event->is_float ? "incrbyfloat" : "incrby", database, key);
+        return;
+    case OP_GET:
+    case OP_CAUSAL_GET:
+    case OP_DELETE_EXPIRED:
+    case OP_EXPLAIN:
+    case OP_RESOLVE_ORPHANS:
+        return;
+    }
+}
+
+void keyspace_events_end(struct keyspace_event *event, struct call *call,
+                         const struct op_result *result)
+{
+    if (event == NULL) {
+        return;
+    }
+    if (result->outcome == OUTCOME_DONE) {
+        publish_result(call, event, result, (struct bytes){event->key, event->size});
+    }
+    mem_free(event);
+}
+
+void keyspace_events_on_expired(struct clients *clients, struct bytes key)
+{
+    struct key_parts parts;
+
+    if ((enabled_classes(clients) & NOTIFY_EXPIRED) == 0 || key_decode(key, &parts) != OK) {
+        return;
+    }
+    const struct view *view = clients_view(clients);
+    if (view->place != NULL && slot_map_primary(view, parts.slot) == view->self) {
+        publish(clients, NOTIFY_EXPIRED, "expired", parts.database, parts.user);
+    }
+}

@@ -1,0 +1,27 @@
+/* redis/session/keyspace_events.h - keyspace notifications: changes to keys as pub/sub messages.
+ *
+ * If any live node has notify-keyspace-events set, the node that received a command publishes its
+ * effects to the subscribers of all nodes. An operation that failed, or whose outcome is unknown,
+ * publishes nothing. Pure. */
+#pragma once
+
+#include "redis/session/env.h"
+
+/* Return the enum notify_class bits that some node wants, or 0 if no event is published. */
+uint32_t keyspace_events_enabled(const struct clients *clients);
+/* If `class` is enabled, publish `name`, of at most 32 bytes, on __keyspace@<db>__:<key>, and the
+ * key on
+ * __keyevent@<db>__:<name>. No reply may be half written. */
+void keyspace_events_publish(struct clients *clients, uint32_t class, struct bytes name,
+                             uint8_t database, struct bytes key);
+/* Prepare an operation before it starts, setting op->want_old if the "new" event needs it. Return
+ * the state for keyspace_events_end, or NULL if there is nothing to publish. An operation that is
+ * abandoned frees the state with mem_free. */
+struct keyspace_event *keyspace_events_begin(const struct call *call, struct op *op);
+/* Publish the events of an operation that has ended, and free `event`, which may be NULL. No reply
+ * may be half written. */
+void keyspace_events_end(struct keyspace_event *event, struct call *call,
+                         const struct op_result *result);
+/* Publish "expired" for an encoded key if this node is the primary of its slot. Every replica sees
+ * the expiry, so the event appears once as long as the nodes agree on the primary. */
+void keyspace_events_on_expired(struct clients *clients, struct bytes key);

@@ -1,0 +1,231 @@
+#include "redis/session/large_argument.h"
+
+#include "quorum/large_value.h"
+#include "redis/acl/acl.h"
+#include "redis/session/login.h"
+#include "redis/session/session.h"
+
+struct large_argument {
+    struct list link;
+    struct session *session;
+    struct blob_ref ref;
+    uint64_t remaining_bytes;
+    uint64_t next_chunk_ns; /* When the store accepts the next chunk. */
+    struct buf chunk;
+    uint32_t index; /* Its position in the request. */
+    bool discarded;
+};
+
+struct large_arguments {
+    struct list list;
+};
+
+void large_argument_init(struct clients *clients)
+{
+    clients->large_arguments = mem_alloc_zero(1, sizeof(*clients->large_arguments));
+    list_init(&clients->large_arguments->list);
+}
+
+void large_argument_release(struct clients *clients)
+{
+    ASSERT(list_empty(&clients->large_arguments->list));
+    mem_free(clients->large_arguments);
+}
+
+/* The result is the maximum unless a test has lowered large-value-bytes. */
+uint32_t large_argument_chunk_size(const struct clients *clients, uint64_t size)
+{
+    uint64_t wanted = MAX(clients->options->large_value_bytes / 4, size / 64);
+
+    return (uint32_t)MAX((uint64_t)1, MIN(wanted, (uint64_t)BLOB_CHUNK_MAX));
+}
+
+/* ---- Receiving ---- */
+
+static void store_chunk(struct clients *clients, struct large_argument *argument)
+{
+    struct quorum *quorum = clients_quorum(clients);
+
+    if (!argument->discarded && !quorum_blob_has_disk_space(quorum)) {
+        argument->discarded = true;
+        quorum_blob_close(quorum, clients->now, &argument->ref, false);
+    }
+    if (!argument->discarded) {
+        argument->next_chunk_ns =
+            quorum_blob_append(quorum, clients->now, &argument->ref, buf_bytes(&argument->chunk));
+    }
+    buf_clear(&argument->chunk);
+}
+
+struct bytes large_argument_take(struct session *session, struct bytes bytes)
+{
+    struct large_argument *argument = session->large_argument;
+
+    while (argument != NULL && argument->remaining_bytes > 0 && bytes.size > 0) {
+        size_t space = argument->ref.chunk_size - argument->chunk.size;
+        size_t size = (size_t)MIN(argument->remaining_bytes, (uint64_t)MIN(space, bytes.size));
+        buf_put(&argument->chunk, bytes.data, size);
+        bytes = (struct bytes){bytes.data + size, bytes.size - size};
+        argument->remaining_bytes -= size;
+        if (size == space || argument->remaining_bytes == 0) {
+            store_chunk(session->clients, argument);
+        }
+    }
+    return bytes;
+}
+
+/* Parse the arguments before the incomplete one into clients->args. Return their command if the
+ * incomplete argument is its value, and NULL otherwise. */
+static const struct command *parse_leading_args(struct session *session)
+{
+    struct clients *clients = session->clients;
+    struct resp_args *args = &clients->args;
+    struct bytes scanned = {session->input.buf.data, session->input.parser.at};
+    struct resp_limits limits = {
+        .authenticated = true, .bulk_max = SIZE_MAX / 2, .request_max = SIZE_MAX / 2};
+    struct resp_parser parser;
+    size_t size;
+
+    resp_parser_init(&parser);
+    if (resp_parse(&parser, &limits, scanned, &clients->arena, args, &size) != RESP_MORE ||
+        args->count < 2 || args->items[1].size > KEY_USER_MAX) {
+        return NULL;
+    }
+    const struct command *command = command_find_full(&clients->index, args->items[0]);
+    return command != NULL && command_large_value_index(command) == args->count ? command : NULL;
+}
+
+/* Move the received part of the value out of the input buffer, and put the reference there. */
+static void substitute_reference(struct session *session)
+{
+    struct session_input *input = &session->input;
+    struct bytes received = {input->buf.data + input->parser.at,
+                             input->buf.size - input->parser.at};
+    size_t length_at = input->parser.at - 2; /* Becomes the offset of the digits after '$'. */
+    uint8_t reference[BLOB_REF_SIZE];
+
+    while (input->buf.data[length_at - 1] != '$') {
+        length_at--;
+    }
+    blob_ref_encode(&session->large_argument->ref, reference);
+    struct bytes rest = large_argument_take(session, received);
+    ASSERT(rest.size == 0 || session->large_argument->remaining_bytes == 0);
+    rest = arena_copy_bytes(&session->clients->arena, rest);
+    struct buf before = input->buf; /* Its capacity is not needed while the value bypasses it. */
+    buf_init(&input->buf, before.size_max);
+    buf_put(&input->buf, before.data, length_at - 1);
+    buf_release(&before);
+    buf_printf(&input->buf, "$%d\r\n", BLOB_REF_SIZE);
+    buf_put(&input->buf, reference, sizeof(reference));
+    buf_put_bytes(&input->buf, rest);
+    resp_parser_init(&input->parser);
+}
+
+void large_argument_try_begin(struct session *session)
+{
+    struct clients *clients = session->clients;
+    const struct resp_args *args = &clients->args;
+    struct quorum *quorum = clients_quorum(clients);
+    uint64_t size = (uint64_t)MAX(session->input.parser.bulk_size, (int64_t)0);
+    uint32_t denied_index;
+
+    if (size < clients->options->large_value_bytes || size > clients->options->max_value_bytes ||
+        session->large_argument != NULL || session->transaction != NULL ||
+        session->block != BLOCK_NONE || quorum == NULL || !login_is_authenticated(session) ||
+        !clients_view(clients)->ready) {
+        return;
+    }
+    const struct command *command = parse_leading_args(session);
+    if (command == NULL) {
+        return;
+    }
+    uint32_t index = args->count;
+    struct bytes key = key_encode(&clients->arena, session->database, args->items[1]);
+    struct blob_ref ref = {.size = size, .chunk_size = large_argument_chunk_size(clients, size)};
+    bool allowed =
+        acl_check(session->user, command, args->items, args->count, &denied_index) == ACL_ALLOWED;
+    if (allowed && !quorum_blob_create(quorum, clients->now, size, ref.chunk_size, key, &ref)) {
+        return; /* The request is buffered instead, and gets its error when it is complete. */
+    }
+    struct large_argument *argument = mem_alloc(sizeof(*argument));
+    *argument = (struct large_argument){
+        .session = session,
+        .ref = ref,
+        .remaining_bytes = size,
+        .index = index,
+        .discarded = !allowed,
+    };
+    buf_init(&argument->chunk, ref.chunk_size);
+    list_push_back(&clients->large_arguments->list, &argument->link);
+    session->large_argument = argument;
+    substitute_reference(session);
+}
+
+void large_argument_end(struct session *session, bool executed)
+{
+    struct clients *clients = session->clients;
+    struct large_argument *argument = session->large_argument;
+
+    if (argument == NULL) {
+        return;
+    }
+    session->large_argument = NULL;
+    if (!argument->discarded) {
+        quorum_blob_close(clients_quorum(clients), clients->now, &argument->ref, executed);
+    }
+    list_remove(&argument->link);
+    buf_release(&argument->chunk);
+    mem_free(argument);
+}
+
+static bool is_being_executed(const struct session *session)
+{
+    return session->input.request_size > 0 && session->large_argument != NULL;
+}
+
+bool large_argument_is_reference(const struct session *session, uint32_t index)
+{
+    return is_being_executed(session) && session->large_argument->index == index;
+}
+
+bool large_argument_was_discarded(const struct session *session)
+{
+    return is_being_executed(session) && session->large_argument->discarded;
+}
+
+/* ---- Throttling ---- */
+
+bool large_argument_is_throttled(const struct session *session)
+{
+    const struct large_argument *argument = session->large_argument;
+
+    return argument != NULL && argument->remaining_bytes > 0 &&
+           argument->next_chunk_ns > session->clients->now.ns;
+}
+
+static uint64_t resume_ns(const struct large_argument *argument)
+{
+    bool is_paused = argument->session->input.paused && argument->remaining_bytes > 0;
+
+    return is_paused ? argument->next_chunk_ns : UINT64_MAX;
+}
+
+uint64_t large_argument_deadline_ns(const struct clients *clients)
+{
+    uint64_t deadline_ns = UINT64_MAX;
+
+    LIST_FOR (link, &clients->large_arguments->list) {
+        deadline_ns = MIN(deadline_ns, resume_ns(CONTAINER_OF(link, struct large_argument, link)));
+    }
+    return deadline_ns;
+}
+
+void large_argument_on_timer(struct clients *clients, void (*resume)(struct session *))
+{
+    LIST_FOR_SAFE (link, after, &clients->large_arguments->list) {
+        struct large_argument *argument = CONTAINER_OF(link, struct large_argument, link);
+        if (resume_ns(argument) <= clients->now.ns) {
+            resume(argument->session);
+        }
+    }
+}

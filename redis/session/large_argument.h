@@ -1,0 +1,39 @@
+/* redis/session/large_argument.h - stores a large value in chunks while it is arriving.
+ *
+ * When a request announces a large value, its bytes bypass the input buffer and go to the store. A
+ * reference takes their place in the request:
+ *
+ *     *3 $3 SET $1 k $67108864 ...   ->   *3 $3 SET $1 k $29 <reference>
+ *
+ * The socket is read only as fast as the store accepts chunks. If the user may not write the key,
+ * or the disk fills up, the value is read and discarded, and the command is then rejected. Pure. */
+#pragma once
+
+#include "redis/session/env.h"
+
+/* Create clients->large_arguments. */
+void large_argument_init(struct clients *clients);
+/* Free clients->large_arguments. All sessions must be closed. */
+void large_argument_release(struct clients *clients);
+
+/* If the session's input ends inside a large value, replace the value with a reference and begin to
+ * store it. Otherwise do nothing. Overwrites clients->args. */
+void large_argument_try_begin(struct session *session);
+/* Consume the part of `bytes` that belongs to the session's large argument, and return the rest. */
+struct bytes large_argument_take(struct session *session, struct bytes bytes);
+/* Release the session's large argument, if it has one. `executed` tells whether its request ran. */
+void large_argument_end(struct session *session, bool executed);
+
+/* Return true if argument `index` of the request being executed is a reference to chunks. */
+bool large_argument_is_reference(const struct session *session, uint32_t index);
+/* Return true if the large argument of the request being executed was discarded. */
+bool large_argument_was_discarded(const struct session *session);
+/* Return true if the socket must not be read until the store has caught up. */
+bool large_argument_is_throttled(const struct session *session);
+
+/* Return the earliest time at which a throttled session may be read again, or UINT64_MAX. */
+uint64_t large_argument_deadline_ns(const struct clients *clients);
+/* Call `resume` for each session whose throttling has ended. */
+void large_argument_on_timer(struct clients *clients, void (*resume)(struct session *));
+/* Return the chunk size in bytes for a value of `size` bytes. */
+uint32_t large_argument_chunk_size(const struct clients *clients, uint64_t size);

@@ -1,0 +1,94 @@
+#include "redis/session/lifecycle.h"
+
+#include "redis/session/admission.h"
+#include "redis/session/call.h"
+#include "redis/session/consistency.h"
+#include "redis/session/key_order.h"
+#include "redis/session/large_argument.h"
+#include "redis/session/login.h"
+#include "redis/session/output.h"
+#include "redis/session/pubsub.h"
+#include "redis/session/routing.h"
+#include "redis/session/session.h"
+#include "redis/session/transaction.h"
+
+void lifecycle_open(struct clients *clients, uint64_t id, enum listener_mode listener_mode,
+                    const char *address)
+{
+    const struct bytes full = BYTES_LITERAL("-" LOGIN_FULL_ERROR "\r\n");
+
+    ASSERT(sessions_find(clients, id) == NULL);
+    if (!login_has_slot(clients, address)) {
+        clients->stats.connections_rejected++;
+        clients->io.send(clients->io.context, id, full);
+        clients->io.close(clients->io.context, id);
+        return;
+    }
+    struct session *displaced = login_displaced(clients, address);
+    if (displaced != NULL) {
+        clients->stats.connections_rejected++;
+        output_push(displaced, full);
+        lifecycle_close(displaced);
+    }
+    struct session *session = session_new(clients, id, listener_mode, address);
+    output_attach(session);
+    login_attach(session);
+    admission_attach(session);
+    key_order_attach(session);
+    pubsub_attach(session);
+    routing_attach(session);
+    clients->stats.connections++;
+    clients->stats.clients_peak = MAX(clients->stats.clients_peak, sessions_count(clients));
+}
+
+void lifecycle_reset(struct session *session)
+{
+    session->resp = 2;
+    session->database = 0;
+    session->name[0] = '\0';
+    session->consistency = (struct consistency_request){0};
+    session_set_monitor(session, false);
+    session->mode = (struct session_mode){0};
+    transaction_free(session->transaction);
+    session->transaction = NULL;
+    buf_release(&session->watches);
+    mem_free(session->guarantees);
+    session->guarantees = NULL;
+    login_reset(session);
+    pubsub_unsubscribe_all(session);
+    routing_set_pushes(session, false);
+}
+
+void lifecycle_close_after_replies(struct session *session)
+{
+    session->closing = true;
+    if ((session->calls.count == 0 || session->wait.call != NULL) && !session->closed) {
+        lifecycle_close(session);
+    }
+}
+
+void lifecycle_close(struct session *session)
+{
+    const struct clients_io *io = &session->clients->io;
+
+    ASSERT(!session->closed);
+    output_flush_session(session);
+    io->close(io->context, session->id);
+    lifecycle_detach(session);
+}
+
+void lifecycle_detach(struct session *session)
+{
+    ASSERT(!session->closed);
+    calls_detach(session);
+    if (session->wait.call != NULL) {
+        session->clients->hooks.on_blocked_close(session);
+    }
+    output_detach(session);
+    admission_detach(session);
+    login_detach(session);
+    large_argument_end(session, false);
+    pubsub_unsubscribe_all(session);
+    routing_detach(session);
+    session_remove(session);
+}

@@ -1,0 +1,24 @@
+/* redis/session/lifecycle.h - opens, resets and closes a session in all modules.
+ *
+ *     open --close_after_replies--> closing --last reply--> closed --end of the event--> freed
+ *       \_________________________close, detach___________/
+ *
+ * A closed session stays allocated until the event ends, so a caller may still test
+ * session->closed. Pure. */
+#pragma once
+
+#include "redis/session/env.h"
+
+/* Create the session of a new connection from `address` (host:port). If max-clients has been
+ * reached, send an error and close the connection instead. May close an unauthenticated session. */
+void lifecycle_open(struct clients *clients, uint64_t id, enum listener_mode listener_mode,
+                    const char *address);
+/* Undo all commands that change the state of a connection, as RESET does. */
+void lifecycle_reset(struct session *session);
+/* Stop parsing requests, and close the connection once every call has been answered. The
+ * connection of a blocked client is closed at once. */
+void lifecycle_close_after_replies(struct session *session);
+/* Send the buffered replies and close an open connection now. Running calls continue silently. */
+void lifecycle_close(struct session *session);
+/* Close an open session whose connection is already gone, without notifying the IO layer. */
+void lifecycle_detach(struct session *session);

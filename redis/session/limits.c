@@ -1,0 +1,155 @@
+#include "redis/session/limits.h"
+
+#include "redis/session/call.h"
+#include "redis/session/guarantees.h"
+#include "redis/session/large_value.h"
+#include "redis/session/lifecycle.h"
+#include "redis/session/login.h"
+#include "redis/session/output.h"
+#include "redis/session/pubsub.h"
+#include "redis/session/session.h"
+#include "redis/session/transaction.h"
+
+#include <stdio.h>
+
+static const uint64_t SECOND_NS = 1000000000;
+static const uint64_t STALLED_NS = 10ULL * 1000000000;
+
+enum { STALLED_BYTES_MIN = 1024 * 1024 };
+
+/* ---- Memory ---- */
+
+/* Consider only the sessions that have neither sent nor read anything after `silent_since_ns`. */
+static struct session *largest_evictable(const struct clients *clients, uint64_t silent_since_ns)
+{
+    struct session *largest = NULL;
+
+    LIST_FOR (item, sessions_all(clients)) {
+        struct session *session = CONTAINER_OF(item, struct session, link);
+        if (!session->mode.no_evict &&
+            MAX(session->active_ns, session->output.reported_ns) <= silent_since_ns &&
+            (largest == NULL || session->buffer_bytes > largest->buffer_bytes)) {
+            largest = session;
+        }
+    }
+    return largest;
+}
+
+/* These evictions are not logged, because unauthenticated clients must not fill the log. */
+static void evict_unauthenticated(struct clients *clients)
+{
+    LIST_FOR_SAFE (item, after, login_unauthenticated(clients)) {
+        struct session *session = CONTAINER_OF(item, struct session, login.unauthenticated_link);
+        if (!budget_is_exceeded(clients->io.budget) || login_is_authenticated(session)) {
+            return;
+        }
+        if (session->buffer_bytes > 0) {
+            clients->stats.evicted++;
+            lifecycle_close(session);
+        }
+    }
+}
+
+static void evict(struct session *session)
+{
+    struct clients *clients = session->clients;
+    char text[200];
+
+    snprintf(text, sizeof(text),
+             "client %s closed: it holds %llu MB, and all clients together may hold %llu MB "
+             "(maxmemory-clients)",
+             session->address, (unsigned long long)session->buffer_bytes >> 20,
+             (unsigned long long)clients->options->clients_max_bytes >> 20);
+    clients_log(clients, LOG_WARNING, text);
+    clients->stats.evicted++;
+    lifecycle_close(session);
+}
+
+/* Clients that never read their replies or finish their requests must not keep the large commands
+ * of all others from running. A client whose command is still running is not at fault. */
+static void evict_stalled(struct clients *clients)
+{
+    struct session *session = clients->now.ns < STALLED_NS
+                                  ? NULL
+                                  : largest_evictable(clients, clients->now.ns - STALLED_NS);
+
+    if (session != NULL && session->buffer_bytes >= STALLED_BYTES_MIN &&
+        (session->calls.count == 0 || session->wait.call != NULL ||
+         session->output.unread_bytes > 0)) {
+        evict(session);
+    }
+}
+
+void limits_evict(struct clients *clients)
+{
+    struct budget *budget = clients->io.budget;
+    struct session *session;
+
+    while ((session = output_first_evicted(clients)) != NULL) {
+        lifecycle_close(session);
+    }
+    if (budget->lacks_buffers) {
+        budget->lacks_buffers = false;
+        evict_stalled(clients);
+    }
+    if (!budget_is_exceeded(budget)) {
+        return;
+    }
+    evict_unauthenticated(clients);
+    while (budget_is_exceeded(budget) &&
+           (session = largest_evictable(clients, UINT64_MAX)) != NULL &&
+           session->buffer_bytes > 0) {
+        evict(session);
+    }
+}
+
+size_t limits_session_memory(const struct session *session)
+{
+    return sizeof(*session) + session->input.buf.capacity + session->keys.deferred_bytes +
+           (size_t)session->calls.request_bytes + (size_t)session->calls.held_bytes +
+           (size_t)session->output.unread_bytes + session->calls.count * sizeof(struct call) +
+           large_value_session_memory(session) + transaction_memory(session->transaction) +
+           session->watches.capacity + (size_t)session->subscriptions.bytes +
+           (session->guarantees != NULL ? sizeof(*session->guarantees) : 0) +
+           (session->large_argument != NULL ? (size_t)BLOB_CHUNK_MAX : 0);
+}
+
+/* ---- Idle connections ---- */
+
+static bool waits_for_server(const struct session *session)
+{
+    return session->calls.count > 0 || session->block != BLOCK_NONE ||
+           session->output.unread_bytes > 0 || session->mode.monitor ||
+           pubsub_is_subscriber(session);
+}
+
+uint64_t limits_deadline_ns(const struct clients *clients)
+{
+    return clients->options->client_idle_s == 0 ? UINT64_MAX : clients->idle_check_ns;
+}
+
+void limits_on_timer(struct clients *clients)
+{
+    uint64_t now_ns = clients->now.ns;
+
+    if (limits_deadline_ns(clients) > now_ns) {
+        return;
+    }
+    uint64_t timeout_ns = clients->options->client_idle_s * SECOND_NS;
+    uint64_t next_ns = now_ns + timeout_ns; /* A session that opens later cannot be due earlier. */
+    LIST_FOR_SAFE (item, after, sessions_all(clients)) {
+        struct session *session = CONTAINER_OF(item, struct session, link);
+        uint64_t due_ns = session->active_ns + timeout_ns;
+        if (due_ns > now_ns) {
+            next_ns = MIN(next_ns, due_ns);
+        } else if (!waits_for_server(session)) {
+            lifecycle_close_after_replies(session);
+        }
+    }
+    clients->idle_check_ns = MAX(next_ns, now_ns + SECOND_NS / 10);
+}
+
+void limits_on_options_changed(struct clients *clients)
+{
+    clients->idle_check_ns = 0;
+}

@@ -1,0 +1,70 @@
+/* redis/session/login.h - authentication state, with limits on connections and password guessing.
+ *
+ * Only authenticated connections count against max-clients. Unauthenticated connections use the
+ * free slots and 32 extra ones; beyond that, a new connection displaces the oldest of them.
+ *
+ * Each wrong password adds a second to a leaky bucket for its source address. While the bucket
+ * holds more than 10 seconds, attempts from that address are delayed before the password is
+ * checked, so that a fast reply does not reveal the right password. Pure. */
+#pragma once
+
+#include "base/base.h"
+#include "base/list.h"
+
+#define LOGIN_FULL_ERROR "ERR max number of clients reached"
+
+/* The subcommands of `ringfort` connect from this loopback address. They get LOGIN_CLI_SLOTS slots
+ * beyond max-clients, so that an operator can still reach a full node. */
+#define LOGIN_CLI_ADDRESS "127.255.82.70"
+enum { LOGIN_CLI_SLOTS = 8 };
+
+struct clients;
+struct session;
+
+struct session_login {
+    bool authenticated;
+    bool changes_users; /* The call in flight changes users (redis/command/admin/users.h). */
+    bool delay_over;    /* The delay has passed, so one password may be checked. */
+    unsigned failures;  /* Wrong passwords, up to the number that lengthens the delay. */
+    uint64_t retry_ns;  /* The earliest time for the delayed attempt. */
+    struct login_source *source; /* The bucket of its address; NULL before the first attempt. */
+    struct list unauthenticated_link, delayed_link;
+};
+
+/* Create clients->logins. */
+void login_init(struct clients *clients);
+/* Free clients->logins. */
+void login_release(struct clients *clients);
+/* Initialize session->login, and assign the user as login_reset does. */
+void login_attach(struct session *session);
+/* Remove the session from the lists of unauthenticated and delayed sessions. */
+void login_detach(struct session *session);
+
+/* Return true if the session has authenticated, or if the default user needs no password. */
+bool login_is_authenticated(const struct session *session);
+/* Record whether the session has authenticated. */
+void login_set(struct session *session, bool authenticated);
+/* Return the session to the default user, authenticated only if that user needs no password. */
+void login_reset(struct session *session);
+
+/* Return true if `address` (host:port) is that of a subcommand on this machine. */
+bool login_is_subcommand(const char *address);
+/* Return true if max-clients allows another authenticated connection from `address` (host:port). */
+bool login_has_slot(const struct clients *clients, const char *address);
+/* Return the unauthenticated session that must be closed before a connection from `address` is
+ * accepted, or NULL if none has to be. Requires login_has_slot. */
+struct session *login_displaced(const struct clients *clients, const char *address);
+/* Return the unauthenticated sessions, oldest first, linked by login.unauthenticated_link. */
+const struct list *login_unauthenticated(const struct clients *clients);
+
+/* Return true if a password of this session may be checked now. */
+bool login_may_try(struct session *session);
+/* Return false if login_may_try. Otherwise queue the session until its delay ends and return true.
+ */
+bool login_must_wait(struct session *session);
+/* Record the result of a password check. */
+void login_on_tried(struct session *session, bool succeeded);
+/* Return when login_on_timer is next due, or UINT64_MAX. */
+uint64_t login_deadline_ns(const struct clients *clients);
+/* Make the sessions whose delay has ended ready. */
+void login_on_timer(struct clients *clients);

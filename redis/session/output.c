@@ -1,0 +1,188 @@
+#include "redis/session/output.h"
+
+#include "base/refbuf.h"
+#include "redis/session/session.h"
+
+enum {
+    FLUSH_BYTES = 256 * 1024,    /* The buffer is flushed early at this size. */
+    RETAINED_BYTES = 256 * 1024, /* Memory that an empty buffer keeps. */
+    PASS_BYTES = 1024 * 1024,    /* From this size, the buffer is handed over instead of copied. */
+};
+
+struct output {
+    struct buf replies;
+    struct session *session; /* The receiver of `replies`, or NULL. */
+    struct buf discarded;
+    struct list evicted;
+};
+
+void output_init(struct clients *clients)
+{
+    struct output *output = mem_alloc_zero(1, sizeof(*output));
+
+    buf_init(&output->replies, CLIENTS_BUF_SIZE_MAX);
+    buf_init(&output->discarded, CLIENTS_BUF_SIZE_MAX);
+    list_init(&output->evicted);
+    clients->output = output;
+}
+
+void output_release(struct clients *clients)
+{
+    buf_release(&clients->output->replies);
+    buf_release(&clients->output->discarded);
+    mem_free(clients->output);
+}
+
+void output_attach(struct session *session)
+{
+    list_init(&session->output.evict_link);
+}
+
+void output_detach(struct session *session)
+{
+    struct output *output = session->clients->output;
+
+    if (output->session == session) {
+        buf_clear(&output->replies);
+        output->session = NULL;
+    }
+    list_remove(&session->output.evict_link);
+}
+
+static uint64_t in_this_event(const struct clients *clients, struct event_bytes counted)
+{
+    return counted.event_number == clients->event_number ? counted.bytes : 0;
+}
+
+static void count_sent(struct clients *clients, size_t size)
+{
+    clients->stats.out_bytes += size;
+    clients->stats.writes++;
+}
+
+/* ---- Replies ---- */
+
+struct buf *output_buffer(struct session *session)
+{
+    struct output *output = session->clients->output;
+
+    if (output->session != session || output->replies.size >= FLUSH_BYTES) {
+        output_flush(session->clients);
+        output->session = session;
+    }
+    return &output->replies;
+}
+
+struct buf *output_discard_buffer(struct clients *clients)
+{
+    buf_clear_shrink(&clients->output->discarded, RETAINED_BYTES);
+    return &clients->output->discarded;
+}
+
+/* Send the buffer but keep its receiver, because a handler may still hold the buffer. */
+static void send_replies(struct clients *clients)
+{
+    struct output *output = clients->output;
+    struct session *session = output->session;
+
+    if (output->replies.size == 0) {
+        return;
+    }
+    ASSERT(session != NULL);
+    if (!session->closed) {
+        session->output.replies =
+            (struct event_bytes){clients->event_number, output_event_bytes(session)};
+        count_sent(clients, output->replies.size);
+        if (output->replies.size < PASS_BYTES) {
+            clients->io.send(clients->io.context, session->id, buf_bytes(&output->replies));
+        } else {
+            struct refbuf *share = refbuf_from_buf(&output->replies);
+            clients->io.pass(clients->io.context, session->id, share, buf_bytes(&share->buf));
+            refbuf_release(share);
+        }
+    }
+    buf_clear_shrink(&output->replies, RETAINED_BYTES);
+}
+
+void output_flush_session(struct session *session)
+{
+    if (session->clients->output->session == session) {
+        send_replies(session->clients);
+    }
+}
+
+void output_flush(struct clients *clients)
+{
+    send_replies(clients);
+    clients->output->session = NULL;
+}
+
+bool output_is_empty(const struct clients *clients)
+{
+    return clients->output->replies.size == 0;
+}
+
+uint64_t output_event_bytes(const struct session *session)
+{
+    const struct output *output = session->clients->output;
+    uint64_t buffered = output->session == session ? output->replies.size : 0;
+
+    return buffered + in_this_event(session->clients, session->output.replies);
+}
+
+/* ---- Push messages ---- */
+
+void output_push(struct session *session, struct bytes bytes)
+{
+    struct clients *clients = session->clients;
+
+    if (!session->closed) {
+        output_flush_session(session);
+        count_sent(clients, bytes.size);
+        clients->io.send(clients->io.context, session->id, bytes);
+    }
+}
+
+void output_push_message(struct session *session, struct bytes encoded,
+                         const struct publication *message)
+{
+    static const struct bytes CRLF = {(const uint8_t *)"\r\n", 2};
+    const struct clients_io *io = &session->clients->io;
+    size_t rest_size = message->share != NULL ? message->message.size + CRLF.size : 0;
+
+    ASSERT(!session->closed);
+    output_flush_session(session);
+    count_sent(session->clients, encoded.size + rest_size);
+    io->push(io->context, session->id, encoded, rest_size);
+    if (message->share != NULL) {
+        io->pass(io->context, session->id, message->share, message->message);
+        io->send(io->context, session->id, CRLF);
+    }
+}
+
+bool output_reserve_message(struct session *session, size_t size)
+{
+    const struct clients *clients = session->clients;
+    uint64_t before = in_this_event(clients, session->output.messages);
+
+    session->output.messages = (struct event_bytes){clients->event_number, before + size};
+    if (before == 0 || before + size <= clients->options->pubsub_output_max_bytes) {
+        return true;
+    }
+    output_evict_subscriber(session);
+    return false;
+}
+
+void output_evict_subscriber(struct session *session)
+{
+    if (list_empty(&session->output.evict_link)) {
+        list_push_back(&session->clients->output->evicted, &session->output.evict_link);
+    }
+}
+
+struct session *output_first_evicted(const struct clients *clients)
+{
+    const struct list *head = &clients->output->evicted;
+
+    return list_empty(head) ? NULL : CONTAINER_OF(head->next, struct session, output.evict_link);
+}

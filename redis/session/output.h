@@ -1,0 +1,65 @@
+/* redis/session/output.h - the bytes that a node sends to its clients: replies and push messages.
+ *
+ * All sessions share one reply buffer, which holds the replies of one session at a time. The buffer
+ * is flushed when another session needs it, when it is large, and at the end of each event. The IO
+ * layer sees an event's output only after the event, so this module counts the output within an
+ * event. Pure. */
+#pragma once
+
+#include "base/bytes.h"
+#include "base/list.h"
+
+struct clients;
+struct publication;
+struct session;
+
+/* Bytes counted during one event. */
+struct event_bytes {
+    uint64_t event_number, bytes;
+};
+
+struct session_output {
+    uint64_t unread_bytes;       /* The socket's backlog if it is over the limit, otherwise 0. */
+    uint64_t reported_ns;        /* When the IO layer last reported a change of that backlog. */
+    struct event_bytes replies;  /* Flushed replies. */
+    struct event_bytes messages; /* Pub/sub messages. */
+    struct list evict_link;      /* Among the subscribers to be closed when the event ends. */
+};
+
+/* Create clients->output. */
+void output_init(struct clients *clients);
+/* Free clients->output. */
+void output_release(struct clients *clients);
+/* Initialize session->output. */
+void output_attach(struct session *session);
+/* Discard the unflushed replies of a session that is being closed, and forget the session. */
+void output_detach(struct session *session);
+
+/* Return the buffer for the session's next reply. The buffer is valid until the next call to this
+ * module, so the caller must write the whole reply first. */
+struct buf *output_buffer(struct session *session);
+/* Return an empty buffer for a reply that no client will receive. */
+struct buf *output_discard_buffer(struct clients *clients);
+/* Send the session's buffered replies, if it has any. */
+void output_flush_session(struct session *session);
+/* Send the buffered replies of whichever session has them. */
+void output_flush(struct clients *clients);
+/* Return true if no reply is buffered. */
+bool output_is_empty(const struct clients *clients);
+/* Return the bytes of replies that the current event has produced for the session. */
+uint64_t output_event_bytes(const struct session *session);
+
+/* Send a copy of `bytes` after the buffered replies. No reply may be half written. Has no effect on
+ * a closed session. */
+void output_push(struct session *session, struct bytes bytes);
+/* Send a pub/sub message without copying it. `encoded` comes from clients_io.keep and is the whole
+ * message, or only its header if the payload is in a refcounted buffer. */
+void output_push_message(struct session *session, struct bytes encoded,
+                         const struct publication *message);
+/* Count a message of `size` bytes for a subscriber. Return false, and evict the subscriber, if its
+ * messages in this event exceed pubsub-output-max-bytes. The first message is always allowed. */
+bool output_reserve_message(struct session *session, size_t size);
+/* Mark a subscriber to be closed when the event ends. */
+void output_evict_subscriber(struct session *session);
+/* Return an open subscriber that is marked to be closed, or NULL. */
+struct session *output_first_evicted(const struct clients *clients);

@@ -1,0 +1,444 @@
+#include "redis/session/pipeline.h"
+
+#include "base/refbuf.h"
+#include "redis/rdb/payload.h"
+#include "redis/session/admission.h"
+#include "redis/session/call.h"
+#include "redis/session/coalesce.h"
+#include "redis/session/hold.h"
+#include "redis/session/key_order.h"
+#include "redis/session/large_argument.h"
+#include "redis/session/large_value.h"
+#include "redis/session/lifecycle.h"
+#include "redis/session/login.h"
+#include "redis/session/output.h"
+#include "redis/session/session.h"
+#include "redis/session/transaction.h"
+#include "redis/types/data.h"
+
+enum {
+    RETAINED_BYTES = 4096, /* Memory that an empty input buffer keeps. */
+    ARENA_RESET_BYTES = 64 * 1024,
+    SLICE_NS = 10 * 1000 * 1000,     /* A pipeline yields to the event loop after this time. */
+    GIVE_UP_NS = 1000 * 1000 * 1000, /* See pipeline_on_end. */
+    WITH_WORDS_MAX = 16,             /* RF.WITH, its options and the name of the command. */
+    ADMISSIONS_PER_EVENT = 256,
+};
+
+/* ---- Arrival times ---- */
+
+/* Drop the oldest arrival if `offset` is beyond it. */
+static void advance_arrivals(struct session_input *input, uint64_t offset)
+{
+    if (offset > input->arrivals[0].end) {
+        input->arrivals[0] = input->arrivals[1];
+    }
+}
+
+/* Only two times are kept. While the oldest bytes wait, all later bytes get the time of the latest
+ * read, so a request's waiting time is never overestimated. */
+static void record_arrival(struct session_input *input, size_t size, uint64_t now_ns)
+{
+    advance_arrivals(input, input->consumed + 1);
+    input->received += size;
+    input->arrivals[1] = (struct arrival){input->received, now_ns};
+    advance_arrivals(input, input->consumed + 1);
+}
+
+/* ---- Parsing ---- */
+
+/* Send a protocol error after all earlier replies, then close: the framing is lost. */
+static void fail(struct session *session, const char *message)
+{
+    struct call *call = call_new(session, NULL);
+    struct reply reply = call_reply(call);
+
+    reply_error_printf(&reply, "ERR %s", message);
+    session->closing = true;
+    call_finish(call);
+    if (session->wait.call != NULL) { /* The earlier reply may never come. */
+        lifecycle_close(session);
+    }
+}
+
+static bool is_full(const struct session *session)
+{
+    const struct session_calls *calls = &session->calls;
+    uint64_t limit = sessions_output_limit(session->clients);
+    uint64_t expected_bytes = (calls->count - session->keys.deferred_count) * calls->typical_bytes;
+
+    return calls->count >= session->clients->options->client_pipeline_max ||
+           expected_bytes > limit || calls->held_bytes > limit ||
+           session->output.unread_bytes > 0 || output_event_bytes(session) > limit;
+}
+
+static struct resp_limits parser_limits(const struct session *session)
+{
+    const struct options *options = session->clients->options;
+
+    struct resp_limits limits = {
+        .authenticated = login_is_authenticated(session),
+        /* RESTORE must accept the DUMP of the largest value. */
+        .bulk_max = MAX(options->max_value_bytes, (uint64_t)KEY_USER_MAX) + RDB_OVERHEAD_MAX,
+        .request_max = options->max_request_bytes,
+    };
+
+    /* A script, or a series of commands, can store more than one request may carry. The encoding
+     * of an element of 8 MB can take six times its size. */
+    if (session->mode.bulk_load) {
+        limits.bulk_max = MAX(limits.bulk_max, (uint64_t)DATA_RECORD_LIMIT_MIN);
+        limits.request_max = MAX(limits.request_max, options->max_value_bytes + (48 << 20));
+    }
+    return limits;
+}
+
+/* Execute the request in clients->args. It has `size` bytes, and is preceded by `before` and
+ * followed by `after` bytes of input. Return false if it is blocked and must be parsed again. */
+static bool execute(struct session *session, size_t before, size_t size, size_t after)
+{
+    struct clients *clients = session->clients;
+    struct session_input *input = &session->input;
+
+    input->request_start = input->consumed;
+    input->consumed = input->received - after;
+    advance_arrivals(input, input->consumed);
+    input->arrived_ns = input->arrivals[0].ns;
+    if (clients->args.count == 0) {
+        session->mode.reply_skip = false; /* Redis counts an empty request as the skipped one. */
+        return true;
+    }
+    input->request_size = size;
+    input->has_more = after > 0;
+    input->is_alone = before == 0 && after == 0;
+    clients->hooks.execute(session, clients->args.items, clients->args.count);
+    input->request_size = 0;
+    if (session->block != BLOCK_NONE) {
+        input->consumed = input->request_start;
+        return false;
+    }
+    large_argument_end(session, true);
+    return true;
+}
+
+/* Discard input of a refused request, and reply at its end. Return the number of bytes consumed. */
+static size_t skip_refused(struct session *session, struct bytes bytes)
+{
+    struct session_input *input = &session->input;
+    struct resp_limits limits = parser_limits(session);
+    size_t used = 0;
+    enum resp_result result =
+        resp_skip(&input->parser, &limits, bytes, &session->clients->args, &used);
+
+    if (result == RESP_ERROR) {
+        fail(session, session->clients->args.error);
+    } else if (result == RESP_REQUEST) {
+        struct call *call = call_new(session, NULL);
+        struct reply reply = call_reply(call);
+        input->is_refused = false;
+        input->consumed = input->received - (bytes.size - used);
+        reply_error(&reply, ERROR_NO_MEMORY);
+        call_finish(call);
+    }
+    return used;
+}
+
+/* Execute the complete requests in `bytes`, and return the number of bytes consumed. */
+static size_t parse(struct session *session, struct bytes bytes)
+{
+    struct clients *clients = session->clients;
+    struct resp_parser *parser = &session->input.parser;
+    uint64_t yield_ns = clients_read_clock(clients) + SLICE_NS;
+    size_t at = 0;
+
+    session->block = BLOCK_NONE;
+    if (session->input.is_refused && bytes.size > 0) {
+        at = skip_refused(session, bytes);
+        if (session->input.is_refused && !session->closing) {
+            return at;
+        }
+    }
+    while (!session->closing && at < bytes.size) {
+        struct bytes rest = {bytes.data + at, bytes.size - at};
+        struct resp_limits limits = parser_limits(session);
+        size_t size = 0;
+        if (parser->at == 0 && (is_full(session) || clients->clock_ns > yield_ns)) {
+            session->block = BLOCK_FULL;
+            return at;
+        }
+        enum resp_result result =
+            resp_parse(parser, &limits, rest, &clients->arena, &clients->args, &size);
+        if (result == RESP_ERROR) {
+            fail(session, clients->args.error);
+            return bytes.size;
+        }
+        if (result == RESP_MORE || !execute(session, at, size, rest.size - size)) {
+            return at;
+        }
+        at += size;
+        if (clients->arena.used > ARENA_RESET_BYTES && clients->depth == 1) {
+            arena_reset(&clients->arena);
+        }
+    }
+    return session->closing ? bytes.size : at;
+}
+
+static void parse_buffered(struct session *session)
+{
+    struct session_input *input = &session->input;
+    struct bytes bytes = buf_bytes(&input->buf);
+    size_t consumed = parse(session, bytes);
+
+    if (input->lent == NULL) {
+        buf_consume(&input->buf, consumed);
+    } else { /* A published message has taken the buffer, so the rest is copied to a new one. */
+        ASSERT(input->buf.size == 0);
+        buf_put(&input->buf, bytes.data + consumed, bytes.size - consumed);
+        refbuf_release(input->lent);
+        input->lent = NULL;
+    }
+    if (input->buf.size == 0) {
+        buf_clear_shrink(&input->buf, RETAINED_BYTES);
+    }
+}
+
+/* Return true if an incomplete request may be a WATCH, alone or behind the options of RF.WITH. */
+static bool is_watch(struct bytes request)
+{
+    bool has_options = bytes_equal_nocase(resp_argument_at(request, 0), "rf.with");
+
+    for (unsigned i = 0; i < (has_options ? WITH_WORDS_MAX : 1); i++) {
+        if (bytes_equal_nocase(resp_argument_at(request, i), "watch")) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Refuse a large, incomplete request if the memory budget has no room for it. */
+static void check_input_memory(struct session *session)
+{
+    struct session_input *input = &session->input;
+
+    if (input->buf.size <= SESSION_BACKLOG_BYTES || input->parser.args_left == 0 ||
+        session->block != BLOCK_NONE || session->calls.count > 0 || session->closing ||
+        session->large_argument != NULL || session_may_buffer(session)) {
+        return;
+    }
+    if (session->transaction != NULL) {
+        transaction_fail(session->transaction);
+    } else if (is_watch(buf_bytes(&input->buf))) {
+        session->mode.watch_refused = true;
+    }
+    input->is_refused = true;
+    parse_buffered(session);
+}
+
+/* Append to the input buffer. If the bytes do not fit, fail the session and return false. */
+static bool buffer(struct session *session, struct bytes bytes)
+{
+    if (buf_append(&session->input.buf, bytes.data, bytes.size) != OK) {
+        fail(session, "Protocol error: request larger than max-request-bytes");
+        return false;
+    }
+    return true;
+}
+
+struct refbuf *pipeline_share_argument(struct session *session, struct bytes *argument)
+{
+    struct session_input *input = &session->input;
+    struct buf copy;
+
+    /* The buffer is handed over only if the argument makes up most of it. */
+    if (input->lent == NULL && argument->size >= input->buf.size / 2 &&
+        argument->data >= input->buf.data && argument->data < input->buf.data + input->buf.size) {
+        input->lent = refbuf_from_buf(&input->buf);
+    }
+    if (refbuf_contains(input->lent, *argument)) {
+        return refbuf_retain(input->lent);
+    }
+    buf_init(&copy, argument->size);
+    buf_put_bytes(&copy, *argument);
+    struct refbuf *share = refbuf_from_buf(&copy);
+    *argument = buf_bytes(&share->buf);
+    return share;
+}
+
+/* ---- Deferred calls ---- */
+
+static struct call *next_coalesced(const struct session *session)
+{
+    struct call *call = key_order_first_runnable(session);
+
+    return call != NULL && call->key.coalesced ? call : NULL;
+}
+
+/* Run a runnable call, and the calls that share an operation with it. */
+static void resume_group(struct session *session, struct call *call)
+{
+    struct clients *clients = session->clients;
+
+    key_order_take(call);
+    bool is_group = next_coalesced(session) != NULL && call->key.kind != COALESCE_TXN;
+    if (is_group) {
+        coalesce_open(clients, call->key.kind, 1 + session->keys.deferred_count);
+    }
+    clients->hooks.resume(call);
+    while ((call = next_coalesced(session)) != NULL) {
+        key_order_take(call);
+        clients->hooks.resume(call);
+    }
+    if (is_group) {
+        coalesce_start(clients);
+    }
+}
+
+/* Return true if too many replies are held behind an oldest call that has already started. If the
+ * oldest call is itself deferred, the runnable calls must continue, or no reply is ever sent. */
+static bool holds_too_many_replies(const struct session *session)
+{
+    const struct call *oldest = CONTAINER_OF(session->calls.list.next, struct call, link);
+
+    return session->calls.held_bytes > sessions_output_limit(session->clients) &&
+           !oldest->key.deferred;
+}
+
+static void resume_runnable(struct session *session)
+{
+    struct clients *clients = session->clients;
+    struct call *call;
+
+    while ((call = key_order_first_runnable(session)) != NULL) {
+        bool has_backlog = session->output.unread_bytes > 0 && !hold_is_draining(clients);
+        if (has_backlog || hold_is_paused(clients, call->command)) {
+            return; /* The end of the backlog or of the pause makes the session ready. */
+        }
+        if (holds_too_many_replies(session)) {
+            return; /* call_finish makes the session ready. */
+        }
+        if (output_event_bytes(session) > sessions_output_limit(clients)) {
+            session_enqueue(session, SESSIONS_YIELDED);
+            return;
+        }
+        resume_group(session, call);
+    }
+}
+
+/* ---- Running a session ---- */
+
+/* Arrange for a session that has stopped parsing to continue, and apply back-pressure. */
+static void schedule(struct session *session)
+{
+    enum session_block block = session->block;
+    bool is_backed_up = block != BLOCK_NONE && session->input.buf.size > SESSION_BACKLOG_BYTES;
+
+    if (block == BLOCK_FULL && session->calls.count == 0 && session->output.unread_bytes == 0) {
+        session_enqueue(session, SESSIONS_YIELDED); /* No other event would wake the session. */
+    } else if (block == BLOCK_PEERS) {
+        session_enqueue(session, SESSIONS_PUBLISHING);
+    }
+    bool must_pause = block == BLOCK_FULL || is_backed_up || large_argument_is_throttled(session);
+    /* The socket of a blocked client is always read, so that a disconnection is noticed. */
+    session_pause_reading(session, must_pause && session->wait.call == NULL);
+    session_update_memory(session);
+    if (session->input.ended && block == BLOCK_NONE && !session->closing) {
+        lifecycle_close_after_replies(session); /* Any remaining input is an incomplete request. */
+    }
+}
+
+static void run(struct session *session, struct bytes bytes)
+{
+    session_dequeue(session);
+    resume_runnable(session);
+    if (session->closing) {
+        return;
+    }
+    bytes = large_argument_take(session, bytes);
+    if (session->block == BLOCK_NONE && session->input.buf.size == 0) {
+        size_t consumed = parse(session, bytes);
+        if (consumed < bytes.size) {
+            (void)buffer(session, (struct bytes){bytes.data + consumed, bytes.size - consumed});
+        }
+    } else if (buffer(session, bytes)) {
+        parse_buffered(session);
+    } else {
+        return;
+    }
+    if (session->input.buf.size > 0 && !session->closed && !session->input.is_refused) {
+        large_argument_try_begin(session);
+        check_input_memory(session);
+    }
+    schedule(session);
+}
+
+void pipeline_run(struct session *session)
+{
+    run(session, (struct bytes){NULL, 0});
+}
+
+void pipeline_on_bytes(struct session *session, struct bytes bytes)
+{
+    struct clients *clients = session->clients;
+
+    clients->stats.in_bytes += bytes.size;
+    clients->stats.reads++;
+    session->active_ns = session->input.read_ns = clients->now.ns;
+    if (bytes.size > 0) {
+        record_arrival(&session->input, bytes.size, clients->now.ns);
+    }
+    run(session, bytes);
+}
+
+/* A half-close, as by `printf 'GET k\r\n' | nc -N`, looks the same as a client that has timed out
+ * and closed its socket. The first follows the last request at once, and the second comes much
+ * later. An overloaded node must not start requests for the second kind. */
+void pipeline_on_end(struct session *session)
+{
+    bool gave_up = session->clients->now.ns - session->input.read_ns >= GIVE_UP_NS;
+
+    /* redis-server also closes a blocked or paused client. A delayed AUTH gives up its place in the
+     * queue. */
+    if (gave_up || session->wait.call != NULL || session->block == BLOCK_PAUSE ||
+        session->block == BLOCK_LOGIN) {
+        lifecycle_close_after_replies(session);
+        return;
+    }
+    session->input.ended = true;
+    pipeline_run(session);
+}
+
+void pipeline_on_backlog(struct session *session, uint64_t unread_bytes)
+{
+    session->output.unread_bytes = unread_bytes;
+    session->output.reported_ns = session->clients->now.ns;
+    session_update_memory(session);
+    large_value_wake(session->clients);
+    if (unread_bytes > 0 && !login_is_authenticated(session)) {
+        session->clients->stats.evicted++;
+        lifecycle_close(session);
+    } else if (unread_bytes == 0 &&
+               (session->block == BLOCK_FULL || key_order_first_runnable(session) != NULL)) {
+        session_enqueue(session, SESSIONS_READY);
+    }
+}
+
+static void drain_ready_queue(struct clients *clients)
+{
+    struct session *session;
+
+    while ((session = sessions_first(clients, SESSIONS_READY)) != NULL) {
+        pipeline_run(session);
+    }
+}
+
+void pipeline_run_ready(struct clients *clients)
+{
+    drain_ready_queue(clients);
+    for (unsigned i = 0; i < ADMISSIONS_PER_EVENT; i++) {
+        struct session *admitted = admission_next(clients);
+        if (admitted == NULL) {
+            return;
+        }
+        pipeline_run(admitted);
+        drain_ready_queue(clients);
+    }
+}

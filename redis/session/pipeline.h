@@ -1,0 +1,31 @@
+/* redis/session/pipeline.h - the request loop: parses a session's input and executes each request.
+ *
+ *     bytes -> resp_parse -> hooks.execute -> call -> operations -> reply
+ *                  ^              |
+ *                  +-- blocked <--+   (the request stays buffered and is parsed again)
+ *
+ * Complete requests are executed where they were received, without a copy. A blocked session stops
+ * parsing, and soon stops reading its socket, which bounds its memory. Pure. */
+#pragma once
+
+#include "redis/session/env.h"
+
+/* Process bytes from the client, which are borrowed for this call. The session may be closed
+ * afterwards. */
+void pipeline_on_bytes(struct session *session, struct bytes bytes);
+/* Handle the end of the client's stream: answer the complete requests, then close. If the client
+ * was silent for a second before, assume that it gave up waiting and start no further request. */
+void pipeline_on_end(struct session *session);
+/* Record that the client's unread output is over the limit, or with 0 that it no longer is. An
+ * unauthenticated session is closed instead of being given a larger buffer. */
+void pipeline_on_backlog(struct session *session, uint64_t unread_bytes);
+/* Continue a session without new input: resume its runnable calls and retry a blocked request. */
+void pipeline_run(struct session *session);
+/* Run the ready sessions, and a bounded number of those that admission control admits. Must not be
+ * called from inside a handler. */
+void pipeline_run_ready(struct clients *clients);
+
+/* Return a refcounted buffer that holds `*argument` of the current request. The argument is copied,
+ * and `*argument` updated, unless the input buffer can be handed over. The caller drops the
+ * reference. */
+struct refbuf *pipeline_share_argument(struct session *session, struct bytes *argument);

@@ -1,0 +1,354 @@
+#include "redis/session/pubsub.h"
+
+#include "base/hash.h"
+#include "redis/resp/glob.h"
+#include "redis/session/output.h"
+#include "redis/session/session.h"
+
+#include <string.h>
+
+enum { MESSAGE_SLACK = 256 }; /* The framing of a message. */
+
+/* Budgets for patterns, in steps of glob_match. */
+enum {
+    MESSAGE_STEPS = GLOB_STEPS / 2,
+    BURST_STEPS = 4 * GLOB_STEPS,   /* A leaky bucket over all messages: its size, */
+    LEAK_NS_PER_STEP = 4,           /* and its rate. */
+    RESERVE_STEPS_MIN = 128 * 1024, /* What a message may take while the bucket is full. */
+    COPY_BYTES_PER_STEP = 8,
+    VISIT_STEPS = 8, /* Reaching a pattern in memory, even if its first byte differs. */
+};
+
+void pubsub_init(struct clients *clients)
+{
+    struct pubsub *pubsub = mem_alloc_zero(1, sizeof(*pubsub));
+
+    clients->pubsub = pubsub;
+    pubsub->seed = hash_seeded(BYTES_LITERAL("pubsub"), clients->seed);
+    map_init(&pubsub->topics);
+    map_init(&pubsub->subscriptions);
+    for (size_t i = 0; i < CHANNEL_KINDS_COUNT; i++) {
+        list_init(&pubsub->kinds[i]);
+    }
+}
+
+void pubsub_release(struct clients *clients)
+{
+    struct pubsub *pubsub = clients->pubsub;
+
+    ASSERT(pubsub->bytes == 0);
+    ASSERT(pubsub->subscriptions.count == 0);
+    map_release(&pubsub->topics);
+    map_release(&pubsub->subscriptions);
+    mem_free(pubsub);
+}
+
+void pubsub_attach(struct session *session)
+{
+    for (size_t i = 0; i < CHANNEL_KINDS_COUNT; i++) {
+        list_init(&session->subscriptions.lists[i]);
+    }
+}
+
+/* ---- Lookup ---- */
+
+static uint64_t hash_topic(const struct pubsub *pubsub, enum channel_kind kind, struct bytes name)
+{
+    return hash_seeded(name, pubsub->seed + (uint64_t)kind);
+}
+
+static struct topic *topic_find(const struct pubsub *pubsub, enum channel_kind kind,
+                                struct bytes name)
+{
+    struct topic *topic = map_get(&pubsub->topics, hash_topic(pubsub, kind, name));
+
+    while (topic != NULL &&
+           (topic->kind != kind || !bytes_equal((struct bytes){topic->name, topic->size}, name))) {
+        topic = topic->next;
+    }
+    return topic;
+}
+
+/* A client controls neither the session's number nor the seeded hash of the topic. */
+static uint64_t hash_subscription(const struct session *session, const struct topic *topic)
+{
+    return topic->hash ^ session->number * 0x9e3779b97f4a7c15U;
+}
+
+static struct subscription *subscription_find(const struct session *session,
+                                              const struct topic *topic)
+{
+    struct subscription *subscription =
+        map_get(&session->clients->pubsub->subscriptions, hash_subscription(session, topic));
+
+    while (subscription != NULL &&
+           (subscription->topic != topic || subscription->session != session)) {
+        subscription = subscription->next;
+    }
+    return subscription;
+}
+
+uint32_t pubsub_count(const struct pubsub *pubsub, enum channel_kind kind, struct bytes name)
+{
+    const struct topic *topic = topic_find(pubsub, kind, name);
+
+    return topic == NULL ? 0 : topic->count;
+}
+
+bool pubsub_is_subscriber(const struct session *session)
+{
+    return session->subscriptions.bytes > 0;
+}
+
+const struct topic *pubsub_first(const struct session *session, enum channel_kind kind)
+{
+    const struct list *head = &session->subscriptions.lists[kind];
+
+    return list_empty(head) ? NULL
+                            : CONTAINER_OF(head->next, struct subscription, session_link)->topic;
+}
+
+/* ---- Subscribing ---- */
+
+size_t pubsub_cost(struct bytes name)
+{
+    return sizeof(struct topic) + name.size + sizeof(struct subscription);
+}
+
+static struct topic *topic_new(struct pubsub *pubsub, enum channel_kind kind, struct bytes name)
+{
+    struct topic *topic = mem_alloc_zero(1, sizeof(*topic) + name.size);
+
+    topic->kind = kind;
+    topic->hash = hash_topic(pubsub, kind, name);
+    topic->size = name.size;
+    if (name.size > 0) {
+        memcpy(topic->name, name.data, name.size);
+    }
+    list_init(&topic->subscriptions);
+    list_push_back(&pubsub->kinds[kind], &topic->link);
+    topic->next = map_set(&pubsub->topics, topic->hash, topic);
+    pubsub->counts[kind]++;
+    pubsub->bytes += sizeof(*topic) + name.size;
+    return topic;
+}
+
+/* The map holds the first entry of each hash chain, for topics and for subscriptions. */
+static void topic_free(struct pubsub *pubsub, struct topic *topic)
+{
+    struct topic *first = map_get(&pubsub->topics, topic->hash);
+
+    ASSERT(topic->count == 0);
+    if (first != topic) {
+        while (first->next != topic) {
+            first = first->next;
+        }
+        first->next = topic->next;
+    } else if (topic->next != NULL) {
+        map_set(&pubsub->topics, topic->hash, topic->next);
+    } else {
+        map_remove(&pubsub->topics, topic->hash);
+    }
+    list_remove(&topic->link);
+    pubsub->counts[topic->kind]--;
+    pubsub->bytes -= sizeof(*topic) + topic->size;
+    mem_free(topic);
+}
+
+void pubsub_subscribe(struct session *session, enum channel_kind kind, struct bytes name)
+{
+    struct pubsub *pubsub = session->clients->pubsub;
+    struct topic *topic = topic_find(pubsub, kind, name);
+
+    if (topic != NULL && subscription_find(session, topic) != NULL) {
+        return;
+    }
+    if (topic == NULL) {
+        topic = topic_new(pubsub, kind, name);
+    }
+    struct subscription *subscription = mem_alloc_zero(1, sizeof(*subscription));
+    subscription->topic = topic;
+    subscription->session = session;
+    subscription->hash = hash_subscription(session, topic);
+    subscription->next = map_set(&pubsub->subscriptions, subscription->hash, subscription);
+    list_push_back(&topic->subscriptions, &subscription->topic_link);
+    list_push_back(&session->subscriptions.lists[kind], &subscription->session_link);
+    topic->count++;
+    session->subscriptions.counts[kind]++;
+    session->subscriptions.bytes += pubsub_cost(name);
+    pubsub->bytes += sizeof(*subscription);
+}
+
+static void subscription_free(struct subscription *subscription)
+{
+    struct pubsub *pubsub = subscription->session->clients->pubsub;
+    struct subscription *first = map_get(&pubsub->subscriptions, subscription->hash);
+    struct topic *topic = subscription->topic;
+
+    if (first != subscription) {
+        while (first->next != subscription) {
+            first = first->next;
+        }
+        first->next = subscription->next;
+    } else if (subscription->next != NULL) {
+        map_set(&pubsub->subscriptions, subscription->hash, subscription->next);
+    } else {
+        map_remove(&pubsub->subscriptions, subscription->hash);
+    }
+    list_remove(&subscription->topic_link);
+    list_remove(&subscription->session_link);
+    subscription->session->subscriptions.counts[topic->kind]--;
+    subscription->session->subscriptions.bytes -=
+        pubsub_cost((struct bytes){topic->name, topic->size});
+    pubsub->bytes -= sizeof(*subscription);
+    mem_free(subscription);
+    if (--topic->count == 0) {
+        topic_free(pubsub, topic);
+    }
+}
+
+void pubsub_unsubscribe(struct session *session, enum channel_kind kind, struct bytes name)
+{
+    struct topic *topic = topic_find(session->clients->pubsub, kind, name);
+    struct subscription *subscription = topic == NULL ? NULL : subscription_find(session, topic);
+
+    if (subscription != NULL) {
+        subscription_free(subscription);
+    }
+}
+
+void pubsub_unsubscribe_all(struct session *session)
+{
+    for (size_t i = 0; i < CHANNEL_KINDS_COUNT; i++) {
+        LIST_FOR_SAFE (item, after, &session->subscriptions.lists[i]) {
+            subscription_free(CONTAINER_OF(item, struct subscription, session_link));
+        }
+    }
+}
+
+/* ---- Messages ---- */
+
+/* A message in wire format. RESP2 and RESP3 differ only in the first byte. */
+struct encoded_message {
+    struct clients *clients;
+    struct buf buf;
+    struct bytes copies[2]; /* RESP2 and RESP3, from clients_io.keep. Empty until first needed. */
+};
+
+static struct bytes encoded_for(struct encoded_message *encoded, const struct session *session)
+{
+    const struct clients_io *io = &encoded->clients->io;
+    bool is_resp3 = session->resp >= 3;
+
+    if (encoded->copies[is_resp3].size == 0) {
+        encoded->buf.data[0] = is_resp3 ? '>' : '*';
+        encoded->copies[is_resp3] = io->keep(io->context, buf_bytes(&encoded->buf));
+    }
+    return encoded->copies[is_resp3];
+}
+
+static uint32_t deliver_to(struct clients *clients, const struct topic *topic,
+                           const struct publication *publication)
+{
+    size_t size = publication->message.size;
+    bool is_pattern = topic->kind == CHANNEL_PATTERN;
+    struct encoded_message encoded = {.clients = clients};
+    struct reply reply = {.buf = &encoded.buf, .resp = 2};
+
+    buf_init(&encoded.buf, topic->size + publication->channel.size + size + MESSAGE_SLACK);
+    reply_array(&reply, is_pattern ? 4 : 3);
+    reply_bulk_text(&reply, is_pattern                     ? "pmessage"
+                            : topic->kind == CHANNEL_SHARD ? "smessage"
+                                                           : "message");
+    if (is_pattern) {
+        reply_bulk(&reply, (struct bytes){topic->name, topic->size});
+    }
+    reply_bulk(&reply, publication->channel);
+    if (publication->share == NULL) {
+        reply_bulk(&reply, publication->message);
+        size = 0;
+    } else {
+        buf_printf(&encoded.buf, "$%zu\r\n", size);
+    }
+    LIST_FOR (item, &topic->subscriptions) {
+        struct session *session = CONTAINER_OF(item, struct subscription, topic_link)->session;
+        if (output_reserve_message(session, encoded.buf.size + size)) {
+            output_push_message(session, encoded_for(&encoded, session), publication);
+        }
+    }
+    buf_release(&encoded.buf);
+    clients->pubsub->delivered += topic->count;
+    return topic->count;
+}
+
+/* Each pattern may use what is left of the message's budget, and at least an equal part of a
+ * reserve, so that an expensive pattern does not starve the cheap ones after it. */
+static uint32_t deliver_to_patterns(struct clients *clients, const struct publication *publication)
+{
+    struct pubsub *pubsub = clients->pubsub;
+    uint32_t receivers = 0;
+
+    uint64_t leaked = (clients->now.ns - pubsub->spent_at_ns) / LEAK_NS_PER_STEP;
+    pubsub->spent_steps -= MIN(pubsub->spent_steps, leaked);
+    pubsub->spent_steps = MIN(pubsub->spent_steps, (uint64_t)BURST_STEPS);
+    pubsub->spent_at_ns = clients->now.ns;
+    uint64_t steps = pubsub->spent_steps + MESSAGE_STEPS <= BURST_STEPS ? MESSAGE_STEPS : 0;
+    uint64_t end = pubsub->spent_steps + steps;
+    uint64_t reserve =
+        MAX(steps / 2, (uint64_t)RESERVE_STEPS_MIN) / pubsub->counts[CHANNEL_PATTERN];
+    size_t size =
+        publication->channel.size + (publication->share == NULL ? publication->message.size : 0);
+    LIST_FOR (item, &pubsub->kinds[CHANNEL_PATTERN]) {
+        const struct topic *topic = CONTAINER_OF(item, struct topic, link);
+        uint64_t granted = MAX(end - MIN(end, pubsub->spent_steps), reserve);
+        uint64_t budget = granted - MIN(granted, (uint64_t)VISIT_STEPS);
+        uint64_t copy_steps = (topic->size + size) / COPY_BYTES_PER_STEP;
+        enum glob_result result =
+            glob_match((struct bytes){topic->name, topic->size}, publication->channel, &budget);
+        if (result == GLOB_MATCH && copy_steps <= budget) {
+            budget -= copy_steps;
+            receivers += deliver_to(clients, topic, publication);
+        } else if (result != GLOB_MISMATCH) {
+            LIST_FOR (link, &topic->subscriptions) {
+                output_evict_subscriber(
+                    CONTAINER_OF(link, struct subscription, topic_link)->session);
+            }
+        }
+        pubsub->spent_steps += granted - budget;
+    }
+    return receivers;
+}
+
+uint32_t pubsub_deliver(struct clients *clients, const struct publication *publication)
+{
+    struct pubsub *pubsub = clients->pubsub;
+    const struct topic *topic = topic_find(pubsub, publication->kind, publication->channel);
+    uint32_t receivers = 0;
+
+    ASSERT(publication->kind != CHANNEL_PATTERN);
+    if (topic != NULL) {
+        receivers += deliver_to(clients, topic, publication);
+    }
+    if (publication->kind == CHANNEL_NAME && pubsub->counts[CHANNEL_PATTERN] > 0) {
+        receivers += deliver_to_patterns(clients, publication);
+    }
+    return receivers;
+}
+
+uint32_t pubsub_publish(struct clients *clients, struct session *session,
+                        const struct publication *publication)
+{
+    clients->pubsub->published++;
+    uint64_t number = clients->io.publish(clients->io.context, publication);
+    if (session != NULL && number != 0) {
+        session->subscriptions.last_large_message = number;
+    }
+    return pubsub_deliver(clients, publication);
+}
+
+bool pubsub_may_publish(const struct session *session, size_t size)
+{
+    const struct clients_io *io = &session->clients->io;
+
+    return io->may_publish(io->context, size, session->subscriptions.last_large_message);
+}

@@ -1,0 +1,91 @@
+/* redis/session/pubsub.h - this node's subscriptions to channels, patterns and shard channels.
+ *
+ * A topic is a channel or pattern with at least one subscriber. Topics and subscriptions are found
+ * by a seeded hash and are also kept in lists, oldest first, so that no order depends on a hash
+ * table. Delivery is at most once: a message is not stored, and is dropped where it does not fit.
+ * Pure. */
+#pragma once
+
+#include "base/bytes.h"
+#include "base/list.h"
+#include "base/map.h"
+#include "redis/host/view.h"
+
+struct clients;
+struct session;
+
+enum {
+    PUBSUB_PATTERNS_MAX = 100000
+}; /* Per node. Every message is matched against each pattern. */
+
+struct topic {
+    struct topic *next; /* The next topic with the same hash. */
+    struct list link;   /* In pubsub->kinds. */
+    struct list subscriptions;
+    uint32_t count; /* Subscriptions. */
+    enum channel_kind kind;
+    uint64_t hash;
+    size_t size;
+    uint8_t name[];
+};
+
+struct subscription {
+    struct subscription *next; /* The next subscription with the same hash. */
+    struct list topic_link, session_link;
+    struct topic *topic;
+    struct session *session;
+    uint64_t hash;
+};
+
+struct session_subscriptions {
+    struct list lists[CHANNEL_KINDS_COUNT]; /* Linked by session_link, oldest first. */
+    uint32_t counts[CHANNEL_KINDS_COUNT];
+    uint64_t bytes;              /* The sum of pubsub_cost, although topics may be shared. */
+    uint64_t last_large_message; /* The number that clients_io.publish last returned, or 0. */
+    size_t transaction_size;     /* The bytes that the last script or EXEC has published. */
+};
+
+/* Other modules may read this struct. */
+struct pubsub {
+    uint64_t seed;
+    struct map topics, subscriptions;
+    struct list kinds[CHANNEL_KINDS_COUNT]; /* Topics by kind. */
+    uint32_t counts[CHANNEL_KINDS_COUNT];   /* Number of topics by kind. */
+    uint64_t bytes;                         /* Memory of all topics and subscriptions. */
+    uint64_t published, delivered;          /* Messages since startup. */
+    uint64_t spent_steps, spent_at_ns;      /* Pattern matching work in the event at that time. */
+};
+
+/* Create clients->pubsub. */
+void pubsub_init(struct clients *clients);
+/* Free clients->pubsub. No subscription may be left. */
+void pubsub_release(struct clients *clients);
+/* Initialize session->subscriptions. */
+void pubsub_attach(struct session *session);
+
+/* Return the most bytes that a new subscription to `name` takes, to check pubsub-max-bytes. */
+size_t pubsub_cost(struct bytes name);
+/* Subscribe the session to `name`, which is copied. An existing subscription is left unchanged. */
+void pubsub_subscribe(struct session *session, enum channel_kind kind, struct bytes name);
+/* Remove the session's subscription to `name`, if it has one. */
+void pubsub_unsubscribe(struct session *session, enum channel_kind kind, struct bytes name);
+/* Remove all subscriptions of the session. */
+void pubsub_unsubscribe_all(struct session *session);
+/* Return true if the session has a subscription of any kind. */
+bool pubsub_is_subscriber(const struct session *session);
+/* Return the number of local subscribers of exactly this name. */
+uint32_t pubsub_count(const struct pubsub *pubsub, enum channel_kind kind, struct bytes name);
+/* Return the topic of the session's oldest subscription of this kind, or NULL. */
+const struct topic *pubsub_first(const struct session *session, enum channel_kind kind);
+
+/* Send a message to the local subscribers of its channel, then to those of matching patterns, and
+ * return the number of deliveries. No reply may be half written. The matching work is bounded: the
+ * subscribers of a pattern that exceeds the bound are disconnected. */
+uint32_t pubsub_deliver(struct clients *clients, const struct publication *publication);
+/* Send a message to the other nodes and deliver it locally. Return the number of local deliveries.
+ * `session` is the publisher, or NULL for a keyspace event. */
+uint32_t pubsub_publish(struct clients *clients, struct session *session,
+                        const struct publication *publication);
+/* Return true if the links to other nodes can take a message from this session whose channel and
+ * payload have `size` bytes together. */
+bool pubsub_may_publish(const struct session *session, size_t size);

@@ -1,0 +1,440 @@
+#include "redis/session/routing.h"
+
+#include "base/hash.h"
+#include "redis/resp/slot_map.h"
+#include "redis/session/hold.h"
+#include "redis/session/invocation.h"
+#include "redis/session/output.h"
+#include "redis/session/transaction.h"
+#include "ring/slot.h"
+
+#include <stdio.h>
+
+enum {
+    CHECK_MS = 100,
+    STABLE_MS = 5 * 1000,    /* A member that has returned gets its slots back after this time. */
+    SEQUENCE_MS = 60 * 1000, /* See sequence_of. */
+};
+
+/* The longest wait for an unpipelined request to redirect, if the map may name a dead node. */
+static const uint64_t URGENT_NS = 500000000;
+/* The longest wait for a request to redirect whose slot belongs to another node. */
+static const uint64_t FOREIGN_SLOT_NS = 10000000000;
+/* A client that returns within this time has found no node across the network partition. */
+static const uint64_t BOUNCE_NS = 500000000;
+
+struct routing {
+    uint32_t sessions_count; /* In cluster mode. */
+    uint64_t check_ns;
+    uint64_t redirected_ns;
+    /* The state at the last check. */
+    uint32_t partitions_count; /* 0 before the first check. */
+    uint16_t *primaries;       /* For each partition: the announced primary. */
+    uint64_t *local_ns;        /* For each partition: when this node was last its primary, or 0. */
+    bool was_up[CONFIGURATION_MEMBERS_MAX];
+};
+
+void routing_init(struct clients *clients)
+{
+    clients->routing = mem_alloc_zero(1, sizeof(*clients->routing));
+}
+
+void routing_release(struct clients *clients)
+{
+    mem_free(clients->routing->local_ns);
+    mem_free(clients->routing->primaries);
+    mem_free(clients->routing);
+}
+
+void routing_attach(struct session *session)
+{
+    struct routing *routing = session->clients->routing;
+
+    if (session->listener_mode == LISTENER_CLUSTER && routing->sessions_count++ == 0) {
+        routing->partitions_count = 0; /* Earlier changes concern no client. */
+        routing->check_ns = 0;
+    }
+}
+
+void routing_detach(struct session *session)
+{
+    session->clients->routing->sessions_count -= session->listener_mode == LISTENER_CLUSTER;
+}
+
+void routing_set_pushes(struct session *session, bool on)
+{
+    session->routing.wants_pushes = on;
+}
+
+/* ---- Detecting changes ---- */
+
+static uint16_t advertised_primary(const struct view *view, uint32_t partition)
+{
+    unsigned slot = slot_partition_first(partition, view->place->partitions_count);
+
+    return (uint16_t)slot_map_advertised(view, slot);
+}
+
+static bool is_up(const struct view *view, unsigned member)
+{
+    return member < view->members_count && view->members[member].live &&
+           !view->members[member].stopping;
+}
+
+static bool went_down(const struct routing *routing, const struct view *view, unsigned member)
+{
+    return routing->was_up[member] && !is_up(view, member);
+}
+
+/* Return true if a client may take `member` for the primary of a partition. A client may have
+ * fetched its map at another time or from another node, so any replica that went down qualifies. */
+static bool may_be_primary(const struct routing *routing, const struct view *view,
+                           uint32_t partition, unsigned member)
+{
+    if (routing->primaries[partition] == member) {
+        return true;
+    }
+    const uint16_t *replicas = place_replicas(view->place, partition);
+    bool is_replica = false;
+    for (unsigned i = 0; i < place_replicas_count(view->place); i++) {
+        is_replica = is_replica || replicas[i] == member;
+    }
+    return is_replica && went_down(routing, view, member);
+}
+
+/* Return the primary to announce for a partition. node-redis 6.3.1 waits forever for a connection
+ * to an announced node. A member that is down is therefore never announced, and a member that has
+ * just returned is announced only once it is stable. */
+static uint16_t next_primary(const struct routing *routing, const struct view *view,
+                             uint32_t partition)
+{
+    uint16_t previous = routing->primaries[partition];
+    uint16_t current = advertised_primary(view, partition);
+
+    if (current == previous || current >= view->members_count || previous >= view->members_count) {
+        return current;
+    }
+    if (!is_up(view, current)) {
+        return previous;
+    }
+    bool is_stable = view->members[current].since_ms >= STABLE_MS;
+    return is_stable || !is_up(view, previous) ? current : previous;
+}
+
+static void record_members(struct routing *routing, const struct view *view)
+{
+    for (unsigned i = 0; i < view->members_count; i++) {
+        routing->was_up[i] = is_up(view, i);
+    }
+}
+
+static void record_primaries(struct routing *routing, const struct view *view, uint64_t now_ns)
+{
+    uint32_t count = view->place->partitions_count;
+    bool is_first = routing->partitions_count != count;
+
+    if (is_first) {
+        routing->primaries = mem_resize(routing->primaries, count * sizeof(uint16_t));
+        mem_free(routing->local_ns);
+        routing->local_ns = mem_alloc_zero(count, sizeof(uint64_t));
+        routing->partitions_count = count;
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        if (!is_first && routing->primaries[i] == view->self) {
+            routing->local_ns[i] = now_ns;
+        }
+        routing->primaries[i] =
+            is_first ? advertised_primary(view, i) : next_primary(routing, view, i);
+    }
+}
+
+static bool has_changed(const struct routing *routing, const struct view *view)
+{
+    for (unsigned i = 0; i < view->members_count; i++) {
+        if (went_down(routing, view, i)) {
+            return true;
+        }
+    }
+    for (uint32_t i = 0; i < routing->partitions_count; i++) {
+        if (routing->primaries[i] != next_primary(routing, view, i)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool has_member_died(const struct routing *routing, const struct view *view)
+{
+    for (unsigned i = 0; i < view->members_count; i++) {
+        if (routing->was_up[i] && !view->members[i].live) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool routing_was_local(const struct session *session, uint32_t partition)
+{
+    const struct routing *routing = session->clients->routing;
+    uint64_t stale_ns = session->routing.stale_ns;
+
+    if (partition >= routing->partitions_count) {
+        return false;
+    }
+    return routing->primaries[partition] == clients_view(session->clients)->self ||
+           (stale_ns != 0 && routing->local_ns[partition] >= stale_ns);
+}
+
+/* ---- Announcing changes ---- */
+
+/* The contents of one SMIGRATED push. */
+struct slot_moves {
+    struct buf encoded;
+    size_t count;
+    uint64_t incarnations; /* The sum over the members that went down or returned. */
+};
+
+/* Write the slots that moved between two members, as in "0-511,600". */
+static void put_slot_ranges(struct buf *text, const struct routing *routing,
+                            const struct view *view, unsigned from, unsigned to)
+{
+    uint32_t count = routing->partitions_count;
+
+    for (uint32_t i = 0; i < count; i++) {
+        uint32_t first = i;
+        while (i < count && may_be_primary(routing, view, i, from) &&
+               next_primary(routing, view, i) == to) {
+            i++;
+        }
+        if (i > first) {
+            unsigned low = slot_partition_first(first, count);
+            unsigned high = (i < count ? slot_partition_first(i, count) : SLOTS_COUNT) - 1;
+            buf_printf(text, low == high ? "%s%u" : "%s%u-%u", text->size == 0 ? "" : ",", low,
+                       high);
+        }
+    }
+}
+
+static void reply_address(struct reply *reply, const struct view_member *member)
+{
+    char text[160];
+
+    snprintf(text, sizeof(text), "%s:%u", member->cluster_host, member->cluster_port);
+    reply_bulk_text(reply, text);
+}
+
+static void collect_moves(struct slot_moves *moves, const struct routing *routing,
+                          const struct view *view)
+{
+    struct reply reply = {.buf = &moves->encoded, .resp = 3};
+    struct buf slots;
+
+    buf_init(&slots, 1024 * 1024);
+    for (unsigned from = 0; from < view->members_count; from++) {
+        for (unsigned to = 0; to < view->members_count; to++) {
+            buf_clear(&slots);
+            if (from != to && is_up(view, to)) {
+                put_slot_ranges(&slots, routing, view, from, to);
+            }
+            if (slots.size > 0) {
+                unsigned changed = is_up(view, from) ? to : from;
+                moves->count++;
+                moves->incarnations += view->members[changed].verdict.incarnation;
+                reply_array(&reply, 3);
+                reply_address(&reply, view->members + from);
+                reply_address(&reply, view->members + to);
+                reply_bulk(&reply, buf_bytes(&slots));
+            }
+        }
+    }
+    buf_release(&slots);
+}
+
+/* A client that is connected to several nodes gets a push from each, and detects duplicates by the
+ * sequence number. The number must be equal on all nodes, yet differ when the same move happens
+ * again. It is therefore a hash of the moves, the members' boot counts and incarnations, and the
+ * minute. */
+static int64_t sequence_of(const struct clients *clients, const struct slot_moves *moves)
+{
+    const struct view *view = clients_view(clients);
+    struct buf input;
+
+    buf_init(&input, moves->encoded.size + 8 * (size_t)view->members_count + 24);
+    buf_put_bytes(&input, buf_bytes(&moves->encoded));
+    for (unsigned i = 0; i < view->members_count; i++) {
+        buf_put_be64(&input, view->members[i].boot);
+    }
+    buf_put_be64(&input, moves->incarnations);
+    buf_put_be64(&input, (uint64_t)clients->now.wall_ms / SEQUENCE_MS);
+    uint64_t hash = hash_xxh3(buf_bytes(&input));
+    buf_release(&input);
+    return (int64_t)(hash >> 12) + 1; /* JavaScript integers are exact only up to 2^53. */
+}
+
+static void mark_stale(struct session_routing *state, uint64_t now_ns, bool is_urgent)
+{
+    /* The earliest change counts, so that a series of changes cannot postpone the MOVED. */
+    if (state->stale_ns == 0 || (is_urgent && !state->is_urgent)) {
+        state->stale_ns = now_ns;
+    }
+    state->is_urgent = state->is_urgent || is_urgent;
+}
+
+static void announce(struct clients *clients, const struct slot_moves *moves, bool is_urgent)
+{
+    struct buf push;
+    struct reply reply = {.buf = &push, .resp = 3};
+
+    buf_init(&push, moves->encoded.size + 1024);
+    reply_push(&reply, 3);
+    reply_bulk_text(&reply, "SMIGRATED");
+    reply_integer(&reply, sequence_of(clients, moves));
+    reply_array(&reply, moves->count);
+    buf_put_bytes(&push, buf_bytes(&moves->encoded));
+    LIST_FOR (item, sessions_all(clients)) {
+        struct session *session = CONTAINER_OF(item, struct session, link);
+        if (session->routing.wants_pushes && session->resp >= 3) {
+            output_push(session, buf_bytes(&push));
+        } else if (session->listener_mode == LISTENER_CLUSTER) {
+            mark_stale(&session->routing, clients->now.ns, is_urgent);
+        }
+    }
+    buf_release(&push);
+}
+
+uint64_t routing_deadline_ns(const struct clients *clients)
+{
+    return clients->routing->sessions_count == 0 ? UINT64_MAX : clients->routing->check_ns;
+}
+
+void routing_check_soon(struct clients *clients)
+{
+    clients->routing->check_ns = 0;
+}
+
+void routing_on_timer(struct clients *clients)
+{
+    struct routing *routing = clients->routing;
+    const struct view *view = clients_view(clients);
+
+    if (routing_deadline_ns(clients) > clients->now.ns) {
+        return;
+    }
+    routing->check_ns = clients->now.ns + (uint64_t)CHECK_MS * 1000000;
+    if (view->place == NULL) {
+        return;
+    }
+    if (routing->partitions_count != view->place->partitions_count) {
+        record_primaries(routing, view, clients->now.ns);
+    } else if (has_changed(routing, view)) {
+        struct slot_moves moves = {.count = 0};
+        buf_init(&moves.encoded, 64 * 1024 * 1024);
+        collect_moves(&moves, routing, view);
+        if (moves.count > 0) {
+            announce(clients, &moves, has_member_died(routing, view));
+        }
+        buf_release(&moves.encoded);
+        record_primaries(routing, view, clients->now.ns);
+    }
+    record_members(routing, view);
+}
+
+/* ---- Redirections ---- */
+
+/* A deferred call must keep its place in the order of its key, and a large argument is too
+ * expensive to send twice. */
+static bool can_be_resent(const struct invocation *in)
+{
+    return in->call == NULL && in->session->large_argument == NULL;
+}
+
+/* Return true if this request should carry the MOVED that refreshes a stale map. ioredis passes a
+ * MOVED inside a pipeline on to the application, and few clients handle one in a transaction. */
+static bool is_refresh_due(const struct invocation *in)
+{
+    const struct session *session = in->session;
+    const struct session_routing *state = &session->routing;
+    bool is_pipelined = !session->input.is_alone || session->calls.count > 0;
+
+    return state->stale_ns != 0 && can_be_resent(in) && session->transaction == NULL &&
+           (!is_pipelined ||
+            (state->is_urgent && in->clients->now.ns - state->stale_ns >= URGENT_NS));
+}
+
+/* Some clients update only the slot that MOVED names. A refresh therefore prefers a slot that
+ * really belongs to another node; a client with a stale map soon sends one. */
+static bool waits_for_foreign_slot(const struct session *session, const struct view *view,
+                                   unsigned slot)
+{
+    return !session->routing.is_urgent && slot_map_primary(view, slot) == view->self &&
+           session->clients->now.ns - session->routing.stale_ns < FOREIGN_SLOT_NS;
+}
+
+/* Return the member to try across a network partition, or -1. A client that has just come back from
+ * there gets -1, so that the no-quorum error makes it back off. */
+static int cross_partition(struct invocation *in, const struct view *view, unsigned slot)
+{
+    struct session_routing *state = &in->session->routing;
+    uint64_t now_ns = in->clients->now.ns;
+    int target = slot_map_unreachable_primary(view, slot);
+    bool bounced = state->crossed_ns != 0 && state->crossed_slot == slot &&
+                   now_ns - state->crossed_ns < BOUNCE_NS;
+
+    if (target < 0 || bounced || !can_be_resent(in)) {
+        return -1;
+    }
+    state->crossed_ns = now_ns;
+    state->crossed_slot = slot;
+    return target;
+}
+
+bool routing_redirect(struct invocation *in)
+{
+    struct session *session = in->session;
+
+    if (session->listener_mode != LISTENER_CLUSTER ||
+        transaction_is_running(session->transaction)) {
+        return false;
+    }
+    const struct view *view = clients_view(in->clients);
+    bool is_leaving = hold_is_draining(in->clients) ||
+                      (view->members_count > 0 && view->members[view->self].status == MEMBER_GONE);
+    bool hands_over = is_leaving || is_refresh_due(in);
+    struct command_keys keys = command_keys(in->command, in->argv, in->argc);
+    if ((!hands_over && view->lost == 0) || view->place == NULL || keys.count == 0) {
+        return false;
+    }
+    unsigned slot = slot_of(in->argv[command_key_index(&keys, 0)]);
+    int target = -1;
+    if (hands_over) {
+        if (!is_leaving && waits_for_foreign_slot(session, view, slot)) {
+            return false;
+        }
+        target = slot_map_successor(view, slot);
+        session->routing.stale_ns = 0;
+        session->routing.is_urgent = false;
+    }
+    if (target < 0 && view->lost > 0) {
+        if (slot_map_reply_if_down(&in->reply, view)) {
+            return true;
+        }
+        target = cross_partition(in, view, slot);
+    }
+    if (target < 0) {
+        return false;
+    }
+    in->clients->routing->redirected_ns = in->clients->now.ns;
+    reply_error_printf(&in->reply, "MOVED %u %s:%u", slot, view->members[target].cluster_host,
+                       view->members[target].cluster_port);
+    return true;
+}
+
+void routing_drain(struct clients *clients)
+{
+    clients->routing->redirected_ns = clients->now.ns; /* A request may already be in transit. */
+}
+
+bool routing_is_quiet(const struct clients *clients, uint64_t since_ns)
+{
+    return clients->routing->sessions_count == 0 || clients->routing->redirected_ns < since_ns;
+}

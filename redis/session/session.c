@@ -1,0 +1,202 @@
+#include "redis/session/session.h"
+
+#include "base/map.h"
+#include "redis/session/transaction.h"
+
+#include <stdio.h>
+
+enum {
+    INPUT_SLACK_BYTES =
+        64 * 1024 * 1024, /* Input that may arrive after a request of maximum size. */
+    INITIAL_CALLS = 32,   /* Calls that a session may start before its value sizes are known. */
+};
+
+struct sessions {
+    struct map by_id;
+    struct list open, closed;
+    struct list queues[SESSION_QUEUES_COUNT];
+    uint32_t count, paused_count, monitors_count;
+    uint64_t last_number;
+};
+
+/* ---- The table ---- */
+
+void sessions_init(struct clients *clients)
+{
+    struct sessions *sessions = mem_alloc_zero(1, sizeof(*sessions));
+
+    map_init(&sessions->by_id);
+    list_init(&sessions->open);
+    list_init(&sessions->closed);
+    for (size_t i = 0; i < SESSION_QUEUES_COUNT; i++) {
+        list_init(&sessions->queues[i]);
+    }
+    clients->sessions = sessions;
+}
+
+void sessions_release(struct clients *clients)
+{
+    ASSERT(clients->sessions->count == 0);
+    ASSERT(list_empty(&clients->sessions->closed));
+    map_release(&clients->sessions->by_id);
+    mem_free(clients->sessions);
+}
+
+struct session *sessions_find(const struct clients *clients, uint64_t id)
+{
+    return map_get(&clients->sessions->by_id, id);
+}
+
+const struct list *sessions_all(const struct clients *clients)
+{
+    return &clients->sessions->open;
+}
+
+uint32_t sessions_count(const struct clients *clients)
+{
+    return clients->sessions->count;
+}
+
+uint32_t sessions_paused_count(const struct clients *clients)
+{
+    return clients->sessions->paused_count;
+}
+
+uint32_t sessions_monitors_count(const struct clients *clients)
+{
+    return clients->sessions->monitors_count;
+}
+
+uint64_t sessions_output_limit(const struct clients *clients)
+{
+    return options_pause_bytes(clients->options, clients->sessions->count);
+}
+
+struct session *session_new(struct clients *clients, uint64_t id, enum listener_mode listener_mode,
+                            const char *address)
+{
+    struct sessions *sessions = clients->sessions;
+    struct session *session = mem_alloc_zero(1, sizeof(*session));
+
+    session->clients = clients;
+    session->id = id;
+    session->number = ++sessions->last_number;
+    session->listener_mode = listener_mode;
+    session->resp = 2;
+    session->opened_ns = session->active_ns = session->input.read_ns = clients->now.ns;
+    snprintf(session->address, sizeof(session->address), "%s", address);
+    list_init(&session->queue_link);
+    list_init(&session->calls.list);
+    session->calls.typical_bytes = sessions_output_limit(clients) / INITIAL_CALLS;
+    resp_parser_init(&session->input.parser);
+    buf_init(&session->input.buf, (size_t)clients->options->max_request_bytes + INPUT_SLACK_BYTES);
+    buf_init(&session->watches, CLIENTS_BUF_SIZE_MAX);
+
+    list_push_back(&sessions->open, &session->link);
+    map_set(&sessions->by_id, id, session);
+    sessions->count++;
+    return session;
+}
+
+void session_remove(struct session *session)
+{
+    struct sessions *sessions = session->clients->sessions;
+
+    ASSERT(!session->closed);
+    session->closed = session->closing = true;
+    session_update_memory(session);
+    session_dequeue(session);
+    list_remove(&session->link);
+    list_push_back(&sessions->closed, &session->link);
+    map_remove(&sessions->by_id, session->id);
+    sessions->count--;
+    sessions->paused_count -= session->input.paused;
+    sessions->monitors_count -= session->mode.monitor;
+}
+
+void sessions_free_closed(struct clients *clients)
+{
+    LIST_FOR_SAFE (item, after, &clients->sessions->closed) {
+        struct session *session = CONTAINER_OF(item, struct session, link);
+        ASSERT(list_empty(&session->calls.list));
+        session_dequeue(session);
+        list_remove(&session->link);
+        buf_release(&session->input.buf);
+        transaction_free(session->transaction);
+        buf_release(&session->watches);
+        mem_free(session->guarantees);
+        mem_free(session);
+    }
+}
+
+/* ---- Queues ---- */
+
+void session_enqueue(struct session *session, enum session_queue queue)
+{
+    list_remove(&session->queue_link);
+    list_push_back(&session->clients->sessions->queues[queue], &session->queue_link);
+}
+
+void session_dequeue(struct session *session)
+{
+    list_remove(&session->queue_link);
+}
+
+struct session *sessions_first(const struct clients *clients, enum session_queue queue)
+{
+    const struct list *head = &clients->sessions->queues[queue];
+
+    return list_empty(head) ? NULL : CONTAINER_OF(head->next, struct session, queue_link);
+}
+
+void sessions_wake(struct clients *clients, enum session_queue queue)
+{
+    struct session *session;
+
+    ASSERT(queue != SESSIONS_READY);
+    while ((session = sessions_first(clients, queue)) != NULL) {
+        session_enqueue(session, SESSIONS_READY);
+    }
+}
+
+/* ---- Fields that the table counts ---- */
+
+void session_pause_reading(struct session *session, bool paused)
+{
+    struct clients *clients = session->clients;
+
+    if (session->input.paused != paused && !session->closed) {
+        session->input.paused = paused;
+        session->input.read_ns = clients->now.ns;
+        clients->sessions->paused_count += paused ? 1 : (uint32_t)-1;
+        clients->io.pause(clients->io.context, session->id, paused);
+    }
+}
+
+void session_set_monitor(struct session *session, bool on)
+{
+    session->clients->sessions->monitors_count += (uint32_t)on - session->mode.monitor;
+    session->mode.monitor = on;
+}
+
+bool session_may_buffer(struct session *session)
+{
+    session_update_memory(session);
+    return session->mode.no_evict ||
+           budget_admits_input(session->clients->io.budget, session->buffer_bytes);
+}
+
+void session_update_memory(struct session *session)
+{
+    uint64_t size = session->input.buf.capacity + session->keys.deferred_bytes +
+                    session->calls.request_bytes + session->calls.held_bytes +
+                    session->output.unread_bytes + transaction_memory(session->transaction) +
+                    session->watches.capacity +
+                    (session->large_argument != NULL ? BLOB_CHUNK_MAX : 0);
+
+    size = session->closed ? 0 : size;
+    if (size != session->buffer_bytes) {
+        budget_count_buffers(session->clients->io.budget, session->buffer_bytes, size);
+        session->buffer_bytes = size;
+    }
+}

@@ -1,0 +1,194 @@
+/* redis/session/session.h - the state of one client connection, and the table of all connections.
+ *
+ * This module creates and finds sessions, and keeps the queues of sessions that can run. A module
+ * with per-connection state embeds its own struct in `struct session` and is the only writer of
+ * that struct. lifecycle.h opens and closes sessions; pipeline.h runs them. Pure. */
+#pragma once
+
+#include "base/list.h"
+#include "redis/session/admission.h"
+#include "redis/session/consistency.h"
+#include "redis/session/env.h"
+#include "redis/session/key_order.h"
+#include "redis/session/login.h"
+#include "redis/session/output.h"
+#include "redis/session/pubsub.h"
+#include "redis/session/routing.h"
+
+enum {
+    SESSION_NAME_MAX = 128,
+    SESSION_BACKLOG_BYTES = 64 * 1024, /* The most input that a session buffers while it waits. */
+};
+
+/* The reason why a session's next request cannot run. The request stays in the input buffer,
+ * nothing after it is parsed, and it is parsed again when the session becomes ready. */
+enum session_block {
+    BLOCK_NONE,
+    BLOCK_KEY,       /* A call on its key is in flight, and the request is too large to defer. */
+    BLOCK_ORDER,     /* The request must follow calls in flight (redis/command/order.h). */
+    BLOCK_IDLE,      /* The request or a call in flight needs the session to itself. */
+    BLOCK_FULL,      /* The session has too many calls or too much unsent output. */
+    BLOCK_PAUSE,     /* CLIENT PAUSE is in effect. */
+    BLOCK_START,     /* The node is starting or stopping. */
+    BLOCK_ADMISSION, /* The session is queued by admission control. */
+    BLOCK_LOGIN,     /* The password check is delayed. */
+    BLOCK_PEERS,     /* The links to other nodes cannot take another message. */
+};
+
+/* Queues of sessions that have work. A session is in at most one. */
+enum session_queue {
+    SESSIONS_READY,      /* Run before the current event ends. */
+    SESSIONS_YIELDED,    /* Run in the next event, after their output has been written. */
+    SESSIONS_PUBLISHING, /* Run when the links to other nodes can take messages again. */
+    SESSION_QUEUES_COUNT,
+};
+
+/* The stream up to offset `end` had arrived at time `ns`. */
+struct arrival {
+    uint64_t end, ns;
+};
+
+/* The request stream, written by pipeline.c, except for drain_end (hold.c). Offsets count bytes
+ * from the start of the stream. */
+struct session_input {
+    struct resp_parser parser;
+    struct buf buf;             /* An incomplete or blocked request, and the bytes after it. */
+    struct refbuf *lent;        /* The former `buf` while a published message points into it. */
+    uint64_t received;          /* Offset of the end of the stream. */
+    uint64_t consumed;          /* Offset of the end of the last complete request. */
+    uint64_t drain_end;         /* Requests before this offset arrived before the shutdown. */
+    struct arrival arrivals[2]; /* The oldest unparsed bytes, and all bytes after those. */
+    uint64_t read_ns;           /* When bytes last arrived or reading resumed. */
+    bool paused;                /* The socket is not being read. */
+    bool is_refused;            /* The current request is discarded, because memory is short. */
+    bool ended;                 /* The client has closed its side of the connection. */
+
+    /* The current request. */
+    size_t request_size;    /* 0 unless a request is being executed. */
+    uint64_t request_start; /* Offset of its first byte. */
+    uint64_t arrived_ns;    /* When its last byte arrived. */
+    uint64_t unblocked_ns;  /* When the last blocking command stopped waiting. */
+    bool has_more;          /* More input follows the request. */
+    bool is_alone;          /* The request is all of the buffered input. */
+};
+
+/* The calls in flight, written by call.c. */
+struct session_calls {
+    struct list list; /* Oldest first, which is the order of replies. */
+    uint32_t count;
+    bool exclusive;         /* An exclusive call is in flight. */
+    uint64_t request_bytes; /* The sum of call->request_bytes. */
+    uint64_t held_bytes;    /* Complete replies that wait for an older call. */
+    uint64_t typical_bytes; /* A decaying maximum of value sizes, without chunked values. */
+};
+
+/* The result of the session's last write, for WAIT and RF.FALLBACKS. Written by outcome.c. */
+struct session_last_write {
+    bool exists, succeeded;
+    uint8_t other_replicas; /* Acknowledgements from replicas, not counting the first. */
+    uint8_t fallbacks;      /* Acknowledgements from fallback nodes. */
+};
+
+/* The wait of a blocked client, as in BLPOP. Written by redis/command/blocked.c. */
+struct session_wait {
+    struct blocked_call *call; /* NULL unless the client waits. That call is its only one. */
+    bool has_timeout;
+    /* CLIENT UNBLOCK of a blocking command that has not started: 1 + the position of its request in
+     * the input, and whether the reply is an error. */
+    uint64_t unblocked_at;
+    bool unblocks_with_error;
+};
+
+/* Switches that commands set and RESET clears. */
+struct session_mode {
+    bool no_evict, no_touch;    /* CLIENT NO-EVICT, CLIENT NO-TOUCH */
+    bool readonly;              /* READONLY. Only CLIENT LIST uses it. */
+    bool monitor;               /* MONITOR. Set by session_set_monitor. */
+    bool reply_off, reply_skip; /* CLIENT REPLY OFF, CLIENT REPLY SKIP */
+    bool bulk_load;             /* RF.BULKLOAD */
+    bool watch_refused;         /* A WATCH has failed, so the next transaction must fail. */
+};
+
+struct session {
+    struct clients *clients;
+    struct list link;       /* In sessions_all, or among the closed sessions. */
+    struct list queue_link; /* In a session_queue. */
+    uint64_t id;            /* The connection's id in clients_io. */
+    uint64_t number;        /* CLIENT ID */
+    enum listener_mode listener_mode;
+    uint8_t resp; /* Protocol version: 2 or 3. */
+    uint8_t database;
+    struct acl_user *user;
+    enum session_block block;
+    bool closing;          /* No more requests are parsed. */
+    bool closed;           /* The connection is gone; the struct is freed when the event ends. */
+    uint64_t buffer_bytes; /* As of the last session_update_memory. */
+    uint64_t opened_ns, active_ns;
+    const struct command *last_command; /* NULL if the last request named no command. */
+
+    struct session_mode mode;
+    struct session_input input;
+    struct session_calls calls;
+    struct session_last_write last_write;
+    struct session_wait wait;
+    struct session_output output;
+    struct session_login login;
+    struct session_admission admission;
+    struct session_subscriptions subscriptions;
+    struct session_routing routing;
+    struct consistency_request consistency; /* RF.CONSISTENCY SET */
+    struct transaction *transaction;        /* NULL outside MULTI. */
+    struct buf watches;            /* The watched keys, as program_add_watch encodes them. */
+    struct guarantees *guarantees; /* NULL without RF.SESSION. */
+    struct large_argument *large_argument; /* NULL unless the current request has one. */
+
+    char address[64]; /* The client's host:port. */
+    char name[SESSION_NAME_MAX], lib_name[SESSION_NAME_MAX], lib_version[SESSION_NAME_MAX];
+    struct session_keys keys;
+};
+
+/* Create clients->sessions, with no session. */
+void sessions_init(struct clients *clients);
+/* Free clients->sessions. Every session must have been freed. */
+void sessions_release(struct clients *clients);
+/* Return the open session with this connection id, or NULL. */
+struct session *sessions_find(const struct clients *clients, uint64_t id);
+/* Return the list of open sessions, oldest first, linked by session->link. */
+const struct list *sessions_all(const struct clients *clients);
+/* Return the number of open sessions. */
+uint32_t sessions_count(const struct clients *clients);
+/* Return the number of sessions whose socket is not being read. */
+uint32_t sessions_paused_count(const struct clients *clients);
+/* Return the number of sessions in MONITOR mode. */
+uint32_t sessions_monitors_count(const struct clients *clients);
+/* Return the bytes of replies that one session may have outstanding before it is blocked. The limit
+ * falls as the number of sessions grows. */
+uint64_t sessions_output_limit(const struct clients *clients);
+
+/* Add a session to the table, which owns it. The structs of other modules are left zeroed. */
+struct session *session_new(struct clients *clients, uint64_t id, enum listener_mode listener_mode,
+                            const char *address);
+/* Mark a session closed and remove it from the table. It stays valid until sessions_free_closed. */
+void session_remove(struct session *session);
+/* Free all closed sessions. */
+void sessions_free_closed(struct clients *clients);
+
+/* Move a session to the end of `queue`. */
+void session_enqueue(struct session *session, enum session_queue queue);
+/* Remove a session from its queue, if it is in one. */
+void session_dequeue(struct session *session);
+/* Return the first session in `queue` without removing it, or NULL. */
+struct session *sessions_first(const struct clients *clients, enum session_queue queue);
+/* Move all sessions from `queue` to SESSIONS_READY. */
+void sessions_wake(struct clients *clients, enum session_queue queue);
+
+/* Stop or resume reading from the session's socket. Has no effect on a closed session. */
+void session_pause_reading(struct session *session, bool paused);
+/* Turn MONITOR mode on or off. */
+void session_set_monitor(struct session *session, bool on);
+/* Return true if the memory budget lets the session keep its incomplete request or its MULTI queue.
+ * CLIENT NO-EVICT exempts a session. */
+bool session_may_buffer(struct session *session);
+/* Recompute session->buffer_bytes after the session's buffers have changed, and count it in the
+ * memory budget. */
+void session_update_memory(struct session *session);

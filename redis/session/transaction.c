@@ -1,0 +1,77 @@
+#include "redis/session/transaction.h"
+
+#include "redis/resp/spec.h"
+
+struct transaction *transaction_new(size_t size_max)
+{
+    struct transaction *transaction = mem_alloc_zero(1, sizeof(*transaction));
+
+    buf_init(&transaction->commands, size_max);
+    buf_init(&transaction->replies, SIZE_MAX / 2); /* EXEC bounds the size. */
+    buf_init(&transaction->results, SIZE_MAX / 2);
+    return transaction;
+}
+
+void transaction_free(struct transaction *transaction)
+{
+    if (transaction != NULL) {
+        buf_release(&transaction->commands);
+        buf_release(&transaction->replies);
+        buf_release(&transaction->results);
+        mem_free(transaction);
+    }
+}
+
+bool transaction_add(struct transaction *transaction, const struct bytes *argv, uint32_t argc)
+{
+    struct buf *commands = &transaction->commands;
+    uint64_t size = 0;
+
+    for (uint32_t i = 0; i < argc; i++) {
+        size += sizeof(uint32_t) + argv[i].size;
+    }
+    if (commands->size + sizeof(uint32_t) + size > commands->size_max) {
+        return false;
+    }
+    buf_put_be32(commands, (uint32_t)size);
+    command_args_pack(commands, argv, argc);
+    transaction->count++;
+    return true;
+}
+
+void transaction_fail(struct transaction *transaction)
+{
+    ASSERT(!transaction->running);
+    transaction->failed = true;
+    buf_release(&transaction->commands);
+}
+
+const struct bytes *transaction_read(const struct transaction *transaction, size_t *offset,
+                                     struct arena *arena, uint32_t *argc)
+{
+    const struct buf *commands = &transaction->commands;
+
+    ASSERT(*offset < commands->size);
+    struct reader rest =
+        reader_of((struct bytes){commands->data + *offset, commands->size - *offset});
+    uint32_t size = reader_be32(&rest);
+    *offset += sizeof(size) + size;
+    return command_args_unpack(arena, reader_bytes(&rest, size), argc);
+}
+
+bool transaction_is_running(const struct transaction *transaction)
+{
+    return transaction != NULL && transaction->running;
+}
+
+size_t transaction_memory(const struct transaction *transaction)
+{
+    return transaction == NULL
+               ? 0
+               : transaction->commands.size + transaction->replies.size + transaction->results.size;
+}
+
+int transaction_count(const struct transaction *transaction)
+{
+    return transaction == NULL ? -1 : (int)transaction->count;
+}

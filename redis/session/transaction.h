@@ -1,0 +1,50 @@
+/* redis/session/transaction.h - the commands queued since MULTI, and their replies.
+ *
+ * redis/command/multi.c decides what may be queued and runs EXEC. The session owns the struct.
+ * Pure.
+ */
+#pragma once
+
+#include "base/arena.h"
+#include "base/bytes.h"
+#include "redis/session/timing.h"
+
+struct command;
+
+struct transaction {
+    bool failed; /* A command was rejected, so EXEC will abort; or EXEC's reply is an error. */
+    uint32_t count;
+    struct buf commands; /* For each command: a big-endian u32 size, then its packed arguments. */
+
+    /* The progress of EXEC. */
+    bool running;   /* EXEC has begun, and all replies go to `replies`. */
+    bool is_atomic; /* The data commands run as one transaction. */
+    bool aborted;   /* No command runs, and `replies` is the whole reply of EXEC. */
+    const struct command *exec;
+    struct call_timing timing; /* Of EXEC, and of each command in its transaction. */
+    size_t next;               /* Offset in `commands` of the first command without a reply. */
+    struct buf results;        /* The results of the committed transaction. */
+    size_t next_result;        /* Offset in `results` of the first result that has not been used. */
+    struct buf replies;
+};
+
+/* Return an empty transaction that can queue up to `size_max` bytes. */
+struct transaction *transaction_new(size_t size_max);
+/* Free a transaction, which may be NULL. */
+void transaction_free(struct transaction *transaction);
+/* Queue a copy of a command. Return false, and change nothing, if the transaction would exceed its
+ * size. */
+MUST_CHECK bool transaction_add(struct transaction *transaction, const struct bytes *argv,
+                                uint32_t argc);
+/* Make EXEC abort, and free the queued commands, which it will not read. */
+void transaction_fail(struct transaction *transaction);
+/* Return the arguments of the command at `*offset`, and advance `*offset` to the next command. The
+ * array is allocated in `arena` and points into the transaction. */
+const struct bytes *transaction_read(const struct transaction *transaction, size_t *offset,
+                                     struct arena *arena, uint32_t *argc);
+/* Return true if `transaction` is not NULL and EXEC is executing it. */
+bool transaction_is_running(const struct transaction *transaction);
+/* Return the bytes of the commands and replies, or 0 for NULL. */
+size_t transaction_memory(const struct transaction *transaction);
+/* Return the number of queued commands, or -1 for NULL, as CLIENT LIST shows it. */
+int transaction_count(const struct transaction *transaction);

@@ -1,0 +1,525 @@
+#include "redis/types/data.h"
+
+#include "quorum/record/blob_ref.h"
+#include "quorum/record/key.h"
+#include "redis/acl/acl.h"
+#include "redis/types/effects.h"
+
+#include <setjmp.h>
+
+/* A value that is not stored in chunks is replicated in one message, which delays all others. */
+enum { UNCHUNKED_SIZE_MAX = 8 * 1024 * 1024 };
+enum { SLICE_WORK = 32 * 1024 };        /* The units of data_charge in about 2 ms. */
+enum { ARENA_LIMIT_MIN = 1024 * 1024 }; /* Enough for small keys, whatever txn-max-bytes is. */
+enum {
+    CLAIM_STEP = 16 * 1024,          /* Memory is claimed ahead by this much. */
+    BYTES_PER_WORK = 512,            /* Allocating or reading 16 MB fills a slice. */
+    STACK_BYTES = 32 * 1024,         /* What a program typically touches of its fiber's stack. */
+    FETCHED_MEMORY_MAX = 512 * 1024, /* A collection read that needs more becomes a transaction. */
+};
+
+/* ---- Checks: each returns false after writing an error reply ---- */
+
+static bool look_up(struct data_call *call)
+{
+    call->command = command_find_called(call->context->host.index, call->argv, call->argc);
+    if (call->command == NULL) {
+        reply_error(call->reply, call->from_script
+                                     ? "ERR Unknown Redis command called from script"
+                                     : "ERR the coordinating node does not know this command");
+        return false;
+    }
+    const struct command *command = call->command;
+    if (!command_arity_fits(command, call->argc)) {
+        reply_error(call->reply, "ERR Wrong number of args calling Redis command from script");
+        return false;
+    }
+    if (call->from_script && command_has_word(command->flags, BYTES_LITERAL("noscript"))) {
+        reply_error(call->reply, "ERR This Redis command is not allowed from script");
+        return false;
+    }
+    if (command->apply == NULL) {
+        reply_error_printf(call->reply,
+                           "ERR '%s' cannot be part of a transaction, so scripts cannot call it",
+                           command->name);
+        return false;
+    }
+    return true;
+}
+
+static bool check_permissions(struct data_call *call)
+{
+    static const char *const REASONS[] = {
+        [ACL_DENIED_COMMAND] = "can't run this command or subcommand",
+        [ACL_DENIED_KEY] =
+            "can't access at least one of the keys mentioned in the command arguments",
+        [ACL_DENIED_CHANNEL] = "can't publish to the channel mentioned in the command",
+        [ACL_OVER_BUDGET] = "has patterns that take too long to match against these arguments",
+    };
+    struct data_context *context = call->context;
+    uint32_t at = 0;
+
+    if (!context->restricted) {
+        return true;
+    }
+    /* The user is looked up each time, because it may be deleted while a script is suspended. */
+    const struct acl_user *user = acl_find(context->host.acl, context->user);
+    enum acl_denial denial = user == NULL
+                                 ? ACL_DENIED_COMMAND
+                                 : acl_check(user, call->command, call->argv, call->argc, &at);
+    if (denial == ACL_ALLOWED) {
+        return true;
+    }
+    if (denial != ACL_OVER_BUDGET) {
+        struct bytes object =
+            denial == ACL_DENIED_COMMAND ? bytes_of(call->command->name) : call->argv[at];
+        effects_add(
+            context->effects,
+            &(struct side_effect){.kind = EFFECT_DENIED, .tag = (uint8_t)denial, .first = object});
+    }
+    reply_error_printf(call->reply, "ERR The user executing the script %s", REASONS[denial]);
+    return false;
+}
+
+static bool check_script_call(struct data_call *call)
+{
+    if (!check_permissions(call)) {
+        return false;
+    }
+    if (call->read_only && (call->command->traits & (COMMAND_WRITE | COMMAND_PUBLISH)) != 0) {
+        reply_error(call->reply, "ERR Write commands are not allowed from read-only scripts.");
+        return false;
+    }
+    return true;
+}
+
+static bool check_keys(struct data_call *call)
+{
+    const struct data_context *context = call->context;
+    struct command_keys keys = command_keys(call->command, call->argv, call->argc);
+
+    for (uint32_t i = 0; i < keys.count; i++) {
+        if (call->argv[command_key_index(&keys, i)].size > KEY_USER_MAX) {
+            reply_error_printf(call->reply, "ERR key is longer than %d bytes", KEY_USER_MAX);
+            return false;
+        }
+    }
+    if (keys.count > 0 && command_accesses_data(call->command) &&
+        !options_has_transactions(context->host.options, context->database)) {
+        data_reply_no_transactions(call->reply, "ERR", call->command->name, context->database);
+        return false;
+    }
+    return true;
+}
+
+/* ---- Executing ---- */
+
+/* Report a script's call to the client's node, for its statistics and for MONITOR. */
+static void record_call(const struct data_call *call, enum effect_call outcome, uint8_t database)
+{
+    struct data_context *context = call->context;
+    struct buf args;
+
+    if (!call->from_script || call->command == NULL) {
+        return;
+    }
+    buf_init(&args, SIZE_MAX / 2);
+    if (context->monitored && outcome != EFFECT_CALL_REJECTED) {
+        command_args_pack(&args, call->argv, call->argc);
+    }
+    effects_add(context->effects, &(struct side_effect){.kind = EFFECT_CALL,
+                                                        .tag = (uint8_t)outcome,
+                                                        .number = database,
+                                                        .first = bytes_of(call->command->name),
+                                                        .second = buf_bytes(&args)});
+    buf_release(&args);
+}
+
+/* Abort the transaction if the replies and the side effects, with `more` bytes, are too large. */
+static void check_output_size(struct data_call *call, size_t more)
+{
+    struct data_context *context = call->context;
+    size_t size = call->reply->buf->size + (context->effects == NULL ? 0 : context->effects->size);
+
+    if (size + more > context->host.options->client_output_max_bytes) {
+        data_abort(context, BYTES_LITERAL("ERR the reply is larger than client-output-max-bytes; "
+                                          "ask for fewer keys at a time"));
+    }
+}
+
+/* Return the bytes that an execution holds besides its view and the buffer of call->reply. */
+static uint64_t memory_of(const struct data_context *context)
+{
+    return context->scratch->used + context->script_size +
+           (context->effects == NULL ? 0 : context->effects->size);
+}
+
+void data_execute(struct data_call *call)
+{
+    struct data_context *context = call->context;
+    struct buf *replies = call->reply->buf;
+    size_t reply_start = replies->size;
+    uint8_t database = context->database;
+
+    ASSERT(call->argc > 0);
+    ASSERT(context->view != NULL);
+    if (!look_up(call) || (call->from_script && !check_script_call(call)) || !check_keys(call)) {
+        record_call(call, EFFECT_CALL_REJECTED, database);
+    } else {
+        arena_reset(context->scratch);
+        call->command->apply(call);
+        bool failed = replies->size > reply_start && replies->data[reply_start] == '-';
+        record_call(call, failed ? EFFECT_CALL_FAILED : EFFECT_CALL_OK, database);
+    }
+    data_charge(call, 8);
+}
+
+static void leave_fetched(void *state)
+{
+    longjmp(*(jmp_buf *)state, 1);
+}
+
+bool data_execute_fetched(struct data_call *call)
+{
+    size_t reply_start = call->reply->buf->size;
+    jmp_buf start;
+
+    ASSERT(call->context->view == NULL);
+    call->context->suspender = (struct data_suspender){leave_fetched, &start};
+    call->context->claimed = memory_of(call->context) + reply_start + FETCHED_MEMORY_MAX;
+    if (setjmp(start) != 0) {
+        call->reply->buf->size = reply_start;
+        return false;
+    }
+    call->command->apply(call);
+    return true;
+}
+
+/* ---- Suspending ---- */
+
+bool data_has_failed(const struct data_context *context)
+{
+    return context->abort_error.size > 0 ||
+           (context->view != NULL && txn_view_status(context->view) != TXN_STATUS_DONE);
+}
+
+void data_suspend(struct data_context *context)
+{
+    context->work = 0;
+    context->suspender.suspend(context->suspender.state);
+    ASSERT(!data_has_failed(context));
+}
+
+void data_abort(struct data_context *context, struct bytes error)
+{
+    ASSERT(error.size > 0);
+    context->abort_error = arena_copy_bytes(context->arena, error);
+    for (;;) {
+        data_suspend(context);
+    }
+}
+
+struct txn_view *data_view(struct data_context *context)
+{
+    if (context->view == NULL) {
+        data_suspend(context);
+    }
+    return context->view;
+}
+
+void data_claim_memory(struct data_call *call, uint64_t more)
+{
+    struct data_context *context = call->context;
+    uint64_t held = memory_of(context) + more, reply_size = call->reply->buf->size;
+
+    if (held + reply_size <= context->claimed) {
+        return;
+    }
+    if (context->view != NULL) {
+        uint64_t work = (held + reply_size - context->claimed) / BYTES_PER_WORK;
+        context->work += (uint32_t)MIN(work, (uint64_t)SLICE_WORK);
+        context->claimed = held + reply_size + CLAIM_STEP;
+        /* The view's owner knows the size of the output, but not that of a reply to a script. */
+        (void)txn_view_hold(context->view,
+                            STACK_BYTES + CLAIM_STEP + held + (call->from_script ? reply_size : 0));
+    } else if (context->pages == NULL && context->fetched != NULL &&
+               context->fetched->type != VALUE_STRING) {
+        data_suspend(context);
+    }
+}
+
+/* Abort the transaction if data_arena, with `more` bytes, is too large. Decoded pages and
+ * intermediate results take a few times the bytes of the records. */
+static void check_arena_size(struct data_call *call, uint64_t more)
+{
+    struct data_context *context = call->context;
+    uint64_t size_max = MAX(4 * context->host.options->txn.bytes_max, (uint64_t)ARENA_LIMIT_MIN);
+
+    if (context->scratch->used + more > size_max) {
+        data_abort(context, BYTES_LITERAL("ERR the command needs more memory than four times "
+                                          "txn-max-bytes; nothing was applied"));
+    }
+}
+
+void data_charge(struct data_call *call, uint32_t units)
+{
+    struct data_context *context = call->context;
+
+    check_output_size(call, 0);
+    check_arena_size(call, 0);
+    data_claim_memory(call, 0);
+    context->work += MIN(units, (uint32_t)SLICE_WORK);
+    if (context->work >= SLICE_WORK || data_has_failed(context)) {
+        data_suspend(context);
+    }
+}
+
+void data_charge_bytes(struct data_call *call, size_t size)
+{
+    if (size >= BYTES_PER_WORK) {
+        data_charge(call, (uint32_t)MIN(size / BYTES_PER_WORK, (size_t)SLICE_WORK));
+    }
+}
+
+int data_compare(struct data_call *call, struct bytes left, struct bytes right)
+{
+    data_charge_bytes(call, MIN(left.size, right.size));
+    return bytes_compare(left, right);
+}
+
+void *data_alloc_array(struct data_call *call, uint64_t count, size_t item_size)
+{
+    ASSERT(item_size > 0);
+    check_arena_size(call, MIN(count, INT64_MAX / item_size) * item_size);
+    data_claim_memory(call, count * item_size);
+    if (data_has_failed(call->context)) {
+        data_suspend(call->context);
+    }
+    return arena_alloc(data_arena(call), count * item_size);
+}
+
+struct arena *data_arena(const struct data_call *call)
+{
+    return call->context->scratch;
+}
+
+uint64_t data_random(struct data_call *call)
+{
+    return txn_view_random(data_view(call->context));
+}
+
+/* ---- Keys ---- */
+
+static NORETURN void abort_at_large_value(struct data_call *call)
+{
+    data_abort(call->context,
+               bytes_of(arena_printf(data_arena(call),
+                                     "ERR '%s' cannot use a value of large-value-bytes or more in "
+                                     "a transaction; nothing was applied",
+                                     call->command->name)));
+}
+
+static struct bytes encoded_key(struct data_call *call, uint8_t database, struct bytes name)
+{
+    ASSERT(name.size <= KEY_USER_MAX);
+    return key_encode(data_arena(call), database, name);
+}
+
+struct data_key data_get_in(struct data_call *call, uint8_t database, struct bytes name,
+                            unsigned access)
+{
+    struct data_context *context = call->context;
+    struct data_key key = {.name = name, .database = database};
+    enum txn_get got = TXN_GET_ABSENT;
+
+    if (context->view == NULL && bytes_equal(name, call->argv[call->command->first])) {
+        key.found = context->fetched != NULL;
+        key.value = key.found ? *context->fetched : key.value;
+        context->misses += !key.found;
+        return key;
+    }
+    if (name.size <= KEY_USER_MAX) { /* SORT makes names of any size. */
+        struct bytes encoded = encoded_key(call, database, name);
+        while ((got = txn_view_get(data_view(context), encoded, &key.value)) ==
+                   TXN_GET_NOT_LOADED ||
+               got == TXN_GET_FAILED) {
+            data_suspend(context);
+        }
+    }
+    key.found = got == TXN_GET_FOUND;
+    if ((access & DATA_LOOKUP) != 0) {
+        context->hits += key.found;
+        context->misses += !key.found;
+        if (!key.found) {
+            data_notify(call, NOTIFY_MISS, "keymiss", &key);
+        }
+    }
+    if (key.value.large && (access & DATA_CONTENTS) != 0) {
+        abort_at_large_value(call);
+    }
+    data_charge(call, 4);
+    return key;
+}
+
+struct data_key data_get(struct data_call *call, struct bytes name, unsigned access)
+{
+    return data_get_in(call, call->context->database, name, access);
+}
+
+bool data_get_string(struct data_call *call, struct bytes name, unsigned access,
+                     struct data_key *key)
+{
+    *key = data_get(call, name, access);
+    if (key->value.type != VALUE_STRING) {
+        reply_error(call->reply, ERROR_WRONG_TYPE);
+        return false;
+    }
+    return true;
+}
+
+void data_prefetch(struct data_call *call, struct bytes name)
+{
+    struct txn_view *view = data_view(call->context);
+    struct txn_value ignored;
+
+    if (name.size <= KEY_USER_MAX) { /* Unlike txn_view_prefetch, this counts toward the limits. */
+        (void)txn_view_peek(view, encoded_key(call, call->context->database, name), &ignored);
+    }
+    data_charge(call, 4);
+}
+
+struct data_key data_get_for_overwrite(struct data_call *call, struct bytes name)
+{
+    if ((call->context->notify_events & NOTIFY_NEW) != 0) {
+        return data_get(call, name, 0);
+    }
+    return (struct data_key){.name = name, .database = call->context->database};
+}
+
+static void check_unchunked_size(struct data_call *call, const struct txn_value *value,
+                                 const char *error)
+{
+    if (value->bytes.size > UNCHUNKED_SIZE_MAX &&
+        value->bytes.size >= call->context->host.options->large_value_bytes) {
+        data_abort(call->context, bytes_of(error));
+    }
+}
+
+void data_put_record(struct data_call *call, struct bytes key, const struct txn_value *value)
+{
+    /* The sizes of a peer's frames and of a disk read are derived from max-value-bytes. */
+    if (value->bytes.size >
+        MAX(call->context->host.options->max_value_bytes, (uint64_t)DATA_RECORD_LIMIT_MIN)) {
+        data_abort(call->context, BYTES_LITERAL("ERR an element of a collection must be smaller "
+                                                "than max-value-bytes; nothing was applied"));
+    }
+    check_unchunked_size(
+        call, value, "ERR an element of a collection can have at most 8 MB; nothing was applied");
+    (void)txn_view_rewrite(data_view(call->context), key, value);
+    data_charge(call, 4);
+}
+
+void data_put(struct data_call *call, const struct data_key *key)
+{
+    struct bytes encoded = encoded_key(call, key->database, key->name);
+
+    if (key->value.type != VALUE_STRING) {
+        data_put_record(call, encoded, &key->value);
+    } else {
+        check_unchunked_size(call, &key->value,
+                             "ERR a value above 8 MB must be written by SET or MSET, outside MULTI "
+                             "and scripts; nothing was applied");
+        (void)txn_view_put(data_view(call->context), encoded, &key->value);
+        data_charge(call, 4 + (uint32_t)(key->value.bytes.size / 256));
+    }
+    if (!key->found) {
+        data_notify(call, NOTIFY_NEW, "new", key);
+    }
+}
+
+void data_delete(struct data_call *call, const struct data_key *key)
+{
+    struct txn_view *view = data_view(call->context);
+    struct bytes encoded = encoded_key(call, key->database, key->name);
+
+    (void)(key->found ? txn_view_delete(view, encoded) : txn_view_delete_absent(view, encoded));
+    data_charge(call, 4);
+}
+
+void data_notify(struct data_call *call, enum notify_class class, const char *event,
+                 const struct data_key *key)
+{
+    if ((call->context->notify_events & class) != 0) {
+        effects_add(call->context->effects, &(struct side_effect){.kind = EFFECT_EVENT,
+                                                                  .tag = key->database,
+                                                                  .number = class,
+                                                                  .first = bytes_of(event),
+                                                                  .second = key->name});
+    }
+}
+
+uint64_t data_value_size(const struct txn_value *value)
+{
+    struct blob_ref ref;
+
+    return value->large && blob_ref_decode(value->bytes, &ref) ? ref.size : value->bytes.size;
+}
+
+/* ---- Replies and arguments ---- */
+
+void data_reply_value(struct data_call *call, const struct data_key *key)
+{
+    struct data_context *context = call->context;
+    struct buf *out = call->reply->buf;
+
+    ASSERT(key->value.type == VALUE_STRING);
+    if (!key->found) {
+        reply_null(call->reply);
+    } else if (key->value.large && call->from_script) {
+        abort_at_large_value(call);
+    } else if (key->value.large) {
+        effects_add(context->effects,
+                    &(struct side_effect){.kind = EFFECT_LARGE_VALUE,
+                                          .number = out->size - context->reply_start,
+                                          .first = key->value.bytes,
+                                          .second = key->name});
+        buf_put_bytes(out, BYTES_LITERAL(EFFECT_PLACEHOLDER));
+    } else {
+        check_output_size(call, key->value.bytes.size);
+        reply_bulk(call->reply, key->value.bytes);
+    }
+}
+
+bool data_parse_i64(struct reply *reply, struct bytes text, int64_t *out)
+{
+    if (!bytes_to_i64(text, out)) {
+        reply_error(reply, ERROR_NOT_INTEGER);
+        return false;
+    }
+    return true;
+}
+
+bool data_check_size(struct reply *reply, const struct options *options, uint64_t size)
+{
+    if (size > options->max_value_bytes) {
+        reply_error(reply, "ERR string exceeds maximum allowed size (max-value-bytes)");
+        return false;
+    }
+    return true;
+}
+
+bool data_clamp_range(int64_t *first, int64_t *last, int64_t size)
+{
+    *first = MAX(*first < 0 ? *first + size : *first, (int64_t)0);
+    *last = MIN(MAX(*last < 0 ? *last + size : *last, (int64_t)0), size - 1);
+    return *first <= *last;
+}
+
+void data_reply_no_transactions(struct reply *reply, const char *prefix, const char *what,
+                                unsigned database)
+{
+    reply_error_printf(reply,
+                       "%s '%s' needs a transaction, which database %u does not offer: that takes "
+                       "consistency = linearizable, with the node's r and w; nothing was applied",
+                       prefix, what, database);
+}

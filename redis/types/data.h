@@ -1,0 +1,203 @@
+/* redis/types/data.h - a data command as a pure function of its arguments and a transaction's view.
+ *
+ * The function is `apply` of struct command. It knows no session, socket or quorum, so one
+ * implementation serves a lone call, MULTI and redis.call. It appends one reply, writes through the
+ * view, and buffers its side effects (effects.h). EVAL and FCALL are such functions too, and call
+ * data_execute for each redis.call.
+ *
+ * A command is sequential code on a fiber (program.h). A function that needs a record suspends the
+ * fiber until the record is loaded. If the transaction fails, the fiber is never resumed. A command
+ * must therefore take all its memory from data_arena, and must not own a struct buf. Pure. */
+#pragma once
+
+#include "config/options.h"
+#include "quorum/record/value_type.h"
+#include "quorum/scheduler/view.h"
+#include "redis/resp/reply.h"
+#include "redis/resp/spec.h"
+
+/* A record of a collection may have this many bytes even if max-value-bytes is less, so that a full
+ * page fits. */
+enum { DATA_RECORD_LIMIT_MIN = 256 * 1024 };
+
+#define ERROR_SYNTAX "ERR syntax error"
+#define ERROR_NOT_INTEGER "ERR value is not an integer or out of range"
+#define ERROR_WRONG_TYPE "WRONGTYPE Operation against a key holding the wrong kind of value"
+
+/* The node on which a program runs. All pointers are borrowed. */
+struct data_host {
+    const struct options *options;
+    const struct command_index *index;
+    const struct acl *acl;
+    struct scripts *scripts; /* The state of redis/script/. */
+    struct runners *runners; /* The fibers on which programs run. */
+    /* Return the number of this node's subscribers of a channel. */
+    uint64_t (*subscribers_count)(const void *context, bool is_shard, struct bytes channel);
+    /* Return the seconds since this node saw the encoded key used, or since `written_ms`. */
+    int64_t (*idle_s)(const void *context, struct bytes key, int64_t written_ms);
+    const void *context;
+};
+
+/* Suspends the stack on which a command runs. */
+struct data_suspender {
+    void (*suspend)(void *state);
+    void *state;
+};
+
+/* Supplies the pages of a collection that is read from a snapshot instead of a view. */
+struct data_pages {
+    /* Return the record of the page `key`, or no bytes if it does not exist. */
+    struct bytes (*read)(void *state, struct bytes key);
+    /* Note that the page `key` will probably be read soon. */
+    void (*prefetch)(void *state, struct bytes key);
+    void *state;
+};
+
+/* The role of a program that is one blocking command (blocking.h). The numbers are on the wire. */
+enum attempt { ATTEMPT_NONE, ATTEMPT_FIRST, ATTEMPT_RETRY };
+
+/* The state that the commands of one program share. */
+struct data_context {
+    struct data_host host;
+    /* NULL for a lone read of one key, whose value is then `fetched`, or NULL if it is absent. */
+    struct txn_view *view;
+    const struct txn_value *fetched;
+    const struct data_pages *pages; /* If not NULL, pages are read from here and not from `view`. */
+    struct arena *arena;            /* Memory that lives as long as the execution. */
+    struct arena *scratch;          /* Memory that data_execute resets before each command. */
+    int64_t now_ms;                 /* The time of the transaction in Unix ms. */
+    uint8_t database;  /* Changed by SELECT in a script, and set again for each queued command. */
+    bool restricted;   /* The permissions of `user` apply in scripts. */
+    struct bytes user; /* The name of an ACL user. */
+    bool cluster_mode; /* The client uses the cluster-mode listener. */
+    bool monitored;    /* The client's node shows the commands of scripts to MONITOR. */
+    enum attempt attempt;
+    uint32_t notify_events;   /* The enum notify_class bits that are published. */
+    uint64_t hits, misses;    /* Key lookups of the running command, for INFO. */
+    struct buf *effects;      /* Side effects of the running command; NULL discards them. */
+    size_t reply_start;       /* The offset of the running command's reply in its buffer. */
+    struct bytes abort_error; /* Set by data_abort. */
+    uint32_t skipped_count;   /* Commands that did not run because their script is unknown. */
+    uint64_t script_size;     /* Bytes that the running script holds. */
+    uint64_t claimed;         /* The memory of the execution is counted again above this size. */
+    uint32_t work;            /* Units of data_charge since the last suspension. */
+    struct data_suspender suspender;
+    /* If set: `release` is called if the execution ends while the running command is suspended. */
+    struct txn_continuation cleanup;
+};
+
+/* One command while it runs. */
+struct data_call {
+    struct data_context *context;
+    const struct command *command; /* Set by data_execute. */
+    const struct bytes *argv;      /* argv[0] is the name. */
+    uint32_t argc;
+    uint32_t large_index;      /* The argument that is an encoded struct blob_ref; 0: none. */
+    const bool *is_large;      /* For MSET: the same for each argument; NULL: none. */
+    bool from_script;          /* The caller is redis.call. */
+    bool read_only;            /* The script may not write: EVAL_RO, or the flag no-writes. */
+    struct reply *reply;       /* Its `errors` and `failed` may be NULL. */
+    struct collection *opened; /* The collection that the command opened last. */
+};
+
+/* Look up call->argv, check it, and run it. `argc` must be positive. An unknown command, a wrong
+ * arity, an over-long key, and a database that is not linearizable are error replies. With
+ * `from_script`, so are a command that scripts may not call, an ACL denial and a write with
+ * `read_only`; the texts are those of Redis 7.0. */
+void data_execute(struct data_call *call);
+/* Run call->command, which only reads, over context->fetched, without a view or a fiber. Return
+ * false, with nothing appended to the reply, if the command needs a transaction after all: for a
+ * page, for another key, or to report a failure. */
+MUST_CHECK bool data_execute_fetched(struct data_call *call);
+/* Return true if the transaction has failed, so that its suspended command must not be resumed. */
+bool data_has_failed(const struct data_context *context);
+
+/* Count the memory of the execution in the node's budget, with `more` bytes that the running
+ * command is about to allocate. If the budget refuses, the transaction has failed. */
+void data_claim_memory(struct data_call *call, uint64_t more);
+
+/* ---- For the implementations of commands ---- */
+
+/* A key of the current database, and its value. */
+struct data_key {
+    struct bytes name; /* As the client sent it. */
+    uint8_t database;
+    bool found;
+    struct txn_value value; /* Zero unless `found`. */
+};
+
+enum data_access {
+    DATA_LOOKUP = 1,   /* Count a keyspace hit or miss, and publish "keymiss". */
+    DATA_CONTENTS = 2, /* The caller needs the bytes, so a large value aborts the transaction. */
+};
+
+/* Read key `name` of the current database, whatever its type. `access` has bits of enum
+ * data_access. */
+struct data_key data_get(struct data_call *call, struct bytes name, unsigned access);
+/* Read a key of another database like data_get. */
+struct data_key data_get_in(struct data_call *call, uint8_t database, struct bytes name,
+                            unsigned access);
+/* Read a key like data_get. If it exists and is no string, reply with WRONGTYPE and return false.
+ */
+MUST_CHECK bool data_get_string(struct data_call *call, struct bytes name, unsigned access,
+                                struct data_key *key);
+/* Start to load a key that the command is going to read and has not declared. */
+void data_prefetch(struct data_call *call, struct bytes name);
+/* Return a key for a write that does not depend on the old value. The key is read only if the event
+ * "new" is enabled. */
+struct data_key data_get_for_overwrite(struct data_call *call, struct bytes name);
+/* Write key->value, and publish "new" unless key->found. A value that is too large to replicate
+ * without chunks aborts the transaction. */
+void data_put(struct data_call *call, const struct data_key *key);
+/* Write a page or a head under its encoded key. The value that the command has read from that key
+ * becomes invalid. */
+void data_put_record(struct data_call *call, struct bytes key, const struct txn_value *value);
+/* Delete a key of any type. A command that promises the key's absence calls this even if the key
+ * was not found, because an unreachable replica may hold an older write. */
+void data_delete(struct data_call *call, const struct data_key *key);
+/* Buffer the keyspace event `event` if its class is enabled. */
+void data_notify(struct data_call *call, enum notify_class class, const char *event,
+                 const struct data_key *key);
+/* Return the size in bytes of a value, which may be large. */
+uint64_t data_value_size(const struct txn_value *value);
+
+/* Reply with a string's value, or with null. The client's node fetches a large value after the
+ * commit. A large value in a script aborts the transaction. */
+void data_reply_value(struct data_call *call, const struct data_key *key);
+
+/* Return the view. A lone read has none, and is moved into a transaction (data_execute_fetched). */
+struct txn_view *data_view(struct data_context *context);
+/* Return memory that lives until the command ends. */
+struct arena *data_arena(const struct data_call *call);
+/* Allocate `count` items in data_arena, for an array whose size depends on the size of a
+ * collection. If data_arena would outgrow its limit, abort the transaction instead. */
+void *data_alloc_array(struct data_call *call, uint64_t count, size_t item_size);
+
+/* Return 64 random bits. */
+uint64_t data_random(struct data_call *call);
+/* Count `units` of work, each about one element. Yield to other clients after each time slice, and
+ * abort the transaction if the reply or data_arena has outgrown its limit. The functions of
+ * collection.h do so themselves; any other loop that a client can make long must call this one. */
+void data_charge(struct data_call *call, uint32_t units);
+/* Count one pass over `size` bytes, like data_charge. A short string costs nothing. */
+void data_charge_bytes(struct data_call *call, size_t size);
+/* Compare like bytes_compare, and count the work with data_charge_bytes. */
+int data_compare(struct data_call *call, struct bytes left, struct bytes right);
+/* Suspend the command until a later turn of the event loop, when all requested records are loaded.
+ * Do not return if the transaction has failed. */
+void data_suspend(struct data_context *context);
+/* Discard all writes of the transaction, and make a copy of `error` its only reply. The text starts
+ * with its prefix, such as "ERR". */
+NORETURN void data_abort(struct data_context *context, struct bytes error);
+
+/* Parse an integer. If `text` is none, write Redis's error to `reply` and return false. */
+bool data_parse_i64(struct reply *reply, struct bytes text, int64_t *out);
+/* Return true if a value of `size` bytes is within max-value-bytes. Otherwise reply with an error.
+ */
+bool data_check_size(struct reply *reply, const struct options *options, uint64_t size);
+/* Resolve the inclusive range `*first` to `*last` against a value of `size` elements, as GETRANGE
+ * does: negative indexes count from the end. Return false if the range is empty. */
+bool data_clamp_range(int64_t *first, int64_t *last, int64_t size);
+/* Reply that `what` needs a transaction, which `database` does not offer. */
+void data_reply_no_transactions(struct reply *reply, const char *prefix, const char *what,
+                                unsigned database);

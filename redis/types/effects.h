@@ -1,0 +1,52 @@
+/* redis/types/effects.h - the side effects that a command buffers until its transaction commits.
+ *
+ * The node that executes a command encodes its effects, and the client's node performs them once.
+ * Each effect is: kind u8 | tag u8 | number varint | first | second, where each string is a varint
+ * size and its bytes. Pure. */
+#pragma once
+
+#include "base/bytes.h"
+
+/* The numbers are on the wire. */
+enum side_effect_kind {
+    EFFECT_EVENT,   /* tag: database; number: enum notify_class; first: event; second: key. */
+    EFFECT_PUBLISH, /* tag: 1 for a shard channel; first: channel; second: message; number: 1 if the
+                       reply is to be the number of receivers. */
+    EFFECT_HITS,    /* number: keyspace hits. */
+    EFFECT_MISSES,  /* number: keyspace misses. */
+    /* A script has called a command. tag: enum effect_call; number: database; first: the command's
+     * full name; second: for MONITOR, its arguments as command_args_pack writes them, or empty. */
+    EFFECT_CALL,
+    EFFECT_DENIED, /* tag: enum acl_denial; first: the command, key or channel that was denied. */
+    /* The reply has EFFECT_PLACEHOLDER at offset `number`, which stands for a large value. first:
+     * the encoded struct blob_ref; second: the key. */
+    EFFECT_LARGE_VALUE,
+    /* The client is to block (blocking.h). tag: the type, and 128 if independent; number: the
+     * timeout in ms; first: the group and the keys, packed; second: the command to retry, packed.
+     */
+    EFFECT_BLOCK,
+    EFFECT_UNDO,    /* second: the packed command that reverses a blocking pop. */
+    EFFECT_WRITTEN, /* first: an encoded key for which clients may be waiting. */
+    EFFECT_KINDS_COUNT,
+};
+
+enum effect_call { EFFECT_CALL_OK, EFFECT_CALL_FAILED, EFFECT_CALL_REJECTED };
+
+#define EFFECT_PLACEHOLDER "$0\r\n\r\n"
+
+struct side_effect {
+    enum side_effect_kind kind;
+    uint8_t tag;
+    uint64_t number;
+    struct bytes first, second;
+};
+
+/* Append an effect to `effects`. Do nothing if `effects` is NULL. */
+void effects_add(struct buf *effects, const struct side_effect *effect);
+/* Read the next effect, whose strings point into the input. Return false at the end of the input,
+ * or with in->failed set if the effect is malformed or a field is out of range. */
+bool effects_next(struct reader *in, struct side_effect *effect);
+/* Append a varint size and the bytes. */
+void effects_put_string(struct buf *out, struct bytes text);
+/* Read what effects_put_string wrote. `in->failed` is set if the input is too short. */
+struct bytes effects_read_string(struct reader *in);

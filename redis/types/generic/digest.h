@@ -1,0 +1,21 @@
+/* redis/types/generic/digest.h - the SHA-1 digests of DEBUG DIGEST.
+ *
+ * A digest depends on the contents of a value, and not on its encoding or on the order of the
+ * members of a set, hash or sorted set. It equals that of Redis, which omits the consumer groups of
+ * a stream. Pure. */
+#pragma once
+
+#include "base/arena.h"
+#include "base/bytes.h"
+
+enum { DIGEST_SIZE = 20 };
+
+/* Add `bytes` to a digest, so that the order of additions does not matter. */
+void digest_add(uint8_t digest[DIGEST_SIZE], struct bytes bytes);
+/* Add `bytes` to a digest, so that the order matters. */
+void digest_chain(uint8_t digest[DIGEST_SIZE], struct bytes bytes);
+/* Chain a string value. */
+void digest_chain_string(uint8_t digest[DIGEST_SIZE], struct bytes value);
+/* Chain the value in a payload of DUMP. Return false if the payload is invalid. */
+MUST_CHECK bool digest_chain_payload(uint8_t digest[DIGEST_SIZE], struct bytes payload,
+                                     struct arena *arena);

@@ -1,0 +1,226 @@
+/* redis/types/generic/dump.c - DUMP and RESTORE, with Redis's payloads. */
+#include "redis/types/generic/dump.h"
+
+#include "redis/rdb/payload.h"
+#include "redis/types/generic/serialize.h"
+
+/* A RESTORE request whose options and checksum are valid. */
+struct restore {
+    int64_t expiry_ms; /* Unix ms; 0: never. */
+    uint8_t type_byte;
+    enum value_type type;
+    struct rdb_input body;
+};
+
+/* ---- DUMP ---- */
+
+/* The payload is built in the reply, so that it counts toward client-output-max-bytes. */
+void apply_dump(struct data_call *call)
+{
+    const struct data_key key = data_get(call, call->argv[1], DATA_LOOKUP | DATA_CONTENTS);
+    struct buf *out = call->reply->buf;
+    size_t start = out->size;
+
+    if (!key.found) {
+        reply_null(call->reply);
+        return;
+    }
+    if (key.value.type == VALUE_STRING) {
+        rdb_object_put_type(out, VALUE_STRING);
+        rdb_put_string(out, key.value.bytes);
+    } else {
+        serialize_collection(call, collection_open_found(call, &key), out);
+    }
+    rdb_payload_seal(out, start);
+    reply_wrap_bulk(call->reply, start);
+}
+
+/* ---- Parsing RESTORE ---- */
+
+static bool has_replace(const struct bytes *argv, uint32_t argc)
+{
+    for (uint32_t i = 4; i < argc; i++) {
+        if (bytes_match_option(argv[i], "REPLACE")) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool dump_restore_is_plain(const struct bytes *argv, uint32_t argc)
+{
+    enum value_type type;
+
+    return has_replace(argv, argc) &&
+           (argv[3].size == 0 || !rdb_object_type(argv[3].data[0], &type) || type == VALUE_STRING);
+}
+
+/* Return the error in the options, or NULL. IDLETIME and FREQ are validated and ignored, because
+ * Ringfort evicts no keys. */
+static const char *parse_options(const struct data_call *call, bool *absolute)
+{
+    bool has_idle = false, has_frequency = false;
+
+    for (uint32_t i = 4; i < call->argc; i++) {
+        struct bytes word = call->argv[i];
+        bool is_idle = bytes_match_option(word, "IDLETIME") && !has_frequency;
+        bool is_frequency = bytes_match_option(word, "FREQ") && !has_idle;
+        int64_t number;
+        if (bytes_match_option(word, "ABSTTL")) {
+            *absolute = true;
+        } else if ((is_idle || is_frequency) && i + 1 < call->argc) {
+            if (!bytes_to_i64(call->argv[++i], &number)) {
+                return ERROR_NOT_INTEGER;
+            }
+            if (number < 0 || (is_frequency && number > 255)) {
+                return is_idle ? "ERR Invalid IDLETIME value, must be >= 0"
+                               : "ERR Invalid FREQ value, must be >= 0 and <= 255";
+            }
+            has_idle = is_idle;
+            has_frequency = is_frequency;
+        } else if (!bytes_match_option(word, "REPLACE")) {
+            return ERROR_SYNTAX;
+        }
+    }
+    return NULL;
+}
+
+/* Return the error in the TTL, or NULL. */
+static const char *parse_ttl(struct bytes text, bool absolute, int64_t now_ms, int64_t *expiry_ms)
+{
+    if (!bytes_to_i64(text, expiry_ms)) {
+        return ERROR_NOT_INTEGER;
+    }
+    if (*expiry_ms < 0) {
+        return "ERR Invalid TTL value, must be >= 0";
+    }
+    if (*expiry_ms != 0 && !absolute) { /* In Redis, a TTL that overflows has already expired. */
+        *expiry_ms = *expiry_ms > INT64_MAX - now_ms ? 1 : *expiry_ms + now_ms;
+    }
+    return NULL;
+}
+
+/* Return true for RDB_OK. Otherwise reply with the error. */
+static bool check_result(struct reply *reply, enum rdb_result result)
+{
+    static const char *const ERRORS[] = {
+        [RDB_BAD_CHECKSUM] = "ERR DUMP payload version or checksum are wrong",
+        [RDB_MALFORMED] = "ERR Bad data format",
+        [RDB_EMPTY] = "ERR Bad data format",
+        [RDB_UNSUPPORTED_TYPE] = "ERR the payload has a module type or a type that is newer than "
+                                 "Redis 7.2; nothing was written",
+        [RDB_TOO_LARGE] = "ERR string exceeds maximum allowed size (max-value-bytes)",
+    };
+
+    if (result != RDB_OK) {
+        reply_error(reply, ERRORS[result]);
+    }
+    return result == RDB_OK;
+}
+
+static enum rdb_result open_payload(const struct data_call *call, struct restore *restore)
+{
+    struct bytes payload = call->argv[3];
+
+    restore->body = (struct rdb_input){.arena = data_arena(call),
+                                       .size_max = call->context->host.options->max_value_bytes};
+    if (!rdb_payload_open(payload, &restore->body.reader)) {
+        return RDB_BAD_CHECKSUM;
+    }
+    restore->type_byte = reader_u8(&restore->body.reader);
+    if (!rdb_object_type(restore->type_byte, &restore->type)) {
+        return rdb_payload_is_newer(payload) ? RDB_UNSUPPORTED_TYPE : RDB_MALFORMED;
+    }
+    return rdb_status(&restore->body);
+}
+
+/* Parse a request up to the body of its payload, with the errors in Redis's order. `is_busy` tells
+ * that the key exists and must not be replaced. Return false after replying with an error. */
+static bool parse_restore(const struct data_call *call, bool is_busy, struct restore *restore)
+{
+    bool absolute = false;
+    const char *error = parse_options(call, &absolute);
+
+    if (error == NULL) {
+        error = is_busy ? "BUSYKEY Target key name already exists."
+                        : parse_ttl(call->argv[2], absolute, call->context->now_ms,
+                                    &restore->expiry_ms);
+    }
+    if (error != NULL) {
+        reply_error(call->reply, error);
+        return false;
+    }
+    return check_result(call->reply, open_payload(call, restore));
+}
+
+static bool read_string(const struct data_call *call, struct restore *restore,
+                        struct txn_value *value)
+{
+    struct rdb_text text = {0};
+
+    ASSERT(restore->type == VALUE_STRING);
+    *value = (struct txn_value){.bytes = rdb_read_string(&restore->body, &text),
+                                .expiry_ms = restore->expiry_ms};
+    return check_result(call->reply, rdb_status(&restore->body));
+}
+
+bool dump_parse_plain_restore(const struct data_call *call, struct txn_value *value)
+{
+    struct restore restore;
+
+    ASSERT(dump_restore_is_plain(call->argv, call->argc));
+    return parse_restore(call, false /* is_busy */, &restore) && read_string(call, &restore, value);
+}
+
+/* ---- RESTORE ---- */
+
+/* Write the value of the payload. Return false after replying with an error. */
+static bool write_value(struct data_call *call, struct restore *restore, struct data_key key)
+{
+    if (restore->type == VALUE_STRING) {
+        bool is_valid = read_string(call, restore, &key.value);
+        if (is_valid) {
+            data_put(call, &key);
+        }
+        return is_valid;
+    }
+    struct collection *collection = collection_create(call, key.name, restore->type);
+    collection_set_expiry(collection, restore->expiry_ms);
+    return check_result(call->reply,
+                        serialize_restore(call, collection, restore->type_byte, &restore->body));
+}
+
+/* A value that has already expired is only checked. It is written, so that it replaces the old
+ * value, but no client learns of it. */
+static bool write_expired_value(struct data_call *call, struct restore *restore,
+                                struct data_key key)
+{
+    uint32_t events = call->context->notify_events;
+
+    call->context->notify_events = 0;
+    bool is_valid = write_value(call, restore, key);
+    call->context->notify_events = events;
+    return is_valid;
+}
+
+void apply_restore(struct data_call *call)
+{
+    const struct data_key key = data_get(call, call->argv[1], 0);
+    struct restore restore;
+
+    if (!parse_restore(call, key.found && !has_replace(call->argv, call->argc), &restore)) {
+        return;
+    }
+    bool has_expired = restore.expiry_ms != 0 && restore.expiry_ms <= call->context->now_ms;
+    if (!(has_expired ? write_expired_value : write_value)(call, &restore, key)) {
+        return;
+    }
+    if (key.found) { /* Redis deletes the old key first. */
+        data_notify(call, has_expired ? NOTIFY_GENERIC : NOTIFY_NEW, has_expired ? "del" : "new",
+                    &key);
+    }
+    if (!has_expired) {
+        data_notify(call, NOTIFY_GENERIC, "restore", &key);
+    }
+    reply_ok(call->reply);
+}

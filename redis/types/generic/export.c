@@ -1,0 +1,149 @@
+#include "redis/types/generic/export.h"
+
+#include "quorum/record/page.h"
+#include "quorum/snapshot/reader.h"
+#include "redis/types/generic/serialize.h"
+
+#include <setjmp.h>
+
+enum { PART_SIZE = 2 << 20, ARENA_BLOCK_SIZE = 16 * 1024 };
+
+struct exporter {
+    struct snapshot_reader *reader;
+    struct options limits; /* The limits of a command, which do not apply here. */
+    struct data_context context;
+    struct buf part;
+    jmp_buf on_failure;
+
+    /* The state of the current part. */
+    struct arena arena;
+    struct map pages;                           /* The records that were read, by page number. */
+    struct bytes wanted[SNAPSHOT_GET_KEYS_MAX]; /* The keys of the pages to read next. */
+    unsigned wanted_count;
+};
+
+struct exporter *exporter_new(struct snapshot_reader *reader)
+{
+    struct exporter *exporter = mem_alloc_zero(1, sizeof(*exporter));
+
+    exporter->reader = reader;
+    exporter->limits.client_output_max_bytes = INT64_MAX;
+    exporter->limits.txn.bytes_max = INT64_MAX / 4;
+    buf_init(&exporter->part, SIZE_MAX);
+    arena_init(&exporter->arena, ARENA_BLOCK_SIZE);
+    map_init(&exporter->pages);
+    return exporter;
+}
+
+void exporter_free(struct exporter *exporter)
+{
+    map_release(&exporter->pages);
+    arena_release(&exporter->arena);
+    buf_release(&exporter->part);
+    mem_free(exporter);
+}
+
+static uint64_t page_number(struct bytes key)
+{
+    struct collection_id id;
+    uint64_t number = 0;
+    bool is_page = page_key_parse(key, &id, &number);
+
+    ASSERT(is_page);
+    return number;
+}
+
+static void read_wanted(struct exporter *exporter)
+{
+    struct object objects[SNAPSHOT_GET_KEYS_MAX];
+
+    if (!snapshot_reader_get(exporter->reader, exporter->wanted, exporter->wanted_count,
+                             &exporter->arena, objects)) {
+        longjmp(exporter->on_failure, 1);
+    }
+    for (unsigned i = 0; i < exporter->wanted_count; i++) {
+        const struct version *top = object_top(&objects[i]);
+        const struct bytes record = top != NULL ? top->payload : (struct bytes){NULL, 0};
+        (void)map_set(&exporter->pages, page_number(exporter->wanted[i]),
+                      arena_copy(&exporter->arena, &record, sizeof(record)));
+    }
+    exporter->wanted_count = 0;
+}
+
+static void prefetch_page(void *state, struct bytes key)
+{
+    struct exporter *exporter = state;
+
+    if (exporter->wanted_count == SNAPSHOT_GET_KEYS_MAX) {
+        read_wanted(exporter);
+    }
+    exporter->wanted[exporter->wanted_count++] = key;
+}
+
+static struct bytes read_page(void *state, struct bytes key)
+{
+    struct exporter *exporter = state;
+    uint64_t number = page_number(key);
+
+    if (map_get(&exporter->pages, number) == NULL) {
+        bool is_wanted = false;
+        for (unsigned i = 0; i < exporter->wanted_count; i++) {
+            is_wanted = is_wanted || bytes_equal(exporter->wanted[i], key);
+        }
+        if (!is_wanted) {
+            prefetch_page(exporter, key);
+        }
+        read_wanted(exporter);
+    }
+    return *(const struct bytes *)map_get(&exporter->pages, number);
+}
+
+/* No other client is waiting, so the conversion yields only to report a corrupt collection. */
+static void on_suspend(void *state)
+{
+    struct exporter *exporter = state;
+
+    if (data_has_failed(&exporter->context)) {
+        longjmp(exporter->on_failure, 1);
+    }
+}
+
+static bool convert_parts(struct exporter *exporter, const struct version *head,
+                          struct export_sink sink)
+{
+    const struct data_pages pages = {read_page, prefetch_page, exporter};
+    const struct data_key key = {.found = true,
+                                 .value = {.type = head->type, .bytes = head->payload}};
+    struct reply reply = {.buf = &exporter->part};
+    uint64_t rank = 0;
+
+    for (bool has_more = true; has_more;) {
+        struct data_call call = {.context = &exporter->context, .reply = &reply};
+        exporter->context = (struct data_context){.host.options = &exporter->limits,
+                                                  .pages = &pages,
+                                                  .arena = &exporter->arena,
+                                                  .scratch = &exporter->arena,
+                                                  .suspender = {on_suspend, exporter}};
+        exporter->wanted_count = 0;
+        map_release(&exporter->pages);
+        map_init(&exporter->pages);
+        arena_reset(&exporter->arena);
+        buf_clear(&exporter->part);
+        has_more = serialize_part(&call, collection_open_found(&call, &key), &rank, PART_SIZE,
+                                  &exporter->part);
+        if (!sink.append(sink.context, buf_bytes(&exporter->part))) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool exporter_convert(struct exporter *exporter, const struct version *head,
+                      struct export_sink sink)
+{
+    ASSERT(version_is_head(head));
+    if (setjmp(exporter->on_failure) != 0) {
+        return false;
+    }
+    return convert_parts(exporter, head, sink);
+}

@@ -1,0 +1,150 @@
+#include "redis/types/keyspace.h"
+
+#include "redis/types/collection.h"
+#include "redis/types/connection.h"
+
+#define ERROR_SAME_OBJECT "ERR source and destination objects are the same"
+
+void apply_del(struct data_call *call)
+{
+    int64_t count = 0;
+
+    for (uint32_t i = 1; i < call->argc; i++) {
+        struct data_key key = data_get(call, call->argv[i], 0);
+        data_delete(call, &key);
+        if (key.found) {
+            data_notify(call, NOTIFY_GENERIC, "del", &key);
+            count++;
+        }
+    }
+    reply_integer(call->reply, count);
+}
+
+void apply_exists(struct data_call *call)
+{
+    int64_t count = 0;
+
+    for (uint32_t i = 1; i < call->argc; i++) {
+        count += data_get(call, call->argv[i], DATA_LOOKUP).found;
+    }
+    reply_integer(call->reply, count);
+}
+
+void apply_type(struct data_call *call)
+{
+    struct data_key key = data_get(call, call->argv[1], DATA_LOOKUP);
+
+    reply_simple(call->reply, key.found ? value_type_name(key.value.type) : "none");
+}
+
+/* ---- RENAME, COPY, MOVE ---- */
+
+/* Read argv[1] into `source`, and give `target` its value. Return true if the target exists. Redis
+ * replaces the target by a new key, so `found` stays false and "new" is always published. */
+static bool get_both(struct data_call *call, unsigned access, struct data_key *source,
+                     struct data_key *target)
+{
+    *source = data_get(call, call->argv[1], access | DATA_CONTENTS);
+    target->value = source->value;
+    return data_get_in(call, target->database, target->name, 0).found;
+}
+
+void apply_rename(struct data_call *call)
+{
+    bool only_new = call->command->variant == 1;
+    struct data_key source, target = {.name = call->argv[2], .database = call->context->database};
+
+    bool exists = get_both(call, 0, &source, &target);
+    if (!source.found) {
+        reply_error(call->reply, "ERR no such key");
+        return;
+    }
+    bool renames = !bytes_equal(source.name, target.name) && !(only_new && exists);
+    if (renames) {
+        collection_put_moved(call, &target);
+        data_delete(call, &source);
+        data_notify(call, NOTIFY_GENERIC, "rename_from", &source);
+        data_notify(call, NOTIFY_GENERIC, "rename_to", &target);
+    }
+    if (only_new) {
+        reply_integer(call->reply, renames);
+        return;
+    }
+    reply_ok(call->reply);
+}
+
+/* Return true if the target's database has transactions. Otherwise reply with an error. */
+static bool check_target(struct data_call *call, const struct data_key *target)
+{
+    if (!options_has_transactions(call->context->host.options, target->database)) {
+        data_reply_no_transactions(call->reply, "ERR", call->command->name, target->database);
+        return false;
+    }
+    return true;
+}
+
+void apply_copy(struct data_call *call)
+{
+    const struct data_context *context = call->context;
+    struct data_key source, target = {.name = call->argv[2], .database = context->database};
+    bool replace = false;
+
+    for (uint32_t i = 3; i < call->argc; i++) {
+        if (bytes_match_option(call->argv[i], "REPLACE")) {
+            replace = true;
+        } else if (!bytes_match_option(call->argv[i], "DB") || i + 1 == call->argc) {
+            reply_error(call->reply, ERROR_SYNTAX);
+            return;
+        } else if (!connection_parse_database(call->reply, call->argv[++i], false,
+                                              &target.database)) {
+            return;
+        }
+    }
+    if (context->cluster_mode && target.database != 0) {
+        reply_error(call->reply, "ERR Copying to another database is not allowed in cluster mode");
+        return;
+    }
+    if (target.database == context->database && bytes_equal(call->argv[1], target.name)) {
+        reply_error(call->reply, ERROR_SAME_OBJECT);
+        return;
+    }
+    if (!check_target(call, &target)) {
+        return;
+    }
+    bool exists = get_both(call, DATA_LOOKUP, &source, &target);
+    bool copies = source.found && (replace || !exists);
+    if (copies) {
+        collection_put_copied(call, &source, &target);
+        data_notify(call, NOTIFY_GENERIC, "copy_to", &target);
+    }
+    reply_integer(call->reply, copies);
+}
+
+void apply_move(struct data_call *call)
+{
+    struct data_key source, target = {.name = call->argv[1]};
+
+    if (call->context->cluster_mode) {
+        reply_error(call->reply, "ERR MOVE is not allowed in cluster mode");
+        return;
+    }
+    if (!connection_parse_database(call->reply, call->argv[2], false, &target.database)) {
+        return;
+    }
+    if (target.database == call->context->database) {
+        reply_error(call->reply, ERROR_SAME_OBJECT);
+        return;
+    }
+    if (!check_target(call, &target)) {
+        return;
+    }
+    bool exists = get_both(call, 0, &source, &target);
+    bool moves = source.found && !exists;
+    if (moves) {
+        collection_put_moved(call, &target);
+        data_delete(call, &source);
+        data_notify(call, NOTIFY_GENERIC, "move_from", &source);
+        data_notify(call, NOTIFY_GENERIC, "move_to", &target);
+    }
+    reply_integer(call->reply, moves);
+}

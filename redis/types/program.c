@@ -1,0 +1,433 @@
+#include "redis/types/program.h"
+
+#include "quorum/record/blob_ref.h"
+#include "quorum/record/key.h"
+#include "redis/types/blocking.h"
+#include "redis/types/effects.h"
+#include "redis/types/runner.h"
+
+enum { FLAG_CLUSTER_MODE = 1, FLAG_MONITORED = 2, FLAG_RESTRICTED = 4, FLAG_REPORTS_WRITES = 8 };
+enum { ATTEMPT_SHIFT = 4 };        /* The higher bits of the flags are an enum attempt. */
+enum { LARGE_MARKED = UINT8_MAX }; /* In place of the index of the large argument. */
+
+#define ERROR_MALFORMED                                                                            \
+    "ERR the coordinating node cannot decode the transaction; nothing was applied"
+
+/* ---- Encoding a program ---- */
+
+void program_begin(struct buf *program, const struct program_header *header)
+{
+    ASSERT(program->size == 0);
+    buf_put_be64(program, 0);
+    buf_put_u8(program, header->resp);
+    buf_put_u8(program, (uint8_t)((header->cluster_mode ? FLAG_CLUSTER_MODE : 0) |
+                                  (header->monitored ? FLAG_MONITORED : 0) |
+                                  (header->restricted ? FLAG_RESTRICTED : 0) |
+                                  (header->reports_writes ? FLAG_REPORTS_WRITES : 0) |
+                                  (int)header->attempt << ATTEMPT_SHIFT));
+    buf_put_be32(program, header->notify_events);
+    effects_put_string(program, header->user);
+    effects_put_string(program, header->watches);
+}
+
+size_t program_add(struct buf *program, uint8_t database, const struct bytes *argv, uint32_t argc,
+                   uint32_t large_index)
+{
+    static const uint8_t ZEROS[BLOB_REF_SIZE];
+    size_t offset = 0;
+
+    ASSERT(large_index < MIN(argc, (uint32_t)UINT8_MAX));
+    buf_put_u8(program, database);
+    buf_put_u8(program, (uint8_t)large_index);
+    buf_put_varint(program, argc);
+    for (uint32_t i = 0; i < argc; i++) {
+        bool is_large = i > 0 && i == large_index;
+        effects_put_string(program, is_large ? (struct bytes){ZEROS, sizeof(ZEROS)} : argv[i]);
+        offset = is_large ? program->size - sizeof(ZEROS) : offset;
+    }
+    return offset;
+}
+
+void program_add_marked(struct buf *program, uint8_t database, const struct bytes *argv,
+                        uint32_t argc, const uint32_t *large_indexes, uint32_t large_count,
+                        size_t *offsets)
+{
+    static const uint8_t ZEROS[BLOB_REF_SIZE];
+    uint32_t done = 0;
+
+    buf_put_u8(program, database);
+    buf_put_u8(program, LARGE_MARKED);
+    buf_put_varint(program, argc);
+    for (uint32_t i = 0; i < argc; i++) {
+        bool is_large = done < large_count && large_indexes[done] == i;
+        buf_put_u8(program, is_large);
+        effects_put_string(program, is_large ? (struct bytes){ZEROS, sizeof(ZEROS)} : argv[i]);
+        if (is_large) {
+            offsets[done++] = program->size - sizeof(ZEROS);
+        }
+    }
+    ASSERT(done == large_count);
+}
+
+void program_set_fingerprint(struct buf *program, uint64_t fingerprint)
+{
+    ASSERT(program->size >= sizeof(fingerprint));
+    be64_set(program->data, fingerprint);
+}
+
+void program_add_watch(struct buf *watches, const struct program_watch *watch)
+{
+    buf_put_u8(watches, watch->database);
+    effects_put_string(watches, watch->key);
+    txn_stamp_encode(&watch->stamp, watches);
+}
+
+bool program_next_watch(struct reader *in, struct program_watch *watch)
+{
+    if (reader_left(in) == 0) {
+        return false;
+    }
+    watch->database = reader_u8(in);
+    watch->key = effects_read_string(in);
+    watch->stamp = txn_stamp_decode(in);
+    in->failed =
+        in->failed || watch->database >= QUORUM_DATABASES || watch->key.size > KEY_USER_MAX;
+    return !in->failed;
+}
+
+/* ---- Executing ---- */
+
+/* The state of one execution, in the view's arena. */
+struct execution {
+    struct data_context context;
+    struct reader commands; /* The commands that have not started. */
+    struct bytes watches;
+    struct runner *runner;
+    struct data_call call; /* The running command. */
+    struct reply reply;
+    struct buf effects;
+    size_t outcome_at; /* The offset of the outcome in the output. */
+    bool watch_changed, reports_writes;
+};
+
+static void release_execution(void *state)
+{
+    struct execution *execution = state;
+    const struct txn_continuation *cleanup = &execution->context.cleanup;
+
+    if (cleanup->release != NULL) {
+        cleanup->release(cleanup->state);
+    }
+    if (execution->runner != NULL) {
+        runner_release(execution->runner);
+    }
+    buf_release(&execution->effects);
+}
+
+/* Decode the header, and begin the output. */
+static void begin_execution(struct execution *execution, struct bytes program, struct buf *output)
+{
+    struct data_context *context = &execution->context;
+    struct reader in = reader_of(program);
+
+    buf_put_be64(output, reader_be64(&in));
+    execution->outcome_at = output->size;
+    buf_put_u8(output, PROGRAM_RAN);
+    execution->reply.resp = reader_u8(&in);
+    uint8_t flags = reader_u8(&in);
+    context->cluster_mode = (flags & FLAG_CLUSTER_MODE) != 0;
+    context->monitored = (flags & FLAG_MONITORED) != 0;
+    context->attempt = (enum attempt)(flags >> ATTEMPT_SHIFT);
+    execution->reports_writes = (flags & FLAG_REPORTS_WRITES) != 0;
+    context->notify_events = reader_be32(&in);
+    context->restricted = (flags & FLAG_RESTRICTED) != 0;
+    context->user = effects_read_string(&in);
+    execution->watches = effects_read_string(&in);
+    in.failed = in.failed || (execution->reply.resp != 2 && execution->reply.resp != 3) ||
+                context->attempt > ATTEMPT_RETRY;
+    execution->commands = in;
+}
+
+static bool is_pending(enum txn_get got)
+{
+    return got == TXN_GET_NOT_LOADED || got == TXN_GET_FAILED;
+}
+
+/* Return true if a watched key no longer has its stamp. */
+static bool has_watch_changed(struct data_context *context, struct bytes watches)
+{
+    struct reader in = reader_of(watches);
+    struct program_watch watch;
+    bool unchanged = true;
+
+    while (unchanged && program_next_watch(&in, &watch)) {
+        struct bytes key = txn_view_key(context->view, watch.database, watch.key);
+        while (is_pending(txn_view_check_stamp(context->view, key, &watch.stamp, &unchanged))) {
+            data_suspend(context);
+        }
+    }
+    if (in.failed) {
+        data_abort(context, BYTES_LITERAL(ERROR_MALFORMED));
+    }
+    return !unchanged;
+}
+
+/* Decode the next command, and begin its result. Return false if it is malformed. */
+static bool begin_command(struct execution *execution)
+{
+    struct data_context *context = &execution->context;
+    struct reader *in = &execution->commands;
+    uint8_t database = reader_u8(in), large_index = reader_u8(in);
+    uint64_t argc = reader_varint(in);
+    bool is_marked = large_index == LARGE_MARKED;
+    struct blob_ref ref;
+
+    large_index = is_marked ? 0 : large_index;
+    if (database >= QUORUM_DATABASES || large_index >= argc || argc > reader_left(in)) {
+        return false;
+    }
+    struct bytes *argv = ARENA_ARRAY(context->arena, struct bytes, argc);
+    bool *is_large = is_marked ? ARENA_ARRAY(context->arena, bool, argc) : NULL;
+    for (uint64_t i = 0; i < argc; i++) {
+        bool has_mark = is_marked && reader_u8(in) != 0;
+        argv[i] = effects_read_string(in);
+        if (has_mark && !blob_ref_decode(argv[i], &ref)) {
+            return false;
+        }
+        if (is_marked) {
+            is_large[i] = has_mark;
+        }
+    }
+    execution->call = (struct data_call){.context = context,
+                                         .argv = argv,
+                                         .argc = (uint32_t)argc,
+                                         .large_index = large_index,
+                                         .is_large = is_large,
+                                         .reply = &execution->reply};
+    context->database = database;
+    buf_put_be32(execution->reply.buf, 0);
+    context->reply_start = execution->reply.buf->size;
+    return !in->failed && (large_index == 0 || blob_ref_decode(argv[large_index], &ref));
+}
+
+static void end_command(struct execution *execution)
+{
+    struct data_context *context = &execution->context;
+    struct buf *output = execution->reply.buf;
+
+    be32_set(output->data + context->reply_start - sizeof(uint32_t),
+             (uint32_t)(output->size - context->reply_start));
+    if (context->hits > 0) {
+        effects_add(context->effects,
+                    &(struct side_effect){.kind = EFFECT_HITS, .number = context->hits});
+    }
+    if (context->misses > 0) {
+        effects_add(context->effects,
+                    &(struct side_effect){.kind = EFFECT_MISSES, .number = context->misses});
+    }
+    if (execution->reports_writes && reader_done(&execution->commands)) {
+        blocking_report_writes(context);
+    }
+    effects_put_string(output, buf_bytes(&execution->effects));
+    buf_clear(&execution->effects);
+    context->hits = context->misses = 0;
+}
+
+/* The task of the runner. */
+static void run_program(void *state)
+{
+    struct execution *execution = state;
+    uint32_t count = 0;
+
+    execution->watch_changed = has_watch_changed(&execution->context, execution->watches);
+    while (!execution->watch_changed && !reader_done(&execution->commands)) {
+        if (!begin_command(execution)) {
+            data_abort(&execution->context, BYTES_LITERAL(ERROR_MALFORMED));
+        }
+        data_execute(&execution->call);
+        end_command(execution);
+        count++;
+    }
+    if (count > 0 && execution->context.skipped_count == count) {
+        txn_view_set_provisional(execution->context.view);
+    }
+}
+
+static enum txn_execution end_without_results(const struct execution *execution,
+                                              enum program_outcome outcome)
+{
+    struct buf *output = execution->reply.buf;
+
+    txn_view_set_provisional(execution->context.view); /* No command has taken effect. */
+    output->size = execution->outcome_at;
+    buf_put_u8(output, (uint8_t)outcome);
+    buf_put_bytes(output, execution->context.abort_error);
+    return TXN_EXECUTION_ABORT;
+}
+
+enum txn_execution program_execute(const struct data_host *host, struct bytes program,
+                                   struct txn_view *view, struct buf *output)
+{
+    struct execution *execution = txn_view_continuation(view);
+
+    if (execution == NULL) {
+        execution = arena_alloc_zero(txn_view_arena(view), sizeof(*execution));
+        execution->context = (struct data_context){.host = *host,
+                                                   .view = view,
+                                                   .arena = txn_view_arena(view),
+                                                   .now_ms = txn_view_now_ms(view),
+                                                   .effects = &execution->effects};
+        buf_init(&execution->effects, SIZE_MAX / 2); /* data_charge bounds the size. */
+        txn_view_set_continuation(view, (struct txn_continuation){execution, release_execution});
+        begin_execution(execution, program, output);
+    }
+    struct data_context *context = &execution->context;
+    if (execution->runner == NULL) {
+        execution->runner = runner_acquire(host->runners, run_program, execution);
+        if (execution->runner == NULL) {
+            return TXN_EXECUTION_YIELD;
+        }
+        context->scratch = runner_arena(execution->runner);
+        context->suspender = (struct data_suspender){runner_suspend, execution->runner};
+    }
+    execution->reply.buf = output;
+    if (!runner_resume(execution->runner) && !data_has_failed(context)) {
+        return TXN_EXECUTION_YIELD;
+    }
+    runner_release(execution->runner); /* The view lives on until the commit has ended. */
+    execution->runner = NULL;
+    if (!data_has_failed(context)) {
+        return execution->watch_changed ? end_without_results(execution, PROGRAM_WATCH_CHANGED)
+                                        : TXN_EXECUTION_DONE;
+    }
+    if (context->abort_error.size == 0) { /* The view has failed, and has the reason. */
+        context->abort_error = BYTES_LITERAL("ERR the transaction has failed");
+    }
+    return end_without_results(execution, PROGRAM_ABORTED);
+}
+
+void apply_watch(struct data_call *call)
+{
+    struct data_context *context = call->context;
+    struct buf *out = call->reply->buf;
+
+    buf_printf(out, "$%zu\r\n", (size_t)(call->argc - 1) * TXN_STAMP_SIZE);
+    for (uint32_t i = 1; i < call->argc; i++) {
+        struct bytes key = txn_view_key(context->view, context->database, call->argv[i]);
+        struct txn_stamp stamp = {.timestamp = 0};
+        while (is_pending(txn_view_stamp(context->view, key, &stamp))) {
+            data_suspend(context);
+        }
+        txn_stamp_encode(&stamp, out);
+    }
+    buf_put_bytes(out, BYTES_LITERAL("\r\n"));
+}
+
+/* ---- Decoding an output ---- */
+
+/* Read the rest of a line, and return it without its CRLF. */
+static struct bytes read_line(struct reader *in)
+{
+    size_t left = reader_left(in), size = 0;
+
+    while (size < left && in->at[size] != '\r' && in->at[size] != '\n') {
+        size++;
+    }
+    struct bytes line = reader_bytes(in, size);
+    bool is_ended = reader_be16(in) == ('\r' << 8 | '\n');
+    in->failed = in->failed || !is_ended;
+    return line;
+}
+
+/* Return true if `reply` is framed as exactly one RESP value. */
+static bool is_one_value(struct bytes reply)
+{
+    struct reader in = reader_of(reply);
+
+    for (uint64_t missing = 1; missing > 0; missing--) {
+        uint8_t type = reader_u8(&in);
+        struct bytes line = read_line(&in);
+        int64_t count;
+        if (in.failed || type == 0) {
+            return false;
+        }
+        if (strchr("+-:_#,(", type) != NULL) {
+            continue;
+        }
+        if (strchr("$=*~%", type) == NULL || !bytes_to_i64(line, &count) || count < -1 ||
+            count > (int64_t)reader_left(&in)) {
+            return false;
+        }
+        if (count >= 0 && (type == '$' || type == '=')) {
+            (void)reader_bytes(&in, (size_t)count);
+            if (read_line(&in).size > 0) {
+                return false;
+            }
+        } else if (count >= 0) {
+            missing += (uint64_t)count * (type == '%' ? 2 : 1);
+        }
+    }
+    return reader_done(&in);
+}
+
+static bool is_valid_result(const struct program_result *result)
+{
+    const struct bytes placeholder = BYTES_LITERAL(EFFECT_PLACEHOLDER);
+    struct reader in = reader_of(result->effects);
+    struct side_effect effect;
+    uint64_t end = 0; /* Placeholders are in ascending order. */
+
+    while (effects_next(&in, &effect)) {
+        if (effect.kind != EFFECT_LARGE_VALUE) {
+            continue;
+        }
+        struct reader reply = reader_of(result->reply);
+        (void)reader_bytes(&reply, (size_t)effect.number);
+        if (effect.number < end ||
+            !bytes_equal(reader_bytes(&reply, placeholder.size), placeholder)) {
+            return false;
+        }
+        end = effect.number + placeholder.size;
+    }
+    return !in.failed && is_one_value(result->reply);
+}
+
+bool program_next_result(struct reader *in, struct program_result *result)
+{
+    if (reader_left(in) == 0) {
+        return false;
+    }
+    result->reply = reader_bytes(in, reader_be32(in));
+    result->effects = effects_read_string(in);
+    return !in->failed;
+}
+
+void program_add_result(struct buf *body, const struct program_result *result)
+{
+    buf_put_be32(body, (uint32_t)result->reply.size);
+    buf_put_bytes(body, result->reply);
+    effects_put_string(body, result->effects);
+}
+
+bool program_output_parse(struct bytes bytes, struct program_output *output)
+{
+    struct reader in = reader_of(bytes);
+    struct program_result result;
+
+    *output = (struct program_output){.fingerprint = reader_be64(&in)};
+    uint8_t outcome = reader_u8(&in);
+    if (in.failed || outcome > PROGRAM_ABORTED) {
+        return false;
+    }
+    output->outcome = (enum program_outcome)outcome;
+    output->body = (struct bytes){in.at, reader_left(&in)};
+    if (outcome != PROGRAM_RAN) {
+        return (output->body.size > 0) == (outcome == PROGRAM_ABORTED);
+    }
+    for (; program_next_result(&in, &result); output->results_count++) {
+        if (!is_valid_result(&result)) {
+            return false;
+        }
+    }
+    return !in.failed;
+}

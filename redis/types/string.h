@@ -1,0 +1,63 @@
+/* redis/types/string.h - the commands on string values, as pure functions (data.h).
+ *
+ * The replies and keyspace events are those of Redis 7.0. SET IFEQ and DELIFEQ follow Valkey. */
+#pragma once
+
+#include "redis/types/data.h"
+#include "redis/types/expire.h"
+
+enum set_condition { SET_ALWAYS, SET_NX, SET_XX, SET_IFEQ };
+
+/* The arguments of SET, SETEX, PSETEX, SETNX or GETSET. */
+struct set_request {
+    enum set_condition condition;
+    struct bytes expected; /* For SET_IFEQ. */
+    bool get, keep_expiry;
+    uint32_t value_index;
+    enum expiry_unit unit;
+    struct bytes expiry; /* The time in `unit`, unparsed. */
+};
+
+/* The variants of apply_set and apply_incr. apply_mset has the variant 1 for MSETNX. */
+enum { SET_PLAIN, SET_SETEX, SET_PSETEX, SET_SETNX, SET_GETSET };
+enum { COUNT_INCR, COUNT_DECR, COUNT_INCRBY, COUNT_DECRBY, COUNT_INCRBYFLOAT };
+
+/* Parse a request of a command whose function is apply_set. As in Redis, an option may repeat.
+ * Return false for a syntax error. */
+bool string_parse_set(const struct command *command, const struct bytes *argv, uint32_t argc,
+                      struct set_request *request);
+/* Set `*amount` to the signed increment of a request of apply_incr, as text in `arena`. Return
+ * false after replying with an error. */
+bool string_parse_increment(const struct command *command, const struct bytes *argv,
+                            struct arena *arena, struct reply *reply, struct bytes *amount);
+
+/* SET key value [NX | XX | IFEQ old] [GET] [expiry | KEEPTTL], SETEX, PSETEX, SETNX and GETSET. */
+void apply_set(struct data_call *call);
+/* MSET and MSETNX key value ...: write all keys, or with MSETNX none if one of them exists. */
+void apply_mset(struct data_call *call);
+/* GET key: reply with the value or null. */
+void apply_get(struct data_call *call);
+/* MGET key ...: reply with each value or null. */
+void apply_mget(struct data_call *call);
+/* GETDEL key: reply with the value or null, and delete the key. */
+void apply_getdel(struct data_call *call);
+/* DELIFEQ key value: delete the key if it has this value. Reply with 1 or 0. */
+void apply_delifeq(struct data_call *call);
+/* STRLEN key: reply with the size of the value, or 0. */
+void apply_strlen(struct data_call *call);
+/* GETRANGE key start end: reply with the bytes of an inclusive range. */
+void apply_getrange(struct data_call *call);
+/* APPEND key value: extend or create the value, and reply with its size. */
+void apply_append(struct data_call *call);
+/* SETRANGE key offset value: overwrite bytes, padding with zeros, and reply with the size. */
+void apply_setrange(struct data_call *call);
+/* INCR, DECR, INCRBY, DECRBY and INCRBYFLOAT: add to a number and reply with the result. A
+ * non-numeric argument or value, or an overflow, is an error. */
+void apply_incr(struct data_call *call);
+/* DIGEST key (Redis 8.4): reply with the value's XXH3 hash in hexadecimal, or with null. */
+void apply_digest(struct data_call *call);
+
+/* Return a copy of `value` that is padded with zeros to at least `size` bytes, and set `*copy` to
+ * all of it. The memory is from data_arena. */
+uint8_t *string_copy_padded(const struct data_call *call, struct bytes value, size_t size,
+                            struct bytes *copy);

@@ -1,0 +1,167 @@
+#include "redis/types/tree/node.h"
+
+enum {
+    LEAF_ENTRY_OVERHEAD = 2,
+    INNER_ENTRY_OVERHEAD = 12,
+    VARINT_SIZE_MAX = 10,
+    SPARE_ENTRIES = 2, /* A command usually adds one entry to a node that it has decoded. */
+};
+
+/* Larger totals are malformed, so that sums cannot overflow. */
+#define TOTAL_MAX ((uint64_t)1 << 56)
+
+struct tree_node *tree_node_new(struct arena *arena, uint8_t level)
+{
+    struct tree_node *node = arena_alloc_zero(arena, sizeof(*node));
+
+    ASSERT(level < TREE_LEVELS_MAX);
+    node->level = level;
+    node->dirty = true;
+    return node;
+}
+
+void tree_node_splice(struct tree_node *node, struct arena *arena, uint32_t index,
+                      uint32_t removed_count, const struct tree_entry *added, uint32_t added_count)
+{
+    ASSERT(index + removed_count <= node->count);
+    uint32_t tail_count = node->count - index - removed_count;
+    uint32_t count = index + added_count + tail_count;
+
+    if (count > node->capacity) {
+        node->capacity = MAX(count + SPARE_ENTRIES, 2 * node->capacity);
+        struct tree_entry *entries = ARENA_ARRAY(arena, struct tree_entry, node->capacity);
+        if (node->count > 0) {
+            memcpy(entries, node->entries, node->count * sizeof(*entries));
+        }
+        node->entries = entries;
+    }
+    if (tail_count > 0) {
+        memmove(node->entries + index + added_count, node->entries + index + removed_count,
+                tail_count * sizeof(*added));
+    }
+    if (added_count > 0) {
+        memcpy(node->entries + index, added, added_count * sizeof(*added));
+    }
+    node->count = count;
+}
+
+size_t tree_entry_size(const struct tree_node *node, uint32_t index)
+{
+    const struct tree_entry *entry = &node->entries[index];
+
+    return entry->key.size +
+           (node->level == 0 ? entry->value.size + LEAF_ENTRY_OVERHEAD : INNER_ENTRY_OVERHEAD);
+}
+
+uint64_t tree_leaf_size(struct tree_totals totals)
+{
+    return totals.size + totals.count * LEAF_ENTRY_OVERHEAD;
+}
+
+void tree_node_update(struct tree_node *node)
+{
+    struct tree_totals totals = {0};
+    size_t size = 0;
+
+    if (node->level == 0) {
+        for (uint32_t i = 0; i < node->count; i++) {
+            totals.size += node->entries[i].key.size + node->entries[i].value.size;
+        }
+        totals.count = node->count;
+        size = tree_leaf_size(totals);
+    }
+    for (uint32_t i = 0; node->level > 0 && i < node->count; i++) {
+        struct tree_child *child = node->entries[i].child;
+        if (i == 0) {
+            node->entries[0].key = (struct bytes){0};
+        }
+        if (child->node != NULL) {
+            child->totals = child->node->totals;
+        }
+        totals.count += child->totals.count;
+        totals.size += child->totals.size;
+        size += tree_entry_size(node, i);
+    }
+    node->totals = totals;
+    node->size = size;
+    node->dirty = true;
+}
+
+static void put_string(struct buf *out, struct bytes text)
+{
+    buf_put_varint(out, text.size);
+    buf_put_bytes(out, text);
+}
+
+struct bytes tree_node_encode(const struct tree_node *node, struct bytes prefix,
+                              struct arena *arena)
+{
+    size_t numbers_count = 2 + (size_t)node->count * (node->level == 0 ? 1 : 5);
+    struct buf out = arena_buf(arena, prefix.size + node->size + numbers_count * VARINT_SIZE_MAX);
+
+    buf_put_bytes(&out, prefix);
+    buf_put_u8(&out, node->level);
+    buf_put_varint(&out, node->count);
+    for (uint32_t i = 0; i < node->count; i++) {
+        const struct tree_entry *entry = &node->entries[i];
+        put_string(&out, entry->key);
+        if (node->level == 0) {
+            put_string(&out, entry->value);
+        } else {
+            ASSERT(entry->child->page != 0);
+            buf_put_varint(&out, entry->child->page);
+            buf_put_varint(&out, entry->child->version);
+            buf_put_varint(&out, entry->child->totals.count);
+            buf_put_varint(&out, entry->child->totals.size);
+        }
+    }
+    return buf_bytes(&out);
+}
+
+/* Read the entries of an inner node. */
+static void read_children(struct reader *in, struct tree_node *node, struct arena *arena)
+{
+    struct tree_child *children = ARENA_ARRAY(arena, struct tree_child, node->count);
+    uint64_t count = 0, size = 0;
+
+    for (uint32_t i = 0; i < node->count && !in->failed; i++) {
+        struct tree_child *child = &children[i];
+        node->entries[i].key = reader_bytes(in, reader_varint(in));
+        node->entries[i].child = child;
+        *child = (struct tree_child){.page = reader_varint(in)};
+        child->version = reader_varint(in);
+        child->totals.count = reader_varint(in);
+        child->totals.size = reader_varint(in);
+        count += MIN(child->totals.count, TOTAL_MAX);
+        size += MIN(child->totals.size, TOTAL_MAX);
+        in->failed |=
+            child->page == 0 || child->totals.count == 0 || count >= TOTAL_MAX || size >= TOTAL_MAX;
+    }
+}
+
+struct tree_node *tree_node_decode(struct reader *in, struct arena *arena)
+{
+    uint8_t level = reader_u8(in);
+    uint64_t count = reader_varint(in);
+
+    if (level >= TREE_LEVELS_MAX - 1 || count > reader_left(in) / 2 || (level > 0 && count == 0)) {
+        return NULL;
+    }
+    struct tree_node *node = tree_node_new(arena, level);
+    node->count = (uint32_t)count;
+    node->capacity = node->count + SPARE_ENTRIES;
+    node->entries = ARENA_ARRAY(arena, struct tree_entry, node->capacity);
+    if (level > 0) {
+        read_children(in, node, arena);
+    }
+    for (uint32_t i = 0; level == 0 && i < node->count; i++) {
+        node->entries[i].key = reader_bytes(in, reader_varint(in));
+        node->entries[i].value = reader_bytes(in, reader_varint(in));
+    }
+    if (!reader_done(in)) {
+        return NULL;
+    }
+    tree_node_update(node);
+    node->dirty = false;
+    return node;
+}

@@ -1,0 +1,517 @@
+#include "redis/types/tree/tree.h"
+
+#include "redis/types/tree/node.h"
+
+enum { PREFETCH_PAGES_MAX = 64 };
+
+struct removed_page {
+    uint64_t number;
+    struct removed_page *next;
+};
+
+struct tree {
+    struct arena *arena;
+    const struct tree_store *store;
+    void *context;
+    struct tree_node *root;
+    uint64_t version, next_page;
+    struct removed_page *removed; /* Since the last save. */
+    /* The leaf of the last lookup, or NULL after a change, and the rank of its first element. */
+    const struct tree_node *recent;
+    uint64_t recent_first;
+};
+
+/* The way from the root to a position in a leaf. The arrays are indexed by level. */
+struct path {
+    struct tree_node *nodes[TREE_LEVELS_MAX];
+    uint32_t indexes[TREE_LEVELS_MAX];
+    uint64_t rank;
+};
+
+/* ---- Reading and saving pages ---- */
+
+static NORETURN void fail(const struct tree *tree)
+{
+    tree->store->fail(tree->context);
+    __builtin_trap();
+}
+
+struct tree *tree_open(const struct bytes *root, struct arena *arena,
+                       const struct tree_store *store, void *context)
+{
+    struct tree *tree = arena_alloc(arena, sizeof(*tree));
+
+    *tree = (struct tree){.arena = arena, .store = store, .context = context, .next_page = 1};
+    if (root == NULL) {
+        tree->root = tree_node_new(arena, 0);
+        return tree;
+    }
+    struct reader in = reader_of(*root);
+    tree->version = reader_varint(&in);
+    tree->next_page = reader_varint(&in);
+    tree->root = tree_node_decode(&in, arena);
+    if (tree->root == NULL || tree->next_page == 0 || tree->next_page > INT64_MAX) {
+        fail(tree);
+    }
+    return tree;
+}
+
+static struct tree_node *child_node(struct tree *tree, const struct tree_node *parent,
+                                    uint32_t index)
+{
+    struct tree_child *child = parent->entries[index].child;
+
+    ASSERT(parent->level > 0 && index < parent->count);
+    if (child->node != NULL) {
+        return child->node;
+    }
+    struct reader in = reader_of(tree->store->read(tree->context, child->page, child->version));
+    struct tree_node *node = tree_node_decode(&in, tree->arena);
+    if (node == NULL || node->level + 1 != parent->level ||
+        node->totals.count != child->totals.count || node->totals.size != child->totals.size) {
+        fail(tree);
+    }
+    child->node = node;
+    return node;
+}
+
+static void save_children(struct tree *tree, struct tree_node *parent)
+{
+    for (uint32_t i = 0; parent->level > 0 && i < parent->count; i++) {
+        struct tree_child *child = parent->entries[i].child;
+        if (child->node == NULL || !child->node->dirty) {
+            continue;
+        }
+        save_children(tree, child->node);
+        child->page = child->page != 0 ? child->page : tree->next_page++;
+        child->version = tree->version;
+        tree->store->write(tree->context, child->page, child->version,
+                           tree_node_encode(child->node, (struct bytes){0}, tree->arena));
+    }
+    parent->dirty = false;
+}
+
+struct bytes tree_save(struct tree *tree, struct bytes prefix)
+{
+    struct buf start = arena_buf(tree->arena, prefix.size + 20);
+
+    tree->version += tree_has_pages(tree);
+    for (; tree->removed != NULL; tree->removed = tree->removed->next) {
+        tree->store->remove(tree->context, tree->removed->number);
+    }
+    save_children(tree, tree->root);
+    buf_put_bytes(&start, prefix);
+    buf_put_varint(&start, tree->version);
+    buf_put_varint(&start, tree->next_page);
+    return tree_node_encode(tree->root, buf_bytes(&start), tree->arena);
+}
+
+uint64_t tree_count(const struct tree *tree)
+{
+    return tree->root->totals.count;
+}
+
+uint64_t tree_size(const struct tree *tree)
+{
+    return tree->root->totals.size;
+}
+
+bool tree_has_pages(const struct tree *tree)
+{
+    return tree->root->level > 0;
+}
+
+/* ---- Searching ---- */
+
+/* Return the index of the first entry from `low` on whose key is at least `key`. */
+static uint32_t lower_bound(const struct tree_node *node, uint32_t low, struct bytes key,
+                            bool *is_equal)
+{
+    uint32_t high = node->count;
+
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+        if (bytes_compare(node->entries[middle].key, key) < 0) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    *is_equal = low < node->count && bytes_equal(node->entries[low].key, key);
+    return low;
+}
+
+static void end_path(struct tree *tree, struct path *path, struct tree_node *leaf, uint32_t index)
+{
+    ASSERT(leaf->level == 0 && index <= leaf->count);
+    path->nodes[0] = leaf;
+    path->indexes[0] = index;
+    tree->recent = leaf;
+    tree->recent_first = path->rank - index;
+}
+
+/* Find the place of `key`. Return true if an element has the key. */
+static bool seek_key(struct tree *tree, struct bytes key, struct path *path)
+{
+    struct tree_node *node = tree->root;
+    bool is_equal;
+
+    path->rank = 0;
+    while (node->level > 0) {
+        uint32_t index = lower_bound(node, 1, key, &is_equal);
+        index -= !is_equal;
+        for (uint32_t i = 0; i < index; i++) {
+            path->rank += node->entries[i].child->totals.count;
+        }
+        path->nodes[node->level] = node;
+        path->indexes[node->level] = index;
+        node = child_node(tree, node, index);
+    }
+    uint32_t index = lower_bound(node, 0, key, &is_equal);
+    path->rank += index;
+    end_path(tree, path, node, index);
+    return is_equal;
+}
+
+/* Prefetch the neighbors of child `index` that hold the next `ahead` elements. */
+static void prefetch_leaves(struct tree *tree, const struct tree_node *parent, uint32_t index,
+                            int64_t ahead)
+{
+    uint64_t wanted = (uint64_t)(ahead < 0 ? -ahead : ahead), covered = 0;
+
+    for (unsigned i = 0; i < PREFETCH_PAGES_MAX; i++) {
+        covered += parent->entries[index].child->totals.count;
+        index += ahead < 0 ? UINT32_MAX : 1;
+        if (covered > wanted || index >= parent->count) {
+            return;
+        }
+        struct tree_child *child = parent->entries[index].child;
+        if (child->node == NULL && !child->prefetched) {
+            child->prefetched = true;
+            tree->store->prefetch(tree->context, child->page);
+        }
+    }
+}
+
+/* Find the element of `rank`, or the end of the last leaf if `rank` is the number of elements. */
+static void seek_rank(struct tree *tree, uint64_t rank, int64_t ahead, struct path *path)
+{
+    struct tree_node *node = tree->root;
+
+    ASSERT(rank <= tree_count(tree));
+    path->rank = rank;
+    while (node->level > 0) {
+        uint32_t index = 0;
+        while (index + 1 < node->count && rank >= node->entries[index].child->totals.count) {
+            rank -= node->entries[index++].child->totals.count;
+        }
+        const struct tree_child *child = node->entries[index].child;
+        if (node->level == 1 && child->node == NULL && !child->prefetched) {
+            prefetch_leaves(tree, node, index, ahead);
+        }
+        path->nodes[node->level] = node;
+        path->indexes[node->level] = index;
+        node = child_node(tree, node, index);
+    }
+    end_path(tree, path, node, (uint32_t)rank);
+}
+
+bool tree_find(struct tree *tree, struct bytes key, uint64_t *rank)
+{
+    struct path path;
+    bool found = seek_key(tree, key, &path);
+
+    *rank = path.rank;
+    return found;
+}
+
+struct element tree_at(struct tree *tree, uint64_t rank, int64_t ahead)
+{
+    ASSERT(rank < tree_count(tree));
+    if (tree->recent == NULL || rank - tree->recent_first >= tree->recent->count) {
+        struct path path;
+        seek_rank(tree, rank, ahead, &path);
+    }
+    const struct tree_entry *entry = &tree->recent->entries[rank - tree->recent_first];
+    return (struct element){entry->key, entry->value};
+}
+
+/* ---- Growing ---- */
+
+/* Where an insertion took place. A queue grows at one end, and then leaves full pages behind. */
+enum growth { GROWTH_INSIDE, GROWTH_AT_START, GROWTH_AT_END };
+
+/* Each half of an inner node keeps two children, which bounds the height. */
+static uint32_t half_count_min(const struct tree_node *node)
+{
+    return node->level == 0 ? 1 : 2;
+}
+
+static bool is_overfull(const struct tree_node *node)
+{
+    return node->count > TREE_ENTRIES_MAX ||
+           (node->size > TREE_PAGE_SIZE && node->count >= 2 * half_count_min(node));
+}
+
+/* Return the number of entries that stay in the left half of an overfull node. */
+static uint32_t split_index(const struct tree_node *node, enum growth growth)
+{
+    uint32_t index = 0;
+
+    if (node->level == 0 && growth != GROWTH_INSIDE) {
+        return growth == GROWTH_AT_START ? 1 : node->count - 1;
+    }
+    for (size_t size = 0; size + tree_entry_size(node, index) / 2 < node->size / 2;) {
+        size += tree_entry_size(node, index++);
+    }
+    return MIN(MAX(index, half_count_min(node)), node->count - half_count_min(node));
+}
+
+/* Return the shortest prefix of `right` that is greater than `left` (Bayer and Unterauer, "Prefix
+ * B-trees", 1977). */
+static struct bytes shortest_separator(struct bytes left, struct bytes right)
+{
+    size_t size = 0;
+
+    while (size < left.size && size < right.size && left.data[size] == right.data[size]) {
+        size++;
+    }
+    return (struct bytes){right.data, MIN(size + 1, right.size)};
+}
+
+static struct tree_entry entry_for(struct tree *tree, struct bytes key, struct tree_node *node)
+{
+    struct tree_child *child = arena_alloc(tree->arena, sizeof(*child));
+
+    *child = (struct tree_child){.node = node, .totals = node->totals};
+    return (struct tree_entry){.key = key, .child = child};
+}
+
+/* Split child `index` until no part of it is overfull. */
+static void split_child(struct tree *tree, struct tree_node *parent, uint32_t index,
+                        enum growth growth)
+{
+    struct tree_node *left = parent->entries[index].child->node;
+
+    if (!is_overfull(left)) {
+        return;
+    }
+    uint32_t kept = split_index(left, growth);
+    struct tree_node *right = tree_node_new(tree->arena, left->level);
+    struct bytes separator = left->entries[kept].key;
+    if (left->level == 0) {
+        separator = shortest_separator(left->entries[kept - 1].key, separator);
+    }
+    tree_node_splice(right, tree->arena, 0, 0, left->entries + kept, left->count - kept);
+    tree_node_splice(left, tree->arena, kept, left->count - kept, NULL, 0);
+    tree_node_update(left);
+    tree_node_update(right);
+    struct tree_entry entry = entry_for(tree, separator, right);
+    tree_node_splice(parent, tree->arena, index + 1, 0, &entry, 1);
+    split_child(tree, parent, index + 1, GROWTH_INSIDE);
+    split_child(tree, parent, index, GROWTH_INSIDE);
+}
+
+/* Update the nodes of a path whose leaf has changed, and split those that are overfull. */
+static void update_path(struct tree *tree, const struct path *path, enum growth growth)
+{
+    tree->recent = NULL;
+    tree_node_update(path->nodes[0]);
+    for (unsigned level = 1; level <= tree->root->level; level++) {
+        split_child(tree, path->nodes[level], path->indexes[level], growth);
+        tree_node_update(path->nodes[level]);
+    }
+    while (is_overfull(tree->root)) {
+        if (tree->root->level + 1 == TREE_LEVELS_MAX) {
+            fail(tree);
+        }
+        struct tree_entry entry = entry_for(tree, (struct bytes){0}, tree->root);
+        tree->root = tree_node_new(tree->arena, (uint8_t)(tree->root->level + 1));
+        tree_node_splice(tree->root, tree->arena, 0, 0, &entry, 1);
+        split_child(tree, tree->root, 0, growth);
+        tree_node_update(tree->root);
+    }
+}
+
+static void insert(struct tree *tree, const struct path *path, struct element element)
+{
+    const struct tree_entry entry = {.key = arena_copy_bytes(tree->arena, element.key),
+                                     .value = arena_copy_bytes(tree->arena, element.value)};
+    enum growth growth = path->rank == tree_count(tree) ? GROWTH_AT_END
+                         : path->rank == 0              ? GROWTH_AT_START
+                                                        : GROWTH_INSIDE;
+
+    tree_node_splice(path->nodes[0], tree->arena, path->indexes[0], 0, &entry, 1);
+    update_path(tree, path, growth);
+}
+
+static void replace(struct tree *tree, const struct path *path, struct bytes value)
+{
+    ASSERT(path->indexes[0] < path->nodes[0]->count);
+    path->nodes[0]->entries[path->indexes[0]].value = arena_copy_bytes(tree->arena, value);
+    update_path(tree, path, GROWTH_INSIDE);
+}
+
+bool tree_put(struct tree *tree, struct element element)
+{
+    struct path path;
+
+    if (seek_key(tree, element.key, &path)) {
+        replace(tree, &path, element.value);
+        return false;
+    }
+    insert(tree, &path, element);
+    return true;
+}
+
+void tree_insert_at(struct tree *tree, uint64_t rank, struct element element)
+{
+    struct path path;
+
+    seek_rank(tree, rank, 0, &path);
+    insert(tree, &path, element);
+}
+
+void tree_set_at(struct tree *tree, uint64_t rank, struct bytes value)
+{
+    struct path path;
+
+    seek_rank(tree, rank, 0, &path);
+    replace(tree, &path, value);
+}
+
+/* ---- Shrinking ---- */
+
+static bool is_within(uint64_t size, uint64_t count, unsigned quarters)
+{
+    return size <= TREE_PAGE_SIZE / 4 * quarters && count <= TREE_ENTRIES_MAX / 4 * quarters;
+}
+
+static void remove_page(struct tree *tree, const struct tree_child *child)
+{
+    if (child->page != 0) {
+        struct removed_page *removed = arena_alloc(tree->arena, sizeof(*removed));
+        *removed = (struct removed_page){child->page, tree->removed};
+        tree->removed = removed;
+    }
+}
+
+static void remove_subtree(struct tree *tree, const struct tree_node *parent, uint32_t index)
+{
+    if (parent->level > 1) {
+        const struct tree_node *node = child_node(tree, parent, index);
+        for (uint32_t i = 0; i < node->count; i++) {
+            remove_subtree(tree, node, i);
+        }
+    }
+    remove_page(tree, parent->entries[index].child);
+}
+
+/* Return true if children `first` to `last` fit into three quarters of a node. Leaves are not read
+ * for this. */
+static bool fit_together(struct tree *tree, const struct tree_node *parent, uint32_t first,
+                         uint32_t last)
+{
+    uint64_t size = 0, count = 0;
+
+    for (uint32_t i = first; i <= last; i++) {
+        const struct tree_child *child = parent->entries[i].child;
+        if (parent->level == 1 && child->node == NULL) {
+            size += tree_leaf_size(child->totals);
+            count += child->totals.count;
+        } else {
+            size += child_node(tree, parent, i)->size;
+            count += child->node->count;
+        }
+    }
+    return is_within(size, count, 3);
+}
+
+static void merge_if_underfull(struct tree *tree, struct tree_node *parent, uint32_t index);
+
+/* Move the entries of child `index` + 1 into child `index`. */
+static void merge_children(struct tree *tree, struct tree_node *parent, uint32_t index)
+{
+    struct tree_node *left = child_node(tree, parent, index);
+    struct tree_node *right = child_node(tree, parent, index + 1);
+    uint32_t left_count = left->count;
+
+    tree_node_splice(left, tree->arena, left_count, 0, right->entries, right->count);
+    if (left->level > 0) {
+        left->entries[left_count].key = parent->entries[index + 1].key;
+        merge_if_underfull(tree, left, left_count); /* Two of the children are now neighbors. */
+    }
+    tree_node_update(left);
+    remove_page(tree, parent->entries[index + 1].child);
+    tree_node_splice(parent, tree->arena, index + 1, 1, NULL, 0);
+}
+
+/* Merge child `index` with a neighbor if it has been read and is underfull. */
+static void merge_if_underfull(struct tree *tree, struct tree_node *parent, uint32_t index)
+{
+    const struct tree_node *node = parent->entries[index].child->node;
+
+    if (node == NULL || !is_within(node->size, node->count, 1)) {
+        return;
+    }
+    if (index > 0 && fit_together(tree, parent, index - 1, index)) {
+        merge_children(tree, parent, index - 1);
+    } else if (index + 1 < parent->count && fit_together(tree, parent, index, index + 1)) {
+        merge_children(tree, parent, index);
+    }
+}
+
+/* Remove the elements of ranks `first` to `end` - 1 of a node. Return true if the node has lost an
+ * entry. */
+static bool remove_from(struct tree *tree, struct tree_node *node, uint64_t first, uint64_t end)
+{
+    uint32_t old_count = node->count, kept = 0, shrunk[2], shrunk_count = 0;
+    uint64_t start = 0; /* The rank of the first element of child i. */
+
+    ASSERT(first < end && end <= node->totals.count);
+    if (node->level == 0) {
+        tree_node_splice(node, tree->arena, (uint32_t)first, (uint32_t)(end - first), NULL, 0);
+        tree_node_update(node);
+        return true;
+    }
+    for (uint32_t i = 0; i < old_count; i++) {
+        uint64_t count = node->entries[i].child->totals.count;
+        uint64_t low = MAX(first, start), high = MIN(end, start + count);
+        if (low < high && high - low == count) {
+            remove_subtree(tree, node, i);
+        } else {
+            if (low < high &&
+                remove_from(tree, child_node(tree, node, i), low - start, high - start)) {
+                shrunk[shrunk_count++] = kept;
+            }
+            node->entries[kept++] = node->entries[i];
+        }
+        start += count;
+    }
+    node->count = kept;
+    while (shrunk_count > 0) {
+        merge_if_underfull(tree, node, shrunk[--shrunk_count]);
+    }
+    tree_node_update(node);
+    return node->count < old_count;
+}
+
+void tree_remove_range(struct tree *tree, uint64_t first, uint64_t count)
+{
+    ASSERT(count <= tree_count(tree) && first <= tree_count(tree) - count);
+    if (count == 0) {
+        return;
+    }
+    tree->recent = NULL;
+    (void)remove_from(tree, tree->root, first, first + count);
+    if (tree->root->count == 0) {
+        tree->root = tree_node_new(tree->arena, 0);
+    }
+    /* An only child that is nearly full stays a page, or the next insertion would split it again.
+     */
+    while (tree_has_pages(tree) && tree->root->count == 1 && fit_together(tree, tree->root, 0, 0)) {
+        remove_page(tree, tree->root->entries[0].child);
+        tree->root = child_node(tree, tree->root, 0);
+        tree->root->dirty = true;
+    }
+}

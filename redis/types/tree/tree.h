@@ -1,0 +1,72 @@
+/* redis/types/tree/tree.h - a counted B+tree whose nodes are pages of a store.
+ *
+ * Elements are found by key (Bayer and McCreight, 1972) or by rank, because each inner entry counts
+ * the elements below it (Tatham, "Counted B-Trees", 2004). A tree is decoded for one command: pages
+ * are read when they are first needed, changes stay in memory, and tree_save writes the changed
+ * pages. The root is not a page; the caller stores it.
+ *
+ *     root   version varint | next page number varint | node
+ *
+ * A node is split above TREE_PAGE_SIZE bytes or TREE_ENTRIES_MAX entries, so a large element has a
+ * leaf of its own. A node below a quarter of both limits is merged with a neighbor if the result is
+ * within three quarters. Page numbers are never used again. Each save has a new version, which the
+ * references to the written pages record, so the store can tell whether a page belongs to a root.
+ *
+ * All memory comes from the tree's arena. Pure. */
+#pragma once
+
+#include "base/arena.h"
+#include "base/bytes.h"
+
+enum { TREE_PAGE_SIZE = 4096, TREE_ENTRIES_MAX = 256 };
+
+struct element {
+    struct bytes key, value;
+};
+
+/* The pages of one tree. Page numbers begin at 1. Any function may suspend or never return. */
+struct tree_store {
+    /* Return the contents that `write` received for this page and version. They must stay valid as
+     * long as the arena. */
+    struct bytes (*read)(void *context, uint64_t page, uint64_t version);
+    /* Note that a page will probably be read soon. */
+    void (*prefetch)(void *context, uint64_t page);
+    void (*write)(void *context, uint64_t page, uint64_t version, struct bytes contents);
+    void (*remove)(void *context, uint64_t page);
+    /* Report a malformed root or page. This function must not return. */
+    void (*fail)(void *context);
+};
+
+struct tree;
+
+/* Return the tree with an encoded root, which is borrowed, or an empty tree if `root` is NULL. */
+struct tree *tree_open(const struct bytes *root, struct arena *arena,
+                       const struct tree_store *store, void *context);
+/* Write and remove the pages that have changed, and return `prefix` followed by the encoded root.
+ * The tree stays usable. */
+struct bytes tree_save(struct tree *tree, struct bytes prefix);
+
+/* Return the number of elements. */
+uint64_t tree_count(const struct tree *tree);
+/* Return the bytes of all keys and values. */
+uint64_t tree_size(const struct tree *tree);
+/* Return true unless all elements are in the root. */
+bool tree_has_pages(const struct tree *tree);
+
+/* Set `*rank` to the number of elements whose key is less than `key`. Return true if the element of
+ * that rank has the key. */
+bool tree_find(struct tree *tree, struct bytes key, uint64_t *rank);
+/* Return the element of a rank below tree_count. If its leaf must be read, prefetch the leaves of
+ * about `ahead` further elements, or of earlier ones if `ahead` is negative. */
+struct element tree_at(struct tree *tree, uint64_t rank, int64_t ahead);
+
+/* Insert a copy of an element by its key, or replace the value. Return true if the key is new. */
+bool tree_put(struct tree *tree, struct element element);
+/* Insert a copy of an element before `rank`, which is at most tree_count. All keys of the tree must
+ * be empty, or the element must become the last one and have the greatest key. */
+void tree_insert_at(struct tree *tree, uint64_t rank, struct element element);
+/* Replace the value of the element of a rank below tree_count by a copy of `value`. */
+void tree_set_at(struct tree *tree, uint64_t rank, struct bytes value);
+/* Remove `count` elements from rank `first` on, which must exist. A leaf that lies within the range
+ * is not read. */
+void tree_remove_range(struct tree *tree, uint64_t first, uint64_t count);

@@ -1,0 +1,109 @@
+/* tests/unit/quorum/anti_entropy/test_exchange.c - anti-entropy splits large reports into several
+ * messages. An oversized frame would close the connection in every round. */
+#include "node/peer/wire.h"
+#include "node/peer/wire_message.h"
+#include "quorum/membership.h"
+#include "quorum/quorum.h"
+#include "quorum/recovery.h"
+#include "ring/place.h"
+
+#include <string.h>
+
+#include "tests/lib/unit.h"
+
+enum {
+    PARTITIONS = 256,
+    ENTRIES = 1000, /* One per unclean start, in every partition. */
+    STEPS = 6,      /* The steps of a round. The last one sends the report. */
+    FRAME_BODY_MIN = 1024 * 1024 + 64 * 1024 /* With the smallest max-value-bytes. */
+};
+
+static bool reported[PARTITIONS];
+static size_t largest;
+
+static void on_send(void *context, uint16_t member, const struct message *message)
+{
+    struct buf body;
+
+    (void)context;
+    ck_assert_uint_eq(member, 1);
+    buf_init(&body, SIZE_MAX);
+    wire_put_message(&body, message);
+    largest = MAX(largest, body.size);
+    buf_release(&body);
+    for (uint32_t i = 0; i < message->report.clocks_count; i++) {
+        ck_assert_uint_eq(message->report.clocks[i].clock.count, ENTRIES);
+        reported[message->report.clocks[i].partition] = true;
+    }
+}
+
+static void on_put(void *context, int family, struct bytes key, const struct bytes *value)
+{
+    (void)context, (void)family, (void)key, (void)value;
+}
+
+static void on_scan(void *context, uint64_t id, struct bytes from, struct bytes to, uint32_t count,
+                    uint32_t bytes)
+{
+    (void)context, (void)id, (void)from, (void)to, (void)count, (void)bytes;
+}
+
+static struct quorum *start(const struct place *place)
+{
+    const struct quorum_options options = {
+        .members_count = 2,
+        .n = 2,
+        .r = 1,
+        .w = 2,
+        .partitions_count = PARTITIONS,
+        .actor = 1ULL << 44,
+        .hlc = 1,
+        .cache_bytes = 1024 * 1024,
+        .value_max_bytes = 1024 * 1024,
+        .clock_exchange_ms = 1000,
+        .scrub_period_s = 86400,
+        .place = place,
+        .io = {.send = on_send, .put = on_put, .scan = on_scan, .scan_hints = on_scan},
+    };
+
+    return quorum_new(&options);
+}
+
+TEST(dot_sets_of_any_size_fit_into_frames)
+{
+    static const struct ring_member members[2] = {{.name = "n1", .weight = 1},
+                                                  {.name = "n2", .weight = 1}};
+    struct now now = {1000000000, 1750000000000};
+    struct place place;
+    struct dotset clock;
+    struct buf value;
+
+    dotset_init(&clock);
+    for (uint64_t i = 1; i <= ENTRIES; i++) {
+        (void)dotset_add(&clock, (struct dot){(1ULL << 44) + i * 977, 1});
+    }
+    buf_init(&value, SIZE_MAX);
+    dotset_encode(&clock, &value);
+    place_init(&place, members, 2, PARTITIONS, 2, NULL);
+    struct quorum *quorum = start(&place);
+    for (uint16_t i = 0; i < PARTITIONS; i++) {
+        ck_assert_int_eq(quorum_recover_checkpoint(quorum, i, buf_bytes(&value)), OK);
+    }
+    quorum_serve(quorum, now);
+    quorum_on_member(quorum, now, 1, REACH_LIVE, true);
+    now.ns += 2000000000;
+    for (unsigned steps = 0; steps < STEPS; steps++, now.ns += 1000000) {
+        ck_assert(!reported[0]); /* A round in one step would delay client requests. */
+        quorum_on_timer(quorum, now);
+    }
+    for (unsigned i = 0; i < PARTITIONS; i++) {
+        ck_assert(reported[i]);
+    }
+    ck_assert_uint_lt(largest, FRAME_BODY_MIN);
+    quorum_free(quorum);
+    place_release(&place);
+    buf_release(&value);
+    dotset_release(&clock);
+}
+
+UNIT_MAIN(dot_sets_of_any_size_fit_into_frames)

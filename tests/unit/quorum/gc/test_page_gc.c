@@ -1,0 +1,483 @@
+/* tests/unit/quorum/gc/test_page_gc.c - the page collector, and other work on stored pages.
+ *
+ * The collections here have a real head, descriptor and page keys, but no tree. Each scenario
+ * returns true if the collector behaved correctly, which it must not do with the scenario's mutant.
+ */
+#include "base/mutant.h"
+#include "quorum/env/placement.h"
+#include "quorum/membership.h"
+#include "quorum/quorum.h"
+#include "quorum/record/page.h"
+
+#include "tests/lib/txn_cluster.h"
+#include "tests/lib/unit.h"
+#include "tests/unit/quorum/txn/steps.h"
+
+enum mutant mutant_on;
+
+enum { PROMPT_MS = 3000, PERIOD_MS = 60000 /* As txn_cluster_new sets it. */ };
+
+/* The replicas of the key "a", in order. The first one is responsible for it. */
+static uint16_t first, second, third;
+
+static struct txn_cluster *cluster_of(uint16_t count)
+{
+    struct txn_cluster *cluster = txn_cluster_new(count, 3, 2, 2);
+    const struct env *env = &cluster->nodes[A].quorum->env;
+    const uint16_t *members =
+        env->replicas[partition_of_key(env, txn_cluster_key(cluster, "a"))].members;
+
+    first = members[0], second = members[1], third = members[2];
+    for (uint16_t i = 0; i < count; i++) {
+        quorum_observe_wall_clock(cluster->nodes[i].quorum, txn_cluster_now(cluster),
+                                  txn_cluster_now(cluster).wall_ms);
+    }
+    return cluster;
+}
+
+static struct txn_access put(struct bytes key, uint8_t type, struct bytes value)
+{
+    return (struct txn_access){.read.key = key,
+                               .blind = true,
+                               .writes = true,
+                               .write = {.live = true, .type = type, .value = value}};
+}
+
+static struct txn_access put_head(struct txn_cluster *cluster, const struct collection_id *id,
+                                  const char *name)
+{
+    struct buf head = arena_buf(&cluster->arena, 1 + COLLECTION_ID_SIZE);
+
+    page_head_begin(&head, id);
+    return put(txn_cluster_key(cluster, name), VALUE_LIST, buf_bytes(&head));
+}
+
+static struct txn_access put_descriptor(struct txn_cluster *cluster, const struct collection_id *id,
+                                        const char *name)
+{
+    return put(page_key(&cluster->arena, id, PAGE_DESCRIPTOR), VALUE_STRING,
+               page_descriptor_encode(&cluster->arena, 0, bytes_of(name)));
+}
+
+static struct collection_id new_id(struct txn_cluster *cluster, const char *name)
+{
+    static uint64_t last;
+
+    return collection_id_make(key_slot(txn_cluster_key(cluster, name)), 0, ++last);
+}
+
+static const struct outcome_of *put_pages(struct txn_cluster *cluster, uint16_t node,
+                                          const struct collection_id *id, uint32_t count)
+{
+    struct txn_access *accesses = ARENA_ARRAY(&cluster->arena, struct txn_access, count);
+
+    for (uint32_t i = 0; i < count; i++) {
+        accesses[i] = put(page_key(&cluster->arena, id, i + 1), VALUE_STRING, bytes_of("page"));
+    }
+    const struct outcome_of *outcome = txn_cluster_commit(cluster, node, accesses, count);
+    for (unsigned ms = 0; ms < 100 && !outcome->done; ms++) {
+        txn_cluster_run(cluster, 1);
+    }
+    return outcome;
+}
+
+/* Create a collection through the second replica of "a". A `ttl_ms` of 0 means none. */
+static struct collection_id create(struct txn_cluster *cluster, const char *name,
+                                   uint32_t pages_count, int64_t ttl_ms)
+{
+    const struct collection_id id = new_id(cluster, name);
+    struct txn_access head = put_head(cluster, &id, name);
+
+    head.write.expiry_ms = ttl_ms > 0 ? txn_cluster_now(cluster).wall_ms + ttl_ms : 0;
+    ck_assert(commit_two(cluster, second, head, put_descriptor(cluster, &id, name))->ok);
+    ck_assert(put_pages(cluster, second, &id, pages_count)->ok);
+    return id;
+}
+
+static void move(struct txn_cluster *cluster, const struct collection_id *id, const char *from,
+                 const char *to)
+{
+    const struct txn_access accesses[] = {writes(cluster, second, from, NULL),
+                                          put_head(cluster, id, to),
+                                          put_descriptor(cluster, id, to)};
+
+    ck_assert(txn_cluster_commit(cluster, second, accesses, ARRAY_COUNT(accesses))->ok);
+}
+
+/* Return the number of pages and descriptors that a node stores, without tombstones. */
+static size_t pages_on(struct txn_cluster *cluster, uint16_t node)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < cluster->nodes[node].records_count; i++) {
+        const struct quorum_scanned *record = &cluster->nodes[node].records[i];
+        struct object object;
+        if (key_is_page(record->key)) {
+            ck_assert(object_decode(record->value, record->key, &cluster->arena, &object) == OK);
+            count += txn_record_of(record->key, &object, 0, &cluster->arena).live;
+        }
+    }
+    return count;
+}
+
+static const struct quorum_stats *stats_of(const struct txn_cluster *cluster, uint16_t node)
+{
+    return &cluster->nodes[node].quorum->env.stats;
+}
+
+static void flush(struct txn_cluster *cluster)
+{
+    for (uint16_t i = 0; i < TXN_CLUSTER_PARTITIONS; i++) {
+        uint32_t slot, end;
+        partition_slots(&cluster->nodes[A].quorum->env, i, &slot, &end);
+        struct bytes all =
+            key_encode_range_tombstone(&cluster->arena, KEY_DATABASE_ALL, (uint16_t)slot);
+        ck_assert(txn_cluster_start(cluster, A, (struct op){.kind = OP_DEL, .key = all})->ok);
+    }
+}
+
+/* -- Finding the garbage. */
+
+TEST(one_replica_deletes_the_pages_soon_after_the_head_has_gone)
+{
+    enum { DELETED, OVERWRITTEN, REPLACED, EXPIRED, FLUSHED, WAYS };
+
+    for (unsigned way = 0; way < WAYS; way++) {
+        struct txn_cluster *cluster = cluster_of(3);
+        create(cluster, "a", 150, way == EXPIRED ? 100 : 0);
+        if (way == DELETED || way == OVERWRITTEN) {
+            ck_assert(set(cluster, third, "a", way == DELETED ? NULL : "text")->ok);
+        } else if (way == REPLACED) {
+            create(cluster, "a", 1, 0);
+        } else if (way == FLUSHED) {
+            flush(cluster);
+        }
+        txn_cluster_run(cluster, PROMPT_MS);
+
+        ck_assert_msg(pages_on(cluster, third) == (way == REPLACED ? 2 : 0), "way %u", way);
+        ck_assert_uint_eq(stats_of(cluster, first)->page_gc.pages_deleted, 150);
+        ck_assert_uint_eq(stats_of(cluster, first)->page_gc.collections_ended, 1);
+        ck_assert_uint_eq(stats_of(cluster, second)->page_gc.collections_checked, 0);
+        ck_assert_uint_eq(cluster->expired_count, way == EXPIRED ? 3 : 0);
+        ck_assert(way != OVERWRITTEN || shows(get(cluster, A, "a"), "text"));
+        txn_cluster_free(cluster);
+    }
+}
+
+TEST(the_pages_follow_a_head_that_was_renamed_to_other_nodes)
+{
+    struct txn_cluster *cluster = cluster_of(6);
+    const struct env *env = &cluster->nodes[A].quorum->env;
+    const struct collection_id id = create(cluster, "a", 5, 0);
+    char name[] = "b";
+
+    while (replica_index(
+               env, partition_of_key(env, txn_cluster_key(cluster, "a")),
+               env->replicas[partition_of_key(env, txn_cluster_key(cluster, name))].members[0]) >=
+           0) {
+        ck_assert(++name[0] <= 'z');
+    }
+    move(cluster, &id, "a", name);
+    txn_cluster_run(cluster, PROMPT_MS);
+    ck_assert_uint_eq(pages_on(cluster, first), 6);
+
+    ck_assert(set(cluster, A, name, NULL)->ok);
+    txn_cluster_run(cluster, PROMPT_MS);
+    ck_assert_uint_eq(pages_on(cluster, first), 0);
+    txn_cluster_free(cluster);
+}
+
+TEST(a_collection_whose_head_was_never_stored_is_collected)
+{
+    struct txn_cluster *cluster = cluster_of(3);
+    const struct collection_id id = new_id(cluster, "a");
+
+    ck_assert(put_pages(cluster, second, &id, 3)->ok);
+    ck_assert(commit_two(cluster, second, writes(cluster, second, "a", NULL),
+                         put_descriptor(cluster, &id, "a"))
+                  ->ok);
+    txn_cluster_run(cluster, PROMPT_MS);
+
+    ck_assert_uint_eq(pages_on(cluster, third), 0);
+    txn_cluster_free(cluster);
+}
+
+TEST(another_replica_goes_on_when_the_collecting_one_dies)
+{
+    struct txn_cluster *cluster = cluster_of(3);
+
+    create(cluster, "a", 300, 0);
+    ck_assert(set(cluster, third, "a", NULL)->ok);
+    while (stats_of(cluster, first)->page_gc.pages_deleted == 0) {
+        txn_cluster_run(cluster, 1);
+    }
+    ck_assert_uint_gt(pages_on(cluster, third), 200); /* The deletes are throttled. */
+    txn_cluster_kill(cluster, first, true /* noticed */);
+    txn_cluster_run(cluster, 10000);
+
+    ck_assert_uint_eq(pages_on(cluster, third), 0);
+    txn_cluster_free(cluster);
+}
+
+TEST(pages_are_deleted_while_the_disks_are_too_full_for_writes)
+{
+    struct txn_cluster *cluster = cluster_of(3);
+
+    create(cluster, "a", 100, 0);
+    for (uint16_t i = 0; i < 9; i++) {
+        quorum_set_disk_space(cluster->nodes[i / 3].quorum, i % 3, DISK_SPACE_LOW);
+    }
+    ck_assert(set(cluster, third, "a", NULL)->ok);
+    txn_cluster_run(cluster, PROMPT_MS);
+
+    ck_assert_uint_eq(pages_on(cluster, third), 0);
+    txn_cluster_free(cluster);
+}
+
+TEST(a_pass_costs_per_collection_and_finds_pages_without_a_descriptor)
+{
+    struct txn_cluster *cluster = cluster_of(3);
+    const struct collection_id stray = new_id(cluster, "a");
+
+    create(cluster, "a", 300, 0);
+    create(cluster, "{a}b", 300, 0);
+    ck_assert(put_pages(cluster, second, &stray, 3)->ok);
+    txn_cluster_run(cluster, PERIOD_MS / 2);
+    uint64_t scanned = stats_of(cluster, first)->records_scanned;
+    txn_cluster_run(cluster, PERIOD_MS);
+
+    ck_assert_uint_eq(pages_on(cluster, third), 602);
+    ck_assert_uint_eq(stats_of(cluster, first)->page_gc.passes, 1);
+    ck_assert_uint_eq(stats_of(cluster, first)->records_scanned - scanned, 3 + 3);
+    txn_cluster_free(cluster);
+}
+
+TEST(the_passes_end_with_the_last_page)
+{
+    struct txn_cluster *cluster = cluster_of(3);
+
+    create(cluster, "a", 3, 0);
+    ck_assert(set(cluster, third, "a", NULL)->ok);
+    txn_cluster_run(cluster, 4 * PERIOD_MS);
+
+    ck_assert_uint_eq(cluster->nodes[third].records_count, 0);
+    ck_assert_uint_eq(stats_of(cluster, first)->page_gc.passes, 2);
+    txn_cluster_free(cluster);
+}
+
+/* -- Other work. */
+
+TEST(active_expiry_skips_the_pages_of_its_slot)
+{
+    struct txn_cluster *cluster = cluster_of(3);
+
+    create(cluster, "a", 1000, 0);
+    txn_cluster_run(cluster, 12000); /* The tombstones of the transaction are collected. */
+    uint64_t scanned = stats_of(cluster, first)->records_scanned;
+    ck_assert(txn_cluster_start(cluster, first,
+                                (struct op){.kind = OP_SET,
+                                            .key = txn_cluster_key(cluster, "{a}lock"),
+                                            .expiry_ms = txn_cluster_now(cluster).wall_ms + 10})
+                  ->ok);
+    txn_cluster_run(cluster, 1000);
+
+    ck_assert_uint_eq(cluster->expired_count, 3);
+    ck_assert_uint_lt(stats_of(cluster, first)->records_scanned - scanned, 200);
+    txn_cluster_free(cluster);
+}
+
+static enum fate drop_reports(const struct txn_cluster *cluster, const struct envelope *e)
+{
+    (void)cluster;
+    return e->message->type == MESSAGE_REPORT ? FATE_DROP : FATE_DELIVER;
+}
+
+TEST(more_page_tombstones_than_the_queue_holds_are_collected)
+{
+    struct txn_cluster *cluster = cluster_of(3);
+
+    create(cluster, "a", 2000, 0);
+    txn_cluster_filter(cluster, drop_reports);
+    ck_assert(set(cluster, first, "a", NULL)->ok);
+    txn_cluster_run(cluster, PROMPT_MS);
+    ck_assert_uint_gt(cluster->nodes[first].records_count, 2000);
+    txn_cluster_filter(cluster, NULL);
+    txn_cluster_run(cluster, 12000);
+
+    ck_assert_uint_eq(cluster->nodes[first].records_count, 0);
+    txn_cluster_free(cluster);
+}
+
+static enum fate third_misses_writes(const struct txn_cluster *cluster, const struct envelope *e)
+{
+    (void)cluster;
+    bool responds = e->message->type == MESSAGE_READ_RESPONSE || e->message->type == MESSAGE_ACKS;
+    return e->to == third && !responds ? FATE_DROP : FATE_DELIVER;
+}
+
+TEST(a_replica_that_missed_many_pages_needs_one_more_attempt)
+{
+    struct txn_cluster *cluster = cluster_of(3);
+    const struct collection_id id = new_id(cluster, "a");
+
+    txn_cluster_filter(cluster, third_misses_writes);
+    ck_assert(put_pages(cluster, second, &id, 800)->ok);
+
+    ck_assert_int_eq(put_pages(cluster, third, &id, 800)->outcome, TXN_CONFLICT);
+    const struct outcome_of *again = put_pages(cluster, third, &id, 800);
+    ck_assert(again->done);
+    ck_assert_int_eq(again->outcome, TXN_COMMITTED);
+    txn_cluster_free(cluster);
+}
+
+/* -- Scenarios. */
+
+static bool is_about_a(const struct envelope *envelope)
+{
+    struct key_parts parts;
+
+    return key_decode(envelope->message->key, &parts) == OK &&
+           bytes_equal(parts.user, bytes_of("a"));
+}
+
+static bool is_about_descriptor(const struct envelope *envelope)
+{
+    struct collection_id id;
+    uint64_t number;
+
+    return page_key_parse(envelope->message->key, &id, &number) && number == PAGE_DESCRIPTOR;
+}
+
+static enum fate park_reads_of_a(const struct txn_cluster *cluster, const struct envelope *e)
+{
+    (void)cluster;
+    return e->from == first && e->message->type == MESSAGE_READ && is_about_a(e) ? FATE_PARK
+                                                                                 : FATE_DELIVER;
+}
+
+/* Only the second replica learns that the intents about a key have committed. */
+static bool hides_commit(const struct envelope *e)
+{
+    return is_resolution(e) || (e->to == second && e->message->type == MESSAGE_READ);
+}
+
+static enum fate hide_commit_of_a(const struct txn_cluster *cluster, const struct envelope *e)
+{
+    (void)cluster;
+    return is_about_a(e) && hides_commit(e) ? FATE_DROP : FATE_DELIVER;
+}
+
+static enum fate hide_commit_of_descriptor(const struct txn_cluster *cluster,
+                                           const struct envelope *e)
+{
+    (void)cluster;
+    return is_about_descriptor(e) && hides_commit(e) ? FATE_DROP : FATE_DELIVER;
+}
+
+static void start_reclaim(struct txn_cluster *cluster, const struct collection_id *id)
+{
+    page_reclaim_start(&cluster->nodes[first].quorum->page_gc.reclaims, id);
+    txn_cluster_run(cluster, 10);
+}
+
+/* Return true if a collection of two pages is still whole after all messages flow again. */
+static bool stays_whole(struct txn_cluster *cluster)
+{
+    txn_cluster_filter(cluster, NULL);
+    txn_cluster_run(cluster, PROMPT_MS);
+    return pages_on(cluster, third) == 3;
+}
+
+static bool a_rename_overtakes_the_collector(struct txn_cluster *cluster)
+{
+    const struct collection_id id = create(cluster, "a", 2, 0);
+
+    txn_cluster_filter(cluster, park_reads_of_a);
+    start_reclaim(cluster, &id);
+    move(cluster, &id, "a", "b");
+    return stays_whole(cluster);
+}
+
+static bool the_head_is_not_yet_resolved(struct txn_cluster *cluster)
+{
+    txn_cluster_filter(cluster, hide_commit_of_a);
+    const struct collection_id id = create(cluster, "a", 2, 0);
+    start_reclaim(cluster, &id);
+    return stays_whole(cluster);
+}
+
+static bool the_head_has_not_yet_replaced_a_string(struct txn_cluster *cluster)
+{
+    ck_assert(set(cluster, A, "a", "old")->ok);
+    return the_head_is_not_yet_resolved(cluster);
+}
+
+static bool the_descriptor_is_not_yet_resolved(struct txn_cluster *cluster)
+{
+    txn_cluster_filter(cluster, hide_commit_of_descriptor);
+    const struct collection_id id = create(cluster, "a", 2, 0);
+    start_reclaim(cluster, &id);
+    return stays_whole(cluster);
+}
+
+static bool a_replica_is_late_to_expire_the_head(struct txn_cluster *cluster)
+{
+    create(cluster, "a", 2, 100);
+    cluster->nodes[third].paused = true;
+    txn_cluster_run(cluster, PROMPT_MS);
+    ck_assert_uint_eq(pages_on(cluster, first), 0);
+    cluster->wall_offset_ms = -2 * PROMPT_MS;
+    return shows(peek(cluster, third, "a"), NULL);
+}
+
+static bool the_clocks_jump_and_are_corrected(struct txn_cluster *cluster)
+{
+    const struct collection_id id = create(cluster, "a", 2, 600000);
+
+    cluster->wall_offset_ms = 3600000;
+    ck_assert(shows(peek(cluster, first, "a"), NULL));
+    start_reclaim(cluster, &id);
+    txn_cluster_run(cluster, 10000);
+    cluster->wall_offset_ms = 0;
+    return stays_whole(cluster) && get(cluster, A, "a")->record.live;
+}
+
+static const struct {
+    bool (*run)(struct txn_cluster *cluster);
+    enum mutant mutant;
+} SCENARIOS[] = {
+    {a_rename_overtakes_the_collector, MUTANT_page_gc_descriptor_unvalidated},
+    {the_head_is_not_yet_resolved, MUTANT_page_gc_head_unvalidated},
+    {the_head_has_not_yet_replaced_a_string, MUTANT_page_gc_head_not_confirmed},
+    {the_descriptor_is_not_yet_resolved, MUTANT_page_gc_absence_unvalidated},
+    {a_replica_is_late_to_expire_the_head, MUTANT_page_gc_expired_head_kept},
+    {the_clocks_jump_and_are_corrected, MUTANT_page_gc_jump_ignored},
+};
+
+#define X(name, guard) +1
+_Static_assert(ARRAY_COUNT(SCENARIOS) == 0 MUTANT_PAGE_GC_LIST(X), "every mutant needs a scenario");
+#undef X
+
+TEST(each_scenario_passes_and_fails_with_its_mutant)
+{
+    for (size_t i = 0; i < 2 * ARRAY_COUNT(SCENARIOS); i++) {
+        struct txn_cluster *cluster = cluster_of(3);
+        bool mutated = i % 2 == 1;
+        mutant_on = mutated ? SCENARIOS[i / 2].mutant : MUTANT_none;
+        ck_assert_msg(SCENARIOS[i / 2].run(cluster) != mutated, "scenario %zu, mutant %d", i / 2,
+                      mutated);
+        txn_cluster_free(cluster);
+    }
+    mutant_on = MUTANT_none;
+}
+
+UNIT_MAIN(one_replica_deletes_the_pages_soon_after_the_head_has_gone,
+          the_pages_follow_a_head_that_was_renamed_to_other_nodes,
+          a_collection_whose_head_was_never_stored_is_collected,
+          another_replica_goes_on_when_the_collecting_one_dies,
+          pages_are_deleted_while_the_disks_are_too_full_for_writes,
+          a_pass_costs_per_collection_and_finds_pages_without_a_descriptor,
+          the_passes_end_with_the_last_page, active_expiry_skips_the_pages_of_its_slot,
+          more_page_tombstones_than_the_queue_holds_are_collected,
+          a_replica_that_missed_many_pages_needs_one_more_attempt,
+          each_scenario_passes_and_fails_with_its_mutant)

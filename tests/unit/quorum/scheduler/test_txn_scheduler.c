@@ -1,0 +1,584 @@
+/* tests/unit/quorum/scheduler/test_txn_scheduler.c - batching, routing, retries, tokens and limits.
+ */
+#include "tests/unit/quorum/scheduler/scheduler_world.h"
+
+enum { LOAD_REQUESTS = 6000 };
+
+static void assert_all_done(void)
+{
+    run_to_end();
+    for (unsigned i = 0; i < world.started; i++) {
+        ck_assert_int_eq(world.results[i].status, TXN_STATUS_DONE);
+    }
+}
+
+/* Make node 1 route key x to node 0. */
+static void contend_for_x(void)
+{
+    start(0, "ix");
+    start(1, "ix");
+    assert_all_done();
+    ck_assert_uint_eq(stats_of(1).forwarded, 1);
+}
+
+TEST(waiting_jobs_commit_together_in_arrival_order)
+{
+    world_init(3);
+    start(0, "ix");
+    tick();
+    for (unsigned i = 0; i < 20; i++) {
+        start(0, "ix");
+    }
+    assert_all_done();
+    for (unsigned i = 0; i < world.started; i++) {
+        ck_assert_uint_eq(world.results[i].value, i + 1);
+    }
+    ck_assert_uint_eq(world.commits, 2);
+    ck_assert_uint_eq(stats_of(0).batch_size_max, 20);
+    world_release();
+}
+
+TEST(jobs_without_common_keys_commit_in_parallel)
+{
+    world_init(3);
+    start(0, "iab");
+    start(0, "icd");
+    tick();
+    start(0, "ie");
+    start(0, "ibc");
+    tick();
+    ck_assert_uint_eq(world.commits_in_flight, 3);
+    assert_all_done();
+    ck_assert_uint_eq(retries(), 0);
+    world_release();
+}
+
+TEST(an_abort_or_a_limit_affects_only_its_own_program)
+{
+    world_init(3);
+    world.nodes[0].env.options.txn_keys_max = 2;
+    start(0, "ix");
+    const struct outcome_of_request *aborted = start(0, "ax"), *wide = start(0, "ixyz"),
+                                    *last = start(0, "ix");
+    run_to_end();
+    ck_assert_int_eq(aborted->status, TXN_STATUS_DONE);
+    ck_assert_uint_eq(aborted->value, 2);
+    ck_assert_int_eq(wide->status, TXN_STATUS_KEYS_LIMIT);
+    ck_assert_uint_eq(last->value, 2);
+    ck_assert_uint_eq(stored('y'), 0);
+    ck_assert_uint_eq(world.commits, 1);
+    world_release();
+}
+
+TEST(a_stamp_is_never_read_from_an_uncommitted_write)
+{
+    world_init(3);
+    start(0, "ix");
+    const struct outcome_of_request *watch = start(0, "wx");
+    tick();
+    start(0, "ix");
+    assert_all_done();
+    ck_assert_uint_eq(watch->value, 1);
+    world_release();
+}
+
+static void increment_x_again(unsigned node)
+{
+    if (world.started < LOAD_REQUESTS) {
+        start(node, "ix");
+    }
+}
+
+static void transfer_again(unsigned node)
+{
+    uint64_t random = hash_xxh3((struct bytes){(const uint8_t *)&world.started, sizeof(unsigned)});
+    unsigned from = (unsigned)(random % 10), to = (from + 1 + (unsigned)(random >> 32) % 9) % 10;
+
+    if (world.started < LOAD_REQUESTS) {
+        start(node, arena_printf(&world.arena, "i%u%u", from, to));
+    }
+}
+
+static void increment_undeclared_again(unsigned node)
+{
+    if (world.started < LOAD_REQUESTS) {
+        start_request(node, (struct txn_request){.program = bytes_of("ix")});
+    }
+}
+
+/* Run 48 clients in a closed loop, and check that they shared their commits. */
+static void run_clients(void (*next)(unsigned node))
+{
+    world.on_result = next;
+    for (unsigned i = 0; i < 48; i++) {
+        next(i % NODES);
+    }
+    assert_all_done();
+    ck_assert_uint_lt(world.commits, LOAD_REQUESTS / 15);
+    ck_assert_uint_lt(retries(), 100);
+}
+
+TEST(a_hot_key_converges_on_one_node)
+{
+    world_init(3);
+    run_clients(increment_x_again);
+    ck_assert_uint_eq(stored('x'), LOAD_REQUESTS);
+    world_release();
+}
+
+TEST(transfers_among_hot_keys_share_batches)
+{
+    uint64_t sum = 0;
+
+    world_init(2);
+    run_clients(transfer_again);
+    for (char account = '0'; account <= '9'; account++) {
+        sum += stored(account);
+    }
+    ck_assert_uint_eq(sum, 2 * LOAD_REQUESTS);
+    world_release();
+}
+
+TEST(a_hot_key_that_nobody_declares_is_batched_too)
+{
+    world_init(3);
+    world.slow_reads = true;
+    run_clients(increment_undeclared_again);
+    ck_assert_uint_eq(stored('x'), LOAD_REQUESTS);
+    world_release();
+}
+
+TEST(a_stream_keeps_its_order_while_its_route_changes)
+{
+    const struct outcome_of_request *results[200];
+    struct txn_request request;
+
+    world_init(3);
+    request = request_of("ix");
+    request.stream = 7;
+    for (unsigned i = 0; i < ARRAY_COUNT(results); i++) {
+        results[i] = start_request(2, request);
+        start(i < 100 ? 1 : 0, "ix");
+        tick();
+    }
+    assert_all_done();
+    for (unsigned i = 1; i < ARRAY_COUNT(results); i++) {
+        ck_assert_uint_gt(results[i]->value, results[i - 1]->value);
+    }
+    ck_assert_uint_gt(stats_of(2).forwarded, 0);
+    ck_assert_uint_lt(world.commits, 50);
+    world_release();
+}
+
+TEST(a_transaction_commits_beside_a_stream_of_plain_writes)
+{
+    unsigned writes = 0;
+
+    world_init(3);
+    const struct op set = {.kind = OP_SET, .key = letter_key('x'), .timeout_ms = TIMEOUT_MS};
+    const struct outcome_of_request *result = start(1, "ix");
+    for (; !result->done; writes++) {
+        txn_scheduler_start_op(&world.nodes[writes % NODES].scheduler, &set, (struct op_waiter){0});
+        tick();
+    }
+    ck_assert_int_eq(result->status, TXN_STATUS_DONE);
+    ck_assert_uint_le(retries(), 3);
+    run_ms(1);
+    ck_assert_uint_eq(cell_of(set.key)->version, writes + 1); /* No delayed write is lost. */
+    world_release();
+}
+
+TEST(a_large_slow_transaction_commits_beside_plain_writes_of_all_its_keys)
+{
+    uint64_t versions = 0;
+    unsigned writes = 0;
+
+    world_init(3);
+    world.wide_keys = 5000;
+    world.commit_ms = TIMEOUT_MS / 2;
+    const struct outcome_of_request *result =
+        start_request(1, (struct txn_request){.program = bytes_of("m")});
+    for (; !result->done; writes++) {
+        const struct op set = {.kind = OP_SET,
+                               .key = wide_key(&world.arena, world.wide_keys - 1 - writes),
+                               .timeout_ms = TIMEOUT_MS};
+        txn_scheduler_start_op(&world.nodes[writes % NODES].scheduler, &set, (struct op_waiter){0});
+        run_ms(20);
+    }
+    ck_assert_int_eq(result->status, TXN_STATUS_DONE);
+    ck_assert_uint_le(retries(), 5);
+    for (uint32_t i = 0; i < world.wide_keys; i++) {
+        versions += cell_of(wide_key(&world.arena, i))->version;
+    }
+    ck_assert_uint_eq(versions, writes); /* No delayed write is lost. */
+    world_release();
+}
+
+TEST(a_job_that_cannot_move_commits_beside_a_hot_key_elsewhere)
+{
+    world_init(3);
+    struct txn_request request = request_of("ix");
+    request.local = true;
+    world.on_result = increment_x_again;
+    start(0, "ix");
+    tick();
+    const struct outcome_of_request *result = start_request(2, request);
+    run_ms(50);
+    ck_assert(result->done);
+    ck_assert_int_eq(result->status, TXN_STATUS_DONE);
+    world_release();
+}
+
+TEST(a_lost_forward_is_uncertain_only_if_it_may_write)
+{
+    world_init(3);
+    contend_for_x();
+    world.loses_results = true;
+    const struct outcome_of_request *write = start(1, "ix"), *read = start(1, "gx");
+    run_ms(20);
+    member_set_reach(&world.nodes[1].env, 0, REACH_DOWN, false /* fresh */);
+    txn_scheduler_on_member(&world.nodes[1].scheduler, 0, false /* reconnected */);
+    run_ms(10);
+    ck_assert_int_eq(write->status, TXN_STATUS_UNCERTAIN);
+    ck_assert_uint_eq(read->value, 3);
+    ck_assert_uint_eq(stored('x'), 3);
+    world_release();
+}
+
+TEST(a_script_does_not_run_again_after_its_node_has_failed)
+{
+    world_init(3);
+    contend_for_x();
+    world.loses_results = true;
+    struct txn_request request = request_of("gx");
+    request.has_script = true;
+    const struct outcome_of_request *script = start_request(1, request);
+    run_ms(20);
+    member_set_reach(&world.nodes[1].env, 0, REACH_DOWN, false /* fresh */);
+    txn_scheduler_on_member(&world.nodes[1].scheduler, 0, false /* reconnected */);
+    run_ms(10);
+    ck_assert_int_eq(script->status, TXN_STATUS_UNCERTAIN);
+    world_release();
+}
+
+TEST(a_forwarded_job_keeps_its_mark_as_a_script)
+{
+    struct txn_job *job = txn_job_new();
+    struct buf body;
+    uint32_t left_ms;
+
+    buf_init(&body, SIZE_MAX);
+    txn_job_append(job, &(struct txn_request){.program = BYTES_LITERAL("g"), .has_script = true},
+                   1);
+    txn_job_encode(job, 1, &body);
+    txn_job_free(job);
+    job = txn_job_decode(buf_bytes(&body), &left_ms);
+    ck_assert(job->has_script);
+    txn_job_free(job);
+    buf_release(&body);
+}
+
+TEST(a_node_with_a_full_disk_forwards_its_writes)
+{
+    world_init(3);
+    member_set_disk_space(&world.nodes[0].env, 0, DISK_SPACE_FULL);
+    member_set_disk_space(&world.nodes[0].env, 1, DISK_SPACE_LOW);
+    start(0, "ix");
+    start(0, "gy");
+    assert_all_done();
+    ck_assert_uint_eq(stats_of(0).forwarded, 1);
+    ck_assert_uint_eq(stats_of(2).batches, 1);
+    world_release();
+}
+
+TEST(a_stopping_node_declines_a_forward)
+{
+    world_init(3);
+    contend_for_x();
+    env_drain(&world.nodes[0].env, world.now_ns + 100ULL * MS);
+    start(1, "ix");
+    assert_all_done();
+    ck_assert_uint_eq(stats_of(1).batches, 1);
+    ck_assert_uint_eq(stored('x'), 3);
+    world_release();
+}
+
+TEST(a_token_applies_once_through_any_node_until_it_expires)
+{
+    world_init(3);
+    struct txn_request request = request_of("ix");
+    request.token = bytes_of("t");
+    for (unsigned i = 0; i < 6; i++) {
+        start_request(i % NODES, request);
+    }
+    assert_all_done();
+    unsigned replays = 0;
+    for (unsigned i = 0; i < 6; i++) {
+        ck_assert_uint_eq(world.results[i].value, 1);
+        replays += world.results[i].replayed;
+    }
+    ck_assert_uint_eq(replays, 5);
+    set_time(world.now_ns + 5000ULL * MS);
+    start_request(2, request);
+    assert_all_done();
+    ck_assert_uint_eq(stored('x'), 2);
+    world_release();
+}
+
+TEST(an_unavailable_partition_fails_only_the_jobs_that_need_it)
+{
+    world_init(3);
+    world.failing_key = 'y';
+    world.failure = TXN_NO_QUORUM;
+    const struct outcome_of_request *both = start(0, "ixy"), *one = start(0, "ix");
+    run_to_end();
+    ck_assert_int_eq(both->status, TXN_STATUS_NO_QUORUM);
+    ck_assert_uint_eq(one->value, 1);
+    world_release();
+}
+
+TEST(a_job_waits_for_a_suspect_replica_until_its_timeout)
+{
+    world_init(3);
+    world.failing_key = 'x';
+    world.failure = TXN_NO_QUORUM;
+    member_set_reach(&world.nodes[0].env, 1, REACH_SUSPECT, false /* fresh */);
+    const struct outcome_of_request *early = start(0, "ix");
+    run_ms(TIMEOUT_MS / 2);
+    ck_assert(!early->done);
+    const struct outcome_of_request *late = start(0, "ix");
+    run_ms(TIMEOUT_MS / 2 + 1);
+    ck_assert_int_eq(early->status, TXN_STATUS_NO_QUORUM);
+    world.failing_key = 0;
+    member_set_reach(&world.nodes[0].env, 1, REACH_LIVE, false /* fresh */);
+    txn_scheduler_on_member(&world.nodes[0].scheduler, 1, false /* reconnected */);
+    run_ms(10);
+    ck_assert_uint_eq(late->value, 1);
+    world_release();
+}
+
+TEST(an_uncertain_commit_is_never_repeated)
+{
+    world_init(3);
+    world.failing_key = 'y';
+    world.failure = TXN_UNCERTAIN;
+    const struct outcome_of_request *both = start(0, "ixy"), *one = start(0, "ix"),
+                                    *read = start(0, "gx");
+    run_to_end();
+    ck_assert_int_eq(both->status, TXN_STATUS_UNCERTAIN);
+    ck_assert_int_eq(one->status, TXN_STATUS_UNCERTAIN);
+    ck_assert_int_eq(read->status, TXN_STATUS_NO_QUORUM);
+    ck_assert_uint_eq(world.executions, 3);
+    world_release();
+}
+
+TEST(an_endless_program_meets_the_time_limit_and_writes_nothing)
+{
+    world_init(3);
+    const struct outcome_of_request *endless = start(0, "yx"), *other = start(0, "iy");
+    run_ms(100);
+    ck_assert(other->done);
+    const struct outcome_of_request *behind = start(0, "ix");
+    run_to_end();
+    ck_assert_int_eq(endless->status, TXN_STATUS_TIME_LIMIT);
+    ck_assert_uint_eq(behind->value, 1);
+    world_release();
+}
+
+TEST(a_full_queue_and_a_shutdown_answer_busy)
+{
+    world_init(3);
+    world.nodes[0].env.options.requests_max = 2;
+    start(0, "yx");
+    tick();
+    start(0, "ix");
+    ck_assert_int_eq(start(0, "iy")->status, TXN_STATUS_BUSY);
+    env_drain(&world.nodes[0].env, world.now_ns + 10ULL * MS);
+    txn_scheduler_drain(&world.nodes[0].scheduler);
+    run_ms(11);
+    ck_assert_int_eq(world.results[0].status, TXN_STATUS_BUSY);
+    ck_assert_int_eq(world.results[1].status, TXN_STATUS_BUSY);
+    ck_assert(txn_scheduler_is_idle(&world.nodes[0].scheduler));
+    world_release();
+}
+
+TEST(many_keys_are_loaded_in_bounded_steps_and_executed_once)
+{
+    for (unsigned slow = 0; slow < 2; slow++) {
+        world_init(3);
+        world.slow_reads = slow;
+        struct bytes *keys = ARENA_ARRAY(&world.arena, struct bytes, WIDE_KEYS);
+        for (uint32_t i = 0; i < WIDE_KEYS; i++) {
+            keys[i] = wide_key(&world.arena, i);
+        }
+        start_request(0,
+                      (struct txn_request){bytes_of("m"), .keys = keys, .keys_count = WIDE_KEYS});
+        tick();
+        ck_assert_uint_le(world.reads, 2048);
+        assert_all_done();
+        ck_assert_uint_eq(world.reads, WIDE_KEYS);
+        ck_assert_uint_le(world.reads_in_flight_max, 256);
+        ck_assert_uint_eq(world.executions, 1);
+        world_release();
+    }
+}
+
+TEST(truncated_messages_are_refused)
+{
+    struct buf body;
+
+    world_init(3);
+    struct txn_request request = request_of("ix");
+    struct txn_job *job = txn_job_new();
+    request.timeout_ms = TIMEOUT_MS;
+    txn_job_append(job, &request, 0);
+    buf_init(&body, SIZE_MAX);
+    txn_job_encode(job, 100, &body);
+    for (size_t size = 0; size <= body.size; size++) {
+        for (int type = MESSAGE_TXN_FORWARD; type <= MESSAGE_TXN_RESERVE; type++) {
+            const struct message message = {.type = (enum message_type)type,
+                                            .txn_schedule.body = {body.data, size}};
+            txn_scheduler_on_message(&world.nodes[0].scheduler, 1, &message);
+        }
+    }
+    run_ms(20);
+    ck_assert_uint_eq(stored('x'), 1); /* Only the complete forward has run. */
+    buf_release(&body);
+    txn_job_free(job);
+    world_release();
+}
+
+TEST(loading_stops_when_the_declared_keys_exceed_the_size_limit)
+{
+    enum { KEYS = 1000, VALUE_SIZE = 64 * 1024 };
+
+    world_init(3);
+    world.nodes[0].env.options.txn_bytes_max = 1 << 20;
+    struct bytes value = {arena_alloc_zero(&world.arena, VALUE_SIZE), VALUE_SIZE};
+    struct bytes *keys = ARENA_ARRAY(&world.arena, struct bytes, KEYS);
+    for (uint32_t i = 0; i < KEYS; i++) {
+        keys[i] = wide_key(&world.arena, i);
+        *cell_of(keys[i]) = (struct cell){.version = 1, .bytes = value};
+    }
+    const struct outcome_of_request *result =
+        start_request(0, (struct txn_request){bytes_of("m"), .keys = keys, .keys_count = KEYS});
+    run_to_end();
+    ck_assert_int_eq(result->status, TXN_STATUS_SIZE_LIMIT);
+    ck_assert_uint_lt(world.reads, KEYS / 4);
+    world_release();
+}
+
+TEST(loading_stops_when_the_memory_budget_refuses)
+{
+    enum { KEYS = 1000, VALUE_SIZE = 64 * 1024, MB = 1024 * 1024 };
+    static const struct {
+        uint64_t limit, buffers;
+        enum txn_status status;
+    } CASES[] = {{8 * MB, 0, TXN_STATUS_MEMORY_LIMIT}, {16 * MB, 8 * MB, TXN_STATUS_NO_MEMORY}};
+
+    for (size_t c = 0; c < ARRAY_COUNT(CASES); c++) {
+        struct budget budget = {.limit = &CASES[c].limit, .buffers = CASES[c].buffers};
+        world_init(3);
+        world.nodes[0].env.options.budget = &budget;
+        struct bytes value = {arena_alloc_zero(&world.arena, VALUE_SIZE), VALUE_SIZE};
+        struct bytes *keys = ARENA_ARRAY(&world.arena, struct bytes, KEYS);
+        for (uint32_t i = 0; i < KEYS; i++) {
+            keys[i] = wide_key(&world.arena, i);
+            *cell_of(keys[i]) = (struct cell){.version = 1, .bytes = value};
+        }
+        const struct outcome_of_request *result =
+            start_request(0, (struct txn_request){bytes_of("m"), .keys = keys, .keys_count = KEYS});
+        run_to_end();
+        ck_assert_int_eq(result->status, CASES[c].status);
+        ck_assert_uint_lt(world.reads, KEYS / 2);
+        ck_assert_uint_le(budget.peak, CASES[c].limit);
+        ck_assert_uint_eq(budget.claimed, 0);
+        world_release();
+    }
+}
+
+TEST(a_transaction_that_takes_nearly_its_time_limit_commits_beside_plain_writes)
+{
+    world_init(3);
+    contend_for_x(); /* The job is forwarded, so its sender must wait longer too. */
+    const uint64_t version = cell_of(letter_key('x'))->version;
+    const struct op set = {.kind = OP_SET, .key = letter_key('x'), .timeout_ms = 10};
+    unsigned writes = 0;
+
+    for (unsigned i = 0; i < NODES; i++) {
+        world.nodes[i].env.options.txn_time_max_ms = 10000;
+    }
+    world.commit_ms = 9900;
+    const struct outcome_of_request *result = start(1, "ix");
+    for (; !result->done; writes++) {
+        txn_scheduler_start_op(&world.nodes[writes % NODES].scheduler, &set, (struct op_waiter){0});
+        run_ms(100);
+    }
+    ck_assert_int_eq(result->status, TXN_STATUS_DONE);
+    ck_assert_uint_gt(stats_of(1).forwarded, 0);
+    ck_assert_uint_eq(cell_of(set.key)->version, version + writes + 1);
+    world_release();
+}
+
+TEST(plain_writes_pass_a_reservation_that_does_not_help)
+{
+    world_init(3);
+    const struct op set = {.kind = OP_SET, .key = letter_key('x'), .timeout_ms = TIMEOUT_MS};
+    cell_of(letter_key('y'))->intent = 1 + 2; /* Node 2 never resolves it. */
+    const struct outcome_of_request *result = start(0, "ixy");
+    run_ms(50);
+    for (uint64_t version = 0; version < 3; version++) {
+        txn_scheduler_start_op(&world.nodes[1].scheduler, &set, (struct op_waiter){0});
+        ck_assert_uint_eq(cell_of(set.key)->version, version);
+        run_ms(350);
+    }
+    ck_assert_uint_eq(cell_of(set.key)->version, 3);
+    ck_assert(!result->done);
+    run_to_end();
+    world_release();
+}
+
+TEST(large_jobs_with_the_same_keys_share_their_reads)
+{
+    enum { KEYS = 5000, JOBS = 8 };
+
+    world_init(3);
+    world.wide_keys = KEYS;
+    struct bytes *keys = ARENA_ARRAY(&world.arena, struct bytes, KEYS);
+    for (uint32_t i = 0; i < KEYS; i++) {
+        keys[i] = wide_key(&world.arena, i);
+    }
+    for (unsigned i = 0; i < JOBS; i++) {
+        start_request(
+            1, (struct txn_request){.program = bytes_of("m"), .keys = keys, .keys_count = KEYS});
+    }
+    assert_all_done();
+    ck_assert_uint_eq(world.reads, KEYS);
+    world_release();
+}
+
+UNIT_MAIN(loading_stops_when_the_memory_budget_refuses,
+          a_large_slow_transaction_commits_beside_plain_writes_of_all_its_keys,
+          a_node_with_a_full_disk_forwards_its_writes,
+          a_script_does_not_run_again_after_its_node_has_failed,
+          a_forwarded_job_keeps_its_mark_as_a_script,
+          a_job_waits_for_a_suspect_replica_until_its_timeout,
+          waiting_jobs_commit_together_in_arrival_order,
+          jobs_without_common_keys_commit_in_parallel,
+          an_abort_or_a_limit_affects_only_its_own_program,
+          a_stamp_is_never_read_from_an_uncommitted_write, a_hot_key_converges_on_one_node,
+          transfers_among_hot_keys_share_batches, a_hot_key_that_nobody_declares_is_batched_too,
+          a_stream_keeps_its_order_while_its_route_changes,
+          a_transaction_commits_beside_a_stream_of_plain_writes,
+          a_job_that_cannot_move_commits_beside_a_hot_key_elsewhere,
+          a_lost_forward_is_uncertain_only_if_it_may_write, a_stopping_node_declines_a_forward,
+          a_token_applies_once_through_any_node_until_it_expires,
+          an_unavailable_partition_fails_only_the_jobs_that_need_it,
+          an_uncertain_commit_is_never_repeated,
+          an_endless_program_meets_the_time_limit_and_writes_nothing,
+          a_full_queue_and_a_shutdown_answer_busy,
+          many_keys_are_loaded_in_bounded_steps_and_executed_once, truncated_messages_are_refused,
+          loading_stops_when_the_declared_keys_exceed_the_size_limit,
+          a_transaction_that_takes_nearly_its_time_limit_commits_beside_plain_writes,
+          plain_writes_pass_a_reservation_that_does_not_help,
+          large_jobs_with_the_same_keys_share_their_reads)

@@ -1,0 +1,175 @@
+/* tests/unit/quorum/scheduler/test_txn_view.c - reads, writes, savepoints and limits of a view. */
+#include "quorum/scheduler/view.h"
+
+#include "tests/lib/unit.h"
+
+enum { NOW_MS = 1000 };
+
+static struct bytes key(struct txn_view *view, const char *name)
+{
+    return txn_view_key(view, 0, bytes_of(name));
+}
+
+static bool put(struct txn_view *view, const char *name, const char *text)
+{
+    return txn_view_put(view, key(view, name), &(struct txn_value){.bytes = bytes_of(text)});
+}
+
+static enum txn_get get(struct txn_view *view, const char *name)
+{
+    struct txn_value value;
+
+    return txn_view_get(view, key(view, name), &value);
+}
+
+static bool holds(struct txn_view *view, const char *name, const char *text)
+{
+    struct txn_value value;
+
+    return txn_view_get(view, key(view, name), &value) == TXN_GET_FOUND &&
+           bytes_equal(value.bytes, bytes_of(text));
+}
+
+static void count_load(void *context, uint32_t index, struct bytes name)
+{
+    (void)index, (void)name;
+    ++*(unsigned *)context;
+}
+
+TEST(a_rollback_restores_the_writes_of_earlier_programs)
+{
+    struct txn_view *view = txn_view_new(&(struct txn_view_options){0});
+
+    put(view, "a", "1");
+    struct txn_savepoint savepoint = txn_view_begin(view);
+    put(view, "a", "2");
+    txn_view_delete(view, key(view, "a"));
+    put(view, "b", "3");
+    ck_assert(txn_view_wrote_since(view, savepoint));
+    txn_view_rollback(view, savepoint, false /* keep_reads */);
+    ck_assert(!txn_view_wrote_since(view, savepoint));
+    ck_assert(holds(view, "a", "1"));
+    ck_assert_int_eq(get(view, "b"), TXN_GET_ABSENT);
+    txn_view_free(view);
+}
+
+TEST(an_abort_keeps_its_reads_until_an_earlier_savepoint_undoes_them)
+{
+    struct txn_view *view = txn_view_new(&(struct txn_view_options){0});
+    struct txn_savepoint outer = txn_view_begin(view), inner = txn_view_begin(view);
+
+    get(view, "a");
+    put(view, "a", "1");
+    txn_view_rollback(view, inner, true /* keep_reads */);
+    ck_assert(txn_view_entry(view, 0)->read);
+    ck_assert(!txn_view_entry(view, 0)->written);
+    txn_view_rollback(view, outer, false /* keep_reads */);
+    ck_assert(!txn_view_entry(view, 0)->read);
+    txn_view_free(view);
+}
+
+TEST(a_record_is_requested_once_and_a_blind_write_requests_none)
+{
+    unsigned loads = 0;
+    struct txn_view *view =
+        txn_view_new(&(struct txn_view_options){.load = count_load, .context = &loads});
+
+    put(view, "blind", "1");
+    ck_assert(holds(view, "blind", "1"));
+    ck_assert(!txn_view_entry(view, 0)->read);
+    ck_assert_int_eq(get(view, "a"), TXN_GET_NOT_LOADED);
+    ck_assert_int_eq(get(view, "a"), TXN_GET_NOT_LOADED);
+    ck_assert_uint_eq(loads, 1);
+    txn_view_supply(
+        view, &(struct txn_record){.key = key(view, "a"), .live = true, .value = bytes_of("7")});
+    ck_assert(holds(view, "a", "7"));
+    txn_view_free(view);
+}
+
+TEST(a_value_is_absent_from_its_expiry_on)
+{
+    struct txn_view *view = txn_view_new(&(struct txn_view_options){.now_ms = NOW_MS});
+
+    txn_view_supply(view,
+                    &(struct txn_record){.key = key(view, "a"), .live = true, .expiry_ms = NOW_MS});
+    ck_assert_int_eq(get(view, "a"), TXN_GET_ABSENT);
+    txn_view_put(view, key(view, "b"), &(struct txn_value){.expiry_ms = NOW_MS});
+    ck_assert_int_eq(get(view, "b"), TXN_GET_ABSENT);
+    txn_view_put(view, key(view, "c"), &(struct txn_value){.expiry_ms = NOW_MS + 1});
+    ck_assert_int_eq(get(view, "c"), TXN_GET_FOUND);
+    txn_view_free(view);
+}
+
+TEST(each_program_has_its_own_limits)
+{
+    struct txn_view *view =
+        txn_view_new(&(struct txn_view_options){.keys_max = 2, .bytes_max = 300});
+    char long_value[301] = {0};
+
+    ck_assert(put(view, "a", "1") && put(view, "b", "1") && put(view, "a", "2"));
+    ck_assert_int_eq(get(view, "c"), TXN_GET_FAILED);
+    ck_assert(!put(view, "a", "3"));
+    ck_assert_int_eq(txn_view_status(view), TXN_STATUS_KEYS_LIMIT);
+    txn_view_begin(view);
+    ck_assert(put(view, "c", "1"));
+    ck_assert(!put(view, "c", memset(long_value, 'x', 300)));
+    ck_assert_int_eq(txn_view_status(view), TXN_STATUS_SIZE_LIMIT);
+    txn_view_free(view);
+}
+
+TEST(siblings_can_be_read_and_replaced_but_not_updated)
+{
+    struct txn_view *view = txn_view_new(&(struct txn_view_options){0});
+
+    txn_view_supply(
+        view, &(struct txn_record){.key = key(view, "a"), .live = true, .has_siblings = true});
+    ck_assert_int_eq(get(view, "a"), TXN_GET_FOUND);
+    ck_assert(!put(view, "a", "1"));
+    ck_assert_int_eq(txn_view_status(view), TXN_STATUS_SIBLINGS);
+    txn_view_begin(view);
+    ck_assert(put(view, "a", "1"));
+    txn_view_free(view);
+}
+
+TEST(a_write_of_an_earlier_program_changes_the_stamp)
+{
+    struct txn_view *view = txn_view_new(&(struct txn_view_options){0});
+    struct txn_stamp stamp;
+    bool unchanged = false;
+
+    txn_view_supply(
+        view, &(struct txn_record){.key = key(view, "a"), .live = true, .stamp.timestamp = 5});
+    ck_assert_int_eq(txn_view_stamp(view, key(view, "a"), &stamp), TXN_GET_FOUND);
+    txn_view_check_stamp(view, key(view, "a"), &stamp, &unchanged);
+    ck_assert(unchanged);
+    put(view, "a", "1");
+    txn_view_begin(view);
+    txn_view_check_stamp(view, key(view, "a"), &stamp, &unchanged);
+    ck_assert(!unchanged);
+    ck_assert_int_eq(txn_view_stamp(view, key(view, "a"), &stamp), TXN_GET_FAILED);
+    ck_assert(txn_view_must_defer(view));
+    txn_view_free(view);
+}
+
+TEST(repeated_reads_of_a_key_use_bounded_memory)
+{
+    struct txn_view *view = txn_view_new(&(struct txn_view_options){0});
+    unsigned found = 0;
+
+    ck_assert(put(view, "a", "1"));
+    for (unsigned i = 0; i < 100000; i++) {
+        found += get(view, "a") == TXN_GET_FOUND;
+    }
+    ck_assert_uint_eq(found, 100000);
+    ck_assert_uint_lt(txn_view_size(view), 128 * 1024);
+    ck_assert_int_eq(get(view, "b"), TXN_GET_ABSENT);
+    txn_view_free(view);
+}
+
+UNIT_MAIN(a_rollback_restores_the_writes_of_earlier_programs,
+          an_abort_keeps_its_reads_until_an_earlier_savepoint_undoes_them,
+          a_record_is_requested_once_and_a_blind_write_requests_none,
+          a_value_is_absent_from_its_expiry_on, each_program_has_its_own_limits,
+          siblings_can_be_read_and_replaced_but_not_updated,
+          a_write_of_an_earlier_program_changes_the_stamp,
+          repeated_reads_of_a_key_use_bounded_memory)

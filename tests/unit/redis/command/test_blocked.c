@@ -1,0 +1,495 @@
+/* tests/unit/redis/command/test_blocked.c - lists and blocked clients, on a fake node.
+ *
+ * Client 1 pushes and inspects. The clients from 2 on block. */
+#include "tests/lib/clients_fake.h"
+
+#define POPPED(element) "*2\r\n$1\r\nk\r\n$1\r\n" element "\r\n"
+
+static void block(struct fake *fake, uint64_t client, const char *line)
+{
+    fake->now.ns++;
+    fake_open(fake, client, LISTENER_STANDALONE);
+    expect_of(fake, client, line, "");
+}
+
+static void report_change(struct fake *fake, const char *name)
+{
+    clients_on_key_changed(fake->clients, fake->now, key_encode(&fake->kept, 0, bytes_of(name)));
+}
+
+/* Run a command as if it came through another node, so that no waiter learns of it. */
+static void write_elsewhere(struct fake *fake, const char *line)
+{
+    struct fake *other = fake_ready(LISTENER_STANDALONE);
+
+    (void)fake_ask(other, 1, line);
+    for (unsigned i = 0; i < other->values_count; i++) {
+        const struct fake_value *value = &other->values[i];
+        struct op op = {.kind = OP_SET,
+                        .key = {value->key, value->key_size},
+                        .value = {value->value, value->value_size}};
+        fake_write(fake, &op, fake_find(fake, op.key));
+        fake_find(fake, op.key)->type = value->type;
+    }
+    fake_free(other);
+}
+
+static void pass_ms(struct fake *fake, uint64_t ms)
+{
+    fake->now.ns += ms * 1000000;
+    if (clients_deadline_ns(fake->clients) <= fake->now.ns) {
+        clients_on_timer(fake->clients, fake->now);
+    }
+}
+
+/* Return a fake in which client 2 has an attempt in flight. `write` has changed k elsewhere. */
+static struct fake *during_attempt(const char *command, const char *write)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    block(fake, 2, command);
+    write_elsewhere(fake, write);
+    fake->later = true;
+    report_change(fake, "k");
+    ck_assert_uint_eq(fake->pending_count, 1);
+    return fake;
+}
+
+/* Return a command with `count` keys and a `suffix` for each. The key k is the last but one. */
+static const char *with_keys(struct fake *fake, const char *head, unsigned count,
+                             const char *suffix, const char *tail)
+{
+    struct buf line;
+
+    buf_init(&line, SIZE_MAX);
+    buf_printf(&line, "%s", head);
+    for (unsigned i = 0; i < count; i++) {
+        buf_printf(&line, " %s", i == count - 2 ? "k" : arena_printf(&fake->kept, "k%u", i));
+    }
+    for (unsigned i = 0; i < count; i++) {
+        buf_printf(&line, "%s", suffix);
+    }
+    const char *text = arena_printf(&fake->kept, "%.*s %s", (int)line.size, line.data, tail);
+    buf_release(&line);
+    return text;
+}
+
+TEST(list_commands_count_indexes_from_both_ends)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    expect(fake, "RPUSH k a b a c a", ":5\r\n");
+    expect(fake, "LPOS k a RANK -2 COUNT 0", "*2\r\n:2\r\n:0\r\n");
+    expect(fake, "LPOS k a RANK -2 MAXLEN 2", "$-1\r\n");
+    expect(fake, "LREM k -2 a", ":2\r\n");
+    expect(fake, "LINSERT k AFTER b x", ":4\r\n");
+    expect(fake, "LSET k -5 y", "-ERR index out of range\r\n");
+    expect(fake, "LINDEX k -9223372036854775808", "$-1\r\n");
+    expect(fake, "LMOVE k k LEFT RIGHT", "$1\r\na\r\n");
+    expect(fake, "LRANGE k -100 -5", "*0\r\n");
+    expect(fake, "LTRIM k 1 -2", "+OK\r\n");
+    expect(fake, "RPOP k 9", "*2\r\n$1\r\nc\r\n$1\r\nx\r\n");
+    expect(fake, "EXISTS k", ":0\r\n");
+    fake_free(fake);
+}
+
+TEST(a_change_costs_one_failed_attempt_however_many_clients_wait)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    for (uint64_t client = 2; client < 102; client++) {
+        block(fake, client, "BLPOP k 0");
+    }
+    ck_assert_uint_eq(fake->subscriptions, 1);
+    ck_assert_uint_eq(clients_deadline_ns(fake->clients), UINT64_MAX);
+    fake->transactions = 0;
+    report_change(fake, "k");
+    ck_assert_uint_eq(fake->transactions, 1);
+    fake_free(fake);
+}
+
+TEST(a_burst_is_served_in_order_and_in_growing_rounds)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    for (uint64_t client = 2; client < 7; client++) {
+        block(fake, client, "BLPOP j k 0");
+    }
+    write_elsewhere(fake, "RPUSH k 2 3 4 5 6");
+    fake->later = true;
+    report_change(fake, "k");
+    fake_answer(fake, 0);
+    ck_assert_uint_eq(fake->pending_count, 4);
+    fake_answer_all(fake);
+    for (uint64_t client = 2; client < 7; client++) {
+        ck_assert_str_eq(fake_read(fake, client),
+                         arena_printf(&fake->kept, POPPED("%u"), (unsigned)client));
+    }
+    ck_assert_uint_eq(fake->subscriptions, 0);
+    fake_free(fake);
+}
+
+TEST(a_change_during_an_attempt_causes_another_attempt)
+{
+    struct fake *fake = during_attempt("BLPOP k 0", "SET k text");
+
+    report_change(fake, "k");
+    ck_assert_uint_eq(fake->pending_count, 1);
+    fake_answer(fake, 0);
+    write_elsewhere(fake, "RPUSH k a");
+    fake_answer(fake, 0);
+    ck_assert_str_eq(fake_read(fake, 2), POPPED("a"));
+    fake_free(fake);
+}
+
+TEST(a_push_is_answered_after_a_chain_of_waiters_is_served)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    block(fake, 2, "BRPOPLPUSH i j 0");
+    block(fake, 3, "BRPOPLPUSH j k 0");
+    block(fake, 4, "BRPOPLPUSH k i 0");
+    fake->later = true;
+    fake_send(fake, 1, "RPUSH i a\r\n");
+    for (unsigned i = 0; i < 4; i++) {
+        ck_assert_str_eq(fake_read(fake, 1), "");
+        fake_answer(fake, 0);
+    }
+    ck_assert_str_eq(fake_read(fake, 1), ":1\r\n");
+    ck_assert_str_eq(fake_read(fake, 4), "$1\r\na\r\n");
+    fake_free(fake);
+}
+
+TEST(a_stalled_attempt_delays_a_push_for_a_limited_time)
+{
+    for (unsigned waits = 0; waits < 2; waits++) {
+        struct fake *fake = during_attempt("BLPOP k 0", "PING");
+        fake_send(fake, 1, "RPUSH k a\r\n");
+        fake_answer(fake, 1);
+        pass_ms(fake, waits * fake->options.request_timeout_ms / 4);
+        ck_assert_str_eq(fake_read(fake, 1), waits ? ":1\r\n" : "");
+        fake_free(fake);
+    }
+}
+
+TEST(a_timeout_or_an_unblock_waits_for_the_attempt_in_flight)
+{
+    for (unsigned i = 0; i < 4; i++) {
+        struct fake *fake = during_attempt("BLPOP k 1", i < 2 ? "RPUSH k a" : "PING");
+        if (i % 2 == 0) {
+            pass_ms(fake, 1000);
+        } else {
+            expect(fake, "CLIENT UNBLOCK 2", ":1\r\n");
+        }
+        ck_assert_str_eq(fake_read(fake, 2), "");
+        fake_answer(fake, 0);
+        ck_assert_str_eq(fake_read(fake, 2), i < 2 ? POPPED("a") : "*-1\r\n");
+        fake_free(fake);
+    }
+}
+
+TEST(elements_taken_for_a_disconnected_client_are_put_back)
+{
+    struct fake *fake = during_attempt("BLMPOP 0 1 k RIGHT COUNT 2", "RPUSH k a b c");
+
+    clients_on_ended(fake->clients, fake->now, 2);
+    ck_assert(fake->of[2].closed);
+    fake_answer_all(fake);
+    fake->later = false;
+    expect(fake, "LRANGE k 0 -1", "*3\r\n$1\r\na\r\n$1\r\nb\r\n$1\r\nc\r\n");
+    fake_free(fake);
+}
+
+TEST(a_client_that_leaves_during_its_first_attempt_does_not_wait)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    fake->later = true;
+    block(fake, 2, "BLPOP k 0");
+    clients_on_ended(fake->clients, fake->now, 2);
+    fake_answer_all(fake);
+    ck_assert(fake->of[2].closed);
+    ck_assert_uint_eq(fake->subscriptions, 0);
+    fake_free(fake);
+}
+
+TEST(a_refused_attempt_is_repeated_and_an_uncertain_one_is_reported)
+{
+    struct fake *fake = during_attempt("BLPOP k 0", "RPUSH k a");
+
+    fake->txn_status = TXN_STATUS_NO_QUORUM;
+    fake_answer_all(fake);
+    ck_assert_str_eq(fake_read(fake, 2), "");
+    fake->txn_status = TXN_STATUS_UNCERTAIN;
+    pass_ms(fake, 100);
+    fake_answer_all(fake);
+    ck_assert_ptr_nonnull(strstr(fake_read(fake, 2), "-UNCERTAIN"));
+    fake_free(fake);
+}
+
+TEST(a_blocked_client_holds_its_pipeline_and_is_neither_idle_nor_slow)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    block(fake, 2, "BLPOP k 10");
+    for (unsigned i = 0; i < 20000; i++) { /* More than a session normally buffers. */
+        fake_send(fake, 2, i == 0 ? "PING\r\n" : "    \r\n");
+    }
+    ck_assert(!fake->of[2].paused);
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "CLIENT LIST"), "flags=b"));
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "INFO clients"), "blocked_clients:1\r\n"));
+    expect(fake, "CONFIG SET timeout 2", "+OK\r\n");
+    pass_ms(fake, 9000);
+    ck_assert_str_eq(fake_read(fake, 2), "");
+    pass_ms(fake, 1000);
+    ck_assert_str_eq(fake_read(fake, 2), "*-1\r\n+PONG\r\n");
+    expect_of(fake, 2, "SLOWLOG LEN", ":0\r\n");
+    fake_free(fake);
+}
+
+TEST(no_attempt_starts_during_a_pause)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    block(fake, 2, "BLPOP k 0");
+    expect(fake, "CLIENT PAUSE 1000 WRITE", "+OK\r\n");
+    write_elsewhere(fake, "RPUSH k a");
+    report_change(fake, "k");
+    pass_ms(fake, 900);
+    ck_assert_str_eq(fake_read(fake, 2), "");
+    pass_ms(fake, 100);
+    ck_assert_str_eq(fake_read(fake, 2), POPPED("a"));
+    fake_free(fake);
+}
+
+TEST(a_command_inside_multi_does_not_block)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    fake_send(fake, 1, "MULTI\r\nBLPOP k 0\r\nBRPOPLPUSH k j 0\r\nEXEC\r\n");
+    ck_assert_str_eq(fake_read(fake, 1), "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n*-1\r\n$-1\r\n");
+    fake_free(fake);
+}
+
+TEST(an_unblock_reaches_a_client_in_its_first_attempt)
+{
+    static const char *const CASES[][3] = {
+        {"BLPOP k 0", "CLIENT UNBLOCK 2", "*-1\r\n"},
+        {"BLMOVE k j LEFT LEFT 0", "CLIENT UNBLOCK 2 TIMEOUT", "*-1\r\n"},
+        {"XREAD BLOCK 0 STREAMS k $", "CLIENT UNBLOCK 2", "*-1\r\n"},
+        {"BZPOPMIN k 0", "CLIENT UNBLOCK 2 ERROR",
+         "-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n"},
+        {"BLPOP full 0", "CLIENT UNBLOCK 2 ERROR", "*2\r\n$4\r\nfull\r\n$1\r\na\r\n"},
+    };
+
+    for (size_t i = 0; i < ARRAY_COUNT(CASES); i++) {
+        struct fake *fake = fake_ready(LISTENER_STANDALONE);
+        expect(fake, "RPUSH full a", ":1\r\n");
+        fake->later = true;
+        block(fake, 2, CASES[i][0]);
+        expect(fake, CASES[i][1], ":1\r\n");
+        expect(fake, "CLIENT UNBLOCK 2", ":0\r\n");
+        ck_assert_str_eq(fake_read(fake, 2), "");
+        fake_answer_all(fake);
+        ck_assert_str_eq(fake_read(fake, 2), CASES[i][2]);
+        ck_assert_uint_eq(fake->subscriptions, 0);
+        fake_free(fake);
+    }
+}
+
+TEST(an_unblock_reaches_a_command_that_waits_for_its_turn_and_no_later_one)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    fake->later = true;
+    block(fake, 2, "SET a 1\r\nBLPOP k 0\r\nBLPOP k 0");
+    expect(fake, "CLIENT UNBLOCK 2\r\nCLIENT UNBLOCK 2", ":1\r\n:0\r\n");
+    fake_answer_all(fake);
+    ck_assert_str_eq(fake_read(fake, 2), "+OK\r\n*-1\r\n");
+    ck_assert_uint_eq(fake->subscriptions, 1);
+    fake_free(fake);
+}
+
+TEST(a_waiter_with_many_keys_reads_only_those_that_have_changed)
+{
+    static const char *const CASES[][5] = {
+        {"BLPOP", "", "0", "RPUSH k a", POPPED("a")},
+        {"BLMPOP 0 1000", "", "LEFT COUNT 2", "RPUSH k a b c",
+         "*2\r\n$1\r\nk\r\n*2\r\n$1\r\na\r\n$1\r\nb\r\n"},
+        {"BZPOPMIN", "", "0", "ZADD k 1 a", "*3\r\n$1\r\nk\r\n$1\r\na\r\n$1\r\n1\r\n"},
+        {"XREAD BLOCK 0 STREAMS", " $", "", "XADD k 1-1 a b",
+         "*1\r\n*2\r\n$1\r\nk\r\n*1\r\n*2\r\n$3\r\n1-1\r\n*2\r\n$1\r\na\r\n$1\r\nb\r\n"},
+    };
+
+    for (size_t i = 0; i < ARRAY_COUNT(CASES); i++) {
+        struct fake *fake = fake_ready(LISTENER_STANDALONE);
+        block(fake, 2, with_keys(fake, CASES[i][0], 1000, CASES[i][1], CASES[i][2]));
+        report_change(fake, "k7");
+        ck_assert_uint_eq(fake->keys_used, 1);
+        ck_assert_str_eq(fake_read(fake, 2), "");
+        write_elsewhere(fake, CASES[i][3]);
+        report_change(fake, "k");
+        ck_assert_str_eq(fake_read(fake, 2), CASES[i][4]);
+        ck_assert_uint_eq(fake->subscriptions, 0);
+        fake_free(fake);
+    }
+}
+
+TEST(many_keys_are_subscribed_to_and_tried_in_parts)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    block(fake, 2, with_keys(fake, "BLPOP", 1000, "", "5"));
+    ck_assert_uint_eq(fake->subscriptions, 256);
+    fake->later = true;
+    fake->transactions = 0;
+    for (unsigned i = 0; i < 256; i++) { /* Each new subscription reports a change. */
+        report_change(fake, arena_printf(&fake->kept, "k%u", i));
+    }
+    fake_answer(fake, 0);
+    ck_assert_uint_eq(fake->subscriptions, 256);
+    fake_answer(fake, 0);
+    ck_assert_uint_eq(fake->transactions, 2);
+    ck_assert_uint_eq(fake->keys_used, 255);
+    ck_assert_uint_eq(fake->subscriptions, 512);
+    pass_ms(fake, 200); /* Silent replicas do not stop the other subscriptions. */
+    ck_assert_uint_eq(fake->subscriptions, 768);
+    block(fake, 3, "BLPOP k 0"); /* Another client does not wait for the remaining parts. */
+    fake_answer_all(fake);
+    ck_assert_uint_eq(fake->subscriptions, 769);
+    pass_ms(fake, 5000);
+    ck_assert_str_eq(fake_read(fake, 2), "*-1\r\n");
+    ck_assert_uint_eq(fake->subscriptions, 1);
+    fake_free(fake);
+}
+
+TEST(an_unblock_of_a_waiting_client_answers_both_clients)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    block(fake, 2, "BLPOP k 0");
+    expect(fake, "PING\r\nCLIENT UNBLOCK 2\r\nCLIENT UNBLOCK 2", "+PONG\r\n:1\r\n:0\r\n");
+    ck_assert_str_eq(fake_read(fake, 2), "*-1\r\n");
+    fake_free(fake);
+}
+
+/* Send a BLPOP with as many keys as a node reads at once, and a timeout of 1 ms. */
+static void block_on_most_keys(struct fake *fake, uint64_t client)
+{
+    enum { KEYS = 32 * 1024 };
+    struct buf request;
+
+    buf_init(&request, SIZE_MAX);
+    buf_printf(&request, "*%u\r\n$5\r\nBLPOP\r\n", KEYS + 2);
+    for (unsigned i = 0; i < KEYS; i++) {
+        buf_printf(&request, "$4\r\n%04x\r\n", i);
+    }
+    fake_open(fake, client, LISTENER_STANDALONE);
+    fake_send(fake, client,
+              arena_printf(&fake->kept, "%.*s$5\r\n0.001\r\n", (int)request.size, request.data));
+    buf_release(&request);
+}
+
+/* Return a fake in which the first attempt of client 2 leaves no room for another one. */
+static struct fake *during_large_attempt(void)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    fake->later = true;
+    block_on_most_keys(fake, 2);
+    ck_assert_uint_eq(fake->pending_count, 1);
+    return fake;
+}
+
+TEST(a_command_with_many_keys_times_out_while_it_waits_for_its_turn)
+{
+    static const char *const CASES[][3] = {
+        {"BLPOP", "", "2"},
+        {"BZMPOP 2 300", "", "MIN"},
+        {"XREAD COUNT 1 BLOCK 2000 STREAMS", " $", ""},
+        {"XREADGROUP BLOCK 2000 GROUP BLOCK 0 STREAMS", " >", ""},
+    };
+    struct fake *fake = during_large_attempt();
+
+    for (size_t i = 0; i < ARRAY_COUNT(CASES); i++) {
+        block(fake, 3 + i, with_keys(fake, CASES[i][0], 300, CASES[i][1], CASES[i][2]));
+        pass_ms(fake, 1999);
+        ck_assert_str_eq(fake_read(fake, 3 + i), "");
+        pass_ms(fake, 1);
+        ck_assert_str_eq(fake_read(fake, 3 + i), "*-1\r\n");
+    }
+    ck_assert_uint_eq(fake->pending_count, 1);
+    fake_answer_all(fake);
+    ck_assert_str_eq(fake_read(fake, 2), "*-1\r\n");
+    ck_assert_uint_eq(fake->subscriptions, 0);
+    fake_free(fake);
+}
+
+TEST(a_command_with_many_keys_gets_its_turn_despite_a_short_timeout)
+{
+    struct fake *fake = during_large_attempt();
+
+    block(fake, 3, with_keys(fake, "BLPOP", 300, "", "0.001"));
+    pass_ms(fake, 100);
+    expect_of(fake, 1, "CLIENT PAUSE 200 WRITE", "+OK\r\n");
+    fake_answer_all(fake);
+    fake->later = false;
+    write_elsewhere(fake, "RPUSH k a");
+    pass_ms(fake, 100);
+    ck_assert_str_eq(fake_read(fake, 3), "");
+    pass_ms(fake, 100);
+    ck_assert_str_eq(fake_read(fake, 3), POPPED("a"));
+    fake_free(fake);
+}
+
+TEST(only_commands_with_other_keys_and_no_token_wait_for_their_turn)
+{
+    struct fake *fake = during_large_attempt();
+
+    block_on_most_keys(fake, 3);
+    block(fake, 4, with_keys(fake, "RF.WITH TOKEN t BLPOP", 300, "", "1"));
+    block(fake, 5, with_keys(fake, "XREAD STREAMS", 300, " 0", ""));
+    block(fake, 6, with_keys(fake, "BLPOP", 300, "", "0"));
+    block(fake, 7, with_keys(fake, "BLPOP", 300, "", "0")); /* It still waits at the end. */
+    ck_assert_uint_eq(fake->pending_count, 4);
+    expect_of(fake, 1, "CLIENT UNBLOCK 6", ":1\r\n");
+    ck_assert_str_eq(fake_read(fake, 6), "*-1\r\n");
+    fake_free(fake);
+}
+
+TEST(a_shutdown_leaves_no_command_waiting_for_its_turn)
+{
+    struct fake *fake = during_large_attempt();
+
+    block(fake, 3, with_keys(fake, "BLPOP", 300, "", "0"));
+    block(fake, 4, with_keys(fake, "SET x 1\r\nBLPOP", 300, "", "0")); /* It starts later. */
+    fake->view.serving = false;
+    clients_drain(fake->clients, fake->now, true /* was_serving */);
+    fake_answer_all(fake);
+    ck_assert_ptr_nonnull(strstr(fake_read(fake, 3), "-UNBLOCKED"));
+    ck_assert_ptr_nonnull(strstr(fake_read(fake, 4), "-UNBLOCKED"));
+    ck_assert(clients_are_idle(fake->clients));
+    fake_free(fake);
+}
+
+UNIT_MAIN(a_shutdown_leaves_no_command_waiting_for_its_turn,
+          a_command_with_many_keys_times_out_while_it_waits_for_its_turn,
+          a_command_with_many_keys_gets_its_turn_despite_a_short_timeout,
+          only_commands_with_other_keys_and_no_token_wait_for_their_turn,
+          list_commands_count_indexes_from_both_ends,
+          a_change_costs_one_failed_attempt_however_many_clients_wait,
+          a_burst_is_served_in_order_and_in_growing_rounds,
+          a_change_during_an_attempt_causes_another_attempt,
+          a_push_is_answered_after_a_chain_of_waiters_is_served,
+          a_stalled_attempt_delays_a_push_for_a_limited_time,
+          a_timeout_or_an_unblock_waits_for_the_attempt_in_flight,
+          elements_taken_for_a_disconnected_client_are_put_back,
+          a_client_that_leaves_during_its_first_attempt_does_not_wait,
+          a_refused_attempt_is_repeated_and_an_uncertain_one_is_reported,
+          a_blocked_client_holds_its_pipeline_and_is_neither_idle_nor_slow,
+          no_attempt_starts_during_a_pause, a_command_inside_multi_does_not_block,
+          an_unblock_reaches_a_client_in_its_first_attempt,
+          an_unblock_reaches_a_command_that_waits_for_its_turn_and_no_later_one,
+          a_waiter_with_many_keys_reads_only_those_that_have_changed,
+          many_keys_are_subscribed_to_and_tried_in_parts,
+          an_unblock_of_a_waiting_client_answers_both_clients)

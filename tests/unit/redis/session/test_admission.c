@@ -1,0 +1,112 @@
+/* tests/unit/redis/session/test_admission.c - the queues and the window of admission control. */
+#include "redis/session/admission.h"
+#include "redis/session/env.h"
+#include "tests/lib/clients_fake.h"
+
+/* A pipelining client and a client with one request both progress, and PING never queues. */
+TEST(a_full_window_admits_sessions_round_robin)
+{
+    struct fake *fake = fake_new(1);
+    fake->options.admitted_requests_max = 2;
+    fake_start(fake);
+    fake_open(fake, 1, LISTENER_STANDALONE);
+    fake_open(fake, 2, LISTENER_STANDALONE);
+    fake_open(fake, 3, LISTENER_STANDALONE);
+    fake->later = true;
+    fake_send(fake, 1, "GET a\r\nGET b\r\nGET c\r\nGET d\r\n");
+    fake_send(fake, 2, "GET e\r\n");
+    fake_send(fake, 1, "GET f\r\n"); /* More input does not change the queue position. */
+    ck_assert_str_eq(fake_ask(fake, 3, "PING"), "+PONG\r\n");
+    ck_assert_uint_eq(fake->pending_count, 2);
+    fake_answer(fake, 0); /* GET c starts. */
+    fake_answer(fake, 0); /* GET e starts before GET d. */
+    ck_assert_uint_eq(fake->pending_count, 2);
+    fake_answer(fake, 1);
+    ck_assert_str_eq(fake_read(fake, 2), "$-1\r\n");
+    fake_send(fake, 2, "GET e\r\n"); /* Closing a queued session removes it from the queue. */
+    clients_on_closed(fake->clients, fake->now, 2);
+    fake_answer_all(fake);
+    ck_assert_str_eq(fake_read(fake, 1), "$-1\r\n$-1\r\n$-1\r\n$-1\r\n$-1\r\n");
+    ck_assert(clients_are_idle(fake->clients));
+    ck_assert_uint_eq(clients_deadline_ns(fake->clients), UINT64_MAX);
+    fake_free(fake);
+}
+END_TEST
+
+TEST(large_requests_are_weighted_and_do_not_delay_small_ones)
+{
+    static const char *const SETS[][2] = {
+        {"SET a %0*d\r\n", "+OK\r\n"},
+        {"MULTI\r\nSET a %0*d\r\nEXEC\r\n", "+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n"},
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(SETS); i++) {
+        struct fake *fake = fake_new(1);
+        char set[17 * 1024];
+        fake->options.admitted_requests_max = 5;
+        fake_start(fake);
+        snprintf(set, sizeof(set), SETS[i][0], 16 * 1024, 0);
+        fake->later = true;
+        for (uint64_t client = 1; client <= 4; client++) {
+            fake_open(fake, client, LISTENER_STANDALONE);
+        }
+        for (uint64_t client = 1; client <= 3; client++) {
+            fake_send(fake, client, set);
+        }
+        ck_assert_uint_eq(fake->pending_count, 2); /* Each SET has weight 3. */
+        fake_send(fake, 4, "GET b\r\n");
+        ck_assert_uint_eq(fake->pending_count, 3);
+        fake_answer(fake, 0);
+        ck_assert_uint_eq(fake->pending_count, 3);
+        fake_answer_all(fake);
+        ck_assert_str_eq(fake_read(fake, 3), SETS[i][1]);
+        ck_assert_str_eq(fake_read(fake, 4), "$-1\r\n");
+        fake_free(fake);
+    }
+}
+END_TEST
+
+TEST(timeouts_halve_the_window_once_per_round)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+    struct clients *clients = fake->clients;
+    uint32_t timeout_ms = fake->options.request_timeout_ms;
+    static const uint32_t WINDOWS[] = {64, 32, 32};
+
+    ck_assert_uint_eq(admission_window(clients), 128);
+    for (size_t i = 0; i < ARRAY_COUNT(WINDOWS); i++) {
+        clients->now.ns += timeout_ms * 1000000ULL;
+        admission_on_result(clients, timeout_ms);
+        admission_on_result(clients, timeout_ms);
+        ck_assert_uint_eq(admission_window(clients), WINDOWS[i]);
+    }
+    fake_free(fake);
+}
+END_TEST
+
+TEST(fast_results_widen_the_window_only_while_sessions_wait)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+    char line[32];
+
+    for (unsigned i = 0; i < 80; i++) {
+        expect(fake, "GET k", "$-1\r\n");
+    }
+    ck_assert_uint_eq(admission_window(fake->clients), 128);
+    fake->later = true;
+    for (unsigned i = 0; i < 200; i++) {
+        snprintf(line, sizeof(line), "GET k%u\r\n", i);
+        fake_send(fake, 1, line);
+    }
+    ck_assert_uint_eq(admission_queued_count(fake->clients), 1);
+    for (unsigned i = 0; i < 16; i++) {
+        admission_on_result(fake->clients, 1);
+    }
+    ck_assert_uint_eq(admission_window(fake->clients), 130);
+    fake_free(fake);
+}
+END_TEST
+
+UNIT_MAIN(a_full_window_admits_sessions_round_robin,
+          large_requests_are_weighted_and_do_not_delay_small_ones,
+          timeouts_halve_the_window_once_per_round,
+          fast_results_widen_the_window_only_while_sessions_wait)

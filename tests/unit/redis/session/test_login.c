@@ -1,0 +1,154 @@
+/* tests/unit/redis/session/test_login.c - unauthenticated clients, password guessing, and commands
+ * that must not claim or show too much. */
+#include "tests/lib/clients_fake.h"
+
+enum { IDS = 128 };
+
+static struct fake *given(uint32_t max_clients)
+{
+    struct fake *fake = fake_new(1);
+
+    snprintf(fake->options.requirepass, sizeof(fake->options.requirepass), "secret");
+    fake->options.max_clients = max_clients;
+    fake_start(fake);
+    return fake;
+}
+
+static void pass_ms(struct fake *fake, unsigned ms)
+{
+    for (unsigned i = 0; i < ms; i++) {
+        fake->now.ns += 1000000;
+        if (clients_deadline_ns(fake->clients) <= fake->now.ns) {
+            clients_on_timer(fake->clients, fake->now);
+        }
+    }
+}
+
+static unsigned refusals(struct fake *fake, uint64_t client)
+{
+    unsigned count = 0;
+
+    for (const char *at = fake_read(fake, client); (at = strstr(at, "-WRONGPASS")) != NULL; at++) {
+        count++;
+    }
+    return count;
+}
+
+TEST(unauthenticated_clients_displace_only_each_other)
+{
+    struct fake *fake = given(2);
+
+    fake_open(fake, 1, LISTENER_STANDALONE);
+    expect(fake, "AUTH secret", "+OK\r\n");
+    for (uint64_t id = 2; id < 100; id++) {
+        fake_open(fake, id, LISTENER_STANDALONE);
+    }
+    ck_assert(fake->of[2].closed && !fake->of[1].closed);
+    expect_of(fake, 90, "AUTH secret", "+OK\r\n");
+    expect_of(fake, 91, "AUTH secret", "-ERR max number of clients reached\r\n");
+    fake_open(fake, 100, LISTENER_STANDALONE);
+    ck_assert(fake->of[91].closed && fake->of[100].closed);
+    ck_assert_uint_eq(fake->logged, 0);
+    fake_free(fake);
+}
+
+TEST(unauthenticated_clients_lose_their_buffers_first_and_log_nothing)
+{
+    static char filler[60000];
+    struct fake *fake = given(100);
+
+    fake->options.clients_max_bytes = 256 * 1024;
+    memset(filler, 'x', sizeof(filler) - 1);
+    fake_open(fake, 1, LISTENER_STANDALONE);
+    expect(fake, "AUTH secret", "+OK\r\n");
+    fake_send(fake, 1, "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$100000\r\n");
+    fake_send(fake, 1, filler);
+    for (uint64_t id = 2; id < 40; id++) {
+        fake_open(fake, id, LISTENER_STANDALONE);
+        fake_send(fake, id, filler + 40000);
+    }
+    ck_assert(fake->of[2].closed && !fake->of[1].closed);
+    clients_on_blocked(fake->clients, fake->now, 39, 1); /* The client does not read its replies. */
+    fake_open(fake, 40, LISTENER_STANDALONE);
+    fake_send(fake, 40, "POST / HTTP/1.1\r\n");
+    ck_assert(fake->of[39].closed && fake->of[40].closed);
+    ck_assert_uint_eq(fake->logged, 0);
+    fake_free(fake);
+}
+
+TEST(pipelined_guesses_are_slowed_and_other_clients_are_served)
+{
+    struct fake *fake = given(100);
+
+    fake_open(fake, 1, LISTENER_STANDALONE);
+    expect(fake, "AUTH secret", "+OK\r\n");
+    fake_open(fake, 2, LISTENER_STANDALONE);
+    for (int i = 0; i < 50; i++) {
+        fake_send(fake, 2, "AUTH a\r\nHELLO 2 AUTH default b\r\n");
+    }
+    ck_assert_uint_eq(refusals(fake, 2), 10);
+    expect(fake, "PING", "+PONG\r\n");
+    clients_on_open(fake->clients, fake->now, 3, LISTENER_STANDALONE, "10.0.0.2:1");
+    expect_of(fake, 3, "AUTH secret", "+OK\r\n");
+    fake_open(fake, 4, LISTENER_STANDALONE);
+    expect_of(fake, 4, "AUTH secret", ""); /* A fast reply would reveal the right password. */
+    pass_ms(fake, 120);
+    ck_assert_str_eq(fake_read(fake, 4), "+OK\r\n");
+    pass_ms(fake, 5000);
+    unsigned count = refusals(fake, 2);
+    ck_assert(count >= 5 && count <= 12);
+    fake_free(fake);
+}
+
+TEST(guesses_over_many_connections_share_one_rate)
+{
+    struct fake *fake = given(IDS);
+    unsigned count = 0;
+
+    for (uint64_t id = 1; id < IDS; id++) {
+        fake_open(fake, id, LISTENER_STANDALONE);
+        fake_send(fake, id, "AUTH a\r\n");
+    }
+    pass_ms(fake, 300);
+    for (uint64_t id = 1; id < IDS; id++) {
+        count += refusals(fake, id);
+    }
+    ck_assert(count > 10 && count <= 10 + 21);
+    pass_ms(fake, 62000);
+    expect(fake, "AUTH secret", "+OK\r\n"); /* The bucket of the address has emptied. */
+    fake_free(fake);
+}
+
+TEST(save_and_reload_commands_report_no_success)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    expect_prefix(fake, "SAVE", "-ERR Ringfort writes no RDB snapshot");
+    expect_prefix(fake, "BGSAVE SCHEDULE", "-ERR Ringfort writes no RDB snapshot");
+    expect_prefix(fake, "BGREWRITEAOF", "-ERR Ringfort has no append-only file");
+    expect_prefix(fake, "CONFIG SET save \"900 1\"", "-ERR CONFIG SET failed");
+    expect(fake, "LASTSAVE", ":0\r\n");
+    snprintf(fake->options.users_file, sizeof(fake->options.users_file), "users");
+    expect_prefix(fake, "ACL LOAD", "-ERR nothing was loaded or saved");
+    fake_free(fake);
+}
+
+TEST(the_slow_log_shows_no_password)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    expect(fake, "CONFIG SET slowlog-log-slower-than 0", "+OK\r\n");
+    fake_ask(fake, 1, "CONFIG SET requirepass two hunter2");
+    fake_ask(fake, 1, "CONFIG SET tls-key-file-pass hunter2");
+    fake_ask(fake, 1, "ACL DRYRUN default AUTH hunter2");
+    const char *log = fake_ask(fake, 1, "SLOWLOG GET");
+    ck_assert_ptr_nonnull(strstr(log, "DRYRUN"));
+    ck_assert_ptr_null(strstr(log, "hunter2"));
+    fake_free(fake);
+}
+
+UNIT_MAIN(unauthenticated_clients_displace_only_each_other,
+          unauthenticated_clients_lose_their_buffers_first_and_log_nothing,
+          pipelined_guesses_are_slowed_and_other_clients_are_served,
+          guesses_over_many_connections_share_one_rate, save_and_reload_commands_report_no_success,
+          the_slow_log_shows_no_password)

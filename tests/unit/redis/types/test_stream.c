@@ -1,0 +1,208 @@
+/* tests/unit/redis/types/test_stream.c - the properties of streams that a comparison with Redis
+ * cannot show: clocks, writes, costs and corrupt records. */
+#include "redis/types/blocking.h"
+#include "tests/lib/types_world.h"
+
+#define EXPECT(world, line, replies) ck_assert_str_eq(world_run(world, line), replies)
+
+static bool writes(struct world *world, const char *line)
+{
+    struct txn_savepoint start = txn_view_begin(world->view);
+
+    ck_assert_msg(strstr(world_run(world, line), "-ERR") == NULL, "%s", line);
+    return txn_view_wrote_since(world->view, start);
+}
+
+/* Return the number of records that `line` reads or writes. */
+static uint32_t records_used(struct world *world, const char *line)
+{
+    uint32_t count;
+
+    ck_assert_msg(world_run(world, line)[0] != '-', "%s", line);
+    txn_view_used(world->view, &count);
+    return count;
+}
+
+/* Append the entries 1-0 to `count`-0 to the stream "s". */
+static void fill(struct world *world, unsigned count)
+{
+    struct buf line;
+
+    buf_init(&line, 1 << 20);
+    for (unsigned i = 1; i <= count; i++) {
+        buf_printf(&line, "XADD s %u field some-value-of-about-thirty-bytes;", i);
+    }
+    buf_put_u8(&line, 0);
+    world_run(world, (const char *)line.data);
+    buf_release(&line);
+}
+
+TEST(generated_ids_increase_while_the_clock_is_behind)
+{
+    struct world *world = world_new(); /* The time is 1000000. */
+
+    EXPECT(world, "XADD s * f v;XADD s * f v", "$9 1000000-0 [new][xadd]$9 1000000-1 [xadd]");
+    world_run(world, "XADD s 2000000-18446744073709551614 f v;XTRIM s MAXLEN 0");
+    EXPECT(world, "XADD s * f v", "$28 2000000-18446744073709551615 [xadd]");
+    EXPECT(world, "XADD s * f v", "$9 2000001-0 [xadd]");
+    world_free(world);
+}
+END_TEST
+
+TEST(a_stream_without_entries_keeps_its_key_and_its_last_id)
+{
+    struct world *world = world_new();
+
+    EXPECT(world, "XADD s MAXLEN 0 5 f v", "$3 5-0 [new][xadd][xtrim]");
+    EXPECT(world, "XLEN s;EXISTS s;XADD s 5-* f v", ":0 :1 $3 5-1 [xadd]");
+    EXPECT(world, "XDEL s 5-1;EXISTS s", ":1 [xdel]:1 ");
+    world_free(world);
+}
+END_TEST
+
+TEST(a_command_that_changes_nothing_writes_nothing)
+{
+    static const char *const IDLE[] = {"XREAD BLOCK 0 STREAMS s $",
+                                       "XREADGROUP GROUP g a BLOCK 0 STREAMS s >",
+                                       "XREADGROUP GROUP g newcomer BLOCK 0 STREAMS s >",
+                                       "XREADGROUP GROUP g a STREAMS s 3",
+                                       "XAUTOCLAIM s g b 1000 0",
+                                       "XCLAIM s g b 1000 1 2 9",
+                                       "XACK s g 9",
+                                       "XDEL s 9",
+                                       "XTRIM s MAXLEN ~ 1",
+                                       "XGROUP CREATECONSUMER s g a",
+                                       "XGROUP DELCONSUMER s g b",
+                                       "XGROUP DESTROY s h"};
+    struct world *world = world_new();
+
+    fill(world, 3);
+    ck_assert(writes(world, "XGROUP CREATE s g 0"));
+    ck_assert(writes(world, "XREADGROUP GROUP g a STREAMS s >"));
+    for (size_t i = 0; i < ARRAY_COUNT(IDLE); i++) {
+        ck_assert_msg(!writes(world, IDLE[i]), "%s", IDLE[i]);
+    }
+    world_free(world);
+}
+END_TEST
+
+TEST(a_blocked_xread_repeats_with_the_id_that_it_first_saw)
+{
+    struct world *world = world_new();
+    struct program_result result;
+    struct blocking_request request;
+    struct arena arena;
+
+    arena_init(&arena, 1024);
+    fill(world, 3);
+    world->attempt = ATTEMPT_FIRST;
+    world_compile(world, "XREAD BLOCK 50 STREAMS s none $ $");
+    struct reader in = reader_of(world_execute(world).body);
+    ck_assert(program_next_result(&in, &result));
+    ck_assert(blocking_find_request(result.effects, &arena, &request));
+    ck_assert_uint_eq(request.timeout_ms, 50);
+    ck_assert_uint_eq(request.argc, 8);
+    ck_assert(bytes_equal(request.argv[6], BYTES_LITERAL("3-0")));
+    ck_assert(bytes_equal(request.argv[7], BYTES_LITERAL("0-0")));
+    arena_release(&arena);
+    world_free(world);
+}
+END_TEST
+
+TEST(a_lost_key_or_group_ends_the_wait_of_xreadgroup_but_not_of_xread)
+{
+    struct world *world = world_new();
+
+    world_run(world, "XADD s 1 f v;SET text x");
+    world->attempt = ATTEMPT_RETRY;
+    EXPECT(world, "XREADGROUP GROUP g a BLOCK 0 STREAMS s >",
+           "-NOGROUP the consumer group this client was blocked on no longer exists ");
+    EXPECT(world, "XREADGROUP GROUP g a BLOCK 0 STREAMS text >",
+           "-UNBLOCKED the stream key no longer exists ");
+    EXPECT(world, "XREAD BLOCK 0 STREAMS text 0", "*-1 ");
+    world_free(world);
+}
+END_TEST
+
+TEST(operations_use_few_records_however_many_entries_are_pending)
+{
+    static const char *const SMALL[] = {"XADD s MAXLEN ~ 3000 * f v",
+                                        "XRANGE s 1500 + COUNT 1",
+                                        "XACK s g 1500",
+                                        "XCLAIM s g b 0 1600",
+                                        "XPENDING s g",
+                                        "XPENDING s g - + 10 b",
+                                        "XREADGROUP GROUP g b STREAMS s 0",
+                                        "XREADGROUP GROUP g b STREAMS s >",
+                                        "XAUTOCLAIM s g b 0 2000 COUNT 1",
+                                        "XINFO GROUPS s",
+                                        "XINFO CONSUMERS s g",
+                                        "XGROUP DELCONSUMER s g b"};
+    struct world *world = world_new();
+
+    fill(world, 3000);
+    world_run(world, "XGROUP CREATE s g 0;XREADGROUP GROUP g a STREAMS s >");
+    ck_assert_uint_gt(records_used(world, "COPY s copy"), 60);
+    for (size_t i = 0; i < ARRAY_COUNT(SMALL); i++) {
+        ck_assert_msg(records_used(world, SMALL[i]) <= 16, "%s", SMALL[i]);
+    }
+    ck_assert_uint_eq(records_used(world, "XLEN s;XREAD STREAMS s $"), 1);
+    world_free(world);
+}
+END_TEST
+
+TEST(approximate_trimming_removes_whole_nodes_up_to_the_limit)
+{
+    struct world *world = world_new();
+
+    fill(world, 450);
+    EXPECT(world, "XTRIM s MAXLEN ~ 351;XTRIM s MAXLEN 420", ":0 :30 [xtrim]");
+    EXPECT(world, "XTRIM s MINID ~ 100;XTRIM s MINID ~ 101", ":0 :70 [xtrim]");
+    EXPECT(world, "XTRIM s MAXLEN ~ 0 LIMIT 299;XTRIM s MAXLEN ~ 0", ":200 [xtrim]:150 [xtrim]");
+    world_free(world);
+}
+END_TEST
+
+TEST(a_damaged_record_never_crashes_a_command)
+{
+    static const char *const COMMANDS[] = {"XINFO STREAM s FULL",
+                                           "XINFO STREAM s;XINFO CONSUMERS s g;XPENDING s g",
+                                           "XREADGROUP GROUP g a STREAMS s s 0 >",
+                                           "XAUTOCLAIM s g b 0 0;XGROUP DELCONSUMER s g b",
+                                           "XDEL s 2;XADD s MINID 3 * f v;XREVRANGE s + 2",
+                                           "XGROUP DESTROY s g;XTRIM s MAXLEN 1"};
+    struct world *world = world_new();
+    struct txn_value value;
+    uint8_t original[1024], damaged[1024];
+    unsigned detected = 0;
+
+    fill(world, 3);
+    world_run(world, "XGROUP CREATE s g 0;XREADGROUP GROUP g a COUNT 2 STREAMS s >");
+    ck_assert(txn_view_get(world->view, txn_view_key(world->view, 0, BYTES_LITERAL("s")), &value) ==
+              TXN_GET_FOUND);
+    ck_assert(value.bytes.size <= sizeof(original));
+    memcpy(original, value.bytes.data, value.bytes.size);
+    value.bytes.data = damaged;
+    for (size_t i = 0; i < 2 * value.bytes.size * ARRAY_COUNT(COMMANDS); i++) {
+        size_t damage = i / ARRAY_COUNT(COMMANDS);
+        memcpy(damaged, original, value.bytes.size);
+        damaged[damage / 2] ^= damage % 2 == 0 ? 0x01 : 0x06;
+        txn_view_begin(world->view);
+        ck_assert(
+            txn_view_put(world->view, txn_view_key(world->view, 0, BYTES_LITERAL("s")), &value));
+        detected +=
+            strstr(world_run(world, COMMANDS[i % ARRAY_COUNT(COMMANDS)]), "corrupt") != NULL;
+    }
+    ck_assert_uint_gt(detected, 100);
+    world_free(world);
+}
+END_TEST
+
+UNIT_MAIN(generated_ids_increase_while_the_clock_is_behind,
+          a_stream_without_entries_keeps_its_key_and_its_last_id,
+          a_command_that_changes_nothing_writes_nothing,
+          a_blocked_xread_repeats_with_the_id_that_it_first_saw,
+          a_lost_key_or_group_ends_the_wait_of_xreadgroup_but_not_of_xread,
+          operations_use_few_records_however_many_entries_are_pending,
+          approximate_trimming_removes_whole_nodes_up_to_the_limit,
+          a_damaged_record_never_crashes_a_command)

@@ -1,0 +1,302 @@
+/* tests/unit/redis/types/tree/test_tree.c - the counted B+tree against a sorted array. */
+#include "base/prng.h"
+#include "redis/types/tree/tree.h"
+#include "tests/lib/unit.h"
+
+#include <setjmp.h>
+
+enum { PAGES_MAX = 1 << 16, MODEL_MAX = 8192 };
+
+/* A store that checks how it is used, and the tree that is open on it. */
+struct disk {
+    struct buf pages[PAGES_MAX]; /* Empty for a page that does not exist. */
+    uint64_t versions[PAGES_MAX];
+    struct buf root;
+    uint64_t pages_count, reads_count, bytes_count;
+    struct arena arena;
+    struct tree *tree;
+    jmp_buf *on_failure;
+};
+
+static void fail_tree(void *context)
+{
+    struct disk *disk = context;
+
+    ck_assert_ptr_nonnull(disk->on_failure);
+    longjmp(*disk->on_failure, 1);
+}
+
+static struct bytes read_page(void *context, uint64_t page, uint64_t version)
+{
+    struct disk *disk = context;
+
+    if (page >= PAGES_MAX || disk->pages[page].size == 0 || disk->versions[page] != version) {
+        fail_tree(disk);
+    }
+    disk->reads_count++;
+    disk->bytes_count += disk->pages[page].size;
+    return arena_copy_bytes(&disk->arena, buf_bytes(&disk->pages[page]));
+}
+
+static void prefetch_page(void *context, uint64_t page)
+{
+    const struct disk *disk = context;
+
+    ASSERT(disk->on_failure != NULL || disk->pages[page].size > 0);
+}
+
+static void write_page(void *context, uint64_t page, uint64_t version, struct bytes contents)
+{
+    struct disk *disk = context;
+
+    ASSERT(page < PAGES_MAX && version > disk->versions[page]);
+    ASSERT(disk->pages[page].size > 0 || disk->versions[page] == 0); /* No number is used again. */
+    disk->pages_count += disk->pages[page].size == 0;
+    disk->bytes_count += contents.size;
+    disk->versions[page] = version;
+    mem_free(disk->pages[page].data);
+    buf_init(&disk->pages[page], contents.size);
+    buf_put_bytes(&disk->pages[page], contents);
+}
+
+static void remove_page(void *context, uint64_t page)
+{
+    struct disk *disk = context;
+
+    ASSERT(disk->pages[page].size > 0);
+    disk->pages_count--;
+    buf_release(&disk->pages[page]);
+}
+
+static const struct tree_store STORE = {read_page, prefetch_page, write_page, remove_page,
+                                        fail_tree};
+
+static struct disk *disk_new(void)
+{
+    struct disk *disk = mem_alloc_zero(1, sizeof(*disk));
+
+    arena_init(&disk->arena, 64 * 1024);
+    buf_init(&disk->root, 1 << 24);
+    disk->tree = tree_open(NULL, &disk->arena, &STORE, disk);
+    return disk;
+}
+
+static void disk_free(struct disk *disk)
+{
+    for (size_t i = 0; i < PAGES_MAX; i++) {
+        mem_free(disk->pages[i].data);
+    }
+    buf_release(&disk->root);
+    arena_release(&disk->arena);
+    mem_free(disk);
+}
+
+static void open_root(struct disk *disk)
+{
+    arena_reset(&disk->arena);
+    const struct bytes root = arena_copy_bytes(&disk->arena, buf_bytes(&disk->root));
+    disk->tree = tree_open(&root, &disk->arena, &STORE, disk);
+}
+
+/* Save the tree, and forget all that is in memory. */
+static void reopen(struct disk *disk)
+{
+    struct bytes root = tree_save(disk->tree, (struct bytes){0});
+
+    buf_clear(&disk->root);
+    buf_put_bytes(&disk->root, root);
+    disk->bytes_count += root.size;
+    open_root(disk);
+}
+
+/* Return `size` bytes that end with `number`, so that keys have long common prefixes. */
+static struct bytes text_of(struct arena *arena, uint32_t number, size_t size)
+{
+    uint8_t *data = arena_alloc_zero(arena, size + 4);
+
+    be32_set(data + size, number);
+    return (struct bytes){data, size + 4};
+}
+
+struct model {
+    struct element elements[MODEL_MAX];
+    size_t count;
+    struct arena arena;
+    struct prng prng;
+};
+
+static void model_splice(struct model *model, size_t rank, size_t removed,
+                         const struct element *added)
+{
+    size_t added_count = added != NULL;
+
+    memmove(model->elements + rank + added_count, model->elements + rank + removed,
+            (model->count - rank - removed) * sizeof(*added));
+    if (added != NULL) {
+        model->elements[rank] = *added;
+    }
+    model->count += added_count - removed;
+}
+
+static void add_by_key(struct model *model, struct tree *tree, struct element element)
+{
+    size_t rank = 0;
+    uint64_t found_rank;
+
+    for (size_t high = model->count; rank < high;) {
+        size_t middle = (rank + high) / 2;
+        if (bytes_compare(model->elements[middle].key, element.key) < 0) {
+            rank = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    bool exists = rank < model->count && bytes_equal(model->elements[rank].key, element.key);
+    ASSERT(tree_find(tree, element.key, &found_rank) == exists && found_rank == rank);
+    ASSERT(tree_put(tree, element) == !exists);
+    model_splice(model, rank, exists, &element);
+}
+
+static void change_at_random(struct model *model, struct tree *tree, bool has_keys, size_t padding,
+                             bool grows)
+{
+    struct prng *prng = &model->prng;
+    size_t size = prng_chance(prng, 100) ? prng_below(prng, 9000) : prng_below(prng, 200);
+    struct element element = {.value = text_of(&model->arena, (uint32_t)prng_next(prng), size)};
+    size_t rank = prng_chance(prng, 3) ? 0 : prng_below(prng, model->count + 1);
+
+    if (rank < model->count && prng_chance(prng, 10)) {
+        tree_set_at(tree, rank, element.value);
+        model->elements[rank].value = element.value;
+    } else if (!prng_chance(prng, 5) != grows || model->count == MODEL_MAX) {
+        size_t wanted = prng_below(prng, prng_chance(prng, 100) ? 300 : 2);
+        size_t count = MIN(wanted, model->count - rank);
+        tree_remove_range(tree, rank, count);
+        model_splice(model, rank, count, NULL);
+    } else if (has_keys) {
+        element.key = text_of(&model->arena, (uint32_t)prng_below(prng, 5000), padding);
+        add_by_key(model, tree, element);
+    } else {
+        rank = prng_chance(prng, 3) ? model->count : rank;
+        tree_insert_at(tree, rank, element);
+        model_splice(model, rank, 0, &element);
+    }
+}
+
+static void compare(const struct model *model, struct disk *disk)
+{
+    uint64_t size = 0;
+
+    reopen(disk);
+    disk->reads_count = 0;
+    ck_assert_uint_eq(tree_count(disk->tree), model->count);
+    for (size_t i = 0; i < model->count; i++) {
+        struct element element = tree_at(disk->tree, i, 1000);
+        ASSERT(bytes_equal(element.key, model->elements[i].key));
+        ASSERT(bytes_equal(element.value, model->elements[i].value));
+        size += element.key.size + element.value.size;
+    }
+    ck_assert_uint_eq(tree_size(disk->tree), size);
+    ck_assert_uint_eq(disk->reads_count, disk->pages_count); /* No page has leaked. */
+}
+
+TEST(a_tree_equals_an_array_while_it_grows_and_shrinks)
+{
+    static const size_t PADDINGS[] = {0, 0, 700, 5000};
+
+    for (unsigned run = 0; run < ARRAY_COUNT(PADDINGS); run++) {
+        struct model *model = mem_alloc_zero(1, sizeof(*model));
+        struct disk *disk = disk_new();
+        unsigned steps = run == 3 ? 1000 : 5000;
+        arena_init(&model->arena, 64 * 1024);
+        prng_init(&model->prng, run);
+        for (unsigned step = 0; step < steps || model->count > 0; step++) {
+            change_at_random(model, disk->tree, run > 0, PADDINGS[run], step < steps);
+            if (step % 1000 == 0) {
+                compare(model, disk);
+            } else if (prng_chance(&model->prng, 4)) {
+                reopen(disk);
+            }
+        }
+        compare(model, disk);
+        ck_assert(!tree_has_pages(disk->tree));
+        arena_release(&model->arena);
+        mem_free(model);
+        disk_free(disk);
+    }
+}
+END_TEST
+
+static void append(struct disk *disk, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        tree_insert_at(disk->tree, tree_count(disk->tree),
+                       (struct element){.value = text_of(&disk->arena, i, 400)});
+    }
+    reopen(disk);
+}
+
+TEST(a_queue_has_full_pages_and_touches_only_its_ends)
+{
+    struct disk *disk = disk_new();
+
+    append(disk, 10000);
+    ck_assert_uint_lt(disk->pages_count, 1020);
+    for (unsigned i = 0; i < 300; i++) {
+        disk->bytes_count = 0;
+        tree_remove_range(disk->tree, 0, 1);
+        append(disk, 1);
+        ck_assert_uint_lt(disk->bytes_count, 9 * TREE_PAGE_SIZE);
+    }
+    ck_assert_uint_lt(disk->pages_count, 1020);
+    disk->reads_count = 0;
+    tree_remove_range(disk->tree, 3, 9995);
+    reopen(disk);
+    ck_assert_uint_lt(disk->reads_count, 12);
+    ck_assert_uint_eq(disk->pages_count, 0);
+    disk_free(disk);
+}
+END_TEST
+
+/* Return true if the tree reports a failure. */
+static bool use_damaged(struct disk *disk)
+{
+    jmp_buf on_failure;
+
+    disk->on_failure = &on_failure;
+    if (setjmp(on_failure) != 0) {
+        return true;
+    }
+    open_root(disk);
+    for (uint64_t i = 0; i < tree_count(disk->tree); i++) {
+        (void)tree_at(disk->tree, i, 100);
+    }
+    (void)tree_put(disk->tree, (struct element){.key = BYTES_LITERAL("k")});
+    tree_remove_range(disk->tree, 1, tree_count(disk->tree) - 1);
+    return false;
+}
+
+TEST(a_damaged_root_or_page_is_reported_or_harmless)
+{
+    struct disk *disk = disk_new();
+    struct prng prng;
+    unsigned failures = 0;
+
+    prng_init(&prng, 1);
+    append(disk, 50);
+    for (unsigned i = 0; i < 2000; i++) {
+        struct buf *damaged = i % 2 == 0 ? &disk->root : &disk->pages[1];
+        uint8_t *byte = damaged->data + prng_below(&prng, MIN(damaged->size, (size_t)40));
+        uint8_t original = *byte;
+        *byte = (uint8_t)prng_next(&prng);
+        failures += use_damaged(disk);
+        *byte = original;
+    }
+    ck_assert_uint_gt(failures, 800);
+    disk_free(disk);
+}
+END_TEST
+
+UNIT_MAIN(a_tree_equals_an_array_while_it_grows_and_shrinks,
+          a_queue_has_full_pages_and_touches_only_its_ends,
+          a_damaged_root_or_page_is_reported_or_harmless)

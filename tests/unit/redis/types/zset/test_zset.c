@@ -1,0 +1,146 @@
+/* tests/unit/redis/types/zset/test_zset.c - sorted sets and geospatial commands.
+ *
+ * tests/compat/differential compares replies with redis-server. These tests cover what it cannot
+ * see: keyspace events, the agreement of the two indexes, and the cells that a search reads. */
+#include "redis/types/zset/geohash.h"
+#include "tests/lib/types_world.h"
+
+#include <math.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum { MEMBERS = 600, SCORES = 40, ABSENT = -1 };
+
+#define EXPECT(line, replies) ck_assert_str_eq(world_run(world, line), replies)
+
+TEST(scores_sort_as_numbers_and_ties_as_strings)
+{
+    struct world *world = world_new();
+
+    EXPECT("ZADD z inf g -1.5 b 0 d -0 e 5e-324 f -inf a 0 c", ":7 [new][zadd]");
+    EXPECT("ZRANGE z 0 -1", "*7 $1 a $1 b $1 c $1 d $1 e $1 f $1 g ");
+    EXPECT("ZCOUNT z -0 0;ZCOUNT z (0 (inf;ZCOUNT z (inf inf;ZCOUNT z 1 0", ":3 :1 :0 :0 ");
+    EXPECT("ZRANGE z +inf -inf BYSCORE REV LIMIT 1 2", "*2 $1 f $1 e ");
+    EXPECT("ZINCRBY z -inf g;ZSCORE z g", "-ERR resulting score is not a number (NaN) $3 inf ");
+    world_free(world);
+}
+END_TEST
+
+TEST(only_changes_publish_events)
+{
+    struct world *world = world_new();
+
+    EXPECT("ZADD z XX 1 a;EXISTS z", ":0 :0 [keymiss]");
+    EXPECT("ZADD z 1 a 2 b 3 c;ZADD z 1 a;ZINCRBY z 1 c", ":3 [new][zadd]:0 $1 4 [zincr]");
+    EXPECT("ZADD z 5 d x e;ZCARD z", "-ERR value is not a valid float :3 ");
+    EXPECT("ZREM z x;ZPOPMIN z 0;ZREMRANGEBYSCORE z 7 8", ":0 *0 :0 ");
+    EXPECT("ZUNIONSTORE z 2 z z;ZSCORE z c", ":3 [zunionstore]$1 8 ");
+    EXPECT("ZRANGESTORE y z 0 0;ZDIFFSTORE y 2 z z", ":1 [new][zrangestore]:0 [del]");
+    EXPECT("ZPOPMAX z;ZREMRANGEBYRANK z 0 -1", "*2 $1 c $1 8 [zpopmax]:2 [zremrangebyrank][del]");
+    EXPECT("GEOADD g 1 2 a;GEORADIUS g 1 2 1 km STORE h", ":1 [new][zadd]:1 [new][georadiusstore]");
+    world_free(world);
+}
+END_TEST
+
+/* Run a formatted command, and require the integer reply `expected`. */
+#define EXPECT_INTEGER(expected, format, ...)                                                      \
+    do {                                                                                           \
+        char line[128];                                                                            \
+        snprintf(line, sizeof(line), format, __VA_ARGS__);                                         \
+        const char *reply = world_run(world, line);                                                \
+        ck_assert_msg(reply[0] == ':' && atoi(reply + 1) == (expected), "%s: %s", line, reply);    \
+    } while (0)
+
+static int model_rank(const int scores[MEMBERS], int score, int member)
+{
+    int rank = 0;
+
+    for (int i = 0; i < MEMBERS; i++) {
+        rank += scores[i] != ABSENT && (scores[i] < score || (scores[i] == score && i < member));
+    }
+    return rank;
+}
+
+TEST(both_indexes_follow_a_model_across_pages)
+{
+    struct world *world = world_new();
+    int scores[MEMBERS];
+    struct prng prng;
+
+    prng_init(&prng, 7);
+    for (int i = 0; i < MEMBERS; i++) {
+        scores[i] = ABSENT;
+    }
+    for (int step = 1; step <= 3 * MEMBERS; step++) {
+        int member = (int)prng_below(&prng, MEMBERS), score = (int)prng_below(&prng, SCORES);
+        int below = model_rank(scores, score, 0), equal = model_rank(scores, score + 1, 0) - below;
+        if (step % 200 == 0) {
+            EXPECT_INTEGER(equal, "ZREMRANGEBYSCORE z %d %d", score, score);
+            for (int i = 0; i < MEMBERS; i++) {
+                scores[i] = scores[i] == score ? ABSENT : scores[i];
+            }
+        } else if (step % 5 == 0) {
+            EXPECT_INTEGER(below, "ZCOUNT z -inf (%d", score);
+            EXPECT_INTEGER(scores[member] != ABSENT, "ZREM z %060d", member);
+            scores[member] = ABSENT;
+        } else {
+            EXPECT_INTEGER(scores[member] == ABSENT, "ZADD z %d %060d", score, member);
+            scores[member] = score;
+            EXPECT_INTEGER(model_rank(scores, score, member), "ZRANK z %060d", member);
+        }
+    }
+    EXPECT_INTEGER(model_rank(scores, SCORES, 0), "ZINTERCARD %d z z", 2);
+    world_free(world);
+}
+END_TEST
+
+static double uniform(struct prng *prng, double max)
+{
+    return ((double)prng_below(prng, 2000001) / 1000000 - 1) * max;
+}
+
+TEST(a_few_small_cells_cover_every_point_of_a_circle)
+{
+    struct prng prng;
+    unsigned inside_count = 0;
+
+    prng_init(&prng, 1);
+    for (int i = 0; i < 20000; i++) {
+        struct geo_area area = {.center = {uniform(&prng, 180), uniform(&prng, 80)},
+                                .radius = exp2(10 + uniform(&prng, 8)),
+                                .unit_m = 1};
+        double degrees = area.radius / 111000, distance;
+        struct geo_point point = {
+            remainder(area.center.longitude + uniform(&prng, 3 * degrees), 360),
+            area.center.latitude + uniform(&prng, degrees)};
+        double score = geohash_encode(point);
+        struct geohash_range cells[GEOHASH_COVER_MAX];
+        unsigned count = geohash_cover(&area, cells), holders = 0;
+        for (unsigned j = 0; j < count; j++) {
+            holders += cells[j].min <= score && score < cells[j].end;
+        }
+        /* The side of a cell is in steps of a score, of which the equator has 2^26. */
+        ck_assert(sqrt(cells[0].end - cells[0].min) * 0.6 < 32 * area.radius);
+        ck_assert(geohash_distance(point, geohash_decode(score)) < 0.4);
+        if (geohash_contains(&area, geohash_decode(score), &distance)) {
+            ck_assert_uint_eq(holders, 1);
+            inside_count++;
+        }
+    }
+    ck_assert_uint_gt(inside_count, 5000);
+}
+END_TEST
+
+TEST(any_score_is_a_valid_position)
+{
+    static const double SCORES_OF_ZADD[] = {-INFINITY, -1e300, -1, 0.5, 0x1p53, 0x1p63, INFINITY};
+
+    for (size_t i = 0; i < ARRAY_COUNT(SCORES_OF_ZADD); i++) {
+        ck_assert(geohash_is_valid(geohash_decode(SCORES_OF_ZADD[i])));
+    }
+}
+END_TEST
+
+UNIT_MAIN(scores_sort_as_numbers_and_ties_as_strings, only_changes_publish_events,
+          both_indexes_follow_a_model_across_pages, a_few_small_cells_cover_every_point_of_a_circle,
+          any_score_is_a_valid_position)
