@@ -3,8 +3,7 @@
 #include "base/refbuf.h"
 #include "quorum/maintenance.h"
 #include "quorum/membership.h"
-#include "quorum/subscription.h"
-#include "quorum/transaction.h"
+#include "quorum/quorum.h"
 
 #include <string.h>
 

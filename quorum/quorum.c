@@ -322,3 +322,24 @@ uint32_t quorum_suspect_waits(const struct quorum *quorum)
 {
     return coordinator_suspect_waits(&quorum->coordinator);
 }
+
+void quorum_txn_start(struct quorum *quorum, struct now now, const struct txn_request *request,
+                      uint64_t id)
+{
+    env_enter(&quorum->env, now);
+    txn_scheduler_start(&quorum->scheduler, request, id);
+    env_leave(&quorum->env);
+}
+
+bool quorum_subscribe(struct quorum *quorum, struct now now, struct bytes key)
+{
+    env_set_now(&quorum->env, now);
+    return subscriber_add(&quorum->subscriber, key);
+}
+
+void quorum_unsubscribe(struct quorum *quorum, struct now now, struct bytes key)
+{
+    env_enter(&quorum->env, now);
+    subscriber_remove(&quorum->subscriber, key);
+    env_leave(&quorum->env);
+}

@@ -44,6 +44,16 @@ void quorum_scan_keys(struct quorum *quorum, struct now now, const struct list_q
 /* Start to count the keys of the cluster, for DBSIZE. The result goes to the node with `token`
  * within `timeout_ms`: see multikey/dbsize.h. */
 void quorum_count_keys(struct quorum *quorum, struct now now, uint32_t timeout_ms, uint64_t token);
+/* Start a transaction. It ends in exactly one io.txn_done with `id`, possibly before this function
+ * returns. io.txn_execute may be called before that, on this node or on another one. */
+void quorum_txn_start(struct quorum *quorum, struct now now, const struct txn_request *request,
+                      uint64_t id);
+/* Subscribe to the encoded key `key`, which must have no subscription yet. io.key_changed is called
+ * soon, and after each later change, but never before this function returns (notify/subscriber.h).
+ * Return false if this node has too many subscriptions. */
+MUST_CHECK bool quorum_subscribe(struct quorum *quorum, struct now now, struct bytes key);
+/* End the subscription to `key`, which must exist. */
+void quorum_unsubscribe(struct quorum *quorum, struct now now, struct bytes key);
 /* Handle the result of io.read. The record is borrowed. */
 void quorum_on_read(struct quorum *quorum, struct now now, uint64_t id, enum err err,
                     struct bytes record);

@@ -9,7 +9,7 @@
 #include "base/mutant.h"
 #include "quorum/anti_entropy/orphan.h"
 #include "quorum/anti_entropy/pull.h"
-#include "quorum/coordinator/counter_compact.h"
+#include "quorum/coordinator/quorum_database.h"
 #include "quorum/env/env.h"
 #include "quorum/env/members.h"
 #include "quorum/env/placement.h"

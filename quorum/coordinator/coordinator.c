@@ -1,18 +1,158 @@
 /* quorum/coordinator/coordinator.c - runs each operation as a request to R or W replicas. */
 #include "quorum/coordinator/coordinator.h"
 
+#include "base/mutant.h"
 #include "quorum/blob/blob.h"
-#include "quorum/coordinator/admission.h"
-#include "quorum/coordinator/counter_compact.h"
 #include "quorum/coordinator/decide.h"
 #include "quorum/coordinator/forward.h"
-#include "quorum/coordinator/hooks.h"
 #include "quorum/coordinator/query.h"
+#include "quorum/coordinator/quorum_database.h"
+#include "quorum/coordinator/replicate.h"
+#include "quorum/coordinator/request.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
 #include "quorum/env/send.h"
+#include "quorum/vnode/handoff_state.h"
 #include "quorum/vnode/layer.h"
+#include "quorum/vnode/status.h"
 #include "quorum/vnode/store.h"
+#include "quorum/vnode/store_discard.h"
+
+/* -- Admission: rejects or forwards a request that cannot succeed on this node.
+ *
+ * The checks run before anything is applied, so the client can safely retry. Each function returns
+ * true if the request may proceed. Otherwise the request has been forwarded, waits for suspect
+ * replicas, or has ended, and the caller must not use it. */
+
+/* Only a replica that is up to date coordinates. */
+static bool check_local_replica(struct coordinator *coordinator, struct request *request)
+{
+    if (MUTANT(forward_loop) && request->origin.member != QUORUM_MEMBER_NONE) {
+        forward_request(coordinator, request);
+        return false;
+    }
+    if (request->self == REQUEST_NOT_REPLICA) {
+        forward_or_refuse(coordinator, request, REFUSE_EPOCH);
+        return false;
+    }
+    if ((vnode_is_syncing(coordinator->vnodes, request->partition) &&
+         !MUTANT(catch_up_serves_reads)) ||
+        handoff_is_joining(coordinator->vnodes, request->partition)) {
+        forward_or_refuse(coordinator, request, REFUSE_SYNCING);
+        return false;
+    }
+    return true;
+}
+
+static bool check_quorum(struct coordinator *coordinator, struct request *request, int need)
+{
+    unsigned needed, got;
+
+    if (request_check_quorum(request, request_ready(coordinator, request),
+                             sloppy_usable_fallbacks(coordinator, request), need, &needed, &got)) {
+        return true;
+    }
+    ASSERT(got < needed);
+    request_fail(coordinator, request, OUTCOME_NO_QUORUM, needed, got);
+    return false;
+}
+
+/* A write needs free disk space on the coordinator and on W replicas. A fallback can stand in for
+ * an unreachable replica, but not for a full one: anti-entropy updates that one later. */
+static bool check_disk_space(struct coordinator *coordinator, struct request *request)
+{
+    uint32_t ready = request_ready(coordinator, request);
+    uint32_t writable = ready & request_with_space(coordinator, request);
+    unsigned unreachable = request->replicas_count - replica_count(ready), needed, got;
+    unsigned spare = MIN(sloppy_usable_fallbacks(coordinator, request), unreachable);
+
+    ASSERT(op_is_write(request->op.kind));
+    if (request_check_quorum(request, writable, spare, NEED_W, &needed, &got)) {
+        if ((writable & request_self_bit(request)) != 0) {
+            return true;
+        }
+        if (writable != 0 && request->origin.member == QUORUM_MEMBER_NONE &&
+            request->op.kind != OP_DELETE_EXPIRED) {
+            request_clear_responses(request);
+            forward_request(coordinator, request);
+            return false;
+        }
+    }
+    if (!request_check_quorum(request, ready, spare, NEED_W, &needed, &got)) {
+        request_fail(coordinator, request, OUTCOME_NO_QUORUM, needed, got);
+    } else {
+        coordinator->env->stats.outcome_disk_full++;
+        request_fail_quorum(coordinator, request, OUTCOME_DISK_FULL, NEED_W, writable);
+    }
+    return false;
+}
+
+/* Check a request before its first load. The request is forwarded if this node is not a ready
+ * replica, or if only this node lacks disk space. It fails with OUTCOME_NO_QUORUM if too few
+ * replicas are ready, OUTCOME_BUSY during a write stall, or OUTCOME_DISK_FULL if disks are full. */
+static bool admission_begin(struct coordinator *coordinator, struct request *request)
+{
+    ASSERT(request->query.queried == 0);
+    if (!check_local_replica(coordinator, request)) {
+        return false;
+    }
+    if (!op_is_write(request->op.kind)) {
+        return request->op.kind == OP_EXPLAIN || check_quorum(coordinator, request, NEED_R);
+    }
+    int need = request_is_single_phase(request) ? NEED_W : NEED_R | NEED_W;
+    if (!check_quorum(coordinator, request, need)) {
+        return false;
+    }
+    if (write_stall_refuses(coordinator->env)) {
+        request_fail(coordinator, request, OUTCOME_BUSY, request->w[0], 0);
+        return false;
+    }
+    return check_disk_space(coordinator, request);
+}
+
+bool admission_before_write(struct coordinator *coordinator, struct request *request)
+{
+    ASSERT(request->state == REQUEST_DECIDING);
+    return check_quorum(coordinator, request, NEED_W) &&
+           (MUTANT(disk_space_not_rechecked) || check_disk_space(coordinator, request));
+}
+
+/* The local record is unreadable, so another replica should coordinate. If no readable copy exists
+ * anywhere, a DEL or a plain SET may still overwrite the key. */
+static bool handle_unreadable(struct coordinator *coordinator, struct request *request,
+                              struct local_record *local)
+{
+    static const struct object EMPTY;
+    bool unrecoverable = store_is_unrecoverable(coordinator->store, request->op.key);
+
+    if (unrecoverable && (request->op.kind == OP_DEL || !request_reads_key(request))) {
+        local->object = &EMPTY;
+        return true;
+    }
+    if (!unrecoverable && replica_count(request_ready(coordinator, request)) > 1) {
+        forward_or_refuse(coordinator, request, REFUSE_UNREADABLE);
+    } else {
+        request_fail(coordinator, request, OUTCOME_UNREADABLE, request->r[0], 0);
+    }
+    return false;
+}
+
+/* Run after each load of the local record, which has failed unless `err` is OK. Handles unreadable
+ * records and late forwarded writes. If the result is true, `local` is a valid record. */
+static bool admission_after_load(struct coordinator *coordinator, struct request *request,
+                                 enum err err, struct local_record *local)
+{
+    uint64_t start_by_ns = request->origin.start_by_ns;
+
+    ASSERT(request->state == REQUEST_LOADING || request->state == REQUEST_DECIDING);
+    if (start_by_ns != 0 && coordinator->env->now.ns > start_by_ns) {
+        ASSERT(request->origin.member != QUORUM_MEMBER_NONE);
+        forward_or_refuse(coordinator, request, REFUSE_BUSY);
+        return false;
+    }
+    return !request_fail_if_overdue(coordinator, request) &&
+           (err == OK || handle_unreadable(coordinator, request, local));
+}
 
 static void begin(struct coordinator *coordinator, struct request *request);
 static void on_loaded(struct coordinator *coordinator, uint64_t id, enum err err,
@@ -94,7 +234,7 @@ static void on_loaded(struct coordinator *coordinator, uint64_t id, enum err err
     if (request->state == REQUEST_LOADING) {
         request->wall_ms = coordinator->env->now.wall_ms;
     }
-    if (!hooks_after_load(coordinator, request, err, &local)) {
+    if (!admission_after_load(coordinator, request, err, &local)) {
         return;
     }
     if (request_is_single_phase(request)) {

@@ -9,12 +9,11 @@
  *
  *     coordinator.c   admit the request and load the local record
  *     query.c         query phase: collect R responses
- *     decide.c        merge the responses, and look the operation up in a table
- *     get.c, put.c    build the result; apply the new version locally
+ *     decide.c        merge the responses, and check that they allow a decision
+ *     operation.c     build the result; apply the new version locally
  *     replicate.c     write phase: collect W durable acknowledgements, and reply
  *
- * All other files are side cases. They are reached through the table in decide.c, through the
- * hooks in hooks.h, or after a failure. request.h describes a request and its states. */
+ * request.h describes a request and its states. */
 #pragma once
 
 #include "base/list.h"
@@ -82,3 +81,6 @@ void coordinator_restart(struct coordinator *coordinator, struct request *reques
 void coordinator_read_again(struct coordinator *coordinator, struct request *request);
 /* Return the number of requests that wait for suspect replicas to respond again. */
 uint32_t coordinator_suspect_waits(const struct coordinator *coordinator);
+
+/* Check the write quorum and the disk space again, after the query phase of a write. */
+bool admission_before_write(struct coordinator *coordinator, struct request *request);

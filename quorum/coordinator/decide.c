@@ -3,57 +3,292 @@
 #include "quorum/coordinator/decide.h"
 
 #include "base/mutant.h"
-#include "quorum/coordinator/admission.h"
-#include "quorum/coordinator/causal.h"
+#include "quorum/blob/blob.h"
 #include "quorum/coordinator/coordinator.h"
-#include "quorum/coordinator/explain.h"
-#include "quorum/coordinator/flush.h"
-#include "quorum/coordinator/get.h"
-#include "quorum/coordinator/hooks.h"
-#include "quorum/coordinator/increment.h"
-#include "quorum/coordinator/intent_wait.h"
+#include "quorum/coordinator/forward.h"
 #include "quorum/coordinator/operation.h"
-#include "quorum/coordinator/orphan.h"
-#include "quorum/coordinator/put.h"
-#include "quorum/coordinator/read_repair.h"
+#include "quorum/coordinator/query.h"
+#include "quorum/coordinator/quorum_database.h"
 #include "quorum/coordinator/replicate.h"
-#include "quorum/coordinator/ttl_update.h"
+#include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
+#include "quorum/env/hlc.h"
+#include "quorum/replica/actor_fence.h"
+#include "quorum/replica/epoch_fence.h"
+#include "quorum/replica/lost_record.h"
+#include "quorum/vnode/commit.h"
 #include "quorum/vnode/health.h"
+#include "quorum/vnode/intent_index.h"
 #include "quorum/vnode/settling.h"
 #include "quorum/vnode/status.h"
+#include "quorum/vnode/store.h"
 #include "quorum/vnode/vnodes.h"
 
-static const struct operation OPERATIONS[] = {
-    [OP_GET] = {.decide = get_decide},
-    [OP_SET] = {.decide = put_decide_set, .build = put_build},
-    [OP_DEL] = {.decide = put_decide_delete, .build = put_build},
+/* -- Waiting for the intents of transactions.
+ *
+ * Rule 6 of model/txn_model.py: a read waits until the intents that its first quorum showed are
+ * resolved. It then queries again and ignores newer intents, so it never starves. */
 
-    [OP_CAUSAL_GET] = {.decide = causal_decide_get},
-    [OP_CAUSAL_SET] = {.decide = put_decide_set, .build = causal_build, .amend = causal_amend},
-    [OP_CAUSAL_DEL] = {.decide = put_decide_set, .build = causal_build, .amend = causal_amend},
-    [OP_EXPIRE] = {.decide = ttl_update_decide,
-                   .build = ttl_update_build,
-                   .amend = ttl_update_amend},
-    [OP_INCREMENT] = {.decide = increment_decide,
-                      .build = increment_build,
-                      .amend = increment_amend},
-    [OP_DELETE_EXPIRED] = {.decide = increment_decide_expiry, .build = increment_build_expiry},
-    [OP_EXPLAIN] = {.decide = explain_decide, .unmerged = true},
-    [OP_RESOLVE_ORPHANS] = {.decide = orphan_decide},
-};
-
-/* FLUSHDB is a SET of the reserved key that holds a partition's range tombstone. */
-static const struct operation FLUSH = {.decide = flush_decide, .build = flush_build};
-
-static const struct operation *operation_of(const struct request *request)
+static void on_resolved(void *context, const struct intent_waiter *waiter)
 {
-    enum op_kind kind = request->op.kind;
+    struct coordinator *coordinator = context;
+    struct request *request = request_find(coordinator, waiter->id);
 
-    ASSERT((size_t)kind < sizeof(OPERATIONS) / sizeof(OPERATIONS[0]));
-    return op_is_write(kind) && key_is_range_tombstone(request->op.key) ? &FLUSH
-                                                                        : &OPERATIONS[kind];
+    if (request == NULL || request->state != REQUEST_AWAITING_INTENTS ||
+        request->intents.waits != waiter->token) {
+        return; /* The request has ended or restarted. */
+    }
+    if (vnode_is_syncing(coordinator->vnodes, request->partition)) {
+        coordinator_restart(coordinator, request); /* The intents may have been lost. */
+        return;
+    }
+    request->intents.resolved = true;
+    request_clear_responses(request);
+    coordinator_load(coordinator, request, REQUEST_LOADING);
 }
+
+/* A value that has expired since the last wait may be revived by a newer intent. */
+static bool has_newly_expired(const struct request *request, const struct object *object)
+{
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        int64_t expiry_ms = object->versions[i].expiry_ms;
+        if (expiry_ms > request->intents.wall_ms && expiry_ms <= request->wall_ms) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* With little disk space, a response arrives without a fetch of its large values. */
+static bool lacks_large_value(const struct coordinator *coordinator,
+                              const struct query_result *found)
+{
+    const struct object *merged = &found->merged.object;
+    struct blob_ref ref;
+
+    for (uint32_t i = 0; i < merged->versions_count; i++) {
+        const struct version *version = &merged->versions[i];
+        if (version_blob(version, &ref) && object_find(found->local.object, version->dot) == NULL) {
+            const struct blob *blob = blob_find(coordinator->blobs, &ref);
+            if (blob == NULL || !blob->complete) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+/* If the request would wait for an intent whose decision has no quorum, fail it and return true. A
+ * write must call this before it stores anything. */
+static bool intent_wait_refuses(struct coordinator *coordinator, struct request *request,
+                                const struct query_result *found, bool is_write)
+{
+    if (!intent_index_is_blocked(coordinator->intents, request->op.key, &found->merged.object,
+                                 !is_write /* with_sole */, &request->result.blocking_partition)) {
+        return false;
+    }
+    request_fail(coordinator, request, OUTCOME_BLOCKED, 0, 0);
+    return true;
+}
+
+/* Return false if the request may proceed. Otherwise store the merged responses in the local
+ * record, and suspend the request until the intents in it are resolved. */
+static bool intent_wait_suspends(struct coordinator *coordinator, struct request *request,
+                                 const struct query_result *found)
+{
+    const struct merged *merged = &found->merged;
+    struct env *env = coordinator->env;
+
+    ASSERT(request->state == REQUEST_DECIDING);
+    if (!intent_is_present(&merged->object) || MUTANT(txn_read_no_wait) ||
+        (request->intents.resolved && !has_newly_expired(request, &merged->object))) {
+        return false;
+    }
+    if (intent_wait_refuses(coordinator, request, found, false /* is_write */)) {
+        return true;
+    }
+    if (lacks_large_value(coordinator, found)) {
+        request_clear_responses(request);
+        forward_or_refuse(coordinator, request, REFUSE_BUSY);
+        return true;
+    }
+    struct object object = object_clone(found->local.object, &env->step);
+    hlc_observe(env, merged->timestamp_max);
+    if (vnode_repair(&coordinator->vnodes->partitions[request->partition], &object,
+                     merged->object.versions, merged->object.versions_count, merged->lost,
+                     merged->lost_count, &env->step)) {
+        store_save(coordinator->store, request->op.key, &object, found->local.object);
+    } else {
+        intent_index_note(coordinator->intents, request->op.key, &object);
+    }
+    const struct intent_waiter waiter = {.on_resolved = on_resolved,
+                                         .context = coordinator,
+                                         .id = request->id,
+                                         .token = ++request->intents.waits};
+    request->intents.wall_ms = request->wall_ms;
+    request_move(coordinator, request, REQUEST_AWAITING_INTENTS);
+    if (!intent_index_wait(coordinator->intents, request->op.key, waiter)) {
+        on_resolved(coordinator, &waiter);
+    }
+    return true;
+}
+
+/* -- Read repair: writes the merged versions back to the replicas.
+ *
+ * This is the write-back of the ABD algorithm. It creates no version and issues no dot. */
+
+static struct message *repair_message(struct request *request, const struct merged *merged)
+{
+    struct message *message = ARENA_ARRAY(&request->arena, struct message, 1);
+    uint32_t count = merged->object.versions_count;
+    struct version *versions =
+        arena_copy(&request->arena, merged->object.versions, count * sizeof(*versions));
+
+    for (uint32_t i = 0; i < count; i++) {
+        versions[i].payload = arena_copy_bytes(&request->arena, versions[i].payload);
+        versions[i].expiry_ms = MUTANT(expiry_lost) ? 0 : versions[i].expiry_ms;
+    }
+    *message = (struct message){
+        .type = MESSAGE_REPAIR,
+        .partition = request->partition,
+        .request = request->id,
+        .key = request->op.key,
+        .repair.versions = versions,
+        .repair.versions_count = count,
+        .repair.obsolete =
+            arena_copy(&request->arena, merged->lost, merged->lost_count * sizeof(struct dot)),
+        .repair.obsolete_count = merged->lost_count,
+        .repair.loss_detected = merged->loss_detected,
+        .repair.may_be_absent = merged->falsely_denied || !request->result.found,
+    };
+    return message;
+}
+
+/* Repair the local record, and send the repair to the other replicas once it is durable. A
+ * linearizable read then waits for W acknowledgements. The request may have ended on return. Return
+ * false, and send nothing, if this replica refuses the repair (vnode/settling.h). */
+static bool read_repair_start(struct coordinator *coordinator, struct request *request,
+                              const struct query_result *found)
+{
+    struct env *env = coordinator->env;
+    struct vnode *partition = &coordinator->vnodes->partitions[request->partition];
+    struct object updated = object_clone(found->local.object, &env->step);
+    uint64_t sequence = found->local.sequence;
+
+    ASSERT(!request_writes(request));
+    ASSERT(request_wants_payloads(request)); /* A repair must carry the values. */
+    env->stats.read_repair_started++;
+    request->write.message = repair_message(request, &found->merged);
+    const struct message_repair *repair = &request->write.message->repair;
+    if (vnode_repair(partition, &updated, repair->versions, repair->versions_count,
+                     repair->obsolete, repair->obsolete_count, &env->step)) {
+        hlc_observe(env, found->merged.timestamp_max);
+        store_save(coordinator->store, request->op.key, &updated, found->local.object);
+        sequence = coordinator->commit->sequence;
+    }
+    if (request_is_ordered(request) && settling_refuses(env, request->write.message, &updated)) {
+        return false;
+    }
+    replicate_repair_when_durable(coordinator, request, sequence);
+    return true;
+}
+
+/* -- Checks before a decision, a read repair and a single-phase write.
+ *
+ * A check returns true if the request continues on the main path, as a SET or GET in a healthy
+ * cluster does. False means that a side case has restarted, forwarded or ended the request, or is
+ * querying again. The caller must then not use the request. */
+
+/* Run after the responses are merged. Handles retired actors, expiry during the query phase, and
+ * responses that are untrusted or incomplete. */
+static bool may_decide(struct coordinator *coordinator, struct request *request,
+                       const struct query_result *found)
+{
+    const struct merged *merged = &found->merged;
+    const struct object *local = found->local.object;
+
+    ASSERT(request->state == REQUEST_DECIDING);
+    if (merged->own_loss_detected) {
+        lost_record_confirm(coordinator->health, request->partition);
+    }
+    if (coordinator->fence->promised > 0 && !merged->same &&
+        !actor_fence_admits(coordinator->fence, request->partition, &merged->object)) {
+        request_fail_quorum(coordinator, request, OUTCOME_NO_QUORUM, NEED_R,
+                            request->query.responded);
+        return false;
+    }
+    if (expiry_needs_restart(coordinator, request, local)) {
+        coordinator_restart(coordinator, request);
+        return false;
+    }
+    return !request_reads_key(request) || !(requery_untrusted(coordinator, request, found) ||
+                                            requery_incomplete(coordinator, request, merged) ||
+                                            intent_wait_suspends(coordinator, request, found));
+}
+
+/* A full disk prevents the read repair. The read tries other replicas, or another coordinator. */
+static void avoid_read_repair(struct coordinator *coordinator, struct request *request,
+                              const struct object *local)
+{
+    ASSERT(!request->op.one_round);
+    if (requery_without_differing(coordinator, request, local)) {
+        return;
+    }
+    uint32_t others = request_ready(coordinator, request) & ~request_self_bit(request);
+    if (request->origin.member == QUORUM_MEMBER_NONE && others != 0) {
+        request_clear_responses(request);
+        forward_request(coordinator, request);
+    } else {
+        request_fail_quorum(coordinator, request, OUTCOME_DISK_FULL, NEED_W,
+                            request_writable(coordinator, request));
+    }
+}
+
+/* Run before a read repair. Handles replicas that are unreachable or short of disk space. */
+static bool may_repair(struct coordinator *coordinator, struct request *request,
+                       const struct local_record *local)
+{
+    uint32_t ready = request_ready(coordinator, request);
+    bool local_space = disk_space_here(coordinator->env, true);
+
+    ASSERT(request->state == REQUEST_DECIDING);
+    if (request->op.one_round) { /* The repair is optional, and anti-entropy can do it later. */
+        if (!local_space) {
+            replicate_reply_when_durable(coordinator, request, local->sequence);
+        }
+        return local_space;
+    }
+    if (!request_has_quorum(request, ready, request->w)) {
+        request_fail_quorum(coordinator, request, OUTCOME_NO_QUORUM, NEED_W, ready);
+        return false;
+    }
+    if (!local_space ||
+        !request_has_quorum(request, request_writable(coordinator, request), request->w)) {
+        avoid_read_repair(coordinator, request, local->object);
+        return false;
+    }
+    return true;
+}
+
+/* Run before a single-phase write. Handles possibly lost siblings and the limit
+ * on siblings. */
+static bool may_write_single_phase(struct coordinator *coordinator, struct request *request,
+                                   const struct local_record *local)
+{
+    if (request->state == REQUEST_DECIDING) { /* The query below has completed. */
+        notfound_on_responses(coordinator, request, local->object);
+    } else if (notfound_must_query(coordinator, request, local->object)) {
+        query_start(coordinator, request, local);
+        return false;
+    }
+    if (causal_exceeds_sibling_limit(coordinator, request, local->object)) {
+        request_finish(coordinator, request, OUTCOME_TOO_MANY_SIBLINGS);
+        return false;
+    }
+    return true;
+}
+
+/* -- The main path. */
 
 static void merge_responses(struct coordinator *coordinator, struct request *request,
                             struct query_result *found)
@@ -94,7 +329,7 @@ static void complete_read(struct coordinator *coordinator, struct request *reque
     }
     if (agreed || MUTANT(no_write_back)) {
         replicate_reply_when_durable(coordinator, request, found->local.sequence);
-    } else if (hooks_before_read_repair(coordinator, request, &found->local) &&
+    } else if (may_repair(coordinator, request, &found->local) &&
                !read_repair_start(coordinator, request, found)) {
         coordinator_read_again(coordinator, request);
     }
@@ -132,7 +367,7 @@ void decide_request(struct coordinator *coordinator, struct request *request,
     request_move(coordinator, request, REQUEST_DECIDING);
     if (!operation->unmerged) {
         merge_responses(coordinator, request, &found);
-        if (!hooks_before_decision(coordinator, request, &found) ||
+        if (!may_decide(coordinator, request, &found) ||
             refuse_collection(coordinator, request, &found.merged.object, local->sequence)) {
             return;
         }
@@ -164,7 +399,7 @@ void decide_single_phase(struct coordinator *coordinator, struct request *reques
     struct query_result found = {.local = *local};
 
     ASSERT(request_is_single_phase(request));
-    if (!hooks_before_single_phase(coordinator, request, local)) {
+    if (!may_write_single_phase(coordinator, request, local)) {
         return;
     }
     request_move(coordinator, request, REQUEST_DECIDING);

@@ -4,7 +4,7 @@
 #include "base/mutant.h"
 #include "quorum/blob/fetch.h"
 #include "quorum/coordinator/coordinator.h"
-#include "quorum/coordinator/hedging.h"
+#include "quorum/coordinator/query.h"
 #include "quorum/coordinator/request.h"
 #include "quorum/env/env.h"
 #include "quorum/env/hedge.h"

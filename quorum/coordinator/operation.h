@@ -1,6 +1,6 @@
 /* quorum/coordinator/operation.h - the interface between the coordinator and one kind of operation.
  *
- * Each kind of operation is one row of the table in decide.c. */
+ * Each kind of operation is one row of the table in operation.c. */
 #pragma once
 
 #include "quorum/coordinator/request.h"
@@ -40,3 +40,29 @@ struct operation {
                   const struct query_result *found, struct object *updated);
     bool unmerged; /* `decide` gets the raw responses, and `found->merged` is empty. */
 };
+
+/* Return the row of the request's operation. */
+const struct operation *operation_of(const struct request *request);
+
+/* Set the fields of `request->result` that describe the stored value. The value itself is copied
+ * into the request's arena if the operation returns it. */
+void get_fill_result(struct coordinator *coordinator, struct request *request,
+                     const struct merged *merged);
+
+/* The `build` step of SET and DEL: a value or a tombstone that replaces every version found. */
+struct new_version put_build(struct coordinator *coordinator, struct request *request,
+                             const struct query_result *found);
+/* Build the operation's version, add it to the local record and to the open batch, and prepare
+ * `request->write.message`. The request can no longer be refused afterwards. */
+void put_apply(struct coordinator *coordinator, struct request *request,
+               const struct operation *operation, const struct query_result *found);
+/* Describe the previous value in `request->result`, if the operation reports it. */
+void put_report_previous(struct coordinator *coordinator, struct request *request,
+                         const struct query_result *found);
+/* Return the dots of all versions found that the write may replace, and set `count`. */
+struct dot *put_replaced_dots(struct request *request, const struct query_result *found,
+                              uint32_t *count);
+
+/* Return true if an RF.SET would leave more siblings, or more bytes, than a key may have. */
+bool causal_exceeds_sibling_limit(const struct coordinator *coordinator,
+                                  const struct request *request, const struct object *local);

@@ -7,33 +7,50 @@
  * from query_send. */
 #pragma once
 
-#include "quorum/record/op.h"
-
-struct coordinator;
-struct local_record;
-struct message;
-struct request;
+#include "quorum/coordinator/operation.h"
 
 /* Start the query phase. If this node alone is a read quorum, the decision follows at once. */
 void query_start(struct coordinator *coordinator, struct request *request,
                  const struct local_record *local);
-/* Query further replicas, until each set has R + `extra` that have responded or still can. Return
- * false if fewer than R remain. */
-bool query_send_more(struct coordinator *coordinator, struct request *request, unsigned extra);
-/* Send a read request to another replica, and discard its earlier response. */
-void query_send(struct coordinator *coordinator, struct request *request, unsigned replica);
 /* Record a read response from member `from`. Late, duplicate and malformed ones are ignored. */
 void query_on_response(struct coordinator *coordinator, uint16_t from,
                        const struct message *message);
-/* Return true if the request has all the responses that it needs. */
-bool query_is_complete(const struct coordinator *coordinator, const struct request *request);
 /* Handle a timer that fires during the query phase, before the deadline: hedge the request. */
 void query_on_timer(struct coordinator *coordinator, struct request *request);
 /* Record that a replica will not respond, and query another. If none is left, the request fails
  * with `outcome`. */
 void query_on_replica_failed(struct coordinator *coordinator, struct request *request,
                              unsigned replica, enum outcome outcome);
-/* Fail with `outcome`, because only the replicas in `mask` can respond. A request that has queried
- * more replicas than R continues with R instead. */
-void query_fail(struct coordinator *coordinator, struct request *request, enum outcome outcome,
-                uint32_t mask);
+
+/* Return true if a version has expired since the query phase began. Other clients may already have
+ * seen it expire, so the request must restart. */
+bool expiry_needs_restart(const struct coordinator *coordinator, const struct request *request,
+                          const struct object *object);
+
+/* Return true if a causal write must first ask another replica whether the key exists. If no other
+ * replica is ready, the partition is marked for verification instead. */
+bool notfound_must_query(struct coordinator *coordinator, struct request *request,
+                         const struct object *object);
+/* Check the responses to that query for versions that the local disk has lost. */
+void notfound_on_responses(struct coordinator *coordinator, const struct request *request,
+                           const struct object *object);
+
+/* Return true, and mark the request as hedged, if it may send an extra read now. Otherwise the
+ * timer is set for another attempt, unless the node is overloaded. */
+bool hedging_acquire(struct coordinator *coordinator, struct request *request);
+/* Return how long to wait for a response from `member` before hedging: at least 1 ms. The option
+ * hedge-ms applies until the member's 95th percentile is known. */
+uint64_t hedging_delay_ns(const struct coordinator *coordinator, uint16_t member);
+
+/* Query other replicas in place of those that may have silently lost a version. If the local record
+ * is the untrusted one, another replica coordinates. */
+bool requery_untrusted(struct coordinator *coordinator, struct request *request,
+                       const struct query_result *found);
+/* Query again the replicas that have not reported on a dot that another response revealed. */
+bool requery_incomplete(struct coordinator *coordinator, struct request *request,
+                        const struct merged *merged);
+/* Query other replicas in place of those that differ from `local`, so that no read repair is
+ * needed. Return false if the remaining replicas are too few, or if none differs and no more are
+ * needed. */
+bool requery_without_differing(struct coordinator *coordinator, struct request *request,
+                               const struct object *local);

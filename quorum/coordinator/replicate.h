@@ -10,6 +10,10 @@
 struct coordinator;
 struct request;
 
+/* A hint carries the id of its request with this bit set. After a placement change, one member may
+ * receive both the hint and the write, and the two acknowledgements must be distinct. */
+static const uint64_t HINT_ID = 1ULL << 61;
+
 /* Start the write phase after put_apply. The write is sent in parallel with the local sync. */
 void replicate_start(struct coordinator *coordinator, struct request *request);
 /* Send the request's write to every live replica with free disk space, and to fallbacks. */
@@ -28,3 +32,15 @@ void replicate_reply_when_durable(struct coordinator *coordinator, struct reques
  * request may have ended on return. */
 void replicate_repair_when_durable(struct coordinator *coordinator, struct request *request,
                                    uint64_t sequence);
+
+/* Return true if hints may count towards the request's write quorum. */
+bool sloppy_allowed(const struct request *request);
+/* Return the number of live fallbacks with disk space, or 0 if the request may not use any. */
+unsigned sloppy_usable_fallbacks(const struct coordinator *coordinator,
+                                 const struct request *request);
+/* Try another fallback, because member `from` has refused the hint. */
+void sloppy_on_refuse(struct coordinator *coordinator, struct request *request, uint16_t from);
+/* Choose fallbacks again after a change of `member`. Its hint is sent again if it has
+ * `reconnected`, and its acknowledgement is discarded if it has `lost_data`. */
+void sloppy_on_member(struct coordinator *coordinator, struct request *request, uint16_t member,
+                      bool reconnected, bool lost_data);

@@ -83,7 +83,7 @@ struct request_query {
     uint16_t sent_count;         /* The number of read requests so far, which numbers the next. */
     bool hedged;
     uint64_t sent_ns; /* When the first read requests were sent; 0 once others have followed. */
-    uint64_t extended_until_ns; /* Until then `r` is raised (notfound.h); 0: it is not raised. */
+    uint64_t extended_until_ns; /* Until then `r` is raised (query.c); 0: it is not raised. */
     uint8_t base_r[2];          /* The value of `r` after that time. */
 
     /* The local record at the start of the phase. */
@@ -116,7 +116,7 @@ struct request_counter {
     bool compacts;                        /* The request is a compaction: an increment by zero. */
 };
 
-/* The state of a read that has met the intents of transactions (intent_wait.h). */
+/* The state of a read that has met the intents of transactions (decide.c). */
 struct request_intents {
     uint32_t waits;  /* The number of waits so far. */
     bool resolved;   /* The last wait has ended, so newer intents are ignored. */

@@ -7,7 +7,6 @@
 #include "quorum/coordinator/query.h"
 #include "quorum/coordinator/replicate.h"
 #include "quorum/coordinator/request.h"
-#include "quorum/coordinator/sloppy.h"
 #include "quorum/env/conditions.h"
 #include "quorum/env/env.h"
 #include "quorum/env/latency.h"

@@ -5,7 +5,7 @@
  * replicated data types, 2011). `increment` in model/partition_model.py is the specification. A key
  * shows the number in its winning value plus all counter versions. An actor replaces only its own
  * sum, except that a node may compact the sums of its earlier actors
- * (coordinator/counter_compact.c).
+ * (coordinator/quorum_database.c).
  *
  * A counter version takes the timestamp of the value that it was added to, or a new one if the key
  * has no value. A later SET or DEL therefore ends the counter even if it has not seen the last

@@ -4,5 +4,5 @@
 #include "base/base.h"
 
 /* This record exists while a replica may lack a compaction of this node's counters
- * (coordinator/counter_compact.c). The next process must then take a new actor. */
+ * (coordinator/quorum_database.c). The next process must then take a new actor. */
 #define QUORUM_COMPACTION_RECORD "folding"

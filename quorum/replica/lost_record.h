@@ -1,7 +1,7 @@
 /* quorum/replica/lost_record.h - detects that this replica has silently lost a record, from what
  * other replicas hold.
  *
- * coordinator/notfound.c explains why a lost record of siblings is dangerous. */
+ * coordinator/query.c explains why a lost record of siblings is dangerous. */
 #pragma once
 
 #include "base/base.h"

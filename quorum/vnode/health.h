@@ -26,7 +26,7 @@ struct partition_health {
     bool corrupt;           /* Marked for rebuild, which starts once all replicas permit it. */
     bool unverified;        /* The startup check failed: scrub/startup_check.c. */
     bool discarded;         /* New replicas may have records that were discarded here. */
-    enum loss loss;         /* Stored durably: coordinator/notfound.c explains why. */
+    enum loss loss;         /* Stored durably: coordinator/query.c explains why. */
 };
 
 /* What is known or suspected about the integrity of each local partition. */

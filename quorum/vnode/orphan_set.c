@@ -26,7 +26,7 @@ struct note {
     struct dot dot;
     uint16_t partition;
     uint8_t tries;
-    bool compacts; /* Not an orphan: a counter for coordinator/counter_compact.c. */
+    bool compacts; /* Not an orphan: a counter for coordinator/quorum_database.c. */
     size_t key_size;
     uint8_t key[];
 };

@@ -5,7 +5,7 @@
 #include "base/mutant.h"
 #include "quorum/env/placement.h"
 #include "quorum/membership.h"
-#include "quorum/subscription.h"
+#include "quorum/quorum.h"
 
 #include "tests/lib/txn_cluster.h"
 #include "tests/lib/unit.h"

@@ -1,0 +1,636 @@
+/* quorum/coordinator/operation.c - what each kind of operation does with the merged responses. */
+#include "quorum/coordinator/operation.h"
+
+#include "base/mutant.h"
+#include "quorum/coordinator/coordinator.h"
+#include "quorum/coordinator/quorum_database.h"
+#include "quorum/coordinator/replicate.h"
+#include "quorum/env/env.h"
+#include "quorum/env/hlc.h"
+#include "quorum/env/members.h"
+#include "quorum/vnode/commit.h"
+#include "quorum/vnode/intent_index.h"
+#include "quorum/vnode/orphan_set.h"
+#include "quorum/vnode/range_tombstone.h"
+#include "quorum/vnode/settling.h"
+#include "quorum/vnode/store.h"
+#include "quorum/vnode/store_discard.h"
+#include "quorum/vnode/summary.h"
+#include "quorum/vnode/vnodes.h"
+
+static struct version put_new_version(struct coordinator *coordinator,
+                                      const struct request *request, uint64_t after);
+static bool put_may_replace(const struct request *request, const struct object *local,
+                            struct dot dot);
+
+/* -- GET: builds the result of a read from the merged responses. */
+
+/* The `decide` step of GET, which always continues as a read. */
+static enum decision get_decide(struct coordinator *coordinator, struct request *request,
+                                const struct query_result *found)
+{
+    (void)coordinator, (void)found;
+    ASSERT(!op_is_write(request->op.kind));
+    return DECISION_READ;
+}
+
+/* Return true if every replica is known to have applied every version of the object. */
+static bool is_fully_replicated(const struct coordinator *coordinator,
+                                const struct request *request, const struct object *object)
+{
+    const struct vnode *partition = &coordinator->vnodes->partitions[request->partition];
+
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        if (!vnode_is_replicated(partition, object->versions[i].dot, request->replicas_count,
+                                 request->self)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Return true if the object is empty, or the result of a single SET or DEL. */
+static bool is_plain(const struct object *object)
+{
+    const struct version *only = object->versions;
+
+    return object->versions_count == 0 ||
+           (object->versions_count == 1 && only->kind <= VERSION_VALUE &&
+            (only->flags & (VERSION_CAUSAL | VERSION_TTL_UPDATE)) == 0);
+}
+
+void get_fill_result(struct coordinator *coordinator, struct request *request,
+                     const struct merged *merged)
+{
+    struct op_result *result = &request->result;
+    const struct version *winner = merged_winner(merged, request->wall_ms);
+
+    ASSERT(request->state == REQUEST_DECIDING);
+    result->found = winner != NULL;
+    result->plain = is_plain(&merged->object);
+    result->valueless = winner != NULL && winner->kind == VERSION_COUNTER;
+    result->settled =
+        request->op.one_round && is_fully_replicated(coordinator, request, &merged->object);
+    if (winner == NULL) {
+        for (uint32_t i = 0; i < merged->object.versions_count; i++) {
+            result->timestamp = MAX(result->timestamp, merged->object.versions[i].timestamp);
+        }
+        return;
+    }
+    result->expiry_ms = object_expiry(&merged->object, winner);
+    result->timestamp = winner->timestamp;
+    result->dot = winner->dot;
+    result->type = winner->type;
+    if (request->op.kind == OP_GET || request->op.want_old) {
+        struct version shown = *winner;
+        (void)object_visible_value(&merged->object, request->wall_ms, &request->arena, &shown);
+        result->value = arena_copy_bytes(&request->arena, shown.payload);
+        result->large = shown.kind == VERSION_VALUE && (shown.flags & VERSION_LARGE) != 0;
+    }
+}
+
+/* -- SET and DEL: creates a version and applies it to the local replica.
+ *
+ * Other kinds of write reuse these steps. Everything returned lives in the request's arena. */
+
+/* The `decide` step of SET, which always writes. */
+static enum decision put_decide_set(struct coordinator *coordinator, struct request *request,
+                                    const struct query_result *found)
+{
+    put_report_previous(coordinator, request, found);
+    return DECISION_WRITE;
+}
+
+/* The `decide` step of DEL. Nothing is written if W replicas agree that the key has no value.
+ * An expired value is still deleted, because a replica with a slower clock could return it. */
+static enum decision put_decide_delete(struct coordinator *coordinator, struct request *request,
+                                       const struct query_result *found)
+{
+    const struct object *object = &found->merged.object;
+    bool has_value = store_is_unreadable(coordinator->store, request->op.key);
+
+    ASSERT(request->op.kind == OP_DEL);
+    put_report_previous(coordinator, request, found);
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        has_value = has_value || object->versions[i].kind != VERSION_TOMBSTONE;
+    }
+    bool agreed =
+        found->merged.same && request_has_quorum(request, request_responders(request), request->w);
+    bool is_needless =
+        agreed && !has_value && !settling_needs_tombstone(coordinator->vnodes, request->partition);
+    return is_needless ? DECISION_REPLY : DECISION_WRITE;
+}
+
+void put_report_previous(struct coordinator *coordinator, struct request *request,
+                         const struct query_result *found)
+{
+    ASSERT(request_writes(request));
+    if (request_reads_key(request)) {
+        get_fill_result(coordinator, request, &found->merged);
+        /* A DEL of a quarantined record counts as a deletion. */
+        request->result.found =
+            request->result.found || store_is_unreadable(coordinator->store, request->op.key);
+    }
+}
+
+struct new_version put_build(struct coordinator *coordinator, struct request *request,
+                             const struct query_result *found)
+{
+    const struct merged *merged = &found->merged;
+    const struct object *local = found->local.object;
+    uint64_t newest = merged->timestamp_max;
+    struct new_version write;
+
+    for (uint32_t i = 0; i < local->versions_count; i++) {
+        newest = MAX(newest, local->versions[i].timestamp);
+    }
+    write.replaced = put_replaced_dots(request, found, &write.replaced_count);
+    write.version = put_new_version(coordinator, request, newest);
+    if (request->op.keep_expiry) {
+        const struct version *winner = merged_winner(merged, request->wall_ms);
+        write.version.expiry_ms = winner != NULL ? object_expiry(&merged->object, winner) : 0;
+    }
+    return write;
+}
+
+struct dot *put_replaced_dots(struct request *request, const struct query_result *found,
+                              uint32_t *count)
+{
+    const struct merged *merged = &found->merged;
+    const struct object *local = found->local.object;
+    struct dot *dots =
+        ARENA_ARRAY(&request->arena, struct dot, local->versions_count + merged->held_count + 1);
+
+    *count = 0;
+    for (uint32_t i = 0; i < local->versions_count; i++) {
+        if (put_may_replace(request, local, local->versions[i].dot)) {
+            dots[(*count)++] = local->versions[i].dot;
+        }
+    }
+    for (uint32_t i = 0; i < merged->held_count; i++) {
+        struct dot dot = merged->held[i];
+        if (object_find(local, dot) == NULL && put_may_replace(request, local, dot)) {
+            dots[(*count)++] = dot;
+        }
+    }
+    return dots;
+}
+
+/* Return false for a version that a write must not list as replaced: a tombstone implied by a range
+ * tombstone, or a version that is newer than the operation's own timestamp. */
+static bool put_may_replace(const struct request *request, const struct object *local,
+                            struct dot dot)
+{
+    const struct version *version = request_find_version(request, local, dot);
+
+    if (version != NULL && version->kind == VERSION_INTENT) { /* Rule 4 of model/txn_model.py. */
+        return MUTANT(txn_set_replaces_intent);
+    }
+    return version == NULL || (version->flags & VERSION_IMPLIED) == 0;
+}
+
+/* Return the operation's value, or a tombstone, with a new dot. The timestamp is above `after`,
+ * unless the operation has its own. */
+static struct version put_new_version(struct coordinator *coordinator,
+                                      const struct request *request, uint64_t after)
+{
+    const struct op *op = &request->op;
+    struct vnode *partition = &coordinator->vnodes->partitions[request->partition];
+    struct version version = {
+        .dot = vnode_next_dot(partition, coordinator->env->options.actor),
+        .timestamp = hlc_next(coordinator->env, after),
+        .kind = VERSION_TOMBSTONE,
+    };
+
+    if (op->kind == OP_SET || op->kind == OP_CAUSAL_SET) {
+        version.kind = VERSION_VALUE;
+        version.flags = op->large ? VERSION_LARGE : 0;
+        version.expiry_ms = op->expiry_ms;
+        version.payload = op->value;
+        version.payload_size = op->value.size;
+    }
+    return version;
+}
+
+static struct message *write_message(struct request *request, const struct new_version *write)
+{
+    struct message *message = ARENA_ARRAY(&request->arena, struct message, 1);
+
+    *message = (struct message){
+        .type = MESSAGE_WRITE,
+        .partition = request->partition,
+        .request = request->id,
+        .key = request->op.key,
+        .write.versions = arena_copy(&request->arena, &write->version, sizeof(write->version)),
+        .write.versions_count = 1,
+        .write.replaced = write->replaced,
+        .write.replaced_count = write->replaced_count,
+    };
+    return message;
+}
+
+void put_apply(struct coordinator *coordinator, struct request *request,
+               const struct operation *operation, const struct query_result *found)
+{
+    struct arena *step = &coordinator->env->step;
+    struct vnode *partition = &coordinator->vnodes->partitions[request->partition];
+    struct object updated = object_clone(found->local.object, step);
+
+    ASSERT(request->state == REQUEST_DECIDING);
+    ASSERT(request->self != REQUEST_NOT_REPLICA); /* Only a replica issues dots. */
+    ASSERT(request_writes(request));
+    if (store_is_unreadable(coordinator->store, request->op.key)) {
+        store_discard(coordinator->store, request->op.key);
+    }
+    struct new_version write = operation->build(coordinator, request, found);
+    ASSERT(write.version.dot.actor == coordinator->env->options.actor);
+    bool is_new = vnode_apply(partition, &updated, &write.version, write.replaced,
+                              write.replaced_count, step);
+    ASSERT(is_new);
+
+    request->result.dot = write.version.dot;
+    request->result.timestamp = write.version.timestamp;
+    request->write.message = write_message(request, &write);
+    if (operation->amend != NULL) {
+        operation->amend(coordinator, request, found, &updated);
+    }
+    store_save(coordinator->store, request->op.key, &updated, found->local.object);
+    vnode_log(coordinator->vnodes, request->partition, write.version.dot, request->op.key);
+}
+
+/* -- FLUSHDB and FLUSHALL: writes the range tombstone of one partition.
+ *
+ * The range tombstone is the value of a reserved key. It holds the dot set of the writes that it
+ * deletes (vnode/range_tombstone.h). */
+
+/* Return true if W replicas have no key in the database, and have applied the same writes. */
+static bool is_empty_everywhere(const struct coordinator *coordinator,
+                                const struct request *request)
+{
+    const struct dotset *applied = &coordinator->vnodes->partitions[request->partition].clock;
+    bool empty =
+        !intent_index_pins(coordinator->intents, request->op.key, RANK_TOP) &&
+        summary_is_empty(coordinator->summary, request->partition, key_database(request->op.key)) &&
+        request_has_quorum(request, request_responders(request), request->w);
+
+    for (unsigned i = 0; i < request->replicas_count && empty; i++) {
+        const struct response *response = &request->query.responses[i];
+        empty = !response->answered || (response->empty && response->clock != NULL &&
+                                        dotset_equal(response->clock, applied));
+    }
+    return empty;
+}
+
+/* The `decide` step. Nothing is written if W replicas agree that there is nothing to delete. */
+static enum decision flush_decide(struct coordinator *coordinator, struct request *request,
+                                  const struct query_result *found)
+{
+    ASSERT(key_is_range_tombstone(request->op.key));
+    put_report_previous(coordinator, request, found);
+    if (!is_empty_everywhere(coordinator, request) ||
+        settling_needs_tombstone(coordinator->vnodes, request->partition)) {
+        return DECISION_WRITE;
+    }
+    /* The deletes that emptied the partition must be durable before the reply. */
+    replicate_reply_when_durable(coordinator, request, commit_newest(coordinator->commit));
+    return DECISION_HANDLED;
+}
+
+/* Return the encoded union of the replicas' dot sets and of the earlier range tombstones. */
+static struct bytes deleted_dots(struct coordinator *coordinator, struct request *request,
+                                 const struct object *merged)
+{
+    struct dotset deleted;
+    struct range_tombstone earlier;
+
+    dotset_init(&deleted);
+    dotset_copy(&deleted, &coordinator->vnodes->partitions[request->partition].clock);
+    for (unsigned i = 0; i < request->replicas_count; i++) {
+        const struct response *response = &request->query.responses[i];
+        if (response->answered && response->clock != NULL) {
+            dotset_join(&deleted, response->clock);
+        }
+    }
+    for (uint32_t i = 0; i < merged->versions_count; i++) {
+        if (range_tombstone_decode(&merged->versions[i], 0, &earlier)) {
+            dotset_join(&deleted, &earlier.gone);
+            dotset_release(&earlier.gone);
+        }
+    }
+    struct bytes encoded = range_tombstone_encode(&deleted, &request->arena);
+    dotset_release(&deleted);
+    return encoded;
+}
+
+/* The `build` step: a range tombstone that covers every write known to a queried replica. */
+static struct new_version flush_build(struct coordinator *coordinator, struct request *request,
+                                      const struct query_result *found)
+{
+    struct new_version write = put_build(coordinator, request, found);
+
+    ASSERT(key_is_range_tombstone(request->op.key));
+    write.version.kind = VERSION_RANGE_TOMBSTONE;
+    write.version.flags = VERSION_CAUSAL; /* Only a flush that includes its dots replaces it. */
+    write.version.payload = deleted_dots(coordinator, request, &found->merged.object);
+    write.version.payload_size = write.version.payload.size;
+    return write;
+}
+
+/* -- RF.GET, RF.SET and RF.DEL: siblings and causal contexts.
+ *
+ * Dynamo, section 4.4: a read returns all concurrent versions with a context, and a write replaces
+ * exactly the versions in its context. A causal write therefore needs no query phase. */
+
+static void sort_newest_first(struct version *versions, uint32_t count)
+{
+    for (uint32_t i = 1; i < count; i++) {
+        struct version version = versions[i];
+        uint32_t at = i;
+        while (at > 0 && version_compare_rank(&versions[at - 1], &version) < 0) {
+            versions[at] = versions[at - 1];
+            at--;
+        }
+        versions[at] = version;
+    }
+}
+
+/* The `decide` step of RF.GET: put the live siblings, newest first, and the context in the result.
+
+ * The context includes tombstones and expired versions, so that the next write replaces them. */
+static enum decision causal_decide_get(struct coordinator *coordinator, struct request *request,
+                                       const struct query_result *found)
+{
+    const struct object *object = &found->merged.object;
+    struct version *siblings = ARENA_ARRAY(&request->arena, struct version, object->versions_count);
+    struct seen_dot *context =
+        ARENA_ARRAY(&request->arena, struct seen_dot, object->versions_count);
+    uint32_t live = 0, context_count = 0;
+    struct version shown;
+    bool has_value = object_visible_value(object, request->wall_ms, &request->arena, &shown);
+
+    (void)coordinator;
+    ASSERT(request->op.kind == OP_CAUSAL_GET);
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        bool winner = has_value && dot_equal(version->dot, shown.dot);
+        if (version->kind != VERSION_INTENT) {
+            context[context_count++] = (struct seen_dot){version->dot, version->timestamp};
+        }
+        if (winner ||
+            (version->kind <= VERSION_VALUE && !version_is_gone(version, request->wall_ms))) {
+            siblings[live] = winner ? shown : *version; /* Counters are added to the winner. */
+            siblings[live].kind = VERSION_VALUE;
+            siblings[live].payload = arena_copy_bytes(&request->arena, siblings[live].payload);
+            live++;
+        }
+    }
+    sort_newest_first(siblings, live);
+    request->result.siblings = siblings;
+    request->result.siblings_count = live;
+    request->result.context = context;
+    request->result.context_count = context_count;
+    return DECISION_READ;
+}
+
+bool causal_exceeds_sibling_limit(const struct coordinator *coordinator,
+                                  const struct request *request, const struct object *local)
+{
+    enum { RESTORED_SIZE_MIN = 1 << 20 }; /* A frame holds this, whatever value_max_bytes is. */
+    const struct quorum_options *options = &coordinator->env->options;
+    uint64_t count_max = options->siblings_max, size_max = options->value_max_bytes;
+    uint32_t remaining = 0;
+    uint64_t size = request->op.value.size;
+
+    if (request->op.kind != OP_CAUSAL_SET) {
+        return false; /* A delete adds only a tombstone, and is always allowed. */
+    }
+    for (uint32_t i = 0; i < local->versions_count; i++) {
+        bool replaced = false;
+        for (uint32_t j = 0; j < request->op.context_count; j++) {
+            replaced = replaced || dot_equal(request->op.context[j].dot, local->versions[i].dot);
+        }
+        remaining += !replaced;
+        size += replaced ? 0 : local->versions[i].payload.size;
+    }
+    /* Each replica applies the limits to its own copy, so concurrent writes can exceed them. */
+    if (request->op.restores) {
+        count_max *= REPLICA_SET_MAX + 1;
+        size_max = MAX(size_max, (uint64_t)RESTORED_SIZE_MIN);
+    }
+    /* All siblings of a key are sent together, so their values must fit in one frame. */
+    return remaining >= count_max || (remaining > 0 && size > size_max);
+}
+
+/* The `build` step of RF.SET and RF.DEL: a version that replaces the dots in the context. */
+static struct new_version causal_build(struct coordinator *coordinator, struct request *request,
+                                       const struct query_result *found)
+{
+    const struct op *op = &request->op;
+    const struct object *local = found->local.object;
+    struct dot *dots = ARENA_ARRAY(&request->arena, struct dot, op->context_count + 1);
+    struct new_version write = {.replaced = dots};
+    uint64_t newest = 0;
+
+    ASSERT(request_is_causal(request));
+    request->result.removed = 0;
+    for (uint32_t i = 0; i < op->context_count && !MUTANT(context_ignored); i++) {
+        const struct version *version = object_find(local, op->context[i].dot);
+        request->result.removed += version != NULL && !version_is_gone(version, request->wall_ms);
+        if (put_may_replace(request, local, op->context[i].dot)) {
+            dots[write.replaced_count++] = op->context[i].dot;
+        }
+        newest = MAX(newest, op->context[i].timestamp);
+    }
+    if (op->context_count > 0 || !MUTANT(no_context_replaces_all)) {
+        write.version = put_new_version(coordinator, request, newest);
+    } else {
+        write = put_build(coordinator, request, found);
+    }
+    write.version.flags |= VERSION_CAUSAL;
+    return write;
+}
+
+/* The `amend` step of RF.SET and RF.DEL: list the remaining siblings, so that a replica can detect
+ * that it has lost one (query.c). */
+static void causal_amend(struct coordinator *coordinator, struct request *request,
+                         const struct query_result *found, struct object *updated)
+{
+    struct message_write *write = &request->write.message->write;
+    struct dot *siblings = ARENA_ARRAY(&request->arena, struct dot, updated->versions_count);
+    bool no_ttl = true;
+
+    (void)coordinator, (void)found;
+    ASSERT((write->versions[0].flags & VERSION_CAUSAL) != 0);
+    for (uint32_t i = 0; i < updated->versions_count && !MUTANT(siblings_not_listed); i++) {
+        const struct version *version = &updated->versions[i];
+        if (version->kind == VERSION_VALUE && !dot_equal(version->dot, write->versions[0].dot)) {
+            siblings[write->beside_count++] = version->dot;
+            no_ttl = no_ttl && version->expiry_ms == 0;
+        }
+    }
+    write->beside = siblings;
+    write->beside_lasting = write->beside_count > 0 && no_ttl;
+}
+
+/* -- RF.EXPLAIN: reports what each replica holds of a key. */
+
+/* Reconstruct the record of a replica from its response, which is relative to `local`. */
+static struct replica_view describe_replica(const struct coordinator *coordinator,
+                                            struct request *request, const struct object *local,
+                                            unsigned replica)
+{
+    const struct response *response = &request->query.responses[replica];
+    bool self = replica == request->self;
+    uint32_t capacity = local->versions_count + response->versions_count, count = 0;
+    struct version *versions = ARENA_ARRAY(&request->arena, struct version, capacity + 1);
+
+    for (uint32_t i = 0; i < local->versions_count; i++) {
+        bool reported = false;
+        if (self || (response->answered &&
+                     response_status(response, local->versions[i].dot, &reported) == DOT_HELD)) {
+            versions[count++] = local->versions[i];
+        }
+    }
+    for (uint32_t i = 0; i < response->versions_count && !self; i++) {
+        if (object_find(local, response->versions[i].dot) == NULL) {
+            versions[count++] = response->versions[i];
+        }
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        versions[i].payload = (struct bytes){NULL, 0};
+        versions[i].payload_absent = true;
+    }
+    return (struct replica_view){
+        .member = request->replicas[replica],
+        .live = member_is_live(coordinator->env, request->replicas[replica]),
+        .answered = self || response->answered,
+        .unreadable = (request->failed >> replica & 1) != 0,
+        .versions = versions,
+        .versions_count = count,
+    };
+}
+
+/* The `decide` step: put each replica's versions, without values, in the result. Nothing is merged
+ * or repaired. */
+static enum decision explain_decide(struct coordinator *coordinator, struct request *request,
+                                    const struct query_result *found)
+{
+    struct replica_view *views =
+        ARENA_ARRAY(&request->arena, struct replica_view, request->replicas_count);
+
+    ASSERT(request_queries_all(request));
+    for (unsigned i = 0; i < request->replicas_count; i++) {
+        views[i] = describe_replica(coordinator, request, found->local.object, i);
+    }
+    request->result.owners = views;
+    request->result.owners_count = request->replicas_count;
+    return DECISION_REPLY;
+}
+
+/* -- The last step of orphan resolution (vnode/orphan_set.h).
+ *
+ * An orphan is a dot that a record holds but that is in no replica's dot set, so anti-entropy does
+ * not spread it. The operation queries all replicas, and repairs them until they agree. */
+
+/* Return true if every replica has reported its dot set, and none of the sets contains `dot`. */
+static bool is_orphan(const struct coordinator *coordinator, const struct request *request,
+                      struct dot dot)
+{
+    bool known = dotset_has(&coordinator->vnodes->partitions[request->partition].clock, dot);
+
+    for (unsigned i = 0; i < request->replicas_count; i++) {
+        const struct dotset *dots = request->query.responses[i].clock;
+        known = known || (i != request->self && (dots == NULL || dotset_has(dots, dot)));
+    }
+    return !known;
+}
+
+/* Return true if `dot` was an orphan, and is now in the local dot set. */
+static bool resolve_dot(struct coordinator *coordinator, const struct request *request,
+                        struct dot dot)
+{
+    if (!is_orphan(coordinator, request, dot) ||
+        !vnode_add_dot(coordinator->vnodes, request->partition, dot, request->op.key)) {
+        return false;
+    }
+    coordinator->env->stats.orphan_writes_resolved++;
+    return true;
+}
+
+static void resolve_record(struct coordinator *coordinator, struct request *request,
+                           const struct object *local, bool with_residual)
+{
+    struct env *env = coordinator->env;
+    struct vnode *partition = &coordinator->vnodes->partitions[request->partition];
+    struct object updated = object_clone(local, &env->step);
+    bool moving = env->replicas[request->partition].old != 0 ||
+                  env->replica_sets[request->partition].leaving_count > 0;
+    bool changed = false;
+
+    ASSERT(request->self != REQUEST_NOT_REPLICA);
+    orphan_set_prune(coordinator->orphans, request->op.key, local);
+    if (moving || MUTANT(orphans_not_recorded)) {
+        return; /* A former replica may still hand off the dot. */
+    }
+    for (uint32_t i = 0; i < updated.versions_count; i++) {
+        bool implied = (updated.versions[i].flags & VERSION_IMPLIED) != 0;
+        changed =
+            (!implied && resolve_dot(coordinator, request, updated.versions[i].dot)) || changed;
+    }
+    for (uint32_t i = 0; i < updated.residual_count && with_residual; i++) {
+        changed = resolve_dot(coordinator, request, updated.residual[i]) || changed;
+    }
+    if (changed) {
+        vnode_recheck_tombstones(partition);
+        object_prune_residual(&updated, &partition->clock);
+        store_save(coordinator->store, request->op.key, &updated, local);
+    }
+}
+
+/* The `decide` step. If all replicas agree, the key's orphans are added to the local dot set and
+ * log. The request then continues as a counter compaction if one is due, or else as a read. */
+static enum decision orphan_decide(struct coordinator *coordinator, struct request *request,
+                                   const struct query_result *found)
+{
+    ASSERT(request_queries_all(request));
+    /* Read repair removes no range tombstone, so the replicas may never agree on that key. Once its
+     * dot is known, it is replicated and collected as usual. */
+    if (found->merged.same || key_is_range_tombstone(request->op.key)) {
+        resolve_record(coordinator, request, found->local.object, found->merged.same);
+    }
+    bool compacts = counter_compact_prepare(coordinator, request, &found->merged);
+    return compacts ? DECISION_WRITE_ADMITTED : DECISION_READ;
+}
+
+/* -- The table. */
+
+const struct operation *operation_of(const struct request *request)
+{
+    static const struct operation GET = {.decide = get_decide};
+    static const struct operation SET = {.decide = put_decide_set, .build = put_build};
+    static const struct operation DEL = {.decide = put_decide_delete, .build = put_build};
+    static const struct operation FLUSH = {.decide = flush_decide, .build = flush_build};
+    static const struct operation CAUSAL_GET = {.decide = causal_decide_get};
+    static const struct operation CAUSAL_WRITE = {
+        .decide = put_decide_set, .build = causal_build, .amend = causal_amend};
+    static const struct operation EXPLAIN = {.decide = explain_decide, .unmerged = true};
+    static const struct operation RESOLVE_ORPHANS = {.decide = orphan_decide};
+    static const struct operation *const OPERATIONS[] = {
+        [OP_GET] = &GET,
+        [OP_SET] = &SET,
+        [OP_DEL] = &DEL,
+        [OP_CAUSAL_GET] = &CAUSAL_GET,
+        [OP_CAUSAL_SET] = &CAUSAL_WRITE,
+        [OP_CAUSAL_DEL] = &CAUSAL_WRITE,
+        [OP_EXPIRE] = &OPERATION_TTL_UPDATE,
+        [OP_INCREMENT] = &OPERATION_INCREMENT,
+        [OP_DELETE_EXPIRED] = &OPERATION_DELETE_EXPIRED,
+        [OP_EXPLAIN] = &EXPLAIN,
+        [OP_RESOLVE_ORPHANS] = &RESOLVE_ORPHANS,
+    };
+    enum op_kind kind = request->op.kind;
+
+    ASSERT((size_t)kind < sizeof(OPERATIONS) / sizeof(OPERATIONS[0]));
+    /* FLUSHDB is a SET of the reserved key that holds a partition's range tombstone. */
+    return op_is_write(kind) && key_is_range_tombstone(request->op.key) ? &FLUSH : OPERATIONS[kind];
+}
