@@ -280,5 +280,5 @@ void wire_get_result(struct unpack *in, struct arena *arena, struct op_result *r
         result->waits.us[cause] = (uint32_t)unpack_u64(in);
     }
     in->failed = in->failed || !blob_value_is_valid(result->type, result->large, result->value) ||
-                 outcome > OUTCOME_BLOCKED;
+                 outcome >= OUTCOME_END;
 }

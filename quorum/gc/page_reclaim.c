@@ -111,7 +111,7 @@ static void on_pages_deleted(void *context, uint64_t token, const struct txn_com
     struct page_reclaim *reclaim = context;
 
     (void)token;
-    if (result->outcome == TXN_COMMITTED) {
+    if (result->outcome == OUTCOME_DONE) {
         reclaim->all->env->stats.page_gc.pages_deleted += reclaim->pages_count;
         next_batch(reclaim);
     } else {
@@ -220,7 +220,7 @@ static void on_descriptor_deleted(void *context, uint64_t token,
     struct page_reclaim *reclaim = context;
 
     (void)token;
-    if (result->outcome == TXN_COMMITTED) {
+    if (result->outcome == OUTCOME_DONE) {
         reclaim->all->env->stats.page_gc.collections_ended++;
         reclaim->failures = 0;
         schedule(reclaim, scan_pages, 0);
@@ -307,7 +307,7 @@ static void on_head_read(void *context, uint64_t token, const struct txn_read_re
     const struct txn_record *head = &result->record;
 
     (void)token;
-    if (result->outcome != TXN_COMMITTED || awaits_expiry(head)) {
+    if (result->outcome != OUTCOME_DONE || awaits_expiry(head)) {
         retry(reclaim);
     } else if (!head->live) {
         schedule(reclaim, delete_descriptor_and_key, 0);
@@ -331,7 +331,7 @@ static void on_descriptor_read(void *context, uint64_t token, const struct txn_r
     struct bytes name;
 
     (void)token;
-    if (result->outcome != TXN_COMMITTED) {
+    if (result->outcome != OUTCOME_DONE) {
         retry(reclaim);
     } else if (!result->record.live) {
         schedule(reclaim, scan_pages, 0);

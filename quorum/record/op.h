@@ -5,6 +5,7 @@
 #include "base/stopwatch.h"
 #include "quorum/record/dotset.h"
 #include "quorum/record/object.h"
+#include "quorum/record/outcome.h"
 
 enum op_kind {
     OP_GET,        /* Returns the winning version, if any. */
@@ -57,25 +58,6 @@ struct op {
     struct bytes value;
     const struct seen_dot *context;
     uint32_t context_count;
-};
-
-/* How an operation ended. Every outcome except DONE and UNCERTAIN means that nothing was
- * applied. */
-enum outcome {
-    OUTCOME_DONE,
-    OUTCOME_NO_QUORUM,         /* Too few replicas responded. */
-    OUTCOME_UNCERTAIN,         /* The write may have been applied, or may still be. */
-    OUTCOME_BUSY,              /* Too many requests are in flight. */
-    OUTCOME_UNREADABLE,        /* Too few replicas can read their copy. */
-    OUTCOME_TOO_MANY_SIBLINGS, /* The write would exceed the sibling limit. */
-    OUTCOME_DISK_FULL,         /* The coordinator or too many replicas lack disk space. */
-    OUTCOME_SIBLINGS,          /* A TTL update found concurrent siblings. */
-    OUTCOME_NOT_INTEGER,       /* This and the next three: errors of OP_INCREMENT. */
-    OUTCOME_OVERFLOW,
-    OUTCOME_NOT_FLOAT,
-    OUTCOME_NOT_FINITE,
-    OUTCOME_WRONG_TYPE, /* An operation on strings found a collection. */
-    OUTCOME_BLOCKED, /* The key has an intent whose decision has no quorum. Nothing was applied. */
 };
 
 /* One replica in the result of OP_EXPLAIN. */

@@ -7,6 +7,7 @@
 
 #include "base/bytes.h"
 #include "base/stopwatch.h"
+#include "quorum/record/outcome.h"
 
 enum { TXN_TOKEN_SIZE_MAX = 1024 };
 
@@ -32,28 +33,9 @@ struct txn_request {
     bool has_script;
 };
 
-/* The numbers are on the wire. Only DONE and UNCERTAIN can have applied anything. */
-enum txn_status {
-    TXN_STATUS_DONE,           /* The output is valid: the program committed, or aborted itself. */
-    TXN_STATUS_UNCERTAIN,      /* All writes may have been applied, or may still be, or none. */
-    TXN_STATUS_NO_QUORUM,      /* Too few replicas are reachable. */
-    TXN_STATUS_NO_ROOM,        /* Too few replicas have free disk space. */
-    TXN_STATUS_BUSY,           /* A queue is full, or a node is stopping. */
-    TXN_STATUS_UNREADABLE,     /* No replica can read its copy of a key. */
-    TXN_STATUS_SIBLINGS,       /* The program would update a value that has causal siblings. */
-    TXN_STATUS_KEYS_LIMIT,     /* The program exceeds txn-max-keys. */
-    TXN_STATUS_SIZE_LIMIT,     /* The program exceeds txn-max-bytes. */
-    TXN_STATUS_TIME_LIMIT,     /* The transaction did not commit within txn-max-time-ms. */
-    TXN_STATUS_DECISION_LIMIT, /* The written keys together exceed max-value-bytes. */
-    TXN_STATUS_NO_MEMORY,      /* Other commands hold the node's memory budget. */
-    TXN_STATUS_MEMORY_LIMIT,   /* The program needs more of that budget than one command gets. */
-    TXN_STATUS_BLOCKED, /* A key has an intent whose decision, in `partition`, has no quorum. */
-    TXN_STATUS_END,     /* One past the last status. */
-};
-
 /* The result is borrowed for the duration of quorum_io.txn_done. */
 struct txn_result {
-    enum txn_status status;
+    enum outcome outcome;
     struct bytes output; /* DONE: what the execution appended to its buffer. */
     bool replayed;       /* DONE: the token was known. The side effects must not be repeated. */
     uint16_t partition;  /* After a failure: a partition that was involved. */

@@ -227,7 +227,7 @@ static void reserve(struct txn_batch *batch, uint64_t backoff_ns)
     uint32_t kept = all ? 0 : batch->reserved_count;
     uint32_t added = all ? attempt->accessed_count : attempt->stale_count;
 
-    ASSERT(attempt->outcome == TXN_CONFLICT);
+    ASSERT(attempt->outcome == OUTCOME_CONFLICT);
     if (batch->reserved_attempts >= RESERVATION_ATTEMPTS_MAX &&
         env->now.ns - batch->reserved_since_ns >= RESERVATION_PATIENCE_NS) {
         announce(batch, 0 /* hold_ms */);
@@ -273,7 +273,7 @@ static void batch_finish(struct txn_batch *batch)
 static void prepare_retry(struct txn_batch *batch)
 {
     ASSERT(batch->attempt.phase == TXN_EXECUTOR_DECIDED);
-    ASSERT(batch->attempt.outcome != TXN_UNCERTAIN);
+    ASSERT(batch->attempt.outcome != OUTCOME_UNCERTAIN);
     end_attempt(batch);
     LIST_FOR (item, &batch->jobs) {
         txn_job_move(job_at(item), TXN_JOB_QUEUED, batch->batches->env->now.ns);
@@ -339,13 +339,13 @@ static bool declares_partition(const struct env *env, const struct txn_job *job,
 /* Set the results of a job whose attempt did not commit. */
 static void fail_job(struct txn_job *job, const struct txn_executor *attempt)
 {
-    ASSERT(attempt->outcome != TXN_COMMITTED);
-    txn_job_fail(job, txn_status_of(attempt->outcome),
-                 attempt->outcome == TXN_BLOCKED ? attempt->blocking_partition
-                                                 : attempt->partition);
-    for (uint32_t i = 0; attempt->outcome == TXN_UNCERTAIN && i < job->programs_count; i++) {
+    ASSERT(attempt->outcome != OUTCOME_DONE);
+    txn_job_fail(job, attempt->outcome,
+                 attempt->outcome == OUTCOME_BLOCKED ? attempt->blocking_partition
+                                                     : attempt->partition);
+    for (uint32_t i = 0; attempt->outcome == OUTCOME_UNCERTAIN && i < job->programs_count; i++) {
         if (!job->programs[i].wrote) {
-            job->programs[i].status = TXN_STATUS_NO_QUORUM;
+            job->programs[i].outcome = OUTCOME_NO_QUORUM;
         }
     }
 }
@@ -355,7 +355,7 @@ static bool can_isolate_failure(struct txn_batch *batch)
 {
     const struct txn_executor *attempt = &batch->attempt;
 
-    if (attempt->outcome == TXN_COMMITTED || attempt->outcome == TXN_UNCERTAIN) {
+    if (attempt->outcome == OUTCOME_DONE || attempt->outcome == OUTCOME_UNCERTAIN) {
         return false;
     }
     LIST_FOR (item, &batch->jobs) {
@@ -382,7 +382,7 @@ static bool writer_has_failed(struct txn_batch *batch, bool isolates)
 {
     const struct txn_executor *attempt = &batch->attempt;
 
-    if (attempt->outcome == TXN_COMMITTED || attempt->outcome == TXN_UNCERTAIN) {
+    if (attempt->outcome == OUTCOME_DONE || attempt->outcome == OUTCOME_UNCERTAIN) {
         return false;
     }
     LIST_FOR (item, &batch->jobs) {
@@ -408,7 +408,7 @@ static void on_decision(struct txn_batch *batch)
     bool contended = batch->jobs.next != batch->jobs.prev || batch->entry.dependents_count > 0;
     uint64_t programs_count = 0;
 
-    ASSERT(attempt->outcome != TXN_CONFLICT);
+    ASSERT(attempt->outcome != OUTCOME_CONFLICT);
     end_attempt(batch); /* This frees the view before the outputs are copied. The result remains. */
     LIST_FOR_SAFE (item, after, &batch->jobs) {
         struct txn_job *job = job_at(item);
@@ -416,14 +416,14 @@ static void on_decision(struct txn_batch *batch)
             (spares_readers && !has_written(job))) {
             continue;
         }
-        if (attempt->outcome != TXN_COMMITTED) {
+        if (attempt->outcome != OUTCOME_DONE) {
             fail_job(job, attempt);
         }
         programs_count += job->programs_count;
         list_remove(item);
         batches->hooks.on_finish(batches->hooks.context, job, contended);
     }
-    if (attempt->outcome == TXN_COMMITTED && programs_count > 0) {
+    if (attempt->outcome == OUTCOME_DONE && programs_count > 0) {
         stats->batches++;
         stats->batched += programs_count;
         stats->batch_size_max = MAX(stats->batch_size_max, programs_count);
@@ -497,7 +497,7 @@ bool txn_batches_run_next(struct txn_batches *batches, unsigned *yields)
         LIST_FOR (item, &batch->jobs) {
             charge_attempt(batch, job_at(item));
         }
-        if (batch->attempt.outcome == TXN_CONFLICT) {
+        if (batch->attempt.outcome == OUTCOME_CONFLICT) {
             on_conflict(batch);
         } else {
             on_decision(batch);

@@ -17,20 +17,6 @@ enum {
     ALLOWANCE_PER_BYTE_NS = 100, /* For the written keys and values: 10 MB/s. */
 };
 
-enum txn_status txn_status_of(enum txn_outcome outcome)
-{
-    static const enum txn_status STATUSES[] = {
-        [TXN_COMMITTED] = TXN_STATUS_DONE,           [TXN_NO_QUORUM] = TXN_STATUS_NO_QUORUM,
-        [TXN_NO_ROOM] = TXN_STATUS_NO_ROOM,          [TXN_BUSY] = TXN_STATUS_BUSY,
-        [TXN_UNREADABLE] = TXN_STATUS_UNREADABLE,    [TXN_UNCERTAIN] = TXN_STATUS_UNCERTAIN,
-        [TXN_TOO_LARGE] = TXN_STATUS_DECISION_LIMIT, [TXN_BLOCKED] = TXN_STATUS_BLOCKED,
-    };
-
-    ASSERT(outcome != TXN_CONFLICT);
-    ASSERT(outcome < ARRAY_COUNT(STATUSES));
-    return STATUSES[outcome];
-}
-
 uint64_t txn_allowance_ns(size_t keys_count)
 {
     return keys_count > 1 ? (uint64_t)(keys_count - 1) * ALLOWANCE_PER_KEY_NS : 0;
@@ -49,17 +35,17 @@ static struct txn_job *current_job(const struct txn_executor *executor)
 }
 
 /* Have the current job claim what the view has gained since the previous job, and `more` bytes. */
-static enum txn_status claim_memory(const struct txn_executor *executor, uint64_t more)
+static enum outcome claim_memory(const struct txn_executor *executor, uint64_t more)
 {
     uint64_t size = txn_view_memory(executor->view);
 
     if (executor->cursor == executor->jobs) {
-        return TXN_STATUS_DONE; /* The last job has left a read behind. */
+        return OUTCOME_DONE; /* The last job has left a read behind. */
     }
     return txn_job_claim(current_job(executor), size - MIN(size, executor->claimed) + more);
 }
 
-static enum txn_status on_view_growth(void *context)
+static enum outcome on_view_growth(void *context)
 {
     return claim_memory(context, 0);
 }
@@ -81,14 +67,14 @@ static void on_read(void *context, uint64_t index, const struct txn_read_result 
     ASSERT(executor->loads_in_flight > 0);
     executor->loads_in_flight--;
     charge_protocol(executor, result->disk_us);
-    enum txn_status status = result->outcome == TXN_COMMITTED
-                                 ? claim_memory(executor, result->record.value.size)
-                                 : txn_status_of(result->outcome);
-    if (status == TXN_STATUS_DONE) {
+    enum outcome outcome = result->outcome == OUTCOME_DONE
+                               ? claim_memory(executor, result->record.value.size)
+                               : result->outcome;
+    if (outcome == OUTCOME_DONE) {
         txn_view_supply(executor->view, &result->record);
     } else {
-        executor->load_failure = status;
-        txn_view_supply_failure(executor->view, (uint32_t)index, status);
+        executor->load_failure = outcome;
+        txn_view_supply_failure(executor->view, (uint32_t)index, outcome);
     }
     if (!executor->running && (executor->loads_in_flight == 0 || executor->wanted_count > 0)) {
         executor->hooks.wake(executor->hooks.context);
@@ -140,16 +126,16 @@ static void start_wanted_loads(struct txn_executor *executor)
 {
     /* After a failure, the queued reads are not tried, because each could wait for a timeout. */
     while (executor->wanted_count > 0 &&
-           (executor->load_failure != TXN_STATUS_DONE || may_start_load(executor))) {
+           (executor->load_failure != OUTCOME_DONE || may_start_load(executor))) {
         uint32_t index = executor->wanted[executor->wanted_first++];
         executor->wanted_count--;
         /* The declared keys are loaded before a program is charged for them. A view of this size
          * runs only its first job, whose keys were queued first. */
         if (txn_view_size(executor->view) >
             2 * executor->env->options.txn_bytes_max + VIEW_SIZE_MAX) {
-            executor->load_failure = TXN_STATUS_SIZE_LIMIT;
+            executor->load_failure = OUTCOME_SIZE_LIMIT;
         }
-        if (executor->load_failure != TXN_STATUS_DONE) {
+        if (executor->load_failure != OUTCOME_DONE) {
             txn_view_supply_failure(executor->view, index, executor->load_failure);
         } else {
             start_load(executor, index);
@@ -207,9 +193,9 @@ static enum txn_execution call_program(struct txn_executor *executor, struct txn
     return io->txn_execute(io->context, program->code, view, &job->output);
 }
 
-/* Write the program's output to the record of its token. Return the status of the program. */
-static enum txn_status store_token(struct txn_executor *executor, const struct txn_program *program,
-                                   struct bytes output)
+/* Write the program's output to the record of its token. Return the outcome of the program. */
+static enum outcome store_token(struct txn_executor *executor, const struct txn_program *program,
+                                struct bytes output)
 {
     const struct quorum_options *options = &executor->env->options;
     struct txn_view *view = executor->view;
@@ -221,10 +207,10 @@ static enum txn_status store_token(struct txn_executor *executor, const struct t
     ASSERT(!program->replayed);
     ASSERT(program->token.size > 0);
     if (output.size > options->value_max_bytes) {
-        return TXN_STATUS_SIZE_LIMIT;
+        return OUTCOME_SIZE_LIMIT;
     }
     txn_view_put(view, txn_view_key(view, KEY_DATABASE_TOKENS, program->token), &value);
-    return txn_view_status(view);
+    return txn_view_outcome(view);
 }
 
 /* Return the partition of a key that the running program could not load, or 0. */
@@ -235,7 +221,7 @@ static uint16_t failed_partition(const struct txn_executor *executor)
 
     for (uint32_t i = 0; i < count; i++) {
         const struct txn_view_entry *entry = txn_view_entry(executor->view, used[i]);
-        if (entry->failure != TXN_STATUS_DONE) {
+        if (entry->failure != OUTCOME_DONE) {
             return partition_of_key(executor->env, entry->base.key);
         }
     }
@@ -262,17 +248,17 @@ static void record_result(struct txn_executor *executor, struct txn_job *job,
 
     ASSERT(job->output.size >= program->output_start);
     program->output_size = job->output.size - program->output_start;
-    (void)txn_view_hold(executor->view, 0); /* The status shows whether the output fits. */
-    program->status = txn_view_status(executor->view);
+    (void)txn_view_hold(executor->view, 0); /* The outcome shows whether the output fits. */
+    program->outcome = txn_view_outcome(executor->view);
     if (execution == TXN_EXECUTION_ABORT) {
         txn_view_rollback(executor->view, executor->program_start, true /* keep_reads */);
     }
-    if (program->status == TXN_STATUS_DONE && program->token.size > 0 && !program->replayed &&
+    if (program->outcome == OUTCOME_DONE && program->token.size > 0 && !program->replayed &&
         !txn_view_is_provisional(executor->view)) {
-        program->status =
+        program->outcome =
             store_token(executor, program, txn_job_result(job, executor->program).output);
     }
-    if (program->status != TXN_STATUS_DONE) {
+    if (program->outcome != OUTCOME_DONE) {
         program->partition = failed_partition(executor);
         txn_view_rollback(executor->view, executor->program_start, false /* keep_reads */);
         drop_output(job, program->output_start);
@@ -330,7 +316,7 @@ static bool execute(struct txn_executor *executor)
         program->partition = 0;
     }
     enum txn_execution execution = call_program(executor, job, program);
-    bool has_failed = txn_view_status(executor->view) != TXN_STATUS_DONE;
+    bool has_failed = txn_view_outcome(executor->view) != OUTCOME_DONE;
     executor->resuming = execution == TXN_EXECUTION_YIELD && !has_failed;
     if (executor->resuming) {
         return false;
@@ -355,7 +341,7 @@ static bool execute(struct txn_executor *executor)
 static void on_commit(void *context, uint64_t token, const struct txn_commit_result *result)
 {
     struct txn_executor *executor = context;
-    uint32_t stale_count = result->outcome == TXN_CONFLICT ? result->stale_count : 0;
+    uint32_t stale_count = result->outcome == OUTCOME_CONFLICT ? result->stale_count : 0;
     uint64_t *stale = ARENA_ARRAY(txn_view_arena(executor->view), uint64_t, stale_count);
 
     (void)token;
@@ -416,7 +402,7 @@ static void commit(struct txn_executor *executor)
     executor->accessed_count = count;
     if (count == 0) {
         executor->phase = TXN_EXECUTOR_DECIDED;
-        executor->outcome = TXN_COMMITTED;
+        executor->outcome = OUTCOME_DONE;
         return;
     }
     executor->phase = TXN_EXECUTOR_COMMITTING;

@@ -56,8 +56,8 @@ struct txn_executor {
     uint32_t *wanted;
     uint32_t wanted_first, wanted_count, wanted_capacity;
     uint32_t loads_in_flight;
-    uint32_t loads_budget;        /* Reads that may still start in this call. */
-    enum txn_status load_failure; /* Of the last failed read; else TXN_STATUS_DONE. */
+    uint32_t loads_budget;     /* Reads that may still start in this call. */
+    enum outcome load_failure; /* Of the last failed read; else OUTCOME_DONE. */
 
     /* The position of the execution. */
     struct list *cursor; /* The current job, or `jobs` at the end. */
@@ -66,12 +66,12 @@ struct txn_executor {
     struct txn_savepoint job_start, program_start;
     uint64_t claimed; /* The part of txn_view_memory that the earlier jobs have claimed. */
 
-    /* The result. The programs' results are in the jobs, and count only after TXN_COMMITTED. */
-    enum txn_outcome outcome;
+    /* The result. The programs' results are in the jobs, and count only after OUTCOME_DONE. */
+    enum outcome outcome;
     uint16_t blocker, partition, blocking_partition; /* As in struct txn_commit_result. */
     uint32_t *accessed; /* The entry of each key that was committed or validated. */
     uint32_t accessed_count;
-    const uint64_t *stale; /* TXN_CONFLICT: the hashes of some keys that caused the conflict. */
+    const uint64_t *stale; /* OUTCOME_CONFLICT: the hashes of some keys that caused the conflict. */
     uint32_t stale_count;
 };
 
@@ -84,7 +84,5 @@ void txn_executor_init(struct txn_executor *executor, struct env *env,
 void txn_executor_release(struct txn_executor *executor);
 /* Continue the attempt. A job whose deadline has passed before its execution ends is evicted. */
 enum txn_executor_progress txn_executor_run(struct txn_executor *executor);
-/* Return the status that corresponds to an outcome other than TXN_CONFLICT. */
-enum txn_status txn_status_of(enum txn_outcome outcome);
 /* Return the extra time in ns that a transaction of `keys_count` keys is given. */
 uint64_t txn_allowance_ns(size_t keys_count);

@@ -5,7 +5,7 @@
  *     job:    hops u8, flags u8, timeout_ms, left_ms, started_ms be64,
  *             count of keys, each a string; count of programs, each: code, token
  *     reply:  declined u8, contended u8, coordinator be16; unless declined, for each program:
- *             status u8, replayed u8, partition be16, output;
+ *             outcome u8, replayed u8, partition be16, output;
  *             then the microseconds of each enum wait_cause */
 #include "quorum/scheduler/job.h"
 
@@ -125,11 +125,11 @@ size_t txn_request_size(const struct txn_request *request)
     return size;
 }
 
-void txn_job_fail(struct txn_job *job, enum txn_status status, uint16_t partition)
+void txn_job_fail(struct txn_job *job, enum outcome outcome, uint16_t partition)
 {
-    ASSERT(status != TXN_STATUS_DONE);
+    ASSERT(outcome != OUTCOME_DONE);
     for (uint32_t i = 0; i < job->programs_count; i++) {
-        job->programs[i].status = status;
+        job->programs[i].outcome = outcome;
         job->programs[i].partition = partition;
     }
 }
@@ -151,16 +151,16 @@ static uint64_t own_size(const struct txn_job *job)
     return sizeof(*job) + job->arena.used;
 }
 
-enum txn_status txn_job_claim(struct txn_job *job, uint64_t more)
+enum outcome txn_job_claim(struct txn_job *job, uint64_t more)
 {
-    static const enum txn_status STATUSES[] = {[BUDGET_GRANTED] = TXN_STATUS_DONE,
-                                               [BUDGET_BUSY] = TXN_STATUS_NO_MEMORY,
-                                               [BUDGET_TOO_LARGE] = TXN_STATUS_MEMORY_LIMIT};
+    static const enum outcome OUTCOMES[] = {[BUDGET_GRANTED] = OUTCOME_DONE,
+                                            [BUDGET_BUSY] = OUTCOME_NO_MEMORY,
+                                            [BUDGET_TOO_LARGE] = OUTCOME_MEMORY_LIMIT};
 
     /* The output is copied to its receiver once the execution's memory has been freed. */
     uint64_t size = own_size(job) + job->output.size + MAX(more, (uint64_t)job->output.size);
 
-    return STATUSES[budget_resize(&job->claim, size)];
+    return OUTCOMES[budget_resize(&job->claim, size)];
 }
 
 void txn_job_move(struct txn_job *job, enum txn_job_state state, uint64_t now_ns)
@@ -177,10 +177,11 @@ struct txn_result txn_job_result(const struct txn_job *job, uint32_t index)
 {
     ASSERT(index < job->programs_count);
     const struct txn_program *program = &job->programs[index];
-    struct txn_result result = {
-        .status = program->status, .partition = program->partition, .waits = job->stopwatch.waits};
+    struct txn_result result = {.outcome = program->outcome,
+                                .partition = program->partition,
+                                .waits = job->stopwatch.waits};
 
-    if (program->status == TXN_STATUS_DONE) {
+    if (program->outcome == OUTCOME_DONE) {
         ASSERT(program->output_start + program->output_size <= job->output.size);
         result.replayed = program->replayed;
         if (program->output_size > 0) {
@@ -285,7 +286,7 @@ void txn_job_encode_reply(const struct txn_job *job, struct txn_job_reply reply,
     buf_put_be16(out, reply.coordinator);
     for (uint32_t i = 0; !reply.declined && i < job->programs_count; i++) {
         struct txn_result result = txn_job_result(job, i);
-        buf_put_u8(out, (uint8_t)result.status);
+        buf_put_u8(out, (uint8_t)result.outcome);
         buf_put_u8(out, result.replayed);
         buf_put_be16(out, result.partition);
         put_string(out, result.output);
@@ -306,11 +307,11 @@ bool txn_job_decode_reply(struct txn_job *job, struct bytes body, struct txn_job
     buf_clear(&job->output);
     for (uint32_t i = 0; !reply->declined && i < job->programs_count; i++) {
         struct txn_program *program = &job->programs[i];
-        uint8_t status = reader_u8(&in);
-        if (status >= TXN_STATUS_END) {
+        uint8_t outcome = reader_u8(&in);
+        if (outcome >= OUTCOME_END) {
             return false;
         }
-        program->status = (enum txn_status)status;
+        program->outcome = (enum outcome)outcome;
         program->replayed = reader_u8(&in) != 0;
         program->partition = reader_be16(&in);
         program->output_start = job->output.size;

@@ -25,7 +25,7 @@ struct txn_program {
     uint64_t id; /* For io.txn_done; unused in a job from a peer. */
 
     /* The result of the latest execution. */
-    enum txn_status status;
+    enum outcome outcome;
     bool replayed, wrote;
     uint16_t partition;
     size_t output_start, output_size; /* A range of the job's output. */
@@ -98,12 +98,12 @@ void txn_job_charge(struct txn_job *job, uint64_t now_ns);
  * valid output, and gives up the memory of its execution. */
 void txn_job_move(struct txn_job *job, enum txn_job_state state, uint64_t now_ns);
 /* Resize the job's claim to cover its programs, its keys, its output and `more` bytes. Return
- * TXN_STATUS_DONE, TXN_STATUS_NO_MEMORY or TXN_STATUS_MEMORY_LIMIT. */
-MUST_CHECK enum txn_status txn_job_claim(struct txn_job *job, uint64_t more);
+ * OUTCOME_DONE, OUTCOME_NO_MEMORY or OUTCOME_MEMORY_LIMIT. */
+MUST_CHECK enum outcome txn_job_claim(struct txn_job *job, uint64_t more);
 /* Return the bytes that a request adds to the size of a new job. */
 size_t txn_request_size(const struct txn_request *request);
-/* Set the result of every program to `status`, which is not TXN_STATUS_DONE. */
-void txn_job_fail(struct txn_job *job, enum txn_status status, uint16_t partition);
+/* Set the result of every program to `outcome`, which is not OUTCOME_DONE. */
+void txn_job_fail(struct txn_job *job, enum outcome outcome, uint16_t partition);
 /* Return the result of program `index`. The output is borrowed from the job. */
 struct txn_result txn_job_result(const struct txn_job *job, uint32_t index);
 /* Append the body of MESSAGE_TXN_FORWARD. `left_ms` is the time until the job's deadline. */

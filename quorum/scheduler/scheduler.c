@@ -75,18 +75,18 @@ static void deliver(struct env *env, uint64_t id, const struct txn_result *resul
 {
     struct scheduler_stats *stats = &env->stats.scheduler;
 
-    switch (result->status) {
-    case TXN_STATUS_DONE:
+    switch (result->outcome) {
+    case OUTCOME_DONE:
         stats->commits += !result->replayed;
         stats->token_replays += result->replayed;
         break;
-    case TXN_STATUS_UNCERTAIN:
+    case OUTCOME_UNCERTAIN:
         stats->uncertain++;
         break;
-    case TXN_STATUS_KEYS_LIMIT:
-    case TXN_STATUS_SIZE_LIMIT:
-    case TXN_STATUS_TIME_LIMIT:
-    case TXN_STATUS_MEMORY_LIMIT:
+    case OUTCOME_KEYS_LIMIT:
+    case OUTCOME_SIZE_LIMIT:
+    case OUTCOME_TIME_LIMIT:
+    case OUTCOME_MEMORY_LIMIT:
         stats->limit_exceeded++;
         break;
     default:
@@ -135,7 +135,7 @@ static bool awaits_suspects(const struct env *env, const struct txn_job *job)
         return false;
     }
     for (uint32_t i = 0; i < job->programs_count; i++) {
-        if (job->programs[i].status != TXN_STATUS_NO_QUORUM) {
+        if (job->programs[i].outcome != OUTCOME_NO_QUORUM) {
             return false;
         }
     }
@@ -157,7 +157,7 @@ static bool reroutes(struct txn_scheduler *scheduler, struct txn_job *job)
     uint64_t at_ns = env->now.ns + REROUTE_MS * (uint64_t)NS_PER_MS;
 
     for (uint32_t i = 0; i < job->programs_count; i++) {
-        if (job->programs[i].status != TXN_STATUS_NO_QUORUM) {
+        if (job->programs[i].outcome != OUTCOME_NO_QUORUM) {
             return false;
         }
     }
@@ -200,9 +200,9 @@ static void give_up(struct txn_scheduler *scheduler, struct txn_job *job)
     finish(scheduler, job, (struct txn_job_reply){.coordinator = scheduler->env->options.self});
 }
 
-static void fail(struct txn_scheduler *scheduler, struct txn_job *job, enum txn_status status)
+static void fail(struct txn_scheduler *scheduler, struct txn_job *job, enum outcome outcome)
 {
-    txn_job_fail(job, status,
+    txn_job_fail(job, outcome,
                  job->keys_count > 0 ? partition_of_key(scheduler->env, job->keys[0].key) : 0);
     give_up(scheduler, job);
 }
@@ -221,7 +221,7 @@ static void expire(struct txn_scheduler *scheduler, struct txn_job *job)
     bool is_stopping = scheduler->env->now.ns >= scheduler->env->drain_ns;
 
     ASSERT(job->state == TXN_JOB_INCOMING || job->state == TXN_JOB_QUEUED);
-    fail(scheduler, job, is_stopping ? TXN_STATUS_BUSY : TXN_STATUS_TIME_LIMIT);
+    fail(scheduler, job, is_stopping ? OUTCOME_BUSY : OUTCOME_TIME_LIMIT);
 }
 
 /* -- Forwarding. */
@@ -293,16 +293,16 @@ static void on_forward_lost(struct txn_scheduler *scheduler, struct txn_job *job
         return;
     }
     end_forward(scheduler, job);
-    fail(scheduler, job, TXN_STATUS_UNCERTAIN);
+    fail(scheduler, job, OUTCOME_UNCERTAIN);
 }
 
 /* Return true if the peer applied no program, for a reason that may not hold at this node. */
 static bool peer_was_unable(const struct txn_job *job)
 {
     for (uint32_t i = 0; i < job->programs_count; i++) {
-        enum txn_status status = job->programs[i].status;
-        if (status != TXN_STATUS_NO_QUORUM && status != TXN_STATUS_NO_ROOM &&
-            status != TXN_STATUS_BUSY && status != TXN_STATUS_NO_MEMORY) {
+        enum outcome outcome = job->programs[i].outcome;
+        if (outcome != OUTCOME_NO_QUORUM && outcome != OUTCOME_DISK_FULL &&
+            outcome != OUTCOME_BUSY && outcome != OUTCOME_NO_MEMORY) {
             return false;
         }
     }
@@ -466,8 +466,8 @@ static bool has_capacity(const struct txn_scheduler *scheduler, size_t programs_
     return scheduler->programs_count + programs_count <= scheduler->env->options.requests_max;
 }
 
-/* Make the first claim of a job. Return TXN_STATUS_DONE, or the reason for refusing the job. */
-static enum txn_status claim_memory(const struct env *env, struct txn_job *job)
+/* Make the first claim of a job. Return OUTCOME_DONE, or the reason for refusing the job. */
+static enum outcome claim_memory(const struct env *env, struct txn_job *job)
 {
     job->claim.budget = env->options.budget;
     return txn_job_claim(job, 0);
@@ -484,20 +484,19 @@ static void adopt(struct txn_scheduler *scheduler, struct txn_job *job, uint64_t
     scheduler->programs_count += job->programs_count;
 }
 
-/* Return TXN_STATUS_DONE if the request is admitted, and otherwise the reason for refusing it. */
-static enum txn_status admit(const struct txn_scheduler *scheduler,
-                             const struct txn_request *request)
+/* Return OUTCOME_DONE if the request is admitted, and otherwise the reason for refusing it. */
+static enum outcome admit(const struct txn_scheduler *scheduler, const struct txn_request *request)
 {
     const struct env *env = scheduler->env;
 
     if (request->program.size > env->options.txn_bytes_max ||
         request->token.size > TXN_TOKEN_SIZE_MAX) {
-        return TXN_STATUS_SIZE_LIMIT;
+        return OUTCOME_SIZE_LIMIT;
     }
     if (env->now.ns >= env->drain_ns || !has_capacity(scheduler, 1)) {
-        return TXN_STATUS_BUSY;
+        return OUTCOME_BUSY;
     }
-    return TXN_STATUS_DONE;
+    return OUTCOME_DONE;
 }
 
 /* A batch is indexed by the keys of its jobs, so a job that is queued takes no further programs. */
@@ -515,17 +514,17 @@ void txn_scheduler_start(struct txn_scheduler *scheduler, const struct txn_reque
                          uint64_t id)
 {
     struct env *env = scheduler->env;
-    enum txn_status refusal = admit(scheduler, request);
+    enum outcome refusal = admit(scheduler, request);
 
     env_note_request(env);
-    if (refusal != TXN_STATUS_DONE) {
-        deliver(env, id, &(struct txn_result){.status = refusal});
+    if (refusal != OUTCOME_DONE) {
+        deliver(env, id, &(struct txn_result){.outcome = refusal});
         return;
     }
     uint64_t stream = request->stream;
     struct txn_job *last = stream != 0 ? map_get(&scheduler->streams, stream) : NULL;
     if (last != NULL && can_append(last, request) &&
-        txn_job_claim(last, txn_request_size(request)) == TXN_STATUS_DONE) {
+        txn_job_claim(last, txn_request_size(request)) == OUTCOME_DONE) {
         txn_job_append(last, request, id);
         scheduler->programs_count++;
         return;
@@ -533,9 +532,9 @@ void txn_scheduler_start(struct txn_scheduler *scheduler, const struct txn_reque
     struct txn_job *job = txn_job_new();
     txn_job_append(job, request, id);
     refusal = claim_memory(env, job);
-    if (refusal != TXN_STATUS_DONE) {
+    if (refusal != OUTCOME_DONE) {
         txn_job_free(job);
-        deliver(env, id, &(struct txn_result){.status = refusal});
+        deliver(env, id, &(struct txn_result){.outcome = refusal});
         return;
     }
     job->started_ms = env->now.wall_ms;
@@ -582,8 +581,7 @@ static void on_forward(struct txn_scheduler *scheduler, uint16_t from,
     /* The sender of an old job may have reported it as uncertain. Otherwise it takes it back. */
     bool is_old = job != NULL && env->now.ns - since_ns > (uint64_t)job->timeout_ms * NS_PER_MS;
     if (job == NULL || since_ns == 0 || is_old || env->drain_ns != UINT64_MAX ||
-        !has_capacity(scheduler, job->programs_count) ||
-        claim_memory(env, job) != TXN_STATUS_DONE) {
+        !has_capacity(scheduler, job->programs_count) || claim_memory(env, job) != OUTCOME_DONE) {
         send_reply(env, from, message->request, NULL, (struct txn_job_reply){.declined = true});
         if (job != NULL) {
             txn_job_free(job);

@@ -38,7 +38,7 @@ struct txn_view {
     /* The running program. */
     uint32_t program; /* Its number, from 1. */
     uint64_t bytes, held;
-    enum txn_status status;
+    enum outcome outcome;
     bool must_defer, is_provisional;
     struct txn_continuation continuation;
 };
@@ -187,11 +187,11 @@ static bool has_expired(const struct txn_view *view, int64_t expiry_ms)
 
 /* -- Limits. Each function returns false if the program has failed. */
 
-static bool fail(struct txn_view *view, enum txn_status status)
+static bool fail(struct txn_view *view, enum outcome outcome)
 {
-    ASSERT(status != TXN_STATUS_DONE);
-    if (view->status == TXN_STATUS_DONE) {
-        view->status = status;
+    ASSERT(outcome != OUTCOME_DONE);
+    if (view->outcome == OUTCOME_DONE) {
+        view->outcome = outcome;
     }
     return false;
 }
@@ -200,22 +200,22 @@ static bool charge(struct txn_view *view, size_t size)
 {
     view->bytes += size;
     if (view->options.bytes_max != 0 && view->bytes > view->options.bytes_max) {
-        return fail(view, TXN_STATUS_SIZE_LIMIT);
+        return fail(view, OUTCOME_SIZE_LIMIT);
     }
     return true;
 }
 
 static bool claim(struct txn_view *view)
 {
-    enum txn_status status =
-        view->options.claim != NULL ? view->options.claim(view->options.context) : TXN_STATUS_DONE;
+    enum outcome outcome =
+        view->options.claim != NULL ? view->options.claim(view->options.context) : OUTCOME_DONE;
 
-    return status == TXN_STATUS_DONE || fail(view, status);
+    return outcome == OUTCOME_DONE || fail(view, outcome);
 }
 
 static bool use(struct txn_view *view, struct bytes key, uint32_t *index)
 {
-    if (view->status != TXN_STATUS_DONE) {
+    if (view->outcome != OUTCOME_DONE) {
         return false;
     }
     *index = index_of(view, key);
@@ -223,7 +223,7 @@ static bool use(struct txn_view *view, struct bytes key, uint32_t *index)
         return true;
     }
     if (view->options.keys_max != 0 && view->used_count == view->options.keys_max) {
-        return fail(view, TXN_STATUS_KEYS_LIMIT);
+        return fail(view, OUTCOME_KEYS_LIMIT);
     }
     ASSERT(view->used_count < view->capacity);
     view->entries[*index].used_by = view->program;
@@ -243,7 +243,7 @@ static enum txn_get peek_entry(struct txn_view *view, struct bytes key, uint32_t
     }
     request(view, *index);
     struct txn_view_entry *entry = &view->entries[*index];
-    if (entry->failure != TXN_STATUS_DONE) {
+    if (entry->failure != OUTCOME_DONE) {
         fail(view, entry->failure);
         return TXN_GET_FAILED;
     }
@@ -319,7 +319,7 @@ enum txn_get txn_view_stamp(struct txn_view *view, struct bytes key, struct txn_
 
     if ((found == TXN_GET_FOUND || found == TXN_GET_ABSENT) && view->entries[index].written) {
         view->must_defer = true;
-        fail(view, TXN_STATUS_BUSY);
+        fail(view, OUTCOME_BUSY);
         return TXN_GET_FAILED;
     }
     if (found == TXN_GET_FOUND) {
@@ -350,7 +350,7 @@ static bool write_entry(struct txn_view *view, uint32_t index, const struct txn_
 
     if (!entry->written && entry->read_by == view->program && entry->base.live &&
         entry->base.has_siblings) {
-        return fail(view, TXN_STATUS_SIBLINGS);
+        return fail(view, OUTCOME_SIBLINGS);
     }
     log_change(view, index, true /* is_write */);
     set_write(view,
@@ -473,12 +473,12 @@ struct arena *txn_view_arena(struct txn_view *view)
 bool txn_view_hold(struct txn_view *view, uint64_t size)
 {
     view->held = size;
-    return view->status == TXN_STATUS_DONE && claim(view);
+    return view->outcome == OUTCOME_DONE && claim(view);
 }
 
-enum txn_status txn_view_status(const struct txn_view *view)
+enum outcome txn_view_outcome(const struct txn_view *view)
 {
-    return view->status;
+    return view->outcome;
 }
 
 void txn_view_set_continuation(struct txn_view *view, struct txn_continuation continuation)
@@ -502,7 +502,7 @@ struct txn_savepoint txn_view_begin(struct txn_view *view)
     view->program++;
     view->used_count = 0;
     view->bytes = view->held = 0;
-    view->status = TXN_STATUS_DONE;
+    view->outcome = OUTCOME_DONE;
     view->must_defer = false;
     view->is_provisional = false;
     return (struct txn_savepoint){view->changes_count};
@@ -577,12 +577,12 @@ void txn_view_supply(struct txn_view *view, const struct txn_record *record)
         entry->base.live ? arena_copy_bytes(&view->arena, record->value) : (struct bytes){NULL, 0};
 }
 
-void txn_view_supply_failure(struct txn_view *view, uint32_t index, enum txn_status status)
+void txn_view_supply_failure(struct txn_view *view, uint32_t index, enum outcome outcome)
 {
     ASSERT(index < view->count);
     ASSERT(!view->entries[index].loaded);
-    ASSERT(status != TXN_STATUS_DONE);
-    view->entries[index].failure = status;
+    ASSERT(outcome != OUTCOME_DONE);
+    view->entries[index].failure = outcome;
 }
 
 uint32_t txn_view_count(const struct txn_view *view)

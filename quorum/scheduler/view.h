@@ -85,8 +85,8 @@ struct arena *txn_view_arena(struct txn_view *view);
 /* Report that the running program holds `size` bytes besides the view and its output, and have all
  * three counted. Return false if the transaction has failed, for example for lack of memory. */
 bool txn_view_hold(struct txn_view *view, uint64_t size);
-/* Return TXN_STATUS_DONE, or the reason why the running program has failed. */
-enum txn_status txn_view_status(const struct txn_view *view);
+/* Return OUTCOME_DONE, or the reason why the running program has failed. */
+enum outcome txn_view_outcome(const struct txn_view *view);
 /* Mark the output of the running program as provisional: the request will be repeated, so the
  * output is not stored under its token. */
 void txn_view_set_provisional(struct txn_view *view);
@@ -107,22 +107,22 @@ struct txn_view_options {
      * txn_view_supply_failure, during the call or later. If NULL, the view is a plain map: a key
      * that was neither supplied nor written is absent. */
     void (*load)(void *context, uint32_t index, struct bytes key);
-    /* Called when txn_view_memory or the output may have grown. A status other than TXN_STATUS_DONE
+    /* Called when txn_view_memory or the output may have grown. An outcome other than OUTCOME_DONE
      * fails the running program. May be NULL. */
-    enum txn_status (*claim)(void *context);
+    enum outcome (*claim)(void *context);
     void *context;
 };
 
 /* The state of one key of a view. */
 struct txn_view_entry {
-    struct txn_record base;  /* The record as it was loaded. `base.key` is always valid. */
-    struct txn_value value;  /* The buffered write, if `written` and `live`. */
-    uint64_t hash;           /* hash_seeded of the key. */
-    uint32_t next;           /* 1 + the index of the next entry in the hash chain; 0: none. */
-    uint32_t used_by;        /* The number of the last program that used the key. */
-    uint32_t read_by;        /* The number of the last program that read the key. */
-    enum txn_status failure; /* Why the record could not be loaded; else TXN_STATUS_DONE. */
-    uint8_t *buffer;         /* The memory of txn_view_rewrite, if `buffer_of` is this program. */
+    struct txn_record base; /* The record as it was loaded. `base.key` is always valid. */
+    struct txn_value value; /* The buffered write, if `written` and `live`. */
+    uint64_t hash;          /* hash_seeded of the key. */
+    uint32_t next;          /* 1 + the index of the next entry in the hash chain; 0: none. */
+    uint32_t used_by;       /* The number of the last program that used the key. */
+    uint32_t read_by;       /* The number of the last program that read the key. */
+    enum outcome failure;   /* Why the record could not be loaded; else OUTCOME_DONE. */
+    uint8_t *buffer;        /* The memory of txn_view_rewrite, if `buffer_of` is this program. */
     size_t buffer_size;
     uint32_t buffer_of;
     bool requested, loaded;
@@ -141,7 +141,7 @@ struct txn_savepoint {
 struct txn_view *txn_view_new(const struct txn_view_options *options);
 /* Free the view, and release its continuation. */
 void txn_view_free(struct txn_view *view);
-/* Begin the next program: release the continuation, and reset the status and the limits. */
+/* Begin the next program: release the continuation, and reset the outcome and the limits. */
 struct txn_savepoint txn_view_begin(struct txn_view *view);
 /* Undo the writes since `savepoint`. Undo the reads too unless `keep_reads` is set. */
 void txn_view_rollback(struct txn_view *view, struct txn_savepoint savepoint, bool keep_reads);
@@ -154,8 +154,8 @@ bool txn_view_must_defer(const struct txn_view *view);
 bool txn_view_is_provisional(const struct txn_view *view);
 /* Store a copy of the loaded record of `record->key`, which must not have been supplied yet. */
 void txn_view_supply(struct txn_view *view, const struct txn_record *record);
-/* Record that entry `index` cannot be loaded. A program that reads it fails with `status`. */
-void txn_view_supply_failure(struct txn_view *view, uint32_t index, enum txn_status status);
+/* Record that entry `index` cannot be loaded. A program that reads it fails with `outcome`. */
+void txn_view_supply_failure(struct txn_view *view, uint32_t index, enum outcome outcome);
 /* Return the number of entries. An entry keeps its index for the life of the view. */
 uint32_t txn_view_count(const struct txn_view *view);
 /* Return an entry. The pointer is valid until the view is used again. */

@@ -26,7 +26,7 @@ struct pending {
     unsigned tried_count;
 };
 
-struct txn_reply txn_reply_of(enum txn_outcome outcome)
+struct txn_reply txn_reply_of(enum outcome outcome)
 {
     return (struct txn_reply){
         .outcome = outcome, .member = QUORUM_MEMBER_NONE, .blocker = QUORUM_MEMBER_NONE};
@@ -85,7 +85,7 @@ static void finish(struct txn_calls *calls, struct pending *pending, const struc
 {
     struct txn_call_waiter waiter = pending->waiter;
 
-    ASSERT(reply->outcome != TXN_UNCERTAIN);
+    ASSERT(reply->outcome != OUTCOME_UNCERTAIN);
     timer_cancel(&calls->env->timers, &pending->timer);
     (void)map_remove(&calls->by_id, pending->id);
     mem_free(pending);
@@ -122,17 +122,17 @@ static bool may_have_quorum(const struct txn_calls *calls, const struct pending 
 static void on_unserved(struct txn_calls *calls, struct pending *pending, struct txn_reply reply)
 {
     uint64_t retry_ns = calls->env->now.ns + RETRY_NS;
-    bool temporary = reply.outcome == TXN_NO_QUORUM && retry_ns < until_ns(calls, pending) &&
+    bool temporary = reply.outcome == OUTCOME_NO_QUORUM && retry_ns < until_ns(calls, pending) &&
                      may_have_quorum(calls, pending);
 
-    ASSERT(reply.outcome != TXN_COMMITTED);
+    ASSERT(reply.outcome != OUTCOME_DONE);
     if (temporary && is_repeatable(pending->call.kind)) {
         pending->tried_count = 0;
         pending->target = QUORUM_MEMBER_NONE;
         timer_set(&calls->env->timers, &pending->timer, retry_ns);
         return;
     }
-    reply.outcome = temporary ? TXN_CONFLICT : reply.outcome;
+    reply.outcome = temporary ? OUTCOME_CONFLICT : reply.outcome;
     finish(calls, pending, &reply);
 }
 
@@ -163,11 +163,11 @@ static void on_timer(void *context, struct timer *timer)
     bool lost = pending->target == QUORUM_MEMBER_NONE;
 
     if (calls->env->now.ns >= until_ns(calls, pending)) {
-        on_unserved(calls, pending, txn_reply_of(TXN_NO_QUORUM));
+        on_unserved(calls, pending, txn_reply_of(OUTCOME_NO_QUORUM));
     } else if (member != QUORUM_MEMBER_NONE && is_repeatable(pending->call.kind)) {
         send_to(calls, pending, member);
     } else if (lost) {
-        on_unserved(calls, pending, txn_reply_of(TXN_NO_QUORUM));
+        on_unserved(calls, pending, txn_reply_of(OUTCOME_NO_QUORUM));
     } else {
         timer_set(&calls->env->timers, timer, until_ns(calls, pending));
     }
@@ -199,7 +199,7 @@ void txn_call_start(struct txn_calls *calls, const struct txn_call *call, uint16
     if (member != QUORUM_MEMBER_NONE) {
         send_to(calls, pending, member);
     } else {
-        on_unserved(calls, pending, txn_reply_of(TXN_NO_QUORUM));
+        on_unserved(calls, pending, txn_reply_of(OUTCOME_NO_QUORUM));
     }
 }
 
@@ -211,8 +211,8 @@ static void on_reply(struct txn_calls *calls, uint16_t from, uint64_t id, struct
         return;
     }
     reply.member = from;
-    if (reply.outcome == TXN_COMMITTED || reply.outcome == TXN_CONFLICT ||
-        reply.outcome == TXN_BLOCKED) {
+    if (reply.outcome == OUTCOME_DONE || reply.outcome == OUTCOME_CONFLICT ||
+        reply.outcome == OUTCOME_BLOCKED) {
         finish(calls, pending, &reply);
         return;
     }
@@ -230,7 +230,7 @@ static void on_reply(struct txn_calls *calls, uint16_t from, uint64_t id, struct
 void txn_call_reply(struct txn_calls *calls, struct txn_caller caller,
                     const struct txn_reply *reply)
 {
-    ASSERT(reply->outcome != TXN_UNCERTAIN);
+    ASSERT(reply->outcome != OUTCOME_UNCERTAIN);
     if (caller.member == calls->env->options.self) {
         on_reply(calls, caller.member, caller.id, *reply);
     } else {

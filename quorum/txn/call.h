@@ -21,7 +21,7 @@ enum txn_call_kind {
     TXN_CALL_UNWATCH,  /* End a watch. */
     TXN_CALL_COMMIT,   /* Rules 14 and 16: commit an intent, until W replicas know it is gone. */
     TXN_CALL_ABORT,    /* Rule 14: abort an intent. */
-    TXN_CALL_INQUIRE,  /* Ask a coordinator for its decision. TXN_CONFLICT: it has none. */
+    TXN_CALL_INQUIRE,  /* Ask a coordinator for its decision. OUTCOME_CONFLICT: it has none. */
     TXN_CALL_DECIDE,   /* Rules 12 and 15: return a decision, by Paxos with the empty set. */
     TXN_CALL_REFRESH,  /* Return the replica's copy after it has merged a quorum read. */
     TXN_CALL_KINDS,
@@ -39,12 +39,12 @@ struct txn_call {
 };
 
 struct txn_reply {
-    enum txn_outcome outcome;
+    enum outcome outcome;
     uint16_t member;  /* The replica that replied. */
     uint16_t blocker; /* The coordinator of an intent that was met, or QUORUM_MEMBER_NONE. */
-    uint16_t blocking_partition; /* TXN_BLOCKED: the partition of that intent's decision. */
-    /* TXN_CONFLICT: the key has changed or has an intent. INQUIRE: the coordinator no longer works
-     * on the transaction. */
+    uint16_t blocking_partition; /* OUTCOME_BLOCKED: the partition of that intent's decision. */
+    /* OUTCOME_CONFLICT: the key has changed or has an intent. INQUIRE: the coordinator no longer
+     * works on the transaction. */
     bool stale;
     struct dot dot;   /* INTEND: the intent, whatever the outcome; zero if none was issued. */
     uint64_t watch;   /* CONFIRM. */
@@ -87,12 +87,12 @@ void txn_calls_init(struct txn_calls *calls, struct vnodes *vnodes, struct txn_s
 void txn_calls_release(struct txn_calls *calls);
 /* Make a copy of `call` at a replica of its key, first at `member` unless that is
  * QUORUM_MEMBER_NONE. VALIDATE, UNWATCH, ABORT and INQUIRE go to `member` only. If a replica is
- * lost and no other can take over, the outcome is TXN_CONFLICT while the partition may have a
+ * lost and no other can take over, the outcome is OUTCOME_CONFLICT while the partition may have a
  * quorum. `waiter.on_reply` may be NULL. */
 void txn_call_start(struct txn_calls *calls, const struct txn_call *call, uint16_t member,
                     struct txn_call_waiter waiter);
 /* Return a reply with `outcome` and no other content. */
-struct txn_reply txn_reply_of(enum txn_outcome outcome);
+struct txn_reply txn_reply_of(enum outcome outcome);
 /* Answer a call. The reply is borrowed. */
 void txn_call_reply(struct txn_calls *calls, struct txn_caller caller,
                     const struct txn_reply *reply);

@@ -164,7 +164,8 @@ void txn_reply_send(struct env *env, struct txn_caller caller, const struct txn_
                          (record->has_siblings ? REPLY_SIBLINGS : 0) |
                          (record->needs_tombstone ? REPLY_TOMBSTONE : 0) |
                          (reply->stale ? REPLY_STALE : 0) | record->type << REPLY_TYPE_SHIFT));
-    buf_put_be16(&body, reply->outcome == TXN_BLOCKED ? reply->blocking_partition : reply->blocker);
+    buf_put_be16(&body,
+                 reply->outcome == OUTCOME_BLOCKED ? reply->blocking_partition : reply->blocker);
     buf_put_be64(&body, reply->dot.actor);
     buf_put_be64(&body, reply->dot.counter);
     buf_put_be64(&body, reply->watch);
@@ -183,7 +184,7 @@ bool txn_reply_decode(const struct message *message, struct txn_reply *out)
     struct reader in = reader_of(message->txn_reply.body);
     uint8_t outcome = reader_u8(&in), flags = reader_u8(&in);
     struct txn_reply reply = {
-        .outcome = (enum txn_outcome)outcome,
+        .outcome = (enum outcome)outcome,
         .blocker = reader_be16(&in),
         .stale = (flags & REPLY_STALE) != 0,
         .record = {.live = (flags & REPLY_LIVE) != 0,
@@ -193,7 +194,7 @@ bool txn_reply_decode(const struct message *message, struct txn_reply *out)
                    .has_siblings = (flags & REPLY_SIBLINGS) != 0},
     };
 
-    if (outcome == TXN_BLOCKED) { /* One field on the wire holds either. */
+    if (outcome == OUTCOME_BLOCKED) { /* One field on the wire holds either. */
         reply.blocking_partition = reply.blocker;
         reply.blocker = QUORUM_MEMBER_NONE;
     }
@@ -205,7 +206,8 @@ bool txn_reply_decode(const struct message *message, struct txn_reply *out)
     reply.record.expiry_ms = (int64_t)reader_be64(&in);
     reply.record.collected_ms = (int64_t)reader_be64(&in);
     reply.record.value = reader_bytes(&in, reader_left(&in));
-    if (in.failed || outcome >= TXN_UNCERTAIN || reply.dot.counter > DOT_COUNTER_MAX ||
+    if (in.failed || outcome >= OUTCOME_END || outcome == OUTCOME_UNCERTAIN ||
+        reply.dot.counter > DOT_COUNTER_MAX ||
         !blob_value_is_valid(reply.record.type, reply.record.large, reply.record.value)) {
         return false;
     }

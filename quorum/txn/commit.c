@@ -94,8 +94,9 @@ static void on_read(void *context, uint64_t token, const struct txn_reply *reply
 {
     struct read *read = context;
     struct txn_read_result result = {
-        .outcome = reply->outcome == TXN_CONFLICT || reply->outcome == TXN_NO_ROOM ? TXN_NO_QUORUM
-                                                                                   : reply->outcome,
+        .outcome = reply->outcome == OUTCOME_CONFLICT || reply->outcome == OUTCOME_DISK_FULL
+                       ? OUTCOME_NO_QUORUM
+                       : reply->outcome,
         .record = reply->record,
         .blocker = reply->blocker,
         .disk_us = reply->disk_us,
@@ -138,10 +139,10 @@ static void note_failure(struct transaction *txn, uint32_t index, const struct t
 {
     struct txn_commit_result *result = &txn->result;
     /* A replica that fails during the validation has lost only its watch. */
-    enum txn_outcome outcome = txn->phase == VALIDATING ? TXN_CONFLICT : reply->outcome;
+    enum outcome outcome = txn->phase == VALIDATING ? OUTCOME_CONFLICT : reply->outcome;
 
-    ASSERT(reply->outcome != TXN_COMMITTED);
-    if (result->outcome == TXN_COMMITTED || result->outcome == TXN_CONFLICT) {
+    ASSERT(reply->outcome != OUTCOME_DONE);
+    if (result->outcome == OUTCOME_DONE || result->outcome == OUTCOME_CONFLICT) {
         result->outcome = outcome;
         result->blocking_partition = reply->blocking_partition;
         result->partition = partition_of_key(txn->protocol->env, txn->items[index].access.read.key);
@@ -173,13 +174,13 @@ static void on_reply(void *context, uint64_t token, const struct txn_reply *repl
         item->member = reply->member;
         item->dot = item->access.writes ? reply->dot : (struct dot){0};
         item->watch = reply->watch;
-        if (item->access.writes && reply->outcome == TXN_COMMITTED && reply->dot.counter == 0) {
-            checked.outcome = TXN_CONFLICT; /* No correct replica sends this. */
+        if (item->access.writes && reply->outcome == OUTCOME_DONE && reply->dot.counter == 0) {
+            checked.outcome = OUTCOME_CONFLICT; /* No correct replica sends this. */
         }
     }
-    if (checked.outcome != TXN_COMMITTED && txn->phase == RESOLVING) {
-        txn->unresolved |= txn->result.outcome == TXN_COMMITTED && item->access.writes;
-    } else if (checked.outcome != TXN_COMMITTED) {
+    if (checked.outcome != OUTCOME_DONE && txn->phase == RESOLVING) {
+        txn->unresolved |= txn->result.outcome == OUTCOME_DONE && item->access.writes;
+    } else if (checked.outcome != OUTCOME_DONE) {
         note_failure(txn, (uint32_t)token, &checked);
     }
     advance(txn);
@@ -203,10 +204,10 @@ static enum txn_call_kind call_kind(const struct transaction *txn, const struct 
         txn->result.blocker == QUORUM_MEMBER_NONE) {
         return TXN_CALL_REFRESH;
     }
-    if (item->dot.counter == 0 || txn->result.outcome == TXN_UNCERTAIN) {
+    if (item->dot.counter == 0 || txn->result.outcome == OUTCOME_UNCERTAIN) {
         return TXN_CALL_KINDS;
     }
-    return txn->result.outcome == TXN_COMMITTED ? TXN_CALL_COMMIT : TXN_CALL_ABORT;
+    return txn->result.outcome == OUTCOME_DONE ? TXN_CALL_COMMIT : TXN_CALL_ABORT;
 }
 
 static void call_item(struct transaction *txn, uint32_t index)
@@ -249,14 +250,14 @@ static void enter(struct transaction *txn, enum phase phase)
     txn->next = 0;
 }
 
-static void on_decided(struct txn_decision_waiter *waiter, enum txn_outcome outcome)
+static void on_decided(struct txn_decision_waiter *waiter, enum outcome outcome)
 {
     struct transaction *txn = CONTAINER_OF(waiter, struct transaction, prepared);
 
     ASSERT(txn->phase == DECIDING);
     txn->result.outcome = outcome;
     txn->result.partition = txn->first_partition;
-    txn->disk_us = outcome == TXN_CONFLICT ? 0 : txn->decision->disk_us;
+    txn->disk_us = outcome == OUTCOME_CONFLICT ? 0 : txn->decision->disk_us;
     enter(txn, RESOLVING);
     advance(txn);
 }
@@ -264,8 +265,9 @@ static void on_decided(struct txn_decision_waiter *waiter, enum txn_outcome outc
 static void on_abandoned(struct txn_decision_waiter *waiter)
 {
     struct transaction *txn = CONTAINER_OF(waiter, struct transaction, prepared);
-    const struct txn_commit_result result = {
-        .outcome = TXN_UNCERTAIN, .blocker = QUORUM_MEMBER_NONE, .partition = txn->first_partition};
+    const struct txn_commit_result result = {.outcome = OUTCOME_UNCERTAIN,
+                                             .blocker = QUORUM_MEMBER_NONE,
+                                             .partition = txn->first_partition};
 
     ASSERT(!txn->replied);
     txn->replied = true;
@@ -274,7 +276,7 @@ static void on_abandoned(struct txn_decision_waiter *waiter)
 
 static void propose(struct transaction *txn)
 {
-    ASSERT(txn->result.outcome == TXN_COMMITTED);
+    ASSERT(txn->result.outcome == OUTCOME_DONE);
     for (uint32_t i = 0; i < txn->count; i++) {
         if (txn->items[i].access.writes) {
             txn_decision_add(txn->decision, txn->items[i].access.read.key, txn->items[i].dot);
@@ -304,7 +306,7 @@ static bool run_phase(struct transaction *txn)
             timer_set(&env->timers, &txn->attempt.timer, env->now.ns + 1);
             break;
         }
-        failed = txn->phase != RESOLVING && txn->result.outcome != TXN_COMMITTED;
+        failed = txn->phase != RESOLVING && txn->result.outcome != OUTCOME_DONE;
         if (failed) {
             txn->next = txn->count;
         } else {
@@ -327,10 +329,10 @@ static void advance(struct transaction *txn)
     txn->advancing = true;
     while (txn->phase != DECIDING && run_phase(txn)) {
         if (txn->attempt.is_overdue && txn->phase != RESOLVING && txn->decision != NULL &&
-            txn->result.outcome == TXN_COMMITTED) {
-            txn->result.outcome = TXN_CONFLICT; /* The caller checks its own deadline. */
+            txn->result.outcome == OUTCOME_DONE) {
+            txn->result.outcome = OUTCOME_CONFLICT; /* The caller checks its own deadline. */
         }
-        bool good = txn->result.outcome == TXN_COMMITTED;
+        bool good = txn->result.outcome == OUTCOME_DONE;
         if (txn->phase == RESOLVING) {
             if (txn->decision != NULL) {
                 txn_decision_leave(txn->decision, !txn->unresolved);
@@ -395,14 +397,14 @@ static void join_decision(struct transaction *txn)
         size += DECISION_ENTRY_SIZE + access->read.key.size + access->write.value.size;
         first = first == NULL && access->writes ? access : first;
     }
-    if (first == NULL || txn->result.outcome != TXN_COMMITTED) {
+    if (first == NULL || txn->result.outcome != OUTCOME_DONE) {
         return;
     }
     txn->first_partition = partition_of_key(protocol->env, first->read.key);
     txn->decision = txn_decision_join(&protocol->decisions, txn->first_partition, size,
                                       txn->attempt.deadline_ns);
     if (txn->decision == NULL) {
-        txn->result.outcome = TXN_NO_QUORUM;
+        txn->result.outcome = OUTCOME_NO_QUORUM;
         txn->result.partition = txn->first_partition;
     }
 }
@@ -435,9 +437,9 @@ void txn_commit(struct txn_protocol *protocol, const struct txn_access *accesses
     txn->stale = ARENA_ARRAY(arena, uint32_t, count);
     txn->result = (struct txn_commit_result){.stale = txn->stale, .blocker = QUORUM_MEMBER_NONE};
     if (protocol->env->now.ns >= protocol->env->drain_ns) {
-        txn->result.outcome = TXN_BUSY;
+        txn->result.outcome = OUTCOME_BUSY;
     } else if (!decision_fits(protocol->env, accesses, count)) {
-        txn->result.outcome = TXN_TOO_LARGE;
+        txn->result.outcome = OUTCOME_DECISION_LIMIT;
     }
     for (uint32_t i = 0; i < count; i++) {
         txn->items[i] = item_of(&accesses[i], arena);

@@ -10,24 +10,13 @@
  * (NSDI 2020), for ranks; Gray and Lamport, Consensus on Transaction Commit (TODS 2006). */
 #pragma once
 
+#include "quorum/record/outcome.h"
 #include "quorum/txn/record.h"
 
 struct txn_protocol;
 
 /* A commit that has proposed its decision may outlast its deadline by this much. */
 enum { TXN_DECIDE_OVERTIME_MS = 5000 };
-
-enum txn_outcome {
-    TXN_COMMITTED,  /* For txn_read: the record was read. */
-    TXN_CONFLICT,   /* Not applied. A new attempt, with records that are read again, may succeed. */
-    TXN_NO_QUORUM,  /* Not applied: too few replicas are reachable, or the deadline has passed. */
-    TXN_NO_ROOM,    /* Not applied: too few replicas have free disk space. */
-    TXN_BUSY,       /* Not applied: a node is overloaded or stopping. */
-    TXN_UNREADABLE, /* Not applied: no replica can read its copy of a key. */
-    TXN_BLOCKED,    /* Not applied: a key has an intent whose decision has no quorum. */
-    TXN_UNCERTAIN,  /* The writes may have been applied, or may still be: all of them or none. */
-    TXN_TOO_LARGE,  /* Not applied: the list of written keys does not fit in a frame. */
-};
 
 /* One key of a transaction. A key may occur only once in a transaction. */
 struct txn_access {
@@ -41,22 +30,22 @@ struct txn_access {
 
 /* The result of txn_read. It is borrowed for the duration of the callback. */
 struct txn_read_result {
-    enum txn_outcome outcome; /* Never TXN_CONFLICT, TXN_NO_ROOM or TXN_UNCERTAIN. */
-    struct txn_record record; /* Only `key` is valid unless the outcome is TXN_COMMITTED. */
+    enum outcome outcome;     /* Never OUTCOME_CONFLICT, OUTCOME_DISK_FULL or OUTCOME_UNCERTAIN. */
+    struct txn_record record; /* Only `key` is valid unless the outcome is OUTCOME_DONE. */
     uint16_t blocker;         /* The coordinator of an intent on the key, or QUORUM_MEMBER_NONE. */
     uint32_t disk_us;         /* How long the replica waited for its own disk. */
 };
 
 /* The result of txn_commit. It is borrowed for the duration of the callback. */
 struct txn_commit_result {
-    enum txn_outcome outcome;
-    /* TXN_CONFLICT: the indexes of the accesses that were stale or met an intent. The list is not
-     * exhaustive, and is empty if the attempt failed because a replica or an epoch changed. */
+    enum outcome outcome;
+    /* OUTCOME_CONFLICT: the indexes of the accesses that were stale or met an intent. The list is
+     * not exhaustive, and is empty if the attempt failed because a replica or an epoch changed. */
     const uint32_t *stale;
     uint32_t stale_count;
     uint16_t blocker;   /* The coordinator of an intent that was met, or QUORUM_MEMBER_NONE. */
     uint16_t partition; /* Any failure: the partition that caused it. */
-    uint16_t blocking_partition; /* TXN_BLOCKED: the partition of the decision. */
+    uint16_t blocking_partition; /* OUTCOME_BLOCKED: the partition of the decision. */
     uint32_t disk_us;            /* How long the serving replicas waited for their own disks. */
 };
 
@@ -86,7 +75,7 @@ void txn_read_latest(struct txn_protocol *protocol, struct bytes key, uint64_t d
                      struct txn_read_waiter waiter);
 /* Apply all writes atomically if all records that were read are still current. A set without
  * writes is validated, and an empty set commits at once. The accesses are copied. After
- * TXN_COMMITTED, txn_read on this node normally returns the new records at once.
+ * OUTCOME_DONE, txn_read on this node normally returns the new records at once.
  *
  * The deadline ends the preparation. A decision that has been proposed is awaited for as long as a
  * quorum of its replicas is live, up to TXN_DECIDE_OVERTIME_MS longer. A pause of this process
@@ -94,5 +83,5 @@ void txn_read_latest(struct txn_protocol *protocol, struct bytes key, uint64_t d
 void txn_commit(struct txn_protocol *protocol, const struct txn_access *accesses, uint32_t count,
                 uint64_t deadline_ns, struct txn_commit_waiter waiter);
 /* Return true if this node can commit writes, which requires it to be a ready replica of some
- * partition that has a quorum. Otherwise txn_commit answers writes with TXN_NO_QUORUM. */
+ * partition that has a quorum. Otherwise txn_commit answers writes with OUTCOME_NO_QUORUM. */
 bool txn_can_coordinate(const struct txn_protocol *protocol);

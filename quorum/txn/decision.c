@@ -260,14 +260,14 @@ void txn_decision_leave(struct txn_decision *decision, bool resolved)
 
 /* -- The outcome. */
 
-static void decided(struct txn_decision *decision, enum txn_outcome outcome)
+static void decided(struct txn_decision *decision, enum outcome outcome)
 {
     ASSERT(decision->state == TXN_DECISION_PROPOSED);
     ASSERT(!decision->agreeing);
     timer_cancel(&decision->decisions->env->timers, &decision->timer);
-    decision->abandoned |= outcome == TXN_UNCERTAIN;
-    decision->state = outcome == TXN_UNCERTAIN ? TXN_DECISION_UNKNOWN : TXN_DECISION_KNOWN;
-    if (outcome != TXN_COMMITTED) {
+    decision->abandoned |= outcome == OUTCOME_UNCERTAIN;
+    decision->state = outcome == OUTCOME_UNCERTAIN ? TXN_DECISION_UNKNOWN : TXN_DECISION_KNOWN;
+    if (outcome != OUTCOME_DONE) {
         buf_clear(&decision->value);
     }
     decision->users++; /* The waiters may leave at once. */
@@ -307,13 +307,13 @@ static void on_learned(void *context, uint64_t token, const struct txn_reply *re
     (void)token;
     ASSERT(decision->agreeing);
     decision->agreeing = false;
-    if (reply->outcome != TXN_COMMITTED) {
+    if (reply->outcome != OUTCOME_DONE) {
         return;
     }
     bool ours = bytes_equal(reply->record.value, buf_bytes(&decision->value));
     bool aborted = MUTANT(txn_abort_trusted) ||
                    (reply->record.live && reply->record.value.size == 0 && is_intact(decision));
-    decided(decision, ours ? TXN_COMMITTED : aborted ? TXN_CONFLICT : TXN_UNCERTAIN);
+    decided(decision, ours ? OUTCOME_DONE : aborted ? OUTCOME_CONFLICT : OUTCOME_UNCERTAIN);
 }
 
 /* This node runs Paxos itself if it can, because it holds the proposal. */
@@ -336,7 +336,8 @@ static void learn(struct txn_decision *decision)
 }
 
 /* Replicas that are live but slow are no reason to give up. Once the quorum has been missing for a
- * whole timeout, the clients get TXN_UNCERTAIN, and other nodes may recover the transactions. */
+ * whole timeout, the clients get OUTCOME_UNCERTAIN, and other nodes may recover the transactions.
+ */
 static void on_tick(struct txn_decision *decision)
 {
     struct env *env = decision->decisions->env;
@@ -350,7 +351,7 @@ static void on_tick(struct txn_decision *decision)
         MIN(MAX(decision->give_up_ns, decision->deadline_ns), decide_until_ns(decision));
     bool gives_up = decision->abandoned || env->now.ns >= MIN(until_ns, env->drain_ns);
     if (gives_up && !decision->agreeing) {
-        decided(decision, TXN_UNCERTAIN);
+        decided(decision, OUTCOME_UNCERTAIN);
         return;
     }
     timer_set(&env->timers, &decision->timer,
@@ -372,18 +373,19 @@ static void on_proposed(void *context, uint16_t member, uint64_t token,
 {
     struct txn_decision *decision = context;
     struct env *env = decision->decisions->env;
-    enum txn_outcome outcome = result->outcome;
+    enum outcome outcome = result->outcome;
 
     (void)member, (void)token;
     ASSERT(decision->agreeing);
     decision->agreeing = false;
     decision->disk_us = result->disk_us;
-    if (outcome == TXN_UNCERTAIN) {
+    if (outcome == OUTCOME_UNCERTAIN) {
         timer_set(&env->timers, &decision->timer, env->now.ns);
     } else {
         /* The next attempt may find a better partition for its decision. */
-        decided(decision,
-                outcome == TXN_NO_QUORUM || outcome == TXN_UNREADABLE ? TXN_CONFLICT : outcome);
+        decided(decision, outcome == OUTCOME_NO_QUORUM || outcome == OUTCOME_UNREADABLE
+                              ? OUTCOME_CONFLICT
+                              : outcome);
     }
 }
 
@@ -411,7 +413,7 @@ static void propose(struct txn_decision *decision)
     timer_set(&decisions->env->timers, &decision->timer, decisions->env->now.ns + TICK_NS);
     decision->state = TXN_DECISION_PROPOSED;
     if (list_empty(&decision->waiters)) {
-        decided(decision, TXN_CONFLICT);
+        decided(decision, OUTCOME_CONFLICT);
     } else {
         decision->written = decision->agreeing = true;
         txn_paxos_propose(decisions->ops, decisions->watches, &proposal);
@@ -460,7 +462,7 @@ void txn_decision_wait(struct txn_decision *decision, struct txn_decision_waiter
     ASSERT(waiter->on_decided != NULL);
     if (decision->state != TXN_DECISION_PREPARING) {
         txn_decision_withdraw(decision);
-        waiter->on_decided(waiter, TXN_CONFLICT);
+        waiter->on_decided(waiter, OUTCOME_CONFLICT);
         return;
     }
     if (list_empty(&decision->waiters) && decision->preparing > 1) {

@@ -57,11 +57,11 @@ struct txn_decision {
 };
 
 /* A prepared transaction. `on_decided` is called once, possibly before txn_decision_wait returns,
- * with TXN_COMMITTED, TXN_UNCERTAIN, or the reason why nothing was proposed. `on_abandoned` may
- * come first: the outcome is overdue, and the client is to get TXN_UNCERTAIN. */
+ * with OUTCOME_DONE, OUTCOME_UNCERTAIN, or the reason why nothing was proposed. `on_abandoned` may
+ * come first: the outcome is overdue, and the client is to get OUTCOME_UNCERTAIN. */
 struct txn_decision_waiter {
     struct list link;
-    void (*on_decided)(struct txn_decision_waiter *waiter, enum txn_outcome outcome);
+    void (*on_decided)(struct txn_decision_waiter *waiter, enum outcome outcome);
     void (*on_abandoned)(struct txn_decision_waiter *waiter);
 };
 
@@ -104,7 +104,7 @@ struct txn_decision *txn_decision_join(struct txn_decisions *decisions, uint16_t
 /* Add an intent of a prepared transaction, unless the transaction has been left out. */
 void txn_decision_add(struct txn_decision *decision, struct bytes key, struct dot dot);
 /* Wait for the outcome, directly after txn_decision_add. A transaction that has been left out gets
- * TXN_CONFLICT. The waiter must stay at its address. */
+ * OUTCOME_CONFLICT. The waiter must stay at its address. */
 void txn_decision_wait(struct txn_decision *decision, struct txn_decision_waiter *waiter);
 /* Report that a transaction has failed, so that the others do not wait for it. */
 void txn_decision_withdraw(struct txn_decision *decision);

@@ -37,14 +37,14 @@ static struct service *service_of(struct txn_op *op)
     return CONTAINER_OF(op, struct service, op);
 }
 
-static void finish(struct txn_op *op, enum txn_outcome outcome)
+static void finish(struct txn_op *op, enum outcome outcome)
 {
     struct service *service = service_of(op);
     struct txn_participant *participant = service->participant;
 
     ASSERT(service->reply.dot.counter == 0 || service->call.kind == TXN_CALL_INTEND);
     txn_watch_end(participant->watches, service->call.watch);
-    if (outcome != TXN_COMMITTED) {
+    if (outcome != OUTCOME_DONE) {
         txn_watch_end(participant->watches, service->reply.watch);
         service->reply.watch = 0;
     }
@@ -59,7 +59,7 @@ static void conflict(struct txn_op *op)
     struct service *service = service_of(op);
 
     service->reply.stale = true;
-    finish(op, service->is_blocked_for_long ? TXN_BLOCKED : TXN_CONFLICT);
+    finish(op, service->is_blocked_for_long ? OUTCOME_BLOCKED : OUTCOME_CONFLICT);
 }
 
 /* Return true if `object` holds an intent other than ours, and note its coordinator. */
@@ -143,7 +143,7 @@ static void serve_read(struct txn_op *op, const struct object *object)
         record->needs_tombstone = settling_needs_tombstone(&op->ops->layer->vnodes, op->partition);
     }
     (void)is_blocked(service, object);
-    finish(op, TXN_COMMITTED);
+    finish(op, OUTCOME_DONE);
 }
 
 /* -- Written keys. */
@@ -176,7 +176,7 @@ static void on_intent_acked(struct txn_op *op, const struct object *object)
         object_find(object, service->reply.dot) == NULL) {
         conflict(op);
     } else {
-        finish(op, TXN_COMMITTED);
+        finish(op, OUTCOME_DONE);
     }
 }
 
@@ -256,9 +256,9 @@ static void serve_intend(struct txn_op *op, const struct object *object)
         conflict(op);
         return;
     }
-    enum txn_outcome admitted = txn_op_admit(op, !write->live || write->large);
-    if (admitted != TXN_COMMITTED || !has_large_value(service)) {
-        finish(op, admitted != TXN_COMMITTED ? admitted : TXN_CONFLICT);
+    enum outcome admitted = txn_op_admit(op, !write->live || write->large);
+    if (admitted != OUTCOME_DONE || !has_large_value(service)) {
+        finish(op, admitted != OUTCOME_DONE ? admitted : OUTCOME_CONFLICT);
         return;
     }
     const struct intent intent = {.decision = service->call.decision,
@@ -291,7 +291,7 @@ static void on_written_back(struct txn_op *op, const struct object *object)
     if (is_blocked(service, object) || may_be_skipped) {
         conflict(op);
     } else {
-        finish(op, TXN_COMMITTED);
+        finish(op, OUTCOME_DONE);
     }
 }
 
@@ -311,7 +311,7 @@ static void on_confirm_read(struct txn_op *op, const struct object *object)
             txn_watch_begin(service->participant->watches, op->key, service->rank, op->deadline_ns);
     }
     if (txn_op_is_stable(op, object) || MUTANT(txn_no_write_back)) {
-        finish(op, TXN_COMMITTED);
+        finish(op, OUTCOME_DONE);
     } else {
         txn_op_round(op, TXN_ROUND_WRITE_BACK, txn_op_repair(op, object), on_written_back);
     }
@@ -328,7 +328,7 @@ static void on_validate_read(struct txn_op *op, const struct object *object)
         !(unchanged || MUTANT(txn_watch_ignored))) {
         conflict(op);
     } else {
-        finish(op, TXN_COMMITTED);
+        finish(op, OUTCOME_DONE);
     }
 }
 
@@ -337,7 +337,7 @@ static void on_validate_read(struct txn_op *op, const struct object *object)
 static void on_resolved(struct txn_op *op, const struct object *object)
 {
     (void)object;
-    finish(op, TXN_COMMITTED);
+    finish(op, OUTCOME_DONE);
 }
 
 /* Commit the intent, or tell the other replicas that it is gone. Return false, without an effect,
@@ -374,7 +374,7 @@ static void on_commit_read(struct txn_op *op, const struct object *object)
     }
     struct message *repair = txn_op_repair(op, object);
     if (repair->repair.versions_count == 0) {
-        finish(op, TXN_COMMITTED);
+        finish(op, OUTCOME_DONE);
     } else {
         txn_op_round(op, TXN_ROUND_ACKS, repair, on_resolved);
     }
@@ -396,7 +396,7 @@ static void serve_abort(struct txn_op *op, const struct object *object)
     if (write != NULL) {
         txn_op_broadcast(op, write);
     }
-    finish(op, TXN_COMMITTED);
+    finish(op, OUTCOME_DONE);
 }
 
 /* -- Decisions. */
@@ -408,7 +408,7 @@ static void serve_inquire(struct txn_participant *participant, struct txn_caller
     /* Resolving many intents takes long, and every replica would repeat the work. */
     bool answers =
         ours != NULL && ours->state == TXN_DECISION_KNOWN && ours->value.size <= INQUIRY_VALUE_MAX;
-    struct txn_reply reply = txn_reply_of(answers ? TXN_COMMITTED : TXN_CONFLICT);
+    struct txn_reply reply = txn_reply_of(answers ? OUTCOME_DONE : OUTCOME_CONFLICT);
 
     reply.stale = ours == NULL;
     if (answers) {
@@ -423,8 +423,8 @@ static void on_learned(void *context, uint16_t member, uint64_t id,
     struct txn_participant *participant = context;
     struct txn_reply reply = txn_reply_of(result->outcome);
 
-    ASSERT(result->outcome != TXN_CONFLICT);
-    reply.record.live = result->outcome == TXN_COMMITTED && !result->deleted;
+    ASSERT(result->outcome != OUTCOME_CONFLICT);
+    reply.record.live = result->outcome == OUTCOME_DONE && !result->deleted;
     reply.record.value = result->value;
     txn_call_reply(participant->calls, (struct txn_caller){member, id}, &reply);
 }
@@ -467,9 +467,9 @@ void txn_participant_serve(void *context, struct txn_caller caller, const struct
     service->call = *call;
     service->call.access.read.key = op->key;
     service->call.access.write.value = arena_copy_bytes(&op->arena, call->access.write.value);
-    service->reply = txn_reply_of(TXN_COMMITTED);
+    service->reply = txn_reply_of(OUTCOME_DONE);
     if (is_overloaded(participant, call->kind)) {
-        finish(op, TXN_BUSY);
+        finish(op, OUTCOME_BUSY);
     } else if (call->kind == TXN_CALL_READ) {
         txn_op_load(op, serve_read);
     } else if (call->kind == TXN_CALL_REFRESH) {
@@ -486,6 +486,6 @@ void txn_participant_serve(void *context, struct txn_caller caller, const struct
         txn_op_load(op, serve_abort);
     } else {
         ASSERT(call->kind == TXN_CALL_UNWATCH);
-        finish(op, TXN_COMMITTED);
+        finish(op, OUTCOME_DONE);
     }
 }

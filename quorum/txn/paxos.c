@@ -113,13 +113,13 @@ static void finish(struct proposer *proposer, struct txn_paxos_result result)
     txn_op_free(&proposer->op);
 }
 
-static void fail(struct txn_op *op, enum txn_outcome outcome)
+static void fail(struct txn_op *op, enum outcome outcome)
 {
     struct proposer *proposer = CONTAINER_OF(op, struct proposer, op);
     bool uncertain = proposer->is_coordinator && proposer->proposed;
 
-    ASSERT(outcome != TXN_COMMITTED);
-    finish(proposer, (struct txn_paxos_result){.outcome = uncertain ? TXN_UNCERTAIN : outcome});
+    ASSERT(outcome != OUTCOME_DONE);
+    finish(proposer, (struct txn_paxos_result){.outcome = uncertain ? OUTCOME_UNCERTAIN : outcome});
 }
 
 /* A proposal ranks directly above the promise of its ballot. */
@@ -180,9 +180,9 @@ static void retry(struct proposer *proposer)
 
     proposer->attempts++;
     if (proposer->is_coordinator) {
-        fail(&proposer->op, TXN_CONFLICT);
+        fail(&proposer->op, OUTCOME_CONFLICT);
     } else if (is_deleted(proposer)) {
-        finish(proposer, (struct txn_paxos_result){.outcome = TXN_COMMITTED, .deleted = true});
+        finish(proposer, (struct txn_paxos_result){.outcome = OUTCOME_DONE, .deleted = true});
     } else {
         txn_op_load_later(&proposer->op, prng_below(&proposer->op.ops->env->prng, span_ns),
                           attempt);
@@ -197,7 +197,7 @@ static void on_accepted(struct txn_op *op, const struct object *object)
     (void)object;
     ASSERT(proposer->proposed);
     if (count_votes(proposer)) {
-        finish(proposer, (struct txn_paxos_result){.outcome = TXN_COMMITTED,
+        finish(proposer, (struct txn_paxos_result){.outcome = OUTCOME_DONE,
                                                    .value = proposer->proposal.value});
     } else {
         retry(proposer);
@@ -259,14 +259,14 @@ static void attempt(struct txn_op *op, const struct object *object)
     ASSERT(!proposer->is_coordinator);
     proposer->highest = rank_max(proposer->highest, own);
     if (is_deleted(proposer)) {
-        finish(proposer, (struct txn_paxos_result){.outcome = TXN_COMMITTED, .deleted = true});
+        finish(proposer, (struct txn_paxos_result){.outcome = OUTCOME_DONE, .deleted = true});
         return;
     }
     uint64_t ballot = MAX(proposer->highest.timestamp, decision_ballot(&proposal->name, 0)) + 1;
-    enum txn_outcome admitted = txn_op_admit(op, true);
+    enum outcome admitted = txn_op_admit(op, true);
     if (ballot == decision_ballot(&proposal->name, DECISION_ROUND_DELETED) ||
-        admitted != TXN_COMMITTED) {
-        fail(op, TXN_NO_QUORUM);
+        admitted != OUTCOME_DONE) {
+        fail(op, OUTCOME_NO_QUORUM);
         return;
     }
     txn_watch_end(proposer->watches, proposal->watch);
@@ -281,13 +281,13 @@ static void attempt(struct txn_op *op, const struct object *object)
 static void propose_first(struct txn_op *op, const struct object *object)
 {
     struct proposer *proposer = CONTAINER_OF(op, struct proposer, op);
-    enum txn_outcome admitted = txn_op_admit(op, true);
+    enum outcome admitted = txn_op_admit(op, true);
 
     ASSERT(proposer->is_coordinator);
     ASSERT(!proposer->proposed);
     if (!is_unchallenged(proposer, object) && !MUTANT(txn_late_commit)) {
-        fail(op, TXN_CONFLICT);
-    } else if (admitted != TXN_COMMITTED) {
+        fail(op, OUTCOME_CONFLICT);
+    } else if (admitted != OUTCOME_DONE) {
         fail(op, admitted);
     } else {
         send_proposal(proposer, object);
@@ -352,7 +352,7 @@ struct deleter {
     uint64_t ballot;
 };
 
-static void delete_failed(struct txn_op *op, enum txn_outcome outcome)
+static void delete_failed(struct txn_op *op, enum outcome outcome)
 {
     (void)outcome;
     txn_op_free(op);

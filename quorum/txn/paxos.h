@@ -27,9 +27,9 @@ struct txn_chosen_set {
 
 /* The result of a proposal. */
 struct txn_paxos_result {
-    enum txn_outcome outcome;
-    bool deleted;       /* TXN_COMMITTED: the decision has been deleted, and `value` is empty. */
-    struct bytes value; /* TXN_COMMITTED: the chosen value. */
+    enum outcome outcome;
+    bool deleted;       /* OUTCOME_DONE: the decision has been deleted, and `value` is empty. */
+    struct bytes value; /* OUTCOME_DONE: the chosen value. */
     uint32_t disk_us;   /* The wait for this node's disk. */
 };
 
@@ -51,13 +51,13 @@ struct txn_proposal {
     struct txn_paxos_waiter waiter;
 };
 
-/* Propose a value with ballot 0, as its coordinator. The outcome is TXN_COMMITTED if the value is
- * chosen, and TXN_UNCERTAIN if it may be. With any other outcome nothing was proposed. */
+/* Propose a value with ballot 0, as its coordinator. The outcome is OUTCOME_DONE if the value is
+ * chosen, and OUTCOME_UNCERTAIN if it may be. With any other outcome nothing was proposed. */
 void txn_paxos_propose(struct txn_ops *ops, struct txn_watches *watches,
                        const struct txn_proposal *proposal);
 /* Learn the chosen value, and choose the empty set if there is none. Concurrent calls for one
- * decision share the first one's proposer and deadline. The outcome is TXN_COMMITTED, TXN_NO_QUORUM
- * or TXN_UNREADABLE. */
+ * decision share the first one's proposer and deadline. The outcome is OUTCOME_DONE,
+ * OUTCOME_NO_QUORUM or OUTCOME_UNREADABLE. */
 void txn_paxos_learn(struct txn_ops *ops, struct txn_watches *watches,
                      const struct txn_proposal *proposal);
 /* Rule 16: delete a decision whose intents W replicas know to be gone. If this node is not a ready

@@ -64,7 +64,7 @@ static void on_decision(void *context, uint64_t token, const struct txn_reply *r
     (void)token;
     ASSERT(!inquiry->known);
     ASSERT(inquiry->until_ns == UINT64_MAX);
-    inquiry->known = reply->outcome == TXN_COMMITTED &&
+    inquiry->known = reply->outcome == OUTCOME_DONE &&
                      txn_chosen_set_decode(reply->record.value, &inquiry->arena, &inquiry->chosen);
     inquiry->until_ns = now_ns + (inquiry->known ? TIMEOUT_MS : RETRY_MS) * MS;
     recovery->next_ns = inquiry->known ? now_ns : recovery->next_ns;
@@ -88,7 +88,7 @@ static void on_inquired(void *context, uint64_t token, const struct txn_reply *r
     uint16_t coordinator = inquiry->name.member;
     bool is_gone = coordinator >= env->options.members_count || !member_is_live(env, coordinator);
 
-    if (reply->outcome == TXN_COMMITTED || !(reply->stale || is_gone)) {
+    if (reply->outcome == OUTCOME_DONE || !(reply->stale || is_gone)) {
         on_decision(inquiry, token, reply);
         return;
     }
@@ -124,12 +124,12 @@ static void inquire(struct txn_recovery *recovery, const struct decision_name *n
 
 /* -- Intents. */
 
-static void resolver_end(struct txn_op *op, enum txn_outcome outcome)
+static void resolver_end(struct txn_op *op, enum outcome outcome)
 {
     struct txn_recovery *recovery = CONTAINER_OF(op, struct resolver, op)->recovery;
 
     ASSERT(recovery->resolving > 0);
-    if (recovery->resolving-- == RESOLVING_MAX && outcome == TXN_COMMITTED) {
+    if (recovery->resolving-- == RESOLVING_MAX && outcome == OUTCOME_DONE) {
         recovery->next_ns = MIN(recovery->next_ns, recovery->env->now.ns + MS);
     }
     txn_op_free(op);
@@ -145,7 +145,7 @@ static void resolve(struct txn_op *op, const struct object *object)
         resolver->recovery->recovered++;
         txn_op_broadcast(op, write);
     }
-    resolver_end(op, TXN_COMMITTED);
+    resolver_end(op, OUTCOME_DONE);
 }
 
 /* Rule 15. A decision that does not name the intent may have been deleted after the intent was
@@ -181,8 +181,8 @@ static void on_committed(void *context, uint64_t token, const struct txn_reply *
     ASSERT(inquiry->finished < inquiry->chosen.count);
     inquiry->calling = false;
     inquiry->until_ns = inquiry->recovery->env->now.ns + TIMEOUT_MS * MS;
-    inquiry->finished += reply->outcome == TXN_COMMITTED;
-    if (reply->outcome == TXN_COMMITTED && !inquiry->stepping) {
+    inquiry->finished += reply->outcome == OUTCOME_DONE;
+    if (reply->outcome == OUTCOME_DONE && !inquiry->stepping) {
         finish_decision(inquiry);
     }
 }

@@ -41,7 +41,7 @@ static void arm(struct txn_op *op, uint64_t at_ns)
 }
 
 void *txn_op_new(struct txn_ops *ops, size_t size, struct bytes key, uint64_t deadline_ns,
-                 void (*fail)(struct txn_op *op, enum txn_outcome outcome))
+                 void (*fail)(struct txn_op *op, enum outcome outcome))
 {
     struct txn_op *op = mem_alloc_zero(1, size);
 
@@ -84,7 +84,7 @@ static void on_load(void *context, const struct load_waiter *waiter, struct byte
 
     (void)key;
     if (op != NULL && err != OK) {
-        op->fail(op, TXN_UNREADABLE);
+        op->fail(op, OUTCOME_UNREADABLE);
     } else if (op != NULL) {
         load(op);
     }
@@ -107,7 +107,7 @@ static void load(struct txn_op *op)
         return;
     }
     if (op->rebuilt || !txn_ops_is_ready(op->ops, op->partition)) {
-        op->fail(op, TXN_NO_QUORUM);
+        op->fail(op, OUTCOME_NO_QUORUM);
         return;
     }
     if (!store_peek(&layer->store, op->key, &object, &op->sequence)) {
@@ -206,22 +206,23 @@ uint32_t txn_op_charge_wait(struct txn_op *op)
     return op->stopwatch.waits.us[WAIT_DISK];
 }
 
-enum txn_outcome txn_op_admit(const struct txn_op *op, bool small)
+enum outcome txn_op_admit(const struct txn_op *op, bool small)
 {
     const struct env *env = op->ops->env;
     const struct replica_list *replicas = &env->replicas[op->partition];
     uint32_t ready = ready_mask(op, false), writable = 0;
 
     if (!is_quorum(op, TXN_ROUND_VOTE, ready)) {
-        return is_quorum(op, TXN_ROUND_VOTE, ready_mask(op, true)) ? TXN_CONFLICT : TXN_NO_QUORUM;
+        return is_quorum(op, TXN_ROUND_VOTE, ready_mask(op, true)) ? OUTCOME_CONFLICT
+                                                                   : OUTCOME_NO_QUORUM;
     }
     for (unsigned i = 0; i < replicas->count; i++) {
         writable |= (uint32_t)disk_space_at(env, replicas->members[i], small) << i;
     }
     if ((writable & self_bit(op)) == 0 || !is_quorum(op, TXN_ROUND_VOTE, ready & writable)) {
-        return TXN_NO_ROOM;
+        return OUTCOME_DISK_FULL;
     }
-    return write_stall_refuses(env) ? TXN_BUSY : TXN_COMMITTED;
+    return write_stall_refuses(env) ? OUTCOME_BUSY : OUTCOME_DONE;
 }
 
 bool txn_op_is_stable(const struct txn_op *op, const struct object *object)
@@ -423,7 +424,7 @@ static void round_check(struct txn_op *op)
     if (is_quorum(op, op->round, op->counted)) {
         load(op);
     } else if (!is_quorum(op, op->round, op->counted | (ready_mask(op, true) & ~op->failed))) {
-        op->fail(op, TXN_NO_QUORUM);
+        op->fail(op, OUTCOME_NO_QUORUM);
     }
 }
 
@@ -484,7 +485,7 @@ static void round_end(struct txn_op *op, const struct object *before)
     if (merged.own_unverified || merged.own_loss_detected ||
         (op->ops->fence->promised > 0 && !merged.same &&
          !actor_fence_admits(op->ops->fence, op->partition, &merged.object))) {
-        op->fail(op, TXN_NO_QUORUM);
+        op->fail(op, OUTCOME_NO_QUORUM);
         return;
     }
     if (merged.unverified != 0) {
@@ -516,7 +517,7 @@ static void on_timer(void *context, struct timer *timer)
 
     ASSERT(timer == &op->timer);
     if (env->now.ns >= MIN(op->deadline_ns, env->drain_ns) || op->rebuilt) {
-        op->fail(op, TXN_NO_QUORUM);
+        op->fail(op, OUTCOME_NO_QUORUM);
     } else if (op->loading) {
         arm(op, UINT64_MAX);
     } else if (!op->in_round || op->restart) {

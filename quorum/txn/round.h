@@ -50,7 +50,7 @@ struct txn_op {
     struct bytes key;
     uint16_t partition;
     uint64_t deadline_ns;
-    void (*fail)(struct txn_op *op, enum txn_outcome outcome); /* Must free the operation. */
+    void (*fail)(struct txn_op *op, enum outcome outcome); /* Must free the operation. */
 
     struct stopwatch stopwatch;
 
@@ -92,7 +92,7 @@ void txn_ops_on_resume(struct txn_ops *ops, uint64_t paused_ns);
 
 /* Return a zeroed struct of `size` bytes that begins with an operation on a copy of `key`. */
 void *txn_op_new(struct txn_ops *ops, size_t size, struct bytes key, uint64_t deadline_ns,
-                 void (*fail)(struct txn_op *op, enum txn_outcome outcome));
+                 void (*fail)(struct txn_op *op, enum outcome outcome));
 /* Free an operation. */
 void txn_op_free(struct txn_op *op);
 /* Charge the time since the last call to what the operation is waiting for. Return the microseconds
@@ -102,9 +102,9 @@ uint32_t txn_op_charge_wait(struct txn_op *op);
 void txn_op_load(struct txn_op *op, txn_step *next);
 /* As txn_op_load, after `delay_ns`. */
 void txn_op_load_later(struct txn_op *op, uint64_t delay_ns, txn_step *next);
-/* Return TXN_COMMITTED if max(R, W) replicas are ready and have disk space for a write, which is
+/* Return OUTCOME_DONE if max(R, W) replicas are ready and have disk space for a write, which is
  * `small` if it adds no value. Otherwise return the outcome with which to refuse the write. */
-enum txn_outcome txn_op_admit(const struct txn_op *op, bool small);
+enum outcome txn_op_admit(const struct txn_op *op, bool small);
 /* Give `version` a new dot, and apply it to `object`, our record, replacing `count` dots. Return
  * the replicated write. The payload and the dots must live in the operation's arena. */
 struct message *txn_op_issue(struct txn_op *op, const struct object *object, struct version version,

@@ -1,7 +1,6 @@
 #include "redis/command/transact.h"
 
 #include "base/hash.h"
-#include "base/mutant.h"
 #include "redis/acl/acl.h"
 #include "redis/command/data/access_time.h"
 #include "redis/command/result.h"
@@ -172,56 +171,11 @@ void transact_add(struct transact *transact, const struct invocation *in, uint8_
 
 /* ---- The result ---- */
 
-static void reply_failure(struct reply *reply, const struct txn_result *result)
-{
-    static const char *const TEXTS[TXN_STATUS_END] = {
-        [TXN_STATUS_BUSY] = "BUSY too many operations in flight; nothing was applied",
-        [TXN_STATUS_SIBLINGS] = "ERR this key holds several concurrent versions; read them with "
-                                "RF.GET and write one with that context first; nothing was written",
-        [TXN_STATUS_KEYS_LIMIT] =
-            "ERR the transaction uses more keys than txn-max-keys; nothing was applied",
-        [TXN_STATUS_SIZE_LIMIT] =
-            "ERR the transaction uses more bytes than txn-max-bytes; nothing was applied",
-        [TXN_STATUS_DECISION_LIMIT] = "ERR the names of the written keys together exceed "
-                                      "max-value-bytes; nothing was applied",
-        [TXN_STATUS_NO_MEMORY] = ERROR_NO_MEMORY,
-        [TXN_STATUS_MEMORY_LIMIT] = "ERR the command needs more memory than three quarters of "
-                                    "maxmemory-clients; nothing was applied",
-        [TXN_STATUS_TIME_LIMIT] = "TRYAGAIN the transaction did not commit within txn-max-time-ms, "
-                                  "or its node was paused or cut off; nothing was applied",
-    };
-    enum txn_status status = result->status;
-
-    if (status == TXN_STATUS_NO_QUORUM ||
-        (status == TXN_STATUS_UNCERTAIN && MUTANT(timeout_means_failed))) {
-        reply_error_printf(reply,
-                           "TRYAGAIN no quorum: too few replicas of partition %u answered; nothing "
-                           "was applied",
-                           result->partition);
-    } else if (status == TXN_STATUS_UNREADABLE) {
-        reply_error_printf(reply,
-                           "TRYAGAIN unreadable: too few replicas of partition %u can read the key",
-                           result->partition);
-    } else if (status == TXN_STATUS_NO_ROOM) {
-        reply_error_printf(reply,
-                           "MISCONF writes are refused: too few replicas of partition %u have free "
-                           "space above disk-reserve; nothing was applied",
-                           result->partition);
-    } else if (status < TXN_STATUS_END && TEXTS[status] != NULL) {
-        reply_error(reply, TEXTS[status]);
-    } else {
-        reply_error_printf(reply,
-                           "UNCERTAIN too few replicas of partition %u confirmed the outcome; the "
-                           "transaction may still take effect, as a whole",
-                           result->partition);
-    }
-}
-
 /* Return true if every command has a result. Otherwise write the call's reply. */
 static bool check_result(const struct transact *transact, const struct txn_result *result,
                          struct program_output *output)
 {
-    bool is_done = result->status == TXN_STATUS_DONE;
+    bool is_done = result->outcome == OUTCOME_DONE;
     bool is_valid = is_done && program_output_parse(result->output, output);
     bool is_own = is_valid && output->fingerprint == transact->fingerprint;
 
@@ -230,14 +184,11 @@ static bool check_result(const struct transact *transact, const struct txn_resul
         return true;
     }
     struct reply reply = call_reply(transact->call);
-    if (result->status == TXN_STATUS_UNCERTAIN && transact->has_script && !transact->writes) {
+    if (result->outcome == OUTCOME_UNCERTAIN && transact->has_script && !transact->writes) {
         reply_error(&reply, "UNCERTAIN the node that ran the read-only script has not answered; "
                             "the script was not run again");
-    } else if (result->status == TXN_STATUS_BLOCKED) {
-        reply_error_bytes(&reply,
-                          outcome_blocked_error(transact->call->clients, result->partition));
     } else if (!is_done) {
-        reply_failure(&reply, result);
+        outcome_reply_txn_error(&reply, transact->call->clients, result);
     } else if (is_valid && !is_own && result->replayed) {
         reply_error(&reply, "ERR this token has been used for another request, by another user or "
                             "with another protocol version; nothing was applied");
@@ -269,12 +220,12 @@ static void update_guarantees(const struct transact *transact)
 }
 
 /* Return true for a failure that had no effect and whose cause may pass. */
-static bool is_temporary(enum txn_status status)
+static bool is_temporary(enum outcome outcome)
 {
-    return status == TXN_STATUS_NO_QUORUM || status == TXN_STATUS_NO_ROOM ||
-           status == TXN_STATUS_BUSY || status == TXN_STATUS_UNREADABLE ||
-           status == TXN_STATUS_TIME_LIMIT || status == TXN_STATUS_NO_MEMORY ||
-           status == TXN_STATUS_BLOCKED;
+    return outcome == OUTCOME_NO_QUORUM || outcome == OUTCOME_DISK_FULL ||
+           outcome == OUTCOME_BUSY || outcome == OUTCOME_UNREADABLE ||
+           outcome == OUTCOME_TIME_LIMIT || outcome == OUTCOME_NO_MEMORY ||
+           outcome == OUTCOME_BLOCKED;
 }
 
 static void on_waiters_served(struct call *call)
@@ -295,13 +246,13 @@ static void on_result(struct call *call, const struct txn_result *result)
 
     stopwatch_charge_parts(&call->timing.stopwatch, clients->now.ns, &result->waits, WAIT_QUEUE);
     admission_on_result(clients, elapsed_ms);
-    if (is_retry && is_temporary(result->status)) {
+    if (is_retry && is_temporary(result->outcome)) {
         transact->on_refused(call);
         return;
     }
     bool has_results = check_result(transact, result, &output);
     call->timed_out =
-        (result->status == TXN_STATUS_NO_QUORUM || result->status == TXN_STATUS_TIME_LIMIT) &&
+        (result->outcome == OUTCOME_NO_QUORUM || result->outcome == OUTCOME_TIME_LIMIT) &&
         call->consistency.waited_ms + elapsed_ms >= call->consistency.timeout_ms;
     if (transact->writes) {
         call->consistency.w = 0; /* A transaction uses the cluster's W. */

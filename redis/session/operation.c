@@ -237,12 +237,12 @@ void operation_transact(struct call *call, const struct txn_request *request,
 
     begin_wait(call);
     if (!request->read_only && is_overdue(call)) {
-        on_txn(call, &(struct txn_result){.status = TXN_STATUS_TIME_LIMIT});
+        on_txn(call, &(struct txn_result){.outcome = OUTCOME_TIME_LIMIT});
         return;
     }
     struct inflight_entry *entry = inflight_add(call, 0, request->program.size, &token);
     if (entry == NULL) {
-        on_txn(call, &(struct txn_result){.status = TXN_STATUS_BUSY});
+        on_txn(call, &(struct txn_result){.outcome = OUTCOME_BUSY});
         return;
     }
     entry->is_query = true;

@@ -40,7 +40,7 @@ void operation_count(struct call *call, uint32_t timeout_ms,
 /* Take or read the snapshot of the call's session, which must be open. */
 void operation_snapshot(struct call *call, const struct snapshot_request *request,
                         void (*on_snapshot)(struct call *, const struct snapshot_reply *));
-/* Start a transaction. If the table is full, the status is TXN_STATUS_BUSY. */
+/* Start a transaction. If the table is full, the outcome is OUTCOME_BUSY. */
 void operation_transact(struct call *call, const struct txn_request *request,
                         void (*on_txn)(struct call *, const struct txn_result *));
 /* Request the number of subscribers of each channel on the other nodes. The result is NULL if the

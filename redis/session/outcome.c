@@ -8,20 +8,55 @@
 
 #define ERROR_BLOCKED "TRYAGAIN blocked: a key belongs to an unfinished transaction"
 
-static void reply_siblings_error(struct reply *reply)
-{
-    reply_error(reply, "ERR too many siblings: this key holds as many concurrent versions as "
-                       "siblings-max allows; read them with RF.GET and write with that context; "
-                       "nothing was written");
-}
+/* The errors that need no details. */
+static const char *const ERRORS[OUTCOME_END] = {
+    [OUTCOME_BUSY] = "BUSY too many operations in flight; nothing was applied",
+    [OUTCOME_TOO_MANY_SIBLINGS] =
+        "ERR too many siblings: this key holds as many concurrent versions as siblings-max allows; "
+        "read them with RF.GET and write with that context; nothing was written",
+    [OUTCOME_SIBLINGS] = "ERR this key holds several concurrent versions; read them with RF.GET "
+                         "and write one with that context first; nothing was written",
+    [OUTCOME_NOT_INTEGER] = "ERR value is not an integer or out of range",
+    [OUTCOME_OVERFLOW] = "ERR increment or decrement would overflow",
+    [OUTCOME_NOT_FLOAT] = "ERR value is not a valid float",
+    [OUTCOME_NOT_FINITE] = "ERR increment would produce NaN or Infinity",
+    [OUTCOME_WRONG_TYPE] = ERROR_WRONG_TYPE,
+    [OUTCOME_BLOCKED] = ERROR_BLOCKED,
+    [OUTCOME_CONFLICT] = "TRYAGAIN another transaction has changed a key; nothing was applied",
+    [OUTCOME_KEYS_LIMIT] =
+        "ERR the transaction uses more keys than txn-max-keys; nothing was applied",
+    [OUTCOME_SIZE_LIMIT] =
+        "ERR the transaction uses more bytes than txn-max-bytes; nothing was applied",
+    [OUTCOME_TIME_LIMIT] = "TRYAGAIN the transaction did not commit within txn-max-time-ms, or its "
+                           "node was paused or cut off; nothing was applied",
+    [OUTCOME_DECISION_LIMIT] = "ERR the names of the written keys together exceed max-value-bytes; "
+                               "nothing was applied",
+    [OUTCOME_NO_MEMORY] = ERROR_NO_MEMORY,
+    [OUTCOME_MEMORY_LIMIT] = "ERR the command needs more memory than three quarters of "
+                             "maxmemory-clients; nothing was applied",
+};
+
+/* What is known about a failure. An operation has counted the replicas of its slot, while a
+ * transaction only names a partition. */
+struct failure {
+    enum outcome outcome;
+    bool is_write;
+    const struct op_result *op; /* NULL for a transaction. */
+    uint16_t partition;
+    struct bytes blocked; /* From outcome_blocked_error, or empty. */
+};
 
 /* Report how many replicas were needed and how many responded. An immediate failure means that too
  * few replicas were connected. */
-static void reply_no_quorum(struct reply *reply, const struct op_result *result, bool is_write)
+static void reply_no_quorum(struct reply *reply, const struct failure *failure)
 {
-    const char *suffix = is_write ? "; nothing was applied" : "";
+    const struct op_result *result = failure->op;
+    const char *suffix = failure->is_write ? "; nothing was applied" : "";
 
-    if (result->waited_ms == 0) {
+    if (result == NULL) {
+        reply_error_printf(reply, "TRYAGAIN no quorum: too few replicas of partition %u answered%s",
+                           failure->partition, suffix);
+    } else if (result->waited_ms == 0) {
         reply_error_printf(
             reply, "TRYAGAIN no quorum: slot %u needs %u of its replicas, %u can be reached%s",
             result->slot, result->needed, result->got, suffix);
@@ -37,21 +72,83 @@ static void reply_no_quorum(struct reply *reply, const struct op_result *result,
     }
 }
 
-static void reply_disk_full(struct reply *reply, const struct op_result *result, bool is_write)
+static void reply_uncertain(struct reply *reply, const struct failure *failure)
 {
-    if (result->needed == 0) {
+    const struct op_result *result = failure->op;
+
+    if (!failure->is_write || MUTANT(timeout_means_failed)) {
+        reply_no_quorum(reply, failure); /* A read changes nothing, so a retry is safe. */
+    } else if (result == NULL) {
+        reply_error_printf(reply,
+                           "UNCERTAIN too few replicas of partition %u confirmed the outcome; the "
+                           "transaction may still take effect, as a whole",
+                           failure->partition);
+    } else {
+        reply_error_printf(reply,
+                           "UNCERTAIN slot %u needs %u of its replicas, %u acknowledged in %u ms; "
+                           "the write may still take effect",
+                           result->slot, result->needed, result->got, result->waited_ms);
+    }
+}
+
+static void reply_unreadable(struct reply *reply, const struct failure *failure)
+{
+    const struct op_result *result = failure->op;
+
+    if (result == NULL) {
+        reply_error_printf(reply,
+                           "TRYAGAIN unreadable: too few replicas of partition %u can read the key",
+                           failure->partition);
+    } else if (result->needed == 0) {
+        reply_error(reply, "TRYAGAIN unreadable: this node cannot fetch all chunks of the large "
+                           "value now; try another node");
+    } else {
+        reply_error_printf(
+            reply, "TRYAGAIN unreadable: slot %u needs %u of its replicas, %u can read the key",
+            result->slot, result->needed, result->got);
+    }
+}
+
+static void reply_disk_full(struct reply *reply, const struct failure *failure)
+{
+    const struct op_result *result = failure->op;
+
+    if (result == NULL) {
+        reply_error_printf(reply,
+                           "MISCONF writes are refused: too few replicas of partition %u have free "
+                           "space above disk-reserve; nothing was applied",
+                           failure->partition);
+    } else if (result->needed == 0) {
         reply_error(reply, "MISCONF writes are refused: less than disk-reserve is free on this "
                            "node; nothing was applied");
-        return;
+    } else {
+        reply_error_printf(
+            reply,
+            failure->is_write
+                ? "MISCONF writes are refused: slot %u needs %u of its replicas, %u with free "
+                  "space above disk-reserve; nothing was applied"
+                : "MISCONF too few replicas have the newest value, and the others have no space "
+                  "for it: slot %u needs %u of its replicas, %u with free space above disk-reserve",
+            result->slot, result->needed, result->got);
     }
-    reply_error_printf(
-        reply,
-        is_write ? "MISCONF writes are refused: slot %u needs %u of its replicas, %u "
-                   "with free space above disk-reserve; nothing was applied"
-                 : "MISCONF too few replicas have the newest value, and the others have no "
-                   "space for it: slot %u needs %u of its replicas, %u with free "
-                   "space above disk-reserve",
-        result->slot, result->needed, result->got);
+}
+
+static void reply_failure(struct reply *reply, const struct failure *failure)
+{
+    if (failure->outcome == OUTCOME_NO_QUORUM) {
+        reply_no_quorum(reply, failure);
+    } else if (failure->outcome == OUTCOME_UNCERTAIN) {
+        reply_uncertain(reply, failure);
+    } else if (failure->outcome == OUTCOME_UNREADABLE) {
+        reply_unreadable(reply, failure);
+    } else if (failure->outcome == OUTCOME_DISK_FULL) {
+        reply_disk_full(reply, failure);
+    } else if (failure->outcome == OUTCOME_BLOCKED && failure->blocked.size > 0) {
+        reply_error_bytes(reply, failure->blocked);
+    } else {
+        ASSERT(ERRORS[failure->outcome] != NULL);
+        reply_error(reply, ERRORS[failure->outcome]);
+    }
 }
 
 struct bytes outcome_blocked_error(struct clients *clients, uint16_t partition)
@@ -79,67 +176,25 @@ struct bytes outcome_blocked_error(struct clients *clients, uint16_t partition)
 
 bool outcome_check(struct reply *reply, const struct op_result *result, bool is_write)
 {
-    switch (result->outcome) {
-    case OUTCOME_DONE:
-        return true;
-    case OUTCOME_NO_QUORUM:
-        reply_no_quorum(reply, result, is_write);
-        return false;
-    case OUTCOME_UNCERTAIN:
-        if (is_write && !MUTANT(timeout_means_failed)) {
-            reply_error_printf(
-                reply,
-                "UNCERTAIN slot %u needs %u of its replicas, %u acknowledged in %u ms; "
-                "the write may still take effect",
-                result->slot, result->needed, result->got, result->waited_ms);
-        } else { /* A read changes nothing, so a retry is safe. */
-            reply_no_quorum(reply, result, false);
-        }
-        return false;
-    case OUTCOME_BUSY:
-        reply_error(reply, "BUSY too many operations in flight; nothing was applied");
-        return false;
-    case OUTCOME_UNREADABLE:
-        if (result->needed == 0) {
-            reply_error(reply, "TRYAGAIN unreadable: this node cannot fetch all chunks of the "
-                               "large value now; try another node");
-            return false;
-        }
-        reply_error_printf(
-            reply, "TRYAGAIN unreadable: slot %u needs %u of its replicas, %u can read the key",
-            result->slot, result->needed, result->got);
-        return false;
-    case OUTCOME_DISK_FULL:
-        reply_disk_full(reply, result, is_write);
-        return false;
-    case OUTCOME_TOO_MANY_SIBLINGS:
-        reply_siblings_error(reply);
-        return false;
-    case OUTCOME_SIBLINGS:
-        reply_error(reply, "ERR this key holds several concurrent versions; read them with RF.GET "
-                           "and write one with that context first; nothing was written");
-        return false;
-    case OUTCOME_NOT_INTEGER:
-        reply_error(reply, "ERR value is not an integer or out of range");
-        return false;
-    case OUTCOME_OVERFLOW:
-        reply_error(reply, "ERR increment or decrement would overflow");
-        return false;
-    case OUTCOME_NOT_FLOAT:
-        reply_error(reply, "ERR value is not a valid float");
-        return false;
-    case OUTCOME_NOT_FINITE:
-        reply_error(reply, "ERR increment would produce NaN or Infinity");
-        return false;
-    case OUTCOME_WRONG_TYPE:
-        reply_error(reply, ERROR_WRONG_TYPE);
-        return false;
-    case OUTCOME_BLOCKED:
-        reply_error_bytes(reply,
-                          result->value.size > 0 ? result->value : BYTES_LITERAL(ERROR_BLOCKED));
-        return false;
+    if (result->outcome != OUTCOME_DONE) {
+        reply_failure(reply, &(struct failure){.outcome = result->outcome,
+                                               .is_write = is_write,
+                                               .op = result,
+                                               .blocked = result->value});
     }
-    return false;
+    return result->outcome == OUTCOME_DONE;
+}
+
+void outcome_reply_txn_error(struct reply *reply, struct clients *clients,
+                             const struct txn_result *result)
+{
+    struct failure failure = {
+        .outcome = result->outcome, .is_write = true, .partition = result->partition};
+
+    if (result->outcome == OUTCOME_BLOCKED) {
+        failure.blocked = outcome_blocked_error(clients, result->partition);
+    }
+    reply_failure(reply, &failure);
 }
 
 bool outcome_check_string(struct reply *reply, const struct op_result *result, bool is_write)

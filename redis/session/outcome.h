@@ -1,4 +1,4 @@
-/* redis/session/outcome.h - turns the result of an operation into a reply.
+/* redis/session/outcome.h - turns the result of an operation or transaction into a reply.
  *
  * The prefix of an error tells a client what it may do. After -TRYAGAIN, -BUSY or -MISCONF nothing
  * was applied and a retry is safe. After -UNCERTAIN the write may or may not take effect. Pure. */
@@ -10,6 +10,9 @@
  * `is_write` tells whether the operation may have changed data. The `value` of OUTCOME_BLOCKED
  * is its error, if the result has passed through operation_complete. */
 bool outcome_check(struct reply *reply, const struct op_result *result, bool is_write);
+/* Write the error of a transaction that has failed to `reply`. */
+void outcome_reply_txn_error(struct reply *reply, struct clients *clients,
+                             const struct txn_result *result);
 /* Check a result like outcome_check, and also fail with WRONGTYPE if it has found a collection. */
 bool outcome_check_string(struct reply *reply, const struct op_result *result, bool is_write);
 /* Return the error for a key that is blocked by a transaction whose decision is in `partition`. The

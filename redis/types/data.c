@@ -200,7 +200,7 @@ bool data_execute_fetched(struct data_call *call)
 bool data_has_failed(const struct data_context *context)
 {
     return context->abort_error.size > 0 ||
-           (context->view != NULL && txn_view_status(context->view) != TXN_STATUS_DONE);
+           (context->view != NULL && txn_view_outcome(context->view) != OUTCOME_DONE);
 }
 
 void data_suspend(struct data_context *context)

@@ -85,7 +85,7 @@ struct fake {
     const char *outcome_key;
     unsigned transactions;          /* The number of transactions among `started`. */
     struct txn_request last_txn;    /* The last transaction. Its borrowed fields are invalid. */
-    enum txn_status txn_status;     /* If set: the status of every transaction. */
+    enum outcome txn_outcome;       /* If set: the outcome of every transaction. */
     struct buf token, token_output; /* The last idempotency token, and its output. */
     unsigned subscriptions;
     uint32_t keys_used;  /* By the last transaction. */
@@ -456,28 +456,18 @@ static inline void fake_load(void *context, uint32_t index, struct bytes key)
     txn_view_supply(txn->view, &record);
 }
 
-/* Return the status that fake->txn_status or fake->outcome gives to a transaction. */
-static inline enum txn_status fake_txn_status(const struct fake *fake, const struct txn_view *view)
+/* Return the outcome that fake->txn_outcome or fake->outcome gives to a transaction. */
+static inline enum outcome fake_txn_outcome(const struct fake *fake, const struct txn_view *view)
 {
-    static const enum txn_status STATUSES[OUTCOME_WRONG_TYPE + 1] = {
-        [OUTCOME_NO_QUORUM] = TXN_STATUS_NO_QUORUM,
-        [OUTCOME_UNCERTAIN] = TXN_STATUS_UNCERTAIN,
-        [OUTCOME_BUSY] = TXN_STATUS_BUSY,
-        [OUTCOME_DISK_FULL] = TXN_STATUS_NO_ROOM,
-        [OUTCOME_UNREADABLE] = TXN_STATUS_UNREADABLE,
-        [OUTCOME_SIBLINGS] = TXN_STATUS_SIBLINGS,
-    };
-
     for (uint32_t i = 0; i < txn_view_count(view); i++) {
         if (fake_fails(fake, &(struct op){.key = txn_view_entry(view, i)->base.key})) {
-            return STATUSES[fake->outcome];
+            return fake->outcome;
         }
     }
-    return fake->txn_status != TXN_STATUS_DONE ? fake->txn_status : txn_view_status(view);
+    return fake->txn_outcome != OUTCOME_DONE ? fake->txn_outcome : txn_view_outcome(view);
 }
 
-static inline enum txn_status fake_execute(struct fake *fake, struct bytes program,
-                                           struct buf *output)
+static inline enum outcome fake_execute(struct fake *fake, struct bytes program, struct buf *output)
 {
     struct fake_txn txn = {.fake = fake};
     enum txn_execution end;
@@ -490,12 +480,12 @@ static inline enum txn_status fake_execute(struct fake *fake, struct bytes progr
         end = clients_txn_execute(fake->clients, fake->now, program, txn.view, output);
     } while (end == TXN_EXECUTION_YIELD);
     ck_assert(end != TXN_EXECUTION_NEEDS_RECORDS);
-    enum txn_status status = fake_txn_status(fake, txn.view);
+    enum outcome outcome = fake_txn_outcome(fake, txn.view);
     fake->keys_used = txn_view_count(txn.view);
     fake->is_provisional = txn_view_is_provisional(txn.view);
     for (uint32_t i = 0; i < txn_view_count(txn.view); i++) {
         const struct txn_view_entry *entry = txn_view_entry(txn.view, i);
-        if (entry->written && status == TXN_STATUS_DONE && end == TXN_EXECUTION_DONE) {
+        if (entry->written && outcome == OUTCOME_DONE && end == TXN_EXECUTION_DONE) {
             struct op op = {.kind = entry->live ? OP_SET : OP_DEL,
                             .key = entry->base.key,
                             .value = entry->value.bytes,
@@ -505,7 +495,7 @@ static inline enum txn_status fake_execute(struct fake *fake, struct bytes progr
         }
     }
     txn_view_free(txn.view);
-    return status;
+    return outcome;
 }
 
 static inline void fake_transact(struct fake *fake, struct bytes program, struct bytes id,
@@ -519,9 +509,9 @@ static inline void fake_transact(struct fake *fake, struct bytes program, struct
     if (result.replayed) {
         buf_put_bytes(&output, buf_bytes(&fake->token_output));
     } else {
-        result.status = fake_execute(fake, program, &output);
+        result.outcome = fake_execute(fake, program, &output);
     }
-    if (id.size > 0 && result.status == TXN_STATUS_DONE && !fake->is_provisional) {
+    if (id.size > 0 && result.outcome == OUTCOME_DONE && !fake->is_provisional) {
         buf_clear(&fake->token);
         buf_clear(&fake->token_output);
         buf_put_bytes(&fake->token, id);

@@ -182,7 +182,7 @@ static const char *format_op(enum op_kind kind)
 
 static const char *format_outcome(enum outcome outcome)
 {
-    static const char *const text[] = {
+    static const char *const text[OUTCOME_END] = {
         [OUTCOME_DONE] = "done",
         [OUTCOME_NO_QUORUM] = "no quorum",
         [OUTCOME_UNCERTAIN] = "uncertain",
@@ -199,7 +199,7 @@ static const char *format_outcome(enum outcome outcome)
         [OUTCOME_BLOCKED] = "blocked",
     };
 
-    return text[outcome];
+    return text[outcome] != NULL ? text[outcome] : "failed";
 }
 
 static const char *format_refusal(enum refuse_reason reason)

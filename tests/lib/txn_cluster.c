@@ -338,7 +338,7 @@ static void on_txn_read(void *context, uint64_t token, const struct txn_read_res
     struct txn_cluster *cluster = context;
     struct outcome_of *outcome = (struct outcome_of *)(uintptr_t)token;
 
-    *outcome = (struct outcome_of){true, result->outcome == TXN_COMMITTED, result->outcome,
+    *outcome = (struct outcome_of){true, result->outcome == OUTCOME_DONE, result->outcome,
                                    result->record, result->blocker};
     outcome->record.key = arena_copy_bytes(&cluster->arena, result->record.key);
     outcome->record.value = arena_copy_bytes(&cluster->arena, result->record.value);
@@ -365,7 +365,7 @@ static void on_txn_done(void *context, uint64_t token, const struct txn_commit_r
     (void)token;
     ASSERT(!outcome->done);
     *outcome = (struct outcome_of){.done = true,
-                                   .ok = result->outcome == TXN_COMMITTED,
+                                   .ok = result->outcome == OUTCOME_DONE,
                                    .outcome = result->outcome,
                                    .blocker = result->blocker};
 }

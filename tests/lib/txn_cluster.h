@@ -33,7 +33,7 @@ struct txn_cluster_node {
 /* The result of an operation or a transaction. It lives as long as the cluster. */
 struct outcome_of {
     bool done, ok;
-    enum txn_outcome outcome; /* Transactions only. */
+    enum outcome outcome;     /* Transactions only. */
     struct txn_record record; /* Reads only. */
     uint16_t blocker;
 };

@@ -47,7 +47,7 @@ bool debug_dump_parse(const struct txn_result *result, struct debug_dump *dump)
 {
     struct program_output output;
 
-    if (result->status != TXN_STATUS_DONE || !program_output_parse(result->output, &output) ||
+    if (result->outcome != OUTCOME_DONE || !program_output_parse(result->output, &output) ||
         output.outcome != PROGRAM_RAN) {
         return false;
     }

@@ -151,14 +151,14 @@ static void on_shared(struct call *call, bool is_stored)
     finish(call);
 }
 
-static const char *failure_text(enum txn_status status)
+static const char *failure_text(enum outcome outcome)
 {
-    return status == TXN_STATUS_UNCERTAIN
+    return outcome == OUTCOME_UNCERTAIN
                ? "UNCERTAIN too few replicas have confirmed the change of users; it may still take "
                  "effect, so repeat the command"
-           : status == TXN_STATUS_NO_ROOM
+           : outcome == OUTCOME_DISK_FULL
                ? "MISCONF too few replicas have free space above disk-reserve; no user was changed"
-           : status == TXN_STATUS_SIZE_LIMIT
+           : outcome == OUTCOME_SIZE_LIMIT
                ? "ERR the users are larger than txn-max-bytes; no user was changed"
                : "TRYAGAIN no quorum: too few members are available; no user was changed";
 }
@@ -174,13 +174,13 @@ static void on_committed(struct call *call, const struct txn_result *result)
     struct program_output output;
     struct program_result applied;
 
-    if (result->status != TXN_STATUS_DONE) {
-        fail(call, bytes_of(failure_text(result->status)));
+    if (result->outcome != OUTCOME_DONE) {
+        fail(call, bytes_of(failure_text(result->outcome)));
         return;
     }
     if (!program_output_parse(result->output, &output) || output.outcome != PROGRAM_RAN ||
         output.results_count != 1) {
-        fail(call, bytes_of(failure_text(TXN_STATUS_UNCERTAIN)));
+        fail(call, bytes_of(failure_text(OUTCOME_UNCERTAIN)));
         return;
     }
     struct reader in = reader_of(output.body);
@@ -195,7 +195,7 @@ static void on_committed(struct call *call, const struct txn_result *result)
     }
     struct change change = change_decode(&in);
     if (in.failed || !acl_catalog_is_valid(change.catalog)) {
-        fail(call, bytes_of(failure_text(TXN_STATUS_UNCERTAIN)));
+        fail(call, bytes_of(failure_text(OUTCOME_UNCERTAIN)));
         return;
     }
     call->numbers[0] = change.deleted_count;
@@ -226,7 +226,7 @@ static bool check_cluster(struct invocation *in)
         live_count += counts && member->live;
     }
     if (2 * live_count <= members_count) {
-        reply_error(&in->reply, failure_text(TXN_STATUS_NO_QUORUM));
+        reply_error(&in->reply, failure_text(OUTCOME_NO_QUORUM));
     }
     return 2 * live_count > members_count;
 }

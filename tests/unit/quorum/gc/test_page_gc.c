@@ -323,10 +323,10 @@ TEST(a_replica_that_missed_many_pages_needs_one_more_attempt)
     txn_cluster_filter(cluster, third_misses_writes);
     ck_assert(put_pages(cluster, second, &id, 800)->ok);
 
-    ck_assert_int_eq(put_pages(cluster, third, &id, 800)->outcome, TXN_CONFLICT);
+    ck_assert_int_eq(put_pages(cluster, third, &id, 800)->outcome, OUTCOME_CONFLICT);
     const struct outcome_of *again = put_pages(cluster, third, &id, 800);
     ck_assert(again->done);
-    ck_assert_int_eq(again->outcome, TXN_COMMITTED);
+    ck_assert_int_eq(again->outcome, OUTCOME_DONE);
     txn_cluster_free(cluster);
 }
 

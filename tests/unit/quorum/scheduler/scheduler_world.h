@@ -59,7 +59,7 @@ struct event {
 
 struct outcome_of_request {
     bool done, replayed;
-    enum txn_status status;
+    enum outcome outcome;
     uint64_t value;
 };
 
@@ -80,7 +80,7 @@ static struct {
     unsigned executions, commits, commits_in_flight, reads, reads_in_flight, reads_in_flight_max;
     unsigned wide_keys, commit_ms; /* WIDE_KEYS and COMMIT_MS unless a test changes them. */
     bool slow_reads, loses_results;
-    enum txn_outcome failure; /* Of every commit that touches `failing_key`. */
+    enum outcome failure; /* Of every commit that touches `failing_key`. */
     char failing_key;
     void (*on_result)(unsigned node);
 } world;
@@ -193,7 +193,7 @@ static inline void end_commit(const struct event *event)
         struct cell *cell = cell_of(access->read.key);
         if (event->blocker != QUORUM_MEMBER_NONE ||
             (!access->blind && cell->version != access->read.stamp.timestamp)) {
-            result.outcome = TXN_CONFLICT;
+            result.outcome = OUTCOME_CONFLICT;
             stale[result.stale_count++] = i;
         }
         cell->intent = event->blocker == QUORUM_MEMBER_NONE ? 0 : cell->intent;
@@ -203,7 +203,7 @@ static inline void end_commit(const struct event *event)
             result.partition = partition_of_key(&world.nodes[0].env, access->read.key);
         }
     }
-    for (uint32_t i = 0; result.outcome == TXN_COMMITTED && i < event->count; i++) {
+    for (uint32_t i = 0; result.outcome == OUTCOME_DONE && i < event->count; i++) {
         const struct txn_access *access = &event->accesses[i];
         struct cell *cell = cell_of(access->read.key);
         if (access->writes) {
@@ -213,7 +213,7 @@ static inline void end_commit(const struct event *event)
         }
     }
     world.commits_in_flight--;
-    world.commits += result.outcome == TXN_COMMITTED;
+    world.commits += result.outcome == OUTCOME_DONE;
     event->committer.on_done(event->committer.context, event->committer.token, &result);
 }
 
@@ -271,7 +271,7 @@ static inline enum txn_execution execute(void *context, struct bytes program, st
 static inline void on_done(void *context, uint64_t id, const struct txn_result *result)
 {
     ck_assert(!world.results[id].done);
-    world.results[id] = (struct outcome_of_request){true, result->replayed, result->status,
+    world.results[id] = (struct outcome_of_request){true, result->replayed, result->outcome,
                                                     counter_in(result->output)};
     world.finished++;
     if (world.on_result != NULL) {

@@ -8,7 +8,7 @@ static void assert_all_done(void)
 {
     run_to_end();
     for (unsigned i = 0; i < world.started; i++) {
-        ck_assert_int_eq(world.results[i].status, TXN_STATUS_DONE);
+        ck_assert_int_eq(world.results[i].outcome, OUTCOME_DONE);
     }
 }
 
@@ -61,9 +61,9 @@ TEST(an_abort_or_a_limit_affects_only_its_own_program)
     const struct outcome_of_request *aborted = start(0, "ax"), *wide = start(0, "ixyz"),
                                     *last = start(0, "ix");
     run_to_end();
-    ck_assert_int_eq(aborted->status, TXN_STATUS_DONE);
+    ck_assert_int_eq(aborted->outcome, OUTCOME_DONE);
     ck_assert_uint_eq(aborted->value, 2);
-    ck_assert_int_eq(wide->status, TXN_STATUS_KEYS_LIMIT);
+    ck_assert_int_eq(wide->outcome, OUTCOME_KEYS_LIMIT);
     ck_assert_uint_eq(last->value, 2);
     ck_assert_uint_eq(stored('y'), 0);
     ck_assert_uint_eq(world.commits, 1);
@@ -181,7 +181,7 @@ TEST(a_transaction_commits_beside_a_stream_of_plain_writes)
         txn_scheduler_start_op(&world.nodes[writes % NODES].scheduler, &set, (struct op_waiter){0});
         tick();
     }
-    ck_assert_int_eq(result->status, TXN_STATUS_DONE);
+    ck_assert_int_eq(result->outcome, OUTCOME_DONE);
     ck_assert_uint_le(retries(), 3);
     run_ms(1);
     ck_assert_uint_eq(cell_of(set.key)->version, writes + 1); /* No delayed write is lost. */
@@ -205,7 +205,7 @@ TEST(a_large_slow_transaction_commits_beside_plain_writes_of_all_its_keys)
         txn_scheduler_start_op(&world.nodes[writes % NODES].scheduler, &set, (struct op_waiter){0});
         run_ms(20);
     }
-    ck_assert_int_eq(result->status, TXN_STATUS_DONE);
+    ck_assert_int_eq(result->outcome, OUTCOME_DONE);
     ck_assert_uint_le(retries(), 5);
     for (uint32_t i = 0; i < world.wide_keys; i++) {
         versions += cell_of(wide_key(&world.arena, i))->version;
@@ -225,7 +225,7 @@ TEST(a_job_that_cannot_move_commits_beside_a_hot_key_elsewhere)
     const struct outcome_of_request *result = start_request(2, request);
     run_ms(50);
     ck_assert(result->done);
-    ck_assert_int_eq(result->status, TXN_STATUS_DONE);
+    ck_assert_int_eq(result->outcome, OUTCOME_DONE);
     world_release();
 }
 
@@ -239,7 +239,7 @@ TEST(a_lost_forward_is_uncertain_only_if_it_may_write)
     member_set_reach(&world.nodes[1].env, 0, REACH_DOWN, false /* fresh */);
     txn_scheduler_on_member(&world.nodes[1].scheduler, 0, false /* reconnected */);
     run_ms(10);
-    ck_assert_int_eq(write->status, TXN_STATUS_UNCERTAIN);
+    ck_assert_int_eq(write->outcome, OUTCOME_UNCERTAIN);
     ck_assert_uint_eq(read->value, 3);
     ck_assert_uint_eq(stored('x'), 3);
     world_release();
@@ -257,7 +257,7 @@ TEST(a_script_does_not_run_again_after_its_node_has_failed)
     member_set_reach(&world.nodes[1].env, 0, REACH_DOWN, false /* fresh */);
     txn_scheduler_on_member(&world.nodes[1].scheduler, 0, false /* reconnected */);
     run_ms(10);
-    ck_assert_int_eq(script->status, TXN_STATUS_UNCERTAIN);
+    ck_assert_int_eq(script->outcome, OUTCOME_UNCERTAIN);
     world_release();
 }
 
@@ -329,10 +329,10 @@ TEST(an_unavailable_partition_fails_only_the_jobs_that_need_it)
 {
     world_init(3);
     world.failing_key = 'y';
-    world.failure = TXN_NO_QUORUM;
+    world.failure = OUTCOME_NO_QUORUM;
     const struct outcome_of_request *both = start(0, "ixy"), *one = start(0, "ix");
     run_to_end();
-    ck_assert_int_eq(both->status, TXN_STATUS_NO_QUORUM);
+    ck_assert_int_eq(both->outcome, OUTCOME_NO_QUORUM);
     ck_assert_uint_eq(one->value, 1);
     world_release();
 }
@@ -341,14 +341,14 @@ TEST(a_job_waits_for_a_suspect_replica_until_its_timeout)
 {
     world_init(3);
     world.failing_key = 'x';
-    world.failure = TXN_NO_QUORUM;
+    world.failure = OUTCOME_NO_QUORUM;
     member_set_reach(&world.nodes[0].env, 1, REACH_SUSPECT, false /* fresh */);
     const struct outcome_of_request *early = start(0, "ix");
     run_ms(TIMEOUT_MS / 2);
     ck_assert(!early->done);
     const struct outcome_of_request *late = start(0, "ix");
     run_ms(TIMEOUT_MS / 2 + 1);
-    ck_assert_int_eq(early->status, TXN_STATUS_NO_QUORUM);
+    ck_assert_int_eq(early->outcome, OUTCOME_NO_QUORUM);
     world.failing_key = 0;
     member_set_reach(&world.nodes[0].env, 1, REACH_LIVE, false /* fresh */);
     txn_scheduler_on_member(&world.nodes[0].scheduler, 1, false /* reconnected */);
@@ -361,13 +361,13 @@ TEST(an_uncertain_commit_is_never_repeated)
 {
     world_init(3);
     world.failing_key = 'y';
-    world.failure = TXN_UNCERTAIN;
+    world.failure = OUTCOME_UNCERTAIN;
     const struct outcome_of_request *both = start(0, "ixy"), *one = start(0, "ix"),
                                     *read = start(0, "gx");
     run_to_end();
-    ck_assert_int_eq(both->status, TXN_STATUS_UNCERTAIN);
-    ck_assert_int_eq(one->status, TXN_STATUS_UNCERTAIN);
-    ck_assert_int_eq(read->status, TXN_STATUS_NO_QUORUM);
+    ck_assert_int_eq(both->outcome, OUTCOME_UNCERTAIN);
+    ck_assert_int_eq(one->outcome, OUTCOME_UNCERTAIN);
+    ck_assert_int_eq(read->outcome, OUTCOME_NO_QUORUM);
     ck_assert_uint_eq(world.executions, 3);
     world_release();
 }
@@ -380,7 +380,7 @@ TEST(an_endless_program_meets_the_time_limit_and_writes_nothing)
     ck_assert(other->done);
     const struct outcome_of_request *behind = start(0, "ix");
     run_to_end();
-    ck_assert_int_eq(endless->status, TXN_STATUS_TIME_LIMIT);
+    ck_assert_int_eq(endless->outcome, OUTCOME_TIME_LIMIT);
     ck_assert_uint_eq(behind->value, 1);
     world_release();
 }
@@ -392,12 +392,12 @@ TEST(a_full_queue_and_a_shutdown_answer_busy)
     start(0, "yx");
     tick();
     start(0, "ix");
-    ck_assert_int_eq(start(0, "iy")->status, TXN_STATUS_BUSY);
+    ck_assert_int_eq(start(0, "iy")->outcome, OUTCOME_BUSY);
     env_drain(&world.nodes[0].env, world.now_ns + 10ULL * MS);
     txn_scheduler_drain(&world.nodes[0].scheduler);
     run_ms(11);
-    ck_assert_int_eq(world.results[0].status, TXN_STATUS_BUSY);
-    ck_assert_int_eq(world.results[1].status, TXN_STATUS_BUSY);
+    ck_assert_int_eq(world.results[0].outcome, OUTCOME_BUSY);
+    ck_assert_int_eq(world.results[1].outcome, OUTCOME_BUSY);
     ck_assert(txn_scheduler_is_idle(&world.nodes[0].scheduler));
     world_release();
 }
@@ -463,7 +463,7 @@ TEST(loading_stops_when_the_declared_keys_exceed_the_size_limit)
     const struct outcome_of_request *result =
         start_request(0, (struct txn_request){bytes_of("m"), .keys = keys, .keys_count = KEYS});
     run_to_end();
-    ck_assert_int_eq(result->status, TXN_STATUS_SIZE_LIMIT);
+    ck_assert_int_eq(result->outcome, OUTCOME_SIZE_LIMIT);
     ck_assert_uint_lt(world.reads, KEYS / 4);
     world_release();
 }
@@ -473,8 +473,8 @@ TEST(loading_stops_when_the_memory_budget_refuses)
     enum { KEYS = 1000, VALUE_SIZE = 64 * 1024, MB = 1024 * 1024 };
     static const struct {
         uint64_t limit, buffers;
-        enum txn_status status;
-    } CASES[] = {{8 * MB, 0, TXN_STATUS_MEMORY_LIMIT}, {16 * MB, 8 * MB, TXN_STATUS_NO_MEMORY}};
+        enum outcome outcome;
+    } CASES[] = {{8 * MB, 0, OUTCOME_MEMORY_LIMIT}, {16 * MB, 8 * MB, OUTCOME_NO_MEMORY}};
 
     for (size_t c = 0; c < ARRAY_COUNT(CASES); c++) {
         struct budget budget = {.limit = &CASES[c].limit, .buffers = CASES[c].buffers};
@@ -489,7 +489,7 @@ TEST(loading_stops_when_the_memory_budget_refuses)
         const struct outcome_of_request *result =
             start_request(0, (struct txn_request){bytes_of("m"), .keys = keys, .keys_count = KEYS});
         run_to_end();
-        ck_assert_int_eq(result->status, CASES[c].status);
+        ck_assert_int_eq(result->outcome, CASES[c].outcome);
         ck_assert_uint_lt(world.reads, KEYS / 2);
         ck_assert_uint_le(budget.peak, CASES[c].limit);
         ck_assert_uint_eq(budget.claimed, 0);
@@ -514,7 +514,7 @@ TEST(a_transaction_that_takes_nearly_its_time_limit_commits_beside_plain_writes)
         txn_scheduler_start_op(&world.nodes[writes % NODES].scheduler, &set, (struct op_waiter){0});
         run_ms(100);
     }
-    ck_assert_int_eq(result->status, TXN_STATUS_DONE);
+    ck_assert_int_eq(result->outcome, OUTCOME_DONE);
     ck_assert_uint_gt(stats_of(1).forwarded, 0);
     ck_assert_uint_eq(cell_of(set.key)->version, version + writes + 1);
     world_release();

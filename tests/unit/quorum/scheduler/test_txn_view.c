@@ -109,11 +109,11 @@ TEST(each_program_has_its_own_limits)
     ck_assert(put(view, "a", "1") && put(view, "b", "1") && put(view, "a", "2"));
     ck_assert_int_eq(get(view, "c"), TXN_GET_FAILED);
     ck_assert(!put(view, "a", "3"));
-    ck_assert_int_eq(txn_view_status(view), TXN_STATUS_KEYS_LIMIT);
+    ck_assert_int_eq(txn_view_outcome(view), OUTCOME_KEYS_LIMIT);
     txn_view_begin(view);
     ck_assert(put(view, "c", "1"));
     ck_assert(!put(view, "c", memset(long_value, 'x', 300)));
-    ck_assert_int_eq(txn_view_status(view), TXN_STATUS_SIZE_LIMIT);
+    ck_assert_int_eq(txn_view_outcome(view), OUTCOME_SIZE_LIMIT);
     txn_view_free(view);
 }
 
@@ -125,7 +125,7 @@ TEST(siblings_can_be_read_and_replaced_but_not_updated)
         view, &(struct txn_record){.key = key(view, "a"), .live = true, .has_siblings = true});
     ck_assert_int_eq(get(view, "a"), TXN_GET_FOUND);
     ck_assert(!put(view, "a", "1"));
-    ck_assert_int_eq(txn_view_status(view), TXN_STATUS_SIBLINGS);
+    ck_assert_int_eq(txn_view_outcome(view), OUTCOME_SIBLINGS);
     txn_view_begin(view);
     ck_assert(put(view, "a", "1"));
     txn_view_free(view);

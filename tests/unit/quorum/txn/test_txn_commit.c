@@ -27,7 +27,7 @@ TEST(a_transaction_commits_through_any_node_and_leaves_nothing_behind)
                                              reads(cluster, node, "z")};
             ck_assert(txn_cluster_commit(cluster, node, all, 3)->ok);
             ck_assert(shows(get(cluster, 0, "x"), value));
-            ck_assert_int_eq(txn_cluster_commit(cluster, node, all, 3)->outcome, TXN_CONFLICT);
+            ck_assert_int_eq(txn_cluster_commit(cluster, node, all, 3)->outcome, OUTCOME_CONFLICT);
         }
         txn_cluster_run(cluster, 4000);
         ck_assert_uint_eq(txn_cluster_leftovers(cluster), 0);
@@ -81,7 +81,7 @@ TEST(a_decision_that_does_not_fit_in_a_frame_is_refused)
             .blind = true,
             .writes = true};
     }
-    ck_assert_int_eq(txn_cluster_commit(cluster, A, all, KEYS)->outcome, TXN_TOO_LARGE);
+    ck_assert_int_eq(txn_cluster_commit(cluster, A, all, KEYS)->outcome, OUTCOME_DECISION_LIMIT);
     ck_assert_uint_eq(txn_cluster_leftovers(cluster), 0);
     ck_assert(txn_cluster_commit(cluster, A, all, KEYS / 2)->ok);
     txn_cluster_free(cluster);
@@ -127,7 +127,7 @@ TEST(a_value_that_expires_after_it_was_read_conflicts)
     ck_assert(txn_cluster_commit(cluster, A, &expiring, 1)->ok);
     const struct txn_access persist = writes(cluster, A, "x", "1");
     txn_cluster_run(cluster, 100);
-    ck_assert_int_eq(txn_cluster_commit(cluster, A, &persist, 1)->outcome, TXN_CONFLICT);
+    ck_assert_int_eq(txn_cluster_commit(cluster, A, &persist, 1)->outcome, OUTCOME_CONFLICT);
     ck_assert(update(cluster, A, "x", "2")->ok);
     txn_cluster_free(cluster);
 }
@@ -188,7 +188,7 @@ TEST(transactions_that_share_a_decision_fail_separately)
     txn_cluster_filter(cluster, drop_resolutions);
     begin_three(cluster, accesses, outcomes);
     ck_assert(outcomes[0]->ok && outcomes[2]->ok);
-    ck_assert_int_eq(outcomes[1]->outcome, TXN_CONFLICT);
+    ck_assert_int_eq(outcomes[1]->outcome, OUTCOME_CONFLICT);
 
     txn_cluster_kill(cluster, A, true /* noticed */);
     txn_cluster_filter(cluster, NULL);
@@ -224,7 +224,7 @@ TEST(a_slow_transaction_is_left_out_of_a_shared_decision)
     ck_assert(outcomes[0]->ok && !outcomes[1]->done && outcomes[2]->ok);
 
     txn_cluster_filter(cluster, NULL);
-    ck_assert_int_eq(outcomes[1]->outcome, TXN_CONFLICT);
+    ck_assert_int_eq(outcomes[1]->outcome, OUTCOME_CONFLICT);
     ck_assert(shows(get(cluster, B, "x"), "1") && shows(get(cluster, B, "y"), NULL));
     ck_assert(update(cluster, A, "y", "2")->ok);
     txn_cluster_run(cluster, 60000);

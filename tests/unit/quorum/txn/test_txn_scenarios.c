@@ -169,7 +169,7 @@ static bool a_stale_read_conflicts(struct txn_cluster *cluster)
     txn_cluster_run(cluster, 100);
     ck_assert(write->ok);
     txn_cluster_filter(cluster, NULL);
-    return update(cluster, A, "x", "2")->outcome == TXN_CONFLICT &&
+    return update(cluster, A, "x", "2")->outcome == OUTCOME_CONFLICT &&
            update(cluster, A, "x", "2")->ok;
 }
 
@@ -179,7 +179,7 @@ static bool a_value_below_the_watermark_conflicts(struct txn_cluster *cluster)
     txn_cluster_filter(cluster, isolate_a);
     ck_assert(update(cluster, B, "x", "b")->ok);
     txn_cluster_filter(cluster, only_a_collects);
-    return update(cluster, A, "x", "a")->outcome == TXN_CONFLICT;
+    return update(cluster, A, "x", "a")->outcome == OUTCOME_CONFLICT;
 }
 
 static bool a_read_is_written_back(struct txn_cluster *cluster)
@@ -200,7 +200,7 @@ static bool a_key_that_came_and_went_conflicts(struct txn_cluster *cluster)
     ck_assert(set(cluster, B, "y", "1")->ok && set(cluster, B, "y", NULL)->ok);
     txn_cluster_run(cluster, 2000);
     txn_cluster_filter(cluster, NULL);
-    return txn->outcome == TXN_CONFLICT;
+    return txn->outcome == OUTCOME_CONFLICT;
 }
 
 /* -- Rules 11 to 13: the decision. */
@@ -245,7 +245,7 @@ static bool a_recovered_transaction_cannot_commit_later(struct txn_cluster *clus
     ck_assert_uint_eq(txn_cluster_leftovers(cluster), 0);
     txn_cluster_filter(cluster, NULL);
     txn_cluster_run(cluster, 2000);
-    return txn->outcome == TXN_CONFLICT && shows(get(cluster, B, "x"), NULL);
+    return txn->outcome == OUTCOME_CONFLICT && shows(get(cluster, B, "x"), NULL);
 }
 
 static bool a_deleted_decision_is_uncertain(struct txn_cluster *cluster)
@@ -259,7 +259,7 @@ static bool a_deleted_decision_is_uncertain(struct txn_cluster *cluster)
     txn_cluster_set_reach(cluster, A, REACH_LIVE);
     txn_cluster_filter(cluster, NULL);
     txn_cluster_run(cluster, 2000);
-    return txn->outcome == TXN_UNCERTAIN;
+    return txn->outcome == OUTCOME_UNCERTAIN;
 }
 
 /* -- Rules 14 to 16: resolution and cleanup. */
@@ -397,7 +397,7 @@ static bool a_skipped_value_is_not_confirmed(struct txn_cluster *cluster)
     ck_assert(skip(cluster)->ok && !txn->done);
     txn_cluster_filter(cluster, NULL);
     txn_cluster_run(cluster, 100);
-    return txn->done && txn->outcome == TXN_CONFLICT;
+    return txn->done && txn->outcome == OUTCOME_CONFLICT;
 }
 
 /* The read has waited for one intent, and then finds a SET above the intent of an undecided
@@ -640,7 +640,7 @@ TEST(a_coordinator_that_was_suspected_learns_of_its_abort)
     txn_cluster_run(cluster, 200);
 
     ck_assert(txn->done);
-    ck_assert_int_eq(txn->outcome, TXN_CONFLICT);
+    ck_assert_int_eq(txn->outcome, OUTCOME_CONFLICT);
     txn_cluster_free(cluster);
 }
 
@@ -654,7 +654,7 @@ TEST(a_coordinator_without_a_quorum_gives_up_and_frees_its_keys)
                          false);
     }
     txn_cluster_run(cluster, 1100);
-    ck_assert_int_eq(txn->outcome, TXN_UNCERTAIN);
+    ck_assert_int_eq(txn->outcome, OUTCOME_UNCERTAIN);
     txn_cluster_filter(cluster, NULL);
     txn_cluster_run(cluster, 500);
 
@@ -663,7 +663,7 @@ TEST(a_coordinator_without_a_quorum_gives_up_and_frees_its_keys)
 }
 
 /* Return the outcome of a commit with a timeout of a second whose coordinator is paused. */
-static enum txn_outcome commit_across_a_pause(uint32_t pause_ms)
+static enum outcome commit_across_a_pause(uint32_t pause_ms)
 {
     struct txn_cluster *cluster = txn_cluster_new(3, 3, 2, 2);
 
@@ -677,7 +677,7 @@ static enum txn_outcome commit_across_a_pause(uint32_t pause_ms)
     quorum_on_resume(cluster->nodes[A].quorum, txn_cluster_now(cluster), pause_ms * 1000000ULL);
     txn_cluster_run(cluster, 100);
     txn_cluster_filter(cluster, NULL);
-    enum txn_outcome outcome = txn->outcome;
+    enum outcome outcome = txn->outcome;
 
     ck_assert(txn->done);
     txn_cluster_free(cluster);
@@ -686,12 +686,12 @@ static enum txn_outcome commit_across_a_pause(uint32_t pause_ms)
 
 TEST(a_pause_extends_the_deadline_of_a_commit)
 {
-    ck_assert_int_eq(commit_across_a_pause(1900), TXN_COMMITTED);
+    ck_assert_int_eq(commit_across_a_pause(1900), OUTCOME_DONE);
 }
 
 TEST(a_long_pause_aborts_a_commit_that_is_not_proposed)
 {
-    ck_assert_int_eq(commit_across_a_pause(20000), TXN_CONFLICT);
+    ck_assert_int_eq(commit_across_a_pause(20000), OUTCOME_CONFLICT);
 }
 
 TEST(recovery_ends_although_every_round_is_slow)
@@ -820,7 +820,7 @@ TEST(a_read_of_an_absent_key_conflicts_with_a_delete_that_its_replica_missed)
     ck_assert(set(cluster, A, "x", "1")->ok && set(cluster, A, "x", NULL)->ok);
     txn_cluster_filter(cluster, NULL);
 
-    ck_assert_int_eq(txn_cluster_commit(cluster, C, &access, 1)->outcome, TXN_CONFLICT);
+    ck_assert_int_eq(txn_cluster_commit(cluster, C, &access, 1)->outcome, OUTCOME_CONFLICT);
     ck_assert(!is_unchanged(cluster, C, access.read.stamp));
     txn_cluster_free(cluster);
 }

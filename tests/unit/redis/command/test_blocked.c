@@ -217,10 +217,10 @@ TEST(a_refused_attempt_is_repeated_and_an_uncertain_one_is_reported)
 {
     struct fake *fake = during_attempt("BLPOP k 0", "RPUSH k a");
 
-    fake->txn_status = TXN_STATUS_NO_QUORUM;
+    fake->txn_outcome = OUTCOME_NO_QUORUM;
     fake_answer_all(fake);
     ck_assert_str_eq(fake_read(fake, 2), "");
-    fake->txn_status = TXN_STATUS_UNCERTAIN;
+    fake->txn_outcome = OUTCOME_UNCERTAIN;
     pass_ms(fake, 100);
     fake_answer_all(fake);
     ck_assert_ptr_nonnull(strstr(fake_read(fake, 2), "-UNCERTAIN"));

@@ -212,12 +212,12 @@ TEST(commands_without_data_run_in_their_place_and_only_after_a_commit)
     static const char QUEUE[] = "MULTI\r\nSET a 0\r\nSELECT 1\r\nINCR a\r\nCLIENT SETNAME x\r\n"
                                 "SELECT 99\r\nPUBLISH c m\r\nGET a\r\nPING";
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
-    fake->txn_status = TXN_STATUS_NO_QUORUM;
+    fake->txn_outcome = OUTCOME_NO_QUORUM;
     fake_ask(fake, 1, QUEUE);
     expect_prefix(fake, "EXEC", "-TRYAGAIN no quorum");
     expect(fake, "CLIENT GETNAME", "$-1\r\n");
     ck_assert_uint_eq(fake->published, 0);
-    fake->txn_status = TXN_STATUS_DONE;
+    fake->txn_outcome = OUTCOME_DONE;
     fake_ask(fake, 1, QUEUE);
     expect(fake, "EXEC",
            "*8\r\n+OK\r\n+OK\r\n:1\r\n+OK\r\n-ERR DB index is out of range\r\n:0\r\n$1\r\n1\r\n"

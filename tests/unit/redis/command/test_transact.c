@@ -58,28 +58,35 @@ TEST(a_database_whose_quorums_miss_those_of_transactions_has_none)
 }
 END_TEST
 
-TEST(each_status_has_an_error_that_names_its_cause)
+TEST(each_outcome_has_an_error_that_names_its_cause)
 {
-    static const char *const EXPECTED[TXN_STATUS_END][2] = {
-        [TXN_STATUS_UNCERTAIN] = {"-UNCERTAIN ", "may still take effect"},
-        [TXN_STATUS_NO_QUORUM] = {"-TRYAGAIN ", "no quorum"},
-        [TXN_STATUS_NO_ROOM] = {"-MISCONF ", "disk-reserve"},
-        [TXN_STATUS_BUSY] = {"-BUSY ", "nothing was applied"},
-        [TXN_STATUS_UNREADABLE] = {"-TRYAGAIN ", "unreadable"},
-        [TXN_STATUS_SIBLINGS] = {"-ERR ", "RF.GET"},
-        [TXN_STATUS_KEYS_LIMIT] = {"-ERR ", "txn-max-keys"},
-        [TXN_STATUS_SIZE_LIMIT] = {"-ERR ", "txn-max-bytes"},
-        [TXN_STATUS_TIME_LIMIT] = {"-TRYAGAIN ", "txn-max-time-ms"},
-        [TXN_STATUS_DECISION_LIMIT] = {"-ERR ", "max-value-bytes"},
-        [TXN_STATUS_NO_MEMORY] = {"-BUSY ", "maxmemory-clients"},
-        [TXN_STATUS_MEMORY_LIMIT] = {"-ERR ", "maxmemory-clients"},
-        [TXN_STATUS_BLOCKED] = {"-TRYAGAIN ", "unfinished transaction"},
+    static const char *const EXPECTED[OUTCOME_END][2] = {
+        [OUTCOME_UNCERTAIN] = {"-UNCERTAIN ", "may still take effect"},
+        [OUTCOME_NO_QUORUM] = {"-TRYAGAIN ", "no quorum"},
+        [OUTCOME_DISK_FULL] = {"-MISCONF ", "disk-reserve"},
+        [OUTCOME_BUSY] = {"-BUSY ", "nothing was applied"},
+        [OUTCOME_UNREADABLE] = {"-TRYAGAIN ", "unreadable"},
+        [OUTCOME_SIBLINGS] = {"-ERR ", "RF.GET"},
+        [OUTCOME_KEYS_LIMIT] = {"-ERR ", "txn-max-keys"},
+        [OUTCOME_SIZE_LIMIT] = {"-ERR ", "txn-max-bytes"},
+        [OUTCOME_TIME_LIMIT] = {"-TRYAGAIN ", "txn-max-time-ms"},
+        [OUTCOME_DECISION_LIMIT] = {"-ERR ", "max-value-bytes"},
+        [OUTCOME_NO_MEMORY] = {"-BUSY ", "maxmemory-clients"},
+        [OUTCOME_MEMORY_LIMIT] = {"-ERR ", "maxmemory-clients"},
+        [OUTCOME_BLOCKED] = {"-TRYAGAIN ", "unfinished transaction"},
+        [OUTCOME_CONFLICT] = {"-TRYAGAIN ", "nothing was applied"},
+        [OUTCOME_TOO_MANY_SIBLINGS] = {"-ERR ", "siblings-max"},
+        [OUTCOME_NOT_INTEGER] = {"-ERR ", "not an integer"},
+        [OUTCOME_OVERFLOW] = {"-ERR ", "overflow"},
+        [OUTCOME_NOT_FLOAT] = {"-ERR ", "not a valid float"},
+        [OUTCOME_NOT_FINITE] = {"-ERR ", "NaN or Infinity"},
+        [OUTCOME_WRONG_TYPE] = {"-WRONGTYPE ", "wrong kind"},
     };
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
     fake_ask(fake, 1, "CONFIG SET notify-keyspace-events KEA");
-    for (fake->txn_status = 1; fake->txn_status < TXN_STATUS_END; fake->txn_status++) {
-        expect_prefix(fake, "INCR a", EXPECTED[fake->txn_status][0]);
-        ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "INCR a"), EXPECTED[fake->txn_status][1]));
+    for (fake->txn_outcome = 1; fake->txn_outcome < OUTCOME_END; fake->txn_outcome++) {
+        expect_prefix(fake, "INCR a", EXPECTED[fake->txn_outcome][0]);
+        ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "INCR a"), EXPECTED[fake->txn_outcome][1]));
     }
     ck_assert_uint_eq(fake->published, 0);
     fake_free(fake);
@@ -168,7 +175,7 @@ END_TEST
 
 UNIT_MAIN(a_command_is_a_transaction_if_it_reads_and_writes_or_has_several_keys,
           a_database_whose_quorums_miss_those_of_transactions_has_none,
-          each_status_has_an_error_that_names_its_cause, a_malformed_output_is_uncertain,
+          each_outcome_has_an_error_that_names_its_cause, a_malformed_output_is_uncertain,
           pipelined_transactions_on_one_key_start_together_and_keep_their_order,
           a_token_repeats_the_reply_but_not_the_side_effects,
           a_session_reads_its_weak_write_before_a_transaction_and_a_majority_after_it,

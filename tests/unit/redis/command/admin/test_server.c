@@ -593,7 +593,7 @@ TEST(the_catalog_has_no_password_and_overrides_the_configuration)
     expect_of(fake, 1, "ACL DELUSER b b c", ":1\r\n");
     ck_assert(
         starts_with(fake_ask(fake, 1, "ACL SETUSER default nopass"), "-ERR the user default"));
-    fake->txn_status = TXN_STATUS_NO_QUORUM;
+    fake->txn_outcome = OUTCOME_NO_QUORUM;
     ck_assert(starts_with(fake_ask(fake, 1, "ACL DELUSER a"), "-TRYAGAIN "));
 
     struct bytes catalog = {fake->values[0].value, fake->values[0].value_size};

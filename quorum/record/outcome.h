@@ -1,0 +1,29 @@
+/* quorum/record/outcome.h - how an operation, a transaction or one of its steps has ended. */
+#pragma once
+
+/* Only DONE and UNCERTAIN can have applied anything. The numbers are on the wire.
+ * redis/session/outcome.c has the error that a client gets for each. */
+enum outcome {
+    OUTCOME_DONE,              /* This includes a program that has aborted itself. */
+    OUTCOME_NO_QUORUM,         /* Too few replicas have responded in time. */
+    OUTCOME_UNCERTAIN,         /* All writes may have been applied, or may still be, or none. */
+    OUTCOME_BUSY,              /* A queue is full, or a node is stopping. */
+    OUTCOME_UNREADABLE,        /* Too few replicas can read their copy. */
+    OUTCOME_TOO_MANY_SIBLINGS, /* The write would exceed the sibling limit. */
+    OUTCOME_DISK_FULL,         /* The coordinator or too many replicas lack disk space. */
+    OUTCOME_SIBLINGS,          /* An update has found concurrent siblings. */
+    OUTCOME_NOT_INTEGER,       /* This and the next three: errors of OP_INCREMENT. */
+    OUTCOME_OVERFLOW,
+    OUTCOME_NOT_FLOAT,
+    OUTCOME_NOT_FINITE,
+    OUTCOME_WRONG_TYPE,     /* An operation on strings has found a collection. */
+    OUTCOME_BLOCKED,        /* A key has an intent whose decision has no quorum. */
+    OUTCOME_CONFLICT,       /* A new attempt, with records that are read again, may succeed. */
+    OUTCOME_KEYS_LIMIT,     /* The program exceeds txn-max-keys. */
+    OUTCOME_SIZE_LIMIT,     /* The program exceeds txn-max-bytes. */
+    OUTCOME_TIME_LIMIT,     /* The transaction did not commit within txn-max-time-ms. */
+    OUTCOME_DECISION_LIMIT, /* The written keys together exceed max-value-bytes. */
+    OUTCOME_NO_MEMORY,      /* Other commands hold the node's memory budget. */
+    OUTCOME_MEMORY_LIMIT,   /* The program needs more of that budget than one command gets. */
+    OUTCOME_END,            /* One past the last outcome. */
+};
