@@ -68,11 +68,12 @@ static void dispatch_other(struct quorum *quorum, uint16_t from, const struct me
         key_scan_on_request(&quorum->key_scans, from, message);
         return;
     case MESSAGE_SCAN_PAGE:
-        key_scan_on_page(&quorum->key_scans, from, message);
+    case MESSAGE_COUNT_RESPONSE:
+        (void)pending_on_response(&quorum->env, from, message);
         return;
     default:
-        ASSERT(message->type == MESSAGE_COUNT || message->type == MESSAGE_COUNT_RESPONSE);
-        dbsize_on_message(&quorum->dbsize, from, message);
+        ASSERT(message->type == MESSAGE_COUNT);
+        dbsize_on_request(&quorum->dbsize, from, message);
         return;
     }
 }

@@ -34,8 +34,6 @@ static void member_changed(struct quorum *quorum, uint16_t member, bool live, bo
     reroute_end_stranded(&quorum->coordinator);
     txn_protocol_on_member(&quorum->txn, member, live);
     page_gc_on_member(&quorum->page_gc);
-    key_scans_on_member(&quorum->key_scans, member, live);
-    dbsize_on_member(&quorum->dbsize, member, live);
     transfer_on_member(&quorum->transfers, member, live, fresh);
     hint_on_member(&quorum->hints, member, live, fresh);
 }
@@ -44,7 +42,7 @@ void quorum_on_member(struct quorum *quorum, struct now now, uint16_t member, en
                       bool fresh)
 {
     const struct member *state = &quorum->env.members[member];
-    bool live = reach == REACH_LIVE, changed = state->live != live;
+    bool live = reach == REACH_LIVE, was_live = state->live, changed = was_live != live;
 
     env_set_now(&quorum->env, now);
     ASSERT(member < quorum->env.options.members_count);
@@ -61,6 +59,8 @@ void quorum_on_member(struct quorum *quorum, struct now now, uint16_t member, en
     if (reach == REACH_DOWN) {
         notifier_on_member_down(&quorum->notifier, member);
     }
+    pending_on_member(&quorum->env,
+                      (struct member_change){member, was_live, changed && live && fresh});
     reroute_retry_suspect_waits(&quorum->coordinator);
     txn_scheduler_on_member(&quorum->scheduler, member, changed && fresh);
     env_leave(&quorum->env);

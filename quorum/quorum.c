@@ -18,19 +18,6 @@
 #include "quorum/vnode/store.h"
 #include "quorum/vnode/vnodes.h"
 
-/* Register the tasks that time out multi-key requests. Tasks run in the order of registration. */
-static void add_request_tasks(struct quorum *quorum)
-{
-    const struct task tasks[] = {
-        {key_scans_deadline_ns, key_scans_on_timer, &quorum->key_scans, false},
-        {dbsize_deadline_ns, dbsize_on_timer, &quorum->dbsize, false},
-    };
-
-    for (size_t i = 0; i < ARRAY_COUNT(tasks); i++) {
-        timers_add_task(&quorum->env.timers, tasks[i]);
-    }
-}
-
 struct quorum *quorum_new(const struct quorum_options *options)
 {
     struct quorum *quorum = mem_alloc_zero(1, sizeof(*quorum));
@@ -59,7 +46,6 @@ struct quorum *quorum_new(const struct quorum_options *options)
     disk_scan_init(&quorum->disk_scan, &quorum->vnode);
     scrub_init(&quorum->scrub, &quorum->vnode, &quorum->anti_entropy, &quorum->disk_scan);
     actor_gc_init(&quorum->actor_gc, &quorum->vnode, &quorum->hints, &quorum->scrub);
-    add_request_tasks(quorum);
     return quorum;
 }
 
@@ -101,8 +87,6 @@ void quorum_on_resume(struct quorum *quorum, struct now now, uint64_t paused_ns)
     reroute_on_resume(&quorum->coordinator, paused_ns);
     txn_protocol_on_resume(&quorum->txn, paused_ns);
     txn_scheduler_on_resume(&quorum->scheduler, paused_ns);
-    key_scans_on_resume(&quorum->key_scans, paused_ns);
-    dbsize_on_resume(&quorum->dbsize, paused_ns);
     blobs_on_resume(&quorum->blobs, paused_ns);
     readiness_on_sleep(&quorum->vnode.readiness, paused_ns);
     env_leave(&quorum->env);
@@ -127,8 +111,8 @@ bool quorum_idle(const struct quorum *quorum)
 {
     return quorum->env.requests_in_flight == 0 && txn_protocol_is_idle(&quorum->txn) &&
            txn_scheduler_is_idle(&quorum->scheduler) && quorum->vnode.store.loads_count == 0 &&
-           quorum->vnode.commit.waiters_count == 0 && quorum->key_scans.requests.count == 0 &&
-           quorum->key_scans.local_scans.count == 0 && quorum->dbsize.all.count == 0;
+           quorum->vnode.commit.waiters_count == 0 && key_scans_is_idle(&quorum->key_scans) &&
+           dbsize_is_idle(&quorum->dbsize);
 }
 
 const struct dotset *quorum_dotset(const struct quorum *quorum, uint16_t partition)
@@ -153,7 +137,7 @@ static void add_background_tasks(struct quorum *quorum)
 
     ASSERT(!quorum->env.serving);
     for (size_t i = 0; i < ARRAY_COUNT(tasks); i++) {
-        timers_add_task(&quorum->env.timers, tasks[i]);
+        timers_add_task(quorum->env.timers, tasks[i]);
     }
 }
 
@@ -183,22 +167,20 @@ void quorum_drain(struct quorum *quorum, struct now now, uint64_t until_ns)
     reroute_on_drain(&quorum->coordinator);
     txn_calls_drain(&quorum->txn.calls);
     txn_scheduler_drain(&quorum->scheduler);
-    key_scans_drain(&quorum->key_scans);
-    dbsize_drain(&quorum->dbsize);
     reroute_end_stranded(&quorum->coordinator);
     env_leave(&quorum->env);
 }
 
 uint64_t quorum_deadline_ns(const struct quorum *quorum)
 {
-    return timers_deadline_ns(&quorum->env.timers);
+    return timers_deadline_ns(quorum->env.timers);
 }
 
 void quorum_on_timer(struct quorum *quorum, struct now now)
 {
     ASSERT(quorum->env.depth == 0);
     env_enter(&quorum->env, now);
-    timers_run(&quorum->env.timers, now.ns);
+    timers_run(quorum->env.timers, now.ns);
     env_leave(&quorum->env);
 }
 

@@ -235,7 +235,7 @@ void request_reset(struct coordinator *coordinator, struct request *request)
 static void unregister(struct coordinator *coordinator, struct request *request)
 {
     request_move(coordinator, request, REQUEST_DONE);
-    timer_cancel(&coordinator->env->timers, &request->timer);
+    timer_cancel(coordinator->env->timers, &request->timer);
     (void)map_remove(&coordinator->requests, request->id);
     env_set_requests_in_flight(coordinator->env, coordinator->requests.count);
     ASSERT(coordinator->suspect_waits_count <= coordinator->requests.count);
@@ -457,7 +457,7 @@ uint64_t request_deadline_ns(const struct coordinator *coordinator, const struct
 void request_set_timer(struct coordinator *coordinator, struct request *request, uint64_t at_ns)
 {
     ASSERT(request->state != REQUEST_DONE);
-    timer_set(&coordinator->env->timers, &request->timer,
+    timer_set(coordinator->env->timers, &request->timer,
               MIN(at_ns, request_deadline_ns(coordinator, request)));
 }
 

@@ -10,7 +10,7 @@
 
 #include "base/arena.h"
 #include "base/list.h"
-#include "quorum/env/timers.h"
+#include "base/timers.h"
 #include "quorum/record/blob_ref.h"
 #include "quorum/record/counter.h"
 #include "quorum/record/dotset.h"

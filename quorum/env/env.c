@@ -37,14 +37,18 @@ void env_init(struct env *env, const struct quorum_options *options, struct disp
     prng_init(&env->prng, options->hash_seed ^ 0x9e3779b97f4a7c15U);
     env->members = mem_alloc_zero(options->members_count, sizeof(struct member));
     placement_init(env);
-    timers_init(&env->timers);
+    env->timers = mem_alloc(sizeof(*env->timers));
+    timers_init(env->timers);
+    pending_init(env);
     range_scans_init(env);
 }
 
 void env_release(struct env *env)
 {
     range_scans_release(env);
-    timers_release(&env->timers);
+    pending_release(env);
+    timers_release(env->timers);
+    mem_free(env->timers);
     placement_release(env);
     mem_free(env->members);
     arena_release(&env->step);
@@ -107,11 +111,13 @@ void env_on_resume(struct env *env, uint64_t paused_ns)
         env->long_pause_end_ns = env->now.ns;
     }
     env->woke_ns = env->now.ns;
+    pending_on_resume(env, paused_ns);
 }
 
 void env_drain(struct env *env, uint64_t until_ns)
 {
     env->drain_ns = until_ns;
+    pending_drain(env);
 }
 
 void env_set_actor(struct env *env, uint64_t actor)

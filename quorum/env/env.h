@@ -11,7 +11,7 @@
 #include "quorum/env/io.h"
 #include "quorum/env/members.h"
 #include "quorum/env/options.h"
-#include "quorum/env/timers.h"
+#include "quorum/env/pending.h"
 #include "quorum/record/replicas.h"
 
 struct message;
@@ -64,7 +64,8 @@ struct env {
     uint64_t last_request_ns;  /* When a client or another coordinator last sent a request. */
 
     uint64_t id_last; /* The request id that was issued last. */
-    struct timers timers;
+    struct pending_table pending;
+    struct timers *timers;
     struct map scans; /* Disk scans in flight, by id: range_scan.h. */
     uint64_t scan_last;
     struct dispatcher dispatcher;

@@ -35,7 +35,7 @@ static void plan_pass(struct page_gc *gc, uint64_t delay_ms)
     if (gc->slots_count > 0 && due_ns < gc->pass_due_ns && !MUTANT(page_gc_no_pass)) {
         gc->pass_due_ns = due_ns;
         if (!gc->in_pass) {
-            timer_set(&gc->env->timers, &gc->pass_timer, due_ns);
+            timer_set(gc->env->timers, &gc->pass_timer, due_ns);
         }
     }
 }
@@ -58,7 +58,7 @@ static void end_pass(struct page_gc *gc)
     gc->in_pass = false;
     gc->env->stats.page_gc.passes++;
     if (gc->pass_due_ns != UINT64_MAX) {
-        timer_set(&gc->env->timers, &gc->pass_timer, MAX(gc->pass_due_ns, gc->env->now.ns + MS));
+        timer_set(gc->env->timers, &gc->pass_timer, MAX(gc->pass_due_ns, gc->env->now.ns + MS));
     }
     plan_pass(gc, period_ms(gc));
 }
@@ -86,7 +86,7 @@ static void on_seek(void *context, uint64_t token, enum err err,
 
     (void)token, (void)more;
     ASSERT(gc->in_pass);
-    timer_set(&gc->env->timers, &gc->pass_timer, gc->env->now.ns + SEEK_PAUSE_MS * MS);
+    timer_set(gc->env->timers, &gc->pass_timer, gc->env->now.ns + SEEK_PAUSE_MS * MS);
     if (err != OK) {
         plan_pass(gc, PASS_AFTER_FAILURE_MS);
         next_slot(gc);
@@ -147,7 +147,7 @@ static void on_pass_timer(void *context, struct timer *timer)
     if (gc->slot == SLOTS_COUNT) {
         end_pass(gc);
     } else if (gc->reclaims.count == PAGE_RECLAIMS_MAX || env->drain_ns != UINT64_MAX) {
-        timer_set(&env->timers, timer, env->now.ns + BUSY_PAUSE_MS * MS);
+        timer_set(env->timers, timer, env->now.ns + BUSY_PAUSE_MS * MS);
     } else {
         struct bytes first = key_at_database(&env->step, (uint16_t)gc->slot, KEY_DATABASE_PAGES);
         struct bytes end = key_at_database(&env->step, (uint16_t)gc->slot, KEY_DATABASE_PAGES + 1);
@@ -173,7 +173,7 @@ static void grow_queue(struct page_gc *gc)
 static void arm_queue(struct page_gc *gc)
 {
     if (gc->queue_count > 0 && gc->reclaims.count < PAGE_RECLAIMS_MAX) {
-        timer_set(&gc->env->timers, &gc->queue_timer,
+        timer_set(gc->env->timers, &gc->queue_timer,
                   MAX(gc->queue[gc->queue_first].due_ns, gc->env->now.ns + 1));
     }
 }

@@ -49,7 +49,7 @@ static void schedule(struct page_reclaim *reclaim, void (*step)(struct page_recl
 
     ASSERT(step != NULL);
     reclaim->step = step;
-    timer_set(&env->timers, &reclaim->timer, env->now.ns + delay_ns);
+    timer_set(env->timers, &reclaim->timer, env->now.ns + delay_ns);
 }
 
 static void end(struct page_reclaim *reclaim, bool failed)

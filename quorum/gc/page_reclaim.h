@@ -6,7 +6,7 @@
  * therefore stop at any step, and any number of nodes can repeat it. Pure. */
 #pragma once
 
-#include "quorum/env/timers.h"
+#include "base/timers.h"
 #include "quorum/record/page.h"
 #include "quorum/txn/record.h"
 

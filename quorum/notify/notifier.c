@@ -49,7 +49,7 @@ static void on_timer(void *context, struct timer *timer)
         return; /* notifier_on_member_live continues. */
     }
     if (!MUTANT(notify_once)) { /* Rule 3. */
-        timer_set(&env->timers, timer, env->now.ns + NOTIFY_RETRY_NS);
+        timer_set(env->timers, timer, env->now.ns + NOTIFY_RETRY_NS);
     }
     entry->sent = entry->changes;
     notifier_send(env, entry->member,
@@ -65,7 +65,7 @@ static void on_timer(void *context, struct timer *timer)
 static void notify_soon(struct notifier *notifier, struct entry *entry)
 {
     entry->is_acknowledged = false;
-    timer_set(&notifier->env->timers, &entry->timer, notifier->env->now.ns);
+    timer_set(notifier->env->timers, &entry->timer, notifier->env->now.ns);
 }
 
 /* Count a change. `committed` is the version that a transaction has written, or NULL. */
@@ -133,7 +133,7 @@ static void remove_entry(struct notifier *notifier, struct entry *entry)
     }
     ASSERT(notifier->member_bytes[entry->member] >= entry->key.size + NOTIFY_KEY_OVERHEAD);
     notifier->member_bytes[entry->member] -= (uint32_t)entry->key.size + NOTIFY_KEY_OVERHEAD;
-    timer_cancel(&notifier->env->timers, &entry->timer);
+    timer_cancel(notifier->env->timers, &entry->timer);
     list_remove(&entry->link);
     mem_free(entry);
 }
@@ -155,7 +155,7 @@ void notifier_on_message(struct notifier *notifier, uint16_t from, const struct 
         add(notifier, from, message->key, message->request);
     } else if (seen == entry->changes || MUTANT(notify_any_ack_counts)) { /* Rule 3. */
         entry->is_acknowledged = true;
-        timer_cancel(&notifier->env->timers, &entry->timer);
+        timer_cancel(notifier->env->timers, &entry->timer);
     } else if (seen == entry->sent) { /* The key has changed since the last NOTIFY. */
         notify_soon(notifier, entry);
     }

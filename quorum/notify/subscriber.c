@@ -105,14 +105,14 @@ static void on_timer(void *context, struct timer *timer)
         }
         send_subscribe(env, subscription->key, target);
         if (!MUTANT(notify_subscribe_once)) { /* Rule 1. */
-            timer_set(&env->timers, timer, env->now.ns + NOTIFY_RETRY_NS);
+            timer_set(env->timers, timer, env->now.ns + NOTIFY_RETRY_NS);
         }
     }
 }
 
 static void subscribe_soon(struct subscriber *subscriber, struct subscription *subscription)
 {
-    timer_set(&subscriber->env->timers, &subscription->timer, subscriber->env->now.ns);
+    timer_set(subscriber->env->timers, &subscription->timer, subscriber->env->now.ns);
 }
 
 bool subscriber_add(struct subscriber *subscriber, struct bytes key)
@@ -148,7 +148,7 @@ static void free_subscription(struct subscriber *subscriber, struct subscription
         (void)map_set(&subscriber->by_key, subscription->hash, chain);
     }
     subscriber->bytes -= subscription->key.size + NOTIFY_KEY_OVERHEAD;
-    timer_cancel(&subscriber->env->timers, &subscription->timer);
+    timer_cancel(subscriber->env->timers, &subscription->timer);
     list_remove(&subscription->link);
     mem_free(subscription);
 }

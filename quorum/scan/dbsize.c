@@ -15,19 +15,17 @@
 #include <string.h>
 
 enum {
-    RETRY_DELAY_MS = 10,       /* The delay before a retry. */
+    RETRY_DELAY_NS = 10000000, /* The delay before a retry. */
     SAMPLE_PARTITIONS_MIN = 2, /* An estimate needs this many fully counted partitions. */
 };
 
 struct count_request {
-    uint64_t id, token;
-    uint64_t deadline_ns;
+    struct pending_request pending; /* Each attempt has its own id. */
+    uint64_t token;
     uint64_t intent_serial;      /* The newest local intent when the request arrived. */
     uint64_t intent_deadline_ns; /* The count does not wait for intents beyond this time. */
-    uint64_t retry_ns;           /* If not 0, the count waits until then, and restarts. */
-    uint64_t attempt;            /* Identifies late responses. */
-    bool pending[CONFIGURATION_MEMBERS_MAX]; /* By member: a response is outstanding. */
-    unsigned pending_count;                  /* The number of those members. */
+    bool awaited[CONFIGURATION_MEMBERS_MAX]; /* By member: a response is outstanding. */
+    unsigned awaited_count;                  /* The number of those members. */
     struct count_result result;
 };
 
@@ -48,7 +46,6 @@ void dbsize_init(struct dbsize *dbsize, struct vnode_layer *layer)
         .summary = &layer->summary,
         .intents = &layer->intents,
     };
-    map_init(&dbsize->all);
 }
 
 static void subtotal_add(const struct dbsize *dbsize, struct subtotal *subtotal, uint16_t partition)
@@ -99,25 +96,11 @@ static void subtotal_extrapolate(struct subtotal *subtotal)
     }
 }
 
-static uint64_t attempt_id(const struct count_request *request)
-{
-    return request->id << 24 | (request->attempt & 0xffffff);
-}
-
-void dbsize_release(struct dbsize *dbsize)
-{
-    MAP_FOR (i, &dbsize->all) {
-        mem_free(dbsize->all.slots[i].value);
-    }
-    map_release(&dbsize->all);
-}
-
 static void finish(struct dbsize *dbsize, struct count_request *request, enum outcome outcome)
 {
-    ASSERT(map_get(&dbsize->all, request->id) == request);
-    ASSERT(outcome != OUTCOME_DONE || request->pending_count == 0);
+    ASSERT(outcome != OUTCOME_DONE || request->awaited_count == 0);
     request->result.outcome = outcome;
-    (void)map_remove(&dbsize->all, request->id);
+    pending_remove(dbsize->env, &request->pending);
     dbsize->env->options.io.counted(dbsize->env->options.io.context, request->token,
                                     &request->result);
     mem_free(request);
@@ -161,11 +144,10 @@ static void start_attempt(struct dbsize *dbsize, struct count_request *request)
     struct buf *assigned = arena_alloc_zero(&env->step, sizeof(*assigned) * members);
     bool reachable = true;
 
-    request->attempt++; /* Responses to earlier attempts are ignored from now on. */
-    request->retry_ns = 0;
-    request->pending_count = 0;
+    pending_renumber(env, &request->pending);
+    request->awaited_count = 0;
     struct subtotal local = {0};
-    memset(request->pending, 0, members * sizeof(request->pending[0]));
+    memset(request->awaited, 0, members * sizeof(request->awaited[0]));
     for (uint32_t p = 0; p < env->options.partitions_count; p++) {
         uint16_t target;
         if (!vnode_has_quorum(dbsize->vnodes, (uint16_t)p) ||
@@ -181,41 +163,27 @@ static void start_attempt(struct dbsize *dbsize, struct count_request *request)
     /* A transaction that has already replied may not have resolved its intents here yet. */
     bool awaits_intents = env->now.ns < request->intent_deadline_ns &&
                           intent_index_has_older(dbsize->intents, request->intent_serial);
-    if (awaits_intents || subtotal_is_premature(dbsize, &local)) {
-        request->retry_ns = env->now.ns + (uint64_t)RETRY_DELAY_MS * 1000000;
-    }
+    bool waits = awaits_intents || subtotal_is_premature(dbsize, &local);
+    pending_wake_at(env, &request->pending, waits ? env->now.ns + RETRY_DELAY_NS : UINT64_MAX);
     subtotal_extrapolate(&local);
     request->result = local.counts;
     for (uint16_t m = 0; m < members; m++) {
         if (assigned[m].size == 0) {
             continue;
         }
-        if (request->retry_ns == 0) {
+        if (!waits) {
             struct message message = {.type = MESSAGE_COUNT,
-                                      .request = attempt_id(request),
+                                      .request = request->pending.id,
                                       .count.partitions = buf_bytes(&assigned[m])};
-            request->pending[m] = true;
-            request->pending_count++;
+            request->awaited[m] = true;
+            request->awaited_count++;
             send_message(env, m, &message);
         }
         buf_release(&assigned[m]);
     }
-    if (!reachable || (request->pending_count == 0 && request->retry_ns == 0)) {
+    if (!reachable || (request->awaited_count == 0 && !waits)) {
         finish(dbsize, request, reachable ? OUTCOME_DONE : OUTCOME_NO_QUORUM);
     }
-}
-
-void dbsize_start(struct dbsize *dbsize, uint32_t timeout_ms, uint64_t token)
-{
-    struct count_request *request = mem_alloc_zero(1, sizeof(*request));
-
-    request->id = env_next_id(dbsize->env) & 0xffffffffffU;
-    request->token = token;
-    request->deadline_ns = dbsize->env->now.ns + (uint64_t)timeout_ms * 1000000;
-    request->intent_serial = dbsize->intents->serial;
-    request->intent_deadline_ns = dbsize->env->now.ns + (uint64_t)(timeout_ms / 2) * 1000000;
-    (void)map_set(&dbsize->all, request->id, request);
-    start_attempt(dbsize, request);
 }
 
 /* -- The replica's side. */
@@ -228,7 +196,7 @@ static bool can_count(const struct dbsize *dbsize, uint16_t partition)
     return self >= 0 && (counting_replicas(dbsize, partition) >> self & 1) != 0;
 }
 
-static void on_request(struct dbsize *dbsize, uint16_t from, const struct message *message)
+void dbsize_on_request(struct dbsize *dbsize, uint16_t from, const struct message *message)
 {
     struct env *env = dbsize->env;
     struct subtotal subtotal = {0};
@@ -260,7 +228,7 @@ static void on_request(struct dbsize *dbsize, uint16_t from, const struct messag
     send_message(env, from, &response);
 }
 
-/* -- Responses, timeouts and membership changes. */
+/* -- The events of a request. */
 
 static void counts_add(struct count_result *counts, struct bytes bytes)
 {
@@ -270,105 +238,81 @@ static void counts_add(struct count_result *counts, struct bytes bytes)
     }
 }
 
-static void on_response(struct dbsize *dbsize, uint16_t from, const struct message *message)
+static struct count_request *request_of(struct pending_request *pending)
 {
-    struct count_request *request = map_get(&dbsize->all, message->request >> 24);
+    return CONTAINER_OF(pending, struct count_request, pending);
+}
 
-    ASSERT(message->type == MESSAGE_COUNT_RESPONSE);
-    if (request == NULL || attempt_id(request) != message->request || request->retry_ns != 0 ||
-        !request->pending[from]) {
+static void on_response(struct pending_request *pending, uint16_t from,
+                        const struct message *message)
+{
+    struct dbsize *dbsize = pending->context;
+    struct count_request *request = request_of(pending);
+
+    if (pending->wake_ns != UINT64_MAX || !request->awaited[from]) {
         return;
     }
-    ASSERT(request->pending_count > 0);
-    request->pending[from] = false;
+    ASSERT(request->awaited_count > 0);
+    request->awaited[from] = false;
     if (message->count_response.reason != 0) {
-        request->retry_ns = dbsize->env->now.ns + (uint64_t)RETRY_DELAY_MS * 1000000;
+        pending_wake_at(dbsize->env, pending, dbsize->env->now.ns + RETRY_DELAY_NS);
         return;
     }
     counts_add(&request->result, message->count_response.counts);
-    if (--request->pending_count == 0) {
+    if (--request->awaited_count == 0) {
         finish(dbsize, request, OUTCOME_DONE);
     }
 }
 
-void dbsize_on_message(struct dbsize *dbsize, uint16_t from, const struct message *message)
+static void on_timeout(struct pending_request *pending)
 {
-    if (message->type == MESSAGE_COUNT) {
-        on_request(dbsize, from, message);
-    } else {
-        on_response(dbsize, from, message);
+    finish(pending->context, request_of(pending), OUTCOME_NO_QUORUM);
+}
+
+static void on_wake(struct pending_request *pending)
+{
+    start_attempt(pending->context, request_of(pending));
+}
+
+static void on_member(struct pending_request *pending, struct member_change change)
+{
+    struct dbsize *dbsize = pending->context;
+
+    if (change.was_live && request_of(pending)->awaited[change.member]) {
+        pending_wake_at(dbsize->env, pending, dbsize->env->now.ns);
     }
 }
 
-uint64_t dbsize_deadline_ns(const void *context)
-{
-    const struct dbsize *dbsize = context;
-    uint64_t deadline = UINT64_MAX;
+static const struct pending_kind COUNT = {
+    .responses = PENDING_RESPONSE(MESSAGE_COUNT_RESPONSE),
+    .on_response = on_response,
+    .on_timeout = on_timeout,
+    .on_wake = on_wake,
+    .on_member = on_member,
+};
 
-    if (dbsize->all.count == 0) {
-        return deadline; /* The common case: this function runs after every step. */
-    }
-    MAP_FOR (i, &dbsize->all) {
-        const struct count_request *request = dbsize->all.slots[i].value;
-        deadline = MIN(deadline, request->deadline_ns);
-        deadline = request->retry_ns != 0 ? MIN(deadline, request->retry_ns) : deadline;
-    }
-    return deadline;
+void dbsize_start(struct dbsize *dbsize, uint32_t timeout_ms, uint64_t token)
+{
+    struct env *env = dbsize->env;
+    struct count_request *request = mem_alloc_zero(1, sizeof(*request));
+
+    request->token = token;
+    request->intent_serial = dbsize->intents->serial;
+    request->intent_deadline_ns = env->now.ns + (uint64_t)(timeout_ms / 2) * 1000000;
+    pending_add(env, &request->pending, &COUNT, dbsize,
+                env->now.ns + (uint64_t)timeout_ms * 1000000);
+    start_attempt(dbsize, request);
 }
 
-/* Return the due request with the lowest id, or NULL. Hash order must not affect behaviour. */
-static struct count_request *next_due(const struct dbsize *dbsize)
+bool dbsize_is_idle(const struct dbsize *dbsize)
 {
-    struct count_request *found = NULL;
-
-    MAP_FOR (i, &dbsize->all) {
-        struct count_request *request = dbsize->all.slots[i].value;
-        bool due = request->deadline_ns <= dbsize->env->now.ns ||
-                   (request->retry_ns != 0 && request->retry_ns <= dbsize->env->now.ns);
-        if (due && (found == NULL || request->id < found->id)) {
-            found = request;
-        }
-    }
-    return found;
+    return pending_first(dbsize->env, &COUNT) == NULL;
 }
 
-void dbsize_drain(struct dbsize *dbsize)
+void dbsize_release(struct dbsize *dbsize)
 {
-    ASSERT(dbsize->env->drain_ns != UINT64_MAX);
-    MAP_FOR (i, &dbsize->all) {
-        struct count_request *request = dbsize->all.slots[i].value;
-        request->deadline_ns = MIN(request->deadline_ns, dbsize->env->drain_ns);
-    }
-}
-
-void dbsize_on_timer(void *context)
-{
-    struct dbsize *dbsize = context;
-
-    for (struct count_request *due = next_due(dbsize); due != NULL; due = next_due(dbsize)) {
-        if (due->deadline_ns <= dbsize->env->now.ns) {
-            finish(dbsize, due, OUTCOME_NO_QUORUM);
-        } else {
-            start_attempt(dbsize, due);
-        }
-    }
-}
-
-void dbsize_on_resume(struct dbsize *dbsize, uint64_t slept_ns)
-{
-    MAP_FOR (i, &dbsize->all) {
-        struct count_request *request = dbsize->all.slots[i].value;
-        request->deadline_ns += slept_ns;
-    }
-}
-
-void dbsize_on_member(struct dbsize *dbsize, uint16_t member, bool live)
-{
-    ASSERT(member < CONFIGURATION_MEMBERS_MAX);
-    MAP_FOR (i, &dbsize->all) {
-        struct count_request *request = dbsize->all.slots[i].value;
-        if (!live && request->pending[member]) {
-            request->retry_ns = dbsize->env->now.ns; /* The next timer event restarts the count. */
-        }
+    for (struct pending_request *pending; (pending = pending_first(dbsize->env, &COUNT)) != NULL;) {
+        pending_remove(dbsize->env, pending);
+        mem_free(request_of(pending));
     }
 }

@@ -6,7 +6,7 @@
  * failures, and omits no partition. Shortly after a start, the result is an estimate. */
 #pragma once
 
-#include "base/map.h"
+#include "base/base.h"
 
 struct env;
 struct intent_index;
@@ -21,26 +21,16 @@ struct dbsize {
     struct vnodes *vnodes;
     struct summary *summary;
     const struct intent_index *intents;
-
-    struct map all; /* Each struct count_request, by id. Owned. */
 };
 
 /* Initialize the module. All arguments must outlive it. */
 void dbsize_init(struct dbsize *dbsize, struct vnode_layer *layer);
 /* Free all requests without a callback. */
 void dbsize_release(struct dbsize *dbsize);
-/* Handle a count request or a count response from member `from`. Late responses are ignored. */
-void dbsize_on_message(struct dbsize *dbsize, uint16_t from, const struct message *message);
-/* Restart the counts that wait for `member`, unless it is `live`. */
-void dbsize_on_member(struct dbsize *dbsize, uint16_t member, bool live);
-/* Return the time of the next retry or timeout, or UINT64_MAX. `context` is the module. */
-uint64_t dbsize_deadline_ns(const void *context);
-/* Run the retries and timeouts that are due. `context` is the module. */
-void dbsize_on_timer(void *context);
-/* Shorten all deadlines to that of the graceful shutdown. */
-void dbsize_drain(struct dbsize *dbsize);
-/* Extend all deadlines by `slept_ns`, the time for which the process was paused. */
-void dbsize_on_resume(struct dbsize *dbsize, uint64_t slept_ns);
+/* Return true if no count is in flight. */
+bool dbsize_is_idle(const struct dbsize *dbsize);
+/* Respond to the MESSAGE_COUNT of member `from`. */
+void dbsize_on_request(struct dbsize *dbsize, uint16_t from, const struct message *message);
 /* Start a count. The `counted` callback receives `token` exactly once, possibly before this
  * function returns. The outcome is OUTCOME_NO_QUORUM on a timeout, or if a partition has no
  * quorum. */

@@ -17,9 +17,17 @@ enum {
     VERIFY_IN_FLIGHT_MAX = 32,         /* Quorum reads in flight for one request. */
     RESULT_SIZE_MAX = 4 * 1024 * 1024, /* No page is added to a result of this size. */
     RETRY_DELAY_MS = 10,               /* The delay before replicas that refused are tried again. */
+    INDEX_BITS = 23, /* The token of a quorum read is a page's id and a candidate's index. */
 };
 
+static const struct pending_kind SCAN;
+
 static void page_verify(struct key_scans *scans, struct scan_request *request);
+
+static struct scan_request *request_of(struct pending_request *pending)
+{
+    return CONTAINER_OF(pending, struct scan_request, pending);
+}
 
 void key_scans_init(struct key_scans *scans, struct vnode_layer *layer,
                     struct coordinator *coordinator)
@@ -32,19 +40,17 @@ void key_scans_init(struct key_scans *scans, struct vnode_layer *layer,
         .intents = &layer->intents,
         .coordinator = coordinator,
     };
-    map_init(&scans->requests);
     map_init(&scans->local_scans);
 }
 
-static uint64_t page_id(const struct scan_request *request)
+static uint64_t time_left_ns(const struct env *env, const struct scan_request *request)
 {
-    return request->id << 24 | (request->page & 0xffffff);
+    return request->pending.deadline_ns - MIN(env->now.ns, request->pending.deadline_ns);
 }
 
 static void scan_request_free(struct key_scans *scans, struct scan_request *request)
 {
-    ASSERT(map_get(&scans->requests, request->id) == request);
-    (void)map_remove(&scans->requests, request->id);
+    pending_remove(scans->env, &request->pending);
     arena_release(&request->arena);
     arena_release(&request->page_arena);
     mem_free(request->keys);
@@ -54,19 +60,18 @@ static void scan_request_free(struct key_scans *scans, struct scan_request *requ
 
 void key_scans_release(struct key_scans *scans)
 {
-    MAP_FOR (i, &scans->requests) {
-        struct scan_request *request = scans->requests.slots[i].value;
-        arena_release(&request->arena);
-        arena_release(&request->page_arena);
-        mem_free(request->keys);
-        mem_free(request->types);
-        mem_free(request);
+    for (struct pending_request *pending; (pending = pending_first(scans->env, &SCAN)) != NULL;) {
+        scan_request_free(scans, request_of(pending));
     }
-    map_release(&scans->requests);
     MAP_FOR (i, &scans->local_scans) {
         mem_free(scans->local_scans.slots[i].value);
     }
     map_release(&scans->local_scans);
+}
+
+bool key_scans_is_idle(const struct key_scans *scans)
+{
+    return pending_first(scans->env, &SCAN) == NULL && scans->local_scans.count == 0;
 }
 
 static void finish(struct key_scans *scans, struct scan_request *request, enum outcome outcome,
@@ -96,15 +101,13 @@ static struct scan_request *scan_request_new(struct key_scans *scans, uint32_t t
     struct env *env = scans->env;
     struct scan_request *request = mem_alloc_zero(1, sizeof(*request));
 
-    request->id = env_next_id(env) & 0xffffffffffU;
     request->token = token;
     request->refused = UINT32_MAX;
     request->slow_member = QUORUM_MEMBER_NONE;
     arena_init(&request->arena, 4096);
     arena_init(&request->page_arena, 4096);
     request->start_ns = env->now.ns;
-    request->deadline_ns = env->now.ns + (uint64_t)timeout_ms * 1000000;
-    (void)map_set(&scans->requests, request->id, request);
+    pending_add(env, &request->pending, &SCAN, scans, env->now.ns + (uint64_t)timeout_ms * 1000000);
     return request;
 }
 
@@ -115,7 +118,7 @@ static void send_to_targets(struct key_scans *scans, struct scan_request *reques
     struct message message = {
         .type = MESSAGE_SCAN,
         .partition = key_scan_newest_partition(scans, request->position, request->position_end),
-        .request = page_id(request),
+        .request = request->pending.id,
         .scan.database = request->query.database,
         .scan.position = request->position,
         .scan.position_end = request->position_end,
@@ -149,7 +152,9 @@ static void retry_or_fail(struct key_scans *scans, struct scan_request *request,
     }
     request->refusers_count = 0;
     request->targets_count = needed; /* A timeout reports this number. */
-    request->retry_ns = scans->env->now.ns + (uint64_t)RETRY_DELAY_MS * 1000000;
+    request->awaits_retry = true;
+    pending_wake_at(scans->env, &request->pending,
+                    scans->env->now.ns + (uint64_t)RETRY_DELAY_MS * 1000000);
 }
 
 /* Start the next page, or finish the request. A slow request, such as one over many deleted keys,
@@ -166,9 +171,9 @@ static void next_page(struct key_scans *scans, struct scan_request *request)
         return;
     }
     uint32_t partition = slot_partition((uint16_t)(request->position >> 32), partitions);
-    request->page++; /* Responses for earlier pages are ignored from now on. */
-    request->retry_ns = 0;
-    request->slow_at_ns = 0;
+    pending_renumber(scans->env, &request->pending);
+    pending_wake_at(scans->env, &request->pending, UINT64_MAX);
+    request->awaits_retry = false;
     unsigned missing = key_scan_choose_targets(scans, request, (uint16_t)partition);
     if (missing > 0 && request->slow_member != QUORUM_MEMBER_NONE) {
         request->slow_member = QUORUM_MEMBER_NONE; /* The slow replica is needed. */
@@ -259,12 +264,15 @@ static void page_shorten(struct scan_request *request)
 static void on_verified(void *context, uint64_t token, const struct op_result *result)
 {
     struct key_scans *scans = context;
-    struct scan_request *request = map_get(&scans->requests, token >> 23);
-    uint32_t index = token & 0x7fffff;
+    uint64_t newest = scans->env->id_last; /* It supplies the high bits that the token lacks. */
+    uint64_t age = (newest - (token >> INDEX_BITS)) & UINT64_MAX >> INDEX_BITS;
+    struct pending_request *pending = pending_find(scans->env, &SCAN, newest - age);
+    uint32_t index = token & ((1U << INDEX_BITS) - 1);
 
-    if (request == NULL) {
+    if (pending == NULL) {
         return;
     }
+    struct scan_request *request = request_of(pending);
     if (index >= request->candidates_count || request->verifying == 0) {
         return;
     }
@@ -283,7 +291,7 @@ static void on_verified(void *context, uint64_t token, const struct op_result *r
 static void page_verify(struct key_scans *scans, struct scan_request *request)
 {
     struct env *env = scans->env;
-    uint64_t id = request->id, page = request->page;
+    uint64_t id = request->pending.id;
 
     ASSERT(request->verifying == 0);
     if (request->verify_next > 0 && env->now.ns > request->enough_ns) {
@@ -297,8 +305,7 @@ static void page_verify(struct key_scans *scans, struct scan_request *request)
         if (candidate->live == 0 || candidate->accepted) {
             continue;
         }
-        uint64_t left_ms =
-            env->now.ns < request->deadline_ns ? (request->deadline_ns - env->now.ns) / 1000000 : 0;
+        uint64_t left_ms = time_left_ns(env, request) / 1000000;
         struct op op = {
             .kind = OP_GET,
             .key = key_encode(&env->step, request->query.database, candidate->user),
@@ -307,9 +314,8 @@ static void page_verify(struct key_scans *scans, struct scan_request *request)
         };
         request->verifying++;
         coordinator_start(scans->coordinator, &op,
-                          (struct op_waiter){on_verified, scans, id << 23 | (index & 0x7fffff)});
-        request = map_get(&scans->requests, id);
-        if (request == NULL || request->page != page) {
+                          (struct op_waiter){on_verified, scans, id << INDEX_BITS | index});
+        if (pending_find(env, &SCAN, id) == NULL) {
             return;
         }
     }
@@ -424,13 +430,14 @@ static void page_refused(struct key_scans *scans, struct scan_request *request, 
     next_page(scans, request);
 }
 
-void key_scan_on_page(struct key_scans *scans, uint16_t from, const struct message *response)
+static void on_page(struct pending_request *pending, uint16_t from, const struct message *response)
 {
-    struct scan_request *request = map_get(&scans->requests, response->request >> 24);
+    struct key_scans *scans = pending->context;
+    struct scan_request *request = request_of(pending);
     unsigned received = 0;
 
     ASSERT(response->type == MESSAGE_SCAN_PAGE);
-    if (request == NULL || page_id(request) != response->request) {
+    if (request->awaits_retry) {
         return;
     }
     if (response->scan_page.reason != 0) {
@@ -448,8 +455,8 @@ void key_scan_on_page(struct key_scans *scans, uint16_t from, const struct messa
         received += page->received;
     }
     if (received < request->targets_count && request->slow_member == QUORUM_MEMBER_NONE) {
-        uint64_t left_ns = request->deadline_ns - MIN(scans->env->now.ns, request->deadline_ns);
-        request->slow_at_ns = scans->env->now.ns + left_ns / 2;
+        struct env *env = scans->env; /* An outstanding target counts as slow at this time. */
+        pending_wake_at(env, pending, env->now.ns + time_left_ns(env, request) / 2);
     }
     if (received == request->targets_count && request->candidates_count == 0 &&
         request->verifying == 0) {
@@ -462,7 +469,7 @@ void key_scan_on_page(struct key_scans *scans, uint16_t from, const struct messa
 /* Return another member whose page is outstanding, or QUORUM_MEMBER_NONE. */
 static uint16_t pending_target(const struct key_scans *scans, const struct scan_request *request)
 {
-    for (unsigned i = 0; i < request->targets_count && request->retry_ns == 0; i++) {
+    for (unsigned i = 0; i < request->targets_count; i++) {
         if (!request->pages[i].received && request->targets[i] != scans->env->options.self) {
             return request->targets[i];
         }
@@ -477,120 +484,59 @@ static bool skip_slow_target(struct key_scans *scans, struct scan_request *reque
     uint32_t partitions = scans->env->options.partitions_count;
     struct scan_request before = *request;
 
-    ASSERT(request->slow_at_ns != 0);
     request->slow_member = pending_target(scans, request);
-    if (key_scan_choose_targets(
+    if (request->slow_member != QUORUM_MEMBER_NONE &&
+        key_scan_choose_targets(
             scans, request, slot_partition((uint16_t)(request->position >> 32), partitions)) == 0) {
         return true;
     }
     *request = before;
-    request->slow_at_ns = 0;
     return false;
 }
 
-static bool has_slow_target(const struct key_scans *scans, const struct scan_request *request)
+static void on_wake(struct pending_request *pending)
 {
-    return request->slow_at_ns != 0 && pending_target(scans, request) != QUORUM_MEMBER_NONE;
+    struct scan_request *request = request_of(pending);
+
+    if (request->awaits_retry || skip_slow_target(pending->context, request)) {
+        next_page(pending->context, request);
+    }
 }
 
-uint64_t key_scans_deadline_ns(const void *context)
+static void on_timeout(struct pending_request *pending)
 {
-    const struct key_scans *scans = context;
-    uint64_t deadline = UINT64_MAX;
+    struct scan_request *request = request_of(pending);
 
-    if (scans->requests.count == 0) {
-        return deadline; /* The common case: this function runs after every step. */
+    if (request->position > request->query.position) {
+        finish(pending->context, request, OUTCOME_DONE, 0, 0); /* The partial result is valid. */
+    } else {
+        finish(pending->context, request, OUTCOME_NO_QUORUM, MAX(request->targets_count, 1U), 0);
     }
-    MAP_FOR (i, &scans->requests) {
-        const struct scan_request *request = scans->requests.slots[i].value;
-        deadline = MIN(deadline, request->deadline_ns);
-        deadline = request->retry_ns != 0 ? MIN(deadline, request->retry_ns) : deadline;
-        deadline = has_slow_target(scans, request) ? MIN(deadline, request->slow_at_ns) : deadline;
-    }
-    return deadline;
 }
 
-/* Return true if a retry or timeout is due, or if the request waits for `member`, which is
- * unreachable. `member` may be QUORUM_MEMBER_NONE. */
-static bool is_due(const struct key_scans *scans, const struct scan_request *request,
-                   uint16_t member)
+static void on_member(struct pending_request *pending, struct member_change change)
 {
-    const struct env *env = scans->env;
+    struct scan_request *request = request_of(pending);
 
-    if (request->deadline_ns <= env->now.ns) {
-        return true;
-    }
-    if (request->retry_ns != 0) {
-        return request->retry_ns <= env->now.ns;
-    }
-    if (has_slow_target(scans, request) && request->slow_at_ns <= env->now.ns) {
-        return true;
-    }
-    for (unsigned t = 0; t < request->targets_count && member != QUORUM_MEMBER_NONE; t++) {
-        if (request->targets[t] == member && !request->pages[t].received) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Finish or restart the requests that are due, lowest id first. The search is repeated each time,
- * because a callback may start another request. */
-static void run_due(struct key_scans *scans, uint16_t member)
-{
-    struct env *env = scans->env;
-
-    for (;;) {
-        struct scan_request *found = NULL;
-        MAP_FOR (i, &scans->requests) {
-            struct scan_request *request = scans->requests.slots[i].value;
-            if (is_due(scans, request, member) && (found == NULL || request->id < found->id)) {
-                found = request;
-            }
-        }
-        if (found == NULL) {
+    for (unsigned i = 0; i < request->targets_count && change.was_live && !request->awaits_retry;
+         i++) {
+        if (request->targets[i] == change.member && !request->pages[i].received) {
+            next_page(pending->context, request);
             return;
         }
-        if (found->deadline_ns <= env->now.ns && found->position > found->query.position) {
-            finish(scans, found, OUTCOME_DONE, 0, 0); /* The partial result is valid. */
-        } else if (found->deadline_ns <= env->now.ns) {
-            finish(scans, found, OUTCOME_NO_QUORUM, MAX(found->targets_count, 1U), 0);
-        } else if (!has_slow_target(scans, found) || found->slow_at_ns > env->now.ns ||
-                   skip_slow_target(scans, found)) {
-            next_page(scans, found);
-        }
     }
 }
 
-void key_scans_drain(struct key_scans *scans)
+static void on_resume(struct pending_request *pending, uint64_t paused_ns)
 {
-    ASSERT(scans->env->drain_ns != UINT64_MAX);
-    MAP_FOR (i, &scans->requests) {
-        struct scan_request *request = scans->requests.slots[i].value;
-        request->deadline_ns = MIN(request->deadline_ns, scans->env->drain_ns);
-        request->enough_ns = MIN(request->enough_ns, request->deadline_ns);
-    }
+    request_of(pending)->enough_ns += paused_ns;
 }
 
-void key_scans_on_timer(void *context)
-{
-    struct key_scans *scans = context;
-
-    run_due(scans, QUORUM_MEMBER_NONE);
-}
-
-void key_scans_on_resume(struct key_scans *scans, uint64_t slept_ns)
-{
-    MAP_FOR (i, &scans->requests) {
-        struct scan_request *request = scans->requests.slots[i].value;
-        request->deadline_ns += slept_ns;
-        request->enough_ns += slept_ns;
-    }
-}
-
-void key_scans_on_member(struct key_scans *scans, uint16_t member, bool live)
-{
-    if (!live) {
-        run_due(scans, member);
-    }
-}
+static const struct pending_kind SCAN = {
+    .responses = PENDING_RESPONSE(MESSAGE_SCAN_PAGE),
+    .on_response = on_page,
+    .on_timeout = on_timeout,
+    .on_wake = on_wake,
+    .on_member = on_member,
+    .on_resume = on_resume,
+};

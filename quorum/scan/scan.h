@@ -34,7 +34,6 @@ struct key_scans {
     struct intent_index *intents;
     struct coordinator *coordinator;
 
-    struct map requests;    /* Each struct scan_request, by id. Owned. */
     struct map local_scans; /* Each struct local_scan (scan_replica.c), by id. Owned. */
 };
 
@@ -48,15 +47,5 @@ void key_scans_release(struct key_scans *scans);
  * is OUTCOME_NO_QUORUM or OUTCOME_UNREADABLE if too few replicas list a page, or that of a failed
  * quorum read. */
 void key_scan_start(struct key_scans *scans, const struct list_query *query, uint64_t token);
-/* Handle one replica's page or refusal. `from` may be this node. Late pages are ignored. */
-void key_scan_on_page(struct key_scans *scans, uint16_t from, const struct message *response);
-/* Restart the pages that wait for `member`, unless it is `live`. */
-void key_scans_on_member(struct key_scans *scans, uint16_t member, bool live);
-/* Shorten all deadlines to that of the graceful shutdown. */
-void key_scans_drain(struct key_scans *scans);
-/* Extend all deadlines by `slept_ns`, the time for which the process was paused. */
-void key_scans_on_resume(struct key_scans *scans, uint64_t slept_ns);
-/* Return the time of the next retry or timeout, or UINT64_MAX. `context` is the module. */
-uint64_t key_scans_deadline_ns(const void *context);
-/* Run the retries and timeouts that are due. `context` is the module. */
-void key_scans_on_timer(void *context);
+/* Return true if no request and no local scan is in flight. */
+bool key_scans_is_idle(const struct key_scans *scans);

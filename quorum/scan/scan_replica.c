@@ -191,7 +191,7 @@ static void on_own_page_durable(void *context, const struct durable_waiter *wait
     struct key_scans *scans = context;
 
     ASSERT(waiter->message->type == MESSAGE_SCAN_PAGE);
-    key_scan_on_page(scans, scans->env->options.self, waiter->message);
+    (void)pending_on_response(scans->env, scans->env->options.self, waiter->message);
 }
 
 static void on_scanned(void *context, uint64_t id, enum err err,
@@ -243,7 +243,7 @@ static void on_scanned(void *context, uint64_t id, enum err err,
     if (scan->from != QUORUM_MEMBER_NONE) {
         send_when_durable(scans->commit, scan->from, &response, sequence);
     } else if (sequence <= scans->commit->durable) {
-        key_scan_on_page(scans, env->options.self, &response);
+        (void)pending_on_response(env, env->options.self, &response);
     } else {
         struct durable_waiter waiter = {.on_durable = on_own_page_durable, .context = scans};
         commit_wait_with_message(scans->commit, sequence, waiter, &response);

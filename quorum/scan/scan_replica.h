@@ -10,7 +10,7 @@ struct message;
  * request with an invalid range is ignored. */
 void key_scan_on_request(struct key_scans *scans, uint16_t from, const struct message *message);
 /* Read a page from the local store, and deliver it once its data is durable: to member `from`, or
- * to key_scan_on_page if `from` is QUORUM_MEMBER_NONE. The range must be valid. */
+ * to the local request if `from` is QUORUM_MEMBER_NONE. The range must be valid. */
 void key_scan_read_page(struct key_scans *scans, uint16_t from, const struct message *message);
 /* Return the partition with the highest epoch in a range that is not empty. Two nodes that agree on
  * this epoch have the same placement for the whole range. */

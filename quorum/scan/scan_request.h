@@ -3,6 +3,7 @@
 
 #include "base/arena.h"
 #include "base/bytes.h"
+#include "quorum/env/pending.h"
 #include "quorum/record/message.h"
 #include "quorum/record/multikey_op.h"
 #include "quorum/record/replicas.h"
@@ -28,11 +29,12 @@ struct scan_candidate {
 };
 
 struct scan_request {
-    uint64_t id, token;
+    struct pending_request pending; /* Each page has its own id. */
+    uint64_t token;
     struct list_query query;
     struct arena arena;      /* Freed when the request ends. */
     struct arena page_arena; /* Reset for each page. */
-    uint64_t start_ns, deadline_ns;
+    uint64_t start_ns;
     uint64_t enough_ns; /* After this time, a partial result is returned. */
 
     /* The result so far. */
@@ -44,7 +46,6 @@ struct scan_request {
     struct bytes last; /* The lowest `last` of the replicas' pages. */
 
     /* The current page. */
-    uint64_t page; /* Its number, which identifies late responses. */
     uint64_t position_end;
     uint16_t targets[QUORUM_REPLICAS_MAX]; /* The members that list it. */
     unsigned targets_count;
@@ -56,8 +57,7 @@ struct scan_request {
     uint32_t verify_next; /* The index of the next candidate to verify. */
 
     /* Retries. */
-    uint64_t retry_ns;    /* If not 0, the request waits until then, and restarts the page. */
-    uint64_t slow_at_ns;  /* When an outstanding target counts as slow; 0: none has responded. */
+    bool awaits_retry;    /* The request restarts the page when it wakes. */
     uint16_t slow_member; /* The one member that is skipped as slow, or QUORUM_MEMBER_NONE. */
     uint32_t refused;     /* The partition that was refused last. It gets a page of its own. */
     uint16_t refusers[QUORUM_REPLICAS_MAX]; /* The members that refused it. */

@@ -102,7 +102,7 @@ static void batch_free(struct txn_batch *batch, void (*on_ready)(struct txn_queu
 {
     ASSERT(list_empty(&batch->jobs));
     end_attempt(batch);
-    timer_cancel(&batch->batches->env->timers, &batch->backoff);
+    timer_cancel(batch->batches->env->timers, &batch->backoff);
     txn_queue_remove(&batch->batches->queue, &batch->entry, on_ready);
     list_remove(&batch->link);
     list_remove(&batch->all);
@@ -323,7 +323,7 @@ static void on_conflict(struct txn_batch *batch)
         reserve(batch, backoff_ns);
     }
     prepare_retry(batch);
-    timer_set(&env->timers, &batch->backoff, env->now.ns + MAX(backoff_ns, 1U));
+    timer_set(env->timers, &batch->backoff, env->now.ns + MAX(backoff_ns, 1U));
 }
 
 static bool declares_partition(const struct env *env, const struct txn_job *job, uint16_t partition)

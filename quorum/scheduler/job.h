@@ -8,7 +8,7 @@
 #include "base/arena.h"
 #include "base/budget.h"
 #include "base/list.h"
-#include "quorum/env/timers.h"
+#include "base/timers.h"
 #include "quorum/record/txn_request.h"
 
 enum {

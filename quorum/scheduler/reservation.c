@@ -93,7 +93,7 @@ static void wake_at(struct txn_reservations *reservations, uint64_t at_ns)
 {
     ASSERT(at_ns >= reservations->env->now.ns);
     if (reservations->timer.item.place == 0 || at_ns < reservations->timer.item.key) {
-        timer_set(&reservations->env->timers, &reservations->timer, at_ns);
+        timer_set(reservations->env->timers, &reservations->timer, at_ns);
     }
 }
 
@@ -152,7 +152,7 @@ void txn_reservations_init(struct txn_reservations *reservations, struct env *en
 
 void txn_reservations_release(struct txn_reservations *reservations)
 {
-    timer_cancel(&reservations->env->timers, &reservations->timer);
+    timer_cancel(reservations->env->timers, &reservations->timer);
     LIST_FOR_SAFE (item, after, &reservations->active) {
         remove_active(reservations, CONTAINER_OF(item, struct active, link));
     }

@@ -32,7 +32,7 @@ static void wake(void *context)
     struct txn_scheduler *scheduler = context;
 
     if (!scheduler->in_turn && scheduler->turn.item.place == 0) {
-        timer_set(&scheduler->env->timers, &scheduler->turn, scheduler->env->now.ns);
+        timer_set(scheduler->env->timers, &scheduler->turn, scheduler->env->now.ns);
     }
 }
 
@@ -42,7 +42,7 @@ static void submit(void *context, struct txn_job *job)
     struct txn_scheduler *scheduler = context;
 
     ASSERT(list_empty(&job->link));
-    timer_cancel(&scheduler->env->timers, &job->timer);
+    timer_cancel(scheduler->env->timers, &job->timer);
     txn_job_move(job, TXN_JOB_INCOMING, scheduler->env->now.ns);
     list_push_back(&scheduler->incoming, &job->link);
     wake(scheduler);
@@ -102,7 +102,7 @@ static void unlink_job(struct txn_scheduler *scheduler, struct txn_job *job)
     ASSERT(scheduler->programs_count >= job->programs_count);
     scheduler->programs_count -= job->programs_count;
     budget_shrink(&job->claim, 0); /* The receiver of the output counts it from now on. */
-    timer_cancel(&scheduler->env->timers, &job->timer);
+    timer_cancel(scheduler->env->timers, &job->timer);
     list_remove(&job->link);
     list_remove(&job->all);
     if (job->follower != NULL) {
@@ -173,7 +173,7 @@ static bool reroutes(struct txn_scheduler *scheduler, struct txn_job *job)
         return false;
     }
     txn_job_move(job, TXN_JOB_INCOMING, env->now.ns);
-    timer_set(&env->timers, &job->timer, at_ns);
+    timer_set(env->timers, &job->timer, at_ns);
     return true;
 }
 
@@ -186,7 +186,7 @@ static void on_batch_finish(void *context, struct txn_job *job, bool contended)
     if (awaits_suspects(env, job)) {
         txn_job_move(job, TXN_JOB_SUSPENDED, env->now.ns);
         list_push_back(&scheduler->suspended, &job->link);
-        timer_set(&env->timers, &job->timer, job->suspects_until_ns);
+        timer_set(env->timers, &job->timer, job->suspects_until_ns);
         env->stats.suspect_replica_waits++;
     } else if (!reroutes(scheduler, job)) {
         finish(scheduler, job,
@@ -236,7 +236,7 @@ static void arm(struct txn_scheduler *scheduler, struct txn_job *job)
         at_ns += ((uint64_t)job->timeout_ms + TXN_DECIDE_OVERTIME_MS) * NS_PER_MS +
                  txn_allowance_ns(job->keys_count);
     }
-    timer_set(&scheduler->env->timers, &job->timer, MIN(at_ns, scheduler->env->drain_ns));
+    timer_set(scheduler->env->timers, &job->timer, MIN(at_ns, scheduler->env->drain_ns));
 }
 
 static void forward(struct txn_scheduler *scheduler, struct txn_job *job, uint16_t target)
@@ -383,7 +383,7 @@ void txn_scheduler_on_member(struct txn_scheduler *scheduler, uint16_t member, b
         /* A suspect peer may still answer, and only its answer avoids UNCERTAIN. */
         bool waits = peer->silent && !fails_over(job);
         uint64_t at_ns = env->now.ns + (waits ? (uint64_t)job->timeout_ms * NS_PER_MS : 0);
-        timer_set(&env->timers, &job->timer, MIN(at_ns, job->timer.item.key));
+        timer_set(env->timers, &job->timer, MIN(at_ns, job->timer.item.key));
     }
 }
 
@@ -435,7 +435,7 @@ static void on_turn(void *context, struct timer *timer)
     }
     scheduler->in_turn = false;
     if (!list_empty(&scheduler->incoming) || txn_batches_have_work(&scheduler->batches)) {
-        timer_set(&scheduler->env->timers, timer, scheduler->env->now.ns + 1);
+        timer_set(scheduler->env->timers, timer, scheduler->env->now.ns + 1);
     }
 }
 
@@ -671,7 +671,7 @@ void txn_scheduler_on_resume(struct txn_scheduler *scheduler, uint64_t paused_ns
             job->deadline_ns = MIN(job->deadline_ns + paused_ns, env->drain_ns);
         }
         if (job->origin == QUORUM_MEMBER_NONE && job->timer.item.place != 0) {
-            timer_set(&env->timers, &job->timer,
+            timer_set(env->timers, &job->timer,
                       MIN(job->timer.item.key + paused_ns, env->drain_ns));
         }
         if (!job->read_only && env_pause_is_long(paused_ns)) { /* No further attempt begins. */
@@ -691,7 +691,7 @@ void txn_scheduler_drain(struct txn_scheduler *scheduler)
         struct txn_job *job = CONTAINER_OF(item, struct txn_job, all);
         job->deadline_ns = MIN(job->deadline_ns, drain_ns);
         if (job->timer.item.place != 0 && job->timer.item.key > drain_ns) {
-            timer_set(&scheduler->env->timers, &job->timer, drain_ns);
+            timer_set(scheduler->env->timers, &job->timer, drain_ns);
         }
     }
 }
@@ -732,12 +732,12 @@ void txn_scheduler_release(struct txn_scheduler *scheduler)
     txn_batches_release(&scheduler->batches);
     LIST_FOR_SAFE (item, after, &scheduler->jobs) {
         struct txn_job *job = CONTAINER_OF(item, struct txn_job, all);
-        timer_cancel(&scheduler->env->timers, &job->timer);
+        timer_cancel(scheduler->env->timers, &job->timer);
         list_remove(&job->link);
         list_remove(&job->all);
         txn_job_free(job);
     }
-    timer_cancel(&scheduler->env->timers, &scheduler->turn);
+    timer_cancel(scheduler->env->timers, &scheduler->turn);
     map_release(&scheduler->forwards);
     map_release(&scheduler->streams);
     txn_reservations_release(&scheduler->reservations);

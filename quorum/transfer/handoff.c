@@ -154,6 +154,7 @@ static void change_replicas(struct transfers *transfers, uint16_t index,
     handoff_state_save(transfers->vnodes, index);
     handoff_next(transfers, index);
     reroute_on_replicas(transfers->coordinator, index, &before);
+    pending_on_epoch(transfers->env, index, &before);
     fence_open(transfers->fence, index);
 }
 

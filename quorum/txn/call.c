@@ -86,7 +86,7 @@ static void finish(struct txn_calls *calls, struct pending *pending, const struc
     struct txn_call_waiter waiter = pending->waiter;
 
     ASSERT(reply->outcome != OUTCOME_UNCERTAIN);
-    timer_cancel(&calls->env->timers, &pending->timer);
+    timer_cancel(calls->env->timers, &pending->timer);
     (void)map_remove(&calls->by_id, pending->id);
     mem_free(pending);
     if (waiter.on_reply != NULL) {
@@ -129,7 +129,7 @@ static void on_unserved(struct txn_calls *calls, struct pending *pending, struct
     if (temporary && is_repeatable(pending->call.kind)) {
         pending->tried_count = 0;
         pending->target = QUORUM_MEMBER_NONE;
-        timer_set(&calls->env->timers, &pending->timer, retry_ns);
+        timer_set(calls->env->timers, &pending->timer, retry_ns);
         return;
     }
     reply.outcome = temporary ? OUTCOME_CONFLICT : reply.outcome;
@@ -145,7 +145,7 @@ static void send_to(struct txn_calls *calls, struct pending *pending, uint16_t m
     ASSERT(member_is_live(env, member));
     ASSERT(pending->tried_count < ARRAY_COUNT(pending->tried));
     pending->target = pending->tried[pending->tried_count++] = member;
-    timer_set(&env->timers, &pending->timer,
+    timer_set(env->timers, &pending->timer,
               MIN(until_ns(calls, pending), hedges ? env->now.ns + hedge_ns : UINT64_MAX));
     if (member == env->options.self) {
         calls->server.serve(calls->server.context, (struct txn_caller){member, pending->id},
@@ -169,7 +169,7 @@ static void on_timer(void *context, struct timer *timer)
     } else if (lost) {
         on_unserved(calls, pending, txn_reply_of(OUTCOME_NO_QUORUM));
     } else {
-        timer_set(&calls->env->timers, timer, until_ns(calls, pending));
+        timer_set(calls->env->timers, timer, until_ns(calls, pending));
     }
 }
 
@@ -283,7 +283,7 @@ void txn_calls_on_lost(struct txn_calls *calls, uint16_t member)
     for (size_t i = 0; i < calls->by_id.count; i++) {
         if (all[i]->target == member) {
             all[i]->target = QUORUM_MEMBER_NONE;
-            timer_set(&calls->env->timers, &all[i]->timer, calls->env->now.ns);
+            timer_set(calls->env->timers, &all[i]->timer, calls->env->now.ns);
         }
     }
 }
@@ -301,7 +301,7 @@ void txn_calls_drain(struct txn_calls *calls)
 
     ASSERT(calls->env->drain_ns != UINT64_MAX);
     for (size_t i = 0; i < calls->by_id.count; i++) {
-        timer_set(&calls->env->timers, &all[i]->timer,
+        timer_set(calls->env->timers, &all[i]->timer,
                   MIN(all[i]->timer.item.key, calls->env->drain_ns));
     }
 }

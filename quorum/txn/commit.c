@@ -299,11 +299,11 @@ static bool run_phase(struct transaction *txn)
     if (txn->count > CALLS_MAX) {
         calls_max = MIN(calls_max, 1 + LARGE_CALLS_MAX / txn->protocol->large_count);
     }
-    timer_cancel(&env->timers, &txn->attempt.timer);
+    timer_cancel(env->timers, &txn->attempt.timer);
     for (unsigned left = ITEMS_PER_RUN; txn->next < txn->count && txn->in_flight < calls_max;
          left--) {
         if (left == 0) {
-            timer_set(&env->timers, &txn->attempt.timer, env->now.ns + 1);
+            timer_set(env->timers, &txn->attempt.timer, env->now.ns + 1);
             break;
         }
         failed = txn->phase != RESOLVING && txn->result.outcome != OUTCOME_DONE;

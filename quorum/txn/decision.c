@@ -171,7 +171,7 @@ static struct txn_decision *begin(struct txn_decisions *decisions, uint16_t part
     ASSERT(decision->state == TXN_DECISION_IDLE);
     ASSERT(decision->name.sequence < DECISION_SEQUENCE_MAX);
     list_remove(&decision->link);
-    timer_cancel(&env->timers, &decision->timer);
+    timer_cancel(env->timers, &decision->timer);
     decision->name.sequence++;
     decision->state = TXN_DECISION_PREPARING;
     decision->began_ns = env->now.ns;
@@ -254,7 +254,7 @@ void txn_decision_leave(struct txn_decision *decision, bool resolved)
         retire(decision);
     } else {
         list_push_front(&decisions->pools[decision->partition].idle, &decision->link);
-        timer_set(&env->timers, &decision->timer, env->now.ns + IDLE_NS);
+        timer_set(env->timers, &decision->timer, env->now.ns + IDLE_NS);
     }
 }
 
@@ -264,7 +264,7 @@ static void decided(struct txn_decision *decision, enum outcome outcome)
 {
     ASSERT(decision->state == TXN_DECISION_PROPOSED);
     ASSERT(!decision->agreeing);
-    timer_cancel(&decision->decisions->env->timers, &decision->timer);
+    timer_cancel(decision->decisions->env->timers, &decision->timer);
     decision->abandoned |= outcome == OUTCOME_UNCERTAIN;
     decision->state = outcome == OUTCOME_UNCERTAIN ? TXN_DECISION_UNKNOWN : TXN_DECISION_KNOWN;
     if (outcome != OUTCOME_DONE) {
@@ -354,7 +354,7 @@ static void on_tick(struct txn_decision *decision)
         decided(decision, OUTCOME_UNCERTAIN);
         return;
     }
-    timer_set(&env->timers, &decision->timer,
+    timer_set(env->timers, &decision->timer,
               MIN(env->now.ns + TICK_NS, gives_up ? UINT64_MAX : env->drain_ns));
     if (gives_up && !decision->abandoned) {
         decision->abandoned = true;
@@ -380,7 +380,7 @@ static void on_proposed(void *context, uint16_t member, uint64_t token,
     decision->agreeing = false;
     decision->disk_us = result->disk_us;
     if (outcome == OUTCOME_UNCERTAIN) {
-        timer_set(&env->timers, &decision->timer, env->now.ns);
+        timer_set(env->timers, &decision->timer, env->now.ns);
     } else {
         /* The next attempt may find a better partition for its decision. */
         decided(decision, outcome == OUTCOME_NO_QUORUM || outcome == OUTCOME_UNREADABLE
@@ -410,7 +410,7 @@ static void propose(struct txn_decision *decision)
 
     ASSERT(decision->state == TXN_DECISION_PREPARING);
     close_to_newcomers(decision);
-    timer_set(&decisions->env->timers, &decision->timer, decisions->env->now.ns + TICK_NS);
+    timer_set(decisions->env->timers, &decision->timer, decisions->env->now.ns + TICK_NS);
     decision->state = TXN_DECISION_PROPOSED;
     if (list_empty(&decision->waiters)) {
         decided(decision, OUTCOME_CONFLICT);
@@ -468,8 +468,7 @@ void txn_decision_wait(struct txn_decision *decision, struct txn_decision_waiter
     if (list_empty(&decision->waiters) && decision->preparing > 1) {
         uint64_t wait_ns = SLOW_MIN_NS + SLOW_TIMES * (env->now.ns - decision->began_ns);
         close_to_newcomers(decision);
-        timer_set(&env->timers, &decision->timer,
-                  MIN(env->now.ns + wait_ns, decision->deadline_ns));
+        timer_set(env->timers, &decision->timer, MIN(env->now.ns + wait_ns, decision->deadline_ns));
     }
     list_push_back(&decision->waiters, &waiter->link);
     if (--decision->preparing == 0) {

@@ -37,7 +37,7 @@ static void arm(struct txn_op *op, uint64_t at_ns)
 {
     struct env *env = op->ops->env;
 
-    timer_set(&env->timers, &op->timer, MIN(at_ns, MIN(op->deadline_ns, env->drain_ns)));
+    timer_set(env->timers, &op->timer, MIN(at_ns, MIN(op->deadline_ns, env->drain_ns)));
 }
 
 void *txn_op_new(struct txn_ops *ops, size_t size, struct bytes key, uint64_t deadline_ns,
@@ -60,7 +60,7 @@ void *txn_op_new(struct txn_ops *ops, size_t size, struct bytes key, uint64_t de
 
 void txn_op_free(struct txn_op *op)
 {
-    timer_cancel(&op->ops->env->timers, &op->timer);
+    timer_cancel(op->ops->env->timers, &op->timer);
     (void)map_remove(&op->ops->by_id, op->id);
     list_remove(&op->link);
     arena_release(&op->arena);

@@ -12,7 +12,7 @@
 #include "base/list.h"
 #include "base/map.h"
 #include "base/stopwatch.h"
-#include "quorum/env/timers.h"
+#include "base/timers.h"
 #include "quorum/record/merge.h"
 #include "quorum/txn/commit.h"
 

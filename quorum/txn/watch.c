@@ -39,7 +39,7 @@ uint64_t txn_watch_begin(struct txn_watches *watches, struct bytes key, struct r
     watch->next = map_set(&watches->by_key, watch->hash, watch);
     (void)map_set(&watches->by_id, watch->id, watch);
     if (until_ns != UINT64_MAX) {
-        timer_set(&watches->env->timers, &watch->timer, until_ns);
+        timer_set(watches->env->timers, &watch->timer, until_ns);
     }
     return watch->id;
 }
@@ -81,7 +81,7 @@ void txn_watch_end(struct txn_watches *watches, uint64_t id)
         (void)map_set(&watches->by_key, watch->hash, chain);
     }
     ASSERT(watches->by_key.count <= watches->by_id.count);
-    timer_cancel(&watches->env->timers, &watch->timer);
+    timer_cancel(watches->env->timers, &watch->timer);
     mem_free(watch);
 }
 
@@ -90,7 +90,7 @@ void txn_watches_on_resume(struct txn_watches *watches, uint64_t paused_ns)
     MAP_FOR (i, &watches->by_id) {
         struct timer *timer = &((struct watch *)watches->by_id.slots[i].value)->timer;
         if (timer->item.place != 0) {
-            timer_set(&watches->env->timers, timer, timer->item.key + paused_ns);
+            timer_set(watches->env->timers, timer, timer->item.key + paused_ns);
         }
     }
 }

@@ -131,7 +131,7 @@ static void entry_free(struct intent_index *index, struct intent_entry *entry)
     LIST_FOR_SAFE (link, after, &entry->waits) {
         list_remove(link);
         list_push_back(&index->ready, link);
-        timer_set(&index->env->timers, &index->timer, index->env->now.ns);
+        timer_set(index->env->timers, &index->timer, index->env->now.ns);
     }
     if (entry->group != NULL) {
         leave_group(index, entry);
@@ -222,19 +222,19 @@ void intent_index_note(struct intent_index *index, struct bytes key, const struc
 void intent_index_serve(struct intent_index *index)
 {
     if (!index->complete) {
-        timer_set(&index->env->timers, &index->start_timer, index->env->now.ns + COMPLETE_WAIT_NS);
+        timer_set(index->env->timers, &index->start_timer, index->env->now.ns + COMPLETE_WAIT_NS);
     }
 }
 
 void intent_index_set_complete(struct intent_index *index)
 {
     index->complete = true;
-    timer_cancel(&index->env->timers, &index->start_timer);
+    timer_cancel(index->env->timers, &index->start_timer);
     LIST_FOR_SAFE (link, after, &index->early) {
         CONTAINER_OF(link, struct wait, link)->filter.serial_max = index->serial;
         list_remove(link);
         list_push_back(&index->ready, link);
-        timer_set(&index->env->timers, &index->timer, index->env->now.ns);
+        timer_set(index->env->timers, &index->timer, index->env->now.ns);
     }
 }
 

@@ -7,7 +7,7 @@
 
 #include "base/list.h"
 #include "base/map.h"
-#include "quorum/env/timers.h"
+#include "base/timers.h"
 #include "quorum/record/intent.h"
 #include "quorum/record/rank.h"
 

@@ -86,16 +86,16 @@ static void respond(struct fixture *f, uint64_t request, enum refuse_reason reas
     };
 
     be64_set(counts, keys);
-    dbsize_on_message(&f->dbsize, PEER, &response);
+    (void)pending_on_response(&f->env, PEER, &response);
 }
 
 static void run_next_timer(struct fixture *f)
 {
     struct now now = f->env.now;
 
-    now.ns = dbsize_deadline_ns(&f->dbsize);
+    now.ns = timers_deadline_ns(f->env.timers);
     env_set_now(&f->env, now);
-    dbsize_on_timer(&f->dbsize);
+    timers_run(f->env.timers, now.ns);
 }
 
 TEST(a_refused_count_is_retried_and_ignores_responses_to_the_first_attempt)

@@ -1,4 +1,4 @@
-/* quorum/env/timers.h - all deadlines of the quorum.
+/* base/timers.h - all deadlines of the quorum.
  *
  * A timer fires once, at a time that its owner sets. A task is background work whose next deadline
  * follows from its owner's state, so the owner is asked for it. Due timers run first, earliest
@@ -33,7 +33,7 @@ struct timers {
 void timers_init(struct timers *timers);
 /* Free the heap. The timers in it belong to their owners and do not fire. */
 void timers_release(struct timers *timers);
-/* Make `timer` fire at `at_ns`, instead of any earlier setting. */
+/* Make `timer` fire at `at_ns`, instead of any earlier setting. UINT64_MAX stops it. */
 void timer_set(struct timers *timers, struct timer *timer, uint64_t at_ns);
 /* Stop `timer`. Nothing happens if it is not set. */
 void timer_cancel(struct timers *timers, struct timer *timer);

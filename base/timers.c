@@ -1,5 +1,5 @@
-/* quorum/env/timers.c - all deadlines of the quorum. */
-#include "quorum/env/timers.h"
+/* base/timers.c - all deadlines of the quorum. */
+#include "base/timers.h"
 
 void timers_init(struct timers *timers)
 {
@@ -16,7 +16,9 @@ void timer_set(struct timers *timers, struct timer *timer, uint64_t at_ns)
 {
     ASSERT(timer->fire != NULL);
     heap_remove(&timers->heap, &timer->item);
-    heap_insert(&timers->heap, &timer->item, at_ns);
+    if (at_ns != UINT64_MAX) {
+        heap_insert(&timers->heap, &timer->item, at_ns);
+    }
 }
 
 void timer_cancel(struct timers *timers, struct timer *timer)

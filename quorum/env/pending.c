@@ -1,0 +1,202 @@
+/* quorum/env/pending.c - the table of this node's requests in flight. */
+#include "quorum/env/pending.h"
+
+#include "base/mutant.h"
+#include "quorum/env/env.h"
+#include "quorum/record/message.h"
+
+_Static_assert(MESSAGE_END <= 64, "each type of message has a bit in `responses`");
+
+void pending_init(struct env *env)
+{
+    map_init(&env->pending.by_id);
+    list_init(&env->pending.all);
+}
+
+void pending_release(struct env *env)
+{
+    map_release(&env->pending.by_id);
+}
+
+/* -- One request. */
+
+static void arm(struct env *env, struct pending_request *request)
+{
+    ASSERT(request->id != 0);
+    timer_set(env->timers, &request->timer, MIN(request->wake_ns, request->deadline_ns));
+}
+
+static void on_timer(void *context, struct timer *timer)
+{
+    struct env *env = context;
+    struct pending_request *request = CONTAINER_OF(timer, struct pending_request, timer);
+
+    if (request->deadline_ns <= env->now.ns) {
+        request->kind->on_timeout(request);
+        return;
+    }
+    ASSERT(request->wake_ns <= env->now.ns);
+    pending_wake_at(env, request, UINT64_MAX);
+    request->kind->on_wake(request);
+}
+
+static void insert(struct env *env, struct pending_request *request)
+{
+    request->id = env_next_id(env);
+    (void)map_set(&env->pending.by_id, request->id, request);
+    list_push_back(&env->pending.all, &request->link);
+}
+
+static void erase(struct env *env, struct pending_request *request)
+{
+    ASSERT(request->id != 0);
+    (void)map_remove(&env->pending.by_id, request->id);
+    list_remove(&request->link);
+    request->id = 0;
+}
+
+void pending_add(struct env *env, struct pending_request *request, const struct pending_kind *kind,
+                 void *context, uint64_t deadline_ns)
+{
+    ASSERT(request->id == 0);
+    request->wake_ns = UINT64_MAX;
+    request->kind = kind;
+    request->context = context;
+    request->timer = (struct timer){.fire = on_timer, .context = env};
+    insert(env, request);
+    pending_set_deadline(env, request, deadline_ns);
+}
+
+void pending_remove(struct env *env, struct pending_request *request)
+{
+    if (request->id != 0) {
+        timer_cancel(env->timers, &request->timer);
+        erase(env, request);
+    }
+}
+
+void pending_renumber(struct env *env, struct pending_request *request)
+{
+    erase(env, request);
+    insert(env, request);
+}
+
+void pending_set_deadline(struct env *env, struct pending_request *request, uint64_t deadline_ns)
+{
+    bool times_out = request->kind->on_timeout != NULL;
+
+    ASSERT(times_out || deadline_ns == UINT64_MAX);
+    request->deadline_ns = times_out ? MIN(deadline_ns, env->drain_ns) : UINT64_MAX;
+    arm(env, request);
+}
+
+void pending_wake_at(struct env *env, struct pending_request *request, uint64_t at_ns)
+{
+    ASSERT(request->kind->on_wake != NULL);
+    request->wake_ns = at_ns;
+    arm(env, request);
+}
+
+/* -- Lookup. */
+
+struct pending_request *pending_find(const struct env *env, const struct pending_kind *kind,
+                                     uint64_t id)
+{
+    struct pending_request *request = map_get(&env->pending.by_id, id);
+
+    return request != NULL && request->kind == kind ? request : NULL;
+}
+
+struct pending_iterator pending_iterate(struct env *env, const struct pending_kind *kind)
+{
+    uint64_t *ids = ARENA_ARRAY(&env->step, uint64_t, env->pending.by_id.count);
+    size_t count = 0;
+
+    LIST_FOR (link, &env->pending.all) {
+        const struct pending_request *request = CONTAINER_OF(link, struct pending_request, link);
+        if (kind == NULL || request->kind == kind) {
+            ids[count++] = request->id;
+        }
+    }
+    return (struct pending_iterator){ids, count};
+}
+
+struct pending_request *pending_next(const struct env *env, struct pending_iterator *iterator)
+{
+    struct pending_request *request = NULL;
+
+    for (; request == NULL && iterator->count > 0; iterator->count--) {
+        request = map_get(&env->pending.by_id, *iterator->ids++);
+    }
+    return request;
+}
+
+struct pending_request *pending_first(const struct env *env, const struct pending_kind *kind)
+{
+    LIST_FOR (link, &env->pending.all) {
+        struct pending_request *request = CONTAINER_OF(link, struct pending_request, link);
+        if (request->kind == kind) {
+            return request;
+        }
+    }
+    return NULL;
+}
+
+/* -- Events. */
+
+bool pending_on_response(struct env *env, uint16_t from, const struct message *message)
+{
+    struct pending_request *request = map_get(&env->pending.by_id, message->request);
+
+    if (MUTANT(stale_response_accepted) && request == NULL) {
+        request = map_get(&env->pending.by_id, env->id_last);
+    }
+    if (request == NULL || (request->kind->responses & PENDING_RESPONSE(message->type)) == 0) {
+        return false;
+    }
+    request->kind->on_response(request, from, message);
+    return true;
+}
+
+void pending_on_member(struct env *env, struct member_change change)
+{
+    struct pending_iterator all = pending_iterate(env, NULL);
+
+    for (struct pending_request *request; (request = pending_next(env, &all)) != NULL;) {
+        if (request->kind->on_member != NULL) {
+            request->kind->on_member(request, change);
+        }
+    }
+}
+
+void pending_on_epoch(struct env *env, uint16_t partition, const struct replica_list *before)
+{
+    struct pending_iterator all = pending_iterate(env, NULL);
+
+    for (struct pending_request *request; (request = pending_next(env, &all)) != NULL;) {
+        if (request->kind->on_epoch != NULL) {
+            request->kind->on_epoch(request, partition, before);
+        }
+    }
+}
+
+void pending_on_resume(struct env *env, uint64_t paused_ns)
+{
+    struct pending_iterator all = pending_iterate(env, NULL);
+
+    for (struct pending_request *request; (request = pending_next(env, &all)) != NULL;) {
+        uint64_t deadline_ns = request->deadline_ns;
+        pending_set_deadline(env, request, deadline_ns + MIN(paused_ns, UINT64_MAX - deadline_ns));
+        if (request->kind->on_resume != NULL) {
+            request->kind->on_resume(request, paused_ns);
+        }
+    }
+}
+
+void pending_drain(struct env *env)
+{
+    LIST_FOR (link, &env->pending.all) {
+        struct pending_request *request = CONTAINER_OF(link, struct pending_request, link);
+        pending_set_deadline(env, request, request->deadline_ns);
+    }
+}
