@@ -27,7 +27,7 @@ struct txn_request {
     uint64_t stream;
     uint32_t timeout_ms; /* The time that one attempt waits for replicas. */
     bool read_only;      /* The program never writes. */
-    bool local;          /* The program runs on this node, unless it writes and this is a router. */
+    bool local;          /* Run on this node, unless the program writes and it has no partition. */
     /* The program runs code from a client. If its node fails, that code may be the cause, so no
      * other node runs it, and the outcome is UNCERTAIN even if the program is read-only. */
     bool has_script;

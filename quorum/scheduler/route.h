@@ -1,6 +1,6 @@
 /* quorum/scheduler/route.h - chooses the node that coordinates a job.
  *
- * Any node but a router can coordinate any job, so routing affects only performance. A job runs
+ * Any node with a partition can coordinate any job, so routing affects only performance. A job runs
  * where it arrives if that node is a replica of its first key, and otherwise on the first live
  * replica. When two nodes contend for a key, the node with the higher member index sends its jobs
  * for that key to the other one. The fixed order makes all jobs for a set of hot keys converge on

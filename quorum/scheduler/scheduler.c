@@ -389,6 +389,17 @@ void txn_scheduler_on_member(struct txn_scheduler *scheduler, uint16_t member, b
 
 /* -- Routing. */
 
+/* Return true for a router, and for a member before its first partition or after its last. */
+static bool stores_no_partition(const struct env *env)
+{
+    for (uint32_t i = 0; !env->options.is_router && i < env->options.partitions_count; i++) {
+        if (replica_index(env, (uint16_t)i, env->options.self) >= 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
 static void route(struct txn_scheduler *scheduler, struct txn_job *job)
 {
     struct env *env = scheduler->env;
@@ -403,12 +414,13 @@ static void route(struct txn_scheduler *scheduler, struct txn_job *job)
         expire(scheduler, job);
         return;
     }
-    if (env->options.is_router && !job->read_only && job->forward_id == 0) {
+    bool can_commit = txn_can_coordinate(scheduler->protocol);
+    if (!can_commit && !job->read_only && job->forward_id == 0 && job->hops == 0 &&
+        stores_no_partition(env)) {
         job->from_router = true;
         job->local = false;
     }
-    uint16_t target =
-        txn_routes_choose(&scheduler->routes, job, txn_can_coordinate(scheduler->protocol));
+    uint16_t target = txn_routes_choose(&scheduler->routes, job, can_commit);
     if (target != env->options.self) {
         forward(scheduler, job, target);
         return;
