@@ -142,9 +142,8 @@ static bool do_nodes(struct world *world, const struct line *line)
     for (size_t i = 2; i < line->count; i++) {
         bool is_down = bytes_equal(line->words[i], bytes_of("down"));
         down = down || is_down;
-        if (bytes_equal(line->words[i], bytes_of("no-transactions"))) {
-            world->no_transactions = true;
-            options->consistency = CONSISTENCY_QUORUM;
+        if (bytes_equal(line->words[i], bytes_of("linearizable-clients"))) {
+            world->linearizable_clients = true;
             continue;
         }
         if (bytes_equal(line->words[i], bytes_of("router"))) {

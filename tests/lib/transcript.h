@@ -3,8 +3,9 @@
  * A script has one command per line. Times are in milliseconds.
  *
  *     nodes 3 n=3 r=2 w=2       create the cluster with any options; `down` starts no node
- *     nodes 3 no-transactions   use quorum databases, and connections that ask for linearizable:
- *                               DEL, EXPIRE and INCR are then two-round quorum operations
+ *     nodes 3 consistency=quorum linearizable-clients
+ *                               use `quorum` databases, which have no transactions, and have each
+ *                               connection ask for linearizable, so that writes take two rounds
  *     nodes 4 router            make n1 a router
  *     n1 set k v                send a command to n1 and wait for the reply
  *     n1 set k v &              send a command without waiting

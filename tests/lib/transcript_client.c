@@ -64,7 +64,7 @@ void world_command(struct world *world, unsigned index, enum listener_mode liste
     buf_init(&text, SIZE_MAX);
     for (size_t i = 0; i < count; i++) {
         struct bytes word = strip_padding(args[i]);
-        bool token = word.size >= 48;
+        bool token = word.size >= 48 && memchr(word.data, '(', word.size) == NULL; /* Not Lua. */
         buf_printf(&text, " %.*s", token ? 9 : (int)word.size,
                    token ? "<context>" : (const char *)word.data);
     }
@@ -83,7 +83,7 @@ void world_command(struct world *world, unsigned index, enum listener_mode liste
                                                  .listener_mode = listener_mode,
                                                  .address = "10.0.1.1:50000"}};
             world_deliver(world, index, &open);
-            if (world->no_transactions) {
+            if (world->linearizable_clients) {
                 ask_for_linearizable(world, index, client->id);
             }
         }

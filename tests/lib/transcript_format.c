@@ -2,6 +2,7 @@
 #include "node/peer/wire.h"
 #include "node/peer/wire_message.h"
 #include "quorum/record/key.h"
+#include "quorum/record/page.h"
 #include "quorum/txn/call.h"
 #include "tests/lib/transcript_world.h"
 
@@ -29,6 +30,11 @@ const char *format_key(struct world *world, struct bytes key)
     if (parts.database == KEY_DATABASE_DECISIONS) {
         return "<decision>";
     }
+    struct collection_id id;
+    uint64_t page;
+    if (page_key_parse(key, &id, &page)) {
+        return arena_printf(&world->step, "<page %llu>", (unsigned long long)page);
+    }
     struct bytes user = strip_padding(parts.user);
     return arena_printf(&world->step, "%.*s", (int)user.size, (const char *)user.data);
 }
@@ -54,6 +60,8 @@ void format_version(struct world *world, struct buf *out, const struct version *
     } else if (version->kind == VERSION_INTENT) {
         buf_printf(out, " an intent");
         return;
+    } else if (version->type != VALUE_STRING) {
+        buf_printf(out, " the head of a collection");
     } else if (version->payload_absent) {
         buf_printf(out, " of %llu bytes", (unsigned long long)version->payload_size);
     } else {

@@ -94,7 +94,7 @@ struct world {
     uint64_t delay_ns[WORLD_NODES_MAX][WORLD_NODES_MAX];
     bool cut[WORLD_NODES_MAX][WORLD_NODES_MAX];
     bool quiet, show_clocks, show_hello, hide_replication;
-    bool no_transactions;              /* See `nodes` in transcript.h. */
+    bool linearizable_clients;         /* See `nodes` in transcript.h. */
     uint64_t actors[WORLD_ACTORS_MAX]; /* In order of first appearance. */
     unsigned actors_count;
     struct {

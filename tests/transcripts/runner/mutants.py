@@ -19,7 +19,7 @@ KILLED_BY = {
     "hlc_stands_still": "a_write_settles_after_a_clock_was_ahead",
     "paused_write_applied": "a_write_is_not_applied_after_a_long_pause",
     "blind_del": "a_delete_beside_an_increment",
-    "mset_partial_ok": "all_wait_for_a_suspect_replica",
+    "mset_partial_ok": "mset_partly_unknown",
     "dropped_log_returns": "a_corrupt_record_in_a_partition_being_deleted",
     "ack_twice": "a_duplicate_ack_counts_once",
     "forward_lag_ignored": "a_write_that_has_just_timed_out_is_not_started",
@@ -96,9 +96,10 @@ KILLED_BY = {
     "startup_uses_own_clock": "a_starting_node_learns_the_time_from_its_peers",
     "session_guarantee_off": "a_session_goes_to_another_node",
     "session_counts_unchecked": "a_session_reads_its_counts",
-    "session_queries_all": "a_session_costs_nothing_at_default_quorums",
+    "session_queries_all": "a_session_increments_after_a_read",
     "disk_space_not_rechecked": "a_disk_that_is_full_before_a_write_begins",
     "slow_replica_selected": "a_slow_node_does_not_slow_the_others",
+    "page_version_unchecked": "a_stale_page_is_read_again",
 }
 
 
