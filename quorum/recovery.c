@@ -4,13 +4,13 @@
 
 #include "quorum/modules.h"
 #include "quorum/scrub/startup_check.h"
-#include "quorum/transfer/data_loss.h"
+#include "quorum/transfer/transfer.h"
 #include "quorum/vnode/commit.h"
 #include "quorum/vnode/gc_watermark.h"
 #include "quorum/vnode/handoff_state.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/status.h"
-#include "quorum/vnode/store_range_tombstone.h"
+#include "quorum/vnode/store.h"
 #include "quorum/vnode/summary.h"
 #include "quorum/vnode/vnodes.h"
 

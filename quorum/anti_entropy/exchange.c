@@ -17,7 +17,6 @@
 #include "quorum/gc/log_gc.h"
 #include "quorum/gc/sweep.h"
 #include "quorum/gc/tombstone_gc.h"
-#include "quorum/transfer/handoff.h"
 #include "quorum/transfer/transfer.h"
 #include "quorum/vnode/commit.h"
 #include "quorum/vnode/handoff_state.h"

@@ -18,7 +18,7 @@
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
 #include "quorum/replica/lost_record.h"
-#include "quorum/transfer/catchup.h"
+#include "quorum/transfer/transfer.h"
 #include "quorum/vnode/handoff_state.h"
 #include "quorum/vnode/range_tombstone.h"
 #include "quorum/vnode/status.h"

@@ -16,7 +16,6 @@
 #include "quorum/vnode/layer.h"
 #include "quorum/vnode/status.h"
 #include "quorum/vnode/store.h"
-#include "quorum/vnode/store_discard.h"
 
 /* -- Admission: rejects or forwards a request that cannot succeed on this node.
  *

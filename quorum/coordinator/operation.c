@@ -14,7 +14,6 @@
 #include "quorum/vnode/range_tombstone.h"
 #include "quorum/vnode/settling.h"
 #include "quorum/vnode/store.h"
-#include "quorum/vnode/store_discard.h"
 #include "quorum/vnode/summary.h"
 #include "quorum/vnode/vnodes.h"
 

@@ -24,8 +24,6 @@
 #include "quorum/vnode/range_tombstone.h"
 #include "quorum/vnode/status.h"
 #include "quorum/vnode/store.h"
-#include "quorum/vnode/store_discard.h"
-#include "quorum/vnode/store_range_tombstone.h"
 #include "quorum/vnode/summary.h"
 #include "quorum/vnode/sweep_schedule.h"
 #include "quorum/vnode/vnodes.h"

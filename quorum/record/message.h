@@ -57,7 +57,7 @@ enum refuse_reason {
     REFUSE_NOT_REPLICA = 1,
     REFUSE_UNREADABLE, /* The record is corrupt or the read failed; never "not found". */
     REFUSE_BUSY,
-    REFUSE_SYNCING,   /* The vnode is catching up: transfer/catchup.c. */
+    REFUSE_SYNCING,   /* The vnode is catching up: transfer/transfer.c. */
     REFUSE_DISK_FULL, /* The disk is too full for a write, repair or hint. */
     REFUSE_VALUE,     /* The replica lacks the value that a TTL update refers to. */
     REFUSE_EPOCH,     /* The sender's epoch is stale: replica/epoch_fence.c. */

@@ -11,7 +11,6 @@
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/status.h"
 #include "quorum/vnode/store.h"
-#include "quorum/vnode/store_discard.h"
 #include "quorum/vnode/vnodes.h"
 
 enum {

@@ -1,17 +1,159 @@
 /* quorum/scan/scan.c - SCAN: merges pages of keys from R replicas. */
 #include "quorum/scan/scan.h"
 
+#include "base/arena.h"
+#include "base/bytes.h"
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/coordinator/request.h"
 #include "quorum/env/env.h"
+#include "quorum/env/placement.h"
 #include "quorum/env/send.h"
+#include "quorum/env/snitch.h"
+#include "quorum/record/message.h"
+#include "quorum/record/multikey_op.h"
+#include "quorum/record/replicas.h"
 #include "quorum/scan/scan_replica.h"
-#include "quorum/scan/scan_request.h"
-#include "quorum/scan/scan_targets.h"
 #include "quorum/vnode/layer.h"
+#include "quorum/vnode/status.h"
 #include "ring/slot.h"
 
 #include <stdlib.h>
+
+/* One replica's response for the current page. */
+struct scan_page {
+    bool received;
+    uint64_t position_end; /* All keys before this position are listed. */
+    const struct message_listed *listed;
+    uint32_t count;
+    struct bytes last; /* If not empty, the page ends with this key, inside its first position. */
+};
+
+/* A key that at least one replica has listed. */
+struct scan_candidate {
+    struct bytes user; /* The key as the client names it. */
+    uint64_t position;
+    unsigned live;        /* The number of replicas on which the key is live. */
+    unsigned full_copies; /* The number of those that are not joining. */
+    bool disputed;        /* A replica lists the key as deleted, or the types differ. */
+    uint8_t type;         /* enum value_type. */
+    bool accepted;        /* The key belongs in the result. */
+};
+
+struct scan_request {
+    struct pending_request pending; /* Each page has its own id. */
+    uint64_t token;
+    struct list_query query;
+    struct arena arena;      /* Freed when the request ends. */
+    struct arena page_arena; /* Reset for each page. */
+    uint64_t start_ns;
+    uint64_t enough_ns; /* After this time, a partial result is returned. */
+
+    /* The result so far. */
+    uint64_t position; /* All keys before this position are in `keys`. */
+    struct bytes *keys;
+    uint8_t *types; /* The enum value_type of each key. */
+    uint32_t keys_count, keys_capacity;
+    size_t keys_bytes;
+    struct bytes last; /* The lowest `last` of the replicas' pages. */
+
+    /* The current page. */
+    uint64_t position_end;
+    uint16_t targets[QUORUM_REPLICAS_MAX]; /* The members that list it. */
+    unsigned targets_count;
+    uint32_t joining; /* Bit i: target i is a joining replica. */
+    struct scan_page pages[QUORUM_REPLICAS_MAX];
+    struct scan_candidate *candidates;
+    uint32_t candidates_count;
+    uint32_t verifying;   /* The number of quorum reads in flight. */
+    uint32_t verify_next; /* The index of the next candidate to verify. */
+
+    /* Retries. */
+    bool awaits_retry;    /* The request restarts the page when it wakes. */
+    uint16_t slow_member; /* The one member that is skipped as slow, or QUORUM_MEMBER_NONE. */
+    uint32_t refused;     /* The partition that was refused last. It gets a page of its own. */
+    uint16_t refusers[QUORUM_REPLICAS_MAX]; /* The members that refused it. */
+    unsigned refusers_count;
+    bool unreadable; /* One of them could not read it. */
+};
+
+static unsigned read_quorum(const struct replica_set *set, unsigned r)
+{
+    return r == 0 ? set->r : MIN(r, (unsigned)set->count);
+}
+
+/* Return true if `member` has refused the partition, or was too slow. */
+static bool is_excluded(const struct scan_request *request, uint16_t partition, uint16_t member)
+{
+    if (request->slow_member == member) {
+        return true;
+    }
+    for (unsigned i = 0; i < request->refusers_count && request->refused == partition; i++) {
+        if (request->refusers[i] == member) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Set `request->targets` to R ready replicas of the partition that have not refused. While the
+ * partition moves, R of each set are chosen, with as much overlap as possible. Return the number of
+ * replicas that are missing. */
+static unsigned key_scan_choose_targets(struct key_scans *scans, struct scan_request *request,
+                                        uint16_t partition)
+{
+    struct env *env = scans->env;
+    const struct replica_list *replicas = &env->replicas[partition];
+    const struct replica_sets *sets = &env->replica_sets[partition];
+    unsigned r_new = read_quorum(&sets->new, request->query.r),
+             r_old = read_quorum(&sets->old, request->query.r);
+    uint32_t usable = 0, old = replicas->old, new = replicas->new;
+
+    ASSERT(partition < env->options.partitions_count);
+    for (unsigned i = 0; i < replicas->count; i++) {
+        bool ready = replica_is_ready(scans->vnodes, partition, i) &&
+                     !is_excluded(request, partition, replicas->members[i]);
+        usable |= (uint32_t)ready << i;
+    }
+    request->joining = 0;
+    if (old == 0) {
+        request->targets_count = snitch_choose(env, partition, usable, r_new, request->targets);
+        return r_new - request->targets_count;
+    }
+    unsigned both =
+        snitch_choose(env, partition, usable & old & new, MAX(r_old, r_new), request->targets);
+    unsigned missing_old = r_old - MIN(r_old, both), missing_new = r_new - MIN(r_new, both);
+    unsigned old_only =
+        snitch_choose(env, partition, usable & old & ~new, missing_old, request->targets + both);
+    unsigned joining = snitch_choose(env, partition, usable & new & ~old, missing_new,
+                                     request->targets + both + old_only);
+    request->targets_count = both + old_only + joining;
+    ASSERT(request->targets_count <= QUORUM_REPLICAS_MAX);
+    request->joining = ((1U << joining) - 1) << (both + old_only);
+    return missing_old - old_only + missing_new - joining;
+}
+
+/* Return true if the targets are also a read quorum of `partition`, with the same ones joining. */
+static bool key_scan_targets_cover(const struct key_scans *scans,
+                                   const struct scan_request *request, uint16_t partition)
+{
+    const struct env *env = scans->env;
+    const struct replica_list *replicas = &env->replicas[partition];
+    const struct replica_sets *sets = &env->replica_sets[partition];
+    unsigned old = 0, new = 0;
+
+    ASSERT(request->targets_count > 0);
+    for (unsigned i = 0; i < request->targets_count; i++) {
+        int replica = replica_index(env, partition, request->targets[i]);
+        if (replica < 0 || !replica_is_ready(scans->vnodes, partition, (unsigned)replica) ||
+            replica_is_joining(env, partition, (unsigned)replica) != (request->joining >> i & 1)) {
+            return false;
+        }
+        old += replicas->old >> replica & 1;
+        new += replicas->new >> replica & 1;
+    }
+    return old >= read_quorum(&sets->old, request->query.r) &&
+           new >= read_quorum(&sets->new, request->query.r);
+}
 
 enum {
     VERIFY_IN_FLIGHT_MAX = 32,         /* Quorum reads in flight for one request. */

@@ -13,14 +13,15 @@
  * A position is slot << 32 | key hash. */
 #pragma once
 
+#include "base/base.h"
 #include "base/map.h"
 
 struct commit;
 struct coordinator;
 struct env;
+struct intent_index;
 struct list_query;
 struct message;
-struct intent_index;
 struct summary;
 struct vnode_layer;
 struct vnodes;

@@ -6,7 +6,7 @@
  * times. Replicas with equal dot sets have equal checksums, unless a value is about to expire; a
  * second checksum covers only values without a TTL. A replica that twice differs from the majority
  * has lost a record or regained an old one. Each replica judges only itself, and is then rebuilt
- * (transfer/rebuild.c).
+ * (transfer/transfer.c).
  *
  * Wall clocks may be minutes apart, and a value expires first where the clock is ahead. So each
  * message carries the sender's time, and values that expire by the latest of these times are not

@@ -19,7 +19,7 @@
 #include "quorum/vnode/layer.h"
 #include "quorum/vnode/observer.h"
 #include "quorum/vnode/status.h"
-#include "quorum/vnode/store_range_tombstone.h"
+#include "quorum/vnode/store.h"
 #include "ring/slot.h"
 
 #include <string.h>

@@ -13,11 +13,11 @@
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
 #include "quorum/scrub/compare.h"
-#include "quorum/transfer/rebuild.h"
+#include "quorum/transfer/transfer.h"
 #include "quorum/vnode/commit.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/status.h"
-#include "quorum/vnode/store_discard.h"
+#include "quorum/vnode/store.h"
 #include "quorum/vnode/vnodes.h"
 
 enum {

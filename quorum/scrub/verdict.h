@@ -5,7 +5,7 @@
  * majority, for example after a read repair has spread a loss to only one other replica. Corruption
  * removes records, so the replica with the most keys is then trusted, and all that differ from it
  * are corrupt. These are rebuilt one at a time, the one with the fewest keys first. Meanwhile they
- * declare no key deleted (transfer/verify.c), or a rebuilt replica would inherit their losses. If
+ * declare no key deleted (transfer/send.c), or a rebuilt replica would inherit their losses. If
  * only two replicas exist, neither is trusted, and an operator must decide. */
 #pragma once
 

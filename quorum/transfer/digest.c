@@ -5,8 +5,8 @@
 #include "base/mutant.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
+#include "quorum/transfer/send.h"
 #include "quorum/transfer/transfer.h"
-#include "quorum/transfer/verify.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/orphan_set.h"
 #include "quorum/vnode/quarantine.h"
@@ -132,7 +132,7 @@ struct slot_difference digest_compare(const struct transfers *transfers,
     bool usable = reader_u8(&in) == 1 && may_skip(transfers, transfer);
     bool valid =
         dotset_decode(&dots, &in, INTERVALS_MAX) == OK && reader_left(&in) % ENTRY_SIZE == 0;
-    /* A new vnode must also get the tombstones that it covers (restore_tombstones in apply.c). */
+    /* A new vnode must also get the tombstones that it covers (restore_tombstones in receive.c). */
     bool covered = valid && usable && transfer->progress.reason == SYNC_DRAINING &&
                    dotset_covers(&vnode->clock, &dots);
     dotset_release(&dots);

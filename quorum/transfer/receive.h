@@ -5,7 +5,6 @@
 
 struct message;
 struct store_epochs;
-struct transfer;
 struct transfers;
 struct vnode_layer;
 
@@ -29,7 +28,5 @@ void transfer_on_refuse(struct transfers *transfers, uint16_t from, const struct
 void transfer_on_member(struct transfers *transfers, uint16_t member, bool live, bool fresh);
 /* Wake the scans that wait for the open batch to close. */
 void transfer_on_batch_closed(struct transfers *transfers);
-/* Drop the current chunk because local records are unreadable, and request it again in a second. */
-void transfer_retry_later(struct transfers *transfers, struct transfer *transfer);
 /* Wake the transfers that wait for a batch to become durable. */
 void transfers_on_durable(struct transfers *transfers);

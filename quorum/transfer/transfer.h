@@ -1,12 +1,17 @@
-/* quorum/transfer/transfer.h - the state of partition transfers, and its durable record.
+/* quorum/transfer/transfer.h - begins, records and ends the transfers into this node's vnodes.
  *
  * A transfer copies a whole partition from another replica: to catch up when anti-entropy cannot,
- * to rebuild after data loss or corruption, or for a handoff. receive.h drives the transfers of
- * this node, and send.h serves those of other members. model/partition_model.py is the
- * specification. */
+ * to rebuild after data loss or corruption, or for a handoff. model/partition_model.py is the
+ * specification. Each module of this folder owns a part of struct transfers:
+ *
+ *   transfer.h  which transfers exist, and why: it begins, restarts and ends them
+ *   receive.h   the progress of each: its sender, request, chunk and cursor
+ *   send.h      `sender`, the requests of other members
+ *   estimate.h  `report` */
 #pragma once
 
 #include "base/arena.h"
+#include "base/base.h"
 #include "base/bytes.h"
 #include "base/err.h"
 #include "base/map.h"
@@ -28,6 +33,7 @@ struct message_key;
 struct orphan_set;
 struct quarantine;
 struct readiness;
+struct replica_sets;
 struct store;
 struct store_epochs;
 struct summary;
@@ -39,7 +45,7 @@ static const uint64_t TRANSFER_ID = 1ULL << 62;
 
 enum { SENT_CHECKSUMS = 64, TRANSFER_CHUNK_BYTES = 256 * 1024 };
 
-/* The running checksum of a slot that is sent in several chunks (verify.h). */
+/* The running checksum of a slot that is sent in several chunks. */
 struct slot_checksum {
     uint64_t sum;
     uint64_t sequence;      /* The sum includes all batches before this one. */
@@ -54,7 +60,7 @@ struct merge_entry {
     bool changed;                     /* The key was written since, so `record` is stale. */
 };
 
-/* The chunk that is being merged (apply.h). All zero: there is none. */
+/* The chunk that is being merged. All zero: there is none. */
 struct chunk_merge {
     const struct message_chunk *chunk;
     struct arena arena;          /* Holds the chunk, `entries` and the bytes of `written`. */
@@ -89,11 +95,11 @@ struct transfer {
      * other replicas must obtain. After that phase: the dots to restore when the rebuild ends.
      * After a loss of unsynced commits: the earlier dot set, which `merges_all` restores. */
     struct dotset goal;
-    bool is_accepted; /* SYNC_DATA_LOSS: an operator has accepted the loss (data_loss.h). */
+    bool is_accepted; /* SYNC_DATA_LOSS: an operator has accepted the loss. */
     bool is_unsynced; /* SYNC_DATA_LOSS: only unsynced commits can be missing. */
     bool merges_all;  /* Every other replica is a source, even one that has lost data. */
 
-    /* The remaining fields are not durable. These three serve the push phase (rebuild.c). */
+    /* The remaining fields are not durable. These three serve the push phase of a rebuild. */
     uint64_t pushed_digests[QUORUM_REPLICAS_MAX]; /* Each replica's dot set at the last push. */
     uint64_t push_at_ns;                          /* When the next push is due. */
     bool was_suspect;                             /* The phase has interrupted SYNC_SUSPECT. */
@@ -204,15 +210,8 @@ MUST_CHECK enum err transfer_recover(struct transfers *transfers, uint16_t parti
 /* Discard a vnode's dot set, dot log and unreadable records, in one batch. The counter of this
  * node's own dots is kept, so that no dot is issued twice. */
 void transfer_discard_vnode(struct transfers *transfers, uint16_t index);
-/* Create the transfer of a vnode that has none. Nothing is written to the disk. */
-struct transfer *transfer_new(struct transfers *transfers, uint16_t partition,
-                              enum sync_reason reason);
 /* Free a transfer. Its durable record stays. */
 void transfer_free(struct transfers *transfers, struct transfer *transfer);
-/* Begin a transfer into a vnode, in place of any other, and record it in the open batch. */
-void transfer_begin(struct transfers *transfers, uint16_t partition, enum sync_reason reason);
-/* Empty a vnode's dot set and dot log, durably with the open batch. The records stay. */
-void transfer_reset_vnode(struct transfers *transfers, uint16_t index);
 /* Write the durable record of a transfer to the open batch. */
 void transfer_save(struct transfers *transfers, const struct transfer *transfer);
 /* Free the chunk that is being applied, if there is one. */
@@ -238,5 +237,74 @@ struct scan_range transfer_range(struct transfers *transfers, uint16_t partition
 uint32_t transfer_keys_max(const struct transfers *transfers);
 /* Return the transfer whose latest request or scan has this id, or NULL. */
 struct transfer *transfer_find(struct transfers *transfers, uint64_t request_id);
-/* Delete the durable record of a vnode's transfer, in the open batch. */
-void transfer_delete_record(struct transfers *transfers, uint16_t partition);
+/* Return the candidate sources, borrowed, and set `count`. The list may include this node. */
+const uint16_t *transfer_sources(const struct transfers *transfers, const struct transfer *transfer,
+                                 unsigned *count);
+/* Return false if the local copy of a partition is known or suspected to lack records. */
+bool transfer_copy_is_intact(const struct transfers *transfers, uint16_t partition);
+
+/* Catch-up of a vnode that has missed writes. */
+
+/* End the transfer of a vnode, which must have one, and begin the next step of its handoff, if
+ * any. */
+void catchup_end(struct transfers *transfers, uint16_t partition);
+/* Begin to catch up by partition transfer, because anti-entropy cannot supply the missed writes.
+ * `reason` is SYNC_TRUNCATED or SYNC_SUSPECT. The transfer ends once the vnode has all dots that
+ * the replicas in the bit mask `replicas` reported. */
+void catchup_begin(struct transfers *transfers, uint16_t index, enum sync_reason reason,
+                   uint32_t replicas);
+
+/* Cleanup: deleting a partition of which this node is no longer a replica. */
+
+/* Return true unless a scan is in flight or has just failed. */
+bool cleanup_is_due(const struct transfers *transfers, const struct transfer *transfer);
+/* Scan the next keys and then delete them. No batch may be open. The cleanup ends in the callback
+ * of its last scan. */
+void cleanup_scan(struct transfers *transfers, struct transfer *transfer);
+
+/* Handoff: moving a partition to its new replicas. */
+
+/* Apply a committed configuration to a partition. An older epoch is ignored; the current epoch can
+ * only shrink `leaving` and change the fallbacks. All members in `replicas` must exist. */
+void handoff_set_replicas(struct transfers *transfers, uint16_t partition,
+                          const struct replica_sets *replicas);
+/* Begin the vnode's next handoff step (join, drain or cleanup), unless it has a transfer
+ * already. */
+void handoff_next(struct transfers *transfers, uint16_t partition);
+/* Record that a transfer has completed. In a joint epoch, the vnode may then count as joined. */
+void handoff_on_transfer_done(struct transfers *transfers, const struct transfer *transfer);
+/* Record that the whole copy of a leaving member is merged, and confirm that to the member. */
+void handoff_on_drained(struct transfers *transfers, uint16_t partition, uint16_t leaving_member);
+/* Repeat the confirmations to the drained members, which may have missed or forgotten them. */
+void handoff_confirm_drained(struct transfers *transfers, uint16_t partition);
+/* On a leaving member, record a replica's confirmation. The last one starts the cleanup. */
+void handoff_on_confirmation(struct transfers *transfers, uint16_t from, uint16_t partition);
+
+/* Rebuilding a corrupt vnode from the other replicas. */
+
+/* Begin to rebuild a vnode. The other replicas must have agreed not to rebuild theirs meanwhile
+ * (scrub/rebuild_turn.h). */
+void rebuild_begin(struct transfers *transfers, uint16_t partition);
+/* Discard the unreadable records of a vnode that is being rebuilt, and restart its transfer. */
+void rebuild_restart(struct transfers *transfers, uint16_t partition);
+/* Advance the push phase. If the phase ends, `transfer` is freed. */
+void rebuild_push_step(struct transfers *transfers, struct transfer *transfer);
+
+/* Rebuilding all vnodes of a node that may have lost acknowledged writes. */
+
+/* Put all vnodes into SYNC_DATA_LOSS until each has merged the copies of enough other replicas. The
+ * records stay, the dot sets start empty, and requests in flight end. `epoch` must exceed every
+ * earlier store epoch of this node; each source records it before it sends a chunk. The caller must
+ * set a new actor (vnodes_set_identity) before the next operation.
+ *
+ * `is_unsynced` states that only unsynced commits can be missing. If another replica has lost data
+ * too, such a vnode waits until all replicas are live, merges what each has left, and then serves.
+ * That does not apply to a vnode that was already distrusted for another reason. */
+void data_loss_begin(struct transfers *transfers, uint32_t epoch, bool is_unsynced);
+/* Return true if vnodes are being rebuilt, and all of them lack only unsynced commits. */
+bool data_loss_is_unsynced(const struct transfers *transfers);
+/* Accept the loss on an operator's order. Each vnode merges what all other replicas have left, even
+ * if they have lost data too, and then serves. Were it to serve first, a write that only another
+ * replica kept could later outrank the writes made meanwhile. Replicas that refuse, or stay down
+ * for ten seconds, are left out. A vnode without another replica is ready at once. */
+void data_loss_accept(struct transfers *transfers);

@@ -14,9 +14,9 @@
 #include "quorum/vnode/orphan_set.h"
 #include "quorum/vnode/quarantine.h"
 #include "quorum/vnode/range_tombstone.h"
-#include "quorum/vnode/store_range_tombstone.h"
 #include "quorum/vnode/summary.h"
 #include "quorum/vnode/vnodes.h"
+#include "ring/slot.h"
 
 #include <string.h>
 
@@ -281,6 +281,24 @@ static void count_change_under_range_tombstone(struct store *store, struct bytes
     summary_on_change(store->summary, key, &stored, object);
 }
 
+/* Update the vnode and the meta family after the key of a range tombstone has changed to `object`.
+ * `record` is its encoding, or empty if it was deleted. */
+static void save_range_tombstone(struct store *store, struct bytes key, const struct object *object,
+                                 struct bytes record)
+{
+    uint16_t index = partition_of_key(store->env, key);
+    uint8_t name[4] = {'f', 0, 0, key_database(key)};
+
+    ASSERT(key_is_range_tombstone(key));
+    ASSERT(object_is_empty(object) == (record.size == 0));
+    be16_set(name + 1, index);
+    commit_put(store->commit, QUORUM_FAMILY_META, (struct bytes){name, sizeof(name)},
+               record.size > 0 ? &record : NULL);
+    if (range_tombstones_replace(store->vnodes, key, object, store->commit->sequence)) {
+        summary_on_range_tombstone(store->summary, index, key_database(key));
+    }
+}
+
 /* Do all of store_save except for the cache. Return the record, which is valid until the next
  * call. */
 static struct bytes write_record(struct store *store, struct bytes key, struct object *object,
@@ -305,7 +323,7 @@ static struct bytes write_record(struct store *store, struct bytes key, struct o
         record = buf_bytes(&store->scratch);
     }
     if (key_is_range_tombstone(key)) { /* Before cache_put, which may free the payloads. */
-        store_save_range_tombstone(store, key, object, record);
+        save_range_tombstone(store, key, object, record);
     }
     gc_watermark_repeat(store->vnodes, partition_of_key(store->env, key));
     commit_put(store->commit, QUORUM_FAMILY_DATA, key, record.size > 0 ? &record : NULL);
@@ -413,4 +431,128 @@ void store_cache_scanned(struct store *store, struct bytes key, struct bytes rec
 {
     (void)cache_put(&store->cache, key, record, uncached_sequence(store, key),
                     store->commit->durable);
+}
+
+/* Discarding quarantined records, so that their keys can be written again. */
+
+bool store_is_unreadable(struct store *store, struct bytes key)
+{
+    return store->quarantine->records.count > 0 && quarantine_has(store->quarantine, key) &&
+           cache_find(&store->cache, key) == NULL;
+}
+
+bool store_is_unrecoverable(struct store *store, struct bytes key)
+{
+    return store_is_unreadable(store, key) &&
+           !placement_has_other_copy(store->env, partition_of_key(store->env, key));
+}
+
+/* Rewrite the record from the cache, whose copy is still valid, or else delete it. */
+static void rewrite_or_delete(struct store *store, struct bytes key)
+{
+    struct env *env = store->env;
+    struct cache_entry *entry = cache_find(&store->cache, key);
+    struct bytes record = {NULL, 0};
+
+    ASSERT(key_has_slot(key));
+    if (entry != NULL) {
+        record = arena_copy_bytes(&env->step, cache_record(entry));
+        struct object cached;
+        object_init(&cached);
+        if (record.size > 0) {
+            enum err err = object_decode(record, key, &env->step, &cached);
+            ASSERT(err == OK);
+        }
+        vnodes_notify_discard(store->vnodes, key, &cached);
+    } else {
+        vnodes_notify_discard(store->vnodes, key, NULL);
+        summary_on_lost(store->summary, key);
+        /* The scrub recomputes the checksum. */
+        vnodes_notify_suspect(store->vnodes, partition_of_key(env, key));
+    }
+    (void)cache_put(&store->cache, key, record, store->commit->sequence, store->commit->durable);
+    commit_put(store->commit, QUORUM_FAMILY_DATA, key, record.size > 0 ? &record : NULL);
+    summary_note_written(store->summary, key);
+}
+
+void store_discard(struct store *store, struct bytes key)
+{
+    rewrite_or_delete(store, key);
+    quarantine_remove(store->quarantine, key);
+}
+
+size_t store_discard_partition(struct store *store, uint16_t partition)
+{
+    size_t count, discarded = 0;
+    const struct bytes *keys = quarantine_keys(store->quarantine, partition, &count);
+
+    ASSERT(partition < store->env->options.partitions_count);
+    for (size_t i = 0; i < count; i++) {
+        if (!store_is_loading(store, keys[i])) {
+            store_discard(store, keys[i]);
+            discarded++;
+        }
+    }
+    return discarded;
+}
+
+/* Range tombstones. */
+
+void store_drop_range_tombstones(struct store *store, uint16_t index)
+{
+    const struct vnode *partition = &store->vnodes->partitions[index];
+    uint16_t slot = (uint16_t)slot_partition_first(index, store->env->options.partitions_count);
+    struct object none;
+
+    ASSERT(index < store->env->options.partitions_count);
+    object_init(&none);
+    while (partition->range_tombstones_held > 0) {
+        uint8_t database = partition->range_tombstones[0].database;
+        store_save(store, key_encode_range_tombstone(&store->env->step, database, slot), &none,
+                   &none);
+    }
+}
+
+bool store_restore_range_tombstone(struct store *store, struct bytes key)
+{
+    struct env *env = store->env;
+
+    if (!key_is_range_tombstone(key)) {
+        return false;
+    }
+    const struct vnode *partition = &store->vnodes->partitions[partition_of_key(env, key)];
+    struct object object = {
+        .versions = ARENA_ARRAY(&env->step, struct version, partition->range_tombstones_held)};
+
+    for (uint32_t i = 0; i < partition->range_tombstones_held; i++) {
+        const struct range_tombstone *range = &partition->range_tombstones[i];
+        if (range->database == key_database(key)) {
+            object.versions[object.versions_count++] = range_tombstone_version(range, &env->step);
+        }
+    }
+    if (object.versions_count == 0) {
+        return false;
+    }
+    const struct object before = object;
+    store_save(store, key, &object, &before);
+    return true;
+}
+
+enum err store_recover_range_tombstone(struct store *store, uint16_t partition, uint8_t database,
+                                       struct bytes record)
+{
+    struct env *env = store->env;
+    struct object object;
+
+    if (partition >= env->options.partitions_count || database > KEY_DATABASE_ALL) {
+        return ERR_MALFORMED;
+    }
+    uint32_t slot = slot_partition_first(partition, env->options.partitions_count);
+    struct bytes key = key_encode_range_tombstone(&env->step, database, (uint16_t)slot);
+    enum err err = object_decode(record, key, &env->step, &object);
+    if (err == OK && range_tombstones_replace(store->vnodes, key, &object, 0)) {
+        summary_on_range_tombstone(store->summary, partition, database);
+        vnode_note_tombstone(&store->vnodes->partitions[partition], key, true);
+    }
+    return err;
 }

@@ -21,6 +21,7 @@ struct env;
 struct health;
 struct message;
 struct message_key;
+struct object;
 struct orphan_set;
 struct quarantine;
 struct summary;
@@ -112,3 +113,28 @@ struct object store_stored_object(struct store *store, struct bytes key,
 /* Put a valid record that a range scan returned into the cache. Empty means that the key is absent.
  * The caller guarantees that the key has not changed since the scan. */
 void store_cache_scanned(struct store *store, struct bytes key, struct bytes record);
+
+/* Discarding quarantined records, so that their keys can be written again. */
+
+/* Return true if `key` is quarantined and not cached, so that its contents are unknown. */
+bool store_is_unreadable(struct store *store, struct bytes key);
+/* Return true if `key` is unreadable and no other replica exists. A write may then replace it. */
+bool store_is_unrecoverable(struct store *store, struct bytes key);
+/* Discard the quarantined records of a partition, except those being read, and return their number.
+ * The caller has just reset the dot set, or an operator has accepted the loss of the only copy. */
+size_t store_discard_partition(struct store *store, uint16_t partition);
+/* Rewrite a quarantined record from the cache, or else delete it, in the open batch. */
+void store_discard(struct store *store, struct bytes key);
+
+/* Range tombstones. */
+
+/* Delete the range tombstones of a partition that has no keys left, even if their records are
+ * lost. */
+void store_drop_range_tombstones(struct store *store, uint16_t index);
+/* Rewrite the corrupt or missing record of a range tombstone from memory; without a record it could
+ * never be collected. Return false if the vnode holds no range tombstone under `key`. */
+bool store_restore_range_tombstone(struct store *store, struct bytes key);
+/* Restore range tombstones from their meta record, whose key is "f", the partition (be16) and the
+ * database. Return ERR_MALFORMED for an invalid key, or an error of object_decode. */
+MUST_CHECK enum err store_recover_range_tombstone(struct store *store, uint16_t partition,
+                                                  uint8_t database, struct bytes record);

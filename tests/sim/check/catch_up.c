@@ -6,7 +6,8 @@
 #include "quorum/membership.h"
 #include "quorum/quorum.h"
 #include "quorum/stats.h"
-#include "tests/sim/world/conn.h"
+#include "tests/sim/sim.h"
+#include "tests/sim/world/net.h"
 
 enum { FRAME_MAX = 256 << 20 };
 
@@ -92,12 +93,10 @@ static void check_acks(struct sim *sim, unsigned node, unsigned coordinator,
 
 void catch_up_on_send(struct sim *sim, unsigned from, uint64_t id, struct bytes bytes)
 {
-    unsigned end = 0;
     struct frame frame;
     size_t used = 0;
-    const struct sim_conn *conn = conn_of(sim, id, &end);
-    unsigned to = conn == NULL ? NO_NODE : conn->ends[1 - end].index;
-    if (conn == NULL || to >= sim->swarm.shape.nodes) {
+    unsigned to = net_far_end(sim, id);
+    if (to >= sim->swarm.shape.nodes) {
         return;
     }
     while (wire_next(bytes, FRAME_MAX, &frame, &used) == OK) {

@@ -73,8 +73,7 @@ void invariants_on_end(struct sim *sim, unsigned node);
 /* Return whether a disk fault justifies a fatal error on `node`. */
 bool invariants_may_be_fatal(const struct sim *sim, unsigned node);
 /* Return whether all replicas have the same version vectors and records, and no tombstones, hints
- * or log entries. Otherwise describe the first difference in `detail`. Defined in
- * tests/sim/check/converge.c. */
+ * or log entries. Otherwise describe the first difference in `detail`. */
 bool invariants_converged(struct sim *sim, char *detail, size_t detail_size);
 /* Print the records of every node if tracing is on. */
 void invariants_explain(struct sim *sim);

@@ -1,7 +1,333 @@
-#include "tests/sim/world/conn.h"
+#include "tests/sim/world/net.h"
+
+#include "base/coverage.h"
+#include "tests/sim/sim.h"
 
 #include <stdio.h>
 #include <string.h>
+
+struct sim_end {
+    bool is_client;
+    unsigned index; /* Node index or client index. */
+    uint64_t id;
+    uint16_t member;
+    enum listener_mode listener_mode;
+    bool opening, open; /* Before and after the open event is delivered. */
+    bool paused;        /* The end is not reading. */
+    bool blocked;       /* The node was notified that its send queue is full. */
+    struct sim_event open_event, gone, unblock;
+};
+
+struct sim_stream { /* Stream i runs from ends[i] to ends[1 - i]. */
+    struct buf bytes;
+    size_t head;  /* Offset of the first undelivered byte. */
+    bool end;     /* The receiver gets end-of-stream after the remaining bytes. */
+    bool swallow; /* Further bytes are discarded. */
+    uint64_t stalled_until_ns;
+    struct sim_event deliver, give_up;
+};
+
+struct sim_conn {
+    struct list link;
+    bool silent; /* One machine is off, so no reset is sent. */
+    struct sim_end ends[2];
+    struct sim_stream streams[2];
+};
+
+struct sim_dial {
+    struct list link;
+    struct sim_event event;
+    unsigned from, to; /* `to` is NO_NODE for an unknown address. */
+    uint64_t boots;    /* Start count of the connecting node. */
+    uint16_t member;
+    bool fails;
+};
+
+enum { STREAM_BYTES_MAX = 256 << 20 };
+
+/* Delivers the two streams of a connection and closes its ends. */
+
+/* Return the connection that has the open end `id` and set `*end` to that end, or return NULL. */
+static struct sim_conn *conn_of(struct sim *sim, uint64_t id, unsigned *end)
+{
+    struct sim_conn *conn = map_get(&sim->net.ends, id);
+    if (conn != NULL) {
+        *end = conn->ends[1].id == id;
+        ASSERT(conn->ends[*end].id == id);
+    }
+    return conn;
+}
+
+/* Return whether a network partition blocks the stream from end `from`. */
+static bool conn_is_blocked(const struct sim *sim, const struct sim_conn *conn, unsigned from)
+{
+    const struct sim_end *a = &conn->ends[from], *b = &conn->ends[1 - from];
+    if (a->is_client || b->is_client) {
+        return false; /* Network partitions do not affect clients. */
+    }
+    return sim->net.blocked[a->index][b->index];
+}
+
+/* Return a random one-way delay for the connection, in nanoseconds. */
+static uint64_t conn_latency(struct sim *sim, const struct sim_conn *conn)
+{
+    bool client = conn->ends[0].is_client;
+    uint64_t at = delay_draw(client ? &sim->swarm.client_net : &sim->swarm.net, &sim->prng);
+    bool slow = sim->now_ns < sim->net.slow_until_ns;
+    return MIN(slow ? at * sim->net.slow_factor : at, DELAY_MAX_NS);
+}
+
+/* Return the number of undelivered bytes. */
+static size_t stream_left(const struct sim_stream *stream)
+{
+    return stream->bytes.size - stream->head;
+}
+
+/* Schedule a delivery from end `from` if there is something to deliver and none is scheduled. */
+static void stream_kick(struct sim *sim, struct sim_conn *conn, unsigned from)
+{
+    struct sim_stream *stream = &conn->streams[from];
+    if (!sim_is_pending(&stream->deliver) && (stream_left(stream) > 0 || stream->end)) {
+        sim_after(sim, &stream->deliver, conn_latency(sim, conn));
+    }
+}
+
+static void stream_drop(struct sim_stream *stream)
+{
+    stream->head = 0;
+    buf_release(&stream->bytes);
+}
+
+/* Discard a random tail of the undelivered bytes, and all bytes sent from now on. */
+static void stream_cut(struct sim *sim, struct sim_stream *stream)
+{
+    size_t left = stream_left(stream);
+    if (left > 0) {
+        size_t kept = (size_t)prng_below(&sim->prng, left + 1);
+        stream->bytes.size = stream->head + kept;
+        if (kept > 0 && kept < left) {
+            sim_mark(sim, MARK_STREAM_CUT);
+        }
+    }
+    stream->swallow = true;
+}
+
+/* Close one end without notifying either side. */
+static void end_close(struct sim *sim, struct sim_conn *conn, unsigned end)
+{
+    struct sim_end *at = &conn->ends[end];
+    ASSERT(at->open || at->opening);
+    at->open = at->opening = false;
+    (void)map_remove(&sim->net.ends, at->id);
+    sim_cancel(sim, &at->open_event);
+    sim_cancel(sim, &at->gone);
+    sim_cancel(sim, &at->unblock);
+    stream_drop(&conn->streams[1 - end]); /* The incoming stream has no reader now. */
+    sim_cancel(sim, &conn->streams[1 - end].deliver);
+    sim_cancel(sim, &conn->streams[1 - end].give_up);
+}
+
+/* Close an end and notify its client or node. */
+static void end_gone(struct sim *sim, struct sim_conn *conn, unsigned end)
+{
+    struct sim_end *at = &conn->ends[end];
+    bool was_open = at->open;
+    end_close(sim, conn, end);
+    if (at->is_client) {
+        client_on_closed(sim, at->index, at->id);
+    } else if (was_open) {
+        bool peer = !conn->ends[0].is_client;
+        struct event event = {.type = peer ? EVENT_PEER_CLOSED : EVENT_CLIENT_CLOSED};
+        *(peer ? &event.peer_closed : &event.client_closed) = (struct connection_id){at->id};
+        node_deliver(sim, at->index, &event);
+    } else if (end == 0) { /* The connection was lost before its open event. */
+        struct event event = {.type = EVENT_PEER_FAILED, .peer_failed = {.member = at->member}};
+        node_deliver(sim, at->index, &event);
+    }
+}
+
+/* If the node at `end` is paused, postpone `event` until the pause ends and return true. */
+static bool end_defer_if_paused(struct sim *sim, const struct sim_end *end, struct sim_event *event)
+{
+    if (end->is_client) {
+        return false;
+    }
+    uint64_t ready = node_ready_ns(sim, end->index);
+    if (ready <= sim->now_ns) {
+        return false;
+    }
+    sim_at(sim, event, ready);
+    return true;
+}
+
+static void gone_run(struct sim *sim, struct sim_conn *conn, unsigned end)
+{
+    if (!end_defer_if_paused(sim, &conn->ends[end], &conn->ends[end].gone)) {
+        end_gone(sim, conn, end);
+    }
+}
+
+static void gone_run_0(struct sim *sim, struct sim_event *event)
+{
+    gone_run(sim, CONTAINER_OF(event, struct sim_conn, ends[0].gone), 0);
+}
+
+static void gone_run_1(struct sim *sim, struct sim_event *event)
+{
+    gone_run(sim, CONTAINER_OF(event, struct sim_conn, ends[1].gone), 1);
+}
+
+/* Let an end notice the loss of its connection after `delay_ns`, unless it will do so earlier. */
+static void end_notice(struct sim *sim, struct sim_conn *conn, unsigned end, uint64_t delay_ns)
+{
+    struct sim_end *at = &conn->ends[end];
+    if ((at->open || at->opening) &&
+        (!sim_is_pending(&at->gone) || at->gone.item.key > sim->now_ns + delay_ns)) {
+        sim_after(sim, &at->gone, delay_ns);
+    }
+}
+
+static void unblock_run(struct sim *sim, struct sim_conn *conn, unsigned end)
+{
+    struct sim_end *at = &conn->ends[end];
+    bool full = stream_left(&conn->streams[end]) > sim->swarm.peer_queue_max_bytes;
+    if (at->open && at->blocked != full && !end_defer_if_paused(sim, at, &at->unblock)) {
+        at->blocked = full;
+        sim_mark(sim, MARK_PEER_BLOCKED);
+        struct event event = {.type = EVENT_PEER_BLOCKED,
+                              .peer_blocked = {.id = at->id, .blocked = full}};
+        node_deliver(sim, at->index, &event);
+    }
+}
+
+static void unblock_run_0(struct sim *sim, struct sim_event *event)
+{
+    unblock_run(sim, CONTAINER_OF(event, struct sim_conn, ends[0].unblock), 0);
+}
+
+static void unblock_run_1(struct sim *sim, struct sim_event *event)
+{
+    unblock_run(sim, CONTAINER_OF(event, struct sim_conn, ends[1].unblock), 1);
+}
+
+/* Notify the sending node when its queue exceeds the limit or falls below half of the limit. */
+static void stream_measure(struct sim *sim, struct sim_conn *conn, unsigned from)
+{
+    struct sim_end *sender = &conn->ends[from];
+    size_t left = stream_left(&conn->streams[from]);
+    uint64_t bound = sim->swarm.peer_queue_max_bytes;
+    bool notify = sender->blocked ? left < bound / 2 : left > bound;
+    if (!conn->ends[0].is_client && sender->open && notify && !sim_is_pending(&sender->unblock)) {
+        sim_after(sim, &sender->unblock, 0);
+    }
+}
+
+static void give_up_run(struct sim *sim, struct sim_conn *conn, unsigned from)
+{
+    if (conn_is_blocked(sim, conn, from)) {
+        sim_mark(sim, MARK_STALLED_LOST);
+        conn->streams[0].swallow = conn->streams[1].swallow = true;
+        end_notice(sim, conn, from, 0);
+        end_notice(sim, conn, 1 - from, around(&sim->prng, 4 * sim->swarm.outage_ns));
+    }
+}
+
+static void give_up_run_0(struct sim *sim, struct sim_event *event)
+{
+    give_up_run(sim, CONTAINER_OF(event, struct sim_conn, streams[0].give_up), 0);
+}
+
+static void give_up_run_1(struct sim *sim, struct sim_event *event)
+{
+    give_up_run(sim, CONTAINER_OF(event, struct sim_conn, streams[1].give_up), 1);
+}
+
+static void hand_over(struct sim *sim, struct sim_conn *conn, unsigned from, struct bytes bytes)
+{
+    struct sim_end *to = &conn->ends[1 - from];
+    if (to->is_client) {
+        client_on_bytes(sim, to->index, to->id, bytes);
+        return;
+    }
+    bool peer = !conn->ends[0].is_client;
+    struct event event = {.type = peer ? EVENT_PEER_BYTES : EVENT_CLIENT_BYTES};
+    *(peer ? &event.peer_bytes : &event.client_bytes) = (struct connection_bytes){to->id, bytes};
+    node_deliver(sim, to->index, &event);
+}
+
+/* Return whether delivery must wait. The code that removes the obstacle calls stream_kick. */
+static bool stream_waits(struct sim *sim, struct sim_conn *conn, unsigned from)
+{
+    struct sim_stream *stream = &conn->streams[from];
+    struct sim_end *to = &conn->ends[1 - from];
+    if (conn_is_blocked(sim, conn, from)) {
+        if (!sim_is_pending(&stream->give_up)) {
+            sim_after(sim, &stream->give_up, around(&sim->prng, 2 * sim->swarm.outage_ns));
+        }
+        return true;
+    }
+    if (to->opening || to->paused || end_defer_if_paused(sim, to, &stream->deliver)) {
+        return true;
+    }
+    if (stream->stalled_until_ns > sim->now_ns) {
+        sim_at(sim, &stream->deliver, stream->stalled_until_ns);
+        return true;
+    }
+    return false;
+}
+
+static void deliver_run(struct sim *sim, struct sim_conn *conn, unsigned from)
+{
+    struct sim_stream *stream = &conn->streams[from];
+    if (stream_waits(sim, conn, from)) {
+        return;
+    }
+    ASSERT(conn->ends[1 - from].open);
+    size_t size = stream_left(stream);
+    if (size == 0) {
+        if (stream->end) {
+            end_gone(sim, conn, 1 - from);
+        }
+        return;
+    }
+    if (prng_chance(&sim->prng, sim->swarm.split_one_in)) {
+        size = 1 + (size_t)prng_below(&sim->prng, size);
+        sim_mark(sim, MARK_STREAM_SPLIT);
+    }
+    hand_over(sim, conn, from, (struct bytes){stream->bytes.data + stream->head, size});
+    if (!conn->ends[1 - from].open) {
+        return; /* The receiver closed the connection or exited. */
+    }
+    stream->head += size;
+    if (stream_left(stream) == 0) {
+        stream->head = 0;
+        buf_clear(&stream->bytes);
+    }
+    stream_measure(sim, conn, from);
+    stream_kick(sim, conn, from);
+}
+
+static void deliver_run_0(struct sim *sim, struct sim_event *event)
+{
+    deliver_run(sim, CONTAINER_OF(event, struct sim_conn, streams[0].deliver), 0);
+}
+
+static void deliver_run_1(struct sim *sim, struct sim_event *event)
+{
+    deliver_run(sim, CONTAINER_OF(event, struct sim_conn, streams[1].deliver), 1);
+}
+
+/* Initialise end `from` of a new connection and its outgoing stream. */
+static void stream_init(struct sim_conn *conn, unsigned from)
+{
+    struct sim_end *end = &conn->ends[from];
+    struct sim_stream *stream = &conn->streams[from];
+    end->gone.run = from == 0 ? gone_run_0 : gone_run_1;
+    end->unblock.run = from == 0 ? unblock_run_0 : unblock_run_1;
+    stream->deliver.run = from == 0 ? deliver_run_0 : deliver_run_1;
+    stream->give_up.run = from == 0 ? give_up_run_0 : give_up_run_1;
+    buf_init(&stream->bytes, STREAM_BYTES_MAX);
+}
 
 enum { DIAL_MAX_MS = 1000 }; /* PEER_CONNECT_MS in node/io/peer.h. */
 
@@ -222,4 +548,254 @@ void net_release(struct sim *sim)
         mem_free(conn);
     }
     map_release(&sim->net.ends);
+}
+
+/* A model of UDP between nodes. */
+
+enum { LOST_ONE_IN = 50, DOUBLED_ONE_IN = 50, REPLAYED_ONE_IN = 200, REPLAY_MAX_S = 20 };
+
+struct sim_datagram {
+    struct list link;
+    struct sim_event event;
+    unsigned from, to;
+    size_t size;
+    uint8_t data[];
+};
+
+static void datagram_free(struct sim *sim, struct sim_datagram *datagram)
+{
+    sim_cancel(sim, &datagram->event);
+    list_remove(&datagram->link);
+    mem_free(datagram);
+}
+
+static void datagram_run(struct sim *sim, struct sim_event *event)
+{
+    struct sim_datagram *datagram = CONTAINER_OF(event, struct sim_datagram, event);
+    unsigned to = datagram->to;
+
+    if (node_is_up(sim, to) && node_ready_ns(sim, to) > sim->now_ns) {
+        sim_at(sim, event, node_ready_ns(sim, to)); /* The datagram waits in the socket buffer. */
+        return;
+    }
+    if (node_is_up(sim, to)) {
+        struct event arrived = {.type = EVENT_PEER_UDP,
+                                .peer_udp = {.address = sim->nodes[datagram->from].address,
+                                             .bytes = {datagram->data, datagram->size}}};
+        node_deliver(sim, to, &arrived);
+    }
+    datagram_free(sim, datagram);
+}
+
+static void datagram_post(struct sim *sim, unsigned from, unsigned to, struct bytes bytes,
+                          uint64_t delay_ns)
+{
+    struct sim_datagram *datagram = mem_alloc_zero(1, sizeof(*datagram) + bytes.size);
+
+    datagram->event.run = datagram_run;
+    datagram->from = from;
+    datagram->to = to;
+    datagram->size = bytes.size;
+    memcpy(datagram->data, bytes.data, bytes.size);
+    list_push_back(&sim->net.datagrams, &datagram->link);
+    sim_after(sim, &datagram->event, delay_ns);
+}
+
+void net_datagram(struct sim *sim, unsigned from, const char *address, struct bytes bytes)
+{
+    unsigned to = 0, nodes = clone_nodes(sim);
+
+    while (to < nodes && strcmp(sim->nodes[to].address, address) != 0) {
+        to++;
+    }
+    if (to == nodes || sim->net.blocked[from][to] ||
+        (!sim->faults_ended && prng_chance(&sim->prng, LOST_ONE_IN))) {
+        return;
+    }
+    datagram_post(sim, from, to, bytes, delay_draw(&sim->swarm.net, &sim->prng));
+    if (prng_chance(&sim->prng, DOUBLED_ONE_IN)) {
+        datagram_post(sim, from, to, bytes, delay_draw(&sim->swarm.net, &sim->prng));
+    }
+    if (prng_chance(&sim->prng, REPLAYED_ONE_IN)) {
+        uint64_t delay_ms = prng_below(&sim->prng, REPLAY_MAX_S * 1000);
+        datagram_post(sim, from, to, bytes, delay_ms * 1000000);
+    }
+}
+
+void net_datagrams_release(struct sim *sim)
+{
+    while (!list_empty(&sim->net.datagrams)) {
+        datagram_free(sim, CONTAINER_OF(sim->net.datagrams.next, struct sim_datagram, link));
+    }
+}
+
+/* Faults that reset, block or stall connections. */
+
+enum {
+    NOTICE_MAX_NS = 1000 * 1000 * 1000 /* Time to notice a lost connection after the faults end. */
+};
+
+void net_node_gone(struct sim *sim, unsigned node, bool silent)
+{
+    LIST_FOR (item, &sim->net.conns) {
+        struct sim_conn *conn = CONTAINER_OF(item, struct sim_conn, link);
+        for (unsigned i = 0; i < 2; i++) {
+            struct sim_end *end = &conn->ends[i], *other = &conn->ends[1 - i];
+            if (end->is_client || end->index != node || (!end->open && !end->opening)) {
+                continue;
+            }
+            end_close(sim, conn, i);
+            if (!other->open && !other->opening) {
+                continue;
+            }
+            if (silent || prng_chance(&sim->prng, 3)) {
+                stream_cut(sim, &conn->streams[i]);
+            }
+            conn->silent = silent;
+            coverage_count("silent_stop_after_faults", silent && sim->faults_ended);
+            if (silent) { /* The other end notices only through its own timeout. */
+                end_notice(sim, conn, 1 - i,
+                           sim->faults_ended ? prng_below(&sim->prng, NOTICE_MAX_NS)
+                                             : around(&sim->prng, 2 * sim->swarm.outage_ns));
+            } else {
+                conn->streams[i].end = true;
+                stream_kick(sim, conn, i);
+            }
+        }
+    }
+}
+
+void net_block(struct sim *sim, unsigned from, unsigned to, bool on)
+{
+    ASSERT(from != to);
+    sim->net.blocked[from][to] = on;
+    if (on) {
+        return;
+    }
+    LIST_FOR (item, &sim->net.conns) {
+        struct sim_conn *conn = CONTAINER_OF(item, struct sim_conn, link);
+        for (unsigned i = 0; i < 2; i++) {
+            struct sim_end *end = &conn->ends[1 - i];
+            if (!conn->ends[0].is_client && conn->ends[i].index == from && end->index == to &&
+                (end->open || end->opening)) {
+                sim_cancel(sim, &conn->streams[i].give_up);
+                stream_kick(sim, conn, i);
+            }
+        }
+    }
+}
+
+void net_heal(struct sim *sim)
+{
+    unsigned nodes = clone_nodes(sim);
+    for (unsigned a = 0; a < nodes; a++) {
+        for (unsigned b = 0; b < nodes; b++) {
+            if (sim->net.blocked[a][b]) {
+                net_block(sim, a, b, false);
+            }
+        }
+    }
+    sim->net.slow_until_ns = 0;
+}
+
+void net_settle(struct sim *sim)
+{
+    static const uint64_t DIAL_MAX_NS = 25000000000;
+    enum { SOON_NS = 10 * 1000 * 1000 };
+    LIST_FOR (item, &sim->net.conns) {
+        struct sim_conn *conn = CONTAINER_OF(item, struct sim_conn, link);
+        for (unsigned i = 0; i < 2; i++) {
+            const struct sim_end *other = &conn->ends[1 - i];
+            bool lost = !other->open && !other->opening;
+            struct sim_event *deliver = &conn->streams[i].deliver;
+            conn->streams[i].stalled_until_ns = 0;
+            if (sim_is_pending(deliver)) { /* Deliver delayed bytes soon. */
+                sim_after(sim, deliver, prng_below(&sim->prng, SOON_NS));
+            }
+            if (lost || conn->streams[0].swallow || conn->streams[1].swallow) {
+                end_notice(sim, conn, i, prng_below(&sim->prng, NOTICE_MAX_NS));
+            }
+        }
+    }
+    /* In a long run, a connection attempt can be minutes away. */
+    LIST_FOR (item, &sim->net.dials) {
+        struct sim_event *event = &CONTAINER_OF(item, struct sim_dial, link)->event;
+        if (event->item.key > sim->now_ns + DIAL_MAX_NS) {
+            sim_after(sim, event, prng_below(&sim->prng, NOTICE_MAX_NS));
+        }
+    }
+}
+
+/* Return a random open connection between two nodes, or NULL. */
+static struct sim_conn *conn_pick(struct sim *sim)
+{
+    struct sim_conn *picked = NULL;
+    unsigned seen = 0;
+    LIST_FOR (item, &sim->net.conns) {
+        struct sim_conn *conn = CONTAINER_OF(item, struct sim_conn, link);
+        bool whole = !conn->ends[0].is_client && conn->ends[0].open && conn->ends[1].open;
+        if (whole && prng_below(&sim->prng, ++seen) == 0) {
+            picked = conn;
+        }
+    }
+    return picked;
+}
+
+void net_reset_one(struct sim *sim)
+{
+    struct sim_conn *conn = conn_pick(sim);
+    if (conn == NULL) {
+        return;
+    }
+    sim_mark(sim, MARK_RESET);
+    for (unsigned i = 0; i < 2; i++) {
+        stream_cut(sim, &conn->streams[i]);
+        end_notice(sim, conn, i, prng_below(&sim->prng, 4 * sim->swarm.net.high));
+    }
+}
+
+void net_half_open_one(struct sim *sim)
+{
+    struct sim_conn *conn = conn_pick(sim);
+    if (conn == NULL) {
+        return;
+    }
+    sim_mark(sim, MARK_HALF_OPEN);
+    unsigned first = (unsigned)prng_below(&sim->prng, 2);
+    conn->silent = true;
+    for (unsigned i = 0; i < 2; i++) {
+        stream_cut(sim, &conn->streams[i]);
+    }
+    end_notice(sim, conn, first, 0);
+    end_notice(sim, conn, 1 - first, around(&sim->prng, 2 * sim->swarm.outage_ns));
+}
+
+void net_stall_one(struct sim *sim, uint64_t until_ns)
+{
+    struct sim_conn *conn = conn_pick(sim);
+    if (conn != NULL) {
+        sim_mark(sim, MARK_STREAM_STALL);
+        conn->streams[prng_below(&sim->prng, 2)].stalled_until_ns = until_ns;
+    }
+}
+
+bool net_clients_quiet(const struct sim *sim)
+{
+    LIST_FOR (item, &sim->net.conns) {
+        const struct sim_conn *conn = CONTAINER_OF(item, struct sim_conn, link);
+        const struct sim_end *node = &conn->ends[1];
+        if (conn->ends[0].is_client && (node->open || node->opening) &&
+            stream_left(&conn->streams[0]) > 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+unsigned net_far_end(struct sim *sim, uint64_t id)
+{
+    unsigned end;
+    const struct sim_conn *conn = conn_of(sim, id, &end);
+
+    return conn == NULL ? NO_NODE : conn->ends[1 - end].index;
 }

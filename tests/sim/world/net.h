@@ -14,7 +14,8 @@
 #include "tests/sim/faults/swarm.h"
 
 struct sim;
-struct sim_conn;
+
+enum { NO_NODE = SIM_NODES_MAX };
 
 struct sim_net {
     struct map ends; /* Id of an open end -> its connection. */
@@ -37,6 +38,9 @@ void net_dial(struct sim *sim, unsigned from, uint16_t member, const char *addre
 
 /* Send a copy of `bytes` from end `id`. An end that is not open is ignored. */
 void net_send(struct sim *sim, uint64_t id, struct bytes bytes);
+
+/* Return the index of the node at the other end of `id`, or NO_NODE if `id` is not open. */
+unsigned net_far_end(struct sim *sim, uint64_t id);
 
 /* Close end `id`, if it is open. Bytes that were already sent still arrive. */
 void net_close(struct sim *sim, uint64_t id);

@@ -9,12 +9,12 @@
 #include "tests/sim/faults/data_loss.h"
 #include "tests/sim/faults/swarm.h"
 
+struct peer_record;
+struct replica_sets;
 struct sim;
+struct sim_disk;
 struct sim_event;
 struct sim_node_events;
-struct sim_disk;
-struct replica_sets;
-struct peer_record;
 
 enum machine {
     MACHINE_DOWN,
@@ -106,7 +106,7 @@ int64_t node_wall_ms(const struct sim *sim, unsigned index);
 /* End the process after a failed commit or sync, as the I/O layer does, and schedule a restart. */
 void node_disk_failed(struct sim *sim, unsigned index);
 
-/* Create an empty disk. The disk functions are in tests/sim/world/disk.c. */
+/* Create an empty disk. */
 void disk_init(struct sim *sim, unsigned index);
 
 /* Free a disk that has no requests in flight. */

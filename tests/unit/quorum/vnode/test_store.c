@@ -3,7 +3,6 @@
 
 #include "quorum/vnode/gc_watermark.h"
 #include "quorum/vnode/range_tombstone.h"
-#include "quorum/vnode/store_discard.h"
 
 #include "tests/unit/quorum/vnode/fixture.h"
 
