@@ -19,16 +19,14 @@ static uint32_t number_of(const struct node *node, const struct snapshot_slot *s
     return 1 + (uint32_t)(snapshot - node->snapshots.slots);
 }
 
-static void reply(struct node *node, uint64_t token, struct bytes body)
+static void reply(struct callback waiter, struct bytes body)
 {
-    clients_on_snapshot(node->clients, node->env.now, token,
-                        &(struct snapshot_reply){.body = body});
+    callback_run(&waiter, &(struct snapshot_reply){.body = body});
 }
 
-static void refuse(struct node *node, uint64_t token, const char *error)
+static void refuse(struct callback waiter, const char *error)
 {
-    clients_on_snapshot(node->clients, node->env.now, token,
-                        &(struct snapshot_reply){.error = error});
+    callback_run(&waiter, &(struct snapshot_reply){.error = error});
 }
 
 /* -- Taking and releasing. */
@@ -78,18 +76,18 @@ static unsigned find_state(const struct snapshots *snapshots, enum snapshot_stat
     return i;
 }
 
-static void request_snapshot(struct node *node, uint64_t client, uint64_t token)
+static void request_snapshot(struct node *node, uint64_t client, struct callback waiter)
 {
     snapshots_on_timer(node);
     unsigned index = find_state(&node->snapshots, SNAPSHOT_FREE);
 
     if (node->env.state != NODE_SERVING || !view_cache_get(&node->view)->serving) {
-        refuse(node, token, "LOADING this node is not serving requests");
+        refuse(waiter, "LOADING this node is not serving requests");
     } else if (index == STORAGE_SNAPSHOTS_MAX) {
-        refuse(node, token, "BUSY too many backups and exports are reading from this node");
+        refuse(waiter, "BUSY too many backups and exports are reading from this node");
     } else {
         node->snapshots.slots[index] =
-            (struct snapshot_slot){.state = SNAPSHOT_REQUESTED, .client = client, .token = token};
+            (struct snapshot_slot){.state = SNAPSHOT_REQUESTED, .client = client, .waiter = waiter};
         node->snapshots.count++;
     }
 }
@@ -117,7 +115,7 @@ void snapshots_create(struct node *node)
     buf_init(&description, SIZE_MAX);
     quorum_describe_snapshot(env->quorum, env->now, view_cache_get(&node->view)->cluster_id,
                              &description);
-    reply(node, snapshot->token, buf_bytes(&description));
+    reply(snapshot->waiter, buf_bytes(&description));
     buf_release(&description);
 }
 
@@ -179,7 +177,7 @@ static void start_read(struct node *node, struct snapshot_slot *snapshot,
 }
 
 void snapshots_on_request(struct node *node, uint64_t client,
-                          const struct snapshot_request *request, uint64_t token)
+                          const struct snapshot_request *request, struct callback waiter)
 {
     struct snapshot_slot *snapshot = NULL;
 
@@ -188,23 +186,23 @@ void snapshots_on_request(struct node *node, uint64_t client,
         snapshot = slot->state != SNAPSHOT_FREE && slot->client == client ? slot : snapshot;
     }
     if (snapshot != NULL && (snapshot->is_reading || snapshot->state == SNAPSHOT_REQUESTED)) {
-        refuse(node, token, "ERR this connection's previous snapshot request has not finished");
+        refuse(waiter, "ERR this connection's previous snapshot request has not finished");
     } else if (request->action == SNAPSHOT_CREATE) {
         if (snapshot != NULL) {
             release(node, snapshot);
         }
-        request_snapshot(node, client, token);
+        request_snapshot(node, client, waiter);
     } else if (snapshot == NULL) {
-        refuse(node, token, "TRYAGAIN this connection has no snapshot, or it has expired");
+        refuse(waiter, "TRYAGAIN this connection has no snapshot, or it has expired");
     } else if (request->action == SNAPSHOT_RESUME) {
         snapshot->state = SNAPSHOT_OPEN;
         snapshot->until_ns = node_env_after_ns(&node->env, IDLE_MS);
-        reply(node, token, (struct bytes){NULL, 0});
+        reply(waiter, (struct bytes){NULL, 0});
     } else if (snapshot->state == SNAPSHOT_HOLDING) {
-        refuse(node, token, "ERR a snapshot can be read only after RF.SNAPSHOT RESUME");
+        refuse(waiter, "ERR a snapshot can be read only after RF.SNAPSHOT RESUME");
     } else {
         snapshot->action = request->action;
-        snapshot->token = token;
+        snapshot->waiter = waiter;
         start_read(node, snapshot, request);
     }
 }
@@ -224,7 +222,7 @@ bool snapshots_on_read(struct node *node, const struct event_disk_read *read)
     if (read->id < FIRST_ID) {
         return false;
     }
-    reply(node, end_read(node, read->id)->token,
+    reply(end_read(node, read->id)->waiter,
           read->err == OK ? read->value : (struct bytes){NULL, 0});
     return true;
 }
@@ -237,15 +235,15 @@ bool snapshots_on_scan(struct node *node, const struct event_disk_scan *scan,
     }
     const struct snapshot_slot *snapshot = end_read(node, scan->id);
     if (scan->err != OK) {
-        refuse(node, snapshot->token, "ERR this node cannot read its store; see its log");
+        refuse(snapshot->waiter, "ERR this node cannot read its store; see its log");
     } else if (snapshot->action == SNAPSHOT_GET) {
-        reply(node, snapshot->token,
+        reply(snapshot->waiter,
               scan->entries_count > 0 ? entries[0].value : (struct bytes){NULL, 0});
     } else {
         struct buf batch;
         buf_init(&batch, SIZE_MAX);
         snapshot_batch_encode(entries, scan->entries_count, scan->more, &batch);
-        reply(node, snapshot->token, buf_bytes(&batch));
+        reply(snapshot->waiter, buf_bytes(&batch));
         buf_release(&batch);
     }
     return true;

@@ -31,7 +31,7 @@ struct snapshot_slot {
     uint64_t until_ns; /* HOLDING: the end of the lease. OPEN: the end of the idle time. */
     bool is_reading;   /* A disk read is in flight. */
     enum snapshot_action action; /* Of the request that waits for its reply. */
-    uint64_t token;              /* Of that request. */
+    struct callback waiter;      /* Of that request. */
 };
 
 /* All zero: no snapshot exists. */
@@ -43,9 +43,9 @@ struct snapshots {
     uint64_t delivered; /* The last result of snapshots_take_durable. */
 };
 
-/* Execute a request of the connection `client`. The answer is clients_on_snapshot with `token`. */
+/* Execute a request of the connection `client`. `waiter` receives a struct snapshot_reply. */
 void snapshots_on_request(struct node *node, uint64_t client,
-                          const struct snapshot_request *request, uint64_t token);
+                          const struct snapshot_request *request, struct callback waiter);
 /* Return true if a snapshot waits for snapshots_create. */
 bool snapshots_are_requested(const struct snapshots *snapshots);
 /* Take one requested snapshot. The open batch must have been committed. */

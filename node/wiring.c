@@ -72,19 +72,9 @@ static uint64_t count_local_subscribers(void *context, enum channel_kind kind, s
     return clients_subscribers_count(node_of(context)->clients, kind, channel);
 }
 
-static void on_subscribers_counted(void *context, uint64_t token, const uint64_t *counts)
-{
-    clients_on_subscriber_counts(node_of(context)->clients, env_of(context)->now, token, counts);
-}
-
 static bool put_report(void *context, struct bytes request, struct buf *out)
 {
     return clients_put_report(node_of(context)->clients, env_of(context)->now, request, out);
-}
-
-static void on_reports(void *context, uint64_t token, const struct bytes *reports, unsigned count)
-{
-    clients_on_reports(node_of(context)->clients, env_of(context)->now, token, reports, count);
 }
 
 static void send_ping(void *context, struct connection *connection)
@@ -128,11 +118,6 @@ static bool on_users(void *context, struct bytes catalog)
     return clients_on_users(node_of(context)->clients, env_of(context)->now, catalog);
 }
 
-static void on_users_shared(void *context, uint64_t token, bool is_stored)
-{
-    clients_on_users_shared(node_of(context)->clients, env_of(context)->now, token, is_stored);
-}
-
 /* -- Connecting the modules. */
 
 /* A designated initializer that points a module at the node's module of the same name. */
@@ -161,15 +146,13 @@ static void wire_peer_modules(struct node *node)
     node->activity = (struct activity_query){
         USES(node, links),
         USES(node, queries),
-        .events = {.context = node, .report = put_report, .done = on_reports},
+        .events = {.context = node, .report = put_report},
     };
     node->subscribers = (struct subscriber_count){
         USES(node, env),
         USES(node, links),
         USES(node, queries),
-        .events = {.context = node,
-                   .count_local = count_local_subscribers,
-                   .done = on_subscribers_counted},
+        .events = {.context = node, .count_local = count_local_subscribers},
     };
 }
 
@@ -225,7 +208,7 @@ static void wire_member_modules(struct node *node)
     node->user_sync = (struct user_sync){
         USES_PEERS(node),
         USES(node, durability),
-        .events = {.context = node, .install = on_users, .shared = on_users_shared},
+        .events = {.context = node, .install = on_users},
     };
     node->removed = (struct removed){USES_PEERS(node), USES(node, topology)};
     node->rejoin = (struct rejoin){USES_PEERS(node), USES(node, identity), USES(node, durability),
@@ -360,19 +343,9 @@ static void io_newer_epoch(void *context, uint16_t member, uint16_t partition, u
     topology_on_newer_epoch(&node_of(context)->topology, member, epoch);
 }
 
-static void io_done(void *context, uint64_t token, const struct op_result *result)
-{
-    clients_on_op(node_of(context)->clients, env_of(context)->now, token, result);
-}
-
 static void io_chunk(void *context, uint64_t token, enum err err, struct bytes chunk)
 {
     clients_on_chunk(node_of(context)->clients, env_of(context)->now, token, err, chunk);
-}
-
-static void io_txn_done(void *context, uint64_t token, const struct txn_result *result)
-{
-    clients_on_txn(node_of(context)->clients, env_of(context)->now, token, result);
 }
 
 static enum txn_execution io_txn_execute(void *context, struct bytes program, struct txn_view *view,
@@ -380,16 +353,6 @@ static enum txn_execution io_txn_execute(void *context, struct bytes program, st
 {
     return clients_txn_execute(node_of(context)->clients, env_of(context)->now, program, view,
                                output);
-}
-
-static void io_listed(void *context, uint64_t token, const struct list_result *result)
-{
-    clients_on_listed(node_of(context)->clients, env_of(context)->now, token, result);
-}
-
-static void io_counted(void *context, uint64_t token, const struct count_result *result)
-{
-    clients_on_counted(node_of(context)->clients, env_of(context)->now, token, result);
 }
 
 static void io_expired(void *context, struct bytes key)
@@ -415,12 +378,8 @@ static struct quorum_io quorum_io_of(struct node *node)
         .put_chunk = io_put_chunk,
         .log = io_log,
         .discard_store = io_corrupt,
-        .done = io_done,
-        .txn_done = io_txn_done,
         .txn_execute = io_txn_execute,
         .behind = io_newer_epoch,
-        .listed = io_listed,
-        .counted = io_counted,
         .expired = io_expired,
         .key_changed = io_key_changed,
     };
@@ -519,30 +478,31 @@ static bool client_may_publish(void *context, size_t size, uint64_t last)
     return pubsub_bus_may_publish(&node_of(context)->bus, size, last);
 }
 
-static void client_count_subscribers(void *context, const struct subscribers_query *query,
-                                     uint64_t token)
-{
-    subscriber_count_start(&node_of(context)->subscribers, query, token);
-}
-
-static void client_fetch_reports(void *context, struct bytes request, uint64_t token)
-{
-    activity_query_start(&node_of(context)->activity, request, token);
-}
-
 static struct quorum *client_quorum(void *context)
 {
     return env_of(context)->quorum;
 }
 
-static void client_start(void *context, const struct op *op, uint64_t token)
+static void client_query(void *context, const struct cluster_query *query)
 {
-    quorum_start(client_quorum(context), env_of(context)->now, op, token);
-}
+    struct node *node = context;
 
-static void client_txn_start(void *context, const struct txn_request *request, uint64_t token)
-{
-    quorum_txn_start(client_quorum(context), env_of(context)->now, request, token);
+    switch (query->kind) {
+    case CLUSTER_QUERY_SNAPSHOT:
+        snapshots_on_request(node, query->snapshot.client, query->snapshot.request, query->waiter);
+        break;
+    case CLUSTER_QUERY_SHARE_USERS:
+        user_sync_share(&node->user_sync, query->catalog, query->waiter);
+        break;
+    case CLUSTER_QUERY_SUBSCRIBERS:
+        subscriber_count_start(&node->subscribers, query->subscribers, query->waiter);
+        break;
+    case CLUSTER_QUERY_REPORTS:
+        activity_query_start(&node->activity, query->report_request, query->waiter);
+        break;
+    default:
+        quorum_query(node->env.quorum, node->env.now, query);
+    }
 }
 
 static bool client_subscribe(void *context, struct bytes key)
@@ -553,22 +513,6 @@ static bool client_subscribe(void *context, struct bytes key)
 static void client_unsubscribe(void *context, struct bytes key)
 {
     quorum_unsubscribe(client_quorum(context), env_of(context)->now, key);
-}
-
-static void client_list(void *context, const struct list_query *query, uint64_t token)
-{
-    quorum_scan_keys(client_quorum(context), env_of(context)->now, query, token);
-}
-
-static void client_count(void *context, uint32_t timeout_ms, uint64_t token)
-{
-    quorum_count_keys(client_quorum(context), env_of(context)->now, timeout_ms, token);
-}
-
-static void client_snapshot(void *context, uint64_t client, const struct snapshot_request *request,
-                            uint64_t token)
-{
-    snapshots_on_request(node_of(context), client, request, token);
 }
 
 static void client_verify(void *context, uint32_t first, uint32_t last, struct verify_result *out)
@@ -589,11 +533,6 @@ static bool client_repair(void *context, uint16_t partition)
 static void client_quorum_stats(void *context, struct quorum_stats *out)
 {
     quorum_stats(client_quorum(context), out);
-}
-
-static void client_share_users(void *context, struct bytes catalog, uint64_t token)
-{
-    user_sync_share(&node_of(context)->user_sync, catalog, token);
 }
 
 static bool client_record_backup(void *context, uint64_t wall_ms)
@@ -646,6 +585,7 @@ void wiring_create_clients(struct node *node, uint64_t seed)
 {
     const struct clients_io io = {
         .context = node,
+        .now = &node->env.now,
         .send = client_send,
         .keep = client_keep,
         .push = client_push,
@@ -653,25 +593,18 @@ void wiring_create_clients(struct node *node, uint64_t seed)
         .budget = &node->env.budget,
         .publish = client_publish,
         .may_publish = client_may_publish,
-        .count_subscribers = client_count_subscribers,
-        .fetch_reports = client_fetch_reports,
         .events = &node->env.events,
         .close = client_close,
         .pause = client_pause,
-        .start = client_start,
-        .txn_start = client_txn_start,
+        .query = client_query,
         .subscribe = client_subscribe,
         .unsubscribe = client_unsubscribe,
         .quorum = client_quorum,
-        .list = client_list,
-        .count = client_count,
-        .share_users = client_share_users,
         .record_backup = client_record_backup,
         .change = client_change,
         .plan = client_plan,
         .recover = client_recover,
         .view = client_view,
-        .snapshot = client_snapshot,
         .verify = client_verify,
         .scrub = client_scrub,
         .repair = client_repair,

@@ -211,31 +211,39 @@ void quorum_put_meta(struct quorum *quorum, struct bytes name, const struct byte
     commit_put_meta(&quorum->vnode.commit, name, value);
 }
 
-void quorum_start(struct quorum *quorum, struct now now, const struct op *op, uint64_t token)
+void quorum_query(struct quorum *quorum, struct now now, const struct cluster_query *query)
 {
-    const struct quorum_io *io = &quorum->env.options.io;
-
-    ASSERT(quorum->env.serving);
+    ASSERT(quorum->env.serving || query->kind == CLUSTER_QUERY_TRANSACTION);
     env_enter(&quorum->env, now);
-    txn_scheduler_start_op(&quorum->scheduler, op,
-                           (struct op_waiter){io->done, io->context, token});
+    switch (query->kind) {
+    case CLUSTER_QUERY_OPERATION:
+        txn_scheduler_start_op(&quorum->scheduler, query->op, query->waiter);
+        break;
+    case CLUSTER_QUERY_TRANSACTION:
+        txn_scheduler_start(&quorum->scheduler, query->transaction, query->waiter);
+        break;
+    case CLUSTER_QUERY_LIST:
+        key_scan_start(&quorum->key_scans, query->list, query->waiter);
+        break;
+    case CLUSTER_QUERY_COUNT:
+        dbsize_start(&quorum->dbsize, query->timeout_ms, query->waiter);
+        break;
+    default:
+        ASSERT(false);
+    }
     env_leave(&quorum->env);
 }
 
-void quorum_scan_keys(struct quorum *quorum, struct now now, const struct list_query *query,
-                      uint64_t token)
+bool quorum_subscribe(struct quorum *quorum, struct now now, struct bytes key)
 {
-    ASSERT(quorum->env.serving);
-    env_enter(&quorum->env, now);
-    key_scan_start(&quorum->key_scans, query, token);
-    env_leave(&quorum->env);
+    env_set_now(&quorum->env, now);
+    return subscriber_add(&quorum->subscriber, key);
 }
 
-void quorum_count_keys(struct quorum *quorum, struct now now, uint32_t timeout_ms, uint64_t token)
+void quorum_unsubscribe(struct quorum *quorum, struct now now, struct bytes key)
 {
-    ASSERT(quorum->env.serving);
     env_enter(&quorum->env, now);
-    dbsize_start(&quorum->dbsize, timeout_ms, token);
+    subscriber_remove(&quorum->subscriber, key);
     env_leave(&quorum->env);
 }
 
@@ -303,25 +311,4 @@ int64_t quorum_wall_ms(const struct quorum *quorum)
 uint32_t quorum_suspect_waits(const struct quorum *quorum)
 {
     return coordinator_suspect_waits(&quorum->coordinator);
-}
-
-void quorum_txn_start(struct quorum *quorum, struct now now, const struct txn_request *request,
-                      uint64_t id)
-{
-    env_enter(&quorum->env, now);
-    txn_scheduler_start(&quorum->scheduler, request, id);
-    env_leave(&quorum->env);
-}
-
-bool quorum_subscribe(struct quorum *quorum, struct now now, struct bytes key)
-{
-    env_set_now(&quorum->env, now);
-    return subscriber_add(&quorum->subscriber, key);
-}
-
-void quorum_unsubscribe(struct quorum *quorum, struct now now, struct bytes key)
-{
-    env_enter(&quorum->env, now);
-    subscriber_remove(&quorum->subscriber, key);
-    env_leave(&quorum->env);
 }

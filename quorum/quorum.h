@@ -1,7 +1,7 @@
 /* quorum/quorum.h - reads and writes keys on N replicas. This is the entry point of the folder.
  *
  * The node starts operations here and passes in the results of disk I/O. The quorum responds
- * through the callbacks of `struct quorum_io`. It performs no I/O and reads no clock: the caller
+ * through their waiters and `struct quorum_io`. It performs no I/O and reads no clock: the caller
  * passes the time. The other headers in this directory cover messages, membership, recovery, large
  * values, maintenance and statistics.
  *
@@ -13,14 +13,13 @@
 
 #include "base/bytes.h"
 #include "base/err.h"
+#include "quorum/cluster_query.h"
 #include "quorum/env/conditions.h"
 #include "quorum/env/counters.h"
 #include "quorum/env/io.h"
 #include "quorum/env/options.h"
 #include "quorum/record/blob_ref.h"
 #include "quorum/record/key.h"
-#include "quorum/record/multikey_op.h"
-#include "quorum/record/op.h"
 #include "quorum/record/replicas.h"
 #include "quorum/scrub/report.h"
 
@@ -35,19 +34,9 @@ void quorum_free(struct quorum *quorum);
 void quorum_put_meta(struct quorum *quorum, struct bytes name, const struct bytes *value);
 /* End recovery, and start the background work. */
 void quorum_serve(struct quorum *quorum, struct now now);
-/* Start an operation. It ends in exactly one io.done with `token`, possibly before this returns. */
-void quorum_start(struct quorum *quorum, struct now now, const struct op *op, uint64_t token);
-/* Start to list one page of keys, for SCAN or KEYS. The result goes to the node with `token`: see
- * multikey/scan.h. */
-void quorum_scan_keys(struct quorum *quorum, struct now now, const struct list_query *query,
-                      uint64_t token);
-/* Start to count the keys of the cluster, for DBSIZE. The result goes to the node with `token`
- * within `timeout_ms`: see multikey/dbsize.h. */
-void quorum_count_keys(struct quorum *quorum, struct now now, uint32_t timeout_ms, uint64_t token);
-/* Start a transaction. It ends in exactly one io.txn_done with `id`, possibly before this function
- * returns. io.txn_execute may be called before that, on this node or on another one. */
-void quorum_txn_start(struct quorum *quorum, struct now now, const struct txn_request *request,
-                      uint64_t id);
+/* Start a query of a kind that the quorum answers. For a transaction, io.txn_execute may be called
+ * before the waiter, on this node or on another one. */
+void quorum_query(struct quorum *quorum, struct now now, const struct cluster_query *query);
 /* Subscribe to the encoded key `key`, which must have no subscription yet. io.key_changed is called
  * soon, and after each later change, but never before this function returns (notify/subscriber.h).
  * Return false if this node has too many subscriptions. */

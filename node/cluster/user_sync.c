@@ -7,7 +7,8 @@ enum { RESEND_MS = 1000 };
 /* A change that waits for a majority. */
 struct share {
     struct list link;
-    uint64_t token, version, deadline_ns;
+    struct callback waiter;
+    uint64_t version, deadline_ns;
 };
 
 /* How the members stand with respect to one version. */
@@ -144,24 +145,24 @@ static void finish_shares(struct user_sync *sync)
         struct share *first = CONTAINER_OF(sync->shares.next, struct share, link);
         struct census census = take_census(sync, first->version);
         bool has_majority = 2 * census.stored_count > census.members_count;
-        uint64_t token = first->token;
+        struct callback waiter = first->waiter;
         if ((!has_majority || census.has_live_behind) && sync->env->now.ns < first->deadline_ns) {
             return;
         }
         list_remove(&first->link);
         mem_free(first);
-        sync->events.shared(sync->events.context, token, has_majority);
+        callback_run(&waiter, &has_majority);
     }
 }
 
-void user_sync_share(struct user_sync *sync, struct bytes catalog, uint64_t token)
+void user_sync_share(struct user_sync *sync, struct bytes catalog, struct callback waiter)
 {
     struct share *share = mem_alloc(sizeof(*share));
     bool is_valid = learn(sync, catalog);
 
     ASSERT(is_valid);
     *share = (struct share){
-        .token = token,
+        .waiter = waiter,
         .version = version_of(catalog),
         .deadline_ns = node_env_after_ns(sync->env, sync->env->options.request_timeout_ms)};
     list_push_back(&sync->shares, &share->link);

@@ -23,8 +23,6 @@ struct user_sync_events {
     void *context;
     /* Apply a newer catalog. Return false if it is malformed. */
     bool (*install)(void *context, struct bytes catalog);
-    /* Report the result of user_sync_share. */
-    void (*shared)(void *context, uint64_t token, bool is_stored);
 };
 
 struct user_sync {
@@ -52,10 +50,10 @@ void user_sync_release(struct user_sync *sync);
 /* Install the catalog from its meta record. Return ERR_MALFORMED if the record is damaged. */
 MUST_CHECK enum err user_sync_load(struct user_sync *sync, struct bytes record);
 
-/* Install, store and send a valid catalog, unless this node has a newer one. events.shared reports
- * once whether a majority has stored it. That happens when all live members have, or after
+/* Install, store and send a valid catalog, unless this node has a newer one. `waiter` receives a
+ * bool: whether a majority has stored it. That happens when all live members have, or after
  * request-timeout-ms, and possibly before this function returns. */
-void user_sync_share(struct user_sync *sync, struct bytes catalog, uint64_t token);
+void user_sync_share(struct user_sync *sync, struct bytes catalog, struct callback waiter);
 /* Return whether this node may rely on its users. */
 enum users_state user_sync_state(struct user_sync *sync);
 

@@ -6,13 +6,12 @@ enum { TIMEOUT_MS = 750, RESPONSE_SIZE_MAX = 128 * 1024 };
 static void on_done(const struct peer_query_request *request, const struct bytes *responses,
                     unsigned members_count)
 {
-    const struct activity_query *activity = request->context;
-
     ASSERT(request->type == WIRE_ACTIVITY);
-    activity->events.done(activity->events.context, request->token, responses, members_count);
+    callback_run(&request->waiter, &(struct member_responses){responses, members_count});
 }
 
-void activity_query_start(struct activity_query *activity, struct bytes request, uint64_t token)
+void activity_query_start(struct activity_query *activity, struct bytes request,
+                          struct callback waiter)
 {
     struct buf body;
 
@@ -23,8 +22,7 @@ void activity_query_start(struct activity_query *activity, struct bytes request,
                                                                      .body = buf_bytes(&body),
                                                                      .timeout_ms = TIMEOUT_MS,
                                                                      .done = on_done,
-                                                                     .context = activity,
-                                                                     .token = token});
+                                                                     .waiter = waiter});
     buf_release(&body);
 }
 

@@ -4,6 +4,7 @@
  * not live are not asked, so they delay nothing. The callers define the bodies of the frames. */
 #pragma once
 
+#include "base/callback.h"
 #include "node/peer/link.h"
 
 struct peer_query_request {
@@ -15,8 +16,8 @@ struct peer_query_request {
     void (*done)(const struct peer_query_request *request, const struct bytes *responses,
                  unsigned members_count);
     void *context;
-    uint64_t token;
-    uint32_t items_count; /* For `done`: how many items the request asks about. */
+    struct callback waiter; /* For `done`. */
+    uint32_t items_count;   /* For `done`: how many items the request asks about. */
 };
 
 struct peer_queries {

@@ -32,12 +32,12 @@ static void on_done(const struct peer_query_request *request, const struct bytes
             add_counts(unpack_of(responses[i], &counter->env->step), sums, request->items_count);
         }
     }
-    counter->events.done(counter->events.context, request->token, sums);
+    callback_run(&request->waiter, sums);
     mem_free(sums);
 }
 
 void subscriber_count_start(struct subscriber_count *counter, const struct subscribers_query *query,
-                            uint64_t token)
+                            struct callback waiter)
 {
     struct buf body;
 
@@ -57,7 +57,7 @@ void subscriber_count_start(struct subscriber_count *counter, const struct subsc
         .timeout_ms = counter->env->options.request_timeout_ms,
         .done = on_done,
         .context = counter,
-        .token = token,
+        .waiter = waiter,
         .items_count = query->names_count,
     };
     peer_query_start(counter->queries, &request);

@@ -12,8 +12,6 @@ struct subscriber_count_events {
     void *context;
     /* Return the number of local subscribers of a channel. */
     uint64_t (*count_local)(void *context, enum channel_kind kind, struct bytes channel);
-    /* A query has finished. `counts` has one sum per channel and is borrowed for the call. */
-    void (*done)(void *context, uint64_t token, const uint64_t *counts);
 };
 
 struct subscriber_count {
@@ -23,9 +21,9 @@ struct subscriber_count {
     struct subscriber_count_events events;
 };
 
-/* Start a query. `done` is called exactly once with `token`, possibly during this call. */
+/* Start a query. `waiter` receives one uint64_t sum per channel, possibly during this call. */
 void subscriber_count_start(struct subscriber_count *counter, const struct subscribers_query *query,
-                            uint64_t token);
+                            struct callback waiter);
 /* Handle WIRE_SUBSCRIBERS, a request or a response. Return false if the frame is malformed. */
 MUST_CHECK bool subscriber_count_on_frame(struct subscriber_count *counter,
                                           struct connection *connection, const struct frame *frame);

@@ -128,7 +128,7 @@ static void resolve_key(void *context, struct bytes key)
     struct orphan_scan *orphan_scan = context;
     const struct op op = {.kind = OP_RESOLVE_ORPHANS, .timeout_ms = TIMEOUT_MS, .key = key};
 
-    coordinator_start(orphan_scan->coordinator, &op, (struct op_waiter){0});
+    coordinator_start(orphan_scan->coordinator, &op, (struct callback){0});
 }
 
 void orphan_resolve_due(struct orphan_scan *orphan_scan)

@@ -162,8 +162,7 @@ static void on_timer(void *context, struct timer *timer);
 
 /* -- The main path. */
 
-void coordinator_start(struct coordinator *coordinator, const struct op *op,
-                       struct op_waiter waiter)
+void coordinator_start(struct coordinator *coordinator, const struct op *op, struct callback waiter)
 {
     struct env *env = coordinator->env;
 
@@ -171,7 +170,7 @@ void coordinator_start(struct coordinator *coordinator, const struct op *op,
     if (env->now.ns >= env->drain_ns || coordinator->requests.count >= env->options.requests_max) {
         struct op_result busy = {.outcome = OUTCOME_BUSY, .slot = key_slot(op->key)};
         env->stats.outcome_busy++;
-        op_waiter_notify(&waiter, &busy);
+        callback_run(&waiter, &busy);
         return;
     }
     struct request *request = request_new(coordinator, op, on_timer);

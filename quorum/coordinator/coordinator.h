@@ -65,7 +65,7 @@ void coordinator_release(struct coordinator *coordinator);
  * function returns. The outcome is OUTCOME_BUSY if too many requests are in flight, or if the
  * deadline of a graceful shutdown has passed. */
 void coordinator_start(struct coordinator *coordinator, const struct op *op,
-                       struct op_waiter waiter);
+                       struct callback waiter);
 /* Start the operation that member `from` has forwarded. That member receives a result or a
  * refusal. */
 void coordinator_on_forward(struct coordinator *coordinator, uint16_t from,

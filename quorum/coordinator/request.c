@@ -262,13 +262,6 @@ static void recycle(struct coordinator *coordinator, struct request *request)
     coordinator->requests_free_count++;
 }
 
-void op_waiter_notify(const struct op_waiter *waiter, const struct op_result *result)
-{
-    if (waiter->on_done != NULL) {
-        waiter->on_done(waiter->context, waiter->token, result);
-    }
-}
-
 static void deliver_result(struct env *env, const struct request *request)
 {
     const struct op_result *result = &request->result;
@@ -284,7 +277,7 @@ static void deliver_result(struct env *env, const struct request *request)
         };
         send_message(env, request->origin.member, &message);
     } else if (request->op.kind != OP_DELETE_EXPIRED) {
-        op_waiter_notify(&request->waiter, result);
+        callback_run(&request->waiter, result);
     } else if (result->outcome == OUTCOME_DONE && result->dot.counter != 0 && !result->found) {
         env->stats.versions_expired++;
         env->options.io.expired(env->options.io.context, request->op.key);

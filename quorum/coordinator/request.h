@@ -9,6 +9,7 @@
 #pragma once
 
 #include "base/arena.h"
+#include "base/callback.h"
 #include "base/list.h"
 #include "base/timers.h"
 #include "quorum/record/blob_ref.h"
@@ -49,13 +50,6 @@ enum { NEED_R = 1, NEED_W = 2 };
 struct request_iterator {
     const uint64_t *ids;
     size_t count, at;
-};
-
-/* The receiver of a result. `on_done`, unless NULL, is called once; the result is borrowed. */
-struct op_waiter {
-    void (*on_done)(void *context, uint64_t token, const struct op_result *result);
-    void *context;
-    uint64_t token;
 };
 
 /* The coordinator's own copy of the key. It is valid during the current step only. */
@@ -129,7 +123,7 @@ struct request {
     uint64_t id;
     enum request_state state; /* Only request_move changes it. */
     struct op op;             /* Its pointers are into `arena`. */
-    struct op_waiter waiter;
+    struct callback waiter;
     struct arena arena; /* Freed when the request ends. */
     uint64_t key_hash;  /* The cache_hash of the key, for prefetching. */
 
@@ -195,8 +189,6 @@ void request_time_out(struct coordinator *coordinator, struct request *request);
 void request_discard(struct coordinator *coordinator, struct request *request);
 /* Free all requests, in flight or kept for reuse, without a callback. */
 void request_release_all(struct coordinator *coordinator);
-/* Pass `result` to the waiter, if it has a callback. */
-void op_waiter_notify(const struct op_waiter *waiter, const struct op_result *result);
 /* Return a copy of `versions` that lasts as long as the request. Large values are pinned. */
 struct version *request_keep_versions(struct coordinator *coordinator, struct request *request,
                                       const struct version *versions, uint32_t count);

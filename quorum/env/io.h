@@ -6,10 +6,7 @@
 #include "base/err.h"
 #include "quorum/record/txn_request.h"
 
-struct count_result;
-struct list_result;
 struct message;
-struct op_result;
 struct txn_view;
 
 enum {
@@ -59,16 +56,10 @@ struct quorum_io {
     /* A table file is corrupt and the other replicas are healthy: the node should set its store
      * aside and rebuild from an empty one. */
     void (*discard_store)(void *context);
-    /* Deliver the results of an operation, a SCAN, a DBSIZE and an MSET timestamp request. */
-    void (*done)(void *context, uint64_t token, const struct op_result *result);
-    /* Deliver the result of quorum_txn_start. */
-    void (*txn_done)(void *context, uint64_t id, const struct txn_result *result);
     /* Run a transaction's program against `view`, and append its output to `output`, which has no
      * size limit. The program may come from a peer. The function must not call the quorum. */
     enum txn_execution (*txn_execute)(void *context, struct bytes program, struct txn_view *view,
                                       struct buf *output);
-    void (*listed)(void *context, uint64_t token, const struct list_result *result);
-    void (*counted)(void *context, uint64_t token, const struct count_result *result);
     /* `member` knows a newer epoch of the partition. The node should fetch the configuration and
      * apply it after the current step. The call repeats until then. May be NULL. */
     void (*behind)(void *context, uint16_t member, uint16_t partition, uint64_t epoch);

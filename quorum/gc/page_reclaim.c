@@ -269,8 +269,9 @@ static bool may_be_head(const struct page_reclaim *reclaim, uint8_t type, struct
     return page_head_read(&in, &id) ? memcmp(&id, &reclaim->id, sizeof(id)) == 0 : in.failed;
 }
 
-static void on_head_got(void *context, uint64_t token, const struct op_result *result)
+static void on_head_got(void *context, uint64_t token, const void *answer)
 {
+    const struct op_result *result = answer;
     struct page_reclaim *reclaim = context;
 
     (void)token;
@@ -290,7 +291,7 @@ static void get_head(struct page_reclaim *reclaim)
 {
     const struct op op = {.kind = OP_GET, .timeout_ms = TIMEOUT_MS, .key = reclaim->head_key};
 
-    coordinator_start(reclaim->all->coordinator, &op, (struct op_waiter){on_head_got, reclaim, 0});
+    coordinator_start(reclaim->all->coordinator, &op, (struct callback){on_head_got, reclaim, 0});
 }
 
 /* Return true for an expired value that active expiry has not yet deleted. Active expiry publishes

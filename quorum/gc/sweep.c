@@ -126,7 +126,7 @@ static void delete_expired(struct sweep *sweep, uint16_t partition, struct bytes
     }
     sweep_retry_key(sweep, key);
     if (first == self) {
-        coordinator_start(sweep->coordinator, &op, (struct op_waiter){0});
+        coordinator_start(sweep->coordinator, &op, (struct callback){0});
     }
 }
 

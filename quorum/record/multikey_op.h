@@ -1,4 +1,4 @@
-/* quorum/record/multikey_op.h - requests that span several keys (SCAN, DBSIZE, MSET), and their
+/* quorum/record/multikey_op.h - requests that span several keys (SCAN, DBSIZE), and their
  * results. */
 #pragma once
 

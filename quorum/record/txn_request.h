@@ -11,7 +11,7 @@
 
 enum { TXN_TOKEN_SIZE_MAX = 1024 };
 
-/* The request is borrowed for the duration of quorum_txn_start. */
+/* The request is borrowed for the duration of quorum_query. */
 struct txn_request {
     struct bytes program;
     /* The declared keys, as key_encode makes them. They select the coordinator and the batch, and
@@ -33,7 +33,7 @@ struct txn_request {
     bool has_script;
 };
 
-/* The result is borrowed for the duration of quorum_io.txn_done. */
+/* The result is borrowed for the duration of the callback. */
 struct txn_result {
     enum outcome outcome;
     struct bytes output; /* DONE: what the execution appended to its buffer. */

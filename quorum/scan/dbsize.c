@@ -21,7 +21,7 @@ enum {
 
 struct count_request {
     struct pending_request pending; /* Each attempt has its own id. */
-    uint64_t token;
+    struct callback waiter;
     uint64_t intent_serial;      /* The newest local intent when the request arrived. */
     uint64_t intent_deadline_ns; /* The count does not wait for intents beyond this time. */
     bool awaited[CONFIGURATION_MEMBERS_MAX]; /* By member: a response is outstanding. */
@@ -101,8 +101,7 @@ static void finish(struct dbsize *dbsize, struct count_request *request, enum ou
     ASSERT(outcome != OUTCOME_DONE || request->awaited_count == 0);
     request->result.outcome = outcome;
     pending_remove(dbsize->env, &request->pending);
-    dbsize->env->options.io.counted(dbsize->env->options.io.context, request->token,
-                                    &request->result);
+    callback_run(&request->waiter, &request->result);
     mem_free(request);
 }
 
@@ -291,12 +290,12 @@ static const struct pending_kind COUNT = {
     .on_member = on_member,
 };
 
-void dbsize_start(struct dbsize *dbsize, uint32_t timeout_ms, uint64_t token)
+void dbsize_start(struct dbsize *dbsize, uint32_t timeout_ms, struct callback waiter)
 {
     struct env *env = dbsize->env;
     struct count_request *request = mem_alloc_zero(1, sizeof(*request));
 
-    request->token = token;
+    request->waiter = waiter;
     request->intent_serial = dbsize->intents->serial;
     request->intent_deadline_ns = env->now.ns + (uint64_t)(timeout_ms / 2) * 1000000;
     pending_add(env, &request->pending, &COUNT, dbsize,

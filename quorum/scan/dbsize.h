@@ -7,6 +7,7 @@
 #pragma once
 
 #include "base/base.h"
+#include "base/callback.h"
 
 struct env;
 struct intent_index;
@@ -31,7 +32,6 @@ void dbsize_release(struct dbsize *dbsize);
 bool dbsize_is_idle(const struct dbsize *dbsize);
 /* Respond to the MESSAGE_COUNT of member `from`. */
 void dbsize_on_request(struct dbsize *dbsize, uint16_t from, const struct message *message);
-/* Start a count. The `counted` callback receives `token` exactly once, possibly before this
- * function returns. The outcome is OUTCOME_NO_QUORUM on a timeout, or if a partition has no
- * quorum. */
-void dbsize_start(struct dbsize *dbsize, uint32_t timeout_ms, uint64_t token);
+/* Start a count. `waiter` receives a struct count_result, possibly before this function returns.
+ * The outcome is OUTCOME_NO_QUORUM on a timeout, or if a partition has no quorum. */
+void dbsize_start(struct dbsize *dbsize, uint32_t timeout_ms, struct callback waiter);

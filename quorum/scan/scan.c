@@ -41,7 +41,7 @@ struct scan_candidate {
 
 struct scan_request {
     struct pending_request pending; /* Each page has its own id. */
-    uint64_t token;
+    struct callback waiter;
     struct list_query query;
     struct arena arena;      /* Freed when the request ends. */
     struct arena page_arena; /* Reset for each page. */
@@ -233,17 +233,17 @@ static void finish(struct key_scans *scans, struct scan_request *request, enum o
         .after = request->last,
     };
 
-    env->options.io.listed(env->options.io.context, request->token, &result);
+    callback_run(&request->waiter, &result);
     scan_request_free(scans, request);
 }
 
 static struct scan_request *scan_request_new(struct key_scans *scans, uint32_t timeout_ms,
-                                             uint64_t token)
+                                             struct callback waiter)
 {
     struct env *env = scans->env;
     struct scan_request *request = mem_alloc_zero(1, sizeof(*request));
 
-    request->token = token;
+    request->waiter = waiter;
     request->refused = UINT32_MAX;
     request->slow_member = QUORUM_MEMBER_NONE;
     arena_init(&request->arena, 4096);
@@ -340,9 +340,9 @@ static void next_page(struct key_scans *scans, struct scan_request *request)
     send_to_targets(scans, request);
 }
 
-void key_scan_start(struct key_scans *scans, const struct list_query *query, uint64_t token)
+void key_scan_start(struct key_scans *scans, const struct list_query *query, struct callback waiter)
 {
-    struct scan_request *request = scan_request_new(scans, query->timeout_ms, token);
+    struct scan_request *request = scan_request_new(scans, query->timeout_ms, waiter);
     request->query = *query;
     request->query.after = arena_copy_bytes(&request->arena, query->after);
     request->query.count_max = MAX(query->count_max, 1U);
@@ -403,8 +403,9 @@ static void page_shorten(struct scan_request *request)
     request->candidates_count = request->verify_next = next;
 }
 
-static void on_verified(void *context, uint64_t token, const struct op_result *result)
+static void on_verified(void *context, uint64_t token, const void *answer)
 {
+    const struct op_result *result = answer;
     struct key_scans *scans = context;
     uint64_t newest = scans->env->id_last; /* It supplies the high bits that the token lacks. */
     uint64_t age = (newest - (token >> INDEX_BITS)) & UINT64_MAX >> INDEX_BITS;
@@ -456,7 +457,7 @@ static void page_verify(struct key_scans *scans, struct scan_request *request)
         };
         request->verifying++;
         coordinator_start(scans->coordinator, &op,
-                          (struct op_waiter){on_verified, scans, id << INDEX_BITS | index});
+                          (struct callback){on_verified, scans, id << INDEX_BITS | index});
         if (pending_find(env, &SCAN, id) == NULL) {
             return;
         }

@@ -14,6 +14,7 @@
 #pragma once
 
 #include "base/base.h"
+#include "base/callback.h"
 #include "base/map.h"
 
 struct commit;
@@ -43,10 +44,11 @@ void key_scans_init(struct key_scans *scans, struct vnode_layer *layer,
                     struct coordinator *coordinator);
 /* Free all requests and local scans without a callback. */
 void key_scans_release(struct key_scans *scans);
-/* Start listing keys. The query is copied. The `listed` callback receives `token` exactly once,
+/* Start listing keys. The query is copied. `waiter` receives a struct list_result,
  * possibly before this function returns. The result may end early, at `position_next`. The outcome
  * is OUTCOME_NO_QUORUM or OUTCOME_UNREADABLE if too few replicas list a page, or that of a failed
  * quorum read. */
-void key_scan_start(struct key_scans *scans, const struct list_query *query, uint64_t token);
+void key_scan_start(struct key_scans *scans, const struct list_query *query,
+                    struct callback waiter);
 /* Return true if no request and no local scan is in flight. */
 bool key_scans_is_idle(const struct key_scans *scans);

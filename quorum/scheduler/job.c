@@ -63,7 +63,8 @@ void txn_job_add_key(struct txn_job *job, struct bytes key)
         (struct txn_key){arena_copy_bytes(&job->arena, key), hash_xxh3(key)};
 }
 
-static void add_program(struct txn_job *job, struct bytes code, struct bytes token, uint64_t id)
+static void add_program(struct txn_job *job, struct bytes code, struct bytes token,
+                        struct callback waiter)
 {
     ASSERT(job->programs_count < TXN_JOB_PROGRAMS_MAX);
     ASSERT(token.size <= TXN_TOKEN_SIZE_MAX);
@@ -75,7 +76,7 @@ static void add_program(struct txn_job *job, struct bytes code, struct bytes tok
     job->programs[job->programs_count++] = (struct txn_program){
         .code = arena_copy_bytes(&job->arena, code),
         .token = arena_copy_bytes(&job->arena, token),
-        .id = id,
+        .waiter = waiter,
     };
     job->size += code.size + token.size;
 }
@@ -93,7 +94,7 @@ static bool has_key(const struct txn_job *job, uint32_t count, struct bytes key)
     return count > 0;
 }
 
-void txn_job_append(struct txn_job *job, const struct txn_request *request, uint64_t id)
+void txn_job_append(struct txn_job *job, const struct txn_request *request, struct callback waiter)
 {
     uint32_t known_count = job->keys_count;
 
@@ -112,7 +113,7 @@ void txn_job_append(struct txn_job *job, const struct txn_request *request, uint
     job->has_script = job->has_script || request->has_script;
     job->local = job->local || request->local;
     job->timeout_ms = MAX(job->timeout_ms, request->timeout_ms);
-    add_program(job, request->program, request->token, id);
+    add_program(job, request->program, request->token, waiter);
 }
 
 size_t txn_request_size(const struct txn_request *request)
@@ -251,7 +252,7 @@ static void decode_keys_and_programs(struct txn_job *job, struct reader *in)
         struct bytes token = get_string(in);
         in->failed = in->failed || token.size > TXN_TOKEN_SIZE_MAX;
         if (!in->failed) {
-            add_program(job, code, token, 0);
+            add_program(job, code, token, (struct callback){0});
         }
     }
 }

@@ -7,6 +7,7 @@
 
 #include "base/arena.h"
 #include "base/budget.h"
+#include "base/callback.h"
 #include "base/list.h"
 #include "base/timers.h"
 #include "quorum/record/txn_request.h"
@@ -22,7 +23,7 @@ struct txn_key {
 
 struct txn_program {
     struct bytes code, token;
-    uint64_t id; /* For io.txn_done; unused in a job from a peer. */
+    struct callback waiter; /* Empty in a job from a peer. */
 
     /* The result of the latest execution. */
     enum outcome outcome;
@@ -89,7 +90,7 @@ struct txn_job *txn_job_new(void);
 void txn_job_free(struct txn_job *job);
 /* Append a copy of the request's program, of the keys that the job lacks, and of its token's key.
  */
-void txn_job_append(struct txn_job *job, const struct txn_request *request, uint64_t id);
+void txn_job_append(struct txn_job *job, const struct txn_request *request, struct callback waiter);
 /* Add a copy of `key` to the job's keys. */
 void txn_job_add_key(struct txn_job *job, struct bytes key);
 /* Charge the time up to `now_ns` to what the job waits for in its current state. */

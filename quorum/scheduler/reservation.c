@@ -30,7 +30,7 @@ struct delayed_write {
     struct list link;
     struct arena arena;
     struct op op;
-    struct op_waiter waiter;
+    struct callback waiter;
     uint64_t hash;
     uint64_t serial; /* Of the newest reservation when the write arrived. */
     uint64_t arrived_ns;
@@ -111,7 +111,7 @@ static void end_delay(struct txn_reservations *reservations, const struct delaye
         .slot = key_slot(write->op.key),
         .waited_ms = (uint32_t)((env->now.ns - write->arrived_ns) / NS_PER_MS),
     };
-    op_waiter_notify(&write->waiter, &overdue);
+    callback_run(&write->waiter, &overdue);
 }
 
 /* Drop the reservations that have expired, and start the writes that need not wait any longer. */
@@ -277,7 +277,7 @@ struct txn_reservation txn_reservations_on_message(struct txn_reservations *rese
 }
 
 bool txn_reservations_delay_write(struct txn_reservations *reservations, const struct op *op,
-                                  struct op_waiter waiter)
+                                  struct callback waiter)
 {
     struct env *env = reservations->env;
 

@@ -36,7 +36,7 @@ struct txn_reservation {
 
 /* The functions through which delayed work continues. */
 struct txn_reservation_hooks {
-    void (*start_write)(void *context, const struct op *op, struct op_waiter waiter);
+    void (*start_write)(void *context, const struct op *op, struct callback waiter);
     void (*on_release)(void *context); /* A reservation has ended. */
     void *context;
 };
@@ -69,7 +69,7 @@ struct txn_reservation txn_reservations_on_message(struct txn_reservations *rese
                                                    uint16_t from, const struct message *message);
 /* If `op` writes a reserved key, keep a copy for hooks.start_write and return true. */
 bool txn_reservations_delay_write(struct txn_reservations *reservations, const struct op *op,
-                                  struct op_waiter waiter);
+                                  struct callback waiter);
 /* Start all delayed writes soon, because a graceful shutdown has begun. */
 void txn_reservations_drain(struct txn_reservations *reservations);
 /* Return true if another node has reserved a key of `job` for a transaction that began before

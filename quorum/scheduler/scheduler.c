@@ -71,7 +71,7 @@ static void send_reply(struct env *env, uint16_t to, uint64_t id, const struct t
     send_body(env, to, (struct message){.type = MESSAGE_TXN_RESULT, .request = id}, &body);
 }
 
-static void deliver(struct env *env, uint64_t id, const struct txn_result *result)
+static void deliver(struct env *env, const struct callback *waiter, const struct txn_result *result)
 {
     struct scheduler_stats *stats = &env->stats.scheduler;
 
@@ -93,7 +93,7 @@ static void deliver(struct env *env, uint64_t id, const struct txn_result *resul
         stats->refused++;
         break;
     }
-    env->options.io.txn_done(env->options.io.context, id, result);
+    callback_run(waiter, result);
 }
 
 /* Remove a job from the scheduler, and let the next job of its stream begin. */
@@ -123,7 +123,7 @@ static void finish(struct txn_scheduler *scheduler, struct txn_job *job, struct 
     }
     for (uint32_t i = 0; job->origin == QUORUM_MEMBER_NONE && i < job->programs_count; i++) {
         struct txn_result result = txn_job_result(job, i);
-        deliver(scheduler->env, job->programs[i].id, &result);
+        deliver(scheduler->env, &job->programs[i].waiter, &result);
     }
     txn_job_free(job);
 }
@@ -523,30 +523,30 @@ static bool can_append(const struct txn_job *job, const struct txn_request *requ
 }
 
 void txn_scheduler_start(struct txn_scheduler *scheduler, const struct txn_request *request,
-                         uint64_t id)
+                         struct callback waiter)
 {
     struct env *env = scheduler->env;
     enum outcome refusal = admit(scheduler, request);
 
     env_note_request(env);
     if (refusal != OUTCOME_DONE) {
-        deliver(env, id, &(struct txn_result){.outcome = refusal});
+        deliver(env, &waiter, &(struct txn_result){.outcome = refusal});
         return;
     }
     uint64_t stream = request->stream;
     struct txn_job *last = stream != 0 ? map_get(&scheduler->streams, stream) : NULL;
     if (last != NULL && can_append(last, request) &&
         txn_job_claim(last, txn_request_size(request)) == OUTCOME_DONE) {
-        txn_job_append(last, request, id);
+        txn_job_append(last, request, waiter);
         scheduler->programs_count++;
         return;
     }
     struct txn_job *job = txn_job_new();
-    txn_job_append(job, request, id);
+    txn_job_append(job, request, waiter);
     refusal = claim_memory(env, job);
     if (refusal != OUTCOME_DONE) {
         txn_job_free(job);
-        deliver(env, id, &(struct txn_result){.outcome = refusal});
+        deliver(env, &waiter, &(struct txn_result){.outcome = refusal});
         return;
     }
     job->started_ms = env->now.wall_ms;
@@ -650,7 +650,7 @@ void txn_scheduler_on_message(struct txn_scheduler *scheduler, uint16_t from,
     }
 }
 
-static void start_op(void *context, const struct op *op, struct op_waiter waiter)
+static void start_op(void *context, const struct op *op, struct callback waiter)
 {
     struct txn_scheduler *scheduler = context;
 
@@ -658,7 +658,7 @@ static void start_op(void *context, const struct op *op, struct op_waiter waiter
 }
 
 void txn_scheduler_start_op(struct txn_scheduler *scheduler, const struct op *op,
-                            struct op_waiter waiter)
+                            struct callback waiter)
 {
     if (!txn_reservations_delay_write(&scheduler->reservations, op, waiter)) {
         start_op(scheduler, op, waiter);

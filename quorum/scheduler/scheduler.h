@@ -42,13 +42,13 @@ void txn_scheduler_init(struct txn_scheduler *scheduler, struct env *env,
 /* Free all memory. Jobs are dropped without a callback, and the protocol must call no waiter
  * afterwards. */
 void txn_scheduler_release(struct txn_scheduler *scheduler);
-/* Start a transaction: see quorum_txn_start. A request that is refused, because it is too large or
+/* Start a transaction: see quorum_query. A request that is refused, because it is too large or
  * too much is in flight, gets its result before this function returns. */
 void txn_scheduler_start(struct txn_scheduler *scheduler, const struct txn_request *request,
-                         uint64_t id);
+                         struct callback waiter);
 /* Start an operation on one key. A write of a reserved key is delayed for a bounded time. */
 void txn_scheduler_start_op(struct txn_scheduler *scheduler, const struct op *op,
-                            struct op_waiter waiter);
+                            struct callback waiter);
 /* Handle MESSAGE_TXN_FORWARD, MESSAGE_TXN_RESULT or MESSAGE_TXN_RESERVE. */
 void txn_scheduler_on_message(struct txn_scheduler *scheduler, uint16_t from,
                               const struct message *message);

@@ -61,6 +61,8 @@ static void log_for_script(void *context, enum script_log_level level, const cha
     clients_log(context, LEVELS[level], text);
 }
 
+static void on_result(void *context, uint64_t token, const void *result);
+
 struct clients *clients_new(struct options *options, const struct clients_io *io, struct now now,
                             uint64_t seed)
 {
@@ -71,7 +73,8 @@ struct clients *clients_new(struct options *options, const struct clients_io *io
     clients->hooks = (struct session_hooks){.execute = dispatch_execute,
                                             .resume = dispatch_resume,
                                             .on_done = dispatch_on_done,
-                                            .on_blocked_close = blocked_on_close};
+                                            .on_blocked_close = blocked_on_close,
+                                            .on_result = on_result};
     clients->commands = &COMMAND_TABLE;
     clients->now = now;
     clients->started_ns = now.ns;
@@ -252,12 +255,14 @@ void clients_on_closed(struct clients *clients, struct now now, uint64_t client)
 
 /* ---- Results ---- */
 
-void clients_on_op(struct clients *clients, struct now now, uint64_t token,
-                   const struct op_result *result)
+static void on_result(void *context, uint64_t token, const void *result)
 {
-    if (inflight_find(clients, token) != NULL) {
-        enter(clients, now);
-        operation_on_result(clients, token, result);
+    struct clients *clients = context;
+    struct inflight_entry *entry = inflight_find(clients, token);
+
+    if (entry != NULL) {
+        enter(clients, *clients->io.now);
+        operation_on_result(clients, entry, token, result);
         leave(clients);
     }
 }
@@ -268,66 +273,6 @@ void clients_on_chunk(struct clients *clients, struct now now, uint64_t token, e
     enter(clients, now);
     large_value_on_chunk(clients, token, err, chunk);
     leave(clients);
-}
-
-/* If the query `token` is in flight, move its entry to `*ended`, enter the event and return true.
- */
-static bool enter_query(struct clients *clients, struct now now, uint64_t token,
-                        struct inflight_entry *ended)
-{
-    struct inflight_entry *entry = inflight_find(clients, token);
-
-    if (entry == NULL) {
-        return false;
-    }
-    ASSERT(entry->is_query);
-    *ended = inflight_remove(clients, entry);
-    enter(clients, now);
-    return true;
-}
-
-void clients_on_listed(struct clients *clients, struct now now, uint64_t token,
-                       const struct list_result *result)
-{
-    struct inflight_entry ended;
-
-    if (enter_query(clients, now, token, &ended)) {
-        ended.query.on_listed(ended.call, result);
-        leave(clients);
-    }
-}
-
-void clients_on_snapshot(struct clients *clients, struct now now, uint64_t token,
-                         const struct snapshot_reply *reply)
-{
-    struct inflight_entry ended;
-
-    if (enter_query(clients, now, token, &ended)) {
-        ended.query.on_snapshot(ended.call, reply);
-        leave(clients);
-    }
-}
-
-void clients_on_counted(struct clients *clients, struct now now, uint64_t token,
-                        const struct count_result *result)
-{
-    struct inflight_entry ended;
-
-    if (enter_query(clients, now, token, &ended)) {
-        ended.query.on_counted(ended.call, result);
-        leave(clients);
-    }
-}
-
-void clients_on_txn(struct clients *clients, struct now now, uint64_t token,
-                    const struct txn_result *result)
-{
-    struct inflight_entry ended;
-
-    if (enter_query(clients, now, token, &ended)) {
-        ended.query.on_txn(ended.call, result);
-        leave(clients);
-    }
 }
 
 void clients_on_key_changed(struct clients *clients, struct now now, struct bytes key)
@@ -343,17 +288,6 @@ enum txn_execution clients_txn_execute(struct clients *clients, struct now now,
 {
     (void)now; /* A program takes its time from the view. */
     return transact_execute(clients, program, view, output);
-}
-
-void clients_on_subscriber_counts(struct clients *clients, struct now now, uint64_t token,
-                                  const uint64_t *counts)
-{
-    struct inflight_entry ended;
-
-    if (enter_query(clients, now, token, &ended)) {
-        ended.query.on_subscribers(ended.call, counts);
-        leave(clients);
-    }
 }
 
 /* ---- Activity reports ---- */
@@ -375,17 +309,6 @@ bool clients_put_report(struct clients *clients, struct now now, struct bytes re
     return true;
 }
 
-void clients_on_reports(struct clients *clients, struct now now, uint64_t token,
-                        const struct bytes *reports, unsigned count)
-{
-    struct inflight_entry ended;
-
-    if (enter_query(clients, now, token, &ended)) {
-        ended.query.on_reports(ended.call, reports, count);
-        leave(clients);
-    }
-}
-
 /* ---- Users ---- */
 
 bool clients_on_users(struct clients *clients, struct now now, struct bytes catalog)
@@ -394,17 +317,6 @@ bool clients_on_users(struct clients *clients, struct now now, struct bytes cata
     bool is_valid = users_install(clients, catalog);
     leave(clients);
     return is_valid;
-}
-
-void clients_on_users_shared(struct clients *clients, struct now now, uint64_t token,
-                             bool is_stored)
-{
-    struct inflight_entry ended;
-
-    if (enter_query(clients, now, token, &ended)) {
-        ended.query.on_shared(ended.call, is_stored);
-        leave(clients);
-    }
 }
 
 /* ---- Pub/sub ---- */

@@ -2,8 +2,7 @@
  *
  * The rest of the node reports events through these functions, and the client side acts only
  * through `struct clients_io`. Any clients_io function may be called during any event. The result
- * functions, such as clients_on_op, may be called from inside the clients_io function that started
- * the work. Pure.
+ * of a query to the cluster is an event too, which may be nested in clients_io.query. Pure.
  *
  * The path of `SET k v`:
  *
@@ -11,9 +10,9 @@
  *     pipeline_on_bytes         session/pipeline.c    parses the request
  *     dispatch_execute          command/dispatch.c    looks up and checks it, creates the call
  *     run_set                   command/data/string.c builds the struct op
- *     operation_start           session/operation.c   passes the op to clients_io.start
+ *     operation_start           session/operation.c   passes the op to clients_io.query
  *       ... the coordinator writes to W replicas ...
- *     clients_on_op             command/clients.c
+ *     on_result                 command/clients.c     is the waiter of the query
  *     operation_on_result       session/operation.c   finds the call
  *     on_set                    command/data/string.c writes +OK
  *     call_finish               session/call.c        puts the reply in request order
@@ -27,7 +26,6 @@
 #include "redis/host/view.h"
 
 struct clients;
-struct snapshot_reply;
 
 /* Create the client side of a node that starts at `now`. `options` is borrowed and must be valid;
  * CONFIG SET changes it. `io` is copied. `seed` keys the hash tables. */
@@ -57,38 +55,16 @@ bool clients_is_open(const struct clients *clients, uint64_t client);
 
 /* ---- Results ---- */
 
-/* Deliver the result of clients_io.start. */
-void clients_on_op(struct clients *clients, struct now now, uint64_t token,
-                   const struct op_result *result);
-/* Deliver the result of clients_io.txn_start. */
-void clients_on_txn(struct clients *clients, struct now now, uint64_t token,
-                    const struct txn_result *result);
 /* Handle the report that a key of clients_io.subscribe may have changed. `key` is borrowed. */
 void clients_on_key_changed(struct clients *clients, struct now now, struct bytes key);
 /* Run a transaction's program, which may come from any node: see quorum_io.txn_execute. The call
- * may be nested in clients_io.txn_start, and uses no session. */
+ * may be nested in clients_io.query, and uses no session. */
 enum txn_execution clients_txn_execute(struct clients *clients, struct now now,
                                        struct bytes program, struct txn_view *view,
                                        struct buf *output);
 /* Deliver a chunk of a large value that was read, or report the end of its replication. */
 void clients_on_chunk(struct clients *clients, struct now now, uint64_t token, enum err err,
                       struct bytes chunk);
-/* Deliver the result of clients_io.list. */
-void clients_on_listed(struct clients *clients, struct now now, uint64_t token,
-                       const struct list_result *result);
-/* Deliver the result of clients_io.count. */
-void clients_on_counted(struct clients *clients, struct now now, uint64_t token,
-                        const struct count_result *result);
-/* Deliver the result of clients_io.snapshot. */
-void clients_on_snapshot(struct clients *clients, struct now now, uint64_t token,
-                         const struct snapshot_reply *reply);
-/* Deliver the subscriber counts of the other nodes, one for each channel of the query. */
-void clients_on_subscriber_counts(struct clients *clients, struct now now, uint64_t token,
-                                  const uint64_t *counts);
-/* Deliver the result of clients_io.fetch_reports: `count` reports by member index, of which the
- * missing ones are empty. */
-void clients_on_reports(struct clients *clients, struct now now, uint64_t token,
-                        const struct bytes *reports, unsigned count);
 /* Append this node's activity report for another node. Return false if `request` is malformed. */
 bool clients_put_report(struct clients *clients, struct now now, struct bytes request,
                         struct buf *out);
@@ -97,9 +73,6 @@ bool clients_put_report(struct clients *clients, struct now now, struct bytes re
 
 /* Apply a newer catalog of users. Return false, and change nothing, if it is malformed. */
 MUST_CHECK bool clients_on_users(struct clients *clients, struct now now, struct bytes catalog);
-/* Deliver the result of clients_io.share_users. */
-void clients_on_users_shared(struct clients *clients, struct now now, uint64_t token,
-                             bool is_stored);
 
 /* ---- Pub/sub ---- */
 

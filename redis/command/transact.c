@@ -236,8 +236,9 @@ static void on_waiters_served(struct call *call)
     transact->on_end(call, &results);
 }
 
-static void on_result(struct call *call, const struct txn_result *result)
+static void on_result(struct call *call, const void *answer)
 {
+    const struct txn_result *result = answer;
     struct transact *transact = call->state;
     struct clients *clients = call->clients;
     uint32_t elapsed_ms = (uint32_t)((clients->now.ns - call->started_ns) / 1000000);

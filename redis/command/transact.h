@@ -1,7 +1,7 @@
 /* redis/command/transact.h - runs a client's commands as a transaction.
  *
  *     build the program -> [store a large value] -> [repair the session's weak writes]
- *         -> clients_io.txn_start -> validate the output -> publish -> reply
+ *         -> operation_transact -> validate the output -> publish -> reply
  *
  * A lone command is a program of one command, and EXEC (multi.h) builds longer ones. Pure. */
 #pragma once

@@ -18,7 +18,6 @@ struct vm;
 
 struct event_log;
 struct refbuf;
-struct snapshot_request;
 
 /* The state of one member according to gossip. */
 struct verdict {
@@ -159,10 +158,10 @@ struct subscribers_query {
     uint32_t names_count;
 };
 
-/* What the client side can ask of its node. A request with a `token` gets exactly one answer
- * through redis/command/clients.h with that token, possibly before the request returns. */
+/* What the client side can ask of its node. */
 struct clients_io {
     void *context;
+    const struct now *now; /* The time of the current step. */
     /* Append a copy of `bytes` to the client's output. */
     void (*send)(void *context, uint64_t client, struct bytes bytes);
     /* Return a copy of `bytes` that stays valid until the effects of this step are carried out. */
@@ -180,18 +179,12 @@ struct clients_io {
     /* Return whether a client may publish `size` bytes now; `last` is the result of that client's
      * last `publish`. After a false result, the client side is notified when to try again. */
     bool (*may_publish)(void *context, size_t size, uint64_t last);
-    /* Count the subscribers of some channels on the other nodes. */
-    void (*count_subscribers)(void *context, const struct subscribers_query *query, uint64_t token);
-    /* Fetch the activity reports of the other nodes. The answer is clients_on_reports. */
-    void (*fetch_reports)(void *context, struct bytes request, uint64_t token);
     /* Close the client's connection once its output is sent. */
     void (*close)(void *context, uint64_t client);
     /* Stop or resume reading from the client. */
     void (*pause)(void *context, uint64_t client, bool on);
-    /* Start an operation on one key. The quorum layer forwards it to a replica if necessary. */
-    void (*start)(void *context, const struct op *op, uint64_t token);
-    /* Start a transaction. The answer is clients_on_txn. */
-    void (*txn_start)(void *context, const struct txn_request *request, uint64_t token);
+    /* Start a query to the cluster. */
+    void (*query)(void *context, const struct cluster_query *query);
     /* Subscribe to the changes of an encoded key; see quorum_subscribe. The reports arrive through
      * clients_on_key_changed. Return false if there are too many subscriptions. */
     bool (*subscribe)(void *context, struct bytes key);
@@ -199,22 +192,12 @@ struct clients_io {
     void (*unsubscribe)(void *context, struct bytes key);
     /* Return the quorum layer, for access to large values. If NULL, every value is small. */
     struct quorum *(*quorum)(void *context);
-    /* Fetch a page of keys. */
-    void (*list)(void *context, const struct list_query *query, uint64_t token);
-    /* Count the keys of the cluster. */
-    void (*count)(void *context, uint32_t timeout_ms, uint64_t token);
-    /* Take or read the connection's snapshot of the store. The answer is clients_on_snapshot. */
-    void (*snapshot)(void *context, uint64_t client, const struct snapshot_request *request,
-                     uint64_t token);
     /* Report whether the replicas of the slots first..last are known to be identical. */
     void (*verify)(void *context, uint32_t first, uint32_t last, struct verify_result *out);
     /* Scrub the partitions first..last; see quorum_scrub. */
     uint32_t (*scrub)(void *context, uint16_t first, uint16_t last);
     /* Rebuild the local replica of a partition. Return false if this node has none. */
     bool (*repair)(void *context, uint16_t partition);
-    /* Install a catalog of users on this node and on all others. The answer is
-     * clients_on_users_shared, and says whether a majority of the members has stored it. */
-    void (*share_users)(void *context, struct bytes catalog, uint64_t token);
     /* Record a complete backup as of `wall_ms`, in Unix ms. Return false if that is in the future
      * or the node is not serving. */
     bool (*record_backup)(void *context, uint64_t wall_ms);

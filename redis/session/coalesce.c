@@ -19,7 +19,7 @@ struct coalesce_group {
     uint32_t first, end; /* The current operation covers members first to end - 1. */
     int64_t sum;         /* The increments of those members. */
     bool in_flight;
-    bool starting;   /* clients_io.start is on the stack. */
+    bool starting;   /* operation_send is on the stack. */
     bool overflowed; /* The last sum overflowed, so the next operation covers one member. */
     struct op op;    /* The operation of the last member. */
     uint8_t *key;    /* An owned copy, because increments can take several operations. */
@@ -104,7 +104,7 @@ static void advance(struct clients *clients, struct coalesce_group *group)
         group->in_flight = group->starting = true;
         entry->op.group = group;
         inflight_set_weight(clients, entry, MAX(entry->weight, 1U));
-        clients->io.start(clients->io.context, &op, token);
+        operation_send(clients, &op, token);
         group->starting = false;
         if (group->in_flight) {
             return;

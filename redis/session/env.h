@@ -31,6 +31,8 @@ struct session_hooks {
     void (*on_done)(struct call *call);
     /* End the wait of a blocked session that is being closed. Its calls have been detached. */
     void (*on_blocked_close)(struct session *session);
+    /* The waiter of every query to the cluster. It runs operation_on_result within an event. */
+    void (*on_result)(void *clients, uint64_t token, const void *result);
 };
 
 /* The groups of commands whose latency is recorded separately. */

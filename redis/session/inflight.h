@@ -7,33 +7,20 @@
 
 #include "redis/session/env.h"
 
-struct snapshot_reply;
-
 struct inflight_entry {
     struct call *call; /* NULL if the entry is free. */
     uint32_t part;     /* Passed back to call->on_op. */
     uint32_t weight;   /* 0 while another entry's operation runs on behalf of this one. */
     uint32_t generation, next_free;
-    union {
-        /* An operation on one key. The pointers are owned and may be NULL. */
-        struct {
-            bool is_lookup; /* The result counts as a keyspace hit or miss. */
-            struct guarded_op *guarded;
-            struct keyspace_event *event;
-            struct coalesce_group *group;
-        } op;
-        /* The callback of any other query. */
-        struct {
-            void (*on_listed)(struct call *, const struct list_result *);
-            void (*on_counted)(struct call *, const struct count_result *);
-            void (*on_txn)(struct call *, const struct txn_result *);
-            void (*on_subscribers)(struct call *, const uint64_t *counts);
-            void (*on_snapshot)(struct call *, const struct snapshot_reply *);
-            void (*on_reports)(struct call *, const struct bytes *reports, unsigned count);
-            void (*on_shared)(struct call *, bool is_stored);
-        } query;
-    };
-    bool is_query;
+    /* The handler of a query, or NULL for an operation on one key. */
+    void (*on_result)(struct call *call, const void *result);
+    /* The state of an operation on one key. The pointers are owned and may be NULL. */
+    struct {
+        bool is_lookup; /* The result counts as a keyspace hit or miss. */
+        struct guarded_op *guarded;
+        struct keyspace_event *event;
+        struct coalesce_group *group;
+    } op;
 };
 
 /* Create clients->inflight. */

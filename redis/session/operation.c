@@ -1,6 +1,5 @@
 #include "redis/session/operation.h"
 
-#include "quorum/snapshot/request.h"
 #include "redis/session/admission.h"
 #include "redis/session/coalesce.h"
 #include "redis/session/guarantees_op.h"
@@ -9,6 +8,12 @@
 #include "redis/session/keyspace_events.h"
 #include "redis/session/large_value.h"
 #include "redis/session/outcome.h"
+
+static void send_query(struct clients *clients, struct cluster_query *query, uint64_t token)
+{
+    query->waiter = (struct callback){clients->hooks.on_result, clients, token};
+    clients->io.query(clients->io.context, query);
+}
 
 /* ---- Operations on one key ---- */
 
@@ -107,20 +112,13 @@ void operation_submit(struct call *call, uint32_t part, const struct op *op)
     if (clients->open_group != NULL) {
         coalesce_add(clients, token, &sent);
     } else {
-        clients->io.start(clients->io.context, &sent, token);
+        operation_send(clients, &sent, token);
     }
 }
 
-void operation_on_result(struct clients *clients, uint64_t token, const struct op_result *result)
+void operation_send(struct clients *clients, const struct op *op, uint64_t token)
 {
-    struct coalesce_group *group = inflight_find(clients, token)->op.group;
-
-    admission_on_result(clients, result->waited_ms);
-    if (group != NULL) {
-        coalesce_on_result(clients, group, result);
-    } else {
-        operation_complete(clients, token, result);
-    }
+    send_query(clients, &(struct cluster_query){CLUSTER_QUERY_OPERATION, .op = op}, token);
 }
 
 /* Check a result against the session's guarantees. If the result is too old, repeat the read with
@@ -174,136 +172,59 @@ void operation_complete(struct clients *clients, uint64_t token, const struct op
 
 /* ---- Other queries ---- */
 
-static struct inflight_entry *add_query(struct call *call, uint64_t *token)
+void operation_query(struct call *call, struct cluster_query query,
+                     void (*on_result)(struct call *, const void *), const void *busy)
 {
-    struct inflight_entry *entry = inflight_add(call, 0, 0, token);
-
-    if (entry != NULL) {
-        entry->is_query = true;
-    }
-    return entry;
-}
-
-void operation_list(struct call *call, const struct list_query *query,
-                    void (*on_listed)(struct call *, const struct list_result *))
-{
-    const struct clients_io *io = &call->clients->io;
+    size_t size = query.kind == CLUSTER_QUERY_TRANSACTION ? query.transaction->program.size : 0;
     uint64_t token;
-    struct inflight_entry *entry = add_query(call, &token);
+    struct inflight_entry *entry = inflight_add(call, 0, size, &token);
 
     if (entry == NULL) {
-        on_listed(call, &(struct list_result){.outcome = OUTCOME_BUSY});
+        on_result(call, busy);
         return;
     }
-    entry->query.on_listed = on_listed;
-    io->list(io->context, query, token);
-}
-
-void operation_count(struct call *call, uint32_t timeout_ms,
-                     void (*on_counted)(struct call *, const struct count_result *))
-{
-    const struct clients_io *io = &call->clients->io;
-    uint64_t token;
-    struct inflight_entry *entry = add_query(call, &token);
-
-    if (entry == NULL) {
-        on_counted(call, &(struct count_result){.outcome = OUTCOME_BUSY});
-        return;
-    }
-    entry->query.on_counted = on_counted;
-    io->count(io->context, timeout_ms, token);
-}
-
-void operation_snapshot(struct call *call, const struct snapshot_request *request,
-                        void (*on_snapshot)(struct call *, const struct snapshot_reply *))
-{
-    const struct clients_io *io = &call->clients->io;
-    uint64_t token;
-    struct inflight_entry *entry = add_query(call, &token);
-
-    if (entry == NULL) {
-        on_snapshot(call, &(struct snapshot_reply){.error = "BUSY too many requests in flight"});
-        return;
-    }
-    entry->query.on_snapshot = on_snapshot;
-    io->snapshot(io->context, call->session->id, request, token);
+    entry->on_result = on_result;
+    send_query(call->clients, &query, token);
 }
 
 void operation_transact(struct call *call, const struct txn_request *request,
-                        void (*on_txn)(struct call *, const struct txn_result *))
+                        void (*on_result)(struct call *, const void *))
 {
-    const struct clients_io *io = &call->clients->io;
-    uint64_t token;
+    static const struct txn_result BUSY = {.outcome = OUTCOME_BUSY};
 
     begin_wait(call);
     if (!request->read_only && is_overdue(call)) {
-        on_txn(call, &(struct txn_result){.outcome = OUTCOME_TIME_LIMIT});
+        on_result(call, &(struct txn_result){.outcome = OUTCOME_TIME_LIMIT});
         return;
     }
-    struct inflight_entry *entry = inflight_add(call, 0, request->program.size, &token);
-    if (entry == NULL) {
-        on_txn(call, &(struct txn_result){.outcome = OUTCOME_BUSY});
-        return;
-    }
-    entry->is_query = true;
-    entry->query.on_txn = on_txn;
-    io->txn_start(io->context, request, token);
+    operation_query(call, (struct cluster_query){CLUSTER_QUERY_TRANSACTION, .transaction = request},
+                    on_result, &BUSY);
 }
 
-void operation_share_users(struct call *call, struct bytes catalog,
-                           void (*on_shared)(struct call *, bool is_stored))
+/* ---- Results and shutdown ---- */
+
+void operation_on_result(struct clients *clients, struct inflight_entry *entry, uint64_t token,
+                         const void *result)
 {
-    const struct clients_io *io = &call->clients->io;
-    uint64_t token;
-    struct inflight_entry *entry = add_query(call, &token);
-
-    if (entry == NULL) {
-        on_shared(call, false);
+    if (entry->on_result != NULL) {
+        struct inflight_entry ended = inflight_remove(clients, entry);
+        ended.on_result(ended.call, result);
         return;
     }
-    entry->query.on_shared = on_shared;
-    io->share_users(io->context, catalog, token);
-}
-
-void operation_count_subscribers(struct call *call, const struct subscribers_query *query,
-                                 void (*on_subscribers)(struct call *, const uint64_t *counts))
-{
-    const struct clients_io *io = &call->clients->io;
-    uint64_t token;
-    struct inflight_entry *entry = add_query(call, &token);
-
-    if (entry == NULL) {
-        on_subscribers(call, NULL);
-        return;
+    const struct op_result *op_result = result;
+    admission_on_result(clients, op_result->waited_ms);
+    if (entry->op.group != NULL) {
+        coalesce_on_result(clients, entry->op.group, op_result);
+    } else {
+        operation_complete(clients, token, op_result);
     }
-    entry->query.on_subscribers = on_subscribers;
-    io->count_subscribers(io->context, query, token);
 }
-
-void operation_fetch_reports(struct call *call, struct bytes request,
-                             void (*on_reports)(struct call *, const struct bytes *, unsigned))
-{
-    const struct clients_io *io = &call->clients->io;
-    uint64_t token;
-    struct inflight_entry *entry = add_query(call, &token);
-
-    if (entry == NULL) {
-        on_reports(call, NULL, 0);
-        return;
-    }
-    entry->query.on_reports = on_reports;
-    io->fetch_reports(io->context, request, token);
-}
-
-/* ---- Shutdown ---- */
 
 static void abandon(struct inflight_entry *entry)
 {
-    if (!entry->is_query) {
-        mem_free(entry->op.event);
-        mem_free(entry->op.guarded);
-        coalesce_free(entry->op.group);
-    }
+    mem_free(entry->op.event);
+    mem_free(entry->op.guarded);
+    coalesce_free(entry->op.group);
     if (entry->call->pending == 0) {
         call_free(entry->call);
     }

@@ -1,7 +1,7 @@
 /* tests/lib/clients_fake.h - a fake node around `struct clients`, with a map in place of the
  * cluster.
  *
- * An operation is answered either at once, from inside clients_io.start, or later in an order that
+ * An operation is answered either at once, from inside clients_io.query, or later in an order that
  * the test chooses. The output of each client is collected in a buffer. Time is virtual. */
 #pragma once
 
@@ -43,13 +43,16 @@ struct fake_value {
     uint8_t type;
 };
 
-/* An operation, list or count that has not been answered. */
+/* A query that has not been answered, with copies of its arguments. */
 struct fake_pending {
-    uint64_t token;
-    int what; /* 0: operation, 1: list, 2: count, 3: transaction. */
+    enum cluster_query_kind kind;
+    struct callback waiter;
+    /* A transaction has its program in op.value and its token in op.key. A catalog, or the key of
+     * a snapshot request, is in op.value. */
     struct op op;
     struct list_query query;
-    uint64_t stream; /* Of a transaction, whose program is op.value and whose token is op.key. */
+    uint64_t stream;      /* Of a transaction. */
+    uint32_t names_count; /* Of a query for subscribers. */
 };
 
 struct fake {
@@ -238,7 +241,7 @@ static inline bool fake_fails(const struct fake *fake, const struct op *op)
            (fake->outcome_key == NULL || bytes_equal(parts.user, bytes_of(fake->outcome_key)));
 }
 
-static inline void fake_do(struct fake *fake, const struct op *op, uint64_t token)
+static inline void fake_do(struct fake *fake, const struct op *op, struct callback waiter)
 {
     struct fake_value *value = fake_find(fake, op->key);
     bool fails = fake_fails(fake, op);
@@ -273,7 +276,7 @@ static inline void fake_do(struct fake *fake, const struct op *op, uint64_t toke
             op->kind == OP_INCREMENT ? op->value : result.value; /* Every counter starts at 0. */
         result.timestamp = fake->clock << 16;
     }
-    clients_on_op(fake->clients, fake->now, token, &result);
+    callback_run(&waiter, &result);
     mem_free((void *)(uintptr_t)old.data);
 }
 
@@ -286,7 +289,8 @@ static inline int fake_by_position(const void *a, const void *b)
     return p < q ? -1 : p > q;
 }
 
-static inline void fake_list(struct fake *fake, const struct list_query *query, uint64_t token)
+static inline void fake_list(struct fake *fake, const struct list_query *query,
+                             struct callback waiter)
 {
     static const uint8_t STRINGS[FAKE_KEYS_MAX] = {VALUE_STRING};
     struct list_result result = {
@@ -321,10 +325,10 @@ static inline void fake_list(struct fake *fake, const struct list_query *query, 
         }
     }
     result.keys = keys;
-    clients_on_listed(fake->clients, fake->now, token, &result);
+    callback_run(&waiter, &result);
 }
 
-static inline void fake_count(struct fake *fake, uint64_t token)
+static inline void fake_count(struct fake *fake, struct callback waiter)
 {
     struct count_result result = {.outcome = fake->outcome};
     for (unsigned i = 0; i < fake->values_count; i++) {
@@ -333,41 +337,7 @@ static inline void fake_count(struct fake *fake, uint64_t token)
             result.expires[fake->values[i].key[2]] += fake->values[i].expiry_ms != 0;
         }
     }
-    clients_on_counted(fake->clients, fake->now, token, &result);
-}
-
-static inline struct fake_pending *fake_pend(struct fake *fake, uint64_t token, int what)
-{
-    ck_assert(fake->pending_count < FAKE_PENDING_MAX);
-    struct fake_pending *pending = fake->pending + fake->pending_count++;
-    fake->pending_peak = MAX(fake->pending_peak, fake->pending_count);
-    *pending = (struct fake_pending){.token = token, .what = what};
-    return pending;
-}
-
-static inline void fake_io_start(void *context, const struct op *op, uint64_t token)
-{
-    struct fake *fake = context;
-    fake->started++;
-    fake->last = *op;
-    if (!fake->later) {
-        fake_do(fake, op, token);
-        return;
-    }
-    struct fake_pending *pending = fake_pend(fake, token, 0);
-    pending->op = *op;
-    pending->op.key = fake_copy(op->key);
-    pending->op.value = fake_copy(op->value);
-}
-
-static inline void fake_io_list(void *context, const struct list_query *query, uint64_t token)
-{
-    struct fake *fake = context;
-    if (fake->later) {
-        fake_pend(fake, token, 1)->query = *query;
-    } else {
-        fake_list(fake, query, token);
-    }
+    callback_run(&waiter, &result);
 }
 
 static inline void fake_io_verify(void *context, uint32_t first, uint32_t last,
@@ -391,16 +361,6 @@ static inline uint32_t fake_io_scrub(void *context, uint16_t first, uint16_t las
     return last - first + 1U;
 }
 
-static inline void fake_io_snapshot(void *context, uint64_t client,
-                                    const struct snapshot_request *request, uint64_t token)
-{
-    struct fake *fake = context;
-
-    (void)client;
-    clients_on_snapshot(fake->clients, fake->now, token,
-                        &(struct snapshot_reply){.body = request->key});
-}
-
 static inline const char *fake_io_plan(void *context, const struct change_request *wish,
                                        struct buf *out)
 {
@@ -421,17 +381,6 @@ static inline bool fake_io_repair(void *context, uint16_t partition)
 {
     MAYBE(context == NULL);
     return partition % 2 == 0;
-}
-
-static inline void fake_io_count(void *context, uint32_t timeout_ms, uint64_t token)
-{
-    struct fake *fake = context;
-    ck_assert(timeout_ms > 0);
-    if (fake->later) {
-        fake_pend(fake, token, 2);
-    } else {
-        fake_count(fake, token);
-    }
 }
 
 /* The state of one execution of a transaction. */
@@ -499,7 +448,7 @@ static inline enum outcome fake_execute(struct fake *fake, struct bytes program,
 }
 
 static inline void fake_transact(struct fake *fake, struct bytes program, struct bytes id,
-                                 uint64_t token)
+                                 struct callback waiter)
 {
     struct txn_result result = {.replayed =
                                     id.size > 0 && bytes_equal(id, buf_bytes(&fake->token))};
@@ -518,32 +467,8 @@ static inline void fake_transact(struct fake *fake, struct bytes program, struct
         buf_put_bytes(&fake->token_output, buf_bytes(&output));
     }
     result.output = buf_bytes(&output);
-    clients_on_txn(fake->clients, fake->now, token, &result);
+    callback_run(&waiter, &result);
     buf_release(&output);
-}
-
-static inline void fake_io_txn_start(void *context, const struct txn_request *request,
-                                     uint64_t token)
-{
-    struct fake *fake = context;
-    fake->started++;
-    fake->transactions++;
-    fake->last_txn = *request;
-    if (!fake->later) {
-        fake_transact(fake, request->program, request->token, token);
-        return;
-    }
-    struct fake_pending *pending = fake_pend(fake, token, 3);
-    pending->stream = request->stream;
-    pending->op.key = fake_copy(request->token);
-    pending->op.value = fake_copy(request->program);
-}
-
-static inline void fake_io_share_users(void *context, struct bytes catalog, uint64_t token)
-{
-    struct fake *fake = context;
-    ck_assert(clients_on_users(fake->clients, fake->now, catalog));
-    clients_on_users_shared(fake->clients, fake->now, token, true);
 }
 
 static inline bool fake_io_subscribe(void *context, struct bytes key)
@@ -557,27 +482,6 @@ static inline void fake_io_unsubscribe(void *context, struct bytes key)
 {
     ck_assert(key.size > 0);
     ck_assert(((struct fake *)context)->subscriptions-- > 0);
-}
-
-/* Report fake->elsewhere remote subscribers for each channel. */
-static inline void fake_io_listeners(void *context, const struct subscribers_query *query,
-                                     uint64_t token)
-{
-    struct fake *fake = context;
-    uint64_t *counts = mem_alloc_zero(query->names_count, sizeof(*counts));
-    for (uint32_t i = 0; i < query->names_count; i++) {
-        counts[i] = fake->elsewhere;
-    }
-    clients_on_subscriber_counts(fake->clients, fake->now, token, counts);
-    mem_free(counts);
-}
-
-/* The other nodes never respond. */
-static inline void fake_io_fetch_reports(void *context, struct bytes request, uint64_t token)
-{
-    struct fake *fake = context;
-    (void)request;
-    clients_on_reports(fake->clients, fake->now, token, NULL, 0);
 }
 
 static const struct event_log FAKE_EVENTS;
@@ -619,6 +523,97 @@ static inline void fake_io_stop(void *context)
     ((struct fake *)context)->stopped = true;
 }
 
+/* Report fake->elsewhere remote subscribers for each channel. */
+static inline void fake_subscribers(struct fake *fake, uint32_t names_count, struct callback waiter)
+{
+    uint64_t *counts = mem_alloc_zero(names_count, sizeof(*counts));
+    for (uint32_t i = 0; i < names_count; i++) {
+        counts[i] = fake->elsewhere;
+    }
+    callback_run(&waiter, counts);
+    mem_free(counts);
+}
+
+/* Answer a query, and free its copies. */
+static inline void fake_run(struct fake *fake, const struct fake_pending *pending)
+{
+    switch (pending->kind) {
+    case CLUSTER_QUERY_OPERATION:
+        fake_do(fake, &pending->op, pending->waiter);
+        break;
+    case CLUSTER_QUERY_TRANSACTION:
+        fake_transact(fake, pending->op.value, pending->op.key, pending->waiter);
+        break;
+    case CLUSTER_QUERY_LIST:
+        fake_list(fake, &pending->query, pending->waiter);
+        break;
+    case CLUSTER_QUERY_COUNT:
+        fake_count(fake, pending->waiter);
+        break;
+    case CLUSTER_QUERY_SNAPSHOT:
+        callback_run(&pending->waiter, &(struct snapshot_reply){.body = pending->op.value});
+        break;
+    case CLUSTER_QUERY_SHARE_USERS:
+        ck_assert(clients_on_users(fake->clients, fake->now, pending->op.value));
+        callback_run(&pending->waiter, &(bool){true});
+        break;
+    case CLUSTER_QUERY_SUBSCRIBERS:
+        fake_subscribers(fake, pending->names_count, pending->waiter);
+        break;
+    case CLUSTER_QUERY_REPORTS: /* The other nodes never respond. */
+        callback_run(&pending->waiter, &(struct member_responses){0});
+        break;
+    }
+    mem_free((void *)(uintptr_t)pending->op.key.data);
+    mem_free((void *)(uintptr_t)pending->op.value.data);
+}
+
+static inline void fake_io_query(void *context, const struct cluster_query *query)
+{
+    struct fake *fake = context;
+    struct fake_pending pending = {.kind = query->kind, .waiter = query->waiter};
+
+    switch (query->kind) {
+    case CLUSTER_QUERY_OPERATION:
+        fake->started++;
+        fake->last = pending.op = *query->op;
+        break;
+    case CLUSTER_QUERY_TRANSACTION:
+        fake->started++;
+        fake->transactions++;
+        fake->last_txn = *query->transaction;
+        pending.stream = fake->last_txn.stream;
+        pending.op = (struct op){.key = fake->last_txn.token, .value = fake->last_txn.program};
+        break;
+    case CLUSTER_QUERY_LIST:
+        pending.query = *query->list;
+        break;
+    case CLUSTER_QUERY_COUNT:
+        ck_assert(query->timeout_ms > 0);
+        break;
+    case CLUSTER_QUERY_SNAPSHOT:
+        pending.op.value = query->snapshot.request->key;
+        break;
+    case CLUSTER_QUERY_SHARE_USERS:
+        pending.op.value = query->catalog;
+        break;
+    case CLUSTER_QUERY_SUBSCRIBERS:
+        pending.names_count = query->subscribers->names_count;
+        break;
+    case CLUSTER_QUERY_REPORTS:
+        break;
+    }
+    pending.op.key = fake_copy(pending.op.key);
+    pending.op.value = fake_copy(pending.op.value);
+    if (!fake->later) {
+        fake_run(fake, &pending);
+        return;
+    }
+    ck_assert(fake->pending_count < FAKE_PENDING_MAX);
+    fake->pending[fake->pending_count++] = pending;
+    fake->pending_peak = MAX(fake->pending_peak, fake->pending_count);
+}
+
 /* Answer the index-th pending operation, or the oldest transaction of its stream. */
 static inline void fake_answer(struct fake *fake, unsigned index)
 {
@@ -631,21 +626,7 @@ static inline void fake_answer(struct fake *fake, unsigned index)
     memmove(fake->pending + index, fake->pending + index + 1,
             sizeof(pending) * (fake->pending_count - index - 1));
     fake->pending_count--;
-    switch (pending.what) {
-    case 0:
-        fake_do(fake, &pending.op, pending.token);
-        break;
-    case 1:
-        fake_list(fake, &pending.query, pending.token);
-        break;
-    case 2:
-        fake_count(fake, pending.token);
-        break;
-    default:
-        fake_transact(fake, pending.op.value, pending.op.key, pending.token);
-    }
-    mem_free((void *)(uintptr_t)pending.op.key.data);
-    mem_free((void *)(uintptr_t)pending.op.value.data);
+    fake_run(fake, &pending);
 }
 
 /* Answer all pending operations, including new ones, in random order. */
@@ -737,6 +718,7 @@ static inline void fake_start(struct fake *fake)
 {
     struct clients_io io = {
         .context = fake,
+        .now = &fake->now,
         .send = fake_io_send,
         .keep = fake_io_keep,
         .push = fake_io_push,
@@ -746,21 +728,14 @@ static inline void fake_start(struct fake *fake)
         .may_publish = fake_io_may_publish,
         .close = fake_io_close,
         .pause = fake_io_pause,
-        .start = fake_io_start,
-        .list = fake_io_list,
-        .count = fake_io_count,
-        .txn_start = fake_io_txn_start,
+        .query = fake_io_query,
         .subscribe = fake_io_subscribe,
         .unsubscribe = fake_io_unsubscribe,
-        .count_subscribers = fake_io_listeners,
-        .fetch_reports = fake_io_fetch_reports,
         .events = &FAKE_EVENTS,
         .view = fake_io_view,
         .verify = fake_io_verify,
         .scrub = fake_io_scrub,
-        .snapshot = fake_io_snapshot,
         .repair = fake_io_repair,
-        .share_users = fake_io_share_users,
         .change = fake_io_change,
         .plan = fake_io_plan,
         .recover = fake_io_recover,

@@ -111,8 +111,9 @@ static void on_key_changed(void *context, struct bytes key)
     ((struct txn_cluster_node *)context)->changes_count++;
 }
 
-static void on_done(void *context, uint64_t token, const struct op_result *result)
+static void on_done(void *context, uint64_t token, const void *answer)
 {
+    const struct op_result *result = answer;
     struct txn_cluster_node *node = context;
     struct outcome_of *outcome = (struct outcome_of *)(uintptr_t)token;
 
@@ -167,7 +168,6 @@ struct txn_cluster *txn_cluster_new(uint16_t count, uint8_t n, uint8_t r, uint8_
                    .scan = on_scan,
                    .put = on_put,
                    .log = on_log,
-                   .done = on_done,
                    .key_changed = on_key_changed,
                    .expired = on_expired},
         };
@@ -328,7 +328,9 @@ const struct outcome_of *txn_cluster_start(struct txn_cluster *cluster, uint16_t
     struct outcome_of *outcome = arena_alloc_zero(&cluster->arena, sizeof(*outcome));
 
     op.timeout_ms = TIMEOUT_MS;
-    quorum_start(cluster->nodes[node].quorum, txn_cluster_now(cluster), &op, (uintptr_t)outcome);
+    struct cluster_query query = {CLUSTER_QUERY_OPERATION, .op = &op,
+                                  .waiter = {on_done, &cluster->nodes[node], (uintptr_t)outcome}};
+    quorum_query(cluster->nodes[node].quorum, txn_cluster_now(cluster), &query);
     txn_cluster_run(cluster, 0);
     return outcome;
 }

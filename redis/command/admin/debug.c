@@ -190,8 +190,9 @@ static void fail_object(struct call *call, const char *error)
     call_finish(call);
 }
 
-static void on_object_dump(struct call *call, const struct txn_result *result)
+static void on_object_dump(struct call *call, const void *answer)
 {
+    const struct txn_result *result = answer;
     struct debug_dump dump;
 
     if (!debug_dump_parse(result, &dump)) {

@@ -77,8 +77,9 @@ static void reply_values(struct call *call)
     call_finish(call);
 }
 
-static void on_dump(struct call *call, const struct txn_result *result)
+static void on_dump(struct call *call, const void *answer)
 {
+    const struct txn_result *result = answer;
     struct fanout *fanout = call->fanout;
     struct fanout_part *part = &fanout->parts[call->numbers[0]++];
     uint8_t digest[DIGEST_SIZE];

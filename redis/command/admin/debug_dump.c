@@ -6,7 +6,7 @@
 #include "redis/types/program.h"
 
 void debug_dump_start(struct call *call, uint8_t database, struct bytes name,
-                      void (*on_result)(struct call *, const struct txn_result *))
+                      void (*on_result)(struct call *, const void *txn_result))
 {
     const struct bytes encoding[] = {BYTES_LITERAL("OBJECT"), BYTES_LITERAL("ENCODING"), name};
     const struct bytes dump[] = {BYTES_LITERAL("DUMP"), name};

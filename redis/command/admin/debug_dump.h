@@ -16,6 +16,6 @@ struct debug_dump {
 
 /* Start to read key `name` of `database`, as operation_transact does. */
 void debug_dump_start(struct call *call, uint8_t database, struct bytes name,
-                      void (*on_result)(struct call *, const struct txn_result *));
+                      void (*on_result)(struct call *, const void *txn_result));
 /* Decode the result. Return false if the transaction or one of its commands has failed. */
 MUST_CHECK bool debug_dump_parse(const struct txn_result *result, struct debug_dump *dump);

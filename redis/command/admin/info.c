@@ -27,10 +27,10 @@ static void reply_info(struct call *call, enum listener_mode listener_mode,
     buf_release(&text);
 }
 
-static void on_counted(struct call *call, const struct count_result *result)
+static void on_counted(struct call *call, const void *count_result)
 {
     if (call->session != NULL) {
-        reply_info(call, call->session->listener_mode, result);
+        reply_info(call, call->session->listener_mode, count_result);
     }
     call_finish(call);
 }
@@ -41,7 +41,9 @@ enum run run_info(struct invocation *in)
 
     call->numbers[0] = info_sections(in->argv + 1, in->argc - 1);
     if (((unsigned)call->numbers[0] & INFO_KEYSPACE) != 0 && clients_view(in->clients)->serving) {
-        operation_count(call, in->clients->options->request_timeout_ms, on_counted);
+        uint32_t timeout_ms = in->clients->options->request_timeout_ms;
+        operation_query(call, (struct cluster_query){CLUSTER_QUERY_COUNT, .timeout_ms = timeout_ms},
+                        on_counted, &(struct count_result){.outcome = OUTCOME_BUSY});
         return RUN_STARTED;
     }
     reply_info(call, in->session->listener_mode, NULL);
@@ -92,13 +94,16 @@ static struct report_request report_request_of(const struct call *call)
                                    .events_max = (uint32_t)call->numbers[2]};
 }
 
-static void on_reports(struct call *call, const struct bytes *reports, unsigned count)
+static void on_reports(struct call *call, const void *answer)
 {
+    const struct member_responses *reports = answer;
+
     if (call->session != NULL) {
         struct report_request request = report_request_of(call);
         struct buf text;
         buf_init(&text, INFO_TEXT_MAX);
-        summary_put_json(call->clients, &request, reports, count, call->session->user, &text);
+        summary_put_json(call->clients, &request, reports->bodies, reports->count,
+                         call->session->user, &text);
         struct reply reply = call_reply(call);
         reply_verbatim(&reply, buf_bytes(&text));
         buf_release(&text);
@@ -127,7 +132,8 @@ enum run run_rf_activity(struct invocation *in)
     struct report_request request = report_request_of(in->call);
     buf_init(&encoded, SIZE_MAX);
     report_put_request(&request, &encoded);
-    operation_fetch_reports(in->call, buf_bytes(&encoded), on_reports);
+    struct cluster_query query = {CLUSTER_QUERY_REPORTS, .report_request = buf_bytes(&encoded)};
+    operation_query(in->call, query, on_reports, &(struct member_responses){0});
     buf_release(&encoded);
     return RUN_STARTED;
 }

@@ -44,8 +44,9 @@ enum run run_rf_snapshot_complete(struct invocation *in)
     return RUN_REPLIED;
 }
 
-static void on_reply(struct call *call, const struct snapshot_reply *result)
+static void on_reply(struct call *call, const void *answer)
 {
+    const struct snapshot_reply *result = answer;
     struct reply reply = call_reply(call);
 
     if (result->error != NULL) {
@@ -68,6 +69,8 @@ enum run run_rf_snapshot(struct invocation *in)
     if (request.action == SNAPSHOT_CREATE) {
         audit_log_command(in);
     }
-    operation_snapshot(in->call, &request, on_reply);
+    struct cluster_query query = {CLUSTER_QUERY_SNAPSHOT, .snapshot = {in->session->id, &request}};
+    operation_query(in->call, query, on_reply,
+                    &(struct snapshot_reply){.error = "BUSY too many requests in flight"});
     return RUN_STARTED;
 }

@@ -132,9 +132,11 @@ static void reply_invalid(struct reply *reply, struct bytes error)
     reply_error_printf(reply, "ERR %.*s", (int)error.size, (const char *)error.data);
 }
 
-static void on_shared(struct call *call, bool is_stored)
+static void on_shared(struct call *call, const void *answer)
 {
-    if (!is_stored) {
+    const bool *is_stored = answer;
+
+    if (!*is_stored) {
         fail(call,
              BYTES_LITERAL("UNCERTAIN fewer than a majority of the members have confirmed the "
                            "change of users; it may still take effect, so repeat the command"));
@@ -169,8 +171,9 @@ static void free_error(struct call *call)
     call->state = NULL;
 }
 
-static void on_committed(struct call *call, const struct txn_result *result)
+static void on_committed(struct call *call, const void *answer)
 {
+    const struct txn_result *result = answer;
     struct program_output output;
     struct program_result applied;
 
@@ -206,7 +209,8 @@ static void on_committed(struct call *call, const struct txn_result *result)
         call->on_free = free_error;
         memcpy(call->state, change.error.data, change.error.size);
     }
-    operation_share_users(call, change.catalog, on_shared);
+    struct cluster_query query = {CLUSTER_QUERY_SHARE_USERS, .catalog = change.catalog};
+    operation_query(call, query, on_shared, &(bool){false});
 }
 
 /* Return true if the change can start. Otherwise reply with an error. */

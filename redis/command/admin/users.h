@@ -1,6 +1,6 @@
 /* redis/command/admin/users.h - changes the cluster's users, and applies changes to connections.
  *
- *     ACL SETUSER --> transaction --> clients_io.share_users --> users_install, on every node
+ *     ACL SETUSER --> transaction --> clients_io.query --> users_install, on every node
  *                                             |
  *                                             +--> reply, once a majority has stored the catalog
  *

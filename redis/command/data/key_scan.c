@@ -173,8 +173,9 @@ void key_scan_fail(struct key_scan *scan, const struct op_result *result)
     };
 }
 
-static void on_listed(struct call *call, const struct list_result *result)
+static void on_listed(struct call *call, const void *answer)
 {
+    const struct list_result *result = answer;
     struct key_scan *scan = call->scan;
 
     ASSERT(scan->listing);
@@ -280,7 +281,8 @@ static bool next_page(struct call *call)
     };
     scan->listing = true;
     scan->pages++;
-    operation_list(call, &query, on_listed);
+    operation_query(call, (struct cluster_query){CLUSTER_QUERY_LIST, .list = &query}, on_listed,
+                    &(struct list_result){.outcome = OUTCOME_BUSY});
     return true;
 }
 
@@ -464,8 +466,9 @@ enum run run_randomkey(struct invocation *in)
     return RUN_STARTED;
 }
 
-static void on_counted(struct call *call, const struct count_result *result)
+static void on_counted(struct call *call, const void *answer)
 {
+    const struct count_result *result = answer;
     struct reply reply = call_reply(call);
     struct op_result outcome = {.outcome = result->outcome};
 
@@ -486,7 +489,9 @@ enum run run_dbsize(struct invocation *in)
         key_scan_pump(in->call);
         return RUN_STARTED;
     }
-    operation_count(in->call, in->call->consistency.timeout_ms, on_counted);
+    uint32_t timeout_ms = in->call->consistency.timeout_ms;
+    operation_query(in->call, (struct cluster_query){CLUSTER_QUERY_COUNT, .timeout_ms = timeout_ms},
+                    on_counted, &(struct count_result){.outcome = OUTCOME_BUSY});
     return RUN_STARTED;
 }
 

@@ -186,8 +186,9 @@ enum run run_pubsub_channels(struct invocation *in)
     return RUN_REPLIED;
 }
 
-static void on_listeners(struct call *call, const uint64_t *others)
+static void on_listeners(struct call *call, const void *answer)
 {
+    const uint64_t *others = answer;
     struct clients *clients = call->clients;
     struct reply reply = call_reply(call);
     uint32_t count;
@@ -227,7 +228,9 @@ enum run run_pubsub_numsub(struct invocation *in)
         on_listeners(call, arena_alloc_zero(&in->clients->arena,
                                             (query.names_count + 1) * sizeof(uint64_t)));
     } else {
-        operation_count_subscribers(call, &query, on_listeners);
+        operation_query(call,
+                        (struct cluster_query){CLUSTER_QUERY_SUBSCRIBERS, .subscribers = &query},
+                        on_listeners, NULL);
     }
     return RUN_STARTED;
 }

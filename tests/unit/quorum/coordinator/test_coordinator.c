@@ -59,8 +59,9 @@ static void on_put(void *context, int family, struct bytes key, const struct byt
     (void)context, (void)family, (void)key, (void)value;
 }
 
-static void on_done(void *context, uint64_t token, const struct op_result *result)
+static void on_done(void *context, uint64_t token, const void *answer)
 {
+    const struct op_result *result = answer;
     struct fixture *f = context;
 
     (void)token;
@@ -133,7 +134,7 @@ static void start(struct fixture *f, enum op_kind kind, const char *value)
 
     f->sent[1] = f->sent[2] = NULL;
     f->results_count = 0;
-    coordinator_start(&f->coordinator, &op, (struct op_waiter){on_done, f, 1});
+    coordinator_start(&f->coordinator, &op, (struct callback){on_done, f, 1});
     complete_disk_read(f);
 }
 

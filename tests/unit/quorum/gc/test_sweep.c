@@ -39,8 +39,10 @@ static void on_read(void *context, uint64_t id, int family, struct bytes key)
     (void)context, (void)id, (void)family, (void)key;
 }
 
-static void on_done(void *context, uint64_t token, const struct op_result *result)
+static void on_done(void *context, uint64_t token, const void *answer)
 {
+    const struct op_result *result = answer;
+
     (void)context, (void)token;
     ck_assert_int_eq(result->outcome, OUTCOME_BUSY);
 }
@@ -51,7 +53,9 @@ static uint32_t next_scan(struct quorum *quorum, struct now now, struct bytes ke
     const struct op op = {.kind = OP_GET, .key = key, .timeout_ms = 1000};
 
     scan.count = 0;
-    quorum_start(quorum, now, &op, 1);
+    quorum_query(quorum, now,
+                 &(struct cluster_query){CLUSTER_QUERY_OPERATION, .op = &op,
+                                         .waiter = {.on_result = on_done}});
     quorum_on_timer(quorum, now);
     return scan.count;
 }
@@ -103,11 +107,7 @@ static struct quorum *start(struct place *place, struct arena *arena, struct now
         .clock_exchange_ms = 1000,
         .scrub_period_s = 86400,
         .place = place,
-        .io = {.put = on_put,
-               .read = on_read,
-               .scan = on_scan,
-               .scan_hints = on_scan,
-               .done = on_done},
+        .io = {.put = on_put, .read = on_read, .scan = on_scan, .scan_hints = on_scan},
     };
     struct quorum *quorum = quorum_new(&options);
     *now = (struct now){1000000000, 1750000000000};

@@ -31,8 +31,9 @@ static void on_send(void *context, uint16_t member, const struct message *messag
     f->request = message->request;
 }
 
-static void on_counted(void *context, uint64_t token, const struct count_result *result)
+static void on_counted(void *context, uint64_t token, const void *answer)
 {
+    const struct count_result *result = answer;
     struct fixture *f = context;
 
     (void)token;
@@ -57,14 +58,14 @@ static void fixture_init(struct fixture *f)
         .actor = 1ULL << 44,
         .cache_bytes = 1024 * 1024,
         .place = &f->place,
-        .io = {.context = f, .send = on_send, .counted = on_counted},
+        .io = {.context = f, .send = on_send},
     };
     env_init(&f->env, &options, (struct dispatcher){0});
     vnode_layer_init(&f->layer, &f->env);
     dbsize_init(&f->dbsize, &f->layer);
     member_set_reach(&f->env, PEER, REACH_LIVE, true /* new connection */);
     env_set_now(&f->env, (struct now){1000000000, 1750000000000});
-    dbsize_start(&f->dbsize, TIMEOUT_MS, 1);
+    dbsize_start(&f->dbsize, TIMEOUT_MS, (struct callback){on_counted, f, 1});
 }
 
 static void fixture_release(struct fixture *f)
@@ -140,7 +141,7 @@ TEST(a_count_waits_for_an_earlier_intent_but_not_for_a_later_one)
     list_push_back(&index->intents, &entry.link);
     index->intents_count++;
     f.request = 0;
-    dbsize_start(&f.dbsize, TIMEOUT_MS, 2);
+    dbsize_start(&f.dbsize, TIMEOUT_MS, (struct callback){on_counted, &f, 2});
     run_next_timer(&f);
     ck_assert_uint_eq(f.request, 0);
     entry.serial = ++index->serial; /* The first intent is resolved, and another one arrives. */

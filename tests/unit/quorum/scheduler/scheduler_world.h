@@ -224,8 +224,7 @@ bool txn_can_coordinate(const struct txn_protocol *protocol)
 }
 
 /* A plain write changes the key's version at once. */
-void coordinator_start(struct coordinator *coordinator, const struct op *op,
-                       struct op_waiter waiter)
+void coordinator_start(struct coordinator *coordinator, const struct op *op, struct callback waiter)
 {
     (void)coordinator, (void)waiter;
     cell_of(op->key)->version++;
@@ -268,8 +267,10 @@ static inline enum txn_execution execute(void *context, struct bytes program, st
                          : TXN_EXECUTION_DONE;
 }
 
-static inline void on_done(void *context, uint64_t id, const struct txn_result *result)
+static inline void on_done(void *context, uint64_t id, const void *answer)
 {
+    const struct txn_result *result = answer;
+
     ck_assert(!world.results[id].done);
     world.results[id] = (struct outcome_of_request){true, result->replayed, result->outcome,
                                                     counter_in(result->output)};
@@ -325,7 +326,7 @@ static inline void world_init(uint8_t n)
             .txn_time_max_ms = TIME_MAX_MS,
             .txn_token_ttl_s = 5,
             .place = &world.place,
-            .io = {.context = node, .send = on_send, .txn_done = on_done, .txn_execute = execute},
+            .io = {.context = node, .send = on_send, .txn_execute = execute},
         };
         env_init(&node->env, &options, (struct dispatcher){0});
         txn_scheduler_init(&node->scheduler, &node->env, NULL, (struct txn_protocol *)node);
@@ -396,7 +397,8 @@ static inline const struct outcome_of_request *start_request(unsigned node,
 
     request.timeout_ms = TIMEOUT_MS;
     request.read_only = strchr("gwm", request.program.data[0]) != NULL;
-    txn_scheduler_start(&world.nodes[node].scheduler, &request, id);
+    txn_scheduler_start(&world.nodes[node].scheduler, &request,
+                        (struct callback){on_done, &world.nodes[node], id});
     return &world.results[id];
 }
 

@@ -178,7 +178,7 @@ TEST(a_transaction_commits_beside_a_stream_of_plain_writes)
     const struct op set = {.kind = OP_SET, .key = letter_key('x'), .timeout_ms = TIMEOUT_MS};
     const struct outcome_of_request *result = start(1, "ix");
     for (; !result->done; writes++) {
-        txn_scheduler_start_op(&world.nodes[writes % NODES].scheduler, &set, (struct op_waiter){0});
+        txn_scheduler_start_op(&world.nodes[writes % NODES].scheduler, &set, (struct callback){0});
         tick();
     }
     ck_assert_int_eq(result->outcome, OUTCOME_DONE);
@@ -202,7 +202,7 @@ TEST(a_large_slow_transaction_commits_beside_plain_writes_of_all_its_keys)
         const struct op set = {.kind = OP_SET,
                                .key = wide_key(&world.arena, world.wide_keys - 1 - writes),
                                .timeout_ms = TIMEOUT_MS};
-        txn_scheduler_start_op(&world.nodes[writes % NODES].scheduler, &set, (struct op_waiter){0});
+        txn_scheduler_start_op(&world.nodes[writes % NODES].scheduler, &set, (struct callback){0});
         run_ms(20);
     }
     ck_assert_int_eq(result->outcome, OUTCOME_DONE);
@@ -269,7 +269,7 @@ TEST(a_forwarded_job_keeps_its_mark_as_a_script)
 
     buf_init(&body, SIZE_MAX);
     txn_job_append(job, &(struct txn_request){.program = BYTES_LITERAL("g"), .has_script = true},
-                   1);
+                   (struct callback){0});
     txn_job_encode(job, 1, &body);
     txn_job_free(job);
     job = txn_job_decode(buf_bytes(&body), &left_ms);
@@ -431,7 +431,7 @@ TEST(truncated_messages_are_refused)
     struct txn_request request = request_of("ix");
     struct txn_job *job = txn_job_new();
     request.timeout_ms = TIMEOUT_MS;
-    txn_job_append(job, &request, 0);
+    txn_job_append(job, &request, (struct callback){0});
     buf_init(&body, SIZE_MAX);
     txn_job_encode(job, 100, &body);
     for (size_t size = 0; size <= body.size; size++) {
@@ -511,7 +511,7 @@ TEST(a_transaction_that_takes_nearly_its_time_limit_commits_beside_plain_writes)
     world.commit_ms = 9900;
     const struct outcome_of_request *result = start(1, "ix");
     for (; !result->done; writes++) {
-        txn_scheduler_start_op(&world.nodes[writes % NODES].scheduler, &set, (struct op_waiter){0});
+        txn_scheduler_start_op(&world.nodes[writes % NODES].scheduler, &set, (struct callback){0});
         run_ms(100);
     }
     ck_assert_int_eq(result->outcome, OUTCOME_DONE);
@@ -528,7 +528,7 @@ TEST(plain_writes_pass_a_reservation_that_does_not_help)
     const struct outcome_of_request *result = start(0, "ixy");
     run_ms(50);
     for (uint64_t version = 0; version < 3; version++) {
-        txn_scheduler_start_op(&world.nodes[1].scheduler, &set, (struct op_waiter){0});
+        txn_scheduler_start_op(&world.nodes[1].scheduler, &set, (struct callback){0});
         ck_assert_uint_eq(cell_of(set.key)->version, version);
         run_ms(350);
     }

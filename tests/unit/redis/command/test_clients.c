@@ -283,16 +283,54 @@ TEST(an_http_request_closes_the_connection)
 }
 END_TEST
 
+/* Start each kind of query, and then close the connection, free the node, or both. */
+TEST(a_query_may_outlive_its_client_and_its_node)
+{
+    static const char *const COMMANDS[] = {
+        [CLUSTER_QUERY_OPERATION] = "GET a\r\n",
+        [CLUSTER_QUERY_TRANSACTION] = "INCR a\r\n",
+        [CLUSTER_QUERY_LIST] = "SCAN 0\r\n",
+        [CLUSTER_QUERY_COUNT] = "DBSIZE\r\n",
+        [CLUSTER_QUERY_SNAPSHOT] = "RF.SNAPSHOT CREATE\r\n",
+        [CLUSTER_QUERY_SHARE_USERS] = "ACL SETUSER u\r\n",
+        [CLUSTER_QUERY_SUBSCRIBERS] = "PUBSUB NUMSUB c\r\n",
+        [CLUSTER_QUERY_REPORTS] = "RF.ACTIVITY\r\n",
+    };
+
+    for (unsigned i = 0; i < 3 * ARRAY_COUNT(COMMANDS); i++) {
+        struct fake *fake = fake_ready(LISTENER_STANDALONE);
+        unsigned kind = i / 3;
+        fake->later = true;
+        fake_send(fake, 1, COMMANDS[kind]);
+        if (kind == CLUSTER_QUERY_SHARE_USERS) {
+            fake_answer(fake, 0); /* The transaction that changes the catalog. */
+        }
+        ck_assert_uint_eq(fake->pending_count, 1);
+        ck_assert_uint_eq(fake->pending[0].kind, kind);
+        if (i % 3 > 0) {
+            clients_on_closed(fake->clients, fake->now, 1);
+        }
+        ck_assert(!clients_are_idle(fake->clients));
+        if (i % 3 == 2) {
+            fake_answer_all(fake);
+            ck_assert(clients_are_idle(fake->clients));
+        }
+        ck_assert_str_eq(fake_read(fake, 1), "");
+        fake_free(fake);
+    }
+}
+END_TEST
+
 TEST(a_token_answered_twice_changes_nothing)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
     fake->later = true;
     fake_send(fake, 1, "GET a\r\n");
-    uint64_t token = fake->pending[0].token;
+    struct callback waiter = fake->pending[0].waiter;
     fake_answer(fake, 0);
     fake_send(fake, 1, "GET b\r\n");
     struct op_result stale = {.outcome = OUTCOME_DONE, .found = true, .value = BYTES_LITERAL("x")};
-    clients_on_op(fake->clients, fake->now, token, &stale);
+    callback_run(&waiter, &stale);
     fake_answer_all(fake);
     ck_assert_str_eq(fake_read(fake, 1), "$-1\r\n$-1\r\n");
     fake_free(fake);
@@ -383,6 +421,7 @@ UNIT_MAIN(a_command_is_answered, replies_are_sent_in_request_order,
           nothing_starts_for_a_client_that_has_timed_out,
           quit_answers_earlier_requests_and_ignores_later_ones,
           a_protocol_error_is_answered_in_order_and_closes, an_http_request_closes_the_connection,
+          a_query_may_outlive_its_client_and_its_node, a_steady_state_allocates_nothing,
           a_token_answered_twice_changes_nothing, a_steady_state_allocates_nothing,
           the_replies_of_one_event_are_sent_together,
           a_deep_pipeline_produces_replies_as_they_are_read)

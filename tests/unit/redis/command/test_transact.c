@@ -98,8 +98,8 @@ TEST(a_malformed_output_is_uncertain)
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
     fake->later = true;
     fake_send(fake, 1, "INCR a\r\n");
-    clients_on_txn(fake->clients, fake->now, fake->pending[0].token,
-                   &(struct txn_result){.output = BYTES_LITERAL("\0\0\0\0\0\0\0\0\0")});
+    callback_run(&fake->pending[0].waiter,
+                 &(struct txn_result){.output = BYTES_LITERAL("\0\0\0\0\0\0\0\0\0")});
     ck_assert_ptr_nonnull(strstr(fake_read(fake, 1), "-UNCERTAIN the coordinating node"));
     fake_free(fake);
 }

@@ -1,0 +1,59 @@
+/* quorum/cluster_query.h - the queries to the cluster whose results a client awaits.
+ *
+ *     handler -> operation_query -> clients_io.query -> quorum_query, or a module of node/
+ *     handler <- operation_on_result <- query.waiter  <-'
+ *
+ * A new query needs a kind here, and a case in quorum_query or, if the node answers it, in
+ * node/wiring.c.
+ *
+ * A query is borrowed for the call that starts it. Its waiter runs exactly once, possibly before
+ * that call returns, and also if the client has disconnected. The exception is a node that is freed
+ * first: it drops its queries without running their waiters. */
+#pragma once
+
+#include "base/callback.h"
+#include "quorum/record/multikey_op.h"
+#include "quorum/record/op.h"
+#include "quorum/record/txn_request.h"
+#include "quorum/snapshot/request.h"
+
+struct subscribers_query;
+
+/* Each comment gives the argument of the query and the type of its result. */
+enum cluster_query_kind {
+    /* The quorum answers these. */
+    CLUSTER_QUERY_OPERATION,   /* `op`, on one key -> struct op_result */
+    CLUSTER_QUERY_TRANSACTION, /* `transaction` -> struct txn_result */
+    CLUSTER_QUERY_LIST,        /* `list`, for one page of keys -> struct list_result */
+    CLUSTER_QUERY_COUNT,       /* `timeout_ms`, to count all keys -> struct count_result */
+
+    /* The node answers these. */
+    CLUSTER_QUERY_SNAPSHOT,    /* `snapshot`, of one connection -> struct snapshot_reply */
+    CLUSTER_QUERY_SHARE_USERS, /* `catalog`, for all nodes -> bool: a majority has stored it */
+    CLUSTER_QUERY_SUBSCRIBERS, /* `subscribers`, on other nodes -> one uint64_t per channel */
+    CLUSTER_QUERY_REPORTS,     /* `report_request`, to other nodes -> struct member_responses */
+};
+
+struct cluster_query {
+    enum cluster_query_kind kind;
+    union {
+        const struct op *op;
+        const struct txn_request *transaction;
+        const struct list_query *list;
+        uint32_t timeout_ms;
+        struct {
+            uint64_t client;
+            const struct snapshot_request *request;
+        } snapshot;
+        struct bytes catalog;
+        const struct subscribers_query *subscribers;
+        struct bytes report_request;
+    };
+    struct callback waiter;
+};
+
+/* One body per member index, which is empty if the member has not responded. */
+struct member_responses {
+    const struct bytes *bodies;
+    unsigned count;
+};
