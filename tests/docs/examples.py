@@ -9,6 +9,8 @@ redis-cli formats its replies as it does for a reader. A private network namespa
 --negative changes the first expected `OK`, and succeeds only if that example then fails.
 """
 
+import contextlib
+import ctypes
 import dataclasses
 import os
 import pathlib
@@ -23,6 +25,7 @@ import time
 
 DEADLINE_S = 120  # Generous, for a sanitized binary on a busy machine.
 RETRY_COMMENT = "# after a few seconds"
+PR_SET_CHILD_SUBREAPER = 36  # Orphaned descendants become children of this process.
 END_OF_OUTPUT = "-- end of output --"
 LOG_ALARMS = re.compile(r"Sanitizer|runtime error:|assertion|broken invariant", re.IGNORECASE)
 
@@ -65,9 +68,10 @@ def read_examples(text):
 
 
 class Shell:
-    """A Bash in its own process group, which also contains the nodes that it starts."""
+    """A Bash in its own process group, which also contains the programs that it starts."""
 
     def __init__(self, directory):
+        ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
         self.terminal, output = pty.openpty()
         self.process = subprocess.Popen(["bash", "--norc"], cwd=directory, stdin=subprocess.PIPE, stdout=output,
                                         stderr=output, start_new_session=True)
@@ -87,6 +91,10 @@ class Shell:
     def close(self):
         os.killpg(self.process.pid, signal.SIGKILL)
         self.process.wait()
+        # The nodes of the demo have process groups of their own, and still write while they stop.
+        with contextlib.suppress(ChildProcessError):
+            while True:
+                os.wait()
 
 
 def check(shell, example):
