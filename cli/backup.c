@@ -3,7 +3,7 @@
 #include "cli/backup/backup.h"
 #include "cli/backup/dump.h"
 #include "cli/backup/restore.h"
-#include "cli/target.h"
+#include "cli/common/target.h"
 
 #include <inttypes.h>
 #include <signal.h>
@@ -11,10 +11,10 @@
 #include <sys/stat.h>
 #include <time.h>
 
-enum { ACCEPTS_NODES = 1, ACCEPTS_VERIFY = 2 };
 enum { EXIT_KEYS_REPORTED = 3 };
 
 struct request {
+    struct target target;
     struct cluster_snapshot_options cluster;
     const char *path;
     bool verifies;
@@ -38,40 +38,23 @@ static void catch_signals(void)
     (void)sigaction(SIGTERM, &action, NULL);
 }
 
-/* Parse the arguments of `subcommand`, whose path is called `what`. Return false after printing an
- * error. */
-static bool request_parse(struct request *request, const char *subcommand, const char *what,
-                          unsigned accepted, int count, char **arguments)
+/* Parse a command line whose only operand is a path. Return false after printing an error. */
+static bool request_parse(struct request *request, const struct syntax *syntax, int count,
+                          char **arguments)
 {
-    struct target target;
+    const struct target *target = &request->target;
 
-    if (!target_parse(&target, subcommand, &count, arguments)) {
+    if (!target_parse(&request->target, syntax, &count, arguments)) {
         return false;
     }
-    *request = (struct request){.cluster = {.subcommand = subcommand,
-                                            .host = target.host,
-                                            .port = target.port,
-                                            .client = target.options,
-                                            .is_interrupted = &is_interrupted}};
-    for (int i = 0; i < count; i++) {
-        if ((accepted & ACCEPTS_VERIFY) != 0 && strcmp(arguments[i], "--verify") == 0) {
-            request->verifies = true;
-        } else if ((accepted & ACCEPTS_NODES) != 0 && strcmp(arguments[i], "--nodes") == 0) {
-            request->cluster.nodes = ++i < count ? arguments[i] : "";
-        } else if (arguments[i][0] != '-' && arguments[i][0] != '\0' && request->path == NULL) {
-            request->path = arguments[i];
-        } else {
-            fprintf(stderr, "ringfort %s: unexpected argument '%s'; see ringfort help %s\n",
-                    subcommand, arguments[i], subcommand);
-            return false;
-        }
-    }
-    if (request->path == NULL) {
-        fprintf(stderr, "ringfort %s: %s is missing; see ringfort help %s\n", subcommand, what,
-                subcommand);
-    }
+    request->cluster.subcommand = syntax->subcommand;
+    request->cluster.is_interrupted = &is_interrupted;
+    request->cluster.host = target->host;
+    request->cluster.port = target->port;
+    request->cluster.client = target->options;
+    request->path = arguments[0];
     signal(SIGXFSZ, SIG_IGN); /* A file size limit then shows as a failed write. */
-    return request->path != NULL;
+    return true;
 }
 
 /* Print the size and the time of a backup, and end the line. */
@@ -120,12 +103,15 @@ static int report_corrupt_keys(const struct request *request, uint64_t count)
 
 int backup_main(int count, char **arguments)
 {
-    struct request request;
+    struct request request = {0};
+    const struct flag flags[] = {{"--verify", .is_set = &request.verifies},
+                                 {"--nodes", .text = &request.cluster.nodes},
+                                 {0}};
+    const struct syntax syntax = {"backup", flags, 1, 1, .missing = "DIR is missing"};
     struct manifest manifest;
     uint64_t corrupt_keys = 0;
 
-    if (!request_parse(&request, "backup", "DIR", ACCEPTS_NODES | ACCEPTS_VERIFY, count,
-                       arguments)) {
+    if (!request_parse(&request, &syntax, count, arguments)) {
         return 2;
     }
     if (!request.verifies) {
@@ -146,11 +132,12 @@ int backup_main(int count, char **arguments)
 
 int restore_main(int count, char **arguments)
 {
-    struct request request;
+    const struct syntax syntax = {"restore", NULL, 1, 1, .missing = "DIR is missing"};
+    struct request request = {0};
     struct manifest manifest;
     struct restore_result result;
 
-    if (!request_parse(&request, "restore", "DIR", 0, count, arguments)) {
+    if (!request_parse(&request, &syntax, count, arguments)) {
         return 2;
     }
     const struct restore_options options = {request.cluster.host, request.cluster.port,
@@ -167,11 +154,13 @@ int restore_main(int count, char **arguments)
 
 int export_main(int count, char **arguments)
 {
-    struct request request;
+    struct request request = {0};
+    const struct flag flags[] = {{"--nodes", .text = &request.cluster.nodes}, {0}};
+    const struct syntax syntax = {"export", flags, 1, 1, .missing = "FILE is missing"};
     struct dump_result result;
     struct stat status;
 
-    if (!request_parse(&request, "export", "FILE", ACCEPTS_NODES, count, arguments)) {
+    if (!request_parse(&request, &syntax, count, arguments)) {
         return 2;
     }
     /* The finished file is renamed into place, which would replace a link such as /dev/stdout. */

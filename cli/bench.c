@@ -2,7 +2,7 @@
 
 #include "cli/bench/generator.h"
 #include "cli/bench/options.h"
-#include "cli/target.h"
+#include "cli/common/target.h"
 #include "config/address.h"
 #include "node/io/process.h"
 
@@ -216,8 +216,7 @@ int bench_main(int count, char **arguments)
     int status = 2;
 
     arena_init(&arena, 4096);
-    if (target_parse(&target, "bench", &count, arguments) &&
-        bench_options_parse(&bench.options, count, arguments, &arena) &&
+    if (bench_options_parse(&bench.options, &target, count, arguments, &arena) &&
         list_targets(&bench, &target, &arena)) {
         bench.connections =
             arena_alloc_zero(&arena, bench.options.connections * sizeof(*bench.connections));

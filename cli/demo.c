@@ -1,13 +1,14 @@
 #include "cli/demo.h"
 
 #include "cli/demo_config.h"
-#include "cli/demo_probe.h"
+#include "config/parse.h"
 #include "node/io/memory_budget.h"
 #include "node/io/process.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <hiredis/hiredis.h>
 #include <netinet/in.h>
 #include <poll.h>
 #include <signal.h>
@@ -25,6 +26,8 @@ enum {
     DEMO_START_MS = 15000,
     DEMO_STOP_MS = 10000,
     DUPLICATE_SIGNAL_MS = 300, /* A signal within this time of the first one is a duplicate. */
+    PROBE_KEYS = 64, /* Enough to reach many partitions, and so to detect missing peers. */
+    PROBE_RETRY_MS = 25,
     TAIL_BYTES = 4096,
     TAIL_LINES = 10,
 };
@@ -33,7 +36,6 @@ struct demo_node {
     unsigned number; /* Counted from 1. */
     pid_t pid;       /* 0 once the process has exited. */
     int exit_status; /* From waitpid(). */
-    struct demo_probe probe;
 };
 
 struct demo {
@@ -42,6 +44,7 @@ struct demo {
     char program[OPTIONS_TEXT_MAX * 4];        /* Absolute path of this executable. */
     struct demo_node nodes[DEMO_NODES_MAX];
     int signal_fd;
+    char reason[160]; /* Why the last probe failed. */
 };
 
 /* --- Directories and configuration files ------------------------------------------------------ */
@@ -231,7 +234,6 @@ static bool nodes_start(struct demo *demo)
     for (unsigned i = 0; i < demo->config.nodes_count; i++) {
         struct demo_node *node = &demo->nodes[i];
         node->number = i + 1;
-        demo_probe_init(&node->probe, demo->config.port + i, demo->config.options);
         fflush(NULL);
         pid_t pid = fork();
         if (pid == 0) {
@@ -310,26 +312,53 @@ static void nodes_stop(struct demo *demo)
 
 /* --- Waiting until the nodes serve ------------------------------------------------------------ */
 
-/* Fill in what to poll, and return the poll timeout in milliseconds. */
-static int probes_prepare(struct demo *demo, struct pollfd *polls, uint64_t until_ms)
+/* Take n, r and w from the reply to CONFIG GET. `ringfort set-n` may have changed them. */
+static void read_quorum_sizes(struct options *options, const redisReply *reply)
 {
-    uint64_t now_ms = process_now_ms();
-    uint64_t next_ms = until_ms;
-    for (unsigned i = 0; i < demo->config.nodes_count; i++) {
-        uint64_t retry_ms = demo_probe_prepare(&demo->nodes[i].probe, &polls[i]);
-        next_ms = MIN(next_ms, retry_ms);
-    }
-    return next_ms > now_ms ? (int)(next_ms - now_ms) : 0;
-}
-
-static bool all_serve(const struct demo *demo)
-{
-    for (unsigned i = 0; i < demo->config.nodes_count; i++) {
-        if (!demo->nodes[i].probe.serves) {
-            return false;
+    for (size_t i = 0; i + 1 < reply->elements; i += 2) {
+        const redisReply *name = reply->element[i], *value = reply->element[i + 1];
+        uint64_t number;
+        if (parse_digits(value->str, value->len, &number) && number <= UINT8_MAX) {
+            unsigned *to = name->str[0] == 'n'   ? &options->n
+                           : name->str[0] == 'r' ? &options->r
+                                                 : &options->w;
+            *to = (unsigned)number;
         }
     }
-    return true;
+}
+
+/* Return true if node `index` can read keys of many partitions. Otherwise set demo->reason. */
+static bool probe(struct demo *demo, unsigned index)
+{
+    struct options *options = demo->config.options;
+    struct redis_client_options how =
+        redis_client_options_of_node(&demo->config.target.options, options);
+    bool serves = true;
+
+    how.tls.is_insecure = true; /* The node is a child process on the loopback interface. */
+    how.password = how.user != NULL || options->requirepass[0] != '\0' ? how.password : NULL;
+    struct redis_client *redis =
+        redis_client_connect("127.0.0.1", (int)(demo->config.port + index), &how);
+    for (unsigned i = 0; i < PROBE_KEYS; i++) {
+        char line[64];
+        snprintf(line, sizeof(line), "GET ringfort-demo-probe:%u\r\n", i);
+        redis_client_append_raw(redis, bytes_of(line));
+    }
+    for (unsigned i = 0; serves && i <= PROBE_KEYS; i++) {
+        /* Only a node that serves knows the agreed configuration, so that request comes last. */
+        redisReply *reply = i < PROBE_KEYS ? redis_client_read_reply(redis)
+                                           : redis_client_command(redis, "CONFIG GET [nrw]");
+        serves = reply != NULL && reply->type != REDIS_REPLY_ERROR;
+        if (serves) {
+            read_quorum_sizes(options, reply);
+        } else {
+            snprintf(demo->reason, sizeof(demo->reason), "%s",
+                     reply != NULL ? reply->str : redis_client_error(redis));
+        }
+        freeReplyObject(reply);
+    }
+    redis_client_free(redis);
+    return serves;
 }
 
 static void print_log_tail(const struct demo *demo, const struct demo_node *node)
@@ -357,27 +386,14 @@ static void print_log_tail(const struct demo *demo, const struct demo_node *node
             size > 0 && text[size - 1] != '\n' ? "\n" : "");
 }
 
-/* Report the node that exited or did not start in time, with the end of its log. */
-static void report_failure(const struct demo *demo, const struct demo_node *ended)
+static void report_early_exit(const struct demo *demo, const struct demo_node *node)
 {
-    if (ended != NULL) {
-        fprintf(stderr, "ringfort demo: n%u exited during startup\n", ended->number);
-        print_log_tail(demo, ended);
-        fprintf(stderr,
-                "ringfort demo: to start without the data of earlier demos, delete %s or choose "
-                "another directory with --dir\n",
-                demo->config.directory);
-        return;
-    }
-    for (unsigned i = 0; i < demo->config.nodes_count; i++) {
-        const struct demo_node *node = &demo->nodes[i];
-        if (!node->probe.serves) {
-            fprintf(stderr, "ringfort demo: n%u is not ready after %d s: %s\n", node->number,
-                    DEMO_START_MS / 1000, node->probe.reason);
-            print_log_tail(demo, node);
-            return;
-        }
-    }
+    fprintf(stderr, "ringfort demo: n%u exited during startup\n", node->number);
+    print_log_tail(demo, node);
+    fprintf(stderr,
+            "ringfort demo: to start without the data of earlier demos, delete %s or choose "
+            "another directory with --dir\n",
+            demo->config.directory);
 }
 
 /* Return true once all nodes serve. Return false after printing an error if a node exits or
@@ -385,33 +401,29 @@ static void report_failure(const struct demo *demo, const struct demo_node *ende
 static bool wait_until_serving(struct demo *demo, bool *interrupted)
 {
     uint64_t until_ms = process_now_ms() + DEMO_START_MS;
-    bool failed = false;
-    while (!failed && !*interrupted && !all_serve(demo)) {
-        struct pollfd polls[DEMO_NODES_MAX + 1];
-        int timeout_ms = probes_prepare(demo, polls, until_ms);
-        polls[demo->config.nodes_count] = (struct pollfd){.fd = demo->signal_fd, .events = POLLIN};
-        int ready = poll(polls, demo->config.nodes_count + 1, timeout_ms);
-        for (unsigned i = 0; ready > 0 && i < demo->config.nodes_count; i++) {
-            if (polls[i].fd >= 0 && polls[i].revents != 0) {
-                demo_probe_on_ready(&demo->nodes[i].probe);
-            }
-        }
+
+    for (unsigned index = 0; index < demo->config.nodes_count && !*interrupted;) {
+        bool serves = probe(demo, index);
+        struct pollfd wait = {.fd = demo->signal_fd, .events = POLLIN};
         struct signalfd_siginfo info;
-        if (ready > 0 && polls[demo->config.nodes_count].revents != 0 &&
+        if (poll(&wait, 1, serves ? 0 : PROBE_RETRY_MS) > 0 &&
             read(demo->signal_fd, &info, sizeof(info)) == (ssize_t)sizeof(info)) {
             *interrupted = info.ssi_signo != SIGCHLD;
         }
         const struct demo_node *ended = reap_node(demo);
-        failed = ended != NULL || (process_now_ms() >= until_ms && !all_serve(demo));
-        if (failed) {
-            report_failure(demo, ended);
+        if (ended != NULL) {
+            report_early_exit(demo, ended);
+            return false;
         }
+        if (!serves && process_now_ms() >= until_ms) {
+            fprintf(stderr, "ringfort demo: n%u is not ready after %d s: %s\n", index + 1,
+                    DEMO_START_MS / 1000, demo->reason);
+            print_log_tail(demo, &demo->nodes[index]);
+            return false;
+        }
+        index += serves;
     }
-    bool serving = !failed && !*interrupted;
-    for (unsigned i = 0; i < demo->config.nodes_count; i++) {
-        demo_probe_release(&demo->nodes[i].probe);
-    }
-    return serving;
+    return !*interrupted;
 }
 
 /* --- Output ----------------------------------------------------------------------------------- */
@@ -552,9 +564,6 @@ int demo_main(int count, char **arguments)
     struct demo *demo = mem_alloc_zero(1, sizeof(*demo));
     demo->config.options = mem_alloc(sizeof(*demo->config.options));
     options_init(demo->config.options);
-    demo->config.nodes_count = 3;
-    demo->config.port = 7001;
-    snprintf(demo->config.directory, sizeof(demo->config.directory), "%s", "./ringfort-demo");
     int status = demo_config_parse(&demo->config, count, arguments) ? demo_run(demo) : 2;
     mem_free(demo->config.options);
     mem_free(demo);

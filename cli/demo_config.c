@@ -1,8 +1,6 @@
 #include "cli/demo_config.h"
 
-#include "config/parse.h"
 #include "node/io/config_file.h"
-#include "node/io/redis_client.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -19,18 +17,6 @@ static bool is_own_key(const char *key)
         }
     }
     return false;
-}
-
-static bool parse_number(const char *name, const char *value, unsigned max, unsigned *out)
-{
-    uint64_t number;
-    if (!parse_digits(value, strlen(value), &number) || number < 1 || number > max) {
-        fprintf(stderr, "ringfort demo: %s must be a number from 1 to %u, not '%s'\n", name, max,
-                value);
-        return false;
-    }
-    *out = (unsigned)number;
-    return true;
 }
 
 bool demo_config_is_writable(const char *value)
@@ -73,27 +59,6 @@ static bool parse_passed(struct demo_config *config, const char *key, const char
     return err == OK;
 }
 
-static bool parse_one(struct demo_config *config, char *key, const char *value)
-{
-    if (strcmp(key, "nodes") == 0) {
-        return parse_number("--nodes", value, DEMO_NODES_MAX, &config->nodes_count);
-    }
-    if (strcmp(key, "port") == 0) {
-        return parse_number("--port", value, UINT16_MAX - DEMO_HTTP_PORT - DEMO_NODES_MAX,
-                            &config->port);
-    }
-    if (strcmp(key, "dir") == 0) {
-        if (value[0] == '\0' || strlen(value) >= OPTIONS_TEXT_MAX - 16) {
-            fprintf(stderr, "ringfort demo: --dir must be a directory of at most %d characters\n",
-                    OPTIONS_TEXT_MAX - 17);
-            return false;
-        }
-        snprintf(config->directory, sizeof(config->directory), "%s", value);
-        return true;
-    }
-    return parse_passed(config, key, value);
-}
-
 bool demo_config_has(const struct demo_config *config, const char *key)
 {
     for (unsigned i = 0; i < config->passed_count; i++) {
@@ -104,8 +69,34 @@ bool demo_config_has(const struct demo_config *config, const char *key)
     return false;
 }
 
+/* Take the demo's own flags, and leave the options of the nodes in `arguments`. */
+static bool parse_flags(struct demo_config *config, int *count, char **arguments)
+{
+    uint64_t nodes_count = 3, port = 7001;
+    const struct flag flags[] = {
+        {"--nodes", .integer = &nodes_count, .min = 1, .max = DEMO_NODES_MAX},
+        {"--port", .integer = &port, .min = 1, .max = UINT16_MAX - DEMO_HTTP_PORT - DEMO_NODES_MAX},
+        {"--dir", .text = &config->directory},
+        {0},
+    };
+
+    config->directory = "./ringfort-demo";
+    if (!target_parse(&config->target, &(struct syntax){"demo", flags, .takes_node_options = true},
+                      count, arguments)) {
+        return false;
+    }
+    config->nodes_count = (unsigned)nodes_count;
+    config->port = (unsigned)port;
+    return strlen(config->directory) < OPTIONS_TEXT_MAX - 16 ||
+           flags_refuse("demo", "--dir must be a directory of at most %d characters",
+                        OPTIONS_TEXT_MAX - 17);
+}
+
 bool demo_config_parse(struct demo_config *config, int count, char **arguments)
 {
+    if (!parse_flags(config, &count, arguments)) {
+        return false;
+    }
     for (int i = 0; i < count; i++) {
         char *argument = arguments[i];
         if (!config_file_is_option(argument)) {
@@ -125,12 +116,11 @@ bool demo_config_parse(struct demo_config *config, int count, char **arguments)
             fprintf(stderr, "ringfort demo: %s needs a value\n", argument);
             return false;
         }
-        if (!parse_one(config, argument + 2, value)) {
+        if (!parse_passed(config, argument + 2, value)) {
             return false;
         }
     }
-    if (redis_client_options_from_environment().uses_tls &&
-        !demo_config_has(config, "tls-cert-file")) {
+    if (config->target.options.uses_tls && !demo_config_has(config, "tls-cert-file")) {
         fprintf(stderr, "ringfort demo: --tls needs --tls-cert-file and --tls-key-file\n");
         return false;
     }

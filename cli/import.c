@@ -3,10 +3,9 @@
 
 #include "cli/bulk/loader.h"
 #include "cli/bulk/snapshot.h"
+#include "cli/common/target.h"
 #include "cli/import/follower.h"
 #include "cli/import/replication/expiries.h"
-#include "cli/target.h"
-#include "node/io/config_file.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -43,10 +42,9 @@ static void on_signal(int number)
 
 /* ---- Arguments ---- */
 
-static bool refuse(const char *problem, const char *argument)
+static bool refuse(const char *problem)
 {
-    fprintf(stderr, "ringfort import: %s%s; see ringfort help import\n", problem, argument);
-    return false;
+    return flags_refuse("import", "%s; see ringfort help import", problem);
 }
 
 static const char *variable(const char *name, const char *otherwise)
@@ -56,21 +54,6 @@ static const char *variable(const char *name, const char *otherwise)
     return value != NULL && value[0] != '\0' ? value : otherwise;
 }
 
-static bool read_password(struct import *import, const char *path)
-{
-    struct buf error;
-
-    buf_init(&error, SIZE_MAX);
-    bool is_ok =
-        config_file_read_password("--source-password-file", path, import->password, &error) == OK;
-    if (!is_ok) {
-        fprintf(stderr, "ringfort import: %.*s\n", (int)error.size, (const char *)error.data);
-    }
-    import->source.options.password = import->password;
-    buf_release(&error);
-    return is_ok;
-}
-
 static bool parse_source(struct import *import, char *text)
 {
     const struct redis_client_options *options = &import->source.options;
@@ -78,70 +61,50 @@ static bool parse_source(struct import *import, char *text)
     import->name = text;
     import->is_server = source_is_url(text);
     if (!import->is_server) {
-        return !import->follows || refuse("--follow needs a redis:// or rediss:// URL", "");
+        return !import->follows || refuse("--follow needs a redis:// or rediss:// URL");
     }
     const char *problem = source_parse_url(&import->source, text, &import->arena);
     if (problem != NULL) {
-        return refuse(problem, "");
+        return refuse(problem);
     }
     import->name = arena_printf(&import->arena, "%s:%d", import->source.host, import->source.port);
     if (options->user != NULL && options->password == NULL) {
-        return refuse("the source's user needs a password", "");
+        return refuse("the source's user needs a password");
     }
     return options->uses_tls || (options->tls.ca_file == NULL && options->tls.cert_file == NULL) ||
-           refuse("certificates for the source need a rediss:// URL", "");
+           refuse("certificates for the source need a rediss:// URL");
 }
 
 static bool parse_arguments(struct import *import, int count, char **arguments)
 {
     struct redis_client_options *options = &import->source.options;
     const char *password_file = NULL;
-    const struct {
-        const char *name, **value;
-    } flags[] = {
-        {"--source-user", &options->user},
-        {"--source-password-file", &password_file},
-        {"--source-cacert", &options->tls.ca_file},
-        {"--source-cert", &options->tls.cert_file},
-        {"--source-key", &options->tls.key_file},
-        {"--source-sni", &options->server_name},
-        {"--temp-dir", &import->temporary_directory},
+    const struct flag flags[] = {
+        {"--follow", .is_set = &import->follows},
+        {"--source-user", .text = &options->user},
+        {"--source-password-file", .text = &password_file},
+        {"--source-cacert", .text = &options->tls.ca_file},
+        {"--source-cert", .text = &options->tls.cert_file},
+        {"--source-key", .text = &options->tls.key_file},
+        {"--source-sni", .text = &options->server_name},
+        {"--source-insecure", .is_set = &options->tls.is_insecure},
+        {"--temp-dir", .text = &import->temporary_directory},
+        {0},
     };
-    char *source = NULL;
+    const struct syntax syntax = {
+        "import", flags, 1, 1, .missing = "SOURCE is missing: give an RDB file or a redis:// URL"};
 
     options->user = variable("RINGFORT_SOURCE_USER", NULL);
     options->password = variable("RINGFORT_SOURCE_PASSWORD", NULL);
     options->timeout_ms = SOURCE_TIMEOUT_MS;
     import->temporary_directory = variable("TMPDIR", "/tmp");
-    for (int i = 0; i < count; i++) {
-        size_t flag = 0, size = strcspn(arguments[i], "=");
-        const char *name = arena_printf(&import->arena, "%.*s", (int)size, arguments[i]);
-        while (flag < ARRAY_COUNT(flags) && strcmp(name, flags[flag].name) != 0) {
-            flag++;
-        }
-        if (flag < ARRAY_COUNT(flags)) {
-            bool is_joined = arguments[i][size] == '=';
-            if (!is_joined && ++i == count) {
-                return refuse("a value must follow ", name);
-            }
-            *flags[flag].value = arguments[i] + (is_joined ? size + 1 : 0);
-        } else if (strcmp(arguments[i], "--follow") == 0) {
-            import->follows = true;
-        } else if (strcmp(arguments[i], "--source-insecure") == 0) {
-            options->tls.is_insecure = true;
-        } else if (name[0] == '-') {
-            return refuse("unknown option ", name);
-        } else if (source != NULL) {
-            return refuse("there is more than one SOURCE", "");
-        } else {
-            source = arguments[i];
-        }
+    if (!target_parse(&import->target, &syntax, &count, arguments)) {
+        return false;
     }
-    if (source == NULL) {
-        return refuse("SOURCE is missing: give an RDB file or a redis:// URL", "");
-    }
-    return (password_file == NULL || read_password(import, password_file)) &&
-           parse_source(import, source);
+    options->password = password_file != NULL ? import->password : options->password;
+    return (password_file == NULL || target_read_password("import", "--source-password-file",
+                                                          password_file, import->password)) &&
+           parse_source(import, arguments[0]);
 }
 
 /* ---- Progress ---- */
@@ -333,8 +296,7 @@ int import_main(int count, char **arguments)
     int status = EXIT_USAGE;
 
     arena_init(&import.arena, 1024);
-    if (target_parse(&import.target, "import", &count, arguments) &&
-        parse_arguments(&import, count, arguments)) {
+    if (parse_arguments(&import, count, arguments)) {
         (void)sigaction(SIGINT, &action, NULL);
         (void)sigaction(SIGTERM, &action, NULL);
         status = run(&import);

@@ -4,13 +4,11 @@
 #include "cli/bench.h"
 #include "cli/demo.h"
 #include "cli/import.h"
-#include "cli/join.h"
 #include "cli/members.h"
 #include "cli/recover.h"
 #include "cli/repair.h"
 #include "cli/server.h"
 #include "cli/status.h"
-#include "cli/target.h"
 #include "config/options.h"
 #include "config/parse.h"
 #include "node/io/config_file.h"
@@ -65,12 +63,13 @@ static const struct subcommand SUBCOMMANDS[] = {
      "--json lists every partition with its slots and replicas. --svg produces an image: ringfort "
      "ring --svg > ring.svg"},
     {"repair", repair_main,
-     "repair [-h HOST] [-p PORT] [--slots FIRST-LAST | --key KEY] [--rebuild]",
+     "repair [-h HOST] [-p PORT] [--slots FIRST-LAST | --slot-of KEY] [--rebuild]",
      "Check a node's data and rebuild corrupt partitions.",
      "The node at HOST (default 127.0.0.1) and PORT (default 6379) verifies all checksums, "
      "compares its data with the other replicas, and fetches corrupt partitions from them. It "
      "keeps serving clients. Scrubbing also runs automatically every scrub-period-s.\n"
-     "--slots and --key limit the repair to the partitions of those slots or that key. --rebuild "
+     "--slots and --slot-of limit the repair to the partitions of those slots or that key. "
+     "--rebuild "
      "replaces the node's copy with that of the other replicas even if it looks intact. If there "
      "is no other replica, --rebuild discards the records that cannot be read.\n"
      "If a replica is down, the comparison waits for it for up to a minute. The exit status is 0 "
@@ -198,8 +197,9 @@ static const struct subcommand SUBCOMMANDS[] = {
      "join` rebuilds it from them."},
 };
 
-static const char *subcommand_name(unsigned index)
+static const char *subcommand_name(const void *context, unsigned index)
 {
+    (void)context;
     return index < ARRAY_COUNT(SUBCOMMANDS) ? SUBCOMMANDS[index].name : NULL;
 }
 
@@ -211,7 +211,7 @@ static const struct subcommand *subcommand_find(const char *name)
         }
     }
     fprintf(stderr, "ringfort: unknown subcommand '%s'", name);
-    const char *nearest = parse_suggest(name, subcommand_name);
+    const char *nearest = parse_suggest(name, subcommand_name, NULL);
     if (nearest != NULL) {
         fprintf(stderr, "; did you mean %s?\n", nearest);
     } else {
@@ -353,35 +353,10 @@ static void keep_standard_files(void)
     }
 }
 
-/* Return false after printing an error if an argument looks like a password option. The error for
- * an unknown option would print the password. */
-static bool check_no_password(const struct subcommand *subcommand, int count, char **arguments)
-{
-    for (int i = 0; i < count; i++) {
-        if (strcmp(arguments[i], "--key") == 0) {
-            i++; /* A key can have any name. */
-        } else if (strcmp(arguments[i], "-a") == 0 || strncmp(arguments[i], "--pass", 6) == 0 ||
-                   strncmp(arguments[i], "--requirepass", 13) == 0) {
-            fprintf(stderr,
-                    "ringfort %s: give the password with --password-file FILE or in the "
-                    "environment variable REDISCLI_AUTH\n",
-                    subcommand->name);
-            return false;
-        }
-    }
-    return true;
-}
-
 static int run_subcommand(const struct subcommand *subcommand, int count, char **arguments)
 {
-    bool runs_node =
-        strstr(subcommand->usage, "--KEY VALUE") != NULL; /* Nodes use requirepass-file. */
     struct arena arena;
 
-    if (!target_take_flags(subcommand->name, &count, arguments) ||
-        (!runs_node && !check_no_password(subcommand, count, arguments))) {
-        return 2;
-    }
     arena_init(&arena, 1024);
     config_file_hide_passwords(count, arguments, &arena);
     int status = subcommand->run(count, arguments);

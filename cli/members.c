@@ -1,6 +1,6 @@
 #include "cli/members.h"
 
-#include "cli/target.h"
+#include "cli/common/target.h"
 #include "node/io/process.h"
 #include "node/io/redis_client.h"
 
@@ -9,15 +9,15 @@
 #include <string.h>
 #include <time.h>
 
-enum { ARGS_MAX = 2 * 256 + 2, POLL_MS = 100, STALL_S = 10 };
+enum { OPERANDS_MAX = 256, POLL_MS = 100, STALL_S = 10 };
 
 static const char PARTITIONS[] = "partitions left to hand off";
 static const char COPIES[] = "partition copies left to make";
 
 struct subcommand {
     const char *name, *command;
-    int args_min, args_max;
-    const char *missing; /* The error message for too few arguments. */
+    int operands_min, operands_max;
+    const char *missing; /* The error message for too few operands. */
     const char *left;    /* The unit of the progress count. */
     const char *done;    /* The message on success. */
 };
@@ -26,48 +26,33 @@ struct request {
     const struct subcommand *subcommand;
     struct target target;
     bool plan_only, follows, force;
-    const char *args[ARGS_MAX]; /* The RF.* command and its arguments. */
+    const char *args[2 * OPERANDS_MAX + 4]; /* The RF.* command and its arguments. */
     int count;
 };
 
 /* --- The command line ------------------------------------------------------------------------- */
 
-/* Append an argument; NODE=WEIGHT becomes two. Return false if there are too many. */
-static bool add_argument(struct request *request, char *argument)
-{
-    char *equals = strchr(argument, '=');
-
-    if (request->count + 3 > ARGS_MAX) {
-        return false;
-    }
-    request->args[request->count++] = argument;
-    if (equals != NULL) {
-        *equals = '\0';
-        request->args[request->count++] = equals + 1;
-    }
-    return true;
-}
-
+/* Build the RF.* command from the command line. Return false after printing an error. */
 static bool parse(struct request *request, int count, char **arguments)
 {
     const struct subcommand *subcommand = request->subcommand;
+    const struct flag flags[] = {
+        {"--force", .is_set = &request->force}, {"--plan", .is_set = &request->plan_only}, {0}};
+    const struct syntax syntax = {
+        subcommand->name, subcommand->left == PARTITIONS ? flags : flags + 1,
+        subcommand->operands_min, subcommand->operands_max, .missing = subcommand->missing};
 
+    if (!target_parse(&request->target, &syntax, &count, arguments)) {
+        return false;
+    }
     request->args[request->count++] = subcommand->command;
     for (int i = 0; i < count; i++) {
-        if (strcmp(arguments[i], "--plan") == 0) {
-            request->plan_only = true;
-        } else if (strcmp(arguments[i], "--force") == 0 && subcommand->left == PARTITIONS) {
-            request->force = true;
-        } else if (arguments[i][0] == '-' || request->count > subcommand->args_max ||
-                   !add_argument(request, arguments[i])) {
-            fprintf(stderr, "ringfort %s: unexpected argument '%s'; see ringfort help %s\n",
-                    subcommand->name, arguments[i], subcommand->name);
-            return false;
+        char *equals = strchr(arguments[i], '=');
+        request->args[request->count++] = arguments[i];
+        if (equals != NULL) { /* NODE=WEIGHT becomes two arguments. */
+            *equals = '\0';
+            request->args[request->count++] = equals + 1;
         }
-    }
-    if (request->count <= subcommand->args_min) {
-        fprintf(stderr, "ringfort %s: %s\n", subcommand->name, subcommand->missing);
-        return false;
     }
     if (request->force) {
         request->args[request->count++] = "FORCE";
@@ -189,7 +174,7 @@ static int on_reply(const struct request *request, const redisReply *reply,
         return -1;
     }
     if (reply->type == REDIS_REPLY_STATUS) {
-        const char *about = request->subcommand->args_max == 1 ? request->args[1] : "";
+        const char *about = request->subcommand->operands_max == 1 ? request->args[1] : "";
         printf("%s%s%s\n", about, about[0] == '\0' ? "" : " ", request->subcommand->done);
         if (request->subcommand->left == COPIES || request->force) {
             (void)print_status_lines(progress->redis, "replicas:", "replicas:");
@@ -208,8 +193,7 @@ static int run(const struct subcommand *subcommand, int count, char **arguments)
     struct progress progress = {.left = -1};
     int status = -1;
 
-    if (!target_parse(&request.target, subcommand->name, &count, arguments) ||
-        !parse(&request, count, arguments)) {
+    if (!parse(&request, count, arguments)) {
         return 2;
     }
     struct redis_client *redis = target_connect(&request.target);
@@ -241,7 +225,7 @@ static int run(const struct subcommand *subcommand, int count, char **arguments)
 
 /* --- The subcommands -------------------------------------------------------------------------- */
 
-static const char MISSING_NODE[] = "missing the node name; `ringfort status` lists the members";
+static const char MISSING_NODE[] = "NODE is missing (`ringfort status` lists the members)";
 
 int leave_main(int count, char **arguments)
 {
@@ -260,20 +244,19 @@ int remove_main(int count, char **arguments)
 int rebalance_main(int count, char **arguments)
 {
     static const struct subcommand REBALANCE = {
-        "rebalance", "RF.REBALANCE", 0, ARGS_MAX, "", COPIES, "the cluster is balanced"};
+        "rebalance", "RF.REBALANCE", 0, OPERANDS_MAX, "", COPIES, "the cluster is balanced"};
     return run(&REBALANCE, count, arguments);
 }
 
 int set_n_main(int count, char **arguments)
 {
-    static const struct subcommand SET_N = {
-        "set-n",
-        "RF.SETN",
-        1,
-        3,
-        "missing the replication factor. Usage: ringfort set-n N [R W]",
-        COPIES,
-        "the replication factor has been changed"};
+    static const struct subcommand SET_N = {"set-n",
+                                            "RF.SETN",
+                                            1,
+                                            3,
+                                            "the replication factor is missing",
+                                            COPIES,
+                                            "the replication factor has been changed"};
     return run(&SET_N, count, arguments);
 }
 

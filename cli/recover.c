@@ -1,6 +1,6 @@
 #include "cli/recover.h"
 
-#include "cli/target.h"
+#include "cli/common/target.h"
 #include "config/parse.h"
 #include "node/io/commit_marker.h"
 #include "node/io/datadir.h"
@@ -22,32 +22,18 @@ struct recover {
 
 static bool recover_parse(struct recover *recover, int count, char **arguments)
 {
-    for (int i = 0; i < count; i++) {
-        const char *value = i + 1 < count ? arguments[i + 1] : "";
-        if (strcmp(arguments[i], "--i-accept-data-loss") == 0) {
-            recover->is_accepted = true;
-            continue;
-        }
-        if (strcmp(arguments[i], "--plan") == 0) {
-            recover->is_plan = true;
-            continue;
-        }
-        if (strcmp(arguments[i], "--data-dir") == 0 && value[0] != '\0') {
-            recover->directory = value;
-        } else {
-            fprintf(stderr,
-                    "ringfort recover: unexpected argument '%s'; see ringfort help recover\n",
-                    arguments[i]);
-            return false;
-        }
-        i++;
-    }
-    recover->is_accepted = recover->is_accepted && !recover->is_plan;
-    if (recover->directory != NULL && strlen(recover->directory) >= OPTIONS_TEXT_MAX) {
-        fprintf(stderr, "ringfort recover: the name of the directory is too long\n");
+    const struct flag flags[] = {{"--i-accept-data-loss", .is_set = &recover->is_accepted},
+                                 {"--plan", .is_set = &recover->is_plan},
+                                 {"--data-dir", .text = &recover->directory},
+                                 {0}};
+
+    if (!target_parse(&recover->target, &(struct syntax){"recover", .flags = flags}, &count,
+                      arguments)) {
         return false;
     }
-    return true;
+    recover->is_accepted = recover->is_accepted && !recover->is_plan;
+    return recover->directory == NULL || strlen(recover->directory) < OPTIONS_TEXT_MAX ||
+           flags_refuse("recover", "the name of the directory is too long");
 }
 
 /* --- Lost members ----------------------------------------------------------------------------- */
@@ -242,8 +228,7 @@ int recover_main(int count, char **arguments)
 {
     struct recover recover = {0};
 
-    if (!target_parse(&recover.target, "recover", &count, arguments) ||
-        !recover_parse(&recover, count, arguments)) {
+    if (!recover_parse(&recover, count, arguments)) {
         return 2;
     }
     return recover.directory == NULL ? recover_members(&recover) : recover_run(&recover);

@@ -1,6 +1,6 @@
 #include "cli/repair.h"
 
-#include "cli/target.h"
+#include "cli/common/target.h"
 #include "config/parse.h"
 #include "node/io/process.h"
 #include "node/io/redis_client.h"
@@ -25,12 +25,6 @@ struct progress {
     long long identical, differing, unknown, elsewhere, oldest_ms, reading, damaged;
 };
 
-static const char *flag_name(unsigned index)
-{
-    static const char *const FLAGS[] = {"--slots", "--key", "--rebuild", "--help"};
-    return index < ARRAY_COUNT(FLAGS) ? FLAGS[index] : NULL;
-}
-
 /* Parse FIRST or FIRST-LAST. */
 static bool parse_slots(struct repair *repair, const char *text)
 {
@@ -44,44 +38,25 @@ static bool parse_slots(struct repair *repair, const char *text)
 }
 
 /* Return false after printing an error. */
-static bool parse_value(struct repair *repair, const char *flag, const char *value)
-{
-    if (strcmp(flag, "--key") == 0) {
-        repair->key = value;
-        repair->first = repair->last = slot_of(bytes_of(value));
-    } else if (!parse_slots(repair, value)) {
-        fprintf(stderr, "ringfort repair: --slots must be SLOT or FIRST-LAST, 0 to %d, not '%s'\n",
-                SLOTS_COUNT - 1, value);
-        return false;
-    }
-    return true;
-}
-
 static bool repair_parse(struct repair *repair, int count, char **arguments)
 {
-    for (int i = 0; i < count; i++) {
-        const char *flag = arguments[i];
-        bool known = false;
-        for (unsigned j = 0; flag_name(j) != NULL; j++) {
-            known = known || strcmp(flag, flag_name(j)) == 0;
-        }
-        if (!known) {
-            const char *nearest = parse_suggest(flag, flag_name);
-            fprintf(stderr, "ringfort repair: unknown option '%s'%s%s%s\n", flag,
-                    nearest == NULL ? "" : "; did you mean ", nearest == NULL ? "" : nearest,
-                    nearest == NULL ? "; see ringfort help repair" : "?");
-            return false;
-        }
-        if (strcmp(flag, "--rebuild") == 0) {
-            repair->rebuild = true;
-        } else if (++i == count) {
-            fprintf(stderr, "ringfort repair: %s needs a value\n", flag);
-            return false;
-        } else if (!parse_value(repair, flag, arguments[i])) {
-            return false;
-        }
+    const char *slots = NULL;
+    const struct flag flags[] = {{"--slots", .text = &slots},
+                                 {"--slot-of", .text = &repair->key, .allows_empty = true},
+                                 {"--rebuild", .is_set = &repair->rebuild},
+                                 {0}};
+
+    if (!target_parse(&repair->target, &(struct syntax){"repair", .flags = flags}, &count,
+                      arguments)) {
+        return false;
     }
-    return true;
+    if (repair->key != NULL) {
+        repair->first = repair->last = slot_of(bytes_of(repair->key));
+        return slots == NULL || flags_refuse("repair", "give either --slots or --slot-of");
+    }
+    return slots == NULL || parse_slots(repair, slots) ||
+           flags_refuse("repair", "--slots must be SLOT or FIRST-LAST, 0 to %d, not '%s'",
+                        SLOTS_COUNT - 1, slots);
 }
 
 static long long field(const redisReply *map, const char *name)
@@ -198,8 +173,7 @@ int repair_main(int count, char **arguments)
 {
     struct repair repair = {.last = SLOTS_COUNT - 1};
 
-    if (!target_parse(&repair.target, "repair", &count, arguments) ||
-        !repair_parse(&repair, count, arguments)) {
+    if (!repair_parse(&repair, count, arguments)) {
         return 2;
     }
     struct redis_client *redis = target_connect(&repair.target);

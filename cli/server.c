@@ -1,48 +1,101 @@
 #include "cli/server.h"
 
+#include "cli/common/target.h"
 #include "node/io/ballast.h"
 #include "node/io/config_file.h"
-#include "node/io/redis_client.h"
+#include "node/io/join.h"
 #include "node/io/server.h"
 
 #include <stdio.h>
 
-bool server_load_options(const char *subcommand, struct options *options, int count,
-                         char **arguments)
+/* Fill `options` from the defaults, the files given with -c and the other arguments. The first
+ * arguments are the values of the options that `operands` names, a list that ends with NULL. Return
+ * false after printing an error. */
+static bool load_options(const struct target *target, struct options *options,
+                         const char *const *operands, int count, char **arguments)
 {
     struct buf error;
+    int taken = 0;
 
+    while (operands[taken] != NULL) {
+        taken++;
+    }
     buf_init(&error, 4096);
     options_init(options);
-    bool is_ok = config_file_read_arguments(options, count, arguments, &error) == OK &&
-                 config_file_finish(options, &error) == OK;
+    bool is_ok =
+        config_file_read_arguments(options, count - taken, arguments + taken, &error) == OK;
+    for (int i = 0; is_ok && i < taken; i++) {
+        is_ok = options_set(options, operands[i], arguments[i], &error) == OK;
+    }
+    is_ok = (is_ok && config_file_finish(options, &error) == OK) ||
+            flags_refuse(target->subcommand, "%.*s", (int)error.size, (const char *)error.data);
+    buf_release(&error);
     if (is_ok) {
         ballast_fit_reserve(options);
-    } else {
-        fprintf(stderr, "ringfort %s: %.*s\n", subcommand, (int)error.size,
-                (const char *)error.data);
     }
-    if (is_ok && redis_client_options_from_environment().uses_tls &&
-        options->tls.cert_file[0] == '\0') {
+    if (is_ok && target->options.uses_tls && options->tls.cert_file[0] == '\0') {
         fprintf(stderr,
                 "ringfort %s: warning: --tls applies to connections that this node opens; its "
                 "listeners use TLS only with tls-cert-file\n",
-                subcommand);
+                target->subcommand);
     }
-    buf_release(&error);
     return is_ok;
 }
 
-int server_main(int count, char **arguments)
+/* Print what joining with these options would copy. Return the exit status. */
+static int print_plan(const struct target *target, const struct options *options)
+{
+    struct buf text;
+
+    buf_init(&text, SIZE_MAX);
+    bool is_ok = join_plan(options, &target->options, &text) ||
+                 flags_refuse(target->subcommand, "%.*s", (int)text.size, (const char *)text.data);
+    if (is_ok) {
+        printf("%.*s", (int)text.size, (const char *)text.data);
+    }
+    buf_release(&text);
+    return is_ok ? 0 : 1;
+}
+
+static int run(struct syntax syntax, const char *const *operands, int count, char **arguments)
 {
     struct options *options = mem_alloc(sizeof(*options));
+    struct target target;
+    bool plan_only = false;
+    const struct flag flags[] = {{"--plan", .is_set = &plan_only}, {0}};
     int status = 2;
 
-    if (server_load_options("server", options, count, arguments)) {
+    syntax.flags = syntax.operands_min > 0 ? flags : NULL;
+    syntax.takes_node_options = true;
+    if (target_parse(&target, &syntax, &count, arguments) &&
+        load_options(&target, options, operands, count, arguments)) {
         do {
-            status = server_run(options);
+            status =
+                plan_only ? print_plan(&target, options) : server_run(options, &target.options);
         } while (status == SERVER_RESTART);
     }
     mem_free(options);
     return status;
+}
+
+int server_main(int count, char **arguments)
+{
+    return run((struct syntax){.subcommand = "server"}, (const char *[]){NULL}, count, arguments);
+}
+
+int join_main(int count, char **arguments)
+{
+    const struct syntax syntax = {"join", .operands_min = 1,
+                                  .missing =
+                                      "the client address of a member, HOST:PORT, is missing"};
+    return run(syntax, (const char *[]){"join", NULL}, count, arguments);
+}
+
+int replace_main(int count, char **arguments)
+{
+    const struct syntax syntax = {
+        "replace", .operands_min = 3,
+        .missing =
+            "expected the old member, the new node's name and the client address of any member"};
+    return run(syntax, (const char *[]){"replace", "node-name", "join", NULL}, count, arguments);
 }

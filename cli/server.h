@@ -1,12 +1,11 @@
-/* cli/server.h - the subcommand `ringfort server`, which runs one node. */
+/* cli/server.h - the subcommands that run one node. */
 #pragma once
-
-#include "config/options.h"
 
 /* Run `ringfort server` and return its exit status: 0 after a graceful shutdown, 1 if the node
  * could not start, 2 for bad options. */
 int server_main(int count, char **arguments);
-/* Fill `options` from the defaults, the files given with -c and the other arguments. Return false
- * after printing an error that names `subcommand`. */
-MUST_CHECK bool server_load_options(const char *subcommand, struct options *options, int count,
-                                    char **arguments);
+/* Run `ringfort join` and return its exit status: that of `ringfort server`, or with --plan 0 on
+ * success, 1 on failure and 2 for bad usage. */
+int join_main(int count, char **arguments);
+/* Run `ringfort replace`. The exit status is that of join_main(). */
+int replace_main(int count, char **arguments);

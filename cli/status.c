@@ -1,7 +1,6 @@
 #include "cli/status.h"
 
-#include "cli/target.h"
-#include "config/parse.h"
+#include "cli/common/target.h"
 #include "node/io/process.h"
 #include "node/io/redis_client.h"
 
@@ -24,66 +23,11 @@ static const struct check CHECKS[] = {
 struct status {
     const char *command;
     struct target target;
-    bool has_svg;
     bool checks_health;        /* The exit status reports whether the node is ready. */
     uint64_t wait_s;           /* The argument of --wait; 0 for a single attempt. */
     const struct check *check; /* The argument of --check, or NULL. */
     const char *format;        /* Output format: "JSON", "SVG", or NULL for text. */
 };
-
-static const char *flag_name(unsigned index)
-{
-    static const char *const FLAGS[] = {"-h",     "-p",      "--json", "--svg",
-                                        "--wait", "--check", "--help"};
-    return index < ARRAY_COUNT(FLAGS) ? FLAGS[index] : NULL;
-}
-
-/* Return false after printing an error. */
-static bool parse_check(struct status *status, const char *name)
-{
-    for (size_t i = 0; i < ARRAY_COUNT(CHECKS); i++) {
-        if (strcmp(name, CHECKS[i].name) == 0) {
-            status->check = &CHECKS[i];
-            return true;
-        }
-    }
-    fprintf(stderr, "ringfort status: --check needs traffic or restart, not '%s'\n", name);
-    return false;
-}
-
-/* Return false after printing an error. */
-static bool status_parse(struct status *status, int count, char **arguments)
-{
-    for (int i = 0; i < count; i++) {
-        const char *flag = arguments[i];
-        if (strcmp(flag, "--json") == 0) {
-            status->format = "JSON";
-            continue;
-        }
-        if (status->has_svg && strcmp(flag, "--svg") == 0) {
-            status->format = "SVG";
-            continue;
-        }
-        if (status->checks_health && strcmp(flag, "--wait") == 0) {
-            status->wait_s = UINT64_MAX;
-            i += i + 1 < count &&
-                 parse_digits(arguments[i + 1], strlen(arguments[i + 1]), &status->wait_s);
-            continue;
-        }
-        if (status->checks_health && strcmp(flag, "--check") == 0) {
-            if (!parse_check(status, ++i < count ? arguments[i] : "")) {
-                return false;
-            }
-            continue;
-        }
-        const char *nearest = parse_suggest(flag, flag_name);
-        fprintf(stderr, "ringfort %s: unknown option '%s'%s%s%s\n", status->target.subcommand, flag,
-                nearest == NULL ? "; see ringfort help " : "; did you mean ",
-                nearest == NULL ? status->target.subcommand : nearest, nearest == NULL ? "" : "?");
-        return false;
-    }
-    return true;
-}
 
 /* Print the text of a reply. Return false after printing an error. */
 static bool print_reply(const struct status *status, struct redis_client *redis, redisReply *reply)
@@ -148,15 +92,11 @@ static int query_once(const struct status *status, bool may_retry)
     return exit_status;
 }
 
-static int query(struct status *status, const char *name, int count, char **arguments)
+static int query(const struct status *status)
 {
     uint64_t began_ms = process_now_ms();
     int exit_status;
 
-    if (!target_parse(&status->target, name, &count, arguments) ||
-        !status_parse(status, count, arguments)) {
-        return 2;
-    }
     while ((exit_status =
                 query_once(status, (process_now_ms() - began_ms) / 1000 < status->wait_s)) < 0) {
         process_sleep_ms(POLL_MS);
@@ -167,11 +107,39 @@ static int query(struct status *status, const char *name, int count, char **argu
 int status_main(int count, char **arguments)
 {
     struct status status = {.command = "RF.STATUS", .checks_health = true};
-    return query(&status, "status", count, arguments);
+    const char *check = NULL;
+    bool json = false;
+    const struct flag flags[] = {
+        {"--json", .is_set = &json},
+        {"--check", .text = &check},
+        {"--wait", .integer = &status.wait_s, .max = UINT32_MAX, .allows_empty = true},
+        {0}};
+
+    if (!target_parse(&status.target, &(struct syntax){"status", .flags = flags}, &count,
+                      arguments)) {
+        return 2;
+    }
+    for (size_t i = 0; check != NULL && i < ARRAY_COUNT(CHECKS); i++) {
+        status.check = strcmp(check, CHECKS[i].name) == 0 ? &CHECKS[i] : status.check;
+    }
+    if (check != NULL && status.check == NULL) {
+        flags_refuse("status", "--check needs traffic or restart, not '%s'", check);
+        return 2;
+    }
+    status.format = json ? "JSON" : NULL;
+    return query(&status);
 }
 
 int ring_main(int count, char **arguments)
 {
-    struct status status = {.command = "RF.RING", .has_svg = true};
-    return query(&status, "ring", count, arguments);
+    struct status status = {.command = "RF.RING"};
+    bool json = false, svg = false;
+    const struct flag flags[] = {{"--json", .is_set = &json}, {"--svg", .is_set = &svg}, {0}};
+
+    if (!target_parse(&status.target, &(struct syntax){"ring", .flags = flags}, &count,
+                      arguments)) {
+        return 2;
+    }
+    status.format = svg ? "SVG" : json ? "JSON" : NULL;
+    return query(&status);
 }

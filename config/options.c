@@ -209,6 +209,12 @@ static enum err set_members(struct options *options, const char *value, struct b
     return err;
 }
 
+static const char *key_at(const void *context, unsigned index)
+{
+    (void)context;
+    return options_key(index);
+}
+
 /* Return the option that an unknown key probably means, either as a Redis setting or as a typo.
  * Return NULL if there is none. */
 static const char *suggest_key(const char *key)
@@ -224,7 +230,7 @@ static const char *suggest_key(const char *key)
             return REDIS_NAMES[i][1];
         }
     }
-    return parse_suggest(key, options_key);
+    return parse_suggest(key, key_at, NULL);
 }
 
 static enum err set(struct options *options, const struct option *option, const char *value,

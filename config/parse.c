@@ -259,15 +259,17 @@ static size_t distance(const char *a, const char *b)
     return row[b_size];
 }
 
-const char *parse_suggest(const char *word, const char *(*names)(unsigned index))
+const char *parse_suggest(const char *word,
+                          const char *(*names)(const void *context, unsigned index),
+                          const void *context)
 {
     const char *best = NULL;
     /* A word with more edits than this, or with nothing in common, is not a typo. */
     size_t best_distance = MIN(MAX(strlen(word) / 3, 1) + 1, strlen(word));
-    for (unsigned i = 0; names(i) != NULL; i++) {
-        size_t candidate = distance(word, names(i));
+    for (unsigned i = 0; names(context, i) != NULL; i++) {
+        size_t candidate = distance(word, names(context, i));
         if (candidate < best_distance) {
-            best = names(i);
+            best = names(context, i);
             best_distance = candidate;
         }
     }

@@ -29,5 +29,7 @@ MUST_CHECK bool parse_percentiles(const char *text, char *out, size_t size);
  * unprintable character. */
 void parse_put_quoted(struct buf *error, const char *value);
 /* Return the name closest to `word` by Levenshtein distance, or NULL if none is close enough to be
- * a typo. names(0), names(1), ... return the candidates and then NULL. */
-const char *parse_suggest(const char *word, const char *(*names)(unsigned index));
+ * a typo. names(context, 0), names(context, 1), ... return the candidates and then NULL. */
+const char *parse_suggest(const char *word,
+                          const char *(*names)(const void *context, unsigned index),
+                          const void *context);

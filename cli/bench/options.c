@@ -1,82 +1,9 @@
 #include "cli/bench/options.h"
 
-#include "config/parse.h"
-
-#include <stdio.h>
-#include <stdlib.h>
-
-#define FIELD(name) offsetof(struct bench_options, name)
+#include <string.h>
 
 /* The limit on connections * pipeline * value size, which bounds the memory of the generator. */
 static const double IN_FLIGHT_BYTES_MAX = 4e9;
-
-static const struct flag {
-    const char *name;
-    enum { FLAG_SWITCH, FLAG_TEXT, FLAG_INTEGER, FLAG_DECIMAL } kind;
-    size_t offset;
-    double min, max;
-} FLAGS[] = {
-    {"--nodes", FLAG_TEXT, FIELD(nodes), 0, 0},
-    {"--prefix", FLAG_TEXT, FIELD(workload.prefix), 0, 0},
-    {"--command", FLAG_TEXT, FIELD(command), 0, 0},
-    {"--distribution", FLAG_TEXT, FIELD(distribution), 0, 0},
-    {"--zipf-exponent", FLAG_DECIMAL, FIELD(workload.zipf_exponent), 0.01, 10},
-    {"--keys", FLAG_INTEGER, FIELD(workload.keys_count), 1, 1e12},
-    {"--value-size", FLAG_INTEGER, FIELD(workload.value_size), 0, 512 << 20},
-    {"--reads", FLAG_INTEGER, FIELD(workload.read_percent), 0, 100},
-    {"--connections", FLAG_INTEGER, FIELD(connections), 1, 10000},
-    {"--pipeline", FLAG_INTEGER, FIELD(pipeline), 1, 1000},
-    {"--rate", FLAG_INTEGER, FIELD(rate), 1, 1e8},
-    {"--requests", FLAG_INTEGER, FIELD(requests), 0, 1e12},
-    {"--duration", FLAG_DECIMAL, FIELD(duration_s), 0.001, 1e7},
-    {"--timeout", FLAG_DECIMAL, FIELD(timeout_s), 0.1, 3600},
-    {"--preload", FLAG_SWITCH, FIELD(preload), 0, 0},
-    {"--preload-from", FLAG_INTEGER, FIELD(preload_from), 0, 1e12},
-    {"--cleanup", FLAG_SWITCH, FIELD(cleanup), 0, 0},
-    {"--json", FLAG_SWITCH, FIELD(json), 0, 0},
-    {"--quiet", FLAG_SWITCH, FIELD(quiet), 0, 0},
-};
-
-static const char *flag_name(unsigned index)
-{
-    return index < ARRAY_COUNT(FLAGS) ? FLAGS[index].name : NULL;
-}
-
-/* Return NULL after printing an error. */
-static const struct flag *find_flag(const char *name)
-{
-    for (size_t i = 0; i < ARRAY_COUNT(FLAGS); i++) {
-        if (strcmp(name, FLAGS[i].name) == 0) {
-            return &FLAGS[i];
-        }
-    }
-    const char *nearest = parse_suggest(name, flag_name);
-    fprintf(stderr, "ringfort bench: unknown option '%s'; %s%s%s\n", name,
-            nearest == NULL ? "see ringfort help bench" : "did you mean ",
-            nearest == NULL ? "" : nearest, nearest == NULL ? "" : "?");
-    return NULL;
-}
-
-static bool set_number(const struct flag *flag, void *field, const char *text)
-{
-    bool is_integer = flag->kind == FLAG_INTEGER;
-    char *end;
-    double number = strtod(text, &end);
-    bool is_number = end != text && *end == '\0' &&
-                     text[strspn(text, is_integer ? "0123456789" : ".0123456789")] == '\0';
-
-    if (!is_number || number < flag->min || number > flag->max) {
-        fprintf(stderr, "ringfort bench: %s must be %s from %g to %.0f, not '%s'\n", flag->name,
-                is_integer ? "an integer" : "a number", flag->min, flag->max, text);
-        return false;
-    }
-    if (is_integer) {
-        *(uint64_t *)field = (uint64_t)number;
-    } else {
-        *(double *)field = number;
-    }
-    return true;
-}
 
 /* Split `text` at spaces into a NULL-terminated list. */
 static const char *const *split_words(const char *text, struct arena *arena)
@@ -140,9 +67,33 @@ static void complete(struct bench_options *options)
     }
 }
 
-bool bench_options_parse(struct bench_options *options, int count, char **arguments,
-                         struct arena *arena)
+bool bench_options_parse(struct bench_options *options, struct target *target, int count,
+                         char **arguments, struct arena *arena)
 {
+    struct workload_options *workload = &options->workload;
+    const struct flag flags[] = {
+        {"--nodes", .text = &options->nodes},
+        {"--prefix", .text = &workload->prefix, .allows_empty = true},
+        {"--command", .text = &options->command},
+        {"--distribution", .text = &options->distribution},
+        {"--zipf-exponent", .decimal = &workload->zipf_exponent, .min = 0.01, .max = 10},
+        {"--keys", .integer = &workload->keys_count, .min = 1, .max = 1e12},
+        {"--value-size", .integer = &workload->value_size, .max = 512 << 20},
+        {"--reads", .integer = &workload->read_percent, .max = 100},
+        {"--connections", .integer = &options->connections, .min = 1, .max = 10000},
+        {"--pipeline", .integer = &options->pipeline, .min = 1, .max = 1000},
+        {"--rate", .integer = &options->rate, .min = 1, .max = 1e8},
+        {"--requests", .integer = &options->requests, .max = 1e12},
+        {"--duration", .decimal = &options->duration_s, .min = 0.001, .max = 1e7},
+        {"--timeout", .decimal = &options->timeout_s, .min = 0.1, .max = 3600},
+        {"--preload", .is_set = &options->preload},
+        {"--preload-from", .integer = &options->preload_from, .max = 1e12},
+        {"--cleanup", .is_set = &options->cleanup},
+        {"--json", .is_set = &options->json},
+        {"--quiet", .is_set = &options->quiet},
+        {0},
+    };
+
     *options = (struct bench_options){
         .workload = {.prefix = "ringfort-bench:",
                      .keys_count = 100000,
@@ -155,30 +106,15 @@ bool bench_options_parse(struct bench_options *options, int count, char **argume
         .preload_from = BENCH_UNSET,
         .timeout_s = 10,
     };
-    for (int i = 0; i < count; i++) {
-        const struct flag *flag = find_flag(arguments[i]);
-        if (flag == NULL) {
-            return false;
-        }
-        void *field = (char *)options + flag->offset;
-        if (flag->kind == FLAG_SWITCH) {
-            *(bool *)field = true;
-        } else if (++i == count) {
-            fprintf(stderr, "ringfort bench: %s needs a value\n", flag->name);
-            return false;
-        } else if (flag->kind == FLAG_TEXT) {
-            *(const char **)field = arguments[i];
-        } else if (!set_number(flag, field, arguments[i])) {
-            return false;
-        }
+    if (!target_parse(target, &(struct syntax){"bench", .flags = flags}, &count, arguments)) {
+        return false;
     }
     if (options->command != NULL) {
         options->workload.command = split_words(options->command, arena);
     }
     const char *conflict = find_conflict(options);
     if (conflict != NULL) {
-        fprintf(stderr, "ringfort bench: %s\n", conflict);
-        return false;
+        return flags_refuse("bench", "%s", conflict);
     }
     complete(options);
     return true;

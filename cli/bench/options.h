@@ -3,6 +3,7 @@
 
 #include "base/arena.h"
 #include "cli/bench/workload.h"
+#include "cli/common/target.h"
 
 #define BENCH_UNSET UINT64_MAX
 
@@ -20,7 +21,7 @@ struct bench_options {
     bool preload, cleanup, json, quiet;
 };
 
-/* Parse and check the arguments that remain after the connection flags. The options borrow the
+/* Parse and check the command line. The options borrow the
  * arguments and memory of `arena`. Return false after printing an error. */
-MUST_CHECK bool bench_options_parse(struct bench_options *options, int count, char **arguments,
-                                    struct arena *arena);
+MUST_CHECK bool bench_options_parse(struct bench_options *options, struct target *target, int count,
+                                    char **arguments, struct arena *arena);

@@ -22,17 +22,17 @@ enum {
 
 /* The members to contact: those in the `join` option, and those learned from them. */
 struct contacts {
+    struct redis_client_options client;
     char addresses[CONTACTS_MAX][OPTIONS_TEXT_MAX];
     unsigned count, current;
 };
 
 /* Connect and log in. Return NULL with a message
  * in `error` on failure. */
-static struct redis_client *connect_to(const char *host, int port, const struct options *options,
+static struct redis_client *connect_to(const char *host, int port, const struct contacts *contacts,
                                        char *error, size_t size)
 {
-    struct redis_client_options how = redis_client_options_of_node(options);
-    struct redis_client *redis = redis_client_connect(host, port, &how);
+    struct redis_client *redis = redis_client_connect(host, port, &contacts->client);
     if (redis_client_error(redis) != NULL) {
         snprintf(error, size, "%s", redis_client_error(redis));
         redis_client_free(redis);
@@ -101,7 +101,7 @@ static void contacts_init(struct contacts *contacts, const struct options *optio
 {
     const char *list = options->join;
 
-    *contacts = (struct contacts){0};
+    *contacts = (struct contacts){.client = contacts->client};
     while (contacts->count < CONTACTS_MAX &&
            address_list_next(&list, contacts->addresses[contacts->count])) {
         contacts->count++;
@@ -147,7 +147,7 @@ static redisReply *try_contact(const struct options *options, const struct commi
     bool is_address = address_parse(contacts->addresses[contacts->current], host, &port);
 
     ASSERT(is_address);
-    struct redis_client *redis = connect_to(host, port, options, error, size);
+    struct redis_client *redis = connect_to(host, port, contacts, error, size);
     if (refresh_contacts) {
         learn_contacts(redis, options, contacts);
         contacts->current %= contacts->count;
@@ -173,9 +173,10 @@ static const char *waiting_reason(const redisReply *reply, const char *error)
 }
 
 bool join_cluster(struct log *log, const struct options *options,
-                  const struct commit_marker *marker, struct buf *configuration)
+                  const struct redis_client_options *client, const struct commit_marker *marker,
+                  struct buf *configuration)
 {
-    struct contacts contacts;
+    struct contacts contacts = {.client = redis_client_options_of_node(client, options)};
     char error[256] = "";
     bool admitted = false, again = true;
 
@@ -206,9 +207,10 @@ bool join_cluster(struct log *log, const struct options *options,
     return admitted;
 }
 
-bool join_plan(const struct options *options, struct buf *text)
+bool join_plan(const struct options *options, const struct redis_client_options *client,
+               struct buf *text)
 {
-    struct contacts contacts;
+    struct contacts contacts = {.client = redis_client_options_of_node(client, options)};
     char host[128], error[256] = "";
     uint16_t port = 0;
     struct redis_client *redis = NULL;
@@ -217,7 +219,7 @@ bool join_plan(const struct options *options, struct buf *text)
     for (unsigned i = 0; i < contacts.count && redis == NULL; i++) {
         bool is_address = address_parse(contacts.addresses[i], host, &port);
         ASSERT(is_address);
-        redis = connect_to(host, port, options, error, sizeof(error));
+        redis = connect_to(host, port, &contacts, error, sizeof(error));
     }
     redisReply *reply = send_join(redis, options, NULL, true /* plan_only */);
     bool is_plan = reply != NULL && reply->type == REDIS_REPLY_STRING;

@@ -2,19 +2,23 @@
  *
  * The node connects to the client port of a member and repeats RF.JOIN until the members have
  * agreed. If that member fails, the node continues with another one. The calls block, so they run
- * before the event loop starts. options->join must not be empty. */
+ * before the event loop starts. options->join must not be empty. The node's own password and TLS
+ * files complete `client`. */
 #pragma once
 
 #include "config/options.h"
 #include "node/io/log.h"
 
 struct commit_marker;
+struct redis_client_options;
 
 /* Retry until the cluster admits this node, and append its encoded configuration to
  * `configuration`. `marker` is the data directory's commit marker, or NULL. Return false after
  * logging an error if the cluster refuses, as it does for the directory of a former member. */
 MUST_CHECK bool join_cluster(struct log *log, const struct options *options,
+                             const struct redis_client_options *client,
                              const struct commit_marker *marker, struct buf *configuration);
 /* Ask what joining would copy, without changing anything. Return true and append the plan to
  * `text`, or return false and append an error message. */
-MUST_CHECK bool join_plan(const struct options *options, struct buf *text);
+MUST_CHECK bool join_plan(const struct options *options, const struct redis_client_options *client,
+                          struct buf *text);

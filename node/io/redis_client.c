@@ -10,12 +10,10 @@
 #include <netinet/tcp.h>
 #include <poll.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 enum {
-    DEFAULT_TIMEOUT_MS = 3000,
     READ_SIZE = 64 * 1024,
     FEED_SIZE = 8 * 1024, /* hiredis moves its whole buffer after each kilobyte that it parses. */
 };
@@ -34,41 +32,10 @@ struct redis_client {
     char error[TLS_ERROR_SIZE]; /* Empty until the connection fails. */
 };
 
-static const char *variable(const char *name)
+struct redis_client_options redis_client_options_of_node(const struct redis_client_options *given,
+                                                         const struct options *options)
 {
-    const char *value = getenv(name);
-    return value != NULL && value[0] != '\0' ? value : NULL;
-}
-
-static bool variable_is_on(const char *name)
-{
-    const char *value = variable(name);
-    return value != NULL && strcmp(value, "0") != 0 && strcmp(value, "no") != 0 &&
-           strcmp(value, "false") != 0;
-}
-
-struct redis_client_options redis_client_options_from_environment(void)
-{
-    const char *password = variable("RINGFORT_PASSWORD");
-    struct redis_client_options options = {
-        .user = variable("RINGFORT_USER"),
-        .password = password != NULL ? password : variable("REDISCLI_AUTH"),
-        .tls = {.ca_file = variable("RINGFORT_CACERT"),
-                .cert_file = variable("RINGFORT_CERT"),
-                .key_file = variable("RINGFORT_KEY"),
-                .is_insecure = variable_is_on("RINGFORT_INSECURE")},
-        .server_name = variable("RINGFORT_SNI"),
-        .timeout_ms = DEFAULT_TIMEOUT_MS,
-    };
-    options.uses_tls = variable_is_on("RINGFORT_TLS") || options.tls.ca_file != NULL ||
-                       options.tls.cert_file != NULL || options.tls.key_file != NULL ||
-                       options.tls.is_insecure || options.server_name != NULL;
-    return options;
-}
-
-struct redis_client_options redis_client_options_of_node(const struct options *options)
-{
-    struct redis_client_options out = redis_client_options_from_environment();
+    struct redis_client_options out = *given;
     const struct options_tls *tls = &options->tls;
 
     if (options->requirepass[0] != '\0' && (out.user == NULL || out.password == NULL)) {

@@ -30,14 +30,10 @@ struct redis_client_options {
     int timeout_ms;              /* -1 waits forever. */
 };
 
-/* Return the options in the environment: RINGFORT_USER, RINGFORT_PASSWORD or REDISCLI_AUTH,
- * RINGFORT_TLS, RINGFORT_CACERT, RINGFORT_CERT, RINGFORT_KEY, RINGFORT_SNI and RINGFORT_INSECURE.
- * Each of the last five implies TLS. The timeout is three seconds. */
-struct redis_client_options redis_client_options_from_environment(void);
-/* Return the options with which the node that has `options` connects to another member: those of
- * the environment, completed by the node's own client password and TLS files, which are
- * borrowed. */
-struct redis_client_options redis_client_options_of_node(const struct options *options);
+/* Return the options with which the node that has `options` connects to another member: `given`,
+ * completed by the node's own client password and TLS files, which are borrowed. */
+struct redis_client_options redis_client_options_of_node(const struct redis_client_options *given,
+                                                         const struct options *options);
 
 /* Connect to the first address of `host` that accepts, perform the TLS handshake, and log in if
  * there is a password. Never returns NULL: check redis_client_error(), and free the result. */

@@ -34,6 +34,7 @@ enum {
 
 struct server {
     const struct options *options;
+    const struct redis_client_options *client; /* For joining. */
     struct log log;
     struct loop loop;
     struct client_set clients;
@@ -265,7 +266,7 @@ static void join_if_needed(struct server *server)
         return;
     }
     systemd_report_starting("waiting for the cluster to admit this node");
-    if (!join_cluster(&server->log, server->options,
+    if (!join_cluster(&server->log, server->options, server->client,
                       datadir->has_commit_marker ? &datadir->commit_marker : NULL,
                       &server->joined)) {
         log_tick(&server->log, true /* all */);
@@ -589,7 +590,7 @@ static bool open_ports(struct server *server, bool has_peers)
                        options->tls.http ? certificate : NULL) == OK;
 }
 
-int server_run(struct options *options)
+int server_run(struct options *options, const struct redis_client_options *client)
 {
     umask(077);
     signal(SIGPIPE, SIG_IGN);
@@ -599,6 +600,7 @@ int server_run(struct options *options)
     signal(SIGXFSZ, SIG_IGN); /* A file size limit then shows as a failed write. */
     struct server *server = mem_alloc_zero(1, sizeof(*server));
     server->options = options;
+    server->client = client;
     server->deadline_ns = UINT64_MAX;
     memory_budget_init(options);
     log_init(&server->log, options);

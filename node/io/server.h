@@ -5,10 +5,13 @@
 
 #include "config/options.h"
 
+struct redis_client_options;
+
 enum { SERVER_STOP_MS = 10000, SERVER_RESTART = -1 };
 
 /* Run a node until SIGTERM, SIGINT or the core stops it. Return 0 after a graceful shutdown, 1 if
  * the node could not start, or SERVER_RESTART if the caller must call again with the same
  * `options`, which this function adjusts. The process exits with status 1 on a second signal, a
- * failed write, a fatal error in the core, or a shutdown that takes more than SERVER_STOP_MS. */
-int server_run(struct options *options);
+ * failed write, a fatal error in the core, or a shutdown that takes more than SERVER_STOP_MS.
+ * `client` says how to reach a member in order to join. */
+int server_run(struct options *options, const struct redis_client_options *client);

@@ -174,7 +174,7 @@ def a_full_scrub_runs_on_request(cluster, given):
     check(repair_info(node, "scrub_scanned_bytes") > 0, "bytes are counted")
     check(repair_info(node, "scrub_oldest_unverified_s") < 60, "the oldest unread data is young")
     repair = [given.ringfort, "repair", "-p", str(node.port)]
-    output = run([*repair, "--key", NAMES["stay"][0]])
+    output = run([*repair, "--slot-of", NAMES["stay"][0]])
     check("of 1 slots, 1 are identical on all replicas" in output, output)
     output = run([*repair, "--slots", "0-16383"])
     check("of 16384 slots, 16384 are identical on all replicas" in output, output)

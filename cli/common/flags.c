@@ -1,0 +1,161 @@
+#include "cli/common/flags.h"
+
+#include "config/parse.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+struct tables {
+    const struct flag *own, *shared;
+};
+
+bool flags_refuse(const char *subcommand, const char *format, ...)
+{
+    va_list arguments;
+
+    fprintf(stderr, "ringfort %s: ", subcommand);
+    va_start(arguments, format);
+    vfprintf(stderr, format, arguments);
+    va_end(arguments);
+    fputc('\n', stderr);
+    return false;
+}
+
+/* Return row `index` of both tables together, or NULL after the last one. */
+static const struct flag *flag_at(const struct tables *tables, unsigned index)
+{
+    const struct flag *const both[] = {tables->own, tables->shared};
+
+    for (size_t i = 0; i < ARRAY_COUNT(both); i++) {
+        for (const struct flag *flag = both[i]; flag != NULL && flag->name != NULL; flag++) {
+            if (index-- == 0) {
+                return flag;
+            }
+        }
+    }
+    return NULL;
+}
+
+static const char *flag_name(const void *tables, unsigned index)
+{
+    const struct flag *flag = flag_at(tables, index);
+
+    return flag != NULL ? flag->name : NULL;
+}
+
+static const struct flag *find(const struct tables *tables, const char *name)
+{
+    const struct flag *flag = flag_at(tables, 0);
+
+    for (unsigned i = 1; flag != NULL && strcmp(flag->name, name) != 0; i++) {
+        flag = flag_at(tables, i);
+    }
+    return flag;
+}
+
+static bool refuse_unknown(const char *subcommand, const struct tables *tables, const char *name)
+{
+    if (strcmp(name, "-a") == 0 || strncmp(name, "--pass", 6) == 0 ||
+        strncmp(name, "--requirepass", 13) == 0) {
+        return flags_refuse(subcommand, "give the password with --password-file FILE or in the "
+                                        "environment variable REDISCLI_AUTH");
+    }
+    const char *nearest = parse_suggest(name, flag_name, tables);
+    return nearest != NULL
+               ? flags_refuse(subcommand, "unknown option '%s'; did you mean %s?", name, nearest)
+               : flags_refuse(subcommand, "unknown option '%s'; see ringfort help %s", name,
+                              subcommand);
+}
+
+static bool set_value(const char *subcommand, const struct flag *flag, const char *value)
+{
+    if (value == NULL || (value[0] == '\0' && !flag->allows_empty)) {
+        return flags_refuse(subcommand, "%s needs a value", flag->name);
+    }
+    if (flag->text != NULL) {
+        *flag->text = value;
+        return true;
+    }
+    char *end;
+    double number = strtod(value, &end);
+    if (end == value || *end != '\0' || number < flag->min || number > flag->max ||
+        value[strspn(value, flag->integer != NULL ? "0123456789" : ".0123456789")] != '\0') {
+        return flags_refuse(subcommand, "%s must be a number from %g to %.0f, not '%s'", flag->name,
+                            flag->min, flag->max, value);
+    }
+    if (flag->integer != NULL) {
+        *flag->integer = (uint64_t)number;
+    } else {
+        *flag->decimal = number;
+    }
+    return true;
+}
+
+/* Apply the flag in arguments[0]. Return the number of arguments used, or 0 after an error. */
+static int apply(const char *subcommand, const struct flag *flag, int count, char **arguments)
+{
+    const char *equals = strchr(arguments[0], '='), *next = count > 1 ? arguments[1] : NULL;
+
+    if (flag->is_set != NULL) {
+        *flag->is_set = true;
+        return equals == NULL || flags_refuse(subcommand, "%s takes no value", flag->name);
+    }
+    if (equals != NULL) {
+        return set_value(subcommand, flag, equals + 1);
+    }
+    if (flag->integer != NULL && flag->allows_empty && (next == NULL || next[0] == '-')) {
+        *flag->integer = (uint64_t)flag->max;
+        return 1;
+    }
+    return set_value(subcommand, flag, next) ? 2 : 0;
+}
+
+static bool check_operands(const struct syntax *syntax, int count, char **arguments)
+{
+    for (int i = 0; i < syntax->operands_min; i++) {
+        if (i == count || arguments[i][0] == '-' || arguments[i][0] == '\0') {
+            return flags_refuse(syntax->subcommand, "%s; see ringfort help %s", syntax->missing,
+                                syntax->subcommand);
+        }
+    }
+    if (syntax->takes_node_options || count <= syntax->operands_max) {
+        return true;
+    }
+    const char *extra = arguments[syntax->operands_max];
+    const char *host = strrchr(extra, '@'); /* A URL can have a password before its host. */
+    return flags_refuse(syntax->subcommand, "unexpected argument '%s%s'; see ringfort help %s",
+                        host != NULL ? "..." : "", host != NULL ? host : extra, syntax->subcommand);
+}
+
+bool flags_parse(const struct syntax *syntax, const struct flag *shared, int *count,
+                 char **arguments)
+{
+    const struct tables tables = {syntax->flags, shared};
+    int kept = 0;
+
+    for (int i = 0; i < *count;) {
+        char name[64];
+        snprintf(name, sizeof(name), "%.*s", (int)strcspn(arguments[i], "="), arguments[i]);
+        const struct flag *flag = find(&tables, name);
+        if (flag != NULL) {
+            int used = apply(syntax->subcommand, flag, *count - i, arguments + i);
+            if (used == 0) {
+                return false;
+            }
+            i += used;
+            continue;
+        }
+        if (name[0] == '-' && !syntax->takes_node_options) {
+            return refuse_unknown(syntax->subcommand, &tables, name);
+        }
+        if (name[0] == '-' && strchr(arguments[i], '=') == NULL && i + 1 < *count) {
+            arguments[kept++] = arguments[i++]; /* The value of an option may look like a flag. */
+        }
+        arguments[kept++] = arguments[i++];
+    }
+    arguments[kept] = NULL;
+    *count = kept;
+    return check_operands(syntax, kept, arguments);
+}

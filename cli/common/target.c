@@ -1,0 +1,134 @@
+#include "cli/common/target.h"
+
+#include "node/io/config_file.h"
+#include "redis/session/login.h"
+
+#include <hiredis/hiredis.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { TIMEOUT_MS = 3000 };
+
+static const char *variable(const char *name)
+{
+    const char *value = getenv(name);
+    return value != NULL && value[0] != '\0' ? value : NULL;
+}
+
+static bool variable_is_on(const char *name)
+{
+    const char *value = variable(name);
+    return value != NULL && strcmp(value, "0") != 0 && strcmp(value, "no") != 0 &&
+           strcmp(value, "false") != 0;
+}
+
+static struct redis_client_options options_from_environment(void)
+{
+    const char *password = variable("RINGFORT_PASSWORD");
+
+    return (struct redis_client_options){
+        .user = variable("RINGFORT_USER"),
+        .password = password != NULL ? password : variable("REDISCLI_AUTH"),
+        .uses_tls = variable_is_on("RINGFORT_TLS"),
+        .tls = {.ca_file = variable("RINGFORT_CACERT"),
+                .cert_file = variable("RINGFORT_CERT"),
+                .key_file = variable("RINGFORT_KEY"),
+                .is_insecure = variable_is_on("RINGFORT_INSECURE")},
+        .server_name = variable("RINGFORT_SNI"),
+        .timeout_ms = TIMEOUT_MS,
+    };
+}
+
+bool target_read_password(const char *subcommand, const char *flag, const char *path,
+                          char out[OPTIONS_TEXT_MAX])
+{
+    struct buf error;
+
+    buf_init(&error, SIZE_MAX);
+    bool is_ok = config_file_read_password(flag, path, out, &error) == OK ||
+                 flags_refuse(subcommand, "%.*s", (int)error.size, (const char *)error.data);
+    buf_release(&error);
+    return is_ok;
+}
+
+bool target_parse(struct target *target, const struct syntax *syntax, int *count, char **arguments)
+{
+    struct redis_client_options *options = &target->options;
+    const char *password_file = NULL;
+    uint64_t port = TARGET_DEFAULT_PORT;
+    const struct flag flags[] = {
+        {"-h", .text = &target->host},
+        {"-p", .integer = &port, .min = 1, .max = UINT16_MAX},
+        {"--user", .text = &options->user},
+        {"--password-file", .text = &password_file},
+        {"--tls", .is_set = &options->uses_tls},
+        {"--cacert", .text = &options->tls.ca_file},
+        {"--cert", .text = &options->tls.cert_file},
+        {"--key", .text = &options->tls.key_file},
+        {"--sni", .text = &options->server_name},
+        {"--insecure", .is_set = &options->tls.is_insecure},
+        {0},
+    };
+
+    *target = (struct target){.subcommand = syntax->subcommand,
+                              .host = "127.0.0.1",
+                              .options = options_from_environment()};
+    /* A subcommand that runs nodes has no -h and -p. */
+    if (!flags_parse(syntax, syntax->takes_node_options ? flags + 2 : flags, count, arguments)) {
+        return false;
+    }
+    if (options->tls.key_file != NULL && options->tls.cert_file == NULL) {
+        return flags_refuse(target->subcommand,
+                            "--key is the private key of a client certificate "
+                            "and needs --cert; see ringfort help %s",
+                            target->subcommand);
+    }
+    target->port = (int)port;
+    options->uses_tls = options->uses_tls || options->tls.ca_file != NULL ||
+                        options->tls.cert_file != NULL || options->tls.is_insecure ||
+                        options->server_name != NULL;
+    /* A node reserves connections beyond max-clients for this address. */
+    options->loopback_source = syntax->takes_node_options ? NULL : LOGIN_CLI_ADDRESS;
+    options->password = password_file != NULL ? target->password : options->password;
+    return password_file == NULL || target_read_password(target->subcommand, "--password-file",
+                                                         password_file, target->password);
+}
+
+struct redis_client *target_try_connect(const struct target *target)
+{
+    return redis_client_connect(target->host, target->port, &target->options);
+}
+
+struct redis_client *target_connect(const struct target *target)
+{
+    struct redis_client *client = target_try_connect(target);
+    const char *error = redis_client_error(client);
+
+    if (error == NULL) {
+        return client;
+    }
+    if (redis_client_was_refused(client)) {
+        fprintf(stderr, "ringfort %s: %s:%d: %s\n", target->subcommand, target->host, target->port,
+                error);
+    } else {
+        fprintf(stderr, "ringfort %s: no node answers at %s:%d: %s%s\n", target->subcommand,
+                target->host, target->port, error,
+                target->port == TARGET_DEFAULT_PORT
+                    ? "; use -p PORT for another port (a demo starts at 7001)"
+                    : "");
+    }
+    redis_client_free(client);
+    return NULL;
+}
+
+bool target_is_up(const struct target *target)
+{
+    struct redis_client *client = target_try_connect(target);
+    redisReply *reply = redis_client_command(client, "PING");
+    bool answers = reply != NULL || redis_client_was_refused(client);
+
+    freeReplyObject(reply);
+    redis_client_free(client);
+    return answers;
+}

@@ -1,0 +1,36 @@
+/* cli/common/target.h - the running node that a subcommand talks to, and the flags that select it.
+ */
+#pragma once
+
+#include "cli/common/flags.h"
+#include "config/options.h"
+#include "node/io/redis_client.h"
+
+enum { TARGET_DEFAULT_PORT = 6379 };
+
+struct target {
+    const char *subcommand; /* Its name, for error messages. */
+    const char *host;
+    int port;
+    struct redis_client_options options;
+    char password[OPTIONS_TEXT_MAX]; /* From --password-file; `options` may point to it. */
+};
+
+/* Parse a command line as flags_parse() does, together with the connection flags of
+ * docs/reference/cli.md, which override their environment variables. Fill in `target`, which
+ * borrows the arguments and must outlive its copies. The default is 127.0.0.1:6379. Return false
+ * after printing an error. */
+MUST_CHECK bool target_parse(struct target *target, const struct syntax *syntax, int *count,
+                             char **arguments);
+/* Read a password from the file that `flag` names. Return false after printing an error. */
+MUST_CHECK bool target_read_password(const char *subcommand, const char *flag, const char *path,
+                                     char out[OPTIONS_TEXT_MAX]);
+/* Connect and log in. The caller frees the connection. Return NULL after printing an error. To
+ * reach another member, change the host and port in a copy of the target. */
+struct redis_client *target_connect(const struct target *target);
+/* Connect and log in like target_connect(), but print nothing and never return NULL: the caller
+ * checks redis_client_error(). */
+struct redis_client *target_try_connect(const struct target *target);
+/* Return whether the node answers a PING, even with an error or by refusing the certificate or the
+ * password. Prints nothing. */
+bool target_is_up(const struct target *target);
