@@ -12,8 +12,8 @@
 
 #include <stdbool.h>
 
-/* Count the mark `name`, a string literal, if `reached` is true. tests/lib/coverage.c defines this
- * function. */
+/* Count the mark `name`, a string literal, if `reached` is true. tests/lib/harnesses/coverage.c
+ * defines this function. */
 void coverage_count(const char *name, bool reached);
 
 #ifdef RINGFORT_MUTANTS

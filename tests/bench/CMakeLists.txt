@@ -2,11 +2,11 @@
 if(TARGET ringfort)
   find_program(E2E_PYTHON python3 HINTS /usr/bin REQUIRED)
   add_test(NAME bench_smoke
-    COMMAND ${E2E_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/run --only default latency --no-peers --keys 1000
+    COMMAND ${E2E_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/run.py --only default latency --no-peers --keys 1000
             --rounds 1 --seconds 0.05 --ringfort $<TARGET_FILE:ringfort> --out ${CMAKE_CURRENT_BINARY_DIR}/smoke)
-  add_test(NAME bench_published COMMAND ${E2E_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/run --verify)
+  add_test(NAME bench_published COMMAND ${E2E_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/run.py --verify)
   add_test(NAME bench_large_smoke
-    COMMAND ${E2E_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/large --seconds 1 --rounds 1 --rate 50
+    COMMAND ${E2E_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/large.py --seconds 1 --rounds 1 --rate 50
             --connections 2 --size 300000 --ringfort $<TARGET_FILE:ringfort>)
   set_tests_properties(bench_smoke bench_large_smoke PROPERTIES TIMEOUT 240)
   busy(20 bench_smoke bench_large_smoke)
@@ -19,7 +19,7 @@ if(TARGET ringfort)
   target_compile_options(stall PRIVATE -fno-sanitize=all)
   target_link_options(stall PRIVATE -fno-sanitize=all)
   add_test(NAME gray_nodes
-    COMMAND ${E2E_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/gray $<TARGET_FILE:ringfort> $<TARGET_FILE:paced>
+    COMMAND ${E2E_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/gray.py $<TARGET_FILE:ringfort> $<TARGET_FILE:paced>
             $<TARGET_FILE:stall> --fault stop --fault deaf --check --rate 200 --keys 1000 --connections 10
             --before 2 --during 5 --after 1)
   set_tests_properties(gray_nodes PROPERTIES TIMEOUT 240)

@@ -13,7 +13,7 @@
  * VALUE is the nonzero value of a set, unique within its key, and 0 for other operations. RESULT is
  * the value that a get read (0 for nil), the count that a del returned, or `-` if unknown. INVOKE
  * and RETURN are nanoseconds on one clock. The checker is shared with the simulator
- * (tests/lib/history.h, lin.h).
+ * (tests/lib/checkers/history.h, lin.h).
  *
  * The exit status is 0 if every key is linearizable, 1 if a key is not or the search gave up, and 2
  * if the file is malformed. */
@@ -23,7 +23,7 @@
 
 #include "base/arena.h"
 #include "base/bytes.h"
-#include "tests/lib/history.h"
+#include "tests/lib/checkers/history.h"
 
 enum { LINE_MAX_SIZE = 512, WORDS_SIZE_MAX = 64 * 1024 * 1024, EXPLAIN_OPS_MAX = 6000 };
 

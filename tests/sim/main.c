@@ -6,7 +6,7 @@
 #include <signal.h>
 #include <stdio.h>
 
-#include "tests/lib/coverage.h"
+#include "tests/lib/harnesses/coverage.h"
 #include "tests/sim/campaign.h"
 #include "tests/sim/check/totals.h"
 #include "tests/sim/mutants.h"

@@ -9,8 +9,8 @@
  * A read must not return any value that was never written. */
 #pragma once
 
-#include "tests/lib/history.h"
-#include "tests/lib/resp_client.h"
+#include "tests/lib/checkers/history.h"
+#include "tests/lib/harnesses/resp_client.h"
 
 struct sim;
 struct sim_client;

@@ -3,11 +3,11 @@
  * The clients work on a pair of keys of one type, alone and inside MULTI: they add, pop, move, trim
  * and read elements, and use DEL, SET, RENAME, COPY, PEXPIRE and FLUSHDB. Elements are large, so a
  * collection spans many pages. The clients go on to a new pair before the history of the current
- * one becomes too hard to check (tests/lib/collection_history.h). The audit reads every key at the
- * end. pages.h checks the stored records. */
+ * one becomes too hard to check (tests/lib/checkers/collection_history.h). The audit reads every
+ * key at the end. pages.h checks the stored records. */
 #pragma once
 
-#include "tests/lib/collection_history.h"
+#include "tests/lib/checkers/collection_history.h"
 #include "tests/sim/world/client.h"
 
 enum { COLLECTION_PAIRS_MAX = 64, COLLECTION_FLUSHES_MAX = 3 };

@@ -2,11 +2,11 @@
  *
  * List keys get APPEND, GET, SET, MGET and MSET, alone and inside MULTI, with and without WATCH,
  * and in Lua scripts. Some requests carry a token, and any client may repeat those. The
- * history must be strictly serializable (tests/lib/serial.h). Account keys get transfers,
+ * history must be strictly serializable (tests/lib/checkers/serial.h). Account keys get transfers,
  * which keep the total at zero, and every MGET of all accounts must return that total. */
 #pragma once
 
-#include "tests/lib/serial.h"
+#include "tests/lib/checkers/serial.h"
 #include "tests/sim/world/client.h"
 
 /* A client's progress from WATCH to MULTI. The client sends nothing else meanwhile. */

@@ -7,7 +7,7 @@
  * time to recover from a split. A plot compares the rounds with the SWIM and Lifeguard papers. The
  * exit status is 1 after a false death or a failure to converge, and 2 for a usage error. */
 #include "gossip/timing.h"
-#include "tests/lib/gossip_world.h"
+#include "tests/lib/harnesses/gossip_world.h"
 
 #include <stdio.h>
 #include <stdlib.h>

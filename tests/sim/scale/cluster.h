@@ -8,7 +8,7 @@
 #include "base/heap.h"
 #include "base/prng.h"
 #include "node/node.h"
-#include "tests/lib/resp_client.h"
+#include "tests/lib/harnesses/resp_client.h"
 
 static const uint64_t MILLI = 1000000, SECOND = 1000000000; /* Nanoseconds. */
 

@@ -7,7 +7,7 @@
 
 #include "base/arena.h"
 #include "node/node.h"
-#include "tests/lib/resp_client.h"
+#include "tests/lib/harnesses/resp_client.h"
 #include "tests/sim/faults/swarm.h"
 
 struct sim;

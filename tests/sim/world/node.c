@@ -5,7 +5,7 @@
 #include "quorum/quorum.h"
 #include "quorum/record/blob_ref.h"
 #include "storage/memory.h"
-#include "tests/lib/replicas_step.h"
+#include "tests/lib/harnesses/replicas_step.h"
 #include "tests/sim/check/blobs.h"
 #include "tests/sim/check/catch_up.h"
 #include "tests/sim/check/tombstones.h"

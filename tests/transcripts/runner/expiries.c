@@ -3,7 +3,7 @@
 #include "base/base.h"
 #include "base/bytes.h"
 #include "base/prng.h"
-#include "tests/lib/transcript.h"
+#include "tests/lib/harnesses/transcript.h"
 
 #include <stdio.h>
 #include <string.h>

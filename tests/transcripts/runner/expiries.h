@@ -1,7 +1,7 @@
 /* tests/transcripts/runner/expiries.h - checks that an expired value never reappears.
  *
- * Random scripts (tests/lib/transcript.h) read expiring values through random nodes, while links
- * fail and wall clocks jump by up to max-clock-drift-ms. */
+ * Random scripts (tests/lib/harnesses/transcript.h) read expiring values through random nodes,
+ * while links fail and wall clocks jump by up to max-clock-drift-ms. */
 #pragma once
 
 #include <stdbool.h>

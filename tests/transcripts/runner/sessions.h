@@ -1,8 +1,8 @@
 /* tests/transcripts/runner/sessions.h - randomised tests of session guarantees.
  *
- * In each random script (tests/lib/transcript.h), a client moves its session between nodes while
- * links and nodes fail. The client writes increasing numbers, increments, sets TTLs and reads, with
- * R and W of 1 or 2. It must never read less than it has already written or read. */
+ * In each random script (tests/lib/harnesses/transcript.h), a client moves its session between
+ * nodes while links and nodes fail. The client writes increasing numbers, increments, sets TTLs and
+ * reads, with R and W of 1 or 2. It must never read less than it has already written or read. */
 #pragma once
 
 #include <stdbool.h>

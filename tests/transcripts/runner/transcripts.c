@@ -4,9 +4,9 @@
  *     transcripts --sessions N  run N random scripts of tests/transcripts/runner/sessions.h
  *     transcripts --expiries N  run N random scripts of tests/transcripts/runner/expiries.h
  *
- * A file holds a script (tests/lib/transcript.h), a line of four dashes, and the expected output.
- * Each script runs twice, to check that its output is deterministic. */
-#include "tests/lib/transcript.h"
+ * A file holds a script (tests/lib/harnesses/transcript.h), a line of four dashes, and the expected
+ * output. Each script runs twice, to check that its output is deterministic. */
+#include "tests/lib/harnesses/transcript.h"
 #include "tests/transcripts/runner/expiries.h"
 #include "tests/transcripts/runner/sessions.h"
 

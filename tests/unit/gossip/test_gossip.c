@@ -1,6 +1,6 @@
 /* tests/unit/gossip/test_gossip.c - the guarantees of SWIM and Lifeguard, and of this project's
  * extensions. */
-#include "tests/lib/gossip_world.h"
+#include "tests/lib/harnesses/gossip_world.h"
 
 #include "tests/lib/unit.h"
 

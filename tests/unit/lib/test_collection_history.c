@@ -1,5 +1,5 @@
 /* tests/unit/lib/test_collection_history.c - tests the checker for transactions on collections. */
-#include "tests/lib/collection_history.h"
+#include "tests/lib/checkers/collection_history.h"
 
 #include "tests/lib/unit.h"
 

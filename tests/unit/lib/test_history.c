@@ -1,5 +1,5 @@
 /* tests/unit/lib/test_history.c - tests the times at which a history lets a value expire. */
-#include "tests/lib/history.h"
+#include "tests/lib/checkers/history.h"
 
 #include "tests/lib/unit.h"
 

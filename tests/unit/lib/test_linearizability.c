@@ -2,7 +2,7 @@
  *
  * The tests use known anomalies, mutants and a brute-force checker. The brute-force checker tries
  * every order and models expiry as an extra operation. It shares no logic with lin.c. */
-#include "tests/lib/lin.h"
+#include "tests/lib/checkers/lin.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -47,7 +47,7 @@ void lin_explain_mutated(const struct lin_op *ops, size_t count, struct buf *out
 #define LIN_MUTANT(name) (mutant == MUTANT_##name)
 #define lin_check lin_check_mutated
 #define lin_explain lin_explain_mutated
-#include "tests/lib/lin.c" /* NOLINT(bugprone-suspicious-include) */
+#include "tests/lib/checkers/lin.c" /* NOLINT(bugprone-suspicious-include) */
 #undef lin_check
 #undef lin_explain
 

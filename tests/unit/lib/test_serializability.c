@@ -1,5 +1,5 @@
 /* tests/unit/lib/test_serializability.c - tests the strict-serializability checker. */
-#include "tests/lib/serial.h"
+#include "tests/lib/checkers/serial.h"
 
 #include <string.h>
 

@@ -3,7 +3,7 @@
 
 #include "base/prng.h"
 #include "ring/place.h"
-#include "tests/lib/change_fake.h"
+#include "tests/lib/fakes/change_fake.h"
 #include "tests/lib/unit.h"
 
 #include <string.h>

@@ -2,7 +2,7 @@
 #include "ring/change.h"
 
 #include "base/prng.h"
-#include "tests/lib/change_fake.h"
+#include "tests/lib/fakes/change_fake.h"
 #include "tests/lib/unit.h"
 
 /* Join a fifth member that catches up at once. Return the number of partitions that it receives. */

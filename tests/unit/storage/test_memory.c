@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "base/prng.h"
-#include "tests/lib/storage_contract.h"
+#include "tests/lib/harnesses/storage_contract.h"
 #include "tests/lib/unit.h"
 
 #define X(name)                                                                                    \

@@ -17,7 +17,7 @@
 
 #include "base/prng.h"
 #include "storage/memory.h"
-#include "tests/lib/storage_contract.h"
+#include "tests/lib/harnesses/storage_contract.h"
 #include "tests/lib/unit.h"
 
 enum { BATCH = 16 };

@@ -3,8 +3,8 @@
 #include "node/peer/wire.h"
 #include "node/peer/wire_message.h"
 
+#include "tests/lib/fakes/wire_fake.h"
 #include "tests/lib/unit.h"
-#include "tests/lib/wire_fake.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -9,7 +9,7 @@
 #include "quorum/quorum.h"
 #include "quorum/record/page.h"
 
-#include "tests/lib/txn_cluster.h"
+#include "tests/lib/harnesses/txn_cluster.h"
 #include "tests/lib/unit.h"
 #include "tests/unit/quorum/txn/steps.h"
 

@@ -2,8 +2,8 @@
 #include "quorum/hints/hint_store.h"
 
 #include "quorum/record/timestamp.h"
+#include "tests/lib/fakes/wire_fake.h"
 #include "tests/lib/unit.h"
-#include "tests/lib/wire_fake.h"
 
 static struct arena arena;
 

@@ -7,7 +7,7 @@
 #include "quorum/membership.h"
 #include "quorum/quorum.h"
 
-#include "tests/lib/txn_cluster.h"
+#include "tests/lib/harnesses/txn_cluster.h"
 #include "tests/lib/unit.h"
 #include "tests/unit/quorum/txn/steps.h"
 

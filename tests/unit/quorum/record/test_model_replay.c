@@ -4,7 +4,7 @@
  * The model prints each step of its random schedules, with the resulting state of the replica. The
  * test applies the same step with vnode.c, object.c and dotlog.c and compares the states. Residual
  * dots that the dot set covers are ignored, because either side may have pruned them. */
-#include "tests/lib/json_replay.h"
+#include "tests/lib/harnesses/json_replay.h"
 
 enum { SCHEDULES = 100 };
 

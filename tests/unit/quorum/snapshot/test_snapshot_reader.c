@@ -4,7 +4,7 @@
 
 #include "quorum/record/counter.h"
 #include "ring/slot.h"
-#include "tests/lib/txn_cluster.h"
+#include "tests/lib/harnesses/txn_cluster.h"
 #include "tests/lib/unit.h"
 #include "tests/unit/quorum/txn/steps.h"
 

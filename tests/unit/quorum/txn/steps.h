@@ -2,7 +2,7 @@
 #pragma once
 
 #include "quorum/record/key.h"
-#include "tests/lib/txn_cluster.h"
+#include "tests/lib/harnesses/txn_cluster.h"
 
 enum { A, B, C };
 

@@ -2,7 +2,7 @@
 #include "quorum/env/placement.h"
 #include "quorum/txn/call_codec.h"
 
-#include "tests/lib/txn_cluster.h"
+#include "tests/lib/harnesses/txn_cluster.h"
 #include "tests/lib/unit.h"
 #include "tests/unit/quorum/txn/steps.h"
 

@@ -11,7 +11,7 @@
 #include "quorum/txn/paxos.h"
 #include "quorum/vnode/gc_watermark.h"
 
-#include "tests/lib/txn_cluster.h"
+#include "tests/lib/harnesses/txn_cluster.h"
 #include "tests/lib/unit.h"
 #include "tests/unit/quorum/txn/steps.h"
 

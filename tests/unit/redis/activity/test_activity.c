@@ -1,6 +1,6 @@
 /* tests/unit/redis/activity/test_activity.c - the history, hot keys, reports and RF.ACTIVITY. */
 #include "redis/activity/report.h"
-#include "tests/lib/clients_fake.h"
+#include "tests/lib/fakes/clients_fake.h"
 #include "tests/lib/unit.h"
 
 enum { WINDOW_MS = ACTIVITY_WINDOW_INTERVALS * TIMELINE_INTERVAL_MS };

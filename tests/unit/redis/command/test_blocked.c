@@ -1,7 +1,7 @@
 /* tests/unit/redis/command/test_blocked.c - lists and blocked clients, on a fake node.
  *
  * Client 1 pushes and inspects. The clients from 2 on block. */
-#include "tests/lib/clients_fake.h"
+#include "tests/lib/fakes/clients_fake.h"
 
 #define POPPED(element) "*2\r\n$1\r\nk\r\n$1\r\n" element "\r\n"
 

@@ -1,6 +1,6 @@
 /* tests/unit/redis/command/test_clients.c - reply order, back-pressure and the end of connections.
  */
-#include "tests/lib/clients_fake.h"
+#include "tests/lib/fakes/clients_fake.h"
 
 #include <malloc.h>
 #include <stdlib.h>

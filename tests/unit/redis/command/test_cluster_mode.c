@@ -2,7 +2,7 @@
  * INFO and CONFIG. */
 #include "redis/resp/causal_token.h"
 #include "redis/resp/spec.h"
-#include "tests/lib/clients_fake.h"
+#include "tests/lib/fakes/clients_fake.h"
 #include "tests/lib/unit.h"
 
 TEST(cluster_mode_shows_each_slot_once_with_a_live_primary)

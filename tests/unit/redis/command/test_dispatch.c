@@ -6,7 +6,7 @@
 #include "redis/resp/spec.h"
 #include "redis/session/call.h"
 #include "redis/session/env.h"
-#include "tests/lib/clients_fake.h"
+#include "tests/lib/fakes/clients_fake.h"
 #include "tests/lib/unit.h"
 
 /* ---- The table ---- */

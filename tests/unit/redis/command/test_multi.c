@@ -1,6 +1,6 @@
 /* tests/unit/redis/command/test_multi.c - MULTI, EXEC, DISCARD and WATCH. */
 #include "redis/session/env.h"
-#include "tests/lib/clients_fake.h"
+#include "tests/lib/fakes/clients_fake.h"
 #include "tests/lib/unit.h"
 
 /* Celery stores a task's result and announces it in this way. */

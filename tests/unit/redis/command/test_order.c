@@ -1,5 +1,5 @@
 /* tests/unit/redis/command/test_order.c - the order of pipelined commands on different keys. */
-#include "tests/lib/clients_fake.h"
+#include "tests/lib/fakes/clients_fake.h"
 
 /* Send a pipeline, and answer all that is in flight until it ends. Return, for each such round, a
  * 't' for each transaction of the stream and a 'p' for each other operation. */

@@ -1,6 +1,6 @@
 /* tests/unit/redis/command/test_redis_compat.c - replies recorded from redis-server 7.0.15. Each
  * line was sent as an inline command to an empty server on a new connection. */
-#include "tests/lib/clients_fake.h"
+#include "tests/lib/fakes/clients_fake.h"
 
 static const struct {
     const char *line, *reply;

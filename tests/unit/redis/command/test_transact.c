@@ -1,5 +1,5 @@
 /* tests/unit/redis/command/test_transact.c - which commands are transactions, and their results. */
-#include "tests/lib/clients_fake.h"
+#include "tests/lib/fakes/clients_fake.h"
 #include "tests/lib/unit.h"
 
 TEST(a_command_is_a_transaction_if_it_reads_and_writes_or_has_several_keys)

@@ -2,7 +2,7 @@
 #include "redis/command/data/fanout.h"
 #include "redis/resp/glob.h"
 #include "redis/session/pubsub.h"
-#include "tests/lib/clients_fake.h"
+#include "tests/lib/fakes/clients_fake.h"
 
 /* Send `head`, `count` copies of `part`, and `tail` as one inline command. Return the reply. */
 static const char *ask_repeated(struct fake *fake, uint64_t client, const char *head,

@@ -1,5 +1,5 @@
 /* tests/unit/redis/info/test_ring_view.c - the text, JSON and SVG output of RF.RING. */
-#include "tests/lib/clients_fake.h"
+#include "tests/lib/fakes/clients_fake.h"
 #include "tests/lib/unit.h"
 
 static unsigned count_of(const char *text, const char *needle)

@@ -1,7 +1,7 @@
 /* tests/unit/redis/session/test_admission.c - the queues and the window of admission control. */
 #include "redis/session/admission.h"
 #include "redis/session/env.h"
-#include "tests/lib/clients_fake.h"
+#include "tests/lib/fakes/clients_fake.h"
 
 /* A pipelining client and a client with one request both progress, and PING never queues. */
 TEST(a_full_window_admits_sessions_round_robin)

@@ -1,5 +1,5 @@
 /* tests/unit/redis/session/test_coalesce.c - one operation for several commands on a key. */
-#include "tests/lib/clients_fake.h"
+#include "tests/lib/fakes/clients_fake.h"
 
 TEST(deferred_calls_share_an_operation)
 {

@@ -1,7 +1,7 @@
 /* tests/unit/redis/session/test_consistency.c - consistency options of the node, database, session
  * and request, and the causal commands. */
 #include "redis/resp/causal_token.h"
-#include "tests/lib/clients_fake.h"
+#include "tests/lib/fakes/clients_fake.h"
 #include "tests/lib/unit.h"
 
 static void expect_options(struct fake *fake, const char *line, unsigned r, unsigned w,

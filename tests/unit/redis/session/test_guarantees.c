@@ -4,7 +4,7 @@
 #include "redis/session/env.h"
 #include "redis/session/guarantees.h"
 #include "ring/slot.h"
-#include "tests/lib/clients_fake.h"
+#include "tests/lib/fakes/clients_fake.h"
 #include "tests/lib/unit.h"
 
 static const struct causal_token_binding CLUSTER = {

@@ -1,5 +1,5 @@
 /* tests/unit/redis/session/test_key_order.c - program order among the commands on one key. */
-#include "tests/lib/clients_fake.h"
+#include "tests/lib/fakes/clients_fake.h"
 
 TEST(a_key_in_flight_defers_later_commands_on_it)
 {

@@ -1,7 +1,7 @@
 /* tests/unit/redis/session/test_limits.c - limits on the number and the memory of connections. */
 #include "redis/session/call.h"
 #include "redis/session/login.h"
-#include "tests/lib/clients_fake.h"
+#include "tests/lib/fakes/clients_fake.h"
 
 /* Send `size` bytes of a request that is never completed. */
 static void send_incomplete(struct fake *fake, uint64_t client, size_t size)

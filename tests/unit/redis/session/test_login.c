@@ -1,6 +1,6 @@
 /* tests/unit/redis/session/test_login.c - unauthenticated clients, password guessing, and commands
  * that must not claim or show too much. */
-#include "tests/lib/clients_fake.h"
+#include "tests/lib/fakes/clients_fake.h"
 
 enum { IDS = 128 };
 

@@ -3,7 +3,7 @@
  * tests/compat/differential compares the replies with those of redis-server. These tests cover
  * what it cannot: keyspace events, the distribution of random members, and scans under changes. */
 #include "base/hash.h"
-#include "tests/lib/types_world.h"
+#include "tests/lib/fakes/types_world.h"
 
 #include <setjmp.h>
 #include <stdio.h>

@@ -4,7 +4,7 @@
 #include "base/prng.h"
 #include "quorum/record/blob_ref.h"
 #include "redis/acl/acl.h"
-#include "tests/lib/types_world.h"
+#include "tests/lib/fakes/types_world.h"
 
 TEST(commands_give_their_replies_and_events)
 {

@@ -1,7 +1,7 @@
 /* tests/unit/redis/types/test_stream.c - the properties of streams that a comparison with Redis
  * cannot show: clocks, writes, costs and corrupt records. */
 #include "redis/types/blocking.h"
-#include "tests/lib/types_world.h"
+#include "tests/lib/fakes/types_world.h"
 
 #define EXPECT(world, line, replies) ck_assert_str_eq(world_run(world, line), replies)
 

@@ -1,5 +1,5 @@
 /* Tests of the membership commands, and of how CLUSTER shows members during a change. */
-#include "tests/lib/clients_fake.h"
+#include "tests/lib/fakes/clients_fake.h"
 #include "tests/lib/unit.h"
 
 TEST(a_change_reports_null_then_progress_then_ok)

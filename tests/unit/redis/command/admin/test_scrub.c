@@ -1,5 +1,5 @@
 /* Tests of the slot ranges of RF.REPAIR and RF.SCRUB, and of the state that RF.VERIFY reports. */
-#include "tests/lib/clients_fake.h"
+#include "tests/lib/fakes/clients_fake.h"
 #include "tests/lib/unit.h"
 
 TEST(repair_and_scrub_map_slots_to_partitions_of_the_whole_ring)

@@ -3,7 +3,7 @@
 #include "redis/command/admin/help.h"
 #include "redis/command/table.h"
 #include "redis/info/command_stats.h"
-#include "tests/lib/clients_fake.h"
+#include "tests/lib/fakes/clients_fake.h"
 #include "tests/lib/unit.h"
 
 static struct fake *fake_pair(enum listener_mode listener_mode)

@@ -1,6 +1,6 @@
 /* Tests of SCAN, KEYS and FLUSHALL in standalone mode and cluster mode. */
 #include "redis/resp/causal_token.h"
-#include "tests/lib/clients_fake.h"
+#include "tests/lib/fakes/clients_fake.h"
 #include "tests/lib/unit.h"
 
 static void fill(struct fake *fake, unsigned count)

@@ -1,6 +1,6 @@
 /* tests/unit/redis/command/data/test_publish_backpressure.c - PUBLISH when the peers' windows are
  * full, and large messages. */
-#include "tests/lib/clients_fake.h"
+#include "tests/lib/fakes/clients_fake.h"
 
 #include "tests/lib/unit.h"
 

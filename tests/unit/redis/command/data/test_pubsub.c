@@ -1,6 +1,6 @@
 /* Tests of publish and subscribe: replies (byte for byte as redis-server 7.0.15), ordering, limits
  * and forwarding to other nodes. */
-#include "tests/lib/clients_fake.h"
+#include "tests/lib/fakes/clients_fake.h"
 
 #include "tests/lib/unit.h"
 

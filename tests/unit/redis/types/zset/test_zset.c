@@ -3,7 +3,7 @@
  * tests/compat/differential compares replies with redis-server. These tests cover what it cannot
  * see: keyspace events, the agreement of the two indexes, and the cells that a search reads. */
 #include "redis/types/zset/geohash.h"
-#include "tests/lib/types_world.h"
+#include "tests/lib/fakes/types_world.h"
 
 #include <math.h>
 #include <stdio.h>

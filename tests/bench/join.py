@@ -1,0 +1,212 @@
+#!/usr/bin/python3 -B
+"""Measures partition transfers: a join, a rebuild, a join under load, and data in a single slot.
+
+    tests/bench/join.py RINGFORT PACED [--keys N] [--only SCENARIO ...] [--json FILE]
+
+Three nodes with default settings hold the keys, with 100-byte values. The scenarios are:
+
+    join       A fourth node joins the idle cluster.
+    rebuild    A node restarts with an empty store.
+    load       A fourth node joins while clients use half of the measured capacity (half reads).
+    one-slot   A node restarts with an empty store, and all keys have the same hash tag.
+
+The time runs from the start of the node until it holds all of its partitions. The CPU time is that
+of all nodes, and includes the deletion of the old copies. "Bytes" is what all nodes received,
+relative to one copy of the moved keys. The ETA error is the largest difference between an estimate
+in the middle half of the run and the true remaining time.
+"""
+
+import argparse
+import json
+import os
+import shutil
+import struct
+import subprocess
+import sys
+import time
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path[:0] = [os.path.join(HERE, "..", "e2e", name) for name in ("lib", "cluster")]
+
+from cluster import Cluster, check_equal, cpu_seconds, main, wait_until  # noqa: E402
+from topology import join, status  # noqa: E402
+
+VALUE_SIZE = 100
+VERSION_SIZE = 40 + 9  # What transfer_bytes_received counts per key besides its name and value.
+BATCH = 2000
+CONNECTIONS = 16       # Per node.
+OVERLOAD_RATE = 200000
+POLL_S = 0.1
+LIMIT_S = 600
+SAMPLE = struct.Struct("=QIHBB")  # struct sample in paced.c.
+
+
+def key(tag, number):
+    return f"{tag}key:{number:010d}"
+
+
+def fill(cluster, keys, tag=""):
+    with cluster[0].connect(60) as connection:
+        for first in range(0, keys, BATCH):
+            replies = connection.pipeline([("SET", key(tag, number), os.urandom(VALUE_SIZE // 2).hex())
+                                           for number in range(first, min(first + BATCH, keys))])
+            check_equal(set(replies), {"OK"}, "replies to SET")
+    wait_until(lambda: all(info(node)["log_entries"] == "0" for node in cluster), "the replicas agree", LIMIT_S)
+
+
+def info(node):
+    with node.connect(60) as connection:
+        return {**connection.info("ringfort"), **connection.info("repair")}
+
+
+def total(nodes, field):
+    return sum(int(info(node)[field]) for node in nodes)
+
+
+def follow(began, poll):
+    """Call poll() until it reports the end. Return the duration and the largest ETA error."""
+    estimates = []
+    while True:
+        ended, eta = poll()
+        now = time.monotonic() - began
+        if ended or now > LIMIT_S:
+            check_equal(ended, True, "the transfer has ended")
+            errors = [abs(at + eta - now) for at, eta in estimates if now / 4 <= at <= now * 3 / 4]
+            return now, max(errors, default=None)
+        if eta is not None:
+            estimates.append((now, eta))
+        time.sleep(POLL_S)
+
+
+def figures(nodes, moved, tag, seconds, eta_error, cpu):
+    copy = moved * (len(key(tag, 0)) + VERSION_SIZE + VALUE_SIZE)
+    return {"keys": moved, "seconds": seconds, "keys_per_second": moved / seconds, "cpu_us_per_key": 1e6 * cpu / moved,
+            "bytes_ratio": total(nodes, "transfer_bytes_received") / copy, "eta_error_s": eta_error}
+
+
+def add_node(cluster, keys):
+    """Let a fourth node join, and return the figures. That node takes 3/4 of the keys."""
+    cpu, began = cpu_seconds(node.pid for node in cluster), time.monotonic()
+    cluster.nodes.append(join(cluster, 4, waits=False))
+
+    def poll():
+        state = status(cluster[0])
+        joined = any(member["name"] == "n4" and member["partitions"] > 0 for member in state["members"])
+        return joined and state["copies_left"] + state["partitions_moving"] == 0, state["copies_eta_s"] if joined else None
+    seconds, eta_error = follow(began, poll)
+    wait_until(lambda: total(cluster.nodes, "vnodes_in_cleanup") == 0, "the old copies are deleted", LIMIT_S)
+    cpu = cpu_seconds(node.pid for node in cluster) - cpu
+    with cluster[3].connect(60) as connection:
+        check_equal(connection.call("DBSIZE"), keys, "keys after the join")
+    return figures(cluster.nodes, keys * 3 // 4, "", seconds, eta_error, cpu)
+
+
+def idle_join(cluster, given):
+    fill(cluster, given.keys)
+    return add_node(cluster, given.keys)
+
+
+def rebuild(cluster, given, tag=""):
+    fill(cluster, given.keys, tag)
+    node = cluster[2]
+    node.kill()
+    shutil.rmtree(os.path.join(node.directory, "store"))
+    cpu, began = cpu_seconds(other.pid for other in cluster.nodes[:2]), time.monotonic()
+    node.start()
+
+    def poll():
+        try:
+            state = info(node)
+        except (OSError, AttributeError):  # The node is not listening yet.
+            return False, None
+        if "sync_keys" not in state:
+            return False, None
+        ended = int(state["sync_keys"]) >= given.keys and state["vnodes_syncing_data_loss"] == "0"
+        return ended, int(state["sync_eta_s"]) if state["sync_eta_s"].isdigit() else None
+    seconds, eta_error = follow(began, poll)
+    cpu = cpu_seconds(other.pid for other in cluster) - cpu
+    return figures(cluster.nodes, given.keys, tag, seconds, eta_error, cpu)
+
+
+def start_load(cluster, given, seconds, rate):
+    """Start the load generator, which reads and writes equally often."""
+    words = (seconds, rate, CONNECTIONS, given.keys, 50, VALUE_SIZE, *(node.port for node in cluster))
+    with open(os.path.join(cluster.root, "samples"), "wb") as output:
+        return subprocess.Popen([given.paced, *map(str, words)], stdout=output)
+
+
+def samples_of(cluster, load):
+    """Wait for the load generator, and return its samples."""
+    check_equal(load.wait(LIMIT_S), 0, "exit status of the load generator")
+    with open(os.path.join(cluster.root, "samples"), "rb") as file:
+        return list(SAMPLE.iter_unpack(file.read()))
+
+
+def capacity(cluster, given):
+    """Return the requests per second that the cluster completes when many more are offered."""
+    ends = [due / 1e9 + latency / 1e6 for due, latency, _, _, ended in
+            samples_of(cluster, start_load(cluster, given, 1, OVERLOAD_RATE)) if ended == 0]
+    return len(ends) / (max(ends) - min(ends))
+
+
+def p99_ms(samples, first_s, last_s):
+    latencies = sorted(latency for due, latency, *_ in samples if first_s <= due / 1e9 < last_s)
+    return latencies[len(latencies) * 99 // 100] / 1000
+
+
+def join_under_load(cluster, given):
+    fill(cluster, given.keys)
+    rate = given.rate or int(capacity(cluster, given) / 2)
+    before_s = 3
+    # The load lasts as long as a join at 20,000 keys per second.
+    load = start_load(cluster, given, before_s + 2 + given.keys * 3 // 4 // 20000, rate)
+    try:
+        time.sleep(before_s)
+        began = time.monotonic()
+        result = add_node(cluster, given.keys)
+        samples = samples_of(cluster, load)
+    finally:
+        load.kill()
+        load.wait()
+    # The clients' share of the CPU time cannot be told apart from the transfer's.
+    return {**result, "cpu_us_per_key": None, "requests_per_second": rate,
+            "failed_requests": sum(sample[4] != 0 for sample in samples),
+            "p99_before_ms": p99_ms(samples, began - before_s + 0.5, began),
+            "p99_during_ms": p99_ms(samples, began, began + result["seconds"])}
+
+
+SCENARIOS = {"join": idle_join, "rebuild": rebuild, "load": join_under_load,
+             "one-slot": lambda cluster, given: rebuild(cluster, given, "{tag}")}
+
+
+def print_row(name, result):
+    def cell(field, digits):
+        return "-" if result[field] is None else f"{result[field]:,.{digits}f}"
+    print(f"{name:9} {cell('keys', 0):>10} {cell('seconds', 1):>8} {cell('keys_per_second', 0):>9} "
+          f"{cell('cpu_us_per_key', 1):>11} {cell('bytes_ratio', 2):>6} {cell('eta_error_s', 1):>12}", flush=True)
+    if "p99_before_ms" in result:
+        print(f"{'':9} at {cell('requests_per_second', 0)} requests/s: p99 {cell('p99_before_ms', 1)} ms before the join, "
+              f"{cell('p99_during_ms', 1)} ms during it; {result['failed_requests']} requests failed", flush=True)
+
+
+def body():
+    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    parser.add_argument("ringfort", type=os.path.abspath)
+    parser.add_argument("paced", type=os.path.abspath)
+    parser.add_argument("--keys", type=int, default=500000)
+    parser.add_argument("--rate", type=int, help="requests per second under load (default: half of the capacity)")
+    parser.add_argument("--only", nargs="+", choices=SCENARIOS, default=list(SCENARIOS))
+    parser.add_argument("--json", help="also write the results to this file")
+    given = parser.parse_args()
+    results = {}
+    print(f"{'scenario':9} {'keys':>10} {'seconds':>8} {'keys/s':>9} {'CPU us/key':>11} {'bytes':>6} {'ETA error s':>12}")
+    for name in given.only:
+        with Cluster(given.ringfort) as cluster:
+            results[name] = SCENARIOS[name](cluster, given)
+        print_row(name, results[name])
+    if given.json:
+        with open(given.json, "w", encoding="utf-8") as file:
+            json.dump(results, file, indent=1)
+
+
+main(body)

@@ -1,0 +1,767 @@
+#include "tests/lib/harnesses/transcript.h"
+
+#include "node/wiring.h"
+#include "quorum/record/key.h"
+#include "storage/memory.h"
+#include "tests/lib/harnesses/transcript_world.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { WORDS_MAX = 64, WORD_SIZE_MAX = 6000000 };
+
+static const uint64_t REPLY_MAX_MS = 20000, FORM_MAX_MS = 10000, REST_MS = 3000;
+
+/* One line of the script, split into words. */
+struct line {
+    const struct bytes *words;
+    size_t count;
+};
+
+static bool line_is(const struct line *line, const char *command, size_t count)
+{
+    return line->count == count && bytes_equal(line->words[0], bytes_of(command));
+}
+
+static bool number_of(struct bytes word, int64_t least, int64_t most, int64_t *out)
+{
+    return bytes_to_i64(word, out) && *out >= least && *out <= most;
+}
+
+static bool node_of(const struct world *world, struct bytes word, unsigned *node)
+{
+    for (unsigned i = 0; i < world->nodes_count; i++) {
+        if (bytes_equal(word, bytes_of(world->nodes[i].name))) {
+            *node = i;
+            return true;
+        }
+    }
+    return false;
+}
+
+/* -- The first line. */
+
+static bool set_option(struct options *options, struct bytes word)
+{
+    char text[128], *value;
+    struct buf words;
+
+    (void)snprintf(text, sizeof(text), "%.*s", (int)word.size, (const char *)word.data);
+    value = strchr(text, '=');
+    if (value == NULL) {
+        return false;
+    }
+    *value++ = '\0';
+    if (strcmp(text, "hedge-ms") == 0) { /* An internal option that users cannot set. */
+        options->hedge_ms = (uint32_t)strtoul(value, NULL, 10);
+        return true;
+    }
+    /* Allows values below the minimum of log-partition-max-bytes. */
+    if (strcmp(text, "log-bytes") == 0) {
+        options->log_partition_max_bytes = strtoull(value, NULL, 10);
+        return true;
+    }
+    if (strcmp(text, "clock-exchange") == 0) {
+        options->anti_entropy_interval_ms = (uint32_t)strtoul(value, NULL, 10);
+        return true;
+    }
+    buf_init(&words, 8192);
+    bool good = options_set(options, text, value, &words) == OK;
+    buf_release(&words);
+    return good;
+}
+
+static void init_process(struct world *world, unsigned index)
+{
+    struct world_node *node = &world->nodes[index];
+
+    (void)snprintf(node->address, sizeof(node->address), "10.0.0.%u:8379", index + 1);
+    node->storage = memory_new();
+    node->deadline_ns = UINT64_MAX;
+    node->sync_ns = 2 * MS;
+    node->scan_ns = node->read_ns = MS / 10;
+    buf_init(&node->written, SIZE_MAX);
+    for (unsigned listener_mode = 0; listener_mode < WORLD_LISTENERS; listener_mode++) {
+        resp_client_init(&node->clients[listener_mode].parser, SIZE_MAX);
+    }
+    for (unsigned other = 0; other < WORLD_NODES_MAX; other++) {
+        world->delay_ns[index][other] = world->delay_ns[other][index] = MS;
+    }
+}
+
+static void init_node(struct world *world, unsigned index)
+{
+    struct world_node *node = &world->nodes[index];
+    struct options_member *member = &world->options->members[index];
+
+    (void)snprintf(node->name, sizeof(node->name), "n%u", index + 1);
+    (void)snprintf(node->member, sizeof(node->member), "n%u", index + 1);
+    init_process(world, index);
+    (void)snprintf(member->name, sizeof(member->name), "%s", node->name);
+    (void)snprintf(member->address, sizeof(member->address), "%s", node->address);
+    member->weight = 1;
+}
+
+static bool all_serve(const struct world *world)
+{
+    bool serve = true;
+
+    for (unsigned i = 0; i < world->nodes_count; i++) {
+        serve = serve && world->nodes[i].serving;
+    }
+    return serve;
+}
+
+/* Bootstrap the cluster and let it become idle before the transcript begins. */
+static bool form(struct world *world)
+{
+    world->quiet = true;
+    for (unsigned i = 0; i < world->nodes_count; i++) {
+        world_start(world, i);
+    }
+    while (!all_serve(world) && world->now_ns < FORM_MAX_MS * MS) {
+        world_step(world);
+    }
+    world_run(world, (world->now_ns / MS + REST_MS) * MS);
+    world->quiet = false;
+    world->origin_ns = world->now_ns;
+    return all_serve(world);
+}
+
+static bool do_nodes(struct world *world, const struct line *line)
+{
+    struct options *options = world->options;
+    int64_t count;
+    bool down = false, has_router = false;
+
+    if (world->nodes_count > 0 || line->count < 2 ||
+        !number_of(line->words[1], 1, WORLD_NODES_MAX, &count)) {
+        return false;
+    }
+    for (size_t i = 2; i < line->count; i++) {
+        bool is_down = bytes_equal(line->words[i], bytes_of("down"));
+        down = down || is_down;
+        if (bytes_equal(line->words[i], bytes_of("linearizable-clients"))) {
+            world->linearizable_clients = true;
+            continue;
+        }
+        if (bytes_equal(line->words[i], bytes_of("router"))) {
+            has_router = true;
+            continue;
+        }
+        if (!is_down && !set_option(options, line->words[i])) {
+            return false;
+        }
+    }
+    world->nodes_count = options->members_count = (unsigned)count;
+    for (unsigned i = 0; i < world->nodes_count; i++) {
+        init_node(world, i);
+    }
+    options->members[0].weight = has_router ? 0 : 1;
+    return down || form(world);
+}
+
+/* -- Client commands. */
+
+static const struct bytes *saved(const struct world *world, struct bytes name)
+{
+    for (unsigned i = 0; i < world->saved_count; i++) {
+        if (bytes_equal(name, bytes_of(world->saved[i].name))) {
+            return &world->saved[i].token;
+        }
+    }
+    return NULL;
+}
+
+static bool do_save(struct world *world, const struct line *line)
+{
+    unsigned at = 0;
+
+    while (at < world->saved_count &&
+           !bytes_equal(line->words[1], bytes_of(world->saved[at].name))) {
+        at++;
+    }
+    if (at == WORLD_SAVED_MAX || world->context.size == 0 ||
+        line->words[1].size >= sizeof(world->saved[0].name)) {
+        return false;
+    }
+    (void)snprintf(world->saved[at].name, sizeof(world->saved[0].name), "%.*s",
+                   (int)line->words[1].size, (const char *)line->words[1].data);
+    world->saved[at].token = world->context;
+    world->saved_count = MAX(world->saved_count, at + 1);
+    return true;
+}
+
+/* Expand "k~1500" to "k" padded with "~" to 1500 bytes. */
+static struct bytes padded(struct world *world, struct bytes word)
+{
+    int64_t size;
+
+    for (size_t at = 1; at + 1 < word.size; at++) {
+        if (word.data[at] == '~' &&
+            number_of((struct bytes){word.data + at + 1, word.size - at - 1}, (int64_t)word.size,
+                      WORD_SIZE_MAX, &size)) {
+            uint8_t *bytes = arena_alloc(&world->step, (size_t)size);
+            memset(bytes, '~', (size_t)size);
+            memcpy(bytes, word.data, at);
+            return (struct bytes){bytes, (size_t)size};
+        }
+    }
+    return word;
+}
+
+/* n1 COMMAND [&], n1:cluster COMMAND [&] */
+static bool do_command(struct world *world, const struct line *line)
+{
+    struct bytes suffix = BYTES_LITERAL(":cluster"), name = line->words[0], args[WORDS_MAX];
+    enum listener_mode listener_mode = LISTENER_STANDALONE;
+    size_t count = line->count - 1;
+    unsigned node;
+
+    if (name.size > suffix.size &&
+        bytes_equal((struct bytes){name.data + name.size - suffix.size, suffix.size}, suffix)) {
+        name.size -= suffix.size;
+        listener_mode = LISTENER_CLUSTER;
+    }
+    bool waits = !bytes_equal(line->words[line->count - 1], bytes_of("&"));
+    count -= !waits;
+    if (!node_of(world, name, &node) || count == 0 || count > WORDS_MAX) {
+        return false;
+    }
+    for (size_t i = 0; i < count; i++) {
+        args[i] = line->words[i + 1];
+        if (args[i].size > 1 && args[i].data[0] == '@') {
+            const struct bytes *token =
+                saved(world, (struct bytes){args[i].data + 1, args[i].size - 1});
+            if (token == NULL) {
+                return false;
+            }
+            args[i] = *token;
+        }
+        args[i] = padded(world, args[i]);
+    }
+    uint64_t until_ns = world->now_ns + REPLY_MAX_MS * MS;
+    world_command(world, node, listener_mode, args, count);
+    while (waits && world->nodes[node].clients[listener_mode].waiting > 0 &&
+           world->now_ns < until_ns) {
+        world_step(world);
+    }
+    return true;
+}
+
+/* -- Other script commands. */
+
+/* Run a command that controls one node. Return false if `line` is not such a command. */
+static bool do_node(struct world *world, const struct line *line, unsigned node)
+{
+    struct world_node *it = &world->nodes[node];
+    struct event stop = {.type = EVENT_STOP};
+    bool up = it->core != NULL;
+
+    if (line_is(line, "start", 2) && !up) {
+        print_line(world, "%s starts", it->name);
+        world_start(world, node);
+        return true;
+    }
+    if (line_is(line, "stop", 2) && up) {
+        world_deliver(world, node, &stop);
+        return true;
+    }
+    bool kill = line_is(line, "kill", 2);
+    if ((kill || line_is(line, "crash", 2)) && up) {
+        print_line(world, kill ? "%s is killed" : "%s loses power", it->name);
+        world_end(world, node, !kill);
+        return true;
+    }
+    if (line_is(line, "kill", 3) && bytes_equal(line->words[2], bytes_of("noted")) && up) {
+        struct last_commit last = {it->markers[0].commit, it->markers[0].hash};
+        print_line(world, "%s is killed; its last commit is noted", it->name);
+        it->last_commit = it->turn_open ? (struct last_commit){0} : last;
+        world_end(world, node, false);
+        return true;
+    }
+    if (line_is(line, "crash", 3) && bytes_equal(line->words[2], BYTES_LITERAL("hole")) && up) {
+        uint64_t later = memory_unsynced(it->storage) - 1;
+        print_line(world, "%s loses power, and of %llu commits that were not synced the first one",
+                   it->name, (unsigned long long)later + 1);
+        world_end(world, node, false);
+        (void)memory_crash(it->storage, MEMORY_CRASH_HOLE, (later - 1) << 32);
+        return true;
+    }
+    if (line_is(line, "deaf", 2)) {
+        it->deaf = true;
+        return true;
+    }
+    if (line_is(line, "older", 2)) {
+        it->older = true;
+        return true;
+    }
+    if (line_is(line, "learn", 2) && up && world->replicas.epoch > 0) {
+        print_line(world, "%s learns of epoch %u", it->name, (unsigned)world->replicas.epoch);
+        it->deaf = false;
+        world_set_replicas(world, node, &world->replicas);
+        return true;
+    }
+    if (line_is(line, "wipe", 2)) {
+        print_line(world, "%s loses power and its disk", it->name);
+        if (up) {
+            world_end(world, node, true);
+        }
+        memory_wipe(it->storage);
+        it->has_marker = false;
+        return true;
+    }
+    return false;
+}
+
+/* Start a clone of `node`, named like n2'. The clone connects to peers, but no peer connects to
+ * it. */
+static void start_clone(struct world *world, unsigned node)
+{
+    struct world_node *it = &world->nodes[node], *copy = &world->nodes[world->nodes_count];
+
+    world_disk_copy(it);
+    (void)snprintf(copy->name, sizeof(copy->name), "n%u'", node + 1);
+    (void)snprintf(copy->member, sizeof(copy->member), "n%u", node + 1);
+    init_process(world, world->nodes_count++);
+    world_disk_restore(copy, it);
+    print_line(world, "%s, a copy of %s, starts beside it", copy->name, it->name);
+    world_start(world, world->nodes_count - 1);
+}
+
+/* Run `join MEMBER [REPLACED]`. The request is repeated until it is granted, as by `ringfort join`.
+ * The new node stays down. */
+static bool do_join(struct world *world, const struct line *line)
+{
+    struct change_request request = {.kind = CHANGE_JOIN, .member.ring.weight = 1};
+    struct change_result result = {0};
+    unsigned through, replaced = 0;
+
+    if (line->count < 2 || line->count > 3 || world->nodes_count == WORLD_NODES_MAX ||
+        !node_of(world, line->words[1], &through) || world->nodes[through].core == NULL ||
+        (line->count == 3 && !node_of(world, line->words[2], &replaced))) {
+        return false;
+    }
+    struct world_node *it = &world->nodes[world->nodes_count];
+    init_node(world, world->nodes_count++);
+    (void)snprintf(request.member.ring.name, sizeof(request.member.ring.name), "%s", it->name);
+    (void)snprintf(request.member.address, sizeof(request.member.address), "%s", it->address);
+    (void)snprintf(request.replaces, sizeof(request.replaces), "%s",
+                   line->count == 3 ? world->nodes[replaced].name : "");
+    print_line(world, "%s asks %s to admit it", it->name, world->nodes[through].name);
+    for (uint64_t ms = 0; ms < REPLY_MAX_MS && !result.agreed && result.problem == NULL; ms++) {
+        world_run(world, world->now_ns + MS);
+        membership_change(&world->nodes[through].core->membership, &request, &result);
+    }
+    it->admission = arena_copy_bytes(&world->memory, result.configuration);
+    return result.agreed;
+}
+
+static void lose_chunks(struct storage *storage)
+{
+    struct bytes key;
+
+    for (uint64_t i = 0; i < memory_keys(storage, STORAGE_BLOB); i++) {
+        bool lost = memory_pick(storage, STORAGE_BLOB, i, &key) &&
+                    memory_corrupt(storage, STORAGE_BLOB, key, MEMORY_CORRUPT_LOST, 0);
+        ASSERT(lost);
+    }
+}
+
+/* Run a command that changes a node's data directory. */
+static bool do_directory(struct world *world, const struct line *line, unsigned node)
+{
+    struct world_node *it = &world->nodes[node];
+
+    if (line_is(line, "copy", 2)) {
+        print_line(world, "the directory of %s is copied", it->name);
+        world_disk_copy(it);
+        return true;
+    }
+    bool all = line_is(line, "restore", 2);
+    bool store = line_is(line, "restore", 3) && bytes_equal(line->words[2], BYTES_LITERAL("store"));
+    if (line_is(line, "restore", 3) && bytes_equal(line->words[2], BYTES_LITERAL("anchor")) &&
+        it->core == NULL && it->copy != NULL) {
+        print_line(world, "%s has an older commit marker", it->name);
+        it->markers[2] = it->copied_marker;
+        return true;
+    }
+    if ((all || store) && it->core == NULL && it->copy != NULL) {
+        struct commit_marker commit_marker = it->markers[2];
+        print_line(world, "%s is given the copy of its %s", it->name, all ? "directory" : "store");
+        world_disk_restore(it, it);
+        it->markers[2] = store ? commit_marker : it->markers[2];
+        return true;
+    }
+    if (line_is(line, "lose", 3) && bytes_equal(line->words[2], BYTES_LITERAL("anchor"))) {
+        print_line(world, "%s loses its commit marker", it->name);
+        it->has_marker = false;
+        return true;
+    }
+    if (line_is(line, "lose", 3) && bytes_equal(line->words[2], BYTES_LITERAL("sums"))) {
+        print_line(world, "%s is of an older version, which kept no sums", it->name);
+        return it->core == NULL && world_disk_age(it);
+    }
+    if (line_is(line, "lose", 3) && bytes_equal(line->words[2], BYTES_LITERAL("chunks"))) {
+        print_line(world, "%s loses the chunks of its large values", it->name);
+        lose_chunks(it->storage);
+        return true;
+    }
+    static const struct {
+        const char *command, *words;
+        enum memory_corruption damage;
+    } DAMAGES[] = {{"spoil", "damaged", MEMORY_CORRUPT_BIT},
+                   {"vanish", "gone", MEMORY_CORRUPT_LOST},
+                   {"tear", "in a block that cannot be read", MEMORY_CORRUPT_UNREADABLE}};
+    for (unsigned i = 0; i < ARRAY_COUNT(DAMAGES); i++) {
+        if (line_is(line, DAMAGES[i].command, 3)) {
+            bool flush = bytes_equal(line->words[2], BYTES_LITERAL("*"));
+            struct bytes key = flush ? key_encode_range_tombstone(&world->step, KEY_DATABASE_ALL, 0)
+                                     : key_encode(&world->step, 0, line->words[2]);
+            print_line(world, "the record of %s on the disk of %s is %s", format_key(world, key),
+                       it->name, DAMAGES[i].words);
+            return memory_corrupt(it->storage, STORAGE_DATA, key, DAMAGES[i].damage, 0);
+        }
+    }
+    if (line_is(line, "clone", 2) && world->nodes_count < WORLD_NODES_MAX) {
+        start_clone(world, node);
+        return true;
+    }
+    return false;
+}
+
+/* Run a command that sets a property of a node. */
+static bool do_property(struct world *world, const struct line *line, unsigned node)
+{
+    struct world_node *it = &world->nodes[node];
+    int64_t value;
+
+    if (line_is(line, "sync", 3) && number_of(line->words[2], 0, 100000, &value)) {
+        print_line(world, "a sync of %s takes %lld ms", it->name, (long long)value);
+        it->sync_ns = (uint64_t)value * MS;
+        return true;
+    }
+    if (line_is(line, "scan", 3) && number_of(line->words[2], 0, 100000, &value)) {
+        print_line(world, "a scan of %s takes %lld ms", it->name, (long long)value);
+        it->scan_ns = (uint64_t)value * MS;
+        return true;
+    }
+    if (line_is(line, "read", 3) && number_of(line->words[2], 0, 100000, &value)) {
+        print_line(world, "reading a record of %s takes %lld ms", it->name, (long long)value);
+        it->read_ns = (uint64_t)value * MS;
+        return true;
+    }
+    if (line_is(line, "busy", 3) && number_of(line->words[2], 1, 1000, &value)) {
+        print_line(world, "a turn of %s takes %lld ms", it->name, (long long)value);
+        it->turn_ns = (uint64_t)value * MS;
+        return true;
+    }
+    if (line_is(line, "pause", 3) && number_of(line->words[2], 1, 100000, &value)) {
+        print_line(world, "%s stands still for %lld ms", it->name, (long long)value);
+        world_pause(world, node, world->now_ns + (uint64_t)value * MS);
+        return true;
+    }
+    if (line_is(line, "free", 3) && number_of(line->words[2], 0, 100000, &value)) {
+        print_line(world, "the disk of %s has %lld MB left", it->name, (long long)value);
+        const struct shell_stats stats = {.disk_free_bytes = (uint64_t)value << 20};
+        struct event event = {.type = EVENT_STATS, .stats = &stats};
+        world_deliver(world, node, &event);
+        return true;
+    }
+    if (line_is(line, "stall", 2)) {
+        print_line(world, "the store of %s is far behind", it->name);
+        const struct shell_stats stats = {.disk_free_bytes = UINT64_MAX,
+                                          .storage.write_stopped = true};
+        struct event event = {.type = EVENT_STATS, .stats = &stats};
+        world_deliver(world, node, &event);
+        return true;
+    }
+    if (line_is(line, "skew", 3) && number_of(line->words[2], -1000000, 1000000, &value)) {
+        print_line(world, "the wall clock of %s is off by %lld ms", it->name, (long long)value);
+        it->skew_ms = value;
+        return true;
+    }
+    return false;
+}
+
+/* Run a command that changes the link between two nodes. */
+static bool do_pair(struct world *world, const struct line *line, unsigned a, unsigned b)
+{
+    const char *x = world->nodes[a].name, *y = world->nodes[b].name;
+    int64_t value;
+
+    if (line_is(line, "cut", 3)) {
+        print_line(world, "%s and %s cannot reach each other", x, y);
+        world->cut[a][b] = world->cut[b][a] = true;
+        return true;
+    }
+    if (line_is(line, "heal", 3)) {
+        print_line(world, "%s and %s can reach each other", x, y);
+        world_net_heal(world, a, b);
+        return true;
+    }
+    if (line_is(line, "reset", 3)) {
+        print_line(world, "the connections of %s and %s are reset", x, y);
+        world_net_reset(world, a, b);
+        return true;
+    }
+    bool block = line_is(line, "block", 3);
+    if (block || line_is(line, "unblock", 3)) {
+        print_line(world, "the queue of %s for %s is %s", x, y, block ? "full" : "half empty");
+        world_net_block(world, a, b, block);
+        return true;
+    }
+    if (line_is(line, "delay", 4) && number_of(line->words[3], 0, 100000, &value)) {
+        print_line(world, "between %s and %s it takes %lld ms", x, y, (long long)value);
+        world->delay_ns[a][b] = world->delay_ns[b][a] = (uint64_t)value * MS;
+        return true;
+    }
+    return false;
+}
+
+static bool do_show(struct world *world, const struct line *line, bool on)
+{
+    if (bytes_equal(line->words[1], bytes_of("clocks"))) {
+        world->show_clocks = on;
+        return true;
+    }
+    if (bytes_equal(line->words[1], bytes_of("hello"))) {
+        world->show_hello = on;
+        return true;
+    }
+    if (bytes_equal(line->words[1], bytes_of("replication"))) {
+        world->hide_replication = !on;
+        return true;
+    }
+    return false;
+}
+
+/* Read node names from word `at` on, and return the index of the first other word. */
+static size_t read_set(struct world *world, const struct line *line, size_t at, uint16_t *members,
+                       unsigned count_max, uint8_t *count)
+{
+    unsigned node;
+
+    for (*count = 0; at < line->count && *count < count_max; at++) {
+        if (!node_of(world, line->words[at], &node)) {
+            return at;
+        }
+        members[(*count)++] = (uint16_t)node;
+    }
+    return at;
+}
+
+/* Make all other nodes fallbacks. */
+static void add_fallbacks(const struct world *world, struct replica_sets *replicas)
+{
+    for (uint16_t i = 0; i < world->nodes_count; i++) {
+        if (replica_set_index(&replicas->old, i) < 0 && replica_set_index(&replicas->new, i) < 0 &&
+            replicas->fallbacks_count < REPLICAS_FALLBACKS_MAX) {
+            replicas->fallbacks[replicas->fallbacks_count++] = i;
+        }
+    }
+}
+
+/* Run the `owners` command, which sets the replicas of partition 0. */
+static bool do_replicas(struct world *world, const struct line *line)
+{
+    struct replica_sets replicas = {.epoch = MAX(world->replicas.epoch, (uint64_t)1) + 1};
+    struct options *options = world->options;
+    size_t at =
+        read_set(world, line, 1, replicas.new.members, REPLICA_SET_MAX, &replicas.new.count);
+
+    if (at < line->count && bytes_equal(line->words[at], BYTES_LITERAL("+"))) {
+        replicas.old = replicas.new;
+        at = read_set(world, line, at + 1, replicas.new.members, REPLICA_SET_MAX,
+                      &replicas.new.count);
+        replica_set_init_quorums(&replicas.old, options->n, options->r, options->w);
+    }
+    if (at < line->count && bytes_equal(line->words[at], BYTES_LITERAL("-"))) {
+        at = read_set(world, line, at + 1, replicas.leaving, REPLICAS_LEAVING_MAX,
+                      &replicas.leaving_count);
+    }
+    if (at < line->count || replicas.new.count == 0) {
+        return false;
+    }
+    replica_set_init_quorums(&replicas.new, options->n, options->r, options->w);
+    add_fallbacks(world, &replicas);
+    if (!replica_sets_are_valid(&replicas, world->nodes_count)) {
+        return false;
+    }
+    print_line(world, "epoch %u: %s", (unsigned)replicas.epoch,
+               replicas.old.count > 0 ? "old and new replicas count"
+                                      : "only the new replicas count");
+    world->replicas = replicas;
+    for (unsigned i = 0; i < world->nodes_count; i++) {
+        if (world->nodes[i].core != NULL && !world->nodes[i].deaf) {
+            world_set_replicas(world, i, &replicas);
+        }
+    }
+    return true;
+}
+
+/* Run `lost NODE`: mark a replica as removed on all running nodes. */
+static bool do_lost(struct world *world, const struct line *line)
+{
+    struct replica_sets *replicas = &world->replicas;
+    unsigned node;
+
+    if (line->count != 2 || !node_of(world, line->words[1], &node)) {
+        return false;
+    }
+    int place = replica_set_index(replica_sets_authoritative(replicas), (uint16_t)node);
+    if (place < 0) {
+        return false;
+    }
+    print_line(world, "%s is given up for good", world->nodes[node].name);
+    replicas->lost |= (uint8_t)(1U << place);
+    for (unsigned i = 0; i < world->nodes_count; i++) {
+        if (world->nodes[i].core != NULL) {
+            world_set_replicas(world, i, replicas);
+        }
+    }
+    return true;
+}
+
+/* Run `load COUNT NODE...` or `burst COUNT NODE...`. */
+static bool do_load(struct world *world, const struct line *line)
+{
+    unsigned nodes[WORLD_NODES_MAX], count = 0;
+    int64_t ms;
+
+    if (line->count < 3 || line->count > 2 + WORLD_NODES_MAX ||
+        !number_of(line->words[1], 1, 100000, &ms)) {
+        return false;
+    }
+    for (size_t i = 2; i < line->count; i++) {
+        if (!node_of(world, line->words[i], &nodes[count]) ||
+            world->nodes[nodes[count++]].core == NULL) {
+            return false;
+        }
+    }
+    world_load(world, nodes, count, (unsigned)ms, line_is(line, "burst", line->count) ? 0 : MS);
+    return true;
+}
+
+static bool do_line(struct world *world, struct line line)
+{
+    unsigned a = 0, b = 0;
+    int64_t ms;
+
+    if (line_is(&line, "nodes", line.count)) {
+        return do_nodes(world, &line);
+    }
+    if (world->nodes_count == 0) {
+        return false;
+    }
+    if (line_is(&line, "at", line.count) && line.count > 2 &&
+        number_of(line.words[1], 0, INT32_MAX, &ms)) {
+        world_run(world, world->origin_ns + (uint64_t)ms * MS);
+        line.words += 2;
+        line.count -= 2;
+    }
+    if (line_is(&line, "wait", 2) && number_of(line.words[1], 0, INT32_MAX, &ms)) {
+        world_run(world, world->now_ns + (uint64_t)ms * MS);
+        return true;
+    }
+    if (line_is(&line, "lost", line.count)) {
+        return do_lost(world, &line);
+    }
+    if (line_is(&line, "join", line.count)) {
+        return do_join(world, &line);
+    }
+    if (line_is(&line, "replicas", line.count)) {
+        return do_replicas(world, &line);
+    }
+    if (line_is(&line, "load", line.count) || line_is(&line, "burst", line.count)) {
+        return do_load(world, &line);
+    }
+    if (line_is(&line, "disk", 1)) {
+        print_disks(world);
+        return true;
+    }
+    if (line_is(&line, "reads", 1)) {
+        print_reads(world);
+        return true;
+    }
+    if (line_is(&line, "save", 2)) {
+        return do_save(world, &line);
+    }
+    bool show = line_is(&line, "show", 2);
+    if (show || line_is(&line, "hide", 2)) {
+        return do_show(world, &line, show);
+    }
+    if (line.count >= 2 && node_of(world, line.words[1], &a)) {
+        bool pair = line.count >= 3 && node_of(world, line.words[2], &b);
+        if (do_node(world, &line, a) || do_directory(world, &line, a) ||
+            do_property(world, &line, a) || (pair && do_pair(world, &line, a, b))) {
+            return true;
+        }
+    }
+    return line.count >= 2 && do_command(world, &line);
+}
+
+/* Split at spaces, keeping quoted text as one word. Return false for an unterminated quote or too
+ * many words. */
+static bool split(struct bytes text, struct bytes words[WORDS_MAX], size_t *count)
+{
+    size_t at = 0;
+
+    *count = 0;
+    while (at < text.size) {
+        bool quoted = text.data[at] == '"';
+        uint8_t end = quoted ? '"' : ' ';
+        size_t from = at + quoted;
+        if (text.data[at] == ' ') {
+            at++;
+            continue;
+        }
+        for (at = from; at < text.size && text.data[at] != end; at++) {
+        }
+        if (*count == WORDS_MAX || (quoted && at == text.size)) {
+            return false;
+        }
+        words[(*count)++] = (struct bytes){text.data + from, at - from};
+        at += quoted;
+    }
+    return true;
+}
+
+static bool run_line(struct world *world, struct bytes text)
+{
+    struct bytes words[WORDS_MAX];
+    size_t count = 0;
+
+    if (text.size == 0 || text.data[0] == '#') {
+        return true;
+    }
+    return split(text, words, &count) && count > 0 && do_line(world, (struct line){words, count});
+}
+
+bool transcript_run(struct bytes script, struct buf *out)
+{
+    struct world *world = mem_alloc_zero(1, sizeof(*world));
+    bool good = true;
+
+    *world = (struct world){.out = out, .options = mem_alloc(sizeof(*world->options))};
+    options_init(world->options);
+    world->options->partitions = 1;
+    world->options->allow_open = ALLOW_OPEN_YES;
+    arena_init(&world->memory, 4096);
+    arena_init(&world->step, 4096);
+    while (good && script.size > 0) {
+        const uint8_t *end = memchr(script.data, '\n', script.size);
+        size_t size = end != NULL ? (size_t)(end - script.data) : script.size;
+        struct bytes text = {script.data, size};
+        script.data += MIN(size + 1, script.size);
+        script.size -= MIN(size + 1, script.size);
+        good = run_line(world, text);
+        if (!good) {
+            buf_printf(out, "invalid script line: %.*s\n", (int)text.size, (char *)text.data);
+        }
+    }
+    world_release(world);
+    mem_free(world);
+    return good;
+}

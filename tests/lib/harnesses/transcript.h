@@ -1,0 +1,71 @@
+/* tests/lib/harnesses/transcript.h - runs a scripted cluster in virtual time and prints a
+ * transcript.
+ *
+ * A script has one command per line. Times are in milliseconds.
+ *
+ *     nodes 3 n=3 r=2 w=2       create the cluster with any options; `down` starts no node
+ *     nodes 3 consistency=quorum linearizable-clients
+ *                               use `quorum` databases, which have no transactions, and have each
+ *                               connection ask for linearizable, so that writes take two rounds
+ *     nodes 4 router            make n1 a router
+ *     n1 set k v                send a command to n1 and wait for the reply
+ *     n1 set k v &              send a command without waiting
+ *     n1:cluster get k          send a command to the cluster-mode listener
+ *     n1 set k~1500 v           pad a word to 1500 bytes; it is printed as k~
+ *     save NAME                 save the context of the last reply; use it as @NAME
+ *     wait 100                  advance time
+ *     at 100 COMMAND            run COMMAND at this time after the start
+ *     load 1000 n1 n2           send one request per ms, round-robin, and print the latencies
+ *     burst 1000 n1 n2          like load, but send all requests at once
+ *
+ *     cut n1 n2 | heal n1 n2    block or restore a link; held bytes arrive later, as with TCP
+ *     reset n1 n2               close the connections and lose the bytes in flight
+ *     block n1 n2               report n1's send queue to n2 as full; undo with unblock
+ *     delay n1 n2 20            set the one-way delay (default 1)
+ *
+ *     start n2 | stop n2        start a node, or shut it down gracefully
+ *     kill n2                   kill -9
+ *     kill n2 noted             kill -9, and keep the shared-memory commit marker
+ *     crash n2                  lose power
+ *     crash n2 hole             lose power; lose the first unsynced commit but keep later ones
+ *     wipe n2                   lose power and the whole disk
+ *     pause n2 3000             pause the process, as with SIGSTOP
+ *     busy n2 7                 set the duration of each event loop iteration
+ *     skew n2 -300              set the wall clock offset
+ *     older n3                  emulate a version without SUBSCRIBERS and REFUSE_UNREADABLE
+ *     join n1 | join n1 n4      have n1 admit a new node, as a replacement for n4; `start` runs it
+ *     clone n2                  start a clone, n2', from a copy of the data directory
+ *
+ *     copy n2 | restore n2      back up or restore the data directory
+ *     restore n2 store          restore only the store
+ *     restore n2 anchor         restore only the commit marker file
+ *     lose n2 anchor            delete the commit marker file
+ *     lose n2 sums              remove the checksum that the startup integrity check uses
+ *     lose n2 chunks            delete the chunks of all large values
+ *     spoil n2 k                corrupt the record of k; * is the range tombstone of FLUSHALL
+ *     vanish n2 k               silently lose the record of k
+ *     tear n2 k                 make the storage block that holds k unreadable
+ *     sync n2 50                set the duration of a sync (default 2)
+ *     scan n2 50 | read n2 50   set the duration of a range scan or of a record read
+ *     free n2 0                 set the free disk space in MB
+ *     stall n2                  report a write stall
+ *
+ *     replicas n1 n2 + n2 n3    begin a handoff of partition 0 from n1 n2 to n2 n3
+ *     replicas n2 n3 - n1       make n2 n3 the replicas, with n1 leaving
+ *     lost n3                   mark a replica as removed, as `ringfort remove` does
+ *     deaf n3 | learn n3        withhold replica set changes from n3, or deliver the latest
+ *
+ *     show clocks | hide clocks print version vector exchanges or not; also `hello`
+ *     hide replication          print no syncs, and no messages but those of the scheduler
+ *     disk                      print the contents of every disk
+ *     reads                     print the number of disk reads since the last `reads`
+ *
+ * All delays are exact, and a node's random numbers depend only on its index and start count. A
+ * script therefore always produces the same transcript. */
+#pragma once
+
+#include "base/bytes.h"
+
+/* Run `script` and append its transcript to `out`. If a line is invalid, append an error message
+ * and return false. */
+MUST_CHECK bool transcript_run(struct bytes script, struct buf *out);

@@ -1,0 +1,91 @@
+/* tests/lib/harnesses/txn_cluster.h - a few quorums in virtual time, for tests of the commit
+ * protocol.
+ *
+ * Messages and disks take no time. A test decides the fate of each message with a filter, so it can
+ * script schedules that random runs rarely reach. */
+#pragma once
+
+#include "base/arena.h"
+#include "quorum/modules.h"
+#include "quorum/txn/commit.h"
+#include "ring/place.h"
+
+enum { TXN_CLUSTER_MAX = 6, TXN_CLUSTER_PARTITIONS = 4, TXN_CLUSTER_QUEUE_MAX = 1 << 16 };
+
+enum fate { FATE_DELIVER, FATE_DROP, FATE_PARK };
+
+struct txn_cluster;
+
+struct envelope {
+    uint16_t from, to;
+    const struct message *message;
+};
+
+struct txn_cluster_node {
+    struct txn_cluster *cluster;
+    uint16_t index;
+    struct quorum *quorum;          /* NULL once the node is killed. */
+    bool paused;                    /* Its timers do not run. */
+    struct quorum_scanned *records; /* The data family, sorted. */
+    size_t records_count;
+    unsigned changes_count; /* Calls of io.key_changed. */
+};
+
+/* The result of an operation or a transaction. It lives as long as the cluster. */
+struct outcome_of {
+    bool done, ok;
+    enum outcome outcome;     /* Transactions only. */
+    struct txn_record record; /* Reads only. */
+    uint16_t blocker;
+};
+
+struct txn_cluster {
+    struct arena arena;
+    struct place place;
+    struct txn_cluster_node nodes[TXN_CLUSTER_MAX];
+    uint16_t count;
+    uint64_t now_ns;
+    int64_t wall_offset_ms; /* Added to the wall clocks of all nodes. */
+    uint32_t timeout_ms;    /* Of txn_cluster_commit; at first a minute. */
+    enum fate (*filter)(const struct txn_cluster *cluster, const struct envelope *envelope);
+    struct txn_cluster_event *queue; /* Messages and disk reads, in order. */
+    size_t queue_first, queue_end;
+    struct envelope *parked;
+    size_t parked_count;
+    unsigned expired_count; /* Calls of io.expired. */
+};
+
+/* Start `count` connected nodes with the given N, R and W. */
+struct txn_cluster *txn_cluster_new(uint16_t count, uint8_t n, uint8_t r, uint8_t w);
+/* Free the cluster and all results. */
+void txn_cluster_free(struct txn_cluster *cluster);
+/* Return the current time. */
+struct now txn_cluster_now(const struct txn_cluster *cluster);
+/* Run everything that happens within `ms`. */
+void txn_cluster_run(struct txn_cluster *cluster, uint32_t ms);
+/* Pass the parked messages through `filter`, which replaces the current one. NULL delivers all. */
+void txn_cluster_filter(struct txn_cluster *cluster,
+                        enum fate (*filter)(const struct txn_cluster *, const struct envelope *));
+/* Deliver the parked messages without the filter, which still applies to later ones. */
+void txn_cluster_deliver_parked(struct txn_cluster *cluster);
+/* Stop a node for good. The others notice that at once if `noticed`, and else never. */
+void txn_cluster_kill(struct txn_cluster *cluster, uint16_t node, bool noticed);
+/* Tell all other nodes how `node` can be reached. */
+void txn_cluster_set_reach(struct txn_cluster *cluster, uint16_t node, enum reach reach);
+/* Return the stored key of `name` in database 0. */
+struct bytes txn_cluster_key(struct txn_cluster *cluster, const char *name);
+/* Start a plain operation, and run until nothing happens at the current time. */
+const struct outcome_of *txn_cluster_start(struct txn_cluster *cluster, uint16_t node,
+                                           struct op op);
+/* Call txn_read, and run until nothing happens at the current time. */
+const struct outcome_of *txn_cluster_read(struct txn_cluster *cluster, uint16_t node,
+                                          struct bytes key);
+/* Call txn_commit with a timeout of a minute, and deliver nothing yet. */
+const struct outcome_of *txn_cluster_begin_commit(struct txn_cluster *cluster, uint16_t node,
+                                                  const struct txn_access *accesses,
+                                                  uint32_t count);
+/* Call txn_commit, and run until nothing happens at the current time. */
+const struct outcome_of *txn_cluster_commit(struct txn_cluster *cluster, uint16_t node,
+                                            const struct txn_access *accesses, uint32_t count);
+/* Return the number of intents, decision records and tombstones on the disks of the live nodes. */
+size_t txn_cluster_leftovers(struct txn_cluster *cluster);
