@@ -141,7 +141,7 @@ static unsigned previous_nodes_count(const struct demo *demo)
     unsigned count = 0;
 
     for (unsigned number = 1; number <= DEMO_NODES_MAX && count == 0; number++) {
-        snprintf(path, sizeof(path), "%s/n%u/anchor", demo->directory_full, number);
+        snprintf(path, sizeof(path), "%s/n%u/commit-marker", demo->directory_full, number);
         if (access(path, F_OK) != 0) {
             continue;
         }

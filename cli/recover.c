@@ -193,8 +193,8 @@ static int recover_run(struct recover *recover)
     }
     int error = commit_marker_open(&file, recover->directory, &commit_marker, &is_found);
     if (error != 0) {
-        fprintf(stderr, "ringfort recover: %s/anchor cannot be used: %s\n", recover->directory,
-                strerror(error));
+        fprintf(stderr, "ringfort recover: %s/commit-marker cannot be used: %s\n",
+                recover->directory, strerror(error));
         return 1;
     }
     explain(recover, is_found ? &commit_marker : NULL);
@@ -213,7 +213,7 @@ static int recover_run(struct recover *recover)
         error = accept_loss(&file, from);
         status = error != 0;
         if (error != 0) {
-            fprintf(stderr, "ringfort recover: %s/anchor cannot be written: %s\n",
+            fprintf(stderr, "ringfort recover: %s/commit-marker cannot be written: %s\n",
                     recover->directory, strerror(error));
         } else {
             printf("Done: the next start accepts the data in this directory as complete.\n%s",

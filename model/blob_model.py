@@ -9,7 +9,7 @@ prefix of its batches.
 
 Rules, with the mutants that break them:
   - A version is applied only when all its chunks are present (blob_not_waited_for).
-  - Chunks and versions become durable together and in order (pieces_apart).
+  - Chunks and versions become durable together and in order (blobs_apart).
   - Chunks are deleted exactly when no stored version references them (blob_kept_in_use, deleted_while_named).
   - Deletion starts at the last chunk, so the remaining chunks form a prefix (deleted_from_front).
 
@@ -23,7 +23,7 @@ import sys
 
 CHUNKS, W = 3, 2
 MUTANTS = set()
-ALL_MUTANTS = ["blob_not_waited_for", "pieces_apart", "blob_kept_in_use", "deleted_while_named", "deleted_from_front"]
+ALL_MUTANTS = ["blob_not_waited_for", "blobs_apart", "blob_kept_in_use", "deleted_while_named", "deleted_from_front"]
 
 
 class Replica:
@@ -107,7 +107,7 @@ class Run:
             self.fetch(o, value)
             o.apply(value)
         elif act < 0.85:
-            o.sync(chunks=not (rnd.random() < 0.3 and "pieces_apart" in MUTANTS))
+            o.sync(chunks=not (rnd.random() < 0.3 and "blobs_apart" in MUTANTS))
         elif act < 0.95:
             if o.pending and rnd.random() < 0.3:
                 o.pending.discard(rnd.choice(sorted(o.pending)))   # timed out; anti-entropy will retry

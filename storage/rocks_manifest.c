@@ -239,7 +239,7 @@ int rocks_manifest_back_up(const char *from, const char *to)
         const char *name = entry->d_name;
         if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0 || strcmp(name, "LOCK") == 0 ||
             /* Chunks of large values, which are not RocksDB files. */
-            strcmp(name, "pieces") == 0) {
+            strcmp(name, "blobs") == 0) {
             continue;
         }
         if (snprintf(source, sizeof(source), "%s/%s", from, name) >= (int)sizeof(source) ||

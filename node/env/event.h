@@ -18,9 +18,7 @@ struct refbuf;
 
 enum {
     MEMBER_NONE = 0xffff,
-    /* Format version of the data directory. Version 1 differs only in that it kept the chunks of
-     * large values in RocksDB. */
-    NODE_FORMAT_VERSION = 2,
+    NODE_FORMAT_VERSION = 3, /* Of the data directory. */
     /* Accepted peer connections that have not authenticated yet. Above this limit the core closes
      * the oldest one. The shell reserves file descriptors for all of them. */
     PEER_UNAUTHENTICATED_MAX = 64,
@@ -31,8 +29,8 @@ enum {
 #define NODE_CONFIGURATION_RECORD "CONFIGURATION"
 
 /* The commit marker records, outside the store, a commit that the store must contain. The core
- * builds one for every commit, and the shell writes it to the file `anchor` once that commit is
- * durable. node/identity/durability_check.c compares it with the store at startup. */
+ * builds one for every commit, and the shell writes it to the file `commit-marker` once that commit
+ * is durable. node/identity/durability_check.c compares it with the store at startup. */
 struct commit_marker {
     uint8_t node_id[16], cluster_id[16];
     char name[64];         /* Name of the node. */

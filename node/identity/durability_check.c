@@ -39,7 +39,7 @@ enum durability_result durability_compare(const struct commit_marker *store,
         if (!store->bootstrapped || store->commit == 0) {
             return DURABILITY_INTACT; /* Nothing was acknowledged, or the store predates markers. */
         }
-        (void)snprintf(reason, size, "the commit marker (the file `anchor`) is missing or damaged");
+        (void)snprintf(reason, size, "the commit marker file is missing or damaged");
         return DURABILITY_DATA_LOST;
     }
     if (is_empty) {
@@ -49,7 +49,7 @@ enum durability_result durability_compare(const struct commit_marker *store,
     }
     if (!belong_together(store, marker)) {
         (void)snprintf(reason, size,
-                       "the store belongs to node '%s', and the file `anchor` to a different node "
+                       "the store belongs to node '%s', and the commit marker to a different node "
                        "named '%s'",
                        store->name, marker->name);
         return DURABILITY_MISMATCH;
@@ -68,8 +68,7 @@ enum durability_result durability_compare(const struct commit_marker *store,
     if ((marker->bootstrapped && !store->bootstrapped) || store->epoch < marker->epoch ||
         store->boot < marker->boot ||
         (store->commit == marker->commit && store->hash != marker->hash)) {
-        (void)snprintf(reason, size,
-                       "the store does not match its commit marker (the file `anchor`)");
+        (void)snprintf(reason, size, "the store does not match its commit marker file");
         return DURABILITY_DATA_LOST;
     }
     return DURABILITY_INTACT;

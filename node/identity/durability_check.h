@@ -2,8 +2,8 @@
  *
  * Every commit writes the meta record "commit", which holds the commit's number, a running hash of
  * all commits, and a checksum of the stored content. Once the commit is durable, the shell copies
- * the number and the hash to the commit marker, the file `anchor` beside the store. At startup the
- * node compares the two:
+ * the number and the hash to the commit marker, the file `commit-marker` beside the store. At
+ * startup the node compares the two:
  *
  *     store           marker          result
  *     empty           missing         new (the peers recognize a member that lost both)

@@ -35,7 +35,7 @@ static atomic_bool is_stopping;
 
 static void path_of(const struct options *options, char path[PATH_SIZE])
 {
-    (void)snprintf(path, PATH_SIZE, "%s/spare", options->data_dir);
+    (void)snprintf(path, PATH_SIZE, "%s/ballast", options->data_dir);
 }
 
 /* The ballast file covers what replaying the write-ahead log usually writes. */

@@ -3,7 +3,7 @@
  * Another program can fill the disk between two checks of the free space. A write to the store then
  * fails, and the node must not acknowledge anything more (see disk.h). The process restarts itself,
  * which is equivalent to a crash, and then serves the requests that need no space. Opening the
- * store needs some space, which the ballast file DATA-DIR/spare reserves:
+ * store needs some space, which the ballast file DATA-DIR/ballast reserves:
  *
  *     enough free space         a write fails: ENOSPC     restart
  *     the ballast file exists   ---------------------->   delete the ballast file, open the store;

@@ -48,7 +48,7 @@ struct job {
 
 static void path_of(const struct blob_files *files, const uint8_t *id, char path[PATH_SIZE])
 {
-    int size = snprintf(path, PATH_SIZE, "%s/store/pieces/", files->options->data_dir);
+    int size = snprintf(path, PATH_SIZE, "%s/store/blobs/", files->options->data_dir);
 
     ASSERT(size > 0 && size + BLOB_FILE_NAME_SIZE <= PATH_SIZE);
     for (size_t i = 0; i < BLOB_ID_SIZE; i++) {
@@ -156,7 +156,7 @@ static struct blob_file *file_of(struct blob_files *files, const uint8_t *id)
     path_of(files, id, path);
     file->fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, FILE_MODE);
     if (file->fd < 0 && errno == ENOENT) {
-        (void)snprintf(directory, sizeof(directory), "%s/store/pieces", files->options->data_dir);
+        (void)snprintf(directory, sizeof(directory), "%s/store/blobs", files->options->data_dir);
         int error = directory_make(directory);
         if (error != 0) {
             die(files, "write", error);
@@ -566,7 +566,7 @@ static void remove_orphan_files(struct blob_files *files, struct storage *storag
     uint8_t id[BLOB_ID_SIZE];
     struct stat status;
 
-    (void)snprintf(path, sizeof(path), "%s/store/pieces", files->options->data_dir);
+    (void)snprintf(path, sizeof(path), "%s/store/blobs", files->options->data_dir);
     DIR *dir = opendir(path);
     for (struct dirent *entry = dir == NULL ? NULL : readdir(dir); entry != NULL;
          entry = readdir(dir)) {

@@ -4,7 +4,7 @@
  * thread writes, syncs and deletes the files in the order of the requests, so the event loop only
  * copies the chunks. The files are inside the store's directory and move with it:
  *
- *     store/pieces/<value id in hex>     chunk i starts at offset i * BLOB_FILE_STRIDE
+ *     store/blobs/<value id in hex>     chunk i starts at offset i * BLOB_FILE_STRIDE
  *
  * The files are not part of the store's commits. A record may refer to a value only after
  * blob_files_sync(), and the file is deleted only after the commit that removes the last reference

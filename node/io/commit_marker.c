@@ -14,7 +14,7 @@
  *     magic 8 | format u8 | flags u8 | name size u8 | serial u64 | node id 16 | cluster id 16 |
  *     epoch u64 | boot u64 | commit u64 | hash u64 | boot id 16 | name | zeros | XXH3-64 of the
  * rest */
-static const char MAGIC[] = "RFANCHOR";
+static const char MAGIC[] = "RFMARKER";
 
 enum {
     FORMAT = 1,
@@ -97,7 +97,7 @@ int commit_marker_open(struct commit_marker_file *file, const char *directory,
      * directory. */
     *file = (struct commit_marker_file){.fd = -1, .is_new = true};
     *is_found = false;
-    if (snprintf(file->path, sizeof(file->path), "%s/anchor", directory) >=
+    if (snprintf(file->path, sizeof(file->path), "%s/commit-marker", directory) >=
         (int)sizeof(file->path)) {
         return ENAMETOOLONG;
     }

@@ -1,4 +1,4 @@
-/* node/io/commit_marker.h - the file DATA-DIR/anchor, which holds the commit marker.
+/* node/io/commit_marker.h - the file DATA-DIR/commit-marker, which holds the commit marker.
  *
  * The file has two slots of 512 bytes, each with a serial number and a checksum. The valid slot
  * with the higher serial number is current. Writes go to one slot until it is synced and then

@@ -1,7 +1,6 @@
 #include "node/io/datadir.h"
 
 #include "node/io/ballast.h"
-#include "quorum/record/blob_ref.h"
 #include "storage/directory.h"
 #include "storage/rocks.h"
 #include "storage/rocks_manifest.h"
@@ -55,7 +54,7 @@ static uint64_t store_bytes(const char *store_path, uint64_t enough)
 {
     char path[PATH_SIZE];
 
-    (void)snprintf(path, sizeof(path), "%s/pieces", store_path);
+    (void)snprintf(path, sizeof(path), "%s/blobs", store_path);
     uint64_t bytes = bytes_in(store_path, false, enough);
     return bytes < enough ? bytes + bytes_in(path, true, enough - bytes) : bytes;
 }
@@ -129,7 +128,7 @@ int datadir_mark_corrupt(const char *data_dir, const char *why)
 {
     char path[PATH_SIZE];
 
-    snprintf(path, sizeof(path), "%s/store/condemned", data_dir);
+    snprintf(path, sizeof(path), "%s/store/corrupt", data_dir);
     FILE *file = fopen(path, "we");
     if (file == NULL) {
         return errno;
@@ -145,7 +144,7 @@ static void read_corrupt_mark(const char *data_dir, char why[256])
     char path[PATH_SIZE];
 
     why[0] = '\0';
-    snprintf(path, sizeof(path), "%s/store/condemned", data_dir);
+    snprintf(path, sizeof(path), "%s/store/corrupt", data_dir);
     FILE *file = fopen(path, "re");
     if (file != NULL) {
         if (fgets(why, 256, file) == NULL) {
@@ -153,31 +152,6 @@ static void read_corrupt_mark(const char *data_dir, char why[256])
         }
         fclose(file);
     }
-}
-
-/* Return whether the store has metadata of any large value. */
-static bool has_large_values(struct storage *storage)
-{
-    /* Only one other key has this prefix, so two entries are enough. */
-    const struct storage_range range = {.family = STORAGE_META,
-                                        .from = BYTES_LITERAL("b"),
-                                        .to = BYTES_LITERAL("c"),
-                                        .entries_max = 2,
-                                        .bytes_max = 1024 * 1024};
-    struct storage_entry *entries;
-    struct arena arena;
-    size_t count = 0;
-    bool more, has = false;
-
-    arena_init(&arena, 4096);
-    if (storage_scan(storage, &range, &arena, &entries, &count, &more) != OK) {
-        count = 0;
-    }
-    for (size_t i = 0; i < count; i++) {
-        has = has || entries[i].key.size == BLOB_NAME_SIZE;
-    }
-    arena_release(&arena);
-    return has;
 }
 
 enum err datadir_check_format(struct storage *storage, const char *data_dir, struct buf *error_text)
@@ -189,8 +163,7 @@ enum err datadir_check_format(struct storage *storage, const char *data_dir, str
         storage_get(storage, STORAGE_META, BYTES_LITERAL("format"), STORAGE_TIER_ALL, &value);
     uint8_t format = err == OK && value.size > 0 ? value.data[0] : 0;
     buf_release(&value);
-    if (err != OK || format == NODE_FORMAT_VERSION ||
-        (format == NODE_FORMAT_VERSION - 1 && !has_large_values(storage))) {
+    if (err != OK || format == NODE_FORMAT_VERSION) {
         return OK;
     }
     buf_printf(error_text,
@@ -463,8 +436,8 @@ bool datadir_open(struct datadir *datadir, struct log *log, const struct options
     }
     bool is_open = err == OK && error == 0;
     if (error != 0) {
-        log_line(log, LOG_ERROR, "the file %s/anchor cannot be used: %s; %s", options->data_dir,
-                 strerror(error), storage_advice(strerror(error)));
+        log_line(log, LOG_ERROR, "the file %s/commit-marker cannot be used: %s; %s",
+                 options->data_dir, strerror(error), storage_advice(strerror(error)));
     } else if (err == ERR_CORRUPT) {
         char why[PATH_SIZE + 512];
         snprintf(why, sizeof(why), "%.*s", (int)MIN(error_text.size, sizeof(why) - 1),

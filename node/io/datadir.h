@@ -1,9 +1,9 @@
 /* node/io/datadir.h - creates and opens the data directory, and replaces a corrupt store.
  *
  *     DATA-DIR/store                the RocksDB store
- *     DATA-DIR/store/condemned      if present, the reason why the next start replaces the store
- *     DATA-DIR/anchor               the commit marker; see commit_marker.h
- *     DATA-DIR/spare                the ballast file; see ballast.h
+ *     DATA-DIR/store/corrupt        if present, the reason why the next start replaces the store
+ *     DATA-DIR/commit-marker        the commit marker; see commit_marker.h
+ *     DATA-DIR/ballast              the ballast file; see ballast.h
  *     DATA-DIR/store.damaged-TIME   a corrupt store that was moved aside */
 #pragma once
 

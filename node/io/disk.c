@@ -71,7 +71,8 @@ static void marker_or_die(struct disk *disk, int error)
 {
     if (error != 0) {
         ballast_exit(disk->log, disk->options, strerror(error),
-                     "a write to %s/anchor failed, so this node stops", disk->options->data_dir);
+                     "a write to %s/commit-marker failed, so this node stops",
+                     disk->options->data_dir);
     }
 }
 

@@ -251,7 +251,7 @@ uint32_t request_ready(const struct coordinator *coordinator, const struct reque
 uint32_t request_with_space(const struct coordinator *coordinator, const struct request *request);
 /* Return the mask of the replicas that are ready and have enough free disk space. */
 uint32_t request_writable(const struct coordinator *coordinator, const struct request *request);
-/* Return true if the replicas in `mask`, plus `spare` fallbacks, form the quorums in `need`.
+/* Return true if the replicas in `mask`, plus `ballast` fallbacks, form the quorums in `need`.
  * `needed` and `got` receive the counts of the first set that falls short, or of the last set. */
 bool request_check_quorum(const struct request *request, uint32_t mask, unsigned spare, int need,
                           unsigned *needed, unsigned *got);

@@ -24,7 +24,7 @@ from cuts import SMALL
 # this.
 LOG_FILES = re.compile(r"(write|fsync|fdatasync|sync_file_range|open) N\.log")
 STORE_FILES = re.compile(r"(write|fsync|fdatasync|sync_file_range|open|rename) "
-                         r"(N\.log|N\.sst|PIECES|MANIFEST-N|N\.dbtmp)")
+                         r"(N\.log|N\.sst|BLOBS|MANIFEST-N|N\.dbtmp)")
 IDLE_S = 6     # An idle node notices background errors well within this time.
 ADVICE = ("free disk space", "check the disk")
 AUDITS = 3    # Disks audited per fault: the disk as it is, and power failure variants.
@@ -67,8 +67,8 @@ def file_kind(words):
     """Return the type of file that an injected call affected: its name without numbers."""
     call, path = words.split(" /", 1)
     path = path.removesuffix(" (deleted)")
-    is_piece = os.path.basename(os.path.dirname(path)) == "pieces"
-    name = "PIECES" if is_piece else re.sub(r"\d+", "N", os.path.basename(path))
+    is_blob = os.path.basename(os.path.dirname(path)) == "blobs"
+    name = "BLOBS" if is_blob else re.sub(r"\d+", "N", os.path.basename(path))
     return f"{call} {name}"
 
 

@@ -99,7 +99,7 @@ def the_last_node_knows_that_it_has_no_rebuild_source(cluster):
         shape = connection.info()
         check_equal([shape[key] for key in "nrw"], ["1", "1", "1"], "n, r, w of a member that is alone")
     last.kill()
-    os.unlink(os.path.join(last.directory, "anchor"))
+    os.unlink(os.path.join(last.directory, "commit-marker"))
     last.start()
     wait_until(lambda: "The node knows of no other replica and serves nothing" in tail(last.log),
                lambda: tail(last.log))

@@ -216,10 +216,10 @@ def a_slow_transfer_does_not_delay_shutdown(cluster):
 def a_value_that_has_lost_its_file_is_fetched_again(cluster):
     """A faulty disk can keep the record but lose the file."""
     node, value = cluster[2], value_of(MAX)
-    pieces = os.path.join(node.directory, "store", "pieces")
+    blobs = os.path.join(node.directory, "store", "blobs")
 
     def on_disk():
-        return sum(os.path.getsize(os.path.join(pieces, name)) for name in os.listdir(pieces))
+        return sum(os.path.getsize(os.path.join(blobs, name)) for name in os.listdir(blobs))
     with cluster[0].connect(60) as client:
         check_equal(client.call("FLUSHALL"), "OK", "FLUSHALL")
         check_equal(client.call("SET", "lost", value), "OK", "SET")
@@ -227,8 +227,8 @@ def a_value_that_has_lost_its_file_is_fetched_again(cluster):
     with node.connect() as client:
         wait_until(lambda: client.info()["large_values"] == "2" and on_disk() >= MAX + LARGE, "the values are there")
     node.terminate()
-    for name in os.listdir(pieces):
-        os.unlink(os.path.join(pieces, name))
+    for name in os.listdir(blobs):
+        os.unlink(os.path.join(blobs, name))
     node.start()
     cluster.wait_all_live()
     with node.connect(60) as client:
@@ -251,7 +251,7 @@ def a_deleted_value_leaves_no_chunk(cluster, given):
     for node in cluster:
         output = run([given.store_dump, os.path.join(node.directory, "store"), MARK.decode()])
         check("blob 0 0" in output.splitlines(), f"{node.name} holds no chunk:\n{output}")
-        check_equal(os.listdir(os.path.join(node.directory, "store", "pieces")), [], f"files of values on {node.name}")
+        check_equal(os.listdir(os.path.join(node.directory, "store", "blobs")), [], f"files of values on {node.name}")
 
 
 def body():

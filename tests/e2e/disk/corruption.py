@@ -223,7 +223,7 @@ class Faults:
     def keep_copy(self, node):
         copy = os.path.join(self.cluster.root, f"copy-{len(self.copies)}")
         shutil.copytree(data_loss.store(node), os.path.join(copy, "store"))
-        shutil.copy(os.path.join(node.directory, "anchor"), copy)
+        shutil.copy(os.path.join(node.directory, "commit-marker"), copy)
         self.copies.append((node, copy))
 
     def damage_bytes(self, node):
@@ -248,12 +248,12 @@ class Faults:
         kind = self.random.choice(["vanish", "vanish", "flip", "file", "file", "file", "bytes", "bytes", "bytes"] +
                                   3 * ["copy"] * bool(copies))
         if kind == "copy":
-            copy, part = self.random.choice(copies), self.random.choice(["store", "anchor", "store and anchor"])
+            copy, part = self.random.choice(copies), self.random.choice(["store", "commit-marker", "store and commit-marker"])
             if "store" in part:
                 shutil.rmtree(data_loss.store(node))
                 shutil.copytree(os.path.join(copy, "store"), data_loss.store(node))
-            if "anchor" in part:
-                shutil.copy(os.path.join(copy, "anchor"), node.directory)
+            if "commit-marker" in part:
+                shutil.copy(os.path.join(copy, "commit-marker"), node.directory)
             kind = f"an older {part}"
         elif kind == "bytes":
             kind = self.damage_bytes(node)

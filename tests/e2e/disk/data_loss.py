@@ -136,8 +136,8 @@ def current_missing(node):
     return ASIDE
 
 
-def anchor_missing(node):
-    os.unlink(os.path.join(node.directory, "anchor"))
+def marker_missing(node):
+    os.unlink(os.path.join(node.directory, "commit-marker"))
     return r"data loss detected: the commit marker .* is missing or damaged"
 
 
@@ -148,12 +148,12 @@ def store_missing(node):
 
 def emptied(node):
     shutil.rmtree(store(node))
-    os.unlink(os.path.join(node.directory, "anchor"))
+    os.unlink(os.path.join(node.directory, "commit-marker"))
     return r"data loss detected: the data directory is empty, but n\d knows this node as a member"
 
 
 DAMAGES = [log_cut_inside_a_record, table_file_missing, log_cut_between_records, one_sector_of_zeros,
-           manifest_missing, one_byte_flipped, log_file_missing, anchor_missing, table_file_cut,
+           manifest_missing, one_byte_flipped, log_file_missing, marker_missing, table_file_cut,
            store_missing, manifest_damaged, current_missing, emptied]
 
 
@@ -217,7 +217,7 @@ def peers_detect_a_restored_old_copy(cluster, load):
     node.kill()
     os.mkdir(copy)
     shutil.copytree(store(node), os.path.join(copy, "store"))
-    shutil.copy(os.path.join(node.directory, "anchor"), copy)
+    shutil.copy(os.path.join(node.directory, "commit-marker"), copy)
     node.start()
     node.wait_serving()
     cluster.wait_all_live()
@@ -225,7 +225,7 @@ def peers_detect_a_restored_old_copy(cluster, load):
     def older(victim):
         shutil.rmtree(store(victim))
         shutil.copytree(os.path.join(copy, "store"), store(victim))
-        shutil.copy(os.path.join(copy, "anchor"), victim.directory)
+        shutil.copy(os.path.join(copy, "commit-marker"), victim.directory)
         return r"data loss detected: the data directory is an older copy: .* n\d has recorded boot \d+ and commit \d+"
     damage_one(cluster, load, node, older)
     count("data_loss_cases", 1)
@@ -237,7 +237,7 @@ def swapped_directories_are_refused_and_work_again_once_swapped_back(cluster, lo
     second.kill()
 
     def swap():
-        for name in ("store", "anchor"):
+        for name in ("store", "commit-marker"):
             a, b = (os.path.join(node.directory, name) for node in (first, second))
             os.rename(a, a + ".swap")
             os.rename(b, a)
@@ -267,7 +267,7 @@ def a_copy_that_runs_beside_the_original_stops_both(cluster, load):
     log = os.path.join(cluster.root, "clone.log")
     os.mkdir(copy)
     shutil.copytree(store(node), os.path.join(copy, "store"))
-    shutil.copy(os.path.join(node.directory, "anchor"), copy)
+    shutil.copy(os.path.join(node.directory, "commit-marker"), copy)
     port = reserve_ports()
     command = (node.start_command() or node.command) + [
         "--data-dir", copy, "--client-listen", f"127.0.0.1:{port}", "--cluster-listen", "off",
@@ -318,7 +318,7 @@ def losing_two_replicas_needs_an_operator(cluster, load):
     for node in cluster.nodes[:2]:
         node.kill()
     for node in cluster.nodes[:2]:
-        os.remove(os.path.join(node.directory, "anchor"))
+        os.remove(os.path.join(node.directory, "commit-marker"))
         node.start()
     with_words = "too many nodes have lost data"
     for node in cluster.nodes[:2]:

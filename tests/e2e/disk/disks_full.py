@@ -126,7 +126,7 @@ def is_disk_full_error(reply):
 def has_ballast(node):
     """A node that has used its ballast file needs it back before it can restart on a full disk again."""
     try:
-        return os.stat(os.path.join(node.directory, "spare")).st_blocks > 0
+        return os.stat(os.path.join(node.directory, "ballast")).st_blocks > 0
     except FileNotFoundError:
         return False
 
@@ -156,8 +156,8 @@ def full_nodes_serve_reads_and_recover(cluster, writers):
 
 def nodes_started_on_full_disks_serve_reads(cluster):
     for node in cluster:
-        spare = os.path.join(node.directory, "spare")
-        wait_until(lambda path=spare: os.path.exists(path) and os.path.getsize(path) > 0, f"{spare} is there")
+        ballast = os.path.join(node.directory, "ballast")
+        wait_until(lambda path=ballast: os.path.exists(path) and os.path.getsize(path) > 0, f"{ballast} is there")
         node.kill()
     for disk in cluster.disks:
         fill(disk)

@@ -285,7 +285,7 @@ def a_node_exits_when_its_store_is_deleted(cluster):
     """Writes acknowledged after the deletion would be lost when the process exits."""
     node = cluster[2]
     shutil.rmtree(os.path.join(node.directory, "store"))
-    os.remove(os.path.join(node.directory, "anchor"))
+    os.remove(os.path.join(node.directory, "commit-marker"))
     wait_until(lambda: not node.is_running(), "n3 ends")
     check("was deleted or moved away while this node ran" in tail(node.log, 1), f"last log lines:\n{tail(node.log)}")
     ended = len(read_text(node.log))
@@ -339,7 +339,7 @@ def a_rolling_restart_fails_no_client_of_the_others(binary):
             before = [client.errors() for client in others]
             done = sum(client.writes for client in others) + 200
             node.terminate()
-            shutil.copytree(node.directory, backup_of(node), ignore=shutil.ignore_patterns("spare"))
+            shutil.copytree(node.directory, backup_of(node), ignore=shutil.ignore_patterns("ballast"))
             wait_until(lambda others=others, done=done: sum(client.writes for client in others) >= done,
                        "the others' clients continue")
             node.start()

@@ -266,13 +266,13 @@ def a_store_of_another_format_is_left_alone(cluster, given):
         check_equal(connection.call("SET", "kept", "large " * 50000), "OK", "SET")
         wait_until(lambda: all(held == ["string"] for held in connection.explain("kept").values()), "all hold it")
     node.terminate()
-    pieces = os.listdir(os.path.join(node.directory, "store", "pieces"))
+    blobs = os.listdir(os.path.join(node.directory, "store", "blobs"))
     check(corrupt(given, node, "heads", "all") > 0, "notes that are gone")
     check_equal(corrupt(given, node, "own", "format"), 1, "records that are spoilt")
     status, text = exit_of(node.start_command() or node.command)
     check_equal(status, 1, "exit status")
     check("has a format that this version (format 2) cannot read: use the version that wrote it" in text, text)
-    check_equal(os.listdir(os.path.join(node.directory, "store", "pieces")), pieces, "files of large values")
+    check_equal(os.listdir(os.path.join(node.directory, "store", "blobs")), blobs, "files of large values")
 
 
 def retired_actors_leave_the_version_vectors(cluster, given):

@@ -69,7 +69,7 @@ def a_power_failure_of_all_nodes_does_not_fork_the_history(cluster):
     check_equal(call(cluster[0], "INCR", "n"), 1, "INCR")
     for node in cluster.nodes[:2]:
         os.kill(node.pid, signal.SIGSTOP)
-        shutil.copytree(node.directory, node.directory + ".synced", ignore=shutil.ignore_patterns("spare"))
+        shutil.copytree(node.directory, node.directory + ".synced", ignore=shutil.ignore_patterns("ballast"))
         os.kill(node.pid, signal.SIGCONT)
     for number in range(1, 4):  # Only n3 keeps these.
         check_equal(call(cluster[2], "HINCRBY", "h", FIELDS[0], 1), number, "HINCRBY")
@@ -117,7 +117,7 @@ def two_lost_disks_wait_for_an_operator(cluster):
     for node in cluster:
         lose_power(node)
     for node in cluster.nodes[:2]:
-        os.unlink(os.path.join(node.directory, "anchor"))
+        os.unlink(os.path.join(node.directory, "commit-marker"))
     for node in cluster:
         node.start()
     wait_until(lambda: STUCK in read_text(cluster[0].log), "n1 waits for an operator")

@@ -381,8 +381,9 @@ static bool do_directory(struct world *world, const struct line *line, unsigned 
     }
     bool all = line_is(line, "restore", 2);
     bool store = line_is(line, "restore", 3) && bytes_equal(line->words[2], BYTES_LITERAL("store"));
-    if (line_is(line, "restore", 3) && bytes_equal(line->words[2], BYTES_LITERAL("anchor")) &&
-        it->core == NULL && it->copy != NULL) {
+    if (line_is(line, "restore", 3) &&
+        bytes_equal(line->words[2], BYTES_LITERAL("commit-marker")) && it->core == NULL &&
+        it->copy != NULL) {
         print_line(world, "%s has an older commit marker", it->name);
         it->markers[2] = it->copied_marker;
         return true;
@@ -394,7 +395,7 @@ static bool do_directory(struct world *world, const struct line *line, unsigned 
         it->markers[2] = store ? commit_marker : it->markers[2];
         return true;
     }
-    if (line_is(line, "lose", 3) && bytes_equal(line->words[2], BYTES_LITERAL("anchor"))) {
+    if (line_is(line, "lose", 3) && bytes_equal(line->words[2], BYTES_LITERAL("commit-marker"))) {
         print_line(world, "%s loses its commit marker", it->name);
         it->has_marker = false;
         return true;

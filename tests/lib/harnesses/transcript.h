@@ -38,8 +38,8 @@
  *
  *     copy n2 | restore n2      back up or restore the data directory
  *     restore n2 store          restore only the store
- *     restore n2 anchor         restore only the commit marker file
- *     lose n2 anchor            delete the commit marker file
+ *     restore n2 commit-marker  restore only the commit marker file
+ *     lose n2 commit-marker     delete the commit marker file
  *     lose n2 sums              remove the checksum that the startup integrity check uses
  *     lose n2 chunks            delete the chunks of all large values
  *     spoil n2 k                corrupt the record of k; * is the range tombstone of FLUSHALL

@@ -14,10 +14,10 @@
 #include "storage/memory.h"
 #include "tests/lib/unit.h"
 
-enum { PIECE = 1000, PIECES = BLOB_FILES_OPEN_MAX + 4, DONE = 77 };
+enum { CHUNK = 1000, BLOBS = BLOB_FILES_OPEN_MAX + 4, DONE = 77 };
 
 /* Set in a process that restarted after a full disk: the priority that it should have. */
-static const char ANEW[] = "PIECE_FILES_BEGAN_ANEW";
+static const char ANEW[] = "BLOB_FILES_BEGAN_ANEW";
 
 static struct options options;
 static struct log log_out;
@@ -83,7 +83,7 @@ static void teardown(void)
     ck_assert_int_eq(uv_run(&loop, UV_RUN_DEFAULT), 0);
     ck_assert_int_eq(uv_loop_close(&loop), 0);
     storage_close(storage);
-    (void)snprintf(path, sizeof(path), "%s/store/pieces", options.data_dir);
+    (void)snprintf(path, sizeof(path), "%s/store/blobs", options.data_dir);
     ck_assert_int_eq(rmdir(path), 0); /* The directory must be empty. */
     (void)snprintf(path, sizeof(path), "%s/store", options.data_dir);
     ck_assert_int_eq(rmdir(path), 0);
@@ -100,7 +100,7 @@ static struct bytes key_of(uint8_t number, uint32_t index, uint8_t key[BLOB_FILE
 
 static void write_chunk(uint8_t number, uint32_t index)
 {
-    uint8_t key[BLOB_FILE_KEY_SIZE], chunk[PIECE];
+    uint8_t key[BLOB_FILE_KEY_SIZE], chunk[CHUNK];
 
     memset(chunk, (int)(number + index), sizeof(chunk));
     blob_files_write(&files, key_of(number, index, key), (struct bytes){chunk, sizeof(chunk)});
@@ -119,8 +119,8 @@ static void keep(uint8_t number)
 
 static void expect_content(const struct buf *chunk, uint8_t content)
 {
-    ck_assert_uint_ge(chunk->size, PIECE);
-    for (size_t i = 0; i < PIECE; i++) {
+    ck_assert_uint_ge(chunk->size, CHUNK);
+    for (size_t i = 0; i < CHUNK; i++) {
         ck_assert_uint_eq(chunk->data[i], content);
     }
 }
@@ -157,14 +157,14 @@ TEST(chunks_are_read_back_whatever_the_write_order)
 {
     setup();
     /* More values than can be open at once. */
-    for (uint8_t number = 1; number <= PIECES; number++) {
+    for (uint8_t number = 1; number <= BLOBS; number++) {
         write_chunk(number, 1);
     }
-    for (uint8_t number = 1; number <= PIECES; number++) {
+    for (uint8_t number = 1; number <= BLOBS; number++) {
         write_chunk(number, 0);
     }
-    keep(PIECES);
-    for (uint8_t number = 1; number <= PIECES; number++) {
+    keep(BLOBS);
+    for (uint8_t number = 1; number <= BLOBS; number++) {
         expect_chunk(number, 0, OK);
         expect_chunk(number, 1, OK);
         expect_chunk(number, 2, ERR_NOT_FOUND);
@@ -192,7 +192,7 @@ TEST(a_start_deletes_values_that_the_store_does_not_know)
     begin();
     expect_chunk(1, 0, ERR_NOT_FOUND);
     expect_chunk(2, 0, OK);
-    ck_assert_uint_eq(atomic_load(&files.bytes), PIECE);
+    ck_assert_uint_eq(atomic_load(&files.bytes), CHUNK);
     remove_value(2);
     keep(2);
     teardown();
@@ -202,7 +202,7 @@ TEST(a_start_deletes_values_that_the_store_does_not_know)
 static void note(uint8_t number)
 {
     uint8_t name[BLOB_NAME_SIZE], head[BLOB_HEAD_SIZE];
-    struct blob_ref ref = {.size = PIECE - 8, .chunk_size = PIECE};
+    struct blob_ref ref = {.size = CHUNK - 8, .chunk_size = CHUNK};
 
     memset(ref.id, number, sizeof(ref.id));
     blob_head_encode(&ref, 0, true, 0, name, head);
@@ -227,7 +227,7 @@ static bool is_noted(uint8_t number)
 
 static void path_of_value(uint8_t number, char *path, size_t size)
 {
-    int length = snprintf(path, size, "%s/store/pieces/", options.data_dir);
+    int length = snprintf(path, size, "%s/store/blobs/", options.data_dir);
 
     for (size_t i = 0; i < BLOB_ID_SIZE; i++) {
         (void)snprintf(path + length + 2 * i, 3, "%02x", number);
@@ -248,7 +248,7 @@ TEST(a_start_forgets_values_whose_files_are_gone_or_short)
     keep(2);
     blob_files_release(&files);
     path_of_value(2, path, sizeof(path));
-    ck_assert_int_eq(truncate(path, PIECE - 1), 0);
+    ck_assert_int_eq(truncate(path, CHUNK - 1), 0);
     begin();
     ck_assert(is_noted(1));
     ck_assert(!is_noted(2));

@@ -15,7 +15,7 @@ static bool is_found;
 
 static void begin(void)
 {
-    memcpy(directory, "/tmp/ringfort-anchor-XXXXXX", 28);
+    memcpy(directory, "/tmp/ringfort-marker-XXXXXX", 28);
     ck_assert_ptr_nonnull(mkdtemp(directory));
 }
 
@@ -24,7 +24,7 @@ static void end(void)
     char path[128];
 
     commit_marker_close(&file);
-    (void)snprintf(path, sizeof(path), "%s/anchor", directory);
+    (void)snprintf(path, sizeof(path), "%s/commit-marker", directory);
     ck_assert_int_eq(unlink(path), 0);
     ck_assert_int_eq(rmdir(directory), 0);
 }

@@ -11,7 +11,6 @@
 
 #include "config/options.h"
 #include "node/node.h"
-#include "quorum/record/blob_ref.h"
 #include "storage/storage.h"
 #include "tests/lib/unit.h"
 
@@ -80,7 +79,7 @@ TEST(a_store_that_was_never_open_is_replaced)
 
 TEST(a_store_that_may_have_been_written_is_not_replaced)
 {
-    static const char *const files[] = {"anchor", "store/000004.log", "store/000008.sst"};
+    static const char *const files[] = {"commit-marker", "store/000004.log", "store/000008.sst"};
 
     for (size_t i = 0; i < ARRAY_COUNT(files); i++) {
         begin("MANIFEST-000001\n");
@@ -108,18 +107,10 @@ TEST(an_opened_store_no_longer_uses_the_first_manifest)
     end();
 }
 
-/* Write the format version and, optionally, the metadata of a large value. */
-static void set_format(uint8_t format, bool has_large)
+static void set_format(uint8_t format)
 {
-    uint8_t large[BLOB_NAME_SIZE] = {'b', 'a'};
-
     ck_assert(datadir_open(&datadir, &log_out, &options));
     storage_put(datadir.storage, STORAGE_META, BYTES_LITERAL("format"), (struct bytes){&format, 1});
-    storage_put(datadir.storage, STORAGE_META, BYTES_LITERAL("ballot"), BYTES_LITERAL("one"));
-    if (has_large) {
-        storage_put(datadir.storage, STORAGE_META, (struct bytes){large, sizeof(large)},
-                    BYTES_LITERAL("one"));
-    }
     ck_assert_int_eq(storage_commit(datadir.storage), OK);
     storage_close(datadir.storage);
     commit_marker_close(&datadir.file);
@@ -128,20 +119,10 @@ static void set_format(uint8_t format, bool has_large)
 
 TEST(a_store_of_another_format_does_not_open)
 {
-    static const struct {
-        uint8_t format;
-        bool has_large, opens;
-    } cases[] = {
-        {NODE_FORMAT_VERSION, true, true},
-        {NODE_FORMAT_VERSION + 1, false, false},
-        {NODE_FORMAT_VERSION - 1, false, true},
-        {NODE_FORMAT_VERSION - 1, true, false}, /* Format 1 kept the chunks inside RocksDB. */
-    };
-
-    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+    for (uint8_t format = NODE_FORMAT_VERSION - 1; format <= NODE_FORMAT_VERSION + 1; format++) {
         begin("MANIFEST-000001\n");
-        set_format(cases[i].format, cases[i].has_large);
-        if (cases[i].opens) {
+        set_format(format);
+        if (format == NODE_FORMAT_VERSION) {
             open_and_close();
         } else {
             ck_assert(!datadir_open(&datadir, &log_out, &options));

@@ -28,7 +28,7 @@ static struct log log_out;
 static struct options options;
 static struct disk disk;
 static struct commit_marker_file commit_marker_file;
-static struct commit_marker anchor_found;
+static struct commit_marker marker_found;
 static struct event events[EVENTS_MAX];
 static char values[EVENTS_MAX][16];
 static size_t events_count, events_wanted;
@@ -201,17 +201,17 @@ static void run(void (*first)(void), size_t wanted)
     bool is_found;
     char directory[] = "/tmp/ringfort-disk-XXXXXX", path[64];
     ck_assert_ptr_nonnull(mkdtemp(directory));
-    ck_assert_int_eq(commit_marker_open(&commit_marker_file, directory, &anchor_found, &is_found),
+    ck_assert_int_eq(commit_marker_open(&commit_marker_file, directory, &marker_found, &is_found),
                      0);
     ck_assert(!is_found);
     disk_init(&disk, &loop, &log_out, &options, &store.storage, &commit_marker_file, NULL);
     loop_run(&loop);
     disk_close(&disk);
     commit_marker_close(&commit_marker_file);
-    ck_assert_int_eq(commit_marker_open(&commit_marker_file, directory, &anchor_found, &is_found),
+    ck_assert_int_eq(commit_marker_open(&commit_marker_file, directory, &marker_found, &is_found),
                      0);
     commit_marker_close(&commit_marker_file);
-    (void)snprintf(path, sizeof(path), "%s/anchor", directory);
+    (void)snprintf(path, sizeof(path), "%s/commit-marker", directory);
     ck_assert_int_eq(unlink(path), 0);
     ck_assert_int_eq(rmdir(directory), 0);
     loop_release(&loop);
@@ -504,9 +504,9 @@ static bool is_left(void (*first)(void), enum sync_mode sync)
     options.sync = sync;
     options.sync_interval_ms = 60000; /* Longer than the test. */
     run(first, 1);
-    (void)snprintf(path, sizeof(path), "%s/store/pieces/%032d", directory, 0);
+    (void)snprintf(path, sizeof(path), "%s/store/blobs/%032d", directory, 0);
     bool left = unlink(path) == 0;
-    (void)snprintf(path, sizeof(path), "%s/store/pieces", directory);
+    (void)snprintf(path, sizeof(path), "%s/store/blobs", directory);
     ck_assert_int_eq(rmdir(path), 0);
     (void)snprintf(path, sizeof(path), "%s/store", directory);
     ck_assert_int_eq(rmdir(path), 0);

@@ -135,9 +135,9 @@ END_TEST
 /* The alphabet makes valid requests likely. */
 TEST(random_input_parses_the_same_for_random_splits)
 {
-    static const char *const PIECES[] = {"*1\r\n", "*2\r\n", "$3\r\n", "$0\r\n", "abc",     "\r\n",
-                                         "\r",     "\n",     "\"",     "'",      " ",       "\\x41",
-                                         "*",      "$",      "1",      "-",      "PING\r\n"};
+    static const char *const BLOBS[] = {"*1\r\n", "*2\r\n", "$3\r\n", "$0\r\n", "abc",     "\r\n",
+                                        "\r",     "\n",     "\"",     "'",      " ",       "\\x41",
+                                        "*",      "$",      "1",      "-",      "PING\r\n"};
     struct prng prng;
     prng_init(&prng, 3);
     for (unsigned round = 0; round < 20000; round++) {
@@ -150,7 +150,7 @@ TEST(random_input_parses_the_same_for_random_splits)
         buf_init(&whole, 1 << 16);
         buf_init(&cut, 1 << 16);
         for (uint64_t i = prng_below(&prng, 20); i > 0; i--) {
-            const char *piece = PIECES[prng_below(&prng, ARRAY_COUNT(PIECES))];
+            const char *piece = BLOBS[prng_below(&prng, ARRAY_COUNT(BLOBS))];
             buf_put(&in, piece, strlen(piece));
         }
         buf_put_u8(&in, '\n');
