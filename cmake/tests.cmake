@@ -156,7 +156,11 @@ foreach(folder sim sim/gossip sim/scale fuzz transcripts bench bench/instruction
   endif()
 endforeach()
 
+# `./dev test NAME` builds the targets that the test's command and its REQUIRED_FILES name.
+add_test(NAME select_tests COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/cmake/select_tests_test.py ${CMAKE_BINARY_DIR})
+
 # Checks of the source tree and the documents, each with a negative test.
 add_test(NAME tidy COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/cmake/tidy.py ${CMAKE_BINARY_DIR})
+set_tests_properties(tidy PROPERTIES REQUIRED_FILES $<TARGET_FILE:ringfort>)
 add_test(NAME tidy_negative COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/cmake/tidy_test.py)
 add_test(NAME format COMMAND ${CMAKE_SOURCE_DIR}/cmake/format.sh)

@@ -31,10 +31,10 @@ BY_FUNCTION = [
     ("Polling and thread wake-ups", r"epoll|futex|eventfd"),
 ]
 BY_FOLDER = [
-    ("Record cache", r"quorum/vnode/cache\.c"),
+    ("Record cache", r"quorum/vnode/cache.c"),
     ("Transactions and data types", r"quorum/(txn|scheduler)/|redis/types/"),
     ("Replication", r"quorum/|ring/"),
-    ("Peer message encoding", r"node/peer/|node/frames"),
+    ("Peer message encoding", r"node/peer/|node/frames.c"),
     ("RESP and client sessions", r"redis/"),
     ("Event loop and other", r"node/|storage/"),
 ]

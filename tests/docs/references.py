@@ -3,7 +3,7 @@
 
     references.py BUILD [--negative]
 
-BUILD is the build directory, which lists the tests and contains the programs. File paths in source comments are
+BUILD is the build directory, which lists the tests and the programs. File paths in source comments are
 checked too. --negative introduces one error of each kind, and succeeds only if every error is reported.
 """
 
@@ -54,7 +54,8 @@ def links(page, text):
 
 class Checker:
     def __init__(self, build):
-        self.build = build
+        built = subprocess.run(["ninja", "-C", build, "-t", "targets", "all"], capture_output=True, text=True, check=True)
+        self.targets = {line.split(":")[0] for line in built.stdout.splitlines()}
         self.sources = read_sources()
         self.words = set(re.findall(r"[a-z][\w-]*", "\n".join(self.sources.values()).replace("\\n", " ")))
         listed = subprocess.run(["ctest", "--test-dir", build, "-N"], capture_output=True, text=True, check=True)
@@ -66,7 +67,7 @@ class Checker:
 
     def missing_paths(self, text):
         return [f"{path}: no such file" for path in sorted(set(re.findall(PATH, text)))
-                if not (ROOT / path).exists() and not (self.build / path).exists()]
+                if not (ROOT / path).exists() and path not in self.targets]
 
     def missing_subcommands(self, text):
         for name, rest in re.findall(r"\./dev ([a-z-]+)([^`#\n]*)", text):
@@ -103,7 +104,7 @@ class Checker:
     def source_problems(self):
         return ([f"{name}: {problem}" for name, text in self.sources.items() for problem in self.missing_paths(text)] +
                 [f"dev: starts {name}, which is not built" for name in re.findall(r"build/release/([\w/.-]+)", self.dev)
-                 if not (self.build / name).exists()])
+                 if name not in self.targets])
 
 
 def main():

@@ -1,0 +1,81 @@
+#!/usr/bin/env python3
+"""Find the tests that `./dev test NAME...` means, and what must be built for them.
+
+    select_tests.py BUILD_DIRECTORY NAME...
+
+A NAME is the name of a test, a transcript (`FOLDER/NAME`, or `NAME`) or a folder of transcripts (`txn/`), a shell pattern
+of such names, or the path of a test's source file. The output has three lines, each of which may be empty: the build
+targets, a regular expression for `ctest -R`, and the files of the transcripts. An unknown name gives status 2.
+
+A test needs the targets that its command names, and those in its REQUIRED_FILES property.
+"""
+
+import difflib
+import fnmatch
+import os
+import pathlib
+import re
+import subprocess
+import sys
+
+ROOT = pathlib.Path(__file__).resolve().parents[1]
+TRANSCRIPTS = ROOT / "tests/transcripts"
+
+
+def read_tests(directory):
+    """Return {test: the words of its command and properties}. `ctest --show-only` omits the commands that are not built."""
+    tests = {}
+    text = (directory / "CTestTestfile.cmake").read_text()
+    for name, rest in re.findall(r"^(?:add_test|set_tests_properties)\(\[=\[(.*?)\]=\](.*)", text, re.M):
+        tests.setdefault(name, []).extend(re.findall(r'[^";]+', rest.split("_BACKTRACE_TRIPLES")[0]))
+    for name in re.findall(r'^subdirs\("(.*)"\)', text, re.M):
+        tests.update(read_tests(directory / name))
+    return tests
+
+
+def matches(name, tests, transcripts):
+    """Return the tests and the transcripts that `name` selects."""
+    if os.path.isfile(name):
+        path = pathlib.Path(name).resolve()
+        if path in transcripts.values():
+            return [], [path]
+        return [test for test, words in tests.items() if test == path.stem or str(path) in words], []
+    found = fnmatch.filter(tests, name)
+    if name in tests:
+        return found, []
+    patterns = (name + "*",) if name.endswith("/") else (name, "*/" + name)
+    return found, [transcripts[each] for pattern in patterns for each in fnmatch.filter(transcripts, pattern)]
+
+
+def unknown(name, names):
+    """Return the error message for `name`, with the most similar of `names`."""
+    word = pathlib.Path(name).stem
+    near = [each for each in names if word in each] or difflib.get_close_matches(name, names, n=5)
+    advice = "Similar names: " + ", ".join(near[:10]) if near else "`ctest --test-dir build/dev -N` lists the tests"
+    return f"dev: no test or transcript is named '{name}'. {advice}."
+
+
+def main():
+    build = pathlib.Path(sys.argv[1]).resolve()
+    tests = read_tests(build)
+    transcripts = {f"{path.parent.name}/{path.stem}": path for path in sorted(TRANSCRIPTS.glob("*/*.txt"))}
+    chosen, files = set(), set()
+    for name in sys.argv[2:]:
+        found, paths = matches(name, tests, transcripts)
+        if not found and not paths:
+            print(unknown(name, [*tests, *transcripts]), file=sys.stderr)
+            return 2
+        chosen.update(found)
+        files.update(paths)
+    listing = subprocess.run(["ninja", "-C", build, "-t", "targets", "all"], check=True, text=True, capture_output=True)
+    known = {line.split(":")[0] for line in listing.stdout.splitlines()}
+    words = [word for test in chosen for word in tests[test]] + (tests["transcripts"] if files else [])
+    needed = {os.path.relpath(os.path.realpath(word), build) for word in words if os.path.isabs(word)}
+    print(*sorted(needed & known))
+    print(f"^({'|'.join(sorted(chosen))})$" if chosen else "")
+    print(*sorted(os.path.relpath(path, ROOT) for path in files))
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
