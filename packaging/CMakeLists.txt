@@ -7,7 +7,7 @@ add_custom_command(OUTPUT ${generated}/ringfort.conf
   COMMAND ${MODEL_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/generate.py $<TARGET_FILE:ringfort> ${generated}
   DEPENDS ringfort generate.py ${CMAKE_SOURCE_DIR}/tests/chaos/run ${CMAKE_SOURCE_DIR}/tests/chaos/scripts.py
   COMMENT "Generating the configuration file, the manual pages and the shell completion")
-add_custom_target(installable ALL DEPENDS ${generated}/ringfort.conf check_history count_pages skew)
+add_custom_target(installable ALL DEPENDS ${generated}/ringfort.conf check_history list_pages skew)
 
 # This step runs first. It needs the prefix, which `cmake --install --prefix` can change after configuration.
 install(CODE "set(SOURCE \"${CMAKE_CURRENT_SOURCE_DIR}\")
@@ -22,7 +22,7 @@ install(FILES ${generated}/ringfort.zsh DESTINATION share/zsh/vendor-completions
 install(FILES prometheus/alerts.yml DESTINATION share/ringfort/prometheus)
 install(FILES grafana/ringfort.json DESTINATION share/ringfort/grafana)
 
-install(TARGETS check_history count_pages skew DESTINATION ${chaos})
+install(TARGETS check_history list_pages skew DESTINATION ${chaos})
 install(PROGRAMS ${CMAKE_SOURCE_DIR}/tests/chaos/run DESTINATION ${chaos})
 file(GLOB scripts CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/tests/chaos/*.py)
 list(FILTER scripts EXCLUDE REGEX "/(alarms|long_cut|smoke|users_test)\\.py$") # The tests of the scripts.

@@ -2,9 +2,9 @@
 # namespaces, and fail with an explanation on a machine that does not allow them.
 add_executable(check_history check_history.c)
 target_link_libraries(check_history PRIVATE rf_testlib)
-add_executable(count_pages count_pages.c)
-target_link_libraries(count_pages PRIVATE rf_quorum_record rf_storage_rocks)
-add_dependencies(check_history count_pages) # The audit looks for it beside check_history.
+add_executable(list_pages list_pages.c)
+target_link_libraries(list_pages PRIVATE rf_quorum_record rf_storage_rocks)
+add_dependencies(check_history list_pages) # The audit looks for it beside check_history.
 # The library is preloaded into nodes with and without sanitizers, so it is built without any.
 add_library(skew MODULE skew.c)
 set_target_properties(skew PROPERTIES PREFIX "")

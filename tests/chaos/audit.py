@@ -22,7 +22,9 @@ from transactions import check_holds, check_ids, check_totals, total_of
 from workload import elements_of
 
 CONVERGE_S = 30
-COLLECT_S = 100  # The page collector repeats a failed attempt after 30 s (quorum/gc/page_gc.c).
+# Twice the longest delay of the page collector, PASS_AFTER_FAILURE_MS in quorum/gc/page_gc.c. It normally needs a few
+# seconds, and must not need the periodic pass, which comes after 600 s.
+COLLECT_S = 60
 BATCH = 200
 READER = 1000  # First client number used for the audit's own register reads.
 
@@ -204,32 +206,32 @@ def audit_sets(records, nodes, finding):
         check_sets(records.places(), contents, finding)
 
 
-def count_pages(program, nodes):
-    """Return {node name: the number of pages in its store}."""
-    counts = {}
+def list_pages(program, nodes):
+    """Return {node name: a description of each page in its store}."""
+    pages = {}
     for node in nodes:
-        for _ in range(5):  # A compaction can remove a file while count_pages opens the store.
+        for _ in range(5):  # A compaction can remove a file while list_pages opens the store.
             result = subprocess.run([program, os.path.join(node.directory, "store")], capture_output=True, text=True,
                                     check=False, timeout=300)
             if result.returncode == 0:
                 break
         else:
-            raise Failed(f"count_pages cannot read the store of {node.name}: {result.stderr}")
-        counts[node.name] = int(result.stdout)
-    return counts
+            raise Failed(f"list_pages cannot read the store of {node.name}: {result.stderr}")
+        pages[node.name] = result.stdout.splitlines()
+    return pages
 
 
 def audit_pages(records, nodes, program, finding):
-    """Delete all collections and wait for the page collector. Return the earlier page counts."""
-    before = count_pages(program, nodes)
-    finding.looked += sum(before.values())
+    """Delete all collections and wait for the page collector. Return the earlier pages."""
+    before = list_pages(program, nodes)
+    finding.looked += sum(map(len, before.values()))
     read_all(nodes[0], [("DEL", key) for key in records.keys()])
     deadline = time.monotonic() + COLLECT_S
-    counts = before
-    while any(counts.values()) and time.monotonic() < deadline:
-        time.sleep(1.5)  # The collector starts a second after a DEL, and counting is expensive.
-        counts = count_pages(program, nodes)
-    check_no_pages(counts, finding)
+    left = before
+    while any(left.values()) and time.monotonic() < deadline:
+        time.sleep(1.5)  # The collector starts a second after a DEL, and listing is expensive.
+        left = list_pages(program, nodes)
+    check_no_pages(left, finding)
     return before
 
 
@@ -322,8 +324,8 @@ class Audit:
         audit_queue(records, nodes[-1], self.finding("the queue delivered each element at most once and lost none"))
         self.findings.append(records.set_finding)
         audit_sets(records, nodes, records.set_finding)
-        self.pages = audit_pages(records, nodes, os.path.join(os.path.dirname(self.checker), "count_pages"),
-                                 self.finding("no page of a deleted collection is left (count_pages)"))
+        self.pages = audit_pages(records, nodes, os.path.join(os.path.dirname(self.checker), "list_pages"),
+                                 self.finding("no page of a deleted collection is left (list_pages)"))
 
     def history_path(self):
         return os.path.join(self.chaos.cluster.directory, "history")

@@ -11,6 +11,7 @@ import math
 from client import OK, UNCERTAIN
 
 DELETED = "(deleted)"  # The history treats DEL as the last append to a list.
+PAGES_SHOWN = 20  # Per node, in the report of a failure.
 
 # One transaction on the lists. `answered` is infinite if the outcome is uncertain.
 #   appends  [(list, element, the new length or None if it is unknown)]
@@ -128,8 +129,8 @@ def check_sets(places, contents, finding):
             finding.object(f"{member} is in {keys}, but must be in one of {allowed}")
 
 
-def check_no_pages(counts, finding):
-    """No node may store a page after all collections were deleted. `counts` is {node: pages}."""
-    for node, pages in counts.items():
-        if pages > 0:
-            finding.object(f"{node} still stores {pages} pages")
+def check_no_pages(stored, finding):
+    """No node may store a page after all collections were deleted. `stored` is {node: descriptions of pages}."""
+    for node, pages in stored.items():
+        if pages:
+            finding.object(f"{node} still stores {len(pages)} pages: {'; '.join(pages[:PAGES_SHOWN])}")
