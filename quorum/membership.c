@@ -175,7 +175,11 @@ bool quorum_drained(const struct quorum *quorum, uint16_t partition)
 
 void quorum_set_disk_space(struct quorum *quorum, uint16_t member, enum disk_space disk_space)
 {
-    member_set_disk_space(&quorum->env, member, disk_space);
+    ASSERT(member < quorum->env.options.members_count);
+    if (quorum->env.members[member].disk_space != disk_space) {
+        member_set_disk_space(&quorum->env, member, disk_space);
+        page_gc_on_disk_space(&quorum->page_gc);
+    }
 }
 
 uint32_t quorum_transfers_eta_s(const struct quorum *quorum)

@@ -1,6 +1,7 @@
 /* quorum/gc/page_gc.c - the page collector: finds the collections that may have ended. */
 #include "quorum/gc/page_gc.h"
 
+#include "base/hash.h"
 #include "base/mutant.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
@@ -16,6 +17,8 @@ enum {
     /* By then the other replicas have the write too, and have published the event of an expiry. */
     CANDIDATE_DELAY_MS = 1000,
     QUEUE_MAX = 64 * 1024,
+    /* A reclaim takes seconds to fail, so more retries would hold up the other candidates. */
+    FAILED_MAX = 2 * PAGE_RECLAIMS_MAX,
     CANDIDATES_PER_RUN = 1024,
     PASS_SOON_MS = 5000, /* Events within this time share one pass. */
     PASS_AFTER_FAILURE_MS = 30000,
@@ -24,6 +27,30 @@ enum {
     /* One empty visit is not enough, because a seek does not see the open batch. */
     VISITS = 2,
 };
+
+static void enqueue(struct page_gc *gc, struct page_gc_candidate candidate);
+
+/* Return true if this node is responsible for `partition`. Otherwise the caller leaves its work
+ * undone, and on_status plans a pass if this node becomes responsible. */
+static bool takes_work(struct page_gc *gc, uint16_t partition)
+{
+    bool is_responsible = page_reclaims_is_responsible(&gc->reclaims, partition);
+
+    gc->skipped[partition] |= !is_responsible;
+    return is_responsible;
+}
+
+/* Start a reclaim. One that is running may have read too early, so the candidate waits for it. */
+static void start_reclaim(struct page_gc *gc, struct page_gc_candidate candidate)
+{
+    if (page_reclaims_has(&gc->reclaims, &candidate.id)) {
+        enqueue(gc, candidate);
+    } else if (candidate.reason == PAGE_GC_NEW_PAGE) {
+        page_reclaim_start_if_no_descriptor(&gc->reclaims, &candidate.id);
+    } else {
+        page_reclaim_start(&gc->reclaims, &candidate.id);
+    }
+}
 
 /* -- The pass. */
 
@@ -105,9 +132,7 @@ static void on_seek(void *context, uint64_t token, enum err err,
         if (gc->reclaims.count == PAGE_RECLAIMS_MAX) {
             return; /* The seek is repeated. */
         }
-        if (!page_reclaims_has(&gc->reclaims, &id)) {
-            page_reclaim_start(&gc->reclaims, &id);
-        }
+        start_reclaim(gc, (struct page_gc_candidate){.id = id});
         last = page_key(&gc->env->step, &id, UINT64_MAX);
         /* Only a corrupt key sorts above the last possible page of its id. */
         last = bytes_compare(last, entries[0].key) > 0 ? last : entries[0].key;
@@ -126,7 +151,7 @@ static void find_slot(struct page_gc *gc)
         }
         uint16_t partition =
             (uint16_t)slot_partition((uint16_t)gc->slot, gc->env->options.partitions_count);
-        if (page_reclaims_is_responsible(&gc->reclaims, partition)) {
+        if (takes_work(gc, partition)) {
             return;
         }
     }
@@ -178,9 +203,15 @@ static void arm_queue(struct page_gc *gc)
     }
 }
 
-static void enqueue(struct page_gc *gc, const struct collection_id *id, uint16_t partition)
+static uint64_t hash_of(const struct page_gc_candidate *candidate)
 {
-    if (MUTANT(page_gc_no_queue)) {
+    return hash_xxh3((struct bytes){candidate->id.bytes, COLLECTION_ID_SIZE}) + candidate->reason;
+}
+
+/* Add a candidate, unless its collection is already queued for the same reason. */
+static void enqueue(struct page_gc *gc, struct page_gc_candidate candidate)
+{
+    if (MUTANT(page_gc_no_queue) || map_get(&gc->queued, hash_of(&candidate)) != NULL) {
         return;
     }
     if (gc->queue_count == QUEUE_MAX) {
@@ -190,10 +221,24 @@ static void enqueue(struct page_gc *gc, const struct collection_id *id, uint16_t
     if (gc->queue_count == gc->queue_capacity) {
         grow_queue(gc);
     }
-    gc->queue[(gc->queue_first + gc->queue_count++) % gc->queue_capacity] =
-        (struct page_gc_candidate){*id, gc->env->now.ns + CANDIDATE_DELAY_MS * MS, partition};
-    ASSERT(gc->queue_count <= QUEUE_MAX);
+    candidate.due_ns = gc->env->now.ns + CANDIDATE_DELAY_MS * MS;
+    gc->queue[(gc->queue_first + gc->queue_count++) % gc->queue_capacity] = candidate;
+    (void)map_set(&gc->queued, hash_of(&candidate), gc);
+    gc->failed_count += candidate.reason == PAGE_GC_FAILED;
+    ASSERT(gc->queue_count == gc->queued.count);
     arm_queue(gc);
+}
+
+static struct page_gc_candidate dequeue(struct page_gc *gc)
+{
+    ASSERT(gc->queue_count > 0);
+    const struct page_gc_candidate candidate = gc->queue[gc->queue_first];
+
+    gc->queue_first = (gc->queue_first + 1) % gc->queue_capacity;
+    gc->queue_count--;
+    (void)map_remove(&gc->queued, hash_of(&candidate));
+    gc->failed_count -= candidate.reason == PAGE_GC_FAILED;
+    return candidate;
 }
 
 static void on_queue_timer(void *context, struct timer *timer)
@@ -202,30 +247,31 @@ static void on_queue_timer(void *context, struct timer *timer)
 
     ASSERT(timer == &gc->queue_timer);
     for (unsigned left = CANDIDATES_PER_RUN; left > 0 && gc->queue_count > 0; left--) {
-        const struct page_gc_candidate candidate = gc->queue[gc->queue_first];
-        if (candidate.due_ns > gc->env->now.ns || gc->reclaims.count == PAGE_RECLAIMS_MAX) {
+        if (gc->queue[gc->queue_first].due_ns > gc->env->now.ns ||
+            gc->reclaims.count == PAGE_RECLAIMS_MAX) {
             break;
         }
-        gc->queue_first = (gc->queue_first + 1) % gc->queue_capacity;
-        gc->queue_count--;
-        if (!page_reclaims_is_responsible(&gc->reclaims, candidate.partition)) {
-            continue;
-        }
-        if (page_reclaims_has(&gc->reclaims, &candidate.id)) {
-            enqueue(gc, &candidate.id,
-                    candidate.partition); /* That reclaim may have read the head. */
+        struct page_gc_candidate candidate = dequeue(gc);
+        if (candidate.rounds > 0) {
+            candidate.rounds--;
+            enqueue(gc, candidate);
         } else {
-            page_reclaim_start(&gc->reclaims, &candidate.id);
+            start_reclaim(gc, candidate);
         }
     }
     arm_queue(gc);
 }
 
-static void on_reclaim_end(void *context, bool failed)
+static void on_reclaim_end(void *context, const struct collection_id *id, bool failed)
 {
     struct page_gc *gc = context;
+    struct env *env = gc->env;
 
-    if (failed) {
+    /* The reclaim has left the pages alone if this node is not responsible for them. */
+    (void)takes_work(gc, partition_of_key(env, page_key(&env->step, id, PAGE_DESCRIPTOR)));
+    if (failed && gc->failed_count < FAILED_MAX) {
+        enqueue(gc, (struct page_gc_candidate){.id = *id, .reason = PAGE_GC_FAILED});
+    } else if (failed) {
         plan_pass(gc, PASS_AFTER_FAILURE_MS);
     }
     arm_queue(gc);
@@ -259,6 +305,29 @@ static bool has_value(const struct object *object)
     return top != NULL && !version_deletes(top);
 }
 
+/* Return true if the cache shows that the descriptor is stored. Its removal will invoke rule 2. */
+static bool has_cached_descriptor(struct page_gc *gc, const struct collection_id *id)
+{
+    struct object object;
+    uint64_t sequence;
+
+    return store_peek(gc->store, page_key(&gc->env->step, id, PAGE_DESCRIPTOR), &object,
+                      &sequence) &&
+           has_value(&object);
+}
+
+/* Rule 1. The responsible replica may never store the head, so the others check too. They take
+ * turns, which keeps their transactions from conflicting. */
+static void on_head_dropped(struct page_gc *gc, struct bytes key, const struct collection_id *id)
+{
+    uint16_t partition = partition_of_key(gc->env, key);
+    int rounds = page_reclaims_is_responsible(&gc->reclaims, partition)
+                     ? 0
+                     : MAX(1, gc->env->replicas[partition].self);
+
+    enqueue(gc, (struct page_gc_candidate){.id = *id, .rounds = (uint8_t)rounds});
+}
+
 static void on_change(void *context, struct bytes key, const struct object *before,
                       const struct object *after)
 {
@@ -269,12 +338,17 @@ static void on_change(void *context, struct bytes key, const struct object *befo
     if (page_key_parse(key, &id, &number)) {
         note_slot(gc, key_slot(key));
         plan_pass(gc, period_ms(gc));
-        /* A new descriptor counts too: its transaction may also have replaced the head, which is
-         * then never stored. A local reclaim that deletes a descriptor goes on to the pages by
-         * itself. */
-        if (number == PAGE_DESCRIPTOR && has_value(before) != has_value(after) &&
-            !page_reclaims_has(&gc->reclaims, &id)) {
-            enqueue(gc, &id, partition_of_key(gc->env, key));
+        if (has_value(before) == has_value(after) ||
+            !takes_work(gc, partition_of_key(gc->env, key))) {
+            return;
+        }
+        if (number == PAGE_DESCRIPTOR) {
+            /* Rule 2. The transaction that adds a descriptor may also replace the head, which is
+             * then never stored. */
+            enqueue(gc, (struct page_gc_candidate){.id = id});
+        } else if (has_value(after) && !has_cached_descriptor(gc, &id)) {
+            /* Rule 3. A reclaim deletes only the pages that are stored here while it runs. */
+            enqueue(gc, (struct page_gc_candidate){.id = id, .reason = PAGE_GC_NEW_PAGE});
         }
         return;
     }
@@ -284,8 +358,18 @@ static void on_change(void *context, struct bytes key, const struct object *befo
                                      : *before;
     for (uint32_t i = 0; i < stored.versions_count; i++) {
         if (head_id(&stored.versions[i], &id) && !has_head(after, &id)) {
-            enqueue(gc, &id, partition_of_key(gc->env, key));
+            on_head_dropped(gc, key, &id);
         }
+    }
+}
+
+static void on_status(void *context, uint16_t partition)
+{
+    struct page_gc *gc = context;
+
+    if (gc->skipped[partition] && page_reclaims_is_responsible(&gc->reclaims, partition)) {
+        gc->skipped[partition] = false;
+        plan_pass(gc, PASS_SOON_MS);
     }
 }
 
@@ -310,6 +394,13 @@ void page_gc_on_member(struct page_gc *gc)
     plan_pass(gc, PASS_SOON_MS);
 }
 
+void page_gc_on_disk_space(struct page_gc *gc)
+{
+    for (uint32_t i = 0; i < gc->env->options.partitions_count; i++) {
+        on_status(gc, (uint16_t)i);
+    }
+}
+
 uint32_t page_gc_pending(const struct page_gc *gc)
 {
     return gc->queue_count + gc->reclaims.count;
@@ -323,10 +414,12 @@ void page_gc_init(struct page_gc *gc, struct vnode_layer *layer, struct coordina
         .vnodes = &layer->vnodes,
         .store = &layer->store,
         .queue_timer = {.fire = on_queue_timer, .context = gc},
+        .skipped = mem_alloc_zero(layer->env->options.partitions_count, sizeof(bool)),
         .visits = mem_alloc_zero(SLOTS_COUNT, 1),
         .pass_timer = {.fire = on_pass_timer, .context = gc},
         .pass_due_ns = UINT64_MAX,
     };
+    map_init(&gc->queued);
     buf_init(&gc->from_key, SIZE_MAX);
     page_reclaims_init(&gc->reclaims, gc->vnodes, coordinator, protocol,
                        (struct page_reclaim_hooks){on_reclaim_end, gc});
@@ -334,6 +427,7 @@ void page_gc_init(struct page_gc *gc, struct vnode_layer *layer, struct coordina
                                                        .on_change = on_change,
                                                        .on_replicas = on_partition,
                                                        .on_caught_up = on_partition,
+                                                       .on_status = on_status,
                                                        .on_counted = on_counted});
 }
 
@@ -341,6 +435,8 @@ void page_gc_release(struct page_gc *gc)
 {
     page_reclaims_release(&gc->reclaims);
     buf_release(&gc->from_key);
+    map_release(&gc->queued);
+    mem_free(gc->skipped);
     mem_free(gc->visits);
     mem_free(gc->queue);
 }

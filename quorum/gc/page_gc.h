@@ -1,23 +1,39 @@
 /* quorum/gc/page_gc.h - the page collector: finds the collections that may have ended.
  *
  * DEL, SET, expiry and FLUSHALL replace only the head of a collection (quorum/record/page.h). A
- * replica that drops a head, or adds or drops a descriptor, queues the collection's id, and the
- * responsible replica passes the id to page_reclaim.h a second later. The queue is bounded and is
- * lost in a crash, so a pass also visits all local collections, with one seek for each. A pass runs
- * every `page-gc-period-s`, and soon after anything that may have lost an id. A node without pages
- * does no work. Pure. */
+ * change of a local record queues the collection's id, which is passed to page_reclaim.h a second
+ * later. A replica can miss any write and receive the others in any order, so three rules are
+ * needed:
+ *
+ *  1. Every replica that drops a head checks its collection. The responsible replica goes first.
+ *  2. The responsible replica checks a collection whose descriptor it adds or drops.
+ *  3. The responsible replica checks a collection of which it adds a page but has no descriptor.
+ *
+ * The queue is bounded and is lost in a crash, so a pass also visits all local collections, with
+ * one seek for each. A pass runs every `page-gc-period-s`, soon after anything that may have lost
+ * an id, and soon after this node has become responsible for work that it had left to another. A
+ * node without pages does no work. Pure. */
 #pragma once
 
+#include "base/map.h"
 #include "quorum/gc/page_reclaim.h"
 
 struct store;
 struct vnode_layer;
 
+/* Why a collection is queued. */
+enum page_gc_reason {
+    PAGE_GC_CHANGED,  /* Rules 1 and 2. */
+    PAGE_GC_NEW_PAGE, /* Rule 3. */
+    PAGE_GC_FAILED,   /* Its reclaim has failed. */
+};
+
 /* A collection that may have ended. */
 struct page_gc_candidate {
     struct collection_id id;
     uint64_t due_ns;
-    uint16_t partition; /* Of the record that was dropped. */
+    uint8_t reason; /* enum page_gc_reason. */
+    uint8_t rounds; /* How often the candidate returns to the end of the queue before its turn. */
 };
 
 /* The struct must not move after page_gc_init. */
@@ -30,7 +46,12 @@ struct page_gc {
     /* The queue of candidates: a ring buffer, in the order of `due_ns`. */
     struct page_gc_candidate *queue;
     uint32_t queue_first, queue_count, queue_capacity;
+    struct map queued;     /* The set of the candidates, by a hash of the id and the reason. */
+    uint32_t failed_count; /* The candidates with PAGE_GC_FAILED. */
     struct timer queue_timer;
+
+    /* By partition: work was left to another replica, because this node was not responsible. */
+    bool *skipped;
 
     /* By slot: the passes that must still find the slot empty before it is skipped. */
     uint8_t *visits;
@@ -53,5 +74,7 @@ void page_gc_release(struct page_gc *gc);
 void page_gc_on_page_found(struct page_gc *gc, uint16_t slot);
 /* Handle a change in the reachability of a member, which can make this node responsible. */
 void page_gc_on_member(struct page_gc *gc);
+/* Handle a change in the free disk space of a member, which can make this node responsible. */
+void page_gc_on_disk_space(struct page_gc *gc);
 /* Return the number of collections that are queued or are being reclaimed. */
 uint32_t page_gc_pending(const struct page_gc *gc);

@@ -1,5 +1,8 @@
 /* quorum/gc/page_reclaim.c - proves that a collection has ended, and deletes its pages.
  *
+ *     read_local_descriptor (optional) --> the descriptor is stored: end
+ *        |
+ *        v
  *     read_descriptor --> read_head --> the key is absent: delete_descriptor_and_key --+
  *        |                  |     |                                                    |
  *        | absent           |     +---> another value: get_head --> delete_descriptor -+
@@ -62,7 +65,7 @@ static void end(struct page_reclaim *reclaim, bool failed)
     reclaim->step = NULL;
     all->count--;
     all->env->stats.page_gc.failures += failed;
-    all->hooks.on_end(all->hooks.context, failed);
+    all->hooks.on_end(all->hooks.context, &reclaim->id, failed);
 }
 
 static void retry(struct page_reclaim *reclaim)
@@ -359,6 +362,25 @@ static void read_descriptor(struct page_reclaim *reclaim)
                     (struct txn_read_waiter){on_descriptor_read, reclaim, 0});
 }
 
+static void on_local_descriptor_read(void *context, uint64_t token,
+                                     const struct txn_read_result *result)
+{
+    struct page_reclaim *reclaim = context;
+
+    (void)token;
+    if (result->outcome == OUTCOME_DONE && result->record.live) {
+        end(reclaim, false /* failed */);
+    } else {
+        schedule(reclaim, read_descriptor, 0);
+    }
+}
+
+static void read_local_descriptor(struct page_reclaim *reclaim)
+{
+    txn_read(reclaim->all->protocol, page_key(&reclaim->arena, &reclaim->id, PAGE_DESCRIPTOR),
+             deadline_ns(reclaim), (struct txn_read_waiter){on_local_descriptor_read, reclaim, 0});
+}
+
 /* -- The set of reclaims. */
 
 void page_reclaims_init(struct page_reclaims *all, struct vnodes *vnodes,
@@ -406,7 +428,7 @@ bool page_reclaims_has(const struct page_reclaims *all, const struct collection_
     return false;
 }
 
-void page_reclaim_start(struct page_reclaims *all, const struct collection_id *id)
+static struct page_reclaim *add_reclaim(struct page_reclaims *all, const struct collection_id *id)
 {
     struct page_reclaim *reclaim = all->entries;
 
@@ -421,5 +443,15 @@ void page_reclaim_start(struct page_reclaims *all, const struct collection_id *i
     arena_init(&reclaim->arena, 960);
     all->count++;
     all->env->stats.page_gc.collections_checked++;
-    schedule(reclaim, read_descriptor, 0);
+    return reclaim;
+}
+
+void page_reclaim_start(struct page_reclaims *all, const struct collection_id *id)
+{
+    schedule(add_reclaim(all, id), read_descriptor, 0);
+}
+
+void page_reclaim_start_if_no_descriptor(struct page_reclaims *all, const struct collection_id *id)
+{
+    schedule(add_reclaim(all, id), read_local_descriptor, 0);
 }

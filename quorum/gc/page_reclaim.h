@@ -39,7 +39,7 @@ struct page_reclaim {
 /* `on_end` is called when a reclaim has ended. `failed` means that garbage may be left because a
  * step failed repeatedly. The hook must not start a reclaim. */
 struct page_reclaim_hooks {
-    void (*on_end)(void *context, bool failed);
+    void (*on_end)(void *context, const struct collection_id *id, bool failed);
     void *context;
 };
 
@@ -70,3 +70,5 @@ bool page_reclaims_has(const struct page_reclaims *all, const struct collection_
  * reclaims must be in progress. A node that is not responsible for the partition of the pages
  * deletes only the descriptor. */
 void page_reclaim_start(struct page_reclaims *all, const struct collection_id *id);
+/* As page_reclaim_start, but end after one local read if this node stores the descriptor. */
+void page_reclaim_start_if_no_descriptor(struct page_reclaims *all, const struct collection_id *id);

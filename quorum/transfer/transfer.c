@@ -392,6 +392,7 @@ static void catchup_cancel_push(struct transfers *transfers, uint16_t partition)
 {
     ASSERT(transfers->by_partition[partition]->progress.sending_writes);
     stop_push(transfers, partition);
+    vnodes_notify_status(transfers->vnodes, partition);
     handoff_next(transfers, partition);
 }
 

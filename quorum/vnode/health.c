@@ -286,6 +286,9 @@ void health_note_peer_syncing(struct health *health, uint16_t partition, uint16_
         orphan_set_retry(health->orphans);
         health_recheck(health);
     }
+    if (replica >= 0 && on) {
+        vnodes_notify_status(health->vnodes, partition);
+    }
 }
 
 void health_note_peer_behind(struct health *health, uint16_t partition, uint16_t member, bool on)
@@ -295,6 +298,9 @@ void health_note_peer_behind(struct health *health, uint16_t partition, uint16_t
     if (replica >= 0 &&
         vnode_set_peer_behind(&health->vnodes->partitions[partition], (unsigned)replica, on)) {
         health_recheck(health);
+    }
+    if (replica >= 0 && on) {
+        vnodes_notify_status(health->vnodes, partition);
     }
 }
 

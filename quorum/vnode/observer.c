@@ -88,6 +88,17 @@ void vnodes_notify_caught_up(const struct vnodes *vnodes, uint16_t partition)
     }
 }
 
+void vnodes_notify_status(const struct vnodes *vnodes, uint16_t partition)
+{
+    ASSERT(partition < vnodes->env->options.partitions_count);
+    for (unsigned i = 0; i < vnodes->observers_count; i++) {
+        const struct vnode_observer *observer = &vnodes->observers[i];
+        if (observer->on_status != NULL) {
+            observer->on_status(observer->context, partition);
+        }
+    }
+}
+
 void vnodes_notify_rebuilt(const struct vnodes *vnodes, uint16_t partition)
 {
     ASSERT(partition < vnodes->env->options.partitions_count);

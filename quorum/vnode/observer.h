@@ -30,6 +30,9 @@ struct vnode_observer {
     void (*on_replica_reset)(void *context, uint16_t partition, unsigned replica);
     /* A partition transfer into this vnode has ended. */
     void (*on_caught_up)(void *context, uint16_t partition);
+    /* Another replica is catching up, or this vnode has cancelled its rebuild. The event may
+     * repeat. */
+    void (*on_status)(void *context, uint16_t partition);
     /* A transfer that did more than supply missed writes has ended. */
     void (*on_rebuilt)(void *context, uint16_t partition);
     /* The rebuild of a vnode has begun, advanced or ended. Other replicas should learn it soon. */
@@ -57,6 +60,7 @@ void vnodes_notify_collected(const struct vnodes *vnodes, struct bytes key,
 void vnodes_notify_replicas(const struct vnodes *vnodes, uint16_t partition);
 void vnodes_notify_replica_reset(const struct vnodes *vnodes, uint16_t partition, unsigned replica);
 void vnodes_notify_caught_up(const struct vnodes *vnodes, uint16_t partition);
+void vnodes_notify_status(const struct vnodes *vnodes, uint16_t partition);
 void vnodes_notify_rebuilt(const struct vnodes *vnodes, uint16_t partition);
 void vnodes_notify_rebuild(const struct vnodes *vnodes);
 void vnodes_notify_suspect(const struct vnodes *vnodes, uint16_t partition);

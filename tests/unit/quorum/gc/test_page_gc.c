@@ -8,6 +8,7 @@
 #include "quorum/membership.h"
 #include "quorum/quorum.h"
 #include "quorum/record/page.h"
+#include "quorum/vnode/health.h"
 
 #include "tests/lib/harnesses/txn_cluster.h"
 #include "tests/lib/unit.h"
@@ -15,7 +16,11 @@
 
 enum mutant mutant_on;
 
-enum { PROMPT_MS = 3000, PERIOD_MS = 60000 /* As txn_cluster_new sets it. */ };
+enum {
+    PROMPT_MS = 3000,
+    LATE_MS = 10000,   /* Enough for recovery, anti-entropy and a pass that follows an event. */
+    PERIOD_MS = 60000, /* As txn_cluster_new sets it. */
+};
 
 /* The replicas of the key "a", in order. The first one is responsible for it. */
 static uint16_t first, second, third;
@@ -157,7 +162,7 @@ TEST(one_replica_deletes_the_pages_soon_after_the_head_has_gone)
         ck_assert_msg(pages_on(cluster, third) == (way == REPLACED ? 2 : 0), "way %u", way);
         ck_assert_uint_eq(stats_of(cluster, first)->page_gc.pages_deleted, 150);
         ck_assert_uint_eq(stats_of(cluster, first)->page_gc.collections_ended, 1);
-        ck_assert_uint_eq(stats_of(cluster, second)->page_gc.collections_checked, 0);
+        ck_assert_uint_eq(stats_of(cluster, second)->page_gc.collections_ended, 0);
         ck_assert_uint_eq(cluster->expired_count, way == EXPIRED ? 3 : 0);
         ck_assert(way != OVERWRITTEN || shows(get(cluster, A, "a"), "text"));
         txn_cluster_free(cluster);
@@ -241,7 +246,9 @@ TEST(a_pass_costs_per_collection_and_finds_pages_without_a_descriptor)
 
     create(cluster, "a", 300, 0);
     create(cluster, "{a}b", 300, 0);
+    mutant_on = MUTANT_page_gc_no_queue;
     ck_assert(put_pages(cluster, second, &stray, 3)->ok);
+    mutant_on = MUTANT_none;
     txn_cluster_run(cluster, PERIOD_MS / 2);
     uint64_t scanned = stats_of(cluster, first)->records_scanned;
     txn_cluster_run(cluster, PERIOD_MS);
@@ -265,6 +272,235 @@ TEST(the_passes_end_with_the_last_page)
     txn_cluster_free(cluster);
 }
 
+/* -- No order of events leaves garbage to the periodic pass. */
+
+static bool is_about_a(const struct envelope *envelope)
+{
+    struct key_parts parts;
+
+    return key_decode(envelope->message->key, &parts) == OK &&
+           bytes_equal(parts.user, bytes_of("a"));
+}
+
+static bool is_about_descriptor(const struct envelope *envelope)
+{
+    struct collection_id id;
+    uint64_t number;
+
+    return page_key_parse(envelope->message->key, &id, &number) && number == PAGE_DESCRIPTOR;
+}
+
+static struct txn_cluster *cluster_without_periodic_pass(uint16_t count)
+{
+    struct txn_cluster *cluster = cluster_of(count);
+
+    for (uint16_t i = 0; i < count; i++) {
+        cluster->nodes[i].quorum->env.options.page_gc_period_s = 86400;
+    }
+    return cluster;
+}
+
+static const struct replica_list *replicas_of_name(struct txn_cluster *cluster, const char *name)
+{
+    const struct env *env = &cluster->nodes[A].quorum->env;
+
+    return &env->replicas[partition_of_key(env, txn_cluster_key(cluster, name))];
+}
+
+static void start_reclaim(struct txn_cluster *cluster, const struct collection_id *id)
+{
+    page_reclaim_start(&cluster->nodes[first].quorum->page_gc.reclaims, id);
+    txn_cluster_run(cluster, 10);
+}
+
+/* Let all messages flow, and check that every node loses its pages. Free the cluster. */
+static void expect_no_pages(struct txn_cluster *cluster)
+{
+    txn_cluster_filter(cluster, NULL);
+    txn_cluster_run(cluster, LATE_MS);
+    for (uint16_t i = 0; i < cluster->count; i++) {
+        ck_assert_uint_eq(pages_on(cluster, i), 0);
+        ck_assert_uint_eq(page_gc_pending(&cluster->nodes[i].quorum->page_gc), 0);
+    }
+    txn_cluster_free(cluster);
+}
+
+/* Anti-entropy makes no progress. */
+static enum fate drop_reports(const struct txn_cluster *cluster, const struct envelope *e)
+{
+    (void)cluster;
+    return e->message->type == MESSAGE_REPORT ? FATE_DROP : FATE_DELIVER;
+}
+
+static enum fate first_hears_nothing(const struct txn_cluster *cluster, const struct envelope *e)
+{
+    return e->to == first ? FATE_DROP : drop_reports(cluster, e);
+}
+
+TEST(pages_that_reach_the_responsible_replica_after_its_reclaim_are_collected)
+{
+    struct txn_cluster *cluster = cluster_without_periodic_pass(3);
+    const struct collection_id id = create(cluster, "a", 2, 0);
+
+    txn_cluster_filter(cluster, first_hears_nothing);
+    ck_assert(commit_two(cluster, second,
+                         put(page_key(&cluster->arena, &id, 3), VALUE_STRING, bytes_of("page")),
+                         put(page_key(&cluster->arena, &id, 4), VALUE_STRING, bytes_of("page")))
+                  ->ok);
+    txn_cluster_filter(cluster, drop_reports);
+    ck_assert(set(cluster, third, "a", NULL)->ok);
+    txn_cluster_run(cluster, LATE_MS);
+    ck_assert_uint_eq(stats_of(cluster, first)->page_gc.pages_deleted, 2);
+
+    expect_no_pages(cluster);
+}
+
+static enum fate first_keeps_page_intents(const struct txn_cluster *cluster,
+                                          const struct envelope *e)
+{
+    bool is_hidden = key_is_page(e->message->key) && !is_about_descriptor(e) &&
+                     (e->from == first || (e->to == first && is_resolution(e)));
+    bool inquires = e->from == first && e->message->type == MESSAGE_TXN_CALL;
+
+    return is_hidden || inquires ? FATE_PARK : drop_reports(cluster, e);
+}
+
+TEST(pages_that_were_only_intents_during_the_reclaim_are_collected)
+{
+    struct txn_cluster *cluster = cluster_without_periodic_pass(3);
+
+    txn_cluster_filter(cluster, first_keeps_page_intents);
+    create(cluster, "a", 2, 0);
+    ck_assert(set(cluster, third, "a", NULL)->ok);
+    txn_cluster_run(cluster, PROMPT_MS);
+    ck_assert_uint_eq(stats_of(cluster, first)->page_gc.collections_ended, 1);
+    ck_assert_uint_eq(pages_on(cluster, first), 0);
+
+    expect_no_pages(cluster);
+}
+
+static enum fate first_misses_a(const struct txn_cluster *cluster, const struct envelope *e)
+{
+    return e->to == first && is_about_a(e) ? FATE_DROP : drop_reports(cluster, e);
+}
+
+TEST(a_head_that_the_responsible_replica_never_stored_leads_to_its_pages)
+{
+    struct txn_cluster *cluster = cluster_without_periodic_pass(3);
+    char name[] = "b";
+
+    while (replicas_of_name(cluster, name)->members[0] == first) {
+        ck_assert(++name[0] <= 'z');
+    }
+    const struct collection_id id = create(cluster, name, 2, 0);
+    txn_cluster_filter(cluster, first_misses_a);
+    move(cluster, &id, name, "a");
+    txn_cluster_run(cluster, LATE_MS);
+    const struct outcome_of *deleted = set(cluster, third, "a", NULL);
+    txn_cluster_run(cluster, 100);
+    ck_assert(deleted->ok);
+
+    expect_no_pages(cluster);
+}
+
+/* Create a collection as "a", and rename it to a key of which `first` is no replica. */
+static struct collection_id create_elsewhere(struct txn_cluster *cluster, char name[2])
+{
+    const struct env *env = &cluster->nodes[A].quorum->env;
+    const struct collection_id id = create(cluster, "a", 2, 0);
+
+    while (replica_index(env, partition_of_key(env, txn_cluster_key(cluster, name)), first) >= 0) {
+        ck_assert(++name[0] <= 'z');
+    }
+    move(cluster, &id, "a", name);
+    txn_cluster_run(cluster, LATE_MS);
+    return id;
+}
+
+static enum fate park_replies_to_first(const struct txn_cluster *cluster, const struct envelope *e)
+{
+    (void)cluster;
+    return e->to == first && e->message->type == MESSAGE_TXN_REPLY ? FATE_PARK : FATE_DELIVER;
+}
+
+TEST(a_descriptor_that_is_deleted_while_a_reclaim_finds_the_head_leads_to_its_pages)
+{
+    struct txn_cluster *cluster = cluster_without_periodic_pass(6);
+    char name[] = "b";
+    const struct collection_id id = create_elsewhere(cluster, name);
+
+    txn_cluster_filter(cluster, park_replies_to_first);
+    start_reclaim(cluster, &id);
+    ck_assert(set(cluster, A, name, NULL)->ok);
+    txn_cluster_run(cluster, PROMPT_MS);
+    ck_assert_uint_eq(pages_on(cluster, first), 2);
+
+    expect_no_pages(cluster);
+}
+
+static enum fate drop_descriptor(const struct txn_cluster *cluster, const struct envelope *e)
+{
+    (void)cluster;
+    return is_about_descriptor(e) || e->message->type == MESSAGE_TXN_CALL ? FATE_DROP
+                                                                          : FATE_DELIVER;
+}
+
+TEST(a_failed_reclaim_is_repeated_by_a_node_that_stores_only_the_head)
+{
+    struct txn_cluster *cluster = cluster_without_periodic_pass(6);
+    char name[] = "b";
+
+    create_elsewhere(cluster, name);
+    const uint16_t node = replicas_of_name(cluster, name)->members[0];
+    txn_cluster_filter(cluster, drop_descriptor);
+    ck_assert(set(cluster, node, name, NULL)->ok);
+    txn_cluster_run(cluster, 60000);
+    ck_assert_uint_eq(stats_of(cluster, node)->page_gc.failures, 1);
+
+    expect_no_pages(cluster);
+}
+
+TEST(a_replica_that_becomes_responsible_collects_what_it_had_left_to_another)
+{
+    enum { FULL, SYNCING, BEHIND, WAYS };
+
+    for (unsigned way = 0; way < WAYS; way++) {
+        struct txn_cluster *cluster = cluster_without_periodic_pass(3);
+        struct quorum *quorum = cluster->nodes[second].quorum;
+        uint16_t partition = partition_of_key(&quorum->env, txn_cluster_key(cluster, "a"));
+        create(cluster, "a", 2, 0);
+        cluster->nodes[first].paused = true;
+        ck_assert(set(cluster, third, "a", NULL)->ok);
+        txn_cluster_run(cluster, LATE_MS);
+        ck_assert_uint_gt(pages_on(cluster, third), 0);
+
+        if (way == FULL) {
+            quorum_set_disk_space(quorum, first, DISK_SPACE_FULL);
+        } else {
+            (way == SYNCING ? health_note_peer_syncing : health_note_peer_behind)(
+                &quorum->vnode.health, partition, first, true);
+        }
+        txn_cluster_run(cluster, LATE_MS);
+        ck_assert_msg(pages_on(cluster, third) == 0, "way %u", way);
+        txn_cluster_free(cluster);
+    }
+}
+
+TEST(new_pages_of_a_live_collection_cause_no_check)
+{
+    struct txn_cluster *cluster = cluster_of(3);
+    const struct collection_id id = create(cluster, "a", 2, 0);
+
+    txn_cluster_run(cluster, PROMPT_MS);
+    uint64_t checked = stats_of(cluster, first)->page_gc.collections_checked;
+    ck_assert(put_pages(cluster, second, &id, 100)->ok);
+    txn_cluster_run(cluster, PROMPT_MS);
+
+    ck_assert_uint_eq(stats_of(cluster, first)->page_gc.collections_checked, checked);
+    ck_assert_uint_eq(stats_of(cluster, second)->page_gc.collections_checked, 0);
+    txn_cluster_free(cluster);
+}
+
 /* -- Other work. */
 
 TEST(active_expiry_skips_the_pages_of_its_slot)
@@ -284,12 +520,6 @@ TEST(active_expiry_skips_the_pages_of_its_slot)
     ck_assert_uint_eq(cluster->expired_count, 3);
     ck_assert_uint_lt(stats_of(cluster, first)->records_scanned - scanned, 200);
     txn_cluster_free(cluster);
-}
-
-static enum fate drop_reports(const struct txn_cluster *cluster, const struct envelope *e)
-{
-    (void)cluster;
-    return e->message->type == MESSAGE_REPORT ? FATE_DROP : FATE_DELIVER;
 }
 
 TEST(more_page_tombstones_than_the_queue_holds_are_collected)
@@ -332,22 +562,6 @@ TEST(a_replica_that_missed_many_pages_needs_one_more_attempt)
 
 /* -- Scenarios. */
 
-static bool is_about_a(const struct envelope *envelope)
-{
-    struct key_parts parts;
-
-    return key_decode(envelope->message->key, &parts) == OK &&
-           bytes_equal(parts.user, bytes_of("a"));
-}
-
-static bool is_about_descriptor(const struct envelope *envelope)
-{
-    struct collection_id id;
-    uint64_t number;
-
-    return page_key_parse(envelope->message->key, &id, &number) && number == PAGE_DESCRIPTOR;
-}
-
 static enum fate park_reads_of_a(const struct txn_cluster *cluster, const struct envelope *e)
 {
     (void)cluster;
@@ -372,12 +586,6 @@ static enum fate hide_commit_of_descriptor(const struct txn_cluster *cluster,
 {
     (void)cluster;
     return is_about_descriptor(e) && hides_commit(e) ? FATE_DROP : FATE_DELIVER;
-}
-
-static void start_reclaim(struct txn_cluster *cluster, const struct collection_id *id)
-{
-    page_reclaim_start(&cluster->nodes[first].quorum->page_gc.reclaims, id);
-    txn_cluster_run(cluster, 10);
 }
 
 /* Return true if a collection of two pages is still whole after all messages flow again. */
@@ -477,7 +685,14 @@ UNIT_MAIN(one_replica_deletes_the_pages_soon_after_the_head_has_gone,
           another_replica_goes_on_when_the_collecting_one_dies,
           pages_are_deleted_while_the_disks_are_too_full_for_writes,
           a_pass_costs_per_collection_and_finds_pages_without_a_descriptor,
-          the_passes_end_with_the_last_page, active_expiry_skips_the_pages_of_its_slot,
+          the_passes_end_with_the_last_page,
+          pages_that_reach_the_responsible_replica_after_its_reclaim_are_collected,
+          pages_that_were_only_intents_during_the_reclaim_are_collected,
+          a_head_that_the_responsible_replica_never_stored_leads_to_its_pages,
+          a_descriptor_that_is_deleted_while_a_reclaim_finds_the_head_leads_to_its_pages,
+          a_failed_reclaim_is_repeated_by_a_node_that_stores_only_the_head,
+          a_replica_that_becomes_responsible_collects_what_it_had_left_to_another,
+          new_pages_of_a_live_collection_cause_no_check, active_expiry_skips_the_pages_of_its_slot,
           more_page_tombstones_than_the_queue_holds_are_collected,
           a_replica_that_missed_many_pages_needs_one_more_attempt,
           each_scenario_passes_and_fails_with_its_mutant)
