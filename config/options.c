@@ -2,7 +2,6 @@
 
 #include "config/address.h"
 #include "config/parse.h"
-#include "config/table.h"
 #include "config/tls_options.h"
 
 #include <stdio.h>
@@ -14,6 +13,76 @@ enum {
     PAUSE_DIVISOR = 16,
     PAUSE_SHARE_MIN = 16 * 1024,
 };
+
+enum kind {
+    KIND_NUMBER,      /* A 32-bit number from min to max. */
+    KIND_POWER,       /* A KIND_NUMBER that is a power of two. */
+    KIND_OR_NEVER,    /* A KIND_NUMBER, or -1, stored as UINT32_MAX. */
+    KIND_OR_DEFAULT,  /* A KIND_NUMBER, or "default", stored as 0. */
+    KIND_SIZE,        /* A 64-bit size with an optional unit; "auto" if that is the default. */
+    KIND_SWITCH,      /* A bool: yes or no. */
+    KIND_CHOICE,      /* An enum: one of `choices`. */
+    KIND_CONSISTENCY, /* db.N.consistency; the field is a struct options_database. */
+    KIND_TEXT,        /* Any text that fits the field. */
+    KIND_SECRET,      /* A KIND_TEXT that is never shown. */
+    KIND_NAME,        /* 1 to 63 letters, digits, '.', '_' and '-'. */
+    KIND_RACK,        /* A KIND_NAME that may contain '/' or be empty. */
+    KIND_LISTEN,      /* host:port, or off. */
+    KIND_ADDRESS,     /* host:port, or empty. */
+    KIND_ADDRESSES,   /* Comma-separated host:port, or empty. */
+    KIND_MEMBERS,
+    KIND_EVENTS, /* Letters of notify-keyspace-events. */
+    KIND_PERCENTILES,
+};
+
+struct option {
+    const char *name;
+    size_t offset, size;
+    enum kind kind;
+    uint64_t min, max;
+    const char *const *choices; /* NULL-terminated; the index is the value of the enum. */
+    const char *initial;
+    enum option_setting setting;
+    const char *help;
+};
+
+/* Enums and counts are stored as 32-bit numbers. */
+_Static_assert(sizeof(enum consistency) == 4 && sizeof(enum sync_mode) == 4, "enums have 32 bits");
+_Static_assert(sizeof(enum sloppy_option) == 4, "enums have 32 bits");
+_Static_assert(sizeof(unsigned) == 4, "counts have 32 bits");
+
+/* clang-format off */
+#define KB ((uint64_t)1024)
+#define MB (1024 * KB)
+#define GB (1024 * MB)
+#define NAMES(...) (const char *const[]){__VA_ARGS__, NULL}
+#define RANGE(kind, min, max) KIND_##kind, min, max, NULL
+#define FORM(kind) RANGE(kind, 0, 0)
+#define CHOICE(...) KIND_CHOICE, 0, 0, NAMES(__VA_ARGS__)
+#define ROW(name, field, ...) \
+    {name, offsetof(struct options, field), sizeof(((struct options *)0)->field), __VA_ARGS__},
+#define OPTION(name, type, field, ...) ROW(name, field, __VA_ARGS__)
+#define GROUP_OPTION(group, name, type, field, ...) ROW(name, group.field, __VA_ARGS__)
+#define BEGIN_GROUP(tag)
+#define END_GROUP(group)
+#define OVERRIDE(i, name, field, setting, ...) \
+    ROW("db." #i "." name, field, __VA_ARGS__, "default", setting, \
+        "Overrides " name " for database " #i ".")
+#define DATABASE(i) \
+    OVERRIDE(i, "r", databases[i].r, SET_AT_RESTART, RANGE(OR_DEFAULT, 1, OPTIONS_N_MAX)) \
+    OVERRIDE(i, "w", databases[i].w, SET_AT_RESTART, RANGE(OR_DEFAULT, 1, OPTIONS_N_MAX)) \
+    OVERRIDE(i, "consistency", databases[i], SET_NEVER, \
+             KIND_CONSISTENCY, 0, 0, NAMES("default", "linearizable", "quorum")) \
+    OVERRIDE(i, "sloppy-quorum", databases[i].sloppy, SET_AT_RUN_TIME, \
+             CHOICE("default", "yes", "no"))
+
+static const struct option OPTIONS[] = {
+#include "config/table.h"
+    DATABASE(0) DATABASE(1) DATABASE(2) DATABASE(3) DATABASE(4) DATABASE(5) DATABASE(6) DATABASE(7)
+    DATABASE(8) DATABASE(9) DATABASE(10) DATABASE(11) DATABASE(12) DATABASE(13) DATABASE(14)
+    DATABASE(15)
+};
+/* clang-format on */
 
 static const struct option *option_find(const char *key)
 {
@@ -295,7 +364,7 @@ enum err options_set(struct options *options, const char *key, const char *value
         return ERR_NOT_FOUND;
     }
     enum err err = set(options, option, value, error);
-    options->tls.has_auth_clients |= err == OK && strcmp(key, "tls-auth-clients") == 0;
+    options->has_tls_auth_clients |= err == OK && strcmp(key, "tls-auth-clients") == 0;
     return err;
 }
 
@@ -324,6 +393,34 @@ bool options_range(const char *key, int64_t *min, int64_t *max)
     *min = option->kind == KIND_OR_NEVER ? -1 : (int64_t)option->min;
     *max = (int64_t)option->max;
     return true;
+}
+
+unsigned options_count(void)
+{
+    return ARRAY_COUNT(OPTIONS);
+}
+
+unsigned options_index(const char *key)
+{
+    const struct option *option = option_find(key);
+
+    ASSERT(option != NULL);
+    return (unsigned)(option - OPTIONS);
+}
+
+enum option_setting options_setting(unsigned index)
+{
+    ASSERT(index < ARRAY_COUNT(OPTIONS));
+    return OPTIONS[index].setting;
+}
+
+uint64_t options_number(const struct options *options, unsigned index)
+{
+    const struct option *option = &OPTIONS[index];
+    const void *field = (const char *)options + option->offset;
+
+    ASSERT(option->kind == KIND_NUMBER || option->kind == KIND_SIZE);
+    return option->kind == KIND_SIZE ? *(const uint64_t *)field : *(const uint32_t *)field;
 }
 
 const char *options_get(const struct options *options, const char *key, struct arena *arena)

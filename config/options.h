@@ -7,7 +7,6 @@
 
 #include "base/arena.h"
 #include "base/bytes.h"
-#include "gossip/timing.h"
 
 enum {
     OPTIONS_TEXT_MAX = 256,
@@ -15,6 +14,7 @@ enum {
     OPTIONS_MEMBERS_MAX = 1024,
     OPTIONS_DATABASES_COUNT = 16,
     OPTIONS_N_MAX = 7,
+    OPTIONS_INDIRECT_MAX = 8, /* The largest value of gossip-indirect-probes. */
 };
 
 /* The default of peer-listen, which other machines cannot reach. */
@@ -41,13 +41,16 @@ enum notify_class {
     NOTIFY_MISS = 1 << 13,
 };
 enum log_format { LOG_FORMAT_TEXT, LOG_FORMAT_JSON };
+enum log_level_option { OPTION_LOG_DEBUG, OPTION_LOG_INFO, OPTION_LOG_WARNING, OPTION_LOG_ERROR };
+enum allow_open_option { ALLOW_OPEN_NO, ALLOW_OPEN_HTTP, ALLOW_OPEN_YES };
+enum tls_auth_option { TLS_AUTH_YES, TLS_AUTH_NO, TLS_AUTH_OPTIONAL };
 
-struct options_tls {
-    char cert_file[OPTIONS_TEXT_MAX]; /* "" if the client listeners do not use TLS. */
-    char key_file[OPTIONS_TEXT_MAX], ca_cert_file[OPTIONS_TEXT_MAX];
-    enum tls_auth_option { TLS_AUTH_YES, TLS_AUTH_NO, TLS_AUTH_OPTIONAL } auth_clients;
-    bool has_auth_clients; /* tls-auth-clients was set, and is not merely the default. */
-    bool http;
+/* When an option can be set. */
+enum option_setting {
+    SET_AT_RUN_TIME, /* CONFIG SET changes the option. */
+    SET_UP_TO_START, /* The same, but only up to its value at startup, which sizes a resource. */
+    SET_AT_RESTART,
+    SET_NEVER, /* The option applies when the cluster is created. */
 };
 
 struct options_member {
@@ -68,114 +71,34 @@ struct options_database {
 /* The value "auto" of a size option. */
 #define OPTIONS_AUTO UINT64_MAX
 
-/* A field is named after its option; config/table.h describes each option. */
+/* config/table.h has the fields of the options. A listener that is off is "", and -1 is
+ * UINT32_MAX. The shell replaces OPTIONS_AUTO by a size. */
 struct options {
-    /* Addresses and paths. A listener that is off is "". */
-    char data_dir[OPTIONS_TEXT_MAX];
-    char client_listen[OPTIONS_TEXT_MAX], cluster_listen[OPTIONS_TEXT_MAX];
-    char peer_listen[OPTIONS_TEXT_MAX], http_listen[OPTIONS_TEXT_MAX];
-    char advertise_client[OPTIONS_TEXT_MAX], advertise_cluster[OPTIONS_TEXT_MAX];
-    char advertise_peer[OPTIONS_TEXT_MAX];
+#define OPTION(name, type, field, ...) __typeof__(type) field;
+#define GROUP_OPTION(group, ...) OPTION(__VA_ARGS__)
+#define BEGIN_GROUP(tag) struct tag {
+#define END_GROUP(group)                                                                           \
+    }                                                                                              \
+    group;
+#include "config/table.h"
+#undef OPTION
+#undef GROUP_OPTION
+#undef BEGIN_GROUP
+#undef END_GROUP
+    struct options_database databases[OPTIONS_DATABASES_COUNT]; /* The db.N.* options. */
 
-    /* Identity and membership. */
-    struct options_member members[OPTIONS_MEMBERS_MAX];
-    unsigned members_count; /* 0 for a single-node store. */
-    char join[OPTIONS_TEXT_MAX];
-    char replace[64];
-    char cluster_name[64], node_name[64], rack[64];
-    unsigned weight, partitions;
-
-    /* Replication and durability. */
-    unsigned n, r, w;
-    enum consistency consistency;
-    bool sloppy_quorum;
-    struct options_database databases[OPTIONS_DATABASES_COUNT];
-    enum sync_mode sync;
-    uint32_t sync_interval_ms, commit_marker_sync_ms;
-    uint32_t request_timeout_ms, max_clock_drift_ms;
-
-    /* Authentication. */
-    char secret_file[OPTIONS_TEXT_MAX];
-    uint8_t secret[OPTIONS_SECRET_MAX];
-    size_t secret_size; /* The shell reads the secret from secret_file; 0 if there is none. */
-    char accept_secret_file[OPTIONS_TEXT_MAX];
-    uint8_t accept_secret[OPTIONS_SECRET_MAX];
-    size_t accept_secret_size;
-    struct options_tls tls;
-    char users_file[OPTIONS_TEXT_MAX];
-    char users[16 * 1024]; /* Content of users_file, read by the shell. */
-    uint32_t users_max_stale_ms;
+    /* What the parser and the shell derive from the options. */
+    unsigned members_count;    /* 0 for a single-node store. */
+    bool has_tls_auth_clients; /* tls-auth-clients was set, and is not merely the default. */
+    uint8_t secret[OPTIONS_SECRET_MAX], accept_secret[OPTIONS_SECRET_MAX];
+    size_t secret_size, accept_secret_size; /* 0 if there is no such secret. */
+    char users[16 * 1024];                  /* The content of users-file. */
     enum default_user {
         DEFAULT_USER_AS_REQUIREPASS, /* users_file does not define the default user. */
         DEFAULT_USER_OPEN,           /* users_file defines it without a password. */
         DEFAULT_USER_CLOSED,         /* users_file gives it a password or disables it. */
     } default_user;
-    char requirepass[OPTIONS_TEXT_MAX], requirepass_file[OPTIONS_TEXT_MAX];
-    enum allow_open_option { ALLOW_OPEN_NO, ALLOW_OPEN_HTTP, ALLOW_OPEN_YES } allow_open;
-
-    /* Logging and monitoring. */
-    enum log_level_option {
-        OPTION_LOG_DEBUG,
-        OPTION_LOG_INFO,
-        OPTION_LOG_WARNING,
-        OPTION_LOG_ERROR
-    } log_level;
-    enum log_format log_format;
-    enum debug_command_option enable_debug_command;
-    uint32_t slowlog_slower_than_us; /* UINT32_MAX disables the slow log. */
-    uint32_t slowlog_max_len;
-    uint32_t latency_threshold_ms;
-    bool latency_tracking;
-    char latency_percentiles[128];
-    uint32_t notify_events; /* Mask of enum notify_class. */
-
-    /* Limits. Reaching one causes an error reply, a counted drop, or back-pressure. */
-    uint32_t max_clients;
-    uint32_t table_files_max; /* Open RocksDB table files; the shell derives it from ulimit -n. */
-    uint32_t client_idle_s;   /* The option `timeout`. */
-    uint64_t max_value_bytes, max_request_bytes;
-    uint64_t cache_bytes; /* The shell replaces OPTIONS_AUTO by a size. */
-    uint64_t large_value_bytes;
-    uint64_t large_bytes_per_second;
-    uint64_t write_buffer_bytes;
-    uint32_t client_pipeline_max;
-    uint64_t client_output_max_bytes;
-    uint64_t clients_max_bytes; /* The option `maxmemory-clients`. */
-    uint64_t client_pause_bytes;
-    uint64_t pubsub_max_bytes;
-    uint32_t script_max_time_ms;
-    uint64_t script_max_memory_bytes;
-    uint32_t stream_node_max_entries;
-    uint64_t pubsub_output_max_bytes, pubsub_output_soft_bytes;
-    uint32_t pubsub_output_soft_ms;
-    uint32_t requests_max;
-    uint32_t admitted_requests_max;
-    uint64_t peer_queue_max_bytes;
-
-    /* Transactions. */
-    struct {
-        uint32_t keys_max, time_max_ms, token_ttl_s;
-        uint64_t bytes_max;
-    } txn;
-
-    /* Background work and failure detection. */
-    uint64_t log_partition_max_bytes;
-    uint32_t transfer_chunk_keys;
-    uint64_t transfer_bytes_per_second;
-    uint64_t scrub_bytes_per_second;
-    uint32_t scrub_period_s;
-    uint32_t backup_max_age_s;
-    uint32_t page_gc_period_s;
-    uint64_t hint_bytes_max;
-    uint64_t hint_bytes_per_second;
-    uint32_t siblings_max;
-    uint32_t hedge_ms;
-    uint32_t peer_alive_ms;
-    struct gossip_timing gossip;
-    uint32_t gossip_push_pull_ms;
-    uint32_t anti_entropy_interval_ms;
-    uint32_t actor_gc_threshold;
-    uint64_t disk_reserve_bytes;
+    uint32_t table_files_max; /* Open RocksDB table files, according to ulimit -n. */
 };
 
 /* Set every option to its default. node_name stays empty; the shell sets it to the host name. */
@@ -195,6 +118,14 @@ const char *options_get(const struct options *options, const char *key, struct a
 /* Get the range of a plain numeric option. Return false, and change nothing, for any other key. */
 MUST_CHECK bool options_range(const char *key, int64_t *min, int64_t *max);
 
+/* Return the number of options. */
+unsigned options_count(void);
+/* Return the number of the option `key`, which must exist. */
+unsigned options_index(const char *key);
+/* Return when option number `index`, which must exist, can be set. */
+enum option_setting options_setting(unsigned index);
+/* Return the value of option number `index`, which must be a number or a size. */
+uint64_t options_number(const struct options *options, unsigned index);
 /* Return the name of option number `index`, or NULL past the last option. */
 const char *options_key(unsigned index);
 /* Return the description of option number `index`, or NULL past the last option. */

@@ -7,7 +7,7 @@ enum err tls_options_check(const struct options *options, struct buf *error)
     const struct options_tls *tls = &options->tls;
     bool has_cert = tls->cert_file[0] != '\0', has_key = tls->key_file[0] != '\0';
     bool has_ca = tls->ca_cert_file[0] != '\0';
-    bool verifies = has_cert && tls->has_auth_clients && tls->auth_clients != TLS_AUTH_NO;
+    bool verifies = has_cert && options->has_tls_auth_clients && tls->auth_clients != TLS_AUTH_NO;
     const struct {
         bool is_broken;
         const char *message;

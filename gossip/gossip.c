@@ -25,7 +25,7 @@ struct probe {
     uint32_t number;
     bool acked, answered;           /* Any ACK arrived; a direct ACK arrived. */
     uint64_t began_ns, indirect_ns; /* Start of the probe and of its indirect phase. */
-    uint16_t asked[TIMING_INDIRECT_MAX];
+    uint16_t asked[OPTIONS_INDIRECT_MAX];
     unsigned asked_count, nacks; /* Bit i of `nacks`: asked[i] sent a NACK. */
 };
 
@@ -69,7 +69,7 @@ struct envelope {
 
 static unsigned transmits_max(const struct gossip *gossip)
 {
-    return timing_transmits(&gossip->options.timing, gossip->table.active_count);
+    return timing_transmits(gossip->options.timing, gossip->table.active_count);
 }
 
 /* Lifeguard's buddy system: a datagram to a suspect starts with the rumor about that suspect. */
@@ -160,7 +160,7 @@ static void send_ping(struct gossip *gossip, uint16_t to, uint32_t number)
 /* Record evidence that this node is slow (Lifeguard, section IV-A). */
 static void worsen_health(struct gossip *gossip, unsigned by)
 {
-    gossip->stats.health = MIN(gossip->stats.health + by, gossip->options.timing.health_max);
+    gossip->stats.health = MIN(gossip->stats.health + by, gossip->options.timing->health_max);
 }
 
 static void update_rtt(struct link *link, uint64_t rtt_ns)
@@ -247,7 +247,7 @@ static void probe_on_nack(struct gossip *gossip, uint16_t from, uint32_t number)
 {
     struct probe *probe = &gossip->probe;
 
-    ASSERT(probe->asked_count <= TIMING_INDIRECT_MAX);
+    ASSERT(probe->asked_count <= OPTIONS_INDIRECT_MAX);
     for (unsigned i = 0; i < probe->asked_count && probe->number == number; i++) {
         if (probe->asked[i] == from) {
             probe->nacks |= 1U << i;
@@ -272,7 +272,7 @@ static void probe_on_ask(struct gossip *gossip, uint64_t now_ns, uint16_t asker,
                 .number = ++gossip->number,
                 .asker_number = number,
                 .began_ns = now_ns,
-                .end_ns = now_ns + gossip->options.timing.probe_ms * 300000ULL,
+                .end_ns = now_ns + gossip->options.timing->probe_ms * 300000ULL,
             };
             gossip->relays_ns = MIN(gossip->relays_ns, relay->end_ns);
             send_ping(gossip, target, relay->number);
@@ -301,7 +301,7 @@ static uint16_t next_target(struct gossip *gossip)
 
 static void probe_begin(struct gossip *gossip, uint64_t now_ns)
 {
-    const struct gossip_timing *timing = &gossip->options.timing;
+    const struct gossip_timing *timing = gossip->options.timing;
     struct probe *probe = &gossip->probe;
     unsigned health = gossip->stats.health;
 
@@ -325,7 +325,7 @@ static void probe_begin(struct gossip *gossip, uint64_t now_ns)
 static void probe_indirect(struct gossip *gossip)
 {
     struct probe *probe = &gossip->probe;
-    const unsigned wanted = gossip->options.timing.indirect;
+    const unsigned wanted = gossip->options.timing->indirect;
     unsigned seen = 0;
 
     ASSERT(probe->member != ROSTER_NONE);
@@ -405,7 +405,7 @@ static bool was_paused(struct gossip *gossip, uint64_t now_ns)
 {
     uint64_t late_ns = now_ns - MIN(now_ns, gossip->period_ns);
 
-    if (late_ns < gossip->options.timing.probe_ms * 1000000ULL || MUTANT(gossip_pause_ignored)) {
+    if (late_ns < gossip->options.timing->probe_ms * 1000000ULL || MUTANT(gossip_pause_ignored)) {
         return false;
     }
     gossip->stats.pauses++;
@@ -605,12 +605,12 @@ struct gossip *gossip_new(const struct gossip_options *options, uint64_t now_ns)
     uint16_t capacity = options->roster->capacity;
 
     ASSERT(options->run_id != 0);
-    ASSERT(options->timing.probe_ms > 0);
-    ASSERT(options->timing.indirect <= TIMING_INDIRECT_MAX);
+    ASSERT(options->timing->probe_ms > 0);
+    ASSERT(options->timing->indirect <= OPTIONS_INDIRECT_MAX);
     gossip->options = *options;
     prng_init(&gossip->prng, options->seed);
-    table_init(&gossip->table, capacity, options->self, &gossip->options.timing,
-               options->io.changed, options->io.context);
+    table_init(&gossip->table, capacity, options->self, gossip->options.timing, options->io.changed,
+               options->io.context);
     table_add(&gossip->table, now_ns, options->self, options->incarnation);
     gossip->links = mem_alloc_zero(capacity, sizeof(gossip->links[0]));
     probe_order_init(&gossip->order, capacity);
@@ -619,7 +619,7 @@ struct gossip *gossip_new(const struct gossip_options *options, uint64_t now_ns)
         gossip->relays[i].target = ROSTER_NONE;
     }
     gossip->relays_ns = UINT64_MAX;
-    gossip->period_ns = now_ns + prng_below(&gossip->prng, options->timing.probe_ms * 1000000ULL);
+    gossip->period_ns = now_ns + prng_below(&gossip->prng, options->timing->probe_ms * 1000000ULL);
     buf_init(&gossip->out, DATAGRAM_SIZE_MAX);
     return gossip;
 }

@@ -392,31 +392,8 @@ void wiring_create_quorum(struct node *node, uint64_t hash_seed)
         .self = node->members.self,
         .members_count = node->members.count,
         .is_router = node->members.items[node->members.self].ring.weight == 0,
-        .n = (uint8_t)options->n,
-        .r = (uint8_t)options->r,
-        .w = (uint8_t)options->w,
         .partitions_count = options->partitions,
         .hash_seed = hash_seed,
-        .cache_bytes = options->cache_bytes / 2, /* Until the first EVENT_STATS. */
-        .log_partition_max_bytes = options->log_partition_max_bytes,
-        .transfer_chunk_keys = options->transfer_chunk_keys,
-        .transfer_bytes_per_second = options->transfer_bytes_per_second,
-        .scrub_bytes_per_second = options->scrub_bytes_per_second,
-        .scrub_period_s = options->scrub_period_s,
-        .page_gc_period_s = options->page_gc_period_s,
-        .value_max_bytes = options->max_value_bytes,
-        .blob_bytes_per_second = options->large_bytes_per_second,
-        .hint_bytes_max = options->hint_bytes_max,
-        .hint_bytes_per_second = options->hint_bytes_per_second,
-        .max_clock_drift_ms = options->max_clock_drift_ms,
-        .hedge_ms = options->hedge_ms,
-        .requests_max = options->requests_max,
-        .siblings_max = options->siblings_max,
-        .txn_keys_max = options->txn.keys_max,
-        .txn_bytes_max = options->txn.bytes_max,
-        .txn_time_max_ms = options->txn.time_max_ms,
-        .txn_token_ttl_s = options->txn.token_ttl_s,
-        .clock_exchange_ms = options->anti_entropy_interval_ms,
         .place = &node->topology.place,
         .budget = &node->env.budget,
         .io = quorum_io_of(node),
@@ -426,7 +403,7 @@ void wiring_create_quorum(struct node *node, uint64_t hash_seed)
     if (node->env.quorum != NULL) {
         quorum_free(node->env.quorum);
     }
-    node->env.quorum = quorum_new(&quorum);
+    node->env.quorum = quorum_new(options, &quorum);
 }
 
 /* -- Requests of the client side: struct clients_io. */

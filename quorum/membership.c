@@ -150,10 +150,9 @@ const struct replica_sets *quorum_replica_sets(const struct quorum *quorum, uint
     return placement_replica_sets(&quorum->env, partition);
 }
 
-void quorum_set_replication(struct quorum *quorum, uint8_t n, uint8_t r, uint8_t w,
-                            uint8_t replicas_max)
+void quorum_set_replication(struct quorum *quorum, uint8_t replicas_max)
 {
-    placement_set_quorum_sizes(&quorum->env, n, r, w, replicas_max);
+    placement_set_quorum_sizes(&quorum->env, replicas_max);
 }
 
 void quorum_set_handoff_paused(struct quorum *quorum, bool paused)

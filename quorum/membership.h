@@ -43,11 +43,10 @@ void quorum_set_members(struct quorum *quorum, struct now now, uint16_t members_
  * another member, which must be down, that member's store epoch and acknowledgements are discarded.
  * Hints for it remain valid, because a hint may go to any replica of its key. */
 void quorum_set_admitted(struct quorum *quorum, struct now now, uint16_t member, uint64_t admitted);
-/* Set the configured N, R and W, and the largest number of replicas of any partition. That number
+/* Apply the options n, r and w, and the largest number of replicas of any partition. That number
  * is below N while the cluster has fewer members. The quorum sizes of each replica set come with
  * quorum_set_replicas. */
-void quorum_set_replication(struct quorum *quorum, uint8_t n, uint8_t r, uint8_t w,
-                            uint8_t replicas_max);
+void quorum_set_replication(struct quorum *quorum, uint8_t replicas_max);
 /* Pause or resume the transfers from old to new replicas. Other transfers continue. */
 void quorum_set_handoff_paused(struct quorum *quorum, bool paused);
 /* In a joint epoch, return true if this new replica has durably merged enough old replicas. */

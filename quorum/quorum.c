@@ -18,11 +18,11 @@
 #include "quorum/vnode/store.h"
 #include "quorum/vnode/vnodes.h"
 
-struct quorum *quorum_new(const struct quorum_options *options)
+struct quorum *quorum_new(const struct options *config, const struct quorum_options *options)
 {
     struct quorum *quorum = mem_alloc_zero(1, sizeof(*quorum));
 
-    env_init(&quorum->env, options, (struct dispatcher){message_dispatch, quorum});
+    env_init(&quorum->env, config, options, (struct dispatcher){message_dispatch, quorum});
     vnode_layer_init(&quorum->vnode, &quorum->env);
     notifier_init(&quorum->notifier, &quorum->vnode.vnodes);
     subscriber_init(&quorum->subscriber, &quorum->vnode.vnodes);

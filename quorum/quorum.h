@@ -13,6 +13,7 @@
 
 #include "base/bytes.h"
 #include "base/err.h"
+#include "config/options.h"
 #include "quorum/cluster_query.h"
 #include "quorum/env/conditions.h"
 #include "quorum/env/counters.h"
@@ -25,8 +26,9 @@
 
 struct quorum;
 
-/* Create the quorum, with a copy of `options`. Recovery (recovery.h) follows, then quorum_serve. */
-struct quorum *quorum_new(const struct quorum_options *options);
+/* Create the quorum, which borrows the node's `config` and copies `options`. Recovery (recovery.h)
+ * follows, then quorum_serve. */
+struct quorum *quorum_new(const struct options *config, const struct quorum_options *options);
 /* Free the quorum. Operations in flight are dropped without a callback. */
 void quorum_free(struct quorum *quorum);
 /* Add a put of `name` in the meta column family to the open batch, or a delete if `value` is

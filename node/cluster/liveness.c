@@ -113,7 +113,7 @@ static void start(struct liveness *liveness, uint64_t incarnation)
         .incarnation = incarnation,
         .run_id = identity->run_id,
         .seed = identity->run_id,
-        .timing = env->options.gossip,
+        .timing = &env->options.gossip,
         .io = {.context = liveness,
                .send = send_datagram,
                .changed = on_changed,

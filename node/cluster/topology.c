@@ -265,7 +265,7 @@ void topology_apply(struct topology *topology)
 
     ASSERT(topology->applied < latest->number);
     set_quorum_options(topology);
-    quorum_set_replication(env->quorum, latest->n, latest->r, latest->w, largest_set_size(latest));
+    quorum_set_replication(env->quorum, largest_set_size(latest));
     quorum_set_handoff_paused(env->quorum, latest->paused);
     topology->events.applying(topology->events.context);
     for (uint32_t p = 0; p < latest->partitions_count; p++) {

@@ -19,9 +19,7 @@ void log_init(struct log *log, const struct options *options)
 {
     memset(log, 0, sizeof(*log));
     log->fd = STDERR_FILENO;
-    log->level = (enum log_level)options->log_level;
-    log->format = options->log_format;
-    snprintf(log->name, sizeof(log->name), "%s", options->node_name);
+    log->options = options;
 }
 
 /* Append `text` as the inside of a JSON string. */
@@ -63,14 +61,15 @@ static bool write_line(const struct log *log, enum log_level level, const char *
              (int)(now.tv_nsec / 1000000) % 1000);
     char line[2 * LOG_LINE_MAX + 256];
     int size;
-    if (log->format == LOG_FORMAT_JSON) {
+    if (log->options->log_format == LOG_FORMAT_JSON) {
         char escaped[2 * LOG_LINE_MAX + 8];
         put_json(escaped, sizeof(escaped), text);
         size = snprintf(line, sizeof(line),
                         "{\"time\":\"%s\",\"level\":\"%s\",\"node\":\"%s\",\"text\":\"%s\"}\n",
-                        when, LEVELS[level], log->name, escaped);
+                        when, LEVELS[level], log->options->node_name, escaped);
     } else {
-        size = snprintf(line, sizeof(line), "%s %s %s %s\n", when, LEVELS[level], log->name, text);
+        size = snprintf(line, sizeof(line), "%s %s %s %s\n", when, LEVELS[level],
+                        log->options->node_name, text);
     }
     /* A write error cannot be reported anywhere. */
     ssize_t written = write(log->fd, line, (size_t)size);
@@ -171,7 +170,7 @@ static void format_text(char text[LOG_LINE_MAX], const char *format, va_list arg
 
 void log_line(struct log *log, enum log_level level, const char *format, ...)
 {
-    if (level < log->level) {
+    if (level < (enum log_level)log->options->log_level) {
         return;
     }
     char text[LOG_LINE_MAX];
@@ -205,7 +204,7 @@ void log_limited(struct log *log, struct log_limit *limit, const char *format, .
 
 void log_change(struct log *log, enum log_level level, const char *format, ...)
 {
-    if (level < log->level) {
+    if (level < (enum log_level)log->options->log_level) {
         return;
     }
     char text[LOG_LINE_MAX];

@@ -23,10 +23,8 @@ struct log_recent {
 
 struct log {
     int fd;
-    enum log_level level; /* The lowest level that is written. */
-    enum log_format format;
-    char name[64]; /* Name of the node. */
-    uint64_t lost; /* Lines dropped since the last one that was written. */
+    const struct options *options; /* Borrowed: the level, the format and the node's name. */
+    uint64_t lost;                 /* Lines dropped since the last one that was written. */
     struct log_recent recent[LOG_RECENT_COUNT];
 };
 

@@ -274,7 +274,7 @@ static void join_if_needed(struct server *server)
     }
 }
 
-/* Create the core. Client connections use its copy of the options, which CONFIG SET changes. */
+/* Create the core. Clients and the log use its copy of the options, which CONFIG SET changes. */
 static void create_node(struct server *server)
 {
     if (!script_timer_init()) {
@@ -286,6 +286,7 @@ static void create_node(struct server *server)
     node_set_clock(server->node, uv_hrtime);
     node_set_tls_loader(server->node, (struct tls_loader){tls_reload_with, &server->tls});
     server->clients.options = server->http.host.options = node_options(server->node);
+    server->log.options = node_options(server->node);
 }
 
 static void start_node(struct server *server)
@@ -320,6 +321,7 @@ static void restart_with_empty_store(struct server *server)
         log_fatal(&server->log, "this node cannot start without a store");
     }
     disk_attach(&server->disk, server->datadir.storage, &server->datadir.file, server->datadir.shm);
+    server->log.options = server->options;
     node_free(server->node);
     create_node(server);
     join_if_needed(server);
@@ -520,6 +522,7 @@ static void server_finish(struct server *server)
     loop_release(&server->loop);
     client_set_release(&server->clients);
     peer_set_release(&server->peers);
+    server->log.options = server->options;
     node_free(server->node);
     log_tick(&server->log, true /* all */);
     log_line(&server->log, LOG_INFO, "stopped");

@@ -377,7 +377,8 @@ static void round_begin(struct anti_entropy *anti_entropy)
     uint32_t start = round->next % env->options.partitions_count;
 
     ASSERT(round->step == 0);
-    anti_entropy->next_round_ns = env->now.ns + (uint64_t)env->options.clock_exchange_ms * 1000000;
+    anti_entropy->next_round_ns =
+        env->now.ns + (uint64_t)env->config->anti_entropy_interval_ms * 1000000;
     vnodes_begin_round(anti_entropy->vnodes);
     *round = (struct anti_entropy_round){
         .start = start,

@@ -16,7 +16,7 @@ uint64_t blob_throttle(struct blobs *blobs, size_t size)
 {
     struct env *env = blobs->env;
     uint64_t earliest_ns = env->now.ns - MIN(env->now.ns, (uint64_t)BLOB_CREDIT_NS);
-    uint64_t cost_ns = size * SECOND_NS / env->options.blob_bytes_per_second;
+    uint64_t cost_ns = size * SECOND_NS / env->config->large_bytes_per_second;
 
     ASSERT(size <= BLOB_CHUNK_MAX);
     blobs->throttled_until_ns = MAX(blobs->throttled_until_ns, earliest_ns) + cost_ns;

@@ -167,7 +167,7 @@ void coordinator_start(struct coordinator *coordinator, const struct op *op, str
     struct env *env = coordinator->env;
 
     env_note_request(env);
-    if (env->now.ns >= env->drain_ns || coordinator->requests.count >= env->options.requests_max) {
+    if (env->now.ns >= env->drain_ns || coordinator->requests.count >= env->config->requests_max) {
         struct op_result busy = {.outcome = OUTCOME_BUSY, .slot = key_slot(op->key)};
         env->stats.outcome_busy++;
         callback_run(&waiter, &busy);
@@ -287,7 +287,7 @@ void coordinator_on_forward(struct coordinator *coordinator, uint16_t from,
 
     ASSERT(message->type == MESSAGE_FORWARD);
     op.key = message->key;
-    if (coordinator->requests.count >= coordinator->env->options.requests_max) {
+    if (coordinator->requests.count >= coordinator->env->config->requests_max) {
         struct message busy = {
             .type = MESSAGE_RESULT,
             .partition = message->partition,

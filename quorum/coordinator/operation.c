@@ -395,8 +395,8 @@ bool causal_exceeds_sibling_limit(const struct coordinator *coordinator,
                                   const struct request *request, const struct object *local)
 {
     enum { RESTORED_SIZE_MIN = 1 << 20 }; /* A frame holds this, whatever value_max_bytes is. */
-    const struct quorum_options *options = &coordinator->env->options;
-    uint64_t count_max = options->siblings_max, size_max = options->value_max_bytes;
+    const struct options *config = coordinator->env->config;
+    uint64_t count_max = config->siblings_max, size_max = config->max_value_bytes;
     uint32_t remaining = 0;
     uint64_t size = request->op.value.size;
 

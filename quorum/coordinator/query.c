@@ -40,7 +40,7 @@ static void query_fail(struct coordinator *coordinator, struct request *request,
 /* Return the largest difference between two wall clocks that are within the allowed drift. */
 static int64_t max_clock_gap_ms(const struct coordinator *coordinator)
 {
-    return 2 * (int64_t)coordinator->env->options.max_clock_drift_ms;
+    return 2 * (int64_t)coordinator->env->config->max_clock_drift_ms;
 }
 
 /* Record in the request whether a version in `local` is so close to its expiry time that members
@@ -230,7 +230,7 @@ uint64_t hedging_delay_ns(const struct coordinator *coordinator, uint16_t member
 
     ASSERT(member != QUORUM_MEMBER_NONE);
     uint64_t p95_ns = hedge_p95_ns(&env->members[member].times);
-    return MAX(p95_ns != 0 ? p95_ns : (uint64_t)env->options.hedge_ms * 1000000, (uint64_t)1000000);
+    return MAX(p95_ns != 0 ? p95_ns : (uint64_t)env->config->hedge_ms * 1000000, (uint64_t)1000000);
 }
 
 /* Return the midpoint between the start of the request and its deadline. */
@@ -274,7 +274,7 @@ static void hedging_on_response(struct coordinator *coordinator, const struct re
 bool hedging_acquire(struct coordinator *coordinator, struct request *request)
 {
     struct env *env = coordinator->env;
-    bool overload = coordinator->requests.count > env->options.requests_max / 2;
+    bool overload = coordinator->requests.count > env->config->requests_max / 2;
     bool affordable = !overload && hedge_take(&coordinator->hedges);
     /* After half of its timeout a request is likely to fail, so it may exceed the budget. */
     bool late = !overload && !affordable && env->now.ns >= hedging_half_time_ns(request);
@@ -284,7 +284,7 @@ bool hedging_acquire(struct coordinator *coordinator, struct request *request)
         env->stats.hedges_denied++;
         if (!overload) {
             request_set_timer(coordinator, request,
-                              env->now.ns + (uint64_t)env->options.hedge_ms * 1000000);
+                              env->now.ns + (uint64_t)env->config->hedge_ms * 1000000);
         }
         return false;
     }

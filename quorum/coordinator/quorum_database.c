@@ -344,7 +344,7 @@ static void increment_amend(struct coordinator *coordinator, struct request *req
 /* Return a time that the wall clock of every member has passed. */
 static int64_t slowest_clock_ms(const struct coordinator *coordinator)
 {
-    return wall_clock_ms(coordinator->env) - coordinator->env->options.max_clock_drift_ms;
+    return wall_clock_ms(coordinator->env) - coordinator->env->config->max_clock_drift_ms;
 }
 
 /* The `decide` step of active expiry. Nothing is written unless the key has expired versions. */

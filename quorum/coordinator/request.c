@@ -171,7 +171,7 @@ struct request *request_new(struct coordinator *coordinator, const struct op *op
     struct env *env = coordinator->env;
     struct request *request = allocate(coordinator);
 
-    ASSERT(coordinator->requests.count < env->options.requests_max);
+    ASSERT(coordinator->requests.count < env->config->requests_max);
     ASSERT(request->state == REQUEST_LOADING);
     request->id = env_next_id(env);
     (void)map_set(&coordinator->requests, request->id, request);
@@ -585,7 +585,7 @@ bool request_wants_payloads(const struct request *request)
 static void set_quorum_sizes(const struct coordinator *coordinator, struct request *request,
                              unsigned index, const struct replica_set *set)
 {
-    bool below_n = set->count < coordinator->env->options.n;
+    bool below_n = set->count < coordinator->env->config->n;
     uint8_t r = request->op.r, w = request->op.w;
 
     if (!request->op.one_round) {

@@ -47,7 +47,7 @@ void write_stall_set(struct env *env, enum write_stall stall)
 
 bool write_stall_refuses(const struct env *env)
 {
-    uint32_t delayed_max = env->options.requests_max / DELAYED_DIVISOR;
+    uint32_t delayed_max = env->config->requests_max / DELAYED_DIVISOR;
 
     return env->write_stall == WRITE_STALL_STOPPED ||
            (env->write_stall == WRITE_STALL_DELAYED && env->requests_in_flight > delayed_max);

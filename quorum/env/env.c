@@ -20,12 +20,14 @@ static uint64_t first_request_id(uint64_t seed)
     return prng_next(&prng) >> 3; /* The top three bits mark the kind of request. */
 }
 
-void env_init(struct env *env, const struct quorum_options *options, struct dispatcher dispatcher)
+void env_init(struct env *env, const struct options *config, const struct quorum_options *options,
+              struct dispatcher dispatcher)
 {
     ASSERT(options->self < options->members_count);
     ASSERT(options->partitions_count > 0);
     ASSERT(options->members_count <= CONFIGURATION_MEMBERS_MAX);
     *env = (struct env){
+        .config = config,
         .options = *options,
         .hlc = options->hlc,
         .hlc_lead_ms = INT64_MIN,

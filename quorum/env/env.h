@@ -6,6 +6,7 @@
 #include "base/arena.h"
 #include "base/map.h"
 #include "base/prng.h"
+#include "config/options.h"
 #include "quorum/env/conditions.h"
 #include "quorum/env/counters.h"
 #include "quorum/env/io.h"
@@ -26,6 +27,7 @@ struct dispatcher {
  * the functions of this folder. The exception is `stats`, in which each module counts its own
  * events. */
 struct env {
+    const struct options *config; /* Borrowed from the node. CONFIG SET changes it between steps. */
     struct quorum_options options;
     struct quorum_stats stats;
     struct prng prng;
@@ -71,8 +73,10 @@ struct env {
     struct dispatcher dispatcher;
 };
 
-/* Initialize `env` with a copy of `options`. The initial placement comes from `options->place`. */
-void env_init(struct env *env, const struct quorum_options *options, struct dispatcher dispatcher);
+/* Initialize `env` with `config`, which is borrowed, and a copy of `options`. The initial placement
+ * comes from `options->place`. */
+void env_init(struct env *env, const struct options *config, const struct quorum_options *options,
+              struct dispatcher dispatcher);
 /* Free all memory. Scans in flight are dropped without a callback. */
 void env_release(struct env *env);
 /* Log a line of at most 511 bytes. Levels: 1 notice, 2 warning, 3 error. */

@@ -49,7 +49,7 @@ void wall_clock_observe(struct env *env, int64_t common_ms)
 {
     int64_t offset_ms = common_ms - (int64_t)(env->now.ns / 1000000);
     bool jumps = env->common_wall_ms != 0 &&
-                 offset_ms - env->common_wall_ms > env->options.max_clock_drift_ms;
+                 offset_ms - env->common_wall_ms > env->config->max_clock_drift_ms;
 
     env->wall_jump_ns = !jumps ? 0 : env->wall_jump_ns != 0 ? env->wall_jump_ns : env->now.ns;
     if (!jumps || env->now.ns - env->wall_jump_ns >= JUMP_DELAY_NS || MUTANT(clock_jump_trusted)) {
@@ -65,7 +65,7 @@ int64_t wall_clock_ms(const struct env *env)
      * result is a time in 1970, so nothing expires. */
     bool unknown = env->common_wall_ms == 0 && env->now.ns < env->wall_wait_until_ns &&
                    !MUTANT(startup_uses_own_clock);
-    bool far = (env->common_wall_ms != 0 || unknown) && ahead_ms > env->options.max_clock_drift_ms;
+    bool far = (env->common_wall_ms != 0 || unknown) && ahead_ms > env->config->max_clock_drift_ms;
 
     return far && !MUTANT(expiry_by_own_clock) ? common_ms : env->now.wall_ms;
 }

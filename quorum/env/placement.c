@@ -11,12 +11,10 @@
 /* Compute the effective N, R and W for the current number of replicas. */
 static void update_quorum_sizes(struct env *env)
 {
-    const struct quorum_options *options = &env->options;
-
-    env->n = options->n;
-    env->r = options->r;
-    env->w = options->w;
-    if (env->replicas_max < options->n) {
+    env->n = (uint8_t)env->config->n;
+    env->r = (uint8_t)env->config->r;
+    env->w = (uint8_t)env->config->w;
+    if (env->replicas_max < env->config->n) {
         env->n = env->replicas_max;
         env->r = env->w = (uint8_t)(env->n / 2 + 1);
     }
@@ -70,7 +68,8 @@ static void sets_from_place(struct env *env, uint16_t partition)
     sets->new.count = (uint8_t)place_replicas_count(options->place);
     memcpy(sets->new.members, place_replicas(options->place, partition),
            sets->new.count * sizeof(sets->new.members[0]));
-    replica_set_init_quorums(&sets->new, options->n, options->r, options->w);
+    replica_set_init_quorums(&sets->new, (uint8_t)env->config->n, (uint8_t)env->config->r,
+                             (uint8_t)env->config->w);
     const uint16_t *fallbacks = place_fallbacks(options->place, partition, &count);
     sets->fallbacks_count = (uint8_t)count;
     memcpy(sets->fallbacks, fallbacks, count * sizeof(fallbacks[0]));
@@ -121,16 +120,12 @@ const struct replica_sets *placement_replica_sets(const struct env *env, uint16_
     return &env->replica_sets[partition];
 }
 
-void placement_set_quorum_sizes(struct env *env, uint8_t n, uint8_t r, uint8_t w,
-                                uint8_t replicas_max)
+void placement_set_quorum_sizes(struct env *env, uint8_t replicas_max)
 {
-    ASSERT(r <= n);
-    ASSERT(w <= n);
+    ASSERT(env->config->r <= env->config->n);
+    ASSERT(env->config->w <= env->config->n);
     ASSERT(replicas_max > 0);
     env->replicas_max = replicas_max;
-    env->options.n = n;
-    env->options.r = r;
-    env->options.w = w;
     update_quorum_sizes(env);
 }
 

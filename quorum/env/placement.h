@@ -21,10 +21,9 @@ bool placement_is_old_replica(const struct env *env, uint16_t partition);
 void placement_set_initial(struct env *env, uint16_t partition, const struct replica_sets *sets);
 /* Return the current configuration of a partition, borrowed until it changes. */
 const struct replica_sets *placement_replica_sets(const struct env *env, uint16_t partition);
-/* Set the configured N, R and W. `replicas_max` is the largest replica count of any partition; if
+/* Apply the options n, r and w. `replicas_max` is the largest replica count of any partition; if
  * it is below `n`, the effective R and W are majorities. */
-void placement_set_quorum_sizes(struct env *env, uint8_t n, uint8_t r, uint8_t w,
-                                uint8_t replicas_max);
+void placement_set_quorum_sizes(struct env *env, uint8_t replicas_max);
 /* Return the partition of an encoded key. */
 uint16_t partition_of_key(const struct env *env, struct bytes key);
 /* Set [first, end) to the slots of a partition. */

@@ -15,7 +15,7 @@ enum {
  * truncation waits until the log is as large, or for DELAY_ROUNDS_MAX rounds. */
 static bool is_worth_truncating(const struct vnodes *vnodes, const struct vnode *partition)
 {
-    size_t log_bytes_max = (size_t)vnodes->env->options.log_partition_max_bytes;
+    size_t log_bytes_max = (size_t)vnodes->env->config->log_partition_max_bytes;
     size_t clock_bytes = (size_t)partition->clock.count * CLOCK_ENTRY_BYTES;
 
     return partition->clock.count <= CLOCK_SMALL ||
@@ -34,7 +34,7 @@ size_t log_gc(struct vnodes *vnodes, uint16_t index)
     (void)replicas_of(env, index, &replicas_count);
     if (self >= 0 && is_worth_truncating(vnodes, partition)) {
         (void)vnode_collect_log(partition, &vnodes->segments, replicas_count, (unsigned)self,
-                                env->options.log_partition_max_bytes);
+                                env->config->log_partition_max_bytes);
     }
     ASSERT(partition->log.walked >= before);
     env->stats.log_bytes_walked += partition->log.walked - before;

@@ -69,7 +69,7 @@ static void plan_pass(struct page_gc *gc, uint64_t delay_ms)
 
 static uint64_t period_ms(const struct page_gc *gc)
 {
-    return (uint64_t)gc->env->options.page_gc_period_s * 1000;
+    return (uint64_t)gc->env->config->page_gc_period_s * 1000;
 }
 
 static void note_slot(struct page_gc *gc, uint16_t slot)

@@ -147,7 +147,7 @@ static void clean_key(struct sweep *sweep, struct bytes key, struct object *befo
         return;
     }
     range_tombstone_apply(sweep->vnodes, key, &object, false);
-    int64_t limit_ms = wall_clock_ms(env) - env->options.max_clock_drift_ms;
+    int64_t limit_ms = wall_clock_ms(env) - env->config->max_clock_drift_ms;
     unsigned expired = object_expire(&object, limit_ms, &env->step);
     /* Advance the HLC past the expiry, so that a scrub does not take it for corruption after the
      * wall clock is set back (scrub/compare.c). */
@@ -241,7 +241,7 @@ static void sweep_entry(struct sweep *sweep, const struct quorum_scanned *entry)
         orphan_set_note(sweep->orphans, entry->key, &object, NULL);
         blob_on_found(sweep->blobs, entry->key, &object);
     }
-    int64_t due = object_due(&object, wall_clock_ms(env), env->options.max_clock_drift_ms);
+    int64_t due = object_due(&object, wall_clock_ms(env), env->config->max_clock_drift_ms);
     bool hidden, stale = is_stale(sweep, entry->key, &object, &hidden);
     if (stale) {
         sweep_schedule_unswept(sweep->schedule, key_slot(entry->key));

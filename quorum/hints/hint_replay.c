@@ -25,7 +25,7 @@ static const uint64_t MILLI = 1000000;
 
 static void tokens_fill(struct hints *hints)
 {
-    uint64_t rate = hints->env->options.hint_bytes_per_second;
+    uint64_t rate = hints->env->config->hint_bytes_per_second;
     int64_t full = (int64_t)MAX(rate / 4, (uint64_t)1);
     uint64_t ms = (hints->env->now.ns - hints->tokens_at_ns) / MILLI;
 
@@ -36,7 +36,7 @@ static void tokens_fill(struct hints *hints)
 
 static uint64_t tokens_at_ns(const struct hints *hints)
 {
-    uint64_t rate = hints->env->options.hint_bytes_per_second;
+    uint64_t rate = hints->env->config->hint_bytes_per_second;
 
     ASSERT(rate > 0);
     if (hints->tokens > 0) {
@@ -186,7 +186,7 @@ static void window_read(struct hints *hints, uint16_t index)
 {
     struct env *env = hints->env;
     struct hint_target *target = &hints->targets[index];
-    uint64_t bytes = MAX(env->options.hint_bytes_per_second / 4, (uint64_t)4096);
+    uint64_t bytes = MAX(env->config->hint_bytes_per_second / 4, (uint64_t)4096);
     uint8_t from[HINT_KEY_SIZE], to[HINT_KEY_SIZE];
 
     ASSERT(target->scan_id == 0);

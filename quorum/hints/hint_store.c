@@ -381,7 +381,7 @@ static bool hint_fits(struct hints *hints, uint64_t size)
 {
     struct env *env = hints->env;
 
-    if (hints->bytes + size <= env->options.hint_bytes_max) {
+    if (hints->bytes + size <= env->config->hint_bytes_max) {
         return true;
     }
     env->stats.hints_rejected++;
@@ -390,7 +390,7 @@ static bool hint_fits(struct hints *hints, uint64_t size)
         env_log(env, 2,
                 "hint storage is full (%llu bytes, hint-bytes-max is %llu): this node refuses new "
                 "hints, and anti-entropy will deliver the missed writes",
-                (unsigned long long)hints->bytes, (unsigned long long)env->options.hint_bytes_max);
+                (unsigned long long)hints->bytes, (unsigned long long)env->config->hint_bytes_max);
     }
     return false;
 }

@@ -291,7 +291,7 @@ static void on_repair(struct replica *replica, uint16_t from, const struct messa
 /* Return true if this node is too busy for the message. */
 static bool is_overloaded(const struct replica *replica, const struct message *message)
 {
-    uint32_t limit = replica->env->options.requests_max;
+    uint32_t limit = replica->env->config->requests_max;
 
     if (replica->env->write_stall == WRITE_STALL_STOPPED && message->type != MESSAGE_READ) {
         return true; /* A write would block the event loop. */

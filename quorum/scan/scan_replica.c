@@ -145,7 +145,7 @@ static uint64_t read_limit(const struct key_scans *scans, struct local_scan *sca
 
 static uint32_t page_bytes(const struct key_scans *scans)
 {
-    return scans->env->options.value_max_bytes > 2ULL * PAGE_SIZE_MAX ? PAGE_SIZE_MAX
+    return scans->env->config->max_value_bytes > 2ULL * PAGE_SIZE_MAX ? PAGE_SIZE_MAX
                                                                       : PAGE_SIZE_MIN;
 }
 

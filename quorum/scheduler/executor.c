@@ -132,7 +132,7 @@ static void start_wanted_loads(struct txn_executor *executor)
         /* The declared keys are loaded before a program is charged for them. A view of this size
          * runs only its first job, whose keys were queued first. */
         if (txn_view_size(executor->view) >
-            2 * executor->env->options.txn_bytes_max + VIEW_SIZE_MAX) {
+            2 * executor->env->config->txn_bytes_max + VIEW_SIZE_MAX) {
             executor->load_failure = OUTCOME_SIZE_LIMIT;
         }
         if (executor->load_failure != OUTCOME_DONE) {
@@ -197,16 +197,16 @@ static enum txn_execution call_program(struct txn_executor *executor, struct txn
 static enum outcome store_token(struct txn_executor *executor, const struct txn_program *program,
                                 struct bytes output)
 {
-    const struct quorum_options *options = &executor->env->options;
+    const struct options *config = executor->env->config;
     struct txn_view *view = executor->view;
     const struct txn_value value = {
         .bytes = output,
-        .expiry_ms = txn_view_now_ms(view) + (int64_t)options->txn_token_ttl_s * 1000,
+        .expiry_ms = txn_view_now_ms(view) + (int64_t)config->txn_token_ttl_s * 1000,
     };
 
     ASSERT(!program->replayed);
     ASSERT(program->token.size > 0);
-    if (output.size > options->value_max_bytes) {
+    if (output.size > config->max_value_bytes) {
         return OUTCOME_SIZE_LIMIT;
     }
     txn_view_put(view, txn_view_key(view, KEY_DATABASE_TOKENS, program->token), &value);
@@ -424,8 +424,8 @@ void txn_executor_init(struct txn_executor *executor, struct env *env,
         .now_ms = env->now.wall_ms,
         .hash_seed = env->options.hash_seed,
         .prng = &env->prng,
-        .keys_max = env->options.txn_keys_max,
-        .bytes_max = env->options.txn_bytes_max,
+        .keys_max = env->config->txn_keys_max,
+        .bytes_max = env->config->txn_bytes_max,
         .load = on_record_needed,
         .claim = on_view_growth,
         .context = executor,

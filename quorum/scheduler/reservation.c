@@ -53,8 +53,8 @@ static bool covers(const struct active *active, uint64_t hash)
 uint64_t txn_reservation_ns(const struct env *env, const struct txn_reservation *reservation)
 {
     uint64_t hold_ms =
-        MIN((uint64_t)reservation->hold_ms, 2 * (uint64_t)env->options.txn_time_max_ms);
-    uint32_t keys_count = MIN(reservation->keys_count, env->options.txn_keys_max);
+        MIN((uint64_t)reservation->hold_ms, 2 * (uint64_t)env->config->txn_time_max_ms);
+    uint32_t keys_count = MIN(reservation->keys_count, env->config->txn_keys_max);
 
     return hold_ms * NS_PER_MS +
            (keys_count > TXN_RESERVATION_SMALL_MAX ? txn_allowance_ns(keys_count) : 0);
@@ -282,7 +282,7 @@ bool txn_reservations_delay_write(struct txn_reservations *reservations, const s
     struct env *env = reservations->env;
 
     if (reservations->active_count == 0 || !op_is_write(op->kind) || env->drain_ns != UINT64_MAX ||
-        reservations->writes_count >= env->options.requests_max) {
+        reservations->writes_count >= env->config->requests_max) {
         return false;
     }
     uint64_t hash = hash_xxh3(op->key);

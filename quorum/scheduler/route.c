@@ -72,7 +72,7 @@ uint16_t txn_routes_lookup(const struct txn_routes *routes, uint64_t hash)
 
 size_t txn_route_size_max(const struct env *env, const struct txn_job *job)
 {
-    return job->from_router ? MAX((size_t)env->options.value_max_bytes, (size_t)MESSAGE_SIZE_MIN)
+    return job->from_router ? MAX((size_t)env->config->max_value_bytes, (size_t)MESSAGE_SIZE_MIN)
                             : TXN_ROUTE_SIZE_MAX;
 }
 

@@ -475,7 +475,7 @@ static void on_job_timer(void *context, struct timer *timer)
 
 static bool has_capacity(const struct txn_scheduler *scheduler, size_t programs_count)
 {
-    return scheduler->programs_count + programs_count <= scheduler->env->options.requests_max;
+    return scheduler->programs_count + programs_count <= scheduler->env->config->requests_max;
 }
 
 /* Make the first claim of a job. Return OUTCOME_DONE, or the reason for refusing the job. */
@@ -501,7 +501,7 @@ static enum outcome admit(const struct txn_scheduler *scheduler, const struct tx
 {
     const struct env *env = scheduler->env;
 
-    if (request->program.size > env->options.txn_bytes_max ||
+    if (request->program.size > env->config->txn_bytes_max ||
         request->token.size > TXN_TOKEN_SIZE_MAX) {
         return OUTCOME_SIZE_LIMIT;
     }
@@ -553,7 +553,7 @@ void txn_scheduler_start(struct txn_scheduler *scheduler, const struct txn_reque
     job->suspects_until_ns = env->now.ns + (uint64_t)job->timeout_ms * NS_PER_MS;
     job->stream = stream;
     adopt(scheduler, job,
-          env->now.ns + (uint64_t)env->options.txn_time_max_ms * NS_PER_MS +
+          env->now.ns + (uint64_t)env->config->txn_time_max_ms * NS_PER_MS +
               txn_allowance_ns(job->keys_count));
     if (stream != 0) {
         map_set(&scheduler->streams, stream, job);

@@ -117,7 +117,7 @@ static size_t checksums_size(const struct scrub *scrub)
 /* Return the margin around an expiry within which replicas may disagree. */
 static int64_t expiry_margin_ms(const struct scrub *scrub)
 {
-    return 2 * (int64_t)scrub->env->options.max_clock_drift_ms + SWEEP_SETTLED_MS;
+    return 2 * (int64_t)scrub->env->config->max_clock_drift_ms + SWEEP_SETTLED_MS;
 }
 
 /* Write one COMPARABLE_* byte for each slot from `first` to before `end`. A slot that is not

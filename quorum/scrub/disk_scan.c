@@ -259,7 +259,7 @@ static void disk_scan_on_result(void *context, uint64_t id, enum err err,
         partition_end(disk_scan);
     }
     publish_mismatch(disk_scan);
-    uint64_t wait_ns = bytes * 1000000000 / env->options.scrub_bytes_per_second;
+    uint64_t wait_ns = bytes * 1000000000 / env->config->scrub_bytes_per_second;
     wait_ns *= env->requests_in_flight >= BUSY ? BUSY_TIMES : 1;
     disk_scan->at_ns = env->now.ns + wait_ns;
 }
@@ -313,7 +313,7 @@ static bool begin_next_partition(struct disk_scan *disk_scan)
 {
     struct env *env = disk_scan->env;
     uint32_t partitions = env->options.partitions_count;
-    uint64_t period_ns = (uint64_t)env->options.scrub_period_s * 1000000000;
+    uint64_t period_ns = (uint64_t)env->config->scrub_period_s * 1000000000;
 
     ASSERT(disk_scan->next <= partitions);
     for (uint32_t i = 1; i <= partitions && disk_scan->due_count > 0; i++) {

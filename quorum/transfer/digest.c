@@ -87,7 +87,7 @@ static struct slot_difference compare_slots(const struct transfers *transfers,
                                             struct slot_difference all, struct bytes entries,
                                             bool usable)
 {
-    uint64_t gap_max = transfers->env->options.transfer_chunk_keys * VERSION_COST / GAP_DIVISOR;
+    uint64_t gap_max = transfers->env->config->transfer_chunk_keys * VERSION_COST / GAP_DIVISOR;
     struct slot_difference difference = {all.end, all.end, 0};
     uint64_t gap = 0; /* The cost of the equal slots since the last differing one. */
     uint32_t gap_begin = all.end;

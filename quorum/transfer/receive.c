@@ -850,7 +850,7 @@ static bool merge_cached(struct transfers *transfers, struct transfer *transfer)
 static void transfer_apply_continue(struct transfers *transfers, struct transfer *transfer)
 {
     struct chunk_merge *merge = &transfer->merge;
-    uint32_t keys = transfers->env->options.transfer_chunk_keys;
+    uint32_t keys = transfers->env->config->transfer_chunk_keys;
     uint32_t step_keys = MIN(keys / CHUNK_STEPS + 1, (uint32_t)STEP_KEYS_MAX);
     uint32_t end = merge->at + (transfers->throttle.alone ? keys : step_keys);
 
@@ -1090,7 +1090,7 @@ static void scan_own(struct transfers *transfers, struct transfer *transfer)
     if (!chunk->complete) {
         range.to = transfer_range(transfers, transfer->partition, chunk->last, end).from;
     }
-    range.entries_max = OWN_KEYS_FACTOR * env->options.transfer_chunk_keys;
+    range.entries_max = OWN_KEYS_FACTOR * env->config->transfer_chunk_keys;
     range.bytes_max = OWN_BYTES_MAX;
     range_scan(env, (struct scan_waiter){transfer_on_scan, transfers, transfer->scan_id}, range);
 }

@@ -72,7 +72,7 @@ static size_t transfer_chunk_end(const struct transfers *transfers,
     size_t end = 0, bytes = 0;
     uint64_t large = 0;
 
-    while (end < count && end < transfers->env->options.transfer_chunk_keys) {
+    while (end < count && end < transfers->env->config->transfer_chunk_keys) {
         bytes += entries[end].key.size + entries[end].value.size;
         large += large_bytes(transfers, &entries[end]);
         if (end > 0 && (bytes > TRANSFER_CHUNK_BYTES || large > LARGE_BYTES_MAX)) {
@@ -298,7 +298,7 @@ void transfer_send_on_batch_closed(struct transfers *transfers)
 static void fill_tokens(struct transfers *transfers)
 {
     struct env *env = transfers->env;
-    uint64_t rate = env->options.transfer_bytes_per_second;
+    uint64_t rate = env->config->transfer_bytes_per_second;
     uint64_t elapsed_ns = env->now.ns - MIN(transfers->sender.filled_ns, env->now.ns);
 
     elapsed_ns = MIN(elapsed_ns, 100000000U);
@@ -603,7 +603,7 @@ static void transfer_send_on_scan(void *context, uint64_t id, enum err err,
 static void job_scan(struct transfers *transfers, struct send_job *job)
 {
     struct env *env = transfers->env;
-    uint64_t share = env->options.transfer_bytes_per_second / CHUNKS_PER_SECOND_MIN;
+    uint64_t share = env->config->transfer_bytes_per_second / CHUNKS_PER_SECOND_MIN;
     struct scan_range range =
         transfer_range(transfers, job->partition, buf_bytes(&job->from), job->slot_end);
 

@@ -170,7 +170,7 @@ struct scan_range transfer_range(struct transfers *transfers, uint16_t partition
 
 uint32_t transfer_keys_max(const struct transfers *transfers)
 {
-    uint32_t keys = transfers->env->options.transfer_chunk_keys;
+    uint32_t keys = transfers->env->config->transfer_chunk_keys;
 
     return transfers->throttle.alone ? keys : MIN(keys, (uint32_t)KEYS_BUSY_MAX);
 }
@@ -913,7 +913,7 @@ static bool push_to_replicas(struct transfers *transfers, struct transfer *trans
     if (due) {
         transfer->push_at_ns =
             env->now.ns +
-            (uint64_t)(2 * env->options.clock_exchange_ms + REPORT_DELAY_MS) * 1000000;
+            (uint64_t)(2 * env->config->anti_entropy_interval_ms + REPORT_DELAY_MS) * 1000000;
     }
     return true;
 }

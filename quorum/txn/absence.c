@@ -68,7 +68,7 @@ static int64_t latest_wall_ms(const struct env *env, uint64_t at_ns)
 {
     int64_t age_ms = (int64_t)((env->now.ns - MIN(at_ns, env->now.ns)) / 1000000);
 
-    return at_ns == 0 ? 0 : env->now.wall_ms - age_ms + env->options.max_clock_drift_ms;
+    return at_ns == 0 ? 0 : env->now.wall_ms - age_ms + env->config->max_clock_drift_ms;
 }
 
 void txn_absences_describe(const struct txn_absences *absences, const struct object *object,

@@ -417,7 +417,7 @@ static bool decision_fits(const struct env *env, const struct txn_access *access
     for (uint32_t i = 0; i < count; i++) {
         size += accesses[i].writes ? DECISION_ENTRY_SIZE + accesses[i].read.key.size : 0;
     }
-    return size <= MAX(env->options.value_max_bytes, (uint64_t)DECISION_SIZE_MIN);
+    return size <= MAX(env->config->max_value_bytes, (uint64_t)DECISION_SIZE_MIN);
 }
 
 void txn_commit(struct txn_protocol *protocol, const struct txn_access *accesses, uint32_t count,

@@ -443,7 +443,7 @@ static void serve_decide(struct txn_participant *participant, struct txn_caller 
 /* Only calls that begin work are refused; the others end it. */
 static bool is_overloaded(const struct txn_participant *participant, enum txn_call_kind kind)
 {
-    size_t most = MAX(4 * (size_t)participant->env->options.requests_max, (size_t)OPS_MIN);
+    size_t most = MAX(4 * (size_t)participant->env->config->requests_max, (size_t)OPS_MIN);
     bool begins = kind <= TXN_CALL_CONFIRM || kind == TXN_CALL_REFRESH;
 
     return begins && (participant->ops->by_id.count >= most ||

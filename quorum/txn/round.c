@@ -362,7 +362,7 @@ static void on_durable(void *context, const struct durable_waiter *waiter)
 static void note_dots(struct txn_op *op, const struct object *object)
 {
     const struct env *env = op->ops->env;
-    int64_t apart_ms = 2 * (int64_t)env->options.max_clock_drift_ms;
+    int64_t apart_ms = 2 * (int64_t)env->config->max_clock_drift_ms;
     uint32_t count = 0;
     const struct version *written = op->write != NULL ? message_versions(op->write, &count) : NULL;
 

@@ -278,7 +278,7 @@ static bool wait_for(struct intent_index *index, const struct filter *filter,
     struct list *waits = is_early ? &index->early : entry != NULL ? &entry->waits : NULL;
 
     ASSERT(waiter.on_resolved != NULL);
-    if (waits != NULL && index->waits_count < 4 * (size_t)index->env->options.requests_max) {
+    if (waits != NULL && index->waits_count < 4 * (size_t)index->env->config->requests_max) {
         struct wait *wait = mem_alloc(sizeof(*wait) + filter->key.size);
         wait->waiter = waiter;
         wait->filter = *filter;

@@ -38,7 +38,7 @@ void readiness_reset(struct readiness *readiness, uint16_t partition, bool wait)
 {
     struct env *env = readiness->env;
     const struct replica_list *list = &env->replicas[partition];
-    uint64_t wait_ms = wait ? env->options.clock_exchange_ms + REPORT_MARGIN_MS : 0;
+    uint64_t wait_ms = wait ? env->config->anti_entropy_interval_ms + REPORT_MARGIN_MS : 0;
 
     ASSERT(partition < env->options.partitions_count);
     readiness->by_partition[partition] = (struct vnode_readiness){

@@ -69,7 +69,7 @@ void store_init(struct store *store, struct health *health)
         .orphans = health->orphans,
         .health = health,
     };
-    cache_init(&store->cache, store->env->options.cache_bytes, store->env->options.hash_seed);
+    cache_init(&store->cache, store->env->config->cache_bytes / 2, store->env->options.hash_seed);
     buf_init(&store->scratch, SIZE_MAX);
     map_init(&store->loads_by_id);
     map_init(&store->loads_by_key);

@@ -88,7 +88,7 @@ void sweep_schedule_expiry(struct sweep_schedule *schedule, struct bytes key,
 {
     sweep_schedule_slot(schedule, key_slot(key),
                         object_due(object, wall_clock_ms(schedule->env),
-                                   schedule->env->options.max_clock_drift_ms));
+                                   schedule->env->config->max_clock_drift_ms));
 }
 
 void sweep_schedule_tombstone(struct sweep_schedule *schedule, struct bytes key,

@@ -144,6 +144,14 @@ void admission_on_result(struct clients *clients, uint32_t elapsed_ms)
     }
 }
 
+void admission_on_options_changed(struct clients *clients)
+{
+    struct admission *admission = clients->admission;
+    uint32_t window = MAX(admission->window, (uint32_t)WINDOW_MIN);
+
+    admission->window = MIN(window, clients->options->admitted_requests_max);
+}
+
 bool admission_has_spare(struct clients *clients)
 {
     struct admission *admission = clients->admission;

@@ -44,6 +44,8 @@ bool admission_has_next(const struct clients *clients);
 struct session *admission_next(struct clients *clients);
 /* Adapt the window to an operation that has ended after `elapsed_ms`, with any outcome. */
 void admission_on_result(struct clients *clients, uint32_t elapsed_ms);
+/* Fit the window to admitted-requests-max, which may have changed. */
+void admission_on_options_changed(struct clients *clients);
 
 /* Return true if no session is queued and a quarter of the window is free, so that a multi-key
  * command may start extra operations. A false result counts as demand for a larger window. */

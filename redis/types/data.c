@@ -253,7 +253,7 @@ void data_claim_memory(struct data_call *call, uint64_t more)
 static void check_arena_size(struct data_call *call, uint64_t more)
 {
     struct data_context *context = call->context;
-    uint64_t size_max = MAX(4 * context->host.options->txn.bytes_max, (uint64_t)ARENA_LIMIT_MIN);
+    uint64_t size_max = MAX(4 * context->host.options->txn_bytes_max, (uint64_t)ARENA_LIMIT_MIN);
 
     if (context->scratch->used + more > size_max) {
         data_abort(context, BYTES_LITERAL("ERR the command needs more memory than four times "

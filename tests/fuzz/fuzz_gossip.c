@@ -8,6 +8,7 @@
  * - every datagram sent is well-formed and at most 1,400 bytes, and every probe ends. */
 #include "gossip/gossip.h"
 #include "tests/fuzz/fuzz.h"
+#include "tests/lib/default_options.h"
 
 #include <string.h>
 
@@ -57,7 +58,7 @@ static void begin(struct fuzz_gossip *it)
                                      .incarnation = it->incarnation,
                                      .run_id = LIFE,
                                      .seed = 1,
-                                     .timing = TIMING_DEFAULTS,
+                                     .timing = &default_options()->gossip,
                                      .io = {.context = it, .send = on_send}};
     roster_init(&it->roster, MEMBERS);
     for (uint16_t i = 0; i < MEMBERS; i++) {

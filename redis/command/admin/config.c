@@ -8,6 +8,7 @@
 #include "redis/info/audit.h"
 #include "redis/info/command_stats.h"
 #include "redis/resp/glob.h"
+#include "redis/session/admission.h"
 #include "redis/session/invocation.h"
 #include "redis/session/limits.h"
 
@@ -18,45 +19,9 @@ static const struct {
     const char *name, *key;
 } ALIASES[] = {{"maxclients", "max-clients"}, {"dir", "data-dir"}};
 
-/* The options that CONFIG SET can change. The code reads them at every use and keeps no copy,
- * except for the tls-* options, which apply_tls() passes to the shell. */
-static const char *const CHANGEABLE[] = {
-    "max-clients",
-    "max-value-bytes",
-    "max-request-bytes",
-    "request-timeout-ms",
-    "client-pipeline-max",
-    "client-pause-bytes",
-    "client-output-max-bytes",
-    "pubsub-output-max-bytes",
-    "pubsub-output-soft-bytes",
-    "pubsub-output-soft-ms",
-    "requirepass",
-    "users-max-stale-ms",
-    "disk-reserve",
-    "backup-max-age-s",
-    "slowlog-log-slower-than",
-    "slowlog-max-len",
-    "pubsub-max-bytes",
-    "script-max-time-ms",
-    "stream-node-max-entries",
-    "script-max-memory-bytes",
-    "maxmemory-clients",
-    "notify-keyspace-events",
-    "latency-monitor-threshold",
-    "latency-tracking",
-    "latency-tracking-info-percentiles",
-    "timeout",
-    "tls-cert-file",
-    "tls-key-file",
-    "tls-ca-cert-file",
-    "tls-auth-clients",
-};
-
 struct config_state {
     struct redis_settings redis_settings;
-    uint32_t max_clients_start; /* max-clients at startup. */
-    uint64_t max_value_start;   /* max-value-bytes at startup. */
+    uint64_t *start_values; /* By option number; only those with SET_UP_TO_START are set. */
 };
 
 void config_state_init(struct clients *clients)
@@ -64,13 +29,18 @@ void config_state_init(struct clients *clients)
     struct config_state *config = mem_alloc_zero(1, sizeof(*config));
 
     redis_settings_init(&config->redis_settings, clients->options);
-    config->max_clients_start = clients->options->max_clients;
-    config->max_value_start = clients->options->max_value_bytes;
+    config->start_values = mem_alloc_zero(options_count(), sizeof(config->start_values[0]));
+    for (unsigned i = 0; i < options_count(); i++) {
+        if (options_setting(i) == SET_UP_TO_START) {
+            config->start_values[i] = options_number(clients->options, i);
+        }
+    }
     clients->config = config;
 }
 
 void config_state_release(struct clients *clients)
 {
+    mem_free(clients->config->start_values);
     mem_free(clients->config);
 }
 
@@ -259,16 +229,6 @@ static void refuse_set(struct invocation *in, const char *name, const char *erro
                        name, error);
 }
 
-bool config_is_changeable(const char *key)
-{
-    for (size_t i = 0; i < ARRAY_COUNT(CHANGEABLE); i++) {
-        if (strcmp(CHANGEABLE[i], key) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* Return the value of a Redis setting that is derived from the node's options, or NULL. */
 static const char *computed_value(struct invocation *in, const char *name)
 {
@@ -294,31 +254,21 @@ static const char *key_of_name(const char *name)
     return name;
 }
 
-/* Reply with an error and return true if a limit exceeds its startup value. File descriptors and
- * peer frames are sized once, at startup. */
+/* Reply with an error and return true if option number `index` has been raised too far. */
 static bool refuse_above_startup_value(struct invocation *in, const struct options *changed,
-                                       const char *name)
+                                       const char *name, unsigned index)
 {
-    const struct clients *clients = in->clients;
-    const char *error = NULL;
+    uint64_t max = in->clients->config->start_values[index];
 
-    if (strcmp(key_of_name(name), "max-clients") == 0 &&
-        changed->max_clients > clients->config->max_clients_start) {
-        error = arena_printf(&in->clients->arena,
-                             "the maximum is %u, because file descriptors are reserved at startup; "
-                             "restart the node to raise it",
-                             clients->config->max_clients_start);
-    } else if (strcmp(name, "max-value-bytes") == 0 &&
-               changed->max_value_bytes > clients->config->max_value_start) {
-        error = arena_printf(&in->clients->arena,
-                             "the maximum is %llu, because peer messages are sized at startup; "
-                             "restart every node to raise it",
-                             (unsigned long long)clients->config->max_value_start);
+    if (options_setting(index) != SET_UP_TO_START || options_number(changed, index) <= max) {
+        return false;
     }
-    if (error != NULL) {
-        refuse_set(in, name, error);
-    }
-    return error != NULL;
+    refuse_set(in, name,
+               arena_printf(&in->clients->arena,
+                            "the maximum is %llu, the value at startup; restart each node with a "
+                            "higher value to raise it",
+                            (unsigned long long)max));
+    return true;
 }
 
 /* A copy of the settings, which CONFIG SET changes and validates before it commits them. */
@@ -328,19 +278,14 @@ struct changed {
 };
 
 /* Accept only the `current` value for a setting that cannot change. Return false after replying
- * with an error. */
+ * with `error`. */
 static bool require_current_value(struct invocation *in, const char *name, const char *value,
-                                  const char *current, bool immutable)
+                                  const char *current, const char *error)
 {
-    if (strcmp(current, value) == 0) {
-        return true;
+    if (strcmp(current, value) != 0) {
+        refuse_set(in, name, strcmp(name, "dir") == 0 ? "can't set protected config" : error);
     }
-    refuse_set(in, name,
-               strcmp(name, "dir") == 0 ? "can't set protected config"
-               : immutable              ? "can't set immutable config"
-                           : arena_printf(&in->clients->arena, "the only supported value is '%s'",
-                                          current));
-    return false;
+    return strcmp(current, value) == 0;
 }
 
 /* Return Redis's error text for an invalid number, boolean or percentile list. Return NULL for an
@@ -395,7 +340,9 @@ static bool set_pair(struct invocation *in, struct changed *changed, struct byte
         return problem == NULL;
     }
     if (computed != NULL) {
-        return require_current_value(in, name, value, computed, false);
+        return require_current_value(
+            in, name, value, computed,
+            arena_printf(arena, "the only supported value is '%s'", computed));
     }
     if (setting != NULL) {
         const char *problem =
@@ -406,8 +353,13 @@ static bool set_pair(struct invocation *in, struct changed *changed, struct byte
         return problem == NULL;
     }
     const char *current = options_get(&changed->options, key, arena);
-    if (!config_is_changeable(key)) {
-        return require_current_value(in, name, value, current, true);
+    unsigned index = options_index(key);
+    if (options_setting(index) == SET_NEVER) {
+        return require_current_value(in, name, value, current, "can't set immutable config");
+    }
+    if (options_setting(index) == SET_AT_RESTART) {
+        return require_current_value(in, name, value, current,
+                                     "can't set immutable config; changing it needs a restart");
     }
     struct buf error;
     buf_init(&error, 4096);
@@ -420,7 +372,7 @@ static bool set_pair(struct invocation *in, struct changed *changed, struct byte
                        : arena_printf(arena, "%.*s", (int)error.size, (char *)error.data));
     }
     buf_release(&error);
-    return ok && !refuse_above_startup_value(in, &changed->options, name);
+    return ok && !refuse_above_startup_value(in, &changed->options, name, index);
 }
 
 static bool is_known(struct invocation *in, struct bytes word, const char *name)
@@ -537,6 +489,7 @@ enum run run_config_set(struct invocation *in)
         }
         *in->clients->options = changed->options;
         limits_on_options_changed(in->clients); /* `timeout` may have been lowered. */
+        admission_on_options_changed(in->clients);
         in->clients->config->redis_settings = changed->redis_settings;
     }
     buf_release(&error);

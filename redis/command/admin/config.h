@@ -14,8 +14,6 @@ void config_state_release(struct clients *clients);
 /* CONFIG GET pattern ...: reply with the matching settings. Patterns longer than
  * GLOB_NAME_PATTERN_MAX in total are an error. */
 enum run run_config_get(struct invocation *in);
-/* Return true if CONFIG SET can change the option with this name. */
-bool config_is_changeable(const char *key);
 /* CONFIG SET name value ...: apply up to 64 changes, either all or none. An unknown or repeated
  * name, an invalid value, or a new value for a read-only setting is an error. */
 enum run run_config_set(struct invocation *in);

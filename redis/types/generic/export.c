@@ -28,7 +28,7 @@ struct exporter *exporter_new(struct snapshot_reader *reader)
 
     exporter->reader = reader;
     exporter->limits.client_output_max_bytes = INT64_MAX;
-    exporter->limits.txn.bytes_max = INT64_MAX / 4;
+    exporter->limits.txn_bytes_max = INT64_MAX / 4;
     buf_init(&exporter->part, SIZE_MAX);
     arena_init(&exporter->arena, ARENA_BLOCK_SIZE);
     map_init(&exporter->pages);

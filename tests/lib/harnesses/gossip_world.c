@@ -1,4 +1,5 @@
 #include "tests/lib/harnesses/gossip_world.h"
+#include "tests/lib/default_options.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -215,7 +216,7 @@ void gossip_world_start(struct gossip_world *world, uint16_t number)
         .incarnation = rumor_incarnation(0, ++node->boot),
         .run_id = prng_next(&world->prng) | 1,
         .seed = prng_next(&world->prng),
-        .timing = world->timing,
+        .timing = &world->timing,
         .io = {.context = node,
                .send = on_send,
                .changed = on_changed,
@@ -259,7 +260,7 @@ void gossip_world_init(struct gossip_world *world, uint16_t count, uint64_t seed
         .latency_max_us = 2000,
         .push_at_ns = PUSH_MS * (uint64_t)GOSSIP_MS,
         .cluster = "one cluster",
-        .timing = TIMING_DEFAULTS,
+        .timing = default_options()->gossip,
         .watched = ROSTER_NONE,
     };
     prng_init(&world->prng, seed);

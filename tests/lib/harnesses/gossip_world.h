@@ -36,7 +36,7 @@ struct gossip_world {
     uint64_t push_at_ns;
     /* Settings for nodes that start later. */
     const char *cluster;
-    struct gossip_timing timing; /* Initially TIMING_DEFAULTS. */
+    struct gossip_timing timing; /* Initially the defaults. */
     /* Optional hook for each datagram. Returning false drops the datagram. */
     bool (*on_send)(struct gossip_world *world, uint16_t from, uint16_t to, struct bytes datagram);
     void *context;

@@ -140,20 +140,15 @@ struct txn_cluster *txn_cluster_new(uint16_t count, uint8_t n, uint8_t r, uint8_
     cluster->parked = ARENA_ARRAY(&cluster->arena, struct envelope, TXN_CLUSTER_QUEUE_MAX);
     for (uint16_t i = 0; i < count; i++) {
         struct txn_cluster_node *node = &cluster->nodes[i];
-        const struct quorum_options options = {
-            .self = i,
-            .members_count = count,
+        cluster->config = (struct options){
             .n = n,
             .r = r,
             .w = w,
-            .partitions_count = TXN_CLUSTER_PARTITIONS,
-            .actor = (i + 1ULL) << 44 | 7,
-            .hash_seed = i + 1U,
-            .cache_bytes = 1 << 20,
+            .cache_bytes = 2 << 20,
             .log_partition_max_bytes = 1 << 20,
             .transfer_chunk_keys = 64,
             .transfer_bytes_per_second = 1 << 24,
-            .value_max_bytes = 1 << 20,
+            .max_value_bytes = 1 << 20,
             .scrub_bytes_per_second = 1 << 20,
             .scrub_period_s = 86400,
             .page_gc_period_s = 60,
@@ -161,7 +156,14 @@ struct txn_cluster *txn_cluster_new(uint16_t count, uint8_t n, uint8_t r, uint8_
             .hedge_ms = 10,
             .requests_max = 1024,
             .siblings_max = 8,
-            .clock_exchange_ms = 200,
+            .anti_entropy_interval_ms = 200,
+        };
+        const struct quorum_options options = {
+            .self = i,
+            .members_count = count,
+            .partitions_count = TXN_CLUSTER_PARTITIONS,
+            .actor = (i + 1ULL) << 44 | 7,
+            .hash_seed = i + 1U,
             .place = &cluster->place,
             .io = {.context = node,
                    .send = on_send,
@@ -174,7 +176,7 @@ struct txn_cluster *txn_cluster_new(uint16_t count, uint8_t n, uint8_t r, uint8_
         };
         *node = (struct txn_cluster_node){.cluster = cluster, .index = i};
         node->records = ARENA_ARRAY(&cluster->arena, struct quorum_scanned, RECORDS_MAX);
-        node->quorum = quorum_new(&options);
+        node->quorum = quorum_new(&cluster->config, &options);
         quorum_serve(node->quorum, txn_cluster_now(cluster));
         for (uint16_t j = 0; j < count; j++) {
             if (j != i) {

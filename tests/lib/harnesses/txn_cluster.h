@@ -41,6 +41,7 @@ struct outcome_of {
 
 struct txn_cluster {
     struct arena arena;
+    struct options config;
     struct place place;
     struct txn_cluster_node nodes[TXN_CLUSTER_MAX];
     uint16_t count;

@@ -204,7 +204,7 @@ static void send_repetition(struct sim *sim, struct sim_client *client)
                                     .has_token = true};
     /* An expired token executes again. Half of its TTL leaves room for delays and clock errors. */
     bool is_recent =
-        (sim->now_ns - token->sent_ns) / 1000000000 < sim->options->txn.token_ttl_s / 2;
+        (sim->now_ns - token->sent_ns) / 1000000000 < sim->options->txn_token_ttl_s / 2;
     if (is_recent && token->resp3 == client->resp3 &&
         token->listener_mode == client->listener_mode) {
         send_ops(sim, client, &command, token->form);

@@ -2,6 +2,7 @@
  * extensions. */
 #include "tests/lib/harnesses/gossip_world.h"
 
+#include "tests/lib/default_options.h"
 #include "tests/lib/unit.h"
 
 static struct gossip_world world;
@@ -146,7 +147,7 @@ TEST(a_node_that_cannot_receive_slows_down_and_kills_no_member)
         ck_assert_int_ne(gossip_world_state(&world, 2, i), RUMOR_DEAD);
         ck_assert_uint_le(i == 2 ? 0 : stats_of(i).health, 1);
     }
-    ck_assert_uint_eq(stats_of(2).health, TIMING_DEFAULTS.health_max);
+    ck_assert_uint_eq(stats_of(2).health, default_options()->gossip.health_max);
     world.nodes[2].deaf = false;
     gossip_world_run(&world, 30000);
     ck_assert(gossip_world_knows_living(&world));
@@ -356,7 +357,7 @@ TEST(local_health_is_capped_by_its_option)
 {
     gossip_world_init(&world, 5, 17);
     world.timing.health_max = 2;
-    world.timing.indirect = TIMING_INDIRECT_MAX;
+    world.timing.indirect = OPTIONS_INDIRECT_MAX;
     gossip_world_start_all(&world);
     gossip_world_run(&world, 20000);
     world.nodes[2].deaf = true;

@@ -50,23 +50,25 @@ static void on_scan(void *context, uint64_t id, struct bytes from, struct bytes 
 
 static struct quorum *start(const struct place *place)
 {
-    const struct quorum_options options = {
-        .members_count = 2,
+    static const struct options config = {
         .n = 2,
         .r = 1,
         .w = 2,
+        .cache_bytes = 2 * 1024 * 1024,
+        .max_value_bytes = 1024 * 1024,
+        .anti_entropy_interval_ms = 1000,
+        .scrub_period_s = 86400,
+    };
+    const struct quorum_options options = {
+        .members_count = 2,
         .partitions_count = PARTITIONS,
         .actor = 1ULL << 44,
         .hlc = 1,
-        .cache_bytes = 1024 * 1024,
-        .value_max_bytes = 1024 * 1024,
-        .clock_exchange_ms = 1000,
-        .scrub_period_s = 86400,
         .place = place,
         .io = {.send = on_send, .put = on_put, .scan = on_scan, .scan_hints = on_scan},
     };
 
-    return quorum_new(&options);
+    return quorum_new(&config, &options);
 }
 
 TEST(dot_sets_of_any_size_fit_into_frames)

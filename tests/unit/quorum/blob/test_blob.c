@@ -18,6 +18,7 @@
 enum { CHUNK = 64 * 1024, MB = 1024 * 1024 };
 
 static const uint64_t MS = 1000000, SECOND = 1000000000;
+static struct options config;
 static struct env env;
 static struct vnode_layer layer;
 static struct blobs blobs;
@@ -30,16 +31,18 @@ static void begin(void)
     struct place place;
 
     place_init(&place, members, 2, 16, 2, NULL);
-    const struct quorum_options options = {
-        .members_count = 2,
+    config = (struct options){
         .n = 2,
         .r = 2,
         .w = 2,
+        .large_bytes_per_second = (uint64_t)64 * MB,
+    };
+    const struct quorum_options options = {
+        .members_count = 2,
         .partitions_count = 16,
-        .blob_bytes_per_second = (uint64_t)64 * MB,
         .place = &place,
     };
-    env_init(&env, &options, (struct dispatcher){0});
+    env_init(&env, &config, &options, (struct dispatcher){0});
     place_release(&place);
     env.now.ns = SECOND;
     member_set_reach(&env, 1, REACH_LIVE, true /* fresh */);
@@ -153,7 +156,7 @@ static void begin_fetching(void)
 {
     begin();
     requests = (struct requests){0};
-    env.options.blob_bytes_per_second = (uint64_t)1024 * MB;
+    config.large_bytes_per_second = (uint64_t)1024 * MB;
     env.options.io = (struct quorum_io){
         .send = on_send, .put = on_put, .put_chunk = on_put_chunk, .read = on_read};
     for (unsigned i = 0; i < VALUES; i++) {

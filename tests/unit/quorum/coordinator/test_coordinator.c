@@ -78,20 +78,22 @@ static void fixture_init(struct fixture *f)
     *f = (struct fixture){0};
     arena_init(&f->arena, 4096);
     place_init(&f->place, members, MEMBERS, 16, 3, NULL);
-    const struct quorum_options options = {
-        .members_count = MEMBERS,
+    static const struct options config = {
         .n = 3,
         .r = 2,
         .w = 2,
-        .partitions_count = 16,
-        .actor = 1ULL << 44,
-        .cache_bytes = 1024 * 1024,
+        .cache_bytes = 2 * 1024 * 1024,
         .requests_max = REQUESTS_MAX,
         .hedge_ms = 10,
+    };
+    const struct quorum_options options = {
+        .members_count = MEMBERS,
+        .partitions_count = 16,
+        .actor = 1ULL << 44,
         .place = &f->place,
         .io = {.context = f, .send = on_send, .read = on_read, .put = on_put},
     };
-    env_init(&f->env, &options, (struct dispatcher){0});
+    env_init(&f->env, &config, &options, (struct dispatcher){0});
     vnode_layer_init(&f->layer, &f->env);
     blobs_init(&f->blobs, &f->layer);
     fence_init(&f->fence, &f->layer);

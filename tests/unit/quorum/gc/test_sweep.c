@@ -93,23 +93,25 @@ static struct quorum *start(struct place *place, struct arena *arena, struct now
 
     arena_init(arena, 4096);
     place_init(place, members, 1, PARTITIONS, 1, NULL);
-    const struct quorum_options options = {
-        .members_count = 1,
+    static const struct options config = {
         .n = 1,
         .r = 1,
         .w = 1,
+        .cache_bytes = 2 * 1024 * 1024,
+        .max_value_bytes = 1024 * 1024,
+        .max_clock_drift_ms = DRIFT_MS,
+        .anti_entropy_interval_ms = 1000,
+        .scrub_period_s = 86400,
+    };
+    const struct quorum_options options = {
+        .members_count = 1,
         .partitions_count = PARTITIONS,
         .actor = 1ULL << 44,
         .hlc = 1,
-        .cache_bytes = 1024 * 1024,
-        .value_max_bytes = 1024 * 1024,
-        .max_clock_drift_ms = DRIFT_MS,
-        .clock_exchange_ms = 1000,
-        .scrub_period_s = 86400,
         .place = place,
         .io = {.put = on_put, .read = on_read, .scan = on_scan, .scan_hints = on_scan},
     };
-    struct quorum *quorum = quorum_new(&options);
+    struct quorum *quorum = quorum_new(&config, &options);
     *now = (struct now){1000000000, 1750000000000};
     quorum_serve(quorum, *now);
     (void)quorum_close_batch(quorum, *now);

@@ -49,18 +49,20 @@ static void fixture_init(struct fixture *f)
 
     *f = (struct fixture){0};
     place_init(&f->place, members, 2, PARTITIONS, 2, NULL);
-    const struct quorum_options options = {
-        .members_count = 2,
+    static const struct options config = {
         .n = 2,
         .r = 2,
         .w = 2,
+        .cache_bytes = 2 * 1024 * 1024,
+    };
+    const struct quorum_options options = {
+        .members_count = 2,
         .partitions_count = PARTITIONS,
         .actor = 1ULL << 44,
-        .cache_bytes = 1024 * 1024,
         .place = &f->place,
         .io = {.context = f, .send = on_send},
     };
-    env_init(&f->env, &options, (struct dispatcher){0});
+    env_init(&f->env, &config, &options, (struct dispatcher){0});
     vnode_layer_init(&f->layer, &f->env);
     dbsize_init(&f->dbsize, &f->layer);
     member_set_reach(&f->env, PEER, REACH_LIVE, true /* new connection */);

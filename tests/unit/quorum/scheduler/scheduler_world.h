@@ -64,6 +64,7 @@ struct outcome_of_request {
 };
 
 struct test_node {
+    struct options config;
     struct env env;
     struct txn_scheduler scheduler;
 };
@@ -311,24 +312,26 @@ static inline void world_init(uint8_t n)
     place_init(&world.place, members, NODES, 1024, n, NULL);
     for (uint16_t i = 0; i < NODES; i++) {
         struct test_node *node = &world.nodes[i];
-        const struct quorum_options options = {
-            .self = i,
-            .members_count = NODES,
+        node->config = (struct options){
             .n = n,
             .r = n,
             .w = n,
-            .partitions_count = 1024,
-            .hash_seed = i,
             .requests_max = 1000,
-            .value_max_bytes = 1024,
+            .max_value_bytes = 1024,
             .txn_keys_max = WIDE_KEYS,
             .txn_bytes_max = 1 << 24,
             .txn_time_max_ms = TIME_MAX_MS,
             .txn_token_ttl_s = 5,
+        };
+        const struct quorum_options options = {
+            .self = i,
+            .members_count = NODES,
+            .partitions_count = 1024,
+            .hash_seed = i,
             .place = &world.place,
             .io = {.context = node, .send = on_send, .txn_execute = execute},
         };
-        env_init(&node->env, &options, (struct dispatcher){0});
+        env_init(&node->env, &node->config, &options, (struct dispatcher){0});
         txn_scheduler_init(&node->scheduler, &node->env, NULL, (struct txn_protocol *)node);
         for (uint16_t peer = 0; peer < NODES; peer++) {
             member_set_reach(&node->env, peer, REACH_LIVE, true /* fresh */);

@@ -56,7 +56,7 @@ TEST(jobs_without_common_keys_commit_in_parallel)
 TEST(an_abort_or_a_limit_affects_only_its_own_program)
 {
     world_init(3);
-    world.nodes[0].env.options.txn_keys_max = 2;
+    world.nodes[0].config.txn_keys_max = 2;
     start(0, "ix");
     const struct outcome_of_request *aborted = start(0, "ax"), *wide = start(0, "ixyz"),
                                     *last = start(0, "ix");
@@ -388,7 +388,7 @@ TEST(an_endless_program_meets_the_time_limit_and_writes_nothing)
 TEST(a_full_queue_and_a_shutdown_answer_busy)
 {
     world_init(3);
-    world.nodes[0].env.options.requests_max = 2;
+    world.nodes[0].config.requests_max = 2;
     start(0, "yx");
     tick();
     start(0, "ix");
@@ -453,7 +453,7 @@ TEST(loading_stops_when_the_declared_keys_exceed_the_size_limit)
     enum { KEYS = 1000, VALUE_SIZE = 64 * 1024 };
 
     world_init(3);
-    world.nodes[0].env.options.txn_bytes_max = 1 << 20;
+    world.nodes[0].config.txn_bytes_max = 1 << 20;
     struct bytes value = {arena_alloc_zero(&world.arena, VALUE_SIZE), VALUE_SIZE};
     struct bytes *keys = ARENA_ARRAY(&world.arena, struct bytes, KEYS);
     for (uint32_t i = 0; i < KEYS; i++) {
@@ -506,7 +506,7 @@ TEST(a_transaction_that_takes_nearly_its_time_limit_commits_beside_plain_writes)
     unsigned writes = 0;
 
     for (unsigned i = 0; i < NODES; i++) {
-        world.nodes[i].env.options.txn_time_max_ms = 10000;
+        world.nodes[i].config.txn_time_max_ms = 10000;
     }
     world.commit_ms = 9900;
     const struct outcome_of_request *result = start(1, "ix");

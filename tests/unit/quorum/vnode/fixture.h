@@ -78,15 +78,17 @@ static inline void fixture_init(struct fixture *fixture, struct dispatcher dispa
     *fixture = (struct fixture){0};
     arena_init(&fixture->arena, 4096);
     place_init(&fixture->place, members, 2, PARTITIONS, 2, NULL);
-    const struct quorum_options options = {
-        .members_count = 2,
+    static const struct options config = {
         .n = 2,
         .r = 2,
         .w = 2,
+        .cache_bytes = 2 * 1024 * 1024,
+        .requests_max = REQUESTS_MAX,
+    };
+    const struct quorum_options options = {
+        .members_count = 2,
         .partitions_count = PARTITIONS,
         .actor = 1ULL << 44,
-        .cache_bytes = 1024 * 1024,
-        .requests_max = REQUESTS_MAX,
         .place = &fixture->place,
         .io = {.context = fixture,
                .send = fixture_on_send,
@@ -94,7 +96,7 @@ static inline void fixture_init(struct fixture *fixture, struct dispatcher dispa
                .put = fixture_on_put,
                .log = fixture_on_log},
     };
-    env_init(&fixture->env, &options, dispatcher);
+    env_init(&fixture->env, &config, &options, dispatcher);
     vnode_layer_init(&fixture->layer, &fixture->env);
     member_set_reach(&fixture->env, PEER, REACH_LIVE, true /* fresh */);
     env_set_now(&fixture->env, (struct now){1000000000, 1750000000000});

@@ -261,18 +261,17 @@ TEST(config_set_cannot_exceed_limits_fixed_at_startup)
     expect(fake, "CONFIG SET max-clients 10000", "+OK\r\n");
     expect(fake, "CONFIG SET max-clients 10001",
            "-ERR CONFIG SET failed (possibly related to argument 'max-clients') - the maximum is "
-           "10000, because file descriptors are reserved at startup; restart the node to raise "
-           "it\r\n");
+           "10000, the value at startup; restart each node with a higher value to raise it\r\n");
     expect_prefix(fake, "CONFIG SET maxclients 10001", "-ERR CONFIG SET failed");
     expect(fake, "CONFIG SET max-value-bytes 67108863", "+OK\r\n");
     expect(fake, "CONFIG SET max-value-bytes 67108864", "+OK\r\n");
     expect(
         fake, "CONFIG SET max-value-bytes 67108865",
         "-ERR CONFIG SET failed (possibly related to argument 'max-value-bytes') - the maximum is "
-        "67108864, because peer messages are sized at startup; restart every node to raise it\r\n");
+        "67108864, the value at startup; restart each node with a higher value to raise it\r\n");
     expect(fake, "CONFIG SET peer-queue-max-bytes 1mb",
            "-ERR CONFIG SET failed (possibly related to argument 'peer-queue-max-bytes') - "
-           "can't set immutable config\r\n");
+           "can't set immutable config; changing it needs a restart\r\n");
     /* Output limits can be raised at any time. */
     expect(fake, "CONFIG SET client-output-max-bytes 1mb", "+OK\r\n");
     expect(fake, "CONFIG SET client-output-buffer-limit \"normal 1mb 1mb 1\"",

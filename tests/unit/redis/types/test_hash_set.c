@@ -175,7 +175,7 @@ TEST(a_repeated_operand_ends_at_the_memory_limit)
     struct buf line;
 
     buf_init(&line, SIZE_MAX);
-    world->options.txn.bytes_max = 1024 * 1024;
+    world->options.txn_bytes_max = 1024 * 1024;
     repeat(&line, "SADD s ", 1);
     repeat(&line, "x", 50000);
     ck_assert_str_eq(run_line(world, &line), ":1 [new][sadd]");
