@@ -146,7 +146,6 @@ static void free_assembly(struct call *call)
 
     buf_release(&assembly->result);
     buf_release(&assembly->reply);
-    mem_free(assembly);
 }
 
 static void fetch_next(struct call *call)
@@ -216,11 +215,7 @@ static void assemble(struct call *call, const struct program_result *result)
     assembly->reply_size = result->reply.size;
     assembly->effects = reader_of(buf_bytes(&assembly->result));
     (void)reader_bytes(&assembly->effects, assembly->reply_size);
-    if (call->on_free != NULL) {
-        call->on_free(call); /* This may invalidate `result`. */
-    }
-    call->state = assembly;
-    call->on_free = free_assembly;
+    (void)call_set_state(call, assembly, free_assembly); /* This may invalidate `result`. */
     call->on_op = on_fetched;
     call->value_use = VALUE_WHOLE;
     fetch_next(call);

@@ -62,7 +62,6 @@ static void free_state(struct call *call)
     buf_release(&transact->program);
     buf_release(&transact->keys);
     buf_release(&transact->results);
-    mem_free(transact);
 }
 
 static void add_key(struct transact *transact, uint8_t database, struct bytes name)
@@ -94,9 +93,8 @@ static struct transact *create(const struct invocation *in, struct bytes watches
     struct reader watched = reader_of(watches);
     struct program_watch watch;
 
-    ASSERT(in->call->on_free == NULL);
-    in->call->state = transact;
-    in->call->on_free = free_state;
+    ASSERT(in->call->state == NULL);
+    (void)call_set_state(in->call, transact, free_state);
     transact->call = in->call;
     arena_init(&transact->arena, 256);
     buf_init(&transact->program, CLIENTS_BUF_SIZE_MAX);

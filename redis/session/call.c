@@ -63,18 +63,28 @@ static struct call *take_from_pool(struct calls *calls)
     return call;
 }
 
+void *call_set_state(struct call *call, void *state, void (*on_free)(struct call *))
+{
+    if (call->on_free != NULL) {
+        call->on_free(call);
+    }
+    if (call->state != NULL) {
+        mem_free(call->state);
+    }
+    call->on_free = on_free;
+    call->state = state;
+    return state;
+}
+
 static void free_handler_state(struct call *call)
 {
     ASSERT(call->pending == 0);
     if (call->claim.size > 0) {
         budget_shrink(&call->claim, 0);
     }
-    if (call->on_free != NULL) {
-        call->on_free(call);
-        call->on_free = NULL;
+    if (call->state != NULL) {
+        (void)call_set_state(call, NULL, NULL);
     }
-    mem_free(call->reply_key);
-    call->reply_key = NULL;
 }
 
 void call_free(struct call *call)

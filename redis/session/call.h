@@ -20,7 +20,12 @@ enum value_use {
     VALUE_WHOLE,    /* All bytes, in memory. */
     VALUE_UNUSED,   /* No bytes; the handler gets the reference. */
     VALUE_STREAMED, /* The value is the whole reply, and can be sent chunk by chunk. */
-    VALUE_RANGE,    /* Only the bytes numbers[0] to numbers[1], as in GETRANGE. */
+    VALUE_RANGE,    /* Only the bytes of the struct value_range in call->state. */
+};
+
+/* An inclusive range of bytes. A negative offset counts from the end, as in GETRANGE. */
+struct value_range {
+    int64_t first, last;
 };
 
 struct call {
@@ -60,15 +65,9 @@ struct call {
     void (*on_wake)(struct call *);
     /* If not NULL: takes the reference to a stored large value, and no write is submitted. */
     void (*on_stored)(struct call *, uint32_t part, struct bytes reference);
-    void (*on_free)(struct call *); /* Frees `fanout`, `scan` and `state`. May be NULL. */
     enum value_use value_use;
-    uint8_t variant;    /* Parsed options that the callback needs. */
-    int64_t numbers[3]; /* Parsed numbers that the callback needs. */
-    uint8_t *reply_key; /* An encoded key from mem_alloc, freed with the call. */
-    size_t reply_key_size;
-    struct fanout *fanout; /* The state of a multi-key command, or NULL. */
-    struct key_scan *scan; /* The state of a command that lists keys, or NULL. */
-    void *state;           /* The state of a transaction or of its reply, or NULL. */
+    void *state;                    /* What the callbacks need; see call_set_state. */
+    void (*on_free)(struct call *); /* Releases what `state` owns. May be NULL. */
 };
 
 /* Create clients->calls. */
@@ -84,6 +83,9 @@ struct call_timing call_timing_start(const struct session *session, uint64_t arr
 /* Append a call for the session's current request. `command` is NULL for a request that only gets a
  * prepared reply. The call must be ended with call_finish. */
 struct call *call_new(struct session *session, const struct command *command);
+/* Make `state`, which is from mem_alloc, the call's state, and return it. When the call ends or
+ * gets another state, `on_free` is called unless it is NULL, and the memory is freed. */
+void *call_set_state(struct call *call, void *state, void (*on_free)(struct call *));
 /* Block later requests of the call's session until the call has finished. */
 void call_set_exclusive(struct call *call);
 /* Return true if no older call of the session is unanswered. The session must be open. */

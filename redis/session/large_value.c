@@ -320,11 +320,12 @@ static void end_assembly(struct clients *clients, struct large_value *value, enu
 static void select_chunks(struct large_value *value)
 {
     const struct call *call = value->call;
-    int64_t first = call->numbers[0], last = call->numbers[1];
 
     value->next_chunk = 0;
     value->end = value->ref.size;
     if (call->value_use == VALUE_RANGE) {
+        const struct value_range *range = call->state;
+        int64_t first = range->first, last = range->last;
         bool is_nonempty = data_clamp_range(&first, &last, (int64_t)value->ref.size);
         value->next_chunk = is_nonempty ? (uint32_t)((uint64_t)first / value->ref.chunk_size) : 0;
         value->end = is_nonempty ? (uint64_t)last + 1 : 1;

@@ -163,13 +163,13 @@ static bool debug_may_read(struct invocation *in)
     return consistency_resolve(in->session, &in->consistency, &in->call->consistency, &in->reply);
 }
 
-/* call->numbers[0] is the idle time. `payload_size` is that of DUMP. */
+/* call->state is the idle time in seconds. `payload_size` is that of DUMP. */
 static void reply_object(struct call *call, struct bytes encoding, int64_t references,
                          size_t payload_size)
 {
     const size_t frame = 1 + 2 + 8; /* DUMP's type, version and checksum bytes. */
     struct reply reply = call_reply(call);
-    long long idle = call->numbers[0];
+    long long idle = *(const int64_t *)call->state;
 
     reply_simple(
         &reply,
@@ -220,7 +220,8 @@ static size_t string_payload_size(struct bytes value)
 static void on_object(struct call *call, uint32_t part, const struct op_result *result)
 {
     ASSERT(part == 0);
-    call->numbers[0] = object_idle_s(call, result);
+    *(int64_t *)call_set_state(call, mem_alloc(sizeof(int64_t)), NULL) =
+        object_idle_s(call, result);
     if (result->outcome != OUTCOME_DONE) {
         struct reply reply = call_reply(call);
         (void)outcome_check(&reply, result, false);

@@ -1,7 +1,6 @@
 #include "redis/command/admin/debug_digest.h"
 
 #include "redis/command/admin/debug_dump.h"
-#include "redis/command/data/fanout.h"
 #include "redis/command/data/key_scan.h"
 #include "redis/session/invocation.h"
 #include "redis/session/operation.h"
@@ -13,41 +12,58 @@
 
 enum { READS_MAX = 16 };
 
-enum { DUMP_FAILED = 1 }; /* call->variant: a collection could not be read. */
+struct digest_key {
+    struct bytes key, name; /* Encoded, and as clients know it. */
+    bool is_collection, expires;
+    uint8_t digest[DIGEST_SIZE]; /* Zero if the key is missing. */
+};
+
+/* The state of DEBUG DIGEST, which reads a page of its scan at a time, and of DEBUG DIGEST-VALUE,
+ * which uses the scan only for its failure and its error. */
+struct digest {
+    struct key_scan scan;
+    bool is_whole;   /* DEBUG DIGEST. */
+    bool is_reading; /* read_next_values is running. */
+    struct arena arena;
+    struct digest_key *keys;
+    uint32_t keys_count, in_flight;
+    uint32_t next, next_collection; /* The keys that have been read, and dumped. */
+    uint8_t total[DIGEST_SIZE];     /* The digest of all databases so far. */
+    int last_database;              /* The last database in `total`, or -1. */
+};
 
 static void read_next_values(struct call *call);
 
-/* Begin the digest of a key. For DEBUG DIGEST, it includes the name. */
-static void begin_key(const struct call *call, const struct fanout_part *part,
-                      uint8_t digest[DIGEST_SIZE])
+static bool may_continue(const struct call *call)
 {
-    memset(digest, 0, DIGEST_SIZE);
-    if (call->scan != NULL) {
-        digest_chain(digest, part->user);
+    const struct digest *digest = call->state;
+
+    return digest->scan.failure.outcome == OUTCOME_DONE && digest->scan.error == NULL &&
+           call->session != NULL;
+}
+
+/* Begin the digest of a key that exists. For DEBUG DIGEST, it includes the name. */
+static void begin_key(const struct digest *digest, struct digest_key *key)
+{
+    if (digest->is_whole) {
+        digest_chain(key->digest, key->name);
     }
 }
 
-/* Keep the digest of a key for the reply, or add it to that of all databases. */
-static void end_key(struct call *call, struct fanout_part *part, uint8_t digest[DIGEST_SIZE])
+static void end_key(struct digest *digest, struct digest_key *key)
 {
-    struct key_scan *scan = call->scan;
-
-    if (part->expires) {
-        digest_add(digest, BYTES_LITERAL("!!expire!!"));
+    if (key->expires) {
+        digest_add(key->digest, BYTES_LITERAL("!!expire!!"));
     }
-    if (scan == NULL) {
-        part->value = arena_copy_bytes(&call->fanout->arena, (struct bytes){digest, DIGEST_SIZE});
-        return;
+    if (digest->last_database != digest->scan.database) {
+        const uint8_t database[4] = {0, 0, 0, digest->scan.database};
+        digest->last_database = digest->scan.database;
+        digest_chain(digest->total, (struct bytes){database, sizeof(database)});
     }
-    if (!scan->digest_has_database) {
-        const uint8_t database[4] = {0, 0, 0, scan->database};
-        scan->digest_has_database = true;
-        digest_chain(scan->digest, (struct bytes){database, sizeof(database)});
-    }
-    digest_add(scan->digest, (struct bytes){digest, DIGEST_SIZE});
+    digest_add(digest->total, (struct bytes){key->digest, DIGEST_SIZE});
 }
 
-static void digest_reply(struct reply *reply, const uint8_t digest[20])
+static void reply_digest(struct reply *reply, const uint8_t digest[DIGEST_SIZE])
 {
     char text[2 * DIGEST_SIZE + 1];
 
@@ -57,63 +73,61 @@ static void digest_reply(struct reply *reply, const uint8_t digest[20])
     reply_simple(reply, text);
 }
 
+static void reply_total(struct call *call, struct reply *reply)
+{
+    const struct digest *digest = call->state;
+
+    reply_digest(reply, digest->total);
+}
+
 static void reply_values(struct call *call)
 {
-    struct fanout *fanout = call->fanout;
+    const struct digest *digest = call->state;
     struct reply reply = call_reply(call);
-    static const uint8_t MISSING[DIGEST_SIZE];
 
-    if (call->variant == DUMP_FAILED) {
-        reply_error(&reply, ERROR_DEBUG_DUMP);
-    } else if (fanout->failed) {
-        outcome_check(&reply, &fanout->first_failure, false);
-    } else {
-        reply_array(&reply, fanout->parts_count);
-        for (uint32_t i = 0; i < fanout->parts_count; i++) {
-            struct bytes digest = fanout->parts[i].value;
-            digest_reply(&reply, digest.size > 0 ? digest.data : MISSING);
+    if (digest->scan.error != NULL) {
+        reply_error(&reply, digest->scan.error);
+    } else if (outcome_check(&reply, &digest->scan.failure, false)) {
+        reply_array(&reply, digest->keys_count);
+        for (uint32_t i = 0; i < digest->keys_count; i++) {
+            reply_digest(&reply, digest->keys[i].digest);
         }
     }
     call_finish(call);
 }
 
-static void on_dump(struct call *call, const void *answer)
+static void on_dump(struct call *call, const void *txn_result)
 {
-    const struct txn_result *result = answer;
-    struct fanout *fanout = call->fanout;
-    struct fanout_part *part = &fanout->parts[call->numbers[0]++];
-    uint8_t digest[DIGEST_SIZE];
+    struct digest *digest = call->state;
+    struct digest_key *key = &digest->keys[digest->next_collection++];
     struct debug_dump dump;
+    bool is_valid = debug_dump_parse(txn_result, &dump);
 
-    fanout->in_flight--;
-    begin_key(call, part, digest);
-    if (!debug_dump_parse(result, &dump) ||
-        (dump.found && !digest_chain_payload(digest, dump.payload, &fanout->arena))) {
-        call->variant = DUMP_FAILED;
-        fanout->failed = true;
-        if (call->scan != NULL) {
-            call->scan->error = ERROR_DEBUG_DUMP;
-        }
-    } else if (dump.found) {
-        end_key(call, part, digest);
+    digest->in_flight--;
+    if (is_valid && dump.found) {
+        begin_key(digest, key);
+        is_valid = digest_chain_payload(key->digest, dump.payload, &digest->arena);
+        end_key(digest, key);
+    }
+    if (!is_valid) {
+        digest->scan.error = ERROR_DEBUG_DUMP;
     }
     read_next_values(call);
 }
 
-/* After all quorum reads, read the collections that they have found, one at a time.
- * call->numbers[0] is the index of the next part. */
+/* After all quorum reads, read the collections that they have found, one at a time. */
 static void read_next_collection(struct call *call)
 {
-    struct fanout *fanout = call->fanout;
+    struct digest *digest = call->state;
 
-    while (fanout->in_flight == 0 && call->numbers[0] < fanout->parts_count && !fanout->failed &&
-           call->session != NULL) {
-        const struct fanout_part *part = &fanout->parts[call->numbers[0]];
-        if (part->type == VALUE_STRING) {
-            call->numbers[0]++;
+    while (digest->in_flight == 0 && digest->next_collection < digest->keys_count &&
+           may_continue(call)) {
+        const struct digest_key *key = &digest->keys[digest->next_collection];
+        if (key->is_collection) {
+            digest->in_flight++;
+            debug_dump_start(call, key_database(key->key), key->name, on_dump);
         } else {
-            fanout->in_flight++;
-            debug_dump_start(call, key_database(part->key), part->user, on_dump);
+            digest->next_collection++;
         }
     }
 }
@@ -121,104 +135,108 @@ static void read_next_collection(struct call *call)
 /* Read the next values, at most READS_MAX at a time because they may be large. */
 static void read_next_values(struct call *call)
 {
-    struct fanout *fanout = call->fanout;
+    struct digest *digest = call->state;
 
-    if (fanout->pumping) {
+    if (digest->is_reading) {
         return; /* A read completed synchronously. The outer call continues the loop. */
     }
-    fanout->pumping = true;
-    while (fanout->next < fanout->parts_count && fanout->in_flight < READS_MAX && !fanout->failed &&
-           call->session != NULL) {
-        struct op op = operation_for_key(call, OP_GET, fanout->parts[fanout->next].key);
-        fanout->in_flight++;
-        operation_start(call, fanout->next++, &op);
+    digest->is_reading = true;
+    while (digest->next < digest->keys_count && digest->in_flight < READS_MAX &&
+           may_continue(call)) {
+        struct op op = operation_for_key(call, OP_GET, digest->keys[digest->next].key);
+        digest->in_flight++;
+        operation_start(call, digest->next++, &op);
     }
     read_next_collection(call);
-    fanout->pumping = false;
-    if (call->scan != NULL) {
-        call->scan->paused = fanout->in_flight > 0;
+    digest->is_reading = false;
+    if (digest->is_whole) {
+        digest->scan.paused = digest->in_flight > 0;
         key_scan_pump(call);
-    } else if (fanout->in_flight == 0) {
+    } else if (digest->in_flight == 0) {
         reply_values(call);
     }
 }
 
 static void on_value(struct call *call, uint32_t index, const struct op_result *result)
 {
-    struct fanout *fanout = call->fanout;
-    struct fanout_part *part = fanout->parts + index;
+    struct digest *digest = call->state;
+    struct digest_key *key = &digest->keys[index];
 
-    ASSERT(index < fanout->parts_count);
-    ASSERT(fanout->in_flight > 0);
-    fanout->in_flight--;
-    part->type = result->type;
-    part->expires = result->expiry_ms != 0;
+    ASSERT(index < digest->keys_count);
+    ASSERT(digest->in_flight > 0);
+    digest->in_flight--;
+    key->is_collection = result->type != VALUE_STRING;
+    key->expires = result->expiry_ms != 0;
     if (result->outcome != OUTCOME_DONE) {
-        fanout_fail(fanout, result->outcome, result);
-        if (call->scan != NULL) {
-            key_scan_fail(call->scan, result);
-        }
-    } else if (result->found && result->type == VALUE_STRING) {
-        uint8_t digest[DIGEST_SIZE];
-        begin_key(call, part, digest);
-        digest_chain_string(digest, result->value);
-        end_key(call, part, digest);
+        key_scan_fail(&digest->scan, result);
+    } else if (result->found && !key->is_collection) {
+        begin_key(digest, key);
+        digest_chain_string(key->digest, result->value);
+        end_key(digest, key);
     }
     read_next_values(call);
 }
 
-static void digest_page(struct call *call, const struct list_result *page)
+/* Replace the keys by `names`, which are in the database of the scan, and begin to read them. */
+static void read_keys(struct call *call, const struct bytes *names, uint32_t count)
 {
-    struct fanout *fanout = call->fanout;
-    struct key_scan *scan = call->scan;
+    struct digest *digest = call->state;
+
+    ASSERT(digest->in_flight == 0);
+    arena_reset(&digest->arena);
+    digest->keys = arena_alloc_zero(&digest->arena, sizeof(*digest->keys) * count);
+    digest->keys_count = count;
+    digest->next = digest->next_collection = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        digest->keys[i].key = key_encode(&digest->arena, digest->scan.database, names[i]);
+        digest->keys[i].name = arena_copy_bytes(&digest->arena, names[i]);
+    }
+    read_next_values(call);
+}
+
+static void on_page(struct call *call, const struct list_result *page)
+{
+    struct key_scan *scan = call->state;
     bool pumping = scan->pumping;
 
-    ASSERT(fanout->in_flight == 0);
-    arena_reset(&fanout->arena);
-    fanout->parts = arena_alloc_zero(&fanout->arena, sizeof(*fanout->parts) * page->keys_count);
-    fanout->parts_count = page->keys_count;
-    fanout->next = 0;
-    call->numbers[0] = 0;
-    for (uint32_t i = 0; i < page->keys_count; i++) {
-        fanout->parts[i].key = key_encode(&fanout->arena, scan->database, page->keys[i]);
-        fanout->parts[i].user = arena_copy_bytes(&fanout->arena, page->keys[i]);
-    }
     scan->pumping = true; /* The caller continues the scan. */
-    read_next_values(call);
+    read_keys(call, page->keys, page->keys_count);
     scan->pumping = pumping;
 }
 
-static void free_scan_and_fanout(struct call *call)
+static void release_digest(struct call *call)
 {
-    key_scan_free(call);
-    fanout_free(call);
+    struct digest *digest = call->state;
+
+    key_scan_release(call);
+    arena_release(&digest->arena);
 }
 
 enum run debug_digest(struct invocation *in)
 {
     struct call *call = in->call;
+    bool is_whole = bytes_match_option(in->argv[1], "DIGEST");
 
-    if (bytes_match_option(in->argv[1], "DIGEST")) {
-        struct key_scan *scan = key_scan_new(in, KEY_SCAN_DIGEST);
-        fanout_new(call, 0);
-        call->on_free = free_scan_and_fanout;
-        scan->database = 0;
-        scan->on_page = digest_page;
-        scan->put_reply = digest_reply;
-        call->on_op = on_value;
-        key_scan_pump(call);
-        return RUN_STARTED;
-    }
-    if (in->argc > COMMAND_EXPENSIVE_ARGS_MAX) { /* Each key costs a SHA-1 of its value. */
+    if (!is_whole && in->argc > COMMAND_EXPENSIVE_ARGS_MAX) { /* Each key costs a SHA-1. */
         reply_error_printf(&in->reply, "ERR 'debug' takes at most %d arguments at a time",
                            COMMAND_EXPENSIVE_ARGS_MAX);
         return RUN_REPLIED;
     }
-    struct fanout *fanout = fanout_new(call, in->argc - 2);
+    struct digest *digest =
+        call_set_state(call, mem_alloc_zero(1, sizeof(*digest)), release_digest);
+    key_scan_init(&digest->scan, call, KEY_SCAN_DIGEST);
+    arena_init(&digest->arena, 4096);
+    digest->is_whole = is_whole;
+    digest->last_database = -1;
     call->on_op = on_value;
-    for (uint32_t i = 0; i < fanout->parts_count; i++) {
-        fanout_set_key(call, fanout->parts + i, in->argv[2 + i]);
+    if (is_whole) {
+        digest->scan.database = 0;
+        digest->scan.on_page = on_page;
+        digest->scan.put_reply = reply_total;
+        key_scan_pump(call);
+    } else {
+        call_count_request(call, call->request_bytes); /* The keys are kept twice. */
+        read_keys(call, in->argv + 2, in->argc - 2);
     }
-    read_next_values(call);
     return RUN_STARTED;
 }

@@ -15,14 +15,13 @@ enum {
     ACTIVITY_PEER_EVENTS = 1024, /* The other nodes together send at most about this many. */
 };
 
-static void reply_info(struct call *call, enum listener_mode listener_mode,
-                       const struct count_result *counts)
+static void reply_info(struct call *call, unsigned sections, const struct count_result *counts)
 {
     struct reply reply = call_reply(call);
     struct buf text;
 
     buf_init(&text, INFO_TEXT_MAX);
-    info_put(call->clients, listener_mode, (unsigned)call->numbers[0], counts, &text);
+    info_put(call->clients, call->session->listener_mode, sections, counts, &text);
     reply_verbatim(&reply, buf_bytes(&text));
     buf_release(&text);
 }
@@ -30,7 +29,7 @@ static void reply_info(struct call *call, enum listener_mode listener_mode,
 static void on_counted(struct call *call, const void *count_result)
 {
     if (call->session != NULL) {
-        reply_info(call, call->session->listener_mode, count_result);
+        reply_info(call, *(const unsigned *)call->state, count_result);
     }
     call_finish(call);
 }
@@ -38,15 +37,16 @@ static void on_counted(struct call *call, const void *count_result)
 enum run run_info(struct invocation *in)
 {
     struct call *call = in->call;
+    unsigned sections = info_sections(in->argv + 1, in->argc - 1);
 
-    call->numbers[0] = info_sections(in->argv + 1, in->argc - 1);
-    if (((unsigned)call->numbers[0] & INFO_KEYSPACE) != 0 && clients_view(in->clients)->serving) {
+    if ((sections & INFO_KEYSPACE) != 0 && clients_view(in->clients)->serving) {
+        *(unsigned *)call_set_state(call, mem_alloc(sizeof(sections)), NULL) = sections;
         uint32_t timeout_ms = in->clients->options->request_timeout_ms;
         operation_query(call, (struct cluster_query){CLUSTER_QUERY_COUNT, .timeout_ms = timeout_ms},
                         on_counted, &(struct count_result){.outcome = OUTCOME_BUSY});
         return RUN_STARTED;
     }
-    reply_info(call, in->session->listener_mode, NULL);
+    reply_info(call, sections, NULL);
     return RUN_REPLIED;
 }
 
@@ -87,22 +87,14 @@ enum run run_rf_ring(struct invocation *in)
     return RUN_REPLIED;
 }
 
-static struct report_request report_request_of(const struct call *call)
-{
-    return (struct report_request){.first_interval = (uint64_t)call->numbers[0],
-                                   .intervals_count = (uint32_t)call->numbers[1],
-                                   .events_max = (uint32_t)call->numbers[2]};
-}
-
 static void on_reports(struct call *call, const void *answer)
 {
     const struct member_responses *reports = answer;
 
     if (call->session != NULL) {
-        struct report_request request = report_request_of(call);
         struct buf text;
         buf_init(&text, INFO_TEXT_MAX);
-        summary_put_json(call->clients, &request, reports->bodies, reports->count,
+        summary_put_json(call->clients, call->state, reports->bodies, reports->count,
                          call->session->user, &text);
         struct reply reply = call_reply(call);
         reply_verbatim(&reply, buf_bytes(&text));
@@ -126,12 +118,14 @@ enum run run_rf_activity(struct invocation *in)
         return RUN_REPLIED;
     }
     int64_t intervals = (seconds * 1000 + TIMELINE_INTERVAL_MS - 1) / TIMELINE_INTERVAL_MS;
-    in->call->numbers[0] = (int64_t)activity_interval(in->clients) - intervals;
-    in->call->numbers[1] = intervals;
-    in->call->numbers[2] = MIN(events_max, (unsigned)EVENT_LOG_SIZE);
-    struct report_request request = report_request_of(in->call);
+    struct report_request *request = call_set_state(in->call, mem_alloc(sizeof(*request)), NULL);
+    *request = (struct report_request){
+        .first_interval = activity_interval(in->clients) - (uint64_t)intervals,
+        .intervals_count = (uint32_t)intervals,
+        .events_max = MIN(events_max, (unsigned)EVENT_LOG_SIZE),
+    };
     buf_init(&encoded, SIZE_MAX);
-    report_put_request(&request, &encoded);
+    report_put_request(request, &encoded);
     struct cluster_query query = {CLUSTER_QUERY_REPORTS, .report_request = buf_bytes(&encoded)};
     operation_query(in->call, query, on_reports, &(struct member_responses){0});
     buf_release(&encoded);

@@ -135,6 +135,7 @@ static void reply_invalid(struct reply *reply, struct bytes error)
 static void on_shared(struct call *call, const void *answer)
 {
     const bool *is_stored = answer;
+    const struct change *change = call->state;
 
     if (!*is_stored) {
         fail(call,
@@ -143,10 +144,10 @@ static void on_shared(struct call *call, const void *answer)
         return;
     }
     struct reply reply = call_reply(call);
-    if (call->state != NULL) {
-        reply_invalid(&reply, bytes_of(call->state));
+    if (change->error.size > 0) {
+        reply_invalid(&reply, change->error);
     } else if (strcmp(call->command->name, "acl|deluser") == 0) {
-        reply_integer(&reply, call->numbers[0]);
+        reply_integer(&reply, change->deleted_count);
     } else {
         reply_ok(&reply);
     }
@@ -163,12 +164,6 @@ static const char *failure_text(enum outcome outcome)
            : outcome == OUTCOME_SIZE_LIMIT
                ? "ERR the users are larger than txn-max-bytes; no user was changed"
                : "TRYAGAIN no quorum: too few members are available; no user was changed";
-}
-
-static void free_error(struct call *call)
-{
-    mem_free(call->state);
-    call->state = NULL;
 }
 
 static void on_committed(struct call *call, const void *answer)
@@ -201,13 +196,13 @@ static void on_committed(struct call *call, const void *answer)
         fail(call, bytes_of(failure_text(OUTCOME_UNCERTAIN)));
         return;
     }
-    call->numbers[0] = change.deleted_count;
     /* An error can mean that an earlier attempt was committed but never shared, as when a password
      * is removed twice. The client therefore gets the error only after the catalog is shared. */
+    struct change *kept = call_set_state(call, mem_alloc(sizeof(*kept) + change.error.size), NULL);
+    *kept = (struct change){.deleted_count = change.deleted_count,
+                            .error = {(const uint8_t *)(kept + 1), change.error.size}};
     if (change.error.size > 0) {
-        call->state = mem_alloc_zero(change.error.size + 1, 1);
-        call->on_free = free_error;
-        memcpy(call->state, change.error.data, change.error.size);
+        memcpy(kept + 1, change.error.data, change.error.size);
     }
     struct cluster_query query = {CLUSTER_QUERY_SHARE_USERS, .catalog = change.catalog};
     operation_query(call, query, on_shared, &(bool){false});

@@ -66,7 +66,9 @@ static void on_rf_get(struct call *call, uint32_t part, const struct op_result *
 
     ASSERT(part == 0);
     if (outcome_check(&reply, result, false)) {
-        struct bytes key = {call->reply_key, call->reply_key_size};
+        uint32_t argc;
+        struct bytes name = command_args_unpack(&clients->arena, buf_bytes(&call->args), &argc)[1];
+        struct bytes key = key_encode(&clients->arena, call->database, name);
         struct causal_token_binding binding = clients_token_binding(clients, key);
         struct buf token;
         buf_init(&token, TEXT_SIZE_MAX);
@@ -87,22 +89,11 @@ static void on_rf_get(struct call *call, uint32_t part, const struct op_result *
     call_finish(call);
 }
 
-/* Copy the stored key into the call, because the context token in the reply is bound to it. */
-static void keep_key(struct invocation *in)
-{
-    uint8_t *copy = mem_alloc(in->key.size);
-
-    ASSERT(in->call->reply_key == NULL);
-    memcpy(copy, in->key.data, in->key.size);
-    in->call->reply_key = copy;
-    in->call->reply_key_size = in->key.size;
-}
-
 enum run run_rf_get(struct invocation *in)
 {
     struct op op = operation_for_request(in, OP_CAUSAL_GET);
 
-    keep_key(in);
+    invocation_keep_args(in); /* The context token in the reply is bound to the key. */
     in->call->on_op = on_rf_get;
     operation_start(in->call, 0, &op);
     return RUN_STARTED;

@@ -29,22 +29,22 @@ enum run run_persist(struct invocation *in)
     return RUN_STARTED;
 }
 
-/* call->variant is 1 if the time is invalid. As in Redis, that is an error only if the key exists.
- */
+/* If the time is invalid, call->state points to the error. As in Redis, the client gets that error
+ * only if the key exists. */
 static void on_getex(struct call *call, uint32_t part, const struct op_result *result)
 {
+    const char *const *error = call->state;
     struct reply reply = call_reply(call);
 
     ASSERT(part == 0);
     outcome_record_write(call, result);
-    if (outcome_check_string(&reply, result, call->variant == 0)) {
+    if (outcome_check_string(&reply, result, error == NULL)) {
         if (!result->found) {
             reply_null(&reply);
-        } else if (call->variant == 0) {
+        } else if (error == NULL) {
             reply_bulk(&reply, result->value);
         } else {
-            reply_error(&reply, call->numbers[0] == 1 ? "ERR invalid expire time in 'getex' command"
-                                                      : ERROR_NOT_INTEGER);
+            reply_error(&reply, *error);
         }
     }
     call_finish(call);
@@ -61,8 +61,10 @@ enum run run_getex(struct invocation *in)
     }
     if (!expiry_parse(NULL, in->command, request.unit, request.expiry, now_ms, &op.expiry_ms)) {
         op.kind = OP_GET;
-        in->call->variant = 1;
-        in->call->numbers[0] = bytes_to_i64(request.expiry, &number);
+        const char **error = call_set_state(in->call, mem_alloc(sizeof(*error)), NULL);
+        *error = bytes_to_i64(request.expiry, &number)
+                     ? "ERR invalid expire time in 'getex' command"
+                     : ERROR_NOT_INTEGER;
     }
     op.touch = request.persist                                         ? TOUCH_PERSIST
                : request.unit != EXPIRY_NONE && op.expiry_ms <= now_ms ? TOUCH_ENDS

@@ -14,32 +14,28 @@ enum { FANOUT_BLOCK_SIZE = 4096 };
 
 static void on_part(struct call *call, uint32_t part, const struct op_result *result);
 
-void fanout_free(struct call *call)
+static void fanout_release(struct call *call)
 {
-    struct fanout *fanout = call->fanout;
+    struct fanout *fanout = call->state;
 
     arena_release(&fanout->arena);
-    mem_free(fanout);
 }
 
 struct fanout *fanout_new(struct call *call, uint32_t parts_count)
 {
     struct fanout *fanout = mem_alloc_zero(1, sizeof(*fanout));
 
-    ASSERT(call->fanout == NULL);
     arena_init(&fanout->arena, FANOUT_BLOCK_SIZE);
     fanout->parts = arena_alloc_zero(&fanout->arena, sizeof(*fanout->parts) * parts_count);
     fanout->parts_count = parts_count;
     call_count_request(call, fanout->arena.used + call->request_bytes); /* Keys are kept twice. */
-    call->fanout = fanout;
-    call->on_free = fanout_free;
     call->on_op = on_part;
-    return fanout;
+    return call_set_state(call, fanout, fanout_release);
 }
 
 void fanout_set_key(struct call *call, struct fanout_part *part, struct bytes user)
 {
-    struct fanout *fanout = call->fanout;
+    struct fanout *fanout = call->state;
 
     part->key = key_encode(&fanout->arena, call->database, user);
     part->user = arena_copy_bytes(&fanout->arena, user);
@@ -52,14 +48,14 @@ void fanout_set_key(struct call *call, struct fanout_part *part, struct bytes us
  * failure of one write does not cancel the others. */
 static bool is_cancelled(const struct call *call)
 {
-    const struct fanout *fanout = call->fanout;
+    const struct fanout *fanout = call->state;
 
     return call->session == NULL || (fanout->failed && !call->writes);
 }
 
 static void start_part(struct call *call, uint32_t index)
 {
-    struct fanout *fanout = call->fanout;
+    struct fanout *fanout = call->state;
     struct fanout_part *part = fanout->parts + index;
     struct op op = operation_for_key(call, fanout->kind, part->key);
 
@@ -76,8 +72,9 @@ static void start_part(struct call *call, uint32_t index)
  * that their timeouts overlap. */
 static bool may_start(const struct call *call)
 {
-    uint32_t in_flight = call->fanout->in_flight;
-    uint32_t stalled = call->fanout->try_all ? admission_stalled_count(call->clients) : 0;
+    const struct fanout *fanout = call->state;
+    uint32_t in_flight = fanout->in_flight;
+    uint32_t stalled = fanout->try_all ? admission_stalled_count(call->clients) : 0;
 
     return in_flight < FANOUT_CONCURRENCY + MIN(stalled, (uint32_t)FANOUT_STALLED_MAX) ||
            (in_flight < FANOUT_CONCURRENCY_MAX && admission_has_spare(call->clients));
@@ -85,7 +82,7 @@ static bool may_start(const struct call *call)
 
 void fanout_pump(struct call *call)
 {
-    struct fanout *fanout = call->fanout;
+    struct fanout *fanout = call->state;
 
     if (fanout->pumping) {
         return; /* A part completed synchronously. The outer call continues the loop. */
@@ -110,7 +107,7 @@ void fanout_pump(struct call *call)
 
 /* ---- Results ---- */
 
-void fanout_fail(struct fanout *fanout, enum outcome outcome, const struct op_result *result)
+static void fanout_fail(struct fanout *fanout, enum outcome outcome, const struct op_result *result)
 {
     if (!fanout->failed) {
         fanout->failed = true;
@@ -126,8 +123,10 @@ void fanout_fail(struct fanout *fanout, enum outcome outcome, const struct op_re
 
 static void keep_value(struct call *call, struct fanout_part *part, const struct op_result *result)
 {
+    struct fanout *fanout = call->state;
+
     if (call_keep_bytes(call, result->value.size)) {
-        part->value = arena_copy_bytes(&call->fanout->arena, result->value);
+        part->value = arena_copy_bytes(&fanout->arena, result->value);
     } else {
         part->outcome = OUTCOME_BUSY;
     }
@@ -137,7 +136,7 @@ static void keep_value(struct call *call, struct fanout_part *part, const struct
  * started. Otherwise unresponsive replicas could delay a large write for minutes. */
 static void count_timeout(struct call *call, const struct op_result *result)
 {
-    struct fanout *fanout = call->fanout;
+    struct fanout *fanout = call->state;
 
     if (fanout->try_all || result->outcome == OUTCOME_DONE ||
         result->waited_ms < call->consistency.timeout_ms / 2 ||
@@ -151,7 +150,7 @@ static void count_timeout(struct call *call, const struct op_result *result)
 
 static void on_part(struct call *call, uint32_t index, const struct op_result *result)
 {
-    struct fanout *fanout = call->fanout;
+    struct fanout *fanout = call->state;
     struct fanout_part *part = fanout->parts + index;
 
     ASSERT(index < fanout->parts_count);
@@ -176,6 +175,8 @@ static void on_part(struct call *call, uint32_t index, const struct op_result *r
 
 bool fanout_read_failed(struct call *call, struct reply *reply)
 {
+    const struct fanout *fanout = call->state;
+
     return call_reply_if_refused(call, reply) ||
-           (call->fanout->failed && !outcome_check(reply, &call->fanout->first_failure, false));
+           (fanout->failed && !outcome_check(reply, &fanout->first_failure, false));
 }

@@ -22,7 +22,6 @@ struct fanout_part {
     struct bytes value; /* The value to write (MSET), or the value read (MGET). */
     enum outcome outcome;
     bool found;
-    bool expires; /* DEBUG DIGEST: the value has a TTL. */
     uint8_t type; /* The enum value_type that was found. Only a string is kept in `value`. */
 };
 
@@ -51,7 +50,3 @@ void fanout_set_key(struct call *call, struct fanout_part *part, struct bytes us
 void fanout_pump(struct call *call);
 /* Reply with an error and return true if any read failed or the values exceeded a limit. */
 bool fanout_read_failed(struct call *call, struct reply *reply);
-/* Mark the call as failed. The first failure is kept for the reply. */
-void fanout_fail(struct fanout *fanout, enum outcome outcome, const struct op_result *result);
-/* Free the call's fan-out state. This is the call's on_free function. */
-void fanout_free(struct call *call);

@@ -13,7 +13,7 @@
  * flush. */
 static void on_end_flush(struct call *call)
 {
-    struct fanout *fanout = call->fanout;
+    struct fanout *fanout = call->state;
     struct reply reply = call_reply(call);
     uint32_t done = 0;
     uint32_t unknown = 0;

@@ -37,8 +37,10 @@ static uint64_t slot_position(const struct place *place, uint32_t partition)
  * just moved away, because it may return a key twice but must not miss one. */
 static bool covers_partition(const struct call *call, uint32_t partition)
 {
+    const struct key_scan *scan = call->state;
+
     return slot_map_is_local(clients_view(call->clients), partition) ||
-           (call->scan->kind == KEY_SCAN_PAGE && routing_was_local(call->session, partition));
+           (scan->kind == KEY_SCAN_PAGE && routing_was_local(call->session, partition));
 }
 
 /* Set `position` and `end` to the next range to read. Return false if none is left. */
@@ -82,7 +84,7 @@ static uint64_t random_below(struct clients *clients, uint64_t end)
  * no key follows the new position. */
 static void take_random_key(struct call *call, const struct list_result *result)
 {
-    struct key_scan *scan = call->scan;
+    struct key_scan *scan = call->state;
     struct reply found = {.buf = &scan->found, .resp = call->resp};
     struct bytes key = result->keys[random_below(call->clients, result->keys_count)];
     uint64_t slot = slot_of(key);
@@ -100,7 +102,7 @@ static void take_random_key(struct call *call, const struct list_result *result)
 
 static bool is_in_buckets(const struct call *call, struct bytes key)
 {
-    const struct key_scan *scan = call->scan;
+    const struct key_scan *scan = call->state;
     uint8_t secret[16], hash[16];
 
     if (scan->bucket == 0 && scan->bucket_end == BUCKETS_COUNT) {
@@ -116,7 +118,7 @@ static bool is_in_buckets(const struct call *call, struct bytes key)
  * starts again with half as many buckets. */
 static void scan_crowded_position(struct call *call)
 {
-    struct key_scan *scan = call->scan;
+    struct key_scan *scan = call->state;
     uint32_t buckets = scan->bucket_end - scan->bucket;
 
     scan->limit = scan->position + 1;
@@ -131,7 +133,7 @@ static void scan_crowded_position(struct call *call)
 
 static void take_keys(struct call *call, const struct list_result *result)
 {
-    struct key_scan *scan = call->scan;
+    struct key_scan *scan = call->state;
     struct reply found = {.buf = &scan->found, .resp = call->resp};
 
     scan->seen += result->keys_count;
@@ -176,7 +178,7 @@ void key_scan_fail(struct key_scan *scan, const struct op_result *result)
 static void on_listed(struct call *call, const void *answer)
 {
     const struct list_result *result = answer;
-    struct key_scan *scan = call->scan;
+    struct key_scan *scan = call->state;
 
     ASSERT(scan->listing);
     scan->listing = false;
@@ -224,7 +226,7 @@ static uint32_t scan_left_ms(const struct call *call)
 /* Return true if the scan should stop, because it failed or reached a limit. */
 static bool should_stop(struct call *call)
 {
-    struct key_scan *scan = call->scan;
+    struct key_scan *scan = call->state;
 
     if (call->session == NULL || scan->failure.outcome != OUTCOME_DONE || scan->error != NULL ||
         call->lacks_memory || scan->found.size > call->clients->options->client_output_max_bytes) {
@@ -247,7 +249,7 @@ static bool should_stop(struct call *call)
 /* Request the next page. Return false at the end of the scan. */
 static bool next_page(struct call *call)
 {
-    struct key_scan *scan = call->scan;
+    struct key_scan *scan = call->state;
 
     while (!next_range(call, scan)) {
         if (scan->kind == KEY_SCAN_RANDOM && scan->begin > 0) { /* Wrap around. */
@@ -257,7 +259,6 @@ static bool next_page(struct call *call)
         }
         if (scan->kind == KEY_SCAN_DIGEST && scan->database + 1 < QUORUM_DATABASES) {
             scan->database++;
-            scan->digest_has_database = false;
             scan->position = 0;
             continue;
         }
@@ -303,7 +304,7 @@ static void reply_scan(struct reply *reply, const struct key_scan *scan)
 
 static void reply_result(struct call *call)
 {
-    struct key_scan *scan = call->scan;
+    struct key_scan *scan = call->state;
     struct reply reply = call_reply(call);
 
     if (scan->failure.outcome != OUTCOME_DONE) {
@@ -315,7 +316,7 @@ static void reply_result(struct call *call)
     } else if (call->lacks_memory) {
         (void)call_reply_if_refused(call, &reply);
     } else if (scan->kind == KEY_SCAN_DIGEST) {
-        scan->put_reply(&reply, scan->digest);
+        scan->put_reply(call, &reply);
     } else if (scan->kind == KEY_SCAN_PAGE) {
         reply_scan(&reply, scan);
     } else if (scan->kind == KEY_SCAN_RANDOM && scan->found.size == 0) {
@@ -332,7 +333,7 @@ static void reply_result(struct call *call)
 
 void key_scan_pump(struct call *call)
 {
-    struct key_scan *scan = call->scan;
+    struct key_scan *scan = call->state;
 
     if (scan->pumping || scan->finished) {
         return;
@@ -350,24 +351,17 @@ void key_scan_pump(struct call *call)
     }
 }
 
-void key_scan_free(struct call *call)
+void key_scan_release(struct call *call)
 {
-    struct key_scan *scan = call->scan;
+    struct key_scan *scan = call->state;
 
     buf_release(&scan->found);
     buf_release(&scan->after);
     mem_free((void *)(uintptr_t)scan->pattern.data);
-    mem_free(scan);
 }
 
-struct key_scan *key_scan_new(struct invocation *in, enum key_scan_kind kind)
+void key_scan_init(struct key_scan *scan, const struct call *call, enum key_scan_kind kind)
 {
-    struct call *call = in->call;
-    struct key_scan *scan = mem_alloc_zero(1, sizeof(*scan));
-
-    ASSERT(call->scan == NULL);
-    call->scan = scan;
-    call->on_free = key_scan_free;
     buf_init(&scan->found, (size_t)1 << 46);
     buf_init(&scan->after, (size_t)2 * KEY_USER_MAX);
     scan->kind = kind;
@@ -375,7 +369,14 @@ struct key_scan *key_scan_new(struct invocation *in, enum key_scan_kind kind)
     scan->database = call->database;
     scan->limit = POSITION_END;
     scan->bucket_end = BUCKETS_COUNT;
-    return scan;
+}
+
+static struct key_scan *key_scan_new(struct invocation *in, enum key_scan_kind kind)
+{
+    struct key_scan *scan = mem_alloc_zero(1, sizeof(*scan));
+
+    key_scan_init(scan, in->call, kind);
+    return call_set_state(in->call, scan, key_scan_release);
 }
 
 static void set_pattern(struct key_scan *scan, struct bytes pattern)

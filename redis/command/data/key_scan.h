@@ -37,30 +37,29 @@ struct key_scan {
     uint32_t bucket, bucket_end; /* The buckets of `position` that this SCAN returns. */
     struct bytes pattern;        /* Owned. */
     uint8_t database;
-    uint64_t position, end;   /* The range being read. */
-    uint64_t limit;           /* The position at which the scan ends. */
-    uint64_t begin;           /* RANDOMKEY's start position; 0 after wrapping around. */
-    uint32_t wanted, pages;   /* The number of keys to examine, and of pages requested. */
-    uint64_t seen, matched;   /* The number of keys examined, and of keys in `found`. */
-    struct buf found;         /* Matching keys, as bulk strings. */
-    uint8_t digest[20];       /* DEBUG DIGEST's running checksum. */
-    bool digest_has_database; /* The checksum includes the number of `database`. */
+    uint64_t position, end; /* The range being read. */
+    uint64_t limit;         /* The position at which the scan ends. */
+    uint64_t begin;         /* RANDOMKEY's start position; 0 after wrapping around. */
+    uint32_t wanted, pages; /* The number of keys to examine, and of pages requested. */
+    uint64_t seen, matched; /* The number of keys examined, and of keys in `found`. */
+    struct buf found;       /* Matching keys, as bulk strings. */
     /* For KEY_SCAN_DIGEST: functions that process each page and write the reply. */
     void (*on_page)(struct call *, const struct list_result *page);
-    void (*put_reply)(struct reply *, const uint8_t digest[20]);
+    void (*put_reply)(struct call *, struct reply *);
     struct op_result failure; /* The failure that ended the scan, unless OUTCOME_DONE. */
     const char *error;        /* If not NULL: the error that has ended the scan. */
 };
 
-/* Free the call's scan. This is the call's on_free function. */
-void key_scan_free(struct call *call);
+/* Initialize a zeroed scan of the call's whole database. It must become the call's state, or the
+ * first member of that state. */
+void key_scan_init(struct key_scan *scan, const struct call *call, enum key_scan_kind kind);
+/* Release the contents of the call's scan. */
+void key_scan_release(struct call *call);
 /* Record the failure that ends a scan. No pointer into `result` is kept. */
 void key_scan_fail(struct key_scan *scan, const struct op_result *result);
 /* Request pages until one is in flight or the scan ends. At the end, reply and finish the call,
  * which may free it. */
 void key_scan_pump(struct call *call);
-/* Create a scan of the call's whole database. The call owns the scan. */
-struct key_scan *key_scan_new(struct invocation *in, enum key_scan_kind kind);
 /* KEYS pattern: list all matching keys. */
 enum run run_keys(struct invocation *in);
 /* SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]: reply with the next cursor and a page of

@@ -44,7 +44,7 @@ static struct fanout *fanout_of_keys(struct invocation *in, uint32_t step, enum 
 
 static void on_end_exists(struct call *call)
 {
-    struct fanout *fanout = call->fanout;
+    struct fanout *fanout = call->state;
     struct reply reply = call_reply(call);
 
     if (!fanout_read_failed(call, &reply)) {
@@ -69,7 +69,7 @@ enum run run_exists(struct invocation *in)
 
 static void on_end_mget(struct call *call)
 {
-    struct fanout *fanout = call->fanout;
+    struct fanout *fanout = call->state;
     struct reply reply = call_reply(call);
 
     if (!fanout_read_failed(call, &reply)) {
@@ -157,7 +157,7 @@ static void put_names(struct buf *message, const struct fanout *fanout, const ch
 static void reply_partial(struct call *call, struct reply *reply, const char *name, uint32_t done,
                           uint32_t unknown)
 {
-    struct fanout *fanout = call->fanout;
+    struct fanout *fanout = call->state;
     struct buf message;
 
     buf_init(&message, 4096);
@@ -175,7 +175,7 @@ static void reply_partial(struct call *call, struct reply *reply, const char *na
 /* Return true if every write succeeded. Otherwise reply with an error. */
 static bool writes_done(struct call *call, struct reply *reply, const char *name)
 {
-    struct fanout *fanout = call->fanout;
+    struct fanout *fanout = call->state;
     uint32_t done = 0;
     uint32_t unknown = 0;
 
@@ -196,7 +196,7 @@ static bool writes_done(struct call *call, struct reply *reply, const char *name
 
 static void on_end_del(struct call *call)
 {
-    struct fanout *fanout = call->fanout;
+    struct fanout *fanout = call->state;
     struct reply reply = call_reply(call);
 
     if (writes_done(call, &reply, "DEL")) {

@@ -6,7 +6,8 @@
 
 static void on_end_lcs(struct call *call)
 {
-    const struct fanout_part *parts = call->fanout->parts;
+    const struct fanout *fanout = call->state;
+    const struct fanout_part *parts = fanout->parts;
     struct reply reply = call_reply(call);
     uint32_t argc;
     const struct bytes *argv =

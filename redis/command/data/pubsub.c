@@ -202,7 +202,7 @@ static void on_listeners(struct call *call, const void *answer)
     }
     reply_array(&reply, 2 * (size_t)count);
     for (uint32_t i = 0; i < count; i++) {
-        uint64_t local = pubsub_count(clients->pubsub, call->variant, names[i]);
+        uint64_t local = pubsub_count(clients->pubsub, call->command->variant, names[i]);
         reply_bulk(&reply, names[i]);
         reply_integer(&reply, (int64_t)(local + others[i]));
     }
@@ -215,7 +215,6 @@ enum run run_pubsub_numsub(struct invocation *in)
     struct subscribers_query query = {
         .kind = in->command->variant, .names = in->argv + 2, .names_count = in->argc - 2};
 
-    call->variant = in->command->variant;
     command_args_pack(&call->args, query.names, query.names_count);
     if (call->args.size > NUMSUB_SIZE_MAX) {
         reply_error(&in->reply,

@@ -75,14 +75,22 @@ enum run run_read_metadata(struct invocation *in)
     return run_read(in);
 }
 
-enum run run_getrange(struct invocation *in)
+static enum run read_range(struct invocation *in, struct value_range range)
 {
-    if (!invocation_parse_i64(in, in->argv[2], &in->call->numbers[0]) ||
-        !invocation_parse_i64(in, in->argv[3], &in->call->numbers[1])) {
-        return RUN_REPLIED;
-    }
+    *(struct value_range *)call_set_state(in->call, mem_alloc(sizeof(range)), NULL) = range;
     in->call->value_use = VALUE_RANGE;
     return run_read(in);
+}
+
+enum run run_getrange(struct invocation *in)
+{
+    struct value_range range;
+
+    if (!invocation_parse_i64(in, in->argv[2], &range.first) ||
+        !invocation_parse_i64(in, in->argv[3], &range.last)) {
+        return RUN_REPLIED;
+    }
+    return read_range(in, range);
 }
 
 enum run run_getbit(struct invocation *in)
@@ -92,7 +100,5 @@ enum run run_getbit(struct invocation *in)
     if (!bitmap_parse_offset(&in->reply, in->argv[2], 0, &offset)) {
         return RUN_REPLIED;
     }
-    in->call->value_use = VALUE_RANGE;
-    in->call->numbers[0] = in->call->numbers[1] = (int64_t)(offset / 8);
-    return run_read(in);
+    return read_range(in, (struct value_range){(int64_t)(offset / 8), (int64_t)(offset / 8)});
 }

@@ -10,17 +10,22 @@
 
 /* ---- GET ---- */
 
+static void reply_value(struct reply *reply, const struct op_result *result)
+{
+    if (result->found) {
+        reply_bulk(reply, result->value);
+    } else {
+        reply_null(reply);
+    }
+}
+
 static void on_get(struct call *call, uint32_t part, const struct op_result *result)
 {
     struct reply reply = call_reply(call);
 
     ASSERT(part == 0);
     if (!call_reply_if_refused(call, &reply) && outcome_check_string(&reply, result, false)) {
-        if (result->found) {
-            reply_bulk(&reply, result->value);
-        } else {
-            reply_null(&reply);
-        }
+        reply_value(&reply, result);
     }
     call_finish(call);
 }
@@ -37,8 +42,6 @@ enum run run_get(struct invocation *in)
 
 /* ---- SET ---- */
 
-enum { SET_WANTS_OLD = 1 };
-
 static void on_set(struct call *call, uint32_t part, const struct op_result *result)
 {
     struct reply reply = call_reply(call);
@@ -46,18 +49,26 @@ static void on_set(struct call *call, uint32_t part, const struct op_result *res
     ASSERT(part == 0);
     outcome_record_write(call, result);
     if (outcome_check(&reply, result, true)) {
-        if (call->variant != SET_WANTS_OLD && call->consistency.reports_fallbacks) {
+        if (call->consistency.reports_fallbacks) {
             char text[64];
             snprintf(text, sizeof(text), "OK %u of %u durable, %u on fallbacks", result->got,
                      result->needed, result->fallbacks);
             reply_simple(&reply, text);
-        } else if (call->variant != SET_WANTS_OLD) {
-            reply_ok(&reply);
-        } else if (result->found) {
-            reply_bulk(&reply, result->value);
         } else {
-            reply_null(&reply);
+            reply_ok(&reply);
         }
+    }
+    call_finish(call);
+}
+
+static void on_set_get(struct call *call, uint32_t part, const struct op_result *result)
+{
+    struct reply reply = call_reply(call);
+
+    ASSERT(part == 0);
+    outcome_record_write(call, result);
+    if (outcome_check(&reply, result, true)) {
+        reply_value(&reply, result);
     }
     call_finish(call);
 }
@@ -80,9 +91,8 @@ enum run run_set(struct invocation *in)
         !data_check_size(&in->reply, in->clients->options, op.value.size)) {
         return RUN_REPLIED;
     }
-    in->call->variant = request.get ? SET_WANTS_OLD : 0;
     in->call->value_use = request.get ? VALUE_WHOLE : VALUE_UNUSED;
-    in->call->on_op = on_set;
+    in->call->on_op = request.get ? on_set_get : on_set;
     operation_start(in->call, 0, &op);
     return RUN_STARTED;
 }
