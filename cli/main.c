@@ -289,7 +289,7 @@ static int print_subcommand(const struct subcommand *subcommand)
         putchar('\n');
         text = print_paragraph(text, 0);
     }
-    if (subcommand->run == server_main) {
+    if (strcmp(subcommand->name, "server") == 0) {
         putchar('\n');
         print_options();
     }

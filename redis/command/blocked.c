@@ -422,7 +422,7 @@ static bool is_about_to_block(const struct session *session)
     return (block == BLOCK_IDLE || block == BLOCK_ORDER || block == BLOCK_ADMISSION ||
             block == BLOCK_START) &&
            !session->calls.exclusive && session->transaction == NULL &&
-           session->last_command != NULL && (session->last_command->traits & COMMAND_BLOCKING) != 0;
+           session->last_command != NULL && session->last_command->path == PATH_BLOCKING;
 }
 
 /* Return the session's blocking call, or NULL if it has none or if its wait is already ending. */

@@ -21,7 +21,7 @@ void blocked_init(struct clients *clients);
 /* Free both. All sessions must have been detached. */
 void blocked_release(struct clients *clients);
 
-/* Run a checked request whose command has COMMAND_BLOCKING, outside MULTI. The errors are those of
+/* Run a checked request with PATH_BLOCKING, outside MULTI. The errors are those of
  * run_transaction, -BUSY if the node waits for too many keys, and -UNBLOCKED. */
 enum run run_blocking(struct invocation *in);
 /* CLIENT UNBLOCK id [TIMEOUT|ERROR]: end the wait of a client of this node, and reply with 1. Reply

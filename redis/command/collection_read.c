@@ -19,6 +19,7 @@ static enum run continue_as_transaction(struct call *call, bool was_found)
     /* The transaction counts the lookup again. */
     uint64_t *lookups = was_found ? &clients->stats.hits : &clients->stats.misses;
     *lookups -= *lookups > 0;
+    call->path = PATH_TRANSACTION;
     return run_transaction(&in);
 }
 
@@ -34,16 +35,7 @@ static void on_read(struct call *call, uint32_t part, const struct op_result *re
     }
 }
 
-enum run run_collection_read(struct invocation *in)
-{
-    if (!options_has_transactions(in->clients->options, in->call->database)) {
-        data_reply_no_transactions(&in->reply, "ERR", in->command->name, in->call->database);
-        return RUN_REPLIED;
-    }
-    return run_value_inspect(in);
-}
-
-enum run run_value_inspect(struct invocation *in)
+enum run run_read_head(struct invocation *in)
 {
     in->call->value_use = VALUE_UNUSED; /* A head is never stored in chunks. */
     return run_value_read(in);

@@ -6,9 +6,7 @@
 
 #include "redis/session/env.h"
 
-/* Run a command that reads one key with collection_open, such as HGET. */
-enum run run_collection_read(struct invocation *in);
-/* Run a command that reads one key of any type, in any database, such as DUMP. */
+/* Run a command that reads one key of any type, such as DUMP. */
 enum run run_value_read(struct invocation *in);
-/* Run such a command that needs no bytes of a large string, such as MEMORY USAGE. */
-enum run run_value_inspect(struct invocation *in);
+/* Run such a command that needs no bytes of a large string, such as HGET or MEMORY USAGE. */
+enum run run_read_head(struct invocation *in);

@@ -7,10 +7,9 @@
 #include "redis/command/admin/monitor.h"
 #include "redis/command/admin/slowlog.h"
 #include "redis/command/blocked.h"
-#include "redis/command/collection_read.h"
 #include "redis/command/data/access_time.h"
 #include "redis/command/multi.h"
-#include "redis/command/order.h"
+#include "redis/command/path.h"
 #include "redis/command/transact.h"
 #include "redis/command/unsupported.h"
 #include "redis/info/command_stats.h"
@@ -271,7 +270,7 @@ static bool unwrap_with(struct invocation *in)
         return false;
     }
     if (in->consistency.token.size > 0 && in->command->apply == NULL &&
-        in->command->run != run_exec) {
+        in->command->in_multi != IN_MULTI_EXEC) {
         reply_error_printf(&in->reply,
                            "ERR RF.WITH TOKEN needs a transaction, which '%s' cannot be",
                            in->command->name);
@@ -304,7 +303,7 @@ enum session_block dispatch_wait_reason(struct invocation *in)
     if (in->exclusive && session->calls.count > 0) {
         return BLOCK_IDLE;
     }
-    if (order_must_wait(in, in->order)) {
+    if (path_must_wait(in)) {
         return BLOCK_ORDER;
     }
     if (has_password && login_must_wait(session)) {
@@ -326,17 +325,26 @@ enum session_block dispatch_wait_reason(struct invocation *in)
     return BLOCK_NONE;
 }
 
+static struct call *call_of(const struct invocation *in)
+{
+    struct call *call = call_new(in->session, in->command);
+
+    call->path = in->path;
+    call->is_streamed = in->is_streamed;
+    return call;
+}
+
 /* Defer a request whose key is in flight. `argv` is the whole request, including any RF.WITH. */
 static void defer(struct invocation *in, const struct bytes *argv, uint32_t argc)
 {
     uint64_t position = key_position(in->key);
-    enum coalesce_kind kind = in->has_options || transact_is_needed(in) ? COALESCE_NONE
-                              : in->command->run == run_collection_read
-                                  ? COALESCE_TXN
+    enum coalesce_kind kind = in->is_streamed ? COALESCE_TXN
+                              : in->has_options || in->path == PATH_TRANSACTION
+                                  ? COALESCE_NONE
                                   : command_coalesce_kind(in->command, argc);
 
     if (key_order_reserve(in->session, position)) {
-        struct call *call = call_new(in->session, in->command);
+        struct call *call = call_of(in);
         key_order_hold(call, position);
         key_order_enter(call, in->order);
         key_order_defer(call, kind, argv, argc);
@@ -404,11 +412,16 @@ void dispatch_announce(struct invocation *in)
 
 static enum run run_command(struct invocation *in)
 {
-    if (has_trait(in, COMMAND_BLOCKING)) {
+    switch (in->call->path) {
+    case PATH_TRANSACTION:
+        return run_transaction(in);
+    case PATH_BLOCKING:
         return run_blocking(in);
+    case PATH_QUORUM_DATABASE:
+        return in->command->run_in_quorum_database(in);
+    default:
+        return in->command->run(in);
     }
-    bool is_transaction = transact_is_streamed(in->call) || transact_is_needed(in);
-    return is_transaction ? run_transaction(in) : in->command->run(in);
 }
 
 static void run_handler(struct invocation *in)
@@ -430,7 +443,7 @@ static void start_call(struct invocation *in)
 {
     struct session *session = in->session;
 
-    in->call = call_new(session, in->command);
+    in->call = call_of(in);
     if (in->keyed) {
         uint64_t position = key_position(in->key);
         key_order_hold(in->call, position);
@@ -461,22 +474,15 @@ static bool close_if_http(struct session *session, struct bytes name)
     return true;
 }
 
-/* Return true if a request must wait for an earlier call on its key. */
-static bool is_behind_key(const struct invocation *in)
-{
-    return in->keyed && in->order < ORDER_JOINED &&
-           key_order_is_held(in->session, key_position(in->key));
-}
-
 /* Run, defer or block a request. `argv` is the whole request, including any RF.WITH. */
 static void execute_checked(struct invocation *in, const struct bytes *argv, uint32_t argc)
 {
-    in->order = order_classify(in);
+    path_choose(in);
     in->session->block = dispatch_wait_reason(in);
     if (in->session->block != BLOCK_NONE) {
         return;
     }
-    if (is_behind_key(in)) {
+    if (path_is_behind_key(in)) {
         defer(in, argv, argc);
     } else {
         start_call(in);

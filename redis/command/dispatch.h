@@ -2,7 +2,7 @@
  * session_hooks.
  *
  *     1. Check the name, arity, permissions, node state and keys, or reply with an error.
- *     2. Block the session if the request must wait (enum session_block).
+ *     2. Choose its path (path.h), and block the session if it must wait (enum session_block).
  *     3. Defer the call if its key is in flight.
  *     4. Run the handler, or the command's pure function as a transaction (transact.h).
  *

@@ -72,7 +72,7 @@ enum run run_unwatch(struct invocation *in)
 
 void multi_on_done(struct call *call)
 {
-    if (call->failed && call->command->apply == apply_watch && call->session != NULL) {
+    if (call->failed && call->command->in_multi == IN_MULTI_WATCH && call->session != NULL) {
         call->session->mode.watch_refused = true;
     }
 }
@@ -104,29 +104,19 @@ static bool cursor_next(struct cursor *cursor)
     }
     in->argv = transaction_read(transaction, &cursor->offset, &in->clients->arena, &in->argc);
     in->command = command_find_called(&in->clients->index, in->argv, in->argc);
-    if (in->command->apply == apply_select) {
+    if (in->command->in_multi == IN_MULTI_SELECT) {
         (void)connection_parse_database(
             NULL, in->argv[1], in->session->listener_mode == LISTENER_CLUSTER, &cursor->database);
     }
     return true;
 }
 
-/* Return false for a command that does not give exactly one reply in the current protocol. */
-static bool may_be_queued(const struct invocation *in)
-{
-    static const char *const EXCLUDED = "monitor hello client|reply";
-    const struct command *command = in->command;
-
-    return !in->has_options && !command_has_word(command->flags, BYTES_LITERAL("no_multi")) &&
-           !command_has_word(EXCLUDED, bytes_of(command->name)) &&
-           ((command->traits & COMMAND_SUBSCRIBER) == 0 || command->apply == apply_ping);
-}
-
 static void queue(struct invocation *in)
 {
     struct transaction *transaction = in->session->transaction;
 
-    if (!may_be_queued(in)) {
+    if (in->has_options || in->command->in_multi == IN_MULTI_REFUSED ||
+        command_has_word(in->command->flags, BYTES_LITERAL("no_multi"))) {
         transaction->failed = true;
         reply_error(&in->reply, "ERR Command not allowed inside a transaction");
     } else if (!transaction->failed && !session_may_buffer(in->session)) {
@@ -321,29 +311,26 @@ static enum multi_action begin_exec(struct invocation *in)
 enum multi_action multi_intercept(struct invocation *in, bool accepted)
 {
     struct session *session = in->session;
-    const struct command *command = in->command;
-    enum run (*run)(struct invocation *) = command == NULL ? NULL : command->run;
-    bool is_watch = command != NULL && command->apply == apply_watch;
+    enum command_in_multi rule = in->command == NULL ? IN_MULTI_QUEUED : in->command->in_multi;
 
-    if (run == run_exec && !accepted) {
+    if (rule == IN_MULTI_EXEC && !accepted) {
         return abort_exec(in);
     }
     if (session->transaction == NULL) {
-        session->mode.watch_refused |= is_watch && !accepted && in->argc > 1;
+        session->mode.watch_refused |= rule == IN_MULTI_WATCH && !accepted && in->argc > 1;
         return MULTI_PASS;
     }
     if (!accepted) {
         session->transaction->failed = true;
         return MULTI_PASS;
     }
-    if (run == run_exec) {
+    if (rule == IN_MULTI_EXEC) {
         return begin_exec(in);
     }
-    if (run == run_multi || run == run_discard ||
-        command_has_word("quit reset", bytes_of(command->name))) {
+    if (rule == IN_MULTI_RUNS) {
         return MULTI_PASS;
     }
-    if (is_watch) {
+    if (rule == IN_MULTI_WATCH) {
         reply_error(&in->reply, "ERR WATCH inside MULTI is not allowed");
     } else {
         queue(in);

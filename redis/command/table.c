@@ -25,19 +25,16 @@
 #include "redis/command/blocked.h"
 #include "redis/command/collection_read.h"
 #include "redis/command/data/causal.h"
-#include "redis/command/data/counter.h"
-#include "redis/command/data/dump.h"
-#include "redis/command/data/expire.h"
 #include "redis/command/data/flush.h"
 #include "redis/command/data/key_scan.h"
-#include "redis/command/data/keyspace.h"
-#include "redis/command/data/lcs.h"
-#include "redis/command/data/object.h"
 #include "redis/command/data/pubsub.h"
 #include "redis/command/data/read.h"
+#include "redis/command/data/read_keys.h"
 #include "redis/command/data/string.h"
 #include "redis/command/multi.h"
-#include "redis/command/transact.h"
+#include "redis/command/quorum_database/counter.h"
+#include "redis/command/quorum_database/expire.h"
+#include "redis/command/quorum_database/write_keys.h"
 #include "redis/script/eval.h"
 #include "redis/script/function.h"
 #include "redis/types/bitfield.h"
@@ -51,6 +48,7 @@
 #include "redis/types/keyspace.h"
 #include "redis/types/lcs.h"
 #include "redis/types/list.h"
+#include "redis/types/program.h"
 #include "redis/types/set.h"
 #include "redis/types/sort/sort.h"
 #include "redis/types/stream/entries.h"
@@ -71,8 +69,8 @@
  *     name, arity, traits, flags, ACL categories, first key, last key, key step, key flags, tips,
  *     since, group,
  *     summary,
- *     syntax, handler, variant, and for a command that transactions can run, its pure function,
- *     the flags of its further keys, and `.keys` if their positions depend on the arguments
+ *     syntax, path, handler, variant, and for a command that transactions can run, its pure
+ *     function and the flags of its further keys. The remaining columns are rare, and named.
  *
  * Clients route by arity, flags and key positions, so these match Redis 7.0.15. The summary says
  * what the command does in Ringfort. */
@@ -83,11 +81,11 @@ enum {
     ACCESS = READ | COMMAND_RESETS_IDLE,
     WRITE = COMMAND_WRITE | COMMAND_TUNABLE,
     DELETE = WRITE | COMMAND_DELETE,
-    GET = ACCESS | COMMAND_SEES_VALUE | COMMAND_COALESCE_GET,
-    SET = WRITE | COMMAND_SEES_VALUE | COMMAND_COALESCE_SET | COMMAND_LARGE_VALUE,
+    MAY_JOIN = COMMAND_MAY_JOIN,
+    GET = ACCESS | MAY_JOIN | COMMAND_SEES_VALUE | COMMAND_COALESCE_GET,
+    SET = WRITE | MAY_JOIN | COMMAND_SEES_VALUE | COMMAND_COALESCE_SET | COMMAND_LARGE_VALUE,
     INCR = WRITE | COMMAND_SEES_VALUE | COMMAND_COALESCE_INCR,
     INCR_FLOAT = WRITE | COMMAND_SEES_VALUE, /* A floating-point sum depends on the order. */
-    BLOCKING = COMMAND_BLOCKING | COMMAND_EXCLUSIVE,
     CONTAINER = COMMAND_CONTAINER,
     EXCLUSIVE = COMMAND_EXCLUSIVE,
     EXPENSIVE = COMMAND_EXPENSIVE,

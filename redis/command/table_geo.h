@@ -7,47 +7,46 @@
      "Stores the positions of members in a sorted set.",
      "key:key [condition<=nx:NX|=xx:XX>@6.2.0] [=change:CH@6.2.0] "
      "longitude_latitude_member(longitude:double latitude:double member:string)...",
-     run_transaction, 0, apply_geoadd},
+     PATH_TRANSACTION, NULL, 0, apply_geoadd},
     {"geodist", -4, ACCESS, "readonly", "read geo slow", 1, 1, 1, "RO access", "", "3.2.0", "geo",
      "Computes the great-circle distance between two members.",
      "key:key member1:string member2:string [unit<=m:M|=km:KM|=ft:FT|=mi:MI>]",
-     run_collection_read, 0, apply_geodist},
+     PATH_COLLECTION_READ, run_read_head, 0, apply_geodist},
     {"geohash", -2, ACCESS, "readonly", "read geo slow", 1, 1, 1, "RO access", "", "3.2.0", "geo",
      "Reads the positions of members as base-32 geohashes.",
-     "key:key member:string...",
-     run_collection_read, 0, apply_geohash},
+     "key:key member:string...", PATH_COLLECTION_READ, run_read_head, 0, apply_geohash},
     {"geopos", -2, ACCESS, "readonly", "read geo slow", 1, 1, 1, "RO access", "", "3.2.0", "geo",
      "Reads the positions of members.",
-     "key:key member:string...",
-     run_collection_read, 0, apply_geopos},
+     "key:key member:string...", PATH_COLLECTION_READ, run_read_head, 0, apply_geopos},
     {"georadius", -6, WRITE, "write denyoom movablekeys", "write geo slow", 1, 1, 1, "RO access",
      "", "3.2.0", "geo",
      "Lists or stores the members in a circle around a position.",
      "key:key longitude:double latitude:double radius:double unit<=m:M|=km:KM|=ft:FT|=mi:MI> "
      "[=withcoord:WITHCOORD] [=withdist:WITHDIST] [=withhash:WITHHASH] [count(COUNT=count:integer "
      "[=any:ANY@6.2.0])] [order<=asc:ASC|=desc:DESC>] [STORE=key:key1] [STOREDIST=key:key2]",
-     run_transaction, GEO_RADIUS, apply_geosearch, "OW update", .keys = KEYS_GEORADIUS},
+     PATH_TRANSACTION, NULL, GEO_RADIUS, apply_geosearch, "OW update", .keys = KEYS_GEORADIUS},
     {"georadius_ro", -6, ACCESS, "readonly", "read geo slow", 1, 1, 1, "RO access", "", "3.2.10",
      "geo",
      "Lists the members in a circle around a position.",
      "key:key longitude:double latitude:double radius:double unit<=m:M|=km:KM|=ft:FT|=mi:MI> "
      "[=withcoord:WITHCOORD] [=withdist:WITHDIST] [=withhash:WITHHASH] [count(COUNT=count:integer "
      "[=any:ANY@6.2.0])] [order<=asc:ASC|=desc:DESC>]",
-     run_collection_read, GEO_RADIUS, apply_geosearch},
+     PATH_COLLECTION_READ, run_read_head, GEO_RADIUS, apply_geosearch},
     {"georadiusbymember", -5, WRITE, "write denyoom movablekeys", "write geo slow", 1, 1, 1,
      "RO access", "", "3.2.0", "geo",
      "Lists or stores the members in a circle around a member.",
      "key:key member:string radius:double unit<=m:M|=km:KM|=ft:FT|=mi:MI> [=withcoord:WITHCOORD] "
      "[=withdist:WITHDIST] [=withhash:WITHHASH] [count(COUNT=count:integer [=any:ANY])] "
      "[order<=asc:ASC|=desc:DESC>] [STORE=key:key1] [STOREDIST=key:key2]",
-     run_transaction, GEO_RADIUS_BY_MEMBER, apply_geosearch, "OW update", .keys = KEYS_GEORADIUS},
+     PATH_TRANSACTION, NULL, GEO_RADIUS_BY_MEMBER, apply_geosearch, "OW update",
+     .keys = KEYS_GEORADIUS},
     {"georadiusbymember_ro", -5, ACCESS, "readonly", "read geo slow", 1, 1, 1, "RO access", "",
      "3.2.10", "geo",
      "Lists the members in a circle around a member.",
      "key:key member:string radius:double unit<=m:M|=km:KM|=ft:FT|=mi:MI> [=withcoord:WITHCOORD] "
      "[=withdist:WITHDIST] [=withhash:WITHHASH] [count(COUNT=count:integer [=any:ANY])] "
      "[order<=asc:ASC|=desc:DESC>]",
-     run_collection_read, GEO_RADIUS_BY_MEMBER, apply_geosearch},
+     PATH_COLLECTION_READ, run_read_head, GEO_RADIUS_BY_MEMBER, apply_geosearch},
     {"geosearch", -7, ACCESS, "readonly", "read geo slow", 1, 1, 1, "RO access", "", "6.2.0", "geo",
      "Lists the members in a circle or a box.",
      "key:key from<FROMMEMBER=member:string|FROMLONLAT=longitude_latitude(longitude:double "
@@ -55,7 +54,7 @@
      "box(BYBOX=width:double height:double unit<=m:M|=km:KM|=ft:FT|=mi:MI>)> [order<=asc:ASC|"
      "=desc:DESC>] [count(COUNT=count:integer [=any:ANY])] [=withcoord:WITHCOORD] "
      "[=withdist:WITHDIST] [=withhash:WITHHASH]",
-     run_collection_read, GEO_SEARCH, apply_geosearch},
+     PATH_COLLECTION_READ, run_read_head, GEO_SEARCH, apply_geosearch},
     {"geosearchstore", -8, WRITE, "write denyoom", "write geo slow", 1, 2, 1, "OW update", "",
      "6.2.0", "geo",
      "Writes the result of GEOSEARCH to a key.",
@@ -64,5 +63,5 @@
      "by<circle(BYRADIUS=radius:double unit<=m:M|=km:KM|=ft:FT|=mi:MI>)|box(BYBOX=width:double "
      "height:double unit<=m:M|=km:KM|=ft:FT|=mi:MI>)> [order<=asc:ASC|=desc:DESC>] "
      "[count(COUNT=count:integer [=any:ANY])] [=storedist:STOREDIST]",
-     run_transaction, GEO_SEARCH_STORE, apply_geosearch, "RO access"},
+     PATH_TRANSACTION, NULL, GEO_SEARCH_STORE, apply_geosearch, "RO access"},
     /* clang-format on */

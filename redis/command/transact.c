@@ -13,8 +13,6 @@
 #include "redis/session/large_value.h"
 #include "redis/session/operation.h"
 #include "redis/session/outcome.h"
-#include "redis/types/generic/dump.h"
-#include "redis/types/string.h"
 
 enum { LARGE_VALUES_MAX = 1024 }; /* Of one command. They are stored in parallel. */
 enum { WAITED_KEY_SIZE = 512 };   /* The queue entry and the subscription of a blocked client. */
@@ -129,6 +127,11 @@ struct transact *transact_new(const struct invocation *in, struct bytes watches)
     return create(in, watches, ATTEMPT_NONE);
 }
 
+static bool has_pairs(const struct invocation *in)
+{
+    return (in->command->traits & COMMAND_PAIRS) != 0;
+}
+
 static void add_command(struct transact *transact, const struct invocation *in, uint8_t database,
                         const uint32_t *large_indexes, uint32_t large_count)
 {
@@ -138,7 +141,7 @@ static void add_command(struct transact *transact, const struct invocation *in, 
 
     if (large_count == 0) {
         (void)program_add(&transact->program, database, in->argv, in->argc, 0);
-    } else if (in->command->apply == apply_mset) {
+    } else if (has_pairs(in)) {
         program_add_marked(&transact->program, database, in->argv, in->argc, large_indexes,
                            large_count, transact->large_offsets);
     } else {
@@ -354,34 +357,6 @@ void transact_start(struct transact *transact,
 
 /* ---- A lone command ---- */
 
-bool transact_is_streamed(const struct call *call)
-{
-    return call->key.order >= ORDER_JOINED || call->key.kind == COALESCE_TXN;
-}
-
-bool transact_is_needed(const struct invocation *in)
-{
-    const struct command *command = in->command;
-    struct set_request set;
-
-    if (command->apply == NULL || !command_accesses_data(command)) {
-        return false;
-    }
-    if (command->run == run_transaction || in->consistency.token.size > 0) {
-        return true;
-    }
-    bool is_offered = options_has_transactions(in->clients->options, in->session->database);
-    if (command->apply == apply_set) {
-        return in->argc > 3 && string_parse_set(command, in->argv, in->argc, &set) &&
-               (set.condition != SET_ALWAYS || (is_offered && (set.get || set.keep_expiry)));
-    }
-    if (command->apply == apply_restore) {
-        return !dump_restore_is_plain(in->argv, in->argc);
-    }
-    bool is_weak = in->call != NULL && in->call->consistency.one_round;
-    return is_offered && ((command->traits & COMMAND_WRITE) != 0 || (!in->keyed && !is_weak));
-}
-
 /* Add the stamps in the reply of apply_watch to the session's watches. */
 static void reply_to_watch(struct call *call, struct bytes stamps)
 {
@@ -415,7 +390,7 @@ static void on_lone_end(struct call *call, const struct bytes *results)
     struct program_result result;
     bool has_result = program_next_result(&in, &result);
 
-    if (has_result && call->command->apply != apply_watch) {
+    if (has_result && call->command->in_multi != IN_MULTI_WATCH) {
         result_reply(call, &result);
         return;
     }
@@ -462,7 +437,7 @@ static void on_store_failed(struct call *call, uint32_t part, const struct op_re
 static uint32_t find_large_values(const struct invocation *in, uint32_t *indexes)
 {
     const struct options *options = in->clients->options;
-    bool is_mset = in->command->apply == apply_mset;
+    bool is_mset = has_pairs(in);
     uint32_t first = is_mset ? 2 : command_large_value_index(in->command);
     uint32_t end = is_mset ? in->argc : first + 1, count = 0;
 
@@ -487,7 +462,7 @@ static bool check_large_values(struct invocation *in, const uint32_t *indexes, u
     for (uint32_t i = 0; i < count; i++) {
         size += in->argv[indexes[i]].size;
     }
-    if (in->command->apply == apply_mset && size > in->clients->options->client_output_max_bytes) {
+    if (has_pairs(in) && size > in->clients->options->client_output_max_bytes) {
         reply_error(&in->reply, "ERR the large values of this command are together larger than "
                                 "client-output-max-bytes; nothing was applied");
         return false;
@@ -499,7 +474,7 @@ static bool check_large_values(struct invocation *in, const uint32_t *indexes, u
 static void store_large_values(struct transact *transact, const struct invocation *in,
                                const uint32_t *indexes, uint32_t count)
 {
-    bool is_mset = in->command->apply == apply_mset;
+    bool is_mset = has_pairs(in);
 
     transact->storing_count = count;
     transact->store_failure.outcome = OUTCOME_DONE;
@@ -545,7 +520,7 @@ enum run run_transaction(struct invocation *in)
         transact->large_offsets = ARENA_ARRAY(&transact->arena, size_t, large_count);
     }
     add_command(transact, in, call->database, large_indexes, large_count);
-    transact->stream = transact_is_streamed(call) ? in->session->number : 0;
+    transact->stream = call->is_streamed ? in->session->number : 0;
     if (large_count == 0) {
         transact_start(transact, on_lone_end);
     } else {
@@ -565,7 +540,7 @@ bool transact_new_attempt(struct invocation *in, void *owner)
     }
     struct transact *transact = create(in, BYTES_LITERAL(""), ATTEMPT_FIRST);
     transact->owner = owner;
-    transact->stream = transact_is_streamed(call) ? in->session->number : 0;
+    transact->stream = call->is_streamed ? in->session->number : 0;
     transact_add(transact, in, call->database);
     call_count_request(call, WAITED_COPIES * transact->arena.used +
                                  (uint64_t)keys_count(transact) * WAITED_KEY_SIZE);

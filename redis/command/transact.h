@@ -11,11 +11,6 @@
 
 struct transact;
 
-/* Return true if a checked request runs as a transaction instead of through its handler. For a read
- * of several keys, in->call must have its consistency options. */
-bool transact_is_needed(const struct invocation *in);
-/* Return true if a call runs as a transaction of its session's stream (order.h). */
-bool transact_is_streamed(const struct call *call);
 /* Run the request's `apply` function as a transaction of its own, and reply with its result. A
  * database without transactions, and an R or W above the cluster's, are errors. */
 enum run run_transaction(struct invocation *in);

@@ -56,7 +56,37 @@ enum command_trait {
     COMMAND_SCRIPT = 1 << 26,
     COMMAND_OTHER_DATABASE = 1 << 27, /* MOVE: also uses its key in another database. */
     COMMAND_NO_SLOWLOG = 1 << 28,     /* EXEC: SLOWLOG shows the queued commands instead. */
-    COMMAND_BLOCKING = 1 << 29,       /* May wait for a key to change (redis/types/blocking.h). */
+    COMMAND_PAIRS = 1 << 29, /* MSET: each key is followed by a value, which may be large. */
+    /* A plain read or write that has the same result as a transaction, so it may join the
+     * transactions of a pipeline. A transaction cannot look into a large value, as GETRANGE does.
+     */
+    COMMAND_MAY_JOIN = 1 << 30,
+};
+
+/* How a command runs outside MULTI. The table has the path in a linearizable database, and
+ * path_choose (redis/command/path.h) derives the path of a request from it. */
+enum command_path {
+    PATH_HANDLER, /* `run` does all the work: server commands, scans, flushes and RF.*. */
+    /* `run` makes a quorum read. A request with several keys is a transaction instead, unless it
+     * asks for the `quorum` mode. */
+    PATH_READ,
+    /* `run` makes a quorum read of a collection's head, and goes on as a transaction if the command
+     * needs a page. */
+    PATH_COLLECTION_READ,
+    PATH_WRITE, /* `run` makes a quorum write. A request that fails `is_plain` is a transaction. */
+    PATH_TRANSACTION,     /* `apply` runs as a transaction. */
+    PATH_BLOCKING,        /* `apply` runs as a transaction, and again when a key changes. */
+    PATH_QUORUM_DATABASE, /* Only for a request: `run_in_quorum_database` replaces a transaction. */
+};
+
+/* What a command means between MULTI and EXEC. */
+enum command_in_multi {
+    IN_MULTI_QUEUED,
+    IN_MULTI_SELECT,  /* Queued, and changes the database of the following commands. */
+    IN_MULTI_RUNS,    /* Runs at once. */
+    IN_MULTI_EXEC,    /* Runs the queue. */
+    IN_MULTI_WATCH,   /* An error that keeps the queue. Before MULTI, its failure aborts EXEC. */
+    IN_MULTI_REFUSED, /* Does not give exactly one reply in the current protocol. */
 };
 
 /* How the keys of a request are found among its arguments. */
@@ -101,12 +131,20 @@ struct command {
     const char *tips;      /* Routing tips for cluster clients. */
     const char *since, *group, *summary;
     const char *syntax; /* Arguments, in the grammar of redis/command/admin/command.c. */
-    enum run (*run)(struct invocation *);
-    uint8_t variant; /* Distinguishes commands that share a handler. */
+    enum command_path path;
+    enum run (*run)(struct invocation *); /* NULL if the path is a transaction. */
+    uint8_t variant;                      /* Distinguishes commands that share a handler. */
     /* Run the command inside a transaction. NULL if it cannot be part of one. */
     void (*apply)(struct data_call *);
     const char *other_key_flags; /* If not NULL: the flags of all keys but the first. */
     enum key_layout keys;
+    enum command_in_multi in_multi;
+    /* For PATH_WRITE: return false if the arguments need a transaction. NULL if they never do. */
+    bool (*is_plain)(const struct command *, const struct bytes *argv, uint32_t argc,
+                     bool has_transactions);
+    /* For PATH_TRANSACTION: the handler in a `quorum` database, or NULL if it refuses the command.
+     */
+    enum run (*run_in_quorum_database)(struct invocation *);
 };
 
 /* The keys of one request: first those at `singles`, then a range of evenly spaced arguments. */

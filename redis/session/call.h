@@ -33,6 +33,8 @@ struct call {
     struct clients *clients;
     struct session *session;       /* NULL once the connection has closed. */
     const struct command *command; /* NULL if the request was rejected. */
+    enum command_path path;        /* See redis/command/path.h. */
+    bool is_streamed;              /* The call is a transaction of its session's stream. */
     uint8_t resp, database;        /* Those of the session when the call was created. */
     bool writes;                   /* The command has COMMAND_WRITE. */
     bool exclusive;                /* No other call of the session runs at the same time. */

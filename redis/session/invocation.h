@@ -18,12 +18,14 @@ struct invocation {
     const struct command *command;
     const struct bytes *argv; /* Borrowed until the handler returns. argv[0] is the name. */
     uint32_t argc;
-    bool must_hold;        /* The request must wait, because the node is starting or stopping. */
-    bool exclusive;        /* The request needs the session to itself. */
-    enum call_order order; /* Set before a new request starts. */
-    bool keyed;            /* The request has exactly one key. */
-    struct bytes key;      /* That key, encoded with its database, in clients->arena. */
-    bool has_options;      /* The request began with RF.WITH. */
+    bool must_hold;         /* The request must wait, because the node is starting or stopping. */
+    bool exclusive;         /* The request needs the session to itself. */
+    enum command_path path; /* This field and the next two are set by path_choose. */
+    enum call_order order;
+    bool is_streamed;
+    bool keyed;       /* The request has exactly one key. */
+    struct bytes key; /* That key, encoded with its database, in clients->arena. */
+    bool has_options; /* The request began with RF.WITH. */
     struct consistency_request consistency; /* The options of RF.WITH. */
     struct reply reply;
 };

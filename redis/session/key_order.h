@@ -16,7 +16,7 @@ enum { KEY_ORDER_BUCKETS = 64 };
 struct call;
 struct session;
 
-/* How a call is ordered among the others of its session (redis/command/order.h). */
+/* How a call is ordered among the others of its session (redis/command/path.h). */
 enum call_order {
     ORDER_NONE, /* The call accesses no data. */
     ORDER_PLAIN_READ,

@@ -25,7 +25,7 @@ enum {
 enum session_block {
     BLOCK_NONE,
     BLOCK_KEY,       /* A call on its key is in flight, and the request is too large to defer. */
-    BLOCK_ORDER,     /* The request must follow calls in flight (redis/command/order.h). */
+    BLOCK_ORDER,     /* The request must follow calls in flight (redis/command/path.h). */
     BLOCK_IDLE,      /* The request or a call in flight needs the session to itself. */
     BLOCK_FULL,      /* The session has too many calls or too much unsent output. */
     BLOCK_PAUSE,     /* CLIENT PAUSE is in effect. */

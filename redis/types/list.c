@@ -7,7 +7,7 @@
 
 static bool can_block(const struct data_call *call)
 {
-    return (call->command->traits & COMMAND_BLOCKING) != 0;
+    return call->command->path == PATH_BLOCKING;
 }
 
 /* Parse one of two keywords, and set `*is_second`. Otherwise reply with an error. */

@@ -4,7 +4,7 @@
 #include "redis/command/admin/debug_digest.h"
 #include "redis/command/admin/debug_dump.h"
 #include "redis/command/admin/help.h"
-#include "redis/command/data/object.h"
+#include "redis/command/data/read.h"
 #include "redis/rdb/object.h"
 #include "redis/rdb/payload.h"
 #include "redis/session/consistency.h"

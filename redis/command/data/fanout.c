@@ -4,6 +4,7 @@
 #include "redis/session/admission.h"
 #include "redis/session/call.h"
 #include "redis/session/consistency.h"
+#include "redis/session/invocation.h"
 #include "redis/session/operation.h"
 #include "redis/session/outcome.h"
 #include "redis/session/session.h"
@@ -42,6 +43,21 @@ void fanout_set_key(struct call *call, struct fanout_part *part, struct bytes us
     if ((call->command->traits & COMMAND_RESETS_IDLE) != 0 && !call->session->mode.no_touch) {
         access_time_record(call->clients, call->database, key_position(part->key));
     }
+}
+
+struct fanout *fanout_of_keys(struct invocation *in, uint32_t step, enum op_kind kind)
+{
+    uint32_t count = (in->argc - 1) / step;
+    struct fanout *fanout = fanout_new(in->call, count);
+
+    fanout->kind = kind;
+    for (uint32_t i = 0; i < count; i++) {
+        fanout_set_key(in->call, fanout->parts + i, in->argv[1 + i * step]);
+        if (step == 2) {
+            fanout->parts[i].value = arena_copy_bytes(&fanout->arena, in->argv[2 + i * step]);
+        }
+    }
+    return fanout;
 }
 
 /* Return true if no more parts should start: the client has disconnected, or a read has failed. The

@@ -4,6 +4,7 @@
 #include "redis/session/large_argument.h"
 #include "redis/session/operation.h"
 #include "redis/session/outcome.h"
+#include "redis/types/generic/dump.h"
 #include "redis/types/string.h"
 
 #include <stdio.h>
@@ -73,6 +74,15 @@ static void on_set_get(struct call *call, uint32_t part, const struct op_result 
     call_finish(call);
 }
 
+bool set_is_plain(const struct command *command, const struct bytes *argv, uint32_t argc,
+                  bool has_transactions)
+{
+    struct set_request set;
+
+    return argc == 3 || !string_parse_set(command, argv, argc, &set) ||
+           (set.condition == SET_ALWAYS && !(has_transactions && (set.get || set.keep_expiry)));
+}
+
 enum run run_set(struct invocation *in)
 {
     struct op op = operation_for_request(in, OP_SET);
@@ -93,6 +103,39 @@ enum run run_set(struct invocation *in)
     }
     in->call->value_use = request.get ? VALUE_WHOLE : VALUE_UNUSED;
     in->call->on_op = request.get ? on_set_get : on_set;
+    operation_start(in->call, 0, &op);
+    return RUN_STARTED;
+}
+
+/* ---- RESTORE ---- */
+
+bool restore_is_plain(const struct command *command, const struct bytes *argv, uint32_t argc,
+                      bool has_transactions)
+{
+    (void)command, (void)has_transactions;
+    return dump_restore_is_plain(argv, argc);
+}
+
+enum run run_restore(struct invocation *in)
+{
+    struct clients *clients = in->clients;
+    struct data_context context = {.host.options = clients->options,
+                                   .scratch = &clients->arena,
+                                   .now_ms = clients->now.wall_ms};
+    struct data_call data = invocation_as_data_call(in);
+    struct txn_value value;
+
+    data.context = &context;
+    if (!dump_parse_plain_restore(&data, &value)) {
+        return RUN_REPLIED;
+    }
+    bool has_expired = value.expiry_ms != 0 && value.expiry_ms <= context.now_ms;
+    struct op op = operation_for_request(in, has_expired ? OP_DEL : OP_SET);
+    if (!has_expired) {
+        op.value = value.bytes;
+        op.expiry_ms = value.expiry_ms;
+    }
+    in->call->on_op = outcome_on_written;
     operation_start(in->call, 0, &op);
     return RUN_STARTED;
 }

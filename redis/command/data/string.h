@@ -1,10 +1,18 @@
-/* redis/command/data/string.h - GET and SET as quorum operations, without a transaction. */
+/* redis/command/data/string.h - GET, SET and RESTORE as quorum operations. */
 #pragma once
 
 #include "redis/session/env.h"
 
 /* GET key: reply with the value or null. A large value is streamed. */
 enum run run_get(struct invocation *in);
-/* SET without a condition, SETEX and PSETEX. The options GET and KEEPTTL arrive here only in a
- * database without transactions. An invalid time, or a value above max-value-bytes, is an error. */
+/* Return false for a SET with a condition. GET and KEEPTTL count as conditions if the database has
+ * transactions. A syntax error is left to run_set. */
+bool set_is_plain(const struct command *command, const struct bytes *argv, uint32_t argc,
+                  bool has_transactions);
+/* A plain SET, SETEX or PSETEX. An invalid time, or a value above max-value-bytes, is an error. */
 enum run run_set(struct invocation *in);
+/* Return true for the RESTORE of a string with REPLACE. */
+bool restore_is_plain(const struct command *command, const struct bytes *argv, uint32_t argc,
+                      bool has_transactions);
+/* A plain RESTORE. The errors are those of dump_parse_plain_restore. */
+enum run run_restore(struct invocation *in);

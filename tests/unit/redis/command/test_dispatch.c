@@ -16,11 +16,9 @@ TEST(each_group_of_the_table_is_sorted_and_complete)
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
     for (unsigned i = 0; i < COMMAND_TABLE.count; i++) {
         const struct command *command = COMMAND_TABLE.rows + i;
-        bool parent = (command->traits & (COMMAND_CONTAINER | COMMAND_WITH)) != 0;
         bool same_group = i > 0 && strcmp(COMMAND_TABLE.rows[i - 1].group, command->group) == 0;
         ck_assert(!same_group || strcmp(COMMAND_TABLE.rows[i - 1].name, command->name) < 0);
         ck_assert(command->arity != 0);
-        ck_assert(command->run != NULL || parent);
         ck_assert((command->first == 0) == (command->step == 0));
         ck_assert((command->first == 0 && command->keys == KEYS_FIXED) ==
                   (command->key_flags == NULL));
@@ -73,7 +71,7 @@ TEST(every_command_answers_arbitrary_arguments)
         buf_printf(&in, "\r\n");
         fake_send_bytes(fake, 1, buf_bytes(&in));
         fake_answer_all(fake);
-        if ((command->traits & COMMAND_BLOCKING) != 0) {
+        if (command->path == PATH_BLOCKING) {
             fake->now.ns += 1000000000; /* The only valid timeout among the arguments. */
             clients_on_timer(fake->clients, fake->now);
         }

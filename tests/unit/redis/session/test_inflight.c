@@ -25,7 +25,7 @@ TEST(a_token_does_not_match_a_reused_entry)
     ck_assert_ptr_null(inflight_find(&clients, first));
     ck_assert_ptr_null(inflight_find(&clients, second + 1));
     inflight_release(&clients, count_abandoned);
-    ck_assert_int_eq(call.value_bytes, 1);
+    ck_assert_uint_eq(call.value_bytes, 1);
     ck_assert_uint_eq(call.pending, 0);
 }
 END_TEST
@@ -49,7 +49,7 @@ TEST(an_entry_without_weight_does_not_count_as_running)
     inflight_remove(&clients, large);
     ck_assert_uint_eq(inflight_weight(&clients), 0);
     inflight_release(&clients, count_abandoned);
-    ck_assert_int_eq(call.value_bytes, 0);
+    ck_assert_uint_eq(call.value_bytes, 0);
 }
 END_TEST
 

@@ -53,7 +53,8 @@ TEST(the_references_are_generated_from_the_tables)
 {
     static const char *const EXPECTED[] = {
         "\n## Strings\n",
-        "\n* `MSET key value [key value ...]`: Writes several keys.\n",
+        "\n* `MSET key value [key value ...]`: Writes several keys. (transaction or quorum "
+        "write)\n",
         "\n* `DEBUG SLEEP seconds`: ",
         "\n| `weight` | `1` | 0 to 1000 | no | ",
         "\n| `max-value-bytes` | `64mb` | 1kb to 512mb | yes | ",

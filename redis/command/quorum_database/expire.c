@@ -1,4 +1,4 @@
-#include "redis/command/data/expire.h"
+#include "redis/command/quorum_database/expire.h"
 
 #include "redis/session/invocation.h"
 #include "redis/session/operation.h"

@@ -1,4 +1,4 @@
-#include "redis/command/data/counter.h"
+#include "redis/command/quorum_database/counter.h"
 
 #include "redis/session/invocation.h"
 #include "redis/session/operation.h"

@@ -1,100 +1,12 @@
-#include "redis/command/data/keyspace.h"
+#include "redis/command/quorum_database/write_keys.h"
 
 #include "base/hash.h"
 #include "base/map.h"
 #include "base/mutant.h"
 #include "redis/command/data/fanout.h"
-#include "redis/command/data/read.h"
 #include "redis/session/invocation.h"
 #include "redis/session/operation.h"
 #include "redis/session/outcome.h"
-#include "redis/types/data.h"
-
-/* ---- One key ---- */
-
-static void on_del(struct call *call, uint32_t part, const struct op_result *result)
-{
-    struct reply reply = call_reply(call);
-
-    ASSERT(part == 0);
-    outcome_record_write(call, result);
-    if (outcome_check(&reply, result, true)) {
-        reply_integer(&reply, result->found ? 1 : 0);
-    }
-    call_finish(call);
-}
-
-/* ---- Several keys ---- */
-
-/* Create one part for each of the keys argv[1], argv[1 + step] and so on. */
-static struct fanout *fanout_of_keys(struct invocation *in, uint32_t step, enum op_kind kind)
-{
-    uint32_t count = (in->argc - 1) / step;
-    struct fanout *fanout = fanout_new(in->call, count);
-
-    fanout->kind = kind;
-    for (uint32_t i = 0; i < count; i++) {
-        fanout_set_key(in->call, fanout->parts + i, in->argv[1 + i * step]);
-        if (step == 2) {
-            fanout->parts[i].value = arena_copy_bytes(&fanout->arena, in->argv[2 + i * step]);
-        }
-    }
-    return fanout;
-}
-
-static void on_end_exists(struct call *call)
-{
-    struct fanout *fanout = call->state;
-    struct reply reply = call_reply(call);
-
-    if (!fanout_read_failed(call, &reply)) {
-        int64_t count = 0;
-        for (uint32_t i = 0; i < fanout->parts_count; i++) {
-            count += fanout->parts[i].found;
-        }
-        reply_integer(&reply, count);
-    }
-    call_finish(call);
-}
-
-enum run run_exists(struct invocation *in)
-{
-    if (in->argc == 2) {
-        return run_read_metadata(in);
-    }
-    fanout_of_keys(in, 1, OP_GET)->on_end = on_end_exists;
-    fanout_pump(in->call);
-    return RUN_STARTED;
-}
-
-static void on_end_mget(struct call *call)
-{
-    struct fanout *fanout = call->state;
-    struct reply reply = call_reply(call);
-
-    if (!fanout_read_failed(call, &reply)) {
-        reply_array(&reply, fanout->parts_count);
-        for (uint32_t i = 0; i < fanout->parts_count; i++) {
-            if (fanout->parts[i].found && fanout->parts[i].type == VALUE_STRING) {
-                reply_bulk(&reply, fanout->parts[i].value);
-            } else {
-                reply_null(&reply);
-            }
-        }
-    }
-    call_finish(call);
-}
-
-enum run run_mget(struct invocation *in)
-{
-    struct fanout *fanout = fanout_of_keys(in, 1, OP_GET);
-    fanout->keep_values = true;
-    fanout->on_end = on_end_mget;
-    fanout_pump(in->call);
-    return RUN_STARTED;
-}
-
-/* ---- Writes of several keys ---- */
 
 /* Merge parts with equal keys; the last value wins. DEL a a counts once, and MSET a 1 a 2 writes
  * 2. */
@@ -192,6 +104,18 @@ static bool writes_done(struct call *call, struct reply *reply, const char *name
         reply_partial(call, reply, name, done, unknown);
     }
     return false;
+}
+
+static void on_del(struct call *call, uint32_t part, const struct op_result *result)
+{
+    struct reply reply = call_reply(call);
+
+    ASSERT(part == 0);
+    outcome_record_write(call, result);
+    if (outcome_check(&reply, result, true)) {
+        reply_integer(&reply, result->found ? 1 : 0);
+    }
+    call_finish(call);
 }
 
 static void on_end_del(struct call *call)

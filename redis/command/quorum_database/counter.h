@@ -1,4 +1,4 @@
-/* redis/command/data/counter.h - the increment commands in a database without transactions.
+/* redis/command/quorum_database/counter.h - the increment commands in a `quorum` database.
  *
  * Concurrent increments on different nodes are never lost, because the value is a replicated
  * counter. See docs/concepts/consistency.md. */

@@ -1,4 +1,4 @@
-/* redis/command/data/expire.h - changes a TTL in a database without transactions. */
+/* redis/command/quorum_database/expire.h - changes a TTL in a `quorum` database. */
 #pragma once
 
 #include "redis/session/env.h"

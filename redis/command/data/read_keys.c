@@ -1,0 +1,91 @@
+#include "redis/command/data/read_keys.h"
+
+#include "redis/command/data/fanout.h"
+#include "redis/command/data/read.h"
+#include "redis/session/invocation.h"
+#include "redis/types/lcs.h"
+
+static void on_end_exists(struct call *call)
+{
+    struct fanout *fanout = call->state;
+    struct reply reply = call_reply(call);
+
+    if (!fanout_read_failed(call, &reply)) {
+        int64_t count = 0;
+        for (uint32_t i = 0; i < fanout->parts_count; i++) {
+            count += fanout->parts[i].found;
+        }
+        reply_integer(&reply, count);
+    }
+    call_finish(call);
+}
+
+enum run run_exists(struct invocation *in)
+{
+    if (in->argc == 2) {
+        return run_read_metadata(in);
+    }
+    fanout_of_keys(in, 1, OP_GET)->on_end = on_end_exists;
+    fanout_pump(in->call);
+    return RUN_STARTED;
+}
+
+static void on_end_mget(struct call *call)
+{
+    struct fanout *fanout = call->state;
+    struct reply reply = call_reply(call);
+
+    if (!fanout_read_failed(call, &reply)) {
+        reply_array(&reply, fanout->parts_count);
+        for (uint32_t i = 0; i < fanout->parts_count; i++) {
+            if (fanout->parts[i].found && fanout->parts[i].type == VALUE_STRING) {
+                reply_bulk(&reply, fanout->parts[i].value);
+            } else {
+                reply_null(&reply);
+            }
+        }
+    }
+    call_finish(call);
+}
+
+enum run run_mget(struct invocation *in)
+{
+    struct fanout *fanout = fanout_of_keys(in, 1, OP_GET);
+    fanout->keep_values = true;
+    fanout->on_end = on_end_mget;
+    fanout_pump(in->call);
+    return RUN_STARTED;
+}
+
+static void on_end_lcs(struct call *call)
+{
+    const struct fanout *fanout = call->state;
+    const struct fanout_part *parts = fanout->parts;
+    struct reply reply = call_reply(call);
+    uint32_t argc;
+    const struct bytes *argv =
+        command_args_unpack(&call->clients->arena, buf_bytes(&call->args), &argc);
+
+    if (!fanout_read_failed(call, &reply)) {
+        if (parts[0].type == VALUE_STRING && parts[1].type == VALUE_STRING) {
+            lcs_reply(&reply, argv, argc, parts[0].value, parts[1].value);
+        } else {
+            reply_error(&reply, "ERR The specified keys must contain string values");
+        }
+    }
+    call_finish(call);
+}
+
+enum run run_lcs(struct invocation *in)
+{
+    struct fanout *fanout = fanout_new(in->call, 2);
+
+    invocation_keep_args(in);
+    fanout->kind = OP_GET;
+    fanout->keep_values = true;
+    fanout->on_end = on_end_lcs;
+    fanout_set_key(in->call, &fanout->parts[0], in->argv[1]);
+    fanout_set_key(in->call, &fanout->parts[1], in->argv[2]);
+    fanout_pump(in->call);
+    return RUN_STARTED;
+}

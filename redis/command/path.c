@@ -1,0 +1,130 @@
+#include "redis/command/path.h"
+
+#include "redis/session/invocation.h"
+#include "redis/session/output.h"
+
+static bool has_trait(const struct invocation *in, unsigned traits)
+{
+    return (in->command->traits & traits) != 0;
+}
+
+/* The order of a stream is the order of submission. A large value is stored before its transaction
+ * is submitted, and a session that has used weaker consistency may have to read first. */
+static bool may_stream(const struct invocation *in)
+{
+    const struct session *session = in->session;
+
+    return !in->has_options && !has_trait(in, COMMAND_EXCLUSIVE) && session->guarantees == NULL &&
+           consistency_is_default(session) && session->large_argument == NULL &&
+           session->input.request_size < in->clients->options->large_value_bytes;
+}
+
+/* An invalid option counts as no mode here. The request fails when it starts. */
+static bool asks_for_quorum_mode(const struct invocation *in)
+{
+    struct reply ignored = {.buf = output_discard_buffer(in->clients), .resp = 2};
+    struct consistency_options options;
+
+    return consistency_resolve(in->session, &in->consistency, &options, &ignored) &&
+           options.one_round;
+}
+
+static bool has_transactions(const struct invocation *in)
+{
+    return options_has_transactions(in->clients->options, in->session->database);
+}
+
+/* Return the path of a request that is alone in its session. A transaction in a database that has
+ * none fails when it starts. */
+static enum command_path lone_path(const struct invocation *in)
+{
+    const struct command *command = in->command;
+    bool is_transaction = in->consistency.token.size > 0;
+
+    switch (command->path) {
+    case PATH_READ:
+        is_transaction |= !in->keyed && has_transactions(in) && !asks_for_quorum_mode(in);
+        break;
+    case PATH_COLLECTION_READ:
+        is_transaction |= !has_transactions(in);
+        break;
+    case PATH_WRITE:
+        is_transaction |= command->is_plain != NULL &&
+                          !command->is_plain(command, in->argv, in->argc, has_transactions(in));
+        break;
+    case PATH_TRANSACTION:
+        return !is_transaction && command->run_in_quorum_database != NULL && !has_transactions(in)
+                   ? PATH_QUORUM_DATABASE
+                   : PATH_TRANSACTION;
+    default:
+        return command->path;
+    }
+    return is_transaction ? PATH_TRANSACTION : command->path;
+}
+
+/* Return true if a plain request would have to wait for the session's stream, and may join it. */
+static bool joins_stream(const struct invocation *in)
+{
+    const uint32_t *counts = in->session->keys.counts;
+    bool would_wait = counts[ORDER_ANY_KEYS] > 0 ||
+                      (has_trait(in, COMMAND_WRITE) && counts[ORDER_ONE_KEY] > 0) ||
+                      (in->keyed && key_order_is_streamed(in->session, key_position(in->key)));
+
+    return would_wait && (has_trait(in, COMMAND_MAY_JOIN) || in->path == PATH_COLLECTION_READ) &&
+           in->keyed && !in->exclusive && may_stream(in) && has_transactions(in);
+}
+
+void path_choose(struct invocation *in)
+{
+    in->path = lone_path(in);
+    if (!command_accesses_data(in->command)) {
+        in->order = ORDER_NONE;
+        return;
+    }
+    in->order = has_trait(in, COMMAND_WRITE) ? ORDER_PLAIN_WRITE : ORDER_PLAIN_READ;
+    if (in->path == PATH_TRANSACTION || in->path == PATH_BLOCKING) {
+        if (may_stream(in)) {
+            in->order = in->keyed && !in->exclusive ? ORDER_ONE_KEY : ORDER_ANY_KEYS;
+            in->exclusive = false;
+            in->is_streamed = true;
+        }
+    } else if (joins_stream(in)) {
+        in->path = PATH_TRANSACTION;
+        in->order = ORDER_JOINED;
+        in->is_streamed = true;
+    } else if (in->path == PATH_COLLECTION_READ && !in->has_options && path_is_behind_key(in)) {
+        in->path = PATH_TRANSACTION; /* The scheduler runs the waiting reads as one batch. */
+        in->is_streamed = true;
+    }
+}
+
+bool path_is_behind_key(const struct invocation *in)
+{
+    return in->keyed && in->order < ORDER_JOINED &&
+           key_order_is_held(in->session, key_position(in->key));
+}
+
+bool path_must_wait(const struct invocation *in)
+{
+    struct session *session = in->session;
+    const uint32_t *counts = session->keys.counts;
+
+    switch (in->order) {
+    case ORDER_NONE:
+        return has_trait(in, COMMAND_PUBLISH) && counts[ORDER_PLAIN_WRITE] + counts[ORDER_JOINED] +
+                                                         counts[ORDER_ONE_KEY] +
+                                                         counts[ORDER_ANY_KEYS] >
+                                                     0;
+    case ORDER_PLAIN_READ:
+        return counts[ORDER_ANY_KEYS] > 0;
+    case ORDER_PLAIN_WRITE:
+        return counts[ORDER_ANY_KEYS] + counts[ORDER_ONE_KEY] > 0;
+    case ORDER_ANY_KEYS:
+        return counts[ORDER_PLAIN_WRITE] + counts[ORDER_PLAIN_READ] > 0;
+    default:
+        session->keys.blocked_position = key_position(in->key);
+        return counts[ORDER_PLAIN_WRITE] > 0 ||
+               (key_order_is_held(session, session->keys.blocked_position) &&
+                !key_order_is_streamed(session, session->keys.blocked_position));
+    }
+}

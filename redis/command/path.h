@@ -1,0 +1,29 @@
+/* redis/command/path.h - decides how a request runs, and how it is ordered among those in flight.
+ *
+ * The command table gives the path of each command (enum command_path). Only the arguments, the
+ * kind of database, a token and the pipeline change it for one request, and only in path_choose.
+ *
+ * The transactions of a session form one stream. The scheduler applies a stream in order and
+ * commits many of its transactions together, so they start without waiting for each other. Plain
+ * reads and writes are ordered only by key (redis/session/key_order.h). Where the two kinds meet:
+ *
+ * - A transaction or a PUBLISH waits for all earlier plain writes. A client that sees a job in a
+ *   queue therefore also sees the keys that were written before it in the same pipeline.
+ * - A transaction waits for the earlier plain reads of any key that it may use.
+ * - A plain command that would have to wait for the stream joins it as a transaction if it can.
+ *
+ * Pure. */
+#pragma once
+
+#include "redis/session/key_order.h"
+
+struct invocation;
+
+/* Set in->path, in->order and in->is_streamed for a checked request. Clear in->exclusive if the
+ * request is part of the stream. */
+void path_choose(struct invocation *in);
+/* Return true if a request must wait for earlier calls because of its order. The caller must then
+ * block the session with BLOCK_ORDER. */
+bool path_must_wait(const struct invocation *in);
+/* Return true if a request must be deferred behind an earlier call on its key. */
+bool path_is_behind_key(const struct invocation *in);
