@@ -47,9 +47,6 @@ struct txn_result {
 enum txn_execution {
     TXN_EXECUTION_DONE,  /* Commit the writes, and return the output. */
     TXN_EXECUTION_ABORT, /* Discard the writes, validate the reads, and return the output. */
-    /* The view reported TXN_GET_NOT_LOADED. Discard the writes and the output, load the missing
-     * records, and execute the program from its start. */
-    TXN_EXECUTION_NEEDS_RECORDS,
     /* Keep the writes, the output and the view's continuation. Call again on a later turn of the
      * event loop, once the records that were reported as TXN_GET_NOT_LOADED have arrived. */
     TXN_EXECUTION_YIELD,

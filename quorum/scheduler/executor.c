@@ -177,7 +177,7 @@ static enum txn_execution call_program(struct txn_executor *executor, struct txn
     const struct quorum_io *io = &executor->env->options.io;
     struct txn_view *view = executor->view;
 
-    if (!executor->resuming && program->token.size > 0) {
+    if (executor->checks_token) {
         struct txn_value first;
         struct bytes key = txn_view_key(view, KEY_DATABASE_TOKENS, program->token);
         enum txn_get found = txn_view_get(view, key, &first);
@@ -187,8 +187,9 @@ static enum txn_execution call_program(struct txn_executor *executor, struct txn
             return TXN_EXECUTION_DONE;
         }
         if (found != TXN_GET_ABSENT) {
-            return TXN_EXECUTION_NEEDS_RECORDS;
+            return TXN_EXECUTION_YIELD;
         }
+        executor->checks_token = false;
     }
     return io->txn_execute(io->context, program->code, view, &job->output);
 }
@@ -312,6 +313,7 @@ static bool execute(struct txn_executor *executor)
     if (!executor->resuming) {
         executor->program_start = txn_view_begin(executor->view);
         program->output_start = job->output.size;
+        executor->checks_token = program->token.size > 0;
         program->replayed = false;
         program->partition = 0;
     }
@@ -319,11 +321,6 @@ static bool execute(struct txn_executor *executor)
     bool has_failed = txn_view_outcome(executor->view) != OUTCOME_DONE;
     executor->resuming = execution == TXN_EXECUTION_YIELD && !has_failed;
     if (executor->resuming) {
-        return false;
-    }
-    if (execution == TXN_EXECUTION_NEEDS_RECORDS && !has_failed) {
-        txn_view_rollback(executor->view, executor->program_start, false /* keep_reads */);
-        job->output.size = program->output_start;
         return false;
     }
     record_result(executor, job, execution);

@@ -63,6 +63,7 @@ struct txn_executor {
     struct list *cursor; /* The current job, or `jobs` at the end. */
     uint32_t program;    /* The current program of that job. */
     bool resuming;       /* The current program has yielded. */
+    bool checks_token;   /* The record of its token has yet to be looked up. */
     struct txn_savepoint job_start, program_start;
     uint64_t claimed; /* The part of txn_view_memory that the earlier jobs have claimed. */
 

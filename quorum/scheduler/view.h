@@ -29,7 +29,7 @@ enum txn_get {
     TXN_GET_FOUND,
     TXN_GET_ABSENT,
     /* The program may ask for further keys, so that they are loaded together. It must then end with
-     * TXN_EXECUTION_NEEDS_RECORDS, or with TXN_EXECUTION_YIELD and repeat the call later. */
+     * TXN_EXECUTION_YIELD, and repeat the call later. */
     TXN_GET_NOT_LOADED,
     /* The transaction has failed, for example at a limit. The program should end at once. */
     TXN_GET_FAILED,

@@ -428,7 +428,6 @@ static inline enum outcome fake_execute(struct fake *fake, struct bytes program,
     do {
         end = clients_txn_execute(fake->clients, fake->now, program, txn.view, output);
     } while (end == TXN_EXECUTION_YIELD);
-    ck_assert(end != TXN_EXECUTION_NEEDS_RECORDS);
     enum outcome outcome = fake_txn_outcome(fake, txn.view);
     fake->keys_used = txn_view_count(txn.view);
     fake->is_provisional = txn_view_is_provisional(txn.view);

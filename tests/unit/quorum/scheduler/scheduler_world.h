@@ -246,7 +246,10 @@ static inline enum txn_execution execute(void *context, struct bytes program, st
 
     (void)context;
     world.executions++;
-    for (uint32_t i = 0; i < (verb == 'm' ? world.wide_keys : program.size - 1); i++) {
+    /* The first pass only reads, so that the program can begin again after it has yielded. */
+    uint32_t count = verb == 'm' ? world.wide_keys : (uint32_t)program.size - 1;
+    for (uint32_t step = 0; step < 2 * count; step++) {
+        uint32_t i = step % count;
         struct bytes key =
             verb == 'm' ? wide_key(txn_view_arena(view), i) : letter_key((char)program.data[i + 1]);
         struct txn_value value = {0};
@@ -254,10 +257,10 @@ static inline enum txn_execution execute(void *context, struct bytes program, st
         enum txn_get found =
             verb == 'w' ? txn_view_stamp(view, key, &stamp) : txn_view_get(view, key, &value);
         if (found == TXN_GET_NOT_LOADED || found == TXN_GET_FAILED) {
-            return TXN_EXECUTION_NEEDS_RECORDS;
+            return TXN_EXECUTION_YIELD;
         }
         be64_set(number, verb == 'w' ? stamp.timestamp : counter_in(value.bytes));
-        if (verb == 'i' || verb == 'a' || verb == 'y') {
+        if (step >= count && (verb == 'i' || verb == 'a' || verb == 'y')) {
             be64_set(number, be64_at(number) + 1);
             txn_view_put(view, key, &(struct txn_value){.bytes = {number, 8}});
         }
