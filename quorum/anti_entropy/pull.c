@@ -17,6 +17,7 @@
 #include "quorum/env/members.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
+#include "quorum/record/merge.h"
 #include "quorum/replica/lost_record.h"
 #include "quorum/transfer/transfer.h"
 #include "quorum/vnode/handoff_state.h"
@@ -253,20 +254,14 @@ static struct object effective_versions(struct anti_entropy *anti_entropy,
             held.versions[held.versions_count++] = key->versions[i];
         }
     }
-    const struct object listed = held;
+    const struct message_key listed = {key->key, held.versions, held.versions_count, key->residual,
+                                       key->residual_count};
     bool syncing = vnode_is_syncing(anti_entropy->vnodes, response->partition);
     for (uint32_t i = 0; i < own->versions_count; i++) {
         const struct version *version = &own->versions[i];
-        bool causal = (version->flags & VERSION_CAUSAL) != 0;
-        bool unreliable = causal && lacks;
-        bool plain = (!causal || unreliable) && (version->flags & VERSION_IMPLIED) == 0 &&
-                     version->kind != VERSION_TOMBSTONE;
-        bool gone =
-            (object_explains(&listed, version) && !unreliable) || MUTANT(silent_loss_as_delete);
-        for (uint32_t j = 0; j < key->residual_count; j++) {
-            gone = gone || dot_equal(key->residual[j], version->dot);
-        }
-        if (plain && !gone && !syncing && object_find(&listed, version->dot) == NULL) {
+        bool plain = ((version->flags & VERSION_CAUSAL) == 0 || lacks) &&
+                     (version->flags & VERSION_IMPLIED) == 0 && version->kind != VERSION_TOMBSTONE;
+        if (plain && !syncing && version_may_be_lost(version, &listed, lacks)) {
             held.versions[held.versions_count++] = *version;
         }
     }

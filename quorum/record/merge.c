@@ -111,6 +111,54 @@ static bool is_covered(const struct merge_own *own, const struct response *respo
     return covered;
 }
 
+/* Return true if `held` could have replaced `version`. */
+static bool explains(const struct version *held, const struct version *version)
+{
+    if (held->kind == VERSION_INTENT ||
+        (held->kind == VERSION_PROMISE && version->kind != held->kind)) {
+        return false;
+    }
+    if (held->kind == VERSION_COUNTER) { /* Only the issuing node replaces a counter. */
+        bool compacted =
+            (held->flags & VERSION_COMPACTED) != 0 || MUTANT(new_actor_hides_lost_counter);
+        return version->kind == VERSION_COUNTER &&
+               (held->dot.actor == version->dot.actor ||
+                (compacted && dot_issuer(held->dot) == dot_issuer(version->dot)));
+    }
+    if (held->kind == VERSION_COUNTER_TTL) { /* It ends the counters that its predecessor hid. */
+        bool ends = held->payload_absent || counter_ttl_floor(held) > version->timestamp ||
+                    MUTANT(ttl_hides_lost_counter);
+        return version->kind == VERSION_COUNTER_TTL ? version_compare_rank(held, version) > 0
+                                                    : version->kind == VERSION_COUNTER && ends;
+    }
+    if (version->kind == VERSION_COUNTER) {
+        return held->timestamp > version->timestamp ||
+               (held->timestamp == version->timestamp && held->kind != VERSION_VALUE);
+    }
+    return (version->flags & VERSION_CAUSAL) != 0 || version_compare_rank(held, version) > 0;
+}
+
+bool version_may_be_lost(const struct version *version, const struct message_key *copy,
+                         bool may_lack)
+{
+    /* A sibling explains nothing here: it may have arrived after the other one was lost. */
+    bool unreliable = may_lack && (version->flags & VERSION_CAUSAL) != 0;
+
+    for (uint32_t i = 0; i < copy->versions_count; i++) {
+        const struct version *held = &copy->versions[i];
+        if (dot_equal(held->dot, version->dot) || (explains(held, version) && !unreliable)) {
+            return false;
+        }
+    }
+    for (uint32_t i = 0; i < copy->residual_count; i++) {
+        if (dot_equal(copy->residual[i], version->dot)) {
+            return false;
+        }
+    }
+    bool is_aborted = version->kind == VERSION_INTENT && !unreliable; /* That leaves nothing. */
+    return !is_aborted && !MUTANT(silent_loss_as_delete);
+}
+
 /* A replica that covers a version's dot and does not hold the version. */
 struct denier {
     const struct dotset *clock;
@@ -133,8 +181,8 @@ static enum denial weigh_denial(const struct merge_own *own, const struct respon
                                 unsigned count, const struct denier *denier,
                                 const struct version *version)
 {
-    /* A sibling explains nothing here: it may have arrived after the other one was lost. */
-    bool unreliable = denier->may_lack && (version->flags & VERSION_CAUSAL) != 0;
+    const struct message_key copy = {.versions = denier->held->versions,
+                                     .versions_count = denier->held->versions_count};
     const struct version *top = version->kind == VERSION_INTENT ? object_top(denier->held) : NULL;
 
     /* A range tombstone covers the dots that its quorum knew, but it resolves no intent. */
@@ -146,7 +194,7 @@ static enum denial weigh_denial(const struct merge_own *own, const struct respon
 
     ASSERT(object_find(denier->held, version->dot) == NULL);
     if (denier->clock == NULL || !dotset_has(denier->clock, version->dot) ||
-        (object_explains(denier->held, version) && !unreliable) || MUTANT(silent_loss_as_delete)) {
+        !version_may_be_lost(version, &copy, denier->may_lack)) {
         return DENIAL_TRUSTED;
     }
     return is_covered(own, responses, count, denier->clock, version->dot) ? DENIAL_FALSE

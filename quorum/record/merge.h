@@ -69,6 +69,12 @@ const struct version *merged_winner(const struct merged *merged, int64_t wall_ms
 /* Return the status of `dot` in a response. `reported` is set to false, and the result is
  * DOT_UNKNOWN, if the response does not mention the dot. */
 enum dot_status response_status(const struct response *response, struct dot dot, bool *reported);
+/* Decide between "replaced" and "lost" for a replica that has applied `version`. Return true if its
+ * `copy` of the key has neither the version, nor its residual dot, nor a version that could have
+ * replaced it. `may_lack` states that the replica is already suspected of losses. The caller must
+ * still rule out a collected tombstone. See model/silent_loss_model.py. */
+bool version_may_be_lost(const struct version *version, const struct message_key *copy,
+                         bool may_lack);
 /* Return true if `version` is a value or counter without a TTL, which only a write can remove. */
 bool version_is_persistent(const struct version *version);
 /* Return true if the replica holds exactly the versions of `own`. */

@@ -317,43 +317,6 @@ void object_rank(struct object *object, struct arena *arena)
     object->versions_count = kept;
 }
 
-/* Return true if `held` could have replaced `version`. */
-static bool explains(const struct version *held, const struct version *version)
-{
-    if (held->kind == VERSION_INTENT ||
-        (held->kind == VERSION_PROMISE && version->kind != held->kind)) {
-        return false;
-    }
-    if (held->kind == VERSION_COUNTER) { /* Only the issuing node replaces a counter. */
-        bool compacted =
-            (held->flags & VERSION_COMPACTED) != 0 || MUTANT(new_actor_hides_lost_counter);
-        return version->kind == VERSION_COUNTER &&
-               (held->dot.actor == version->dot.actor ||
-                (compacted && dot_issuer(held->dot) == dot_issuer(version->dot)));
-    }
-    if (held->kind == VERSION_COUNTER_TTL) { /* It ends the counters that its predecessor hid. */
-        bool ends = held->payload_absent || counter_ttl_floor(held) > version->timestamp ||
-                    MUTANT(ttl_hides_lost_counter);
-        return version->kind == VERSION_COUNTER_TTL ? version_compare_rank(held, version) > 0
-                                                    : version->kind == VERSION_COUNTER && ends;
-    }
-    if (version->kind == VERSION_COUNTER) {
-        return held->timestamp > version->timestamp ||
-               (held->timestamp == version->timestamp && held->kind != VERSION_VALUE);
-    }
-    return (version->flags & VERSION_CAUSAL) != 0 || version_compare_rank(held, version) > 0;
-}
-
-bool object_explains(const struct object *object, const struct version *version)
-{
-    for (uint32_t i = 0; i < object->versions_count; i++) {
-        if (explains(&object->versions[i], version)) {
-            return true;
-        }
-    }
-    return version->kind == VERSION_INTENT; /* An abort leaves nothing behind. */
-}
-
 bool object_fill_payload(const struct object *object, const struct dotset *clock,
                          struct version *version)
 {

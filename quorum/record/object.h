@@ -124,9 +124,6 @@ void object_drop(struct object *object, struct dot dot, struct arena *arena);
 void object_rank(struct object *object, struct arena *arena);
 /* Remove the version with this dot, if any, without recording a residual dot. */
 void object_remove(struct object *object, struct dot dot);
-/* Return true if the object holds a version that could have replaced `version`. Any value or
- * tombstone could have replaced a causal version. */
-bool object_explains(const struct object *object, const struct version *version);
 /* Remove the residual dots that `clock` contains. */
 void object_prune_residual(struct object *object, const struct dotset *clock);
 /* Turn values that expired at or before `before_ms` (Unix ms) into tombstones of the same rank.

@@ -90,12 +90,14 @@ void lost_record_on_repair(struct health *health, const struct message *repair,
                            const struct object *object)
 {
     const struct dotset *clock = &health->vnodes->partitions[repair->partition].clock;
+    const struct message_key copy = {.versions = object->versions,
+                                     .versions_count = object->versions_count};
 
     ASSERT(repair->type == MESSAGE_REPAIR);
     for (uint32_t i = 0; i < repair->repair.versions_count && repair->repair.loss_detected; i++) {
         const struct version *version = &repair->repair.versions[i];
-        if (version_is_persistent(version) && object_find(object, version->dot) == NULL &&
-            object_covers(object, clock, version->dot) && !object_explains(object, version)) {
+        if (version_is_persistent(version) && object_covers(object, clock, version->dot) &&
+            version_may_be_lost(version, &copy, false /* may_lack */)) {
             lost_record_confirm(health, repair->partition);
         }
     }

@@ -23,6 +23,7 @@
 #include "quorum/env/range_scan.h"
 #include "quorum/env/send.h"
 #include "quorum/env/throttle.h"
+#include "quorum/record/merge.h"
 #include "quorum/record/message.h"
 #include "quorum/record/timestamp.h"
 #include "quorum/replica/lost_record.h"
@@ -418,7 +419,6 @@ static void keep_own_versions(struct transfers *transfers, const struct transfer
                               struct message_key *theirs, const struct object *own)
 {
     const struct dotset *clock = &transfers->vnodes->partitions[transfer->partition].clock;
-    struct object held = {0};
     uint32_t count = theirs->versions_count;
 
     if (transfer->progress.reason != SYNC_JOINING ||
@@ -426,23 +426,20 @@ static void keep_own_versions(struct transfers *transfers, const struct transfer
         MUTANT(handoff_drops_abandoned)) {
         return;
     }
-    held.versions = ARENA_ARRAY(&transfers->env->step, struct version, count + own->versions_count);
-    held.versions_count = count;
+    struct version *held =
+        ARENA_ARRAY(&transfers->env->step, struct version, count + own->versions_count);
     for (uint32_t i = 0; i < count; i++) {
-        held.versions[i] = theirs->versions[i];
+        held[i] = theirs->versions[i];
     }
     for (uint32_t i = 0; i < own->versions_count; i++) {
         const struct version *version = &own->versions[i];
-        bool gone = version->kind == VERSION_TOMBSTONE ||
-                    version->kind == VERSION_RANGE_TOMBSTONE || object_explains(&held, version);
-        for (uint32_t j = 0; j < theirs->residual_count; j++) {
-            gone = gone || dot_equal(theirs->residual[j], version->dot);
-        }
-        if (!gone && dotset_has(clock, version->dot) && object_find(&held, version->dot) == NULL) {
-            held.versions[count++] = *version;
+        if (version->kind != VERSION_TOMBSTONE && version->kind != VERSION_RANGE_TOMBSTONE &&
+            dotset_has(clock, version->dot) &&
+            version_may_be_lost(version, theirs, false /* may_lack */)) {
+            held[count++] = *version;
         }
     }
-    theirs->versions = held.versions;
+    theirs->versions = held;
     theirs->versions_count = count;
 }
 
