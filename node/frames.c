@@ -1,6 +1,6 @@
 #include "node/frames.h"
 
-#include "node/peer/wire_message.h"
+#include "node/peer/wire.h"
 #include "node/wiring.h"
 #include "quorum/dispatch.h"
 #include "quorum/membership.h"
@@ -40,7 +40,7 @@ static bool inbox_add(struct node *node, uint16_t member, const struct frame *fr
     if (wire_get_message(frame, &node->env.step, message) != OK) {
         return false;
     }
-    if (message_timestamp_max(message) > timestamp_limit(node->env.now.wall_ms)) {
+    if (message->timestamp_max > timestamp_limit(node->env.now.wall_ms)) {
         node_env_log(&node->env, LOG_WARNING,
                      "%s sent a timestamp more than %d years ahead of this node's clock",
                      member_table_name(&node->members, member), TIMESTAMP_AHEAD_YEARS);
@@ -170,7 +170,7 @@ static bool on_control_frame(struct node *node, struct connection *connection,
 static bool on_member_frame(struct node *node, struct connection *connection,
                             const struct frame *frame)
 {
-    bool is_message = frame->type >= MESSAGE_READ && frame->type < MESSAGE_END;
+    bool is_message = message_row(frame->type) != NULL;
 
     ASSERT(connection->state == CONNECTION_ESTABLISHED);
     if (is_message && inbox_add(node, connection->member, frame)) {
@@ -236,6 +236,10 @@ static size_t consume_frames(struct node *node, struct connection *connection, s
         }
         if (err == ERR_INCOMPLETE) {
             return used;
+        }
+        if (err == ERR_UNSUPPORTED && !is_authenticated && frame.type <= WIRE_REFUSED) {
+            handshake_on_other_version(&node->handshake, connection, frame.version);
+            return SIZE_MAX;
         }
         if (err != OK) {
             /* Framing is lost, so nothing after this byte can be trusted. */

@@ -132,6 +132,16 @@ static void refuse(struct handshake *handshake, struct connection *connection, c
     link_close(handshake->links, connection);
 }
 
+void handshake_on_other_version(struct handshake *handshake, struct connection *connection,
+                                unsigned version)
+{
+    refuse(handshake, connection,
+           arena_printf(&handshake->env->step,
+                        "version %u of the peer protocol is not supported, only version %d; run "
+                        "the same release of Ringfort on all members",
+                        version, WIRE_VERSION));
+}
+
 void handshake_on_refused(struct handshake *handshake, struct connection *connection,
                           const struct frame *frame)
 {

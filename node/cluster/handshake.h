@@ -58,6 +58,9 @@ void handshake_on_opened(struct handshake *handshake, struct connection *connect
  * frame is unexpected or the peer is refused. */
 void handshake_on_frame(struct handshake *handshake, struct connection *connection,
                         const struct frame *frame);
+/* Refuse and close a connection whose HELLO has another version of the protocol. */
+void handshake_on_other_version(struct handshake *handshake, struct connection *connection,
+                                unsigned version);
 /* Handle WIRE_REFUSED in any state: log the reason once, and close the connection. */
 void handshake_on_refused(struct handshake *handshake, struct connection *connection,
                           const struct frame *frame);

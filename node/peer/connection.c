@@ -80,7 +80,7 @@ void connection_put_frame(struct connection *connection, const struct frame *hea
 {
     size_t start = wire_begin(&connection->out, header);
 
-    ASSERT(header->type < MESSAGE_READ || header->type >= MESSAGE_END);
+    ASSERT(message_row(header->type) == NULL);
     buf_put_bytes(&connection->out, body);
     wire_end(&connection->out, start);
 }

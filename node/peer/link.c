@@ -1,6 +1,6 @@
 #include "node/peer/link.h"
 
-#include "node/peer/wire_message.h"
+#include "node/peer/wire.h"
 #include "quorum/membership.h"
 
 #include <string.h>

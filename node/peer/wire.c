@@ -1,7 +1,6 @@
 #include "node/peer/wire.h"
 
 #include "base/hash.h"
-#include "base/pack.h"
 
 enum { CHECKSUM_AT = 34 };
 
@@ -47,6 +46,7 @@ enum err wire_next(struct bytes in, size_t frame_size_max, struct frame *frame, 
         return ERR_TOO_LARGE;
     }
     if (in.size >= 6 && in.data[5] != WIRE_VERSION) {
+        *frame = (struct frame){.type = in.data[4], .version = in.data[5]};
         return ERR_UNSUPPORTED; /* There is no need to wait for the rest of the frame. */
     }
     if (in.size < size) {
@@ -69,4 +69,35 @@ enum err wire_next(struct bytes in, size_t frame_size_max, struct frame *frame, 
     };
     *consumed = size;
     return OK;
+}
+
+void wire_put_message(struct buf *out, const struct message *message)
+{
+    const struct frame frame = {
+        .type = (uint8_t)message->type,
+        .flags = message->question,
+        .request = message->request,
+        .partition = message->partition,
+        .epoch = message->epoch,
+        .hlc = message->hlc,
+    };
+    size_t start = wire_begin(out, &frame);
+
+    message_encode(message, out);
+    wire_end(out, start);
+}
+
+enum err wire_get_message(const struct frame *frame, struct arena *arena, struct message *message)
+{
+    if (message_row(frame->type) == NULL) {
+        return ERR_UNSUPPORTED;
+    }
+    memset(message, 0, sizeof(*message)); /* An initializer need not clear the whole union. */
+    message->type = (enum message_type)frame->type;
+    message->partition = frame->partition;
+    message->request = frame->request;
+    message->epoch = frame->epoch;
+    message->hlc = frame->hlc;
+    message->question = frame->flags;
+    return message_decode(frame->body, arena, message) ? OK : ERR_MALFORMED;
 }

@@ -13,9 +13,8 @@
 #include "quorum/record/message.h"
 
 enum {
-    WIRE_VERSION = 1,
+    WIRE_VERSION = 2,
     WIRE_HEADER_SIZE = 42,
-    WIRE_CLOCK_INTERVALS_MAX = 65536,
 };
 
 /* The types of control frames. The numbers from 16 to 127 belong to enum message_type. */
@@ -60,6 +59,14 @@ size_t wire_begin(struct buf *out, const struct frame *frame);
 void wire_end(struct buf *out, size_t start);
 /* Decode the first frame of `in`, whose body then points into `in`. Return OK and its size in
  * `consumed`, or ERR_INCOMPLETE. The stream is unusable after any other result: ERR_TOO_LARGE,
- * ERR_MALFORMED (too short), ERR_CORRUPT (checksum), or ERR_UNSUPPORTED (another version). */
+ * ERR_MALFORMED (too short), ERR_CORRUPT (checksum), or ERR_UNSUPPORTED (another version;
+ * `frame` then has only its type and version). */
 MUST_CHECK enum err wire_next(struct bytes in, size_t frame_size_max, struct frame *frame,
                               size_t *consumed);
+
+/* Append `message` to `out` as one frame. */
+void wire_put_message(struct buf *out, const struct message *message);
+/* Decode the message in a frame, as message_decode does. Return
+ * ERR_UNSUPPORTED if the frame's type is not a message type, or ERR_MALFORMED. */
+MUST_CHECK enum err wire_get_message(const struct frame *frame, struct arena *arena,
+                                     struct message *message);

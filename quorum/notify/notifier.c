@@ -57,7 +57,7 @@ static void on_timer(void *context, struct timer *timer)
                       .type = MESSAGE_NOTIFY,
                       .key = entry->key,
                       .request = entry->id,
-                      .subscription = {entry->changes, arena_copy_bytes(&env->step, rank)},
+                      .notify = {entry->changes, arena_copy_bytes(&env->step, rank)},
                   });
 }
 
@@ -141,7 +141,6 @@ static void remove_entry(struct notifier *notifier, struct entry *entry)
 void notifier_on_message(struct notifier *notifier, uint16_t from, const struct message *message)
 {
     struct entry *entry = find(notifier, from, message->key);
-    uint64_t seen = message->subscription.changes;
 
     ASSERT(message->type == MESSAGE_SUBSCRIBE || message->type == MESSAGE_UNSUBSCRIBE);
     if (entry != NULL && (message->type == MESSAGE_UNSUBSCRIBE || entry->id != message->request)) {
@@ -151,6 +150,7 @@ void notifier_on_message(struct notifier *notifier, uint16_t from, const struct 
     if (message->type == MESSAGE_UNSUBSCRIBE) {
         return;
     }
+    uint64_t seen = message->subscribe.changes;
     if (entry == NULL) {
         add(notifier, from, message->key, message->request);
     } else if (seen == entry->changes || MUTANT(notify_any_ack_counts)) { /* Rule 3. */

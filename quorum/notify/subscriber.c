@@ -60,7 +60,7 @@ static void send_subscribe(struct env *env, struct bytes key, const struct targe
                   &(struct message){.type = MESSAGE_SUBSCRIBE,
                                     .key = key,
                                     .request = target->id,
-                                    .subscription.changes = target->seen});
+                                    .subscribe.changes = target->seen});
 }
 
 static void send_unsubscribe(struct env *env, struct bytes key, uint16_t member)
@@ -192,10 +192,10 @@ void subscriber_on_message(struct subscriber *subscriber, uint16_t from,
     if (target->id != message->request && !MUTANT(notify_old_id_counts)) { /* Rule 4. */
         return;
     }
-    bool is_new = target->seen != message->subscription.changes;
-    target->seen = message->subscription.changes;
+    bool is_new = target->seen != message->notify.changes;
+    target->seen = message->notify.changes;
     send_subscribe(env, message->key, target);
-    if (is_new && !is_reported(subscription, message->subscription.rank)) {
+    if (is_new && !is_reported(subscription, message->notify.rank)) {
         env->options.io.key_changed(env->options.io.context, message->key);
     }
 }

@@ -58,10 +58,8 @@ uint8_t version_kind_byte(const struct version *version)
     return (uint8_t)(version->type << TYPE_SHIFT | version->kind);
 }
 
-bool version_set_kind_byte(struct version *version, uint8_t byte)
+bool version_has_valid_type(const struct version *version)
 {
-    version->kind = byte & ((1U << TYPE_SHIFT) - 1);
-    version->type = byte >> TYPE_SHIFT;
     return !version_is_head(version) ||
            (version->type < VALUE_TYPES_COUNT && version->kind == VERSION_VALUE &&
             (version->flags & (VERSION_CAUSAL | VERSION_LARGE)) == 0);
@@ -460,7 +458,9 @@ void version_decode(struct reader *in, struct version *version)
     version->expiry_ms = (int64_t)reader_be64(in);
     uint8_t kind = reader_u8(in);
     version->flags = reader_u8(in);
-    in->failed = !version_set_kind_byte(version, kind) || in->failed;
+    version->kind = kind & ((1U << TYPE_SHIFT) - 1);
+    version->type = kind >> TYPE_SHIFT;
+    in->failed = in->failed || !version_has_valid_type(version);
     if (version->flags & VERSION_TTL_UPDATE) {
         version->origin = dot_decode(in);
         version->touches = reader_varint(in);

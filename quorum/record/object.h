@@ -78,12 +78,12 @@ bool version_deletes(const struct version *version);
 bool version_is_head(const struct version *version);
 /* Turn a value into a tombstone with the same dot and rank. */
 void version_make_tombstone(struct version *version);
-/* Return the byte that stands for the kind (bits 0 to 3) and the type (bits 4 to 7) of a version,
- * on disk and on the wire. */
+/* Return the byte that stands for the kind (bits 0 to 3) and the type (bits 4 to 7) of a version
+ * on disk. */
 uint8_t version_kind_byte(const struct version *version);
-/* Set the kind and the type from such a byte. The flags must be set. Return false for an unknown
- * type, and for a head that is no plain value: causal, large, or of another kind. */
-MUST_CHECK bool version_set_kind_byte(struct version *version, uint8_t byte);
+/* Return false for an unknown type, and for a head that is no plain value: causal, large, or of
+ * another kind. */
+bool version_has_valid_type(const struct version *version);
 /* Return true if the version is a delete or has expired at `wall_ms` (Unix ms). */
 bool version_is_gone(const struct version *version, int64_t wall_ms);
 

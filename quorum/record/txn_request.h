@@ -9,7 +9,10 @@
 #include "base/stopwatch.h"
 #include "quorum/record/outcome.h"
 
-enum { TXN_TOKEN_SIZE_MAX = 1024 };
+enum {
+    TXN_TOKEN_SIZE_MAX = 1024,
+    TXN_JOB_PROGRAMS_MAX = 256, /* The transactions that are queued and forwarded together. */
+};
 
 /* The request is borrowed for the duration of quorum_query. */
 struct txn_request {

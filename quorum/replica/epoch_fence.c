@@ -35,27 +35,16 @@ void fence_open(struct fence *fence, uint16_t partition)
     deferred_dispatch(fence->env, &fence->deferred, &ready);
 }
 
-static bool expects_reply(enum message_type type)
-{
-    return type == MESSAGE_READ || type == MESSAGE_WRITE || type == MESSAGE_REPAIR ||
-           type == MESSAGE_FORWARD || type == MESSAGE_HINT || type == MESSAGE_CHUNK_REQUEST;
-}
-
-static bool is_periodic(enum message_type type)
-{
-    return type == MESSAGE_PULL || type == MESSAGE_PULL_RESPONSE || type == MESSAGE_SCRUB ||
-           type == MESSAGE_SCRUB_RESPONSE;
-}
-
 bool fence_passes(struct fence *fence, uint16_t from, const struct message *message)
 {
     struct env *env = fence->env;
     uint64_t epoch = env->replicas[message->partition].epoch;
-    bool awaited = expects_reply(message->type);
+    enum epoch_rule rule = message_row(message->type)->epoch;
+    bool awaited = rule == EPOCH_FENCED;
 
     ASSERT(message->epoch != epoch);
-    if (!awaited && !is_periodic(message->type) && message->type != MESSAGE_REFUSE) {
-        return true; /* A response is matched by its id, and other types have no partition. */
+    if (rule == EPOCH_NONE || rule == EPOCH_ANY) {
+        return true;
     }
     if (message->epoch > epoch) {
         report_newer_epoch(env, from, message->partition, message->epoch);
@@ -65,9 +54,9 @@ bool fence_passes(struct fence *fence, uint16_t from, const struct message *mess
         if (awaited) {
             deferred_add(&fence->deferred, from, message);
         }
-        return message->type == MESSAGE_REFUSE;
+        return rule == EPOCH_NOTED;
     }
-    if (message->type == MESSAGE_REFUSE || MUTANT(no_fence)) {
+    if (rule == EPOCH_NOTED || MUTANT(no_fence)) {
         return true;
     }
     env->stats.older_epoch_requests += awaited;

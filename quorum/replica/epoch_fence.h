@@ -2,7 +2,8 @@
  *
  * Every message about data carries its partition's epoch. A request of an older epoch is refused,
  * because its sender counts replicas that no longer count. A request of a newer epoch waits until
- * this node has that configuration. Periodic messages are dropped in both cases. */
+ * this node has that configuration. Periodic messages are dropped in both cases. The table of
+ * messages gives each type its enum epoch_rule. */
 #pragma once
 
 #include "quorum/env/deferred.h"

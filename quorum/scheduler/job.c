@@ -1,12 +1,4 @@
-/* quorum/scheduler/job.c - the memory of a job, and the encoding of jobs and their results.
- *
- * Integers are varints unless a width is given, and a string is its length and its bytes.
- *
- *     job:    hops u8, flags u8, timeout_ms, left_ms, started_ms be64,
- *             count of keys, each a string; count of programs, each: code, token
- *     reply:  declined u8, contended u8, coordinator be16; unless declined, for each program:
- *             outcome u8, replayed u8, partition be16, output;
- *             then the microseconds of each enum wait_cause */
+/* quorum/scheduler/job.c - the memory of a job, and the messages that forward it. */
 #include "quorum/scheduler/job.h"
 
 #include "base/hash.h"
@@ -14,7 +6,6 @@
 #include "quorum/record/replicas.h"
 
 enum { ARENA_BLOCK_SIZE = 512 };
-enum { FLAG_READ_ONLY = 1, FLAG_FROM_ROUTER = 2, FLAG_HAS_SCRIPT = 4 };
 
 struct txn_job *txn_job_new(void)
 {
@@ -193,134 +184,84 @@ struct txn_result txn_job_result(const struct txn_job *job, uint32_t index)
     return result;
 }
 
-/* -- Encoding. */
+/* -- Forwarding. */
 
-static void put_string(struct buf *out, struct bytes string)
+struct message_txn_forward txn_job_to_message(const struct txn_job *job, uint32_t left_ms,
+                                              struct arena *arena)
 {
-    buf_put_varint(out, string.size);
-    buf_put_bytes(out, string);
-}
+    struct message_program *programs =
+        ARENA_ARRAY(arena, struct message_program, job->programs_count);
+    struct bytes *keys = ARENA_ARRAY(arena, struct bytes, job->keys_count);
 
-static struct bytes get_string(struct reader *in)
-{
-    return reader_bytes(in, (size_t)reader_varint(in));
-}
-
-static uint32_t get_number(struct reader *in, uint32_t max)
-{
-    uint64_t number = reader_varint(in);
-
-    in->failed = in->failed || number > max;
-    return in->failed ? 0 : (uint32_t)number;
-}
-
-void txn_job_encode(const struct txn_job *job, uint32_t left_ms, struct buf *out)
-{
     ASSERT(!job->local);
-    buf_put_u8(out, (uint8_t)(job->hops + 1));
-    buf_put_u8(out, (job->read_only ? FLAG_READ_ONLY : 0) |
-                        (job->from_router ? FLAG_FROM_ROUTER : 0) |
-                        (job->has_script ? FLAG_HAS_SCRIPT : 0));
-    buf_put_varint(out, job->timeout_ms);
-    buf_put_varint(out, left_ms);
-    buf_put_be64(out, (uint64_t)job->started_ms);
-    buf_put_varint(out, job->keys_count);
-    for (uint32_t i = 0; i < job->keys_count; i++) {
-        put_string(out, job->keys[i].key);
-    }
-    buf_put_varint(out, job->programs_count);
     for (uint32_t i = 0; i < job->programs_count; i++) {
-        put_string(out, job->programs[i].code);
-        put_string(out, job->programs[i].token);
+        programs[i] = (struct message_program){job->programs[i].code, job->programs[i].token};
     }
+    for (uint32_t i = 0; i < job->keys_count; i++) {
+        keys[i] = job->keys[i].key;
+    }
+    return (struct message_txn_forward){.programs = programs,
+                                        .programs_count = job->programs_count,
+                                        .keys = keys,
+                                        .keys_count = job->keys_count,
+                                        .hops = (uint8_t)(job->hops + 1),
+                                        .timeout_ms = job->timeout_ms,
+                                        .left_ms = left_ms,
+                                        .started_ms = job->started_ms,
+                                        .read_only = job->read_only,
+                                        .from_router = job->from_router,
+                                        .has_script = job->has_script};
 }
 
-static void decode_keys_and_programs(struct txn_job *job, struct reader *in)
+struct txn_job *txn_job_from_message(const struct message_txn_forward *body)
 {
-    for (uint32_t left = get_number(in, UINT32_MAX); left > 0 && !in->failed; left--) {
-        struct bytes key = get_string(in);
-        struct key_parts parts;
-        in->failed = in->failed || key_decode(key, &parts) != OK ||
-                     (parts.tag != KEY_TAG_STRING && !key_is_page(key));
-        if (!in->failed) {
-            txn_job_add_key(job, key);
-            job->size += key.size;
-        }
-    }
-    for (uint32_t left = get_number(in, TXN_JOB_PROGRAMS_MAX); left > 0 && !in->failed; left--) {
-        struct bytes code = get_string(in);
-        struct bytes token = get_string(in);
-        in->failed = in->failed || token.size > TXN_TOKEN_SIZE_MAX;
-        if (!in->failed) {
-            add_program(job, code, token, (struct callback){0});
-        }
-    }
-}
-
-struct txn_job *txn_job_decode(struct bytes body, uint32_t *left_ms)
-{
-    struct reader in = reader_of(body);
     struct txn_job *job = txn_job_new();
 
-    job->hops = reader_u8(&in);
-    uint8_t flags = reader_u8(&in);
-    job->read_only = (flags & FLAG_READ_ONLY) != 0;
-    job->from_router = (flags & FLAG_FROM_ROUTER) != 0;
-    job->has_script = (flags & FLAG_HAS_SCRIPT) != 0;
-    job->timeout_ms = get_number(&in, UINT32_MAX);
-    uint32_t left = get_number(&in, UINT32_MAX);
-    job->started_ms = (int64_t)reader_be64(&in);
-    decode_keys_and_programs(job, &in);
-    if (!reader_done(&in) || job->programs_count == 0 || job->hops == 0) {
-        txn_job_free(job);
-        return NULL;
+    job->hops = body->hops;
+    job->timeout_ms = body->timeout_ms;
+    job->started_ms = body->started_ms;
+    job->read_only = body->read_only;
+    job->from_router = body->from_router;
+    job->has_script = body->has_script;
+    for (uint32_t i = 0; i < body->keys_count; i++) {
+        txn_job_add_key(job, body->keys[i]);
+        job->size += body->keys[i].size;
     }
-    *left_ms = left;
+    for (uint32_t i = 0; i < body->programs_count; i++) {
+        add_program(job, body->programs[i].code, body->programs[i].token, (struct callback){0});
+    }
     return job;
 }
 
-void txn_job_encode_reply(const struct txn_job *job, struct txn_job_reply reply, struct buf *out)
+void txn_job_put_results(const struct txn_job *job, struct arena *arena,
+                         struct message_txn_result *body)
 {
-    ASSERT(job != NULL || reply.declined);
-    buf_put_u8(out, reply.declined);
-    buf_put_u8(out, reply.contended);
-    buf_put_be16(out, reply.coordinator);
-    for (uint32_t i = 0; !reply.declined && i < job->programs_count; i++) {
-        struct txn_result result = txn_job_result(job, i);
-        buf_put_u8(out, (uint8_t)result.outcome);
-        buf_put_u8(out, result.replayed);
-        buf_put_be16(out, result.partition);
-        put_string(out, result.output);
+    struct txn_result *results = ARENA_ARRAY(arena, struct txn_result, job->programs_count);
+
+    ASSERT(!body->declined);
+    for (uint32_t i = 0; i < job->programs_count; i++) {
+        results[i] = txn_job_result(job, i);
     }
-    for (enum wait_cause cause = 0; cause < WAIT_CAUSES_COUNT; cause++) {
-        buf_put_varint(out, reply.waits.us[cause]);
-    }
+    body->results = results;
+    body->results_count = job->programs_count;
 }
 
-bool txn_job_decode_reply(struct txn_job *job, struct bytes body, struct txn_job_reply *reply)
+bool txn_job_take_results(struct txn_job *job, const struct message_txn_result *body)
 {
-    struct reader in = reader_of(body);
-
     ASSERT(job->state == TXN_JOB_FORWARDED);
-    reply->declined = reader_u8(&in) != 0;
-    reply->contended = reader_u8(&in) != 0;
-    reply->coordinator = reader_be16(&in);
+    if (body->results_count != (body->declined ? 0 : job->programs_count)) {
+        return false;
+    }
     buf_clear(&job->output);
-    for (uint32_t i = 0; !reply->declined && i < job->programs_count; i++) {
+    for (uint32_t i = 0; i < body->results_count; i++) {
         struct txn_program *program = &job->programs[i];
-        uint8_t outcome = reader_u8(&in);
-        if (outcome >= OUTCOME_END) {
-            return false;
-        }
-        program->outcome = (enum outcome)outcome;
-        program->replayed = reader_u8(&in) != 0;
-        program->partition = reader_be16(&in);
+        const struct txn_result *result = &body->results[i];
+        program->outcome = result->outcome;
+        program->replayed = result->replayed;
+        program->partition = result->partition;
         program->output_start = job->output.size;
-        buf_put_bytes(&job->output, get_string(&in));
-        program->output_size = job->output.size - program->output_start;
+        program->output_size = result->output.size;
+        buf_put_bytes(&job->output, result->output);
     }
-    for (enum wait_cause cause = 0; cause < WAIT_CAUSES_COUNT; cause++) {
-        reply->waits.us[cause] = get_number(&in, UINT32_MAX);
-    }
-    return reader_done(&in);
+    return true;
 }

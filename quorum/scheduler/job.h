@@ -10,11 +10,7 @@
 #include "base/callback.h"
 #include "base/list.h"
 #include "base/timers.h"
-#include "quorum/record/txn_request.h"
-
-enum {
-    TXN_JOB_PROGRAMS_MAX = 256,
-};
+#include "quorum/record/message.h"
 
 struct txn_key {
     struct bytes key;
@@ -76,14 +72,6 @@ struct txn_job {
     uint64_t forward_id; /* FORWARDED: the request id. */
 };
 
-/* How a peer answers a forwarded job. */
-struct txn_job_reply {
-    bool declined;        /* Nothing was applied, and the sender should run the job itself. */
-    bool contended;       /* The job shared its batch, so its keys are busy at `coordinator`. */
-    uint16_t coordinator; /* The member that ran the job. */
-    struct waits waits;   /* What the job has waited for there. */
-};
-
 /* Create a job without programs or keys. The caller frees it with txn_job_free. */
 struct txn_job *txn_job_new(void);
 /* Free a job that is in no list and whose timer is not set. */
@@ -107,13 +95,14 @@ size_t txn_request_size(const struct txn_request *request);
 void txn_job_fail(struct txn_job *job, enum outcome outcome, uint16_t partition);
 /* Return the result of program `index`. The output is borrowed from the job. */
 struct txn_result txn_job_result(const struct txn_job *job, uint32_t index);
-/* Append the body of MESSAGE_TXN_FORWARD. `left_ms` is the time until the job's deadline. */
-void txn_job_encode(const struct txn_job *job, uint32_t left_ms, struct buf *out);
-/* Return a new job from the body of MESSAGE_TXN_FORWARD, or NULL if the body is malformed. */
-struct txn_job *txn_job_decode(struct bytes body, uint32_t *left_ms);
-/* Append the body of MESSAGE_TXN_RESULT. `job` may be NULL if the reply declines it. */
-void txn_job_encode_reply(const struct txn_job *job, struct txn_job_reply reply, struct buf *out);
-/* Store the results from the body of MESSAGE_TXN_RESULT in the job. Return false if the body is
- * malformed, in which case the job's results are unspecified. */
-MUST_CHECK bool txn_job_decode_reply(struct txn_job *job, struct bytes body,
-                                     struct txn_job_reply *reply);
+/* Return the message that forwards a job. `left_ms` is the time until the job's deadline. The body
+ * borrows from the job and from `arena`. */
+struct message_txn_forward txn_job_to_message(const struct txn_job *job, uint32_t left_ms,
+                                              struct arena *arena);
+/* Return a new job with copies of the programs and keys of a message. */
+struct txn_job *txn_job_from_message(const struct message_txn_forward *body);
+/* Set the results in `body` to those of the job. They borrow from the job and from `arena`. */
+void txn_job_put_results(const struct txn_job *job, struct arena *arena,
+                         struct message_txn_result *body);
+/* Store copies of the results of a forwarded job. Return false if their number is wrong. */
+MUST_CHECK bool txn_job_take_results(struct txn_job *job, const struct message_txn_result *body);

@@ -1,7 +1,4 @@
-/* quorum/scheduler/reservation.c - active reservations, and the plain writes that wait for them.
- *
- * The body of MESSAGE_TXN_RESERVE is started_ms be64, hold_ms be32, keys_count be32,
- * first be32, and one be64 for each key of the part. */
+/* quorum/scheduler/reservation.c - active reservations, and the plain writes that wait for them. */
 #include "quorum/scheduler/reservation.h"
 
 #include "base/hash.h"
@@ -13,8 +10,7 @@
 #include <stdlib.h>
 
 enum {
-    ACTIVE_MAX = 256,      /* Further reservations are ignored until some have ended. */
-    PART_KEYS_MAX = 65536, /* Half of the smallest frame. */
+    ACTIVE_MAX = 256, /* Further reservations are ignored until some have ended. */
     NS_PER_MS = 1000000,
 };
 
@@ -167,7 +163,7 @@ static void apply(struct txn_reservations *reservations, const struct txn_reserv
     size_t size = reservation->hashes_count * sizeof(uint64_t);
     uint64_t serial = 0;
 
-    ASSERT(reservation->hashes_count <= PART_KEYS_MAX);
+    ASSERT(reservation->hashes_count <= TXN_RESERVE_KEYS_MAX);
     LIST_FOR_SAFE (item, after, &reservations->active) {
         struct active *old = CONTAINER_OF(item, struct active, link);
         if (old->reservation.member != reservation->member ||
@@ -211,29 +207,24 @@ static void announce_part(struct txn_reservations *reservations,
                           const struct txn_reservation *reservation)
 {
     struct env *env = reservations->env;
-    struct buf body;
+    struct message message = {
+        .type = MESSAGE_TXN_RESERVE,
+        .request = reservation->id,
+        .txn_reserve = {.started_ms = reservation->started_ms,
+                        .hold_ms = reservation->hold_ms,
+                        .keys_count = reservation->keys_count,
+                        .first = reservation->first,
+                        .hashes = reservation->hashes,
+                        .hashes_count = reservation->hashes_count},
+    };
 
     ASSERT(reservation->member == env->options.self);
     apply(reservations, reservation);
-    buf_init(&body, SIZE_MAX);
-    buf_put_be64(&body, (uint64_t)reservation->started_ms);
-    buf_put_be32(&body, reservation->hold_ms);
-    buf_put_be32(&body, reservation->keys_count);
-    buf_put_be32(&body, reservation->first);
-    for (uint32_t i = 0; i < reservation->hashes_count; i++) {
-        buf_put_be64(&body, reservation->hashes[i]);
-    }
     for (uint16_t member = 0; member < env->options.members_count; member++) {
-        struct message message = {
-            .type = MESSAGE_TXN_RESERVE,
-            .request = reservation->id,
-            .txn_schedule.body = buf_bytes(&body),
-        };
         if (member != env->options.self && member_is_live(env, member)) {
             send_message(env, member, &message);
         }
     }
-    buf_release(&body);
 }
 
 void txn_reservations_announce(struct txn_reservations *reservations,
@@ -245,7 +236,7 @@ void txn_reservations_announce(struct txn_reservations *reservations,
     part.first = 0;
     do {
         part.hashes = reservation->hashes + part.first;
-        part.hashes_count = MIN(part.keys_count - part.first, (uint32_t)PART_KEYS_MAX);
+        part.hashes_count = MIN(part.keys_count - part.first, (uint32_t)TXN_RESERVE_KEYS_MAX);
         announce_part(reservations, &part);
         part.first += part.hashes_count;
     } while (part.first < part.keys_count);
@@ -254,24 +245,17 @@ void txn_reservations_announce(struct txn_reservations *reservations,
 struct txn_reservation txn_reservations_on_message(struct txn_reservations *reservations,
                                                    uint16_t from, const struct message *message)
 {
-    struct reader in = reader_of(message->txn_schedule.body);
-    struct txn_reservation reservation = {.member = from, .id = message->request};
+    const struct message_txn_reserve *body = &message->txn_reserve;
+    const struct txn_reservation reservation = {.member = from,
+                                                .id = message->request,
+                                                .started_ms = body->started_ms,
+                                                .hold_ms = body->hold_ms,
+                                                .hashes = body->hashes,
+                                                .hashes_count = body->hashes_count,
+                                                .keys_count = body->keys_count,
+                                                .first = body->first};
 
     ASSERT(message->type == MESSAGE_TXN_RESERVE);
-    reservation.started_ms = (int64_t)reader_be64(&in);
-    reservation.hold_ms = reader_be32(&in);
-    reservation.keys_count = reader_be32(&in);
-    reservation.first = reader_be32(&in);
-    size_t count = reader_left(&in) / sizeof(uint64_t);
-    if (in.failed || reader_left(&in) % sizeof(uint64_t) != 0 || count > PART_KEYS_MAX) {
-        return reservation;
-    }
-    uint64_t *hashes = ARENA_ARRAY(&reservations->env->step, uint64_t, count);
-    for (size_t i = 0; i < count; i++) {
-        hashes[i] = reader_be64(&in);
-    }
-    reservation.hashes = hashes;
-    reservation.hashes_count = (uint32_t)count;
     apply(reservations, &reservation);
     return reservation;
 }

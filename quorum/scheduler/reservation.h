@@ -63,8 +63,7 @@ void txn_reservations_on_lost(struct txn_reservations *reservations, uint16_t me
 /* Apply a copy of this node's own reservation, and send it to all live members. */
 void txn_reservations_announce(struct txn_reservations *reservations,
                                const struct txn_reservation *reservation);
-/* Apply MESSAGE_TXN_RESERVE, and return the reservation, whose hashes live in the step arena. A
- * malformed message is ignored, and the result then has no hashes. */
+/* Apply MESSAGE_TXN_RESERVE, and return the reservation, which borrows its hashes. */
 struct txn_reservation txn_reservations_on_message(struct txn_reservations *reservations,
                                                    uint16_t from, const struct message *message);
 /* If `op` writes a reserved key, keep a copy for hooks.start_write and return true. */

@@ -6,7 +6,7 @@
 
 enum {
     MESSAGE_SIZE_MIN = 1024 * 1024, /* A message may be this large whatever max-value-bytes is. */
-    KEY_ENCODING_SIZE_MAX = 3,      /* The bytes that precede each key of a forwarded job. */
+    KEY_ENCODING_SIZE_MAX = 4,      /* The bytes that precede each key of a forwarded job. */
 };
 
 static const uint64_t ROUTE_TTL_NS = 1000000000;

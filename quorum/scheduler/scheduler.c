@@ -50,25 +50,19 @@ static void submit(void *context, struct txn_job *job)
 
 /* -- Finishing. */
 
-static void send_body(struct env *env, uint16_t member, struct message message, struct buf *body)
-{
-    message.txn_schedule.body = buf_bytes(body);
-    send_message(env, member, &message);
-    buf_release(body);
-}
-
 static void send_reply(struct env *env, uint16_t to, uint64_t id, const struct txn_job *job,
-                       struct txn_job_reply reply)
+                       struct message_txn_result reply)
 {
-    struct buf body;
+    struct message message = {.type = MESSAGE_TXN_RESULT, .request = id, .txn_result = reply};
 
     ASSERT(to != env->options.self);
-    buf_init(&body, SIZE_MAX);
-    txn_job_encode_reply(job, reply, &body);
-    if (env->options.budget != NULL) {
-        env->options.budget->sending += body.size;
+    if (!reply.declined) {
+        txn_job_put_results(job, &env->step, &message.txn_result);
+        if (env->options.budget != NULL) {
+            env->options.budget->sending += job->output.size;
+        }
     }
-    send_body(env, to, (struct message){.type = MESSAGE_TXN_RESULT, .request = id}, &body);
+    send_message(env, to, &message);
 }
 
 static void deliver(struct env *env, const struct callback *waiter, const struct txn_result *result)
@@ -112,7 +106,8 @@ static void unlink_job(struct txn_scheduler *scheduler, struct txn_job *job)
     }
 }
 
-static void finish(struct txn_scheduler *scheduler, struct txn_job *job, struct txn_job_reply reply)
+static void finish(struct txn_scheduler *scheduler, struct txn_job *job,
+                   struct message_txn_result reply)
 {
     ASSERT(job->origin != QUORUM_MEMBER_NONE || !reply.declined);
     txn_job_charge(job, scheduler->env->now.ns);
@@ -189,15 +184,17 @@ static void on_batch_finish(void *context, struct txn_job *job, bool contended)
         timer_set(env->timers, &job->timer, job->suspects_until_ns);
         env->stats.suspect_replica_waits++;
     } else if (!reroutes(scheduler, job)) {
-        finish(scheduler, job,
-               (struct txn_job_reply){.contended = contended, .coordinator = env->options.self});
+        finish(
+            scheduler, job,
+            (struct message_txn_result){.contended = contended, .coordinator = env->options.self});
     }
 }
 
 /* Finish a job with the results that it holds. */
 static void give_up(struct txn_scheduler *scheduler, struct txn_job *job)
 {
-    finish(scheduler, job, (struct txn_job_reply){.coordinator = scheduler->env->options.self});
+    finish(scheduler, job,
+           (struct message_txn_result){.coordinator = scheduler->env->options.self});
 }
 
 static void fail(struct txn_scheduler *scheduler, struct txn_job *job, enum outcome outcome)
@@ -243,7 +240,6 @@ static void forward(struct txn_scheduler *scheduler, struct txn_job *job, uint16
 {
     struct env *env = scheduler->env;
     uint64_t left_ms = (job->deadline_ns - env->now.ns) / NS_PER_MS;
-    struct buf body;
 
     ASSERT(target != env->options.self);
     ASSERT(job->hops < TXN_ROUTE_HOPS_MAX);
@@ -255,10 +251,13 @@ static void forward(struct txn_scheduler *scheduler, struct txn_job *job, uint16
     list_push_back(&scheduler->forwarded, &job->link);
     arm(scheduler, job);
     env->stats.scheduler.forwarded += job->programs_count;
-    buf_init(&body, SIZE_MAX);
-    txn_job_encode(job, (uint32_t)MIN(left_ms, (uint64_t)UINT32_MAX), &body);
-    send_body(env, target,
-              (struct message){.type = MESSAGE_TXN_FORWARD, .request = job->forward_id}, &body);
+    struct message message = {
+        .type = MESSAGE_TXN_FORWARD,
+        .request = job->forward_id,
+        .txn_forward =
+            txn_job_to_message(job, (uint32_t)MIN(left_ms, (uint64_t)UINT32_MAX), &env->step),
+    };
+    send_message(env, target, &message);
 }
 
 static void end_forward(struct txn_scheduler *scheduler, struct txn_job *job)
@@ -312,12 +311,12 @@ static bool peer_was_unable(const struct txn_job *job)
 static void on_result(struct txn_scheduler *scheduler, uint16_t from, const struct message *message)
 {
     struct txn_job *job = map_get(&scheduler->forwards, message->request);
-    struct txn_job_reply reply;
+    struct message_txn_result reply = message->txn_result;
 
     if (job == NULL || job->target != from) {
         return;
     }
-    if (!txn_job_decode_reply(job, message->txn_schedule.body, &reply)) {
+    if (!txn_job_take_results(job, &reply)) {
         on_forward_lost(scheduler, job);
         return;
     }
@@ -407,7 +406,7 @@ static void route(struct txn_scheduler *scheduler, struct txn_job *job)
     ASSERT(job->state == TXN_JOB_INCOMING);
     list_remove(&job->link);
     if (job->origin != QUORUM_MEMBER_NONE && job->local) {
-        finish(scheduler, job, (struct txn_job_reply){.declined = true});
+        finish(scheduler, job, (struct message_txn_result){.declined = true});
         return;
     }
     if (job->deadline_ns <= env->now.ns) {
@@ -586,24 +585,22 @@ static void on_forward(struct txn_scheduler *scheduler, uint16_t from,
 {
     struct env *env = scheduler->env;
     uint64_t since_ns = sent_ns(env, message);
-    uint32_t left_ms = 0;
-    struct txn_job *job = txn_job_decode(message->txn_schedule.body, &left_ms);
+    struct txn_job *job = txn_job_from_message(&message->txn_forward);
 
     env_note_request(env);
     /* The sender of an old job may have reported it as uncertain. Otherwise it takes it back. */
-    bool is_old = job != NULL && env->now.ns - since_ns > (uint64_t)job->timeout_ms * NS_PER_MS;
-    if (job == NULL || since_ns == 0 || is_old || env->drain_ns != UINT64_MAX ||
+    bool is_old = env->now.ns - since_ns > (uint64_t)job->timeout_ms * NS_PER_MS;
+    if (since_ns == 0 || is_old || env->drain_ns != UINT64_MAX ||
         !has_capacity(scheduler, job->programs_count) || claim_memory(env, job) != OUTCOME_DONE) {
-        send_reply(env, from, message->request, NULL, (struct txn_job_reply){.declined = true});
-        if (job != NULL) {
-            txn_job_free(job);
-        }
+        send_reply(env, from, message->request, NULL,
+                   (struct message_txn_result){.declined = true});
+        txn_job_free(job);
         return;
     }
     job->origin = from;
     job->origin_id = message->request;
     job->sealed = true;
-    adopt(scheduler, job, since_ns + (uint64_t)left_ms * NS_PER_MS);
+    adopt(scheduler, job, since_ns + (uint64_t)message->txn_forward.left_ms * NS_PER_MS);
     submit(scheduler, job);
 }
 

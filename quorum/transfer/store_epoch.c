@@ -152,8 +152,8 @@ void store_epochs_on_message(struct store_epochs *epochs, uint16_t from,
 bool store_epoch_is_current(struct store_epochs *epochs, uint16_t from,
                             const struct message *message)
 {
-    if (message->type == MESSAGE_STORE_EPOCHS || epochs->announced[from] >= epochs->noted[from] ||
-        MUTANT(stale_epoch_ack)) {
+    if (epochs->announced[from] >= epochs->noted[from] ||
+        message_row(message->type)->epoch == EPOCH_NONE || MUTANT(stale_epoch_ack)) {
         return true;
     }
     epochs->env->stats.stale_store_epoch_messages++;

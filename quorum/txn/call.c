@@ -3,6 +3,7 @@
 
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
+#include "quorum/env/send.h"
 #include "quorum/record/message.h"
 #include "quorum/txn/call_codec.h"
 #include "quorum/vnode/status.h"
@@ -234,19 +235,21 @@ void txn_call_reply(struct txn_calls *calls, struct txn_caller caller,
     if (caller.member == calls->env->options.self) {
         on_reply(calls, caller.member, caller.id, *reply);
     } else {
-        txn_reply_send(calls->env, caller, reply);
+        struct message message = {
+            .type = MESSAGE_TXN_REPLY, .request = caller.id, .txn_reply = *reply};
+        send_message(calls->env, caller.member, &message);
     }
 }
 
 void txn_calls_on_message(struct txn_calls *calls, uint16_t from, const struct message *message)
 {
     struct txn_call call;
-    struct txn_reply reply;
 
     if (message->type == MESSAGE_TXN_CALL && txn_call_decode(message, calls->env->now.ns, &call)) {
         calls->server.serve(calls->server.context, (struct txn_caller){from, message->request},
                             &call);
-    } else if (message->type == MESSAGE_TXN_REPLY && txn_reply_decode(message, &reply)) {
+    } else if (message->type == MESSAGE_TXN_REPLY) {
+        struct txn_reply reply = message->txn_reply;
         if (reply.blocker >= calls->env->options.members_count) {
             reply.blocker = QUORUM_MEMBER_NONE;
         }

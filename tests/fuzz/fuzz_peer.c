@@ -23,7 +23,6 @@
 #include "base/hash.h"
 #include "base/pack.h"
 #include "node/peer/wire.h"
-#include "node/peer/wire_message.h"
 #include "quorum/record/timestamp.h"
 #include "ring/slot.h"
 #include "storage/memory.h"

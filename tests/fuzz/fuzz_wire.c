@@ -9,7 +9,6 @@
  * - every accepted key carries its correct slot, and memory use is linear in the frame size. */
 #include "base/pack.h"
 #include "node/peer/wire.h"
-#include "node/peer/wire_message.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/fuzz_object.h"
 

@@ -1,11 +1,10 @@
-/* tests/lib/fakes/wire_fake.h - messages of members with every field that their type could have. */
+/* tests/lib/fakes/wire_fake.h - random valid messages, derived from their schemas. */
 #pragma once
 
 #include "base/prng.h"
 #include "quorum/record/blob_ref.h"
 #include "quorum/record/key.h"
 #include "quorum/record/message.h"
-#include "quorum/record/replicas.h"
 
 #include <string.h>
 
@@ -111,16 +110,6 @@ static inline struct version *some_versions(struct maker *maker, uint32_t count,
     return versions;
 }
 
-static inline struct seen_dot *some_context(struct maker *maker, uint32_t *count)
-{
-    *count = some(maker);
-    struct seen_dot *context = ARENA_ARRAY(maker->arena, struct seen_dot, *count);
-    for (uint32_t i = 0; i < *count; i++) {
-        context[i] = (struct seen_dot){some_dot(maker), number(maker)};
-    }
-    return context;
-}
-
 static inline struct dotset some_clock(struct maker *maker)
 {
     struct dotset clock, copy;
@@ -138,291 +127,92 @@ static inline struct dotset some_clock(struct maker *maker)
     return copy;
 }
 
-static inline struct op some_op(struct maker *maker)
-{
-    struct op op = {
-        .kind = (enum op_kind)prng_below(&maker->prng, OP_EXPLAIN + 1),
-        .one_round = prng_chance(&maker->prng, 2),
-        .sloppy = prng_chance(&maker->prng, 2),
-        .keep_expiry = prng_chance(&maker->prng, 2),
-        .want_old = prng_chance(&maker->prng, 2),
-        .string_only = prng_chance(&maker->prng, 2),
-        .r = (uint8_t)prng_below(&maker->prng, REPLICA_SET_MAX + 1),
-        .w = (uint8_t)prng_below(&maker->prng, REPLICA_SET_MAX + 1),
-        .timeout_ms = (uint32_t)prng_below(&maker->prng, 60001),
-        .expiry_ms = (int64_t)number(maker) - 1000,
-        .value = some_bytes(maker, prng_below(&maker->prng, 300)),
-    };
+static inline void fill_struct(struct maker *maker, const struct schema *schema, void *value);
 
-    op.context = some_context(maker, &op.context_count);
-    op.large = prng_chance(&maker->prng, 4);
-    op.value = op.large ? some_ref(maker) : op.value;
-    op.waited_ms = prng_chance(&maker->prng, 4) ? op.timeout_ms : 0; /* No more is told. */
-    return op;
+/* Return a number within the limits of a field. `usual` is its maximum if it has none. */
+static inline uint64_t some_within(struct maker *maker, const struct schema_field *field,
+                                   uint64_t usual)
+{
+    uint64_t span = MIN(field->max != 0 ? field->max : UINT64_MAX, usual) - field->min;
+    uint64_t drawn = number(maker);
+
+    return field->min + (span == UINT64_MAX ? drawn : drawn % (span + 1));
 }
 
-static inline struct op_result some_result(struct maker *maker)
+/* The string is random, or has a form that the checks of some fields require. */
+static inline struct bytes some_string(struct maker *maker, const struct schema_field *field)
 {
-    struct op_result result = {
-        .outcome = (enum outcome)prng_below(&maker->prng, OUTCOME_WRONG_TYPE + 1),
-        .found = prng_chance(&maker->prng, 2),
-        .needed = (uint8_t)some(maker),
-        .got = (uint8_t)some(maker),
-        .fallbacks = (uint8_t)some(maker),
-        .waited_ms = (uint32_t)prng_below(&maker->prng, 60001),
-        .removed = some(maker),
-        .expiry_ms = (int64_t)number(maker) - 1000,
-        .timestamp = number(maker),
-        .dot = {number(maker), number(maker)},
-        .value = some_bytes(maker, prng_below(&maker->prng, 300)),
-        .siblings_count = some(maker),
-        .owners_count = some(maker),
-    };
-
-    result.large = prng_chance(&maker->prng, 4);
-    result.type = result.large ? VALUE_STRING : some_type(maker);
-    result.value = result.large ? some_ref(maker) : result.value;
-    result.siblings = some_versions(maker, result.siblings_count, false);
-    result.context = some_context(maker, &result.context_count);
-    struct replica_view *owners =
-        ARENA_ARRAY(maker->arena, struct replica_view, result.owners_count);
-    for (uint32_t i = 0; i < result.owners_count; i++) {
-        owners[i] = (struct replica_view){.member = (uint16_t)number(maker),
-                                          .live = prng_chance(&maker->prng, 2),
-                                          .answered = prng_chance(&maker->prng, 2),
-                                          .unreadable = prng_chance(&maker->prng, 2),
-                                          .versions_count = some(maker)};
-        owners[i].versions = some_versions(maker, owners[i].versions_count, true);
+    for (;;) {
+        uint32_t form = some(maker);
+        size_t size = field->shape == SCHEMA_LIST ? some(maker) : some_within(maker, field, 200);
+        struct bytes bytes = form == 0   ? some_key(maker)
+                             : form == 1 ? some_ref(maker)
+                                         : some_bytes(maker, size);
+        bool fits = field->shape == SCHEMA_LIST ||
+                    (bytes.size >= field->min && (field->max == 0 || bytes.size <= field->max));
+        if (fits && (field->is_valid == NULL || field->is_valid(bytes))) {
+            return bytes;
+        }
     }
-    result.owners = owners;
-    return result;
 }
 
-static inline struct message_clock *some_clocks(struct maker *maker, uint32_t count)
+static inline void fill_value(struct maker *maker, const struct schema_field *field, void *item)
 {
-    struct message_clock *clocks = ARENA_ARRAY(maker->arena, struct message_clock, count);
-
-    for (uint32_t i = 0; i < count; i++) {
-        clocks[i] = (struct message_clock){(uint16_t)number(maker), some_clock(maker)};
+    if (field->kind == SCHEMA_NUMBER) {
+        schema_set_number(field, item,
+                          field->shape == SCHEMA_LIST ? number(maker)
+                                                      : some_within(maker, field, field->type_max));
+    } else if (field->kind == SCHEMA_BYTES) {
+        *(struct bytes *)item = some_string(maker, field);
+    } else if (field->kind == SCHEMA_STRUCT) {
+        fill_struct(maker, field->schema(), item);
+    } else {
+        *(struct dotset *)item = some_clock(maker); /* The only custom type. */
     }
-    return clocks;
 }
 
-static inline struct message_logged *some_logged(struct maker *maker, uint32_t *count)
+/* An optional field is left out of one struct in four. */
+static inline void fill_field(struct maker *maker, const struct schema_field *field, char *value)
 {
-    *count = some(maker);
-    struct message_logged *logged = ARENA_ARRAY(maker->arena, struct message_logged, *count);
+    bool is_absent = field->min == 0 && some(maker) == 0;
 
-    for (uint32_t i = 0; i < *count; i++) {
-        logged[i] = (struct message_logged){some_dot(maker), some_key(maker)};
+    if (field->shape == SCHEMA_VALUE) {
+        memset(value + field->offset, 0, field->size);
+        if (field->kind != SCHEMA_UNUSED && !is_absent) {
+            fill_value(maker, field, value + field->offset);
+        }
+        return;
     }
-    return logged;
+    uint32_t count = is_absent                     ? 0
+                     : field->shape == SCHEMA_LIST ? (uint32_t)some_within(maker, field, 3)
+                                                   : 1;
+    char *items = count > 0 ? arena_alloc_zero(maker->arena, count * field->size) : NULL;
+    for (size_t i = 0; i < count; i++) {
+        fill_value(maker, field, items + i * field->size);
+    }
+    memcpy(value + field->offset, &items, sizeof(items));
+    if (field->shape == SCHEMA_LIST) {
+        memcpy(value + field->count_offset, &count, sizeof(count));
+    }
 }
 
-static inline struct message_key *some_keys(struct maker *maker, uint32_t *count)
+/* Fill the fields of `value` again and again, until the check of its schema accepts them. */
+static inline void fill_struct(struct maker *maker, const struct schema *schema, void *value)
 {
-    *count = some(maker);
-    struct message_key *keys = ARENA_ARRAY(maker->arena, struct message_key, *count);
-
-    for (uint32_t i = 0; i < *count; i++) {
-        keys[i] = (struct message_key){.key = some_key(maker), .versions_count = some(maker)};
-        keys[i].versions = some_versions(maker, keys[i].versions_count, false);
-        keys[i].residual = some_dots(maker, &keys[i].residual_count);
-    }
-    return keys;
-}
-
-static inline struct message_listed *some_listed(struct maker *maker, uint32_t *count)
-{
-    *count = some(maker);
-    struct message_listed *listed = ARENA_ARRAY(maker->arena, struct message_listed, *count);
-
-    for (uint32_t i = 0; i < *count; i++) {
-        listed[i] =
-            (struct message_listed){some_bytes(maker, prng_below(&maker->prng, 50)), number(maker),
-                                    prng_chance(&maker->prng, 2), some_type(maker)};
-    }
-    return listed;
-}
-
-static inline void fill_body(struct maker *maker, struct message *message)
-{
-    switch (message->type) {
-    case MESSAGE_READ:
-        message->key = some_key(maker);
-        message->read.dots = some_dots(maker, &message->read.dots_count);
-        message->read.want_payloads = prng_chance(&maker->prng, 2);
-        message->read.want_clock = prng_chance(&maker->prng, 2);
-        message->read.wall_ms = number(maker);
-        return;
-    case MESSAGE_READ_RESPONSE:
-        message->read_response.statuses = some_bytes(maker, some(maker));
-        message->read_response.versions_count = some(maker);
-        message->read_response.versions =
-            some_versions(maker, message->read_response.versions_count, true);
-        message->read_response.clock = prng_chance(&maker->prng, 2) ? some_clocks(maker, 1) : NULL;
-        message->read_response.nothing_to_flush = prng_chance(&maker->prng, 2);
-        message->read_response.may_lack = prng_chance(&maker->prng, 2);
-        message->read_response.wall_ms = number(maker);
-        return;
-    case MESSAGE_WRITE:
-        message->key = some_key(maker);
-        message->write.replaced = some_dots(maker, &message->write.replaced_count);
-        message->write.versions_count = 1;
-        message->write.versions = some_versions(maker, message->write.versions_count, false);
-        message->write.beside_lasting = prng_chance(&maker->prng, 2);
-        message->write.joined = some_dots(maker, &message->write.joined_count);
-        message->write.beside = some_dots(maker, &message->write.beside_count);
-        return;
-    case MESSAGE_REPAIR:
-        message->key = some_key(maker);
-        message->repair.obsolete = some_dots(maker, &message->repair.obsolete_count);
-        message->repair.versions_count = some(maker);
-        message->repair.versions = some_versions(maker, message->repair.versions_count, false);
-        message->repair.loss_detected = prng_chance(&maker->prng, 2);
-        message->repair.may_be_absent = prng_chance(&maker->prng, 2);
-        return;
-    case MESSAGE_ACKS:
-        message->acks.ids = some_bytes(maker, 8 * some(maker));
-        return;
-    case MESSAGE_REFUSE:
-        message->refusal.reason = (enum refuse_reason)some(maker);
-        return;
-    case MESSAGE_REPORT:
-        message->report.clocks_count = some(maker);
-        message->report.clocks = some_clocks(maker, message->report.clocks_count);
-        message->report.syncing = some_bytes(maker, 2 * some(maker));
-        message->report.digests = some_bytes(maker, 10 * some(maker));
-        return;
-    case MESSAGE_PULL:
-        message->pull.clock = some_clocks(maker, 1);
-        return;
-    case MESSAGE_PULL_RESPONSE:
-        message->pull_response.may_lack = prng_chance(&maker->prng, 2);
-        message->pull_response.clock = some_clocks(maker, 1);
-        message->pull_response.logged = some_logged(maker, &message->pull_response.logged_count);
-        message->pull_response.keys = some_keys(maker, &message->pull_response.keys_count);
-        message->pull_response.complete = prng_chance(&maker->prng, 2);
-        message->pull_response.log_truncated = prng_chance(&maker->prng, 2);
-        return;
-    case MESSAGE_FORWARD:
-        message->key = some_key(maker);
-        message->forward.op = some_op(maker);
-        message->forward.sent_ms = number(maker);
-        return;
-    case MESSAGE_RESULT:
-        message->key = some_key(maker);
-        message->result = some_result(maker);
-        return;
-    case MESSAGE_SCAN:
-        message->scan.after = some_key(maker);
-        message->scan.position = number(maker);
-        message->scan.position_end = number(maker);
-        message->scan.count_max = (uint32_t)prng_below(&maker->prng, 1 << 24);
-        message->scan.database = (uint8_t)prng_below(&maker->prng, 16);
-        return;
-    case MESSAGE_SCAN_PAGE:
-        message->scan_page.last = some_key(maker);
-        message->scan_page.reason = (enum refuse_reason)some(maker);
-        message->scan_page.position_end = number(maker);
-        message->scan_page.listed = some_listed(maker, &message->scan_page.listed_count);
-        return;
-    case MESSAGE_COUNT:
-        message->count.partitions = some_bytes(maker, 2 * some(maker));
-        return;
-    case MESSAGE_COUNT_RESPONSE:
-        message->count_response.reason = (enum refuse_reason)some(maker);
-        message->count_response.counts = some_bytes(maker, 16 * some(maker));
-        return;
-    case MESSAGE_STORE_EPOCHS:
-        message->store_epochs.entries = some_bytes(maker, STORE_EPOCH_ENTRY_SIZE * some(maker));
-        return;
-    case MESSAGE_CHUNK_REQUEST:
-        message->chunk_request.after = some_key(maker);
-        message->chunk_request.clock = some_clocks(maker, 1);
-        message->chunk_request.slot_end = (uint32_t)(number(maker) % 16385);
-        message->chunk_request.drained = prng_chance(&maker->prng, 2);
-        message->chunk_request.rebuilding = prng_chance(&maker->prng, 2);
-        message->chunk_request.recovering = prng_chance(&maker->prng, 2);
-        message->chunk_request.store_epoch = (uint32_t)number(maker);
-        return;
-    case MESSAGE_CHUNK:
-        message->chunk.last = some_key(maker);
-        message->chunk.watermark = some_bytes(maker, some(maker));
-        message->chunk.digests = some_bytes(maker, some(maker));
-        message->chunk.range_tombstones = some_bytes(maker, some(maker));
-        message->chunk.clock = some_clocks(maker, 1);
-        message->chunk.keys = some_keys(maker, &message->chunk.keys_count);
-        message->chunk.complete = prng_chance(&maker->prng, 2);
-        return;
-    case MESSAGE_HINT:
-        message->key = some_key(maker);
-        message->hint.replaced = some_dots(maker, &message->hint.replaced_count);
-        message->hint.versions_count = 1;
-        message->hint.versions = some_versions(maker, message->hint.versions_count, false);
-        message->hint.target = (uint16_t)number(maker);
-        message->hint.beside = some_dots(maker, &message->hint.beside_count);
-        return;
-    case MESSAGE_SCRUB:
-        message->scrub.wants_rebuild = prng_chance(&maker->prng, 2);
-        message->scrub.no_majority = prng_chance(&maker->prng, 2);
-        message->scrub.wall_ms = number(maker);
-        return;
-    case MESSAGE_SCRUB_RESPONSE:
-        message->scrub_response.reason = (enum refuse_reason)some(maker);
-        message->scrub_response.clock = prng_chance(&maker->prng, 2) ? some_clocks(maker, 1) : NULL;
-        message->scrub_response.digest = number(maker);
-        message->scrub_response.wall_ms = number(maker);
-        message->scrub_response.checksums = some_bytes(maker, 16 * some(maker));
-        return;
-    case MESSAGE_BLOB_REQUEST:
-        message->blob_request.reason = (enum refuse_reason)some(maker);
-        message->blob_request.index = number(maker);
-        message->blob_request.ref = some_ref(maker);
-        return;
-    case MESSAGE_BLOB_CHUNK:
-        message->blob_chunk.index = number(maker);
-        message->blob_chunk.ref = some_ref(maker);
-        message->blob_chunk.stored = some_bytes(maker, prng_below(&maker->prng, 300));
-        return;
-    case MESSAGE_BLOB_OFFER:
-        message->blob_offer.ref = some_ref(maker);
-        return;
-    case MESSAGE_BLOB_OFFER_RESPONSE:
-        message->blob_offer_response.reason = (enum refuse_reason)some(maker);
-        message->blob_offer_response.ref = some_ref(maker);
-        return;
-    case MESSAGE_TXN_CALL:
-        message->key = some_key(maker);
-        message->txn_call.versions_count = some(maker);
-        message->txn_call.versions = some_versions(maker, message->txn_call.versions_count, false);
-        message->txn_call.body = some_bytes(maker, some(maker));
-        message->txn_call.wall_ms = number(maker);
-        return;
-    case MESSAGE_TXN_FORWARD:
-    case MESSAGE_TXN_RESULT:
-    case MESSAGE_TXN_RESERVE:
-        message->txn_schedule.body = some_bytes(maker, some(maker));
-        return;
-    case MESSAGE_TXN_REPLY:
-        message->txn_reply.body = some_bytes(maker, some(maker));
-        return;
-    case MESSAGE_NOTIFY:
-        message->subscription.rank = some_bytes(maker, some(maker));
-        __attribute__((fallthrough));
-    case MESSAGE_SUBSCRIBE:
-        message->subscription.changes = number(maker);
-        __attribute__((fallthrough));
-    case MESSAGE_UNSUBSCRIBE:
-        message->key = some_key(maker);
-        return;
-    case MESSAGE_END:
+    if (strcmp(schema->name, "version") == 0) { /* Hardly any random version is valid. */
+        *(struct version *)value = *some_versions(maker, 1, true /* absent */);
         return;
     }
+    do {
+        for (uint32_t i = 1; i < schema->fields_end; i++) {
+            fill_field(maker, &schema->fields[i], value);
+        }
+    } while (!schema->accept(value));
 }
 
 static inline struct message some_message(struct maker *maker, enum message_type type)
 {
+    const struct message_row *row = message_row(type);
     struct message message;
 
     memset(&message, 0, sizeof(message));
@@ -432,6 +222,9 @@ static inline struct message some_message(struct maker *maker, enum message_type
     message.epoch = number(maker);
     message.question = (uint16_t)prng_below(&maker->prng, 65536);
     message.hlc = number(maker);
-    fill_body(maker, &message);
+    if (row->has_key) {
+        message.key = some_key(maker);
+    }
+    fill_struct(maker, row->schema(), (char *)&message + row->offset);
     return message;
 }

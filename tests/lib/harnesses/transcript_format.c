@@ -1,9 +1,9 @@
 /* tests/lib/harnesses/transcript_format.c - formats peer messages for transcripts. */
 #include "node/peer/wire.h"
-#include "node/peer/wire_message.h"
 #include "quorum/record/key.h"
 #include "quorum/record/page.h"
 #include "quorum/txn/call.h"
+#include "tests/lib/checkers/schema_text.h"
 #include "tests/lib/harnesses/transcript_world.h"
 
 #include <string.h>
@@ -358,7 +358,9 @@ static void format_txn(struct world *world, struct buf *out, const struct messag
         buf_printf(out, "%s %s, change %llu",
                    message->type == MESSAGE_NOTIFY ? "notify of" : "subscribe to",
                    format_key(world, message->key),
-                   (unsigned long long)message->subscription.changes);
+                   (unsigned long long)(message->type == MESSAGE_NOTIFY
+                                            ? message->notify.changes
+                                            : message->subscribe.changes));
         return;
     case MESSAGE_UNSUBSCRIBE:
         buf_printf(out, "unsubscribe from %s", format_key(world, message->key));
@@ -367,15 +369,28 @@ static void format_txn(struct world *world, struct buf *out, const struct messag
         buf_printf(out, "result of the forwarded transaction");
         return;
     case MESSAGE_TXN_RESERVE:
-        buf_printf(out, message->txn_schedule.body.size > 20 ? "reserve keys" : "release the keys");
+        buf_printf(out,
+                   message->txn_reserve.hashes_count > 0 ? "reserve keys" : "release the keys");
         return;
     case MESSAGE_TXN_CALL:
-        buf_printf(out, "transaction: %s %s", STEPS[message->txn_call.body.data[0]],
+        buf_printf(out, "transaction: %s %s", STEPS[message->txn_call.kind],
                    format_key(world, message->key));
         return;
     default:
         buf_printf(out, "transaction: result of the step");
     }
+}
+
+/* A message that has no wording of its own is printed with the names in its row. */
+static void format_from_row(struct world *world, struct buf *out, const struct message *message)
+{
+    const struct message_row *row = message_row(message->type);
+
+    buf_printf(out, "%s ", row->name);
+    if (row->has_key) {
+        buf_printf(out, "%s ", format_key(world, message->key));
+    }
+    schema_text(row->schema(), (const char *)message + row->offset, out);
 }
 
 static void format_message(struct world *world, struct buf *out, const struct message *message)
@@ -457,8 +472,16 @@ static void format_message(struct world *world, struct buf *out, const struct me
     case MESSAGE_BLOB_OFFER_RESPONSE:
         format_blob(out, message);
         return;
-    default:
+    case MESSAGE_SCAN:
+    case MESSAGE_SCAN_PAGE:
+    case MESSAGE_COUNT:
+    case MESSAGE_COUNT_RESPONSE:
+    case MESSAGE_SCRUB:
+    case MESSAGE_SCRUB_RESPONSE:
         format_scan(world, out, message);
+        return;
+    default:
+        format_from_row(world, out, message);
         return;
     }
 }

@@ -1,7 +1,6 @@
 /* tests/lib/harnesses/transcript_net.c - transcript network: ordered connections with fixed delays.
  */
 #include "node/peer/wire.h"
-#include "node/peer/wire_message.h"
 #include "tests/lib/harnesses/transcript_world.h"
 
 static const uint64_t DIAL_TIMEOUT_NS = 1000000000;

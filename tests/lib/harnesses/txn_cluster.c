@@ -30,13 +30,26 @@ static void push(struct txn_cluster *cluster, struct txn_cluster_event event)
     cluster->queue[cluster->queue_end++ % TXN_CLUSTER_QUEUE_MAX] = event;
 }
 
+/* Return the message that a peer decodes, which must be valid. */
+static struct message *over_the_wire(const struct message *message, struct arena *arena)
+{
+    struct message *decoded = arena_alloc_zero(arena, sizeof(*decoded));
+    struct buf encoded;
+
+    buf_init(&encoded, SIZE_MAX);
+    message_encode(message, &encoded);
+    memcpy(decoded, message, offsetof(struct message, key)); /* The frame header. */
+    ASSERT(message_decode(arena_copy_bytes(arena, buf_bytes(&encoded)), arena, decoded));
+    buf_release(&encoded);
+    return decoded;
+}
+
 static void on_send(void *context, uint16_t member, const struct message *message)
 {
     struct txn_cluster_node *node = context;
     const struct envelope envelope = {node->index, member,
-                                      message_copy(message, &node->cluster->arena)};
+                                      over_the_wire(message, &node->cluster->arena)};
 
-    ASSERT(message_is_complete(message));
     push(node->cluster, (struct txn_cluster_event){.envelope = envelope});
 }
 

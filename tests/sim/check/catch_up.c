@@ -2,7 +2,6 @@
 
 #include "base/hash.h"
 #include "node/peer/wire.h"
-#include "node/peer/wire_message.h"
 #include "quorum/membership.h"
 #include "quorum/quorum.h"
 #include "quorum/stats.h"

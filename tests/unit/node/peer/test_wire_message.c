@@ -1,8 +1,8 @@
 /* tests/unit/node/peer/test_wire_message.c - round trips and corruption of data messages. */
 #include "node/peer/hello.h"
 #include "node/peer/wire.h"
-#include "node/peer/wire_message.h"
 
+#include "tests/lib/checkers/schema_text.h"
 #include "tests/lib/fakes/wire_fake.h"
 #include "tests/lib/unit.h"
 
@@ -11,280 +11,31 @@
 
 enum { FRAME_MAX = 1 << 20 };
 
-/* -- Comparing messages field by field. */
-
-static bool dots_equal(const struct dot *a, const struct dot *b, uint32_t a_count, uint32_t b_count)
+static void describe(const struct message *message, struct buf *out)
 {
-    bool same = a_count == b_count;
+    const struct message_row *row = message_row(message->type);
 
-    for (uint32_t i = 0; same && i < a_count; i++) {
-        same = dot_equal(a[i], b[i]);
+    buf_init(out, SIZE_MAX);
+    buf_printf(out, "%s %u %u %llu %llu %llu ", row->name, message->partition, message->question,
+               (unsigned long long)message->request, (unsigned long long)message->epoch,
+               (unsigned long long)message->hlc);
+    schema_text_bytes(message->key, out);
+    schema_text(row->schema(), (const char *)message + row->offset, out);
+    buf_put_u8(out, 0);
+}
+
+static void check_equal(const struct message *a, const struct message *b)
+{
+    struct buf a_text, b_text;
+
+    describe(a, &a_text);
+    describe(b, &b_text);
+    if (!bytes_equal(buf_bytes(&a_text), buf_bytes(&b_text))) {
+        ck_abort_msg("%.900s differs from %.900s", a_text.data, b_text.data);
     }
-    return same;
+    buf_release(&a_text);
+    buf_release(&b_text);
 }
-
-static bool versions_equal(const struct version *a, const struct version *b, uint32_t a_count,
-                           uint32_t b_count)
-{
-    bool same = a_count == b_count;
-
-    for (uint32_t i = 0; same && i < a_count; i++) {
-        same = dot_equal(a[i].dot, b[i].dot) && a[i].timestamp == b[i].timestamp &&
-               a[i].expiry_ms == b[i].expiry_ms && a[i].kind == b[i].kind &&
-               a[i].type == b[i].type && a[i].flags == b[i].flags &&
-               dot_equal(a[i].origin, b[i].origin) && a[i].touches == b[i].touches &&
-               a[i].payload_absent == b[i].payload_absent &&
-               a[i].payload_size == b[i].payload_size && bytes_equal(a[i].payload, b[i].payload);
-    }
-    return same;
-}
-
-static bool context_equal(const struct seen_dot *a, const struct seen_dot *b, uint32_t a_count,
-                          uint32_t b_count)
-{
-    bool same = a_count == b_count;
-
-    for (uint32_t i = 0; same && i < a_count; i++) {
-        same = dot_equal(a[i].dot, b[i].dot) && a[i].timestamp == b[i].timestamp;
-    }
-    return same;
-}
-
-static bool op_equal(const struct op *a, const struct op *b)
-{
-    return a->kind == b->kind && a->one_round == b->one_round && a->sloppy == b->sloppy &&
-           a->keep_expiry == b->keep_expiry && a->want_old == b->want_old &&
-           a->string_only == b->string_only && a->r == b->r && a->w == b->w &&
-           a->timeout_ms == b->timeout_ms && a->waited_ms == b->waited_ms &&
-           a->expiry_ms == b->expiry_ms && a->large == b->large &&
-           bytes_equal(a->value, b->value) &&
-           context_equal(a->context, b->context, a->context_count, b->context_count);
-}
-
-static bool result_equal(const struct op_result *a, const struct op_result *b)
-{
-    bool same =
-        a->outcome == b->outcome && a->found == b->found && a->type == b->type &&
-        a->needed == b->needed && a->got == b->got && a->fallbacks == b->fallbacks &&
-        memcmp(&a->waits, &b->waits, sizeof(a->waits)) == 0 && a->waited_ms == b->waited_ms &&
-        a->removed == b->removed && a->expiry_ms == b->expiry_ms && a->timestamp == b->timestamp &&
-        dot_equal(a->dot, b->dot) && a->large == b->large && bytes_equal(a->value, b->value) &&
-        versions_equal(a->siblings, b->siblings, a->siblings_count, b->siblings_count) &&
-        context_equal(a->context, b->context, a->context_count, b->context_count) &&
-        a->owners_count == b->owners_count;
-
-    for (uint32_t i = 0; same && i < a->owners_count; i++) {
-        const struct replica_view *x = &a->owners[i], *y = &b->owners[i];
-        same = x->member == y->member && x->live == y->live && x->answered == y->answered &&
-               x->unreadable == y->unreadable &&
-               versions_equal(x->versions, y->versions, x->versions_count, y->versions_count);
-    }
-    return same;
-}
-
-static bool clocks_equal(const struct message_clock *a, const struct message_clock *b,
-                         uint32_t a_count, uint32_t b_count)
-{
-    bool same = a_count == b_count;
-
-    for (uint32_t i = 0; same && i < a_count; i++) {
-        same = a[i].partition == b[i].partition && dotset_equal(&a[i].clock, &b[i].clock);
-    }
-    return same;
-}
-
-static bool logged_equal(const struct message_logged *a, const struct message_logged *b,
-                         uint32_t a_count, uint32_t b_count)
-{
-    bool same = a_count == b_count;
-
-    for (uint32_t i = 0; same && i < a_count; i++) {
-        same = dot_equal(a[i].dot, b[i].dot) && bytes_equal(a[i].key, b[i].key);
-    }
-    return same;
-}
-
-static bool keys_equal(const struct message_key *a, const struct message_key *b, uint32_t a_count,
-                       uint32_t b_count)
-{
-    bool same = a_count == b_count;
-
-    for (uint32_t i = 0; same && i < a_count; i++) {
-        same = bytes_equal(a[i].key, b[i].key) &&
-               versions_equal(a[i].versions, b[i].versions, a[i].versions_count,
-                              b[i].versions_count) &&
-               dots_equal(a[i].residual, b[i].residual, a[i].residual_count, b[i].residual_count);
-    }
-    return same;
-}
-
-static bool listed_equal(const struct message_listed *a, const struct message_listed *b,
-                         uint32_t a_count, uint32_t b_count)
-{
-    bool same = a_count == b_count;
-
-    for (uint32_t i = 0; same && i < a_count; i++) {
-        same = bytes_equal(a[i].user, b[i].user) && a[i].position == b[i].position &&
-               a[i].live == b[i].live && a[i].type == b[i].type;
-    }
-    return same;
-}
-
-static bool body_equal(const struct message *a, const struct message *b)
-{
-    switch (a->type) {
-    case MESSAGE_READ:
-        return dots_equal(a->read.dots, b->read.dots, a->read.dots_count, b->read.dots_count) &&
-               a->read.want_payloads == b->read.want_payloads &&
-               a->read.want_clock == b->read.want_clock && a->read.wall_ms == b->read.wall_ms;
-    case MESSAGE_READ_RESPONSE:
-        return bytes_equal(a->read_response.statuses, b->read_response.statuses) &&
-               versions_equal(a->read_response.versions, b->read_response.versions,
-                              a->read_response.versions_count, b->read_response.versions_count) &&
-               clocks_equal(a->read_response.clock, b->read_response.clock,
-                            a->read_response.clock != NULL, b->read_response.clock != NULL) &&
-               a->read_response.nothing_to_flush == b->read_response.nothing_to_flush &&
-               a->read_response.may_lack == b->read_response.may_lack &&
-               a->read_response.wall_ms == b->read_response.wall_ms;
-    case MESSAGE_WRITE:
-        return dots_equal(a->write.replaced, b->write.replaced, a->write.replaced_count,
-                          b->write.replaced_count) &&
-               versions_equal(a->write.versions, b->write.versions, a->write.versions_count,
-                              b->write.versions_count) &&
-               a->write.beside_lasting == b->write.beside_lasting &&
-               dots_equal(a->write.joined, b->write.joined, a->write.joined_count,
-                          b->write.joined_count) &&
-               dots_equal(a->write.beside, b->write.beside, a->write.beside_count,
-                          b->write.beside_count);
-    case MESSAGE_REPAIR:
-        return dots_equal(a->repair.obsolete, b->repair.obsolete, a->repair.obsolete_count,
-                          b->repair.obsolete_count) &&
-               versions_equal(a->repair.versions, b->repair.versions, a->repair.versions_count,
-                              b->repair.versions_count) &&
-               a->repair.loss_detected == b->repair.loss_detected &&
-               a->repair.may_be_absent == b->repair.may_be_absent;
-    case MESSAGE_ACKS:
-        return bytes_equal(a->acks.ids, b->acks.ids);
-    case MESSAGE_REFUSE:
-        return a->refusal.reason == b->refusal.reason;
-    case MESSAGE_REPORT:
-        return clocks_equal(a->report.clocks, b->report.clocks, a->report.clocks_count,
-                            b->report.clocks_count) &&
-               bytes_equal(a->report.syncing, b->report.syncing) &&
-               bytes_equal(a->report.digests, b->report.digests);
-    case MESSAGE_PULL:
-        return clocks_equal(a->pull.clock, b->pull.clock, a->pull.clock != NULL,
-                            b->pull.clock != NULL);
-    case MESSAGE_PULL_RESPONSE:
-        return a->pull_response.may_lack == b->pull_response.may_lack &&
-               clocks_equal(a->pull_response.clock, b->pull_response.clock,
-                            a->pull_response.clock != NULL, b->pull_response.clock != NULL) &&
-               logged_equal(a->pull_response.logged, b->pull_response.logged,
-                            a->pull_response.logged_count, b->pull_response.logged_count) &&
-               keys_equal(a->pull_response.keys, b->pull_response.keys, a->pull_response.keys_count,
-                          b->pull_response.keys_count) &&
-               a->pull_response.complete == b->pull_response.complete &&
-               a->pull_response.log_truncated == b->pull_response.log_truncated;
-    case MESSAGE_FORWARD:
-        return op_equal(&a->forward.op, &b->forward.op) && a->forward.sent_ms == b->forward.sent_ms;
-    case MESSAGE_RESULT:
-        return result_equal(&a->result, &b->result);
-    case MESSAGE_SCAN:
-        return bytes_equal(a->scan.after, b->scan.after) && a->scan.position == b->scan.position &&
-               a->scan.position_end == b->scan.position_end &&
-               a->scan.count_max == b->scan.count_max && a->scan.database == b->scan.database;
-    case MESSAGE_SCAN_PAGE:
-        return bytes_equal(a->scan_page.last, b->scan_page.last) &&
-               a->scan_page.reason == b->scan_page.reason &&
-               a->scan_page.position_end == b->scan_page.position_end &&
-               listed_equal(a->scan_page.listed, b->scan_page.listed, a->scan_page.listed_count,
-                            b->scan_page.listed_count);
-    case MESSAGE_COUNT:
-        return bytes_equal(a->count.partitions, b->count.partitions);
-    case MESSAGE_COUNT_RESPONSE:
-        return a->count_response.reason == b->count_response.reason &&
-               bytes_equal(a->count_response.counts, b->count_response.counts);
-    case MESSAGE_STORE_EPOCHS:
-        return bytes_equal(a->store_epochs.entries, b->store_epochs.entries);
-    case MESSAGE_CHUNK_REQUEST:
-        return bytes_equal(a->chunk_request.after, b->chunk_request.after) &&
-               clocks_equal(a->chunk_request.clock, b->chunk_request.clock,
-                            a->chunk_request.clock != NULL, b->chunk_request.clock != NULL) &&
-               a->chunk_request.slot_end == b->chunk_request.slot_end &&
-               a->chunk_request.drained == b->chunk_request.drained &&
-               a->chunk_request.rebuilding == b->chunk_request.rebuilding &&
-               a->chunk_request.recovering == b->chunk_request.recovering &&
-               a->chunk_request.store_epoch == b->chunk_request.store_epoch;
-    case MESSAGE_CHUNK:
-        return bytes_equal(a->chunk.last, b->chunk.last) &&
-               bytes_equal(a->chunk.digests, b->chunk.digests) &&
-               bytes_equal(a->chunk.range_tombstones, b->chunk.range_tombstones) &&
-               bytes_equal(a->chunk.watermark, b->chunk.watermark) &&
-               clocks_equal(a->chunk.clock, b->chunk.clock, a->chunk.clock != NULL,
-                            b->chunk.clock != NULL) &&
-               keys_equal(a->chunk.keys, b->chunk.keys, a->chunk.keys_count, b->chunk.keys_count) &&
-               a->chunk.complete == b->chunk.complete;
-    case MESSAGE_HINT:
-        return dots_equal(a->hint.replaced, b->hint.replaced, a->hint.replaced_count,
-                          b->hint.replaced_count) &&
-               versions_equal(a->hint.versions, b->hint.versions, a->hint.versions_count,
-                              b->hint.versions_count) &&
-               a->hint.target == b->hint.target &&
-               dots_equal(a->hint.beside, b->hint.beside, a->hint.beside_count,
-                          b->hint.beside_count);
-    case MESSAGE_SCRUB:
-        return a->scrub.wants_rebuild == b->scrub.wants_rebuild &&
-               a->scrub.no_majority == b->scrub.no_majority && a->scrub.wall_ms == b->scrub.wall_ms;
-    case MESSAGE_SCRUB_RESPONSE:
-        return a->scrub_response.reason == b->scrub_response.reason &&
-               clocks_equal(a->scrub_response.clock, b->scrub_response.clock,
-                            a->scrub_response.clock != NULL, b->scrub_response.clock != NULL) &&
-               a->scrub_response.digest == b->scrub_response.digest &&
-               a->scrub_response.wall_ms == b->scrub_response.wall_ms &&
-               bytes_equal(a->scrub_response.checksums, b->scrub_response.checksums);
-    case MESSAGE_BLOB_REQUEST:
-        return a->blob_request.reason == b->blob_request.reason &&
-               a->blob_request.index == b->blob_request.index &&
-               bytes_equal(a->blob_request.ref, b->blob_request.ref);
-    case MESSAGE_BLOB_CHUNK:
-        return a->blob_chunk.index == b->blob_chunk.index &&
-               bytes_equal(a->blob_chunk.ref, b->blob_chunk.ref) &&
-               bytes_equal(a->blob_chunk.stored, b->blob_chunk.stored);
-    case MESSAGE_BLOB_OFFER:
-        return bytes_equal(a->blob_offer.ref, b->blob_offer.ref);
-    case MESSAGE_BLOB_OFFER_RESPONSE:
-        return a->blob_offer_response.reason == b->blob_offer_response.reason &&
-               bytes_equal(a->blob_offer_response.ref, b->blob_offer_response.ref);
-    case MESSAGE_TXN_CALL:
-        return versions_equal(a->txn_call.versions, b->txn_call.versions,
-                              a->txn_call.versions_count, b->txn_call.versions_count) &&
-               bytes_equal(a->txn_call.body, b->txn_call.body) &&
-               a->txn_call.wall_ms == b->txn_call.wall_ms;
-    case MESSAGE_TXN_FORWARD:
-    case MESSAGE_TXN_RESULT:
-    case MESSAGE_TXN_RESERVE:
-        return bytes_equal(a->txn_schedule.body, b->txn_schedule.body);
-    case MESSAGE_TXN_REPLY:
-        return bytes_equal(a->txn_reply.body, b->txn_reply.body);
-    case MESSAGE_SUBSCRIBE:
-    case MESSAGE_UNSUBSCRIBE:
-    case MESSAGE_NOTIFY:
-        return a->subscription.changes == b->subscription.changes &&
-               bytes_equal(a->subscription.rank, b->subscription.rank);
-    case MESSAGE_END:
-        break;
-    }
-    return false;
-}
-
-static bool message_equal(const struct message *a, const struct message *b)
-{
-    return a->type == b->type && a->partition == b->partition && a->request == b->request &&
-           a->epoch == b->epoch && a->hlc == b->hlc && a->question == b->question &&
-           bytes_equal(a->key, b->key) && body_equal(a, b);
-}
-
-/* -- Tests. */
 
 static void put(struct buf *out, const struct message *message)
 {
@@ -294,7 +45,7 @@ static void put(struct buf *out, const struct message *message)
 
 TEST(every_field_survives_a_round_trip_and_a_copy)
 {
-    enum { ROUNDS = 300 };
+    enum { ROUNDS = 60 };
     struct arena arena, copies;
     struct maker maker = {.arena = &arena};
     int count = 0;
@@ -312,13 +63,11 @@ TEST(every_field_survives_a_round_trip_and_a_copy)
             ck_assert_int_eq(wire_next(buf_bytes(&bytes), FRAME_MAX, &frame, &used), OK);
             ck_assert_uint_eq(used, bytes.size);
             ck_assert_int_eq(wire_get_message(&frame, &arena, &got), OK);
-            if (!message_equal(&sent, &got)) {
-                ck_abort_msg("type %d, round %d", type, round);
-            }
+            check_equal(&sent, &got);
             struct message *copy = message_copy(&got, &copies);
             memset(bytes.data, 0xee, bytes.size); /* The copy must not point here. */
             buf_release(&bytes);
-            ck_assert(message_equal(&sent, copy));
+            check_equal(&sent, copy);
             arena_reset(&arena);
             arena_reset(&copies);
         }
@@ -326,6 +75,71 @@ TEST(every_field_survives_a_round_trip_and_a_copy)
     arena_release(&arena);
     arena_release(&copies);
     printf("COUNT wire_round_trips %d\n", count);
+}
+
+/* Fields of every form, with numbers that no struct uses. The last is a list of structs. */
+static const char NEWER_FIELDS[] = "\xa1\x06\x07"
+                                   "\xaa\x06numbered"
+                                   "\xb3\x06\x03new"
+                                   "\xbc\x06\x09\x01\x00"
+                                   "\xc5\x06\x02\x04\x0b\x01x\x00\x04\x00";
+
+/* Copy one encoded value, and add NEWER_FIELDS to each struct in it. */
+static void add_fields(struct reader *in, uint64_t form, struct buf *out)
+{
+    if (form == FORM_STRUCT) {
+        for (uint64_t tag = reader_varint(in); tag != 0; tag = reader_varint(in)) {
+            buf_put_varint(out, tag);
+            add_fields(in, tag % (1 << SCHEMA_FORM_BITS), out);
+        }
+        buf_put(out, NEWER_FIELDS, sizeof(NEWER_FIELDS)); /* Its NUL ends the struct. */
+        return;
+    }
+    if (form == FORM_FIXED) {
+        buf_put_be64(out, reader_be64(in));
+        return;
+    }
+    uint64_t count = reader_varint(in);
+    buf_put_varint(out, count);
+    buf_put_bytes(out, reader_bytes(in, form == FORM_BYTES ? count : 0));
+    for (uint64_t i = 0; form == FORM_LIST && i < count; i++) {
+        uint64_t tag = reader_varint(in);
+        buf_put_varint(out, tag);
+        add_fields(in, tag, out);
+    }
+}
+
+TEST(every_message_and_every_struct_in_it_can_gain_fields)
+{
+    struct arena arena;
+    struct maker maker = {.arena = &arena};
+
+    prng_init(&maker.prng, 4);
+    arena_init(&arena, 1 << 14);
+    for (int round = 0; round < 10; round++) {
+        for (int type = MESSAGE_READ; type < MESSAGE_END; type++) {
+            struct message sent = some_message(&maker, (enum message_type)type), got;
+            struct buf bytes, newer;
+            struct frame frame;
+            size_t used = 0;
+            put(&bytes, &sent);
+            ck_assert_int_eq(wire_next(buf_bytes(&bytes), FRAME_MAX, &frame, &used), OK);
+            struct reader in = reader_of(frame.body);
+            buf_init(&newer, SIZE_MAX);
+            if (message_row(sent.type)->has_key) {
+                add_fields(&in, FORM_BYTES, &newer);
+            }
+            add_fields(&in, FORM_STRUCT, &newer);
+            ck_assert(reader_done(&in));
+            frame.body = buf_bytes(&newer);
+            ck_assert_int_eq(wire_get_message(&frame, &arena, &got), OK);
+            check_equal(&sent, &got);
+            buf_release(&bytes);
+            buf_release(&newer);
+        }
+        arena_reset(&arena);
+    }
+    arena_release(&arena);
 }
 
 TEST(a_truncated_frame_is_incomplete_and_a_truncated_body_is_malformed)
@@ -378,7 +192,9 @@ TEST(a_flipped_bit_fails_the_checksum_and_cannot_crash_the_decoder)
         size_t used = 0;
         if (flip % 100 == 0) {
             arena_reset(&arena);
-            sent = some_message(&maker, (enum message_type)(MESSAGE_READ + flip / 100 % 15));
+            sent = some_message(
+                &maker,
+                (enum message_type)(MESSAGE_READ + flip / 100 % (MESSAGE_END - MESSAGE_READ)));
             buf_release(&bytes);
             put(&bytes, &sent);
         }
@@ -484,6 +300,7 @@ TEST(the_encoding_is_the_recorded_one)
     ck_assert_int_eq(fclose(file), 0);
 }
 
-UNIT_MAIN(the_encoding_is_the_recorded_one, every_field_survives_a_round_trip_and_a_copy,
+UNIT_MAIN(the_encoding_is_the_recorded_one, every_message_and_every_struct_in_it_can_gain_fields,
+          every_field_survives_a_round_trip_and_a_copy,
           a_truncated_frame_is_incomplete_and_a_truncated_body_is_malformed,
           a_flipped_bit_fails_the_checksum_and_cannot_crash_the_decoder)

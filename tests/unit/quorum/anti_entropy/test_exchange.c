@@ -1,7 +1,6 @@
 /* tests/unit/quorum/anti_entropy/test_exchange.c - anti-entropy splits large reports into several
  * messages. An oversized frame would close the connection in every round. */
 #include "node/peer/wire.h"
-#include "node/peer/wire_message.h"
 #include "quorum/membership.h"
 #include "quorum/quorum.h"
 #include "quorum/recovery.h"

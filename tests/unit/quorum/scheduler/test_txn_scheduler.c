@@ -264,18 +264,14 @@ TEST(a_script_does_not_run_again_after_its_node_has_failed)
 TEST(a_forwarded_job_keeps_its_mark_as_a_script)
 {
     struct txn_job *job = txn_job_new();
-    struct buf body;
-    uint32_t left_ms;
 
-    buf_init(&body, SIZE_MAX);
     txn_job_append(job, &(struct txn_request){.program = BYTES_LITERAL("g"), .has_script = true},
                    (struct callback){0});
-    txn_job_encode(job, 1, &body);
+    const struct message_txn_forward body = txn_job_to_message(job, 1, &job->arena);
+    struct txn_job *forwarded = txn_job_from_message(&body);
+    ck_assert(forwarded->has_script);
+    txn_job_free(forwarded);
     txn_job_free(job);
-    job = txn_job_decode(buf_bytes(&body), &left_ms);
-    ck_assert(job->has_script);
-    txn_job_free(job);
-    buf_release(&body);
 }
 
 TEST(a_node_with_a_full_disk_forwards_its_writes)
@@ -423,31 +419,6 @@ TEST(many_keys_are_loaded_in_bounded_steps_and_executed_once)
     }
 }
 
-TEST(truncated_messages_are_refused)
-{
-    struct buf body;
-
-    world_init(3);
-    struct txn_request request = request_of("ix");
-    struct txn_job *job = txn_job_new();
-    request.timeout_ms = TIMEOUT_MS;
-    txn_job_append(job, &request, (struct callback){0});
-    buf_init(&body, SIZE_MAX);
-    txn_job_encode(job, 100, &body);
-    for (size_t size = 0; size <= body.size; size++) {
-        for (int type = MESSAGE_TXN_FORWARD; type <= MESSAGE_TXN_RESERVE; type++) {
-            const struct message message = {.type = (enum message_type)type,
-                                            .txn_schedule.body = {body.data, size}};
-            txn_scheduler_on_message(&world.nodes[0].scheduler, 1, &message);
-        }
-    }
-    run_ms(20);
-    ck_assert_uint_eq(stored('x'), 1); /* Only the complete forward has run. */
-    buf_release(&body);
-    txn_job_free(job);
-    world_release();
-}
-
 TEST(loading_stops_when_the_declared_keys_exceed_the_size_limit)
 {
     enum { KEYS = 1000, VALUE_SIZE = 64 * 1024 };
@@ -577,7 +548,7 @@ UNIT_MAIN(loading_stops_when_the_memory_budget_refuses,
           an_uncertain_commit_is_never_repeated,
           an_endless_program_meets_the_time_limit_and_writes_nothing,
           a_full_queue_and_a_shutdown_answer_busy,
-          many_keys_are_loaded_in_bounded_steps_and_executed_once, truncated_messages_are_refused,
+          many_keys_are_loaded_in_bounded_steps_and_executed_once,
           loading_stops_when_the_declared_keys_exceed_the_size_limit,
           a_transaction_that_takes_nearly_its_time_limit_commits_beside_plain_writes,
           plain_writes_pass_a_reservation_that_does_not_help,

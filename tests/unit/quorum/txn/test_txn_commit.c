@@ -238,7 +238,7 @@ static enum fate park_calls(const struct txn_cluster *cluster, const struct enve
     return envelope->message->type == MESSAGE_TXN_CALL ? FATE_PARK : FATE_DELIVER;
 }
 
-TEST(a_truncated_or_extended_call_is_rejected)
+TEST(a_call_about_the_wrong_kind_of_key_is_rejected)
 {
     struct txn_cluster *cluster = txn_cluster_new(3, 3, 2, 2);
     struct env *env = &cluster->nodes[A].quorum->env;
@@ -256,13 +256,11 @@ TEST(a_truncated_or_extended_call_is_rejected)
         cluster->filter = park_calls;
         txn_cluster_run(cluster, 0);
         struct message message = *cluster->parked[--cluster->parked_count].message;
-        size_t size = message.txn_call.body.size;
-        message.txn_call.body.data =
-            memcpy(arena_alloc_zero(&cluster->arena, size + 1), message.txn_call.body.data, size);
-        for (size_t i = 0; i <= size + 1; i++) {
-            message.txn_call.body.size = i;
-            ck_assert_int_eq(txn_call_decode(&message, 0, &decoded), i == size);
-        }
+        ck_assert(txn_call_decode(&message, 0, &decoded));
+        ck_assert_int_eq(decoded.kind, call.kind);
+        message.key = key_is_decision(message.key) ? txn_cluster_key(cluster, "x")
+                                                   : decision_key(&call.decision, &cluster->arena);
+        ck_assert(!txn_call_decode(&message, 0, &decoded));
     }
     txn_cluster_free(cluster);
 }
@@ -376,4 +374,4 @@ UNIT_MAIN(transactions_that_share_a_decision_fail_separately,
           counters_are_read_as_their_sum_and_replaced, a_write_replaces_siblings,
           a_value_that_expires_after_it_was_read_conflicts,
           flushall_waits_for_intents_and_spares_internal_keys,
-          a_truncated_or_extended_call_is_rejected, random_transfers_keep_the_sum)
+          a_call_about_the_wrong_kind_of_key_is_rejected, random_transfers_keep_the_sum)

@@ -1,0 +1,481 @@
+/* quorum/record/message_table.h - the declaration of every message about data.
+ *
+ * The structs, the encoding, the validation, the copy, the epoch fence, the dispatch and the tables
+ * of docs/internals/peer-protocol.md are derived from these rows. That page has the steps for a new
+ * message. base/schema.h explains the fields. A number never changes its meaning.
+ *
+ * MESSAGE(number, NAME, name, key, epoch, handler, module, check, fields)
+ *     declares MESSAGE_NAME, and `struct message_name` as the member `name` of struct message.
+ *     key      KEY: the message needs a `key` of its partition. NO_KEY: it has none.
+ *     epoch    An enum epoch_rule.
+ *     handler  dispatch.c calls handler(module, from, message).
+ *     check    An expression about the decoded body `it`. The message is malformed if it is false.
+ * MESSAGE_OF(number, NAME, name, tag, key, epoch, handler, module) has `struct tag` as its body.
+ * STRUCT(tag, check, fields) declares a struct that messages contain.
+ * FIELDS_OF(tag, check, fields) lists the members that travel of a struct from another header.
+ *
+ * This file is included once for each use, with the macros defined that the use needs. */
+/* clang-format off */
+#ifndef MESSAGE_OF
+#define MESSAGE_OF(...)
+#endif
+#ifndef STRUCT
+#define STRUCT(...)
+#endif
+#ifndef FIELDS_OF
+#define FIELDS_OF(...)
+#endif
+#define MESSAGE(number, NAME, name, key, epoch, handler, module, check, ...) \
+    STRUCT(message_##name, check, __VA_ARGS__) \
+    MESSAGE_OF(number, NAME, name, message_##name, key, epoch, handler, module)
+
+/* -- The parts of messages. */
+
+/* The identity of a write. */
+FIELDS_OF(dot, true,
+    FIELD_NUMBER(1, uint64_t, actor)
+    FIELD_NUMBER(2, uint64_t, counter, .min = 1, .max = DOT_COUNTER_MAX))
+
+/* One version of a key. */
+FIELDS_OF(version, accept_version(it),
+    FIELD_STRUCT(1, dot, dot, .min = 1)
+    FIELD_NUMBER(2, uint64_t, timestamp, .is_timestamp = true)
+    FIELD_NUMBER(3, int64_t, expiry_ms)                           /* Unix ms; 0: never. */
+    FIELD_NUMBER(4, uint8_t, kind)                                /* An enum version_kind. */
+    FIELD_NUMBER(5, uint8_t, type, .max = VALUE_TYPES_COUNT - 1)  /* An enum value_type. */
+    /* 1 causal, 2 TTL update, 4 the payload refers to a large value, 8 compacted counter, 16 a
+     * transaction set the rank, 128 tombstone that a range tombstone implies. */
+    FIELD_NUMBER(6, uint8_t, flags)
+    FIELD_NUMBER(7, bool, payload_absent)
+    FIELD_NUMBER(8, uint64_t, payload_size)                       /* Even if it is absent. */
+    FIELD_BYTES(9, payload)
+    FIELD_STRUCT(10, dot, origin)       /* A TTL update: the write that set the value. */
+    FIELD_NUMBER(11, uint64_t, touches) /* A TTL update: the number of updates since then. */)
+
+/* One entry of a causal context. */
+FIELDS_OF(seen_dot, true,
+    FIELD_STRUCT(1, dot, dot, .min = 1)
+    FIELD_NUMBER(2, uint64_t, timestamp, .is_timestamp = true))
+
+/* The dot set of one vnode. */
+STRUCT(message_clock, true,
+    FIELD_NUMBER(1, uint16_t, partition)
+    FIELD_CUSTOM(2, dotset, clock, .min = 1) /* Borrowed: never released or grown. */)
+
+/* One dot log entry. */
+STRUCT(message_logged, true,
+    FIELD_STRUCT(1, dot, dot, .min = 1)
+    FIELD_BYTES(2, key, .min = 1, .is_valid = is_key))
+
+/* A key with its versions and residual dots. */
+STRUCT(message_key, true,
+    FIELD_BYTES(1, key, .min = 1, .is_valid = is_key)
+    FIELD_LIST(2, version, versions)
+    FIELD_LIST(3, dot, residual))
+
+/* One key in a SCAN page. */
+STRUCT(message_listed, true,
+    FIELD_BYTES(1, user, .max = KEY_USER_MAX) /* The key as the client sent it. */
+    FIELD_NUMBER(2, uint64_t, position)
+    FIELD_NUMBER(3, bool, live)               /* False if the replica has no live value. */
+    FIELD_NUMBER(4, uint8_t, type, .max = VALUE_TYPES_COUNT - 1) /* An enum value_type. */)
+
+/* An operation on one key. */
+FIELDS_OF(op, accept_op(it),
+    FIELD_NUMBER(1, enum op_kind, kind, .max = OP_EXPLAIN)
+    FIELD_NUMBER(2, uint32_t, timeout_ms, .max = 3600 * 1000)
+    FIELD_NUMBER(3, uint32_t, waited_ms) /* Counts only if it reaches the timeout. */
+    FIELD_BYTES(4, value)
+    FIELD_NUMBER(5, int64_t, expiry_ms)
+    FIELD_NUMBER(6, uint8_t, r, .max = REPLICA_SET_MAX)
+    FIELD_NUMBER(7, uint8_t, w, .max = REPLICA_SET_MAX)
+    FIELD_NUMBER(8, bool, one_round)
+    FIELD_NUMBER(9, bool, sloppy)
+    FIELD_NUMBER(10, bool, keep_expiry)
+    FIELD_NUMBER(11, bool, want_old)
+    FIELD_NUMBER(12, bool, string_only)
+    /* 1 NX, 2 XX, 4 GT, 8 LT, 16 persist, 32 the time has passed. */
+    FIELD_NUMBER(13, uint8_t, touch, .max = 63)
+    FIELD_NUMBER(14, bool, is_float)
+    FIELD_NUMBER(15, bool, large)
+    FIELD_NUMBER(16, bool, restores)
+    FIELD_LIST(17, seen_dot, context))
+
+/* What a request has waited for, in microseconds. */
+FIELDS_OF(waits, true,
+    FIELD_NUMBER(1, uint32_t, us[WAIT_QUEUE])
+    FIELD_NUMBER(2, uint32_t, us[WAIT_REPLICA])
+    FIELD_NUMBER(3, uint32_t, us[WAIT_DISK])
+    FIELD_NUMBER(4, uint32_t, us[WAIT_EXECUTION]))
+
+/* One replica in the result of RF.EXPLAIN. */
+FIELDS_OF(replica_view, true,
+    FIELD_NUMBER(1, uint16_t, member)
+    FIELD_NUMBER(2, bool, live)
+    FIELD_NUMBER(3, bool, answered)
+    FIELD_NUMBER(4, bool, unreadable)
+    FIELD_LIST(5, version, versions))
+
+/* The result of an operation. */
+FIELDS_OF(op_result, blob_value_is_valid(it->type, it->large, it->value),
+    FIELD_NUMBER(1, enum outcome, outcome, .max = OUTCOME_END - 1)
+    FIELD_NUMBER(2, bool, found)
+    FIELD_BYTES(3, value)
+    FIELD_NUMBER(4, uint8_t, type) /* An enum value_type. */
+    FIELD_NUMBER(5, int64_t, expiry_ms)
+    FIELD_NUMBER(6, uint64_t, timestamp, .is_timestamp = true)
+    FIELD_NUMBER(7, uint64_t, dot.actor)
+    FIELD_NUMBER(8, uint64_t, dot.counter)
+    FIELD_NUMBER(9, uint8_t, needed)
+    FIELD_NUMBER(10, uint8_t, got)
+    FIELD_NUMBER(11, uint32_t, waited_ms)
+    FIELD_STRUCT(12, waits, waits)
+    FIELD_NUMBER(13, bool, settled)
+    FIELD_NUMBER(14, bool, held)
+    FIELD_NUMBER(15, bool, plain)
+    FIELD_NUMBER(16, bool, valueless)
+    FIELD_NUMBER(17, bool, large)
+    FIELD_NUMBER(18, uint8_t, fallbacks)
+    FIELD_NUMBER(19, uint32_t, removed)
+    FIELD_NUMBER(20, uint16_t, blocking_partition)
+    FIELD_LIST(21, version, siblings)
+    FIELD_LIST(22, seen_dot, context)
+    FIELD_LIST(23, replica_view, owners))
+
+/* The identity of the value that a transaction has read. */
+FIELDS_OF(txn_stamp, true,
+    FIELD_NUMBER(1, uint64_t, timestamp)
+    FIELD_NUMBER(2, uint64_t, origin.actor)
+    FIELD_NUMBER(3, uint64_t, origin.counter)
+    FIELD_NUMBER(4, uint64_t, touches)
+    FIELD_NUMBER(5, uint64_t, others))
+
+/* One use of a transaction's decision record. */
+FIELDS_OF(decision_name, true,
+    FIELD_NUMBER(1, uint16_t, slot, .max = SLOTS_COUNT - 1)
+    FIELD_NUMBER(2, uint16_t, member)
+    FIELD_NUMBER(3, uint32_t, sequence, .min = 1, .max = DECISION_SEQUENCE_MAX)
+    FIELD_NUMBER(4, uint64_t, id))
+
+/* The state of a key as a transaction sees it. */
+FIELDS_OF(txn_record, blob_value_is_valid(it->type, it->large, it->value),
+    FIELD_NUMBER(1, bool, live)
+    FIELD_NUMBER(2, uint8_t, type) /* An enum value_type. */
+    FIELD_NUMBER(3, bool, large)
+    FIELD_NUMBER(4, bool, has_siblings)
+    FIELD_NUMBER(5, bool, needs_tombstone)
+    FIELD_BYTES(6, value)
+    FIELD_NUMBER(7, int64_t, expiry_ms)
+    FIELD_STRUCT(8, txn_stamp, stamp)
+    FIELD_NUMBER(9, int64_t, collected_ms))
+
+/* The result of one step of a transaction. */
+FIELDS_OF(txn_reply, it->outcome != OUTCOME_UNCERTAIN,
+    FIELD_NUMBER(1, enum outcome, outcome, .max = OUTCOME_END - 1)
+    FIELD_NUMBER(2, uint16_t, blocker)
+    FIELD_NUMBER(3, uint16_t, blocking_partition)
+    FIELD_NUMBER(4, bool, stale)
+    FIELD_NUMBER(5, uint64_t, dot.actor)
+    FIELD_NUMBER(6, uint64_t, dot.counter, .max = DOT_COUNTER_MAX)
+    FIELD_NUMBER(7, uint64_t, watch)
+    FIELD_NUMBER(8, uint32_t, disk_us)
+    FIELD_STRUCT(9, txn_record, record))
+
+/* One forwarded transaction. */
+STRUCT(message_program, true,
+    FIELD_BYTES(1, code)
+    FIELD_BYTES(2, token, .max = TXN_TOKEN_SIZE_MAX) /* The idempotency token, if any. */)
+
+/* The result of one forwarded transaction. */
+FIELDS_OF(txn_result, true,
+    FIELD_NUMBER(1, enum outcome, outcome, .max = OUTCOME_END - 1)
+    FIELD_BYTES(2, output)
+    FIELD_NUMBER(3, bool, replayed)
+    FIELD_NUMBER(4, uint16_t, partition))
+
+/* -- Messages. */
+
+/* The query phase: asks a replica what it holds of the key. */
+MESSAGE(16, READ, read, KEY, EPOCH_FENCED,
+        replica_on_message, &quorum->replica, true,
+    FIELD_LIST(1, dot, dots)             /* The versions that the coordinator holds. */
+    FIELD_NUMBER(2, uint64_t, wall_ms)   /* The sender's wall clock, in Unix ms. */
+    FIELD_NUMBER(3, bool, want_payloads) /* Include the values of the other versions. */
+    FIELD_NUMBER(4, bool, want_clock)    /* Include the dot set even if nothing differs. */)
+
+/* The difference between the replica's record and the coordinator's. */
+MESSAGE(17, READ_RESPONSE, read_response, NO_KEY, EPOCH_ANY,
+        on_read_response, quorum, true,
+    FIELD_LIST(1, version, versions)       /* The versions that the coordinator did not list. */
+    FIELD_BYTES(2, statuses) /* One enum dot_status per requested dot; empty if all are held. */
+    FIELD_POINTER(3, message_clock, clock) /* The replica's dot set. */
+    FIELD_NUMBER(4, uint64_t, wall_ms)     /* The sender's wall clock, in Unix ms. */
+    /* The replica has no key that the range tombstone would delete. */
+    FIELD_NUMBER(5, bool, nothing_to_flush)
+    FIELD_NUMBER(6, bool, may_lack)        /* The replica may have silently lost versions. */)
+
+/* A replicated write of the key. */
+MESSAGE(18, WRITE, write, KEY, EPOCH_FENCED,
+        replica_on_message, &quorum->replica, write_has_payloads(it),
+    /* The first version is the new one. Any others are what an increment or a TTL update has read,
+     * and are applied as read repair. A TTL update that travels alone omits its payload; a replica
+     * that lacks the value replies REFUSE_VALUE. */
+    FIELD_LIST(1, version, versions, .min = 1)
+    FIELD_LIST(2, dot, replaced)          /* The versions that the write replaces. */
+    FIELD_LIST(3, dot, joined)            /* Earlier writes that a hint has absorbed. */
+    FIELD_LIST(4, dot, beside)            /* The siblings that remain beside a causal write. */
+    FIELD_NUMBER(5, bool, beside_lasting) /* No sibling in `beside` has a TTL. */)
+
+/* Read repair of the key. The dots of the versions do not enter the dot set. */
+MESSAGE(19, REPAIR, repair, KEY, EPOCH_FENCED,
+        replica_on_message, &quorum->replica, have_payloads(it->versions, it->versions_count),
+    FIELD_LIST(1, version, versions)
+    FIELD_LIST(2, dot, obsolete) /* The versions that were replaced. */
+    /* A replica that denies one of the versions has silently lost it. */
+    FIELD_NUMBER(3, bool, loss_detected)
+    /* The value has expired for the reader, or a replica lacks it although no write replaced it. */
+    FIELD_NUMBER(4, bool, may_be_absent))
+
+/* These writes, read repairs and hints are durable at the sender. */
+MESSAGE(20, ACKS, acks, NO_KEY, EPOCH_ANY,
+        on_acks, quorum, true,
+    FIELD_BYTES(1, ids) /* Request ids, be64 each. */)
+
+/* The sender cannot serve the request. A refused FORWARD was never applied, even if the reason is
+ * unknown. */
+MESSAGE(21, REFUSE, refusal, NO_KEY, EPOCH_NOTED,
+        on_refuse, quorum, true,
+    FIELD_NUMBER(1, enum refuse_reason, reason, .max = 255))
+
+/* Anti-entropy: the durable dot sets of partitions that both members replicate. */
+MESSAGE(22, REPORT, report, NO_KEY, EPOCH_ANY,
+        anti_entropy_on_report, &quorum->anti_entropy, true,
+    FIELD_LIST(1, message_clock, clocks)
+    FIELD_BYTES(2, syncing) /* The partitions that the sender is catching up, be16 each. */
+    FIELD_BYTES(3, digests) /* The receiver's last reports: partition be16, digest be64 each. */)
+
+/* Anti-entropy: asks for the writes that a dot set lacks. */
+MESSAGE(23, PULL, pull, NO_KEY, EPOCH_SAME,
+        missed_writes_on_request, &quorum->vnode.store, true,
+    FIELD_POINTER(1, message_clock, clock, .min = 1))
+
+/* Anti-entropy: the current state of the keys whose writes the receiver lacks. The response has at
+ * most 512 keys or 256 KB, but at least one key. */
+MESSAGE(24, PULL_RESPONSE, pull_response, NO_KEY, EPOCH_SAME,
+        pull_on_response, &quorum->anti_entropy, keys_have_payloads(it->keys, it->keys_count),
+    FIELD_POINTER(1, message_clock, clock, .min = 1)
+    FIELD_LIST(2, message_logged, logged) /* Further dots of these keys, from the log. */
+    FIELD_LIST(3, message_key, keys)
+    FIELD_NUMBER(4, bool, may_lack)       /* The sender may have silently lost siblings. */
+    FIELD_NUMBER(5, bool, complete)       /* No further key is lacking. */
+    FIELD_NUMBER(6, bool, log_truncated)  /* The log does not reach back far enough. */)
+
+/* Asks a replica to coordinate an operation on the key. It is never forwarded again. */
+MESSAGE(25, FORWARD, forward, KEY, EPOCH_FENCED,
+        coordinator_on_forward, &quorum->coordinator, true,
+    FIELD_STRUCT(1, op, op, .min = 1) /* Without its key. */
+    /* The sender's monotonic clock; 0: unknown. A write older than its timeout is not started. */
+    FIELD_NUMBER(2, uint64_t, sent_ms))
+
+/* The result of a forwarded operation. */
+MESSAGE_OF(26, RESULT, result, op_result, KEY, EPOCH_ANY,
+           forward_on_result, &quorum->coordinator)
+
+/* SCAN: asks for the keys in a range. A position is slot << 32 | hash. The header names the
+ * partition in the range that has the newest epoch. */
+MESSAGE(27, SCAN, scan, NO_KEY, EPOCH_ANY,
+        key_scan_on_request, &quorum->key_scans, true,
+    /* If not empty, the keys of `position` up to this one are skipped. */
+    FIELD_BYTES(1, after, .is_valid = is_key)
+    FIELD_NUMBER(2, uint64_t, position)
+    FIELD_NUMBER(3, uint64_t, position_end) /* Exclusive. */
+    FIELD_NUMBER(4, uint32_t, count_max)
+    FIELD_NUMBER(5, uint8_t, database, .max = QUORUM_DATABASES - 1))
+
+/* SCAN: one page of keys. */
+MESSAGE(28, SCAN_PAGE, scan_page, NO_KEY, EPOCH_ANY,
+        pending_on_response, &quorum->env, true,
+    FIELD_NUMBER(1, enum refuse_reason, reason, .max = 255) /* Not 0: the request is refused. */
+    /* If not empty, the page ends with this key, inside its first position. */
+    FIELD_BYTES(2, last, .is_valid = is_key)
+    FIELD_NUMBER(3, uint64_t, position_end) /* All keys before this position are listed. */
+    FIELD_LIST(4, message_listed, listed))
+
+/* DBSIZE: asks for the key counts of some partitions. */
+MESSAGE(29, COUNT, count, NO_KEY, EPOCH_ANY,
+        dbsize_on_request, &quorum->dbsize, true,
+    FIELD_BYTES(1, partitions) /* be16 each. */)
+
+/* DBSIZE: the sum of the requested counts. */
+MESSAGE(30, COUNT_RESPONSE, count_response, NO_KEY, EPOCH_ANY,
+        pending_on_response, &quorum->env, true,
+    FIELD_NUMBER(1, enum refuse_reason, reason, .max = 255) /* Not 0: the request is refused. */
+    FIELD_BYTES(2, counts) /* Per database: all keys be64, keys with a TTL be64. */)
+
+/* The store epochs that the sender knows. This is the first data message of a connection, and is
+ * sent again after each change. */
+MESSAGE(31, STORE_EPOCHS, store_epochs, NO_KEY, EPOCH_NONE,
+        store_epochs_on_message, &quorum->store_epochs,
+        it->entries.size % STORE_EPOCH_ENTRY_SIZE == 0,
+    FIELD_BYTES(1, entries) /* Each is member u16, store epoch u32, admitted u64. */)
+
+/* Partition transfer: asks for the next chunk, or for the digests of the remaining slots. */
+MESSAGE(32, CHUNK_REQUEST, chunk_request, NO_KEY, EPOCH_FENCED,
+        transfer_send_on_request, &quorum->transfers, true,
+    /* The sender's cursor: a key, or a slot u16 and six bytes 0xff for the end of that slot. It is
+     * empty at the beginning. */
+    FIELD_BYTES(1, after)
+    FIELD_POINTER(2, message_clock, clock) /* The sender needs no values of these dots. */
+    /* The chunk ends before this slot. 0: the request is for digests. */
+    FIELD_NUMBER(3, uint32_t, slot_end, .max = (1 << 24) - 1)
+    FIELD_NUMBER(4, uint32_t, store_epoch) /* The sender's. */
+    /* No chunk is wanted: all of the receiver's data is durable at the sender. */
+    FIELD_NUMBER(5, bool, drained)
+    FIELD_NUMBER(6, bool, rebuilding)      /* The sender has discarded its dot set. */
+    /* The sender wants the copy even if the receiver has lost data too. */
+    FIELD_NUMBER(7, bool, recovering))
+
+/* Partition transfer: all keys of a range, in order, or the digests of the remaining slots. */
+MESSAGE(33, CHUNK, chunk, NO_KEY, EPOCH_ANY,
+        transfer_on_chunk, &quorum->transfers, true,
+    FIELD_BYTES(1, watermark) /* The sender's GC watermark, as stored; empty if it has none. */
+    FIELD_BYTES(2, last)      /* The end of the range, as a cursor, unless `complete`. */
+    /* All that the sender holds. Each is actor u64, counter u64, timestamp u64, database u8 and the
+     * deleted dots. */
+    FIELD_BYTES(3, range_tombstones)
+    /* In place of keys: u8 1 if the digests are usable, the dots that the sender has applied or
+     * stores, and per non-empty slot its number u16, digest u64 and size u64. */
+    FIELD_BYTES(4, digests)
+    /* A dot in this set that no key holds was replaced. */
+    FIELD_POINTER(5, message_clock, clock, .min = 1)
+    FIELD_LIST(6, message_key, keys) /* A value is absent if the request covered its dot. */
+    FIELD_NUMBER(7, bool, complete)  /* The range reaches the end of the partition. */)
+
+/* A write of the key, to be stored for an unreachable replica. The response is ACKS, or
+ * REFUSE_BUSY if the hint store is full. */
+MESSAGE(34, HINT, hint, KEY, EPOCH_FENCED,
+        hint_on_message, &quorum->hints, have_payloads(it->versions, it->versions_count),
+    FIELD_LIST(1, version, versions, .min = 1, .max = 1)
+    FIELD_LIST(2, dot, replaced)      /* As in WRITE. */
+    FIELD_NUMBER(3, uint16_t, target) /* The member for which the hint is stored. */
+    FIELD_LIST(4, dot, beside)        /* As in WRITE. */)
+
+/* Asks for the slot checksums of a partition, or for permission to rebuild the sender's copy. */
+MESSAGE(35, SCRUB, scrub, NO_KEY, EPOCH_SAME,
+        scrub_on_request, &quorum->scrub, true,
+    FIELD_NUMBER(1, uint64_t, wall_ms) /* The latest Unix ms that the sender knows. */
+    FIELD_NUMBER(2, bool, wants_rebuild)
+    FIELD_NUMBER(3, bool, no_majority) /* The replicas differ: the receiver should compare too. */)
+
+/* The slot checksums of a partition, or the permission to rebuild. */
+MESSAGE(36, SCRUB_RESPONSE, scrub_response, NO_KEY, EPOCH_SAME,
+        scrub_on_response, &quorum->scrub, true,
+    FIELD_NUMBER(1, enum refuse_reason, reason, .max = 255) /* Not 0: the request is refused. */
+    FIELD_POINTER(2, message_clock, clock) /* The sender's dot set, only with a permission. */
+    FIELD_NUMBER(3, uint64_t, digest)      /* Of the sender's dot set. */
+    FIELD_NUMBER(4, uint64_t, wall_ms)     /* As in SCRUB. */
+    /* The key count u64, then per slot a byte (comparable now: 0 all keys, 1 keys without a TTL,
+     * 2 none) and two u64 hash sums (all keys, keys without a TTL). */
+    FIELD_BYTES(5, checksums))
+
+/* Asks for one chunk of a large value. */
+MESSAGE(37, BLOB_REQUEST, blob_request, NO_KEY, EPOCH_ANY,
+        blob_on_message, &quorum->blobs, true,
+    /* The reference to the value, as in a payload: u8 = 0, size u64, chunk size u32, id. */
+    FIELD_BYTES(1, ref, .min = BLOB_REF_SIZE, .max = BLOB_REF_SIZE)
+    /* REFUSE_UNREADABLE if the sender's own copy is unreadable; else 0. */
+    FIELD_NUMBER(2, enum refuse_reason, reason, .max = 255)
+    FIELD_NUMBER(3, uint64_t, index))
+
+/* One chunk of a large value. */
+MESSAGE(38, BLOB_CHUNK, blob_chunk, NO_KEY, EPOCH_ANY,
+        blob_on_message, &quorum->blobs, true,
+    FIELD_BYTES(1, ref, .min = BLOB_REF_SIZE, .max = BLOB_REF_SIZE)
+    FIELD_NUMBER(2, uint64_t, index)
+    FIELD_BYTES(3, stored) /* The chunk in its stored form; empty if the sender lacks it. */)
+
+/* Asks a replica to fetch a large value, before the write that refers to it. */
+MESSAGE(39, BLOB_OFFER, blob_offer, NO_KEY, EPOCH_ANY,
+        blob_on_message, &quorum->blobs, true,
+    FIELD_BYTES(1, ref, .min = BLOB_REF_SIZE, .max = BLOB_REF_SIZE))
+
+/* The offered value is durable at the sender. */
+MESSAGE(40, BLOB_OFFER_RESPONSE, blob_offer_response, NO_KEY, EPOCH_ANY,
+        blob_on_message, &quorum->blobs, true,
+    FIELD_BYTES(1, ref, .min = BLOB_REF_SIZE, .max = BLOB_REF_SIZE)
+    /* Not 0: the sender does not store the value. */
+    FIELD_NUMBER(2, enum refuse_reason, reason, .max = 255))
+
+/* Asks a replica of the key to run one step of a transaction. */
+MESSAGE(41, TXN_CALL, txn_call, KEY, EPOCH_ANY,
+        txn_calls_on_message, &quorum->txn.calls, txn_call_has_arguments(it),
+    FIELD_NUMBER(1, enum txn_call_kind, kind, .max = TXN_CALL_KINDS - 1)
+    FIELD_NUMBER(2, uint32_t, left_ms)       /* The time until the caller's deadline. */
+    FIELD_NUMBER(3, uint64_t, wall_ms)       /* The sender's wall clock, in Unix ms. */
+    FIELD_NUMBER(4, bool, live)              /* The key had a value when it was read. */
+    FIELD_STRUCT(5, txn_stamp, stamp)        /* What was read. */
+    FIELD_NUMBER(6, bool, blind)             /* The key was not read. */
+    FIELD_NUMBER(7, bool, sole)              /* The transaction has no other key. */
+    /* INTEND: the value to write. It travels as a version, so a large value is fetched first. */
+    FIELD_LIST(8, version, versions, .max = 1)
+    FIELD_STRUCT(9, decision_name, decision) /* INTEND, INQUIRE, DECIDE. */
+    FIELD_STRUCT(10, dot, dot)               /* COMMIT, ABORT: the intent. */
+    FIELD_NUMBER(11, uint64_t, watch)        /* VALIDATE, UNWATCH. */)
+
+/* The result of that step. */
+MESSAGE_OF(42, TXN_REPLY, txn_reply, txn_reply, NO_KEY, EPOCH_ANY,
+           txn_calls_on_message, &quorum->txn.calls)
+
+/* Asks a member to coordinate transactions, in order. */
+MESSAGE(43, TXN_FORWARD, txn_forward, NO_KEY, EPOCH_NONE,
+        txn_scheduler_on_message, &quorum->scheduler, true,
+    FIELD_LIST(1, message_program, programs, .min = 1, .max = TXN_JOB_PROGRAMS_MAX)
+    FIELD_STRINGS(2, keys, .is_valid = is_txn_key) /* The keys that they are known to use. */
+    FIELD_NUMBER(3, uint8_t, hops, .min = 1) /* How often they have been forwarded. */
+    FIELD_NUMBER(4, uint32_t, timeout_ms)    /* The time that one attempt waits for replicas. */
+    FIELD_NUMBER(5, uint32_t, left_ms)       /* The time until their deadline. */
+    FIELD_NUMBER(6, int64_t, started_ms)     /* Unix ms. */
+    FIELD_NUMBER(7, bool, read_only)
+    FIELD_NUMBER(8, bool, from_router)       /* The node of the client cannot commit. */
+    FIELD_NUMBER(9, bool, has_script))
+
+/* The results of forwarded transactions, or a refusal to run them. */
+MESSAGE(44, TXN_RESULT, txn_result, NO_KEY, EPOCH_NONE,
+        txn_scheduler_on_message, &quorum->scheduler, true,
+    /* One per transaction, unless they are declined. */
+    FIELD_LIST(1, txn_result, results, .max = TXN_JOB_PROGRAMS_MAX)
+    FIELD_NUMBER(2, bool, declined)  /* Nothing was applied, and the receiver should run them. */
+    FIELD_NUMBER(3, bool, contended) /* They shared a batch, so their keys are busy. */
+    FIELD_NUMBER(4, uint16_t, coordinator) /* The member that ran them. */
+    FIELD_STRUCT(5, waits, waits)          /* What they have waited for there. */)
+
+/* Reserves keys for a transaction that keeps conflicting. `request` identifies the reservation. */
+MESSAGE(45, TXN_RESERVE, txn_reserve, NO_KEY, EPOCH_NONE,
+        txn_scheduler_on_message, &quorum->scheduler, true,
+    FIELD_NUMBER(1, int64_t, started_ms)  /* The Unix ms at which the transaction began. */
+    FIELD_NUMBER(2, uint32_t, hold_ms)    /* The duration; 0 releases the reservation. */
+    FIELD_NUMBER(3, uint32_t, keys_count) /* A large reservation is sent in parts. */
+    FIELD_NUMBER(4, uint32_t, first)      /* The index of the first key of this part. */
+    FIELD_NUMBERS(5, uint64_t, hashes, .max = TXN_RESERVE_KEYS_MAX) /* The XXH3 of each key. */)
+
+/* Subscribes to the changes of the key. `request` identifies the subscription. */
+MESSAGE(46, SUBSCRIBE, subscribe, KEY, EPOCH_ANY,
+        notifier_on_message, &quorum->notifier, true,
+    FIELD_NUMBER(1, uint64_t, changes) /* As in the last NOTIFY that the sender has received. */)
+
+/* Ends a subscription. */
+MESSAGE(47, UNSUBSCRIBE, unsubscribe, KEY, EPOCH_ANY,
+        notifier_on_message, &quorum->notifier, true, )
+
+/* A subscribed key has changed. */
+MESSAGE(48, NOTIFY, notify, KEY, EPOCH_ANY,
+        subscriber_on_message, &quorum->subscriber, true,
+    FIELD_NUMBER(1, uint64_t, changes) /* The replica's count of changes. */
+    FIELD_BYTES(2, rank)               /* The rank of the new value, if a transaction wrote it. */)
+
+#undef MESSAGE
+#undef MESSAGE_OF
+#undef STRUCT
+#undef FIELDS_OF
+#undef SCHEMA_FIELD
+/* clang-format on */

@@ -1,0 +1,213 @@
+/* tests/unit/base/test_schema.c - the encoding of structs, and the rejection of malformed input. */
+#include "base/schema.h"
+
+#include "tests/lib/unit.h"
+
+struct part {
+    uint16_t id;
+    struct bytes text;
+};
+
+struct whole {
+    bool flag;
+    uint8_t small;
+    int64_t wide;
+    struct part embedded;
+    const struct part *pointer;
+    const struct part *parts;
+    uint32_t parts_count;
+    const uint32_t *numbers;
+    uint32_t numbers_count;
+    const struct bytes *names;
+    uint32_t names_count;
+};
+
+static bool is_word(struct bytes text)
+{
+    return bytes_is_alphanumeric(text, "");
+}
+
+/* clang-format off */
+#define SCHEMA_FIELD(member, ...) __VA_ARGS__
+SCHEMA_DEFINE(static, part, it->id != 99,
+    FIELD_NUMBER(1, uint16_t, id, .min = 1)
+    FIELD_BYTES(2, text, .max = 3))
+SCHEMA_DEFINE(static, whole, true,
+    FIELD_NUMBER(1, bool, flag)
+    FIELD_NUMBER(2, uint8_t, small, .max = 200)
+    FIELD_NUMBER(3, int64_t, wide, .is_timestamp = true)
+    FIELD_STRUCT(5, part, embedded) /* The number 4 is no longer used. */
+    FIELD_POINTER(6, part, pointer)
+    FIELD_LIST(7, part, parts)
+    FIELD_NUMBERS(8, uint32_t, numbers, .max = 2)
+    FIELD_STRINGS(16, names, .is_valid = is_word))
+/* clang-format on */
+
+static struct arena arena;
+
+static bool decode(struct bytes bytes, struct whole *whole)
+{
+    if (arena.block_size == 0) {
+        arena_init(&arena, 256);
+    }
+    struct schema_reader reader = {.in = reader_of(bytes), .arena = &arena};
+
+    *whole = (struct whole){0};
+    schema_read(whole_schema(), &reader, whole);
+    return reader_done(&reader.in);
+}
+
+static void check_encoding(const struct whole *whole, struct bytes expected)
+{
+    struct buf out;
+
+    buf_init(&out, SIZE_MAX);
+    schema_write(whole_schema(), whole, &out);
+    ck_assert(bytes_equal(buf_bytes(&out), expected));
+    buf_release(&out);
+}
+
+static const char SAMPLE[] = "\x09\x01"
+                             "\x11\xc8\x01"
+                             "\x1a\xff\xff\xff\xff\xff\xff\xff\xfe"
+                             "\x2c\x09\x01\x13\x01x\x00"
+                             "\x34\x09\x02\x00"
+                             "\x3d\x01\x04\x09\x03\x13\x01y\x00"
+                             "\x45\x02\x01\x00\x01\x05"
+                             "\x85\x01\x02\x03\x00\x03\x01z"; /* The NUL ends the struct. */
+
+TEST(every_kind_of_field_has_its_documented_encoding_and_is_copied)
+{
+    const struct bytes sample = {(const uint8_t *)SAMPLE, sizeof(SAMPLE)};
+    struct whole whole = {true,
+                          200,
+                          -2,
+                          {1, BYTES_LITERAL("x")},
+                          &(struct part){.id = 2},
+                          &(struct part){3, BYTES_LITERAL("y")},
+                          1,
+                          (uint32_t[]){0, 5},
+                          2,
+                          (struct bytes[]){{NULL, 0}, BYTES_LITERAL("z")},
+                          2};
+    uint8_t input[sizeof(SAMPLE)];
+    struct arena copies;
+
+    check_encoding(&whole, sample);
+    memcpy(input, SAMPLE, sizeof(input));
+    ck_assert(decode((struct bytes){input, sizeof(input)}, &whole));
+    arena_init(&copies, 256);
+    schema_copy(whole_schema(), &whole, &copies);
+    memset(input, 0xee, sizeof(input));
+    arena_release(&arena);
+    check_encoding(&whole, sample);
+    arena_release(&copies);
+    for (size_t size = 0; size < sample.size; size++) {
+        ck_assert(!decode((struct bytes){sample.data, size}, &whole));
+    }
+}
+
+TEST(zero_fields_are_omitted_and_empty_ones_are_not_null)
+{
+    struct whole whole = {0};
+
+    check_encoding(&whole, BYTES_LITERAL("\x00"));
+    ck_assert(decode(BYTES_LITERAL("\x34\x09\x02\x00\x00"), &whole));
+    ck_assert_ptr_nonnull(whole.parts);
+    ck_assert_ptr_nonnull(whole.pointer->text.data);
+}
+
+TEST(integers_of_all_sizes_survive_a_round_trip)
+{
+    struct buf out;
+
+    buf_init(&out, SIZE_MAX);
+    for (unsigned bits = 0; bits < 64; bits++) {
+        for (uint64_t near = 0; near < 3; near++) {
+            struct whole sent = {.wide = (int64_t)((1ULL << bits) + near - 1)}, got;
+            buf_clear(&out);
+            schema_write(whole_schema(), &sent, &out);
+            ck_assert(decode(buf_bytes(&out), &got));
+            ck_assert_int_eq(got.wide, sent.wide);
+        }
+    }
+    buf_release(&out);
+}
+
+TEST(malformed_input_and_broken_limits_are_rejected)
+{
+#define CASE(is_valid, text)                                                                       \
+    {                                                                                              \
+        is_valid, text, sizeof(text)                                                               \
+    } /* With the NUL. */
+    static const struct {
+        bool is_valid;
+        const char *text;
+        size_t size;
+    } CASES[] = {
+        CASE(false, "\x09\x02"),                         /* Not a bool. */
+        CASE(false, "\x11\xc9\x01"),                     /* Above the maximum. */
+        CASE(false, "\x2c\x09\x80\x80\x04\x00"),         /* Too large for its type. */
+        CASE(false, "\x0b\x01x"),                        /* Bytes for a number. */
+        CASE(false, "\x29\x00"),                         /* A number for a struct. */
+        CASE(false, "\x3c\x00"),                         /* A struct for a list. */
+        CASE(false, "\x2c\x00"),                         /* A required field is absent. */
+        CASE(false, "\x2c\x09\x00\x00"),                 /* Below the minimum. */
+        CASE(false, "\x2c\x09\x63\x00"),                 /* The check fails. */
+        CASE(false, "\x2c\x09\x01\x13\x04long\x00"),     /* Too long. */
+        CASE(false, "\x45\x03\x01\x01\x01\x01\x01\x01"), /* Too many. */
+        CASE(false, "\x85\x01\x01\x03\x01?"),            /* An invalid string. */
+        CASE(false, "\x11\x01\x09\x01"),                 /* Out of order. */
+        CASE(false, "\x09\x01\x09\x01"),                 /* Repeated. */
+        CASE(false, "\x3d\xff\xff\xff\xff\x0f"),         /* More items than bytes. */
+        CASE(false, "\x00"),                             /* Input after the end. */
+        CASE(true, "\x23\x03old"),                       /* A field of an older version. */
+        CASE(true, "\xa4\x06\x0d\x01\x01\x07\x00"),      /* A field of a newer version. */
+        CASE(false, "\xa6\x06\x01"),                     /* An unknown form. */
+        CASE(false, "\xa5\x06\xff\xff\xff\xff\xff\x01"), /* An unknown list without its items. */
+    };
+    struct whole whole;
+
+    for (size_t i = 0; i < ARRAY_COUNT(CASES); i++) {
+        struct bytes bytes = {(const uint8_t *)CASES[i].text, CASES[i].size};
+        ck_assert_msg(decode(bytes, &whole) == CASES[i].is_valid, "case %zu", i);
+    }
+    ck_assert_uint_lt(arena.used, 4096); /* No announced length was allocated. */
+}
+
+TEST(the_nesting_of_unknown_fields_is_bounded)
+{
+    uint8_t input[2 * SCHEMA_DEPTH_MAX + 3];
+    struct whole whole;
+
+    for (size_t depth = SCHEMA_DEPTH_MAX; depth <= SCHEMA_DEPTH_MAX + 1; depth++) {
+        memset(input, 0, sizeof(input));
+        memset(input, 4 << SCHEMA_FORM_BITS | FORM_STRUCT, depth);
+        ck_assert(decode((struct bytes){input, 2 * depth + 1}, &whole) ==
+                  (depth == SCHEMA_DEPTH_MAX));
+    }
+}
+
+TEST(corrupt_input_is_decoded_or_rejected_in_bounded_memory)
+{
+    uint8_t *input = mem_alloc(sizeof(SAMPLE));
+    struct whole whole;
+
+    for (size_t at = 0; at < sizeof(SAMPLE); at++) {
+        for (unsigned byte = 0; byte < 256; byte++) {
+            memcpy(input, SAMPLE, sizeof(SAMPLE));
+            input[at] = (uint8_t)byte;
+            bool is_valid = decode((struct bytes){input, sizeof(SAMPLE)}, &whole);
+            ck_assert(is_valid || byte != (uint8_t)SAMPLE[at]);
+            ck_assert_uint_le(arena.used, sizeof(struct part) * sizeof(SAMPLE));
+            arena_reset(&arena);
+        }
+    }
+    mem_free(input);
+}
+
+UNIT_MAIN(every_kind_of_field_has_its_documented_encoding_and_is_copied,
+          zero_fields_are_omitted_and_empty_ones_are_not_null,
+          integers_of_all_sizes_survive_a_round_trip,
+          malformed_input_and_broken_limits_are_rejected, the_nesting_of_unknown_fields_is_bounded,
+          corrupt_input_is_decoded_or_rejected_in_bounded_memory)
