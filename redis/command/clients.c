@@ -95,11 +95,11 @@ struct clients *clients_new(struct options *options, const struct clients_io *io
     calls_init(clients);
     large_value_init(clients);
     large_argument_init(clients);
-    clients->programs.scripts = scripts_new(
-        &(struct scripts_io){
-            .vm = {io->clock_ns, io->watch_script}, .log = log_for_script, .context = clients},
-        hash_seeded(BYTES_LITERAL("math.random"), seed));
-    clients->programs.runners = runners_new();
+    clients->scripts = scripts_new(&(struct scripts_io){.vm = {io->clock_ns, io->watch_script},
+                                                        .log = log_for_script,
+                                                        .context = clients},
+                                   hash_seeded(BYTES_LITERAL("math.random"), seed));
+    clients->runners = runners_new();
     command_stats_init(clients);
     activity_init(clients);
     dispatch_init(clients);
@@ -126,8 +126,8 @@ void clients_free(struct clients *clients)
     dispatch_release(clients);
     activity_release(clients);
     command_stats_release(clients);
-    runners_free(clients->programs.runners);
-    scripts_free(clients->programs.scripts);
+    runners_free(clients->runners);
+    scripts_free(clients->scripts);
     large_argument_release(clients);
     large_value_release(clients);
     operation_abandon_all(clients);
@@ -393,7 +393,7 @@ void clients_on_timer(struct clients *clients, struct now now)
 
 void clients_on_stats(struct clients *clients, struct now now)
 {
-    scripts_tick(clients->programs.scripts, now.ns);
+    scripts_tick(clients->scripts, now.ns);
 }
 
 unsigned clients_page(struct clients *clients, struct now now, struct bytes path, struct buf *out)

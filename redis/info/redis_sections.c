@@ -214,7 +214,7 @@ void redis_sections_put_errorstats(struct clients *clients, struct buf *out)
 
 static void put_script_memory(const struct clients *clients, struct buf *out)
 {
-    struct scripts_stats stats = scripts_stats(clients->programs.scripts);
+    struct scripts_stats stats = scripts_stats(clients->scripts);
 
     buf_printf(out, "used_memory_lua:%llu\r\nused_memory_vm_eval:%llu\r\n", (ull)stats.heap_size,
                (ull)stats.heap_size);

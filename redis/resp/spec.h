@@ -37,7 +37,7 @@ enum command_trait {
     COMMAND_PASSWORD = 1 << 14,        /* Checks a password, so login throttling applies. */
     COMMAND_PASSWORD_OPTION = 1 << 15, /* Can check a password if it has 5 or more arguments. */
 
-    /* Request coalescing (redis/session/coalesce.h). */
+    /* Request coalescing (redis/session/operation.h). */
     COMMAND_COALESCE_GET = 1 << 16,
     COMMAND_COALESCE_SET = 1 << 17,
     COMMAND_COALESCE_INCR = 1 << 18,

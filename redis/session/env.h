@@ -97,10 +97,8 @@ struct clients {
     struct large_arguments *large_arguments;
 
     /* Modules in redis/script/, redis/info/, redis/activity/ and redis/command/. */
-    struct {
-        struct scripts *scripts;
-        struct runners *runners;
-    } programs; /* The interpreters and fibers on which transactions run. */
+    struct scripts *scripts; /* The interpreters of transactions. */
+    struct runners *runners; /* The fibers of transactions. */
     struct command_stats *command_stats;
     struct dispatcher *dispatcher;
     struct blocked *blocked;
@@ -108,11 +106,9 @@ struct clients {
     struct access_time *access_times;
     struct config_state *config;
     struct activity *activity;
-    struct {
-        struct slowlog *slowlog;
-        struct acl_log *acl_log;
-        struct latency_events *latency_events;
-    } logs; /* Each is NULL until it is first used. */
+    struct slowlog *slowlog; /* Each of the three logs is NULL until it is first used. */
+    struct acl_log *acl_log;
+    struct latency_events *latency_events;
 };
 
 /* Return this node's view of the cluster. The view is borrowed until the current event ends. */

@@ -3,7 +3,7 @@
  * The pipelined commands of a session run concurrently, but a command whose key is in flight is
  * deferred: its call keeps a copy of the arguments, and commands on other keys continue. When a
  * call ends, the oldest deferred call on its key becomes runnable, together with the following
- * calls that can share one operation with it (coalesce.h). pipeline.c resumes the runnable calls.
+ * calls that can share one operation with it (operation.h). pipeline.c resumes the runnable calls.
  *
  * Keys are compared by ring position. A collision only delays a command. Pure. */
 #pragma once

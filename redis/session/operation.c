@@ -1,18 +1,341 @@
 #include "redis/session/operation.h"
 
+#include "base/mutant.h"
 #include "redis/session/admission.h"
-#include "redis/session/coalesce.h"
-#include "redis/session/guarantees_op.h"
+#include "redis/session/call.h"
+#include "redis/session/guarantees.h"
 #include "redis/session/inflight.h"
 #include "redis/session/invocation.h"
 #include "redis/session/keyspace_events.h"
 #include "redis/session/large_value.h"
 #include "redis/session/outcome.h"
+#include "redis/session/session.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
 
 static void send_query(struct clients *clients, struct cluster_query *query, uint64_t token)
 {
     query->waiter = (struct callback){clients->hooks.on_result, clients, token};
     clients->io.query(clients->io.context, query);
+}
+
+/* Pass an operation to the cluster on behalf of `token`, which must be in flight. */
+static void operation_send(struct clients *clients, const struct op *op, uint64_t token)
+{
+    send_query(clients, &(struct cluster_query){CLUSTER_QUERY_OPERATION, .op = op}, token);
+}
+
+static void operation_complete(struct clients *clients, uint64_t token,
+                               const struct op_result *result);
+
+/* ---- Session guarantees ----
+ *
+ * On a connection with RF.SESSION, each result is recorded (guarantees.h), a stale read is repeated
+ * with more replicas, and a read-modify-write asks enough replicas from the start. */
+
+struct guarded_op {
+    struct op op; /* A copy, to repeat a read. Only its key is valid among the borrowed fields. */
+    uint16_t digest; /* The digest of the value that a SET writes. */
+    uint8_t key[];
+};
+
+/* Return the smallest number of replicas that overlaps every majority. */
+static unsigned half_of(unsigned n)
+{
+    return n - n / 2;
+}
+
+/* Return how many replicas a read-modify-write must query, or 0 if any number will do. */
+static unsigned replicas_to_query(const struct call *call, const struct op *op)
+{
+    const struct view *view = clients_view(call->clients);
+    unsigned n = view->n;
+
+    if (MUTANT(session_queries_all)) {
+        return n;
+    }
+    switch (guarantees_query_scope(call->session->guarantees, guarantees_key_hash(op->key),
+                                   op->one_round, view->newest_epoch)) {
+    case QUERY_ALL:
+        return n;
+    case QUERY_HALF:
+        return half_of(n);
+    case QUERY_DEFAULT:
+        break;
+    }
+    /* Also overlap the writes of other clients, if that needs no more replicas than W. */
+    return op->w > n / 2 && !op->sloppy ? n + 1 - op->w : 0;
+}
+
+/* A repeated read counts as weak if the first attempt was weak. */
+static struct observation observation_of(const struct call *call, const struct guarded_op *guarded,
+                                         const struct op_result *result)
+{
+    const struct op *op = &guarded->op;
+    const struct view *view = clients_view(call->clients);
+    bool reads = op->kind == OP_GET || op->kind == OP_CAUSAL_GET;
+    bool only_reads = reads || (op->kind == OP_EXPIRE && result->removed == 0);
+    bool absent = only_reads ? !result->found : op->kind == OP_DEL || op->kind == OP_CAUSAL_DEL;
+    bool has_value = !absent && (op->kind == OP_GET || op->kind == OP_INCREMENT);
+    bool plain = only_reads ? result->plain : op->kind == OP_SET || op->kind == OP_DEL;
+    /* A linearizable read has waited for W replicas, even if an older node does not report that. */
+    bool on_majority = (result->held || (reads && !op->one_round)) && op->w > view->n / 2;
+    bool weak = op->one_round || call->consistency.one_round;
+
+    return (struct observation){
+        .version = {.key = guarantees_key_hash(op->key),
+                    .timestamp = result->timestamp,
+                    .digest = has_value ? guarantees_digest(result->value, result->expiry_ms)
+                                        : guarded->digest,
+                    .flags =
+                        (uint8_t)((weak ? OBSERVED_WEAK : 0U) | (absent ? OBSERVED_ABSENT : 0U) |
+                                  (plain ? OBSERVED_PLAIN : 0U) |
+                                  (on_majority ? OBSERVED_MAJORITY : 0U))},
+        .on_all_replicas = only_reads && result->settled,
+        .increments_only = only_reads && result->valueless,
+        .queried_half = op->r >= half_of(view->n),
+        .queried_all = op->r >= view->n,
+        .epoch = view->newest_epoch,
+    };
+}
+
+static void widen_read(const struct call *call, struct op *op, enum read_action action)
+{
+    unsigned n = clients_view(call->clients)->n;
+
+    op->r = (uint8_t)(action == READ_ONE_MORE          ? op->r + 1U
+                      : action == READ_HALF_AND_REPAIR ? MAX(op->r, half_of(n))
+                                                       : n);
+    if (action >= READ_HALF_AND_REPAIR) {
+        op->w = (uint8_t)MAX(op->w, n / 2 + 1);
+        op->one_round = false;
+    }
+}
+
+/* Prepare an operation before it starts, raising its R if necessary. Return the state for
+ * accept_guarded_result, which the caller frees with mem_free, or NULL if no guarantees apply. */
+static struct guarded_op *guard_op(const struct call *call, struct op *op)
+{
+    if (call->session == NULL || call->session->guarantees == NULL || op->kind == OP_EXPLAIN) {
+        return NULL;
+    }
+    struct guarded_op *guarded = mem_alloc_zero(1, sizeof(*guarded) + op->key.size);
+    guarded->op = *op;
+    guarded->digest = op->kind == OP_SET ? guarantees_digest(op->value, op->expiry_ms) : 0;
+    memcpy(guarded->key, op->key.data, op->key.size);
+    guarded->op.key = (struct bytes){guarded->key, op->key.size};
+
+    bool modifies = op->kind == OP_EXPIRE || op->kind == OP_INCREMENT ||
+                    (op->kind == OP_SET && (op->want_old || op->keep_expiry));
+    unsigned replicas = modifies ? replicas_to_query(call, op) : 0;
+    if (replicas > op->r || (replicas > 0 && op->one_round)) {
+        op->r = (uint8_t)MAX(replicas, op->r);
+        op->one_round = op->sloppy = false; /* A one-round write has no query phase. */
+    }
+    return guarded;
+}
+
+/* Record a result and return true. If the result is a read that is older than what the session has
+ * seen, return false and set `*retry` to the read to start instead; `*retry` borrows from
+ * `guarded`.
+ */
+static bool accept_guarded_result(const struct guarded_op *guarded, const struct call *call,
+                                  const struct op_result *result, struct op *retry)
+{
+    struct guarantees *guarantees = call->session == NULL ? NULL : call->session->guarantees;
+    const struct op *op = &guarded->op;
+
+    if (guarantees == NULL || result->outcome != OUTCOME_DONE) {
+        return true;
+    }
+    struct observation observation = observation_of(call, guarded, result);
+    bool reads = op->kind == OP_GET || op->kind == OP_CAUSAL_GET;
+    enum read_action action = reads ? guarantees_check_read(guarantees, &observation) : READ_ACCEPT;
+    if (action != READ_ACCEPT) {
+        *retry = *op;
+        widen_read(call, retry, action);
+        return false;
+    }
+    if (key_is_range_tombstone(op->key)) {
+        const struct place *place = clients_view(call->clients)->place;
+        guarantees_record_range_delete(guarantees, op->key, place->partitions_count,
+                                       result->timestamp);
+    } else {
+        guarantees_record(guarantees, &observation);
+    }
+    return true;
+}
+
+/* ---- Coalescing ---- */
+
+struct coalesce_member {
+    uint64_t token;
+    int64_t increment;
+};
+
+struct coalesce_group {
+    enum coalesce_kind kind;
+    uint32_t capacity, count;
+    uint32_t first, end; /* The current operation covers members first to end - 1. */
+    int64_t sum;         /* The increments of those members. */
+    bool in_flight;
+    bool starting;   /* operation_send is on the stack. */
+    bool overflowed; /* The last sum overflowed, so the next operation covers one member. */
+    struct op op;    /* The operation of the last member. */
+    uint8_t *key;    /* An owned copy, because increments can take several operations. */
+    struct coalesce_member members[];
+};
+
+/* Free a group whose operation will never end. `group` may be NULL. */
+static void coalesce_free(struct coalesce_group *group)
+{
+    if (group != NULL) {
+        mem_free(group->key);
+        mem_free(group);
+    }
+}
+
+void coalesce_open(struct clients *clients, enum coalesce_kind kind, uint32_t capacity)
+{
+    struct coalesce_group *group =
+        mem_alloc_zero(1, sizeof(*group) + capacity * sizeof(group->members[0]));
+
+    ASSERT(clients->open_group == NULL);
+    ASSERT(kind != COALESCE_NONE);
+    group->kind = kind;
+    group->capacity = capacity;
+    clients->open_group = group;
+}
+
+/* Add the operation of in-flight entry `token` to the open group. op->value must stay valid until
+ * coalesce_start. */
+static void coalesce_add(struct clients *clients, uint64_t token, const struct op *op)
+{
+    struct coalesce_group *group = clients->open_group;
+    bool is_first = group->count == 0;
+    bool want_old = group->op.want_old || op->want_old;
+
+    ASSERT(group->count < group->capacity);
+    struct coalesce_member *member = &group->members[group->count++];
+    member->token = token;
+    if (group->kind == COALESCE_INCR) {
+        bool is_integer = bytes_to_i64(op->value, &member->increment);
+        ASSERT(is_integer);
+    }
+    if (is_first) {
+        group->key = mem_alloc(op->key.size);
+        memcpy(group->key, op->key.data, op->key.size);
+    } else {
+        inflight_set_weight(clients, inflight_find(clients, token), 0);
+    }
+    if (is_first || !MUTANT(coalesce_first_only)) {
+        group->op = *op;
+    }
+    group->op.key = (struct bytes){group->key, op->key.size};
+    group->op.want_old = want_old;
+}
+
+/* Cover up to `count_max` increments with the next operation. Only increments of one sign are
+ * summed, so that no intermediate value overflows unless the final value does. */
+static void sum_increments(struct coalesce_group *group, uint32_t count_max)
+{
+    bool has_positive = false, has_negative = false;
+    int64_t sum;
+
+    group->sum = 0;
+    for (group->end = group->first; group->end < group->first + count_max; group->end++) {
+        int64_t increment = group->members[group->end].increment;
+        has_positive = has_positive || increment > 0;
+        has_negative = has_negative || increment < 0;
+        if ((has_positive && has_negative) || __builtin_add_overflow(group->sum, increment, &sum)) {
+            break;
+        }
+        if (group->end == group->first || !MUTANT(coalesce_first_only)) {
+            group->sum = sum;
+        }
+    }
+}
+
+/* Start operations until one stays in flight or all members are complete. */
+static void advance(struct clients *clients, struct coalesce_group *group)
+{
+    while (group->first < group->count) {
+        struct op op = group->op;
+        uint64_t token = group->members[group->first].token;
+        struct inflight_entry *entry = inflight_find(clients, token);
+        char text[24];
+
+        group->end = group->count;
+        if (group->kind == COALESCE_INCR) {
+            sum_increments(group, group->overflowed ? 1 : group->count - group->first);
+            (void)snprintf(text, sizeof(text), "%" PRId64, group->sum);
+            op.value = bytes_of(text);
+        }
+        ASSERT(group->end > group->first);
+        group->in_flight = group->starting = true;
+        entry->op.group = group;
+        inflight_set_weight(clients, entry, MAX(entry->weight, 1U));
+        operation_send(clients, &op, token);
+        group->starting = false;
+        if (group->in_flight) {
+            return;
+        }
+    }
+    coalesce_free(group);
+}
+
+void coalesce_start(struct clients *clients)
+{
+    struct coalesce_group *group = clients->open_group;
+
+    clients->open_group = NULL;
+    advance(clients, group);
+}
+
+static void complete_members(struct clients *clients, struct coalesce_group *group,
+                             const struct op_result *result)
+{
+    uint32_t first = group->first, end = group->end;
+    bool done = result->outcome == OUTCOME_DONE;
+    int64_t total = 0;
+    bool is_counter = done && group->kind == COALESCE_INCR && bytes_to_i64(result->value, &total);
+    uint64_t counter = (uint64_t)total - (uint64_t)group->sum;
+    char text[24];
+
+    group->first = end;
+    for (uint32_t i = first; i < end; i++) {
+        struct op_result own = *result;
+        if (done && group->kind != COALESCE_GET) {
+            own.found = result->found || i > first; /* The first write has created the key. */
+        }
+        if (is_counter) {
+            counter += (uint64_t)group->members[i].increment;
+            (void)snprintf(text, sizeof(text), "%" PRId64, (int64_t)counter);
+            own.value = bytes_of(text);
+        }
+        operation_complete(clients, group->members[i].token, &own);
+    }
+}
+
+/* Derive each member's result from the result of the group's operation, and complete the members.
+ * If some increments could not be summed, start the next operation for those. */
+static void coalesce_on_result(struct clients *clients, struct coalesce_group *group,
+                               const struct op_result *result)
+{
+    group->in_flight = false;
+    if (result->outcome == OUTCOME_NO_QUORUM &&
+        group->op.waited_ms + result->waited_ms >= group->op.timeout_ms) {
+        group->end = group->count; /* The remaining members have waited just as long. */
+    }
+    group->overflowed = result->outcome == OUTCOME_OVERFLOW && group->end - group->first > 1;
+    if (!group->overflowed) {
+        complete_members(clients, group, result);
+    }
+    if (!group->starting) {
+        advance(clients, group);
+    }
 }
 
 /* ---- Operations on one key ---- */
@@ -107,18 +430,13 @@ void operation_submit(struct call *call, uint32_t part, const struct op *op)
         return;
     }
     entry->op.is_lookup = is_lookup(call, op);
-    entry->op.guarded = guarantees_op_begin(call, &sent);
+    entry->op.guarded = guard_op(call, &sent);
     entry->op.event = keyspace_events_begin(call, &sent);
     if (clients->open_group != NULL) {
         coalesce_add(clients, token, &sent);
     } else {
         operation_send(clients, &sent, token);
     }
-}
-
-void operation_send(struct clients *clients, const struct op *op, uint64_t token)
-{
-    send_query(clients, &(struct cluster_query){CLUSTER_QUERY_OPERATION, .op = op}, token);
 }
 
 /* Check a result against the session's guarantees. If the result is too old, repeat the read with
@@ -130,7 +448,7 @@ static bool retry_stale_read(const struct inflight_entry *entry, const struct op
     if (entry->op.guarded == NULL) {
         return false;
     }
-    bool is_stale = !guarantees_op_accept(entry->op.guarded, entry->call, result, &retry);
+    bool is_stale = !accept_guarded_result(entry->op.guarded, entry->call, result, &retry);
     if (is_stale) {
         operation_start(entry->call, entry->part, &retry);
     }
@@ -138,7 +456,9 @@ static bool retry_stale_read(const struct inflight_entry *entry, const struct op
     return is_stale;
 }
 
-void operation_complete(struct clients *clients, uint64_t token, const struct op_result *result)
+/* Deliver a result to the one call that `token` belongs to. `token` must be in flight. */
+static void operation_complete(struct clients *clients, uint64_t token,
+                               const struct op_result *result)
 {
     struct inflight_entry entry = inflight_remove(clients, inflight_find(clients, token));
     struct call *call = entry.call;

@@ -26,13 +26,31 @@ enum run operation_read_key(struct invocation *in,
 void operation_start(struct call *call, uint32_t part, const struct op *op);
 /* Start an operation like operation_start, but never split its value into chunks. */
 void operation_submit(struct call *call, uint32_t part, const struct op *op);
-/* Pass an operation to the cluster on behalf of `token`, which must be in flight. */
-void operation_send(struct clients *clients, const struct op *op, uint64_t token);
 /* Handle the result of the query or operation `token`, whose entry is `entry`. */
 void operation_on_result(struct clients *clients, struct inflight_entry *entry, uint64_t token,
                          const void *result);
-/* Deliver a result to the one call that `token` belongs to. `token` must be in flight. */
-void operation_complete(struct clients *clients, uint64_t token, const struct op_result *result);
+
+/* ---- Coalescing: one operation for several commands on the same key ----
+ *
+ * A session's commands on one key run in order, and each write costs a round trip and a disk sync.
+ * The commands that wait behind it are all concurrent from the client's point of view, so they may
+ * take effect at one instant without violating linearizability. Of several SETs only the last is
+ * written, one read serves several GETs, and one increment adds the sum of several INCRs. Each
+ * command gets the reply that it would have got alone.
+ *
+ *     SET k 1   |  SET k 2, SET k 3, SET k 4  |  INCR k, INCR k
+ *     at once   |  second operation           |  third operation
+ *
+ * key_order.c chooses the commands. */
+
+/* Open a group for at most `capacity` operations of one kind, key and session. Until
+ * coalesce_start, operation_submit adds to the group instead of starting operations. No other group
+ * may be open. */
+void coalesce_open(struct clients *clients, enum coalesce_kind kind, uint32_t capacity);
+/* Close the open group and start its operation. The group frees itself after the last result. */
+void coalesce_start(struct clients *clients);
+
+/* ---- Other queries ---- */
 
 /* Start a query, whose waiter this function sets. `on_result` receives the result that
  * quorum/cluster_query.h gives for its kind, or `busy` if the table is full. call->session is NULL

@@ -46,10 +46,10 @@ static void add_entry(struct session *session, const char *context, enum acl_den
     struct clients *clients = session->clients;
     struct buf client;
 
-    if (clients->logs.acl_log == NULL) {
-        clients->logs.acl_log = mem_alloc_zero(1, sizeof(*clients->logs.acl_log));
+    if (clients->acl_log == NULL) {
+        clients->acl_log = mem_alloc_zero(1, sizeof(*clients->acl_log));
     }
-    struct acl_log *log = clients->logs.acl_log;
+    struct acl_log *log = clients->acl_log;
     struct denial entry = {
         .count = 1, .denial = denial, .context = context, .at_ms = clients->now.wall_ms};
     unsigned at = 0;
@@ -110,7 +110,7 @@ static void reply_entry(struct reply *reply, const struct denial *entry, int64_t
 
 enum run run_acl_log(struct invocation *in)
 {
-    struct acl_log *log = in->clients->logs.acl_log;
+    struct acl_log *log = in->clients->acl_log;
     int64_t wanted = 10;
 
     if (in->argc > 3) {
@@ -136,5 +136,5 @@ enum run run_acl_log(struct invocation *in)
 
 void acl_log_release(struct clients *clients)
 {
-    mem_free(clients->logs.acl_log);
+    mem_free(clients->acl_log);
 }

@@ -14,5 +14,5 @@ void acl_log_add(struct invocation *in, enum acl_denial denial, struct bytes use
 void acl_log_add_script(struct session *session, enum acl_denial denial, struct bytes object);
 /* ACL LOG [count | RESET]: reply with the newest entries (10 by default), or clear the log. */
 enum run run_acl_log(struct invocation *in);
-/* Free clients->logs.acl_log. */
+/* Free clients->acl_log. */
 void acl_log_release(struct clients *clients);

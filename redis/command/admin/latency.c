@@ -116,12 +116,11 @@ void latency_monitor_add(struct clients *clients, const struct command *command,
     if (threshold_ms == 0 || ms < threshold_ms) {
         return;
     }
-    if (clients->logs.latency_events == NULL) {
-        clients->logs.latency_events = mem_alloc_zero(1, sizeof(*clients->logs.latency_events));
+    if (clients->latency_events == NULL) {
+        clients->latency_events = mem_alloc_zero(1, sizeof(*clients->latency_events));
     }
     bool fast = strstr(command->flags, "fast") != NULL;
-    struct spikes *event =
-        clients->logs.latency_events->by_event + (fast ? EVENT_FAST : EVENT_COMMAND);
+    struct spikes *event = clients->latency_events->by_event + (fast ? EVENT_FAST : EVENT_COMMAND);
     int64_t unix_s = clients->now.wall_ms / 1000;
     event->worst_ms = MAX(event->worst_ms, ms);
     if (event->count > 0 && event->samples[event->count - 1].unix_s == unix_s) {
@@ -139,8 +138,8 @@ void latency_monitor_add(struct clients *clients, const struct command *command,
 /* Return the named event, or NULL if it is unknown or has no samples. */
 static struct spikes *event_find(struct clients *clients, struct bytes name)
 {
-    for (unsigned i = 0; clients->logs.latency_events != NULL && i < EVENTS_COUNT; i++) {
-        struct spikes *event = clients->logs.latency_events->by_event + i;
+    for (unsigned i = 0; clients->latency_events != NULL && i < EVENTS_COUNT; i++) {
+        struct spikes *event = clients->latency_events->by_event + i;
         if (event->count > 0 && bytes_equal(name, bytes_of(NAMES[i]))) {
             return event;
         }
@@ -334,5 +333,5 @@ enum run run_latency_doctor(struct invocation *in)
 
 void latency_monitor_release(struct clients *clients)
 {
-    mem_free(clients->logs.latency_events);
+    mem_free(clients->latency_events);
 }

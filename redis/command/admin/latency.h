@@ -24,5 +24,5 @@ enum run run_latency_reset(struct invocation *in);
 enum run run_latency_graph(struct invocation *in);
 /* LATENCY DOCTOR: summarize the samples as text. */
 enum run run_latency_doctor(struct invocation *in);
-/* Free clients->logs.latency_events. */
+/* Free clients->latency_events. */
 void latency_monitor_release(struct clients *clients);

@@ -57,7 +57,7 @@ enum run run_module_refused(struct invocation *in)
 
 enum run run_script_kill(struct invocation *in)
 {
-    scripts_kill(in->clients->programs.scripts, in->command->variant == 1, &in->reply);
+    scripts_kill(in->clients->scripts, in->command->variant == 1, &in->reply);
     return RUN_REPLIED;
 }
 

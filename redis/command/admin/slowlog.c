@@ -32,11 +32,11 @@ struct slowlog {
 
 static struct slowlog *log_of(struct clients *clients)
 {
-    if (clients->logs.slowlog == NULL) {
-        clients->logs.slowlog = mem_alloc_zero(1, sizeof(*clients->logs.slowlog));
-        list_init(&clients->logs.slowlog->entries);
+    if (clients->slowlog == NULL) {
+        clients->slowlog = mem_alloc_zero(1, sizeof(*clients->slowlog));
+        list_init(&clients->slowlog->entries);
     }
-    return clients->logs.slowlog;
+    return clients->slowlog;
 }
 
 static void put_arg(struct buf *args, struct bytes word)
@@ -86,16 +86,16 @@ static void drop_oldest(struct slowlog *log)
 
 static void slowlog_reset(struct clients *clients)
 {
-    while (clients->logs.slowlog != NULL && clients->logs.slowlog->count > 0) {
-        drop_oldest(clients->logs.slowlog);
+    while (clients->slowlog != NULL && clients->slowlog->count > 0) {
+        drop_oldest(clients->slowlog);
     }
 }
 
 static void trim(struct clients *clients)
 {
-    while (clients->logs.slowlog != NULL &&
-           clients->logs.slowlog->count > clients->options->slowlog_max_len) {
-        drop_oldest(clients->logs.slowlog);
+    while (clients->slowlog != NULL &&
+           clients->slowlog->count > clients->options->slowlog_max_len) {
+        drop_oldest(clients->slowlog);
     }
 }
 
@@ -221,5 +221,5 @@ enum run run_slowlog_reset(struct invocation *in)
 void slowlog_release(struct clients *clients)
 {
     slowlog_reset(clients);
-    mem_free(clients->logs.slowlog);
+    mem_free(clients->slowlog);
 }

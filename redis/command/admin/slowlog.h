@@ -19,5 +19,5 @@ enum run run_slowlog_get(struct invocation *in);
 enum run run_slowlog_len(struct invocation *in);
 /* SLOWLOG RESET: discard all entries. */
 enum run run_slowlog_reset(struct invocation *in);
-/* Free clients->logs.slowlog. */
+/* Free clients->slowlog. */
 void slowlog_release(struct clients *clients);
