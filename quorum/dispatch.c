@@ -5,9 +5,6 @@
 #include "quorum/blob/fetch.h"
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/coordinator/forward.h"
-#include "quorum/coordinator/query.h"
-#include "quorum/coordinator/replicate.h"
-#include "quorum/coordinator/reroute.h"
 #include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
 #include "quorum/hints/hint_replay.h"
@@ -18,12 +15,18 @@
 #include "quorum/transfer/receive.h"
 #include "quorum/transfer/send.h"
 
+static void on_response(struct quorum *quorum, uint16_t from, const struct message *message)
+{
+    rounds_observe(&quorum->rounds, from, message);
+    (void)pending_on_response(&quorum->env, from, message);
+}
+
 static void on_ack(struct quorum *quorum, uint16_t from, uint64_t id)
 {
     if (id >> 63 != 0) {
         hint_on_ack(&quorum->hints, from, id);
-    } else if (!txn_ops_on_ack(&quorum->txn.ops, from, id)) {
-        replicate_on_ack(&quorum->coordinator, from, id);
+    } else {
+        on_response(quorum, from, &(struct message){.type = MESSAGE_ACKS, .request = id});
     }
 }
 
@@ -39,24 +42,14 @@ static void on_acks(struct quorum *quorum, uint16_t from, const struct message *
 /* Route a refusal by the tag bits of its request id. */
 static void on_refuse(struct quorum *quorum, uint16_t from, const struct message *message)
 {
-    if (message->refusal.reason == REFUSE_LATE) {
-        if (!reroute_on_late(&quorum->coordinator, from, message->request)) {
-            on_ack(quorum, from, message->request);
-        }
+    if (message->refusal.reason == REFUSE_LATE && message->request >> 63 != 0) {
+        hint_on_ack(&quorum->hints, from, message->request);
     } else if (message->request >> 63 != 0) {
         hint_on_refuse(&quorum->hints, from, message->request);
     } else if ((message->request & TRANSFER_ID) != 0) {
         transfer_on_refuse(&quorum->transfers, from, message);
     } else {
-        reroute_on_refusal(&quorum->coordinator, from, message);
-        (void)txn_ops_on_message(&quorum->txn.ops, from, message);
-    }
-}
-
-static void on_read_response(struct quorum *quorum, uint16_t from, const struct message *message)
-{
-    if (!txn_ops_on_message(&quorum->txn.ops, from, message)) {
-        query_on_response(&quorum->coordinator, from, message);
+        on_response(quorum, from, message);
     }
 }
 

@@ -3,7 +3,6 @@
 #include "quorum/membership.h"
 
 #include "quorum/blob/fetch.h"
-#include "quorum/coordinator/reroute.h"
 #include "quorum/env/members.h"
 #include "quorum/env/placement.h"
 #include "quorum/hints/hint_replay.h"
@@ -21,6 +20,7 @@ static void member_changed(struct quorum *quorum, uint16_t member, bool live, bo
 {
     ASSERT(quorum->env.members[member].live == live);
     if (live) {
+        member_reset_latencies(&quorum->env, member);
         /* The epochs must precede any response or acknowledgement. */
         store_epochs_send(&quorum->store_epochs, member);
         blobs_on_member(&quorum->blobs, member, fresh);
@@ -30,8 +30,6 @@ static void member_changed(struct quorum *quorum, uint16_t member, bool live, bo
         subscriber_on_member_live(&quorum->subscriber, member, fresh);
     }
     anti_entropy_on_member(&quorum->anti_entropy, member, live && fresh);
-    reroute_on_member(&quorum->coordinator, member, live, fresh);
-    reroute_end_stranded(&quorum->coordinator);
     txn_protocol_on_member(&quorum->txn, member, live);
     page_gc_on_member(&quorum->page_gc);
     transfer_on_member(&quorum->transfers, member, live, fresh);
@@ -61,7 +59,6 @@ void quorum_on_member(struct quorum *quorum, struct now now, uint16_t member, en
     }
     pending_on_member(&quorum->env,
                       (struct member_change){member, was_live, changed && live && fresh});
-    reroute_retry_suspect_waits(&quorum->coordinator);
     txn_scheduler_on_member(&quorum->scheduler, member, changed && fresh);
     env_leave(&quorum->env);
 }

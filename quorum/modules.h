@@ -36,6 +36,7 @@ struct quorum {
     struct fence fence;
     struct replica replica;
     struct hints hints;
+    struct rounds rounds;
     struct coordinator coordinator;
     struct txn_protocol txn;
     struct txn_scheduler scheduler;

@@ -41,12 +41,11 @@ static void prefetch_acks(const struct quorum *quorum, struct bytes acks)
     size_t size = MIN(acks.size, (size_t)ACKS_PREFETCH_MAX * 8);
 
     for (size_t i = 0; i + 8 <= size; i += 8) {
-        map_prefetch(&quorum->coordinator.requests, be64_at(acks.data + i));
+        map_prefetch(&quorum->env.pending.by_id, be64_at(acks.data + i));
     }
     for (size_t i = 0; i + 8 <= size; i += 8) {
-        const struct request *request =
-            map_get(&quorum->coordinator.requests, be64_at(acks.data + i));
-        mem_prefetch(request, sizeof(*request));
+        mem_prefetch(map_get(&quorum->env.pending.by_id, be64_at(acks.data + i)),
+                     sizeof(struct request));
     }
 }
 
@@ -60,7 +59,7 @@ static void pass_slots(const struct quorum *quorum, const struct message *messag
         cache_prefetch_slot(&quorum->vnode.store.cache, prefetch->hash);
         mem_prefetch(prefetch->partition, offsetof(struct vnode, reports));
     } else if (message->type == MESSAGE_READ_RESPONSE) {
-        map_prefetch(&quorum->coordinator.requests, message->request);
+        map_prefetch(&quorum->env.pending.by_id, message->request);
     }
 }
 
@@ -76,14 +75,17 @@ static void pass_entries(const struct quorum *quorum, const struct message *mess
             summary_prefetch(&quorum->vnode.summary, message->key);
         }
     } else if (message->type == MESSAGE_READ_RESPONSE) {
-        prefetch->request = map_get(&quorum->coordinator.requests, message->request);
-        mem_prefetch(prefetch->request, sizeof(*prefetch->request));
+        mem_prefetch(map_get(&quorum->env.pending.by_id, message->request), sizeof(struct request));
     }
 }
 
 /* Pass 3: prefetch the cache slot of a read response's key, which its request will use next. */
-static void pass_request_slots(const struct quorum *quorum, struct prefetch *prefetch)
+static void pass_request_slots(const struct quorum *quorum, const struct message *message,
+                               struct prefetch *prefetch)
 {
+    if (message->type == MESSAGE_READ_RESPONSE) {
+        prefetch->request = request_find(&quorum->coordinator, message->request);
+    }
     if (prefetch->request != NULL) {
         prefetch->partition = partition_at(quorum, prefetch->request->partition);
         cache_prefetch_slot(&quorum->vnode.store.cache, prefetch->request->key_hash);
@@ -119,7 +121,7 @@ void quorum_prefetch(const struct quorum *quorum, const struct message *messages
         pass_entries(quorum, &messages[i], &prefetch[i]);
     }
     for (size_t i = 0; i < count; i++) {
-        pass_request_slots(quorum, &prefetch[i]);
+        pass_request_slots(quorum, &messages[i], &prefetch[i]);
     }
     for (size_t i = 0; i < count; i++) {
         pass_request_entries(quorum, &prefetch[i]);

@@ -3,7 +3,6 @@
 
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/coordinator/request.h"
-#include "quorum/coordinator/reroute.h"
 #include "quorum/dispatch.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/hlc.h"
@@ -30,12 +29,13 @@ struct quorum *quorum_new(const struct options *config, const struct quorum_opti
     fence_init(&quorum->fence, &quorum->vnode);
     replica_init(&quorum->replica, &quorum->vnode);
     hints_init(&quorum->hints, &quorum->vnode);
-    coordinator_init(&quorum->coordinator, &quorum->vnode, &quorum->blobs, &quorum->fence);
-    txn_protocol_init(&quorum->txn, &quorum->vnode, &quorum->blobs, &quorum->fence);
+    rounds_init(&quorum->rounds, &quorum->vnode, &quorum->blobs, &quorum->fence);
+    coordinator_init(&quorum->coordinator, &quorum->rounds);
+    txn_protocol_init(&quorum->txn, &quorum->rounds);
     txn_scheduler_init(&quorum->scheduler, &quorum->env, &quorum->coordinator, &quorum->txn);
     key_scans_init(&quorum->key_scans, &quorum->vnode, &quorum->coordinator);
     dbsize_init(&quorum->dbsize, &quorum->vnode);
-    store_epochs_init(&quorum->store_epochs, &quorum->vnode, &quorum->coordinator);
+    store_epochs_init(&quorum->store_epochs, &quorum->vnode, &quorum->rounds);
     transfers_init(&quorum->transfers, &quorum->vnode, &quorum->store_epochs);
     page_gc_init(&quorum->page_gc, &quorum->vnode, &quorum->coordinator, &quorum->txn);
     sweep_init(&quorum->sweep, &quorum->vnode, &quorum->blobs, &quorum->coordinator,
@@ -52,6 +52,10 @@ struct quorum *quorum_new(const struct options *config, const struct quorum_opti
 void quorum_free(struct quorum *quorum)
 {
     ASSERT(quorum->env.depth == 0);
+    /* Some modules free their timers without cancelling them. */
+    for (struct heap_item *item; (item = heap_first(&quorum->env.timers->heap)) != NULL;) {
+        heap_remove(&quorum->env.timers->heap, item);
+    }
     scrub_release(&quorum->scrub);
     disk_scan_release(&quorum->disk_scan);
     anti_entropy_release(&quorum->anti_entropy);
@@ -84,7 +88,6 @@ void quorum_on_resume(struct quorum *quorum, struct now now, uint64_t paused_ns)
     ASSERT(quorum->env.depth == 0);
     env_enter(&quorum->env, now);
     env_on_resume(&quorum->env, paused_ns);
-    reroute_on_resume(&quorum->coordinator, paused_ns);
     txn_protocol_on_resume(&quorum->txn, paused_ns);
     txn_scheduler_on_resume(&quorum->scheduler, paused_ns);
     blobs_on_resume(&quorum->blobs, paused_ns);
@@ -164,10 +167,8 @@ void quorum_drain(struct quorum *quorum, struct now now, uint64_t until_ns)
 {
     env_enter(&quorum->env, now);
     env_drain(&quorum->env, until_ns);
-    reroute_on_drain(&quorum->coordinator);
     txn_calls_drain(&quorum->txn.calls);
     txn_scheduler_drain(&quorum->scheduler);
-    reroute_end_stranded(&quorum->coordinator);
     env_leave(&quorum->env);
 }
 

@@ -88,7 +88,7 @@ void anti_entropy_init(struct anti_entropy *anti_entropy, struct vnode_layer *la
         .health = &layer->health,
         .store = &layer->store,
         .readiness = &layer->readiness,
-        .coordinator = transfers->coordinator,
+        .coordinator = orphan_scan->coordinator,
         .transfers = transfers,
         .sweep = sweep,
         .orphan_scan = orphan_scan,

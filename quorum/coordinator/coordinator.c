@@ -11,10 +11,10 @@
 #include "quorum/coordinator/request.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
+#include "quorum/env/placement.h"
 #include "quorum/env/send.h"
-#include "quorum/vnode/handoff_state.h"
+#include "quorum/round/sloppy.h"
 #include "quorum/vnode/layer.h"
-#include "quorum/vnode/status.h"
 #include "quorum/vnode/store.h"
 
 /* -- Admission: rejects or forwards a request that cannot succeed on this node.
@@ -30,58 +30,58 @@ static bool check_local_replica(struct coordinator *coordinator, struct request 
         forward_request(coordinator, request);
         return false;
     }
-    if (request->self == REQUEST_NOT_REPLICA) {
-        forward_or_refuse(coordinator, request, REFUSE_EPOCH);
-        return false;
-    }
-    if ((vnode_is_syncing(coordinator->vnodes, request->partition) &&
-         !MUTANT(catch_up_serves_reads)) ||
-        handoff_is_joining(coordinator->vnodes, request->partition)) {
-        forward_or_refuse(coordinator, request, REFUSE_SYNCING);
+    if (!rounds_can_run(coordinator->rounds, request->partition)) {
+        bool is_replica = request->round.self != ROUND_NOT_REPLICA;
+        forward_or_refuse(coordinator, request, is_replica ? REFUSE_SYNCING : REFUSE_EPOCH);
         return false;
     }
     return true;
 }
 
-static bool check_quorum(struct coordinator *coordinator, struct request *request, int need)
+static unsigned usable_fallbacks(const struct coordinator *coordinator,
+                                 const struct request *request)
 {
-    unsigned needed, got;
+    return request_is_sloppy(request)
+               ? sloppy_usable_fallbacks(coordinator->env, request->partition,
+                                         request_is_small(request))
+               : 0;
+}
 
-    if (request_check_quorum(request, request_ready(coordinator, request),
-                             sloppy_usable_fallbacks(coordinator, request), need, &needed, &got)) {
+/* Fail the request unless the `ready` replicas and `spare` fallbacks can form `need`. */
+static bool check_quorum(struct coordinator *coordinator, struct request *request,
+                         struct tally need, uint32_t ready, unsigned spare)
+{
+    if (tally_is_possible(need, ready, spare)) {
         return true;
     }
-    ASSERT(got < needed);
-    request_fail(coordinator, request, OUTCOME_NO_QUORUM, needed, got);
+    struct tally_count count = tally_count(need, ready, spare);
+    request_fail(coordinator, request, OUTCOME_NO_QUORUM, count.needed, count.got);
     return false;
 }
 
 /* A write needs free disk space on the coordinator and on W replicas. A fallback can stand in for
  * an unreachable replica, but not for a full one: anti-entropy updates that one later. */
-static bool check_disk_space(struct coordinator *coordinator, struct request *request)
+static bool check_disk_space(struct coordinator *coordinator, struct request *request,
+                             uint32_t ready, unsigned fallbacks)
 {
-    uint32_t ready = request_ready(coordinator, request);
-    uint32_t writable = ready & request_with_space(coordinator, request);
-    unsigned unreachable = request->replicas_count - replica_count(ready), needed, got;
-    unsigned spare = MIN(sloppy_usable_fallbacks(coordinator, request), unreachable);
+    const struct round *round = &request->round;
+    uint32_t writable = ready & round_with_space(round, request_is_small(request));
+    unsigned spare = MIN(fallbacks, round->replicas_count - replica_count(ready));
 
     ASSERT(op_is_write(request->op.kind));
-    if (request_check_quorum(request, writable, spare, NEED_W, &needed, &got)) {
-        if ((writable & request_self_bit(request)) != 0) {
+    if (tally_is_possible(round->w, writable, spare)) {
+        if ((writable & round_self_bit(round)) != 0) {
             return true;
         }
         if (writable != 0 && request->origin.member == QUORUM_MEMBER_NONE &&
             request->op.kind != OP_DELETE_EXPIRED) {
-            request_clear_responses(request);
             forward_request(coordinator, request);
             return false;
         }
     }
-    if (!request_check_quorum(request, ready, spare, NEED_W, &needed, &got)) {
-        request_fail(coordinator, request, OUTCOME_NO_QUORUM, needed, got);
-    } else {
+    if (check_quorum(coordinator, request, round->w, ready, spare)) {
         coordinator->env->stats.outcome_disk_full++;
-        request_fail_quorum(coordinator, request, OUTCOME_DISK_FULL, NEED_W, writable);
+        request_fail_quorum(coordinator, request, OUTCOME_DISK_FULL, round->w, writable);
     }
     return false;
 }
@@ -91,29 +91,38 @@ static bool check_disk_space(struct coordinator *coordinator, struct request *re
  * replicas are ready, OUTCOME_BUSY during a write stall, or OUTCOME_DISK_FULL if disks are full. */
 static bool admission_begin(struct coordinator *coordinator, struct request *request)
 {
-    ASSERT(request->query.queried == 0);
+    const struct round *round = &request->round;
+
+    ASSERT(round->kind == ROUND_NONE);
     if (!check_local_replica(coordinator, request)) {
         return false;
     }
+    uint32_t ready = round_ready(round);
     if (!op_is_write(request->op.kind)) {
-        return request->op.kind == OP_EXPLAIN || check_quorum(coordinator, request, NEED_R);
+        return request->op.kind == OP_EXPLAIN ||
+               check_quorum(coordinator, request, round->r, ready, 0);
     }
-    int need = request_is_single_phase(request) ? NEED_W : NEED_R | NEED_W;
-    if (!check_quorum(coordinator, request, need)) {
+    struct tally need = request_is_single_phase(request) ? round->w : tally_max(round->r, round->w);
+    unsigned fallbacks = usable_fallbacks(coordinator, request);
+    if (!check_quorum(coordinator, request, need, ready, fallbacks)) {
         return false;
     }
     if (write_stall_refuses(coordinator->env)) {
-        request_fail(coordinator, request, OUTCOME_BUSY, request->w[0], 0);
+        request_fail(coordinator, request, OUTCOME_BUSY, request->round.w.needed[0], 0);
         return false;
     }
-    return check_disk_space(coordinator, request);
+    return check_disk_space(coordinator, request, ready, fallbacks);
 }
 
 bool admission_before_write(struct coordinator *coordinator, struct request *request)
 {
+    uint32_t ready = round_ready(&request->round);
+    unsigned fallbacks = usable_fallbacks(coordinator, request);
+
     ASSERT(request->state == REQUEST_DECIDING);
-    return check_quorum(coordinator, request, NEED_W) &&
-           (MUTANT(disk_space_not_rechecked) || check_disk_space(coordinator, request));
+    return check_quorum(coordinator, request, request->round.w, ready, fallbacks) &&
+           (MUTANT(disk_space_not_rechecked) ||
+            check_disk_space(coordinator, request, ready, fallbacks));
 }
 
 /* The local record is unreadable, so another replica should coordinate. If no readable copy exists
@@ -128,10 +137,10 @@ static bool handle_unreadable(struct coordinator *coordinator, struct request *r
         local->object = &EMPTY;
         return true;
     }
-    if (!unrecoverable && replica_count(request_ready(coordinator, request)) > 1) {
+    if (!unrecoverable && replica_count(round_ready(&request->round)) > 1) {
         forward_or_refuse(coordinator, request, REFUSE_UNREADABLE);
     } else {
-        request_fail(coordinator, request, OUTCOME_UNREADABLE, request->r[0], 0);
+        request_fail(coordinator, request, OUTCOME_UNREADABLE, request->round.r.needed[0], 0);
     }
     return false;
 }
@@ -158,7 +167,6 @@ static void on_loaded(struct coordinator *coordinator, uint64_t id, enum err err
                       const struct object *object, uint64_t sequence);
 static void on_disk_read(void *context, const struct load_waiter *waiter, struct bytes key,
                          enum err err);
-static void on_timer(void *context, struct timer *timer);
 
 /* -- The main path. */
 
@@ -167,13 +175,13 @@ void coordinator_start(struct coordinator *coordinator, const struct op *op, str
     struct env *env = coordinator->env;
 
     env_note_request(env);
-    if (env->now.ns >= env->drain_ns || coordinator->requests.count >= env->config->requests_max) {
+    if (env->now.ns >= env->drain_ns || env->requests_in_flight >= env->config->requests_max) {
         struct op_result busy = {.outcome = OUTCOME_BUSY, .slot = key_slot(op->key)};
         env->stats.outcome_busy++;
         callback_run(&waiter, &busy);
         return;
     }
-    struct request *request = request_new(coordinator, op, on_timer);
+    struct request *request = request_new(coordinator, op);
     request->waiter = waiter;
     begin(coordinator, request);
 }
@@ -182,7 +190,6 @@ void coordinator_start(struct coordinator *coordinator, const struct op *op, str
 static void begin(struct coordinator *coordinator, struct request *request)
 {
     ASSERT(request->state == REQUEST_LOADING);
-    request->epoch = coordinator->env->replicas[request->partition].epoch;
     if (admission_begin(coordinator, request)) {
         coordinator_load(coordinator, request, REQUEST_LOADING);
     }
@@ -194,12 +201,12 @@ void coordinator_load(struct coordinator *coordinator, struct request *request,
     struct object object;
     uint64_t sequence = 0;
     const struct load_waiter waiter = {
-        .on_load = on_disk_read, .context = coordinator, .id = request->id};
+        .on_load = on_disk_read, .context = coordinator, .id = request->round.pending.id};
 
     ASSERT(state == REQUEST_LOADING || state == REQUEST_DECIDING);
     request_move(coordinator, request, state);
     if (store_load(coordinator->store, request->op.key, waiter, &object, &sequence) == LOAD_READY) {
-        on_loaded(coordinator, request->id, OK, &object, sequence);
+        on_loaded(coordinator, request->round.pending.id, OK, &object, sequence);
     }
 }
 
@@ -244,26 +251,7 @@ static void on_loaded(struct coordinator *coordinator, uint64_t id, enum err err
     }
 }
 
-/* -- Timeouts, restarts and forwarded requests. */
-
-static void on_timer(void *context, struct timer *timer)
-{
-    struct coordinator *coordinator = context;
-    struct request *request = CONTAINER_OF(timer, struct request, timer);
-    uint64_t deadline_ns = request_deadline_ns(coordinator, request);
-
-    ASSERT(request->state != REQUEST_DONE);
-    if (coordinator->env->now.ns >= deadline_ns) {
-        request_time_out(coordinator, request);
-        return;
-    }
-    request_set_timer(coordinator, request, deadline_ns);
-    if (request->state == REQUEST_QUERYING) {
-        query_on_timer(coordinator, request);
-    } else if (request->state == REQUEST_FORWARDED && !request->query.hedged) {
-        forward_hedge(coordinator, request);
-    }
-}
+/* -- Restarts and forwarded requests. */
 
 void coordinator_restart(struct coordinator *coordinator, struct request *request)
 {
@@ -275,8 +263,9 @@ void coordinator_restart(struct coordinator *coordinator, struct request *reques
 void coordinator_read_again(struct coordinator *coordinator, struct request *request)
 {
     ASSERT(!request_writes(request));
-    request->op.r = MAX(request->op.r, MAX(request->w[0], request->w[1]));
-    request_renumber(coordinator, request);
+    request->op.r = MAX(request->op.r, MAX(request->round.w.needed[0], request->round.w.needed[1]));
+    round_raise_r(&request->round, request->op.r);
+    round_renumber(&request->round);
     coordinator_restart(coordinator, request);
 }
 
@@ -287,7 +276,7 @@ void coordinator_on_forward(struct coordinator *coordinator, uint16_t from,
 
     ASSERT(message->type == MESSAGE_FORWARD);
     op.key = message->key;
-    if (coordinator->requests.count >= coordinator->env->config->requests_max) {
+    if (coordinator->env->requests_in_flight >= coordinator->env->config->requests_max) {
         struct message busy = {
             .type = MESSAGE_RESULT,
             .partition = message->partition,
@@ -298,7 +287,7 @@ void coordinator_on_forward(struct coordinator *coordinator, uint16_t from,
         send_message(coordinator->env, from, &busy);
         return;
     }
-    struct request *request = request_new(coordinator, &op, on_timer);
+    struct request *request = request_new(coordinator, &op);
     request->origin = (struct request_origin){
         .member = from,
         .id = message->request,
@@ -307,11 +296,112 @@ void coordinator_on_forward(struct coordinator *coordinator, uint16_t from,
     begin(coordinator, request);
 }
 
+/* -- The events of a request's rounds. */
+
+static struct request *request_of(struct round *round)
+{
+    return CONTAINER_OF(round, struct request, round);
+}
+
+static void on_complete(struct round *round)
+{
+    if (round->kind == ROUND_WRITE) {
+        replicate_finish(round->pending.context, request_of(round));
+    } else {
+        coordinator_load(round->pending.context, request_of(round), REQUEST_DECIDING);
+    }
+}
+
+static void on_failed(struct round *round, enum outcome outcome)
+{
+    request_give_up(round->pending.context, request_of(round), outcome);
+}
+
+static void on_restart(struct round *round)
+{
+    struct request *request = request_of(round);
+
+    if (request->state == REQUEST_FORWARDED) { /* Its coordinator restarts or refuses it. */
+        request->forward.failed = 0;
+    } else if (request->state == REQUEST_WRITING) { /* A replica has refused the read repair. */
+        coordinator_read_again(round->pending.context, request);
+    } else {
+        coordinator_restart(round->pending.context, request);
+    }
+}
+
+static void on_discard(struct round *round)
+{
+    enum request_state state = request_of(round)->state;
+
+    if (state != REQUEST_FORWARDED && state != REQUEST_AWAITING_EPOCH &&
+        state != REQUEST_AWAITING_SUSPECTS) { /* These do not use the local copy. */
+        on_failed(round, OUTCOME_NO_QUORUM);
+    }
+}
+
+static void on_wake(struct round *round)
+{
+    struct request *request = request_of(round);
+
+    if (request->state == REQUEST_AWAITING_SUSPECTS) {
+        request_check_suspect_wait(round->pending.context, request);
+    } else if (request->state == REQUEST_FORWARDED && !request->forward.hedged) {
+        forward_hedge(round->pending.context, request);
+    }
+}
+
+static void on_member(struct round *round, struct member_change change)
+{
+    struct coordinator *coordinator = round->pending.context;
+    struct request *request = request_of(round);
+
+    if (request->state == REQUEST_AWAITING_SUSPECTS) {
+        coordinator_restart(coordinator, request);
+    } else if (request->state == REQUEST_FORWARDED && request->forward.to == change.member &&
+               change.was_live) {
+        forward_on_coordinator_lost(coordinator, request);
+    }
+}
+
+/* Handle the refusal of a forwarded request. A refusal with a number is for an earlier query. */
+static void on_response(struct round *round, uint16_t from, const struct message *message)
+{
+    struct coordinator *coordinator = round->pending.context;
+    struct request *request = request_of(round);
+    int replica = replica_index(coordinator->env, request->partition, from);
+
+    if (message->type != MESSAGE_REFUSE || request->state != REQUEST_FORWARDED ||
+        request->forward.to != from || message->question != 0 ||
+        message->refusal.reason == REFUSE_LATE) {
+        return;
+    }
+    if (message->refusal.reason != REFUSE_EPOCH) { /* The reason may be unknown to this version. */
+        request->forward.failed |= replica >= 0 ? 1U << replica : 0;
+        forward_request(coordinator, request); /* Nothing was applied. */
+    } else if (request->forward.epoch < round->epoch) {
+        coordinator_restart(coordinator, request); /* The new placement has arrived meanwhile. */
+    } else {
+        request_move(coordinator, request, REQUEST_AWAITING_EPOCH);
+    }
+}
+
+static const struct round_owner OWNER = {
+    .on_complete = on_complete,
+    .on_failed = on_failed,
+    .on_restart = on_restart,
+    .on_discard = on_discard,
+    .on_wake = on_wake,
+    .on_member = on_member,
+    .on_response = on_response,
+};
+
 /* -- Life cycle. */
 
-void coordinator_init(struct coordinator *coordinator, struct vnode_layer *layer,
-                      struct blobs *blobs, struct fence *fence)
+void coordinator_init(struct coordinator *coordinator, struct rounds *rounds)
 {
+    struct vnode_layer *layer = rounds->layer;
+
     *coordinator = (struct coordinator){
         .env = layer->env,
         .commit = &layer->commit,
@@ -321,12 +411,11 @@ void coordinator_init(struct coordinator *coordinator, struct vnode_layer *layer
         .health = &layer->health,
         .store = &layer->store,
         .intents = &layer->intents,
-        .blobs = blobs,
-        .fence = fence,
+        .blobs = rounds->blobs,
+        .rounds = rounds,
+        .owner = &OWNER,
     };
-    map_init(&coordinator->requests);
     list_init(&coordinator->requests_free);
-    hedge_init(&coordinator->hedges);
     blobs_set_delay_handler(coordinator->blobs,
                             (struct blob_delay_handler){request_extend_deadline, coordinator});
 }
@@ -334,7 +423,6 @@ void coordinator_init(struct coordinator *coordinator, struct vnode_layer *layer
 void coordinator_release(struct coordinator *coordinator)
 {
     request_release_all(coordinator);
-    map_release(&coordinator->requests);
     counter_compact_release(coordinator);
 }
 

@@ -8,30 +8,26 @@
  * A SET or a GET passes through these files, each of which reads from top to bottom:
  *
  *     coordinator.c   admit the request and load the local record
- *     query.c         query phase: collect R responses
+ *     query.c         query phase: a quorum round that collects R responses
  *     decide.c        merge the responses, and check that they allow a decision
  *     operation.c     build the result; apply the new version locally
- *     replicate.c     write phase: collect W durable acknowledgements, and reply
+ *     replicate.c     write phase: a quorum round that collects W durable acknowledgements
  *
  * request.h describes a request and its states. */
 #pragma once
 
 #include "base/list.h"
-#include "base/map.h"
 #include "quorum/coordinator/request.h"
-#include "quorum/env/hedge.h"
 
 struct blobs;
 struct commit;
 struct counter_compaction;
 struct env;
-struct fence;
 struct health;
 struct intent_index;
 struct orphan_set;
 struct store;
 struct summary;
-struct vnode_layer;
 struct vnodes;
 
 /* The requests that this node coordinates or has forwarded. */
@@ -45,20 +41,18 @@ struct coordinator {
     struct store *store;
     struct intent_index *intents;
     struct blobs *blobs;
-    struct fence *fence;
+    struct rounds *rounds;
+    const struct round_owner *owner; /* Tells the requests from the other users of rounds. */
 
-    struct map requests;       /* The requests in flight, by id. Owned. */
     struct list requests_free; /* Finished requests, kept for reuse. */
     size_t requests_free_count;
-    uint32_t suspect_waits_count; /* The requests in state REQUEST_AWAITING_SUSPECTS. */
-    struct hedge_budget hedges;
+    uint32_t suspect_waits_count;           /* The requests in state REQUEST_AWAITING_SUSPECTS. */
     struct counter_compaction *compactions; /* Those that some replica may still lack. Owned. */
     uint32_t compactions_count;
 };
 
-/* Initialize the coordinator. All arguments must outlive it. */
-void coordinator_init(struct coordinator *coordinator, struct vnode_layer *layer,
-                      struct blobs *blobs, struct fence *fence);
+/* Initialize the coordinator. `rounds` must outlive it. */
+void coordinator_init(struct coordinator *coordinator, struct rounds *rounds);
 /* Free all memory. Requests in flight are dropped without a callback. */
 void coordinator_release(struct coordinator *coordinator);
 /* Start an operation, which is borrowed. The waiter is called exactly once, possibly before this

@@ -12,16 +12,10 @@
 #include "quorum/coordinator/replicate.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
-#include "quorum/env/hlc.h"
-#include "quorum/replica/actor_fence.h"
-#include "quorum/replica/epoch_fence.h"
-#include "quorum/replica/lost_record.h"
 #include "quorum/vnode/commit.h"
-#include "quorum/vnode/health.h"
 #include "quorum/vnode/intent_index.h"
 #include "quorum/vnode/settling.h"
 #include "quorum/vnode/status.h"
-#include "quorum/vnode/store.h"
 #include "quorum/vnode/vnodes.h"
 
 /* -- Waiting for the intents of transactions.
@@ -43,7 +37,6 @@ static void on_resolved(void *context, const struct intent_waiter *waiter)
         return;
     }
     request->intents.resolved = true;
-    request_clear_responses(request);
     coordinator_load(coordinator, request, REQUEST_LOADING);
 }
 
@@ -97,7 +90,7 @@ static bool intent_wait_suspends(struct coordinator *coordinator, struct request
                                  const struct query_result *found)
 {
     const struct merged *merged = &found->merged;
-    struct env *env = coordinator->env;
+    struct object object;
 
     ASSERT(request->state == REQUEST_DECIDING);
     if (!intent_is_present(&merged->object) || MUTANT(txn_read_no_wait) ||
@@ -108,22 +101,15 @@ static bool intent_wait_suspends(struct coordinator *coordinator, struct request
         return true;
     }
     if (lacks_large_value(coordinator, found)) {
-        request_clear_responses(request);
         forward_or_refuse(coordinator, request, REFUSE_BUSY);
         return true;
     }
-    struct object object = object_clone(found->local.object, &env->step);
-    hlc_observe(env, merged->timestamp_max);
-    if (vnode_repair(&coordinator->vnodes->partitions[request->partition], &object,
-                     merged->object.versions, merged->object.versions_count, merged->lost,
-                     merged->lost_count, &env->step)) {
-        store_save(coordinator->store, request->op.key, &object, found->local.object);
-    } else {
+    if (!round_repair_local(&request->round, found->local.object, merged, &object)) {
         intent_index_note(coordinator->intents, request->op.key, &object);
     }
     const struct intent_waiter waiter = {.on_resolved = on_resolved,
                                          .context = coordinator,
-                                         .id = request->id,
+                                         .id = request->round.pending.id,
                                          .token = ++request->intents.waits};
     request->intents.wall_ms = request->wall_ms;
     request_move(coordinator, request, REQUEST_AWAITING_INTENTS);
@@ -151,7 +137,6 @@ static struct message *repair_message(struct request *request, const struct merg
     *message = (struct message){
         .type = MESSAGE_REPAIR,
         .partition = request->partition,
-        .request = request->id,
         .key = request->op.key,
         .repair.versions = versions,
         .repair.versions_count = count,
@@ -171,19 +156,14 @@ static bool read_repair_start(struct coordinator *coordinator, struct request *r
                               const struct query_result *found)
 {
     struct env *env = coordinator->env;
-    struct vnode *partition = &coordinator->vnodes->partitions[request->partition];
-    struct object updated = object_clone(found->local.object, &env->step);
+    struct object updated;
     uint64_t sequence = found->local.sequence;
 
     ASSERT(!request_writes(request));
     ASSERT(request_wants_payloads(request)); /* A repair must carry the values. */
     env->stats.read_repair_started++;
     request->write.message = repair_message(request, &found->merged);
-    const struct message_repair *repair = &request->write.message->repair;
-    if (vnode_repair(partition, &updated, repair->versions, repair->versions_count,
-                     repair->obsolete, repair->obsolete_count, &env->step)) {
-        hlc_observe(env, found->merged.timestamp_max);
-        store_save(coordinator->store, request->op.key, &updated, found->local.object);
+    if (round_repair_local(&request->round, found->local.object, &found->merged, &updated)) {
         sequence = coordinator->commit->sequence;
     }
     if (request_is_ordered(request) && settling_refuses(env, request->write.message, &updated)) {
@@ -199,31 +179,35 @@ static bool read_repair_start(struct coordinator *coordinator, struct request *r
  * cluster does. False means that a side case has restarted, forwarded or ended the request, or is
  * querying again. The caller must then not use the request. */
 
-/* Run after the responses are merged. Handles retired actors, expiry during the query phase, and
- * responses that are untrusted or incomplete. */
+/* Merge the responses. Handle retired actors, expiry during the query phase, and responses that are
+ * untrusted or incomplete. */
 static bool may_decide(struct coordinator *coordinator, struct request *request,
-                       const struct query_result *found)
+                       struct query_result *found)
 {
+    struct round *round = &request->round;
     const struct merged *merged = &found->merged;
     const struct object *local = found->local.object;
 
     ASSERT(request->state == REQUEST_DECIDING);
-    if (merged->own_loss_detected) {
-        lost_record_confirm(coordinator->health, request->partition);
-    }
-    if (coordinator->fence->promised > 0 && !merged->same &&
-        !actor_fence_admits(coordinator->fence, request->partition, &merged->object)) {
-        request_fail_quorum(coordinator, request, OUTCOME_NO_QUORUM, NEED_R,
-                            request->query.responded);
+    if (!round_merge(round, local, request->wall_ms, &found->merged)) {
+        request_fail_quorum(coordinator, request, OUTCOME_NO_QUORUM, round->r,
+                            round->counted & ~round_self_bit(round));
         return false;
     }
     if (expiry_needs_restart(coordinator, request, local)) {
         coordinator_restart(coordinator, request);
         return false;
     }
-    return !request_reads_key(request) || !(requery_untrusted(coordinator, request, found) ||
-                                            requery_incomplete(coordinator, request, merged) ||
-                                            intent_wait_suspends(coordinator, request, found));
+    if (!request_reads_key(request)) {
+        return true;
+    }
+    /* The record may have been evicted during the query phase, and then not found on the disk. */
+    if (merged->own_unverified || (request->had_value && local->versions_count == 0)) {
+        forward_or_refuse(coordinator, request, REFUSE_UNREADABLE);
+        return false;
+    }
+    return !round_replace_untrusted(round, merged) && !round_ask_unreported(round, merged) &&
+           !intent_wait_suspends(coordinator, request, found);
 }
 
 /* A full disk prevents the read repair. The read tries other replicas, or another coordinator. */
@@ -231,16 +215,15 @@ static void avoid_read_repair(struct coordinator *coordinator, struct request *r
                               const struct object *local)
 {
     ASSERT(!request->op.one_round);
-    if (requery_without_differing(coordinator, request, local)) {
+    if (query_without_differing(coordinator, request, local)) {
         return;
     }
-    uint32_t others = request_ready(coordinator, request) & ~request_self_bit(request);
+    uint32_t others = round_ready(&request->round) & ~round_self_bit(&request->round);
     if (request->origin.member == QUORUM_MEMBER_NONE && others != 0) {
-        request_clear_responses(request);
         forward_request(coordinator, request);
     } else {
-        request_fail_quorum(coordinator, request, OUTCOME_DISK_FULL, NEED_W,
-                            request_writable(coordinator, request));
+        request_fail_quorum(coordinator, request, OUTCOME_DISK_FULL, request->round.w,
+                            request_writable(request));
     }
 }
 
@@ -248,7 +231,7 @@ static void avoid_read_repair(struct coordinator *coordinator, struct request *r
 static bool may_repair(struct coordinator *coordinator, struct request *request,
                        const struct local_record *local)
 {
-    uint32_t ready = request_ready(coordinator, request);
+    uint32_t ready = round_ready(&request->round);
     bool local_space = disk_space_here(coordinator->env, true);
 
     ASSERT(request->state == REQUEST_DECIDING);
@@ -258,12 +241,11 @@ static bool may_repair(struct coordinator *coordinator, struct request *request,
         }
         return local_space;
     }
-    if (!request_has_quorum(request, ready, request->w)) {
-        request_fail_quorum(coordinator, request, OUTCOME_NO_QUORUM, NEED_W, ready);
+    if (!tally_is_met(request->round.w, ready)) {
+        request_fail_quorum(coordinator, request, OUTCOME_NO_QUORUM, request->round.w, ready);
         return false;
     }
-    if (!local_space ||
-        !request_has_quorum(request, request_writable(coordinator, request), request->w)) {
+    if (!local_space || !tally_is_met(request->round.w, request_writable(request))) {
         avoid_read_repair(coordinator, request, local->object);
         return false;
     }
@@ -290,34 +272,11 @@ static bool may_write_single_phase(struct coordinator *coordinator, struct reque
 
 /* -- The main path. */
 
-static void merge_responses(struct coordinator *coordinator, struct request *request,
-                            struct query_result *found)
-{
-    struct request_query *query = &request->query;
-    struct dotset scratch;
-
-    for (unsigned i = 0; i < request->replicas_count; i++) {
-        query->responses[i].earlier = query->known;
-        query->responses[i].earlier_count = query->known_count;
-    }
-    const struct merge_own own = {
-        .object = found->local.object,
-        .clock = vnode_covered_dots(coordinator->vnodes, request->op.key, &scratch),
-        .applied = &coordinator->vnodes->partitions[request->partition].clock,
-        .wall_ms = request->wall_ms,
-        .may_lack = health_may_lack(coordinator->health, request->partition, found->local.object),
-    };
-    merge_read_responses(&own, query->responses, request->replicas_count, &coordinator->env->step,
-                         &found->merged);
-    dotset_release(&scratch);
-}
-
 /* A read may return a value only once W replicas hold it. Otherwise a later read could miss it. */
 static void complete_read(struct coordinator *coordinator, struct request *request,
                           const struct query_result *found)
 {
-    bool enough = request_has_quorum(request, request_responders(request), request->w) ||
-                  MUTANT(write_back_needs_only_r);
+    bool enough = request_has_w_responders(request) || MUTANT(write_back_needs_only_r);
     bool agreed = found->merged.same && (request->op.one_round ||
                                          (enough && !settling_is_contested(&found->merged.object)));
 
@@ -355,7 +314,7 @@ static void start_write(struct coordinator *coordinator, struct request *request
                         const struct query_result *found)
 {
     put_apply(coordinator, request, operation_of(request), found);
-    replicate_start(coordinator, request);
+    replicate_start(coordinator, request, coordinator->commit->sequence);
 }
 
 void decide_request(struct coordinator *coordinator, struct request *request,
@@ -366,7 +325,6 @@ void decide_request(struct coordinator *coordinator, struct request *request,
 
     request_move(coordinator, request, REQUEST_DECIDING);
     if (!operation->unmerged) {
-        merge_responses(coordinator, request, &found);
         if (!may_decide(coordinator, request, &found) ||
             refuse_collection(coordinator, request, &found.merged.object, local->sequence)) {
             return;

@@ -4,7 +4,6 @@
 #include "base/mutant.h"
 #include "quorum/blob/fetch.h"
 #include "quorum/coordinator/coordinator.h"
-#include "quorum/coordinator/query.h"
 #include "quorum/coordinator/request.h"
 #include "quorum/env/env.h"
 #include "quorum/env/hedge.h"
@@ -26,19 +25,18 @@ static uint32_t eligible_coordinators(struct coordinator *coordinator,
                                       const struct request *request)
 {
     struct env *env = coordinator->env;
-    uint32_t ready = request_ready(coordinator, request),
-             writable = request_writable(coordinator, request);
+    uint32_t ready = round_ready(&request->round), writable = request_writable(request);
     int self = replica_index(env, request->partition, env->options.self);
     uint32_t others = ~(self >= 0 ? 1U << self : 0);
 
     /* If no replica has disk space, any of them can report that. */
-    ready = ((writable & others) != 0 ? writable : ready) & others & ~request->failed;
-    for (unsigned i = 0; i < request->replicas_count; i++) {
-        bool stops = env->members[request->replicas[i]].stops && !MUTANT(forward_to_stopping);
+    ready = ((writable & others) != 0 ? writable : ready) & others & ~request->forward.failed;
+    for (unsigned i = 0; i < request->round.replicas_count; i++) {
+        bool stops = env->members[request->round.replicas[i]].stops && !MUTANT(forward_to_stopping);
         ready &= ~((uint32_t)stops << i);
     }
-    if (request->sets[1] != 0) {
-        ready &= request->sets[1]; /* The new replicas may still be joining. */
+    if (request->round.r.sets[1] != 0) {
+        ready &= request->round.r.sets[1]; /* The new replicas may still be joining. */
     }
     /* Any other replica would have to fetch the large value first. */
     uint32_t with_value =
@@ -52,33 +50,34 @@ static void forward_to(struct coordinator *coordinator, struct request *request,
 {
     struct env *env = coordinator->env;
     bool reads = !op_is_write(request->op.kind);
-    uint64_t left_ns = request->deadline_ns - MIN(env->now.ns, request->deadline_ns);
+    uint64_t left_ns =
+        request->round.pending.deadline_ns - MIN(env->now.ns, request->round.pending.deadline_ns);
     struct message message = {
         .type = MESSAGE_FORWARD,
         .partition = request->partition,
-        .request = request->id,
+        .request = request->round.pending.id,
         .key = request->op.key,
         .forward.op = request->op,
         .forward.sent_ms = env->now.ns / 1000000,
     };
 
-    ASSERT(replica < request->replicas_count);
-    ASSERT(request->replicas[replica] != env->options.self);
+    ASSERT(replica < request->round.replicas_count);
+    ASSERT(request->round.replicas[replica] != env->options.self);
     ASSERT(request->origin.member == QUORUM_MEMBER_NONE || MUTANT(forward_loop));
     request_move(coordinator, request, REQUEST_FORWARDED);
-    request->forward.to = request->replicas[replica];
-    request->epoch = env->replicas[request->partition].epoch;
+    request->forward.to = request->round.replicas[replica];
+    request->forward.epoch = env->replicas[request->partition].epoch;
     message.forward.op.timeout_ms = (uint32_t)MAX(left_ns / 1000000, 1U);
     env->stats.ops_forwarded++;
-    latency_sent(&env->members[request->forward.to].latencies[LATENCY_RESULT], request->id,
-                 env->now.ns);
-    request_set_timer(coordinator, request, request->deadline_ns);
-    if (reads && !request->query.hedged) { /* The coordinator needs a round trip too. */
+    latency_sent(&env->members[request->forward.to].latencies[LATENCY_RESULT],
+                 request->round.pending.id, env->now.ns);
+    uint64_t hedge_ns = UINT64_MAX;
+    if (reads && !request->forward.hedged) { /* The coordinator needs a round trip too. */
         env->stats.hedgeable_requests++;
-        hedge_earn(&coordinator->hedges);
-        uint64_t after_ns = 2 * hedging_delay_ns(coordinator, request->forward.to);
-        request_set_timer(coordinator, request, env->now.ns + after_ns);
+        hedge_earn(&coordinator->rounds->hedges);
+        hedge_ns = env->now.ns + 2 * round_hedge_delay_ns(&request->round, request->forward.to);
     }
+    round_wake_at(&request->round, hedge_ns);
     send_message(env, request->forward.to, &message);
 }
 
@@ -87,17 +86,17 @@ void forward_request(struct coordinator *coordinator, struct request *request)
     bool background =
         request->op.kind == OP_RESOLVE_ORPHANS || request->op.kind == OP_DELETE_EXPIRED;
     if (background) { /* Every replica runs these itself, and retries later. */
-        request_fail(coordinator, request, OUTCOME_NO_QUORUM, request->r[0], 0);
+        request_fail(coordinator, request, OUTCOME_NO_QUORUM, request->round.r.needed[0], 0);
         return;
     }
     if (request_fail_if_overdue(coordinator, request)) {
         return;
     }
-    unsigned start = (unsigned)prng_below(&coordinator->env->prng, request->replicas_count);
+    unsigned start = (unsigned)prng_below(&coordinator->env->prng, request->round.replicas_count);
     uint32_t eligible = eligible_coordinators(coordinator, request);
 
-    for (unsigned i = 0; i < request->replicas_count; i++) {
-        unsigned replica = (start + i) % request->replicas_count;
+    for (unsigned i = 0; i < request->round.replicas_count; i++) {
+        unsigned replica = (start + i) % request->round.replicas_count;
         if ((eligible >> replica & 1) == 0) {
             continue;
         }
@@ -110,25 +109,30 @@ void forward_request(struct coordinator *coordinator, struct request *request)
         request->forward.to = request->forward.first; /* The first may still respond. */
         request->forward.first = QUORUM_MEMBER_NONE;
     } else if (eligible == 0) {
-        request_fail(coordinator, request, OUTCOME_NO_QUORUM, request->r[0], 0);
+        request_fail(coordinator, request, OUTCOME_NO_QUORUM, request->round.r.needed[0], 0);
     }
 }
 
 void forward_hedge(struct coordinator *coordinator, struct request *request)
 {
     int slow = replica_index(coordinator->env, request->partition, request->forward.to);
-    uint32_t failed = request->failed;
+    uint32_t failed = request->forward.failed;
+    uint64_t retry_ns = UINT64_MAX;
 
     ASSERT(request->state == REQUEST_FORWARDED);
     if (op_is_write(request->op.kind) || slow < 0) {
         return;
     }
-    request->failed |= 1U << slow;
-    if (eligible_coordinators(coordinator, request) != 0 && hedging_acquire(coordinator, request)) {
+    request->forward.failed |= 1U << slow;
+    bool hedges = eligible_coordinators(coordinator, request) != 0 &&
+                  round_take_hedge(&request->round, &retry_ns);
+    round_wake_at(&request->round, retry_ns);
+    if (hedges) {
+        request->forward.hedged = true;
         request->forward.first = request->forward.to;
         forward_request(coordinator, request);
     }
-    request->failed = failed;
+    request->forward.failed = failed;
 }
 
 /* Member `from` had no quorum and applied nothing. Another replica may reach more members, so the
@@ -139,7 +143,7 @@ static bool forward_elsewhere(struct coordinator *coordinator, struct request *r
     int replica = replica_index(coordinator->env, request->partition, from);
 
     ASSERT(request->state == REQUEST_FORWARDED);
-    request->failed |= replica < 0 ? 0 : 1U << replica;
+    request->forward.failed |= replica < 0 ? 0 : 1U << replica;
     if (replica < 0 || eligible_coordinators(coordinator, request) == 0) {
         return false;
     }
@@ -173,8 +177,8 @@ void forward_on_result(struct coordinator *coordinator, uint16_t from,
         return;
     }
     request->result = message->result;
-    stopwatch_charge_parts(&request->stopwatch, coordinator->env->now.ns, &message->result.waits,
-                           WAIT_REPLICA);
+    stopwatch_charge_parts(&request->round.stopwatch, coordinator->env->now.ns,
+                           &message->result.waits, WAIT_REPLICA);
     request_finish(coordinator, request, message->result.outcome);
 }
 
@@ -214,7 +218,7 @@ void forward_on_coordinator_lost(struct coordinator *coordinator, struct request
     if (op_is_write(request->op.kind)) {
         request_fail(coordinator, request,
                      MUTANT(forward_lost_means_failed) ? OUTCOME_NO_QUORUM : OUTCOME_UNCERTAIN,
-                     request->w[0], 0);
+                     request->round.w.needed[0], 0);
     } else {
         request->forward.first = QUORUM_MEMBER_NONE;
         forward_request(coordinator, request);

@@ -40,8 +40,8 @@ static bool is_fully_replicated(const struct coordinator *coordinator,
     const struct vnode *partition = &coordinator->vnodes->partitions[request->partition];
 
     for (uint32_t i = 0; i < object->versions_count; i++) {
-        if (!vnode_is_replicated(partition, object->versions[i].dot, request->replicas_count,
-                                 request->self)) {
+        if (!vnode_is_replicated(partition, object->versions[i].dot, request->round.replicas_count,
+                                 request->round.self)) {
             return false;
         }
     }
@@ -113,8 +113,7 @@ static enum decision put_decide_delete(struct coordinator *coordinator, struct r
     for (uint32_t i = 0; i < object->versions_count; i++) {
         has_value = has_value || object->versions[i].kind != VERSION_TOMBSTONE;
     }
-    bool agreed =
-        found->merged.same && request_has_quorum(request, request_responders(request), request->w);
+    bool agreed = found->merged.same && request_has_w_responders(request);
     bool is_needless =
         agreed && !has_value && !settling_needs_tombstone(coordinator->vnodes, request->partition);
     return is_needless ? DECISION_REPLY : DECISION_WRITE;
@@ -180,7 +179,7 @@ struct dot *put_replaced_dots(struct request *request, const struct query_result
 static bool put_may_replace(const struct request *request, const struct object *local,
                             struct dot dot)
 {
-    const struct version *version = request_find_version(request, local, dot);
+    const struct version *version = round_find_version(&request->round, local, dot);
 
     if (version != NULL && version->kind == VERSION_INTENT) { /* Rule 4 of model/txn_model.py. */
         return MUTANT(txn_set_replaces_intent);
@@ -218,7 +217,6 @@ static struct message *write_message(struct request *request, const struct new_v
     *message = (struct message){
         .type = MESSAGE_WRITE,
         .partition = request->partition,
-        .request = request->id,
         .key = request->op.key,
         .write.versions = arena_copy(&request->arena, &write->version, sizeof(write->version)),
         .write.versions_count = 1,
@@ -236,7 +234,7 @@ void put_apply(struct coordinator *coordinator, struct request *request,
     struct object updated = object_clone(found->local.object, step);
 
     ASSERT(request->state == REQUEST_DECIDING);
-    ASSERT(request->self != REQUEST_NOT_REPLICA); /* Only a replica issues dots. */
+    ASSERT(request->round.self != ROUND_NOT_REPLICA); /* Only a replica issues dots. */
     ASSERT(request_writes(request));
     if (store_is_unreadable(coordinator->store, request->op.key)) {
         store_discard(coordinator->store, request->op.key);
@@ -270,10 +268,10 @@ static bool is_empty_everywhere(const struct coordinator *coordinator,
     bool empty =
         !intent_index_pins(coordinator->intents, request->op.key, RANK_TOP) &&
         summary_is_empty(coordinator->summary, request->partition, key_database(request->op.key)) &&
-        request_has_quorum(request, request_responders(request), request->w);
+        request_has_w_responders(request);
 
-    for (unsigned i = 0; i < request->replicas_count && empty; i++) {
-        const struct response *response = &request->query.responses[i];
+    for (unsigned i = 0; i < request->round.replicas_count && empty; i++) {
+        const struct response *response = &request->round.responses[i];
         empty = !response->answered || (response->empty && response->clock != NULL &&
                                         dotset_equal(response->clock, applied));
     }
@@ -304,8 +302,8 @@ static struct bytes deleted_dots(struct coordinator *coordinator, struct request
 
     dotset_init(&deleted);
     dotset_copy(&deleted, &coordinator->vnodes->partitions[request->partition].clock);
-    for (unsigned i = 0; i < request->replicas_count; i++) {
-        const struct response *response = &request->query.responses[i];
+    for (unsigned i = 0; i < request->round.replicas_count; i++) {
+        const struct response *response = &request->round.responses[i];
         if (response->answered && response->clock != NULL) {
             dotset_join(&deleted, response->clock);
         }
@@ -478,8 +476,8 @@ static struct replica_view describe_replica(const struct coordinator *coordinato
                                             struct request *request, const struct object *local,
                                             unsigned replica)
 {
-    const struct response *response = &request->query.responses[replica];
-    bool self = replica == request->self;
+    const struct response *response = &request->round.responses[replica];
+    bool self = replica == request->round.self;
     uint32_t capacity = local->versions_count + response->versions_count, count = 0;
     struct version *versions = ARENA_ARRAY(&request->arena, struct version, capacity + 1);
 
@@ -500,10 +498,10 @@ static struct replica_view describe_replica(const struct coordinator *coordinato
         versions[i].payload_absent = true;
     }
     return (struct replica_view){
-        .member = request->replicas[replica],
-        .live = member_is_live(coordinator->env, request->replicas[replica]),
+        .member = request->round.replicas[replica],
+        .live = member_is_live(coordinator->env, request->round.replicas[replica]),
         .answered = self || response->answered,
-        .unreadable = (request->failed >> replica & 1) != 0,
+        .unreadable = (request->round.failed >> replica & 1) != 0,
         .versions = versions,
         .versions_count = count,
     };
@@ -515,14 +513,14 @@ static enum decision explain_decide(struct coordinator *coordinator, struct requ
                                     const struct query_result *found)
 {
     struct replica_view *views =
-        ARENA_ARRAY(&request->arena, struct replica_view, request->replicas_count);
+        ARENA_ARRAY(&request->arena, struct replica_view, request->round.replicas_count);
 
     ASSERT(request_queries_all(request));
-    for (unsigned i = 0; i < request->replicas_count; i++) {
+    for (unsigned i = 0; i < request->round.replicas_count; i++) {
         views[i] = describe_replica(coordinator, request, found->local.object, i);
     }
     request->result.owners = views;
-    request->result.owners_count = request->replicas_count;
+    request->result.owners_count = request->round.replicas_count;
     return DECISION_REPLY;
 }
 
@@ -537,9 +535,9 @@ static bool is_orphan(const struct coordinator *coordinator, const struct reques
 {
     bool known = dotset_has(&coordinator->vnodes->partitions[request->partition].clock, dot);
 
-    for (unsigned i = 0; i < request->replicas_count; i++) {
-        const struct dotset *dots = request->query.responses[i].clock;
-        known = known || (i != request->self && (dots == NULL || dotset_has(dots, dot)));
+    for (unsigned i = 0; i < request->round.replicas_count; i++) {
+        const struct dotset *dots = request->round.responses[i].clock;
+        known = known || (i != request->round.self && (dots == NULL || dotset_has(dots, dot)));
     }
     return !known;
 }
@@ -566,7 +564,7 @@ static void resolve_record(struct coordinator *coordinator, struct request *requ
                   env->replica_sets[request->partition].leaving_count > 0;
     bool changed = false;
 
-    ASSERT(request->self != REQUEST_NOT_REPLICA);
+    ASSERT(request->round.self != ROUND_NOT_REPLICA);
     orphan_set_prune(coordinator->orphans, request->op.key, local);
     if (moving || MUTANT(orphans_not_recorded)) {
         return; /* A former replica may still hand off the dot. */

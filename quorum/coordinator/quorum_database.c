@@ -165,11 +165,11 @@ static const struct dot *counter_compact_replaced(struct coordinator *coordinato
 /* Return true if every other replica has responded that it holds `dot`. */
 static bool all_replicas_hold(const struct request *request, struct dot dot)
 {
-    for (unsigned i = 0; i < request->replicas_count; i++) {
+    for (unsigned i = 0; i < request->round.replicas_count; i++) {
         bool reported = false;
-        if (i != request->self &&
-            (!request->query.responses[i].answered ||
-             response_status(&request->query.responses[i], dot, &reported) != DOT_HELD)) {
+        if (i != request->round.self &&
+            (!request->round.responses[i].answered ||
+             response_status(&request->round.responses[i], dot, &reported) != DOT_HELD)) {
             return false;
         }
     }
@@ -297,7 +297,7 @@ static uint32_t replace_obsolete_counters(struct request *request, const struct 
         memcpy(dots, write->replaced, count * sizeof(dots[0]));
     }
     for (uint32_t i = 0; i < merged->lost_count; i++) {
-        const struct version *version = request_find_version(request, local, merged->lost[i]);
+        const struct version *version = round_find_version(&request->round, local, merged->lost[i]);
         if (version != NULL && version->kind == VERSION_COUNTER &&
             !write_replaces(write, merged->lost[i])) {
             dots[count++] = merged->lost[i];
@@ -319,7 +319,7 @@ static void increment_amend(struct coordinator *coordinator, struct request *req
 
     ASSERT(write->versions_count == 1);
     ASSERT(request_wants_payloads(request)); /* The attached versions must carry their values. */
-    if (merged->same && request_has_quorum(request, request_responders(request), request->w)) {
+    if (merged->same && request_has_w_responders(request)) {
         return;
     }
     struct version *versions =

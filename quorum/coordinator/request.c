@@ -2,23 +2,18 @@
 #include "quorum/coordinator/request.h"
 
 #include "base/mutant.h"
-#include "quorum/blob/refs.h"
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
-#include "quorum/env/members.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
+#include "quorum/record/blob_ref.h"
 #include "quorum/vnode/commit.h"
-#include "quorum/vnode/status.h"
 #include "quorum/vnode/store.h"
 
-#include <stdlib.h>
 #include <string.h>
 
-enum { REQUEST_ARENA_SIZE = 1024, REQUESTS_FREE_MAX = 4096 };
-
-_Static_assert((int)QUORUM_REPLICAS_MAX <= (int)REQUEST_NOT_REPLICA, "a replica has its own bit");
+enum { REQUEST_ARENA_SIZE = 1536, REQUESTS_FREE_MAX = 4096 };
 
 /* -- States.
  *
@@ -39,7 +34,11 @@ _Static_assert((int)QUORUM_REPLICAS_MAX <= (int)REQUEST_NOT_REPLICA, "a replica 
 
 #define TO(state) (1U << REQUEST_##state)
 
-enum { RETRY = TO(LOADING) | TO(AWAITING_SUSPECTS) };
+enum {
+    RETRY = TO(LOADING) | TO(AWAITING_SUSPECTS),
+    /* These states depend on a round. A request in state DONE leaves it in request_finish. */
+    IN_ROUND = TO(QUERYING) | TO(DECIDING) | TO(REPLYING) | TO(REPAIRING) | TO(WRITING) | TO(DONE),
+};
 
 static const unsigned TRANSITIONS[] = {
     [REQUEST_LOADING] = TO(QUERYING) | TO(DECIDING) | TO(FORWARDED) | RETRY | TO(DONE),
@@ -92,14 +91,17 @@ void request_move(struct coordinator *coordinator, struct request *request,
         coordinator->suspect_waits_count--;
     }
     coordinator->suspect_waits_count += state == REQUEST_AWAITING_SUSPECTS;
-    stopwatch_charge(&request->stopwatch, coordinator->env->now.ns,
+    stopwatch_charge(&request->round.stopwatch, coordinator->env->now.ns,
                      wait_cause_of(coordinator, request));
     request->state = state;
+    if ((IN_ROUND >> state & 1) == 0) {
+        round_stop(&request->round);
+    }
 }
 
 /* -- Creation. */
 
-/* Return a zeroed request, apart from its arena and its responses. */
+/* Return a zeroed request, apart from its arena. */
 static struct request *allocate(struct coordinator *coordinator)
 {
     if (list_empty(&coordinator->requests_free)) {
@@ -115,114 +117,54 @@ static struct request *allocate(struct coordinator *coordinator)
     ASSERT(request->state == REQUEST_DONE);
     list_remove(&request->free_link);
     coordinator->requests_free_count--;
-    memset(request, 0, offsetof(struct request, query.responses));
+    memset(request, 0, sizeof(*request));
     request->arena = arena;
     return request;
 }
 
-/* Keep the chunks of a large value until the request ends, because the request may write it. */
-static void pin_blob(struct coordinator *coordinator, struct request *request,
-                     const struct blob_ref *ref)
+struct request *request_new(struct coordinator *coordinator, const struct op *op)
 {
-    if (!blob_pin(coordinator->blobs, ref)) {
-        return;
-    }
-    struct blob_ref *pinned =
-        ARENA_ARRAY(&request->arena, struct blob_ref, request->pinned_count + 1);
-    for (uint32_t i = 0; i < request->pinned_count; i++) {
-        pinned[i] = request->pinned[i];
-    }
-    pinned[request->pinned_count++] = *ref;
-    request->pinned = pinned;
-}
-
-static void keep_op(struct coordinator *coordinator, struct request *request, const struct op *op)
-{
+    struct env *env = coordinator->env;
+    struct request *request = allocate(coordinator);
     struct blob_ref ref;
+
+    ASSERT(env->requests_in_flight < env->config->requests_max);
+    ASSERT(request->state == REQUEST_LOADING);
+    env_set_requests_in_flight(env, env->requests_in_flight + 1);
+    env->stats.ops[op->kind]++;
 
     request->op = *op;
     request->op.key = arena_copy_bytes(&request->arena, op->key);
     request->op.value = arena_copy_bytes(&request->arena, op->value);
     request->op.context =
         arena_copy(&request->arena, op->context, op->context_count * sizeof(struct seen_dot));
-    if (op->large && blob_ref_decode(op->value, &ref)) {
-        pin_blob(coordinator, request, &ref);
-    }
-}
-
-struct version *request_keep_versions(struct coordinator *coordinator, struct request *request,
-                                      const struct version *versions, uint32_t count)
-{
-    struct version *copy = arena_copy(&request->arena, versions, count * sizeof(*copy));
-
-    for (uint32_t i = 0; i < count; i++) {
-        struct blob_ref ref;
-        copy[i].payload = arena_copy_bytes(&request->arena, copy[i].payload);
-        if (version_blob(&copy[i], &ref)) {
-            pin_blob(coordinator, request, &ref);
-        }
-    }
-    return copy;
-}
-
-struct request *request_new(struct coordinator *coordinator, const struct op *op,
-                            void (*on_timer)(void *context, struct timer *timer))
-{
-    struct env *env = coordinator->env;
-    struct request *request = allocate(coordinator);
-
-    ASSERT(coordinator->requests.count < env->config->requests_max);
-    ASSERT(request->state == REQUEST_LOADING);
-    request->id = env_next_id(env);
-    (void)map_set(&coordinator->requests, request->id, request);
-    env_set_requests_in_flight(env, coordinator->requests.count);
-    env->stats.ops[op->kind]++;
-
-    keep_op(coordinator, request, op);
     request->key_hash = cache_hash(&coordinator->store->cache, op->key);
     request->partition = partition_of_key(env, op->key);
-    request_set_replicas(coordinator, request);
-    request_clear_responses(request);
-    request->origin.member = request->forward.to = QUORUM_MEMBER_NONE;
-    for (unsigned i = 0; i < QUORUM_REPLICAS_MAX; i++) {
-        request->write.fallbacks[i] = QUORUM_MEMBER_NONE;
+    request->origin.member = request->forward.to = request->forward.first = QUORUM_MEMBER_NONE;
+    const struct round_options options = {
+        .owner = coordinator->owner,
+        .context = coordinator,
+        .arena = &request->arena,
+        .key = request->op.key,
+        .partition = request->partition,
+        .r = op->r,
+        .w = op->w,
+        .may_lower = op->one_round,
+    };
+    round_init(&request->round, coordinator->rounds, &options,
+               env->now.ns + (uint64_t)op->timeout_ms * 1000000);
+    if (op->large && blob_ref_decode(op->value, &ref)) {
+        round_pin(&request->round, &ref);
     }
-
-    request->start_ns = env->now.ns;
-    request->stopwatch = stopwatch_start(env->now.ns);
-    request->deadline_ns = env->now.ns + (uint64_t)op->timeout_ms * 1000000;
-    request->timer.fire = on_timer;
-    request->timer.context = coordinator;
-    request_set_timer(coordinator, request, request->deadline_ns);
     return request;
-}
-
-void request_clear_responses(struct request *request)
-{
-    struct request_query *query = &request->query;
-
-    ASSERT(request->state != REQUEST_WRITING);
-    memset(query->responses, 0, request->replicas_count * sizeof(query->responses[0]));
-    query->queried = query->responded = request->failed = request->write.acked = 0;
-    query->known_count = 0;
-    query->hedged = false;
-    request->forward.first = QUORUM_MEMBER_NONE;
-}
-
-void request_renumber(struct coordinator *coordinator, struct request *request)
-{
-    (void)map_remove(&coordinator->requests, request->id);
-    request->id = env_next_id(coordinator->env);
-    (void)map_set(&coordinator->requests, request->id, request);
 }
 
 void request_reset(struct coordinator *coordinator, struct request *request)
 {
     request_move(coordinator, request, REQUEST_LOADING);
-    request_set_replicas(coordinator, request);
-    request_clear_responses(request);
-    request->query.sent_ns = 0;
-    request->write.sent = 0;
+    round_reset(&request->round);
+    request->forward =
+        (struct request_forward){.to = QUORUM_MEMBER_NONE, .first = QUORUM_MEMBER_NONE};
     request->read_only = false;
     request->outcome = OUTCOME_DONE;
     request->counter.counted = NULL;
@@ -235,10 +177,9 @@ void request_reset(struct coordinator *coordinator, struct request *request)
 static void unregister(struct coordinator *coordinator, struct request *request)
 {
     request_move(coordinator, request, REQUEST_DONE);
-    timer_cancel(coordinator->env->timers, &request->timer);
-    (void)map_remove(&coordinator->requests, request->id);
-    env_set_requests_in_flight(coordinator->env, coordinator->requests.count);
-    ASSERT(coordinator->suspect_waits_count <= coordinator->requests.count);
+    round_leave(&request->round);
+    env_set_requests_in_flight(coordinator->env, coordinator->env->requests_in_flight - 1);
+    ASSERT(coordinator->suspect_waits_count <= coordinator->env->requests_in_flight);
 }
 
 static void destroy(struct request *request)
@@ -250,9 +191,7 @@ static void destroy(struct request *request)
 static void recycle(struct coordinator *coordinator, struct request *request)
 {
     ASSERT(request->state == REQUEST_DONE);
-    for (uint32_t i = 0; i < request->pinned_count; i++) {
-        blob_unpin(coordinator->blobs, &request->pinned[i]);
-    }
+    round_release(&request->round);
     if (coordinator->requests_free_count >= REQUESTS_FREE_MAX) {
         destroy(request);
         return;
@@ -294,8 +233,8 @@ void request_finish(struct coordinator *coordinator, struct request *request, en
     result->slot = key_slot(request->op.key);
     result->epoch = env->replicas[request->partition].epoch;
     result->partition = request->partition;
-    result->waited_ms = (uint32_t)((env->now.ns - request->start_ns) / 1000000);
-    result->waits = request->stopwatch.waits;
+    result->waited_ms = (uint32_t)((env->now.ns - request->round.start_ns) / 1000000);
+    result->waits = request->round.stopwatch.waits;
     env->stats.outcome_no_quorum += outcome == OUTCOME_NO_QUORUM;
     env->stats.outcome_uncertain += outcome == OUTCOME_UNCERTAIN;
     env->stats.outcome_busy += outcome == OUTCOME_BUSY;
@@ -313,8 +252,12 @@ void request_discard(struct coordinator *coordinator, struct request *request)
 
 void request_release_all(struct coordinator *coordinator)
 {
-    MAP_FOR (i, &coordinator->requests) {
-        destroy(coordinator->requests.slots[i].value);
+    struct round *next = rounds_next(coordinator->rounds, coordinator->owner, NULL);
+
+    for (struct round *round; (round = next) != NULL;) {
+        next = rounds_next(coordinator->rounds, coordinator->owner, round);
+        round_leave(round);
+        destroy(CONTAINER_OF(round, struct request, round));
     }
     while (!list_empty(&coordinator->requests_free)) {
         struct list *link = coordinator->requests_free.next;
@@ -329,37 +272,41 @@ void request_release_all(struct coordinator *coordinator)
 
 /* The time that the command has spent queued counts against this wait. Otherwise each command of a
  * pipeline would wait for the full timeout, one after the other. */
-static uint64_t suspect_wait_deadline_ns(const struct coordinator *coordinator,
-                                         const struct request *request)
+static uint64_t suspect_wait_deadline_ns(const struct request *request)
 {
-    uint32_t waited_ms = MIN(request->op.waited_ms, request->op.timeout_ms);
+    uint64_t waited_ns = MIN(request->op.waited_ms, request->op.timeout_ms) * 1000000ULL;
 
-    return MIN(request->deadline_ns - waited_ms * 1000000ULL, coordinator->env->drain_ns);
+    return request->round.pending.deadline_ns - MIN(waited_ns, request->round.pending.deadline_ns);
 }
 
 /* A replica whose connection is open but silent is usually only paused or overloaded. If such
  * replicas would complete the quorum, the request waits for them, and true is returned. The request
- * restarts when one of them responds again (reroute_retry_suspect_waits). */
+ * restarts when the state of a member changes. */
 static bool wait_for_suspects(struct coordinator *coordinator, struct request *request)
 {
-    struct env *env = coordinator->env;
-    uint32_t suspects = 0;
-    int need = op_is_write(request->op.kind) ? NEED_R | NEED_W : NEED_R;
-    unsigned needed, got;
+    struct round *round = &request->round;
+    uint32_t suspects = round_suspects(round);
+    struct tally need = op_is_write(request->op.kind) ? tally_max(round->r, round->w) : round->r;
 
-    for (unsigned i = 0; i < request->replicas_count; i++) {
-        suspects |= (uint32_t)env->members[request->replicas[i]].silent << i;
-    }
-    uint32_t possible = request_ready(coordinator, request) | suspects;
     if (suspects == 0 || request->state == REQUEST_WRITING ||
-        env->now.ns >= suspect_wait_deadline_ns(coordinator, request) ||
-        !request_check_quorum(request, possible, 0, need, &needed, &got)) {
+        coordinator->env->now.ns >= suspect_wait_deadline_ns(request) ||
+        !tally_is_met(need, round_ready(round) | suspects)) {
         return false;
     }
     request_move(coordinator, request, REQUEST_AWAITING_SUSPECTS);
-    request_set_timer(coordinator, request, request->deadline_ns);
-    env->stats.suspect_replica_waits++;
+    round_wake_at(round, suspect_wait_deadline_ns(request));
+    coordinator->env->stats.suspect_replica_waits++;
     return true;
+}
+
+void request_check_suspect_wait(struct coordinator *coordinator, struct request *request)
+{
+    ASSERT(request->state == REQUEST_AWAITING_SUSPECTS);
+    if (coordinator->env->now.ns >= suspect_wait_deadline_ns(request)) {
+        request_give_up(coordinator, request, OUTCOME_NO_QUORUM);
+    } else { /* A pause of the process has extended the deadline. */
+        round_wake_at(&request->round, suspect_wait_deadline_ns(request));
+    }
 }
 
 void request_fail(struct coordinator *coordinator, struct request *request, enum outcome outcome,
@@ -379,29 +326,30 @@ void request_fail(struct coordinator *coordinator, struct request *request, enum
 }
 
 void request_fail_quorum(struct coordinator *coordinator, struct request *request,
-                         enum outcome outcome, int need, uint32_t mask)
+                         enum outcome outcome, struct tally need, uint32_t mask)
 {
-    unsigned needed, got;
+    struct tally_count count = tally_count(need, mask, 0);
 
-    (void)request_check_quorum(request, mask, 0, need, &needed, &got);
-    request_fail(coordinator, request, outcome, needed, got);
+    request_fail(coordinator, request, outcome, count.needed, count.got);
 }
 
 bool request_fail_if_overdue(struct coordinator *coordinator, struct request *request)
 {
     ASSERT(request->state != REQUEST_WRITING);
-    if (!op_is_write(request->op.kind) || !env_is_overdue(coordinator->env, request->start_ns)) {
+    if (!op_is_write(request->op.kind) ||
+        !env_is_overdue(coordinator->env, request->round.start_ns)) {
         return false;
     }
-    request->result.needed = request->w[0];
+    request->result.needed = request->round.w.needed[0];
     request_finish(coordinator, request, OUTCOME_NO_QUORUM);
     return true;
 }
 
-void request_time_out(struct coordinator *coordinator, struct request *request)
+void request_give_up(struct coordinator *coordinator, struct request *request, enum outcome outcome)
 {
+    const struct round *round = &request->round;
     bool writes = request_writes(request), uncertain = false;
-    int need = writes ? NEED_W : NEED_R;
+    struct tally need = writes ? round->w : round->r;
     uint32_t reached = 0;
 
     ASSERT(request->state != REQUEST_DONE);
@@ -409,118 +357,52 @@ void request_time_out(struct coordinator *coordinator, struct request *request)
     case REQUEST_LOADING:
     case REQUEST_QUERYING:
     case REQUEST_DECIDING:
-        need = NEED_R;
+        need = round->r;
         reached = request_responders(request);
         break;
     case REQUEST_REPLYING:
     case REQUEST_REPAIRING: /* No new version exists in these states. */
-        need = NEED_W;
+        need = round->w;
         reached = request_responders(request);
         break;
     case REQUEST_WRITING:
         uncertain = writes && !MUTANT(timeout_means_failed);
-        need = NEED_W;
-        reached = request->write.acked | request->write.hinted;
+        need = round->w;
+        reached = round->counted | round_hinted(round);
         break;
     case REQUEST_FORWARDED:
         uncertain = writes && !MUTANT(forward_lost_means_failed);
         break;
     case REQUEST_AWAITING_SUSPECTS:
-        need |= NEED_R;
-        reached = request_ready(coordinator, request);
+        need = tally_max(need, round->r);
+        reached = round_ready(round);
         break;
     case REQUEST_AWAITING_EPOCH:
     case REQUEST_AWAITING_INTENTS:
     case REQUEST_DONE:
         break;
     }
-    request_fail_quorum(coordinator, request, uncertain ? OUTCOME_UNCERTAIN : OUTCOME_NO_QUORUM,
-                        need, reached);
-}
-
-/* -- Time. */
-
-uint64_t request_deadline_ns(const struct coordinator *coordinator, const struct request *request)
-{
-    return request->state == REQUEST_AWAITING_SUSPECTS
-               ? suspect_wait_deadline_ns(coordinator, request)
-               : MIN(request->deadline_ns, coordinator->env->drain_ns);
-}
-
-void request_set_timer(struct coordinator *coordinator, struct request *request, uint64_t at_ns)
-{
-    ASSERT(request->state != REQUEST_DONE);
-    timer_set(coordinator->env->timers, &request->timer,
-              MIN(at_ns, request_deadline_ns(coordinator, request)));
-}
-
-void request_extend_deadline(void *context, uint64_t id, uint64_t until_ns)
-{
-    struct request *request = request_find(context, id);
-
-    if (request != NULL) { /* The timer reads the deadline again when it fires. */
-        request->deadline_ns = MAX(request->deadline_ns, until_ns);
-    }
+    request_fail_quorum(coordinator, request, uncertain ? OUTCOME_UNCERTAIN : outcome, need,
+                        reached);
 }
 
 /* -- Lookup. */
 
-struct request *request_find(struct coordinator *coordinator, uint64_t id)
+struct request *request_find(const struct coordinator *coordinator, uint64_t id)
 {
-    struct request *request = map_get(&coordinator->requests, id);
+    struct round *round = rounds_find(coordinator->rounds, coordinator->owner, id);
 
-    if (MUTANT(stale_response_accepted) && request == NULL) {
-        request = map_get(&coordinator->requests, coordinator->env->id_last);
-    }
-    ASSERT(request == NULL || request->state != REQUEST_DONE);
-    return request;
+    return round != NULL ? CONTAINER_OF(round, struct request, round) : NULL;
 }
 
-static int compare_ids(const void *a, const void *b)
+void request_extend_deadline(void *context, uint64_t id, uint64_t until_ns)
 {
-    uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
+    struct coordinator *coordinator = context;
+    struct request *request = request_find(coordinator, id);
 
-    return (x > y) - (x < y);
-}
-
-struct request_iterator request_iterate(struct coordinator *coordinator)
-{
-    uint64_t *ids = ARENA_ARRAY(&coordinator->env->step, uint64_t, coordinator->requests.count);
-    size_t count = 0;
-
-    MAP_FOR (i, &coordinator->requests) {
-        ids[count++] = coordinator->requests.slots[i].key;
+    if (request != NULL && request->round.pending.deadline_ns < until_ns) {
+        pending_set_deadline(coordinator->env, &request->round.pending, until_ns);
     }
-    ASSERT(count == coordinator->requests.count);
-    qsort(ids, count, sizeof(ids[0]), compare_ids); /* Hash order must not affect behaviour. */
-    return (struct request_iterator){.ids = ids, .count = count};
-}
-
-struct request *request_next(struct coordinator *coordinator, struct request_iterator *iterator)
-{
-    struct request *request = NULL;
-
-    while (request == NULL && iterator->at < iterator->count) {
-        request = request_find(coordinator, iterator->ids[iterator->at++]);
-    }
-    return request;
-}
-
-const struct version *request_find_version(const struct request *request,
-                                           const struct object *local, struct dot dot)
-{
-    const struct version *version = object_find(local, dot);
-
-    for (unsigned i = 0; i < request->replicas_count && version == NULL; i++) {
-        const struct response *response = &request->query.responses[i];
-        for (uint32_t j = 0; j < response->versions_count && version == NULL; j++) {
-            version = dot_equal(response->versions[j].dot, dot) ? &response->versions[j] : NULL;
-        }
-    }
-    for (uint32_t i = 0; i < request->query.known_count && version == NULL; i++) {
-        version = dot_equal(request->query.known[i].dot, dot) ? &request->query.known[i] : NULL;
-    }
-    return version;
 }
 
 /* -- Properties of the operation. */
@@ -528,12 +410,6 @@ const struct version *request_find_version(const struct request *request,
 bool request_writes(const struct request *request)
 {
     return op_is_write(request->op.kind) && !request->read_only;
-}
-
-bool request_deletes(const struct request *request)
-{
-    return request->op.kind == OP_DEL || request->op.kind == OP_CAUSAL_DEL ||
-           request->op.kind == OP_DELETE_EXPIRED || key_is_range_tombstone(request->op.key);
 }
 
 bool request_is_causal(const struct request *request)
@@ -578,94 +454,24 @@ bool request_wants_payloads(const struct request *request)
     return !metadata_only || key_is_range_tombstone(request->op.key);
 }
 
-/* -- Replicas and quorums. */
-
-/* Set R and W for replica set `index`. A linearizable operation uses at least the set's own R and
- * W, because the size of the set may have changed since the operation was created. */
-static void set_quorum_sizes(const struct coordinator *coordinator, struct request *request,
-                             unsigned index, const struct replica_set *set)
+bool request_is_sloppy(const struct request *request)
 {
-    bool below_n = set->count < coordinator->env->config->n;
-    uint8_t r = request->op.r, w = request->op.w;
+    bool ttl_update =
+        request->op.kind == OP_EXPIRE && request->op.one_round; /* For its write phase. */
+    bool allowed = request->op.sloppy && (ttl_update || request_is_single_phase(request));
 
-    if (!request->op.one_round) {
-        r = MAX(r, set->r);
-        w = MAX(w, set->w);
-    }
-    request->r[index] = r == 0 || below_n ? set->r : MIN(r, set->count);
-    request->w[index] = w == 0 || below_n ? set->w : MIN(w, set->count);
+    return request_writes(request) && (allowed || MUTANT(hint_counts_in_strict));
 }
 
-void request_set_replicas(struct coordinator *coordinator, struct request *request)
+bool request_is_small(const struct request *request)
 {
-    struct env *env = coordinator->env;
-    const struct replica_list *current = &env->replicas[request->partition];
-
-    request->replicas = replicas_of(env, request->partition, &request->replicas_count);
-    ASSERT(request->replicas_count <= QUORUM_REPLICAS_MAX);
-    ASSERT(current->self < (int)request->replicas_count);
-    request->self = current->self >= 0 ? (unsigned)current->self : (unsigned)REQUEST_NOT_REPLICA;
-    request->sets[0] = current->new;
-    request->sets[1] = MUTANT(no_joint) ? 0 : current->old;
-    request->query.extended_until_ns = 0; /* R returns to its normal value below. */
-    set_quorum_sizes(coordinator, request, 0, &env->replica_sets[request->partition].new);
-    if (current->old != 0) {
-        set_quorum_sizes(coordinator, request, 1, &env->replica_sets[request->partition].old);
-        request->r[0] = MUTANT(joint_reads_old) ? 0 : request->r[0];
-        request->w[0] = MUTANT(joint_writes_old) ? 0 : request->w[0];
-    }
+    return request->op.kind == OP_DEL || request->op.kind == OP_CAUSAL_DEL ||
+           request->op.kind == OP_DELETE_EXPIRED || key_is_range_tombstone(request->op.key) ||
+           !request_writes(request);
 }
 
-uint32_t request_live(const struct coordinator *coordinator, const struct request *request)
+uint32_t request_writable(const struct request *request)
 {
-    uint32_t live = 0;
-
-    for (unsigned i = 0; i < request->replicas_count; i++) {
-        live |= (uint32_t)member_is_live(coordinator->env, request->replicas[i]) << i;
-    }
-    return live;
-}
-
-uint32_t request_ready(const struct coordinator *coordinator, const struct request *request)
-{
-    uint32_t ready = 0;
-
-    for (unsigned i = 0; i < request->replicas_count; i++) {
-        ready |= (uint32_t)replica_is_ready(coordinator->vnodes, request->partition, i) << i;
-    }
-    return ready;
-}
-
-uint32_t request_with_space(const struct coordinator *coordinator, const struct request *request)
-{
-    uint32_t mask = 0;
-    /* Read repair is small, so it has the same lower threshold as a delete. */
-    bool small = request_deletes(request) || !request_writes(request);
-
-    for (unsigned i = 0; i < request->replicas_count; i++) {
-        mask |= (uint32_t)disk_space_at(coordinator->env, request->replicas[i], small) << i;
-    }
-    return mask;
-}
-
-uint32_t request_writable(const struct coordinator *coordinator, const struct request *request)
-{
-    return request_ready(coordinator, request) & request_with_space(coordinator, request);
-}
-
-bool request_check_quorum(const struct request *request, uint32_t mask, unsigned spare, int need,
-                          unsigned *needed, unsigned *got)
-{
-    ASSERT(need == NEED_R || need == NEED_W || need == (NEED_R | NEED_W));
-    *needed = *got = 0;
-    for (unsigned i = 0; i < 2 && request->sets[i] != 0; i++) {
-        unsigned r = (need & NEED_R) != 0 ? request->r[i] : 0;
-        unsigned w = (need & NEED_W) != 0 ? request->w[i] : 0;
-        *needed = MAX(r, w);
-        *got = MIN(replica_count(mask & request->sets[i]) + spare, replica_count(request->sets[i]));
-        if (*got < *needed) {
-            return false;
-        }
-    }
-    return true;
+    return round_ready(&request->round) &
+           round_with_space(&request->round, request_is_small(request));
 }

@@ -195,8 +195,12 @@ void pending_on_resume(struct env *env, uint64_t paused_ns)
 
 void pending_drain(struct env *env)
 {
-    LIST_FOR (link, &env->pending.all) {
-        struct pending_request *request = CONTAINER_OF(link, struct pending_request, link);
+    struct pending_iterator all = pending_iterate(env, NULL);
+
+    for (struct pending_request *request; (request = pending_next(env, &all)) != NULL;) {
         pending_set_deadline(env, request, request->deadline_ns);
+        if (request->kind->on_drain != NULL) {
+            request->kind->on_drain(request);
+        }
     }
 }

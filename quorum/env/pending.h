@@ -45,6 +45,8 @@ struct pending_kind {
                      const struct replica_list *before);
     /* The process was paused, and the table has extended the deadline by `paused_ns`. */
     void (*on_resume)(struct pending_request *request, uint64_t paused_ns);
+    /* A graceful shutdown has begun, and the table has shortened the deadline. */
+    void (*on_drain)(struct pending_request *request);
 };
 
 /* The owner reads the fields, and changes them only through the functions below. All zero is a

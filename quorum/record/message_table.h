@@ -205,7 +205,7 @@ MESSAGE(16, READ, read, KEY, EPOCH_FENCED,
 
 /* The difference between the replica's record and the coordinator's. */
 MESSAGE(17, READ_RESPONSE, read_response, NO_KEY, EPOCH_ANY,
-        on_read_response, quorum, true,
+        on_response, quorum, true,
     FIELD_LIST(1, version, versions)       /* The versions that the coordinator did not list. */
     FIELD_BYTES(2, statuses) /* One enum dot_status per requested dot; empty if all are held. */
     FIELD_POINTER(3, message_clock, clock) /* The replica's dot set. */

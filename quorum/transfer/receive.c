@@ -14,7 +14,6 @@
 #include "quorum/transfer/receive.h"
 
 #include "base/mutant.h"
-#include "quorum/coordinator/coordinator.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
 #include "quorum/env/hlc.h"
@@ -27,6 +26,7 @@
 #include "quorum/record/message.h"
 #include "quorum/record/timestamp.h"
 #include "quorum/replica/lost_record.h"
+#include "quorum/round/round.h"
 #include "quorum/transfer/digest.h"
 #include "quorum/transfer/estimate.h"
 #include "quorum/transfer/send.h"
@@ -940,9 +940,9 @@ void transfers_init(struct transfers *transfers, struct vnode_layer *layer,
         .health = &layer->health,
         .store = &layer->store,
         .readiness = &layer->readiness,
-        .blobs = epochs->coordinator->blobs,
-        .fence = epochs->coordinator->fence,
-        .coordinator = epochs->coordinator,
+        .blobs = epochs->rounds->blobs,
+        .fence = epochs->rounds->fence,
+        .rounds = epochs->rounds,
         .epochs = epochs,
     };
     transfers->by_partition = mem_alloc_zero(transfers->env->options.partitions_count,

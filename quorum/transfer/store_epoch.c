@@ -2,25 +2,24 @@
 #include "quorum/transfer/store_epoch.h"
 
 #include "base/mutant.h"
-#include "quorum/coordinator/coordinator.h"
-#include "quorum/coordinator/reroute.h"
 #include "quorum/env/env.h"
 #include "quorum/env/members.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
+#include "quorum/round/round.h"
 #include "quorum/vnode/commit.h"
 #include "quorum/vnode/layer.h"
 #include "quorum/vnode/observer.h"
 #include "quorum/vnode/vnodes.h"
 
 void store_epochs_init(struct store_epochs *epochs, struct vnode_layer *layer,
-                       struct coordinator *coordinator)
+                       struct rounds *rounds)
 {
     *epochs = (struct store_epochs){
         .env = layer->env,
         .commit = &layer->commit,
         .vnodes = &layer->vnodes,
-        .coordinator = coordinator,
+        .rounds = rounds,
     };
 }
 
@@ -83,7 +82,7 @@ static void discard_reports(struct store_epochs *epochs, uint16_t member)
 void store_epoch_withdraw(struct store_epochs *epochs, uint16_t member)
 {
     discard_reports(epochs, member);
-    reroute_on_store_epoch(epochs->coordinator, member);
+    rounds_on_member_data_loss(epochs->rounds, member);
 }
 
 void store_epoch_forget(struct store_epochs *epochs, uint16_t member)
@@ -124,7 +123,7 @@ void store_epoch_raise(struct store_epochs *epochs, uint16_t member, uint32_t ep
         }
     }
     if (member != self && !MUTANT(stale_epoch_ack)) {
-        reroute_on_store_epoch(epochs->coordinator, member);
+        rounds_on_member_data_loss(epochs->rounds, member);
     }
 }
 

@@ -19,7 +19,7 @@
 #include "ring/configuration.h"
 
 struct commit;
-struct coordinator;
+struct rounds;
 struct env;
 struct message;
 struct vnode_layer;
@@ -30,7 +30,7 @@ struct store_epochs {
     struct env *env;
     struct commit *commit;
     struct vnodes *vnodes;
-    struct coordinator *coordinator;
+    struct rounds *rounds;
 
     /* The highest epoch learned from any node. Durable. */
     uint32_t noted[CONFIGURATION_MEMBERS_MAX];
@@ -41,7 +41,7 @@ struct store_epochs {
 
 /* Initialize all epochs to 0. There is nothing to release. */
 void store_epochs_init(struct store_epochs *epochs, struct vnode_layer *layer,
-                       struct coordinator *coordinator);
+                       struct rounds *rounds);
 /* Restore a member's epoch (meta key "e" + member). Return ERR_MALFORMED for an invalid record. */
 MUST_CHECK enum err store_epoch_recover(struct store_epochs *epochs, uint16_t member,
                                         struct bytes value);

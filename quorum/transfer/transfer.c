@@ -3,7 +3,6 @@
 
 #include "base/mutant.h"
 #include "quorum/blob/refs.h"
-#include "quorum/coordinator/reroute.h"
 #include "quorum/env/env.h"
 #include "quorum/env/members.h"
 #include "quorum/env/placement.h"
@@ -12,6 +11,7 @@
 #include "quorum/record/message.h"
 #include "quorum/replica/epoch_fence.h"
 #include "quorum/replica/missed_writes.h"
+#include "quorum/round/round.h"
 #include "quorum/transfer/receive.h"
 #include "quorum/transfer/store_epoch.h"
 #include "quorum/vnode/commit.h"
@@ -728,7 +728,6 @@ static void change_replicas(struct transfers *transfers, uint16_t index,
     orphan_set_retry(transfers->orphans);
     handoff_state_save(transfers->vnodes, index);
     handoff_next(transfers, index);
-    reroute_on_replicas(transfers->coordinator, index, &before);
     pending_on_epoch(transfers->env, index, &before);
     fence_open(transfers->fence, index);
 }
@@ -785,7 +784,7 @@ void rebuild_begin(struct transfers *transfers, uint16_t partition)
     catchup_begin_push(transfers, partition);
     /* The next report keeps other replicas from rebuilding. */
     vnodes_notify_rebuild(transfers->vnodes);
-    reroute_on_rebuild(transfers->coordinator, partition);
+    rounds_on_rebuild(transfers->rounds, partition);
 }
 
 /* Compute the dots that all replicas have applied; catchup_end restores them after the rebuild.
@@ -839,7 +838,7 @@ static void rebuild_discard(struct transfers *transfers, uint16_t partition)
     dotset_release(&common);
     vnodes_notify_rebuild(transfers->vnodes);
     /* This comes last: a completed request starts the next one, which must see the transfer. */
-    reroute_on_vnode_reset(transfers->coordinator, partition);
+    rounds_on_discard(transfers->rounds, partition);
 }
 
 void rebuild_restart(struct transfers *transfers, uint16_t partition)
@@ -982,7 +981,7 @@ void data_loss_begin(struct transfers *transfers, uint32_t epoch, bool is_unsync
     uint16_t self = env->options.self;
 
     ASSERT(epoch > transfers->epochs->noted[self]);
-    reroute_on_data_loss(transfers->coordinator);
+    rounds_on_discard(transfers->rounds, ROUND_ALL_PARTITIONS);
     for (uint32_t p = 0; p < env->options.partitions_count; p++) {
         vnode_reset_peer_status(&transfers->vnodes->partitions[p]);
     }

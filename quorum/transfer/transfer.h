@@ -24,7 +24,7 @@
 
 struct blobs;
 struct commit;
-struct coordinator;
+struct rounds;
 struct env;
 struct fence;
 struct health;
@@ -181,7 +181,7 @@ struct transfers {
     struct readiness *readiness;
     struct blobs *blobs;
     struct fence *fence;
-    struct coordinator *coordinator;
+    struct rounds *rounds;
     struct store_epochs *epochs;
 
     /* Receiving. */

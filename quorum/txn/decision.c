@@ -5,8 +5,8 @@
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/txn/call.h"
+#include "quorum/txn/op.h"
 #include "quorum/txn/paxos.h"
-#include "quorum/txn/round.h"
 #include "quorum/txn/watch.h"
 #include "quorum/vnode/layer.h"
 #include "quorum/vnode/status.h"
@@ -65,7 +65,7 @@ void txn_decisions_on_resume(struct txn_decisions *decisions, uint64_t paused_ns
 
 static bool is_available(const struct txn_decisions *decisions, uint16_t partition)
 {
-    return txn_ops_is_ready(decisions->ops, partition) &&
+    return rounds_can_run(decisions->ops->rounds, partition) &&
            vnode_has_quorum(&decisions->ops->layer->vnodes, partition);
 }
 
@@ -293,7 +293,7 @@ static bool is_intact(const struct txn_decision *decision)
     struct rank highest;
 
     ASSERT(decision->users > 0);
-    return txn_ops_is_ready(decision->decisions->ops, decision->partition) &&
+    return rounds_can_run(decision->decisions->ops->rounds, decision->partition) &&
            txn_watch_highest(decision->decisions->watches, decision->watch, &highest) &&
            highest.timestamp < decision_ballot(&decision->name, DECISION_ROUND_DELETED);
 }
@@ -320,7 +320,7 @@ static void on_learned(void *context, uint64_t token, const struct txn_reply *re
 static void learn(struct txn_decision *decision)
 {
     struct txn_decisions *decisions = decision->decisions;
-    bool is_ready = txn_ops_is_ready(decisions->ops, decision->partition);
+    bool is_ready = rounds_can_run(decisions->ops->rounds, decision->partition);
     const struct txn_call call = {
         .kind = TXN_CALL_DECIDE,
         .access.read.key = decision_key(&decision->name, &decisions->env->step),

@@ -10,9 +10,9 @@
 #include "quorum/record/key.h"
 #include "quorum/txn/absence.h"
 #include "quorum/txn/decision.h"
+#include "quorum/txn/op.h"
 #include "quorum/txn/paxos.h"
 #include "quorum/txn/resolve.h"
-#include "quorum/txn/round.h"
 #include "quorum/txn/watch.h"
 #include "quorum/vnode/gc_watermark.h"
 #include "quorum/vnode/layer.h"
@@ -154,10 +154,10 @@ static struct rank highest_seen(const struct txn_op *op, const struct object *ob
 {
     struct rank highest = rank_highest(object->versions, object->versions_count);
 
-    ASSERT(op->round == TXN_ROUND_INTENT);
-    for (unsigned i = 0; i < op->ops->env->replicas[op->partition].count; i++) {
-        highest =
-            rank_max(highest, rank_highest(op->answers[i].versions, op->answers[i].versions_count));
+    ASSERT(op->kind == TXN_ROUND_INTENT);
+    for (unsigned i = 0; i < op->round.responses_count; i++) {
+        highest = rank_max(highest, rank_highest(op->round.responses[i].versions,
+                                                 op->round.responses[i].versions_count));
     }
     return highest;
 }
@@ -307,8 +307,8 @@ static void on_confirm_read(struct txn_op *op, const struct object *object)
     ASSERT(service->reply.watch == 0);
     service->rank = rank_highest(object->versions, object->versions_count);
     if (!service->call.sole) {
-        service->reply.watch =
-            txn_watch_begin(service->participant->watches, op->key, service->rank, op->deadline_ns);
+        service->reply.watch = txn_watch_begin(service->participant->watches, op->key,
+                                               service->rank, op->round.pending.deadline_ns);
     }
     if (txn_op_is_stable(op, object) || MUTANT(txn_no_write_back)) {
         finish(op, OUTCOME_DONE);
@@ -394,7 +394,7 @@ static void serve_abort(struct txn_op *op, const struct object *object)
     struct message *write = txn_resolve(op, object, service_of(op)->call.dot, false);
 
     if (write != NULL) {
-        txn_op_broadcast(op, write);
+        round_broadcast(&op->round, write);
     }
     finish(op, OUTCOME_DONE);
 }
@@ -446,7 +446,7 @@ static bool is_overloaded(const struct txn_participant *participant, enum txn_ca
     size_t most = MAX(4 * (size_t)participant->env->config->requests_max, (size_t)OPS_MIN);
     bool begins = kind <= TXN_CALL_CONFIRM || kind == TXN_CALL_REFRESH;
 
-    return begins && (participant->ops->by_id.count >= most ||
+    return begins && (participant->ops->count >= most ||
                       participant->watches->by_id.count >= TXN_WATCHES_MAX);
 }
 

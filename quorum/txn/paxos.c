@@ -4,7 +4,7 @@
 #include "base/mutant.h"
 #include "quorum/env/env.h"
 #include "quorum/record/key.h"
-#include "quorum/txn/round.h"
+#include "quorum/txn/op.h"
 #include "quorum/txn/watch.h"
 
 #include <stdlib.h>
@@ -136,9 +136,9 @@ static bool count_votes(struct proposer *proposer)
     struct dot dot = op->write->write.versions[0].dot;
     bool granted = true;
 
-    ASSERT(op->round == TXN_ROUND_VOTE);
-    for (unsigned i = 0; i < op->ops->env->replicas[op->partition].count; i++) {
-        const struct response *vote = &op->answers[i];
+    ASSERT(op->kind == TXN_ROUND_VOTE);
+    for (unsigned i = 0; i < op->round.responses_count; i++) {
+        const struct response *vote = &op->round.responses[i];
         bool spoken;
         if (!vote->answered || vote->left_out) {
             continue;
@@ -240,8 +240,9 @@ static void on_promised(struct txn_op *op, const struct object *object)
         return;
     }
     const struct version *latest = later_proposal(NULL, object->versions, object->versions_count);
-    for (unsigned i = 0; i < op->ops->env->replicas[op->partition].count; i++) {
-        latest = later_proposal(latest, op->answers[i].versions, op->answers[i].versions_count);
+    for (unsigned i = 0; i < op->round.responses_count; i++) {
+        latest = later_proposal(latest, op->round.responses[i].versions,
+                                op->round.responses[i].versions_count);
     }
     bool adopts = latest != NULL && !MUTANT(txn_accepted_ignored) &&
                   latest->timestamp >= decision_ballot(&proposer->proposal.name, 0);
@@ -270,7 +271,8 @@ static void attempt(struct txn_op *op, const struct object *object)
         return;
     }
     txn_watch_end(proposer->watches, proposal->watch);
-    proposal->watch = txn_watch_begin(proposer->watches, op->key, own, op->deadline_ns);
+    proposal->watch =
+        txn_watch_begin(proposer->watches, op->key, own, op->round.pending.deadline_ns);
     const struct version promise = {.kind = VERSION_PROMISE, .timestamp = ballot};
     struct message *write = txn_op_issue(op, object, promise, NULL, 0);
     proposer->ballot = rank_of(write->write.versions);
@@ -322,8 +324,7 @@ void txn_paxos_propose(struct txn_ops *ops, struct txn_watches *watches,
 /* Return the operation that is learning the decision `name` on this node, or NULL. */
 static struct proposer *find_learner(struct txn_ops *ops, const struct decision_name *name)
 {
-    LIST_FOR (link, &ops->all) {
-        struct txn_op *op = CONTAINER_OF(link, struct txn_op, link);
+    for (struct txn_op *op = txn_ops_next(ops, NULL); op != NULL; op = txn_ops_next(ops, op)) {
         struct proposer *proposer = op->fail == fail ? CONTAINER_OF(op, struct proposer, op) : NULL;
         if (proposer != NULL && !proposer->is_coordinator && !proposer->finished &&
             decision_name_equal(&proposer->proposal.name, name)) {
@@ -364,7 +365,7 @@ static void delete_loaded(struct txn_op *op, const struct object *object)
                                       .timestamp = CONTAINER_OF(op, struct deleter, op)->ballot};
 
     if (rank_highest(object->versions, object->versions_count).timestamp < tombstone.timestamp) {
-        txn_op_broadcast(op, txn_op_issue(op, object, tombstone, NULL, 0));
+        round_broadcast(&op->round, txn_op_issue(op, object, tombstone, NULL, 0));
     }
     txn_op_free(op);
 }

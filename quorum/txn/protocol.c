@@ -5,20 +5,21 @@
 #include "quorum/env/env.h"
 #include "quorum/vnode/layer.h"
 
-void txn_protocol_init(struct txn_protocol *protocol, struct vnode_layer *layer,
-                       struct blobs *blobs, struct fence *fence)
+void txn_protocol_init(struct txn_protocol *protocol, struct rounds *rounds)
 {
+    struct vnode_layer *layer = rounds->layer;
+
     protocol->env = layer->env;
     list_init(&protocol->attempts);
     txn_watches_init(&protocol->watches, &layer->vnodes);
     txn_absences_init(&protocol->absences, &layer->vnodes);
-    txn_ops_init(&protocol->ops, layer, blobs, fence);
+    txn_ops_init(&protocol->ops, rounds);
     txn_calls_init(&protocol->calls, &layer->vnodes,
                    (struct txn_server){txn_participant_serve, &protocol->participant});
     txn_decisions_init(&protocol->decisions, &protocol->ops, &protocol->watches, &protocol->calls);
     protocol->participant = (struct txn_participant){
         .env = layer->env,
-        .blobs = blobs,
+        .blobs = rounds->blobs,
         .ops = &protocol->ops,
         .watches = &protocol->watches,
         .absences = &protocol->absences,
@@ -45,7 +46,6 @@ void txn_protocol_release(struct txn_protocol *protocol)
 void txn_protocol_on_member(struct txn_protocol *protocol, uint16_t member, bool live)
 {
     ASSERT(member < protocol->env->options.members_count);
-    txn_ops_on_member(&protocol->ops, member);
     if (!live) {
         txn_calls_on_lost(&protocol->calls, member);
     }
@@ -61,13 +61,12 @@ void txn_protocol_on_resume(struct txn_protocol *protocol, uint64_t paused_ns)
     }
     txn_decisions_on_resume(&protocol->decisions, paused_ns);
     txn_calls_on_resume(&protocol->calls, paused_ns);
-    txn_ops_on_resume(&protocol->ops, paused_ns);
     txn_watches_on_resume(&protocol->watches, paused_ns);
 }
 
 bool txn_protocol_is_idle(const struct txn_protocol *protocol)
 {
-    return list_empty(&protocol->attempts) && list_empty(&protocol->ops.all);
+    return list_empty(&protocol->attempts) && protocol->ops.count == 0;
 }
 
 struct txn_protocol_stats txn_protocol_stats(const struct txn_protocol *protocol)

@@ -3,7 +3,7 @@
  *     commit.h        the coordinator of a transaction      recovery.h   abandoned transactions
  *     call.h          steps at replicas, local or remote    decision.h   the coordinator's records
  *     participant.h   those steps                           paxos.h      agreement on a decision
- *     round.h         quorum rounds on one key              watch.h      changes between two reads
+ *     op.h            loads, writes and rounds              watch.h      changes between two reads
  *     absence.h       collected tombstones, for WATCH
  */
 #pragma once
@@ -11,9 +11,9 @@
 #include "quorum/txn/absence.h"
 #include "quorum/txn/call.h"
 #include "quorum/txn/decision.h"
+#include "quorum/txn/op.h"
 #include "quorum/txn/participant.h"
 #include "quorum/txn/recovery.h"
-#include "quorum/txn/round.h"
 #include "quorum/txn/watch.h"
 
 /* The modules point to each other, so the struct must not move after txn_protocol_init. */
@@ -47,8 +47,7 @@ struct txn_protocol_stats {
 };
 
 /* Initialize all modules. The arguments must outlive the protocol. */
-void txn_protocol_init(struct txn_protocol *protocol, struct vnode_layer *layer,
-                       struct blobs *blobs, struct fence *fence);
+void txn_protocol_init(struct txn_protocol *protocol, struct rounds *rounds);
 /* Free all memory. Transactions in flight are dropped without a callback. */
 void txn_protocol_release(struct txn_protocol *protocol);
 /* Handle a change in the reachability of `member`. */

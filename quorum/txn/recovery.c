@@ -5,9 +5,9 @@
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/txn/call.h"
+#include "quorum/txn/op.h"
 #include "quorum/txn/paxos.h"
 #include "quorum/txn/resolve.h"
-#include "quorum/txn/round.h"
 #include "quorum/vnode/layer.h"
 
 static const uint64_t MS = 1000000;
@@ -143,7 +143,7 @@ static void resolve(struct txn_op *op, const struct object *object)
     struct message *write = txn_resolve(op, object, resolver->dot, resolver->commit);
     if (write != NULL) {
         resolver->recovery->recovered++;
-        txn_op_broadcast(op, write);
+        round_broadcast(&op->round, write);
     }
     resolver_end(op, OUTCOME_DONE);
 }
@@ -254,7 +254,7 @@ static bool visit(struct txn_recovery *recovery, struct intent_entry *entry, uin
     if (work->count == work->room || !is_due(recovery, entry)) {
         return false;
     }
-    if (!txn_ops_is_ready(recovery->ops, entry->partition)) {
+    if (!rounds_can_run(recovery->ops->rounds, entry->partition)) {
         intent_index_postpone(entry, env->now.ns + retry_ms * MS);
         return true;
     }

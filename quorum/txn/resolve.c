@@ -4,7 +4,7 @@
 #include "base/mutant.h"
 #include "quorum/record/intent.h"
 #include "quorum/record/rank.h"
-#include "quorum/txn/round.h"
+#include "quorum/txn/op.h"
 
 /* Return the higher of the intent and our highest version. The intent's value alone could bring the
  * key back on replicas that have collected a later tombstone. No value at all would make replicas

@@ -3,9 +3,6 @@
 #include "quorum/coordinator/coordinator.h"
 
 #include "quorum/blob/blob.h"
-#include "quorum/coordinator/query.h"
-#include "quorum/coordinator/replicate.h"
-#include "quorum/coordinator/reroute.h"
 #include "quorum/env/env.h"
 #include "quorum/record/key.h"
 #include "quorum/record/message.h"
@@ -27,6 +24,7 @@ struct fixture {
     struct vnode_layer layer;
     struct blobs blobs;
     struct fence fence;
+    struct rounds rounds;
     struct coordinator coordinator;
     uint64_t read_id; /* The disk read in flight, if `reading`. */
     bool reading;
@@ -97,7 +95,8 @@ static void fixture_init(struct fixture *f)
     vnode_layer_init(&f->layer, &f->env);
     blobs_init(&f->blobs, &f->layer);
     fence_init(&f->fence, &f->layer);
-    coordinator_init(&f->coordinator, &f->layer, &f->blobs, &f->fence);
+    rounds_init(&f->rounds, &f->layer, &f->blobs, &f->fence);
+    coordinator_init(&f->coordinator, &f->rounds);
     for (uint16_t member = 1; member < MEMBERS; member++) {
         member_set_reach(&f->env, member, REACH_LIVE, true /* new connection */);
     }
@@ -153,7 +152,7 @@ static void respond(struct fixture *f, uint16_t member, struct message_read_resp
         .question = request->question,
         .read_response = body,
     };
-    query_on_response(&f->coordinator, member, &response);
+    (void)pending_on_response(&f->env, member, &response);
 }
 
 static void respond_same(struct fixture *f)
@@ -179,7 +178,9 @@ static struct version respond_with_other_version(struct fixture *f)
 
 static void acknowledge(struct fixture *f, uint16_t member)
 {
-    replicate_on_ack(&f->coordinator, member, f->sent[member]->request);
+    const struct message ack = {.type = MESSAGE_ACKS, .request = f->sent[member]->request};
+
+    (void)pending_on_response(&f->env, member, &ack);
 }
 
 static void sync_disk(struct fixture *f)
@@ -198,9 +199,10 @@ static void advance_ms(struct fixture *f, uint64_t ms)
 
 static void set_reach(struct fixture *f, uint16_t member, enum reach reach)
 {
+    const struct member_change change = {.member = member, .was_live = f->env.members[member].live};
+
     member_set_reach(&f->env, member, reach, false /* new connection */);
-    reroute_on_member(&f->coordinator, member, reach == REACH_LIVE, false /* new connection */);
-    reroute_retry_suspect_waits(&f->coordinator);
+    pending_on_member(&f->env, change);
 }
 
 /* Return the replica that is neither `member` nor the coordinator. */

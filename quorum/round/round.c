@@ -1,0 +1,1305 @@
+/* quorum/round/round.c - the quorum round: asks the replicas of one key, and counts their
+ * responses. */
+#include "quorum/round/round.h"
+
+#include "base/mutant.h"
+#include "quorum/blob/blob.h"
+#include "quorum/blob/refs.h"
+#include "quorum/env/backpressure.h"
+#include "quorum/env/hlc.h"
+#include "quorum/env/placement.h"
+#include "quorum/env/send.h"
+#include "quorum/env/snitch.h"
+#include "quorum/replica/actor_fence.h"
+#include "quorum/replica/epoch_fence.h"
+#include "quorum/replica/lost_record.h"
+#include "quorum/round/sloppy.h"
+#include "quorum/vnode/layer.h"
+#include "quorum/vnode/status.h"
+
+static const uint64_t MS = 1000000;
+
+enum {
+    PREFERRED_MS = 100,      /* The longest wait for a preferred quorum. */
+    RETRY_MS = 50,           /* A round that retries asks the replicas that have failed again. */
+    RETRIES_PER_RESEND = 20, /* It also repeats the requests that have had no response. */
+};
+
+_Static_assert((int)QUORUM_REPLICAS_MAX <= (int)ROUND_NOT_REPLICA, "a replica has its own bit");
+
+static const struct pending_kind ROUND, HINTS;
+
+static struct round *round_of(struct pending_request *pending)
+{
+    return CONTAINER_OF(pending, struct round, pending);
+}
+
+/* -- The replicas. */
+
+/* Set R and W for replica set `index`. The set's own values are the minimum for a linearizable
+ * operation, because the size of the set may have changed since the operation was created. */
+static void set_quorum_sizes(struct round *round, unsigned index, const struct replica_set *set)
+{
+    bool below_n = set->count < round->rounds->env->config->n;
+    uint8_t r = round->options.r, w = round->options.w;
+
+    if (!round->options.may_lower) {
+        r = MAX(r, set->r);
+        w = MAX(w, set->w);
+    }
+    round->r.needed[index] = r == 0 || below_n ? set->r : MIN(r, set->count);
+    round->w.needed[index] = w == 0 || below_n ? set->w : MIN(w, set->count);
+}
+
+static void take_placement(struct round *round)
+{
+    const struct env *env = round->rounds->env;
+    const struct replica_list *list = &env->replicas[round->options.partition];
+    const struct replica_sets *sets = &env->replica_sets[round->options.partition];
+
+    ASSERT(list->self < (int)list->count);
+    round->epoch = list->epoch;
+    round->replicas = list->members;
+    round->replicas_count = list->count;
+    round->self = list->self >= 0 ? (unsigned)list->self : (unsigned)ROUND_NOT_REPLICA;
+    round->r = round->w = (struct tally){.sets = {list->new, list->old}};
+    set_quorum_sizes(round, 0, &sets->new);
+    if (list->old != 0 && !MUTANT(no_joint)) {
+        set_quorum_sizes(round, 1, &sets->old);
+        round->r.needed[0] = MUTANT(joint_reads_old) ? 0 : round->r.needed[0];
+        round->w.needed[0] = MUTANT(joint_writes_old) ? 0 : round->w.needed[0];
+    }
+}
+
+uint32_t round_ready(const struct round *round)
+{
+    const struct vnodes *vnodes = &round->rounds->layer->vnodes;
+    uint32_t mask = 0;
+
+    for (unsigned i = 0; i < round->replicas_count; i++) {
+        mask |= (uint32_t)replica_is_ready(vnodes, round->options.partition, i) << i;
+    }
+    return mask;
+}
+
+uint32_t round_suspects(const struct round *round)
+{
+    uint32_t mask = 0;
+
+    for (unsigned i = 0; i < round->replicas_count; i++) {
+        mask |= (uint32_t)round->rounds->env->members[round->replicas[i]].silent << i;
+    }
+    return mask;
+}
+
+uint32_t round_with_space(const struct round *round, bool small)
+{
+    uint32_t mask = 0;
+
+    for (unsigned i = 0; i < round->replicas_count; i++) {
+        mask |= (uint32_t)disk_space_at(round->rounds->env, round->replicas[i], small) << i;
+    }
+    return mask;
+}
+
+uint32_t round_hinted(const struct round *round)
+{
+    return round->sloppy != NULL ? round->sloppy->hinted : 0;
+}
+
+bool round_expires_soon(const struct round *round, const struct object *object)
+{
+    const struct env *env = round->rounds->env;
+    int64_t apart_ms = 2 * (int64_t)env->config->max_clock_drift_ms;
+
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        int64_t expiry_ms = object->versions[i].expiry_ms;
+        if (expiry_ms != 0 && expiry_ms >= env->now.wall_ms - apart_ms &&
+            expiry_ms <= env->now.wall_ms + apart_ms) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* -- Life cycle. */
+
+void round_init(struct round *round, struct rounds *rounds, const struct round_options *options,
+                uint64_t deadline_ns)
+{
+    ASSERT(round->kind == ROUND_NONE);
+    round->rounds = rounds;
+    round->options = *options;
+    round->start_ns = rounds->env->now.ns;
+    round->stopwatch = stopwatch_start(round->start_ns);
+    take_placement(round);
+    pending_add(rounds->env, &round->pending, &ROUND, options->context, deadline_ns);
+}
+
+static void stop_hints(struct round *round)
+{
+    if (round->sloppy != NULL) {
+        pending_remove(round->rounds->env, &round->sloppy->pending);
+    }
+}
+
+void round_leave(struct round *round)
+{
+    stop_hints(round);
+    pending_remove(round->rounds->env, &round->pending);
+}
+
+void round_release(struct round *round)
+{
+    round_leave(round);
+    for (uint32_t i = 0; i < round->pinned_count; i++) {
+        blob_unpin(round->rounds->blobs, &round->pinned[i]);
+    }
+}
+
+/* Set the timer for the next thing that the round does by itself. */
+static void arm(struct round *round)
+{
+    uint64_t at_ns = MIN(round->hedge_ns, MIN(round->retry_ns, round->preferred_until_ns));
+
+    if (at_ns != round->pending.wake_ns) {
+        pending_wake_at(round->rounds->env, &round->pending, at_ns);
+    }
+}
+
+void round_stop(struct round *round)
+{
+    if (round->kind != ROUND_NONE) {
+        round->kind = ROUND_NONE;
+        round->hedge_ns = round->retry_ns = round->preferred_until_ns = UINT64_MAX;
+        arm(round);
+        stop_hints(round);
+    }
+}
+
+void round_reset(struct round *round)
+{
+    round_stop(round);
+    take_placement(round);
+    round->counted = round->responses_count = round->known_count = 0;
+    round->sloppy = NULL;
+}
+
+void round_renumber(struct round *round)
+{
+    round_reset(round);
+    pending_renumber(round->rounds->env, &round->pending);
+}
+
+void round_raise_r(struct round *round, uint8_t r)
+{
+    round->options.r = MAX(round->options.r, r);
+}
+
+void round_wake_at(struct round *round, uint64_t at_ns)
+{
+    ASSERT(round->kind == ROUND_NONE);
+    pending_wake_at(round->rounds->env, &round->pending, at_ns);
+}
+
+void round_pin(struct round *round, const struct blob_ref *ref)
+{
+    if (!blob_pin(round->rounds->blobs, ref)) {
+        return;
+    }
+    struct blob_ref *pinned =
+        ARENA_ARRAY(round->options.arena, struct blob_ref, round->pinned_count + 1);
+    for (uint32_t i = 0; i < round->pinned_count; i++) {
+        pinned[i] = round->pinned[i];
+    }
+    pinned[round->pinned_count++] = *ref;
+    round->pinned = pinned;
+}
+
+/* -- Sending. */
+
+/* The response to a read request that follows a write waits for the replica's disk, so it is timed
+ * like an acknowledgement. Such a request has the number 0, by which its response is recognized
+ * even after the round has ended. */
+static enum latency_kind latency_kind_of(uint16_t question)
+{
+    return question == 0 ? LATENCY_ACK : LATENCY_READ;
+}
+
+static void send_read(struct round *round, unsigned replica)
+{
+    struct env *env = round->rounds->env;
+    struct response *response = &round->responses[replica];
+    uint16_t member = round->replicas[replica];
+
+    ASSERT(replica < round->responses_count);
+    ASSERT(replica != round->self);
+    if (response->question == 0 && round->kind == ROUND_QUERY) { /* A repetition keeps its own. */
+        response->question = round->question = (uint16_t)(round->question % UINT16_MAX + 1);
+    }
+    response->asked = round->dots;
+    response->asked_count = round->dots_count;
+    round->sent |= 1U << replica;
+    struct message message = {
+        .type = MESSAGE_READ,
+        .partition = round->options.partition,
+        .request = round->pending.id,
+        .key = round->options.key,
+        .question = response->question,
+        .read.dots = round->dots,
+        .read.dots_count = round->dots_count,
+        .read.want_payloads = round->query.want_payloads,
+        .read.wall_ms = wall_clock_reported_ms(env),
+        .read.want_clock = round->query.want_clock,
+    };
+    latency_sent(&env->members[member].latencies[latency_kind_of(message.question)],
+                 message.request, env->now.ns);
+    send_message(env, member, &message);
+}
+
+/* Ask as many `candidates` as `wanted` needs beyond `chosen`, and return `chosen` with them added.
+ * A random start spreads the load. */
+static uint32_t ask_candidates(struct round *round, struct tally wanted, uint32_t chosen,
+                               uint32_t candidates)
+{
+    unsigned start = (unsigned)prng_below(&round->rounds->env->prng, round->replicas_count);
+    uint32_t added = tally_choose(wanted, chosen, candidates, start);
+
+    for (unsigned i = 0; i < round->replicas_count; i++) {
+        unsigned replica = (start + i) % round->replicas_count;
+        if ((added >> replica & 1) != 0) {
+            send_read(round, replica);
+        }
+    }
+    return chosen | added;
+}
+
+/* Ask further replicas, until each set has `extra` more than it needs that have responded or still
+ * can. Slow replicas come last. Return the mask of those. */
+static uint32_t ask_more(struct round *round, unsigned extra)
+{
+    uint32_t usable = round_ready(round) & ~round->failed;
+    uint32_t chosen = (round->sent & usable) | round->counted;
+    uint32_t slow = snitch_slow_replicas(round->rounds->env, round->options.partition, usable);
+    struct tally wanted = round->need;
+
+    ASSERT(round->kind == ROUND_QUERY);
+    wanted.needed[0] += (uint8_t)extra;
+    wanted.needed[1] += (uint8_t)extra;
+    chosen = ask_candidates(round, wanted, chosen, usable & ~slow);
+    if (slow != 0) {
+        (void)ask_candidates(round, wanted, chosen, usable);
+    }
+    return slow;
+}
+
+/* Slow replicas are avoided, so an occasional extra request detects their recovery. */
+static void probe(struct round *round, uint32_t slow)
+{
+    struct env *env = round->rounds->env;
+
+    slow &= ~round->sent;
+    for (unsigned i = 0; slow >> i != 0; i++) {
+        const struct member *member = &env->members[round->replicas[i]];
+        if ((slow >> i & 1) != 0 &&
+            latency_probe_is_due(&member->latencies[LATENCY_READ], env->now.ns)) {
+            env->stats.slow_replica_probes++;
+            send_read(round, i);
+            return;
+        }
+    }
+}
+
+static void send_hints(struct round *round)
+{
+    struct rounds *rounds = round->rounds;
+    uint32_t missing = ((1U << round->replicas_count) - 1) &
+                       ~(round_ready(round) | round->counted | round_self_bit(round));
+
+    if (missing == 0) {
+        return;
+    }
+    if (round->sloppy == NULL) {
+        round->sloppy = ARENA_ARRAY(round->options.arena, struct sloppy, 1);
+        sloppy_init(round->sloppy, &rounds->layer->commit, round->write.message,
+                    round->write.sequence);
+        pending_add(rounds->env, &round->sloppy->pending, &HINTS, round, UINT64_MAX);
+    }
+    sloppy_send(round->sloppy, missing);
+}
+
+/* Send the write to the live replicas that still need it. A replica that is catching up gets the
+ * write too, but cannot count. A full one may already hold it, so it still gets a read request. */
+static void send_write(struct round *round)
+{
+    struct env *env = round->rounds->env;
+    const struct round_write *write = &round->write;
+    uint32_t done = round->sent | round->counted | round->failed | round_self_bit(round);
+    uint32_t ready = round->kind == ROUND_WRITE_AND_QUERY ? round_ready(round) : 0;
+
+    for (unsigned i = 0; i < round->replicas_count; i++) {
+        uint16_t member = round->replicas[i];
+        if ((done >> i & 1) != 0 || !member_is_live(env, member)) {
+            continue;
+        }
+        if (disk_space_at(env, member, write->small)) {
+            round->sent |= 1U << i;
+            if (round->kind == ROUND_WRITE) {
+                latency_sent(&env->members[member].latencies[LATENCY_ACK], round->pending.id,
+                             env->now.ns);
+            }
+            send_message(env, member,
+                         write->short_form != NULL ? write->short_form : write->message);
+        }
+        if ((ready >> i & 1) != 0) {
+            send_read(round, i);
+        } else if (round->kind == ROUND_WRITE_AND_QUERY) {
+            round->failed |= 1U << i;
+        }
+    }
+    if (write->sloppy) {
+        send_hints(round);
+    }
+}
+
+/* Send whatever the round lacks for its quorum. */
+static void send_missing(struct round *round)
+{
+    if (round->kind == ROUND_QUERY) {
+        (void)ask_more(round, 0);
+    } else {
+        send_write(round);
+    }
+}
+
+void round_broadcast(const struct round *round, struct message *message)
+{
+    struct env *env = round->rounds->env;
+
+    ASSERT(message->request == 0);
+    for (unsigned i = 0; i < round->replicas_count; i++) {
+        uint16_t member = round->replicas[i];
+        if (i != round->self && member_is_live(env, member) && disk_space_at(env, member, true)) {
+            send_message(env, member, message);
+        }
+    }
+}
+
+/* -- Counting. */
+
+static bool is_running(const struct round *round)
+{
+    return round->kind != ROUND_NONE && !round->complete;
+}
+
+static bool has_quorum(const struct round *round)
+{
+    if (round->kind == ROUND_QUERY && round->query.all) {
+        return (round->sent & ~round->counted & round_ready(round)) == 0;
+    }
+    return tally_is_met(round->need, round->counted | round_hinted(round)) ||
+           (MUTANT(w_ignored) && round->kind == ROUND_WRITE && round->counted != 0);
+}
+
+/* Return true if the replicas that have responded or still can would form `need`. */
+static bool can_reach(const struct round *round, struct tally need)
+{
+    bool sloppy = round->kind == ROUND_WRITE && round->write.sloppy;
+    uint32_t able = round->options.owner->retries
+                        ? (round_ready(round) | round_suspects(round)) & ~round->excluded
+                        : round_ready(round) & ~round->failed;
+    unsigned spare = sloppy ? sloppy_usable_fallbacks(round->rounds->env, round->options.partition,
+                                                      round->write.small)
+                            : 0;
+
+    return tally_is_possible(need, round->counted | round_hinted(round) | able, spare);
+}
+
+/* Tell the owner, and return true, if the round has just got its quorum. */
+static bool complete_if_met(struct round *round)
+{
+    if (!is_running(round) || !has_quorum(round)) {
+        return false;
+    }
+    round->complete = true;
+    round->options.owner->on_complete(round);
+    return true;
+}
+
+static void stop_preferring(struct round *round)
+{
+    ASSERT(round->kind == ROUND_QUERY);
+    round->need = round->query.need;
+    round->preferred_until_ns = UINT64_MAX;
+}
+
+/* Continue after a setback: complete the round, ask other replicas, or fail with `outcome`. */
+static void proceed(struct round *round, enum outcome outcome)
+{
+    if (!is_running(round)) {
+        return;
+    }
+    if (round->preferred_until_ns != UINT64_MAX && !can_reach(round, round->need)) {
+        stop_preferring(round);
+    }
+    if (complete_if_met(round) || (round->kind == ROUND_QUERY && round->query.all)) {
+        return;
+    }
+    if (can_reach(round, round->need)) {
+        send_missing(round);
+    } else {
+        round->options.owner->on_failed(round, outcome);
+    }
+}
+
+/* Record that the replicas in `mask` will not respond to what they were sent. */
+static void mark_failed(struct round *round, uint32_t mask)
+{
+    round->failed |= mask;
+    round->sent &= round->kind == ROUND_WRITE ? UINT32_MAX : ~mask;
+    round->timed_ns = 0;
+}
+
+/* Never count the replicas in `mask` again. Their responses remain as evidence for the merge. */
+static void exclude(struct round *round, uint32_t mask)
+{
+    ASSERT((mask & round_self_bit(round)) == 0);
+    for (unsigned i = 0; i < round->responses_count; i++) {
+        round->responses[i].left_out |= (mask >> i & 1) != 0;
+    }
+    mark_failed(round, mask);
+    round->counted &= ~mask;
+    round->excluded |= mask;
+}
+
+static void count(struct round *round, unsigned replica)
+{
+    ASSERT(replica < round->replicas_count || replica == ROUND_NOT_REPLICA);
+    if (MUTANT(ack_twice) && round->kind == ROUND_WRITE && (round->counted >> replica & 1) != 0) {
+        round->counted |= 1U << ((replica + 1) % round->replicas_count);
+    }
+    round->counted |= 1U << replica;
+    (void)complete_if_met(round);
+}
+
+/* -- Hedging.
+ *
+ * A query is hedged when a response takes longer than the replica's 95th percentile (Dean and
+ * Barroso, "The Tail at Scale", CACM 2013). A budget limits the extra load (env/hedge.h). */
+
+/* The option hedge-ms applies until the member's 95th percentile is known. */
+uint64_t round_hedge_delay_ns(const struct round *round, uint16_t member)
+{
+    const struct env *env = round->rounds->env;
+
+    ASSERT(member != QUORUM_MEMBER_NONE);
+    uint64_t p95_ns = hedge_p95_ns(&env->members[member].times);
+    return MAX(p95_ns != 0 ? p95_ns : env->config->hedge_ms * MS, MS);
+}
+
+/* Return the midpoint between the owner's start and its deadline. */
+static uint64_t half_time_ns(const struct round *round)
+{
+    return round->start_ns / 2 + round->pending.deadline_ns / 2;
+}
+
+bool round_take_hedge(struct round *round, uint64_t *retry_ns)
+{
+    struct env *env = round->rounds->env;
+    bool overload = env->requests_in_flight > env->config->requests_max / 2;
+    bool affordable = !overload && hedge_take(&round->rounds->hedges);
+    /* After half of its timeout a request is likely to fail, so it may exceed the budget. */
+    bool late = !overload && !affordable && env->now.ns >= half_time_ns(round);
+
+    if (!affordable && !late && !MUTANT(hedge_unbounded)) {
+        env->stats.hedges_denied++;
+        *retry_ns = overload ? UINT64_MAX : env->now.ns + MAX(env->config->hedge_ms * MS, MS);
+        return false;
+    }
+    env->stats.hedges_sent += !late;
+    env->stats.hedges_late += late;
+    return true;
+}
+
+/* If a replica is left to ask, hedge once the slowest of those that were asked is overdue. */
+static void schedule_hedge(struct round *round)
+{
+    struct env *env = round->rounds->env;
+    uint64_t half_ns = half_time_ns(round), at_ns = env->now.ns;
+
+    env->stats.hedgeable_requests++;
+    hedge_earn(&round->rounds->hedges);
+    if (replica_count(round->sent) + 1 >= round->replicas_count) {
+        return;
+    }
+    for (unsigned i = 0; i < round->replicas_count; i++) {
+        if ((round->sent >> i & 1) != 0) {
+            at_ns = MAX(at_ns, env->now.ns + round_hedge_delay_ns(round, round->replicas[i]));
+        }
+    }
+    round->hedge_ns = half_ns > env->now.ns ? MIN(at_ns, half_ns) : at_ns;
+}
+
+/* After half of the timeout, there is no time to try the remaining replicas one by one. */
+static void hedge(struct round *round)
+{
+    bool late = round->rounds->env->now.ns >= half_time_ns(round);
+
+    if (round_take_hedge(round, &round->hedge_ns)) {
+        round->timed_ns = 0;
+        round->hedge_ns = late ? UINT64_MAX : half_time_ns(round);
+        (void)ask_more(round, late ? QUORUM_REPLICAS_MAX : 1);
+    }
+}
+
+/* -- Starting a round. */
+
+static void begin(struct round *round, enum round_kind kind, struct tally need)
+{
+    bool retries = round->options.owner->retries;
+
+    ASSERT(!is_running(round));
+    ASSERT(round->sloppy == NULL);
+    round->kind = kind;
+    round->need = need;
+    round->complete = false;
+    round->sent = round->counted = round->failed = round->excluded = round->retries_count = 0;
+    round->hedge_ns = round->preferred_until_ns = UINT64_MAX;
+    round->retry_ns = retries ? round->rounds->env->now.ns + RETRY_MS * MS : UINT64_MAX;
+    round->timed_ns = 0;
+}
+
+/* The read requests carry the dots of `local`, and those of `written` that it has dropped. */
+static void prepare_reads(struct round *round, const struct object *local,
+                          const struct version *written, uint32_t written_count)
+{
+    struct arena *arena = round->options.arena;
+    struct dot *dots = ARENA_ARRAY(arena, struct dot, local->versions_count + written_count);
+
+    round->dots = dots;
+    round->dots_count = round->known_count = 0;
+    for (uint32_t i = 0; i < local->versions_count; i++) {
+        dots[round->dots_count++] = local->versions[i].dot;
+    }
+    for (uint32_t i = 0; i < written_count; i++) {
+        if (object_find(local, written[i].dot) == NULL) {
+            dots[round->dots_count++] = written[i].dot;
+        }
+    }
+    round->responses_count = round->replicas_count;
+    round->responses = arena_alloc_zero(arena, round->responses_count * sizeof(struct response));
+}
+
+bool round_query(struct round *round, const struct object *local, const struct round_query *query)
+{
+    uint64_t now_ns = round->rounds->env->now.ns;
+
+    begin(round, ROUND_QUERY, query->need);
+    prepare_reads(round, local, NULL, 0);
+    round->query = *query;
+    round->counted = round_self_bit(round);
+    if (query->preferred.sets[0] != 0 && can_reach(round, query->preferred)) {
+        /* The wait leaves at least half of the remaining time to the owner. */
+        uint64_t left_ns = round->pending.deadline_ns - MIN(now_ns, round->pending.deadline_ns);
+        round->need = query->preferred;
+        round->preferred_until_ns = now_ns + MIN(PREFERRED_MS * MS, left_ns / 2);
+    }
+    uint32_t slow = 0;
+    if (query->all || !has_quorum(round)) {
+        slow = ask_more(round, query->all ? QUORUM_REPLICAS_MAX : 0);
+    }
+    if (has_quorum(round)) {
+        round->complete = true;
+        return true;
+    }
+    round->timed_ns = now_ns;
+    schedule_hedge(round);
+    probe(round, slow);
+    arm(round);
+    if (!tally_is_met(round->need, round->sent | round->counted)) {
+        proceed(round, OUTCOME_NO_QUORUM);
+    }
+    return false;
+}
+
+static void on_intents_resolved(void *context, const struct intent_waiter *waiter)
+{
+    struct pending_request *pending = pending_find(context, &ROUND, waiter->id);
+
+    if (pending != NULL && round_of(pending)->kind == ROUND_WRITE) {
+        count(round_of(pending), round_of(pending)->self);
+    }
+}
+
+/* The write is durable here. Rule 5 of model/txn_model.py: like every replica, this node
+ * acknowledges it only once the intents below it are resolved. A query shows them instead. */
+static void count_own_write(struct round *round)
+{
+    const struct intent_waiter waiter = {
+        .on_resolved = on_intents_resolved, .context = round->rounds->env, .id = round->pending.id};
+
+    if (round->kind == ROUND_WRITE_AND_QUERY ||
+        !intent_index_wait_below(&round->rounds->layer->intents, round->write.message, waiter)) {
+        count(round, round->self);
+    }
+}
+
+static void on_durable(void *context, const struct durable_waiter *waiter)
+{
+    struct env *env = context;
+    struct pending_request *pending = pending_find(env, &ROUND, waiter->id);
+    struct round *round = pending != NULL ? round_of(pending) : NULL;
+
+    if (round != NULL && (round->kind == ROUND_WRITE || round->kind == ROUND_WRITE_AND_QUERY)) {
+        ASSERT(round->write.sequence <= round->rounds->layer->commit.durable);
+        stopwatch_charge(&round->stopwatch, env->now.ns, WAIT_DISK);
+        count_own_write(round);
+    }
+}
+
+/* The write is sent in parallel with the local sync. */
+static void start_write(struct round *round, const struct round_write *write)
+{
+    struct commit *commit = &round->rounds->layer->commit;
+    const struct durable_waiter waiter = {
+        .on_durable = on_durable, .context = round->rounds->env, .id = round->pending.id};
+
+    round->write = *write;
+    write->message->request = round->kind == ROUND_WRITE ? round->pending.id : 0;
+    if (write->short_form != NULL) {
+        write->short_form->request = write->message->request;
+    }
+    if (write->sequence > commit->durable) {
+        commit_wait(commit, write->sequence, waiter);
+    }
+    arm(round);
+    send_write(round);
+    if (write->sequence <= commit->durable) {
+        count_own_write(round);
+    } else if (MUTANT(ack_unsynced)) {
+        count(round, round->self);
+    }
+}
+
+void round_write(struct round *round, const struct round_write *write)
+{
+    begin(round, ROUND_WRITE, round->w);
+    start_write(round, write);
+}
+
+void round_write_and_query(struct round *round, const struct round_write *write,
+                           const struct object *local, struct tally need)
+{
+    uint32_t written_count;
+    const struct version *written = message_versions(write->message, &written_count);
+
+    ASSERT(!write->sloppy);
+    begin(round, ROUND_WRITE_AND_QUERY, need);
+    prepare_reads(round, local, written, written_count);
+    round->query = (struct round_query){.need = need, .want_payloads = true};
+    start_write(round, write);
+}
+
+/* -- Responses. */
+
+/* With little disk space, a response arrives without a fetch of its large values. */
+static bool lacks_large_value(const struct round *round, const struct version *version)
+{
+    struct blob_ref ref;
+
+    if (!version_blob(version, &ref)) {
+        return false;
+    }
+    const struct blob *blob = blob_find(round->rounds->blobs, &ref);
+    return blob == NULL || !blob->complete;
+}
+
+/* Return true if `message` is a usable response to the latest read request to the replica. A
+ * response to an earlier one would describe other dots. */
+static bool is_expected(const struct round *round, unsigned replica, const struct message *message)
+{
+    const struct response *slot = &round->responses[replica];
+    const struct message_read_response *body = &message->read_response;
+
+    ASSERT(replica < round->responses_count);
+    for (uint32_t i = 0; i < body->versions_count; i++) {
+        const struct version *version = &body->versions[i];
+        if ((round->query.want_payloads && version->payload_absent) ||
+            (round->options.owner->stores_responses && lacks_large_value(round, version))) {
+            return false;
+        }
+    }
+    return slot->asked != NULL && message->question == slot->question &&
+           (body->statuses.size == 0 || body->statuses.size == slot->asked_count);
+}
+
+/* Return true if `response` shows that the replica has applied the round's write. */
+static bool shows_write(const struct round *round, const struct response *response)
+{
+    uint32_t written_count;
+    const struct version *written = message_versions(round->write.message, &written_count);
+    struct rank highest = rank_highest(response->versions, response->versions_count);
+
+    for (uint32_t i = 0; i < written_count; i++) {
+        bool reported;
+        /* A replica does not remember an implied tombstone that it has outranked. */
+        bool outranked = (written[i].flags & VERSION_IMPLIED) != 0 &&
+                         rank_compare(highest, rank_of(&written[i])) > 0;
+        if (response_status(response, written[i].dot, &reported) == DOT_UNKNOWN && !outranked) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Return a copy of `versions` in the arena. A replica that is asked again does not repeat the
+ * versions that the read request lists, so the copies are also added to `known`. */
+static const struct version *keep_versions(struct round *round, const struct version *versions,
+                                           uint32_t versions_count)
+{
+    struct arena *arena = round->options.arena;
+    struct version *known = ARENA_ARRAY(arena, struct version, round->known_count + versions_count);
+    struct version *copy = known + round->known_count;
+
+    for (uint32_t i = 0; i < round->known_count; i++) {
+        known[i] = round->known[i];
+    }
+    for (uint32_t i = 0; i < versions_count; i++) {
+        struct blob_ref ref;
+        copy[i] = versions[i];
+        copy[i].payload = arena_copy_bytes(arena, copy[i].payload);
+        if (version_blob(&copy[i], &ref)) {
+            round_pin(round, &ref);
+        }
+        hlc_observe(round->rounds->env, copy[i].timestamp);
+    }
+    round->known = known;
+    round->known_count += versions_count;
+    return copy;
+}
+
+static void on_read_response(struct round *round, unsigned replica,
+                             const struct message_read_response *body)
+{
+    struct env *env = round->rounds->env;
+    struct arena *arena = round->options.arena;
+    struct response *slot = &round->responses[replica], response = *slot;
+
+    response.statuses = body->statuses;
+    response.versions = body->versions;
+    response.versions_count = body->versions_count;
+    if (round->kind == ROUND_WRITE_AND_QUERY && !shows_write(round, &response)) {
+        mark_failed(round, 1U << replica); /* The write was refused, or waits for a large value. */
+        return;
+    }
+    slot->answered = true;
+    slot->may_lack = body->may_lack;
+    slot->statuses = arena_copy_bytes(arena, body->statuses);
+    slot->versions_count = body->versions_count;
+    if (body->versions_count > 0) {
+        slot->versions = keep_versions(round, body->versions, body->versions_count);
+    }
+    if (body->clock != NULL) {
+        const struct dotset *dots = &body->clock->clock;
+        struct dotset *copy = arena_copy(arena, dots, sizeof(*dots));
+        copy->intervals =
+            arena_copy(arena, dots->intervals, dots->count * sizeof(dots->intervals[0]));
+        slot->clock = copy;
+        slot->empty = body->nothing_to_flush;
+    }
+    if (round->timed_ns != 0) {
+        hedge_note(&env->members[round->replicas[replica]].times, env->now.ns - round->timed_ns);
+    }
+    count(round, replica);
+}
+
+static void restart(struct round *round)
+{
+    round_reset(round);
+    round->options.owner->on_restart(round);
+}
+
+static void on_write_refused(struct round *round, unsigned replica, enum refuse_reason reason)
+{
+    if (reason == REFUSE_VALUE) {
+        send_message(round->rounds->env, round->replicas[replica], round->write.message);
+    } else if (reason == REFUSE_LATE && !round->write.ordered) {
+        count(round, replica);
+    } else if (reason == REFUSE_LATE && round->write.message->type == MESSAGE_REPAIR) {
+        restart(round);
+    } else if (reason == REFUSE_LATE || reason == REFUSE_BUSY || reason == REFUSE_DISK_FULL) {
+        mark_failed(round, 1U << replica);
+        proceed(round, OUTCOME_NO_QUORUM);
+    } else { /* The replica is catching up or moving, so a new epoch may still help. */
+        mark_failed(round, 1U << replica);
+        send_write(round);
+    }
+}
+
+static void on_query_refused(struct round *round, unsigned replica, enum refuse_reason reason)
+{
+    mark_failed(round, 1U << replica);
+    round->excluded |= (uint32_t)(reason == REFUSE_UNREADABLE) << replica;
+    proceed(round, reason == REFUSE_UNREADABLE ? OUTCOME_UNREADABLE
+                   : reason == REFUSE_BUSY     ? OUTCOME_BUSY
+                                               : OUTCOME_NO_QUORUM);
+}
+
+/* REFUSE_EPOCH needs no action: this node fetches the new placement, and on_epoch follows. */
+static bool is_refusal(const struct message *message)
+{
+    return message->type == MESSAGE_REFUSE && message->refusal.reason != REFUSE_EPOCH;
+}
+
+static void on_response(struct pending_request *pending, uint16_t from,
+                        const struct message *message)
+{
+    struct round *round = round_of(pending);
+    int index = replica_index(round->rounds->env, round->options.partition, from);
+    unsigned replica = (unsigned)index;
+
+    if (round->kind == ROUND_NONE && round->options.owner->on_response != NULL) {
+        round->options.owner->on_response(round, from, message);
+        return;
+    }
+    if (round->kind == ROUND_NONE || index < 0 || replica == round->self ||
+        (message->type != MESSAGE_ACKS && message->partition != round->options.partition)) {
+        return;
+    }
+    if (round->kind == ROUND_WRITE) {
+        if (message->type == MESSAGE_ACKS) {
+            count(round, replica);
+        } else if (is_refusal(message) && message->question == 0 && !round->complete) {
+            on_write_refused(round, replica, message->refusal.reason);
+        }
+    } else if (((round->counted | round->excluded) >> replica & 1) != 0) {
+        return;
+    } else if (message->type == MESSAGE_READ_RESPONSE && is_expected(round, replica, message)) {
+        on_read_response(round, replica, &message->read_response);
+    } else if (is_refusal(message) && (round->sent >> replica & 1) != 0 &&
+               (message->question == 0 ||
+                message->question == round->responses[replica].question)) {
+        on_query_refused(round, replica, message->refusal.reason);
+    }
+}
+
+static void on_hint_response(struct pending_request *pending, uint16_t from,
+                             const struct message *message)
+{
+    struct round *round = pending->context;
+
+    ASSERT(round->kind == ROUND_WRITE);
+    if (message->type == MESSAGE_ACKS || message->refusal.reason == REFUSE_LATE) {
+        sloppy_on_response(round->sloppy, from, true /* stored */);
+        (void)complete_if_met(round);
+    } else if (is_refusal(message)) {
+        sloppy_on_response(round->sloppy, from, false /* stored */);
+        send_hints(round);
+    }
+}
+
+/* A refusal counts as a response for replica selection. REFUSE_BUSY makes the member slow. */
+static void observe_refusal(struct rounds *rounds, uint16_t from, const struct message *message)
+{
+    struct env *env = rounds->env;
+    struct member *member = &env->members[from];
+    enum refuse_reason reason = message->refusal.reason;
+
+    for (unsigned kind = 0; kind < LATENCY_KINDS; kind++) {
+        latency_received(&member->latencies[kind], message->request, env->now.ns);
+    }
+    if (reason == REFUSE_BUSY) {
+        latency_busy(&member->latencies[LATENCY_READ], env->now.ns);
+    } else if (reason == REFUSE_SYNCING) {
+        health_note_peer_syncing(&rounds->layer->health, message->partition, from, true);
+    } else if (reason == REFUSE_DISK_FULL && member->disk_space == DISK_SPACE_OK) {
+        member_set_disk_space(env, from, DISK_SPACE_LOW); /* Until its next ping. */
+    }
+}
+
+void rounds_observe(struct rounds *rounds, uint16_t from, const struct message *message)
+{
+    if (message->type == MESSAGE_READ_RESPONSE) {
+        member_on_response(rounds->env, from, latency_kind_of(message->question), message->request);
+    } else if (message->type == MESSAGE_ACKS || message->refusal.reason == REFUSE_LATE) {
+        member_on_response(rounds->env, from, LATENCY_ACK, message->request);
+    } else {
+        ASSERT(message->type == MESSAGE_REFUSE);
+        observe_refusal(rounds, from, message);
+    }
+}
+
+/* -- The responses of a complete query. */
+
+bool round_merge(struct round *round, const struct object *local, int64_t wall_ms,
+                 struct merged *merged)
+{
+    struct rounds *rounds = round->rounds;
+    struct vnode_layer *layer = rounds->layer;
+    uint16_t partition = round->options.partition;
+    struct dotset scratch;
+    const struct merge_own own = {
+        .object = local,
+        .clock = vnode_covered_dots(&layer->vnodes, round->options.key, &scratch),
+        .applied = &layer->vnodes.partitions[partition].clock,
+        .wall_ms = wall_ms,
+        .may_lack = health_may_lack(&layer->health, partition, local),
+    };
+
+    ASSERT(round->complete);
+    for (unsigned i = 0; i < round->responses_count; i++) {
+        round->responses[i].earlier = round->known;
+        round->responses[i].earlier_count = round->known_count;
+    }
+    merge_read_responses(&own, round->responses, round->responses_count, &rounds->env->step,
+                         merged);
+    dotset_release(&scratch);
+    /* A late ballot can reach replicas that have collected the decision's tombstone. Here the
+     * tombstone has hidden that ballot, so its absence proves no loss. */
+    merged->own_loss_detected = merged->own_loss_detected && !key_is_decision(round->options.key);
+    if (merged->own_loss_detected) {
+        lost_record_confirm(&layer->health, partition);
+    }
+    return rounds->fence->promised == 0 || merged->same ||
+           actor_fence_admits(rounds->fence, partition, &merged->object);
+}
+
+bool round_repair_local(struct round *round, const struct object *local,
+                        const struct merged *merged, struct object *repaired)
+{
+    struct env *env = round->rounds->env;
+    struct vnode_layer *layer = round->rounds->layer;
+
+    *repaired = object_clone(local, &env->step);
+    hlc_observe(env, merged->timestamp_max);
+    if (!vnode_repair(&layer->vnodes.partitions[round->options.partition], repaired,
+                      merged->object.versions, merged->object.versions_count, merged->lost,
+                      merged->lost_count, &env->step)) {
+        return false;
+    }
+    store_save(&layer->store, round->options.key, repaired, local);
+    return true;
+}
+
+static void reopen(struct round *round)
+{
+    ASSERT(round->kind == ROUND_QUERY || round->kind == ROUND_WRITE_AND_QUERY);
+    ASSERT(round->complete);
+    round->complete = false;
+    round->timed_ns = 0;
+    arm(round);
+}
+
+/* Return true if the ready replicas that have not failed and are not in `mask` form `need`. */
+static bool suffices_without(const struct round *round, uint32_t mask, struct tally need)
+{
+    return tally_is_met(need, ((round_ready(round) & ~round->failed) | round->counted) & ~mask);
+}
+
+/* An untrusted replica is treated like an unreadable one: any other quorum still intersects every
+ * acknowledged write. A replica that another one vouches for counts if it cannot be replaced. */
+bool round_replace_untrusted(struct round *round, const struct merged *merged)
+{
+    uint32_t untrusted = merged->unverified;
+
+    if (merged->vouched != 0 && suffices_without(round, untrusted | merged->vouched, round->need)) {
+        untrusted |= merged->vouched;
+    }
+    if (untrusted == 0) {
+        return false;
+    }
+    exclude(round, untrusted);
+    reopen(round);
+    proceed(round, OUTCOME_NO_QUORUM);
+    return true;
+}
+
+bool round_ask_unreported(struct round *round, const struct merged *merged)
+{
+    if (merged->requery == 0) {
+        return false;
+    }
+    uint32_t ready = round_ready(round);
+    round->dots =
+        arena_copy(round->options.arena, merged->held, merged->held_count * sizeof(struct dot));
+    round->dots_count = merged->held_count;
+    round->counted &= ~merged->requery;
+    round->failed &= ~merged->requery;
+    mark_failed(round, merged->requery & ~ready);
+    reopen(round);
+    for (unsigned i = 0; i < round->responses_count; i++) {
+        if ((merged->requery >> i & 1) != 0) {
+            round->responses[i] = (struct response){0};
+        }
+        if (((merged->requery & ready) >> i & 1) != 0) {
+            send_read(round, i);
+        }
+    }
+    proceed(round, OUTCOME_NO_QUORUM);
+    return true;
+}
+
+bool round_continue_without(struct round *round, uint32_t mask, struct tally need)
+{
+    if (!suffices_without(round, mask, need)) {
+        return false;
+    }
+    round->query.need = need;
+    stop_preferring(round);
+    exclude(round, mask);
+    reopen(round);
+    proceed(round, OUTCOME_NO_QUORUM);
+    return true;
+}
+
+const struct version *round_find_version(const struct round *round, const struct object *local,
+                                         struct dot dot)
+{
+    const struct version *version = object_find(local, dot);
+
+    for (uint32_t i = 0; i < round->known_count && version == NULL; i++) {
+        version = dot_equal(round->known[i].dot, dot) ? &round->known[i] : NULL;
+    }
+    return version;
+}
+
+/* -- Timers. */
+
+/* A round that retries gives the replicas that have failed another chance once they are ready. A
+ * query that has taken this long goes to all of them, whatever the hedge budget allows. */
+static void retry(struct round *round)
+{
+    uint32_t again = round_ready(round) & ~round->excluded;
+
+    round->retry_ns = round->rounds->env->now.ns + RETRY_MS * MS;
+    round->sent &=
+        ~(again & (++round->retries_count % RETRIES_PER_RESEND == 0 ? UINT32_MAX : round->failed));
+    round->failed &= ~again;
+    if (round->kind == ROUND_QUERY) {
+        round->timed_ns = 0;
+        round->hedge_ns = UINT64_MAX;
+        (void)ask_more(round, QUORUM_REPLICAS_MAX);
+    }
+}
+
+static void on_wake(struct pending_request *pending)
+{
+    struct round *round = round_of(pending);
+    uint64_t now_ns = round->rounds->env->now.ns;
+    bool retries = round->retry_ns <= now_ns;
+
+    if (round->kind == ROUND_NONE) {
+        round->options.owner->on_wake(round);
+        return;
+    }
+    if (round->complete) {
+        return;
+    }
+    if (round->preferred_until_ns <= now_ns) {
+        stop_preferring(round);
+        if (complete_if_met(round)) {
+            return;
+        }
+    }
+    if (retries) {
+        retry(round);
+    } else if (round->hedge_ns <= now_ns) {
+        hedge(round);
+    }
+    arm(round);
+    if (retries) {
+        proceed(round, OUTCOME_NO_QUORUM);
+    }
+}
+
+static void on_timeout(struct pending_request *pending)
+{
+    round_of(pending)->options.owner->on_failed(round_of(pending), OUTCOME_NO_QUORUM);
+}
+
+/* -- Changes of members and of the placement. */
+
+/* A write normally waits until its deadline for unreachable replicas to return. That wait would
+ * delay the shutdown of a whole cluster. */
+static void on_drain(struct pending_request *pending)
+{
+    if (round_of(pending)->kind == ROUND_WRITE) {
+        proceed(round_of(pending), OUTCOME_NO_QUORUM);
+    }
+}
+
+static void on_member(struct pending_request *pending, struct member_change change)
+{
+    struct round *round = round_of(pending);
+    struct env *env = round->rounds->env;
+    int replica = replica_index(env, round->options.partition, change.member);
+    uint32_t bit = replica >= 0 ? 1U << replica : 0;
+    bool live = member_is_live(env, change.member);
+
+    if (round->kind == ROUND_NONE && round->options.owner->on_member != NULL) {
+        round->options.owner->on_member(round, change);
+        return;
+    }
+    if (round->kind == ROUND_NONE || live == change.was_live) {
+        return;
+    }
+    if (change.reconnected && round->sloppy != NULL) {
+        sloppy_forget(round->sloppy, change.member, false /* lost_data */);
+    }
+    bool is_lost =
+        !live && round->kind != ROUND_WRITE && (bit & round->sent & ~round->counted) != 0;
+    if (is_lost) {
+        mark_failed(round, bit);
+    } else if (live) {
+        round->failed &= ~bit | round->excluded;
+        round->sent &= change.reconnected ? ~bit : UINT32_MAX;
+    }
+    /* A round that retries leaves a broken connection some time to be made again. */
+    if ((is_lost && !round->options.owner->retries) || env->drain_ns != UINT64_MAX) {
+        proceed(round, OUTCOME_NO_QUORUM);
+    } else if (is_running(round) && (bit != 0 || round->kind == ROUND_WRITE)) {
+        send_missing(round);
+    }
+}
+
+/* A write cannot start again, because it would be applied twice. It is sent to the new replicas,
+ * and earlier acknowledgements still count (model/move_model.py). */
+static void on_epoch(struct pending_request *pending, uint16_t partition,
+                     const struct replica_list *before)
+{
+    struct round *round = round_of(pending);
+    const struct replica_list *now = &round->rounds->env->replicas[partition];
+
+    if (round->options.partition != partition || round->epoch == now->epoch) {
+        return;
+    }
+    if (round->kind != ROUND_WRITE || round->complete) {
+        restart(round);
+        return;
+    }
+    take_placement(round);
+    round->need = round->w;
+    round->counted = tally_translate(round->counted, before, now);
+    round->sent = round->failed = 0;
+    if (round->sloppy != NULL) {
+        sloppy_on_epoch(round->sloppy, before);
+    }
+    send_write(round);
+    (void)complete_if_met(round);
+}
+
+static void on_member_data_loss(struct round *round, uint16_t member)
+{
+    int replica = replica_index(round->rounds->env, round->options.partition, member);
+    uint32_t bit = replica >= 0 ? 1U << replica : 0;
+
+    if (round->complete && (round->counted & bit) != 0) {
+        restart(round);
+    } else if (round->kind == ROUND_WRITE) {
+        round->counted &= ~bit;
+        mark_failed(round, bit);
+        if (round->sloppy != NULL) {
+            sloppy_forget(round->sloppy, member, true /* lost_data */);
+            send_hints(round);
+        }
+    } else if (replica >= 0 && round->responses[replica].asked != NULL) {
+        round->responses[replica] = (struct response){0};
+        exclude(round, bit);
+        proceed(round, OUTCOME_NO_QUORUM);
+    }
+}
+
+void rounds_on_member_data_loss(struct rounds *rounds, uint16_t member)
+{
+    struct pending_iterator all = pending_iterate(rounds->env, &ROUND);
+
+    ASSERT(member != rounds->env->options.self);
+    for (struct pending_request *pending; (pending = pending_next(rounds->env, &all)) != NULL;) {
+        if (round_of(pending)->kind != ROUND_NONE) {
+            on_member_data_loss(round_of(pending), member);
+        }
+    }
+}
+
+/* A write goes on, because it is in the log that the other replicas receive before the rebuild. */
+void rounds_on_rebuild(struct rounds *rounds, uint16_t partition)
+{
+    struct pending_iterator all = pending_iterate(rounds->env, &ROUND);
+
+    ASSERT(vnode_is_syncing(&rounds->layer->vnodes, partition));
+    for (struct pending_request *pending; (pending = pending_next(rounds->env, &all)) != NULL;) {
+        struct round *round = round_of(pending);
+        if (round->options.partition == partition && round->kind != ROUND_WRITE) {
+            restart(round);
+        }
+    }
+}
+
+void rounds_on_discard(struct rounds *rounds, uint16_t partition)
+{
+    struct pending_iterator all = pending_iterate(rounds->env, &ROUND);
+
+    for (struct pending_request *pending; (pending = pending_next(rounds->env, &all)) != NULL;) {
+        struct round *round = round_of(pending);
+        if (round->options.partition == partition || partition == ROUND_ALL_PARTITIONS) {
+            round_stop(round);
+            round->options.owner->on_discard(round);
+        }
+    }
+}
+
+/* -- All rounds. */
+
+static const struct pending_kind ROUND = {
+    .responses = PENDING_RESPONSE(MESSAGE_READ_RESPONSE) | PENDING_RESPONSE(MESSAGE_ACKS) |
+                 PENDING_RESPONSE(MESSAGE_REFUSE),
+    .on_response = on_response,
+    .on_timeout = on_timeout,
+    .on_wake = on_wake,
+    .on_member = on_member,
+    .on_epoch = on_epoch,
+    .on_drain = on_drain,
+};
+
+static const struct pending_kind HINTS = {
+    .responses = PENDING_RESPONSE(MESSAGE_ACKS) | PENDING_RESPONSE(MESSAGE_REFUSE),
+    .on_response = on_hint_response,
+};
+
+void rounds_init(struct rounds *rounds, struct vnode_layer *layer, struct blobs *blobs,
+                 struct fence *fence)
+{
+    *rounds = (struct rounds){.env = layer->env, .layer = layer, .blobs = blobs, .fence = fence};
+    hedge_init(&rounds->hedges);
+}
+
+bool rounds_can_run(const struct rounds *rounds, uint16_t partition)
+{
+    const struct vnodes *vnodes = &rounds->layer->vnodes;
+
+    return rounds->env->replicas[partition].self >= 0 &&
+           (!vnode_is_syncing(vnodes, partition) || MUTANT(catch_up_serves_reads)) &&
+           !handoff_is_joining(vnodes, partition);
+}
+
+struct round *rounds_find(const struct rounds *rounds, const struct round_owner *owner, uint64_t id)
+{
+    struct pending_request *pending = pending_find(rounds->env, &ROUND, id);
+
+    return pending != NULL && round_of(pending)->options.owner == owner ? round_of(pending) : NULL;
+}
+
+struct round *rounds_next(const struct rounds *rounds, const struct round_owner *owner,
+                          const struct round *after)
+{
+    const struct list *all = &rounds->env->pending.all;
+
+    for (struct list *link = after != NULL ? after->pending.link.next : all->next; link != all;
+         link = link->next) {
+        struct pending_request *pending = CONTAINER_OF(link, struct pending_request, link);
+        if (pending->kind == &ROUND && round_of(pending)->options.owner == owner) {
+            return round_of(pending);
+        }
+    }
+    return NULL;
+}

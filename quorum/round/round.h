@@ -1,0 +1,258 @@
+/* quorum/round/round.h - the quorum round: asks the replicas of one key, and counts their
+ * responses.
+ *
+ * Plain operations (coordinator/) and the steps of transactions (txn/) are sequences of rounds.
+ * This node is one of the replicas. There are three kinds of round:
+ *
+ *     query             The fastest replicas that complete the quorum report what they hold.
+ *     write             All live replicas get a write, and acknowledge it once it is durable.
+ *     write and query   They get the write and then a read request. A response counts only if the
+ *                       write was applied, so it is an acknowledgement that shows the record.
+ *
+ *     Event                        A round that queries              A write
+ *     a replica is slow            asks one more, within a budget    has asked all
+ *     a replica refuses            asks another                      goes on without it
+ *     a replica is unreachable     asks another                      is sent again on its return
+ *     a replica has lost data      discards its response             discards its acknowledgement
+ *     the epoch changes            restarts                          goes to the new replicas
+ *     this copy will be rebuilt    restarts                          goes on
+ *     this copy is discarded       fails                             fails
+ *
+ * The owner embeds one struct round for as long as it works on the key, and the struct is its entry
+ * in the table of requests in flight. A function that "may call back" can free the owner.
+ * model/quorum_model.py and model/move_model.py are the specification. */
+#pragma once
+
+#include "base/stopwatch.h"
+#include "quorum/env/hedge.h"
+#include "quorum/env/pending.h"
+#include "quorum/record/merge.h"
+#include "quorum/round/tally.h"
+
+struct blob_ref;
+struct blobs;
+struct fence;
+struct round;
+struct sloppy;
+struct vnode_layer;
+
+/* The value of `round->self` on a node that is not a replica. Its bit is in no replica set. */
+enum { ROUND_NOT_REPLICA = 31 };
+
+enum { ROUND_ALL_PARTITIONS = UINT16_MAX };
+
+enum round_kind { ROUND_NONE, ROUND_QUERY, ROUND_WRITE, ROUND_WRITE_AND_QUERY };
+
+/* What all rounds of a node share. */
+struct rounds {
+    struct env *env;
+    struct vnode_layer *layer;
+    struct blobs *blobs;
+    struct fence *fence;
+    struct hedge_budget hedges;
+};
+
+/* The user of a round. Each callback may start another round, or release the struct. */
+struct round_owner {
+    /* The quorum has responded. Further responses are kept until round_stop. */
+    void (*on_complete)(struct round *round);
+    /* The quorum is out of reach, or the deadline has passed. The owner must stop the round, and
+     * must release it after the deadline. `outcome` follows from the last refusal of a query. */
+    void (*on_failed)(struct round *round, enum outcome outcome);
+    /* What the owner has learned about the key is void, and the round has been reset. */
+    void (*on_restart)(struct round *round);
+    /* The local copy of the partition is being discarded. The owner must send no write again,
+     * because that could restore a version that has been replaced since. */
+    void (*on_discard)(struct round *round);
+    /* The time given to round_wake_at has come. */
+    void (*on_wake)(struct round *round);
+    /* Optional: these events have occurred while no round was running. */
+    void (*on_member)(struct round *round, struct member_change change);
+    void (*on_response)(struct round *round, uint16_t from, const struct message *message);
+    /* A round waits for suspect replicas, and repeats requests that were refused or lost. This is
+     * for owners whose failure is expensive, such as a transaction that has stored intents. */
+    bool retries;
+    bool stores_responses; /* A response counts only if this node has its large values. */
+};
+
+/* What an owner works on. The pointers must outlive the round. */
+struct round_options {
+    const struct round_owner *owner;
+    void *context; /* Becomes `round->pending.context`. */
+    struct arena *arena;
+    struct bytes key;
+    uint16_t partition;
+    uint8_t r, w;   /* 0: the defaults of each replica set. */
+    bool may_lower; /* `r` and `w` apply even if they are below the defaults. */
+};
+
+struct round_query {
+    struct tally need;
+    struct tally preferred; /* A larger quorum, which is awaited for a short time; may be zero. */
+    bool all;               /* All ready replicas are asked and awaited, however few they are. */
+    bool want_payloads;     /* Responses carry values, and not only dots and timestamps. */
+    bool want_clock;        /* Responses carry the replica's dot set. */
+};
+
+struct round_write {
+    struct message *message;    /* A replicated write or a read repair, in the round's arena. */
+    struct message *short_form; /* If not NULL, it is sent until a replica asks for `message`. */
+    uint64_t sequence;          /* This node counts once this batch is durable (vnode/commit.h). */
+    bool small;                 /* The write adds no value, so it needs less free disk space. */
+    bool sloppy;                /* Hints count in place of unreachable replicas (sloppy.h). */
+    /* REFUSE_LATE is no acknowledgement (vnode/settling.h). It restarts a read repair. */
+    bool ordered;
+};
+
+/* The owner reads the fields, and charges the stopwatch. Masks are replica masks (tally.h). */
+struct round {
+    struct pending_request pending; /* The id and the deadline. */
+    struct rounds *rounds;
+    struct round_options options;
+    uint64_t start_ns;
+    struct stopwatch stopwatch;
+    const struct blob_ref *pinned; /* The large values that are pinned until round_release. */
+    uint32_t pinned_count;
+
+    /* The placement. */
+    uint64_t epoch;
+    const uint16_t *replicas; /* Member numbers, borrowed. */
+    unsigned replicas_count;
+    unsigned self; /* The index of this node in `replicas`, or ROUND_NOT_REPLICA. */
+    struct tally r, w;
+
+    /* The current round, or the last one. */
+    enum round_kind kind;
+    bool complete;
+    struct tally need;
+    uint32_t sent;     /* The request is on its way, or has been answered. */
+    uint32_t counted;  /* The response or acknowledgement counts. */
+    uint32_t failed;   /* The replica has refused, or was lost before it responded. */
+    uint32_t excluded; /* The failure is final. */
+    /* These times are UINT64_MAX if there is none. */
+    uint64_t hedge_ns, retry_ns, preferred_until_ns;
+    unsigned retries_count;
+
+    struct round_query query;
+    uint64_t timed_ns;      /* When the first read requests were sent; 0 once others followed. */
+    uint16_t question;      /* The number of the last read request. */
+    const struct dot *dots; /* The dots that read requests carry. */
+    uint32_t dots_count;
+    struct response *responses;  /* By replica. They stay valid until the next query. */
+    unsigned responses_count;    /* 0 before the first query. */
+    const struct version *known; /* Every version that a response to this query has carried. */
+    uint32_t known_count;
+
+    struct round_write write;
+    struct sloppy *sloppy; /* NULL until a hint is needed. */
+};
+
+/* -- All rounds. */
+
+/* Initialize the shared state, which owns no memory. The arguments must outlive it. */
+void rounds_init(struct rounds *rounds, struct vnode_layer *layer, struct blobs *blobs,
+                 struct fence *fence);
+/* Return true if this node is a replica of `partition` that counts toward its quorums. */
+bool rounds_can_run(const struct rounds *rounds, uint16_t partition);
+/* Return the struct of `owner` that has this id, or NULL. */
+struct round *rounds_find(const struct rounds *rounds, const struct round_owner *owner,
+                          uint64_t id);
+/* Return the struct of `owner` that follows `after`, or the first if `after` is NULL. Return NULL
+ * at the end. A whole iteration visits all requests in flight. */
+struct round *rounds_next(const struct rounds *rounds, const struct round_owner *owner,
+                          const struct round *after);
+/* Learn the latency and the condition of member `from` from a read response, an acknowledgement or
+ * a refusal, whose round may have ended. The caller then passes it to pending_on_response. */
+void rounds_observe(struct rounds *rounds, uint16_t from, const struct message *message);
+/* Discard the responses and acknowledgements of a member that has lost data since it sent them. */
+void rounds_on_member_data_loss(struct rounds *rounds, uint16_t member);
+/* Restart the owners that depend on the local copy of `partition`, which will be rebuilt. */
+void rounds_on_rebuild(struct rounds *rounds, uint16_t partition);
+/* Call on_discard for the owners in `partition`, which may be ROUND_ALL_PARTITIONS. */
+void rounds_on_discard(struct rounds *rounds, uint16_t partition);
+
+/* -- Life cycle. */
+
+/* Initialize a zeroed struct, and add it to the table of requests in flight. */
+void round_init(struct round *round, struct rounds *rounds, const struct round_options *options,
+                uint64_t deadline_ns);
+/* Remove the struct from the table, so that no callback follows. Its fields stay readable. */
+void round_leave(struct round *round);
+/* Call round_leave, and unpin the large values. The arena must still be valid. */
+void round_release(struct round *round);
+/* End the current round, if there is one, without a callback. Its responses stay valid. */
+void round_stop(struct round *round);
+/* Call round_stop, discard the responses, and take the current placement. */
+void round_reset(struct round *round);
+/* Call round_reset, and take a new id, so that all responses to earlier messages are ignored. */
+void round_renumber(struct round *round);
+/* Raise R to `r` from the next round_reset on. */
+void round_raise_r(struct round *round, uint8_t r);
+/* Call on_wake at `at_ns`, unless a round starts before that. No round may be running. */
+void round_wake_at(struct round *round, uint64_t at_ns);
+/* Keep the chunks of a large value until round_release, because the owner may write it. */
+void round_pin(struct round *round, const struct blob_ref *ref);
+
+/* -- Running a round. */
+
+/* Ask what the replicas hold beyond `local`, this node's record. Return true, without a callback,
+ * if this node alone completes the round. Otherwise the function may call back. */
+MUST_CHECK bool round_query(struct round *round, const struct object *local,
+                            const struct round_query *query);
+/* Send a write, which this node has applied, and await W acknowledgements. May call back. */
+void round_write(struct round *round, const struct round_write *write);
+/* Send a write, and await responses from `need` that show it and every version that `local` lacks.
+ * The id must not have been used for another round. May call back. */
+void round_write_and_query(struct round *round, const struct round_write *write,
+                           const struct object *local, struct tally need);
+/* Send a `small` write to the other replicas, and ask for no acknowledgement. */
+void round_broadcast(const struct round *round, struct message *message);
+
+/* -- The responses of a complete query. */
+
+/* Merge the responses with `local`, as of `wall_ms`, and record a loss of local data that they
+ * prove. `merged` is valid during the current step. Return false if it must not be used, because it
+ * has a dot that this node has promised to refuse (replica/actor_fence.h). */
+MUST_CHECK bool round_merge(struct round *round, const struct object *local, int64_t wall_ms,
+                            struct merged *merged);
+/* Apply `merged` to `local` as a read repair. Set `repaired` to the result, which is valid during
+ * the current step. Return true if it differs from `local`, and is in the open batch. */
+bool round_repair_local(struct round *round, const struct object *local,
+                        const struct merged *merged, struct object *repaired);
+/* Return true if responses must be replaced, because their replicas may have silently lost a
+ * version. The round then continues without them, and may call back. */
+bool round_replace_untrusted(struct round *round, const struct merged *merged);
+/* Return true if replicas have not reported on a dot that another response revealed. The round then
+ * asks them again, and may call back. */
+bool round_ask_unreported(struct round *round, const struct merged *merged);
+/* Continue the round without the replicas in `mask`, until the others form `need`. May call back.
+ * Return false, and change nothing, if the others are too few. */
+bool round_continue_without(struct round *round, uint32_t mask, struct tally need);
+/* Return the version with this dot from `local` or from a response, or NULL. */
+const struct version *round_find_version(const struct round *round, const struct object *local,
+                                         struct dot dot);
+
+/* -- The replicas. */
+
+/* Return the mask of the live replicas that count in quorums, because they are not catching up. */
+uint32_t round_ready(const struct round *round);
+/* Return the mask of the replicas whose connection is open but silent. */
+uint32_t round_suspects(const struct round *round);
+/* Return the mask of the replicas that have reported disk space for a write that may be `small`. */
+uint32_t round_with_space(const struct round *round, bool small);
+/* Return the mask of the replicas for which a fallback has acknowledged a hint. */
+uint32_t round_hinted(const struct round *round);
+/* Return true if a version of `object` is so close to its expiry time that members may disagree
+ * about it. A query must then reach a majority, which learns the time (model/expiry_model.py). */
+bool round_expires_soon(const struct round *round, const struct object *object);
+/* Return how long to wait for a response from `member` before hedging: at least 1 ms. */
+uint64_t round_hedge_delay_ns(const struct round *round, uint16_t member);
+/* Return true if the hedge budget allows an extra request now. Otherwise set `retry_ns` to the time
+ * of the next attempt, which is UINT64_MAX on an overloaded node. */
+bool round_take_hedge(struct round *round, uint64_t *retry_ns);
+
+/* Return the mask that contains only this node. */
+static inline uint32_t round_self_bit(const struct round *round)
+{
+    return 1U << round->self;
+}

@@ -1,0 +1,159 @@
+/* quorum/round/sloppy.c - sloppy quorum: stores hints on fallbacks in place of unreachable
+ * replicas. */
+#include "quorum/round/sloppy.h"
+
+#include "base/mutant.h"
+#include "quorum/env/backpressure.h"
+#include "quorum/env/placement.h"
+#include "quorum/record/message.h"
+#include "quorum/round/tally.h"
+#include "quorum/vnode/commit.h"
+
+#include <string.h>
+
+/* A former replica can be its own partition's fallback. */
+static bool is_usable(const struct env *env, uint16_t fallback)
+{
+    return fallback != env->options.self && member_is_live(env, fallback);
+}
+
+unsigned sloppy_usable_fallbacks(const struct env *env, uint16_t partition, bool small)
+{
+    const struct replica_sets *sets = &env->replica_sets[partition];
+    unsigned count = 0;
+
+    for (unsigned k = 0; k < sets->fallbacks_count; k++) {
+        count +=
+            is_usable(env, sets->fallbacks[k]) && disk_space_at(env, sets->fallbacks[k], small);
+    }
+    return count;
+}
+
+void sloppy_init(struct sloppy *sloppy, struct commit *commit, const struct message *write,
+                 uint64_t sequence)
+{
+    ASSERT(write->type == MESSAGE_WRITE);
+    *sloppy = (struct sloppy){.commit = commit, .write = write, .sequence = sequence};
+    for (unsigned i = 0; i < QUORUM_REPLICAS_MAX; i++) {
+        sloppy->fallbacks[i] = QUORUM_MEMBER_NONE;
+    }
+}
+
+/* Return the replica for which `member` stores the hint, or -1. */
+static int replica_of_fallback(const struct sloppy *sloppy, uint16_t member)
+{
+    for (int i = 0; i < QUORUM_REPLICAS_MAX; i++) {
+        if (sloppy->fallbacks[i] == member) {
+            return i;
+        }
+    }
+    return -1;
+}
+
+static void send_hint(struct sloppy *sloppy, unsigned replica)
+{
+    const struct message *original = sloppy->write;
+    const struct message hint = {
+        .type = MESSAGE_HINT,
+        .partition = original->partition,
+        .request = sloppy->pending.id,
+        .key = original->key,
+        .hint =
+            {
+                .versions = original->write.versions,
+                .versions_count = 1,
+                .replaced = original->write.replaced,
+                .replaced_count = original->write.replaced_count,
+                .beside = original->write.beside,
+                .beside_count = original->write.beside_count,
+                .target = sloppy->commit->env->replicas[original->partition].members[replica],
+            },
+    };
+
+    ASSERT(hint.request != 0);
+    if (MUTANT(delete_leaves_no_hint) && hint.hint.versions[0].kind == VERSION_TOMBSTONE) {
+        sloppy->hinted |= 1U << replica;
+        return;
+    }
+    send_when_durable(sloppy->commit, sloppy->fallbacks[replica], &hint,
+                      MUTANT(hint_before_durable) ? 0 : sloppy->sequence);
+}
+
+/* Send the hint to the first live fallback that has not been sent one. A fallback gets only one
+ * attempt, because the hint itself may be what overflows its queue. If none is left, the earlier
+ * fallback may still respond. */
+static void try_next_fallback(struct sloppy *sloppy, unsigned replica)
+{
+    const struct env *env = sloppy->commit->env;
+    const struct replica_sets *sets = &env->replica_sets[sloppy->write->partition];
+
+    for (unsigned k = 0; k < sets->fallbacks_count; k++) {
+        if (is_usable(env, sets->fallbacks[k]) && (sloppy->offered >> k & 1) == 0 &&
+            replica_of_fallback(sloppy, sets->fallbacks[k]) < 0) {
+            sloppy->fallbacks[replica] = sets->fallbacks[k];
+            sloppy->offered |= 1U << k;
+            send_hint(sloppy, replica);
+            return;
+        }
+    }
+}
+
+void sloppy_send(struct sloppy *sloppy, uint32_t missing)
+{
+    ASSERT(missing >> QUORUM_REPLICAS_MAX == 0);
+    for (unsigned i = 0; i < QUORUM_REPLICAS_MAX; i++) {
+        uint16_t fallback = sloppy->fallbacks[i];
+        if (((missing & ~sloppy->hinted) >> i & 1) != 0 &&
+            (fallback == QUORUM_MEMBER_NONE || !member_is_live(sloppy->commit->env, fallback))) {
+            try_next_fallback(sloppy, i);
+        }
+    }
+}
+
+void sloppy_on_response(struct sloppy *sloppy, uint16_t from, bool stored)
+{
+    int replica = replica_of_fallback(sloppy, from);
+
+    if (replica >= 0 && stored) {
+        sloppy->hinted |= 1U << replica;
+    } else if (replica >= 0) {
+        sloppy->fallbacks[replica] = QUORUM_MEMBER_NONE;
+    }
+}
+
+void sloppy_forget(struct sloppy *sloppy, uint16_t member, bool lost_data)
+{
+    const struct replica_sets *sets = &sloppy->commit->env->replica_sets[sloppy->write->partition];
+    int replica = replica_of_fallback(sloppy, member);
+
+    for (unsigned k = 0; k < sets->fallbacks_count; k++) {
+        sloppy->offered &= ~((uint32_t)(sets->fallbacks[k] == member) << k);
+    }
+    if (replica >= 0 && (lost_data || (sloppy->hinted >> replica & 1) == 0)) {
+        sloppy->hinted &= ~(1U << replica);
+        sloppy->fallbacks[replica] = QUORUM_MEMBER_NONE;
+    }
+}
+
+/* A fallback that has become a replica loses its hint's acknowledgement, because one disk must not
+ * count twice. */
+void sloppy_on_epoch(struct sloppy *sloppy, const struct replica_list *before)
+{
+    const struct env *env = sloppy->commit->env;
+    uint16_t partition = sloppy->write->partition, fallbacks[QUORUM_REPLICAS_MAX];
+
+    memcpy(fallbacks, sloppy->fallbacks, sizeof(fallbacks));
+    sloppy->hinted = tally_translate(sloppy->hinted, before, &env->replicas[partition]);
+    sloppy->offered = 0;
+    for (unsigned i = 0; i < QUORUM_REPLICAS_MAX; i++) {
+        sloppy->fallbacks[i] = QUORUM_MEMBER_NONE;
+    }
+    for (unsigned i = 0; i < before->count; i++) {
+        int replica = replica_index(env, partition, before->members[i]);
+        if (replica >= 0 && replica_index(env, partition, fallbacks[i]) < 0) {
+            sloppy->fallbacks[replica] = fallbacks[i];
+        } else if (replica >= 0) {
+            sloppy->hinted &= ~(1U << replica);
+        }
+    }
+}

@@ -1,0 +1,44 @@
+/* quorum/round/sloppy.h - sloppy quorum: stores hints on fallbacks in place of unreachable
+ * replicas.
+ *
+ * Dynamo, section 4.6: the fallbacks are the next live nodes on the ring. A replica counts towards
+ * W once, by its own acknowledgement or by that of its fallback. Only writes that are not
+ * linearizable use a sloppy quorum.
+ *
+ * A hint is sent only after the write is durable locally. The coordinator's dot set then contains
+ * the write, so tombstone GC waits for it, and a late hint cannot restore a deleted key
+ * (model/hint_model.py). */
+#pragma once
+
+#include "quorum/env/pending.h"
+#include "quorum/record/replicas.h"
+
+struct commit;
+
+/* The hints of one write. */
+struct sloppy {
+    /* The hints have an id of their own, which the owner adds to the table. After a change of the
+     * placement, one member may acknowledge both a hint and the write. */
+    struct pending_request pending;
+    struct commit *commit;
+    const struct message *write;
+    uint64_t sequence;                       /* The batch that holds the write. */
+    uint32_t hinted;                         /* Replica mask: a hint for the replica is durable. */
+    uint32_t offered;                        /* Bit k: fallback k was sent a hint. */
+    uint16_t fallbacks[QUORUM_REPLICAS_MAX]; /* The member that stores the hint for replica i. */
+};
+
+/* Return the number of live fallbacks with disk space for a write, which may be `small`. */
+unsigned sloppy_usable_fallbacks(const struct env *env, uint16_t partition, bool small);
+/* Initialize without hints. `write` is a replicated write in batch `sequence`, and is borrowed. */
+void sloppy_init(struct sloppy *sloppy, struct commit *commit, const struct message *write,
+                 uint64_t sequence);
+/* Send a hint for each replica in the mask `missing` that has no live fallback yet. */
+void sloppy_send(struct sloppy *sloppy, uint32_t missing);
+/* Record that member `from` has durably `stored` its hint, or else that it has refused it. */
+void sloppy_on_response(struct sloppy *sloppy, uint16_t from, bool stored);
+/* Let `member` be sent its hint again, because the hint may have been lost. The member's
+ * acknowledgement is discarded too if it has `lost_data`. */
+void sloppy_forget(struct sloppy *sloppy, uint16_t member, bool lost_data);
+/* Translate the hints from the placement `before` to the current one. */
+void sloppy_on_epoch(struct sloppy *sloppy, const struct replica_list *before);

@@ -1,0 +1,83 @@
+/* quorum/round/tally.c - decides whether a set of replicas is a quorum. */
+#include "quorum/round/tally.h"
+
+struct tally tally_of_count(struct tally tally, unsigned count)
+{
+    for (unsigned i = 0; i < 2; i++) {
+        tally.needed[i] = (uint8_t)MIN(count, replica_count(tally.sets[i]));
+    }
+    return tally;
+}
+
+struct tally tally_of_majority(struct tally tally)
+{
+    for (unsigned i = 0; i < 2; i++) {
+        tally.needed[i] = (uint8_t)(tally.sets[i] != 0 ? replica_count(tally.sets[i]) / 2 + 1 : 0);
+    }
+    return tally;
+}
+
+struct tally_count tally_count(struct tally tally, uint32_t mask, unsigned spare)
+{
+    struct tally_count count = {0};
+
+    for (unsigned i = 0; i < 2 && tally.sets[i] != 0 && count.got >= count.needed; i++) {
+        count.needed = tally.needed[i];
+        count.got = MIN(replica_count(mask & tally.sets[i]) + spare, replica_count(tally.sets[i]));
+    }
+    return count;
+}
+
+bool tally_is_possible(struct tally tally, uint32_t mask, unsigned spare)
+{
+    if (spare == 0) {
+        return tally_is_met(tally, mask);
+    }
+    struct tally_count count = tally_count(tally, mask, spare);
+    return count.got >= count.needed;
+}
+
+/* Return how many of the sets contain `bit` and still need a replica beyond `chosen`. */
+static unsigned sets_needing(struct tally tally, uint32_t chosen, uint32_t bit)
+{
+    unsigned count = 0;
+
+    ASSERT((chosen & bit) == 0);
+    for (unsigned i = 0; i < 2; i++) {
+        uint32_t set = tally.sets[i];
+        count += (bit & set) != 0 && replica_count(chosen & set) < tally.needed[i];
+    }
+    return count;
+}
+
+uint32_t tally_choose(struct tally tally, uint32_t chosen, uint32_t candidates, unsigned start)
+{
+    unsigned count = replica_count((uint32_t)tally.sets[0] | tally.sets[1]);
+    uint32_t added = 0;
+
+    ASSERT(start < count);
+    candidates &= ~chosen;
+    for (unsigned sets = tally.sets[1] != 0 ? 2 : 1; sets > 0; sets--) {
+        for (unsigned i = 0; i < count; i++) {
+            uint32_t bit = 1U << (start + i) % count;
+            if ((bit & candidates & ~added) != 0 &&
+                sets_needing(tally, chosen | added, bit) >= sets) {
+                added |= bit;
+            }
+        }
+    }
+    return added;
+}
+
+uint32_t tally_translate(uint32_t mask, const struct replica_list *before,
+                         const struct replica_list *now)
+{
+    uint32_t moved = 0;
+
+    for (unsigned i = 0; i < before->count; i++) {
+        for (unsigned j = 0; j < now->count && (mask >> i & 1) != 0; j++) {
+            moved |= (uint32_t)(before->members[i] == now->members[j]) << j;
+        }
+    }
+    return moved;
+}

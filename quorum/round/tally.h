@@ -1,0 +1,50 @@
+/* quorum/round/tally.h - decides whether a set of replicas is a quorum.
+ *
+ * A replica mask has bit i set for replica i of the partition's struct replica_list. While a
+ * partition moves, it has a new and an old replica set, and a quorum is needed in both
+ * (model/move_model.py). Pure; owns no memory. */
+#pragma once
+
+#include "quorum/record/replicas.h"
+
+/* A quorum. Index 0 of each pair is for the new replica set, and index 1 for the old one. */
+struct tally {
+    uint16_t sets[2];  /* Replica masks. The old set is empty unless the partition moves. */
+    uint8_t needed[2]; /* 0 for an empty set. */
+};
+
+/* How many replicas one set needs, and how many it has. */
+struct tally_count {
+    unsigned needed, got;
+};
+
+/* Return true if `mask` has enough replicas of each set. */
+static inline bool tally_is_met(struct tally tally, uint32_t mask)
+{
+    return replica_count(mask & tally.sets[0]) >= tally.needed[0] &&
+           replica_count(mask & tally.sets[1]) >= tally.needed[1];
+}
+
+/* Return the quorum that is met when both `a` and `b` are. They must have the same sets. */
+static inline struct tally tally_max(struct tally a, struct tally b)
+{
+    a.needed[0] = MAX(a.needed[0], b.needed[0]);
+    a.needed[1] = MAX(a.needed[1], b.needed[1]);
+    return a;
+}
+
+/* Return the quorum of `count` replicas in each set of `tally`, or of all in a smaller set. */
+struct tally tally_of_count(struct tally tally, unsigned count);
+/* Return the quorum of a majority in each set of `tally`. */
+struct tally tally_of_majority(struct tally tally);
+/* Count the replicas in `mask`, and up to `spare` fallbacks in place of the others. Return the
+ * count of the first set that falls short, or of the last set if the quorum is met. */
+struct tally_count tally_count(struct tally tally, uint32_t mask, unsigned spare);
+/* Return true if the replicas in `mask` and up to `spare` fallbacks can form the quorum. */
+bool tally_is_possible(struct tally tally, uint32_t mask, unsigned spare);
+/* Return the `candidates` to add to `chosen` so that it meets the quorum, as far as they suffice.
+ * Replicas that count in both sets come first. Ties go to the next index from `start`. */
+uint32_t tally_choose(struct tally tally, uint32_t chosen, uint32_t candidates, unsigned start);
+/* Translate a replica mask from the placement `before` to `now`. Former replicas are dropped. */
+uint32_t tally_translate(uint32_t mask, const struct replica_list *before,
+                         const struct replica_list *now);
