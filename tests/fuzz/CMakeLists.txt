@@ -6,7 +6,7 @@ set(SEEDS ${CMAKE_BINARY_DIR}/corpus)
 
 add_library(fuzz_common OBJECT fuzz.c fuzz_object.c)
 add_library(fuzz_node STATIC fuzz_node.c fuzz_replies.c)
-target_link_libraries(fuzz_node PUBLIC rf_node)
+target_link_libraries(fuzz_node PUBLIC rf_testlib)
 add_library(fuzz_replay OBJECT replay_main.c)
 
 find_program(PYTHON3 python3)

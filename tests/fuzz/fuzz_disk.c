@@ -101,11 +101,11 @@ static void start(struct storage *storage, const struct commit_marker *commit_ma
         ask(&node, 1, thorough);
     }
     bool again = first && !node.fatal;
+    struct commit_marker last = node.host->committed_marker;
     fuzz_node_release(&node);
     if (again) {
         (void)memory_crash(storage, MEMORY_CRASH_POWER, 0);
-        memory_reopen(storage);
-        start(storage, &node.commit_marker, thorough, false);
+        start(storage, &last, thorough, false);
     }
 }
 

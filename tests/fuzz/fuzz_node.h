@@ -1,12 +1,11 @@
-/* tests/fuzz/fuzz_node.h - runs a complete node with in-memory storage and virtual time.
+/* tests/fuzz/fuzz_node.h - a cluster of one node, whose clients and peers are a fuzzer.
  *
- * The seed determines the order and delay of disk completions, so runs are deterministic. The
- * storage outlives the node: a second fuzz_node on the same storage simulates a restart. */
+ * The disk takes no time, and the seed determines the order of its completions. The storage
+ * outlives the node: a second fuzz_node on the same storage simulates a restart. */
 #pragma once
 
-#include "base/arena.h"
 #include "base/prng.h"
-#include "node/node.h"
+#include "tests/lib/harnesses/cluster.h"
 
 enum { FUZZ_STREAMS = 4 };
 
@@ -16,21 +15,15 @@ struct fuzz_stream {
     bool open, closed, paused;
 };
 
-struct fuzz_read; /* A disk read in flight. */
-
 struct fuzz_node {
-    struct commit_marker commit_marker; /* Of the last commit. */
-    struct node *core;
+    struct cluster cluster;
+    struct host *host;
     struct storage *storage; /* Borrowed. */
     struct prng prng;
-    bool eager; /* The disk answers at once and in order. */
-    uint64_t now_ns, deadline_ns;
-    uint64_t committed, durable;
-    struct fuzz_read **reads;
-    size_t reads_count, reads_capacity;
+    bool eager;                                                    /* The disk answers in order. */
     struct fuzz_stream clients[FUZZ_STREAMS], peers[FUZZ_STREAMS]; /* By id. */
     bool stopped, fatal;
-    uint64_t steps, logged;
+    uint64_t steps;
 };
 
 /* Set the options of a small single node: 8 partitions, 1 MB of cache, 64 KB values. */
@@ -38,12 +31,13 @@ void fuzz_node_options(struct options *options);
 /* Start a node on `storage` and run it until idle. With `seed` 0, the disk is eager. */
 void fuzz_node_start(struct fuzz_node *node, const struct options *options, struct storage *storage,
                      const struct commit_marker *commit_marker, uint64_t seed);
+/* Kill the node, and free everything but the storage. */
 void fuzz_node_release(struct fuzz_node *node);
 /* Deliver one event at the current virtual time, and execute its effects. */
 void fuzz_node_deliver(struct fuzz_node *node, struct event *event);
-/* End the loop iteration and complete reads and syncs until the node is idle. */
+/* Handle pending events and due timers until the node is idle. No time passes. */
 void fuzz_node_settle(struct fuzz_node *node);
-/* Complete one pending operation. Return false if there is none. */
+/* Handle one pending event or due timer. Return false if there is none. */
 bool fuzz_node_some(struct fuzz_node *node);
 /* Let time pass and timers fire. */
 void fuzz_node_pass(struct fuzz_node *node, uint64_t ms);

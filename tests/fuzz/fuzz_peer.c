@@ -140,7 +140,7 @@ static void hear(struct scene *scene)
     while (wire_next(buf_bytes(out), SIZE_MAX, &frame, &used) == OK) {
         /* Allow one second more, because the clock advances from a timestamp at the limit. */
         ASSERT(frame.hlc <=
-               timestamp_limit(1750000001000 + (int64_t)(scene->node.now_ns / 1000000)));
+               timestamp_limit(1750000001000 + (int64_t)(scene->node.cluster.now_ns / 1000000)));
         if (frame.type == WIRE_HELLO) {
             hear_hello(scene, &frame);
         } else if (frame.type >= MESSAGE_READ && frame.type < MESSAGE_END) {
@@ -316,7 +316,7 @@ static void say_frame(struct scene *scene, uint8_t type, struct reader *in)
     uint8_t *exact = fuzz_exact(body);
     uint16_t slot = fuzz_put_keys(exact, body.size);
     put_asked(exact, body.size, scene->asked);
-    uint64_t now = (1750000000000ULL + scene->node.now_ns / 1000000) << 16;
+    uint64_t now = (1750000000000ULL + scene->node.cluster.now_ns / 1000000) << 16;
     struct frame frame = {
         .type = type,
         .flags = (flags & FLAG_ANSWERS) != 0 ? scene->question : flags >> 4,

@@ -64,7 +64,7 @@ static void start(struct fuzz_node *node, const struct options *options, struct 
                   uint64_t seed)
 {
     fuzz_node_start(node, options, storage, NULL, seed);
-    node->now_ns += 1000000000; /* One jump, because this runs for each input. */
+    node->cluster.now_ns += 1000000000; /* One jump, because this runs for each input. */
     fuzz_node_pass(node, 0);
 }
 
@@ -292,11 +292,10 @@ static void check_restart(struct fuzz_node *node)
     memory_for_each(storage, STORAGE_DATA, probe_visit, &probed);
     probe(node, &probed, &before);
     (void)memory_crash(storage, MEMORY_CRASH_POWER, 0);
-    memory_reopen(storage);
     fuzz_mark(MARK_RESTART);
-    fuzz_node_start(&again, options_of(false), storage, &node->commit_marker, 0);
+    fuzz_node_start(&again, options_of(false), storage, &node->host->committed_marker, 0);
     ASSERT(!again.fatal);
-    again.now_ns = node->now_ns;
+    again.cluster.now_ns = node->cluster.now_ns;
     probe(&again, &probed, &after);
     ASSERT(bytes_equal(buf_bytes(&before), buf_bytes(&after)));
     fuzz_node_release(&again);

@@ -3,7 +3,7 @@ find_path(CALLGRIND_INCLUDE valgrind/callgrind.h)
 if(NOT CALLGRIND_INCLUDE OR RINGFORT_FUZZ)
   return()
 endif()
-add_executable(instructions main.c cluster.c)
+add_executable(instructions main.c ../../lib/harnesses/cluster.c ../../lib/harnesses/resp_client.c)
 if(NOT CMAKE_C_FLAGS MATCHES "-fsanitize=address")
   # Other presets build the program for profiling only, because their counts differ from the recorded ones.
   target_link_libraries(instructions PRIVATE rf_node)

@@ -1,7 +1,7 @@
 #!/usr/bin/python3 -B
 """Fails if SET, GET or HSET needs over 5 % more instructions than recorded.json says.
 
-Callgrind counts the instructions of three node cores per request (cluster.h). The counts include
+Callgrind counts the instructions of three node cores per request (main.c). The counts include
 the C library, but not RocksDB, the event loop or the kernel. They depend on the architecture and
 the compiler, so recorded.json has one entry per toolchain.
 """

@@ -3,13 +3,89 @@
  *     instructions REQUESTS VALUE_SIZE
  *
  * The program first creates the keys, which also caches them. Callgrind then counts one pass of
- * each command over those keys, and writes one profile per command. */
-#include "tests/bench/instructions/cluster.h"
+ * each command over those keys, and writes one profile per command. The three nodes have default
+ * options. Callgrind collects only inside node_step, which excludes the harness and the stores. */
+#include "tests/lib/harnesses/cluster.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <valgrind/callgrind.h>
 
-enum { SETTLE_MS = 20 }; /* Long enough for the slowest replica to apply the last write. */
+enum {
+    NODES = 3,
+    CLIENTS = 50,     /* All are connected to the first node. */
+    TICK_NS = 100000, /* The duration of a message, a disk request, a sync and a loop iteration. */
+    BOOTSTRAP_MS = 3000,
+    SETTLE_MS = 20, /* Long enough for the slowest replica to apply the last write. */
+    REPLY_MAX_MS = 10000,
+};
+
+static struct buf replies[CLIENTS];
+
+static void step(struct cluster *cluster, unsigned index, const struct event *event,
+                 struct effects *effects)
+{
+    struct node *core = cluster->hosts[index].core;
+
+    CALLGRIND_TOGGLE_COLLECT;
+    node_step(core, event, effects);
+    CALLGRIND_TOGGLE_COLLECT;
+}
+
+static bool keep_reply(struct cluster *cluster, unsigned index, struct effect *effect)
+{
+    (void)cluster, (void)index;
+    if (effect->type == EFFECT_CLIENT_SEND) {
+        buf_put_bytes(&replies[effect->client_send.id - 1], effect->client_send.bytes);
+    }
+    return true;
+}
+
+static void start(struct cluster *cluster)
+{
+    cluster_init(cluster, NODES);
+    cluster_set_members(cluster, NODES);
+    cluster->hooks = (struct cluster_hooks){.step = step, .effect = keep_reply};
+    cluster->network_ns = TICK_NS;
+    cluster->options->cache_bytes = 1 << 30; /* The shell would derive it from the machine. */
+    cluster->options->gossip.probe_ms = 0;
+    cluster->options->secret_size = 32;
+    memset(cluster->options->secret, 's', cluster->options->secret_size);
+    for (unsigned i = 0; i < NODES; i++) {
+        struct host *host = &cluster->hosts[i];
+        host->turn_ns = host->sync_ns = host->read_ns = host->scan_ns = TICK_NS;
+        cluster_start(cluster, i);
+    }
+    cluster_run(cluster, BOOTSTRAP_MS * MS);
+    for (unsigned client = 0; client < CLIENTS; client++) {
+        buf_init(&replies[client], SIZE_MAX);
+        (void)cluster_connect(cluster, 0, LISTENER_STANDALONE);
+    }
+}
+
+/* Send requests[i] from client i, for all clients at once, and run until all have a reply. Exit
+ * unless every reply equals `expected`. */
+static void call_all(struct cluster *cluster, const struct buf *requests, struct bytes expected)
+{
+    uint64_t deadline_ns = cluster->now_ns + REPLY_MAX_MS * MS;
+
+    for (unsigned client = 0; client < CLIENTS; client++) {
+        struct event event = {.type = EVENT_CLIENT_BYTES,
+                              .client_bytes = {client + 1, buf_bytes(&requests[client])}};
+        buf_clear(&replies[client]);
+        cluster_post(cluster, 0, TICK_NS, event);
+    }
+    for (const struct buf *reply = replies; reply < replies + CLIENTS; reply++) {
+        while (reply->size < expected.size && cluster->now_ns < deadline_ns) {
+            cluster_run(cluster, TICK_NS);
+        }
+        if (!bytes_equal(buf_bytes(reply), expected)) {
+            fprintf(stderr, "instructions: unexpected reply '%.*s' %s\n", (int)reply->size,
+                    (const char *)reply->data, cluster->hosts[0].fatal);
+            exit(EXIT_FAILURE);
+        }
+    }
+}
 
 /* Send a command once for each of `count` keys. `words` has its name, and the hash field and the
  * value or NULL. */
@@ -17,10 +93,10 @@ static void run_pass(struct cluster *cluster, int64_t count, const char *const w
                      struct bytes expected)
 {
     const char *command = words[0], *field = words[1], *value = words[2];
-    struct buf requests[CLUSTER_CLIENTS];
+    struct buf requests[CLIENTS];
 
-    for (int64_t first = 0; first < count; first += CLUSTER_CLIENTS) {
-        for (int client = 0; client < CLUSTER_CLIENTS; client++) {
+    for (int64_t first = 0; first < count; first += CLIENTS) {
+        for (int client = 0; client < CLIENTS; client++) {
             struct buf *request = &requests[client];
             buf_init(request, SIZE_MAX);
             buf_printf(request, "*%d\r\n$%zu\r\n%s\r\n$16\r\n%s:%012lld\r\n",
@@ -32,12 +108,12 @@ static void run_pass(struct cluster *cluster, int64_t count, const char *const w
                 }
             }
         }
-        cluster_call(cluster, requests, expected);
-        for (int client = 0; client < CLUSTER_CLIENTS; client++) {
+        call_all(cluster, requests, expected);
+        for (int client = 0; client < CLIENTS; client++) {
             buf_release(&requests[client]);
         }
     }
-    cluster_run(cluster, SETTLE_MS);
+    cluster_run(cluster, SETTLE_MS * MS);
 }
 
 static void count_pass(struct cluster *cluster, int64_t count, const char *const words[3],
@@ -53,31 +129,35 @@ int main(int arguments_count, char **arguments)
     int64_t count, size;
 
     if (arguments_count != 3 || !bytes_to_i64(bytes_of(arguments[1]), &count) ||
-        !bytes_to_i64(bytes_of(arguments[2]), &size) || count % CLUSTER_CLIENTS != 0 || size < 1) {
+        !bytes_to_i64(bytes_of(arguments[2]), &size) || count % CLIENTS != 0 || size < 1) {
         fprintf(stderr, "usage: instructions REQUESTS VALUE_SIZE; REQUESTS is a multiple of %d\n",
-                CLUSTER_CLIENTS);
+                CLIENTS);
         return 2;
     }
     char *value = memset(mem_alloc_zero((size_t)size + 1, 1), 'a', (size_t)size);
     const char *const set[] = {"SET", NULL, value}, *const get[] = {"GET", NULL, NULL};
     const char *const hset[] = {"HSET", "field", value};
-    struct cluster *cluster = cluster_new();
+    struct cluster cluster;
     struct buf reply;
 
-    run_pass(cluster, count, set, BYTES_LITERAL("+OK\r\n"));
-    run_pass(cluster, count, hset, BYTES_LITERAL(":1\r\n"));
+    start(&cluster);
+    run_pass(&cluster, count, set, BYTES_LITERAL("+OK\r\n"));
+    run_pass(&cluster, count, hset, BYTES_LITERAL(":1\r\n"));
     value[0] = 'b'; /* A write of the same value could be skipped. */
     buf_init(&reply, SIZE_MAX);
     buf_printf(&reply, "$%lld\r\n%s\r\n", (long long)size, value);
 
     CALLGRIND_START_INSTRUMENTATION;
-    count_pass(cluster, count, set, BYTES_LITERAL("+OK\r\n"));
-    count_pass(cluster, count, get, buf_bytes(&reply));
-    count_pass(cluster, count, hset, BYTES_LITERAL(":0\r\n"));
+    count_pass(&cluster, count, set, BYTES_LITERAL("+OK\r\n"));
+    count_pass(&cluster, count, get, buf_bytes(&reply));
+    count_pass(&cluster, count, hset, BYTES_LITERAL(":0\r\n"));
     CALLGRIND_STOP_INSTRUMENTATION;
 
     buf_release(&reply);
-    cluster_free(cluster);
+    for (unsigned client = 0; client < CLIENTS; client++) {
+        buf_release(&replies[client]);
+    }
+    cluster_release(&cluster);
     mem_free(value);
     return 0;
 }

@@ -72,37 +72,6 @@ static bool set_option(struct options *options, struct bytes word)
     return good;
 }
 
-static void init_process(struct world *world, unsigned index)
-{
-    struct world_node *node = &world->nodes[index];
-
-    (void)snprintf(node->address, sizeof(node->address), "10.0.0.%u:8379", index + 1);
-    node->storage = memory_new();
-    node->deadline_ns = UINT64_MAX;
-    node->sync_ns = 2 * MS;
-    node->scan_ns = node->read_ns = MS / 10;
-    buf_init(&node->written, SIZE_MAX);
-    for (unsigned listener_mode = 0; listener_mode < WORLD_LISTENERS; listener_mode++) {
-        resp_client_init(&node->clients[listener_mode].parser, SIZE_MAX);
-    }
-    for (unsigned other = 0; other < WORLD_NODES_MAX; other++) {
-        world->delay_ns[index][other] = world->delay_ns[other][index] = MS;
-    }
-}
-
-static void init_node(struct world *world, unsigned index)
-{
-    struct world_node *node = &world->nodes[index];
-    struct options_member *member = &world->options->members[index];
-
-    (void)snprintf(node->name, sizeof(node->name), "n%u", index + 1);
-    (void)snprintf(node->member, sizeof(node->member), "n%u", index + 1);
-    init_process(world, index);
-    (void)snprintf(member->name, sizeof(member->name), "%s", node->name);
-    (void)snprintf(member->address, sizeof(member->address), "%s", node->address);
-    member->weight = 1;
-}
-
 static bool all_serve(const struct world *world)
 {
     bool serve = true;
@@ -120,18 +89,18 @@ static bool form(struct world *world)
     for (unsigned i = 0; i < world->nodes_count; i++) {
         world_start(world, i);
     }
-    while (!all_serve(world) && world->now_ns < FORM_MAX_MS * MS) {
-        world_step(world);
+    while (!all_serve(world) && world->cluster.now_ns < FORM_MAX_MS * MS) {
+        (void)cluster_step(&world->cluster, UINT64_MAX);
     }
-    world_run(world, (world->now_ns / MS + REST_MS) * MS);
+    cluster_run(&world->cluster, REST_MS * MS - world->cluster.now_ns % MS);
     world->quiet = false;
-    world->origin_ns = world->now_ns;
+    world->origin_ns = world->cluster.now_ns;
     return all_serve(world);
 }
 
 static bool do_nodes(struct world *world, const struct line *line)
 {
-    struct options *options = world->options;
+    struct options *options = world->cluster.options;
     int64_t count;
     bool down = false, has_router = false;
 
@@ -154,10 +123,8 @@ static bool do_nodes(struct world *world, const struct line *line)
             return false;
         }
     }
-    world->nodes_count = options->members_count = (unsigned)count;
-    for (unsigned i = 0; i < world->nodes_count; i++) {
-        init_node(world, i);
-    }
+    world->nodes_count = (unsigned)count;
+    cluster_set_members(&world->cluster, world->nodes_count);
     options->members[0].weight = has_router ? 0 : 1;
     return down || form(world);
 }
@@ -241,11 +208,11 @@ static bool do_command(struct world *world, const struct line *line)
         }
         args[i] = padded(world, args[i]);
     }
-    uint64_t until_ns = world->now_ns + REPLY_MAX_MS * MS;
+    uint64_t until_ns = world->cluster.now_ns + REPLY_MAX_MS * MS;
     world_command(world, node, listener_mode, args, count);
     while (waits && world->nodes[node].clients[listener_mode].waiting > 0 &&
-           world->now_ns < until_ns) {
-        world_step(world);
+           world->cluster.now_ns < until_ns) {
+        (void)cluster_step(&world->cluster, UINT64_MAX);
     }
     return true;
 }
@@ -256,8 +223,9 @@ static bool do_command(struct world *world, const struct line *line)
 static bool do_node(struct world *world, const struct line *line, unsigned node)
 {
     struct world_node *it = &world->nodes[node];
+    struct host *host = &world->cluster.hosts[node];
     struct event stop = {.type = EVENT_STOP};
-    bool up = it->core != NULL;
+    bool up = host->core != NULL;
 
     if (line_is(line, "start", 2) && !up) {
         print_line(world, "%s starts", it->name);
@@ -265,28 +233,28 @@ static bool do_node(struct world *world, const struct line *line, unsigned node)
         return true;
     }
     if (line_is(line, "stop", 2) && up) {
-        world_deliver(world, node, &stop);
+        cluster_deliver(&world->cluster, node, &stop);
         return true;
     }
     bool kill = line_is(line, "kill", 2);
     if ((kill || line_is(line, "crash", 2)) && up) {
         print_line(world, kill ? "%s is killed" : "%s loses power", it->name);
-        world_end(world, node, !kill);
+        world_kill(world, node, !kill);
         return true;
     }
     if (line_is(line, "kill", 3) && bytes_equal(line->words[2], bytes_of("noted")) && up) {
-        struct last_commit last = {it->markers[0].commit, it->markers[0].hash};
+        struct last_commit last = {host->committed_marker.commit, host->committed_marker.hash};
         print_line(world, "%s is killed; its last commit is noted", it->name);
-        it->last_commit = it->turn_open ? (struct last_commit){0} : last;
-        world_end(world, node, false);
+        host->last_commit = host->turn_open ? (struct last_commit){0} : last;
+        world_kill(world, node, false);
         return true;
     }
     if (line_is(line, "crash", 3) && bytes_equal(line->words[2], BYTES_LITERAL("hole")) && up) {
-        uint64_t later = memory_unsynced(it->storage) - 1;
+        uint64_t later = memory_unsynced(host->directory.storage) - 1;
         print_line(world, "%s loses power, and of %llu commits that were not synced the first one",
                    it->name, (unsigned long long)later + 1);
-        world_end(world, node, false);
-        (void)memory_crash(it->storage, MEMORY_CRASH_HOLE, (later - 1) << 32);
+        world_kill(world, node, false);
+        (void)memory_crash(host->directory.storage, MEMORY_CRASH_HOLE, (later - 1) << 32);
         return true;
     }
     if (line_is(line, "deaf", 2)) {
@@ -300,16 +268,14 @@ static bool do_node(struct world *world, const struct line *line, unsigned node)
     if (line_is(line, "learn", 2) && up && world->replicas.epoch > 0) {
         print_line(world, "%s learns of epoch %u", it->name, (unsigned)world->replicas.epoch);
         it->deaf = false;
-        world_set_replicas(world, node, &world->replicas);
+        cluster_set_replicas(&world->cluster, node, &world->replicas);
         return true;
     }
     if (line_is(line, "wipe", 2)) {
         print_line(world, "%s loses power and its disk", it->name);
-        if (up) {
-            world_end(world, node, true);
-        }
-        memory_wipe(it->storage);
-        it->has_marker = false;
+        world_kill(world, node, true);
+        memory_wipe(host->directory.storage);
+        host->directory.has_marker = false;
         return true;
     }
     return false;
@@ -320,12 +286,13 @@ static bool do_node(struct world *world, const struct line *line, unsigned node)
 static void start_clone(struct world *world, unsigned node)
 {
     struct world_node *it = &world->nodes[node], *copy = &world->nodes[world->nodes_count];
+    struct host *host = &world->cluster.hosts[world->nodes_count++];
 
-    world_disk_copy(it);
+    world_disk_copy(world, node);
     (void)snprintf(copy->name, sizeof(copy->name), "n%u'", node + 1);
-    (void)snprintf(copy->member, sizeof(copy->member), "n%u", node + 1);
-    init_process(world, world->nodes_count++);
-    world_disk_restore(copy, it);
+    (void)snprintf(host->name, sizeof(host->name), "n%u", node + 1);
+    host->is_initial = true;
+    world_disk_restore(host, it);
     print_line(world, "%s, a copy of %s, starts beside it", copy->name, it->name);
     world_start(world, world->nodes_count - 1);
 }
@@ -339,22 +306,21 @@ static bool do_join(struct world *world, const struct line *line)
     unsigned through, replaced = 0;
 
     if (line->count < 2 || line->count > 3 || world->nodes_count == WORLD_NODES_MAX ||
-        !node_of(world, line->words[1], &through) || world->nodes[through].core == NULL ||
+        !node_of(world, line->words[1], &through) || world->cluster.hosts[through].core == NULL ||
         (line->count == 3 && !node_of(world, line->words[2], &replaced))) {
         return false;
     }
-    struct world_node *it = &world->nodes[world->nodes_count];
-    init_node(world, world->nodes_count++);
+    struct host *it = &world->cluster.hosts[world->nodes_count++];
     (void)snprintf(request.member.ring.name, sizeof(request.member.ring.name), "%s", it->name);
     (void)snprintf(request.member.address, sizeof(request.member.address), "%s", it->address);
     (void)snprintf(request.replaces, sizeof(request.replaces), "%s",
                    line->count == 3 ? world->nodes[replaced].name : "");
     print_line(world, "%s asks %s to admit it", it->name, world->nodes[through].name);
     for (uint64_t ms = 0; ms < REPLY_MAX_MS && !result.agreed && result.problem == NULL; ms++) {
-        world_run(world, world->now_ns + MS);
-        membership_change(&world->nodes[through].core->membership, &request, &result);
+        cluster_run(&world->cluster, MS);
+        membership_change(&world->cluster.hosts[through].core->membership, &request, &result);
     }
-    it->admission = arena_copy_bytes(&world->memory, result.configuration);
+    buf_put_bytes(&it->admission, result.configuration);
     return result.agreed;
 }
 
@@ -373,40 +339,41 @@ static void lose_chunks(struct storage *storage)
 static bool do_directory(struct world *world, const struct line *line, unsigned node)
 {
     struct world_node *it = &world->nodes[node];
+    struct host *host = &world->cluster.hosts[node];
 
     if (line_is(line, "copy", 2)) {
         print_line(world, "the directory of %s is copied", it->name);
-        world_disk_copy(it);
+        world_disk_copy(world, node);
         return true;
     }
     bool all = line_is(line, "restore", 2);
     bool store = line_is(line, "restore", 3) && bytes_equal(line->words[2], BYTES_LITERAL("store"));
     if (line_is(line, "restore", 3) &&
-        bytes_equal(line->words[2], BYTES_LITERAL("commit-marker")) && it->core == NULL &&
+        bytes_equal(line->words[2], BYTES_LITERAL("commit-marker")) && host->core == NULL &&
         it->copy != NULL) {
         print_line(world, "%s has an older commit marker", it->name);
-        it->markers[2] = it->copied_marker;
+        host->directory.marker = it->copied_marker;
         return true;
     }
-    if ((all || store) && it->core == NULL && it->copy != NULL) {
-        struct commit_marker commit_marker = it->markers[2];
+    if ((all || store) && host->core == NULL && it->copy != NULL) {
+        struct commit_marker commit_marker = host->directory.marker;
         print_line(world, "%s is given the copy of its %s", it->name, all ? "directory" : "store");
-        world_disk_restore(it, it);
-        it->markers[2] = store ? commit_marker : it->markers[2];
+        world_disk_restore(host, it);
+        host->directory.marker = store ? commit_marker : host->directory.marker;
         return true;
     }
     if (line_is(line, "lose", 3) && bytes_equal(line->words[2], BYTES_LITERAL("commit-marker"))) {
         print_line(world, "%s loses its commit marker", it->name);
-        it->has_marker = false;
+        host->directory.has_marker = false;
         return true;
     }
     if (line_is(line, "lose", 3) && bytes_equal(line->words[2], BYTES_LITERAL("sums"))) {
         print_line(world, "%s is of an older version, which kept no sums", it->name);
-        return it->core == NULL && world_disk_age(it);
+        return host->core == NULL && world_disk_age(host->directory.storage);
     }
     if (line_is(line, "lose", 3) && bytes_equal(line->words[2], BYTES_LITERAL("chunks"))) {
         print_line(world, "%s loses the chunks of its large values", it->name);
-        lose_chunks(it->storage);
+        lose_chunks(host->directory.storage);
         return true;
     }
     static const struct {
@@ -422,7 +389,7 @@ static bool do_directory(struct world *world, const struct line *line, unsigned 
                                      : key_encode(&world->step, 0, line->words[2]);
             print_line(world, "the record of %s on the disk of %s is %s", format_key(world, key),
                        it->name, DAMAGES[i].words);
-            return memory_corrupt(it->storage, STORAGE_DATA, key, DAMAGES[i].damage, 0);
+            return memory_corrupt(host->directory.storage, STORAGE_DATA, key, DAMAGES[i].damage, 0);
         }
     }
     if (line_is(line, "clone", 2) && world->nodes_count < WORLD_NODES_MAX) {
@@ -435,39 +402,40 @@ static bool do_directory(struct world *world, const struct line *line, unsigned 
 /* Run a command that sets a property of a node. */
 static bool do_property(struct world *world, const struct line *line, unsigned node)
 {
-    struct world_node *it = &world->nodes[node];
+    const struct world_node *it = &world->nodes[node];
+    struct host *host = &world->cluster.hosts[node];
     int64_t value;
 
     if (line_is(line, "sync", 3) && number_of(line->words[2], 0, 100000, &value)) {
         print_line(world, "a sync of %s takes %lld ms", it->name, (long long)value);
-        it->sync_ns = (uint64_t)value * MS;
+        host->sync_ns = (uint64_t)value * MS;
         return true;
     }
     if (line_is(line, "scan", 3) && number_of(line->words[2], 0, 100000, &value)) {
         print_line(world, "a scan of %s takes %lld ms", it->name, (long long)value);
-        it->scan_ns = (uint64_t)value * MS;
+        host->scan_ns = (uint64_t)value * MS;
         return true;
     }
     if (line_is(line, "read", 3) && number_of(line->words[2], 0, 100000, &value)) {
         print_line(world, "reading a record of %s takes %lld ms", it->name, (long long)value);
-        it->read_ns = (uint64_t)value * MS;
+        host->read_ns = (uint64_t)value * MS;
         return true;
     }
     if (line_is(line, "busy", 3) && number_of(line->words[2], 1, 1000, &value)) {
         print_line(world, "a turn of %s takes %lld ms", it->name, (long long)value);
-        it->turn_ns = (uint64_t)value * MS;
+        host->turn_ns = (uint64_t)value * MS;
         return true;
     }
     if (line_is(line, "pause", 3) && number_of(line->words[2], 1, 100000, &value)) {
         print_line(world, "%s stands still for %lld ms", it->name, (long long)value);
-        world_pause(world, node, world->now_ns + (uint64_t)value * MS);
+        cluster_pause(&world->cluster, node, world->cluster.now_ns + (uint64_t)value * MS);
         return true;
     }
     if (line_is(line, "free", 3) && number_of(line->words[2], 0, 100000, &value)) {
         print_line(world, "the disk of %s has %lld MB left", it->name, (long long)value);
         const struct shell_stats stats = {.disk_free_bytes = (uint64_t)value << 20};
         struct event event = {.type = EVENT_STATS, .stats = &stats};
-        world_deliver(world, node, &event);
+        cluster_deliver(&world->cluster, node, &event);
         return true;
     }
     if (line_is(line, "stall", 2)) {
@@ -475,12 +443,12 @@ static bool do_property(struct world *world, const struct line *line, unsigned n
         const struct shell_stats stats = {.disk_free_bytes = UINT64_MAX,
                                           .storage.write_stopped = true};
         struct event event = {.type = EVENT_STATS, .stats = &stats};
-        world_deliver(world, node, &event);
+        cluster_deliver(&world->cluster, node, &event);
         return true;
     }
     if (line_is(line, "skew", 3) && number_of(line->words[2], -1000000, 1000000, &value)) {
         print_line(world, "the wall clock of %s is off by %lld ms", it->name, (long long)value);
-        it->skew_ms = value;
+        host->skew_ms = value;
         return true;
     }
     return false;
@@ -490,32 +458,34 @@ static bool do_property(struct world *world, const struct line *line, unsigned n
 static bool do_pair(struct world *world, const struct line *line, unsigned a, unsigned b)
 {
     const char *x = world->nodes[a].name, *y = world->nodes[b].name;
+    struct route *there = &world->routes[a][b], *back = &world->routes[b][a];
     int64_t value;
 
     if (line_is(line, "cut", 3)) {
         print_line(world, "%s and %s cannot reach each other", x, y);
-        world->cut[a][b] = world->cut[b][a] = true;
+        there->is_cut = back->is_cut = true;
         return true;
     }
     if (line_is(line, "heal", 3)) {
         print_line(world, "%s and %s can reach each other", x, y);
-        world_net_heal(world, a, b);
+        there->is_cut = back->is_cut = false;
+        cluster_heal(&world->cluster, a, b);
         return true;
     }
     if (line_is(line, "reset", 3)) {
         print_line(world, "the connections of %s and %s are reset", x, y);
-        world_net_reset(world, a, b);
+        cluster_reset(&world->cluster, a, b);
         return true;
     }
     bool block = line_is(line, "block", 3);
     if (block || line_is(line, "unblock", 3)) {
         print_line(world, "the queue of %s for %s is %s", x, y, block ? "full" : "half empty");
-        world_net_block(world, a, b, block);
+        cluster_block(&world->cluster, a, b, block);
         return true;
     }
     if (line_is(line, "delay", 4) && number_of(line->words[3], 0, 100000, &value)) {
         print_line(world, "between %s and %s it takes %lld ms", x, y, (long long)value);
-        world->delay_ns[a][b] = world->delay_ns[b][a] = (uint64_t)value * MS;
+        there->delay_ns = back->delay_ns = (uint64_t)value * MS;
         return true;
     }
     return false;
@@ -568,7 +538,7 @@ static void add_fallbacks(const struct world *world, struct replica_sets *replic
 static bool do_replicas(struct world *world, const struct line *line)
 {
     struct replica_sets replicas = {.epoch = MAX(world->replicas.epoch, (uint64_t)1) + 1};
-    struct options *options = world->options;
+    struct options *options = world->cluster.options;
     size_t at =
         read_set(world, line, 1, replicas.new.members, REPLICA_SET_MAX, &replicas.new.count);
 
@@ -595,8 +565,8 @@ static bool do_replicas(struct world *world, const struct line *line)
                                       : "only the new replicas count");
     world->replicas = replicas;
     for (unsigned i = 0; i < world->nodes_count; i++) {
-        if (world->nodes[i].core != NULL && !world->nodes[i].deaf) {
-            world_set_replicas(world, i, &replicas);
+        if (world->cluster.hosts[i].core != NULL && !world->nodes[i].deaf) {
+            cluster_set_replicas(&world->cluster, i, &replicas);
         }
     }
     return true;
@@ -618,8 +588,8 @@ static bool do_lost(struct world *world, const struct line *line)
     print_line(world, "%s is given up for good", world->nodes[node].name);
     replicas->lost |= (uint8_t)(1U << place);
     for (unsigned i = 0; i < world->nodes_count; i++) {
-        if (world->nodes[i].core != NULL) {
-            world_set_replicas(world, i, replicas);
+        if (world->cluster.hosts[i].core != NULL) {
+            cluster_set_replicas(&world->cluster, i, replicas);
         }
     }
     return true;
@@ -637,7 +607,7 @@ static bool do_load(struct world *world, const struct line *line)
     }
     for (size_t i = 2; i < line->count; i++) {
         if (!node_of(world, line->words[i], &nodes[count]) ||
-            world->nodes[nodes[count++]].core == NULL) {
+            world->cluster.hosts[nodes[count++]].core == NULL) {
             return false;
         }
     }
@@ -658,12 +628,15 @@ static bool do_line(struct world *world, struct line line)
     }
     if (line_is(&line, "at", line.count) && line.count > 2 &&
         number_of(line.words[1], 0, INT32_MAX, &ms)) {
-        world_run(world, world->origin_ns + (uint64_t)ms * MS);
+        uint64_t at_ns = world->origin_ns + (uint64_t)ms * MS;
+        if (at_ns >= world->cluster.now_ns) {
+            cluster_run(&world->cluster, at_ns - world->cluster.now_ns);
+        }
         line.words += 2;
         line.count -= 2;
     }
     if (line_is(&line, "wait", 2) && number_of(line.words[1], 0, INT32_MAX, &ms)) {
-        world_run(world, world->now_ns + (uint64_t)ms * MS);
+        cluster_run(&world->cluster, (uint64_t)ms * MS);
         return true;
     }
     if (line_is(&line, "lost", line.count)) {
@@ -745,12 +718,7 @@ bool transcript_run(struct bytes script, struct buf *out)
     struct world *world = mem_alloc_zero(1, sizeof(*world));
     bool good = true;
 
-    *world = (struct world){.out = out, .options = mem_alloc(sizeof(*world->options))};
-    options_init(world->options);
-    world->options->partitions = 1;
-    world->options->allow_open = ALLOW_OPEN_YES;
-    arena_init(&world->memory, 4096);
-    arena_init(&world->step, 4096);
+    world_init(world, out);
     while (good && script.size > 0) {
         const uint8_t *end = memchr(script.data, '\n', script.size);
         size_t size = end != NULL ? (size_t)(end - script.data) : script.size;

@@ -29,7 +29,7 @@ bool world_load_bytes(struct world *world, uint64_t id, struct bytes bytes)
     }
     struct load_request *request = &load->requests[id - load->first];
     ASSERT(request->took_ns == 0);
-    request->took_ns = MAX(world->now_ns - request->began_ns, (uint64_t)1);
+    request->took_ns = MAX(world->cluster.now_ns - request->began_ns, (uint64_t)1);
     load->ended++;
     load->failed += bytes.data[0] == '-';
     return true;
@@ -44,19 +44,12 @@ static void begin(struct world *world, struct load *load, unsigned node)
     (void)snprintf(key, sizeof(key), "load%zu", i * 31 % LOAD_KEYS);
     const struct bytes args[] = {bytes_of(i / 7 % 2 == 0 ? "set" : "get"), bytes_of(key),
                                  BYTES_LITERAL("v")};
-    uint64_t id = ++world->client_last;
+    uint64_t id = cluster_connect(&world->cluster, node, LISTENER_STANDALONE);
     ASSERT(id == load->first + i);
-    load->requests[i] = (struct load_request){.began_ns = world->now_ns, .node = node};
-    struct event open = {.type = EVENT_CLIENT_OPEN,
-                         .client_open = {.id = id,
-                                         .listener_mode = LISTENER_STANDALONE,
-                                         .address = "10.0.1.1:50000"}};
-    world_deliver(world, node, &open);
+    load->requests[i] = (struct load_request){.began_ns = world->cluster.now_ns, .node = node};
     buf_init(&bytes, SIZE_MAX);
     resp_client_command(&bytes, args, i / 7 % 2 == 0 ? 3 : 2);
-    struct event event = {.type = EVENT_CLIENT_BYTES,
-                          .client_bytes = {.id = id, .bytes = buf_bytes(&bytes)}};
-    world_deliver(world, node, &event);
+    cluster_send(&world->cluster, node, id, buf_bytes(&bytes));
     buf_release(&bytes);
 }
 
@@ -82,24 +75,22 @@ static void print_load(struct world *world, struct load *load)
 void world_load(struct world *world, const unsigned *nodes, unsigned nodes_count, unsigned count,
                 uint64_t step_ns)
 {
-    struct load load = {.first = world->client_last + 1,
+    struct load load = {.first = world->cluster.client_last + 1,
                         .requests = mem_alloc_zero(count, sizeof(load.requests[0]))};
-    uint64_t end_ns = world->now_ns + count * step_ns + LOAD_END_MS * MS;
+    uint64_t end_ns = world->cluster.now_ns + count * step_ns + LOAD_END_MS * MS;
 
     world->load = &load;
     world->quiet = true;
     for (unsigned i = 0; i < count; i++) {
         begin(world, &load, nodes[i % nodes_count]);
-        world_run(world, world->now_ns + step_ns);
+        cluster_run(&world->cluster, step_ns);
     }
-    while (load.ended < load.begun && world->now_ns < end_ns) {
-        world_step(world);
+    while (load.ended < load.begun && world->cluster.now_ns < end_ns) {
+        (void)cluster_step(&world->cluster, UINT64_MAX);
     }
     ASSERT(load.ended == load.begun);
     for (size_t i = 0; i < load.begun; i++) {
-        struct event closed = {.type = EVENT_CLIENT_CLOSED,
-                               .client_closed = {.id = load.first + i}};
-        world_deliver(world, load.requests[i].node, &closed);
+        cluster_disconnect(&world->cluster, load.requests[i].node, load.first + i);
     }
     world->quiet = false;
     world->load = NULL;

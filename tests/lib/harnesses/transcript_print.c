@@ -71,7 +71,7 @@ void print_line(struct world *world, const char *format, ...)
     (void)vsnprintf(text, sizeof(text), format, arguments);
     va_end(arguments);
     buf_printf(world->out, "[%5llu] ",
-               (unsigned long long)((world->now_ns - world->origin_ns) / MS));
+               (unsigned long long)((world->cluster.now_ns - world->origin_ns) / MS));
     for (const char *at = text; *at != '\0';) {
         uint64_t actor;
         if (actor_at(world, at, &actor)) {
@@ -87,7 +87,7 @@ void print_line(struct world *world, const char *format, ...)
 
 int64_t world_since_ms(const struct world *world, int64_t wall_ms)
 {
-    return wall_ms - WORLD_WALL_START_MS - (int64_t)(world->origin_ns / MS);
+    return wall_ms - CLUSTER_WALL_START_MS - (int64_t)(world->origin_ns / MS);
 }
 
 /* -- Replies. */
@@ -180,7 +180,7 @@ void print_disks(struct world *world)
 {
     for (unsigned i = 0; i < world->nodes_count; i++) {
         struct disk_printer printer = {world, world->nodes[i].name};
-        const struct storage *storage = world->nodes[i].storage;
+        const struct storage *storage = world->cluster.hosts[i].directory.storage;
         memory_for_each(storage, STORAGE_DATA, print_record, &printer);
         if (memory_keys(storage, STORAGE_DATA) == 0) {
             print_line(world, "%s has nothing on disk", printer.name);
@@ -199,7 +199,7 @@ void print_reads(struct world *world)
         struct world_node *node = &world->nodes[i];
         struct storage_stats stats;
 
-        storage_stats(node->storage, &stats);
+        storage_stats(world->cluster.hosts[i].directory.storage, &stats);
         uint64_t gets = stats.gets - node->gets_printed, scans = stats.scans - node->scans_printed;
         node->gets_printed = stats.gets;
         node->scans_printed = stats.scans;

@@ -1,83 +1,276 @@
-/* tests/lib/harnesses/transcript_world.c - advances time, steps the nodes and executes their
- * effects. */
+/* tests/lib/harnesses/transcript_world.c - the cluster of a transcript: its clients, and the hooks
+ * that print what the nodes do. */
 #include "tests/lib/harnesses/transcript_world.h"
 
-#include "tests/lib/harnesses/replicas_step.h"
-
-#include "base/prng.h"
+#include "node/peer/wire.h"
 #include "storage/memory.h"
 
 #include <stdio.h>
 #include <string.h>
 
-/* -- Event queue. */
+/* -- Clients: one connection for each listener of each node. */
 
-void world_insert(struct world *world, struct scheduled *scheduled)
+static const char *client_name(struct world *world, unsigned index, unsigned listener_mode)
 {
-    struct scheduled **at = &world->queue;
+    return arena_printf(&world->step, "%s%s", world->nodes[index].name,
+                        listener_mode == LISTENER_CLUSTER ? ":cluster" : "");
+}
 
-    while (*at != NULL && (*at)->at_ns <= scheduled->at_ns) {
-        at = &(*at)->next;
+/* Return the listener that client `id` is connected to. */
+static unsigned listener_of(const struct world *world, unsigned index, uint64_t id)
+{
+    return world->nodes[index].clients[LISTENER_CLUSTER].id == id ? LISTENER_CLUSTER
+                                                                  : LISTENER_STANDALONE;
+}
+
+/* Print each complete reply in the bytes that a node sends to client `id`. */
+static void on_client_bytes(struct world *world, unsigned index, uint64_t id, struct bytes bytes)
+{
+    unsigned listener_mode = listener_of(world, index, id);
+    struct world_client *client = &world->nodes[index].clients[listener_mode];
+    struct resp_value reply;
+
+    if (world_load_bytes(world, id, bytes)) {
+        return;
     }
-    scheduled->next = *at;
-    *at = scheduled;
-}
-
-uint64_t world_seen_ns(const struct world_node *node, uint64_t at_ns)
-{
-    if (at_ns < node->paused_until_ns) {
-        at_ns = node->paused_until_ns + MS; /* After a pause, timers run before socket events. */
+    enum err err = resp_client_feed(&client->parser, bytes);
+    while (err == OK && resp_client_next(&client->parser, &world->step, &reply) == OK) {
+        client->waiting -= client->waiting > 0;
+        print_reply(world, client_name(world, index, listener_mode), &reply);
     }
-    return node->turn_ns == 0 ? at_ns : (at_ns + node->turn_ns - 1) / node->turn_ns * node->turn_ns;
+    ASSERT(err == OK);
 }
 
-struct scheduled *world_add(struct world *world, enum scheduled_type type, unsigned node,
-                            uint64_t at_ns)
+/* Outstanding commands get no reply. */
+static void on_client_closed(struct world *world, unsigned index, uint64_t id)
 {
-    struct scheduled *scheduled = mem_alloc_zero(1, sizeof(*scheduled));
+    unsigned listener_mode = listener_of(world, index, id);
+    struct world_client *client = &world->nodes[index].clients[listener_mode];
 
-    scheduled->type = type;
-    scheduled->node = node;
-    scheduled->at_ns = at_ns == UINT64_MAX ? at_ns : world_seen_ns(&world->nodes[node], at_ns);
-    scheduled->boot = world->nodes[node].boot;
-    arena_init(&scheduled->arena, 256);
-    world_insert(world, scheduled);
-    return scheduled;
+    if (client->open && client->waiting > 0) {
+        print_line(world, "%s > (closed)", client_name(world, index, listener_mode));
+    }
+    client->open = false;
+    client->waiting = 0;
+    resp_client_clear(&client->parser);
 }
 
-static void scheduled_free(struct scheduled *scheduled)
+void world_command(struct world *world, unsigned index, enum listener_mode listener_mode,
+                   const struct bytes *args, size_t count)
 {
-    arena_release(&scheduled->arena);
-    mem_free(scheduled);
+    const struct bytes ask_for_linearizable =
+        BYTES_LITERAL("CLIENT REPLY SKIP\r\nRF.CONSISTENCY SET linearizable\r\n");
+    struct cluster *cluster = &world->cluster;
+    struct world_client *client = &world->nodes[index].clients[listener_mode];
+    struct buf bytes, text;
+
+    buf_init(&bytes, SIZE_MAX);
+    buf_init(&text, SIZE_MAX);
+    for (size_t i = 0; i < count; i++) {
+        struct bytes word = strip_padding(args[i]);
+        bool token = word.size >= 48 && memchr(word.data, '(', word.size) == NULL; /* Not Lua. */
+        buf_printf(&text, " %.*s", token ? 9 : (int)word.size,
+                   token ? "<context>" : (const char *)word.data);
+    }
+    /* Encode first, because printing resets the arena of `args`. */
+    resp_client_command(&bytes, args, count);
+    print_line(world, "%s <%.*s", client_name(world, index, listener_mode), (int)text.size,
+               (char *)text.data);
+    if (cluster->hosts[index].core == NULL) {
+        print_line(world, "%s > (refused)", client_name(world, index, listener_mode));
+    } else {
+        if (!client->open) {
+            client->open = true;
+            client->id = cluster_connect(cluster, index, listener_mode);
+            if (world->linearizable_clients) {
+                cluster_send(cluster, index, client->id, ask_for_linearizable);
+            }
+        }
+        client->waiting++;
+        cluster_send(cluster, index, client->id, buf_bytes(&bytes));
+    }
+    buf_release(&bytes);
+    buf_release(&text);
 }
 
-void world_pause(struct world *world, unsigned index, uint64_t until_ns)
+static void close_clients(struct world *world, unsigned index)
+{
+    for (unsigned listener_mode = 0; listener_mode < WORLD_LISTENERS; listener_mode++) {
+        on_client_closed(world, index, world->nodes[index].clients[listener_mode].id);
+    }
+}
+
+/* -- Disks. */
+
+static void copy_data(void *context, struct bytes key, struct bytes value)
+{
+    storage_put(context, STORAGE_DATA, key, value);
+}
+
+static void copy_log(void *context, struct bytes key, struct bytes value)
+{
+    storage_put(context, STORAGE_LOG, key, value);
+}
+
+static void copy_hint(void *context, struct bytes key, struct bytes value)
+{
+    storage_put(context, STORAGE_HINT, key, value);
+}
+
+static void copy_meta(void *context, struct bytes key, struct bytes value)
+{
+    storage_put(context, STORAGE_META, key, value);
+}
+
+static void copy_all(const struct storage *from, struct storage *to)
+{
+    memory_for_each(from, STORAGE_DATA, copy_data, to);
+    memory_for_each(from, STORAGE_LOG, copy_log, to);
+    memory_for_each(from, STORAGE_HINT, copy_hint, to);
+    memory_for_each(from, STORAGE_META, copy_meta, to);
+    enum err err = storage_commit(to);
+    ASSERT(err == OK);
+    err = storage_sync(to);
+    ASSERT(err == OK);
+}
+
+void world_disk_copy(struct world *world, unsigned index)
 {
     struct world_node *node = &world->nodes[index];
-    struct scheduled *deferred = NULL, **end = &deferred;
+    const struct directory *directory = &world->cluster.hosts[index].directory;
 
-    until_ns = MAX(until_ns, node->paused_until_ns);
-    for (struct scheduled **at = &world->queue; *at != NULL;) {
-        if ((*at)->node != index || (*at)->at_ns >= until_ns) {
-            at = &(*at)->next;
-            continue;
-        }
-        *end = *at;
-        end = &(*end)->next;
-        *at = *end;
-        *end = NULL;
+    if (node->copy != NULL) {
+        storage_close(node->copy);
     }
-    node->paused_until_ns = until_ns;
-    node->deadline_ns = MAX(node->deadline_ns, until_ns);
-    while (deferred != NULL) {
-        struct scheduled *scheduled = deferred;
-        deferred = deferred->next;
-        scheduled->at_ns = world_seen_ns(node, scheduled->at_ns);
-        world_insert(world, scheduled);
+    node->copy = memory_new();
+    memory_reopen(node->copy);
+    copy_all(directory->storage, node->copy);
+    node->copied_marker = directory->marker;
+}
+
+void world_disk_restore(struct host *host, const struct world_node *from)
+{
+    ASSERT(host->core == NULL);
+    ASSERT(from->copy != NULL);
+    memory_wipe(host->directory.storage);
+    memory_reopen(host->directory.storage);
+    copy_all(from->copy, host->directory.storage);
+    host->directory.marker = from->copied_marker;
+    host->directory.has_marker = true;
+}
+
+bool world_disk_age(struct storage *storage)
+{
+    const struct bytes name = BYTES_LITERAL("commit");
+    struct buf value;
+
+    buf_init(&value, SIZE_MAX);
+    memory_reopen(storage);
+    enum err err = storage_get(storage, STORAGE_META, name, STORAGE_TIER_ALL, &value);
+    if (err == OK) {
+        storage_put(storage, STORAGE_META, name, (struct bytes){value.data, 16});
+        err = storage_commit(storage);
+        err = err == OK ? storage_sync(storage) : err;
+    }
+    buf_release(&value);
+    return err == OK;
+}
+
+static void note_write(struct world *world, unsigned index, enum storage_family family,
+                       const char *what, struct bytes key)
+{
+    if (family == STORAGE_DATA) {
+        buf_printf(&world->nodes[index].written, " %s%s", what, format_key(world, key));
     }
 }
 
-/* -- Nodes. */
+/* Later writes belong to the next sync. */
+static void note_sync_begun(struct world_node *node)
+{
+    if (node->written.size > 0) {
+        buf_put_u8(&node->written, '|');
+    }
+}
+
+static void print_synced(struct world *world, struct world_node *node)
+{
+    const uint8_t *end =
+        node->written.size > 0 ? memchr(node->written.data, '|', node->written.size) : NULL;
+
+    if (end != NULL) {
+        size_t size = (size_t)(end - node->written.data);
+        if (size > 0 && !world->hide_replication) {
+            print_line(world, "%s synced:%.*s", node->name, (int)size, (char *)node->written.data);
+        }
+        buf_consume(&node->written, size + 1);
+    }
+}
+
+/* -- The network. */
+
+/* Rewrite frames so that the receiver treats the newest message types and reasons as unknown. */
+static struct bytes as_older(struct world *world, struct bytes bytes)
+{
+    enum { UNKNOWN = 127, FRAME_MAX = 64 << 20 };
+    struct frame frame;
+    struct message message;
+    struct buf out;
+    size_t used = 0;
+
+    buf_init(&out, SIZE_MAX);
+    while (bytes.size > 0 && wire_next(bytes, FRAME_MAX, &frame, &used) == OK) {
+        if (frame.type == WIRE_SUBSCRIBERS) {
+            frame.type = UNKNOWN;
+            size_t start = wire_begin(&out, &frame);
+            buf_put_bytes(&out, frame.body);
+            wire_end(&out, start);
+        } else if (frame.type == MESSAGE_REFUSE &&
+                   wire_get_message(&frame, &world->step, &message) == OK &&
+                   message.refusal.reason == REFUSE_UNREADABLE) {
+            message.refusal.reason = (enum refuse_reason)UNKNOWN;
+            wire_put_message(&out, &message);
+        } else {
+            buf_put(&out, bytes.data, used);
+        }
+        bytes.data += used;
+        bytes.size -= used;
+    }
+    ASSERT(bytes.size == 0);
+    struct bytes all = arena_copy_bytes(&world->step, buf_bytes(&out));
+    buf_release(&out);
+    return all;
+}
+
+static void on_send(struct world *world, unsigned from, uint64_t id, struct bytes *bytes)
+{
+    unsigned to = cluster_far_host(&world->cluster, id);
+
+    if (to != HOST_NONE) {
+        print_frames(world, from, to, *bytes);
+        *bytes = world->nodes[to].older ? as_older(world, *bytes) : *bytes;
+    }
+}
+
+/* -- The hooks of the cluster. */
+
+static struct route route(struct cluster *cluster, unsigned from, unsigned to)
+{
+    return CONTAINER_OF(cluster, struct world, cluster)->routes[from][to];
+}
+
+static void step(struct cluster *cluster, unsigned index, const struct event *event,
+                 struct effects *effects)
+{
+    struct world *world = CONTAINER_OF(cluster, struct world, cluster);
+
+    if (event->type == EVENT_DURABLE) {
+        print_synced(world, &world->nodes[index]);
+        if (cluster->hosts[index].syncing != 0) {
+            note_sync_begun(&world->nodes[index]);
+        }
+    }
+    node_step(cluster->hosts[index].core, event, effects);
+}
 
 static void on_log(struct world *world, struct world_node *node, const struct effect_log *effect)
 {
@@ -88,299 +281,119 @@ static void on_log(struct world *world, struct world_node *node, const struct ef
     }
 }
 
-/* Execute one effect. Return false if the process has exited. */
-static bool execute_effect(struct world *world, unsigned index, const struct effect *effect)
+static bool on_effect(struct cluster *cluster, unsigned index, struct effect *effect)
 {
+    struct world *world = CONTAINER_OF(cluster, struct world, cluster);
     struct world_node *node = &world->nodes[index];
 
     switch (effect->type) {
     case EFFECT_CLIENT_SEND:
-        world_client_bytes(world, index, effect->client_send.id, effect->client_send.bytes);
+        on_client_bytes(world, index, effect->client_send.id, effect->client_send.bytes);
         return true;
     case EFFECT_CLIENT_CLOSE:
-        world_client_closed(world, index, effect->client_close.id);
-        return true;
-    case EFFECT_CLIENT_PAUSE:
-    case EFFECT_HTTP_RESPONSE:
-    case EFFECT_PEER_LISTEN:
-    case EFFECT_PEER_UDP: /* Gossip is disabled in transcripts. */
-        return true;
-    case EFFECT_PEER_DIAL:
-        world_net_dial(world, index, effect->peer_dial.member);
+        on_client_closed(world, index, effect->client_close.id);
         return true;
     case EFFECT_PEER_SEND:
-        world_net_send(world, index, effect->peer_send.id, effect->peer_send.bytes);
-        return true;
-    case EFFECT_PEER_CLOSE:
-        world_net_close(world, index, effect->peer_close.id);
-        return true;
-    case EFFECT_DISK_READ:
-    case EFFECT_DISK_SCAN:
-        world_disk_request(world, index, effect);
+        on_send(world, index, effect->peer_send.id, &effect->peer_send.bytes);
         return true;
     case EFFECT_DISK_PUT:
+        note_write(world, index, effect->disk_put.family, "", effect->disk_put.key);
+        return true;
     case EFFECT_DISK_DELETE:
-        world_disk_write(world, node, effect);
+        note_write(world, index, effect->disk_delete.family, "nothing of ",
+                   effect->disk_delete.key);
         return true;
-    case EFFECT_DISK_COMMIT: {
-        enum err err = storage_commit(node->storage);
-        ASSERT(err == OK);
-        node->committed = effect->disk_commit.sequence;
-        node->markers[0] = *effect->disk_commit.commit_marker;
-        world_disk_sync(world, index);
+    case EFFECT_DISK_COMMIT:
+        if (cluster->hosts[index].syncing == 0) {
+            note_sync_begun(node);
+        }
         return true;
-    }
-    case EFFECT_DISK_SNAPSHOT: /* Scans read the latest commit instead. */
-        return true;
-    case EFFECT_DISK_CORRUPT:
-        print_line(world, "%s: the store is damaged", node->name);
-        world_end(world, index, false);
-        return false;
     case EFFECT_LOG:
         on_log(world, node, &effect->log);
         return true;
+    case EFFECT_DISK_CORRUPT:
+        print_line(world, "%s: the store is damaged", node->name);
+        break;
     case EFFECT_REJOIN:
         print_line(world, "%s rejoins through %s", node->name, effect->rejoin.address);
-        world_end(world, index, false);
-        return false;
+        break;
     case EFFECT_STOPPED:
         print_line(world, "%s stops", node->name);
-        world_end(world, index, false);
-        return false;
+        break;
     case EFFECT_FATAL:
         print_line(world, "%s stops: %s", node->name, effect->fatal.text);
-        world_end(world, index, false);
-        return false;
+        break;
+    default:
+        return true;
     }
+    close_clients(world, index); /* The process exits. */
     return true;
 }
 
-/* Schedule the node's timer and execute the effects of one step. */
-static void after_step(struct world *world, unsigned index, bool turn,
-                       const struct effects *effects)
-{
-    struct world_node *node = &world->nodes[index];
-
-    /* An overdue timer fires in the next millisecond. On a busy node it fires after the other
-     * events of the current iteration. */
-    bool now = node->turn_ns > 0 && node->timer_ns != world->now_ns;
-    node->deadline_ns = effects->deadline_ns <= world->now_ns ? world->now_ns + (now ? 0 : MS)
-                                                              : effects->deadline_ns;
-    if (node->deadline_ns != UINT64_MAX) {
-        node->deadline_ns = world_seen_ns(node, node->deadline_ns);
-    }
-    if (turn) {
-        node->turn_open = false;
-    } else if (!node->turn_open) {
-        node->turn_open = true; /* The iteration ends after all events of this instant. */
-        (void)world_add(world, SCHEDULED_TURN, index, world->now_ns);
-    }
-    for (size_t i = 0; i < effects->count; i++) {
-        if (!execute_effect(world, index, &effects->items[i])) {
-            return;
-        }
-    }
-}
-
-void world_deliver(struct world *world, unsigned index, struct event *event)
-{
-    struct world_node *node = &world->nodes[index];
-    struct effects effects = {.deadline_ns = UINT64_MAX};
-
-    ASSERT(node->core != NULL);
-    event->now_ns = world->now_ns;
-    event->wall_ms = WORLD_WALL_START_MS + (int64_t)(world->now_ns / MS) + node->skew_ms;
-    node->deadline_ns = UINT64_MAX;
-    node_step(node->core, event, &effects);
-    after_step(world, index, event->type == EVENT_BATCH_END, &effects);
-}
-
-void world_set_replicas(struct world *world, unsigned index, const struct replica_sets *replicas)
-{
-    struct world_node *node = &world->nodes[index];
-    struct now now = {world->now_ns,
-                      WORLD_WALL_START_MS + (int64_t)(world->now_ns / MS) + node->skew_ms};
-    struct effects effects;
-
-    replicas_step(node->core, now, 0, replicas, &effects);
-    after_step(world, index, false, &effects);
-}
+/* -- Life cycle. */
 
 void world_start(struct world *world, unsigned index)
 {
     struct world_node *node = &world->nodes[index];
-    struct options *options = mem_alloc(sizeof(*options));
-    struct event event = {.type = EVENT_START};
-    struct prng prng;
-    uint64_t seed[4];
+    struct options *options = world->cluster.options;
+    bool has_own_address = options->cluster_listen[0] == '\0';
 
-    ASSERT(node->core == NULL);
-    *options = *world->options;
-    (void)snprintf(options->node_name, sizeof(options->node_name), "%s", node->member);
-    (void)snprintf(options->peer_listen, sizeof(options->peer_listen), "%s", node->address);
     (void)snprintf(options->client_listen, sizeof(options->client_listen), "10.0.0.%u:6379",
                    index + 1);
-    if (options->cluster_listen[0] == '\0') {
+    if (has_own_address) {
         (void)snprintf(options->cluster_listen, sizeof(options->cluster_listen), "10.0.0.%u:6380",
                        index + 1);
     }
     options->gossip.probe_ms = 0;
-    if (node->admission.size > 0) {
-        options->members_count = 0;
-    }
-    node->boot++;
-    node->committed = node->durable = node->syncing = 0;
-    node->turn_open = node->serving = false;
+    node->serving = false;
+    node->gets_printed = node->scans_printed = 0;
     buf_clear(&node->written);
-    memory_reopen(node->storage);
-    node->gets_printed = 0;
-    node->scans_printed = 0;
-    prng_init(&prng, index * 1000 + node->boot);
-    for (size_t i = 0; i < ARRAY_COUNT(seed); i++) {
-        seed[i] = prng_next(&prng);
+    cluster_start(&world->cluster, index);
+    if (has_own_address) {
+        options->cluster_listen[0] = '\0';
     }
-    if (!node->has_marker) {
-        event.start.configuration = node->admission;
-    }
-    event.start.seed = (const uint8_t *)seed;
-    event.start.commit_marker = node->has_marker ? &node->markers[2] : NULL;
-    struct last_commit last_commit = node->last_commit;
-    event.start.last_commit = &last_commit;
-    node->last_commit = (struct last_commit){0};
-    node->core = node_new(options);
-    mem_free(options);
-    world_deliver(world, index, &event);
 }
 
-void world_end(struct world *world, unsigned index, bool power)
+void world_kill(struct world *world, unsigned index, bool power)
 {
-    struct world_node *node = &world->nodes[index];
+    close_clients(world, index);
+    cluster_kill(&world->cluster, index, power);
+}
 
-    ASSERT(node->core != NULL);
-    world_net_node_gone(world, index);
-    for (unsigned listener_mode = 0; listener_mode < WORLD_LISTENERS; listener_mode++) {
-        world_client_closed(world, index, node->clients[listener_mode].id);
+void world_init(struct world *world, struct buf *out)
+{
+    *world = (struct world){.out = out};
+    cluster_init(&world->cluster, WORLD_NODES_MAX);
+    world->cluster.hooks = (struct cluster_hooks){route, step, on_effect};
+    world->cluster.options->partitions = 1;
+    arena_init(&world->memory, 4096);
+    arena_init(&world->step, 4096);
+    for (unsigned i = 0; i < WORLD_NODES_MAX; i++) {
+        struct world_node *node = &world->nodes[i];
+        (void)snprintf(node->name, sizeof(node->name), "n%u", i + 1);
+        buf_init(&node->written, SIZE_MAX);
+        for (unsigned listener_mode = 0; listener_mode < WORLD_LISTENERS; listener_mode++) {
+            resp_client_init(&node->clients[listener_mode].parser, SIZE_MAX);
+        }
+        for (unsigned other = 0; other < WORLD_NODES_MAX; other++) {
+            world->routes[i][other].delay_ns = MS;
+        }
     }
-    node_free(node->core);
-    node->core = NULL;
-    node->boot++; /* Invalidate the events queued for this process. */
-    node->deadline_ns = UINT64_MAX;
-    (void)memory_crash(node->storage, power ? MEMORY_CRASH_POWER : MEMORY_CRASH_PROCESS, 0);
 }
 
 void world_release(struct world *world)
 {
-    for (unsigned i = 0; i < world->nodes_count; i++) {
+    cluster_release(&world->cluster);
+    for (unsigned i = 0; i < WORLD_NODES_MAX; i++) {
         struct world_node *node = &world->nodes[i];
-        if (node->core != NULL) {
-            node_free(node->core);
-        }
         for (unsigned listener_mode = 0; listener_mode < WORLD_LISTENERS; listener_mode++) {
             resp_client_release(&node->clients[listener_mode].parser);
         }
-        storage_close(node->storage);
         if (node->copy != NULL) {
             storage_close(node->copy);
         }
         buf_release(&node->written);
     }
-    while (world->queue != NULL) {
-        struct scheduled *scheduled = world->queue;
-        world->queue = scheduled->next;
-        scheduled_free(scheduled);
-    }
-    world_net_release(world);
     arena_release(&world->memory);
     arena_release(&world->step);
-    mem_free(world->options);
-}
-
-/* -- Time. */
-
-static void run_scheduled(struct world *world, struct scheduled *scheduled)
-{
-    struct event event = {.type = EVENT_BATCH_END};
-
-    switch (scheduled->type) {
-    case SCHEDULED_TURN:
-        world_deliver(world, scheduled->node, &event);
-        return;
-    case SCHEDULED_SYNCED:
-        world_disk_synced(world, scheduled->node);
-        return;
-    case SCHEDULED_READ:
-        world_disk_read(world, scheduled);
-        return;
-    case SCHEDULED_SCAN:
-        world_disk_scan(world, scheduled);
-        return;
-    case SCHEDULED_DIALED:
-        world_net_dialed(world, scheduled);
-        return;
-    case SCHEDULED_BYTES:
-    case SCHEDULED_CLOSED:
-        if (scheduled->type == SCHEDULED_BYTES) {
-            event = (struct event){.type = EVENT_PEER_BYTES,
-                                   .peer_bytes = {.id = scheduled->id, .bytes = scheduled->bytes}};
-        } else {
-            event = (struct event){.type = EVENT_PEER_CLOSED, .peer_closed = {.id = scheduled->id}};
-        }
-        if (world_net_arrives(world, scheduled)) {
-            world_deliver(world, scheduled->node, &event);
-        }
-        return;
-    }
-}
-
-/* Return the earliest timer deadline, and set `*index` to its node. */
-static uint64_t next_timer(const struct world *world, unsigned *index)
-{
-    uint64_t at_ns = UINT64_MAX;
-
-    for (unsigned i = 0; i < world->nodes_count; i++) {
-        if (world->nodes[i].core != NULL && world->nodes[i].deadline_ns < at_ns) {
-            at_ns = world->nodes[i].deadline_ns;
-            *index = i;
-        }
-    }
-    return at_ns;
-}
-
-void world_step(struct world *world)
-{
-    unsigned index = 0;
-    uint64_t timer_ns = next_timer(world, &index);
-    struct scheduled *scheduled = world->queue;
-
-    if (scheduled != NULL && scheduled->at_ns != UINT64_MAX && scheduled->at_ns <= timer_ns) {
-        world->queue = scheduled->next;
-        world->now_ns = MAX(world->now_ns, scheduled->at_ns);
-        struct world_node *node = &world->nodes[scheduled->node];
-        if (node->core != NULL && node->boot == scheduled->boot) {
-            run_scheduled(world, scheduled);
-        }
-        scheduled_free(scheduled);
-    } else if (timer_ns != UINT64_MAX) {
-        struct event event = {.type = EVENT_TIMER};
-        world->now_ns = MAX(world->now_ns, timer_ns);
-        world->nodes[index].timer_ns = world->now_ns;
-        world_deliver(world, index, &event);
-    }
-}
-
-void world_run(struct world *world, uint64_t at_ns)
-{
-    unsigned index;
-
-    for (;;) {
-        uint64_t next_ns = next_timer(world, &index);
-        if (world->queue != NULL) {
-            next_ns = MIN(next_ns, world->queue->at_ns);
-        }
-        if (next_ns > at_ns) {
-            break;
-        }
-        world_step(world);
-    }
-    world->now_ns = MAX(world->now_ns, at_ns);
 }

@@ -1,8 +1,9 @@
 #include "tests/sim/scale/churn.h"
 
+#include "base/prng.h"
 #include "node/wiring.h"
 #include "quorum/membership.h"
-#include "tests/sim/scale/cluster.h"
+#include "tests/sim/scale/scale.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -21,6 +22,7 @@ enum {
 
 struct churn {
     struct cluster cluster;
+    struct prng prng;
     bool is_member[HOSTS];
     uint32_t epochs[HOSTS];    /* The number of disks that each member has lost. */
     unsigned cut, cut_partner; /* Host `cut` reaches only `cut_partner`. NO_HOST: none. */
@@ -42,33 +44,33 @@ PRINTF_LIKE(3, 4) static void check(struct churn *churn, bool holds, const char 
 
 static bool chance(struct churn *churn, uint64_t one_in)
 {
-    return prng_chance(&churn->cluster.prng, one_in);
+    return prng_chance(&churn->prng, one_in);
 }
 
 /* Return a random host other than `except` that is, or is not, a member. */
 static unsigned pick(struct churn *churn, bool is_member, unsigned except)
 {
     for (;;) {
-        unsigned index = (unsigned)prng_below(&churn->cluster.prng, HOSTS);
+        unsigned index = (unsigned)prng_below(&churn->prng, HOSTS);
         if (churn->is_member[index] == is_member && index != except) {
             return index;
         }
     }
 }
 
-static enum route route(void *context, unsigned from, unsigned to)
+static struct route route(struct cluster *cluster, unsigned from, unsigned to)
 {
-    const struct churn *churn = context;
+    const struct churn *churn = CONTAINER_OF(cluster, struct churn, cluster);
     bool is_cut = (from == churn->cut && to != churn->cut_partner) ||
                   (to == churn->cut && from != churn->cut_partner);
 
-    return is_cut ? ROUTE_REFUSED : ROUTE_OPEN;
+    return (struct route){.delay_ns = cluster->network_ns, .is_cut = is_cut};
 }
 
 /* Let time pass. Return whether to go on waiting for `what`. */
 static bool keep_waiting(struct churn *churn, unsigned *polls, const char *what)
 {
-    cluster_run(&churn->cluster, POLL_MS * MILLI);
+    cluster_run(&churn->cluster, POLL_MS * MS);
     for (unsigned i = 0; i < HOSTS; i++) {
         const struct host *host = &churn->cluster.hosts[i];
         check(churn, !churn->is_member[i] || host->fatal[0] == '\0', "%s stopped: %s", host->name,
@@ -157,7 +159,7 @@ static void write_keys(struct churn *churn)
 
 static void restart(struct churn *churn, unsigned index)
 {
-    cluster_kill(&churn->cluster, index);
+    cluster_kill(&churn->cluster, index, false /* power */);
     cluster_start(&churn->cluster, index);
     settle(churn);
 }
@@ -177,15 +179,16 @@ static void join(struct churn *churn, unsigned index, unsigned except)
     if (reply.type != RESP_BULK) {
         return;
     }
-    buf_clear(&host->joined);
-    buf_put_bytes(&host->joined, reply.text);
+    buf_clear(&host->admission);
+    buf_put_bytes(&host->admission, reply.text);
+    host->is_initial = false;
     cluster_start(cluster, index);
     churn->is_member[index] = true;
 }
 
 static void lose_disk(struct churn *churn, unsigned index)
 {
-    cluster_kill(&churn->cluster, index);
+    cluster_kill(&churn->cluster, index, false /* power */);
     join(churn, index, index);
     churn->epochs[index]++;
     settle(churn);
@@ -201,7 +204,7 @@ static void take_out(struct churn *churn, unsigned index)
 
     churn->is_member[index] = false;
     if (dies) {
-        cluster_kill(cluster, index);
+        cluster_kill(cluster, index, false /* power */);
     }
     do {
         reply = cluster_call(cluster, via, 0, "%s %s", dies ? "RF.REMOVE" : "RF.LEAVE",
@@ -232,11 +235,11 @@ static void move_former(struct churn *churn, unsigned from, unsigned to)
 {
     struct cluster *cluster = &churn->cluster;
 
-    cluster_kill(cluster, from);
+    cluster_kill(cluster, from, false /* power */);
     storage_close(cluster->hosts[to].directory.storage);
     cluster->hosts[to].directory = cluster_take_directory(cluster, from);
     memcpy(cluster->hosts[to].name, cluster->hosts[from].name, sizeof(cluster->hosts[to].name));
-    buf_clear(&cluster->hosts[to].joined);
+    cluster->hosts[to].is_initial = false;
 }
 
 /* Admit an empty node. A member may miss that, and meet the new node before any other. */
@@ -246,7 +249,7 @@ static void bring_in(struct churn *churn, unsigned index)
     unsigned absent = chance(churn, 2) ? pick(churn, true, NO_HOST) : NO_HOST, polls = 0;
 
     if (absent != NO_HOST) {
-        cluster_kill(cluster, absent);
+        cluster_kill(cluster, absent, false /* power */);
     }
     join(churn, index, absent);
     churn->epochs[index] = 0;
@@ -314,11 +317,12 @@ bool churn_run(const struct churn_options *options)
 {
     struct churn churn = {.cut = NO_HOST};
     struct cluster *cluster = &churn.cluster;
-    uint64_t reported_ns = cluster_real_ns();
+    uint64_t reported_ns = clock_ns(CLOCK_MONOTONIC);
 
-    cluster_init(cluster, HOSTS, MEMBERS, options->seed);
-    cluster->route = route;
-    cluster->context = &churn;
+    prng_init(&churn.prng, options->seed);
+    scale_init(cluster, HOSTS, MEMBERS);
+    cluster->seed = options->seed;
+    cluster->hooks.route = route;
     cluster->verbose = options->verbose;
     cluster->options->partitions = 8;
     cluster->options->databases[QUORUM_DATABASE].consistency_set = true;
@@ -329,11 +333,12 @@ bool churn_run(const struct churn_options *options)
     }
     settle(&churn);
     while (churn.round < options->joins && churn.failure[0] == '\0' &&
-           cluster_real_ns() < options->deadline_ns) {
+           clock_ns(CLOCK_MONOTONIC) < options->deadline_ns) {
         run_round(&churn);
         churn.round++;
-        if (churn.failure[0] == '\0' && cluster_real_ns() > reported_ns + PROGRESS_S * SECOND) {
-            reported_ns = cluster_real_ns();
+        if (churn.failure[0] == '\0' &&
+            clock_ns(CLOCK_MONOTONIC) > reported_ns + PROGRESS_S * SECOND) {
+            reported_ns = clock_ns(CLOCK_MONOTONIC);
             report(&churn);
         }
     }

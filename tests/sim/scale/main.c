@@ -3,7 +3,7 @@
 #include "ring/configuration.h"
 #include "ring/slot.h"
 #include "tests/sim/scale/churn.h"
-#include "tests/sim/scale/cluster.h"
+#include "tests/sim/scale/scale.h"
 #include "tests/sim/scale/sizing.h"
 
 #include <stdio.h>
@@ -81,7 +81,7 @@ int main(int count, char **words)
         fputs(USAGE, stderr);
         return 2;
     }
-    uint64_t deadline_ns = cluster_real_ns() + (uint64_t)arguments.minutes * 60 * SECOND;
+    uint64_t deadline_ns = clock_ns(CLOCK_MONOTONIC) + (uint64_t)arguments.minutes * 60 * SECOND;
     if (arguments.joins == 0) {
         const struct sizing_options options = {(unsigned)arguments.nodes,
                                                (unsigned)arguments.partitions, arguments.full_mesh,
