@@ -67,6 +67,12 @@ endif()
 
 # These models have no trace to replay. Each runs by itself, and --mutants checks that it can fail.
 find_program(MODEL_PYTHON python3 REQUIRED)
+add_test(NAME quorum_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/quorum_model.py 3000 1)
+add_test(NAME quorum_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/quorum_model.py --mutants)
+add_test(NAME quorum_model_n4_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/quorum_model.py --mutants)
+set_tests_properties(quorum_model_n4_mutants PROPERTIES ENVIRONMENT NRW=4,2,3)
+add_test(NAME move_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/move_model.py 3000 1)
+add_test(NAME move_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/move_model.py --mutants)
 add_test(NAME hint_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/hint_model.py 200 1)
 add_test(NAME hint_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/hint_model.py --mutants)
 add_test(NAME topology_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/topology_model.py 600 1)
