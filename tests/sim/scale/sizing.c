@@ -8,7 +8,7 @@
 
 enum {
     FORM_MAX_S = 60,
-    WARM_UP_S = 5, /* The first four anti-entropy rounds send digests to every replica. */
+    WARM_UP_S = 3,
     IDLE_S = 4,
     REQUESTS = 100,
     SLICE_MS = 100,
@@ -131,6 +131,8 @@ static bool form(struct sizing *sizing)
     cluster->options->requests_max = 1000;
     for (unsigned i = 1; i < nodes; i++) {
         cluster_start(cluster, i);
+        /* Real nodes do not tick in step. If they did, both ends would send each heartbeat. */
+        cluster_pause(cluster, i, cluster->now_ns + (1 + i % 40) * MS);
         if (!in_time(sizing, "starting nodes", i, nodes)) {
             return false;
         }
