@@ -31,7 +31,6 @@ machine, set TMPDIR=/dev/shm to exclude other programs' disk load.
 import argparse
 import json
 import os
-import signal
 import statistics
 import struct
 import subprocess
@@ -41,7 +40,7 @@ import time
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "e2e", "lib"))
 
-from cluster import (END_WITH_PARENT, Cluster, Node, check, check_equal, count, main, run, spawn,  # noqa: E402
+from cluster import (END_WITH_PARENT, Cluster, DemoNode, check, check_equal, count, main, run,  # noqa: E402
                      wait_until)
 from shares import Shares  # noqa: E402
 
@@ -100,8 +99,7 @@ class FaultyNode:
             command = self.node.start_command()
             environment = {**os.environ, "LD_PRELOAD": " ".join([*libraries, self.stall]),
                            "RINGFORT_STALL_FILE": self.stalled}
-            self.node.process = spawn(command, self.node.log, env=environment)
-            self.node.pid = self.node.process.pid
+            self.node.launch(command, env=environment)
             self.node.wait_serving()
             self.cluster.wait_all_live()
         if self.fault == "slow":
@@ -130,7 +128,7 @@ class FaultyNode:
     def begin(self):
         port = self.node.peer_port
         if self.fault == "stop":
-            os.kill(self.node.pid, signal.SIGSTOP)
+            self.node.pause()
         elif self.fault == "slow":
             self.tell_proxy(set="faulty", delay_ms=DELAY_MS)
         elif self.fault in ("deaf", "mute"):
@@ -142,7 +140,7 @@ class FaultyNode:
 
     def end(self):
         if self.fault == "stop":
-            os.kill(self.node.pid, signal.SIGCONT)
+            self.node.resume()
         elif self.fault == "slow":
             self.tell_proxy(set="faulty", delay_ms=0)
         elif self.fault in ("deaf", "mute"):
@@ -158,14 +156,13 @@ class FaultyNode:
 
 def join(cluster, options):
     """Start a fifth node that joins the cluster."""
-    node = Node(cluster, 5, None)
+    node = DemoNode(cluster, 5)
     os.makedirs(node.directory, exist_ok=True)
     node.command = [cluster.binary, "join", f"127.0.0.1:{cluster[0].port}", "--node-name", node.name, "--data-dir",
                     node.directory, "--client-listen", f"127.0.0.1:{node.port}", "--peer-listen",
                     f"127.0.0.1:{node.peer_port}",
                     *(text for key, value in options.items() for text in (f"--{key}", str(value)))]
-    node.process = spawn(node.command, node.log)
-    node.pid = node.process.pid
+    node.launch(node.command)
     cluster.nodes.append(node)
 
 

@@ -1,4 +1,4 @@
-"""Locates the programs, and re-exports the helpers shared with the end-to-end tests: assertions, polling and RESP parsing.
+"""Locates the programs, and re-exports the helpers shared with the end-to-end tests: assertions, polling, RESP and processes.
 
 The scripts run from the source tree or from an installation, where one directory holds them, the checker and cluster.py.
 """
@@ -18,5 +18,5 @@ else:
     sys.path.insert(0, os.path.join(HERE, "..", "e2e", "lib"))
 
 # pylint: disable=unused-import,wrong-import-position
-from cluster import (LOG_ALARMS, Error, Failed, Reader, check, count, encode, fields,  # noqa: E402,F401
+from cluster import (Error, Failed, Node, Reader, check, count, encode, fields,  # noqa: E402,F401
                      read_text, shown, tail, wait_until)

@@ -10,13 +10,12 @@ import json
 import os
 import secrets
 import shutil
-import signal
 import struct
 import subprocess
 import sys
 import tempfile
 
-from base import HERE, LOG_ALARMS, Failed, check, read_text, tail, wait_until
+from base import HERE, Node, check, read_text, tail, wait_until
 from client import Link
 from lab import CannotBuild, Lab
 from proxy import MARK
@@ -35,21 +34,35 @@ def sanitizer_library(binary):
     return found[0] if found else None
 
 
-class Node:
-    """One node: its address, process and clock offset."""
+class ChaosNode(Node):
+    """A node as the scripts see it: its number, and the address and password of its clients."""
+
+    def __init__(self, index, name, log, address, password, pid=None):
+        super().__init__(name, log, pid)
+        self.index = index
+        self.host, self.port = address
+        self.password = password
+        self.freezer = None
+
+    def link(self, timeout=3.0):
+        return Link(self.host, self.port, self.password, timeout)
+
+    def status(self):
+        """RF.STATUS JSON, or None when there is no answer."""
+        return self.link().status()
+
+
+class LabNode(ChaosNode):
+    """A node in its own network namespace, with its own clock offset."""
 
     def __init__(self, cluster, index):
+        name = f"n{index + 1}"
+        super().__init__(index, name, os.path.join(cluster.directory, f"{name}.log"),
+                         (cluster.lab.address(index), CLIENT_PORT), cluster.password)
         self.cluster = cluster
-        self.index = index
         self.binary = cluster.binary  # The program of the next start.
-        self.name = f"n{index + 1}"
-        self.host = cluster.lab.address(index)
-        self.port = CLIENT_PORT
         self.directory = os.path.join(cluster.directory, self.name)
-        self.log = os.path.join(cluster.directory, f"{self.name}.log")
         self.clock = os.path.join(cluster.directory, f"{self.name}.clock")
-        self.process = None
-        self.freezer = None
         self.is_member = index < cluster.begins
         self.joins = None  # The member through which this node joins.
         self.has_left = False
@@ -80,43 +93,15 @@ class Node:
     def start(self):
         """Start the node. Call only from the main thread: the process dies with its parent thread.
         """
-        check(self.process is None, f"{self.name} is already running")
+        check(not self.should_run, f"{self.name} is already running")
         space = self.cluster.lab.spaces[self.index]
-        with open(self.log, "ab") as log:
-            self.process = subprocess.Popen(
-                [*space.prefix(), "setpriv", "--pdeathsig", "KILL", *self.skewed(), *self.command()],
-                stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-
-    def pid(self):
-        return self.process.pid if self.process else None
-
-    def kill(self):
-        """kill -9, and wait until the process is gone."""
-        self.process.kill()
-        self.process.wait()
-        self.process = None
-
-    def terminate(self):
-        """Shut the node down gracefully with SIGTERM."""
-        self.process.terminate()
-        try:
-            status = self.process.wait(20)
-        except subprocess.TimeoutExpired:
-            raise Failed(f"{self.name} did not exit within 20 s of SIGTERM") from None
-        self.process = None
-        check(status == 0, f"{self.name} exited with status {status}:\n{tail(self.log)}")
-
-    def pause(self):
-        self.process.send_signal(signal.SIGSTOP)
-
-    def resume(self):
-        self.process.send_signal(signal.SIGCONT)
+        self.launch([*self.skewed(), *self.command()], [*space.prefix(), "setpriv", "--pdeathsig", "KILL"])
 
     def freeze(self):
         """Suspend the process with the cgroup freezer, which sends no signal."""
         if self.freezer is None:
             self.freezer = make_freezer(f"ringfort-chaos-{os.getpid()}-{self.name}")
-        write(os.path.join(self.freezer, "cgroup.procs"), str(self.process.pid))
+        write(os.path.join(self.freezer, "cgroup.procs"), str(self.pid))
         write(os.path.join(self.freezer, "cgroup.freeze"), "1")
 
     def thaw(self):
@@ -130,32 +115,7 @@ class Node:
     def obeys_clock(self):
         """Return whether the process has mapped the skew file. TIME cannot show this, because it
         may follow the clocks of the other nodes."""
-        return self.clock in read_text(f"/proc/{self.process.pid}/maps")
-
-    def link(self, timeout=3.0):
-        return Link(self.host, self.port, self.cluster.password, timeout)
-
-    def status(self):
-        """RF.STATUS JSON, or None when there is no answer."""
-        return self.link().status()
-
-    def check_alive(self):
-        if self.process is not None and self.process.poll() is not None:
-            raise Failed(f"{self.name} exited unexpectedly with status {self.process.returncode}; its log:"
-                         f"\n{tail(self.log)}")
-
-    def wait_end(self, seconds):
-        """Wait for a decommissioned node to exit with status 0."""
-        try:
-            status = self.process.wait(seconds)
-        except subprocess.TimeoutExpired:
-            raise Failed(f"{self.name} left the cluster but did not exit; its log:\n{tail(self.log)}") from None
-        self.process = None
-        check(status == 0, f"{self.name} left the cluster but exited with status {status}:\n{tail(self.log)}")
-
-    def check_log(self):
-        found = LOG_ALARMS.search(read_text(self.log))
-        check(found is None, f"{self.name}'s log:\n{tail(self.log, 60)}")
+        return self.clock in read_text(f"/proc/{self.pid}/maps")
 
 
 def write(path, text):
@@ -274,7 +234,7 @@ class Cluster:
             descriptor = os.open(self.secret, os.O_WRONLY | os.O_CREAT, 0o600)
             with os.fdopen(descriptor, "w") as file:
                 file.write(secrets.token_hex(32))
-            self.nodes = [Node(self, index) for index in range(self.count)]
+            self.nodes = [LabNode(self, index) for index in range(self.count)]
             for node in self.members():
                 node.set_clock(0)
                 node.start()

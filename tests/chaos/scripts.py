@@ -401,7 +401,7 @@ def members_and_everything(chaos):
     """Add and remove nodes during overlapping partitions, pauses and kills."""
     chaos.calm()
     for number in range(4):
-        spare = next((node.index for node in chaos.nodes if node.process is None and not node.is_member
+        spare = next((node.index for node in chaos.nodes if not node.should_run and not node.is_member
                       and not node.has_left), None)
         with chaos.phase(f"members and everything, part {number + 1}", seconds=0):
             if spare is not None and (number % 2 == 0 or chaos.count <= 3):

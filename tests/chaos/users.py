@@ -12,14 +12,12 @@ proxy, and existing connections are reset so that the nodes reconnect.
 
 import os
 import shutil
-import signal
 import subprocess
 import tempfile
 
 from base import Failed, check, wait_until
-from client import Link
 from lab import NAT, table
-from nodes import START_S, Proxy, can_freeze, make_freezer, remove_freezer, write
+from nodes import START_S, ChaosNode, Proxy, can_freeze, make_freezer, remove_freezer, write
 from proxy import MARK
 from sockets import connections, socket_inodes
 
@@ -39,22 +37,16 @@ def nft(text):
         raise Failed(f"nft: {result.stdout.strip()}")
 
 
-class UsersNode:
+class UsersNode(ChaosNode):
     """One node of an existing cluster."""
 
     def __init__(self, index, address, pid, password):
         host, _, port = address.rpartition(":")
         if not host or not port.isdigit():
             raise Refused(f"--nodes takes HOST:PORT,... of standalone-mode listeners, not '{address}'")
-        self.index = index
-        self.host, self.port = host, int(port)
-        self.password = password
-        self.process_id = pid
-        self.process = None  # Set once this program has restarted the node.
-        self.name = address
+        super().__init__(index, address, os.devnull, (host, int(port)), password, pid)
         self.peer_port = None
-        self.how = None      # (command, directory, log) for restarting a killed node.
-        self.freezer = None  # While frozen: (freezer cgroup, original cgroup).
+        self.how = None  # (command, directory) for restarting a killed node.
         status = self.status()
         if status is None:
             raise Refused(f"{address} does not answer RF.STATUS; is it a node's standalone-mode listener, and is "
@@ -67,80 +59,56 @@ class UsersNode:
     def check_pid(self):
         """Check that the pid belongs to the process on the node's port, so that no other process is
         killed."""
-        if self.process_id is None:
+        if self.pid is None:
             return
         try:
-            own = socket_inodes(self.process_id)
-            with open(f"/proc/{self.process_id}/net/tcp", encoding="ascii") as file:
+            own = socket_inodes(self.pid)
+            with open(f"/proc/{self.pid}/net/tcp", encoding="ascii") as file:
                 rows = [line.split() for line in file.readlines()[1:]]
         except (FileNotFoundError, PermissionError) as problem:
-            raise Refused(f"--pids: cannot inspect process {self.process_id}: {problem}") from None
+            raise Refused(f"--pids: cannot inspect process {self.pid}: {problem}") from None
         if not any(row[9] in own and row[3] == "0A" and int(row[1].split(":")[1], 16) == self.port
                    for row in rows):
-            raise Refused(f"--pids: process {self.process_id} does not listen on port {self.port} of "
+            raise Refused(f"--pids: process {self.pid} does not listen on port {self.port} of "
                           f"{self.name}; list the pids in the order of --nodes")
 
-    def link(self, timeout=3.0):
-        return Link(self.host, self.port, self.password, timeout)
-
-    def status(self):
-        return self.link().status()
-
-    def is_running(self):
-        if self.process is not None:
-            return self.process.poll() is None
-        return os.path.exists(f"/proc/{self.process_id}")
-
-    def check_alive(self):
-        if self.process_id is not None and self.how is None and not self.is_running():
-            raise Failed(f"{self.name} (pid {self.process_id}) exited unexpectedly")
-
-    def end(self, number):
-        """Save the command line, send signal `number`, and wait for the process to exit."""
-        proc = f"/proc/{self.process_id}"
+    def save_command(self):
+        proc = f"/proc/{self.pid}"
         with open(f"{proc}/cmdline", "rb") as file:
             command = [os.fsdecode(word) for word in file.read().split(b"\0")[:-1]]
         log = os.readlink(f"{proc}/fd/1")
         command[0] = os.readlink(f"{proc}/exe")
-        self.how = (command, os.readlink(f"{proc}/cwd"), log if os.path.isfile(log) else os.devnull)
-        os.kill(self.process_id, number)
-        wait_until(lambda: not self.is_running(), f"{self.name} (pid {self.process_id}) ends")
+        self.how = command, os.readlink(f"{proc}/cwd")
+        self.log = log if os.path.isfile(log) else os.devnull
 
     def kill(self):
-        self.end(signal.SIGKILL)
+        self.save_command()
+        super().kill()
 
     def terminate(self):
-        self.end(signal.SIGTERM)
+        self.save_command()
+        super().terminate()
 
     def start(self):
         """Restart the node with its saved command line, in a new session so that it outlives this
         program."""
-        command, directory, log = self.how
-        with open(log, "ab") as output:
-            self.process = subprocess.Popen(command, cwd=directory, stdin=subprocess.DEVNULL, stdout=output,
-                                            stderr=output, start_new_session=True)
-        self.process_id = self.process.pid
+        command, directory = self.how
+        self.launch(command, prefix=[], cwd=directory, start_new_session=True)
         self.how = None
 
-    def pause(self):
-        os.kill(self.process_id, signal.SIGSTOP)
-
-    def resume(self):
-        os.kill(self.process_id, signal.SIGCONT)
-
     def freeze(self):
-        """Move the process into a new cgroup and freeze it."""
+        """Move the process into a new cgroup and freeze it. `freezer` holds that cgroup and the original one."""
         freezer = make_freezer(f"ringfort-chaos-{os.getpid()}-{self.index + 1}")
-        with open(f"/proc/{self.process_id}/cgroup", encoding="utf-8") as file:
+        with open(f"/proc/{self.pid}/cgroup", encoding="utf-8") as file:
             own = next(line[3:].rstrip("\n") for line in file if line.startswith("0::"))
         self.freezer = freezer, os.path.dirname(freezer) + own
-        write(os.path.join(freezer, "cgroup.procs"), str(self.process_id))
+        write(os.path.join(freezer, "cgroup.procs"), str(self.pid))
         write(os.path.join(freezer, "cgroup.freeze"), "1")
 
     def thaw(self):
         freezer, own = self.freezer
         write(os.path.join(freezer, "cgroup.freeze"), "0")
-        write(os.path.join(own, "cgroup.procs"), str(self.process_id))
+        write(os.path.join(own, "cgroup.procs"), str(self.pid))
         remove_freezer(freezer)
         self.freezer = None
 
@@ -225,7 +193,7 @@ class UsersCluster:
     def links(self, a, b):
         """(port at a, port at b) of each connection between two nodes."""
         dialer, acceptor = sorted((a, b), key=lambda node: node.name)
-        found = [own for own, other in connections(dialer.process_id) if other == acceptor.peer_port]
+        found = [own for own, other in connections(dialer.pid) if other == acceptor.peer_port]
         return [(own, acceptor.peer_port) if dialer is a else (acceptor.peer_port, own) for own in found]
 
     def lead_through_proxy(self):
@@ -234,7 +202,7 @@ class UsersCluster:
         self.proxy = Proxy([node.name for node in self.nodes], os.path.join(self.directory, "proxy.log"))
         rules = [f"meta mark {MARK} accept"]
         for acceptor in self.nodes:
-            dialers = {self.proxy.name(node.index, acceptor.index): node.process_id
+            dialers = {self.proxy.name(node.index, acceptor.index): node.pid
                        for node in self.nodes if node.name < acceptor.name}
             if dialers:
                 port = self.proxy.tell(door=dialers, to=[LOOPBACK, acceptor.peer_port])

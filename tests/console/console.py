@@ -10,7 +10,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
 from browser import Browser
-from cluster import Cluster, Node, arguments, check, check_equal, main, run, run_claims, spawn, stop, wait_until
+from cluster import Cluster, DemoNode, arguments, check, check_equal, main, run, run_claims, spawn, stop, wait_until
 
 PASSWORD = "correct horse \u00e9"
 HOSTILE_KEY = b"<img src=x onerror=alert(1)>\xff\0"
@@ -97,12 +97,11 @@ def load_appears_with_its_history(cluster, browser):
 
 
 def a_join_can_be_paused_and_resumed(cluster, browser):
-    node = Node(cluster, 4, None)
+    node = DemoNode(cluster, 4)
     node.log = os.path.join(cluster.root, "n4.log")
     node.command = [cluster.binary, "join", f"127.0.0.1:{cluster[0].port}", "--node-name", node.name, "--data-dir", node.directory,
                     "--client-listen", f"127.0.0.1:{node.port}", "--peer-listen", f"127.0.0.1:{node.peer_port}"]
-    node.process = spawn(node.command, node.log)
-    node.pid = node.process.pid
+    node.launch(node.command)
     cluster.nodes.append(node)
     browser.submit("#inspect", key="cart:1042")
     browser.wait_for("#transfers", "n4 is receiving")

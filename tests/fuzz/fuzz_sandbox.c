@@ -5,11 +5,9 @@
  * long, the reply is well-formed, the next script works, and all memory is freed. The limits use
  * CPU time, so the point at which a program is aborted varies between runs. */
 #include "node/io/script_timer.h"
-#include "redis/command/table.h"
-#include "redis/script/scripts.h"
-#include "redis/types/runner.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/fuzz_replies.h"
+#include "tests/lib/fakes/script_host.h"
 
 #include <stdio.h>
 #include <time.h>
@@ -251,16 +249,7 @@ static void expand(const char *rule, struct bytes *input, unsigned depth, struct
 
 /* ---- Running ---- */
 
-struct host {
-    struct options options;
-    struct command_index index;
-    struct arena arena;
-    struct prng prng;
-    struct data_context context;
-    struct buf output;
-    uint8_t resp;
-    uint64_t slice_ns_max;
-};
+static uint64_t slice_ns_max; /* The CPU time of the longest slice of the current input. */
 
 static uint64_t cpu_ns(void)
 {
@@ -277,94 +266,50 @@ static void on_log(void *context, enum script_log_level level, const char *text)
     ASSERT(strchr(text, '\n') == NULL);
 }
 
-static struct host *host_new(void)
-{
-    const struct scripts_io io = {.vm = {cpu_ns, script_timer_watch}, .log = on_log};
-    struct host *host = mem_alloc_zero(1, sizeof(*host));
-
-    options_init(&host->options);
-    command_index_init(&host->index, &COMMAND_TABLE);
-    arena_init(&host->arena, 4096);
-    prng_init(&host->prng, 1);
-    buf_init(&host->output, SIZE_MAX / 2);
-    host->context = (struct data_context){.host = {.options = &host->options,
-                                                   .index = &host->index,
-                                                   .runners = runners_new(),
-                                                   .scripts = scripts_new(&io, 1)},
-                                          .arena = &host->arena,
-                                          .now_ms = 1000};
-    return host;
-}
-
-static void host_free(struct host *host)
-{
-    scripts_free(host->context.host.scripts);
-    runners_free(host->context.host.runners);
-    arena_release(&host->arena);
-    buf_release(&host->output);
-    mem_free(host);
-}
-
-static void open_view(struct host *host)
-{
-    host->context.view =
-        txn_view_new(&(struct txn_view_options){.now_ms = 1000, .prng = &host->prng});
-}
-
-static void execute(void *call)
-{
-    data_execute(call);
-}
-
 static bool contains(struct bytes text, const char *part)
 {
     return text.size > 0 && memmem(text.data, text.size, part, strlen(part)) != NULL;
 }
 
 /* Run a command of three words for at most `slices_max` time slices, and return its mark. */
-static unsigned run(struct host *host, const struct bytes argv[3], unsigned slices_max)
+static unsigned run(struct script_host *host, const struct bytes argv[3], unsigned slices_max)
 {
-    struct data_context context = host->context;
-    struct reply reply = {.buf = &host->output, .resp = host->resp};
-    struct data_call call = {.context = &context, .argv = argv, .argc = 3, .reply = &reply};
-    struct runner *runner = runner_acquire(context.host.runners, execute, &call);
+    struct started *started = started_new(host, argv, 3);
     bool is_done = false;
 
-    context.scratch = runner_arena(runner);
-    context.suspender = (struct data_suspender){runner_suspend, runner};
     buf_clear(&host->output);
-    for (; slices_max > 0 && !is_done && !data_has_failed(&context); slices_max--) {
+    for (; slices_max > 0 && !is_done && !data_has_failed(&started->context); slices_max--) {
         uint64_t start_ns = cpu_ns();
-        is_done = runner_resume(runner);
+        is_done = runner_resume(started->runner);
         uint64_t slice_ns = cpu_ns() - start_ns;
-        host->slice_ns_max = MAX(host->slice_ns_max, slice_ns);
+        slice_ns_max = MAX(slice_ns_max, slice_ns);
     }
-    if (context.cleanup.release != NULL) {
-        context.cleanup.release(context.cleanup.state);
-    }
-    runner_release(runner);
+    struct bytes error = started->context.abort_error;
+    started_free(started);
     if (is_done) {
         ASSERT(replies_count(buf_bytes(&host->output)) == 1);
         return host->output.data[0] == '-' ? MARK_ERROR : MARK_REPLY;
     }
-    return contains(context.abort_error, "max-time")     ? MARK_OUT_OF_TIME
-           : contains(context.abort_error, "max-memory") ? MARK_OUT_OF_MEMORY
-                                                         : MARK_ABANDONED;
+    return contains(error, "max-time")     ? MARK_OUT_OF_TIME
+           : contains(error, "max-memory") ? MARK_OUT_OF_MEMORY
+                                           : MARK_ABANDONED;
 }
 
 /* Generate a program into `source`, and run it. Return the CPU time of the longest slice. */
 static uint64_t try_input(struct bytes input, struct buf *source)
 {
     static const uint32_t TIMES_MS[] = {1, 3, 3, 5, 5, 10, 10, 60};
-    struct host *host = host_new();
+    const struct scripts_io io = {.vm = {cpu_ns, script_timer_watch}, .log = on_log};
+    struct script_host *host = mem_alloc(sizeof(*host));
     const struct bytes zero = BYTES_LITERAL("0");
     unsigned limits = fuzz_mode(&input, 64), form = fuzz_mode(&input, 8);
     unsigned slices_max = fuzz_mode(&input, 16) == 15 ? 2 : UINT32_MAX;
 
+    script_host_init(host, &io);
+    slice_ns_max = 0;
     host->options.script_max_time_ms = TIMES_MS[limits % 8];
     host->options.script_max_memory_bytes = (128 << 10) << limits / 8;
     host->resp = (uint8_t)(2 + form % 2);
-    open_view(host);
     buf_clear(source);
     if (form < 6) {
         expand(PROGRAM, &input, 0, source);
@@ -385,18 +330,16 @@ static uint64_t try_input(struct bytes input, struct buf *source)
                             (struct bytes[]){BYTES_LITERAL("FCALL"), BYTES_LITERAL("f"), zero},
                             slices_max));
     }
-    txn_view_free(host->context.view);
 
     options_init(&host->options);
-    open_view(host);
+    script_host_new_view(host, NULL);
     run(host,
         (struct bytes[]){BYTES_LITERAL("EVAL"),
                          BYTES_LITERAL("return cjson.encode({{1/3, #ARGV}})"), zero},
         UINT32_MAX);
     ASSERT(contains(buf_bytes(&host->output), "[[0.33333333333333,0]]"));
-    txn_view_free(host->context.view);
-    uint64_t slice_ns_max = host->slice_ns_max;
-    host_free(host);
+    script_host_release(host);
+    mem_free(host);
     return slice_ns_max;
 }
 

@@ -75,7 +75,7 @@ def replace_program(chaos, index, program, action, stop):
     with chaos.phase(f"{node.name} is {action}", chaos.everyone):
         chaos.start(index)
         wait_until(lambda: node.check_alive() or (node.status() or {}).get("ready"), f"{node.name} is ready")
-    check_equal(os.readlink(f"/proc/{node.pid()}/exe"), program, f"the program of {node.name}")
+    check_equal(os.readlink(f"/proc/{node.pid}/exe"), program, f"the program of {node.name}")
 
 
 def rolling_script(old, new, has_crashes):

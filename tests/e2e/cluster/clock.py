@@ -9,7 +9,7 @@ import subprocess
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, arguments, check, check_equal, main, run_claims, spawn, wait_until
+from cluster import Cluster, arguments, check, check_equal, main, run_claims, wait_until
 
 YEAR_S = 366 * 24 * 3600
 KEYS, TURNS_MAX = 400, 1000000
@@ -25,9 +25,8 @@ def start_skewed(cluster, node, skew, path):
     linked = subprocess.run(["ldd", cluster.binary], check=True, stdout=subprocess.PIPE, text=True).stdout
     first = re.findall(r"=> (\S*libasan\.so\S*)", linked)  # libasan must be preloaded first.
     node.command = node.start_command()
-    node.process = spawn(["env", f"RINGFORT_SKEW_FILE={path}", f"LD_PRELOAD={' '.join([*first, skew])}",
-                          *node.command], node.log)
-    node.pid = node.process.pid
+    node.launch(["env", f"RINGFORT_SKEW_FILE={path}", f"LD_PRELOAD={' '.join([*first, skew])}",
+                 *node.command])
 
 
 def named(node):

@@ -6,7 +6,6 @@ new address. Also tests the HTTP view of the membership.
 import json
 import os
 import re
-import signal
 import sys
 import urllib.error
 import urllib.request
@@ -37,7 +36,7 @@ def all_nodes_see_each_other(cluster):
 
 def a_paused_node_is_declared_dead_after_several_reports(cluster):
     stopped, others = cluster[2], [node for node in cluster.nodes if node.number != 3]
-    os.kill(stopped.pid, signal.SIGSTOP)
+    stopped.pause()
     try:
         wait_until(lambda: all_say(others, "n3", "dead"), "all other nodes report that n3 is dead")
         for node in others:
@@ -51,7 +50,7 @@ def a_paused_node_is_declared_dead_after_several_reports(cluster):
                 check_equal(connection.call("SET", f"by {node.name}", "1"), "OK", "a write")
         count("gossip_accusers", min(len(verdicts(node)["n3"][1]) for node in others))
     finally:
-        os.kill(stopped.pid, signal.SIGCONT)
+        stopped.resume()
 
 
 def a_resumed_node_refutes_its_death(cluster):

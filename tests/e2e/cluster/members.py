@@ -13,7 +13,6 @@ import logging
 import os
 import re
 import shutil
-import signal
 import sys
 import tempfile
 import threading
@@ -22,8 +21,8 @@ from redis.cluster import ClusterNode, RedisCluster
 from redis.exceptions import RedisClusterException, RedisError
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, Connection, Failed, arguments, check, check_equal, count, exit_of, main, read_text,
-                     reserve_ports, run, run_claims, spawn, stop, tail, wait_until)
+from cluster import (Cluster, Connection, Failed, Node, arguments, check, check_equal, count, exit_of, main, read_text,
+                     reserve_ports, run, run_claims, stop, tail, wait_until)
 
 logging.getLogger("redis").addHandler(logging.NullHandler())  # Silence the retry messages.
 
@@ -68,24 +67,23 @@ def two_clusters_on_neighbouring_ports_never_merge(left, right):
         check_all_say(cluster, word)
 
 
-class Twin:
+class Twin(Node):
     """A second process on a copy of a stopped node's directory. `members` overrides its peers'
     addresses."""
 
     def __init__(self, cluster, node, members=None):
-        self.log = os.path.join(cluster.root, "copy.log")
+        super().__init__("the copy", os.path.join(cluster.root, "copy.log"))
         copy = os.path.join(cluster.root, "copy")
         shutil.rmtree(copy, ignore_errors=True)
         shutil.copytree(node.directory, copy)
         self.port = reserve_ports()
-        self.process = None
         more = [] if members is None else ["--initial-members", members]
         command = node.start_command() or node.command
         self.command = [*command, "--data-dir", copy, "--client-listen", f"127.0.0.1:{self.port}", "--cluster-listen",
                         "off", "--http-listen", "off", "--peer-listen", f"127.0.0.1:{self.port + 1}", *more]
 
     def start(self):
-        self.process = spawn(self.command, self.log)
+        self.launch(self.command)
 
     def stop(self):
         if self.process is not None:
@@ -228,27 +226,25 @@ def a_node_removed_while_down_exits_on_restart(left, _):
         count("members_removed_told", 1)
 
 
-class Alone:
+class Alone(Node):
     """A node without a configuration file, started with `ringfort server` or `ringfort join`."""
 
     def __init__(self, binary, root, base, number, by=None, more=()):
-        self.name = f"a{number}"
+        super().__init__(f"a{number}", os.path.join(root, f"a{number}.log"))
         self.directory = os.path.join(root, self.name)
         self.port, self.cluster_port = base + number, base + 100 + number
-        self.log = os.path.join(root, f"{self.name}.log")
         verb = ["server", "--partitions", "16"] if by is None else ["join", f"127.0.0.1:{by.port}"]
         self.command = [binary, *verb, "--node-name", self.name, "--data-dir", self.directory,
                         "--client-listen", f"127.0.0.1:{self.port}", "--cluster-listen",
                         f"127.0.0.1:{self.cluster_port}", "--peer-listen", f"127.0.0.1:{base + 1000 + number}",
                         "--request-timeout-ms", "5000", *more]  # Other tests can keep the disk busy for a second.
-        self.process = spawn(self.command, self.log)
+        self.launch(self.command)
 
     def lose_everything(self):
         """Wipe the data directory and restart with the original command."""
-        self.process.kill()
-        self.process.wait()
+        self.kill()
         shutil.rmtree(self.directory)
-        self.process = spawn(self.command, self.log)
+        self.launch(self.command)
 
     def info(self):
         try:
@@ -384,16 +380,16 @@ def a_node_that_has_served_keeps_its_data(nodes):
     find it."""
     lost, others = nodes[0], nodes[1:]
     for node in others:
-        node.process.send_signal(signal.SIGSTOP)
+        node.pause()
     lost.lose_everything()
     wait_until(lambda: serves(lost.port, "own"), lambda: f"it serves alone:\n{tail(lost.log)}")
     for node in others:
-        node.process.send_signal(signal.SIGCONT)
+        node.resume()
     check_equal(lost.process.wait(30), 1, f"its exit status:\n{tail(lost.log)}")
     output = read_text(lost.log)
     check(f"ringfort join 127.0.0.1:{others[0].port}" in output or f"ringfort join 127.0.0.1:{others[1].port}" in output,
           f"the message gives the remedy:\n{tail(lost.log)}")
-    lost.process = spawn(lost.command, lost.log)
+    lost.launch(lost.command)
     wait_until(lambda: lost.info().get("serving") == "1", lambda: f"it serves again:\n{tail(lost.log)}")
     with Connection(lost.port) as connection:
         check_equal(connection.call("GET", "duplicate"), b"own", "what was acknowledged")

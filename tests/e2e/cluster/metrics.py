@@ -13,7 +13,6 @@ import os
 import pathlib
 import re
 import shutil
-import signal
 import sys
 import time
 import urllib.request
@@ -56,12 +55,12 @@ def stalled_disks(cluster):
 @contextlib.contextmanager
 def frozen(*nodes):
     for node in nodes:
-        os.kill(node.pid, signal.SIGSTOP)
+        node.pause()
     try:
         yield
     finally:
         for node in nodes:
-            os.kill(node.pid, signal.SIGCONT)
+            node.resume()
 
 
 def page(node):

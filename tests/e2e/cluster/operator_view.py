@@ -4,7 +4,6 @@
 
 import json
 import os
-import signal
 import subprocess
 import sys
 import urllib.error
@@ -58,12 +57,12 @@ def the_next_node_can_stop_once_a_restarted_node_is_ready(cluster):
 
 
 def a_resumed_node_is_not_ready_before_anti_entropy(cluster):
-    os.kill(cluster[2].pid, signal.SIGSTOP)
+    cluster[2].pause()
     try:
         wait_until(lambda: "n3 is dead" in read_text(cluster[0].log), "n1 stops sending writes to n3")
         write_keys(cluster[0])
     finally:
-        os.kill(cluster[2].pid, signal.SIGCONT)
+        cluster[2].resume()
     run(verb(cluster[2], "status", "--wait", "60"), 90)
     with cluster[2].connect() as connection:
         check_equal(connection.info("repair")["transfers_completed"], "2", "finished transfers")
@@ -72,7 +71,7 @@ def a_resumed_node_is_not_ready_before_anti_entropy(cluster):
 def a_lost_quorum_shows_everywhere(cluster):
     check_equal(alerts(cluster[0]), {}, "alerts of a healthy cluster")
     for node in cluster.nodes[1:]:
-        os.kill(node.pid, signal.SIGSTOP)
+        node.pause()
     try:
         wait_until(lambda: {"no_quorum", "member_down", "changes_blocked"} <= set(alerts(cluster[0])), "three alerts")
         check_equal(page(cluster[0], "/readyz")[0], 503, "status of /readyz")
@@ -84,7 +83,7 @@ def a_lost_quorum_shows_everywhere(cluster):
                   f"status {args} exits with {status}: {output}")
     finally:
         for node in cluster.nodes[1:]:
-            os.kill(node.pid, signal.SIGCONT)
+            node.resume()
     for node in cluster:
         run(verb(node, "status", "--wait", "60"), 90)
 

@@ -8,7 +8,7 @@ import sys
 import urllib.request
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, Error, Node, arguments, check, check_equal, encode, main, remove_data, run, run_claims, spawn,
+from cluster import (Cluster, DemoNode, Error, arguments, check, check_equal, encode, main, remove_data, run, run_claims,
                      wait_until)
 
 OPTIONS = {"partitions": 16, "request-timeout-ms": 20000}
@@ -18,12 +18,11 @@ def start_router(cluster, node):
     node.command = [cluster.binary, "join", f"127.0.0.1:{cluster[0].port}", "--node-name", node.name, "--weight", "0",
                     "--data-dir", node.directory, "--client-listen", f"127.0.0.1:{node.port}",
                     "--peer-listen", f"127.0.0.1:{node.peer_port}", "--request-timeout-ms", "20000"]
-    node.process = spawn(node.command, node.log)
-    node.pid = node.process.pid
+    node.launch(node.command)
 
 
 def add_router(cluster):
-    node = Node(cluster, len(cluster.nodes) + 1, None)
+    node = DemoNode(cluster, len(cluster.nodes) + 1)
     node.log = os.path.join(cluster.root, f"{node.name}.log")
     cluster.nodes.append(node)
     start_router(cluster, node)

@@ -14,7 +14,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "disk"))
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import END_WITH_PARENT, Cluster, Error, Node, arguments, check, check_equal, count, main, read_text, \
+from cluster import END_WITH_PARENT, Cluster, DemoNode, Error, arguments, check, check_equal, count, main, read_text, \
     run, run_claims, wait_until
 from disk_full import OPTIONS, SmallDisk, value_of
 from topology import join_command, status
@@ -41,7 +41,7 @@ class SmallJoinerCluster(Cluster):
         self.disk.__enter__()
         self.disk.put_ballast(self.disk.free_mb() - RESERVE_MB * 5 // 4 - ROOM_MB)
         super().__enter__()
-        self.joiner = Node(self, 4, None)
+        self.joiner = DemoNode(self, 4)
         self.joiner.log = os.path.join(self.root, "n4.log")
         self.joiner.directory = self.disk.data
         options = {**OPTIONS, "disk-reserve": f"{RESERVE_MB}mb"}

@@ -8,13 +8,12 @@ After each step, every key must hold its last acknowledged value or the value of
 import json
 import os
 import shutil
-import signal
 import subprocess
 import sys
 import threading
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, Error, Node, arguments, check, check_equal, count, exit_of, main, read_text, run,
+from cluster import (Cluster, DemoNode, Error, arguments, check, check_equal, count, exit_of, main, read_text, run,
                      run_claims, spawn, wait_until)
 
 PARTITIONS = 64
@@ -143,7 +142,7 @@ def join_command(cluster, node, replaced=None, first=None):
 
 def join(cluster, number, replaced=None, more=(), waits=True, first=None):
     """Start a node that joins the cluster."""
-    node = Node(cluster, number, None)
+    node = DemoNode(cluster, number)
     os.makedirs(node.directory, exist_ok=True)
     node.command = join_command(cluster, node, replaced, first)
     node.start(*more)
@@ -235,9 +234,7 @@ def start_with_exchanged_addresses(cluster):
         command = node.start_command() or node.command
         if command[1] == "join":
             command = [command[0], "server", *command[3:]]
-        node.process = spawn([*command, "--peer-listen", f"127.0.0.1:{ports[node.name]}", "--initial-members", members],
-                             node.log)
-        node.pid = node.process.pid
+        node.launch([*command, "--peer-listen", f"127.0.0.1:{ports[node.name]}", "--initial-members", members])
 
 
 def all_data_survives_kill_9_of_every_node(cluster):
@@ -269,12 +266,12 @@ def a_replacement_completes_although_its_coordinator_is_killed(cluster):
     replaced, other = cluster.nodes.pop(1), cluster[1]
     with Load(cluster, "replace"):
         for node in (replaced, other):
-            os.kill(node.pid, signal.SIGSTOP)
+            node.pause()
         new = join(cluster, 5, replaced.name, waits=False)
         wait_until(lambda: "the members have not agreed yet" in read_text(new.log), "no other seed was tried")
         cluster[0].kill()
         for node in (replaced, other):
-            os.kill(node.pid, signal.SIGCONT)
+            node.resume()
         new.wait_serving()
         cluster[0].start()
         cluster[0].wait_serving()

@@ -17,7 +17,7 @@ import sys
 import threading
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, Connection, Error, check, check_equal, exit_of, fields, main, read_text, run, spawn,
+from cluster import (Cluster, Connection, Error, check, check_equal, exit_of, fields, main, read_text, run, served, spawn,
                      start_redis, stop, wait_until)
 
 OPTIONS = {"partitions": 32, "request-timeout-ms": 8000}
@@ -54,16 +54,6 @@ DATA = [
 ]
 
 
-def call(connection, *command):
-    """Run a command until it has been applied."""
-    def attempt():
-        reply = connection.call(*command)
-        return None if isinstance(reply, Error) and reply.word() in ("TRYAGAIN", "LOADING") else [reply]
-    reply, = wait_until(attempt, f"{command[0]} is served")
-    check(not isinstance(reply, Error), f"{command[0]}: {reply}")
-    return reply
-
-
 def check_fails(command, text):
     status, output = exit_of(command, 120)
     check(status == 1 and text in output and "Sanitizer" not in output, f"{command[1]} must fail with '{text}': {output}")
@@ -71,11 +61,11 @@ def check_fails(command, text):
 
 def read_data(port):
     with Connection(port, 60) as connection:
-        return [call(connection, "SELECT", database) and call(connection, *read) for database, _, read in DATA]
+        return [served(connection, "SELECT", database) and served(connection, *read) for database, _, read in DATA]
 
 
 def siblings(connection):
-    return sorted(fields(sibling)["value"] for sibling in fields(call(connection, "RF.GET", "cart"))["siblings"])
+    return sorted(fields(sibling)["value"] for sibling in fields(served(connection, "RF.GET", "cart"))["siblings"])
 
 
 class Teller(threading.Thread):
@@ -101,9 +91,9 @@ class Teller(threading.Thread):
 
 def check_bank(port, acknowledged):
     with Connection(port, 60) as connection:
-        paid = -sum(int(call(connection, "GET", f"account:{i}") or 0) for i in range(ACCOUNTS))
-        logs = [call(connection, "LRANGE", f"log:{i}", 0, -1) for i in range(TELLERS)]
-        check_equal(sum(map(int, call(connection, "HVALS", "vault"))), paid, "the vault holds what the accounts paid")
+        paid = -sum(int(served(connection, "GET", f"account:{i}") or 0) for i in range(ACCOUNTS))
+        logs = [served(connection, "LRANGE", f"log:{i}", 0, -1) for i in range(TELLERS)]
+        check_equal(sum(map(int, served(connection, "HVALS", "vault"))), paid, "the vault holds what the accounts paid")
     check_equal(sum(int(amount) for log in logs for amount in log), paid, "the logs list what the accounts paid")
     check(all(len(log) >= least for log, least in zip(logs, acknowledged)), "every acknowledged transfer is present")
 
@@ -145,13 +135,13 @@ def proxy(port, actions, command=b"SCAN"):
 def fill(cluster):
     with cluster[0].connect(60) as connection:
         for database, write, _ in DATA:
-            call(connection, "SELECT", database)
-            call(connection, *write)
-        call(connection, "SELECT", 0)
+            served(connection, "SELECT", database)
+            served(connection, *write)
+        served(connection, "SELECT", 0)
         for value in "apples", "pears":
-            call(connection, "RF.SET", "cart", value)
-        call(connection, "ACL", "SETUSER", "reader", "reset", "on", ">secret", "~app:*", "+get", "(~other:* +set)")
-        return call(connection, "ACL", "GETUSER", "reader")
+            served(connection, "RF.SET", "cart", value)
+        served(connection, "ACL", "SETUSER", "reader", "reset", "on", ">secret", "~app:*", "+get", "(~other:* +set)")
+        return served(connection, "ACL", "GETUSER", "reader")
 
 
 def export_loads_in_redis(binary, cluster, expected):
@@ -175,8 +165,8 @@ def back_up_under_load(binary, cluster, directory):
     def change_data():
         """The snapshot must not see this."""
         with cluster[0].connect(60) as connection:
-            call(connection, "SET", "large", "overwritten")
-            call(connection, "SET", "later", 1)
+            served(connection, "SET", "large", "overwritten")
+            served(connection, "SET", "later", 1)
         count = tellers[0].acknowledged
         wait_until(lambda: tellers[0].acknowledged >= count + 20, "the cluster serves writes during the backup")
 
@@ -194,8 +184,8 @@ def back_up_under_load(binary, cluster, directory):
             cluster[2].start()
         cluster.wait_all_live()
         with cluster[0].connect(60) as connection:
-            call(connection, "SET", "large", LARGE)
-            call(connection, "DEL", "later")
+            served(connection, "SET", "large", LARGE)
+            served(connection, "DEL", "later")
     for teller in tellers:
         teller.is_stopping.set()
         teller.join()
@@ -235,18 +225,18 @@ def restore(binary, directory, nodes, check_restored):
     def lose_reply():
         """The first sibling is stored, but the restore cannot know that."""
         with cluster[0].connect(60) as other:
-            call(other, "RF.SET", "cart", "apples")
+            served(other, "RF.SET", "cart", "apples")
         raise ConnectionError
 
     with Cluster(binary, nodes, OPTIONS) as cluster, cluster[0].connect(60) as connection:
         command = [binary, "restore", "-p", str(cluster[0].port), directory]
         if nodes == 1:
             damaged_backups_are_refused(binary, directory, cluster[0].port)
-            check_equal(call(connection, "KEYS", "*"), [], "nothing was written")
-            call(connection, "CONFIG", "SET", "max-value-bytes", 100_000)
+            check_equal(served(connection, "KEYS", "*"), [], "nothing was written")
+            served(connection, "CONFIG", "SET", "max-value-bytes", 100_000)
             check_fails(command, "incomplete")
-            check_equal(call(connection, "EXISTS", MARKER), 1, "an unfinished restore leaves its marker")
-            call(connection, "CONFIG", "SET", "max-value-bytes", 1_000_000)
+            check_equal(served(connection, "EXISTS", MARKER), 1, "an unfinished restore leaves its marker")
+            served(connection, "CONFIG", "SET", "max-value-bytes", 1_000_000)
             command[3] = str(proxy(cluster[0].port, {1: lose_reply}, b"RF.SET"))
         run(command, 180)
         check_restored(cluster[-1].port)
@@ -258,7 +248,7 @@ def restore(binary, directory, nodes, check_restored):
 
 def a_barrier_delays_writes_until_its_lease_ends(cluster):
     with cluster[0].connect(60) as holder, cluster[0].connect(60) as writer:
-        call(holder, "RF.SNAPSHOT", "CREATE")
+        served(holder, "RF.SNAPSHOT", "CREATE")
         check_equal(writer.call("SET", "after", 1), "OK", "the write succeeds although nobody resumes")
         check_equal(holder.call("RF.SNAPSHOT", "RESUME").word(), "TRYAGAIN", "the write has outlasted the barrier")
 
@@ -266,13 +256,13 @@ def a_barrier_delays_writes_until_its_lease_ends(cluster):
 def a_stale_node_does_not_make_the_cluster_look_empty(binary, cluster, directory):
     """The third node must be down."""
     with cluster[0].connect(60) as connection:
-        call(connection, "FLUSHALL")
+        served(connection, "FLUSHALL")
         for i in range(3):
-            call(connection, "SET", "missed", i)
+            served(connection, "SET", "missed", i)
             cluster[2].start()
             cluster[2].wait_serving()
             check_fails([binary, "restore", "-p", str(cluster[2].port), directory], "not empty")
-            call(connection, "DEL", "missed")
+            served(connection, "DEL", "missed")
             cluster[2].kill()
 
 
@@ -290,8 +280,8 @@ def test(binary, sizes):
             check(read_data(port) == expected, "the restored data is that of the snapshot")
             check_bank(port, acknowledged)
             with Connection(port, 60) as connection:
-                check_equal(call(connection, "EXISTS", "later", MARKER), 0, "later writes and the marker")
-                check_equal((siblings(connection), call(connection, "GET", "cart")), ([b"apples", b"pears"], b"pears"), "siblings")
+                check_equal(served(connection, "EXISTS", "later", MARKER), 0, "later writes and the marker")
+                check_equal((siblings(connection), served(connection, "GET", "cart")), ([b"apples", b"pears"], b"pears"), "siblings")
                 wait_until(lambda: connection.call("ACL", "GETUSER", "reader") == user, "the user is restored")
 
         for nodes in sizes:

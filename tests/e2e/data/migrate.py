@@ -272,13 +272,13 @@ def late_writes_of_a_suspended_node_stop_the_import(world):
     process = spawn(world.command("--follow", world.url), world.log)
     with world.cluster[1].connect(60) as client:
         wait_until(lambda: client.call("EXISTS", *(f"key:{i}" for i in range(50))) != 0, "the import has begun")
-    os.kill(world.cluster[2].pid, signal.SIGSTOP)
+    world.cluster[2].pause()
     try:
         world.wait_for("Following")
         world.write(("EVAL", "for i = 0, 5999 do redis.call('SET', 'key:' .. i, 'new') end", 0))
         world.wait_acknowledged()
     finally:
-        os.kill(world.cluster[2].pid, signal.SIGCONT)
+        world.cluster[2].resume()
     with world.cluster[1].connect(60) as client:
         wait_until(lambda: process.poll() == 1, lambda: f"the import fails; the values are "
                    f"{set(value[:5] for value in client.call('MGET', *(f'key:{i}' for i in range(6000))))}", 15)

@@ -3,7 +3,6 @@
 
 import os
 import select
-import signal
 import socket
 import sys
 import time
@@ -191,14 +190,14 @@ def a_paused_node_blocks_no_publisher(cluster):
     with cluster[0].connect() as publisher, cluster[2].connect() as listener:
         listener.call("SUBSCRIBE", "calm")
         before = int(publisher.info()["peer_publishes_dropped"])
-        os.kill(cluster[2].pid, signal.SIGSTOP)
+        cluster[2].pause()
         try:
             publisher.pipeline([("PUBLISH", "flood", b"x" * 100000)] * 100)
             dropped = int(publisher.info()["peer_publishes_dropped"]) - before
             check(40 < dropped < 100, f"{dropped} of 100 messages were dropped for a window of 4 MB")
             check_equal(publisher.call("SET", "k", "v"), "OK", "SET meanwhile")
         finally:
-            os.kill(cluster[2].pid, signal.SIGCONT)
+            cluster[2].resume()
         wait_until(lambda: listener_hears(publisher, listener), "messages arrive again")
 
 

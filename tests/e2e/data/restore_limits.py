@@ -5,7 +5,7 @@ import os
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, Error, arguments, check, check_equal, exit_of, fields, main, run, run_claims, wait_until
+from cluster import Cluster, arguments, check, check_equal, exit_of, fields, main, run, run_claims, served
 
 VALUE_MAX, SIBLINGS_MAX = 16384, 2
 OPTIONS = {"partitions": 8, "max-value-bytes": VALUE_MAX, "max-request-bytes": VALUE_MAX, "txn-max-bytes": "1mb",
@@ -43,57 +43,48 @@ WRITES = [
 ]
 
 
-def call(connection, *command):
-    def attempt():
-        reply = connection.call(*command)
-        return None if isinstance(reply, Error) and reply.word() in ("TRYAGAIN", "LOADING") else [reply]
-    reply, = wait_until(attempt, f"{command[0]} is served")
-    check(not isinstance(reply, Error), f"{str(command)[:100]}: {reply}")
-    return reply
-
-
 def read_keys(connection):
-    return ([call(connection, "XINFO", "STREAM", key, "FULL", "COUNT", 0) for key in STREAMS if key != "long names"],
-            [call(connection, "XPENDING", "long names", "g"), call(connection, "GET", "string"),
-             call(connection, "PEXPIRETIME", "string"), call(connection, "LINDEX", "list", 0)],
-            [call(connection, "HGET", "hash", i) for i in range(70)])
+    return ([served(connection, "XINFO", "STREAM", key, "FULL", "COUNT", 0) for key in STREAMS if key != "long names"],
+            [served(connection, "XPENDING", "long names", "g"), served(connection, "GET", "string"),
+             served(connection, "PEXPIRETIME", "string"), served(connection, "LINDEX", "list", 0)],
+            [served(connection, "HGET", "hash", i) for i in range(70)])
 
 
 def read_rest(connection):
-    return (sorted(fields(sibling)["value"] for sibling in fields(call(connection, "RF.GET", "cart"))["siblings"]),
-            call(connection, "ACL", "LIST"))
+    return (sorted(fields(sibling)["value"] for sibling in fields(served(connection, "RF.GET", "cart"))["siblings"]),
+            served(connection, "ACL", "LIST"))
 
 
 def fill(cluster):
     with cluster[0].connect(60) as connection:
         for command in WRITES:
-            call(connection, *command)
+            served(connection, *command)
         for i in range(SIBLINGS_MAX):
-            call(connection, "RF.SET", "cart", i)
+            served(connection, "RF.SET", "cart", i)
         check("too many siblings" in connection.call("RF.SET", "cart", "more"), "an ordinary connection has the limit")
-        call(connection, "RF.BULKLOAD")  # This stands in for a concurrent write through another replica.
-        call(connection, "RF.SET", "cart", "concurrent")
+        served(connection, "RF.BULKLOAD")  # This stands in for a concurrent write through another replica.
+        served(connection, "RF.SET", "cart", "concurrent")
 
 
 def a_backup_is_restored(cluster, connection, directory):
     expected = read_keys(connection), read_rest(connection)
     run([cluster.binary, "backup", "-p", str(cluster[0].port), directory], 120)
-    call(connection, "FLUSHALL")
-    call(connection, "ACL", "DELUSER", "odd", "many")
+    served(connection, "FLUSHALL")
+    served(connection, "ACL", "DELUSER", "odd", "many")
     run([cluster.binary, "restore", "-p", str(cluster[0].port), directory], 200)
     check_equal((read_keys(connection), read_rest(connection)), expected, "the restored data")
 
 
 def its_rdb_file_is_imported(cluster, connection, directory):
     expected = read_keys(connection)
-    call(connection, "FLUSHALL")
+    served(connection, "FLUSHALL")
     run([cluster.binary, "import", "-p", str(cluster[0].port), os.path.join(directory, "data.rdb")], 200)
     check_equal(read_keys(connection), expected, "the imported data")
 
 
 def a_smaller_limit_is_named(cluster, connection, directory):
-    call(connection, "FLUSHALL")
-    call(connection, "CONFIG", "SET", "max-value-bytes", VALUE_MAX // 2)
+    served(connection, "FLUSHALL")
+    served(connection, "CONFIG", "SET", "max-value-bytes", VALUE_MAX // 2)
     status, output = exit_of([cluster.binary, "restore", "-p", str(cluster[0].port), directory], 200)
     check(status == 1 and any('key "string"' in line and "max-value-bytes" in line for line in output.splitlines()), output)
 

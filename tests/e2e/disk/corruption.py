@@ -15,7 +15,6 @@ import argparse
 import os
 import random
 import shutil
-import signal
 import sys
 import threading
 import time
@@ -209,11 +208,11 @@ class Faults:
         """Apply a fault that loses no synced data."""
         if self.random.random() < 0.3 and node.is_running():
             print(f"   {node.name} is paused", flush=True)
-            os.kill(node.pid, signal.SIGSTOP)
+            node.pause()
             try:
                 self.wait(0.2, 6)
             finally:
-                os.kill(node.pid, signal.SIGCONT)
+                node.resume()
             return
         print(f"   {node.name} is killed", flush=True)
         node.kill()

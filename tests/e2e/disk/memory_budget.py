@@ -11,7 +11,7 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, Error, Node, arguments, check, check_equal, encode, main, read_text, spawn, wait_until
+from cluster import Cluster, DemoNode, Error, arguments, check, check_equal, encode, main, read_text, wait_until
 
 MB = 1 << 20
 BUDGET_MB = 32
@@ -94,14 +94,13 @@ def check_waiting_requests(node):
 
 
 def add_router(cluster):
-    node = Node(cluster, len(cluster.nodes) + 1, None)
+    node = DemoNode(cluster, len(cluster.nodes) + 1)
     node.log = os.path.join(cluster.root, f"{node.name}.log")
     options = [text for key, value in OPTIONS.items() if key != "partitions" for text in (f"--{key}", str(value))]
     node.command = [cluster.binary, "join", f"127.0.0.1:{cluster[0].port}", "--node-name", node.name, "--weight", "0",
                     "--data-dir", node.directory, "--client-listen", f"127.0.0.1:{node.port}",
                     "--peer-listen", f"127.0.0.1:{node.peer_port}", *options]
-    node.process = spawn(node.command, node.log)
-    node.pid = node.process.pid
+    node.launch(node.command)
     cluster.nodes.append(node)
     node.wait_serving()
     return node

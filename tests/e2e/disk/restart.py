@@ -97,7 +97,7 @@ def a_lone_node_reports_that_it_is_waiting(cluster):
 
 def one_node_restarts_while_the_others_serve(cluster):
     before = identities(cluster)["n2"]
-    os.kill(cluster[1].pid, signal.SIGSTOP)
+    cluster[1].pause()
     status, output = exit_of([cluster.binary, "status", "-p", str(cluster[1].port)])
     check(status == 1 and "is the process paused?" in output, f"status of a stopped node: {output}")
     # Ctrl-C can arrive twice, directly and forwarded, and must count as one graceful stop. SIGHUP
@@ -133,7 +133,7 @@ def requests_abandoned_on_a_paused_node_are_not_executed(cluster):
     stopped, other = cluster[0], cluster[1]
     clients = [stopped.connect() for _ in range(5)]
     check_equal(clients[0].call("SET", "before", "v"), "OK", "SET before")
-    os.kill(stopped.pid, signal.SIGSTOP)
+    stopped.pause()
     clients += [stopped.connect() for _ in range(5)]  # The kernel accepts these connections.
     for number, client in enumerate(clients):
         client.send(encode("SET", f"given-up:{number}", "old"))
@@ -145,7 +145,7 @@ def requests_abandoned_on_a_paused_node_are_not_executed(cluster):
             client.close()
             wait_until(lambda number=number: connection.call("SET", f"given-up:{number}", "new") == "OK",
                        "SET through another node")
-        os.kill(stopped.pid, signal.SIGCONT)
+        stopped.resume()
         check_equal(waits.read(), "OK", "SET of a client that has waited")
         waits.close()
         cluster.wait_all_live()

@@ -7,7 +7,6 @@ for some nodes a copy of the data directory from before the last writes.
 
 import os
 import shutil
-import signal
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
@@ -68,9 +67,9 @@ def one_node_that_loses_power_rebuilds(cluster):
 def a_power_failure_of_all_nodes_does_not_fork_the_history(cluster):
     check_equal(call(cluster[0], "INCR", "n"), 1, "INCR")
     for node in cluster.nodes[:2]:
-        os.kill(node.pid, signal.SIGSTOP)
+        node.pause()
         shutil.copytree(node.directory, node.directory + ".synced", ignore=shutil.ignore_patterns("ballast"))
-        os.kill(node.pid, signal.SIGCONT)
+        node.resume()
     for number in range(1, 4):  # Only n3 keeps these.
         check_equal(call(cluster[2], "HINCRBY", "h", FIELDS[0], 1), number, "HINCRBY")
         check_equal(call(cluster[2], "INCR", "n"), 1 + number, "INCR")

@@ -6,6 +6,7 @@ conditions with wait_until instead of sleeping.
 """
 
 import argparse
+import contextlib
 import os
 import random
 import re
@@ -22,6 +23,7 @@ import traceback
 POLL_S = 0.02
 POLL_MAX_S = 0.1  # The polling interval grows to this limit, because each poll costs the node CPU.
 START_S = 60  # Default deadline, long enough for a sanitizer build on a busy machine.
+STOP_S = 20  # The deadline for an exit after SIGTERM.
 END_WITH_PARENT = ["setpriv", "--pdeathsig", "TERM"]
 
 # Patterns that must never appear in a node's log.
@@ -187,6 +189,16 @@ class Connection(Reader):
         return replicas
 
 
+def served(connection, *command):
+    """Repeat a command while the node asks for that, and return its reply, which must not be an error."""
+    def attempt():
+        reply = connection.call(*command)
+        return None if isinstance(reply, Error) and reply.word() in ("TRYAGAIN", "LOADING") else [reply]
+    reply, = wait_until(attempt, f"{command[0]} is served")
+    check(not isinstance(reply, Error), f"{shown(command, 100)}: {reply}")
+    return reply
+
+
 def fields(flat):
     """Convert a RESP2 map (alternating names and values) to a dictionary."""
     check(isinstance(flat, list), f"no map: {shown(flat)}")
@@ -240,13 +252,12 @@ def reserve_ports():
 # --- processes ------------------------------------------------------------------------------------
 
 
-def spawn(command, log_path, **more):
-    """Start a process that appends its output to `log_path` and terminates with this process.
+def spawn(command, log_path, prefix=END_WITH_PARENT, **more):
+    """Start a process that appends its output to `log_path`. With the default prefix, it terminates with this process.
 
     The parent-death signal is tied to the calling thread, which must outlive the process."""
     with open(log_path, "ab") as log:
-        return subprocess.Popen(END_WITH_PARENT + command, stdin=subprocess.DEVNULL, stdout=log,
-                                stderr=log, **more)
+        return subprocess.Popen([*prefix, *command], stdin=subprocess.DEVNULL, stdout=log, stderr=log, **more)
 
 
 def start_redis(directory, *options):
@@ -267,7 +278,7 @@ def start_redis(directory, *options):
     return process, port
 
 
-def stop(process, seconds=20):
+def stop(process, seconds=STOP_S):
     """Send SIGTERM, then SIGKILL after `seconds`. Return the exit status."""
     if process.poll() is None:
         process.terminate()
@@ -332,45 +343,95 @@ def cpu_seconds(pids):
 
 
 class Node:
-    """One node of a cluster."""
+    """The process of one node, whether this program or another one has started it."""
 
-    def __init__(self, cluster, number, pid):
-        self.cluster = cluster
-        self.number = number
-        self.name = f"n{number}"
+    def __init__(self, name, log, pid=None):
+        self.name = name
+        self.log = log
         self.pid = pid
-        self.process = None  # Set when the test, rather than the demo, started the node.
-        self.command = None  # The command line of that process.
-        self.port = cluster.base + number - 1
-        self.cluster_port = self.port + 100
-        self.peer_port = self.port + 1000
-        self.directory = os.path.join(cluster.directory, self.name)
-        self.configuration = os.path.join(self.directory, "ringfort.conf")
-        self.log = os.path.join(self.directory, "log")
+        self.process = None  # Set once this program has started the node.
+        self.should_run = pid is not None
 
-    def connect(self, timeout=10):
-        return Connection(self.port, timeout)
+    def launch(self, command, prefix=END_WITH_PARENT, **more):
+        """Start the process; see spawn."""
+        self.process = spawn(command, self.log, prefix, **more)
+        self.pid = self.process.pid
+        self.should_run = True
 
     def is_running(self):
         if self.process is not None:
             return self.process.poll() is None
         return self.pid is not None and os.path.exists(f"/proc/{self.pid}")
 
+    def has_ended(self):
+        """Return whether the process is gone, so that the node can be started again."""
+        return not self.is_running()
+
+    def wait_end(self, seconds=START_S, status=0):
+        """Wait until the process is gone. Check its exit status, if that is known and `status` is not None."""
+        if self.process is not None:
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                self.process.wait(seconds)
+            seconds = 0
+        wait_until(self.has_ended, lambda: f"{self.name} (pid {self.pid}) exits; its log:\n{tail(self.log)}", seconds)
+        self.should_run = False
+        if self.process is not None and status is not None:
+            check_equal(self.process.returncode, status, f"{tail(self.log)}\nthe exit status of {self.name}")
+
+    def signal(self, number):
+        if self.process is not None:
+            self.process.send_signal(number)
+        else:
+            os.kill(self.pid, number)
+
     def kill(self):
         """kill -9, and wait until the process is gone."""
-        os.kill(self.pid, signal.SIGKILL)
-        if self.process is not None:
-            self.process.wait()
-            return
-        wait_until(lambda: self.start_command() is not None, f"the demo reports {self.name}'s end")
+        self.signal(signal.SIGKILL)
+        self.wait_end(status=None)
 
     def terminate(self):
         """Shut the node down gracefully and wait until the process is gone."""
-        if self.process is not None:
-            check_equal(stop(self.process), 0, f"exit status of {self.name}")
-            return
-        os.kill(self.pid, signal.SIGTERM)
-        wait_until(lambda: self.start_command() is not None, f"the demo reports {self.name}'s end")
+        self.signal(signal.SIGTERM)
+        self.wait_end(START_S if self.process is None else STOP_S)
+
+    def pause(self):
+        self.signal(signal.SIGSTOP)
+
+    def resume(self):
+        self.signal(signal.SIGCONT)
+
+    def check_alive(self):
+        if self.should_run and not self.is_running():
+            status = f" with status {self.process.returncode}" if self.process is not None else ""
+            raise Failed(f"{self.name} (pid {self.pid}) exited unexpectedly{status}; its log:\n{tail(self.log)}")
+
+    def check_log(self):
+        """Check that the log does not match LOG_ALARMS."""
+        text = read_text(self.log)
+        found = LOG_ALARMS.search(text)
+        if found:
+            raise Failed(f"{self.name}'s log:\n{text[max(0, found.start() - 200):][:4000]}")
+
+
+class DemoNode(Node):
+    """A node on the ports and in the directory of a Cluster."""
+
+    def __init__(self, cluster, number, pid=None):
+        self.directory = os.path.join(cluster.directory, f"n{number}")
+        super().__init__(f"n{number}", os.path.join(self.directory, "log"), pid)
+        self.cluster = cluster
+        self.number = number
+        self.command = None  # The command line with which the test starts the node.
+        self.port = cluster.base + number - 1
+        self.cluster_port = self.port + 100
+        self.peer_port = self.port + 1000
+        self.configuration = os.path.join(self.directory, "ringfort.conf")
+
+    def connect(self, timeout=10):
+        return Connection(self.port, timeout)
+
+    def has_ended(self):
+        return super().has_ended() if self.process is not None else self.start_command() is not None
 
     def start_command(self):
         """Return the restart command that the demo printed for this node."""
@@ -383,8 +444,7 @@ class Node:
         """Restart the node with the demo's command. The options in `more` apply to this start only.
         """
         self.command = self.start_command() or self.command
-        self.process = spawn([*self.command, *more], self.log)
-        self.pid = self.process.pid
+        self.launch([*self.command, *more])
 
     def is_serving(self):
         try:
@@ -469,7 +529,7 @@ class Cluster:
         wait_until(is_up, "the demo serves", 2 * START_S)
         pids = re.findall(r"^  n(\d+) +(\d+) +127", read_text(self.output), re.MULTILINE)
         check_equal(len(pids), self.nodes_count, "nodes that the demo lists")
-        self.nodes = [Node(self, int(number), int(pid)) for number, pid in pids]
+        self.nodes = [DemoNode(self, int(number), int(pid)) for number, pid in pids]
 
     def wait_all_live(self, seconds=START_S):
         """Wait until every node sees all nodes alive."""
@@ -494,10 +554,7 @@ class Cluster:
         for line in read_text(self.output).splitlines():
             check(not re.search(r"was killed by signal (?!9\b)|exited with status [^0]", line), line)
         for node in self.nodes:
-            text = read_text(node.log)
-            found = LOG_ALARMS.search(text)
-            if found:
-                raise Failed(f"{node.name}'s log:\n{text[max(0, found.start() - 200):][:4000]}")
+            node.check_log()
 
     def print_logs(self):
         for path in [self.output] + [node.log for node in self.nodes]:

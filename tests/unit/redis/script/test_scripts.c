@@ -2,21 +2,14 @@
  * time slices depend only on the work done. */
 #include "redis/script/scripts.h"
 
-#include "redis/command/table.h"
 #include "redis/script/eval.h"
-#include "redis/types/runner.h"
+#include "tests/lib/fakes/script_host.h"
 #include "tests/lib/unit.h"
 
 #include <time.h>
 
 struct fixture {
-    struct options options;
-    struct command_index index;
-    struct arena arena;
-    struct prng prng;
-    struct data_context context;
-    struct buf output;
-    uint8_t resp;
+    struct script_host host;
     struct bytes wanted; /* The key that the view has asked for, if records are loaded on demand. */
     unsigned yields_count;
     uint64_t script_size_max; /* The most memory that a suspended script has reported. */
@@ -34,111 +27,56 @@ static void on_log(void *context, enum script_log_level level, const char *text)
 
 static void on_load(void *context, uint32_t index, struct bytes key)
 {
-    struct fixture *f = context;
+    struct fixture *f = CONTAINER_OF(context, struct fixture, host);
 
     (void)index;
-    f->wanted = arena_copy_bytes(&f->arena, key);
+    f->wanted = arena_copy_bytes(&f->host.arena, key);
 }
 
 static struct fixture *fixture_new(bool loads_on_demand)
 {
     struct fixture *f = mem_alloc_zero(1, sizeof(*f));
 
-    options_init(&f->options);
-    f->options.script_max_time_ms = 20;
-    f->options.script_max_memory_bytes = 8 << 20;
-    f->resp = 2;
-    prng_init(&f->prng, 1);
-    command_index_init(&f->index, &COMMAND_TABLE);
-    arena_init(&f->arena, 4096);
-    buf_init(&f->output, SIZE_MAX / 2);
-    f->context = (struct data_context){
-        .host = {.options = &f->options,
-                 .index = &f->index,
-                 .runners = runners_new(),
-                 .scripts = scripts_new(&(struct scripts_io){.log = on_log, .context = f}, 1)},
-        .view = txn_view_new(&(struct txn_view_options){.now_ms = 1000,
-                                                        .prng = &f->prng,
-                                                        .load = loads_on_demand ? on_load : NULL,
-                                                        .context = f}),
-        .arena = &f->arena,
-        .now_ms = 1000};
+    script_host_init(&f->host, &(struct scripts_io){.log = on_log, .context = f});
+    script_host_new_view(&f->host, loads_on_demand ? on_load : NULL);
+    f->host.options.script_max_time_ms = 20;
+    f->host.options.script_max_memory_bytes = 8 << 20;
     return f;
 }
 
 static void fixture_free(struct fixture *f)
 {
-    scripts_free(f->context.host.scripts);
-    runners_free(f->context.host.runners);
-    txn_view_free(f->context.view);
-    arena_release(&f->arena);
-    buf_release(&f->output);
+    script_host_release(&f->host);
     mem_free(f);
-}
-
-/* A command that has started. */
-struct started {
-    struct data_context context;
-    struct reply reply;
-    struct data_call call;
-    struct runner *runner;
-};
-
-static void execute(void *call)
-{
-    data_execute(call);
-}
-
-static struct started *start(struct fixture *f, const struct bytes *argv, uint32_t argc)
-{
-    struct started *s = mem_alloc_zero(1, sizeof(*s));
-
-    s->runner = runner_acquire(f->context.host.runners, execute, &s->call);
-    s->context = f->context;
-    s->context.scratch = runner_arena(s->runner);
-    s->context.suspender = (struct data_suspender){runner_suspend, s->runner};
-    s->reply = (struct reply){.buf = &f->output, .resp = f->resp};
-    s->call =
-        (struct data_call){.context = &s->context, .argv = argv, .argc = argc, .reply = &s->reply};
-    return s;
-}
-
-static void abandon(struct started *s)
-{
-    if (s->context.cleanup.release != NULL) {
-        s->context.cleanup.release(s->context.cleanup.state);
-    }
-    runner_release(s->runner);
-    mem_free(s);
 }
 
 /* Run a command to its end. Return its reply with spaces for line ends, or "abort" and the error. A
  * record that is loaded on demand is absent. */
 static const char *finish(struct fixture *f, struct started *s)
 {
-    struct txn_savepoint savepoint = txn_view_begin(f->context.view);
+    struct txn_savepoint savepoint = txn_view_begin(f->host.context.view);
 
-    buf_clear(&f->output);
+    buf_clear(&f->host.output);
     for (f->yields_count = 0; !runner_resume(s->runner) && !data_has_failed(&s->context);
          f->yields_count++) {
         f->script_size_max = MAX(f->script_size_max, s->context.script_size);
         if (f->wanted.size > 0) {
-            txn_view_supply(f->context.view, &(struct txn_record){.key = f->wanted});
+            txn_view_supply(f->host.context.view, &(struct txn_record){.key = f->wanted});
             f->wanted.size = 0;
         }
     }
     const struct data_context context = s->context;
-    abandon(s);
-    f->context.database = context.database;
+    started_free(s);
+    f->host.context.database = context.database;
     if (data_has_failed(&context)) {
-        txn_view_rollback(f->context.view, savepoint, false);
-        return arena_printf(&f->arena, "abort %.*s", (int)context.abort_error.size,
+        txn_view_rollback(f->host.context.view, savepoint, false);
+        return arena_printf(&f->host.arena, "abort %.*s", (int)context.abort_error.size,
                             (const char *)context.abort_error.data);
     }
-    char *text = arena_alloc_zero(&f->arena, f->output.size), *to = text;
-    for (size_t i = 0; i + 2 < f->output.size; i++) {
-        if (f->output.data[i] != '\r') {
-            *to++ = f->output.data[i] == '\n' ? ' ' : (char)f->output.data[i];
+    char *text = arena_alloc_zero(&f->host.arena, f->host.output.size), *to = text;
+    for (size_t i = 0; i + 2 < f->host.output.size; i++) {
+        if (f->host.output.data[i] != '\r') {
+            *to++ = f->host.output.data[i] == '\n' ? ' ' : (char)f->host.output.data[i];
         }
     }
     return text;
@@ -146,7 +84,7 @@ static const char *finish(struct fixture *f, struct started *s)
 
 static const char *run_bytes(struct fixture *f, const struct bytes *argv, uint32_t argc)
 {
-    return finish(f, start(f, argv, argc));
+    return finish(f, started_new(&f->host, argv, argc));
 }
 
 static const char *run_words(struct fixture *f, const char *const *words)
@@ -216,7 +154,7 @@ TEST(values_and_errors_are_converted_as_in_redis)
     expect_rows(f, RESP2, ARRAY_COUNT(RESP2));
     ck_assert_str_eq(f->log, "3 script: a b 1");
     ck_assert_str_eq(RUN(f, "EVAL", "return {KEYS, ARGV}", "1", "k", "a"), "*2 *1 $1 k *1 $1 a");
-    f->resp = 3;
+    f->host.resp = 3;
     expect_rows(f, RESP3, ARRAY_COUNT(RESP3));
     fixture_free(f);
 }
@@ -305,7 +243,7 @@ TEST(a_script_cannot_leave_the_sandbox_or_affect_the_next_script)
     struct fixture *f = fixture_new(false);
 
     for (size_t i = 0; i < ARRAY_COUNT(MISSING); i++) {
-        expect_part(MISSING[i], EVAL(f, arena_printf(&f->arena, "return %s", MISSING[i])),
+        expect_part(MISSING[i], EVAL(f, arena_printf(&f->host.arena, "return %s", MISSING[i])),
                     "nonexistent global variable");
     }
     for (size_t i = 0; i < ARRAY_COUNT(WRITES); i++) {
@@ -349,7 +287,8 @@ TEST(long_work_is_sliced_and_then_aborted_despite_pcall)
     struct fixture *f = fixture_new(false);
 
     for (size_t i = 0; i < ARRAY_COUNT(ENDLESS); i++) {
-        const char *source = arena_printf(&f->arena, "redis.call('set', 'k', 1) %s", ENDLESS[i]);
+        const char *source =
+            arena_printf(&f->host.arena, "redis.call('set', 'k', 1) %s", ENDLESS[i]);
         expect_part(source, EVAL(f, source), "abort ERR the script ran for longer than script-max");
         ck_assert_uint_ge(f->yields_count, 5);
         ck_assert_str_eq(RUN(f, "GET", "k"), "$-1");
@@ -375,7 +314,7 @@ TEST(the_memory_limit_aborts_despite_pcall_and_frees_everything)
     size_t before = mem_used();
     struct fixture *f = fixture_new(false);
 
-    f->options.script_max_time_ms = 1000;
+    f->host.options.script_max_time_ms = 1000;
     for (size_t i = 0; i < ARRAY_COUNT(GREEDY); i++) {
         expect_part(GREEDY[i], EVAL(f, GREEDY[i]), "abort ERR the script needs more than script-");
     }
@@ -395,9 +334,9 @@ TEST(an_abort_at_any_allocation_frees_everything)
     size_t before = mem_used();
     struct fixture *f = fixture_new(false);
 
-    for (f->options.script_max_memory_bytes = 0; strcmp(EVAL(f, SOURCE), "$-1") != 0;) {
-        f->options.script_max_memory_bytes += 97;
-        ck_assert_uint_lt(f->options.script_max_memory_bytes, 1 << 20);
+    for (f->host.options.script_max_memory_bytes = 0; strcmp(EVAL(f, SOURCE), "$-1") != 0;) {
+        f->host.options.script_max_memory_bytes += 97;
+        ck_assert_uint_lt(f->host.options.script_max_memory_bytes, 1 << 20);
     }
     fixture_free(f);
     ck_assert_uint_eq(mem_used(), before);
@@ -424,7 +363,7 @@ TEST(other_scripts_run_beside_a_busy_script_until_it_is_killed)
     struct fixture *f = fixture_new(false);
 
     expect_part("idle", RUN(f, "SCRIPT", "KILL"), "-NOTBUSY");
-    struct started *busy = start(f, argv, 3);
+    struct started *busy = started_new(&f->host, argv, 3);
     ck_assert(!runner_resume(busy->runner));
     ck_assert_str_eq(EVAL(f, "return 1"), ":1");
     expect_part("function", RUN(f, "FUNCTION", "KILL"), "-NOTBUSY");
@@ -432,10 +371,10 @@ TEST(other_scripts_run_beside_a_busy_script_until_it_is_killed)
     ck_assert_str_eq(finish(f, busy), "abort ERR Script killed by user with SCRIPT KILL...");
 
     /* A suspended script may outlive the pool. */
-    busy = start(f, argv, 3);
+    busy = started_new(&f->host, argv, 3);
     ck_assert(!runner_resume(busy->runner));
     fixture_free(f);
-    abandon(busy);
+    started_free(busy);
 }
 
 /* A clock that advances by one time slice whenever it is read. */
@@ -471,9 +410,9 @@ TEST(an_interrupt_ends_the_slice_at_the_next_instruction)
 
     for (size_t i = 0; i < ARRAY_COUNT(SOURCES); i++) {
         struct fixture *f = fixture_new(false);
-        scripts_free(f->context.host.scripts);
-        f->context.host.scripts = scripts_new(&io, 1);
-        f->options.script_max_time_ms = 1000000;
+        scripts_free(f->host.context.host.scripts);
+        f->host.context.host.scripts = scripts_new(&io, 1);
+        f->host.options.script_max_time_ms = 1000000;
         EVAL(f, "return 1");
         EVAL(f, "return 1");
         unsigned overhead = f->yields_count;
@@ -501,9 +440,9 @@ TEST(an_interrupt_ends_the_slice_at_the_next_call_of_a_c_function)
         unsigned yields_count[2];
         for (size_t j = 0; j < 2; j++) {
             struct fixture *f = fixture_new(false);
-            scripts_free(f->context.host.scripts);
-            f->context.host.scripts = scripts_new(&io, 1);
-            f->options.script_max_time_ms = 1000000;
+            scripts_free(f->host.context.host.scripts);
+            f->host.context.host.scripts = scripts_new(&io, 1);
+            f->host.options.script_max_time_ms = 1000000;
             ck_assert_str_eq(EVAL(f, SOURCES[i][j]), "$-1");
             yields_count[j] = f->yields_count;
             fixture_free(f);
@@ -516,7 +455,7 @@ TEST(the_buffer_of_a_library_counts_as_memory_of_the_script)
 {
     struct fixture *f = fixture_new(false);
 
-    f->options.script_max_time_ms = 1000;
+    f->host.options.script_max_time_ms = 1000;
     EVAL(f, "local s, t = ('x'):rep(1e4), {} for i = 1, 400 do t[i] = s end "
             "t[401] = type pcall(cjson.encode, t) for i = 1, 1e6 do end");
     ck_assert_uint_ge(f->script_size_max, 4000000);
@@ -533,13 +472,13 @@ TEST(a_reply_of_few_large_elements_is_built_in_slices)
         argv[i] = BYTES_LITERAL("f");
     }
     ck_assert_str_eq(EVAL(f, "return redis.call('hset', 'h', 'f', ('x'):rep(1e6))"), ":1");
-    struct started *s = start(f, argv, ARRAY_COUNT(argv));
-    buf_clear(&f->output);
+    struct started *s = started_new(&f->host, argv, ARRAY_COUNT(argv));
+    buf_clear(&f->host.output);
     ck_assert(!runner_resume(s->runner));
     ck_assert(!data_has_failed(&s->context));
-    ck_assert_uint_gt(f->output.size, 1000000);
-    ck_assert_uint_lt(f->output.size, COUNT / 2 * 1000000);
-    abandon(s);
+    ck_assert_uint_gt(f->host.output.size, 1000000);
+    ck_assert_uint_lt(f->host.output.size, COUNT / 2 * 1000000);
+    started_free(s);
     fixture_free(f);
 }
 
@@ -559,7 +498,7 @@ TEST(no_error_handler_runs_inside_the_parser)
 {
     struct fixture *f = fixture_new(false);
 
-    f->options.script_max_time_ms = 1000;
+    f->host.options.script_max_time_ms = 1000;
     expect_part("parser",
                 EVAL(f, "local source = ('do local a end '):rep(33000) "
                         "return {xpcall(function() return select(2, loadstring(source)) end, "
@@ -575,9 +514,9 @@ TEST(a_large_heap_is_freed_in_slices)
     const struct bytes argv[] = {BYTES_LITERAL("EVAL"), BYTES_LITERAL(SOURCE), BYTES_LITERAL("0")};
     struct fixture *f = fixture_new(false);
 
-    f->options.script_max_time_ms = 1000;
-    f->options.script_max_memory_bytes = 64 << 20;
-    struct started *s = start(f, argv, 3);
+    f->host.options.script_max_time_ms = 1000;
+    f->host.options.script_max_memory_bytes = 64 << 20;
+    struct started *s = started_new(&f->host, argv, 3);
     while (f->log_count == 0) {
         ck_assert(!runner_resume(s->runner));
     }
@@ -590,12 +529,12 @@ TEST(the_log_of_scripts_is_limited_in_lines_and_bytes)
 {
     struct fixture *f = fixture_new(false);
 
-    f->options.script_max_time_ms = 1000;
+    f->host.options.script_max_time_ms = 1000;
     EVAL(f, "for i = 1, 80 do redis.log(redis.LOG_DEBUG, i) redis.log(redis.LOG_NOTICE, i) end");
-    scripts_tick(f->context.host.scripts, 999999999);
+    scripts_tick(f->host.context.host.scripts, 999999999);
     EVAL(f, "for i = 1, 70 do redis.log(redis.LOG_NOTICE, i) end");
     ck_assert_uint_eq(f->log_count, 100);
-    scripts_tick(f->context.host.scripts, 1000000000);
+    scripts_tick(f->host.context.host.scripts, 1000000000);
     expect_part("count", f->log, "3 suppressed 50 lines of redis.log");
 
     f->log_count = 0;
@@ -614,18 +553,18 @@ enum { SIMILAR_COUNT = 20000, SIMILAR_SIZE = 50 };
 static clock_t run_with_strings(const char *source, bool is_json, bool is_similar)
 {
     struct fixture *f = fixture_new(false);
-    struct bytes *argv = ARENA_ARRAY(&f->arena, struct bytes, 3 + SIMILAR_COUNT);
+    struct bytes *argv = ARENA_ARRAY(&f->host.arena, struct bytes, 3 + SIMILAR_COUNT);
     struct buf json;
 
-    f->options.script_max_time_ms = 10000;
-    f->options.script_max_memory_bytes = 64 << 20;
+    f->host.options.script_max_time_ms = 10000;
+    f->host.options.script_max_memory_bytes = 64 << 20;
     buf_init(&json, SIZE_MAX);
     argv[0] = BYTES_LITERAL("EVAL");
     argv[1] = bytes_of(source);
     argv[2] = BYTES_LITERAL("0");
     for (unsigned i = 0; i < SIMILAR_COUNT; i++) {
         const char *text =
-            arena_printf(&f->arena, "%s" SIMILAR_FORMAT, is_similar ? "" : "/", i / 10000,
+            arena_printf(&f->host.arena, "%s" SIMILAR_FORMAT, is_similar ? "" : "/", i / 10000,
                          i / 1000 % 10, i / 100 % 10, i / 10 % 10, i % 10);
         argv[3 + i] = (struct bytes){(const uint8_t *)text, SIMILAR_SIZE};
         buf_printf(&json, "%c\"%.*s\\/\\/\"", i == 0 ? '[' : ',', SIMILAR_SIZE, text);
@@ -672,7 +611,7 @@ TEST(similar_strings_are_created_once)
         "collectgarbage() check(redis.call('lrange', 'l', 0, -1))";
     struct fixture *f = fixture_new(false);
 
-    f->options.script_max_time_ms = 1000;
+    f->host.options.script_max_time_ms = 1000;
     ck_assert_str_eq(EVAL(f, SOURCE), "$-1");
     fixture_free(f);
 }
@@ -733,15 +672,15 @@ TEST(stored_scripts_are_bounded_and_loaded_ones_are_evicted_last)
     EVAL(f, "return 0");
     ck_assert_str_eq(RUN(f, "EVALSHA", evaluated, "0"), ":0");
     for (unsigned i = 1; i < 4 * 16 * EVAL_INDEX_IMPLICIT_MAX; i++) {
-        EVAL(f, arena_printf(&f->arena, "return %u", i));
+        EVAL(f, arena_printf(&f->host.arena, "return %u", i));
     }
-    ck_assert_uint_le(scripts_stats(f->context.host.scripts).cached_count, 1024);
+    ck_assert_uint_le(scripts_stats(f->host.context.host.scripts).cached_count, 1024);
     ck_assert_str_eq(RUN(f, "SCRIPT", "EXISTS", loaded, evaluated, "x"), "*3 :1 :0 :0");
     ck_assert_str_eq(RUN(f, "EVALSHA_RO", loaded, "0"), "$4 kept");
     ck_assert_str_eq(RUN(f, "SCRIPT", "FLUSH"), "+OK");
     expect_part("flushed", RUN(f, "EVALSHA", loaded, "0"), "-NOSCRIPT");
-    for (uint32_t i = 0; i < txn_view_count(f->context.view); i++) {
-        ck_assert(!txn_view_entry(f->context.view, i)->live);
+    for (uint32_t i = 0; i < txn_view_count(f->host.context.view); i++) {
+        ck_assert(!txn_view_entry(f->host.context.view, i)->live);
     }
     fixture_free(f);
 }
@@ -767,10 +706,12 @@ TEST(functions_are_loaded_replaced_dumped_and_restored_as_a_whole)
     ck_assert_str_eq(RUN(f, "FCALL", "f", "0"), ":2");
 
     RUN(f, "FUNCTION", "DUMP");
-    const uint8_t *start = (const uint8_t *)memchr(f->output.data, '\n', f->output.size) + 1;
-    struct bytes payload = {start, f->output.size - (size_t)(start - f->output.data) - 2};
+    const uint8_t *start =
+        (const uint8_t *)memchr(f->host.output.data, '\n', f->host.output.size) + 1;
+    struct bytes payload = {start, f->host.output.size - (size_t)(start - f->host.output.data) - 2};
     const struct bytes restore[] = {BYTES_LITERAL("FUNCTION"), BYTES_LITERAL("RESTORE"),
-                                    arena_copy_bytes(&f->arena, payload), BYTES_LITERAL("FLUSH")};
+                                    arena_copy_bytes(&f->host.arena, payload),
+                                    BYTES_LITERAL("FLUSH")};
     ck_assert_str_eq(RUN(f, "FUNCTION", "DELETE", "a"), "+OK");
     RUN(f, "FUNCTION", "LOAD", LIBRARY("b", "f", "3"));
     ck_assert_str_eq(run_bytes(f, restore, 3), "-ERR Function f already exists");
@@ -780,8 +721,8 @@ TEST(functions_are_loaded_replaced_dumped_and_restored_as_a_whole)
                      "*1 *6 $12 library_name $1 a $6 engine $3 LUA $9 functions *1 *6 $4 name $1 f "
                      "$11 description $-1 $5 flags *0");
     ck_assert_str_eq(RUN(f, "FUNCTION", "FLUSH"), "+OK");
-    for (uint32_t i = 0; i < txn_view_count(f->context.view); i++) {
-        ck_assert(!txn_view_entry(f->context.view, i)->live);
+    for (uint32_t i = 0; i < txn_view_count(f->host.context.view); i++) {
+        ck_assert(!txn_view_entry(f->host.context.view, i)->live);
     }
     fixture_free(f);
 }
@@ -793,9 +734,9 @@ TEST(a_script_resumes_after_selecting_a_database_without_transactions)
                                  "redis.call('select', 0) return redis.call('incr', KEYS[1])";
     struct fixture *f = fixture_new(false);
 
-    f->options.script_max_time_ms = 1000;
-    f->options.databases[1].consistency_set = true;
-    f->options.databases[1].consistency = CONSISTENCY_QUORUM;
+    f->host.options.script_max_time_ms = 1000;
+    f->host.options.databases[1].consistency_set = true;
+    f->host.options.databases[1].consistency = CONSISTENCY_QUORUM;
     ck_assert_str_eq(RUN(f, "EVAL", SOURCE, "1", "k"), ":2");
     ck_assert_uint_gt(f->yields_count, 0);
     fixture_free(f);
