@@ -45,6 +45,7 @@ struct gossip {
     struct probe_order order;
     struct probe probe;
     struct relay relays[RELAYS_MAX];
+    struct timer timer;
     uint64_t period_ns; /* Start of the next period. */
     uint64_t relays_ns; /* Earliest relay timeout, or UINT64_MAX. */
     uint32_t number;    /* Last probe number. Pings that need no reply use 0. */
@@ -391,12 +392,13 @@ static void relays_end(struct gossip *gossip, uint64_t now_ns)
     }
 }
 
-uint64_t gossip_deadline_ns(const struct gossip *gossip)
+/* Set the timer. Any event may have begun a probe, a relay or a suspicion. */
+static void schedule(struct gossip *gossip)
 {
-    uint64_t deadline_ns = MIN(gossip->period_ns, gossip->probe.indirect_ns);
+    uint64_t at_ns = MIN(MIN(gossip->period_ns, gossip->probe.indirect_ns),
+                         MIN(gossip->table.expire_ns, gossip->relays_ns));
 
-    deadline_ns = MIN(deadline_ns, gossip->table.expire_ns);
-    return gossip->table.left ? UINT64_MAX : MIN(deadline_ns, gossip->relays_ns);
+    timer_set(gossip->options.timers, &gossip->timer, gossip->table.left ? UINT64_MAX : at_ns);
 }
 
 /* Detect that this process was paused, and compensate. The replies to its probes are probably
@@ -414,11 +416,11 @@ static bool was_paused(struct gossip *gossip, uint64_t now_ns)
     return true;
 }
 
-void gossip_on_timer(struct gossip *gossip, uint64_t now_ns)
+static void on_timer(void *context, struct timer *timer)
 {
-    if (now_ns < gossip_deadline_ns(gossip)) {
-        return;
-    }
+    struct gossip *gossip = context;
+    uint64_t now_ns = timers_now_ns(timer->group);
+
     if (was_paused(gossip, now_ns)) {
         gossip->probe.member = ROSTER_NONE;
     }
@@ -433,6 +435,7 @@ void gossip_on_timer(struct gossip *gossip, uint64_t now_ns)
         probe_begin(gossip, now_ns);
     }
     table_expire(&gossip->table, now_ns);
+    schedule(gossip);
 }
 
 /* -- Receiving. */
@@ -565,6 +568,7 @@ void gossip_on_datagram(struct gossip *gossip, uint64_t now_ns, const char *addr
         return;
     }
     on_fresh_datagram(gossip, now_ns, from, address, &in);
+    schedule(gossip);
     if (run_id != link->window.run_id && in.kind == DATAGRAM_ACK) {
         send_ping(gossip, from, 0); /* Earlier datagrams had the wrong run id and were ignored. */
     }
@@ -592,6 +596,7 @@ enum err gossip_on_state(struct gossip *gossip, uint64_t now_ns, struct bytes st
         }
         if (!gossip->table.left) {
             merge_rumor(gossip, now_ns, &rumor);
+            schedule(gossip);
         }
     }
     return OK;
@@ -621,6 +626,8 @@ struct gossip *gossip_new(const struct gossip_options *options, uint64_t now_ns)
     gossip->relays_ns = UINT64_MAX;
     gossip->period_ns = now_ns + prng_below(&gossip->prng, options->timing->probe_ms * 1000000ULL);
     buf_init(&gossip->out, DATAGRAM_SIZE_MAX);
+    gossip->timer = (struct timer){.fire = on_timer, .context = gossip};
+    schedule(gossip);
     return gossip;
 }
 
@@ -629,6 +636,7 @@ void gossip_free(struct gossip *gossip)
     for (unsigned i = 0; i < gossip->table.capacity; i++) {
         mem_free(gossip->links[i]);
     }
+    timer_cancel(gossip->options.timers, &gossip->timer);
     buf_release(&gossip->out);
     probe_order_release(&gossip->order);
     mem_free(gossip->links);
@@ -664,6 +672,7 @@ void gossip_leave(struct gossip *gossip, uint64_t now_ns)
         return;
     }
     table_leave(&gossip->table, now_ns);
+    schedule(gossip);
     for (unsigned i = 0; i < gossip->order.count && notified < LEAVE_MESSAGES_MAX; i++) {
         if (table_is_active(&gossip->table, gossip->order.members[i])) {
             send_to_member(gossip, gossip->order.members[i], DATAGRAM_RUMORS, 0,

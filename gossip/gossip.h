@@ -21,6 +21,7 @@
 #pragma once
 
 #include "base/bytes.h"
+#include "base/timers.h"
 #include "gossip/datagram.h"
 #include "gossip/table.h"
 #include "gossip/timing.h"
@@ -46,6 +47,7 @@ struct gossip_io {
 struct gossip_options {
     struct datagram_key key;
     const struct roster *roster; /* Borrowed. Report changes with gossip_add and gossip_remove. */
+    struct timers *timers; /* Borrowed. The probes and timeouts run from a timer in this group. */
     uint16_t self;
     uint64_t incarnation; /* This process's first incarnation, from rumor_incarnation. */
     uint64_t run_id;      /* Random per process, and never 0. */
@@ -77,10 +79,6 @@ void gossip_remove(struct gossip *gossip, uint16_t member);
 /* Handle a datagram received from `address`. Invalid datagrams are counted and dropped. */
 void gossip_on_datagram(struct gossip *gossip, uint64_t now_ns, const char *address,
                         struct bytes datagram);
-/* Return when gossip_on_timer is next due, or UINT64_MAX after gossip_leave. */
-uint64_t gossip_deadline_ns(const struct gossip *gossip);
-/* Run the probes and timeouts that are due. An early call does nothing. */
-void gossip_on_timer(struct gossip *gossip, uint64_t now_ns);
 /* Announce a graceful shutdown to up to 16 members, and stop taking part in gossip. */
 void gossip_leave(struct gossip *gossip, uint64_t now_ns);
 

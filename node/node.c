@@ -3,11 +3,14 @@
 #include "base/mutant.h"
 #include "node/wiring.h"
 
+static void tick(void *context, struct timer *timer);
+
 struct node *node_new(const struct options *options)
 {
     struct node *node = mem_alloc_zero(1, sizeof(*node));
 
     wiring_init(node, options);
+    link_set_tick(&node->links, tick, node);
     return node;
 }
 
@@ -61,12 +64,13 @@ static void tick_configuration(struct node *node)
 }
 
 /* The periodic work of the cluster side. A single node without a peer port has no tick. */
-static void tick(struct node *node)
+static void tick(void *context, struct timer *timer)
 {
+    struct node *node = context;
     uint64_t late_ns = link_tick(&node->links);
 
+    (void)timer;
     pubsub_bus_on_tick(&node->bus, late_ns);
-    peer_query_on_tick(&node->queries);
     link_dial(&node->links, node->rejoin.wait_until_ns);
     liveness_on_tick(&node->liveness);
     clock_skew_on_tick(&node->clock_skew);
@@ -80,35 +84,12 @@ static void tick(struct node *node)
     bootstrap_step(&node->bootstrap);
 }
 
-static void on_timer(struct node *node)
-{
-    struct node_env *env = &node->env;
-
-    if (node->links.tick_at_ns <= env->now.ns) {
-        tick(node);
-    }
-    if (clients_deadline_ns(node->clients) <= env->now.ns) {
-        clients_on_timer(node->clients, env->now);
-    }
-    if (quorum_deadline_ns(env->quorum) <= env->now.ns) {
-        quorum_on_timer(env->quorum, env->now);
-    }
-    if (snapshots_deadline_ns(&node->snapshots) <= env->now.ns) {
-        snapshots_on_timer(node);
-    }
-    liveness_on_timer(&node->liveness);
-    shutdown_step(node);
-}
-
 static uint64_t next_deadline_ns(const struct node *node)
 {
     if (node->env.state == NODE_STOPPED || (shutdown_is_final(node) && !MUTANT(stop_spins))) {
         return UINT64_MAX; /* The shell bounds the duration of a shutdown. */
     }
-    uint64_t deadline_ns = MIN(node->links.tick_at_ns, liveness_deadline_ns(&node->liveness));
-    deadline_ns = MIN(deadline_ns, clients_deadline_ns(node->clients));
-    deadline_ns = MIN(deadline_ns, snapshots_deadline_ns(&node->snapshots));
-    return MIN(deadline_ns, quorum_deadline_ns(node->env.quorum));
+    return timers_deadline_ns(node->env.timers);
 }
 
 /* -- The disk. */
@@ -221,6 +202,7 @@ static void on_peer_closed(struct node *node, uint64_t id)
         duplicate_on_closed(&node->duplicates, connection);
     }
     link_on_closed(&node->links, connection);
+    shutdown_step(node);
 }
 
 static void on_peer_blocked(struct node *node, const struct event_peer_blocked *event)
@@ -274,7 +256,8 @@ static void dispatch(struct node *node, const struct event *event)
         on_batch_end(node);
         return;
     case EVENT_TIMER:
-        on_timer(node);
+        timers_run(node->env.timers, now);
+        shutdown_step(node);
         return;
     case EVENT_CLIENT_OPEN:
         clients_on_open(node->clients, now, event->client_open.id, event->client_open.listener_mode,

@@ -41,13 +41,14 @@ static void release(struct node *node, struct snapshot_slot *snapshot)
     node->snapshots.count--;
 }
 
-void snapshots_on_timer(struct node *node)
+/* Release the snapshots that have expired or lost their connection, and set the timer. */
+static void release_unused(void *context, struct timer *timer)
 {
-    struct snapshots *snapshots = &node->snapshots;
+    struct node *node = context;
+    uint64_t next_ns = node_env_after_ns(&node->env, CHECK_MS);
 
-    snapshots->check_ns = node_env_after_ns(&node->env, CHECK_MS);
     for (unsigned i = 0; i < STORAGE_SNAPSHOTS_MAX; i++) {
-        struct snapshot_slot *snapshot = &snapshots->slots[i];
+        struct snapshot_slot *snapshot = &node->snapshots.slots[i];
         if (snapshot->state < SNAPSHOT_HOLDING || snapshot->is_reading) {
             continue;
         }
@@ -55,14 +56,10 @@ void snapshots_on_timer(struct node *node)
             !clients_is_open(node->clients, snapshot->client)) {
             release(node, snapshot);
         } else {
-            snapshots->check_ns = MIN(snapshots->check_ns, snapshot->until_ns);
+            next_ns = MIN(next_ns, snapshot->until_ns);
         }
     }
-}
-
-uint64_t snapshots_deadline_ns(const struct snapshots *snapshots)
-{
-    return snapshots->count > 0 ? snapshots->check_ns : UINT64_MAX;
+    timer_set(node->env.timers, timer, node->snapshots.count > 0 ? next_ns : UINT64_MAX);
 }
 
 /* Return the index of the first slot in `state`, or STORAGE_SNAPSHOTS_MAX. */
@@ -78,7 +75,9 @@ static unsigned find_state(const struct snapshots *snapshots, enum snapshot_stat
 
 static void request_snapshot(struct node *node, uint64_t client, struct callback waiter)
 {
-    snapshots_on_timer(node);
+    node->snapshots.timer.fire = release_unused;
+    node->snapshots.timer.context = node;
+    release_unused(node, &node->snapshots.timer);
     unsigned index = find_state(&node->snapshots, SNAPSHOT_FREE);
 
     if (node->env.state != NODE_SERVING || !view_cache_get(&node->view)->serving) {
@@ -109,7 +108,8 @@ void snapshots_create(struct node *node)
     snapshot->state = SNAPSHOT_HOLDING;
     snapshot->sequence = quorum_sequence(env->quorum) - 1;
     snapshot->until_ns = node_env_after_ns(env, env->options.request_timeout_ms / LEASE_DIVISOR);
-    snapshots->check_ns = MIN(snapshots->check_ns, snapshot->until_ns);
+    timer_set_by(env->timers, &snapshots->timer,
+                 MIN(snapshot->until_ns, node_env_after_ns(env, CHECK_MS)));
     node_env_effect(env, EFFECT_DISK_SNAPSHOT)->disk_snapshot =
         (struct effect_disk_snapshot){.number = number_of(node, snapshot), .is_held = true};
     buf_init(&description, SIZE_MAX);

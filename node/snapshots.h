@@ -38,7 +38,7 @@ struct snapshot_slot {
 struct snapshots {
     struct snapshot_slot slots[STORAGE_SNAPSHOTS_MAX];
     unsigned count;     /* The slots that are not free. */
-    uint64_t check_ns;  /* When snapshots_on_timer is due, if `count` is positive. */
+    struct timer timer; /* Set while `count` is positive. */
     uint64_t durable;   /* The last commit that the disk has reported as durable. */
     uint64_t delivered; /* The last result of snapshots_take_durable. */
 };
@@ -61,7 +61,3 @@ void snapshots_on_durable(struct snapshots *snapshots, uint64_t sequence);
 /* Return the commit that the node may now treat as durable, or 0 if there is no new one. A stopping
  * node ends its barriers. */
 uint64_t snapshots_take_durable(struct node *node);
-/* Return when snapshots_on_timer is due, or UINT64_MAX. */
-uint64_t snapshots_deadline_ns(const struct snapshots *snapshots);
-/* Release the snapshots that have expired or lost their connection. */
-void snapshots_on_timer(struct node *node);

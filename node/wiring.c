@@ -263,6 +263,7 @@ void wiring_init(struct node *node, const struct options *options)
 
 void wiring_release(struct node *node)
 {
+    timers_stop(node->env.timers);
     if (node->clients != NULL) {
         clients_free(node->clients);
     }
@@ -355,6 +356,11 @@ static enum txn_execution io_txn_execute(void *context, struct bytes program, st
                                output);
 }
 
+static void io_suspect_wait(void *context)
+{
+    clients_on_suspect_wait(node_of(context)->clients);
+}
+
 static void io_expired(void *context, struct bytes key)
 {
     clients_on_expired(node_of(context)->clients, env_of(context)->now, key);
@@ -380,6 +386,7 @@ static struct quorum_io quorum_io_of(struct node *node)
         .discard_store = io_corrupt,
         .txn_execute = io_txn_execute,
         .behind = io_newer_epoch,
+        .suspect_wait = io_suspect_wait,
         .expired = io_expired,
         .key_changed = io_key_changed,
     };
@@ -396,6 +403,7 @@ void wiring_create_quorum(struct node *node, uint64_t hash_seed)
         .hash_seed = hash_seed,
         .place = &node->topology.place,
         .budget = &node->env.budget,
+        .timers = node->env.timers,
         .io = quorum_io_of(node),
     };
 
@@ -568,6 +576,7 @@ void wiring_create_clients(struct node *node, uint64_t seed)
         .push = client_push,
         .pass = client_pass,
         .budget = &node->env.budget,
+        .timers = node->env.timers,
         .publish = client_publish,
         .may_publish = client_may_publish,
         .events = &node->env.events,

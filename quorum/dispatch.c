@@ -7,12 +7,10 @@
 #include "quorum/coordinator/forward.h"
 #include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
-#include "quorum/hints/hint_replay.h"
 #include "quorum/modules.h"
 #include "quorum/replica/actor_fence.h"
 #include "quorum/replica/missed_writes.h"
 #include "quorum/scan/scan_replica.h"
-#include "quorum/transfer/receive.h"
 #include "quorum/transfer/send.h"
 
 static void on_response(struct quorum *quorum, uint16_t from, const struct message *message)
@@ -21,36 +19,24 @@ static void on_response(struct quorum *quorum, uint16_t from, const struct messa
     (void)pending_on_response(&quorum->env, from, message);
 }
 
-static void on_ack(struct quorum *quorum, uint16_t from, uint64_t id)
-{
-    if (id >> 63 != 0) {
-        hint_on_ack(&quorum->hints, from, id);
-    } else {
-        on_response(quorum, from, &(struct message){.type = MESSAGE_ACKS, .request = id});
-    }
-}
-
 static void on_acks(struct quorum *quorum, uint16_t from, const struct message *message)
 {
     struct bytes ids = message->acks.ids;
+    struct message ack = {.type = MESSAGE_ACKS};
 
     for (size_t i = 0; i + 8 <= ids.size; i += 8) {
-        on_ack(quorum, from, be64_at(ids.data + i));
+        ack.request = be64_at(ids.data + i);
+        on_response(quorum, from, &ack);
     }
 }
 
-/* Route a refusal by the tag bits of its request id. */
+/* A member that refuses background work may well serve clients, so it is not avoided for that. */
 static void on_refuse(struct quorum *quorum, uint16_t from, const struct message *message)
 {
-    if (message->refusal.reason == REFUSE_LATE && message->request >> 63 != 0) {
-        hint_on_ack(&quorum->hints, from, message->request);
-    } else if (message->request >> 63 != 0) {
-        hint_on_refuse(&quorum->hints, from, message->request);
-    } else if ((message->request & TRANSFER_ID) != 0) {
-        transfer_on_refuse(&quorum->transfers, from, message);
-    } else {
-        on_response(quorum, from, message);
+    if (!pending_is_background(&quorum->env, message->request)) {
+        rounds_observe(&quorum->rounds, from, message);
     }
+    (void)pending_on_response(&quorum->env, from, message);
 }
 
 void message_dispatch(void *context, uint16_t from, const struct message *message)

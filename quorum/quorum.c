@@ -29,6 +29,7 @@ struct quorum *quorum_new(const struct options *config, const struct quorum_opti
     fence_init(&quorum->fence, &quorum->vnode);
     replica_init(&quorum->replica, &quorum->vnode);
     hints_init(&quorum->hints, &quorum->vnode);
+    hint_replay_init(&quorum->hints);
     rounds_init(&quorum->rounds, &quorum->vnode, &quorum->blobs, &quorum->fence);
     coordinator_init(&quorum->coordinator, &quorum->rounds);
     txn_protocol_init(&quorum->txn, &quorum->rounds);
@@ -52,10 +53,8 @@ struct quorum *quorum_new(const struct options *config, const struct quorum_opti
 void quorum_free(struct quorum *quorum)
 {
     ASSERT(quorum->env.depth == 0);
-    /* Some modules free their timers without cancelling them. */
-    for (struct heap_item *item; (item = heap_first(&quorum->env.timers->heap)) != NULL;) {
-        heap_remove(&quorum->env.timers->heap, item);
-    }
+    timers_stop(quorum->env.background);
+    timers_stop(quorum->env.timers);
     scrub_release(&quorum->scrub);
     disk_scan_release(&quorum->disk_scan);
     anti_entropy_release(&quorum->anti_entropy);
@@ -68,6 +67,7 @@ void quorum_free(struct quorum *quorum)
     txn_scheduler_release(&quorum->scheduler);
     txn_protocol_release(&quorum->txn);
     coordinator_release(&quorum->coordinator);
+    hint_replay_release(&quorum->hints);
     hints_release(&quorum->hints);
     fence_release(&quorum->fence);
     blobs_release(&quorum->blobs);
@@ -124,31 +124,10 @@ const struct dotset *quorum_dotset(const struct quorum *quorum, uint16_t partiti
     return &quorum->vnode.vnodes.partitions[partition].clock;
 }
 
-/* Register the tasks that run only once recovery has ended. */
-static void add_background_tasks(struct quorum *quorum)
-{
-    const struct task tasks[] = {
-        {anti_entropy_deadline_ns, anti_entropy_on_timer, &quorum->anti_entropy, false},
-        {sweep_deadline_ns, sweep_on_timer, &quorum->sweep, false},
-        {transfer_deadline_ns, transfer_on_timer, &quorum->transfers, false},
-        {hint_deadline_ns, hint_on_timer, &quorum->hints, true},
-        {scrub_deadline_ns, scrub_on_timer, &quorum->scrub, false},
-        {disk_scan_deadline_ns, disk_scan_on_timer, &quorum->disk_scan, false},
-        {blobs_deadline_ns, blobs_on_timer, &quorum->blobs, false},
-        {txn_recovery_deadline_ns, txn_recovery_on_timer, &quorum->txn.recovery, false},
-    };
-
-    ASSERT(!quorum->env.serving);
-    for (size_t i = 0; i < ARRAY_COUNT(tasks); i++) {
-        timers_add_task(quorum->env.timers, tasks[i]);
-    }
-}
-
 void quorum_serve(struct quorum *quorum, struct now now)
 {
     env_enter(&quorum->env, now);
     if (!quorum->env.serving) {
-        add_background_tasks(quorum);
         txn_absences_serve(&quorum->txn.absences);
     }
     env_serve(&quorum->env);
@@ -169,19 +148,6 @@ void quorum_drain(struct quorum *quorum, struct now now, uint64_t until_ns)
     env_drain(&quorum->env, until_ns);
     txn_calls_drain(&quorum->txn.calls);
     txn_scheduler_drain(&quorum->scheduler);
-    env_leave(&quorum->env);
-}
-
-uint64_t quorum_deadline_ns(const struct quorum *quorum)
-{
-    return timers_deadline_ns(quorum->env.timers);
-}
-
-void quorum_on_timer(struct quorum *quorum, struct now now)
-{
-    ASSERT(quorum->env.depth == 0);
-    env_enter(&quorum->env, now);
-    timers_run(quorum->env.timers, now.ns);
     env_leave(&quorum->env);
 }
 

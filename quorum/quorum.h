@@ -63,16 +63,12 @@ uint64_t quorum_close_batch(struct quorum *quorum, struct now now);
 /* Record that all batches up to `sequence` are durable, and resume the work that waited for
  * them. */
 void quorum_on_durable(struct quorum *quorum, struct now now, uint64_t sequence);
-/* Run everything that is due at `now`. */
-void quorum_on_timer(struct quorum *quorum, struct now now);
 /* Extend all deadlines after the process was paused for `paused_ns`. Writes that other nodes
  * forwarded during the pause are not applied. */
 void quorum_on_resume(struct quorum *quorum, struct now now, uint64_t paused_ns);
 /* Return true if the process has been paused for long since the monotonic time `arrived_ns`. A
  * write that arrived then must not be started: its client may have given up and written again. */
 bool quorum_is_overdue(const struct quorum *quorum, uint64_t arrived_ns);
-/* Return when quorum_on_timer must be called next, in ns; UINT64_MAX: never. */
-uint64_t quorum_deadline_ns(const struct quorum *quorum);
 /* Record whether the storage engine currently delays or stops writes. */
 void quorum_set_write_stall(struct quorum *quorum, enum write_stall write_stall);
 /* Set the size limit of the record cache, in bytes. A lower limit takes effect gradually. */

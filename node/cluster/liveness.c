@@ -109,6 +109,7 @@ static void start(struct liveness *liveness, uint64_t incarnation)
     struct node_env *env = liveness->env;
     struct gossip_options options = {
         .roster = &liveness->roster,
+        .timers = env->timers,
         .self = liveness->members->self,
         .incarnation = incarnation,
         .run_id = identity->run_id,
@@ -249,7 +250,7 @@ bool liveness_on_state(struct liveness *liveness, struct connection *connection,
     return true;
 }
 
-/* -- Datagrams and timers. */
+/* -- Datagrams and shutdown. */
 
 bool liveness_on_datagram(struct liveness *liveness, const char *address, struct bytes datagram)
 {
@@ -257,18 +258,6 @@ bool liveness_on_datagram(struct liveness *liveness, const char *address, struct
         gossip_on_datagram(liveness->gossip, liveness->env->now.ns, address, datagram);
     }
     return liveness->gossip != NULL;
-}
-
-void liveness_on_timer(struct liveness *liveness)
-{
-    if (liveness->gossip != NULL) {
-        gossip_on_timer(liveness->gossip, liveness->env->now.ns);
-    }
-}
-
-uint64_t liveness_deadline_ns(const struct liveness *liveness)
-{
-    return liveness->gossip != NULL ? gossip_deadline_ns(liveness->gossip) : UINT64_MAX;
 }
 
 void liveness_leave(struct liveness *liveness)

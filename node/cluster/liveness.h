@@ -39,10 +39,6 @@ MUST_CHECK bool liveness_on_state(struct liveness *liveness, struct connection *
                                   const struct frame *frame);
 /* Handle a UDP datagram from `address`. Return false if gossip has not started. */
 bool liveness_on_datagram(struct liveness *liveness, const char *address, struct bytes datagram);
-/* Run the failure detector's timers. */
-void liveness_on_timer(struct liveness *liveness);
-/* Return when liveness_on_timer is due, or UINT64_MAX. */
-uint64_t liveness_deadline_ns(const struct liveness *liveness);
 /* Announce a graceful shutdown. */
 void liveness_leave(struct liveness *liveness);
 

@@ -15,6 +15,7 @@ void node_env_init(struct node_env *env, const struct options *options)
     env->budget.limit = &env->options.clients_max_bytes;
     arena_init(&env->step, 256 * 1024);
     list_init(&env->retained);
+    env->timers = timers_new((struct timers_options){.rank = TIMER_RANK_PEERS});
 }
 
 static void drop_retained(struct node_env *env)
@@ -28,6 +29,7 @@ static void drop_retained(struct node_env *env)
 
 void node_env_release(struct node_env *env)
 {
+    timers_free(env->timers);
     mem_free(env->effects);
     drop_retained(env);
     arena_release(&env->step);

@@ -47,6 +47,7 @@ struct node_env {
     uint64_t value_max;     /* max-value-bytes at startup, which fixes the frame size. */
     enum node_state state;
     struct now now;
+    struct timers *timers;    /* The node's one heap, which all layers join. */
     struct quorum *quorum;    /* NULL before EVENT_START. Startup may replace it. */
     struct shell_stats shell; /* From the last EVENT_STATS. */
     unsigned dirty;           /* A set of enum node_dirty. */

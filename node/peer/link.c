@@ -62,6 +62,18 @@ void link_init(struct links *links)
     links->tick_at_ns = UINT64_MAX;
 }
 
+void link_set_tick(struct links *links, void (*tick)(void *context, struct timer *timer),
+                   void *context)
+{
+    links->tick = (struct timer){.fire = tick, .context = context};
+}
+
+static void set_tick(struct links *links, uint64_t at_ns)
+{
+    links->tick_at_ns = at_ns;
+    timer_set(links->env->timers, &links->tick, at_ns);
+}
+
 void link_add_members(struct links *links, uint16_t first)
 {
     ASSERT(first <= links->members->count);
@@ -411,7 +423,7 @@ void link_shut_down(struct links *links)
         emit_close(links, links->connections[i - 1]->id, false /* discard_unsent */);
     }
     link_release(links);
-    links->tick_at_ns = UINT64_MAX;
+    set_tick(links, UINT64_MAX);
 }
 
 /* -- Opening. */
@@ -639,7 +651,7 @@ uint32_t link_ping_interval_ms(const struct links *links)
 void link_tick_soon(struct links *links)
 {
     ASSERT(links->env->state >= NODE_BOOTSTRAPPING);
-    links->tick_at_ns = links->env->now.ns;
+    set_tick(links, links->env->now.ns);
 }
 
 /* Return false if the connection was closed. */
@@ -671,8 +683,8 @@ uint64_t link_tick(struct links *links)
 
     ASSERT(links->tick_at_ns <= now_ns);
     uint64_t late_ns = now_ns - links->tick_at_ns;
-    links->tick_at_ns =
-        node_env_after_ns(links->env, MIN((uint32_t)TICK_MS, link_ping_interval_ms(links)));
+    set_tick(links,
+             node_env_after_ns(links->env, MIN((uint32_t)TICK_MS, link_ping_interval_ms(links))));
     for (size_t i = 0; i < links->connections_count;) {
         struct connection *connection = links->connections[i];
         /* A late tick means that this process was slow, and the peer's data may still be unread. */

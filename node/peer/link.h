@@ -73,7 +73,8 @@ struct links {
     struct connection **connections;
     size_t connections_count, connections_capacity;
     enum peer_port port;
-    uint64_t tick_at_ns;       /* When link_tick is due; UINT64_MAX if never. */
+    uint64_t tick_at_ns; /* When link_tick is due; UINT64_MAX if never. */
+    struct timer tick;
     uint64_t resumed_ns;       /* When this process last resumed after a pause. */
     uint64_t refused_until_ns; /* The latest refuses_until_ns of any member. */
     struct link_stats stats;
@@ -182,5 +183,8 @@ void link_tick_soon(struct links *links);
 /* Time out handshakes, call `tick` for the other connections, and update reachability. Return by
  * how many nanoseconds the call is late. */
 uint64_t link_tick(struct links *links);
+/* Set the function that runs at each tick. It must call link_tick. */
+void link_set_tick(struct links *links, void (*tick)(void *context, struct timer *timer),
+                   void *context);
 /* Return for how many nanoseconds this process was paused before the current step, or 0. */
 uint64_t link_detect_pause(struct links *links);

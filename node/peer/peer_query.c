@@ -6,7 +6,8 @@ static const uint64_t REQUEST_BIT = 1ULL << 63;
 struct query {
     struct list link;
     struct peer_query_request request; /* Without its body. */
-    uint64_t number, deadline_ns;
+    uint64_t number;
+    struct timer timer;      /* The timeout, or at once when the last connection has closed. */
     struct arena arena;      /* Holds the two arrays and the responses. */
     uint64_t *awaited;       /* By member: the id of the connection that owes a response, or 0. */
     struct bytes *responses; /* By member. */
@@ -18,6 +19,17 @@ static void query_free(struct query *query)
     list_remove(&query->link);
     arena_release(&query->arena);
     mem_free(query);
+}
+
+static void finish(void *context, struct timer *timer)
+{
+    struct peer_queries *queries = context;
+    struct query *query = CONTAINER_OF(timer, struct query, timer);
+
+    timer_cancel(queries->env->timers, timer);
+    list_remove(&query->link);
+    query->request.done(&query->request, query->responses, query->members_count);
+    query_free(query);
 }
 
 /* Stop waiting for a connection. Return false if the query was not waiting for it. */
@@ -55,7 +67,9 @@ void peer_query_start(struct peer_queries *queries, const struct peer_query_requ
     query->request = *request;
     query->request.body = (struct bytes){NULL, 0};
     query->number = REQUEST_BIT | ++queries->serial;
-    query->deadline_ns = node_env_after_ns(queries->env, request->timeout_ms);
+    query->timer = (struct timer){.fire = finish, .context = queries};
+    timer_set(queries->env->timers, &query->timer,
+              node_env_after_ns(queries->env, request->timeout_ms));
     arena_init(&query->arena, 4096);
     query->awaited = arena_alloc_zero(&query->arena, count * sizeof(query->awaited[0]));
     query->responses = arena_alloc_zero(&query->arena, count * sizeof(query->responses[0]));
@@ -70,7 +84,9 @@ void peer_query_start(struct peer_queries *queries, const struct peer_query_requ
                               request->body);
         }
     }
-    peer_query_on_tick(queries);
+    if (query->pending == 0) {
+        finish(queries, &query->timer);
+    }
 }
 
 void peer_query_on_response(struct peer_queries *queries, const struct connection *connection,
@@ -78,33 +94,22 @@ void peer_query_on_response(struct peer_queries *queries, const struct connectio
 {
     LIST_FOR (item, &queries->queries) {
         struct query *query = CONTAINER_OF(item, struct query, link);
-        if (query->number == number && stop_waiting(query, connection) && body.size > 0) {
+        if (query->number == number && stop_waiting(query, connection)) {
             query->responses[connection->member] = arena_copy_bytes(&query->arena, body);
+            if (query->pending == 0) {
+                finish(queries, &query->timer);
+            }
+            return;
         }
     }
-    peer_query_on_tick(queries);
 }
 
 void peer_query_on_closed(struct peer_queries *queries, const struct connection *connection)
 {
     LIST_FOR (item, &queries->queries) {
-        (void)stop_waiting(CONTAINER_OF(item, struct query, link), connection);
-    }
-}
-
-void peer_query_on_tick(struct peer_queries *queries)
-{
-    struct list *item = queries->queries.next;
-
-    while (item != &queries->queries) {
         struct query *query = CONTAINER_OF(item, struct query, link);
-        item = item->next;
-        ASSERT(query->pending <= query->members_count);
-        if (query->pending == 0 || queries->env->now.ns >= query->deadline_ns) {
-            list_remove(&query->link);
-            query->request.done(&query->request, query->responses, query->members_count);
-            query_free(query);
-            item = queries->queries.next; /* The callback may have changed the list. */
+        if (stop_waiting(query, connection) && query->pending == 0) {
+            timer_set(queries->env->timers, &query->timer, queries->env->now.ns);
         }
     }
 }

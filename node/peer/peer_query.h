@@ -39,7 +39,5 @@ void peer_query_start(struct peer_queries *queries, const struct peer_query_requ
  * A response that no query awaits is ignored. */
 void peer_query_on_response(struct peer_queries *queries, const struct connection *connection,
                             uint64_t number, struct bytes body);
-/* Stop waiting for responses on a connection. The next tick finishes the affected queries. */
+/* Stop waiting for responses on a connection. A timer finishes the affected queries. */
 void peer_query_on_closed(struct peer_queries *queries, const struct connection *connection);
-/* Finish the queries that are complete or have timed out. */
-void peer_query_on_tick(struct peer_queries *queries);

@@ -45,6 +45,8 @@ enum {
 
 static const uint64_t ROUND_STEP_NS = 1000000;
 
+static void on_timer(void *context, struct timer *timer);
+
 static void on_replicas(void *context, uint16_t partition)
 {
     struct anti_entropy *anti_entropy = context;
@@ -53,7 +55,7 @@ static void on_replicas(void *context, uint16_t partition)
     memset(pull->missing_since_ns, 0, sizeof(pull->missing_since_ns));
     pull->truncated_by = 0;
     anti_entropy->replicas_changed = anti_entropy->vnodes->round;
-    anti_entropy->next_round_ns = MIN(anti_entropy->next_round_ns, anti_entropy->env->now.ns);
+    anti_entropy_run_now(anti_entropy);
 }
 
 static void on_replica_reset(void *context, uint16_t partition, unsigned replica)
@@ -92,6 +94,7 @@ void anti_entropy_init(struct anti_entropy *anti_entropy, struct vnode_layer *la
         .transfers = transfers,
         .sweep = sweep,
         .orphan_scan = orphan_scan,
+        .timer = {.fire = on_timer, .context = anti_entropy, .rank = TIMER_RANK_ANTI_ENTROPY},
     };
     anti_entropy->pulls =
         mem_alloc_zero(anti_entropy->env->options.partitions_count, sizeof(struct pull_state));
@@ -431,7 +434,9 @@ static bool round_report_to(struct anti_entropy *anti_entropy, unsigned member)
     return member + 1U < env->options.members_count;
 }
 
-void anti_entropy_on_timer(void *context)
+/* Run a round, or its next step. A round over many partitions with new writes is split, because it
+ * would delay requests by a millisecond. An idle node wakes only once per round. */
+static void on_timer(void *context, struct timer *timer)
 {
     struct anti_entropy *anti_entropy = context;
     struct anti_entropy_round *round = &anti_entropy->round;
@@ -453,14 +458,8 @@ void anti_entropy_on_timer(void *context)
         }
     } while (more && !round->is_split);
     round->step = more ? round->step : 0;
-    round->at_ns = anti_entropy->env->now.ns + ROUND_STEP_NS;
-}
-
-uint64_t anti_entropy_deadline_ns(const void *context)
-{
-    const struct anti_entropy *anti_entropy = context;
-
-    return anti_entropy->round.step != 0 ? anti_entropy->round.at_ns : anti_entropy->next_round_ns;
+    timer_set(anti_entropy->env->background, timer,
+              more ? anti_entropy->env->now.ns + ROUND_STEP_NS : anti_entropy->next_round_ns);
 }
 
 void anti_entropy_on_member(struct anti_entropy *anti_entropy, uint16_t member, bool reconnected)
@@ -483,12 +482,15 @@ void anti_entropy_on_member(struct anti_entropy *anti_entropy, uint16_t member, 
             handoff_confirm_drained(anti_entropy->transfers, (uint16_t)p);
         }
     }
-    if (env->serving) {
-        anti_entropy->next_round_ns = env->now.ns;
-    }
+    anti_entropy_run_now(anti_entropy);
 }
 
 void anti_entropy_run_now(struct anti_entropy *anti_entropy)
 {
-    anti_entropy->next_round_ns = anti_entropy->env->now.ns;
+    struct env *env = anti_entropy->env;
+
+    anti_entropy->next_round_ns = env->now.ns;
+    if (anti_entropy->round.step == 0) {
+        timer_set_by(env->background, &anti_entropy->timer, env->now.ns);
+    }
 }

@@ -16,6 +16,7 @@
  * repair is in coordinator/, and hinted handoff in replica/. */
 #pragma once
 
+#include "base/timers.h"
 #include "quorum/vnode/vnode.h"
 
 struct commit;
@@ -35,7 +36,6 @@ struct vnodes;
 /* The progress of one anti-entropy round. A busy node splits a round into steps. */
 struct anti_entropy_round {
     unsigned step;            /* The next step; 0: no round is in progress. */
-    uint64_t at_ns;           /* When the next step is due. */
     uint32_t start;           /* The partition at which this round starts. */
     uint32_t next;            /* The partition at which the next round starts. */
     size_t log_left;          /* The remaining budget of log bytes. */
@@ -76,6 +76,7 @@ struct anti_entropy {
 
     struct anti_entropy_round round; /* The round in progress. */
     uint64_t next_round_ns;
+    struct timer timer;
     uint32_t replicas_changed; /* The round in which some partition last got new replicas. */
     struct pull_state *pulls;  /* By partition. */
     uint32_t pull_cursor;      /* The partition that is considered next. */
@@ -95,10 +96,5 @@ void anti_entropy_on_report(struct anti_entropy *anti_entropy, uint16_t from,
 /* Handle a change in a member's liveness. If it has become live on a new connection, it is sent all
  * dot sets again. */
 void anti_entropy_on_member(struct anti_entropy *anti_entropy, uint16_t member, bool reconnected);
-/* Return when anti_entropy_on_timer must run next. `context` is the struct anti_entropy. */
-uint64_t anti_entropy_deadline_ns(const void *context);
-/* Run a round, or its next step. A round over many partitions with new writes is split, because it
- * would delay requests by a millisecond. An idle node wakes only once per round. */
-void anti_entropy_on_timer(void *context);
 /* Begin the next round at once. */
 void anti_entropy_run_now(struct anti_entropy *anti_entropy);

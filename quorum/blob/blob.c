@@ -101,7 +101,7 @@ void blob_wake(struct blobs *blobs, struct blob *blob, uint64_t at_ns)
     if (list_empty(&blob->busy_link)) {
         list_push_back(&blobs->busy, &blob->busy_link);
     }
-    blobs->at_ns = MIN(blobs->at_ns, at_ns);
+    timer_set_by(blobs->env->background, &blobs->timer, at_ns);
 }
 
 /* -- Writing and deleting chunks. */
@@ -259,6 +259,7 @@ static bool blob_delete_some(struct blobs *blobs, struct blob *blob)
     list_remove(&blob->busy_link);
     (void)map_remove(&blobs->all, map_key(&blob->ref));
     ASSERT(blob->open == 0);
+    pending_remove(blobs->env, &blob->request);
     mem_free(blob);
     return true;
 }
@@ -379,6 +380,8 @@ void blob_on_read(struct blobs *blobs, uint64_t id, enum err err, struct bytes s
 
 /* -- Life cycle and timer. */
 
+static void on_timer(void *context, struct timer *timer);
+
 void blobs_init(struct blobs *blobs, struct vnode_layer *layer)
 {
     *blobs = (struct blobs){
@@ -391,7 +394,7 @@ void blobs_init(struct blobs *blobs, struct vnode_layer *layer)
     map_init(&blobs->reads);
     list_init(&blobs->busy);
     deferred_init(&blobs->deferred);
-    blobs->at_ns = UINT64_MAX;
+    blobs->timer = (struct timer){.fire = on_timer, .context = blobs, .rank = TIMER_RANK_BLOBS};
     blob_refs_observe(blobs);
 }
 
@@ -399,7 +402,9 @@ void blobs_release(struct blobs *blobs)
 {
     deferred_release(&blobs->deferred);
     MAP_FOR (i, &blobs->all) {
-        mem_free(blobs->all.slots[i].value);
+        struct blob *blob = blobs->all.slots[i].value;
+        pending_remove(blobs->env, &blob->request);
+        mem_free(blob);
     }
     MAP_FOR (i, &blobs->reads) {
         mem_free(blobs->reads.slots[i].value);
@@ -417,15 +422,11 @@ void blobs_on_resume(struct blobs *blobs, uint64_t paused_ns)
     }
 }
 
-void blobs_on_timer(void *context)
+static void on_timer(void *context, struct timer *timer)
 {
     struct blobs *blobs = context;
     struct env *env = blobs->env;
 
-    if (blobs->at_ns > env->now.ns) {
-        return;
-    }
-    blobs->at_ns = UINT64_MAX;
     LIST_FOR_SAFE (link, after, &blobs->busy) {
         struct blob *blob = CONTAINER_OF(link, struct blob, busy_link);
         uint64_t at_ns = blob_step(blobs, blob);
@@ -446,7 +447,7 @@ void blobs_on_timer(void *context)
         if (at_ns == UINT64_MAX) {
             list_remove(link);
         } else {
-            blobs->at_ns = MIN(blobs->at_ns, at_ns);
+            timer_set_by(env->background, timer, at_ns);
         }
     }
 }
@@ -531,13 +532,6 @@ uint64_t blob_read_for_client(struct blobs *blobs, const struct blob_ref *ref, u
                   (struct bytes){NULL, 0});
     }
     return blob_throttle(blobs, size);
-}
-
-uint64_t blobs_deadline_ns(const void *context)
-{
-    const struct blobs *blobs = context;
-
-    return blobs->at_ns;
 }
 
 void blobs_set_delay_handler(struct blobs *blobs, struct blob_delay_handler handler)

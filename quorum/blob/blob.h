@@ -28,6 +28,7 @@
 #include "base/list.h"
 #include "base/map.h"
 #include "quorum/env/deferred.h"
+#include "quorum/env/pending.h"
 #include "quorum/record/blob_ref.h"
 #include "quorum/record/replicas.h"
 #include "ring/configuration.h"
@@ -78,18 +79,18 @@ struct blob {
 
     /* Fetching: the missing chunks, or one unreadable chunk of a complete value. */
     bool fetching;
-    uint32_t repair_index;  /* The unreadable chunk that is being fetched. */
-    uint32_t unreadable;    /* 1 + the index of the last unreadable chunk; 0: none. */
-    uint16_t sender;        /* The member whose message referred to the value. */
-    unsigned tries;         /* How many members lacked the value or did not respond. */
-    uint64_t request_id;    /* The id shared by the current requests; 0: there are none. */
-    uint64_t requested_ns;  /* When the first open request was sent. */
-    uint16_t source;        /* The member to which the requests went. */
-    uint16_t open;          /* The requests in flight. */
-    uint32_t requested_end; /* All chunks below this index have been requested. */
-    uint64_t received_mask; /* Bit i: chunk have_count + i has arrived out of order. */
-    uint64_t received_ns;   /* When the fetch last made progress. */
-    uint64_t request_at_ns; /* The earliest time for the next request. */
+    uint32_t repair_index;          /* The unreadable chunk that is being fetched. */
+    uint32_t unreadable;            /* 1 + the index of the last unreadable chunk; 0: none. */
+    uint16_t sender;                /* The member whose message referred to the value. */
+    unsigned tries;                 /* How many members lacked the value or did not respond. */
+    struct pending_request request; /* The current requests share its id; 0: there are none. */
+    uint64_t requested_ns;          /* When the first open request was sent. */
+    uint16_t source;                /* The member to which the requests went. */
+    uint16_t open;                  /* The requests in flight. */
+    uint32_t requested_end;         /* All chunks below this index have been requested. */
+    uint64_t received_mask;         /* Bit i: chunk have_count + i has arrived out of order. */
+    uint64_t received_ns;           /* When the fetch last made progress. */
+    uint64_t request_at_ns;         /* The earliest time for the next request. */
     uint16_t offerers[QUORUM_REPLICAS_MAX]; /* The members that await an offer response. */
     unsigned offerers_count;
 
@@ -126,12 +127,12 @@ struct blobs {
     struct map all;                /* The values, owned, by the first 8 bytes of their id. */
     struct map reads;              /* The disk reads and syncs in flight, by id. */
     struct list busy;              /* The values that are being fetched, replicated or deleted. */
-    uint64_t at_ns;                /* When the busy values take their next step. */
+    struct timer timer;            /* Makes the busy values take their next step. */
     uint64_t throttled_until_ns;   /* When the rate limit allows the next chunk. */
     uint64_t disk_behind_until_ns; /* When to retry after too many bytes were not durable. */
     size_t sync_pending_size;      /* The chunk bytes for which no sync has been requested. */
     size_t unsynced_size;          /* The chunk bytes that are not durable yet. */
-    uint64_t read_next, request_next;
+    uint64_t read_next;
     struct deferred_queue deferred; /* The messages that wait for a fetch. */
     uint64_t extended_ns;           /* When the deadlines of their requests were last extended. */
     struct fetch_window windows[CONFIGURATION_MEMBERS_MAX]; /* By member. */
@@ -167,10 +168,6 @@ void blob_read(struct blobs *blobs, const struct blob *blob, uint32_t index,
 /* Handle the result of a disk read or sync. If a chunk is unreadable, its reader gets an error and
  * may retry; meanwhile the chunk is fetched from another replica. */
 void blob_on_read(struct blobs *blobs, uint64_t id, enum err err, struct bytes stored);
-/* Return when blobs_on_timer must run next. `context` is the struct blobs. */
-uint64_t blobs_deadline_ns(const void *context);
-/* Advance fetches and replications, and delete unused values. */
-void blobs_on_timer(void *context);
 /* Keep all values `paused_ns` longer, because the process was paused for that long. */
 void blobs_on_resume(struct blobs *blobs, uint64_t paused_ns);
 /* Restore a value from its meta record. Return ERR_MALFORMED if the record is invalid. */

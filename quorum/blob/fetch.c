@@ -38,12 +38,13 @@ struct refs {
     unsigned lost;    /* The values that are not here and not being fetched. */
 };
 
+static const struct pending_kind FETCH;
+
 static void send_offer(struct blobs *blobs, uint16_t member, const struct blob *blob)
 {
     uint8_t ref[BLOB_REF_SIZE];
     struct message message = {.type = MESSAGE_BLOB_OFFER,
                               .partition = blob->partition,
-                              .request = blob->request_id,
                               .blob_offer.ref = {ref, sizeof(ref)}};
 
     blob_ref_encode(&blob->ref, ref);
@@ -57,7 +58,6 @@ static void send_offer_response(struct blobs *blobs, uint16_t member, const stru
     uint8_t ref[BLOB_REF_SIZE];
     struct message message = {.type = MESSAGE_BLOB_OFFER_RESPONSE,
                               .partition = blob->partition,
-                              .request = blob->request_id,
                               .blob_offer_response.ref = {ref, sizeof(ref)},
                               .blob_offer_response.reason = reason};
 
@@ -71,13 +71,13 @@ static void send_request(struct blobs *blobs, uint16_t member, const struct blob
     uint8_t ref[BLOB_REF_SIZE];
     struct message message = {.type = MESSAGE_BLOB_REQUEST,
                               .partition = blob->partition,
-                              .request = blob->request_id,
+                              .request = blob->request.id,
                               .blob_request.ref = {ref, sizeof(ref)},
                               .blob_request.index = index,
                               .blob_request.reason = blob->complete ? REFUSE_UNREADABLE : 0};
 
     ASSERT(index < blob->chunks_count);
-    ASSERT(blob->request_id != 0);
+    ASSERT(blob->request.id != 0);
     blob_ref_encode(&blob->ref, ref);
     send_message(blobs->env, member, &message);
 }
@@ -119,7 +119,7 @@ static void close_requests(struct blobs *blobs, struct blob *blob, uint16_t coun
     if (count > 0) {
         blobs->windows[blob->source].open -= count;
         blob->open -= count;
-        blobs->at_ns = blobs->env->now.ns;
+        timer_set_by(blobs->env->background, &blobs->timer, blobs->env->now.ns);
     }
 }
 
@@ -127,7 +127,7 @@ static void close_requests(struct blobs *blobs, struct blob *blob, uint16_t coun
 static void cancel_requests(struct blobs *blobs, struct blob *blob)
 {
     close_requests(blobs, blob, blob->open);
-    blob->request_id = 0;
+    pending_remove(blobs->env, &blob->request);
 }
 
 /* Stop fetching, because no member can be asked. Only a stored, incomplete value is retried. */
@@ -164,9 +164,9 @@ static void request_chunks(struct blobs *blobs, struct blob *blob)
         give_up(blobs, blob);
         return;
     }
-    if (blob->request_id == 0 || blob->source != member) {
+    if (blob->request.id == 0 || blob->source != member) {
         cancel_requests(blobs, blob);
-        blob->request_id = ++blobs->request_next;
+        pending_add(env, &blob->request, &FETCH, blobs, UINT64_MAX);
         blob->requested_end = blob->complete ? blob->repair_index : blob->have_count;
         blob->source = member;
     }
@@ -210,7 +210,7 @@ static uint64_t fetch_next_ns(const struct blobs *blobs, const struct blob *blob
     if (!blob->fetching || has_all_chunks(blob)) {
         return UINT64_MAX;
     }
-    if (blob->request_id == 0) {
+    if (blob->request.id == 0) {
         return blob->request_at_ns;
     }
     bool may_request = !blob->complete && blob->requested_end < blob->chunks_count &&
@@ -287,8 +287,11 @@ static void on_progress(struct blobs *blobs, struct blob *blob)
     blob_wake(blobs, blob, MIN(fetch_next_ns(blobs, blob), blob->keep_until_ns));
 }
 
-static void on_chunk(struct blobs *blobs, struct blob *blob, const struct message *message)
+static void on_chunk(struct pending_request *request, uint16_t from, const struct message *message)
 {
+    struct blobs *blobs = request->context;
+    struct blob *blob = CONTAINER_OF(request, struct blob, request);
+    struct blob_ref ref;
     struct bytes chunk;
     uint64_t index = message->blob_chunk.index;
     bool awaited = blob->complete
@@ -296,8 +299,9 @@ static void on_chunk(struct blobs *blobs, struct blob *blob, const struct messag
                        : index >= blob->have_count && index < blob->requested_end &&
                              (blob->received_mask >> (index - blob->have_count) & 1) == 0;
 
-    if (blob->request_id != message->request || blob->request_id == 0 || !awaited) {
-        return; /* The request was cancelled. */
+    if (from != blob->source || !awaited || !blob_ref_decode(message->blob_chunk.ref, &ref) ||
+        blob_find(blobs, &ref) != blob) {
+        return;
     }
     if (!blob_chunk_verify(&blob->ref, (uint32_t)index, message->blob_chunk.stored, &chunk)) {
         blob->tries++;
@@ -318,6 +322,11 @@ static void on_chunk(struct blobs *blobs, struct blob *blob, const struct messag
     blob->requested_end = MAX(blob->requested_end, blob->have_count);
     on_progress(blobs, blob);
 }
+
+static const struct pending_kind FETCH = {
+    .responses = PENDING_RESPONSE(MESSAGE_BLOB_CHUNK),
+    .on_response = on_chunk,
+};
 
 /* -- Replicating and serving. */
 
@@ -477,8 +486,6 @@ void blob_on_message(struct blobs *blobs, uint16_t from, const struct message *m
             struct blob unknown = {.ref = ref, .partition = message->partition};
             send_offer_response(blobs, from, &unknown, REFUSE_DISK_FULL);
         }
-    } else if (blob != NULL && message->type == MESSAGE_BLOB_CHUNK) {
-        on_chunk(blobs, blob, message);
     } else if (blob != NULL) {
         on_offer_response(blobs, blob, from, message->blob_offer_response.reason == 0);
     }
@@ -494,7 +501,7 @@ uint64_t blob_step(struct blobs *blobs, struct blob *blob)
         uint16_t source = source_of(blobs, blob, blob->tries);
         bool gone = source == QUORUM_MEMBER_NONE || !env->members[source].live;
         bool late = blob->open > 0 && blob->received_ns + RESPONSE_TIMEOUT_NS <= env->now.ns;
-        if (blob->request_id != 0 && gone) {
+        if (blob->request.id != 0 && gone) {
             blob->tries++;
             cancel_requests(blobs, blob);
         } else if (late) {

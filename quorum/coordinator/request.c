@@ -296,6 +296,10 @@ static bool wait_for_suspects(struct coordinator *coordinator, struct request *r
     request_move(coordinator, request, REQUEST_AWAITING_SUSPECTS);
     round_wake_at(round, suspect_wait_deadline_ns(request));
     coordinator->env->stats.suspect_replica_waits++;
+    const struct quorum_io *io = &coordinator->env->options.io;
+    if (io->suspect_wait != NULL) {
+        io->suspect_wait(io->context);
+    }
     return true;
 }
 

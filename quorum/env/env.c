@@ -20,6 +20,16 @@ static uint64_t first_request_id(uint64_t seed)
     return prng_next(&prng) >> 3; /* The top three bits mark the kind of request. */
 }
 
+static void enter(void *context, struct now now)
+{
+    env_enter(context, now);
+}
+
+static void leave(void *context)
+{
+    env_leave(context);
+}
+
 void env_init(struct env *env, const struct options *config, const struct quorum_options *options,
               struct dispatcher dispatcher)
 {
@@ -39,8 +49,12 @@ void env_init(struct env *env, const struct options *config, const struct quorum
     prng_init(&env->prng, options->hash_seed ^ 0x9e3779b97f4a7c15U);
     env->members = mem_alloc_zero(options->members_count, sizeof(struct member));
     placement_init(env);
-    env->timers = mem_alloc(sizeof(*env->timers));
-    timers_init(env->timers);
+    env->timers = timers_new(
+        (struct timers_options){enter, leave, env, .rank = TIMER_RANK_REQUESTS, .repeats = true});
+    env->background = timers_new((struct timers_options){enter, leave, env, .rank = 0});
+    if (options->timers != NULL) {
+        timers_join(env->timers, options->timers);
+    }
     pending_init(env);
     range_scans_init(env);
 }
@@ -49,8 +63,8 @@ void env_release(struct env *env)
 {
     range_scans_release(env);
     pending_release(env);
-    timers_release(env->timers);
-    mem_free(env->timers);
+    timers_free(env->background);
+    timers_free(env->timers);
     placement_release(env);
     mem_free(env->members);
     arena_release(&env->step);
@@ -91,6 +105,9 @@ void env_leave(struct env *env)
 
 void env_serve(struct env *env)
 {
+    if (!env->serving) {
+        timers_join(env->background, env->timers);
+    }
     env->serving = true;
     wall_clock_start(env);
 }

@@ -68,7 +68,8 @@ struct env {
     uint64_t id_last; /* The request id that was issued last. */
     struct pending_table pending;
     struct timers *timers;
-    struct map scans; /* Disk scans in flight, by id: range_scan.h. */
+    struct timers *background; /* Each has a rank. None fires before recovery has ended. */
+    struct map scans;          /* Disk scans in flight, by id: range_scan.h. */
     uint64_t scan_last;
     struct dispatcher dispatcher;
 };
@@ -87,7 +88,7 @@ void env_set_now(struct env *env, struct now now);
 void env_enter(struct env *env, struct now now);
 /* End the step that env_enter began. */
 void env_leave(struct env *env);
-/* Record that recovery has ended. */
+/* Record that recovery has ended, and start the timers of `background`. */
 void env_serve(struct env *env);
 /* Record that the process has just resumed from a pause. */
 void env_on_resume(struct env *env, uint64_t paused_ns);

@@ -4,6 +4,7 @@
 
 #include "base/bytes.h"
 #include "base/err.h"
+#include "base/timers.h"
 #include "quorum/record/txn_request.h"
 
 struct message;
@@ -17,10 +18,20 @@ enum {
     QUORUM_FAMILY_BLOB = 4,
 };
 
-/* The time of a step: monotonic ns and Unix ms. */
-struct now {
-    uint64_t ns;
-    int64_t wall_ms;
+/* The order of the timers of a node that are due together (base/timers.h). The connections come
+ * first, because a late tick must be noticed before any timeout. Background work comes last. */
+enum timer_rank {
+    TIMER_RANK_PEERS,
+    TIMER_RANK_CLIENTS,
+    TIMER_RANK_REQUESTS,
+    TIMER_RANK_ANTI_ENTROPY,
+    TIMER_RANK_SWEEP,
+    TIMER_RANK_TRANSFERS,
+    TIMER_RANK_HINTS,
+    TIMER_RANK_SCRUB,
+    TIMER_RANK_DISK_SCAN,
+    TIMER_RANK_BLOBS,
+    TIMER_RANK_RECOVERY,
 };
 
 /* One entry that a disk scan returned. */
@@ -63,6 +74,8 @@ struct quorum_io {
     /* `member` knows a newer epoch of the partition. The node should fetch the configuration and
      * apply it after the current step. The call repeats until then. May be NULL. */
     void (*behind)(void *context, uint16_t member, uint16_t partition, uint64_t epoch);
+    /* quorum_suspect_waits has increased. The function must not call the quorum. May be NULL. */
+    void (*suspect_wait)(void *context);
     /* The local copy of a key has expired. */
     void (*expired)(void *context, struct bytes key);
     /* A key of quorum_subscribe may have changed. */

@@ -16,5 +16,6 @@ struct quorum_options {
     uint64_t hash_seed;        /* Random; seeds hash tables and request ids. */
     const struct place *place; /* The initial placement; read only during initialization. */
     struct budget *budget;     /* Borrowed. The memory of transactions; NULL: no limit. */
+    struct timers *timers;     /* The node's, borrowed. NULL: the quorum has a heap of its own. */
     struct quorum_io io;
 };

@@ -107,6 +107,13 @@ struct pending_request *pending_find(const struct env *env, const struct pending
     return request != NULL && request->kind == kind ? request : NULL;
 }
 
+bool pending_is_background(const struct env *env, uint64_t id)
+{
+    const struct pending_request *request = map_get(&env->pending.by_id, id);
+
+    return request != NULL && request->kind->on_timeout == NULL;
+}
+
 struct pending_iterator pending_iterate(struct env *env, const struct pending_kind *kind)
 {
     uint64_t *ids = ARENA_ARRAY(&env->step, uint64_t, env->pending.by_id.count);

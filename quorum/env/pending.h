@@ -92,6 +92,8 @@ void pending_wake_at(struct env *env, struct pending_request *request, uint64_t 
 /* Return the request with this id, or NULL if there is none or it is of another kind. */
 struct pending_request *pending_find(const struct env *env, const struct pending_kind *kind,
                                      uint64_t id);
+/* Return true if the request with this id is background work, which has no deadline. */
+bool pending_is_background(const struct env *env, uint64_t id);
 /* Begin an iteration over the requests of `kind`, or over all if it is NULL. The iterator is valid
  * until the step ends, and omits the requests that are added or renumbered meanwhile. */
 struct pending_iterator pending_iterate(struct env *env, const struct pending_kind *kind);

@@ -55,6 +55,13 @@ enum {
 
 static void scan_start(struct sweep *sweep, uint32_t slot, uint32_t slot_end, bool counting);
 static void load_key(struct sweep *sweep, struct bytes key, bool is_indexing);
+static void on_timer(void *context, struct timer *timer);
+
+static void set_next(struct sweep *sweep, uint64_t at_ns)
+{
+    sweep_schedule_set_next(sweep->schedule, at_ns);
+    timer_set(sweep->env->background, &sweep->timer, at_ns);
+}
 
 void sweep_init(struct sweep *sweep, struct vnode_layer *layer, struct blobs *blobs,
                 struct coordinator *coordinator, struct page_gc *page_gc)
@@ -72,8 +79,10 @@ void sweep_init(struct sweep *sweep, struct vnode_layer *layer, struct blobs *bl
         .blobs = blobs,
         .coordinator = coordinator,
         .page_gc = page_gc,
+        .timer = {.fire = on_timer, .context = sweep, .rank = TIMER_RANK_SWEEP},
     };
     buf_init(&sweep->from_key, SIZE_MAX);
+    set_next(sweep, 0);
 }
 
 void sweep_release(struct sweep *sweep)
@@ -279,8 +288,7 @@ static void scan_failed(struct sweep *sweep, enum err err)
     }
     summary_forget_changes(sweep->summary);
     sweep->scan_id = 0;
-    sweep_schedule_set_next(sweep->schedule,
-                            sweep->env->now.ns + (uint64_t)SWEEP_FAILED_MS * 1000000);
+    set_next(sweep, sweep->env->now.ns + (uint64_t)SWEEP_FAILED_MS * 1000000);
 }
 
 /* Return the pause before the next scan, which is short while expiry is overdue. */
@@ -362,7 +370,7 @@ static void sweep_on_scan(void *context, uint64_t id, enum err err,
         scan_start(sweep, next, next + 1, false);
         return;
     }
-    sweep_schedule_set_next(sweep->schedule, sweep->env->now.ns + pause_ns(sweep));
+    set_next(sweep, sweep->env->now.ns + pause_ns(sweep));
 }
 
 /* Return the keys per expiry scan while clients are active. The limit grows while the sweep falls
@@ -412,18 +420,11 @@ static void scan_start(struct sweep *sweep, uint32_t slot, uint32_t slot_end, bo
     sweep->slot_end = slot_end;
     sweep->counting = counting;
     sweep->scan_id = ++sweep->scan_next;
-    sweep_schedule_set_next(sweep->schedule, UINT64_MAX);
+    set_next(sweep, UINT64_MAX);
     sweep->retries = 0;
     uint32_t keys_max = scan_keys_max(sweep, counting);
     range_scan(env, (struct scan_waiter){sweep_on_scan, sweep, sweep->scan_id},
                (struct scan_range){from, to, keys_max, SWEEP_BYTES_MAX});
-}
-
-uint64_t sweep_deadline_ns(const void *context)
-{
-    const struct sweep *sweep = context;
-
-    return sweep->schedule->next_ns;
 }
 
 /* Scan the next slots that are due. Return false if none is due. */
@@ -439,11 +440,12 @@ static bool scan_next_due(struct sweep *sweep)
     return true;
 }
 
-void sweep_on_timer(void *context)
+static void on_timer(void *context, struct timer *timer)
 {
     struct sweep *sweep = context;
     struct env *env = sweep->env;
 
+    (void)timer;
     ASSERT(sweep->scan_id == 0);
     if (wall_clock_ms(env) < sweep->wall_ms) {
         sweep_schedule_on_clock_set_back(sweep->schedule);
@@ -453,8 +455,7 @@ void sweep_on_timer(void *context)
         summary_begin_pass(sweep->summary);
         if (sweep->commit->batch_open && !MUTANT(count_open_batch)) {
             /* The scan must see all earlier writes, so wait for the open batch to close. */
-            sweep_schedule_set_next(sweep->schedule,
-                                    env->now.ns + (uint64_t)SWEEP_WRITTEN_MS * 1000000);
+            set_next(sweep, env->now.ns + (uint64_t)SWEEP_WRITTEN_MS * 1000000);
             return;
         }
         scan_start(sweep, sweep->summary->first_pass, SLOTS_COUNT, true);
@@ -462,8 +463,7 @@ void sweep_on_timer(void *context)
     }
     /* A range tombstone must not miss the keys of the open batch. */
     if (sweep->vnodes->range_tombstones_count > 0 && sweep->commit->batch_open) {
-        sweep_schedule_set_next(sweep->schedule,
-                                env->now.ns + (uint64_t)SWEEP_WRITTEN_MS * 1000000);
+        set_next(sweep, env->now.ns + (uint64_t)SWEEP_WRITTEN_MS * 1000000);
         return;
     }
     bool due = sweep->schedule->earliest_ms <= wall_clock_ms(env) ||
@@ -472,7 +472,7 @@ void sweep_on_timer(void *context)
         return;
     }
     sweep->idle_ns = env->now.ns;
-    sweep_schedule_set_next(sweep->schedule, env->now.ns + (uint64_t)SWEEP_IDLE_MS * 1000000);
+    set_next(sweep, env->now.ns + (uint64_t)SWEEP_IDLE_MS * 1000000);
 }
 
 void sweep_serve(struct sweep *sweep)

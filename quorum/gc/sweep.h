@@ -8,6 +8,7 @@
 #pragma once
 
 #include "base/bytes.h"
+#include "base/timers.h"
 
 struct blobs;
 struct commit;
@@ -38,6 +39,8 @@ struct sweep {
     struct coordinator *coordinator;
     struct page_gc *page_gc;
 
+    struct timer timer; /* Starts the next scan. */
+
     /* The scan in flight. */
     uint64_t scan_id; /* 0: there is none. */
     uint64_t scan_next;
@@ -58,10 +61,6 @@ void sweep_init(struct sweep *sweep, struct vnode_layer *layer, struct blobs *bl
                 struct coordinator *coordinator, struct page_gc *page_gc);
 /* Free the sweep's memory. */
 void sweep_release(struct sweep *sweep);
-/* Return when sweep_on_timer must run next. `context` is the struct sweep. */
-uint64_t sweep_deadline_ns(const void *context);
-/* Start the next scan of the first pass, or of the slots that are due. */
-void sweep_on_timer(void *context);
 /* Record that recovery has ended, and the sweep may begin. */
 void sweep_serve(struct sweep *sweep);
 /* Expire the versions of one key and collect its tombstones, now or once its record is loaded. */

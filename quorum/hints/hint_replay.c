@@ -10,6 +10,9 @@
 #include "quorum/env/send.h"
 #include "quorum/hints/hint_store.h"
 #include "quorum/vnode/commit.h"
+#include "quorum/vnode/observer.h"
+
+#include <string.h>
 
 enum {
     WINDOW_BYTES = 256 * 1024,
@@ -20,6 +23,15 @@ enum {
 };
 
 static const uint64_t MILLI = 1000000;
+
+/* A hint that was sent and not yet acknowledged. */
+struct hint_sent {
+    struct pending_request request;
+    uint16_t target, to;
+    uint64_t sequence, size;
+};
+
+static void deliver(struct hints *hints);
 
 /* -- The rate limit: a token bucket of bytes. */
 
@@ -67,9 +79,99 @@ static bool deliverable(const struct hints *hints, uint16_t index)
 {
     const struct hint_target *target = &hints->targets[index];
 
-    return hints->env->serving && target->count > 0 && target->scan_id == 0 &&
+    return target->count > 0 && target->scan_id == 0 &&
            (hints->env->members[index].live || is_removed(hints, index)) &&
            !MUTANT(hint_never_delivered);
+}
+
+/* Set the timer for the next window to read or to abandon. */
+static void schedule(struct hints *hints)
+{
+    uint64_t at_ns = UINT64_MAX;
+    /* An operator may raise the rate meanwhile. */
+    uint64_t tokens_ns = MIN(tokens_at_ns(hints), hints->env->now.ns + RETRY_MS * MILLI);
+
+    for (uint16_t i = 0; i < hints->env->options.members_count; i++) {
+        const struct hint_target *target = &hints->targets[i];
+        if (target->sent_count > 0) {
+            at_ns = MIN(at_ns, target->window_end_ns);
+        } else if (deliverable(hints, i)) {
+            at_ns = MIN(at_ns, MAX(target->retry_at_ns, tokens_ns));
+        }
+    }
+    timer_set(hints->env->background, &hints->timer, at_ns);
+}
+
+/* -- The window. */
+
+static void sent_free(struct hints *hints, struct hint_sent *sent)
+{
+    if (sent != NULL) {
+        pending_remove(hints->env, &sent->request);
+        mem_free(sent);
+    }
+}
+
+/* Stop waiting for the hints in flight, and start again with the first hint. */
+static void window_abandon(struct hint_target *target)
+{
+    target->stale_count += target->sent_count;
+    target->sent_count = 0;
+    target->cursor = 0;
+}
+
+static void on_response(struct pending_request *request, uint16_t from,
+                        const struct message *message)
+{
+    struct hints *hints = request->context;
+    struct hint_sent *sent = CONTAINER_OF(request, struct hint_sent, request);
+    struct hint_target *target = &hints->targets[sent->target];
+    unsigned i = 0;
+
+    while (i < target->sent_count && target->window[i] != sent) {
+        i++;
+    }
+    if (i == target->sent_count || from != sent->to) {
+        return;
+    }
+    target->window[i] = target->window[--target->sent_count];
+    if (message->type == MESSAGE_ACKS || message->refusal.reason == REFUSE_LATE) {
+        hint_drop(hints, sent->target, sent->sequence, sent->size, HINT_DELIVERED);
+    } else {
+        target->retry_at_ns = hints->env->now.ns + RETRY_MS * MILLI;
+    }
+    sent_free(hints, sent);
+    deliver(hints);
+}
+
+static const struct pending_kind DELIVERY = {
+    .responses = PENDING_RESPONSE(MESSAGE_ACKS) | PENDING_RESPONSE(MESSAGE_REFUSE),
+    .on_response = on_response,
+};
+
+/* Add a hint to its target's window. A hint that is among the `stale` ones is taken from there and
+ * keeps its id, so that a link that needs longer than the timeout still makes progress. */
+static struct hint_sent *window_add(struct hints *hints, const struct hint *hint,
+                                    struct hint_sent *stale[HINT_WINDOW])
+{
+    struct hint_target *target = &hints->targets[hint->target];
+    struct hint_sent *sent = NULL;
+
+    for (unsigned i = 0; i < HINT_WINDOW && sent == NULL; i++) {
+        if (stale[i] != NULL && stale[i]->sequence == hint->sequence) {
+            sent = stale[i];
+            stale[i] = NULL;
+        }
+    }
+    if (sent == NULL) {
+        sent = mem_alloc(sizeof(*sent));
+        *sent = (struct hint_sent){.target = hint->target, .sequence = hint->sequence};
+        pending_add(hints->env, &sent->request, &DELIVERY, hints, UINT64_MAX);
+    }
+    ASSERT(target->sent_count < HINT_WINDOW);
+    target->window[target->sent_count++] = sent;
+    target->window_end_ns = hints->env->now.ns + WINDOW_TIMEOUT_MS * MILLI;
+    return sent;
 }
 
 /* -- Sending. */
@@ -94,15 +196,14 @@ static uint16_t destination(const struct hints *hints, const struct hint *hint)
     return QUORUM_MEMBER_NONE;
 }
 
-static bool hint_send(struct hints *hints, const struct hint *hint, uint64_t size)
+static bool hint_send(struct hints *hints, const struct hint *hint, uint64_t size,
+                      struct hint_sent *stale[HINT_WINDOW])
 {
     struct env *env = hints->env;
-    struct hint_target *target = &hints->targets[hint->target];
     uint16_t to = destination(hints, hint);
     struct message write = {
         .type = MESSAGE_WRITE,
         .partition = partition_of_key(env, hint->key),
-        .request = hints->ids | (uint32_t)hint->sequence,
         .key = hint->key,
         .write.versions = &hint->version,
         .write.versions_count = 1,
@@ -118,13 +219,13 @@ static bool hint_send(struct hints *hints, const struct hint *hint, uint64_t siz
         return false;
     }
     hints->tokens -= (int64_t)size;
-    ASSERT(target->sent_count < HINT_WINDOW);
-    target->window[target->sent_count++] =
-        (struct hint_sent){write.request, to, hint->sequence, size};
-    target->window_end_ns = env->now.ns + WINDOW_TIMEOUT_MS * MILLI;
+    struct hint_sent *sent = window_add(hints, hint, stale);
+    sent->to = to;
+    sent->size = size;
+    write.request = sent->request.id;
     send_message(env, to, &write);
     if (MUTANT(hint_dropped_before_ack)) {
-        hint_on_ack(hints, to, write.request);
+        on_response(&sent->request, to, &(struct message){.type = MESSAGE_ACKS});
     }
     return true;
 }
@@ -138,6 +239,39 @@ static struct hint_target *target_of_scan(struct hints *hints, uint64_t id)
         }
     }
     return NULL;
+}
+
+static void window_send(struct hints *hints, struct hint_target *target,
+                        const struct quorum_scanned *entries, size_t count)
+{
+    struct env *env = hints->env;
+    struct hint_sent *stale[HINT_WINDOW] = {0};
+
+    memcpy(stale, target->window, target->stale_count * sizeof(stale[0]));
+    target->stale_count = 0;
+    if (target->cursor == 0) {
+        target->oldest_ms = INT64_MAX;
+    }
+    for (size_t i = 0; i < count && i < HINT_WINDOW; i++) {
+        uint64_t size = entries[i].key.size + entries[i].value.size;
+        struct hint hint;
+        enum err err = hint_decode(entries[i].key, entries[i].value, &env->step, &hint);
+        if (err != OK) {
+            env_log(env, 3, "dropped an unreadable hint: %s; anti-entropy will deliver the write",
+                    err_text(err));
+            hint_drop(hints, (uint16_t)(target - hints->targets), be64_at(entries[i].key.data + 2),
+                      size, HINT_CORRUPT);
+            continue;
+        }
+        target->oldest_ms = MIN(target->oldest_ms, hint.stored_ms);
+        target->cursor = hint.sequence + 1;
+        if (!hint_send(hints, &hint, size, stale)) {
+            target->retry_at_ns = env->now.ns + RETRY_MS * MILLI;
+        }
+    }
+    for (unsigned i = 0; i < HINT_WINDOW; i++) {
+        sent_free(hints, stale[i]);
+    }
 }
 
 static void hint_on_scan(void *context, uint64_t id, enum err err,
@@ -158,28 +292,10 @@ static void hint_on_scan(void *context, uint64_t id, enum err err,
     if (err != OK || count == 0) {
         target->cursor = 0;
         target->retry_at_ns = env->now.ns + RETRY_MS * MILLI;
-        return;
+    } else {
+        window_send(hints, target, entries, count);
     }
-    if (target->cursor == 0 && count > 0) {
-        target->oldest_ms = INT64_MAX;
-    }
-    for (size_t i = 0; i < count && i < HINT_WINDOW; i++) {
-        uint64_t size = entries[i].key.size + entries[i].value.size;
-        struct hint hint;
-        err = hint_decode(entries[i].key, entries[i].value, &env->step, &hint);
-        if (err != OK) {
-            env_log(env, 3, "dropped an unreadable hint: %s; anti-entropy will deliver the write",
-                    err_text(err));
-            hint_drop(hints, (uint16_t)(target - hints->targets), be64_at(entries[i].key.data + 2),
-                      size, HINT_CORRUPT);
-            continue;
-        }
-        target->oldest_ms = MIN(target->oldest_ms, hint.stored_ms);
-        target->cursor = hint.sequence + 1;
-        if (!hint_send(hints, &hint, size)) {
-            target->retry_at_ns = env->now.ns + RETRY_MS * MILLI;
-        }
-    }
+    schedule(hints);
 }
 
 static void window_read(struct hints *hints, uint16_t index)
@@ -202,22 +318,22 @@ static void window_read(struct hints *hints, uint16_t index)
                                          (uint32_t)MIN(bytes, (uint64_t)WINDOW_BYTES)});
 }
 
-void hint_on_timer(void *context)
+/* Abandon the overdue windows, and read the next ones. */
+static void deliver(struct hints *hints)
 {
-    struct hints *hints = context;
     struct env *env = hints->env;
 
     if (hints->count == 0) {
+        timer_cancel(env->background, &hints->timer);
         return;
     }
     tokens_fill(hints);
     for (uint16_t i = 0; i < env->options.members_count; i++) {
         struct hint_target *target = &hints->targets[i];
         if (target->sent_count > 0 && target->window_end_ns <= env->now.ns) {
-            target->sent_count = 0; /* The window has timed out: start again with the first hint. */
-            target->cursor = 0;
+            window_abandon(target);
         }
-        bool due = deliverable(hints, i) && target->sent_count == 0 &&
+        bool due = env->serving && deliverable(hints, i) && target->sent_count == 0 &&
                    target->retry_at_ns <= env->now.ns && hints->tokens > 0;
         if (due && hints->commit->batch_open) {
             /* A scan could still find hints that the open batch deletes, and they would be dropped
@@ -227,68 +343,40 @@ void hint_on_timer(void *context)
             window_read(hints, i);
         }
     }
+    schedule(hints);
 }
 
-uint64_t hint_deadline_ns(const void *context)
-{
-    const struct hints *hints = context;
+/* -- Events. */
 
-    if (hints->count == 0) {
-        return UINT64_MAX;
-    }
-    uint64_t deadline = UINT64_MAX, tokens_ns = tokens_at_ns(hints);
-    for (uint16_t i = 0; i < hints->env->options.members_count; i++) {
-        const struct hint_target *target = &hints->targets[i];
-        if (target->sent_count > 0) {
-            deadline = MIN(deadline, target->window_end_ns);
-        } else if (deliverable(hints, i)) {
-            deadline = MIN(deadline, MAX(target->retry_at_ns, tokens_ns));
-        }
-    }
-    return deadline;
+static void on_timer(void *context, struct timer *timer)
+{
+    (void)timer;
+    deliver(context);
 }
 
-/* -- Responses. */
-
-/* Remove a hint from its window. Return false if no such hint is in flight to `from`. */
-static bool window_take(struct hints *hints, uint16_t from, uint64_t id, uint16_t *index,
-                        struct hint_sent *out)
+/* A target may have ceased to be a replica. */
+static void on_replicas(void *context, uint16_t partition)
 {
-    for (uint16_t i = 0; i < hints->env->options.members_count; i++) {
-        struct hint_target *target = &hints->targets[i];
-        ASSERT(target->sent_count <= HINT_WINDOW);
-        for (unsigned k = 0; k < target->sent_count; k++) {
-            if (target->window[k].id == id && target->window[k].to == from) {
-                *index = i;
-                *out = target->window[k];
-                target->window[k] = target->window[--target->sent_count];
-                return true;
-            }
-        }
-    }
-    return false;
-}
+    struct hints *hints = context;
 
-void hint_on_ack(struct hints *hints, uint16_t from, uint64_t id)
-{
-    struct hint_sent sent;
-    uint16_t index;
-
-    ASSERT(id >> 63 != 0);
-    if (window_take(hints, from, id, &index, &sent)) {
-        hint_drop(hints, index, sent.sequence, sent.size, HINT_DELIVERED);
-        hint_on_timer(hints);
+    (void)partition;
+    if (hints->count > 0) {
+        timer_set_by(hints->env->background, &hints->timer, hints->env->now.ns);
     }
 }
 
-void hint_on_refuse(struct hints *hints, uint16_t from, uint64_t id)
+void hint_replay_init(struct hints *hints)
 {
-    struct hint_sent sent;
-    uint16_t index;
+    hints->timer = (struct timer){.fire = on_timer, .context = hints, .rank = TIMER_RANK_HINTS};
+    vnodes_observe(hints->vnodes,
+                   (struct vnode_observer){.context = hints, .on_replicas = on_replicas});
+}
 
-    ASSERT(id >> 63 != 0);
-    if (window_take(hints, from, id, &index, &sent)) {
-        hints->targets[index].retry_at_ns = hints->env->now.ns + RETRY_MS * MILLI;
+void hint_replay_release(struct hints *hints)
+{
+    for (struct pending_request *request;
+         (request = pending_first(hints->env, &DELIVERY)) != NULL;) {
+        sent_free(hints, CONTAINER_OF(request, struct hint_sent, request));
     }
 }
 
@@ -302,10 +390,9 @@ void hint_on_member(struct hints *hints, uint16_t member, bool live, bool fresh)
      * kept, because a window that fills the send queue would otherwise be repeated forever. A
      * running scan is cancelled, because its hints may yet be merged into later ones. */
     target->scan_id = 0;
-    if (live) {
-        target->sent_count = fresh ? 0 : target->sent_count;
-        target->cursor = fresh ? 0 : target->cursor;
-        target->retry_at_ns = 0;
-        hint_on_timer(hints);
+    if (live && fresh) {
+        window_abandon(target);
     }
+    target->retry_at_ns = live ? 0 : target->retry_at_ns;
+    deliver(hints);
 }

@@ -10,14 +10,9 @@
 
 struct hints;
 
+/* Prepare the delivery of `hints`, which hints_init has initialized. */
+void hint_replay_init(struct hints *hints);
+/* Forget the hints in flight. They stay stored. */
+void hint_replay_release(struct hints *hints);
 /* Start or pause the delivery to `member`. `fresh` means that the connection is a new one. */
 void hint_on_member(struct hints *hints, uint16_t member, bool live, bool fresh);
-/* Delete the hint that `from` has acknowledged. Delivery ids have the top bit set; an unknown id is
- * ignored. */
-void hint_on_ack(struct hints *hints, uint16_t from, uint64_t id);
-/* Schedule another attempt for a hint that `from` has refused. An unknown id is ignored. */
-void hint_on_refuse(struct hints *hints, uint16_t from, uint64_t id);
-/* Return when hint_on_timer has work, or UINT64_MAX. `context` is the struct hints. */
-uint64_t hint_deadline_ns(const void *context);
-/* Expire overdue windows and read the next ones. `context` is the struct hints. */
-void hint_on_timer(void *context);

@@ -8,7 +8,6 @@
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
-#include "quorum/hints/hint_replay.h"
 #include "quorum/replica/ack.h"
 #include "quorum/vnode/commit.h"
 #include "quorum/vnode/layer.h"
@@ -200,10 +199,6 @@ void hints_init(struct hints *hints, struct vnode_layer *layer)
     }
     map_init(&hints->notes);
     buf_init(&hints->corrupt, SIZE_MAX);
-    /* A late acknowledgement for an earlier process must not match a delivery of this one. */
-    struct prng prng;
-    prng_init(&prng, hints->env->options.hash_seed ^ 0x68696e7473303031U);
-    hints->ids = 1ULL << 63 | prng_next(&prng) >> 33 << 32;
 }
 
 void hints_set_members(struct hints *hints, uint16_t count)
@@ -247,7 +242,9 @@ static void hint_count(struct hints *hints, const struct hint *hint, uint64_t si
     ASSERT(hint->target < hints->env->options.members_count);
     target->oldest_ms =
         target->count == 0 ? hint->stored_ms : MIN(target->oldest_ms, hint->stored_ms);
-    target->count++;
+    if (target->count++ == 0) {
+        timer_set_by(hints->env->background, &hints->timer, hints->env->now.ns);
+    }
     target->bytes += size;
     hints->count++;
     hints->bytes += size;
@@ -463,7 +460,4 @@ void hint_on_message(struct hints *hints, uint16_t from, const struct message *m
     }
     uint64_t sequence = commit_newest(hints->commit);
     replica_ack(hints->vnodes, from, message, MUTANT(hint_acked_unsynced) ? 0 : sequence);
-    if (env->members[hint.target].live) {
-        hint_on_timer(hints); /* The target is down only for the coordinator. */
-    }
 }

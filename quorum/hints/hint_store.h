@@ -22,6 +22,7 @@
 #include "base/err.h"
 #include "base/list.h"
 #include "base/map.h"
+#include "quorum/env/pending.h"
 #include "quorum/record/dotset.h"
 #include "quorum/record/object.h"
 
@@ -54,13 +55,6 @@ enum hint_end { HINT_DELIVERED, HINT_JOINED, HINT_CORRUPT };
 
 enum { HINT_WINDOW = 64, HINT_NOTES_MAX = 16384 };
 
-/* A hint in flight. */
-struct hint_sent {
-    uint64_t id;
-    uint16_t to;
-    uint64_t sequence, size;
-};
-
 /* The pending hints for one member. */
 struct hint_target {
     uint64_t count, bytes;
@@ -72,8 +66,9 @@ struct hint_target {
     uint64_t window_end_ns; /* When the hints in flight time out. */
     uint64_t checked_at;    /* env->replica_changes when `is_replica` was computed. */
     bool is_replica;        /* The member replicates at least one partition. */
-    struct hint_sent window[HINT_WINDOW];
-    unsigned sent_count;
+    struct hint_sent *window[HINT_WINDOW]; /* Owned by hint_replay.c. */
+    unsigned sent_count;                   /* The first entries of `window` are in flight. */
+    unsigned stale_count; /* Or they were abandoned, and keep their ids for the next window. */
 };
 
 /* The hints that this node stores for other members. */
@@ -89,7 +84,7 @@ struct hints {
     unsigned notes_count;
     int64_t tokens; /* The bytes that may be sent now; negative after a burst. */
     uint64_t tokens_at_ns;
-    uint64_t ids;       /* The upper half of delivery ids: a set bit and 31 random bits. */
+    struct timer timer; /* Runs the delivery: hint_replay.h. */
     bool full;          /* The size limit has been logged. */
     struct buf corrupt; /* Corrupt hints found in recovery: length u32 and key each. */
     uint64_t scan_next;

@@ -337,7 +337,7 @@ MESSAGE(32, CHUNK_REQUEST, chunk_request, NO_KEY, EPOCH_FENCED,
 
 /* Partition transfer: all keys of a range, in order, or the digests of the remaining slots. */
 MESSAGE(33, CHUNK, chunk, NO_KEY, EPOCH_ANY,
-        transfer_on_chunk, &quorum->transfers, true,
+        pending_on_response, &quorum->env, true,
     FIELD_BYTES(1, watermark) /* The sender's GC watermark, as stored; empty if it has none. */
     FIELD_BYTES(2, last)      /* The end of the range, as a cursor, unless `complete`. */
     /* All that the sender holds. Each is actor u64, counter u64, timestamp u64, database u8 and the
@@ -369,7 +369,7 @@ MESSAGE(35, SCRUB, scrub, NO_KEY, EPOCH_SAME,
 
 /* The slot checksums of a partition, or the permission to rebuild. */
 MESSAGE(36, SCRUB_RESPONSE, scrub_response, NO_KEY, EPOCH_SAME,
-        scrub_on_response, &quorum->scrub, true,
+        pending_on_response, &quorum->env, true,
     FIELD_NUMBER(1, enum refuse_reason, reason, .max = 255) /* Not 0: the request is refused. */
     FIELD_POINTER(2, message_clock, clock) /* The sender's dot set, only with a permission. */
     FIELD_NUMBER(3, uint64_t, digest)      /* Of the sender's dot set. */
@@ -389,7 +389,7 @@ MESSAGE(37, BLOB_REQUEST, blob_request, NO_KEY, EPOCH_ANY,
 
 /* One chunk of a large value. */
 MESSAGE(38, BLOB_CHUNK, blob_chunk, NO_KEY, EPOCH_ANY,
-        blob_on_message, &quorum->blobs, true,
+        pending_on_response, &quorum->env, true,
     FIELD_BYTES(1, ref, .min = BLOB_REF_SIZE, .max = BLOB_REF_SIZE)
     FIELD_NUMBER(2, uint64_t, index)
     FIELD_BYTES(3, stored) /* The chunk in its stored form; empty if the sender lacks it. */)

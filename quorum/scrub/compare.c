@@ -51,6 +51,10 @@ enum {
     NO_MAJORITY_MS = 10000,
 };
 
+static const struct pending_kind COMPARISON;
+
+static void on_timer(void *context, struct timer *timer);
+
 static void on_replicas(void *context, uint16_t partition)
 {
     struct scrub *scrub = context;
@@ -58,10 +62,11 @@ static void on_replicas(void *context, uint16_t partition)
 
     *comparison = (struct comparison){.confirmed_ns = comparison->confirmed_ns};
     if (scrub->partition == partition) {
-        scrub->request = 0; /* The responses would come from the previous replicas. */
+        pending_remove(scrub->env,
+                       &scrub->request); /* The responses would come from the previous replicas. */
     }
     if (scrub->turn.partition == partition) {
-        scrub->turn.request = 0;
+        pending_remove(scrub->env, &scrub->turn.request);
     }
 }
 
@@ -69,7 +74,7 @@ static void on_recheck(void *context)
 {
     struct scrub *scrub = context;
 
-    scrub->at_ns = MAX(scrub->env->now.ns, (uint64_t)1);
+    timer_set(scrub->env->background, &scrub->timer, MAX(scrub->env->now.ns, (uint64_t)1));
 }
 
 void scrub_init(struct scrub *scrub, struct vnode_layer *layer, struct anti_entropy *anti_entropy,
@@ -88,7 +93,9 @@ void scrub_init(struct scrub *scrub, struct vnode_layer *layer, struct anti_entr
         .sweep = anti_entropy->sweep,
         .orphan_scan = anti_entropy->orphan_scan,
         .disk_scan = disk_scan,
+        .timer = {.fire = on_timer, .context = scrub, .rank = TIMER_RANK_SCRUB},
     };
+    timer_set(scrub->env->background, &scrub->timer, 0);
     scrub->comparisons =
         mem_alloc_zero(scrub->env->options.partitions_count, sizeof(struct comparison));
     scrub->verdicts = mem_alloc_zero(SLOTS_COUNT, sizeof(scrub->verdicts[0]));
@@ -204,7 +211,7 @@ static void compare_begin(struct scrub *scrub, uint16_t partition)
 
     ASSERT(partition < env->options.partitions_count);
     scrub->partition = partition;
-    scrub->request = SCRUB_ID | ++scrub->request_next;
+    pending_remove(env, &scrub->request);
     scrub->responded_mask = 0;
     scrub->requested_ns = env->now.ns;
     scrub->latest_ms = latest_wall_ms(scrub, 0);
@@ -216,14 +223,14 @@ static void compare_begin(struct scrub *scrub, uint16_t partition)
     bool some = present > 1 && self >= 0 && (scrub->requested_mask >> self & 1) != 0 &&
                 health_is_unverified(scrub->health, partition);
     if (!all && !some) {
-        scrub->request = 0; /* The comparison must wait for the other replicas. */
-        return;
+        return; /* The comparison must wait for the other replicas. */
     }
+    pending_add(env, &scrub->request, &COMPARISON, scrub, UINT64_MAX);
     for (unsigned i = 0; i < count; i++) {
         if (replicas[i] != env->options.self && (scrub->requested_mask >> i & 1) != 0) {
             struct message request = {.type = MESSAGE_SCRUB,
                                       .partition = partition,
-                                      .request = scrub->request,
+                                      .request = scrub->request.id,
                                       .scrub.wall_ms = local_wall_ms(scrub),
                                       .scrub.no_majority =
                                           scrub->comparisons[partition].no_majority};
@@ -242,15 +249,18 @@ static void expedite(struct scrub *scrub, uint32_t partition, uint32_t count)
     }
     scrub->next = partition;
     scrub->expedited_count = count;
-    scrub->at_ns = MIN(scrub->at_ns, scrub->env->now.ns + (uint64_t)EXPEDITED_MS * 1000000);
+    timer_set_by(scrub->env->background, &scrub->timer,
+                 scrub->env->now.ns + (uint64_t)EXPEDITED_MS * 1000000);
 }
 
 void scrub_expedite(struct scrub *scrub, uint32_t partition, uint32_t count)
 {
-    /* Skip the delay after a start. */
-    scrub->at_ns = scrub->at_ns == 0 ? UINT64_MAX : scrub->at_ns;
+    if (scrub->timer.at_ns == 0) { /* Skip the delay after a start. */
+        timer_cancel(scrub->env->background, &scrub->timer);
+    }
     expedite(scrub, partition, MIN(count, scrub->env->options.partitions_count));
-    scrub->at_ns = MIN(scrub->at_ns, scrub->env->now.ns + (uint64_t)EXPEDITED_MS * 1000000);
+    timer_set_by(scrub->env->background, &scrub->timer,
+                 scrub->env->now.ns + (uint64_t)EXPEDITED_MS * 1000000);
 }
 
 void scrub_on_request(struct scrub *scrub, uint16_t from, const struct message *request)
@@ -396,13 +406,16 @@ static void compare_end(struct scrub *scrub, unsigned count, unsigned self)
     }
 }
 
-void scrub_on_response(struct scrub *scrub, uint16_t from, const struct message *response)
+/* The last response completes the comparison, which may mark the local vnode corrupt. A refusal or
+ * a different dot set cancels the comparison. */
+static void on_response(struct pending_request *request, uint16_t from,
+                        const struct message *response)
 {
+    struct scrub *scrub = request->context;
     struct env *env = scrub->env;
     unsigned count;
 
-    if (rebuild_turn_on_response(scrub, from, response) || response->request != scrub->request ||
-        response->partition != scrub->partition) {
+    if (response->partition != scrub->partition) {
         return;
     }
     (void)replicas_of(env, response->partition, &count);
@@ -412,7 +425,7 @@ void scrub_on_response(struct scrub *scrub, uint16_t from, const struct message 
         response->scrub_response.digest != scrub->digest ||
         response->scrub_response.checksums.size != checksums_size(scrub) ||
         scrub->vnodes->partitions[response->partition].sync != NULL) {
-        scrub->request = 0; /* The replicas cannot be compared now. */
+        pending_remove(scrub->env, &scrub->request); /* The replicas cannot be compared now. */
         return;
     }
     store_checksums(scrub, (unsigned)replica, response->scrub_response.checksums);
@@ -420,13 +433,18 @@ void scrub_on_response(struct scrub *scrub, uint16_t from, const struct message 
     scrub->latest_ms =
         MAX(scrub->latest_ms, latest_wall_ms(scrub, response->scrub_response.wall_ms));
     if (scrub->responded_mask == scrub->requested_mask) {
-        scrub->request = 0;
+        pending_remove(scrub->env, &scrub->request);
         /* A write during the comparison invalidates it. */
         if (dotset_digest(&scrub->vnodes->partitions[response->partition].clock) == scrub->digest) {
             compare_end(scrub, count, (unsigned)self);
         }
     }
 }
+
+static const struct pending_kind COMPARISON = {
+    .responses = PENDING_RESPONSE(MESSAGE_SCRUB_RESPONSE),
+    .on_response = on_response,
+};
 
 /* -- Scheduling. */
 
@@ -462,7 +480,8 @@ static void compare_next(struct scrub *scrub)
     }
 }
 
-void scrub_on_timer(void *context)
+/* Start the next comparison, and advance the startup check, rebuild requests and orphan search. */
+static void on_timer(void *context, struct timer *timer)
 {
     struct scrub *scrub = context;
     struct env *env = scrub->env;
@@ -471,11 +490,11 @@ void scrub_on_timer(void *context)
     uint64_t wait_ms =
         scrub->expedited_count > 0 || unverified != UINT32_MAX ? EXPEDITED_MS : COMPARE_MS;
 
-    if (scrub->at_ns == 0) {
-        scrub->at_ns = env->now.ns + (uint64_t)START_DELAY_MS * 1000000;
+    if (timer->at_ns == 0) {
+        timer_set(env->background, timer, env->now.ns + (uint64_t)START_DELAY_MS * 1000000);
         return;
     }
-    scrub->at_ns = env->now.ns + wait_ms * 1000000;
+    timer_set(env->background, timer, env->now.ns + wait_ms * 1000000);
     if (env->n == 1) {
         scrub->expedited_count = 0; /* There is no other replica. */
         return;
@@ -485,7 +504,7 @@ void scrub_on_timer(void *context)
     orphan_scan_step(scrub->orphan_scan);
     bool is_recent = scrub->requested_ns != 0 &&
                      env->now.ns - scrub->requested_ns < (uint64_t)COMPARE_MS * 1000000;
-    if (is_recent && scrub->request != 0) {
+    if (is_recent && scrub->request.id != 0) {
         return; /* Responses are in flight. */
     }
     /* While a vnode is corrupt, on_recheck runs this timer whenever a full send queue drains.
@@ -499,13 +518,6 @@ void scrub_on_timer(void *context)
         return;
     }
     compare_next(scrub);
-}
-
-uint64_t scrub_deadline_ns(const void *context)
-{
-    const struct scrub *scrub = context;
-
-    return scrub->at_ns;
 }
 
 /* -- RF.VERIFY. */

@@ -2,6 +2,7 @@
  * corrupt. */
 #pragma once
 
+#include "quorum/env/pending.h"
 #include "quorum/record/replicas.h"
 
 struct anti_entropy;
@@ -21,12 +22,9 @@ struct verify_result;
 struct vnode_layer;
 struct vnodes;
 
-/* The highest set bit in the ids of scrub requests. */
-static const uint64_t SCRUB_ID = 1ULL << 61;
-
 /* This node's request for permission to rebuild a partition (rebuild_turn.h). */
 struct rebuild_turn {
-    uint64_t request; /* 0: no request is open. */
+    struct pending_request request;
     uint64_t requested_ns;
     uint16_t partition;
     uint32_t granted_mask; /* Bit i: replica i has agreed. */
@@ -61,10 +59,10 @@ struct scrub {
     uint8_t *verdicts;              /* By slot: enum verdict. */
     uint32_t next;                  /* The partition that is compared next. */
     uint32_t expedited_count;       /* How many partitions are compared without the usual pause. */
-    uint64_t at_ns;                 /* When the next step is due; 0: the first has not run. */
+    struct timer timer;             /* Set for time 0 until the delay after a start begins. */
 
     /* The comparison in progress. Masks have bit i set for replica i, this node included. */
-    uint64_t request, request_next; /* `request` 0: there is none. */
+    struct pending_request request;
     uint64_t requested_ns;
     uint16_t partition;
     uint64_t digest;   /* Of our dot set when it began. */
@@ -97,10 +95,3 @@ void scrub_on_member_live(struct scrub *scrub, uint16_t member, bool fresh);
 /* Handle a MESSAGE_SCRUB: respond with the partition's checksums, or with REFUSE_NOT_REPLICA or
  * REFUSE_SYNCING. A request for permission to rebuild goes to rebuild_turn.h. */
 void scrub_on_request(struct scrub *scrub, uint16_t from, const struct message *request);
-/* Handle a MESSAGE_SCRUB_RESPONSE. The last response completes the comparison, which may mark the
- * local vnode corrupt. A refusal or a different dot set cancels the comparison. */
-void scrub_on_response(struct scrub *scrub, uint16_t from, const struct message *response);
-/* Return when scrub_on_timer must run next. `context` is the struct scrub. */
-uint64_t scrub_deadline_ns(const void *context);
-/* Start the next comparison, and advance the startup check, rebuild requests and orphan search. */
-void scrub_on_timer(void *context);

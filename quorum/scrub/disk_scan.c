@@ -38,6 +38,8 @@ enum {
     TURN_MS = 4000,
 };
 
+static void on_timer(void *context, struct timer *timer);
+
 /* Schedule a partition ahead of the regular pass, after a read error or a rebuild. */
 static void disk_scan_request(void *context, uint16_t partition)
 {
@@ -45,8 +47,8 @@ static void disk_scan_request(void *context, uint16_t partition)
 
     disk_scan->due_count += !disk_scan->due[partition];
     disk_scan->due[partition] = true;
-    disk_scan->at_ns =
-        MIN(disk_scan->at_ns, disk_scan->env->now.ns + (uint64_t)WRITTEN_MS * 1000000);
+    timer_set_by(disk_scan->env->background, &disk_scan->timer,
+                 disk_scan->env->now.ns + (uint64_t)WRITTEN_MS * 1000000);
     ASSERT(disk_scan->due_count <= disk_scan->env->options.partitions_count);
 }
 
@@ -67,7 +69,7 @@ static void disk_scan_on_failure(void *context, enum err err)
     struct env *env = disk_scan->env;
 
     ASSERT(err != OK);
-    disk_scan->at_ns = env->now.ns + (uint64_t)FAILED_MS * 1000000;
+    timer_set(env->background, &disk_scan->timer, env->now.ns + (uint64_t)FAILED_MS * 1000000);
     if (err != ERR_CORRUPT || ++disk_scan->failures < FAILURES_MAX) {
         return;
     }
@@ -115,7 +117,9 @@ void disk_scan_init(struct disk_scan *disk_scan, struct vnode_layer *layer)
         .summary = &layer->summary,
         .health = &layer->health,
         .store = &layer->store,
+        .timer = {.fire = on_timer, .context = disk_scan, .rank = TIMER_RANK_DISK_SCAN},
     };
+    timer_set(layer->env->background, &disk_scan->timer, 0);
     disk_scan->read_ns = mem_alloc_zero(partitions, sizeof(disk_scan->read_ns[0]));
     disk_scan->due = mem_alloc_zero(partitions, sizeof(disk_scan->due[0]));
     disk_scan->changed = mem_alloc_zero(SLOTS_COUNT, 1);
@@ -261,7 +265,7 @@ static void disk_scan_on_result(void *context, uint64_t id, enum err err,
     publish_mismatch(disk_scan);
     uint64_t wait_ns = bytes * 1000000000 / env->config->scrub_bytes_per_second;
     wait_ns *= env->requests_in_flight >= BUSY ? BUSY_TIMES : 1;
-    disk_scan->at_ns = env->now.ns + wait_ns;
+    timer_set(env->background, &disk_scan->timer, env->now.ns + wait_ns);
 }
 
 /* -- Scanning. */
@@ -283,6 +287,7 @@ static void scan_next(struct disk_scan *disk_scan)
         from = key_at_slot(&env->step, disk_scan->slot);
     }
     disk_scan->scan_id = ++disk_scan->scan_next;
+    timer_cancel(env->background, &disk_scan->timer);
     range_scan(env, (struct scan_waiter){disk_scan_on_result, disk_scan, disk_scan->scan_id},
                (struct scan_range){from, to, SCAN_ENTRIES_MAX, SCAN_BYTES_MAX});
 }
@@ -360,13 +365,16 @@ static bool may_discard_store(const struct disk_scan *disk_scan)
     return true;
 }
 
-void disk_scan_on_timer(void *context)
+/* Start the next scan. If a table file is corrupt, call io.discard_store once that is safe. */
+static void on_timer(void *context, struct timer *timer)
 {
     struct disk_scan *disk_scan = context;
     struct env *env = disk_scan->env;
 
-    ASSERT(disk_scan->scan_id == 0);
-    disk_scan->at_ns = env->now.ns + (uint64_t)IDLE_MS * 1000000;
+    if (disk_scan->scan_id != 0) {
+        return; /* The result of the scan sets the timer. */
+    }
+    timer_set(env->background, timer, env->now.ns + (uint64_t)IDLE_MS * 1000000);
     if (disk_scan->health->file_corrupt && may_discard_store(disk_scan)) {
         health_set_file_corrupt(disk_scan->health, false);
         env->options.io.discard_store(env->options.io.context);
@@ -379,19 +387,12 @@ void disk_scan_on_timer(void *context)
         disk_scan->counted_ns = disk_scan->pass_ns = env->now.ns;
     }
     if (disk_scan->commit->batch_open) { /* The scan must see all earlier writes. */
-        disk_scan->at_ns = env->now.ns + (uint64_t)WRITTEN_MS * 1000000;
+        timer_set(env->background, timer, env->now.ns + (uint64_t)WRITTEN_MS * 1000000);
     } else if (disk_scan->reading) {
         scan_next(disk_scan);
     } else {
         (void)begin_next_partition(disk_scan);
     }
-}
-
-uint64_t disk_scan_deadline_ns(const void *context)
-{
-    const struct disk_scan *disk_scan = context;
-
-    return disk_scan->scan_id != 0 ? UINT64_MAX : disk_scan->at_ns;
 }
 
 uint32_t disk_scan_request_range(struct disk_scan *disk_scan, uint16_t first, uint16_t last)

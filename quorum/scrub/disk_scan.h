@@ -3,6 +3,7 @@
 #pragma once
 
 #include "base/bytes.h"
+#include "base/timers.h"
 #include "quorum/vnode/summary.h"
 
 struct commit;
@@ -25,8 +26,9 @@ struct disk_scan {
     uint64_t counted_ns; /* When the sweep's first pass ended; 0: it has not. */
     bool *due;           /* By partition: it is scanned before the others. */
     uint32_t due_count;
-    uint32_t next; /* The next partition of the pass; partitions_count: the pass has ended. */
-    uint64_t pass_ns, at_ns; /* When the pass began, and when the next step is due. */
+    uint32_t next;    /* The next partition of the pass; partitions_count: the pass has ended. */
+    uint64_t pass_ns; /* When the pass began. */
+    struct timer timer;
 
     /* The partition that is being read. */
     bool reading;
@@ -55,7 +57,3 @@ bool disk_scan_is_due(const struct disk_scan *disk_scan, uint16_t partition);
 /* Return the time since a partition was last read completely, or 0 during the sweep's first
  * pass. */
 uint64_t disk_scan_age_ms(const struct disk_scan *disk_scan, uint16_t partition);
-/* Return when disk_scan_on_timer must run next. `context` is the struct disk_scan. */
-uint64_t disk_scan_deadline_ns(const void *context);
-/* Start the next scan. If a table file is corrupt, call io.discard_store once that is safe. */
-void disk_scan_on_timer(void *context);

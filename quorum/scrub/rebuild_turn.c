@@ -54,6 +54,41 @@ static bool may_rebuild(const struct scrub *scrub, uint16_t partition)
            scrub->vnodes->partitions[partition].peers_rebuilding == 0;
 }
 
+/* The last grant starts the rebuild. */
+static void on_response(struct pending_request *request, uint16_t from,
+                        const struct message *response)
+{
+    struct scrub *scrub = request->context;
+    struct env *env = scrub->env;
+    struct rebuild_turn *turn = &scrub->turn;
+    int replica = replica_index(env, turn->partition, from);
+    unsigned count;
+
+    if (replica < 0 || response->scrub_response.reason != 0) {
+        pending_remove(env, request);
+        return;
+    }
+    /* If the replica lacks nothing, the push phase can end immediately. */
+    if (response->scrub_response.clock != NULL) {
+        vnode_set_report(&scrub->vnodes->partitions[turn->partition], (unsigned)replica,
+                         &response->scrub_response.clock->clock, scrub->env->now.ns);
+    }
+    turn->granted_mask |= 1U << replica;
+    (void)replicas_of(env, turn->partition, &count);
+    uint32_t granted = turn->granted_mask | env->replicas[turn->partition].lost;
+    if ((unsigned)__builtin_popcount(granted) + 1 == count) {
+        pending_remove(env, request);
+        if (may_rebuild(scrub, turn->partition)) {
+            rebuild_begin(scrub->transfers, turn->partition);
+        }
+    }
+}
+
+static const struct pending_kind TURN = {
+    .responses = PENDING_RESPONSE(MESSAGE_SCRUB_RESPONSE),
+    .on_response = on_response,
+};
+
 static void request_turn(struct scrub *scrub, uint16_t partition)
 {
     struct env *env = scrub->env;
@@ -64,9 +99,10 @@ static void request_turn(struct scrub *scrub, uint16_t partition)
 
     ASSERT(scrub->health->partitions[partition].corrupt);
     ASSERT(!is_rebuilding(scrub, partition));
-    request.request = SCRUB_ID | ++scrub->request_next;
-    scrub->turn = (struct rebuild_turn){
-        .request = request.request, .requested_ns = env->now.ns, .partition = partition};
+    pending_remove(env, &scrub->turn.request);
+    scrub->turn = (struct rebuild_turn){.requested_ns = env->now.ns, .partition = partition};
+    pending_add(env, &scrub->turn.request, &TURN, scrub, UINT64_MAX);
+    request.request = scrub->turn.request.id;
     for (unsigned i = 0; i < count; i++) {
         if (replicas[i] != env->options.self && !replica_is_lost(env, partition, i)) {
             send_message(env, replicas[i], &request);
@@ -80,7 +116,7 @@ void rebuild_turn_next(struct scrub *scrub)
     uint32_t partitions = scrub->env->options.partitions_count;
 
     if (scrub->health->corrupt_count == 0 ||
-        (turn->request != 0 &&
+        (turn->request.id != 0 &&
          scrub->env->now.ns - turn->requested_ns < (uint64_t)TURN_MS * 1000000)) {
         return;
     }
@@ -101,7 +137,7 @@ void rebuild_turn_next(struct scrub *scrub)
 void rebuild_turn_on_request(struct scrub *scrub, uint16_t from, const struct message *request)
 {
     struct rebuild_turn *turn = &scrub->turn;
-    bool asking = turn->request != 0 && turn->partition == request->partition;
+    bool asking = turn->request.id != 0 && turn->partition == request->partition;
     struct message response = {.type = MESSAGE_SCRUB_RESPONSE,
                                .partition = request->partition,
                                .request = request->request,
@@ -113,41 +149,10 @@ void rebuild_turn_on_request(struct scrub *scrub, uint16_t from, const struct me
         !MUTANT(rebuild_concurrent)) {
         response.scrub_response.reason = REFUSE_SYNCING;
     } else if (asking) {
-        turn->request = 0;
+        pending_remove(scrub->env, &turn->request);
     }
     response.scrub_response.clock = response.scrub_response.reason == 0 ? &clock : NULL;
     send_when_durable(scrub->commit, from, &response, commit_newest(scrub->commit));
-}
-
-bool rebuild_turn_on_response(struct scrub *scrub, uint16_t from, const struct message *response)
-{
-    struct env *env = scrub->env;
-    struct rebuild_turn *turn = &scrub->turn;
-    int replica = replica_index(env, turn->partition, from);
-    unsigned count;
-
-    if (turn->request == 0 || response->request != turn->request) {
-        return false;
-    }
-    if (replica < 0 || response->scrub_response.reason != 0) {
-        turn->request = 0;
-        return true;
-    }
-    /* If the replica lacks nothing, the push phase can end immediately. */
-    if (response->scrub_response.clock != NULL) {
-        vnode_set_report(&scrub->vnodes->partitions[turn->partition], (unsigned)replica,
-                         &response->scrub_response.clock->clock, scrub->env->now.ns);
-    }
-    turn->granted_mask |= 1U << replica;
-    (void)replicas_of(env, turn->partition, &count);
-    uint32_t granted = turn->granted_mask | env->replicas[turn->partition].lost;
-    if ((unsigned)__builtin_popcount(granted) + 1 == count) {
-        turn->request = 0;
-        if (may_rebuild(scrub, turn->partition)) {
-            rebuild_begin(scrub->transfers, turn->partition);
-        }
-    }
-    return true;
 }
 
 bool rebuild_request(struct scrub *scrub, uint16_t partition)

@@ -16,6 +16,3 @@ bool rebuild_request(struct scrub *scrub, uint16_t partition);
 void rebuild_turn_next(struct scrub *scrub);
 /* Grant or refuse another replica's request to rebuild. A grant carries this vnode's dot set. */
 void rebuild_turn_on_request(struct scrub *scrub, uint16_t from, const struct message *request);
-/* Handle a response; the last grant starts the rebuild. Return false if the response does not
- * belong to the open rebuild request. */
-bool rebuild_turn_on_response(struct scrub *scrub, uint16_t from, const struct message *response);

@@ -45,7 +45,7 @@ void startup_check_on_power_failure(struct scrub *scrub)
 
 static void compare_all(struct scrub *scrub)
 {
-    scrub->at_ns = MAX(scrub->env->now.ns, (uint64_t)1);
+    timer_set(scrub->env->background, &scrub->timer, MAX(scrub->env->now.ns, (uint64_t)1));
     scrub->expedited_count = scrub->env->options.partitions_count;
 }
 

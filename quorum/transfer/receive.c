@@ -280,7 +280,7 @@ static void transfer_retry_later(struct transfers *transfers, struct transfer *t
     ASSERT(transfer->merge.chunk != NULL);
     transfer_chunk_release(transfer);
     transfer_request_release(transfer);
-    transfer_renew_id(transfers, transfer, &transfer->request.id);
+    pending_remove(transfers->env, &transfer->request.pending);
     transfer->retry = true;
     transfer->requested_ns =
         transfers->env->now.ns - (uint64_t)(REQUEST_TIMEOUT_MS - UNREADABLE_MS) * 1000000;
@@ -450,7 +450,7 @@ static void on_range_tombstone_loaded(void *context, const struct load_waiter *w
 
     (void)waiter;
     (void)key;
-    transfers->at_ns = err == OK ? 0 : transfers->at_ns;
+    transfers_step_by(transfers, err == OK ? 0 : UINT64_MAX);
 }
 
 /* Store a range tombstone as read repair would. Return true once it is durable or obsolete here. */
@@ -696,7 +696,7 @@ static void advance(struct transfers *transfers, struct transfer *transfer,
     buf_clear(&transfer->progress.cursor);
     buf_put_bytes(&transfer->progress.cursor, until);
     transfer_chunk_release(transfer);
-    transfers->at_ns = 0;
+    transfers_step_by(transfers, 0);
     if (until.size == 0 && transfer->needs_other_source) {
         postpone_sender(transfers, transfer);
     } else if (until.size == 0) {
@@ -720,7 +720,7 @@ static void transfer_skip_equal(struct transfers *transfers, struct transfer *tr
     ASSERT(difference.first >= next);
     transfer->slot_end = difference.end;
     transfer->cost_left = difference.cost;
-    transfers->at_ns = 0;
+    transfers_step_by(transfers, 0);
     estimate_on_progress(transfers, 0);
     if (difference.first == difference.end) {
         advance(transfers, transfer, response, (struct bytes){NULL, 0});
@@ -823,7 +823,7 @@ static bool merge_cached(struct transfers *transfers, struct transfer *transfer)
 {
     struct bytes key = current_key(&transfer->merge);
     struct load_waiter waiter = {
-        .on_load = transfer_on_loaded, .context = transfers, .id = transfer->scan_id};
+        .on_load = transfer_on_loaded, .context = transfers, .id = transfer->scan.id};
     struct object object;
     uint64_t sequence;
 
@@ -857,7 +857,7 @@ static void transfer_apply_continue(struct transfers *transfers, struct transfer
         bool scanned = merge->at < merge->entries_count;
         if (scanned ? merge->at >= end : transfer_has_unsynced_keys(transfers, transfer)) {
             merge->yielded = true;
-            transfers->at_ns = scanned ? 0 : transfers->at_ns;
+            transfers_step_by(transfers, scanned ? 0 : UINT64_MAX);
             transfers->waits_for_sync = transfers->waits_for_sync || !scanned;
             return;
         }
@@ -926,6 +926,10 @@ static void on_change(void *context, struct bytes key, const struct object *befo
     transfer_on_change(transfers, key);
 }
 
+static const struct pending_kind CHUNK_REQUEST;
+
+static void on_timer(void *context, struct timer *timer);
+
 void transfers_init(struct transfers *transfers, struct vnode_layer *layer,
                     struct store_epochs *epochs)
 {
@@ -947,8 +951,8 @@ void transfers_init(struct transfers *transfers, struct vnode_layer *layer,
     };
     transfers->by_partition = mem_alloc_zero(transfers->env->options.partitions_count,
                                              sizeof(transfers->by_partition[0]));
-    map_init(&transfers->by_id);
-    transfers->id_last = transfers->env->id_last;
+    transfers->timer =
+        (struct timer){.fire = on_timer, .context = transfers, .rank = TIMER_RANK_TRANSFERS};
     vnodes_observe(transfers->vnodes,
                    (struct vnode_observer){.context = transfers, .on_change = on_change});
 }
@@ -962,7 +966,6 @@ void transfers_release(struct transfers *transfers)
     }
     ASSERT(transfers->syncing_count + transfers->moving_count == 0);
     transfer_send_release(transfers);
-    map_release(&transfers->by_id);
     mem_free(transfers->by_partition);
 }
 
@@ -986,7 +989,8 @@ static void send_request(struct transfers *transfers, struct transfer *transfer,
     ASSERT(transfer->sender != QUORUM_MEMBER_NONE);
     ASSERT(!request->awaited);
     ASSERT(request->response == NULL);
-    transfer_renew_id(transfers, transfer, &request->id);
+    pending_remove(env, &request->pending);
+    pending_add(env, &request->pending, &CHUNK_REQUEST, transfers, UINT64_MAX);
     buf_clear(&request->after);
     buf_put_bytes(&request->after, after);
     request->awaited = true;
@@ -995,7 +999,7 @@ static void send_request(struct transfers *transfers, struct transfer *transfer,
     struct message message = {
         .type = MESSAGE_CHUNK_REQUEST,
         .partition = partition,
-        .request = request->id,
+        .request = request->pending.id,
         .chunk_request.after = after,
         .chunk_request.recovering = transfer->merges_all,
         .chunk_request.store_epoch = transfers->epochs->noted[env->options.self],
@@ -1018,7 +1022,7 @@ static bool throttle_permits(struct transfers *transfers)
     if (transfers->env->now.ns >= transfers->receives.until_ns) {
         return true;
     }
-    transfers->at_ns = MIN(transfers->at_ns, transfers->receives.until_ns);
+    transfers_step_by(transfers, transfers->receives.until_ns);
     return false;
 }
 
@@ -1089,7 +1093,7 @@ static void scan_own(struct transfers *transfers, struct transfer *transfer)
     }
     range.entries_max = OWN_KEYS_FACTOR * env->config->transfer_chunk_keys;
     range.bytes_max = OWN_BYTES_MAX;
-    range_scan(env, (struct scan_waiter){transfer_on_scan, transfers, transfer->scan_id}, range);
+    range_scan(env, (struct scan_waiter){transfer_on_scan, transfers, transfer->scan.id}, range);
 }
 
 /* Start a deferred scan, unless a batch is open: the scan must see all writes so far. */
@@ -1110,7 +1114,7 @@ static void start_scan(struct transfers *transfers, struct transfer *transfer)
 static void schedule_scan(struct transfers *transfers, struct transfer *transfer)
 {
     ASSERT(!transfer->scanning);
-    transfer_renew_id(transfers, transfer, &transfer->scan_id);
+    transfer_renew_scan(transfers, transfer);
     transfer->scanning = transfer->scan_deferred = true;
     start_scan(transfers, transfer);
 }
@@ -1170,7 +1174,7 @@ static void take_response(struct transfers *transfers, struct transfer *transfer
     if (!bytes_equal(buf_bytes(&request->after), buf_bytes(&transfer->progress.cursor))) {
         transfer_request_release(transfer); /* Only a part of the previous chunk was merged. */
         transfer->retry = false;
-        transfers->at_ns = 0;
+        transfers_step_by(transfers, 0);
     } else if (!transfer_store_range_tombstones(transfers, transfer, request->response)) {
         transfers->waits_for_sync = true;
     } else if (!request->for_digests) {
@@ -1330,16 +1334,6 @@ static uint64_t work_at_ns(const struct transfers *transfers)
     return at_ns;
 }
 
-uint64_t transfer_deadline_ns(const void *context)
-{
-    const struct transfers *transfers = context;
-    uint64_t at_ns = work_at_ns(transfers);
-
-    /* One last tick ends the throttle. */
-    bool ticks = transfers_are_active(transfers) || transfers->throttle.at_ns != 0;
-    return ticks ? MIN(at_ns, transfers->throttle.at_ns) : at_ns;
-}
-
 static void tick_throttle(struct transfers *transfers)
 {
     const struct env *env = transfers->env;
@@ -1352,9 +1346,9 @@ static void tick_throttle(struct transfers *transfers)
                   env->now.ns - env->last_request_ns >= (uint64_t)NO_CLIENTS_MS * 1000000);
 }
 
-void transfer_on_timer(void *context)
+/* Update the throttle, serve chunk requests, and advance a few transfers. */
+static void run_due(struct transfers *transfers)
 {
-    struct transfers *transfers = context;
     struct env *env = transfers->env;
 
     if (!transfers_are_active(transfers)) {
@@ -1376,11 +1370,22 @@ void transfer_on_timer(void *context)
     estimate_update(transfers);
 }
 
+static void on_timer(void *context, struct timer *timer)
+{
+    struct transfers *transfers = context;
+
+    run_due(transfers);
+    /* One last tick ends the throttle. */
+    bool ticks = transfers_are_active(transfers) || transfers->throttle.at_ns != 0;
+    timer_set(transfers->env->background, timer,
+              MIN(work_at_ns(transfers), ticks ? transfers->throttle.at_ns : UINT64_MAX));
+}
+
 void transfer_on_member(struct transfers *transfers, uint16_t member, bool live, bool fresh)
 {
     transfer_send_on_member(transfers, member, live, fresh);
     if (live) {
-        transfers->at_ns = 0;
+        transfers_step_by(transfers, 0);
         return;
     }
     for (uint32_t p = 0; p < transfers->env->options.partitions_count; p++) {
@@ -1391,22 +1396,13 @@ void transfer_on_member(struct transfers *transfers, uint16_t member, bool live,
     }
 }
 
-/* Return true if `response` from member `from` answers the transfer's open request. */
-static bool answers_request(const struct transfer *transfer, uint16_t from,
-                            const struct message *response)
+/* The source is skipped for a while. */
+static void on_refuse(struct transfers *transfers, struct transfer *transfer,
+                      const struct message *refuse)
 {
-    return transfer != NULL && transfer->request.awaited &&
-           transfer->request.id == response->request && transfer->sender == from;
-}
-
-void transfer_on_refuse(struct transfers *transfers, uint16_t from, const struct message *refuse)
-{
-    struct transfer *transfer = transfer_find(transfers, refuse->request);
+    uint16_t from = transfer->sender;
     unsigned count;
 
-    if (!answers_request(transfer, from, refuse)) {
-        return;
-    }
     transfer->request.awaited = false;
     if (transfer->merge.chunk != NULL) {
         return; /* The request is repeated when the previous chunk has been merged. */
@@ -1451,12 +1447,13 @@ static bool chunk_is_valid(const struct transfers *transfers, const struct trans
             transfer_cursor_is_valid(transfers, transfer->partition, chunk->last));
 }
 
-void transfer_on_chunk(struct transfers *transfers, uint16_t from, const struct message *chunk)
+/* Copy a chunk, and merge it when its turn comes. An invalid chunk is ignored. */
+static void on_chunk(struct transfers *transfers, struct transfer *transfer,
+                     const struct message *chunk)
 {
     struct env *env = transfers->env;
-    struct transfer *transfer = transfers->by_partition[chunk->partition];
 
-    if (!answers_request(transfer, from, chunk) ||
+    if (chunk->partition != transfer->partition ||
         (!transfer->request.for_digests && !chunk_is_valid(transfers, transfer, &chunk->chunk))) {
         return;
     }
@@ -1476,6 +1473,22 @@ void transfer_on_chunk(struct transfers *transfers, uint16_t from, const struct 
     }
 }
 
+static void on_response(struct pending_request *pending, uint16_t from,
+                        const struct message *message)
+{
+    struct transfer *transfer = CONTAINER_OF(pending, struct transfer, request.pending);
+
+    if (transfer->request.awaited && transfer->sender == from) {
+        (message->type == MESSAGE_CHUNK ? on_chunk : on_refuse)(pending->context, transfer,
+                                                                message);
+    }
+}
+
+static const struct pending_kind CHUNK_REQUEST = {
+    .responses = PENDING_RESPONSE(MESSAGE_CHUNK) | PENDING_RESPONSE(MESSAGE_REFUSE),
+    .on_response = on_response,
+};
+
 void transfer_on_batch_closed(struct transfers *transfers)
 {
     ASSERT(!transfers->commit->batch_open);
@@ -1486,7 +1499,7 @@ void transfer_on_batch_closed(struct transfers *transfers)
     for (uint32_t p = 0; p < transfers->env->options.partitions_count; p++) {
         struct transfer *transfer = transfers->by_partition[p];
         if (transfer != NULL && transfer->scan_deferred) {
-            transfers->at_ns = 0;
+            transfers_step_by(transfers, 0);
         }
     }
 }
@@ -1494,13 +1507,13 @@ void transfer_on_batch_closed(struct transfers *transfers)
 void transfers_set_paused(struct transfers *transfers, bool paused)
 {
     if (transfers->paused && !paused) {
-        transfers->at_ns = 0; /* Resume immediately. */
+        transfers_step_by(transfers, 0); /* Resume immediately. */
     }
     transfers->paused = paused;
 }
 
 void transfers_on_durable(struct transfers *transfers)
 {
-    transfers->at_ns = transfers->waits_for_sync ? 0 : transfers->at_ns;
+    transfers_step_by(transfers, transfers->waits_for_sync ? 0 : UINT64_MAX);
     transfers->waits_for_sync = false;
 }

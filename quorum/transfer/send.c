@@ -167,12 +167,20 @@ static void job_release(struct send_job *job)
     dotset_release(&job->held);
 }
 
+/* Set the timer for the jobs that wait, and for the throttle. */
+static void wake(struct transfers *transfers)
+{
+    timer_set_by(transfers->env->background, &transfers->timer,
+                 MIN(transfer_send_at_ns(transfers), transfers->throttle.at_ns));
+}
+
 /* Discard a job's scan, so that the chunk is read again later. */
-static void job_restart(struct send_job *job)
+static void job_restart(struct transfers *transfers, struct send_job *job)
 {
     ASSERT(job->scan_id != 0);
     job->scan_id = 0;
     job->clock_ready = job->awaits_durable = false;
+    wake(transfers);
 }
 
 static void job_remove(struct transfers *transfers, size_t index)
@@ -431,7 +439,7 @@ static void transfer_send_on_durable(void *context, const struct durable_waiter 
             continue;
         }
         if (job->suspended) {
-            job_restart(job);
+            job_restart(transfers, job);
             return;
         }
         send_message(transfers->env, member, chunk);
@@ -515,7 +523,7 @@ static void job_send_digests(struct transfers *transfers, struct send_job *job)
         refuse(transfers, job->member, partition, job->request, REFUSE_SYNCING);
         return;
     }
-    job->scan_id = TRANSFER_ID | ++transfers->id_last;
+    job->scan_id = env_next_id(transfers->env);
     response.chunk.digests = digest_list(
         transfers, partition, transfer_next_slot(transfers, partition, buf_bytes(&job->from)));
     transfers->env->stats.transfer_bytes_sent += response.chunk.digests.size;
@@ -576,7 +584,7 @@ static void transfer_send_on_scan(void *context, uint64_t id, enum err err,
             continue;
         }
         if (job->suspended) {
-            job_restart(job);
+            job_restart(transfers, job);
             return;
         }
         if (err != OK) {
@@ -585,7 +593,7 @@ static void transfer_send_on_scan(void *context, uint64_t id, enum err err,
             refuse(transfers, job->member, job->partition, job->request, REFUSE_UNREADABLE);
         } else if (count > 0 &&
                    range_tombstone_changed(transfers->vnodes, entries[0].key, job->sequence)) {
-            job_restart(job);
+            job_restart(transfers, job);
             return;
         } else if (job->vnode_was_reset) {
             refuse(transfers, job->member, job->partition, job->request, REFUSE_SYNCING);
@@ -610,7 +618,7 @@ static void job_scan(struct transfers *transfers, struct send_job *job)
     ASSERT(job->clock_ready);
     ASSERT(job->scan_id == 0);
     ASSERT(job->slot_end > 0);
-    job->scan_id = TRANSFER_ID | ++transfers->id_last;
+    job->scan_id = env_next_id(transfers->env);
     job->sequence = transfers->commit->sequence;
     /* Read one extra key, which shows whether the last slot ends. */
     range.entries_max = transfer_keys_max(transfers) + 1;
@@ -635,18 +643,10 @@ static void answer_comparisons(struct transfers *transfers)
     }
 }
 
-void transfer_send_step(struct transfers *transfers)
+static void start_scans(struct transfers *transfers)
 {
     unsigned scans = 0;
 
-    if (transfers->sender.jobs_count == 0) {
-        return;
-    }
-    fill_tokens(transfers);
-    if (summary_check_pending(transfers->summary)) {
-        return;
-    }
-    answer_comparisons(transfers);
     for (size_t i = 0; i < transfers->sender.jobs_count; i++) {
         scans +=
             transfers->sender.jobs[i].scan_id != 0 && !transfers->sender.jobs[i].awaits_durable;
@@ -669,6 +669,19 @@ void transfer_send_step(struct transfers *transfers)
     }
 }
 
+void transfer_send_step(struct transfers *transfers)
+{
+    if (transfers->sender.jobs_count == 0) {
+        return;
+    }
+    fill_tokens(transfers);
+    if (!summary_check_pending(transfers->summary)) {
+        answer_comparisons(transfers);
+        start_scans(transfers);
+    }
+    wake(transfers);
+}
+
 void transfer_send_on_member(struct transfers *transfers, uint16_t member, bool live, bool fresh)
 {
     bool gone = !live && !transfers->env->members[member].silent;
@@ -682,6 +695,7 @@ void transfer_send_on_member(struct transfers *transfers, uint16_t member, bool 
             job_remove(transfers, i - 1);
         } else {
             job->suspended = !live;
+            wake(transfers);
         }
     }
 }

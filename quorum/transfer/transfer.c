@@ -71,6 +71,7 @@ static struct transfer *transfer_new(struct transfers *transfers, uint16_t parti
     dotset_init(&transfer->progress.clock);
     dotset_init(&transfer->goal);
     (*count_of(transfers, reason))++;
+    transfers_step_by(transfers, 0);
     transfers->by_partition[partition] = transfer;
     vnode_set_sync(transfers->vnodes, partition, &transfer->progress);
     return transfer;
@@ -88,8 +89,8 @@ void transfer_free(struct transfers *transfers, struct transfer *transfer)
     transfer_chunk_release(transfer);
     transfer_request_release(transfer);
     buf_release(&transfer->request.after);
-    (void)map_remove(&transfers->by_id, transfer->request.id);
-    (void)map_remove(&transfers->by_id, transfer->scan_id);
+    pending_remove(transfers->env, &transfer->request.pending);
+    pending_remove(transfers->env, &transfer->scan);
     (*count_of(transfers, transfer->progress.reason))--;
     mem_free(transfer);
 }
@@ -113,12 +114,18 @@ void transfer_request_release(struct transfer *transfer)
     transfer->request.awaited = false;
 }
 
-void transfer_renew_id(struct transfers *transfers, struct transfer *transfer, uint64_t *id)
+static const struct pending_kind LOCAL_SCAN = {.responses = 0};
+
+void transfer_renew_scan(struct transfers *transfers, struct transfer *transfer)
 {
-    ASSERT(id == &transfer->request.id || id == &transfer->scan_id);
-    (void)map_remove(&transfers->by_id, *id);
-    *id = TRANSFER_ID | ++transfers->id_last;
-    (void)map_set(&transfers->by_id, *id, transfer);
+    pending_remove(transfers->env, &transfer->scan);
+    pending_add(transfers->env, &transfer->scan, &LOCAL_SCAN, transfers, UINT64_MAX);
+}
+
+void transfers_step_by(struct transfers *transfers, uint64_t at_ns)
+{
+    transfers->at_ns = MIN(transfers->at_ns, at_ns);
+    timer_set_by(transfers->env->background, &transfers->timer, at_ns);
 }
 
 /* No key has only bytes of 0xff after its slot, because the keys of database 255 have hash 0. */
@@ -175,9 +182,11 @@ uint32_t transfer_keys_max(const struct transfers *transfers)
     return transfers->throttle.alone ? keys : MIN(keys, (uint32_t)KEYS_BUSY_MAX);
 }
 
-struct transfer *transfer_find(struct transfers *transfers, uint64_t request_id)
+struct transfer *transfer_find(struct transfers *transfers, uint64_t scan_id)
 {
-    return map_get(&transfers->by_id, request_id);
+    struct pending_request *scan = pending_find(transfers->env, &LOCAL_SCAN, scan_id);
+
+    return scan != NULL ? CONTAINER_OF(scan, struct transfer, scan) : NULL;
 }
 
 /* The record: format u8, reason u8, sender u16, merged_count u8, one u16 per merged member, cursor
@@ -268,7 +277,6 @@ static void transfer_begin(struct transfers *transfers, uint16_t partition, enum
         sync_fetches_missed_writes(reason) || reason == SYNC_DATA_LOSS;
     vnode_mark_changed(p); /* The next report announces the transfer. */
     transfer_save(transfers, transfer);
-    transfers->at_ns = 0;
 }
 
 /* Invalidate the chunks that are being read from a partition. Their scans may miss discarded
@@ -363,7 +371,7 @@ static void catchup_begin_push(struct transfers *transfers, uint16_t partition)
     dotset_copy(&transfer->progress.clock, &missing);
     dotset_release(&missing);
     vnode_mark_changed(p);
-    transfers->at_ns = 0;
+    transfers_step_by(transfers, 0);
 }
 
 /* Return a vnode to its state before the push phase: ready, or fetching missed writes. */
@@ -549,7 +557,7 @@ static void cleanup_on_scan(void *context, uint64_t id, enum err err,
 
     transfer->scanning = false;
     transfers->receives.work = count;
-    transfers->at_ns = 0;
+    transfers_step_by(transfers, 0);
     for (size_t i = 0; i < count && err == OK; i++) {
         transfer->retry = !drop_key(transfers, &entries[i]) || transfer->retry;
     }
@@ -590,7 +598,7 @@ void cleanup_scan(struct transfers *transfers, struct transfer *transfer)
         transfer_range(transfers, transfer->partition, buf_bytes(&transfer->progress.cursor), end);
     range.entries_max = transfer_keys_max(transfers);
     range.bytes_max = DROP_BYTES_MAX;
-    range_scan(transfers->env, (struct scan_waiter){cleanup_on_scan, transfers, transfer->scan_id},
+    range_scan(transfers->env, (struct scan_waiter){cleanup_on_scan, transfers, transfer->scan.id},
                range);
 }
 

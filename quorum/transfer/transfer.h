@@ -14,7 +14,7 @@
 #include "base/base.h"
 #include "base/bytes.h"
 #include "base/err.h"
-#include "base/map.h"
+#include "quorum/env/pending.h"
 #include "quorum/env/range_scan.h"
 #include "quorum/env/throttle.h"
 #include "quorum/record/dotset.h"
@@ -39,9 +39,6 @@ struct store_epochs;
 struct summary;
 struct sweep_schedule;
 struct vnodes;
-
-/* The highest set bit in the ids of transfer requests and scans. */
-static const uint64_t TRANSFER_ID = 1ULL << 62;
 
 enum { SENT_CHECKSUMS = 64, TRANSFER_CHUNK_BYTES = 256 * 1024 };
 
@@ -76,7 +73,7 @@ struct chunk_merge {
 
 /* The latest request to the sender, until its response is taken up. */
 struct chunk_request {
-    uint64_t id;
+    struct pending_request pending;
     struct buf after; /* The response applies when the cursor is here. */
     bool for_digests;
     bool awaited;                         /* No new request may be sent before the timeout. */
@@ -116,10 +113,10 @@ struct transfer {
     uint64_t cost_left; /* Of the differing slots. */
 
     struct chunk_merge merge;
-    uint64_t scan_id;        /* The id of the latest local scan, and of the loads that follow it. */
-    bool scanning;           /* The local keys have not been read yet. */
-    bool scan_deferred;      /* That scan starts when the open batch closes. */
-    bool needs_other_source; /* SYNC_DRAINING: another leaving member must be read first. */
+    struct pending_request scan;  /* The latest local scan, and the loads that follow it. */
+    bool scanning;                /* The local keys have not been read yet. */
+    bool scan_deferred;           /* That scan starts when the open batch closes. */
+    bool needs_other_source;      /* SYNC_DRAINING: another leaving member must be read first. */
     uint64_t saved, saved_before; /* The last two batches that hold merged keys or a cursor. */
 };
 
@@ -186,13 +183,11 @@ struct transfers {
 
     /* Receiving. */
     struct transfer **by_partition; /* Owned; NULL: the vnode has no transfer. */
-    struct map by_id;               /* By the ids of each transfer's latest request and scan. */
-    uint64_t id_last;
-    uint32_t syncing_count; /* The vnodes that catch up or are rebuilt. */
-    uint32_t moving_count;  /* The vnodes that join, drain or are deleted. */
-    uint64_t at_ns;         /* When the transfers take their next step. */
-    bool waits_for_sync;    /* They also take it as soon as another batch is durable. */
-    bool paused;            /* No transfer for a change of replicas begins a new chunk. */
+    uint32_t syncing_count;         /* The vnodes that catch up or are rebuilt. */
+    uint32_t moving_count;          /* The vnodes that join, drain or are deleted. */
+    uint64_t at_ns;                 /* When the transfers take their next step. */
+    bool waits_for_sync;            /* They also take it as soon as another batch is durable. */
+    bool paused;                    /* No transfer for a change of replicas begins a new chunk. */
     struct transfer_report report;
 
     struct transfer_sender sender;
@@ -200,7 +195,8 @@ struct transfers {
     /* Both directions share one throttle, but neither waits for the other. */
     struct throttle throttle;
     struct throttle_work receives, sends;
-    uint64_t served; /* The requests served as a replica, as of the last tick. */
+    struct timer timer; /* For the throttle, the sender and `at_ns`. */
+    uint64_t served;    /* The requests served as a replica, as of the last tick. */
 };
 
 /* Restore a transfer from its durable record. Return ERR_UNSUPPORTED for an unknown format, and
@@ -218,8 +214,10 @@ void transfer_save(struct transfers *transfers, const struct transfer *transfer)
 void transfer_chunk_release(struct transfer *transfer);
 /* Forget the latest request and free its response. A response that arrives later is ignored. */
 void transfer_request_release(struct transfer *transfer);
-/* Replace `*id`, the id of a transfer's request or scan, with a new one. */
-void transfer_renew_id(struct transfers *transfers, struct transfer *transfer, uint64_t *id);
+/* Give a transfer's next local scan a new id. */
+void transfer_renew_scan(struct transfers *transfers, struct transfer *transfer);
+/* Make the transfers take their next step by `at_ns`; 0 means at once. */
+void transfers_step_by(struct transfers *transfers, uint64_t at_ns);
 /* Return a cursor after all keys of `slot` and before those of the next one, in the step's
  * arena. */
 struct bytes transfer_slot_cursor(struct transfers *transfers, uint32_t slot);
@@ -235,8 +233,8 @@ struct scan_range transfer_range(struct transfers *transfers, uint16_t partition
                                  struct bytes cursor, uint32_t slot_end);
 /* Return the most keys to read in one scan, which is less while the node has clients. */
 uint32_t transfer_keys_max(const struct transfers *transfers);
-/* Return the transfer whose latest request or scan has this id, or NULL. */
-struct transfer *transfer_find(struct transfers *transfers, uint64_t request_id);
+/* Return the transfer whose latest local scan has this id, or NULL. */
+struct transfer *transfer_find(struct transfers *transfers, uint64_t scan_id);
 /* Return the candidate sources, borrowed, and set `count`. The list may include this node. */
 const uint16_t *transfer_sources(const struct transfers *transfers, const struct transfer *transfer,
                                  unsigned *count);

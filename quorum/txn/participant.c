@@ -446,8 +446,8 @@ static bool is_overloaded(const struct txn_participant *participant, enum txn_ca
     size_t most = MAX(4 * (size_t)participant->env->config->requests_max, (size_t)OPS_MIN);
     bool begins = kind <= TXN_CALL_CONFIRM || kind == TXN_CALL_REFRESH;
 
-    return begins && (participant->ops->count >= most ||
-                      participant->watches->by_id.count >= TXN_WATCHES_MAX);
+    return begins &&
+           (participant->ops->count >= most || participant->watches->count >= TXN_WATCHES_MAX);
 }
 
 void txn_participant_serve(void *context, struct txn_caller caller, const struct txn_call *call)

@@ -61,7 +61,6 @@ void txn_protocol_on_resume(struct txn_protocol *protocol, uint64_t paused_ns)
     }
     txn_decisions_on_resume(&protocol->decisions, paused_ns);
     txn_calls_on_resume(&protocol->calls, paused_ns);
-    txn_watches_on_resume(&protocol->watches, paused_ns);
 }
 
 bool txn_protocol_is_idle(const struct txn_protocol *protocol)

@@ -47,6 +47,12 @@ struct resolver {
     bool commit;
 };
 
+static void walk_by(struct txn_recovery *recovery, uint64_t at_ns)
+{
+    recovery->next_ns = MIN(recovery->next_ns, at_ns);
+    timer_set_by(recovery->env->background, &recovery->timer, recovery->next_ns);
+}
+
 static void inquiry_free(struct inquiry *inquiry)
 {
     (void)map_remove(&inquiry->recovery->inquiries, inquiry->hash);
@@ -67,7 +73,9 @@ static void on_decision(void *context, uint64_t token, const struct txn_reply *r
     inquiry->known = reply->outcome == OUTCOME_DONE &&
                      txn_chosen_set_decode(reply->record.value, &inquiry->arena, &inquiry->chosen);
     inquiry->until_ns = now_ns + (inquiry->known ? TIMEOUT_MS : RETRY_MS) * MS;
-    recovery->next_ns = inquiry->known ? now_ns : recovery->next_ns;
+    if (inquiry->known) {
+        walk_by(recovery, now_ns);
+    }
 }
 
 static struct txn_call call_about(const struct inquiry *inquiry, enum txn_call_kind kind,
@@ -130,7 +138,7 @@ static void resolver_end(struct txn_op *op, enum outcome outcome)
 
     ASSERT(recovery->resolving > 0);
     if (recovery->resolving-- == RESOLVING_MAX && outcome == OUTCOME_DONE) {
-        recovery->next_ns = MIN(recovery->next_ns, recovery->env->now.ns + MS);
+        walk_by(recovery, recovery->env->now.ns + MS);
     }
     txn_op_free(op);
 }
@@ -311,16 +319,21 @@ static void walk(struct txn_recovery *recovery,
         }
     }
     if (work.count == RESOLVING_MAX) {
-        recovery->next_ns = MIN(recovery->next_ns, env->now.ns + MS);
+        walk_by(recovery, env->now.ns + MS);
     }
 }
 
-void txn_recovery_on_timer(void *context)
+static void on_timer(void *context, struct timer *timer)
 {
     struct txn_recovery *recovery = context;
     uint64_t now_ns = recovery->env->now.ns;
 
+    if ((recovery->index->by_key.count == 0 && recovery->inquiries.count == 0) ||
+        recovery->env->drain_ns != UINT64_MAX) {
+        return;
+    }
     recovery->next_ns = now_ns + PERIOD_MS * MS;
+    timer_set(recovery->env->background, timer, recovery->next_ns);
     LIST_FOR_SAFE (link, after, &recovery->all) {
         struct inquiry *inquiry = CONTAINER_OF(link, struct inquiry, link);
         if (inquiry->until_ns <= now_ns) {
@@ -331,18 +344,20 @@ void txn_recovery_on_timer(void *context)
     walk(recovery, collect_decisions);
 }
 
-uint64_t txn_recovery_deadline_ns(const void *context)
+static void on_entry(void *context)
 {
-    const struct txn_recovery *recovery = context;
-    bool idle = recovery->index->by_key.count == 0 && recovery->inquiries.count == 0;
+    struct txn_recovery *recovery = context;
 
-    return idle || recovery->env->drain_ns != UINT64_MAX ? UINT64_MAX : recovery->next_ns;
+    walk_by(recovery, recovery->next_ns);
 }
 
 void txn_recovery_init(struct txn_recovery *recovery, struct txn_ops *ops, struct txn_calls *calls)
 {
     *recovery = (struct txn_recovery){
         .env = ops->env, .index = &ops->layer->intents, .ops = ops, .calls = calls};
+    recovery->timer =
+        (struct timer){.fire = on_timer, .context = recovery, .rank = TIMER_RANK_RECOVERY};
+    intent_index_observe(recovery->index, on_entry, recovery);
     map_init(&recovery->inquiries);
     list_init(&recovery->all);
 }

@@ -8,6 +8,7 @@
 
 #include "base/list.h"
 #include "base/map.h"
+#include "base/timers.h"
 
 struct intent_index;
 struct txn_calls;
@@ -23,6 +24,7 @@ struct txn_recovery {
     struct list all;      /* All inquiries, oldest first. */
     size_t resolving;     /* The intents that are being resolved. */
     uint64_t next_ns;     /* The index is not looked at before then. */
+    struct timer timer;   /* Not set while there is no intent, decision or inquiry. */
     uint64_t recovered;   /* The number of intents that were resolved here. */
 };
 
@@ -30,6 +32,3 @@ struct txn_recovery {
 void txn_recovery_init(struct txn_recovery *recovery, struct txn_ops *ops, struct txn_calls *calls);
 /* Free all memory. */
 void txn_recovery_release(struct txn_recovery *recovery);
-/* The deadline and the body of this module's task (env/timers.h). */
-uint64_t txn_recovery_deadline_ns(const void *context);
-void txn_recovery_on_timer(void *context);

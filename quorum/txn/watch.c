@@ -9,17 +9,26 @@
 #include "quorum/vnode/vnodes.h"
 
 struct watch {
-    struct timer timer;
+    struct pending_request pending;
     struct watch *next; /* The next watch with the same key hash. */
-    uint64_t id, hash;
+    uint64_t hash;
     struct bytes key;
     struct rank first, highest;
     bool invalid;
 };
 
-static void on_timer(void *context, struct timer *timer)
+static void on_timeout(struct pending_request *pending)
 {
-    txn_watch_end(context, CONTAINER_OF(timer, struct watch, timer)->id);
+    txn_watch_end(pending->context, pending->id);
+}
+
+static const struct pending_kind WATCH = {.on_timeout = on_timeout};
+
+static struct watch *find(const struct txn_watches *watches, uint64_t id)
+{
+    struct pending_request *pending = pending_find(watches->env, &WATCH, id);
+
+    return pending != NULL ? CONTAINER_OF(pending, struct watch, pending) : NULL;
 }
 
 uint64_t txn_watch_begin(struct txn_watches *watches, struct bytes key, struct rank rank,
@@ -29,24 +38,20 @@ uint64_t txn_watch_begin(struct txn_watches *watches, struct bytes key, struct r
 
     ASSERT(key.size > 0);
     *watch = (struct watch){
-        .timer = {.fire = on_timer, .context = watches},
-        .id = env_next_id(watches->env),
         .hash = hash_seeded(key, watches->env->options.hash_seed),
         .key = {memcpy(watch + 1, key.data, key.size), key.size},
         .first = rank,
         .highest = rank,
     };
     watch->next = map_set(&watches->by_key, watch->hash, watch);
-    (void)map_set(&watches->by_id, watch->id, watch);
-    if (until_ns != UINT64_MAX) {
-        timer_set(watches->env->timers, &watch->timer, until_ns);
-    }
-    return watch->id;
+    watches->count++;
+    pending_add(watches->env, &watch->pending, &WATCH, watches, until_ns);
+    return watch->pending.id;
 }
 
 bool txn_watch_highest(const struct txn_watches *watches, uint64_t id, struct rank *highest)
 {
-    const struct watch *watch = map_get(&watches->by_id, id);
+    const struct watch *watch = find(watches, id);
 
     if (watch == NULL || watch->invalid) {
         return false;
@@ -58,7 +63,7 @@ bool txn_watch_highest(const struct txn_watches *watches, uint64_t id, struct ra
 
 bool txn_watch_is_unchanged(const struct txn_watches *watches, uint64_t id, struct bytes key)
 {
-    const struct watch *watch = map_get(&watches->by_id, id);
+    const struct watch *watch = find(watches, id);
 
     return watch != NULL && !watch->invalid && bytes_equal(watch->key, key) &&
            rank_compare(watch->highest, watch->first) == 0;
@@ -66,7 +71,7 @@ bool txn_watch_is_unchanged(const struct txn_watches *watches, uint64_t id, stru
 
 void txn_watch_end(struct txn_watches *watches, uint64_t id)
 {
-    struct watch *watch = map_remove(&watches->by_id, id);
+    struct watch *watch = find(watches, id);
 
     if (watch == NULL) {
         return;
@@ -80,19 +85,9 @@ void txn_watch_end(struct txn_watches *watches, uint64_t id)
     if (chain != NULL) {
         (void)map_set(&watches->by_key, watch->hash, chain);
     }
-    ASSERT(watches->by_key.count <= watches->by_id.count);
-    timer_cancel(watches->env->timers, &watch->timer);
+    watches->count--;
+    pending_remove(watches->env, &watch->pending);
     mem_free(watch);
-}
-
-void txn_watches_on_resume(struct txn_watches *watches, uint64_t paused_ns)
-{
-    MAP_FOR (i, &watches->by_id) {
-        struct timer *timer = &((struct watch *)watches->by_id.slots[i].value)->timer;
-        if (timer->item.place != 0) {
-            timer_set(watches->env->timers, timer, timer->item.key + paused_ns);
-        }
-    }
 }
 
 static void invalidate_partition(void *context, uint16_t partition)
@@ -100,15 +95,17 @@ static void invalidate_partition(void *context, uint16_t partition)
     struct txn_watches *watches = context;
 
     ASSERT(partition < watches->env->options.partitions_count);
-    MAP_FOR (i, &watches->by_id) {
-        struct watch *watch = watches->by_id.slots[i].value;
-        watch->invalid |= partition_of_key(watches->env, watch->key) == partition;
+    MAP_FOR (i, &watches->by_key) {
+        for (struct watch *watch = watches->by_key.slots[i].value; watch != NULL;
+             watch = watch->next) {
+            watch->invalid |= partition_of_key(watches->env, watch->key) == partition;
+        }
     }
 }
 
 static struct watch *chain_of(const struct txn_watches *watches, struct bytes key)
 {
-    if (watches->by_id.count == 0) {
+    if (watches->by_key.count == 0) {
         return NULL;
     }
     return map_get(&watches->by_key, hash_seeded(key, watches->env->options.hash_seed));
@@ -140,7 +137,6 @@ static void on_discard(void *context, struct bytes key, const struct object *cac
 void txn_watches_init(struct txn_watches *watches, struct vnodes *vnodes)
 {
     *watches = (struct txn_watches){.env = vnodes->env};
-    map_init(&watches->by_id);
     map_init(&watches->by_key);
     /* A vnode serves nothing while it is rebuilt, so its watches need to fail only afterwards. */
     vnodes_observe(vnodes, (struct vnode_observer){.context = watches,
@@ -152,9 +148,9 @@ void txn_watches_init(struct txn_watches *watches, struct vnodes *vnodes)
 
 void txn_watches_release(struct txn_watches *watches)
 {
-    MAP_FOR (i, &watches->by_id) {
-        mem_free(watches->by_id.slots[i].value);
+    for (struct pending_request *pending;
+         (pending = pending_first(watches->env, &WATCH)) != NULL;) {
+        txn_watch_end(watches, pending->id);
     }
-    map_release(&watches->by_id);
     map_release(&watches->by_key);
 }

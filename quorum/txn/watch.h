@@ -16,7 +16,8 @@ enum { TXN_WATCHES_MAX = 1 << 20 };
 
 struct txn_watches {
     struct env *env;
-    struct map by_id, by_key;
+    struct map by_key;
+    size_t count;
 };
 
 /* Initialize an empty set of watches, which observes `vnodes` from now on. */
@@ -33,5 +34,3 @@ bool txn_watch_highest(const struct txn_watches *watches, uint64_t id, struct ra
 bool txn_watch_is_unchanged(const struct txn_watches *watches, uint64_t id, struct bytes key);
 /* End a watch. An unknown id is ignored. */
 void txn_watch_end(struct txn_watches *watches, uint64_t id);
-/* Extend all watches by the length of a pause of this process. */
-void txn_watches_on_resume(struct txn_watches *watches, uint64_t paused_ns);

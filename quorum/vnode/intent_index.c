@@ -156,6 +156,9 @@ static struct intent_entry *entry_new(struct intent_index *index, struct bytes k
     list_init(&entry->waits);
     list_push_back(list, &entry->link);
     *chain = entry;
+    if (index->on_entry != NULL) {
+        index->on_entry(index->context);
+    }
     return entry;
 }
 
@@ -217,6 +220,13 @@ void intent_index_note(struct intent_index *index, struct bytes key, const struc
     } else if (had_entries) {
         (void)map_remove(&index->by_key, hash);
     }
+}
+
+void intent_index_observe(struct intent_index *index, void (*on_entry)(void *context),
+                          void *context)
+{
+    index->on_entry = on_entry;
+    index->context = context;
 }
 
 void intent_index_serve(struct intent_index *index)

@@ -64,10 +64,15 @@ struct intent_index {
     bool complete;     /* The first sweep has ended, or is no longer waited for. */
     struct list early; /* The waits of range tombstones from before then. */
     struct timer start_timer;
+    void (*on_entry)(void *context); /* May be NULL. */
+    void *context;
 };
 
 /* Initialize an empty index, which observes `vnodes` from now on. */
 void intent_index_init(struct intent_index *index, struct vnodes *vnodes);
+/* Call `on_entry` whenever an entry is added. It runs inside a write, and must start no work. */
+void intent_index_observe(struct intent_index *index, void (*on_entry)(void *context),
+                          void *context);
 /* Free all memory. Waiters are dropped without a callback. */
 void intent_index_release(struct intent_index *index);
 /* Record that the first sweep begins. Range tombstones wait for it for a limited time. */

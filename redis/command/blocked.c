@@ -1,7 +1,6 @@
 #include "redis/command/blocked.h"
 
 #include "base/hash.h"
-#include "base/heap.h"
 #include "redis/command/result.h"
 #include "redis/command/transact.h"
 #include "redis/command/wait_queue.h"
@@ -27,12 +26,11 @@ enum ending {
 };
 
 struct blocked {
-    struct list calls;    /* Oldest first. */
-    struct heap timeouts; /* Monotonic ns. */
+    struct list calls; /* Oldest first. */
 
     /* Commands with many keys take turns at their first attempts. */
     struct list deferred;   /* The calls that wait for their turn, oldest first. */
-    uint64_t turn_ns;       /* When to look at `deferred` next, or UINT64_MAX. */
+    struct timer turn;      /* Looks at `deferred`. */
     uint64_t reading_count; /* The keys that the attempts in flight read. */
     uint64_t reading_hash;  /* The keys_hash of the latest of those attempts, or 0. */
 };
@@ -42,7 +40,7 @@ struct blocked_call {
     struct list link;
     struct call *call;
     struct waiter waiter;
-    struct heap_item timeout;
+    struct timer timeout;
     enum ending ending; /* Takes effect when the attempt in flight has found nothing. */
     bool is_in_first_attempt;
     struct list deferred; /* In blocked->deferred, or in no list. */
@@ -78,7 +76,7 @@ static struct call *release(struct blocked_call *blocked)
         }
     }
     wait_queues_remove(clients, &blocked->waiter);
-    heap_remove(&clients->blocked->timeouts, &blocked->timeout);
+    timer_cancel(clients->timers, &blocked->timeout);
     list_remove(&blocked->link);
     list_remove(&blocked->deferred);
     mem_free(blocked->argv);
@@ -150,11 +148,10 @@ static uint64_t timeout_ns(const struct call *call, uint64_t timeout_ms)
     return is_finite ? call->started_ns + timeout_ms * NS_PER_MS : UINT64_MAX;
 }
 
-static void set_timeout(struct blocked_call *blocked, uint64_t at_ns)
+static void on_timeout(void *context, struct timer *timer)
 {
-    if (at_ns != UINT64_MAX) {
-        heap_insert(&blocked->call->clients->blocked->timeouts, &blocked->timeout, at_ns);
-    }
+    (void)timer;
+    end_wait(context, ENDING_TIMEOUT);
 }
 
 /* ---- Attempts ---- */
@@ -211,7 +208,7 @@ static void begin_wait(struct blocked_call *blocked, const struct blocking_reque
         end_wait(blocked, ENDING_LIMIT);
         return;
     }
-    set_timeout(blocked, until_ns);
+    timer_set(clients->timers, &blocked->timeout, until_ns);
     blocked->waiting_since_ns = clients_read_clock(clients);
     session->wait = (struct session_wait){.call = blocked, .has_timeout = request->timeout_ms > 0};
     session_pause_reading(session, false); /* Only a read reveals that the client has gone. */
@@ -240,7 +237,8 @@ static void end_first_attempt(struct blocked_call *blocked)
     if (blocked->keys_count > 0) {
         all->reading_count -= blocked->keys_count;
         all->reading_hash = all->reading_hash == blocked->keys_hash ? 0 : all->reading_hash;
-        all->turn_ns = list_empty(&all->deferred) ? UINT64_MAX : clients->now.ns;
+        timer_set(clients->timers, &all->turn,
+                  list_empty(&all->deferred) ? UINT64_MAX : clients->now.ns);
     }
 }
 
@@ -345,7 +343,7 @@ static void start_deferred(struct clients *clients)
             continue;
         }
         if (hold_is_paused(clients, blocked->call->command) || !clients_view(clients)->serving) {
-            all->turn_ns = clients->now.ns + PAUSE_POLL_MS * NS_PER_MS;
+            timer_set(clients->timers, &all->turn, clients->now.ns + PAUSE_POLL_MS * NS_PER_MS);
             return;
         }
         if (blocked->keys_hash == all->reading_hash) {
@@ -357,10 +355,16 @@ static void start_deferred(struct clients *clients)
         all->reading_count += blocked->keys_count;
         all->reading_hash = blocked->keys_hash;
         list_remove(&blocked->deferred);
-        heap_remove(&all->timeouts, &blocked->timeout);
+        timer_cancel(clients->timers, &blocked->timeout);
         start_first_attempt(blocked);
     }
-    all->turn_ns = UINT64_MAX;
+    timer_cancel(clients->timers, &all->turn);
+}
+
+static void on_turn(void *context, struct timer *timer)
+{
+    (void)timer;
+    start_deferred(context);
 }
 
 /* Make a command with many keys wait for its turn. Return false for any other command. A command
@@ -380,8 +384,9 @@ static bool defer(struct blocked_call *blocked, const struct invocation *in)
     for (uint32_t i = 0; i < keys.count; i++) {
         blocked->keys_hash = hash_seeded(in->argv[keys.first + i], blocked->keys_hash) | 1;
     }
-    set_timeout(blocked, MAX(timeout_ns(in->call, timeout_ms),
-                             timeout_ns(in->call, clients->options->request_timeout_ms)));
+    timer_set(clients->timers, &blocked->timeout,
+              MAX(timeout_ns(in->call, timeout_ms),
+                  timeout_ns(in->call, clients->options->request_timeout_ms)));
     list_push_back(&clients->blocked->deferred, &blocked->deferred);
     if (clients->blocked->deferred.next == &blocked->deferred) {
         start_deferred(clients);
@@ -396,6 +401,7 @@ enum run run_blocking(struct invocation *in)
 
     ASSERT(in->call->exclusive);
     blocked->call = in->call;
+    blocked->timeout = (struct timer){.fire = on_timeout, .context = blocked};
     list_init(&blocked->deferred);
     if (wait->unblocked_at == 1 + in->session->input.request_start) {
         blocked->ending = wait->unblocks_with_error ? ENDING_UNBLOCK : ENDING_TIMEOUT;
@@ -489,29 +495,6 @@ void blocked_drain(struct clients *clients)
     }
 }
 
-uint64_t blocked_deadline_ns(const struct clients *clients)
-{
-    const struct heap_item *first = heap_first(&clients->blocked->timeouts);
-    uint64_t at_ns = MIN(first != NULL ? first->key : UINT64_MAX, clients->blocked->turn_ns);
-
-    return MIN(at_ns, wait_queues_deadline_ns(clients));
-}
-
-void blocked_on_timer(struct clients *clients)
-{
-    struct heap *timeouts = &clients->blocked->timeouts;
-    struct heap_item *first;
-
-    if (clients->blocked->turn_ns <= clients->now.ns) {
-        start_deferred(clients);
-    }
-    while ((first = heap_first(timeouts)) != NULL && first->key <= clients->now.ns) {
-        heap_remove(timeouts, first);
-        end_wait(CONTAINER_OF(first, struct blocked_call, timeout), ENDING_TIMEOUT);
-    }
-    wait_queues_on_timer(clients);
-}
-
 /* ---- The module ---- */
 
 void blocked_init(struct clients *clients)
@@ -519,8 +502,7 @@ void blocked_init(struct clients *clients)
     clients->blocked = mem_alloc_zero(1, sizeof(*clients->blocked));
     list_init(&clients->blocked->calls);
     list_init(&clients->blocked->deferred);
-    clients->blocked->turn_ns = UINT64_MAX;
-    heap_init(&clients->blocked->timeouts);
+    clients->blocked->turn = (struct timer){.fire = on_turn, .context = clients};
     wait_queues_init(clients, start_attempt);
 }
 
@@ -539,6 +521,5 @@ void blocked_release(struct clients *clients)
         }
     }
     wait_queues_release(clients);
-    heap_release(&clients->blocked->timeouts);
     mem_free(clients->blocked);
 }

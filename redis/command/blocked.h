@@ -32,9 +32,3 @@ enum run run_client_unblock(struct invocation *in);
 void blocked_on_close(struct session *session);
 /* End all waits with an error, because the node is shutting down. */
 void blocked_drain(struct clients *clients);
-
-/* Return when blocked_on_timer is next due, or UINT64_MAX. */
-uint64_t blocked_deadline_ns(const struct clients *clients);
-/* Start the first attempts whose turn has come, end the waits whose timeout has passed, and run the
- * timers of the wait queues. */
-void blocked_on_timer(struct clients *clients);

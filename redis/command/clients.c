@@ -23,7 +23,6 @@
 #include "redis/session/hold.h"
 #include "redis/session/inflight.h"
 #include "redis/session/keyspace_events.h"
-#include "redis/session/large_argument.h"
 #include "redis/session/large_value.h"
 #include "redis/session/lifecycle.h"
 #include "redis/session/limits.h"
@@ -63,6 +62,15 @@ static void log_for_script(void *context, enum script_log_level level, const cha
 
 static void on_result(void *context, uint64_t token, const void *result);
 
+static void enter(void *context, struct now now);
+static void leave(void *context);
+
+static void on_turn(void *context, struct timer *timer)
+{
+    (void)timer;
+    sessions_wake(context, SESSIONS_YIELDED);
+}
+
 struct clients *clients_new(struct options *options, const struct clients_io *io, struct now now,
                             uint64_t seed)
 {
@@ -82,11 +90,18 @@ struct clients *clients_new(struct options *options, const struct clients_io *io
     command_index_init(&clients->index, clients->commands);
     arena_init(&clients->arena, ARENA_BLOCK_SIZE);
     resp_args_init(&clients->args);
+    clients->timers =
+        timers_new((struct timers_options){enter, leave, clients, .rank = TIMER_RANK_CLIENTS});
+    if (io->timers != NULL) {
+        timers_join(clients->timers, io->timers);
+    }
+    clients->turn = (struct timer){.fire = on_turn, .context = clients};
 
     clients->acl = load_users(options);
     sessions_init(clients);
     output_init(clients);
     login_init(clients);
+    limits_init(clients);
     pubsub_init(clients);
     routing_init(clients);
     hold_init(clients);
@@ -94,7 +109,6 @@ struct clients *clients_new(struct options *options, const struct clients_io *io
     admission_init(clients);
     calls_init(clients);
     large_value_init(clients);
-    large_argument_init(clients);
     clients->scripts = scripts_new(&(struct scripts_io){.vm = {io->clock_ns, io->watch_script},
                                                         .log = log_for_script,
                                                         .context = clients},
@@ -112,6 +126,7 @@ struct clients *clients_new(struct options *options, const struct clients_io *io
 void clients_free(struct clients *clients)
 {
     ASSERT(clients->depth == 0);
+    timers_stop(clients->timers);
     LIST_FOR_SAFE (item, after, sessions_all(clients)) {
         lifecycle_detach(CONTAINER_OF(item, struct session, link));
     }
@@ -128,7 +143,6 @@ void clients_free(struct clients *clients)
     command_stats_release(clients);
     runners_free(clients->runners);
     scripts_free(clients->scripts);
-    large_argument_release(clients);
     large_value_release(clients);
     operation_abandon_all(clients);
     calls_release(clients);
@@ -141,6 +155,7 @@ void clients_free(struct clients *clients)
     sessions_release(clients);
     acl_free(clients->acl);
 
+    timers_free(clients->timers);
     resp_args_release(&clients->args);
     arena_release(&clients->arena);
     mem_free(clients);
@@ -168,8 +183,10 @@ static void sample_rates(struct clients *clients)
     stats->memory_peak = MAX(stats->memory_peak, mem_used());
 }
 
-static void enter(struct clients *clients, struct now now)
+static void enter(void *context, struct now now)
 {
+    struct clients *clients = context;
+
     clients->event_number += clients->depth == 0;
     clients->depth++;
     clients->now = now;
@@ -178,8 +195,10 @@ static void enter(struct clients *clients, struct now now)
 }
 
 /* Only the outermost call runs the ready sessions, so that no handler starts inside another. */
-static void leave(struct clients *clients)
+static void leave(void *context)
 {
+    struct clients *clients = context;
+
     if (clients->depth == 1) {
         (void)wait_queues_run(clients); /* Blocked clients come before new commands. */
         do {
@@ -189,6 +208,11 @@ static void leave(struct clients *clients)
         output_flush(clients);
         sessions_free_closed(clients);
         arena_reset(&clients->arena);
+        if (admission_has_next(clients) || sessions_first(clients, SESSIONS_YIELDED) != NULL) {
+            timer_set_by(clients->timers, &clients->turn, 0);
+        } else {
+            timer_cancel(clients->timers, &clients->turn);
+        }
     }
     clients->depth--;
 }
@@ -358,39 +382,6 @@ void clients_on_expired(struct clients *clients, struct now now, struct bytes ke
 
 /* ---- Time, HTTP and the cluster ---- */
 
-uint64_t clients_deadline_ns(const struct clients *clients)
-{
-    if (admission_has_next(clients) || sessions_first(clients, SESSIONS_YIELDED) != NULL) {
-        return 0;
-    }
-    const uint64_t deadlines_ns[] = {
-        calls_deadline_ns(clients),          large_value_deadline_ns(clients),
-        large_argument_deadline_ns(clients), hold_deadline_ns(clients),
-        routing_deadline_ns(clients),        limits_deadline_ns(clients),
-        login_deadline_ns(clients),          blocked_deadline_ns(clients),
-    };
-    uint64_t earliest_ns = UINT64_MAX;
-    for (size_t i = 0; i < ARRAY_COUNT(deadlines_ns); i++) {
-        earliest_ns = MIN(earliest_ns, deadlines_ns[i]);
-    }
-    return earliest_ns;
-}
-
-void clients_on_timer(struct clients *clients, struct now now)
-{
-    enter(clients, now);
-    sessions_wake(clients, SESSIONS_YIELDED);
-    calls_wake(clients, now.ns);
-    large_value_on_timer(clients);
-    large_argument_on_timer(clients, pipeline_run);
-    hold_on_timer(clients);
-    routing_on_timer(clients);
-    limits_on_timer(clients);
-    login_on_timer(clients);
-    blocked_on_timer(clients);
-    leave(clients);
-}
-
 void clients_on_stats(struct clients *clients, struct now now)
 {
     scripts_tick(clients->scripts, now.ns);
@@ -415,6 +406,13 @@ bool clients_is_ready(struct clients *clients, struct now now, struct buf *out)
     return problem == NULL;
 }
 
+void clients_on_suspect_wait(struct clients *clients)
+{
+    if (admission_has_next(clients)) {
+        timer_set_by(clients->timers, &clients->turn, 0);
+    }
+}
+
 void clients_on_member_down(struct clients *clients)
 {
     routing_check_soon(clients);
@@ -427,7 +425,7 @@ void clients_drain(struct clients *clients, struct now now, bool was_serving)
     enter(clients, now);
     hold_drain(clients, was_serving);
     routing_drain(clients);
-    calls_wake(clients, UINT64_MAX);
+    calls_drain(clients);
     large_value_drain(clients);
     blocked_drain(clients);
     leave(clients);

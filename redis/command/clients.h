@@ -91,10 +91,6 @@ void clients_on_expired(struct clients *clients, struct now now, struct bytes ke
 
 /* ---- Time, HTTP and the cluster ---- */
 
-/* Return the monotonic time at which clients_on_timer is next due, or UINT64_MAX. */
-uint64_t clients_deadline_ns(const struct clients *clients);
-/* Do all work that is due. */
-void clients_on_timer(struct clients *clients, struct now now);
 /* Do the housekeeping that needs no timer of its own. Call for each EVENT_STATS. */
 void clients_on_stats(struct clients *clients, struct now now);
 /* Append the HTTP page at `path` to `out`, and return its status: 200, 404 or 503. Not during an
@@ -106,6 +102,9 @@ bool clients_is_ready(struct clients *clients, struct now now, struct buf *out);
 /* Report that a member has failed or is stopping, so that cluster-mode clients are rerouted at
  * once. */
 void clients_on_member_down(struct clients *clients);
+/* Report that an operation has begun to wait for a suspect replica, and so makes room for another.
+ */
+void clients_on_suspect_wait(struct clients *clients);
 
 /* ---- Graceful shutdown ---- */
 

@@ -22,7 +22,7 @@ enum {
 struct wait_queues {
     struct map by_key;    /* Chains of queues, by the hash of the key. */
     struct list ready;    /* Queues that wait_queues_run must look at. */
-    struct list paused;   /* Queues, by paused_until_ns. */
+    struct list paused;   /* Queues whose `pause_end` is set. */
     struct list delays;   /* Oldest first. */
     struct list starting; /* Waiters that a round has chosen, in order. */
     uint32_t entries_count;
@@ -34,6 +34,7 @@ struct wait_queues {
     uint64_t part;            /* The number of the last part, from 1. */
     uint32_t part_left;
     uint64_t part_until_ns;
+    struct timer part_timer;
 };
 
 /* Changes are numbered from 1. A waiter is up to date once an attempt that began after the latest
@@ -50,8 +51,9 @@ struct wait_queue {
     enum value_type type;
     bool is_independent;
     uint64_t changes;
-    uint64_t empty_at;        /* The latest change after which the key had nothing for anyone. */
-    uint64_t paused_until_ns; /* 0 unless the queue is paused. */
+    uint64_t empty_at; /* The latest change after which the key had nothing for anyone. */
+    bool is_paused;    /* An attempt was refused. */
+    struct timer pause_end;
     uint32_t window, attempts_count;
 };
 
@@ -69,7 +71,8 @@ struct delay {
     struct list link;
     struct call *call; /* NULL once the call has been resumed. */
     void (*resume)(struct call *);
-    uint64_t since_ns, until_ns;
+    uint64_t since_ns;
+    struct timer timeout;
     uint32_t holds_count;
 };
 
@@ -79,6 +82,8 @@ struct delay_hold {
     struct delay *delay;
     uint64_t change;
 };
+
+static void on_part_due(void *context, struct timer *timer);
 
 /* ---- Queues ---- */
 
@@ -94,6 +99,7 @@ void wait_queues_init(struct clients *clients,
     list_init(&queues->starting);
     list_init(&queues->unsubscribed);
     queues->attempt = attempt;
+    queues->part_timer = (struct timer){.fire = on_part_due, .context = clients};
     clients->wait_queues = queues;
 }
 
@@ -164,6 +170,16 @@ static void subscribe_part(struct clients *clients)
             return;
         }
         queue->part = queues->part;
+    }
+}
+
+static void on_part_due(void *context, struct timer *timer)
+{
+    struct clients *clients = context;
+
+    (void)timer;
+    if (next_part_ns(clients->wait_queues) <= clients->now.ns) {
+        subscribe_part(clients);
     }
 }
 
@@ -316,8 +332,15 @@ static void resume_delayed(struct delay *delay)
     if (call != NULL) {
         delay->call = NULL;
         list_remove(&delay->link);
+        timer_cancel(call->clients->timers, &delay->timeout);
         delay->resume(call);
     }
+}
+
+static void on_delay_timeout(void *context, struct timer *timer)
+{
+    (void)timer;
+    resume_delayed(context);
 }
 
 static void release_hold(struct delay_hold *hold)
@@ -340,7 +363,7 @@ static struct delay_hold *oldest_hold(const struct wait_queue *queue)
 
 static bool is_satisfied(const struct wait_queue *queue, const struct delay_hold *hold)
 {
-    if (queue->paused_until_ns != 0 || queue->empty_at >= hold->change) {
+    if (queue->is_paused || queue->empty_at >= hold->change) {
         return true;
     }
     LIST_FOR (item, &queue->entries) {
@@ -358,7 +381,7 @@ static void count_change(struct clients *clients, struct bytes key, struct delay
          queue = match(queue->next, key)) {
         queue->changes++;
         make_ready(clients->wait_queues, queue);
-        if (delay != NULL && queue->paused_until_ns == 0) {
+        if (delay != NULL && !queue->is_paused) {
             struct delay_hold *hold = mem_alloc(sizeof(*hold));
             *hold = (struct delay_hold){.delay = delay, .change = queue->changes};
             list_push_back(&queue->holds, &hold->link);
@@ -399,7 +422,7 @@ bool wait_queues_on_write(struct call *call, struct bytes results, void (*resume
         .call = call,
         .resume = resume,
         .since_ns = clients->now.ns,
-        .until_ns = clients->now.ns + (uint64_t)clients->options->request_timeout_ms * 1000000 / 4,
+        .timeout = {.fire = on_delay_timeout, .context = delay},
     };
     count_writes(clients, results, delay);
     if (delay->holds_count == 0) {
@@ -407,6 +430,8 @@ bool wait_queues_on_write(struct call *call, struct bytes results, void (*resume
         return false;
     }
     list_push_back(&clients->wait_queues->delays, &delay->link);
+    timer_set(clients->timers, &delay->timeout,
+              clients->now.ns + (uint64_t)clients->options->request_timeout_ms * 1000000 / 4);
     return true;
 }
 
@@ -446,9 +471,8 @@ void wait_queues_end_attempt(struct clients *clients, struct waiter *waiter,
             queue->empty_at = queue->is_independent ? 0 : MAX(queue->empty_at, entry->empty_at);
         }
         /* The attempt would fail in the same way for each other key of a part. */
-        if (result == ATTEMPT_REFUSED && (queue == origin || waiter->tried != NULL) &&
-            queue->paused_until_ns == 0) {
-            queue->paused_until_ns = clients->now.ns + PAUSE_NS;
+        if (result == ATTEMPT_REFUSED && (queue == origin || waiter->tried != NULL)) {
+            queue->is_paused = true;
         }
         leave_part(queues, queue);
         make_ready(queues, queue);
@@ -541,6 +565,15 @@ static void start_attempt(struct clients *clients, struct waiter *waiter)
     clients->wait_queues->attempt(waiter, &attempt);
 }
 
+static void on_pause_end(void *context, struct timer *timer)
+{
+    struct wait_queue *queue = CONTAINER_OF(timer, struct wait_queue, pause_end);
+
+    queue->is_paused = false;
+    list_remove(&queue->link);
+    make_ready(context, queue);
+}
+
 static void run_queue(struct clients *clients, struct wait_queue *queue)
 {
     struct wait_queues *queues = clients->wait_queues;
@@ -553,9 +586,10 @@ static void run_queue(struct clients *clients, struct wait_queue *queue)
     }
     if (list_empty(&queue->entries)) {
         close_queue(clients, queue);
-    } else if (queue->paused_until_ns != 0) {
+    } else if (queue->is_paused) {
         list_remove(&queue->link);
-        queue->paused_until_ns = clients->now.ns + PAUSE_NS; /* Keeps the list sorted. */
+        queue->pause_end = (struct timer){.fire = on_pause_end, .context = queues};
+        timer_set(clients->timers, &queue->pause_end, clients->now.ns + PAUSE_NS);
         list_push_back(&queues->paused, &queue->link);
     } else if (queue->empty_at < queue->changes) {
         uint32_t count = choose_round(queues, queue);
@@ -582,56 +616,11 @@ bool wait_queues_run(struct clients *clients)
             start_attempt(clients, CONTAINER_OF(first, struct waiter, link));
         }
     }
-    if (next_part_ns(queues) <= clients->now.ns) {
-        subscribe_part(clients);
+    if (!list_empty(&queues->unsubscribed)) {
+        on_part_due(clients, &queues->part_timer);
+        timer_set(clients->timers, &queues->part_timer, next_part_ns(queues));
     }
     return has_work;
-}
-
-/* ---- Time ---- */
-
-static struct wait_queue *first_paused(const struct wait_queues *queues)
-{
-    return list_empty(&queues->paused) ? NULL
-                                       : CONTAINER_OF(queues->paused.next, struct wait_queue, link);
-}
-
-static struct delay *first_delay(const struct wait_queues *queues)
-{
-    return list_empty(&queues->delays) ? NULL
-                                       : CONTAINER_OF(queues->delays.next, struct delay, link);
-}
-
-uint64_t wait_queues_deadline_ns(const struct clients *clients)
-{
-    const struct wait_queue *queue = first_paused(clients->wait_queues);
-    const struct delay *delay = first_delay(clients->wait_queues);
-    uint64_t at_ns = MIN(queue != NULL ? queue->paused_until_ns : UINT64_MAX,
-                         delay != NULL ? delay->until_ns : UINT64_MAX);
-
-    return MIN(at_ns, next_part_ns(clients->wait_queues));
-}
-
-static void end_pauses(struct wait_queues *queues, uint64_t until_ns)
-{
-    struct wait_queue *queue;
-
-    while ((queue = first_paused(queues)) != NULL && queue->paused_until_ns <= until_ns) {
-        queue->paused_until_ns = 0;
-        list_remove(&queue->link);
-        make_ready(queues, queue);
-    }
-}
-
-void wait_queues_on_timer(struct clients *clients)
-{
-    struct delay *delay;
-
-    end_pauses(clients->wait_queues, clients->now.ns);
-    while ((delay = first_delay(clients->wait_queues)) != NULL &&
-           delay->until_ns <= clients->now.ns) {
-        resume_delayed(delay);
-    }
 }
 
 void wait_queues_release(struct clients *clients)
@@ -642,7 +631,9 @@ void wait_queues_release(struct clients *clients)
     LIST_FOR (item, &queues->delays) {
         CONTAINER_OF(item, struct delay, link)->resume = call_free;
     }
-    end_pauses(queues, UINT64_MAX);
+    LIST_FOR_SAFE (item, after, &queues->paused) {
+        on_pause_end(queues, &CONTAINER_OF(item, struct wait_queue, link)->pause_end);
+    }
     (void)wait_queues_run(clients);
     ASSERT(queues->by_key.count == 0 && list_empty(&queues->delays));
     map_release(&queues->by_key);

@@ -77,7 +77,3 @@ void wait_queues_on_attempt_write(struct clients *clients, const struct waiter *
 /* Start the attempts and resume the calls that are due. Return true if there was any work. Must not
  * be called from inside a handler. */
 bool wait_queues_run(struct clients *clients);
-/* Return when wait_queues_on_timer is next due, or UINT64_MAX. */
-uint64_t wait_queues_deadline_ns(const struct clients *clients);
-/* End the pauses, and the delays of replies, that are due. */
-void wait_queues_on_timer(struct clients *clients);

@@ -171,6 +171,8 @@ struct clients_io {
     void (*push)(void *context, uint64_t client, struct bytes kept, size_t more);
     /* The memory budget that the clients share with the transactions of the node. */
     struct budget *budget;
+    /* The node's timers, borrowed. NULL: the client side has a heap of its own. */
+    struct timers *timers;
     /* Append bytes that lie in a refcounted buffer to the client's output, without copying them. */
     void (*pass)(void *context, uint64_t client, struct refbuf *share, struct bytes bytes);
     /* Send a publication to the other nodes, at most once. Return the serial number of a large

@@ -17,8 +17,11 @@ enum {
 struct calls {
     struct list pool;
     struct list sleeping; /* Sorted by wake_ns. */
+    struct timer timer;   /* Wakes the first of them. */
     uint32_t count, pool_count;
 };
+
+static void on_timer(void *context, struct timer *timer);
 
 /* ---- The pool ---- */
 
@@ -27,6 +30,7 @@ void calls_init(struct clients *clients)
     clients->calls = mem_alloc_zero(1, sizeof(*clients->calls));
     list_init(&clients->calls->pool);
     list_init(&clients->calls->sleeping);
+    clients->calls->timer = (struct timer){.fire = on_timer, .context = clients};
 }
 
 void calls_release(struct clients *clients)
@@ -321,23 +325,31 @@ void call_sleep(struct call *call, uint64_t wake_ns, void (*on_wake)(struct call
     call->on_wake = on_wake;
     list_init(&call->sleep_link);
     list_insert_before(next, &call->sleep_link);
+    timer_set_by(call->clients->timers, &call->clients->calls->timer, wake_ns);
 }
 
-uint64_t calls_deadline_ns(const struct clients *clients)
+static void wake_until(struct clients *clients, uint64_t until_ns)
 {
-    const struct list *head = &clients->calls->sleeping;
+    struct calls *calls = clients->calls;
 
-    return list_empty(head) ? UINT64_MAX
-                            : CONTAINER_OF(head->next, struct call, sleep_link)->wake_ns;
-}
-
-void calls_wake(struct clients *clients, uint64_t until_ns)
-{
-    struct list *head = &clients->calls->sleeping;
-
-    while (!list_empty(head) && calls_deadline_ns(clients) <= until_ns) {
-        struct call *call = CONTAINER_OF(head->next, struct call, sleep_link);
+    while (!list_empty(&calls->sleeping)) {
+        struct call *call = CONTAINER_OF(calls->sleeping.next, struct call, sleep_link);
+        if (call->wake_ns > until_ns) {
+            timer_set(clients->timers, &calls->timer, call->wake_ns);
+            return;
+        }
         list_remove(&call->sleep_link);
         call->on_wake(call);
     }
+    timer_cancel(clients->timers, &calls->timer);
+}
+
+static void on_timer(void *context, struct timer *timer)
+{
+    wake_until(context, timers_now_ns(timer->group));
+}
+
+void calls_drain(struct clients *clients)
+{
+    wake_until(clients, UINT64_MAX);
 }

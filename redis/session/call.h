@@ -121,7 +121,5 @@ bool call_reply_if_refused(const struct call *call, struct reply *reply);
 
 /* Call `on_wake` at the monotonic time `wake_ns`, or earlier if the node begins to stop. */
 void call_sleep(struct call *call, uint64_t wake_ns, void (*on_wake)(struct call *));
-/* Return the earliest wake-up time of a sleeping call, or UINT64_MAX. */
-uint64_t calls_deadline_ns(const struct clients *clients);
-/* Wake the sleeping calls that are due by `until_ns`. */
-void calls_wake(struct clients *clients, uint64_t until_ns);
+/* Wake all sleeping calls. */
+void calls_drain(struct clients *clients);

@@ -79,7 +79,9 @@ struct clients {
     struct clients_stats stats;
     struct reply_errors errors;
     uint32_t peer_notify_events; /* The union of notify-keyspace-events of the other nodes. */
-    uint64_t idle_check_ns;      /* When limits.c next looks for idle sessions. */
+    struct timers *timers;
+    struct timer turn; /* Begins an event for the sessions that have yielded or can be admitted. */
+    struct timer idle_check; /* Belongs to limits.c. */
 
     /* Modules in redis/acl/ and redis/session/. */
     struct acl *acl;
@@ -94,7 +96,6 @@ struct clients {
     struct calls *calls;
     struct coalesce_group *open_group; /* NULL unless a group is collecting operations. */
     struct large_values *large_values;
-    struct large_arguments *large_arguments;
 
     /* Modules in redis/script/, redis/info/, redis/activity/ and redis/command/. */
     struct scripts *scripts; /* The interpreters of transactions. */

@@ -12,21 +12,12 @@ static const uint64_t DRAIN_NS = 2500000000; /* After this, a stopping node star
 
 struct hold {
     uint64_t pause_until_ns; /* 0 if no pause is in effect. */
+    struct timer pause_end;
     bool pause_all;
-    uint64_t retry_ns; /* 0 if no command waits for startup. */
+    struct timer retry; /* Set while a command waits for startup. */
     bool draining;
     uint64_t drain_started_ns;
 };
-
-void hold_init(struct clients *clients)
-{
-    clients->hold = mem_alloc_zero(1, sizeof(*clients->hold));
-}
-
-void hold_release(struct clients *clients)
-{
-    mem_free(clients->hold);
-}
 
 /* A session that still has to wait blocks again. */
 static void wake_sessions(struct clients *clients)
@@ -40,25 +31,28 @@ static void wake_sessions(struct clients *clients)
     }
 }
 
-uint64_t hold_deadline_ns(const struct clients *clients)
+static void on_pause_end(void *context, struct timer *timer)
 {
-    const struct hold *hold = clients->hold;
-
-    return MIN(hold->retry_ns != 0 ? hold->retry_ns : UINT64_MAX,
-               hold->pause_until_ns != 0 ? hold->pause_until_ns : UINT64_MAX);
+    (void)timer;
+    hold_unpause(context);
 }
 
-void hold_on_timer(struct clients *clients)
+static void on_retry(void *context, struct timer *timer)
 {
-    struct hold *hold = clients->hold;
+    (void)timer;
+    wake_sessions(context);
+}
 
-    if (hold->pause_until_ns <= clients->now.ns) {
-        hold_unpause(clients);
-    }
-    if (hold->retry_ns != 0 && hold->retry_ns <= clients->now.ns) {
-        hold->retry_ns = 0;
-        wake_sessions(clients);
-    }
+void hold_init(struct clients *clients)
+{
+    clients->hold = mem_alloc(sizeof(*clients->hold));
+    *clients->hold = (struct hold){.pause_end = {.fire = on_pause_end, .context = clients},
+                                   .retry = {.fire = on_retry, .context = clients}};
+}
+
+void hold_release(struct clients *clients)
+{
+    mem_free(clients->hold);
 }
 
 /* ---- CLIENT PAUSE ---- */
@@ -69,12 +63,14 @@ void hold_pause(struct clients *clients, uint64_t until_ns, bool all)
 
     hold->pause_all = all || (hold->pause_until_ns != 0 && hold->pause_all);
     hold->pause_until_ns = MAX(hold->pause_until_ns, until_ns);
+    timer_set(clients->timers, &hold->pause_end, hold->pause_until_ns);
 }
 
 void hold_unpause(struct clients *clients)
 {
     if (clients->hold->pause_until_ns != 0) {
         clients->hold->pause_until_ns = 0;
+        timer_cancel(clients->timers, &clients->hold->pause_end);
         wake_sessions(clients);
     }
 }
@@ -151,5 +147,6 @@ bool hold_should_wait(const struct session *session, const struct call *deferred
 
 void hold_schedule_retry(struct clients *clients)
 {
-    clients->hold->retry_ns = clients->hold->draining ? 0 : clients->now.ns + RETRY_NS;
+    timer_set(clients->timers, &clients->hold->retry,
+              clients->hold->draining ? UINT64_MAX : clients->now.ns + RETRY_NS);
 }

@@ -12,10 +12,6 @@
 void hold_init(struct clients *clients);
 /* Free clients->hold. */
 void hold_release(struct clients *clients);
-/* Return when hold_on_timer is next due, or UINT64_MAX. */
-uint64_t hold_deadline_ns(const struct clients *clients);
-/* End an expired pause, and retry the commands that wait for startup. */
-void hold_on_timer(struct clients *clients);
 
 /* Pause writes, or `all` commands, until the monotonic time `until_ns`. As in Redis, a pause in
  * effect is never shortened or narrowed. */

@@ -6,8 +6,7 @@
 #include "redis/session/session.h"
 
 struct large_argument {
-    struct list link;
-    struct session *session;
+    struct timer timer; /* Fires at `next_chunk_ns`. */
     struct blob_ref ref;
     uint64_t remaining_bytes;
     uint64_t next_chunk_ns; /* When the store accepts the next chunk. */
@@ -15,22 +14,6 @@ struct large_argument {
     uint32_t index; /* Its position in the request. */
     bool discarded;
 };
-
-struct large_arguments {
-    struct list list;
-};
-
-void large_argument_init(struct clients *clients)
-{
-    clients->large_arguments = mem_alloc_zero(1, sizeof(*clients->large_arguments));
-    list_init(&clients->large_arguments->list);
-}
-
-void large_argument_release(struct clients *clients)
-{
-    ASSERT(list_empty(&clients->large_arguments->list));
-    mem_free(clients->large_arguments);
-}
 
 /* The result is the maximum unless a test has lowered large-value-bytes. */
 uint32_t large_argument_chunk_size(const struct clients *clients, uint64_t size)
@@ -41,6 +24,16 @@ uint32_t large_argument_chunk_size(const struct clients *clients, uint64_t size)
 }
 
 /* ---- Receiving ---- */
+
+static void on_timer(void *context, struct timer *timer)
+{
+    struct session *session = context;
+
+    (void)timer;
+    if (session->input.paused && session->large_argument->remaining_bytes > 0) {
+        session_enqueue(session, SESSIONS_READY);
+    }
+}
 
 static void store_chunk(struct clients *clients, struct large_argument *argument)
 {
@@ -53,6 +46,9 @@ static void store_chunk(struct clients *clients, struct large_argument *argument
     if (!argument->discarded) {
         argument->next_chunk_ns =
             quorum_blob_append(quorum, clients->now, &argument->ref, buf_bytes(&argument->chunk));
+        if (argument->next_chunk_ns > clients->now.ns) {
+            timer_set(clients->timers, &argument->timer, argument->next_chunk_ns);
+        }
     }
     buf_clear(&argument->chunk);
 }
@@ -149,14 +145,13 @@ void large_argument_try_begin(struct session *session)
     }
     struct large_argument *argument = mem_alloc(sizeof(*argument));
     *argument = (struct large_argument){
-        .session = session,
+        .timer = {.fire = on_timer, .context = session},
         .ref = ref,
         .remaining_bytes = size,
         .index = index,
         .discarded = !allowed,
     };
     buf_init(&argument->chunk, ref.chunk_size);
-    list_push_back(&clients->large_arguments->list, &argument->link);
     session->large_argument = argument;
     substitute_reference(session);
 }
@@ -173,7 +168,7 @@ void large_argument_end(struct session *session, bool executed)
     if (!argument->discarded) {
         quorum_blob_close(clients_quorum(clients), clients->now, &argument->ref, executed);
     }
-    list_remove(&argument->link);
+    timer_cancel(clients->timers, &argument->timer);
     buf_release(&argument->chunk);
     mem_free(argument);
 }
@@ -201,31 +196,4 @@ bool large_argument_is_throttled(const struct session *session)
 
     return argument != NULL && argument->remaining_bytes > 0 &&
            argument->next_chunk_ns > session->clients->now.ns;
-}
-
-static uint64_t resume_ns(const struct large_argument *argument)
-{
-    bool is_paused = argument->session->input.paused && argument->remaining_bytes > 0;
-
-    return is_paused ? argument->next_chunk_ns : UINT64_MAX;
-}
-
-uint64_t large_argument_deadline_ns(const struct clients *clients)
-{
-    uint64_t deadline_ns = UINT64_MAX;
-
-    LIST_FOR (link, &clients->large_arguments->list) {
-        deadline_ns = MIN(deadline_ns, resume_ns(CONTAINER_OF(link, struct large_argument, link)));
-    }
-    return deadline_ns;
-}
-
-void large_argument_on_timer(struct clients *clients, void (*resume)(struct session *))
-{
-    LIST_FOR_SAFE (link, after, &clients->large_arguments->list) {
-        struct large_argument *argument = CONTAINER_OF(link, struct large_argument, link);
-        if (resume_ns(argument) <= clients->now.ns) {
-            resume(argument->session);
-        }
-    }
 }

@@ -11,11 +11,6 @@
 
 #include "redis/session/env.h"
 
-/* Create clients->large_arguments. */
-void large_argument_init(struct clients *clients);
-/* Free clients->large_arguments. All sessions must be closed. */
-void large_argument_release(struct clients *clients);
-
 /* If the session's input ends inside a large value, replace the value with a reference and begin to
  * store it. Otherwise do nothing. Overwrites clients->args. */
 void large_argument_try_begin(struct session *session);
@@ -31,9 +26,5 @@ bool large_argument_was_discarded(const struct session *session);
 /* Return true if the socket must not be read until the store has caught up. */
 bool large_argument_is_throttled(const struct session *session);
 
-/* Return the earliest time at which a throttled session may be read again, or UINT64_MAX. */
-uint64_t large_argument_deadline_ns(const struct clients *clients);
-/* Call `resume` for each session whose throttling has ended. */
-void large_argument_on_timer(struct clients *clients, void (*resume)(struct session *));
 /* Return the chunk size in bytes for a value of `size` bytes. */
 uint32_t large_argument_chunk_size(const struct clients *clients, uint64_t size);

@@ -41,17 +41,20 @@ struct large_value {
 struct large_values {
     struct list list; /* In the order of their tokens. */
     uint64_t last_token;
-    uint64_t deadline_ns;
+    struct timer timer;
     uint64_t drain_end_ns; /* When a stopping node abandons them, or UINT64_MAX. */
     uint64_t memory;       /* Bytes of the values that are held as a whole. */
 };
+
+static void on_timer(void *context, struct timer *timer);
 
 void large_value_init(struct clients *clients)
 {
     struct large_values *values = mem_alloc_zero(1, sizeof(*values));
 
     list_init(&values->list);
-    values->deadline_ns = values->drain_end_ns = UINT64_MAX;
+    values->timer = (struct timer){.fire = on_timer, .context = clients};
+    values->drain_end_ns = UINT64_MAX;
     clients->large_values = values;
 }
 
@@ -69,7 +72,7 @@ static struct large_value *value_new(struct call *call, uint32_t part, enum larg
     arena_init(&value->arena, 1024);
     list_push_back(&clients->large_values->list, &value->link);
     call->pending++; /* The call must not finish meanwhile. */
-    clients->large_values->deadline_ns = 0;
+    large_value_wake(clients);
     return value;
 }
 
@@ -460,7 +463,7 @@ void large_value_on_chunk(struct clients *clients, uint64_t token, enum err err,
         return;
     }
     value->reading = false;
-    clients->large_values->deadline_ns = 0;
+    large_value_wake(clients);
     if (err != OK && err != ERR_NOT_FOUND && clients->now.ns < value->timeout_ns) {
         value->next_chunk_ns =
             clients->now.ns + RETRY_NS; /* The chunk is being fetched from another replica. */
@@ -483,20 +486,17 @@ void large_value_on_chunk(struct clients *clients, uint64_t token, enum err err,
 
 /* ---- Timers ---- */
 
-uint64_t large_value_deadline_ns(const struct clients *clients)
-{
-    return clients->large_values->deadline_ns;
-}
-
 void large_value_wake(struct clients *clients)
 {
-    clients->large_values->deadline_ns = 0;
+    if (!list_empty(&clients->large_values->list)) {
+        timer_set_by(clients->timers, &clients->large_values->timer, 0);
+    }
 }
 
 void large_value_drain(struct clients *clients)
 {
     clients->large_values->drain_end_ns = clients->now.ns + DRAIN_NS;
-    clients->large_values->deadline_ns = 0;
+    large_value_wake(clients);
 }
 
 /* Return when the next chunk may be stored or read, or UINT64_MAX if the value waits for an event.
@@ -544,14 +544,12 @@ static void advance(struct clients *clients, struct large_value *value)
     }
 }
 
-void large_value_on_timer(struct clients *clients)
+/* Store or read the chunks that are due. */
+static void on_timer(void *context, struct timer *timer)
 {
+    struct clients *clients = context;
     uint64_t last = clients->large_values->last_token;
 
-    if (clients->large_values->deadline_ns > clients->now.ns) {
-        return;
-    }
-    clients->large_values->deadline_ns = UINT64_MAX;
     for (struct list *link = clients->large_values->list.next;
          link != &clients->large_values->list;) {
         struct large_value *value = CONTAINER_OF(link, struct large_value, link);
@@ -571,6 +569,6 @@ void large_value_on_timer(struct clients *clients)
     }
     LIST_FOR (link, &clients->large_values->list) {
         const struct large_value *value = CONTAINER_OF(link, struct large_value, link);
-        clients->large_values->deadline_ns = MIN(clients->large_values->deadline_ns, due_ns(value));
+        timer_set_by(clients->timers, timer, due_ns(value));
     }
 }

@@ -27,10 +27,6 @@ bool large_value_takes_result(struct call *call, uint32_t part, const struct op_
 void large_value_on_chunk(struct clients *clients, uint64_t token, enum err err,
                           struct bytes chunk);
 
-/* Return when large_value_on_timer is next due, or UINT64_MAX. */
-uint64_t large_value_deadline_ns(const struct clients *clients);
-/* Store or request the next chunk of each value that is due. */
-void large_value_on_timer(struct clients *clients);
 /* Make the timer due, because a value may be able to continue. */
 void large_value_wake(struct clients *clients);
 /* Give the values in progress four more seconds, because the node is stopping. */

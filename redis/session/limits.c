@@ -123,18 +123,10 @@ static bool waits_for_server(const struct session *session)
            pubsub_is_subscriber(session);
 }
 
-uint64_t limits_deadline_ns(const struct clients *clients)
+static void close_idle(void *context, struct timer *timer)
 {
-    return clients->options->client_idle_s == 0 ? UINT64_MAX : clients->idle_check_ns;
-}
-
-void limits_on_timer(struct clients *clients)
-{
+    struct clients *clients = context;
     uint64_t now_ns = clients->now.ns;
-
-    if (limits_deadline_ns(clients) > now_ns) {
-        return;
-    }
     uint64_t timeout_ns = clients->options->client_idle_s * SECOND_NS;
     uint64_t next_ns = now_ns + timeout_ns; /* A session that opens later cannot be due earlier. */
     LIST_FOR_SAFE (item, after, sessions_all(clients)) {
@@ -146,10 +138,17 @@ void limits_on_timer(struct clients *clients)
             lifecycle_close_after_replies(session);
         }
     }
-    clients->idle_check_ns = MAX(next_ns, now_ns + SECOND_NS / 10);
+    timer_set(clients->timers, timer, MAX(next_ns, now_ns + SECOND_NS / 10));
+}
+
+void limits_init(struct clients *clients)
+{
+    clients->idle_check = (struct timer){.fire = close_idle, .context = clients};
+    limits_on_options_changed(clients);
 }
 
 void limits_on_options_changed(struct clients *clients)
 {
-    clients->idle_check_ns = 0;
+    timer_set(clients->timers, &clients->idle_check,
+              clients->options->client_idle_s != 0 ? 0 : UINT64_MAX);
 }

@@ -15,10 +15,7 @@ void limits_evict(struct clients *clients);
 /* Return the bytes of memory that a session holds, without its socket buffers. */
 size_t limits_session_memory(const struct session *session);
 
-/* Return when limits_on_timer is next due, or UINT64_MAX if `timeout` is 0. */
-uint64_t limits_deadline_ns(const struct clients *clients);
-/* Close the sessions that have sent nothing for `timeout` seconds, except those that wait for a
- * reply, for pub/sub messages or for MONITOR output. */
-void limits_on_timer(struct clients *clients);
+/* Begin to close the sessions that are idle for longer than `timeout`, if that option is set. */
+void limits_init(struct clients *clients);
 /* Check for idle sessions at the next timer, because `timeout` may have changed. */
 void limits_on_options_changed(struct clients *clients);

@@ -27,9 +27,11 @@ struct login_source {
 struct logins {
     struct list unauthenticated, delayed; /* Oldest first. */
     uint32_t unauthenticated_count;
-    uint64_t deadline_ns;
+    struct timer timer;
     struct login_source sources[SOURCES_COUNT];
 };
+
+static void on_timer(void *context, struct timer *timer);
 
 void login_init(struct clients *clients)
 {
@@ -37,7 +39,7 @@ void login_init(struct clients *clients)
 
     list_init(&logins->unauthenticated);
     list_init(&logins->delayed);
-    logins->deadline_ns = UINT64_MAX;
+    logins->timer = (struct timer){.fire = on_timer, .context = clients};
     clients->logins = logins;
 }
 
@@ -158,7 +160,7 @@ bool login_must_wait(struct session *session)
     if (list_empty(&login->delayed_link)) {
         login->retry_ns = session->clients->now.ns + (DELAY_NS << login->failures);
         list_push_back(&logins->delayed, &login->delayed_link);
-        logins->deadline_ns = MIN(logins->deadline_ns, login->retry_ns);
+        timer_set_by(session->clients->timers, &logins->timer, login->retry_ns);
     }
     return true;
 }
@@ -178,20 +180,15 @@ void login_on_tried(struct session *session, bool succeeded)
     }
 }
 
-uint64_t login_deadline_ns(const struct clients *clients)
+/* Resume the delayed attempts whose turn has come. */
+static void on_timer(void *context, struct timer *timer)
 {
-    return clients->logins->deadline_ns;
-}
-
-void login_on_timer(struct clients *clients)
-{
+    struct clients *clients = context;
     struct logins *logins = clients->logins;
     uint64_t now_ns = clients->now.ns;
 
-    if (logins->deadline_ns > now_ns) {
-        return;
-    }
-    logins->deadline_ns = list_empty(&logins->delayed) ? UINT64_MAX : now_ns + SPACING_NS;
+    timer_set(clients->timers, timer,
+              list_empty(&logins->delayed) ? UINT64_MAX : now_ns + SPACING_NS);
     LIST_FOR_SAFE (item, after, &logins->delayed) {
         struct session *session = CONTAINER_OF(item, struct session, login.delayed_link);
         struct session_login *login = &session->login;

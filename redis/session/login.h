@@ -64,7 +64,3 @@ bool login_may_try(struct session *session);
 bool login_must_wait(struct session *session);
 /* Record the result of a password check. */
 void login_on_tried(struct session *session, bool succeeded);
-/* Return when login_on_timer is next due, or UINT64_MAX. */
-uint64_t login_deadline_ns(const struct clients *clients);
-/* Make the sessions whose delay has ended ready. */
-void login_on_timer(struct clients *clients);

@@ -25,7 +25,7 @@ static const uint64_t BOUNCE_NS = 500000000;
 
 struct routing {
     uint32_t sessions_count; /* In cluster mode. */
-    uint64_t check_ns;
+    struct timer check;      /* Set while there are such sessions. */
     uint64_t redirected_ns;
     /* The state at the last check. */
     uint32_t partitions_count; /* 0 before the first check. */
@@ -34,9 +34,12 @@ struct routing {
     bool was_up[CONFIGURATION_MEMBERS_MAX];
 };
 
+static void on_timer(void *context, struct timer *timer);
+
 void routing_init(struct clients *clients)
 {
     clients->routing = mem_alloc_zero(1, sizeof(*clients->routing));
+    clients->routing->check = (struct timer){.fire = on_timer, .context = clients};
 }
 
 void routing_release(struct clients *clients)
@@ -52,13 +55,17 @@ void routing_attach(struct session *session)
 
     if (session->listener_mode == LISTENER_CLUSTER && routing->sessions_count++ == 0) {
         routing->partitions_count = 0; /* Earlier changes concern no client. */
-        routing->check_ns = 0;
+        routing_check_soon(session->clients);
     }
 }
 
 void routing_detach(struct session *session)
 {
-    session->clients->routing->sessions_count -= session->listener_mode == LISTENER_CLUSTER;
+    struct routing *routing = session->clients->routing;
+
+    if (session->listener_mode == LISTENER_CLUSTER && --routing->sessions_count == 0) {
+        timer_cancel(session->clients->timers, &routing->check);
+    }
 }
 
 void routing_set_pushes(struct session *session, bool on)
@@ -302,25 +309,21 @@ static void announce(struct clients *clients, const struct slot_moves *moves, bo
     buf_release(&push);
 }
 
-uint64_t routing_deadline_ns(const struct clients *clients)
-{
-    return clients->routing->sessions_count == 0 ? UINT64_MAX : clients->routing->check_ns;
-}
-
 void routing_check_soon(struct clients *clients)
 {
-    clients->routing->check_ns = 0;
+    if (clients->routing->sessions_count > 0) {
+        timer_set_by(clients->timers, &clients->routing->check, 0);
+    }
 }
 
-void routing_on_timer(struct clients *clients)
+/* Look for changes of the slot map, and announce them. */
+static void on_timer(void *context, struct timer *timer)
 {
+    struct clients *clients = context;
     struct routing *routing = clients->routing;
     const struct view *view = clients_view(clients);
 
-    if (routing_deadline_ns(clients) > clients->now.ns) {
-        return;
-    }
-    routing->check_ns = clients->now.ns + (uint64_t)CHECK_MS * 1000000;
+    timer_set(clients->timers, timer, clients->now.ns + (uint64_t)CHECK_MS * 1000000);
     if (view->place == NULL) {
         return;
     }

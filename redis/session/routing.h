@@ -37,10 +37,6 @@ void routing_detach(struct session *session);
 /* Turn SMIGRATED pushes for a session on or off. */
 void routing_set_pushes(struct session *session, bool on);
 
-/* Return when routing_on_timer is next due, or UINT64_MAX without cluster-mode sessions. */
-uint64_t routing_deadline_ns(const struct clients *clients);
-/* Compare the primaries with those of the last check, if a check is due, and announce changes. */
-void routing_on_timer(struct clients *clients);
 /* Make a check due now, because a member has failed or is stopping. */
 void routing_check_soon(struct clients *clients);
 /* Return true if the session's client may still take this node for the primary of a partition. SCAN

@@ -30,6 +30,7 @@ struct fuzz_gossip {
     struct roster roster;
     struct datagram_key key;
     struct gossip *gossip;
+    struct timers *timers;
     uint64_t now_ns, sequence, incarnation, sent;
 };
 
@@ -66,6 +67,7 @@ static void begin(struct fuzz_gossip *it)
         bool added = roster_add(&it->roster, i, id);
         ASSERT(added);
     }
+    options.timers = it->timers = timers_new((struct timers_options){0});
     it->gossip = gossip_new(&options, it->now_ns);
     for (uint16_t i = 1; i < MEMBERS; i++) {
         gossip_add(it->gossip, it->now_ns, i);
@@ -87,9 +89,9 @@ static void deliver(struct fuzz_gossip *it, struct bytes datagram)
     }
     it->incarnation = own->rumor.incarnation;
     it->now_ns += STEP_MS * 1000000ULL;
-    while (gossip_deadline_ns(it->gossip) <= it->now_ns) {
+    while (timers_deadline_ns(it->timers) <= it->now_ns) {
         ASSERT(++timers < TIMERS_MAX);
-        gossip_on_timer(it->gossip, it->now_ns);
+        timers_run(it->timers, (struct now){.ns = it->now_ns});
     }
 }
 
@@ -161,6 +163,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         fuzz_mark(MARK_ANSWERED);
     }
     gossip_free(it.gossip);
+    timers_free(it.timers);
     roster_release(&it.roster);
     return 0;
 }

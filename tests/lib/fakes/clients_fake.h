@@ -13,6 +13,7 @@
 #include "quorum/snapshot/request.h"
 #include "redis/command/clients.h"
 #include "redis/host/event_log.h"
+#include "redis/session/env.h"
 #include "ring/place.h"
 #include "ring/slot.h"
 #include "tests/lib/unit.h"

@@ -94,7 +94,7 @@ static void set_timer(struct gossip_node *node)
     struct gossip_world *world = node->world;
 
     heap_remove(&world->queue, &node->timer);
-    uint64_t at_ns = node->gossip == NULL ? UINT64_MAX : gossip_deadline_ns(node->gossip);
+    uint64_t at_ns = node->gossip == NULL ? UINT64_MAX : timers_deadline_ns(node->timers);
     if (at_ns != UINT64_MAX) {
         at_ns = MAX(at_ns, MAX(node->paused_until_ns, world->now_ns));
         heap_insert(&world->queue, &node->timer, at_ns);
@@ -172,7 +172,7 @@ void gossip_world_run(struct gossip_world *world, uint64_t ms)
         heap_remove(&world->queue, first);
         if (is_timer(world, first)) {
             struct gossip_node *node = CONTAINER_OF(first, struct gossip_node, timer);
-            gossip_on_timer(node->gossip, world->now_ns);
+            timers_run(node->timers, (struct now){.ns = world->now_ns});
             set_timer(node);
         } else {
             deliver(world, CONTAINER_OF(first, struct packet, item));
@@ -202,6 +202,7 @@ void gossip_world_kill(struct gossip_world *world, uint16_t number)
     if (node->gossip != NULL) {
         heap_remove(&world->queue, &node->timer);
         gossip_free(node->gossip);
+        timers_free(node->timers);
         node->gossip = NULL;
         node->paused_until_ns = 0;
     }
@@ -228,6 +229,7 @@ void gossip_world_start(struct gossip_world *world, uint16_t number)
     (void)snprintf((char *)options.key.cluster_id, sizeof(options.key.cluster_id), "%s",
                    world->cluster);
     memcpy(options.address, node->address, sizeof(node->address));
+    options.timers = node->timers = timers_new((struct timers_options){0});
     node->gossip = gossip_new(&options, world->now_ns);
     for (uint16_t i = 0; i < world->count; i++) {
         if (i != number) {

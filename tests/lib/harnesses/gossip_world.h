@@ -13,6 +13,7 @@ enum { GOSSIP_MS = 1000000, GOSSIP_PROBE_MS = 500 };
 struct gossip_node {
     struct gossip_world *world;
     struct gossip *gossip; /* NULL while the node is down. */
+    struct timers *timers; /* Valid while `gossip` is. */
     struct heap_item timer;
     uint16_t number;
     uint64_t boot;

@@ -172,6 +172,7 @@ struct txn_cluster *txn_cluster_new(uint16_t count, uint8_t n, uint8_t r, uint8_
             .anti_entropy_interval_ms = 200,
         };
         const struct quorum_options options = {
+            .timers = timers_new((struct timers_options){0}),
             .self = i,
             .members_count = count,
             .partitions_count = TXN_CLUSTER_PARTITIONS,
@@ -187,7 +188,7 @@ struct txn_cluster *txn_cluster_new(uint16_t count, uint8_t n, uint8_t r, uint8_
                    .key_changed = on_key_changed,
                    .expired = on_expired},
         };
-        *node = (struct txn_cluster_node){.cluster = cluster, .index = i};
+        *node = (struct txn_cluster_node){.cluster = cluster, .index = i, .timers = options.timers};
         node->records = ARENA_ARRAY(&cluster->arena, struct quorum_scanned, RECORDS_MAX);
         node->quorum = quorum_new(&cluster->config, &options);
         quorum_serve(node->quorum, txn_cluster_now(cluster));
@@ -207,6 +208,7 @@ void txn_cluster_free(struct txn_cluster *cluster)
         if (cluster->nodes[i].quorum != NULL) {
             quorum_free(cluster->nodes[i].quorum);
         }
+        timers_free(cluster->nodes[i].timers);
     }
     place_release(&cluster->place);
     arena_release(&cluster->arena);
@@ -269,10 +271,12 @@ static uint64_t step_nodes(struct txn_cluster *cluster)
         if (sequence != 0) {
             quorum_on_durable(quorum, now, sequence);
         }
-        if (!cluster->nodes[i].paused && quorum_deadline_ns(quorum) <= now.ns) {
-            quorum_on_timer(quorum, now);
+        if (!cluster->nodes[i].paused) {
+            timers_run(cluster->nodes[i].timers, now);
         }
-        next_ns = MIN(next_ns, cluster->nodes[i].paused ? UINT64_MAX : quorum_deadline_ns(quorum));
+        next_ns =
+            MIN(next_ns, cluster->nodes[i].paused ? UINT64_MAX
+                                                  : timers_deadline_ns(cluster->nodes[i].timers));
         next_ns = quorum_batch_is_open(quorum) ? now.ns : next_ns;
     }
     return cluster->queue_first < cluster->queue_end ? now.ns : MAX(next_ns, now.ns);

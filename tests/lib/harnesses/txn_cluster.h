@@ -24,7 +24,8 @@ struct envelope {
 struct txn_cluster_node {
     struct txn_cluster *cluster;
     uint16_t index;
-    struct quorum *quorum;          /* NULL once the node is killed. */
+    struct quorum *quorum; /* NULL once the node is killed. */
+    struct timers *timers;
     bool paused;                    /* Its timers do not run. */
     struct quorum_scanned *records; /* The data family, sorted. */
     size_t records_count;

@@ -262,7 +262,7 @@ void node_disk_failed(struct sim *sim, unsigned index)
     on_ending(sim, &sim->nodes[index], DISK_FAILED, NULL);
 }
 
-static void timer_set(struct sim *sim, struct sim_node *node, uint64_t deadline_ns)
+static void set_deadline(struct sim *sim, struct sim_node *node, uint64_t deadline_ns)
 {
     if (deadline_ns == node->deadline_ns) {
         return;
@@ -336,7 +336,7 @@ static void after_step(struct sim *sim, unsigned index, const struct event *even
         }
     }
     data_loss_check(sim, index);
-    timer_set(sim, node, deadline_ns);
+    set_deadline(sim, node, deadline_ns);
     if (event->type == EVENT_TIMER) {
         note_timer(sim, node, event, deadline_ns);
     }

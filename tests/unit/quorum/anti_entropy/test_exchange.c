@@ -17,6 +17,8 @@ enum {
     FRAME_BODY_MIN = 1024 * 1024 + 64 * 1024 /* With the smallest max-value-bytes. */
 };
 
+static struct timers *timers;
+
 static bool reported[PARTITIONS];
 static size_t largest;
 
@@ -58,7 +60,9 @@ static struct quorum *start(const struct place *place)
         .anti_entropy_interval_ms = 1000,
         .scrub_period_s = 86400,
     };
+    timers = timers_new((struct timers_options){0});
     const struct quorum_options options = {
+        .timers = timers,
         .members_count = 2,
         .partitions_count = PARTITIONS,
         .actor = 1ULL << 44,
@@ -95,13 +99,14 @@ TEST(dot_sets_of_any_size_fit_into_frames)
     now.ns += 2000000000;
     for (unsigned steps = 0; steps < STEPS; steps++, now.ns += 1000000) {
         ck_assert(!reported[0]); /* A round in one step would delay client requests. */
-        quorum_on_timer(quorum, now);
+        timers_run(timers, now);
     }
     for (unsigned i = 0; i < PARTITIONS; i++) {
         ck_assert(reported[i]);
     }
     ck_assert_uint_lt(largest, FRAME_BODY_MIN);
     quorum_free(quorum);
+    timers_free(timers);
     place_release(&place);
     buf_release(&value);
     dotset_release(&clock);

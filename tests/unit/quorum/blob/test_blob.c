@@ -163,7 +163,7 @@ static void begin_fetching(void)
         refs[i] = (struct blob_ref){.size = CHUNKS, .chunk_size = 1, .id = {(uint8_t)i}};
         blob_fetch(&blobs, blob_find_or_add(&blobs, &refs[i], 0), SOURCE);
     }
-    blobs_on_timer(&blobs);
+    timers_run(env.background, env.now);
 }
 
 /* Deliver chunks `first` to before `end` of a value. */
@@ -180,7 +180,7 @@ static void deliver_range(unsigned value, unsigned first, unsigned end)
                                 .blob_chunk.index = i,
                                 .blob_chunk.ref = {ref, sizeof(ref)},
                                 .blob_chunk.stored = {stored, sizeof(stored)}};
-        blob_on_message(&blobs, SOURCE, &chunk);
+        (void)pending_on_response(&env, SOURCE, &chunk);
     }
 }
 
@@ -210,7 +210,7 @@ TEST(all_values_share_one_window_per_member)
     ck_assert_uint_eq(requests.open, 32);
     env.now.ns += MS;
     deliver_all_but_last(0);
-    blobs_on_timer(&blobs);
+    timers_run(env.background, env.now);
     ck_assert_uint_eq(requests.open, 32 + CHUNKS - 1);
 }
 
@@ -219,11 +219,11 @@ TEST(a_lost_chunk_halves_the_window)
     begin_fetching();
     env.now.ns += MS;
     deliver_all_but_last(0);
-    blobs_on_timer(&blobs);
+    timers_run(env.background, env.now);
     requests.open = 0;
     env.now.ns += 2 * SECOND;
-    blobs_on_timer(&blobs);
-    blobs_on_timer(&blobs);
+    timers_run(env.background, env.now);
+    timers_run(env.background, env.now);
     ck_assert_uint_eq(requests.open, 16);
 }
 
@@ -234,7 +234,7 @@ TEST(a_full_disk_stops_a_fetch)
     env.now.ns += MS;
     requests.open = 0;
     deliver_all_but_last(0);
-    blobs_on_timer(&blobs);
+    timers_run(env.background, env.now);
     ck_assert_uint_eq(requests.open, 0);
 }
 
@@ -250,6 +250,7 @@ static bool is_complete_after_restart(void)
                                   (struct bytes){meta_value, meta_size}),
                      OK);
     bool complete = blob_find(&next, &refs[0])->complete;
+    timer_cancel(env.background, &next.timer);
     blobs_release(&next);
     vnode_layer_release(&next_layer);
     return complete;
@@ -289,11 +290,11 @@ TEST(an_unreferenced_value_stays_while_a_member_fetches_it)
     for (unsigned i = 0; i < 3 * BLOB_KEEP_S; i++) {
         env.now.ns += SECOND;
         blob_on_message(&blobs, SOURCE, &request);
-        blobs_on_timer(&blobs);
+        timers_run(env.background, env.now);
         ck_assert_ptr_nonnull(blob_find(&blobs, &refs[0]));
     }
     env.now.ns += BLOB_GRACE_S * SECOND;
-    blobs_on_timer(&blobs);
+    timers_run(env.background, env.now);
     ck_assert_ptr_null(blob_find(&blobs, &refs[0]));
 }
 
@@ -306,10 +307,10 @@ TEST(a_fetched_value_survives_a_process_pause)
     fetch_first();
     env.now.ns += paused_ns;
     blobs_on_resume(&blobs, paused_ns);
-    blobs_on_timer(&blobs);
+    timers_run(env.background, env.now);
     ck_assert_ptr_nonnull(blob_find(&blobs, &refs[0]));
     env.now.ns += paused_ns; /* This time the process is running. */
-    blobs_on_timer(&blobs);
+    timers_run(env.background, env.now);
     ck_assert_ptr_null(blob_find(&blobs, &refs[0]));
 }
 
@@ -341,12 +342,12 @@ TEST(no_batch_depends_on_unsynced_metadata)
     blob_on_change(&blobs, key, &object, &empty);
     for (unsigned i = 0; i < 3 * BLOB_KEEP_S; i++) {
         env.now.ns += SECOND;
-        blobs_on_timer(&blobs);
+        timers_run(env.background, env.now);
         ck_assert_ptr_nonnull(blob_find(&blobs, &refs[0]));
     }
     layer.commit.durable = 4;
     env.now.ns += SECOND;
-    blobs_on_timer(&blobs);
+    timers_run(env.background, env.now);
     ck_assert_ptr_null(blob_find(&blobs, &refs[0]));
 }
 

@@ -194,7 +194,7 @@ static void advance_ms(struct fixture *f, uint64_t ms)
 
     now.ns += ms * 1000000;
     env_set_now(&f->env, now);
-    timers_run(f->env.timers, now.ns);
+    timers_run(f->env.timers, now);
 }
 
 static void set_reach(struct fixture *f, uint16_t member, enum reach reach)

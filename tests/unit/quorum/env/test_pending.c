@@ -6,7 +6,6 @@
 #include "tests/lib/unit.h"
 
 static struct env env;
-static struct timers timers;
 static struct pending_request requests[4];
 static char events[64]; /* A letter for each callback, and the index of its request. */
 
@@ -61,8 +60,7 @@ static const struct pending_kind BACKGROUND = {.on_wake = on_wake};
 
 static void begin(void)
 {
-    env = (struct env){.drain_ns = UINT64_MAX, .timers = &timers};
-    timers_init(&timers);
+    env = (struct env){.drain_ns = UINT64_MAX, .timers = timers_new((struct timers_options){0})};
     arena_init(&env.step, 1024);
     pending_init(&env);
     memset(requests, 0, sizeof(requests));
@@ -74,14 +72,14 @@ static void end(const char *expected)
     ck_assert_str_eq(events, expected);
     pending_release(&env);
     arena_release(&env.step);
-    timers_release(&timers);
+    timers_free(env.timers);
 }
 
 static void run_at(uint64_t now_ns)
 {
-    ck_assert_uint_eq(timers_deadline_ns(&timers), now_ns);
+    ck_assert_uint_eq(timers_deadline_ns(env.timers), now_ns);
     env.now.ns = now_ns;
-    timers_run(&timers, now_ns);
+    timers_run(env.timers, env.now);
 }
 
 static bool respond(enum message_type type, uint64_t id)
@@ -104,7 +102,7 @@ TEST(a_response_needs_the_current_id_and_an_expected_type)
     ck_assert(respond(MESSAGE_READ_RESPONSE, second));
     pending_remove(&env, &requests[0]);
     ck_assert(!respond(MESSAGE_READ_RESPONSE, second));
-    ck_assert_uint_eq(timers_deadline_ns(&timers), UINT64_MAX);
+    ck_assert_uint_eq(timers_deadline_ns(env.timers), UINT64_MAX);
     end("r0r0");
 }
 
@@ -133,7 +131,7 @@ TEST(a_pause_extends_deadlines_but_not_beyond_a_shutdown)
     pending_add(&env, &requests[3], &READ, NULL, 190);
     env_on_resume(&env, 30);
     run_at(200);
-    ck_assert_uint_eq(timers_deadline_ns(&timers), UINT64_MAX);
+    ck_assert_uint_eq(timers_deadline_ns(env.timers), UINT64_MAX);
     end("t0t1t3");
 }
 

@@ -15,6 +15,8 @@
 
 enum { PARTITIONS = 16, KEYS = 5, SLOT = 7000, DRIFT_MS = 500 };
 
+static struct timers *timers;
+
 static struct {
     uint64_t id;
     uint32_t count, slot;
@@ -56,7 +58,7 @@ static uint32_t next_scan(struct quorum *quorum, struct now now, struct bytes ke
     quorum_query(quorum, now,
                  &(struct cluster_query){CLUSTER_QUERY_OPERATION, .op = &op,
                                          .waiter = {.on_result = on_done}});
-    quorum_on_timer(quorum, now);
+    timers_run(timers, now);
     return scan.count;
 }
 
@@ -103,7 +105,9 @@ static struct quorum *start(struct place *place, struct arena *arena, struct now
         .anti_entropy_interval_ms = 1000,
         .scrub_period_s = 86400,
     };
+    timers = timers_new((struct timers_options){0});
     const struct quorum_options options = {
+        .timers = timers,
         .members_count = 1,
         .partitions_count = PARTITIONS,
         .actor = 1ULL << 44,
@@ -129,6 +133,7 @@ static struct quorum *start(struct place *place, struct arena *arena, struct now
 static void stop(struct quorum *quorum, struct place *place, struct arena *arena)
 {
     quorum_free(quorum);
+    timers_free(timers);
     place_release(place);
     arena_release(arena);
 }

@@ -98,7 +98,7 @@ static void run_next_timer(struct fixture *f)
 
     now.ns = timers_deadline_ns(f->env.timers);
     env_set_now(&f->env, now);
-    timers_run(f->env.timers, now.ns);
+    timers_run(f->env.timers, now);
 }
 
 TEST(a_refused_count_is_retried_and_ignores_responses_to_the_first_attempt)

@@ -374,7 +374,7 @@ static inline void tick(void)
     }
     for (unsigned i = 0; i < NODES; i++) {
         arena_reset(&world.nodes[i].env.step);
-        timers_run(world.nodes[i].env.timers, world.now_ns);
+        timers_run(world.nodes[i].env.timers, world.nodes[i].env.now);
     }
 }
 

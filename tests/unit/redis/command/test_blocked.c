@@ -37,8 +37,8 @@ static void write_elsewhere(struct fake *fake, const char *line)
 static void pass_ms(struct fake *fake, uint64_t ms)
 {
     fake->now.ns += ms * 1000000;
-    if (clients_deadline_ns(fake->clients) <= fake->now.ns) {
-        clients_on_timer(fake->clients, fake->now);
+    if (timers_deadline_ns(fake->clients->timers) <= fake->now.ns) {
+        timers_run(fake->clients->timers, fake->now);
     }
 }
 
@@ -101,7 +101,7 @@ TEST(a_change_costs_one_failed_attempt_however_many_clients_wait)
         block(fake, client, "BLPOP k 0");
     }
     ck_assert_uint_eq(fake->subscriptions, 1);
-    ck_assert_uint_eq(clients_deadline_ns(fake->clients), UINT64_MAX);
+    ck_assert_uint_eq(timers_deadline_ns(fake->clients->timers), UINT64_MAX);
     fake->transactions = 0;
     report_change(fake, "k");
     ck_assert_uint_eq(fake->transactions, 1);

@@ -397,14 +397,14 @@ TEST(a_deep_pipeline_produces_replies_as_they_are_read)
     /* No more replies are produced while the client has a backlog. */
     size_t sent = out->size;
     clients_on_blocked(fake->clients, fake->now, 1, sent);
-    clients_on_timer(fake->clients, fake->now);
+    timers_run(fake->clients->timers, fake->now);
     ck_assert_uint_eq(out->size, sent);
     clients_on_blocked(fake->clients, fake->now, 1, 0);
     ck_assert_uint_gt(out->size, sent);
     /* Without a backlog, each timer event produces a bounded amount. */
-    while (clients_deadline_ns(fake->clients) <= fake->now.ns) {
+    while (timers_deadline_ns(fake->clients->timers) <= fake->now.ns) {
         sent = out->size;
-        clients_on_timer(fake->clients, fake->now);
+        timers_run(fake->clients->timers, fake->now);
         ck_assert_uint_le(out->size - sent, once_max);
     }
     ck_assert_uint_eq(out->size, (size_t)COUNT * (VALUE_SIZE + 11));

@@ -146,12 +146,12 @@ TEST(a_command_waits_while_the_node_starts)
     expect(fake, "SET k v", "");
     expect(fake, "PING", ""); /* PING waits behind SET. */
     ck_assert_uint_eq(fake->started, 0);
-    fake->now.ns = clients_deadline_ns(fake->clients);
-    clients_on_timer(fake->clients, fake->now);
+    fake->now.ns = timers_deadline_ns(fake->clients->timers);
+    timers_run(fake->clients->timers, fake->now);
     ck_assert_str_eq(fake_read(fake, 1), "");
     fake->view.serving = fake->view.ready = true;
-    fake->now.ns = clients_deadline_ns(fake->clients);
-    clients_on_timer(fake->clients, fake->now);
+    fake->now.ns = timers_deadline_ns(fake->clients->timers);
+    timers_run(fake->clients->timers, fake->now);
     ck_assert_str_eq(fake_read(fake, 1), "+OK\r\n+PONG\r\n");
     fake_free(fake);
 }

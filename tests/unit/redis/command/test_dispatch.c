@@ -73,7 +73,7 @@ TEST(every_command_answers_arbitrary_arguments)
         fake_answer_all(fake);
         if (command->path == PATH_BLOCKING) {
             fake->now.ns += 1000000000; /* The only valid timeout among the arguments. */
-            clients_on_timer(fake->clients, fake->now);
+            timers_run(fake->clients->timers, fake->now);
         }
         ck_assert(clients_are_idle(fake->clients));
         ck_assert_msg(fake->of[1].out.size > 0 || fake->of[1].closed, "%.*s", (int)in.size,

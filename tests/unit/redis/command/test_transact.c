@@ -141,7 +141,7 @@ TEST(a_session_reads_its_weak_write_before_a_transaction_and_a_majority_after_it
     fake_send(fake, 1, "INCR a\r\n");
     ck_assert_int_eq(fake->last.kind, OP_GET);
     ck_assert(!fake->last.one_round);
-    clients_on_timer(fake->clients, fake->now);
+    timers_run(fake->clients->timers, fake->now);
     ck_assert_str_eq(fake_read(fake, 1), ":2\r\n");
     expect(fake, "RF.WITH R 1 GET a", "$1\r\n2\r\n");
     ck_assert_uint_eq(fake->last.r, 2);

@@ -128,8 +128,8 @@ TEST(a_command_of_many_keys_yields)
     ck_assert_str_eq(ask_repeated(fake, 1, "EXISTS", " k", 3000, ""), "");
     for (unsigned turn = 1; turn <= 2; turn++) {
         ck_assert_uint_eq(fake->started, turn * FANOUT_SLICE);
-        fake->now.ns = clients_deadline_ns(fake->clients);
-        clients_on_timer(fake->clients, fake->now);
+        fake->now.ns = timers_deadline_ns(fake->clients->timers);
+        timers_run(fake->clients->timers, fake->now);
     }
     ck_assert_str_eq(fake_read(fake, 1), ":3000\r\n");
     fake_free(fake);
@@ -190,8 +190,8 @@ TEST(a_slow_pipeline_yields_between_commands)
     fake_send(fake, 1, "PING\r\nPING\r\nPING\r\n");
     for (unsigned i = 0; i < 3; i++) {
         ck_assert_str_eq(fake_read(fake, 1), "+PONG\r\n");
-        ck_assert((clients_deadline_ns(fake->clients) == 0) == (i < 2));
-        clients_on_timer(fake->clients, fake->now);
+        ck_assert((timers_deadline_ns(fake->clients->timers) == 0) == (i < 2));
+        timers_run(fake->clients->timers, fake->now);
     }
     fake_free(fake);
 }

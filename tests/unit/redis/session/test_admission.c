@@ -28,7 +28,7 @@ TEST(a_full_window_admits_sessions_round_robin)
     fake_answer_all(fake);
     ck_assert_str_eq(fake_read(fake, 1), "$-1\r\n$-1\r\n$-1\r\n$-1\r\n$-1\r\n");
     ck_assert(clients_are_idle(fake->clients));
-    ck_assert_uint_eq(clients_deadline_ns(fake->clients), UINT64_MAX);
+    ck_assert_uint_eq(timers_deadline_ns(fake->clients->timers), UINT64_MAX);
     fake_free(fake);
 }
 END_TEST

@@ -95,7 +95,7 @@ TEST(coalesced_gets_respect_the_output_limit)
     fake->later = true;
     fake_send(fake, 1, get);
     for (unsigned left = 8; left > 0;) {
-        clients_on_timer(fake->clients, fake->now);
+        timers_run(fake->clients->timers, fake->now);
         ck_assert_uint_eq(fake->pending_count, 1);
         fake_answer(fake, 0);
         size_t count = strlen(fake_read(fake, 1)) / 1000;
@@ -107,10 +107,10 @@ TEST(coalesced_gets_respect_the_output_limit)
     fake_send(fake, 1, get);
     fake->later = false;
     fake_answer(fake, 0);
-    for (unsigned left = 8; left > 0; clients_on_timer(fake->clients, fake->now)) {
+    for (unsigned left = 8; left > 0; timers_run(fake->clients->timers, fake->now)) {
         size_t count = strlen(fake_read(fake, 1)) / 1000;
         ck_assert_uint_eq(count, MIN(left, 4U));
-        ck_assert_uint_eq(clients_deadline_ns(fake->clients), left > 4 ? 0 : UINT64_MAX);
+        ck_assert_uint_eq(timers_deadline_ns(fake->clients->timers), left > 4 ? 0 : UINT64_MAX);
         left -= (unsigned)count;
     }
     fake_free(fake);

@@ -89,7 +89,7 @@ TEST(a_deferred_call_waits_for_unread_output)
     fake_send(fake, 1, "GET a\r\nGET a\r\nGET a\r\nGET a\r\nGET a\r\nGET a\r\nGET a\r\nGET a\r\n");
     clients_on_blocked(fake->clients, fake->now, 1, 5000);
     fake_answer(fake, 0);
-    clients_on_timer(fake->clients, fake->now);
+    timers_run(fake->clients->timers, fake->now);
     ck_assert_uint_eq(fake->pending_count, 0);
     clients_on_blocked(fake->clients, fake->now, 1, 0);
     ck_assert_uint_eq(fake->pending_count, 1);
@@ -116,7 +116,7 @@ TEST(a_deferred_call_waits_while_too_many_replies_are_held)
     size_t size = 0;
     for (unsigned i = 0; i < 8; i++) {
         fake_answer_all(fake);
-        clients_on_timer(fake->clients, fake->now);
+        timers_run(fake->clients->timers, fake->now);
         size += strlen(fake_read(fake, 1));
     }
     ck_assert_uint_eq(size, 2 * strlen("+OK\r\n") + 3 * (strlen("$5000\r\n\r\n") + 5000));

@@ -18,8 +18,8 @@ static void pass_ms(struct fake *fake, unsigned ms)
 {
     for (unsigned i = 0; i < ms; i++) {
         fake->now.ns += 1000000;
-        if (clients_deadline_ns(fake->clients) <= fake->now.ns) {
-            clients_on_timer(fake->clients, fake->now);
+        if (timers_deadline_ns(fake->clients->timers) <= fake->now.ns) {
+            timers_run(fake->clients->timers, fake->now);
         }
     }
 }

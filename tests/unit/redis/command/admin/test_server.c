@@ -25,8 +25,8 @@ static void pass_ms(struct fake *fake, uint64_t ms)
 {
     fake->now.ns += ms * 1000000;
     fake->now.wall_ms += (int64_t)ms;
-    if (clients_deadline_ns(fake->clients) <= fake->now.ns) {
-        clients_on_timer(fake->clients, fake->now);
+    if (timers_deadline_ns(fake->clients->timers) <= fake->now.ns) {
+        timers_run(fake->clients->timers, fake->now);
     }
 }
 
@@ -100,7 +100,7 @@ TEST(a_write_pause_delays_writes_until_it_ends)
     ck_assert_str_eq(fake_read(fake, 2), "");
     pass_ms(fake, 1);
     ck_assert_str_eq(fake_read(fake, 2), "+OK\r\n$1\r\nv\r\n");
-    ck_assert_uint_eq(clients_deadline_ns(fake->clients), UINT64_MAX);
+    ck_assert_uint_eq(timers_deadline_ns(fake->clients->timers), UINT64_MAX);
     fake_free(fake);
 }
 END_TEST
@@ -152,7 +152,7 @@ TEST(sleepers_wake_in_the_order_of_their_times)
     expect_of(fake, 1, "DEBUG SLEEP 0.5", "");
     expect_of(fake, 2, "DEBUG SLEEP 0.2", "");
     expect_of(fake, 1, "PING", ""); /* Queued behind the sleep. */
-    ck_assert_uint_eq(clients_deadline_ns(fake->clients), fake->now.ns + 200000000);
+    ck_assert_uint_eq(timers_deadline_ns(fake->clients->timers), fake->now.ns + 200000000);
     pass_ms(fake, 200);
     ck_assert_str_eq(fake_read(fake, 2), "+OK\r\n");
     ck_assert_str_eq(fake_read(fake, 1), "");

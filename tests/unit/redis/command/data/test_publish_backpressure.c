@@ -60,7 +60,7 @@ TEST(a_waiting_publisher_is_not_idle)
     fake->full = true;
     fake_send(fake, 2, "PUBLISH c 1\r\n");
     fake->now.ns += 5000000000;
-    clients_on_timer(fake->clients, fake->now);
+    timers_run(fake->clients->timers, fake->now);
     fake->full = false;
     clients_on_peers_writable(fake->clients, fake->now);
     ck_assert_str_eq(fake_read(fake, 2), ":0\r\n");
