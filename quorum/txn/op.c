@@ -214,7 +214,10 @@ static void begin_round(struct txn_op *op, const struct object *object)
     const struct round_write write = {
         .message = op->write, .sequence = op->sequence, .small = true};
 
-    round_renumber(round);
+    if (op->has_sent) {
+        round_renumber(round);
+    }
+    op->has_sent = true;
     op->wall_ms = op->ops->env->now.wall_ms;
     if (op->kind == TXN_ROUND_ACKS) {
         round_write(round, &write);

@@ -43,6 +43,7 @@ struct txn_op {
     bool loading;      /* Our record is being read from the disk. */
     bool discarded;    /* Our copy of the partition was discarded, so the operation must fail. */
 
+    bool has_sent; /* Responses to the id may still arrive, so the next round needs a new one. */
     bool in_round; /* The round below has been requested, and `next` has not been called. */
     enum txn_round kind;
     struct message *write;
