@@ -14,6 +14,7 @@
 #include "node/io/config_file.h"
 #include "redis/command/admin/help.h"
 #include "redis/command/table.h"
+#include "redis/info/info.h"
 #include "redis/info/prometheus.h"
 
 #include <fcntl.h>
@@ -230,8 +231,8 @@ static void print_help(void)
     }
     printf("  ringfort help SUBCOMMAND\n"
            "      Show the details of a subcommand.\n"
-           "  ringfort help commands|config|metrics [--markdown]\n"
-           "      List the Redis commands, the options, or the Prometheus metrics.\n"
+           "  ringfort help commands|config|info|metrics [--markdown]\n"
+           "      List the Redis commands, the options, the INFO fields, or the metrics.\n"
            "  ringfort --version\n\n"
            "Every subcommand that connects to a node takes these flags, or the environment\n"
            "variables beside them:\n"
@@ -296,7 +297,7 @@ static int print_subcommand(const struct subcommand *subcommand)
     return 0;
 }
 
-/* Run `ringfort help commands|config|metrics [--markdown]`. */
+/* Run `ringfort help commands|config|info|metrics [--markdown]`. */
 static int print_reference(int count, char **arguments)
 {
     bool markdown = count == 2 && strcmp(arguments[1], "--markdown") == 0;
@@ -309,6 +310,8 @@ static int print_reference(int count, char **arguments)
     buf_init(&text, SIZE_MAX);
     if (strcmp(arguments[0], "commands") == 0) {
         help_command_reference(&COMMAND_TABLE, &text, markdown);
+    } else if (strcmp(arguments[0], "info") == 0) {
+        info_put_reference(&text, markdown);
     } else if (strcmp(arguments[0], "metrics") == 0) {
         prometheus_put_reference(&text, markdown);
     } else if (markdown) {
@@ -332,7 +335,7 @@ static int help_main(int count, char **arguments)
         return 0;
     }
     if (strcmp(arguments[0], "commands") == 0 || strcmp(arguments[0], "config") == 0 ||
-        strcmp(arguments[0], "metrics") == 0) {
+        strcmp(arguments[0], "info") == 0 || strcmp(arguments[0], "metrics") == 0) {
         return print_reference(count, arguments);
     }
     const struct subcommand *subcommand = subcommand_find(arguments[0]);

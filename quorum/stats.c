@@ -32,51 +32,40 @@ static void average_ttl(const struct quorum *quorum, uint64_t ttl_ms[QUORUM_DATA
     }
 }
 
-void quorum_stats(const struct quorum *quorum, struct quorum_stats *out)
+/* Compute the figures that are a sum or a maximum over the partitions. */
+static void add_partitions(const struct quorum *quorum, struct quorum_stats *stats)
 {
-    *out = quorum->env.stats;
-    out->scheduler.in_flight = quorum->scheduler.programs_count;
-    struct txn_protocol_stats txn = txn_protocol_stats(&quorum->txn);
-    out->txn_recoveries = txn.recoveries;
-    out->txn_intents = txn.intents;
-    out->txn_blocked_intents = txn.blocked_intents;
-    out->txn_oldest_intent_ms = txn.oldest_intent_ms;
-    out->page_gc.pending = page_gc_pending(&quorum->page_gc);
-    out->cache_hits = quorum->vnode.store.cache.hits;
-    out->cache_misses = quorum->vnode.store.cache.misses;
-    out->cache_bytes = quorum->vnode.store.cache.bytes;
-    out->cache_entries = quorum->vnode.store.cache.count;
-    out->requests_in_flight = quorum->env.requests_in_flight;
-    out->sync_eta_s =
-        quorum->transfers.syncing_count > 0 ? estimate_seconds(&quorum->transfers) : 0;
-    out->records_quarantined = quorum->vnode.quarantine.records.count;
-    out->disk_reads_in_flight = quorum->vnode.store.loads_count;
-    out->scrub_rebuilds_pending = quorum->vnode.health.corrupt_count;
-    out->waiting_for_fsync = quorum->vnode.commit.waiters_count;
-    out->large_values = quorum->blobs.all.count;
-    out->large_messages_waiting = quorum->blobs.deferred.count;
-    out->log_segments = quorum->vnode.vnodes.segments.count;
-    hints_stats(&quorum->hints, out);
-    average_ttl(quorum, out->ttl_ms);
     for (uint32_t i = 0; i < quorum->env.options.partitions_count; i++) {
-        uint64_t version_vector_entries = quorum->vnode.vnodes.partitions[i].clock.count;
-        out->version_vector_entries += version_vector_entries;
-        out->version_vector_entries_max =
-            MAX(out->version_vector_entries_max, version_vector_entries);
-        out->log_entries += quorum->vnode.vnodes.partitions[i].log.count;
-        out->log_bytes += quorum->vnode.vnodes.partitions[i].log.entries.size;
-        out->log_truncated += quorum->vnode.vnodes.partitions[i].log.truncated;
-        if (replica_index(&quorum->env, (uint16_t)i, quorum->env.options.self) >= 0) {
-            out->scrub_oldest_unverified_ms = MAX(
-                out->scrub_oldest_unverified_ms, disk_scan_age_ms(&quorum->disk_scan, (uint16_t)i));
-            out->scrub_undecided += quorum->scrub.comparisons[i].undecided;
-            out->scrub_scans_pending += disk_scan_is_due(&quorum->disk_scan, (uint16_t)i);
+        uint16_t partition = (uint16_t)i;
+        const struct vnode *vnode = &quorum->vnode.vnodes.partitions[partition];
+        bool is_replica = replica_index(&quorum->env, partition, quorum->env.options.self) >= 0;
+        stats->version_vector_entries += vnode->clock.count;
+        stats->version_vector_entries_max =
+            MAX(stats->version_vector_entries_max, (uint64_t)vnode->clock.count);
+        stats->log_entries += vnode->log.count;
+        stats->log_bytes += vnode->log.entries.size;
+        stats->log_truncated += vnode->log.truncated;
+        if (is_replica) {
+            stats->scrub_oldest_unverified_ms = MAX(
+                stats->scrub_oldest_unverified_ms, disk_scan_age_ms(&quorum->disk_scan, partition));
+            stats->scrub_undecided += quorum->scrub.comparisons[partition].undecided;
+            stats->scrub_scans_pending += disk_scan_is_due(&quorum->disk_scan, partition);
         }
-        if (replica_index(&quorum->env, (uint16_t)i, quorum->env.options.self) >= 0 ||
-            quorum->vnode.vnodes.partitions[i].sync != NULL) {
-            out->syncing[vnode_sync_reason(&quorum->vnode.vnodes, (uint16_t)i)]++;
+        if (is_replica || vnode->sync != NULL) {
+            stats->syncing[vnode_sync_reason(&quorum->vnode.vnodes, partition)]++;
         }
     }
+}
+
+void quorum_stats(const struct quorum *quorum, struct quorum_stats *stats)
+{
+    *stats = quorum->env.stats;
+    stats->sync_eta_s =
+        quorum->transfers.syncing_count > 0 ? estimate_seconds(&quorum->transfers) : 0;
+    average_ttl(quorum, stats->ttl_ms);
+    add_partitions(quorum, stats);
+#define SAMPLE(name, value, ...) stats->name = (value);
+    QUORUM_METRICS(METRIC_SKIP, SAMPLE, METRIC_SKIP, METRIC_SKIP, METRIC_SKIP)
 }
 
 /* Return the most writes that the local vnode lacks, compared with any one replica's report. */

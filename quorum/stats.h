@@ -20,8 +20,8 @@ struct replica_stats {
     uint64_t writes_missing_at_peers; /* Writes that other replicas lacked in their last report. */
 };
 
-/* Fill in `out` with the current statistics. */
-void quorum_stats(const struct quorum *quorum, struct quorum_stats *out);
+/* Fill in `stats` with the current statistics. */
+void quorum_stats(const struct quorum *quorum, struct quorum_stats *stats);
 /* Fill in `out`. The cost is proportional to the number of partitions. */
 void quorum_replica_stats(struct quorum *quorum, struct replica_stats *out);
 /* Return the state of a partition. Only replicas exchange their state, so for a partition that

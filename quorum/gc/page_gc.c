@@ -83,7 +83,7 @@ static void end_pass(struct page_gc *gc)
 {
     ASSERT(gc->in_pass);
     gc->in_pass = false;
-    gc->env->stats.page_gc.passes++;
+    gc->env->stats.page_gc_passes++;
     if (gc->pass_due_ns != UINT64_MAX) {
         timer_set(gc->env->timers, &gc->pass_timer, MAX(gc->pass_due_ns, gc->env->now.ns + MS));
     }

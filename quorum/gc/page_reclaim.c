@@ -64,7 +64,7 @@ static void end(struct page_reclaim *reclaim, bool failed)
     arena_release(&reclaim->arena);
     reclaim->step = NULL;
     all->count--;
-    all->env->stats.page_gc.failures += failed;
+    all->env->stats.page_gc_failures += failed;
     all->hooks.on_end(all->hooks.context, &reclaim->id, failed);
 }
 
@@ -115,7 +115,7 @@ static void on_pages_deleted(void *context, uint64_t token, const struct txn_com
 
     (void)token;
     if (result->outcome == OUTCOME_DONE) {
-        reclaim->all->env->stats.page_gc.pages_deleted += reclaim->pages_count;
+        reclaim->all->env->stats.page_gc_pages_deleted += reclaim->pages_count;
         next_batch(reclaim);
     } else {
         retry(reclaim);
@@ -224,7 +224,7 @@ static void on_descriptor_deleted(void *context, uint64_t token,
 
     (void)token;
     if (result->outcome == OUTCOME_DONE) {
-        reclaim->all->env->stats.page_gc.collections_ended++;
+        reclaim->all->env->stats.page_gc_collections_ended++;
         reclaim->failures = 0;
         schedule(reclaim, scan_pages, 0);
     } else {
@@ -442,7 +442,7 @@ static struct page_reclaim *add_reclaim(struct page_reclaims *all, const struct 
                                      .next_page = PAGE_DESCRIPTOR + 1};
     arena_init(&reclaim->arena, 960);
     all->count++;
-    all->env->stats.page_gc.collections_checked++;
+    all->env->stats.page_gc_collections_checked++;
     return reclaim;
 }
 

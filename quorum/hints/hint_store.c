@@ -4,7 +4,6 @@
 #include "base/hash.h"
 #include "base/mutant.h"
 #include "quorum/env/backpressure.h"
-#include "quorum/env/counters.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
@@ -310,18 +309,17 @@ void hints_drop_corrupt(struct hints *hints)
     buf_init(corrupt, SIZE_MAX);
 }
 
-void hints_stats(const struct hints *hints, struct quorum_stats *out)
+int64_t hints_oldest_ms(const struct hints *hints)
 {
-    out->hints_pending = hints->count;
-    out->hints_pending_bytes = hints->bytes;
-    out->hints_oldest_ms = 0;
+    int64_t oldest_ms = 0;
+
     for (uint16_t i = 0; i < hints->env->options.members_count; i++) {
         const struct hint_target *target = &hints->targets[i];
-        if (target->count > 0 &&
-            (out->hints_oldest_ms == 0 || target->oldest_ms < out->hints_oldest_ms)) {
-            out->hints_oldest_ms = target->oldest_ms;
+        if (target->count > 0 && (oldest_ms == 0 || target->oldest_ms < oldest_ms)) {
+            oldest_ms = target->oldest_ms;
         }
     }
+    return oldest_ms;
 }
 
 /* -- Storing a hint. */

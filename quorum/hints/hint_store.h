@@ -29,7 +29,6 @@
 struct commit;
 struct env;
 struct message;
-struct quorum_stats;
 struct vnode_layer;
 struct vnodes;
 
@@ -113,8 +112,8 @@ void hint_drop(struct hints *hints, uint16_t index, uint64_t sequence, uint64_t 
                enum hint_end end);
 /* Delete the corrupt hints that recovery has found. */
 void hints_drop_corrupt(struct hints *hints);
-/* Fill in the number, size and age of the pending hints. */
-void hints_stats(const struct hints *hints, struct quorum_stats *out);
+/* Return the Unix time at which the oldest pending hint was stored, or 0 if there is none. */
+int64_t hints_oldest_ms(const struct hints *hints);
 /* Stop merging the hints for `target`, because they may be in flight from now on. */
 void hint_forget_notes(struct hints *hints, uint16_t target);
 /* Count one stored hint during recovery. A corrupt hint is logged and kept for

@@ -236,7 +236,7 @@ static void reserve(struct txn_batch *batch, uint64_t backoff_ns)
     if (batch->reserved_attempts++ == 0) {
         batch->reserved_since_ns = env->now.ns;
     }
-    env->stats.scheduler.reservations += batch->reserved == NULL;
+    env->stats.txn_reservations += batch->reserved == NULL;
     batch->reserved = mem_resize(batch->reserved, ((size_t)kept + added + 1) * sizeof(uint64_t));
     batch->reserved_count = kept + added;
     for (uint32_t i = 0; i < added; i++) {
@@ -297,7 +297,7 @@ static void on_conflict(struct txn_batch *batch)
     uint64_t backoff_ns = 0, attempt_ns = env->now.ns - batch->attempt_began_ns;
     bool is_slow = attempt_ns >= TXN_SLOW_ATTEMPT_MS * 1000000ULL && attempt->stale_count > 0;
 
-    env->stats.scheduler.retries++;
+    env->stats.txn_retries++;
     batch->conflicts++;
     LIST_FOR (item, &batch->jobs) {
         txn_routes_learn_job(batches->routes, job_at(item), attempt->blocker);
@@ -402,7 +402,7 @@ static void on_decision(struct txn_batch *batch)
 {
     const struct txn_executor *attempt = &batch->attempt;
     struct txn_batches *batches = batch->batches;
-    struct scheduler_stats *stats = &batches->env->stats.scheduler;
+    struct quorum_stats *stats = &batches->env->stats;
     bool isolates = can_isolate_failure(batch);
     bool spares_readers = writer_has_failed(batch, isolates);
     bool contended = batch->jobs.next != batch->jobs.prev || batch->entry.dependents_count > 0;
@@ -424,9 +424,9 @@ static void on_decision(struct txn_batch *batch)
         batches->hooks.on_finish(batches->hooks.context, job, contended);
     }
     if (attempt->outcome == OUTCOME_DONE && programs_count > 0) {
-        stats->batches++;
-        stats->batched += programs_count;
-        stats->batch_size_max = MAX(stats->batch_size_max, programs_count);
+        stats->txn_batches++;
+        stats->txn_batched += programs_count;
+        stats->txn_batch_size_max = MAX(stats->txn_batch_size_max, programs_count);
     }
     if (list_empty(&batch->jobs)) {
         batch_finish(batch);

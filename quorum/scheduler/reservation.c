@@ -288,7 +288,7 @@ bool txn_reservations_delay_write(struct txn_reservations *reservations, const s
         arena_copy(&write->arena, op->context, op->context_count * sizeof(*op->context));
     list_push_back(&reservations->writes, &write->link);
     reservations->writes_count++;
-    env->stats.scheduler.writes_delayed++;
+    env->stats.txn_writes_delayed++;
     return true;
 }
 

@@ -67,24 +67,24 @@ static void send_reply(struct env *env, uint16_t to, uint64_t id, const struct t
 
 static void deliver(struct env *env, const struct callback *waiter, const struct txn_result *result)
 {
-    struct scheduler_stats *stats = &env->stats.scheduler;
+    struct quorum_stats *stats = &env->stats;
 
     switch (result->outcome) {
     case OUTCOME_DONE:
-        stats->commits += !result->replayed;
-        stats->token_replays += result->replayed;
+        stats->txn_commits += !result->replayed;
+        stats->txn_token_replays += result->replayed;
         break;
     case OUTCOME_UNCERTAIN:
-        stats->uncertain++;
+        stats->txn_uncertain++;
         break;
     case OUTCOME_KEYS_LIMIT:
     case OUTCOME_SIZE_LIMIT:
     case OUTCOME_TIME_LIMIT:
     case OUTCOME_MEMORY_LIMIT:
-        stats->limit_exceeded++;
+        stats->txn_limit_exceeded++;
         break;
     default:
-        stats->refused++;
+        stats->txn_refused++;
         break;
     }
     callback_run(waiter, result);
@@ -250,7 +250,7 @@ static void forward(struct txn_scheduler *scheduler, struct txn_job *job, uint16
     map_set(&scheduler->forwards, job->forward_id, job);
     list_push_back(&scheduler->forwarded, &job->link);
     arm(scheduler, job);
-    env->stats.scheduler.forwarded += job->programs_count;
+    env->stats.txn_forwarded += job->programs_count;
     struct message message = {
         .type = MESSAGE_TXN_FORWARD,
         .request = job->forward_id,

@@ -67,13 +67,3 @@ bool txn_protocol_is_idle(const struct txn_protocol *protocol)
 {
     return list_empty(&protocol->attempts) && protocol->ops.count == 0;
 }
-
-struct txn_protocol_stats txn_protocol_stats(const struct txn_protocol *protocol)
-{
-    const struct intent_index *index = protocol->recovery.index;
-
-    return (struct txn_protocol_stats){.recoveries = protocol->recovery.recovered,
-                                       .intents = index->intents_count,
-                                       .blocked_intents = intent_index_count_blocked(index),
-                                       .oldest_intent_ms = intent_index_oldest_ns(index) / 1000000};
-}

@@ -39,13 +39,6 @@ struct txn_attempt {
     bool is_overdue;      /* The attempt has met a long pause, and must not propose. */
 };
 
-struct txn_protocol_stats {
-    uint64_t recoveries;       /* The intents that this node has resolved by recovery. */
-    uint64_t intents;          /* The unresolved intents that this node stores. */
-    uint64_t blocked_intents;  /* Those whose decision has no quorum. */
-    uint64_t oldest_intent_ms; /* The age of the oldest of them; 0 if there is none. */
-};
-
 /* Initialize all modules. The arguments must outlive the protocol. */
 void txn_protocol_init(struct txn_protocol *protocol, struct rounds *rounds);
 /* Free all memory. Transactions in flight are dropped without a callback. */
@@ -56,5 +49,3 @@ void txn_protocol_on_member(struct txn_protocol *protocol, uint16_t member, bool
 void txn_protocol_on_resume(struct txn_protocol *protocol, uint64_t paused_ns);
 /* Return true if no transaction and no step of one is in flight on this node. */
 bool txn_protocol_is_idle(const struct txn_protocol *protocol);
-/* Return the current statistics. */
-struct txn_protocol_stats txn_protocol_stats(const struct txn_protocol *protocol);

@@ -150,7 +150,7 @@ static void resolve(struct txn_op *op, const struct object *object)
     intent_index_note(resolver->recovery->index, op->key, object); /* The record may be lost. */
     struct message *write = txn_resolve(op, object, resolver->dot, resolver->commit);
     if (write != NULL) {
-        resolver->recovery->recovered++;
+        resolver->recovery->env->stats.txn_recoveries++;
         round_broadcast(&op->round, write);
     }
     resolver_end(op, OUTCOME_DONE);

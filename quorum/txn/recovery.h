@@ -25,7 +25,6 @@ struct txn_recovery {
     size_t resolving;     /* The intents that are being resolved. */
     uint64_t next_ns;     /* The index is not looked at before then. */
     struct timer timer;   /* Not set while there is no intent, decision or inquiry. */
-    uint64_t recovered;   /* The number of intents that were resolved here. */
 };
 
 /* Initialize recovery. The arguments must outlive it. */

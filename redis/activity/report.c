@@ -44,14 +44,14 @@ static void put_figures(struct clients *clients, struct buf *out)
 {
     const struct figures *figures = figures_take(clients);
     uint64_t values[REPORT_FIGURES] = {
-        [REPORT_READY] = figures->node.ready,
-        [REPORT_UPTIME_MS] = figures->node.uptime_ms,
+        [REPORT_READY] = figures->ready,
+        [REPORT_UPTIME_MS] = figures->uptime_ms,
         [REPORT_KEYS] = figures->replicas.counted ? 0 : FIGURE_UNKNOWN,
-        [REPORT_DISK_USED_BYTES] = figures->node.disk_used_bytes,
-        [REPORT_DISK_FREE_BYTES] = figures->node.disk_free_bytes,
-        [REPORT_CONNECTIONS] = figures->node.connections,
-        [REPORT_PARTITIONS_BEHIND] = figures->node.partitions_behind,
-        [REPORT_CATCH_UP_ETA_MS] = figures->node.catch_up_eta_ms,
+        [REPORT_DISK_USED_BYTES] = figures->disk_used_bytes,
+        [REPORT_DISK_FREE_BYTES] = figures->disk_free_bytes,
+        [REPORT_CONNECTIONS] = figures->connections,
+        [REPORT_PARTITIONS_BEHIND] = figures->partitions_behind,
+        [REPORT_CATCH_UP_ETA_MS] = figures->catch_up_eta_ms,
         [REPORT_CPU_PERCENT] = figures->shell.cpu_percent,
         [REPORT_MEMORY_BYTES] = figures->shell.resident_bytes,
     };
@@ -60,7 +60,7 @@ static void put_figures(struct clients *clients, struct buf *out)
         values[REPORT_KEYS] += figures->replicas.keys[i];
     }
     for (unsigned kind = 0; kind < ALERT_KINDS_COUNT; kind++) {
-        values[REPORT_ALERTS] |= (uint64_t)(figures->node.alerts[kind] > 0) << kind;
+        values[REPORT_ALERTS] |= (uint64_t)(alerts_count(figures->alert_list, kind) > 0) << kind;
     }
     put_integers(values, REPORT_FIGURES, out);
 }

@@ -1,12 +1,15 @@
 #include "redis/info/info.h"
 
+#include "redis/info/format.h"
+#include "redis/info/metric_table.h"
 #include "redis/info/redis_sections.h"
-#include "redis/info/ringfort_sections.h"
+
+typedef unsigned long long ull;
 
 /* Entry i describes bit i of enum info_section. */
 static const struct {
     const char *name, *title;
-    void (*put)(struct clients *, struct buf *); /* NULL if info_put handles the section. */
+    void (*put)(struct clients *, struct buf *); /* NULL if info_put writes the section. */
 } SECTIONS[] = {
     {"server", "Server", NULL},
     {"clients", "Clients", redis_sections_put_clients},
@@ -21,11 +24,11 @@ static const struct {
     {"latencystats", "Latencystats", redis_sections_put_latencystats},
     {"cluster", "Cluster", NULL},
     {"keyspace", "Keyspace", NULL},
-    {"ringfort", "Ringfort", ringfort_sections_put_node},
-    {"repair", "Repair", ringfort_sections_put_repair},
-    {"hints", "Hints", ringfort_sections_put_hints},
-    {"gossip", "Gossip", ringfort_sections_put_gossip},
-    {"transactions", "Transactions", ringfort_sections_put_transactions},
+    {"ringfort", "Ringfort", NULL},
+    {"repair", "Repair", NULL},
+    {"hints", "Hints", NULL},
+    {"gossip", "Gossip", NULL},
+    {"transactions", "Transactions", NULL},
 };
 
 enum {
@@ -53,9 +56,54 @@ unsigned info_sections(const struct bytes *names, uint32_t count)
     return sections;
 }
 
+static void put_member_state(const struct view_member *member, struct buf *out)
+{
+    buf_printf(out, "state=%s,since_ms=%llu", format_member_state(member), (ull)member->since_ms);
+}
+
+static void put_member_gossip(const struct verdict *verdict, struct buf *out)
+{
+    buf_printf(out, "state=%s,since_ms=%llu,reported_by=", format_gossip_state(verdict),
+               (ull)verdict->since_ms);
+    for (const char *at = verdict->accusers; *at != '\0'; at++) {
+        buf_put_u8(out, *at == ' ' ? '+' : (uint8_t)*at);
+    }
+}
+
+static void put_members(const struct metric *metric, const struct view *view, struct buf *out)
+{
+    for (unsigned i = 0; i < view->members_count; i++) {
+        const struct view_member *member = &view->members[i];
+        if (metric->source == SOURCE_MEMBER_STATE && member->status == MEMBER_GONE) {
+            continue;
+        }
+        buf_printf(out, "%s%u:name=%s,", metric->name, i, member->name);
+        if (metric->source == SOURCE_MEMBER_STATE) {
+            put_member_state(member, out);
+        } else {
+            put_member_gossip(&member->verdict, out);
+        }
+        buf_printf(out, "\r\n");
+    }
+}
+
+static void put_field(const struct metric *metric, const struct figures *figures, struct buf *out)
+{
+    if (metric->source != SOURCE_FIGURE) {
+        put_members(metric, figures->view, out);
+    } else if (metric->type == METRIC_TEXT) {
+        const char *const *text = metric_figure(metric, figures);
+        buf_printf(out, "%s:%s\r\n", metric->name, *text);
+    } else {
+        const uint64_t *value = metric_figure(metric, figures);
+        buf_printf(out, "%s:%llu\r\n", metric->name, *value == FIGURE_UNKNOWN ? 0 : (ull)*value);
+    }
+}
+
 void info_put(struct clients *clients, enum listener_mode listener_mode, unsigned sections,
               const struct count_result *counts, struct buf *out)
 {
+    const struct figures *figures = sections >= INFO_RINGFORT ? figures_take(clients) : NULL;
     bool first = true;
 
     for (unsigned i = 0; i < ARRAY_COUNT(SECTIONS); i++) {
@@ -72,8 +120,29 @@ void info_put(struct clients *clients, enum listener_mode listener_mode, unsigne
             buf_printf(out, "cluster_enabled:%d\r\n", listener_mode == LISTENER_CLUSTER);
         } else if (1U << i == INFO_KEYSPACE) {
             redis_sections_put_keyspace(clients, listener_mode, counts, out);
-        } else {
-            ASSERT(1U << i == INFO_MODULES); /* Ringfort has no modules. */
+        }
+        for (const struct metric *metric = METRICS; metric->name != NULL; metric++) {
+            if (metric->section == 1U << i) {
+                put_field(metric, figures, out);
+            }
+        }
+    }
+}
+
+void info_put_reference(struct buf *out, bool markdown)
+{
+    for (unsigned i = (unsigned)__builtin_ctz(INFO_RINGFORT); i < ARRAY_COUNT(SECTIONS); i++) {
+        buf_printf(out,
+                   markdown
+                       ? "\n## Section `%s`\n\n| Field | Type | Meaning |\n| --- | --- | --- |\n"
+                       : "\nSection %s:\n",
+                   SECTIONS[i].name);
+        for (const struct metric *metric = METRICS; metric->name != NULL; metric++) {
+            if (metric->section == 1U << i) {
+                buf_printf(out, markdown ? "| `%s%s` | %s | %s |\n" : "  %s%s (%s)\n      %s\n",
+                           metric->name, metric->source == SOURCE_FIGURE ? "" : "0",
+                           metric_type_name(metric), metric->help);
+            }
         }
     }
 }

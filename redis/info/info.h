@@ -1,11 +1,13 @@
 /* redis/info/info.h - the reply of INFO: selects the sections and assembles them.
  *
- * redis_sections.h and ringfort_sections.h provide the contents. Pure. */
+ * redis_sections.h provides the sections of Redis. Ringfort's own sections consist of the rows of
+ * metric_table.h. Pure. */
 #pragma once
 
 #include "redis/session/env.h"
 
 enum info_section {
+    INFO_NONE = 0,
     INFO_SERVER = 1 << 0,
     INFO_CLIENTS = 1 << 1,
     INFO_MEMORY = 1 << 2,
@@ -19,10 +21,11 @@ enum info_section {
     INFO_LATENCYSTATS = 1 << 10,
     INFO_CLUSTER = 1 << 11,
     INFO_KEYSPACE = 1 << 12,
-    INFO_RINGFORT = 1 << 13,
+    INFO_RINGFORT = 1 << 13, /* The first of Ringfort's own sections. */
     INFO_REPAIR = 1 << 14,
     INFO_HINTS = 1 << 15,
     INFO_GOSSIP = 1 << 16,
+    INFO_TRANSACTIONS = 1 << 17,
 };
 
 /* Return the enum info_section bits that the arguments of INFO select. The names "default",
@@ -33,3 +36,5 @@ unsigned info_sections(const struct bytes *names, uint32_t count);
  * is NULL if they are unknown. */
 void info_put(struct clients *clients, enum listener_mode listener_mode, unsigned sections,
               const struct count_result *counts, struct buf *out);
+/* Append a description of the fields of Ringfort's own sections, as Markdown or as plain text. */
+void info_put_reference(struct buf *out, bool markdown);

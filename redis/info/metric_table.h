@@ -1,23 +1,19 @@
-/* redis/info/metric_table.h - the definition of every metric.
+/* redis/info/metric_table.h - the rows of figures.h and quorum/env/counters.h as one array.
  *
- * prometheus.h generates both /metrics and docs/reference/metrics.md from this table. The names
- * follow the Prometheus manual, "Metric and label naming": base units, the suffix _total for
- * counters, and labels for the variants of one quantity.
- *
- * To add a metric, make its figure a uint64_t or a struct duration_histogram within struct figures,
- * add a row, and run `./dev docs`. */
+ * info.h writes Ringfort's sections of INFO from the array, and prometheus.h writes /metrics. Both
+ * also write their reference pages from it. Pure. */
 #pragma once
 
-#include "base/base.h"
+#include "redis/info/figures.h"
+#include "redis/info/info.h"
 
-enum metric_type { METRIC_COUNTER, METRIC_GAUGE, METRIC_HISTOGRAM };
+enum metric_type { METRIC_COUNTER, METRIC_GAUGE, METRIC_HISTOGRAM, METRIC_TEXT };
 
-/* The unit of a figure in struct figures. Times are exported in seconds. */
-enum metric_unit { UNIT_BASE, UNIT_MS, UNIT_US };
-
-/* Where the series of a metric come from. */
+/* Where the values of a row come from. */
 enum metric_source {
-    SOURCE_SERIES, /* The `series` of the row. The other sources have labels that vary. */
+    SOURCE_FIGURE, /* The figure at `offset`. */
+    SOURCE_FAMILY, /* The rows that follow. */
+    SOURCE_TITLE,  /* The row is a heading of the metrics reference, with its text in `help`. */
     SOURCE_BUILD,
     SOURCE_NODE,
     SOURCE_ALERTS,
@@ -34,23 +30,22 @@ enum metric_source {
     SOURCE_MEMBER_PING,
 };
 
-enum { METRIC_SERIES_MAX = 10 };
-
-struct metric_series {
-    const char *label_value; /* NULL if the metric has no label. */
-    size_t offset;           /* Of the figure in struct figures. 0 ends the list. */
-};
-
-/* A row with a NULL `name` starts a section of the reference, and `help` is its title. */
+/* One row. quorum/env/counters.h describes the columns. */
 struct metric {
     const char *name;
-    enum metric_type type;
-    enum metric_unit unit;
-    const char *help;   /* Without backslashes and line breaks. */
-    const char *labels; /* Names, separated by ", "; at most one for SOURCE_SERIES. May be NULL. */
     enum metric_source source;
-    struct metric_series series[METRIC_SERIES_MAX];
+    size_t offset; /* In struct figures. */
+    enum metric_type type;
+    enum info_section section;
+    const char *prometheus, *help;
+    const char *labels; /* The names of the labels whose values vary, separated by ", "; or NULL. */
 };
 
-/* Return the rows, and store their number in `count`. */
-const struct metric *metric_table(size_t *count);
+/* The rows. The last one is followed by a row whose `name` is NULL. */
+extern const struct metric METRICS[];
+
+/* Return the address of a row's figure: a uint64_t, a struct duration_histogram for
+ * METRIC_HISTOGRAM, or a pointer to a string for METRIC_TEXT. */
+const void *metric_figure(const struct metric *metric, const struct figures *figures);
+/* Return "counter", "gauge", "histogram" or "text". */
+const char *metric_type_name(const struct metric *metric);

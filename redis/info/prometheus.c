@@ -10,17 +10,12 @@
 
 typedef unsigned long long ull;
 
-static const char *const TYPE_NAMES[] = {
-    [METRIC_COUNTER] = "counter",
-    [METRIC_GAUGE] = "gauge",
-    [METRIC_HISTOGRAM] = "histogram",
-};
-
 /* The metric that is being written. */
 struct writer {
     struct clients *clients;
     const struct figures *figures;
-    const struct metric *metric;
+    const struct metric *metric; /* The row that names the metric. */
+    const struct metric *row;    /* The row of the samples, which differs in a family. */
     struct buf *out;
 };
 
@@ -29,11 +24,23 @@ struct label_values {
     const char *first, *second;
 };
 
+/* Return whether a row is a series of the family above it. */
+static bool is_series(const struct metric *row)
+{
+    return row->prometheus != NULL && strchr(row->prometheus, '=') != NULL;
+}
+
+/* Return the label value of a row for which is_series() holds. */
+static const char *series_value(const struct metric *row)
+{
+    return strchr(row->prometheus, '=') + 1;
+}
+
 /* ---- Samples ---- */
 
 static void put_label(struct buf *out, const char *name, const char *value)
 {
-    buf_printf(out, "%.*s=\"", (int)strcspn(name, ","), name);
+    buf_printf(out, "%.*s=\"", (int)strcspn(name, ",="), name);
     for (; *value != '\0'; value++) {
         if (*value == '"' || *value == '\\' || *value == '\n') {
             buf_put_u8(out, '\\');
@@ -47,10 +54,10 @@ static void put_label(struct buf *out, const char *name, const char *value)
 static void put_name(const struct writer *writer, const char *suffix, struct label_values values,
                      const char *bound)
 {
-    const char *names = writer->metric->labels;
+    const char *names = is_series(writer->row) ? writer->row->prometheus : writer->row->labels;
     struct buf *out = writer->out;
 
-    buf_printf(out, "%s%s", writer->metric->name, suffix);
+    buf_printf(out, "%s%s", writer->metric->prometheus, suffix);
     if (values.first != NULL) {
         buf_put_u8(out, '{');
         put_label(out, names, values.first);
@@ -69,10 +76,12 @@ static void put_name(const struct writer *writer, const char *suffix, struct lab
 /* Return a figure in its base unit, exactly and without trailing zeros. */
 static const char *format_figure(const struct writer *writer, uint64_t figure)
 {
-    enum metric_unit unit = writer->metric->unit;
-    uint64_t divisor = unit == UNIT_US ? 1000000 : unit == UNIT_MS ? 1000 : 1;
+    const char *suffix = strrchr(writer->row->name, '_');
+    bool is_us = suffix != NULL && strcmp(suffix, "_us") == 0;
+    bool is_ms = suffix != NULL && strcmp(suffix, "_ms") == 0;
+    uint64_t divisor = is_us ? 1000000 : is_ms ? 1000 : 1;
     uint64_t fraction = figure % divisor;
-    int digits = unit == UNIT_US ? 6 : 3;
+    int digits = is_us ? 6 : 3;
 
     if (fraction == 0) {
         return arena_printf(&writer->clients->arena, "%llu", (ull)(figure / divisor));
@@ -97,7 +106,6 @@ static void put_histogram(const struct writer *writer, struct label_values value
 {
     uint64_t count = 0;
 
-    ASSERT(writer->metric->unit == UNIT_US);
     for (unsigned i = 0; i < DURATION_BUCKETS; i++) {
         uint64_t bound_us = duration_histogram_bound_us(i);
         count += histogram->counts[i];
@@ -113,18 +121,16 @@ static void put_histogram(const struct writer *writer, struct label_values value
 
 /* ---- Sources ---- */
 
-static void put_series(const struct writer *writer)
+static void put_figure(const struct writer *writer)
 {
-    const struct metric_series *series = writer->metric->series;
+    const struct metric *row = writer->row;
+    const void *figure = metric_figure(row, writer->figures);
+    struct label_values values = {.first = is_series(row) ? series_value(row) : NULL};
 
-    for (unsigned i = 0; i < METRIC_SERIES_MAX && series[i].offset != 0; i++) {
-        const void *figure = (const char *)writer->figures + series[i].offset;
-        struct label_values values = {.first = series[i].label_value};
-        if (writer->metric->type == METRIC_HISTOGRAM) {
-            put_histogram(writer, values, figure);
-        } else {
-            put_sample(writer, values, *(const uint64_t *)figure);
-        }
+    if (row->type == METRIC_HISTOGRAM) {
+        put_histogram(writer, values, figure);
+    } else {
+        put_sample(writer, values, *(const uint64_t *)figure);
     }
 }
 
@@ -145,7 +151,7 @@ static void put_alerts(const struct writer *writer)
 {
     for (enum alert_kind kind = 0; kind < ALERT_KINDS_COUNT; kind++) {
         put_sample(writer, (struct label_values){.first = alerts_kind_name(kind)},
-                   writer->figures->node.alerts[kind]);
+                   alerts_count(writer->figures->alert_list, kind));
     }
 }
 
@@ -219,7 +225,7 @@ static void put_members(const struct writer *writer)
 void prometheus_put(struct clients *clients, struct buf *out)
 {
     static void (*const SOURCES[])(const struct writer *) = {
-        [SOURCE_SERIES] = put_series,
+        [SOURCE_FIGURE] = put_figure,
         [SOURCE_BUILD] = put_build,
         [SOURCE_NODE] = put_node,
         [SOURCE_ALERTS] = put_alerts,
@@ -236,15 +242,16 @@ void prometheus_put(struct clients *clients, struct buf *out)
         [SOURCE_MEMBER_PING] = put_members,
     };
     struct writer writer = {.clients = clients, .figures = figures_take(clients), .out = out};
-    size_t count;
-    const struct metric *metrics = metric_table(&count);
 
-    for (size_t i = 0; i < count; i++) {
-        const struct metric *metric = writer.metric = &metrics[i];
-        if (metric->name != NULL) {
-            buf_printf(out, "# HELP %s %s\n# TYPE %s %s\n", metric->name, metric->help,
-                       metric->name, TYPE_NAMES[metric->type]);
-            SOURCES[metric->source](&writer);
+    for (const struct metric *row = METRICS; row->name != NULL; row++) {
+        writer.row = row;
+        if (row->prometheus != NULL && !is_series(row)) {
+            writer.metric = row;
+            buf_printf(out, "# HELP %s %s\n# TYPE %s %s\n", row->prometheus, row->help,
+                       row->prometheus, metric_type_name(row));
+        }
+        if (row->prometheus != NULL && row->source != SOURCE_FAMILY) {
+            SOURCES[row->source](&writer);
         }
     }
 }
@@ -253,42 +260,31 @@ void prometheus_put(struct clients *clients, struct buf *out)
 
 static void put_label_list(const struct metric *metric, struct buf *out)
 {
-    buf_printf(out, "%s", metric->labels != NULL ? metric->labels : "");
-    for (unsigned i = 0; i < METRIC_SERIES_MAX && metric->series[i].label_value != NULL; i++) {
-        buf_printf(out, "%s %s", i == 0 ? ":" : ",", metric->series[i].label_value);
+    if (metric->source != SOURCE_FAMILY) {
+        buf_printf(out, "%s", metric->labels != NULL ? metric->labels : "");
+        return;
+    }
+    buf_printf(out, "%.*s", (int)strcspn(metric[1].prometheus, "="), metric[1].prometheus);
+    for (const struct metric *row = metric + 1; is_series(row); row++) {
+        buf_printf(out, "%s %s", row == metric + 1 ? ":" : ",", series_value(row));
     }
 }
 
-static void put_markdown_row(const struct metric *metric, struct buf *out)
+static void put_reference_row(const struct metric *metric, bool markdown, struct buf *out)
 {
-    if (metric->name == NULL) {
-        buf_printf(out,
-                   "\n## %s\n\n| Metric | Type | Labels | Meaning |\n| --- | --- | --- | --- |\n",
-                   metric->help);
-        return;
-    }
-    buf_printf(out, "| `%s` | %s | ", metric->name, TYPE_NAMES[metric->type]);
-    put_label_list(metric, out);
-    buf_printf(out, " | %s |\n", metric->help);
-}
+    bool has_labels = metric->source != SOURCE_FIGURE;
 
-static void put_text_row(const struct metric *metric, struct buf *out)
-{
-    if (metric->name == NULL) {
-        buf_printf(out, "\n%s:\n", metric->help);
-        return;
-    }
-    buf_printf(out, "  %s (%s%s", metric->name, TYPE_NAMES[metric->type],
-               metric->labels != NULL ? " by " : "");
+    buf_printf(out,
+               markdown     ? "| `%s` | %s | "
+               : has_labels ? "  %s (%s by "
+                            : "  %s (%s",
+               metric->prometheus, metric_type_name(metric));
     put_label_list(metric, out);
-    buf_printf(out, ")\n      %s\n", metric->help);
+    buf_printf(out, markdown ? " | %s |\n" : ")\n      %s\n", metric->help);
 }
 
 void prometheus_put_reference(struct buf *out, bool markdown)
 {
-    size_t count;
-    const struct metric *metrics = metric_table(&count);
-
     if (markdown) {
         buf_printf(out, "# Metrics reference\n\n"
                         "Generated by `ringfort help metrics --markdown`. Do not edit.\n\n"
@@ -299,7 +295,15 @@ void prometheus_put_reference(struct buf *out, bool markdown)
                     "The figures of the process and of RocksDB are refreshed once a second.\n"
                     "CONFIG RESETSTAT resets the counters of requests, commands and connections.\n"
                     "The buckets of all histograms range from 50 microseconds to 10 seconds.\n");
-    for (size_t i = 0; i < count; i++) {
-        (markdown ? put_markdown_row : put_text_row)(&metrics[i], out);
+    for (const struct metric *row = METRICS; row->name != NULL; row++) {
+        if (row->source == SOURCE_TITLE) {
+            buf_printf(out,
+                       markdown ? "\n## %s\n\n| Metric | Type | Labels | Meaning |\n"
+                                  "| --- | --- | --- | --- |\n"
+                                : "\n%s:\n",
+                       row->help);
+        } else if (row->prometheus != NULL && !is_series(row)) {
+            put_reference_row(row, markdown, out);
+        }
     }
 }

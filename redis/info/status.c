@@ -121,7 +121,7 @@ static void put_blocked(struct clients *clients, struct buf *out)
 static void put_health(struct clients *clients, const struct view *view, struct buf *out)
 {
     const struct alert *alerts = alerts_list(clients);
-    const struct cluster_stats *cluster = &figures_take(clients)->cluster;
+    const struct figures *figures = figures_take(clients);
 
     put_check("ready", alerts_why_not_ready(clients), out);
     put_check("accepts_traffic", alerts_why_no_traffic(clients), out);
@@ -129,9 +129,9 @@ static void put_health(struct clients *clients, const struct view *view, struct 
     if (view->lost == 0) {
         buf_printf(out, "quorum:every partition in the cluster has a quorum\n");
     }
-    if (cluster->partitions_under_replicated > 0) {
+    if (figures->partitions_under_replicated > 0) {
         buf_printf(out, "replication:%llu of %llu partitions are under-replicated\n",
-                   (ull)cluster->partitions_under_replicated, (ull)cluster->partitions);
+                   (ull)figures->partitions_under_replicated, (ull)figures->cluster_partitions);
     }
     for (const struct alert *alert = alerts; alert != NULL; alert = alert->next) {
         buf_printf(out, "%s:%s\n", alerts_kind_label(alert->kind), alert->text);
@@ -332,16 +332,16 @@ static void put_json_partitions(struct clients *clients, const struct view *view
     const struct figures *figures = figures_take(clients);
     char *map = arena_printf(&clients->arena, "%s", view->map);
 
-    for (size_t p = 0; p < figures->cluster.partitions; p++) {
+    for (size_t p = 0; p < figures->cluster_partitions; p++) {
         if (map[p] != VIEW_LOST &&
-            figures->partitions[p].healthy < figures->partitions[p].replicas) {
+            figures->partition_states[p].healthy < figures->partition_states[p].replicas) {
             map[p] = '-';
         }
     }
     buf_printf(out,
                ",\"partitions_under_replicated\":%llu,\"partitions_without_quorum\":%u,"
                "\"map\":\"%s\"",
-               (ull)figures->cluster.partitions_under_replicated, view->lost, map);
+               (ull)figures->partitions_under_replicated, view->lost, map);
 }
 
 void status_put_json(struct clients *clients, struct buf *out)

@@ -5,8 +5,9 @@ ringfort=$(realpath "$1")
 check=${2:-}
 cd "$(dirname "$0")/../.."
 
-generate() { # HELP_TOPIC PAGE
-    text=$("$ringfort" help "$1" --markdown)
+# The page is written by hand up to the line that matches LAST_LINE, if that is given.
+generate() { # HELP_TOPIC PAGE [LAST_LINE]
+    text=$([ -z "${3:-}" ] || sed "/$3/q" "$2"; "$ringfort" help "$1" --markdown)
     if [ -z "$check" ]; then
         printf '%s\n' "$text" >"$2"
     elif ! printf '%s\n' "$text" | diff -u "$2" -; then
@@ -17,6 +18,7 @@ generate() { # HELP_TOPIC PAGE
 
 generate commands docs/reference/commands.md
 generate config docs/reference/configuration.md
+generate info docs/reference/info.md '^The rest of this page is generated'
 generate metrics docs/reference/metrics.md
 if [ -z "$check" ]; then
     /usr/bin/python3 -B tests/compat/differential/accepted.py --write

@@ -342,7 +342,7 @@ void invariants_on_end(struct sim *sim, unsigned node)
         {stats.anti_entropy_responses_applied, MARK_STATE_MERGED},
         {stats.log_truncated, MARK_LOG_TRUNCATED},
         {stats.tombstones_collected, MARK_TOMBSTONE_COLLECTED},
-        {stats.page_gc.pages_deleted, MARK_PAGES_COLLECTED},
+        {stats.page_gc_pages_deleted, MARK_PAGES_COLLECTED},
         {stats.versions_expired, MARK_VERSION_EXPIRED},
         {stats.cache_misses, MARK_CACHE_MISS},
         {stats.corrupt_records, MARK_CORRUPT_RECORD},

@@ -160,9 +160,9 @@ TEST(one_replica_deletes_the_pages_soon_after_the_head_has_gone)
         txn_cluster_run(cluster, PROMPT_MS);
 
         ck_assert_msg(pages_on(cluster, third) == (way == REPLACED ? 2 : 0), "way %u", way);
-        ck_assert_uint_eq(stats_of(cluster, first)->page_gc.pages_deleted, 150);
-        ck_assert_uint_eq(stats_of(cluster, first)->page_gc.collections_ended, 1);
-        ck_assert_uint_eq(stats_of(cluster, second)->page_gc.collections_ended, 0);
+        ck_assert_uint_eq(stats_of(cluster, first)->page_gc_pages_deleted, 150);
+        ck_assert_uint_eq(stats_of(cluster, first)->page_gc_collections_ended, 1);
+        ck_assert_uint_eq(stats_of(cluster, second)->page_gc_collections_ended, 0);
         ck_assert_uint_eq(cluster->expired_count, way == EXPIRED ? 3 : 0);
         ck_assert(way != OVERWRITTEN || shows(get(cluster, A, "a"), "text"));
         txn_cluster_free(cluster);
@@ -213,7 +213,7 @@ TEST(another_replica_goes_on_when_the_collecting_one_dies)
 
     create(cluster, "a", 300, 0);
     ck_assert(set(cluster, third, "a", NULL)->ok);
-    while (stats_of(cluster, first)->page_gc.pages_deleted == 0) {
+    while (stats_of(cluster, first)->page_gc_pages_deleted == 0) {
         txn_cluster_run(cluster, 1);
     }
     ck_assert_uint_gt(pages_on(cluster, third), 200); /* The deletes are throttled. */
@@ -254,7 +254,7 @@ TEST(a_pass_costs_per_collection_and_finds_pages_without_a_descriptor)
     txn_cluster_run(cluster, PERIOD_MS);
 
     ck_assert_uint_eq(pages_on(cluster, third), 602);
-    ck_assert_uint_eq(stats_of(cluster, first)->page_gc.passes, 1);
+    ck_assert_uint_eq(stats_of(cluster, first)->page_gc_passes, 1);
     ck_assert_uint_eq(stats_of(cluster, first)->records_scanned - scanned, 3 + 3);
     txn_cluster_free(cluster);
 }
@@ -268,7 +268,7 @@ TEST(the_passes_end_with_the_last_page)
     txn_cluster_run(cluster, 4 * PERIOD_MS);
 
     ck_assert_uint_eq(cluster->nodes[third].records_count, 0);
-    ck_assert_uint_eq(stats_of(cluster, first)->page_gc.passes, 2);
+    ck_assert_uint_eq(stats_of(cluster, first)->page_gc_passes, 2);
     txn_cluster_free(cluster);
 }
 
@@ -350,7 +350,7 @@ TEST(pages_that_reach_the_responsible_replica_after_its_reclaim_are_collected)
     txn_cluster_filter(cluster, drop_reports);
     ck_assert(set(cluster, third, "a", NULL)->ok);
     txn_cluster_run(cluster, LATE_MS);
-    ck_assert_uint_eq(stats_of(cluster, first)->page_gc.pages_deleted, 2);
+    ck_assert_uint_eq(stats_of(cluster, first)->page_gc_pages_deleted, 2);
 
     expect_no_pages(cluster);
 }
@@ -373,7 +373,7 @@ TEST(pages_that_were_only_intents_during_the_reclaim_are_collected)
     create(cluster, "a", 2, 0);
     ck_assert(set(cluster, third, "a", NULL)->ok);
     txn_cluster_run(cluster, PROMPT_MS);
-    ck_assert_uint_eq(stats_of(cluster, first)->page_gc.collections_ended, 1);
+    ck_assert_uint_eq(stats_of(cluster, first)->page_gc_collections_ended, 1);
     ck_assert_uint_eq(pages_on(cluster, first), 0);
 
     expect_no_pages(cluster);
@@ -455,7 +455,7 @@ TEST(a_failed_reclaim_is_repeated_by_a_node_that_stores_only_the_head)
     txn_cluster_filter(cluster, drop_descriptor);
     ck_assert(set(cluster, node, name, NULL)->ok);
     txn_cluster_run(cluster, 60000);
-    ck_assert_uint_eq(stats_of(cluster, node)->page_gc.failures, 1);
+    ck_assert_uint_eq(stats_of(cluster, node)->page_gc_failures, 1);
 
     expect_no_pages(cluster);
 }
@@ -492,12 +492,12 @@ TEST(new_pages_of_a_live_collection_cause_no_check)
     const struct collection_id id = create(cluster, "a", 2, 0);
 
     txn_cluster_run(cluster, PROMPT_MS);
-    uint64_t checked = stats_of(cluster, first)->page_gc.collections_checked;
+    uint64_t checked = stats_of(cluster, first)->page_gc_collections_checked;
     ck_assert(put_pages(cluster, second, &id, 100)->ok);
     txn_cluster_run(cluster, PROMPT_MS);
 
-    ck_assert_uint_eq(stats_of(cluster, first)->page_gc.collections_checked, checked);
-    ck_assert_uint_eq(stats_of(cluster, second)->page_gc.collections_checked, 0);
+    ck_assert_uint_eq(stats_of(cluster, first)->page_gc_collections_checked, checked);
+    ck_assert_uint_eq(stats_of(cluster, second)->page_gc_collections_checked, 0);
     txn_cluster_free(cluster);
 }
 

@@ -425,12 +425,12 @@ static inline const struct outcome_of_request *start(unsigned node, const char *
     return start_request(node, request_of(program));
 }
 
-static inline struct scheduler_stats stats_of(unsigned node)
+static inline struct quorum_stats stats_of(unsigned node)
 {
-    return world.nodes[node].env.stats.scheduler;
+    return world.nodes[node].env.stats;
 }
 
 static inline uint64_t retries(void)
 {
-    return stats_of(0).retries + stats_of(1).retries + stats_of(2).retries;
+    return stats_of(0).txn_retries + stats_of(1).txn_retries + stats_of(2).txn_retries;
 }

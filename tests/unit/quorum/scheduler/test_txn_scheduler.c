@@ -18,7 +18,7 @@ static void contend_for_x(void)
     start(0, "ix");
     start(1, "ix");
     assert_all_done();
-    ck_assert_uint_eq(stats_of(1).forwarded, 1);
+    ck_assert_uint_eq(stats_of(1).txn_forwarded, 1);
 }
 
 TEST(waiting_jobs_commit_together_in_arrival_order)
@@ -34,7 +34,7 @@ TEST(waiting_jobs_commit_together_in_arrival_order)
         ck_assert_uint_eq(world.results[i].value, i + 1);
     }
     ck_assert_uint_eq(world.commits, 2);
-    ck_assert_uint_eq(stats_of(0).batch_size_max, 20);
+    ck_assert_uint_eq(stats_of(0).txn_batch_size_max, 20);
     world_release();
 }
 
@@ -165,7 +165,7 @@ TEST(a_stream_keeps_its_order_while_its_route_changes)
     for (unsigned i = 1; i < ARRAY_COUNT(results); i++) {
         ck_assert_uint_gt(results[i]->value, results[i - 1]->value);
     }
-    ck_assert_uint_gt(stats_of(2).forwarded, 0);
+    ck_assert_uint_gt(stats_of(2).txn_forwarded, 0);
     ck_assert_uint_lt(world.commits, 50);
     world_release();
 }
@@ -282,8 +282,8 @@ TEST(a_node_with_a_full_disk_forwards_its_writes)
     start(0, "ix");
     start(0, "gy");
     assert_all_done();
-    ck_assert_uint_eq(stats_of(0).forwarded, 1);
-    ck_assert_uint_eq(stats_of(2).batches, 1);
+    ck_assert_uint_eq(stats_of(0).txn_forwarded, 1);
+    ck_assert_uint_eq(stats_of(2).txn_batches, 1);
     world_release();
 }
 
@@ -294,7 +294,7 @@ TEST(a_stopping_node_declines_a_forward)
     env_drain(&world.nodes[0].env, world.now_ns + 100ULL * MS);
     start(1, "ix");
     assert_all_done();
-    ck_assert_uint_eq(stats_of(1).batches, 1);
+    ck_assert_uint_eq(stats_of(1).txn_batches, 1);
     ck_assert_uint_eq(stored('x'), 3);
     world_release();
 }
@@ -486,7 +486,7 @@ TEST(a_transaction_that_takes_nearly_its_time_limit_commits_beside_plain_writes)
         run_ms(100);
     }
     ck_assert_int_eq(result->outcome, OUTCOME_DONE);
-    ck_assert_uint_gt(stats_of(1).forwarded, 0);
+    ck_assert_uint_gt(stats_of(1).txn_forwarded, 0);
     ck_assert_uint_eq(cell_of(set.key)->version, version + writes + 1);
     world_release();
 }

@@ -47,7 +47,7 @@ TEST(the_keys_of_a_dead_coordinator_are_usable_within_a_second)
 
         txn_cluster_run(cluster, 1000);
 
-        ck_assert_uint_eq(txn_protocol_stats(&cluster->nodes[C].quorum->txn).intents, 0);
+        ck_assert_uint_eq(cluster->nodes[C].quorum->txn.recovery.index->intents_count, 0);
         ck_assert(update(cluster, B, "x", "2")->ok);
         ck_assert(shows(peek(cluster, C, "y"), NULL));
         txn_cluster_free(cluster);

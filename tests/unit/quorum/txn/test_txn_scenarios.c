@@ -281,7 +281,7 @@ static bool a_deleted_decision_does_not_abort(struct txn_cluster *cluster)
     ck_assert(update(cluster, A, "x", "1")->ok);
     postpone_intents(cluster, C, cluster->now_ns + 1500000000);
     txn_cluster_run(cluster, 2000);
-    ck_assert_uint_eq(txn_protocol_stats(protocol_of(cluster, C)).intents, 0);
+    ck_assert_uint_eq(protocol_of(cluster, C)->recovery.index->intents_count, 0);
     return shows(peek(cluster, C, "x"), "1");
 }
 
@@ -623,7 +623,7 @@ TEST(a_slow_coordinator_commits_after_its_deadline)
     txn_cluster_filter(cluster, NULL);
 
     ck_assert(txn->ok);
-    ck_assert_uint_eq(txn_protocol_stats(protocol_of(cluster, B)).recoveries, 0);
+    ck_assert_uint_eq(protocol_of(cluster, B)->env->stats.txn_recoveries, 0);
     txn_cluster_free(cluster);
 }
 
