@@ -167,14 +167,11 @@ static void arm(struct round *round)
     }
 }
 
+/* The timer stays set, because the owner usually ends or starts another round before it fires. */
 void round_stop(struct round *round)
 {
-    if (round->kind != ROUND_NONE) {
-        round->kind = ROUND_NONE;
-        round->hedge_ns = round->retry_ns = round->preferred_until_ns = UINT64_MAX;
-        arm(round);
-        stop_hints(round);
-    }
+    round->kind = ROUND_NONE;
+    stop_hints(round);
 }
 
 void round_reset(struct round *round)
@@ -199,6 +196,7 @@ void round_raise_r(struct round *round, uint8_t r)
 void round_wake_at(struct round *round, uint64_t at_ns)
 {
     ASSERT(round->kind == ROUND_NONE);
+    round->wakes_owner = true;
     pending_wake_at(round->rounds->env, &round->pending, at_ns);
 }
 
@@ -562,7 +560,7 @@ static void begin(struct round *round, enum round_kind kind, struct tally need)
     ASSERT(round->sloppy == NULL);
     round->kind = kind;
     round->need = need;
-    round->complete = false;
+    round->complete = round->wakes_owner = false;
     round->sent = round->counted = round->failed = round->excluded = round->retries_count = 0;
     round->hedge_ns = round->preferred_until_ns = UINT64_MAX;
     round->retry_ns = retries ? round->rounds->env->now.ns + RETRY_MS * MS : UINT64_MAX;
@@ -1088,11 +1086,11 @@ static void on_wake(struct pending_request *pending)
     uint64_t now_ns = round->rounds->env->now.ns;
     bool retries = round->retry_ns <= now_ns;
 
-    if (round->kind == ROUND_NONE) {
+    if (round->wakes_owner) {
         round->options.owner->on_wake(round);
         return;
     }
-    if (round->complete) {
+    if (!is_running(round)) {
         return;
     }
     if (round->preferred_until_ns <= now_ns) {

@@ -132,6 +132,7 @@ struct round {
     /* These times are UINT64_MAX if there is none. */
     uint64_t hedge_ns, retry_ns, preferred_until_ns;
     unsigned retries_count;
+    bool wakes_owner; /* The timer was last set by round_wake_at. */
 
     struct round_query query;
     uint64_t timed_ns;      /* When the first read requests were sent; 0 once others followed. */
