@@ -49,8 +49,7 @@ static enum command_path lone_path(const struct invocation *in)
         is_transaction |= !has_transactions(in);
         break;
     case PATH_WRITE:
-        is_transaction |= command->is_plain != NULL &&
-                          !command->is_plain(command, in->argv, in->argc, has_transactions(in));
+        is_transaction |= command->is_plain != NULL && !command->is_plain(in);
         break;
     case PATH_TRANSACTION:
         return !is_transaction && command->run_in_quorum_database != NULL && !has_transactions(in)

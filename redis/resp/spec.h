@@ -140,8 +140,7 @@ struct command {
     enum key_layout keys;
     enum command_in_multi in_multi;
     /* For PATH_WRITE: return false if the arguments need a transaction. NULL if they never do. */
-    bool (*is_plain)(const struct command *, const struct bytes *argv, uint32_t argc,
-                     bool has_transactions);
+    bool (*is_plain)(const struct invocation *);
     /* For PATH_TRANSACTION: the handler in a `quorum` database, or NULL if it refuses the command.
      */
     enum run (*run_in_quorum_database)(struct invocation *);

@@ -74,13 +74,16 @@ static void on_set_get(struct call *call, uint32_t part, const struct op_result 
     call_finish(call);
 }
 
-bool set_is_plain(const struct command *command, const struct bytes *argv, uint32_t argc,
-                  bool has_transactions)
+bool set_is_plain(const struct invocation *in)
 {
     struct set_request set;
 
-    return argc == 3 || !string_parse_set(command, argv, argc, &set) ||
-           (set.condition == SET_ALWAYS && !(has_transactions && (set.get || set.keep_expiry)));
+    if (in->argc == 3 || !string_parse_set(in->command, in->argv, in->argc, &set)) {
+        return true;
+    }
+    return set.condition == SET_ALWAYS &&
+           ((!set.get && !set.keep_expiry) ||
+            !options_has_transactions(in->clients->options, in->session->database));
 }
 
 enum run run_set(struct invocation *in)
@@ -109,11 +112,9 @@ enum run run_set(struct invocation *in)
 
 /* ---- RESTORE ---- */
 
-bool restore_is_plain(const struct command *command, const struct bytes *argv, uint32_t argc,
-                      bool has_transactions)
+bool restore_is_plain(const struct invocation *in)
 {
-    (void)command, (void)has_transactions;
-    return dump_restore_is_plain(argv, argc);
+    return dump_restore_is_plain(in->argv, in->argc);
 }
 
 enum run run_restore(struct invocation *in)

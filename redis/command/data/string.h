@@ -7,12 +7,10 @@
 enum run run_get(struct invocation *in);
 /* Return false for a SET with a condition. GET and KEEPTTL count as conditions if the database has
  * transactions. A syntax error is left to run_set. */
-bool set_is_plain(const struct command *command, const struct bytes *argv, uint32_t argc,
-                  bool has_transactions);
+bool set_is_plain(const struct invocation *in);
 /* A plain SET, SETEX or PSETEX. An invalid time, or a value above max-value-bytes, is an error. */
 enum run run_set(struct invocation *in);
 /* Return true for the RESTORE of a string with REPLACE. */
-bool restore_is_plain(const struct command *command, const struct bytes *argv, uint32_t argc,
-                      bool has_transactions);
+bool restore_is_plain(const struct invocation *in);
 /* A plain RESTORE. The errors are those of dump_parse_plain_restore. */
 enum run run_restore(struct invocation *in);

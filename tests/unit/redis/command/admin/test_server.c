@@ -56,7 +56,7 @@ TEST(the_references_are_generated_from_the_tables)
         "\n* `MSET key value [key value ...]`: Writes several keys. (transaction or quorum "
         "write)\n",
         "\n* `DEBUG SLEEP seconds`: ",
-        "\n| `weight` | `1` | 0 to 1000 | no | ",
+        "\n| `weight` | `1` | 0 to 1000 | no, needs a restart | ",
         "\n| `max-value-bytes` | `64mb` | 1kb to 512mb | yes | ",
         "\n| `replica-priority`, `slave-priority` | `100` |\n",
         "\n| `databases` | `16` |\n",
