@@ -599,19 +599,24 @@ static bool do_lost(struct world *world, const struct line *line)
 static bool do_load(struct world *world, const struct line *line)
 {
     unsigned nodes[WORLD_NODES_MAX], count = 0;
+    size_t end = 0;
     int64_t ms;
 
-    if (line->count < 3 || line->count > 2 + WORLD_NODES_MAX ||
-        !number_of(line->words[1], 1, 100000, &ms)) {
+    while (end < line->count && !bytes_equal(line->words[end], BYTES_LITERAL("="))) {
+        end++;
+    }
+    if (end < 3 || end > 2 + WORLD_NODES_MAX || !number_of(line->words[1], 1, 100000, &ms)) {
         return false;
     }
-    for (size_t i = 2; i < line->count; i++) {
+    for (size_t i = 2; i < end; i++) {
         if (!node_of(world, line->words[i], &nodes[count]) ||
             world->cluster.hosts[nodes[count++]].core == NULL) {
             return false;
         }
     }
-    world_load(world, nodes, count, (unsigned)ms, line_is(line, "burst", line->count) ? 0 : MS);
+    end = MIN(end + 1, line->count);
+    world_load(world, nodes, count, (unsigned)ms, line_is(line, "burst", line->count) ? 0 : MS,
+               line->words + end, line->count - end);
     return true;
 }
 

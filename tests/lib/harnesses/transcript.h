@@ -16,6 +16,7 @@
  *     wait 100                  advance time
  *     at 100 COMMAND            run COMMAND at this time after the start
  *     load 1000 n1 n2           send one request per ms, round-robin, and print the latencies
+ *     load 1000 n1 = incr k%    send this command instead of GET and SET; % is one of 97 numbers
  *     burst 1000 n1 n2          like load, but send all requests at once
  *
  *     cut n1 n2 | heal n1 n2    block or restore a link; held bytes arrive later, as with TCP

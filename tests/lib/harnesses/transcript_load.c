@@ -1,10 +1,12 @@
 /* tests/lib/harnesses/transcript_load.c - the `load` and `burst` commands of transcripts.
  *
- * Each request is a GET or SET on its own connection, so no request waits for another. Only the
- * latency percentiles are printed. */
+ * Each request has its own connection, so no request waits for another. Only the latency
+ * percentiles are printed, and for a given command the conflicts of transactions. */
 #include "tests/lib/harnesses/transcript_world.h"
 
-#include <stdio.h>
+#include "node/wiring.h"
+#include "quorum/stats.h"
+
 #include <stdlib.h>
 
 enum { LOAD_KEYS = 97, LOAD_END_MS = 5000 };
@@ -18,6 +20,8 @@ struct load {
     uint64_t first; /* Id of the first connection. */
     struct load_request *requests;
     size_t begun, ended, failed;
+    const struct bytes *words; /* The command; none: GET and SET. */
+    size_t words_count;
 };
 
 bool world_load_bytes(struct world *world, uint64_t id, struct bytes bytes)
@@ -35,20 +39,51 @@ bool world_load_bytes(struct world *world, uint64_t id, struct bytes bytes)
     return true;
 }
 
+static void put_command(const struct load *load, size_t i, struct buf *out)
+{
+    bool sets = i / 7 % 2 == 0;
+    const struct bytes plain[] = {bytes_of(sets ? "set" : "get"), BYTES_LITERAL("load%"),
+                                  BYTES_LITERAL("v")};
+    const struct bytes *words = load->words_count > 0 ? load->words : plain;
+    size_t count = load->words_count > 0 ? load->words_count : 2U + sets;
+    struct arena arena;
+
+    arena_init(&arena, 256);
+    struct bytes *args = arena_copy(&arena, words, count * sizeof(*words));
+    for (struct bytes *arg = args; arg < args + count; arg++) {
+        if (arg->data[arg->size - 1] == '%') {
+            *arg = bytes_of(arena_printf(&arena, "%.*s%zu", (int)arg->size - 1,
+                                         (const char *)arg->data, i * 31 % LOAD_KEYS));
+        }
+    }
+    resp_client_command(out, args, count);
+    arena_release(&arena);
+}
+
+static uint64_t conflicts_of(const struct world *world)
+{
+    struct quorum_stats stats;
+    uint64_t sum = 0;
+
+    for (unsigned i = 0; i < world->nodes_count; i++) {
+        if (world->cluster.hosts[i].core != NULL) {
+            quorum_stats(world->cluster.hosts[i].core->env.quorum, &stats);
+            sum += stats.scheduler.retries;
+        }
+    }
+    return sum;
+}
+
 static void begin(struct world *world, struct load *load, unsigned node)
 {
     size_t i = load->begun++;
-    char key[16];
     struct buf bytes;
 
-    (void)snprintf(key, sizeof(key), "load%zu", i * 31 % LOAD_KEYS);
-    const struct bytes args[] = {bytes_of(i / 7 % 2 == 0 ? "set" : "get"), bytes_of(key),
-                                 BYTES_LITERAL("v")};
     uint64_t id = cluster_connect(&world->cluster, node, LISTENER_STANDALONE);
     ASSERT(id == load->first + i);
     load->requests[i] = (struct load_request){.began_ns = world->cluster.now_ns, .node = node};
     buf_init(&bytes, SIZE_MAX);
-    resp_client_command(&bytes, args, i / 7 % 2 == 0 ? 3 : 2);
+    put_command(load, i, &bytes);
     cluster_send(&world->cluster, node, id, buf_bytes(&bytes));
     buf_release(&bytes);
 }
@@ -73,10 +108,13 @@ static void print_load(struct world *world, struct load *load)
 }
 
 void world_load(struct world *world, const unsigned *nodes, unsigned nodes_count, unsigned count,
-                uint64_t step_ns)
+                uint64_t step_ns, const struct bytes *words, size_t words_count)
 {
     struct load load = {.first = world->cluster.client_last + 1,
-                        .requests = mem_alloc_zero(count, sizeof(load.requests[0]))};
+                        .requests = mem_alloc_zero(count, sizeof(load.requests[0])),
+                        .words = words,
+                        .words_count = words_count};
+    uint64_t conflicts = conflicts_of(world);
     uint64_t end_ns = world->cluster.now_ns + count * step_ns + LOAD_END_MS * MS;
 
     world->load = &load;
@@ -95,5 +133,8 @@ void world_load(struct world *world, const unsigned *nodes, unsigned nodes_count
     world->quiet = false;
     world->load = NULL;
     print_load(world, &load);
+    if (words_count > 0) {
+        print_line(world, "%u conflicts", (unsigned)(conflicts_of(world) - conflicts));
+    }
     mem_free(load.requests);
 }

@@ -82,9 +82,9 @@ bool world_disk_age(struct storage *storage);
 
 /* -- transcript_load.c */
 /* Send `count` requests, one every `step_ns`, round-robin over `nodes`, and print their
- * latencies. */
+ * latencies. Each request is the command in `words`, or a GET or SET if there are none. */
 void world_load(struct world *world, const unsigned *nodes, unsigned nodes_count, unsigned count,
-                uint64_t step_ns);
+                uint64_t step_ns, const struct bytes *words, size_t words_count);
 /* Record the reply to a load request. Return false if client `id` is not part of the load. */
 bool world_load_bytes(struct world *world, uint64_t id, struct bytes bytes);
 
