@@ -43,6 +43,7 @@
     X(slow_replica_selected, "replica selection avoids slow and unresponsive replicas")            \
     /* Forwarding. */                                                                              \
     X(double_coordination, "a node that forwards a write does not also coordinate it")             \
+    X(slow_coordinator_selected, "transactions are not forwarded to a very slow replica")          \
     X(forward_loop, "a replica coordinates a forwarded request itself")                            \
     X(forward_age_ignored, "a forwarded write is dropped after its timeout")                       \
     X(forward_lag_ignored, "the age of a forwarded write uses the measured link delay")            \

@@ -30,7 +30,6 @@ static void member_changed(struct quorum *quorum, uint16_t member, bool live, bo
         subscriber_on_member_live(&quorum->subscriber, member, fresh);
     }
     anti_entropy_on_member(&quorum->anti_entropy, member, live && fresh);
-    txn_protocol_on_member(&quorum->txn, member, live);
     page_gc_on_member(&quorum->page_gc);
     transfer_on_member(&quorum->transfers, member, live, fresh);
     hint_on_member(&quorum->hints, member, live, fresh);

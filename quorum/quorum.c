@@ -33,7 +33,8 @@ struct quorum *quorum_new(const struct options *config, const struct quorum_opti
     rounds_init(&quorum->rounds, &quorum->vnode, &quorum->blobs, &quorum->fence);
     coordinator_init(&quorum->coordinator, &quorum->rounds);
     txn_protocol_init(&quorum->txn, &quorum->rounds);
-    txn_scheduler_init(&quorum->scheduler, &quorum->env, &quorum->coordinator, &quorum->txn);
+    txn_scheduler_init(&quorum->scheduler, &quorum->vnode.vnodes, &quorum->coordinator,
+                       &quorum->txn);
     key_scans_init(&quorum->key_scans, &quorum->vnode, &quorum->coordinator);
     dbsize_init(&quorum->dbsize, &quorum->vnode);
     store_epochs_init(&quorum->store_epochs, &quorum->vnode, &quorum->rounds);
@@ -89,7 +90,6 @@ void quorum_on_resume(struct quorum *quorum, struct now now, uint64_t paused_ns)
     env_enter(&quorum->env, now);
     env_on_resume(&quorum->env, paused_ns);
     txn_protocol_on_resume(&quorum->txn, paused_ns);
-    txn_scheduler_on_resume(&quorum->scheduler, paused_ns);
     blobs_on_resume(&quorum->blobs, paused_ns);
     readiness_on_sleep(&quorum->vnode.readiness, paused_ns);
     env_leave(&quorum->env);
@@ -146,7 +146,6 @@ void quorum_drain(struct quorum *quorum, struct now now, uint64_t until_ns)
 {
     env_enter(&quorum->env, now);
     env_drain(&quorum->env, until_ns);
-    txn_calls_drain(&quorum->txn.calls);
     txn_scheduler_drain(&quorum->scheduler);
     env_leave(&quorum->env);
 }

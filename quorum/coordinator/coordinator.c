@@ -3,15 +3,14 @@
 
 #include "base/mutant.h"
 #include "quorum/blob/blob.h"
+#include "quorum/blob/fetch.h"
 #include "quorum/coordinator/decide.h"
-#include "quorum/coordinator/forward.h"
 #include "quorum/coordinator/query.h"
 #include "quorum/coordinator/quorum_database.h"
 #include "quorum/coordinator/replicate.h"
 #include "quorum/coordinator/request.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
-#include "quorum/env/placement.h"
 #include "quorum/env/send.h"
 #include "quorum/round/sloppy.h"
 #include "quorum/vnode/layer.h"
@@ -27,12 +26,13 @@
 static bool check_local_replica(struct coordinator *coordinator, struct request *request)
 {
     if (MUTANT(forward_loop) && request->origin.member != QUORUM_MEMBER_NONE) {
-        forward_request(coordinator, request);
+        coordinator_forward(coordinator, request);
         return false;
     }
     if (!rounds_can_run(coordinator->rounds, request->partition)) {
         bool is_replica = request->round.self != ROUND_NOT_REPLICA;
-        forward_or_refuse(coordinator, request, is_replica ? REFUSE_SYNCING : REFUSE_EPOCH);
+        coordinator_forward_or_refuse(coordinator, request,
+                                      is_replica ? REFUSE_SYNCING : REFUSE_EPOCH);
         return false;
     }
     return true;
@@ -75,7 +75,7 @@ static bool check_disk_space(struct coordinator *coordinator, struct request *re
         }
         if (writable != 0 && request->origin.member == QUORUM_MEMBER_NONE &&
             request->op.kind != OP_DELETE_EXPIRED) {
-            forward_request(coordinator, request);
+            coordinator_forward(coordinator, request);
             return false;
         }
     }
@@ -138,7 +138,7 @@ static bool handle_unreadable(struct coordinator *coordinator, struct request *r
         return true;
     }
     if (!unrecoverable && replica_count(round_ready(&request->round)) > 1) {
-        forward_or_refuse(coordinator, request, REFUSE_UNREADABLE);
+        coordinator_forward_or_refuse(coordinator, request, REFUSE_UNREADABLE);
     } else {
         request_fail(coordinator, request, OUTCOME_UNREADABLE, request->round.r.needed[0], 0);
     }
@@ -150,12 +150,10 @@ static bool handle_unreadable(struct coordinator *coordinator, struct request *r
 static bool admission_after_load(struct coordinator *coordinator, struct request *request,
                                  enum err err, struct local_record *local)
 {
-    uint64_t start_by_ns = request->origin.start_by_ns;
-
     ASSERT(request->state == REQUEST_LOADING || request->state == REQUEST_DECIDING);
-    if (start_by_ns != 0 && coordinator->env->now.ns > start_by_ns) {
+    if (coordinator->env->now.ns > request->start_by_ns) {
         ASSERT(request->origin.member != QUORUM_MEMBER_NONE);
-        forward_or_refuse(coordinator, request, REFUSE_BUSY);
+        coordinator_forward_or_refuse(coordinator, request, REFUSE_BUSY);
         return false;
     }
     return !request_fail_if_overdue(coordinator, request) &&
@@ -251,7 +249,7 @@ static void on_loaded(struct coordinator *coordinator, uint64_t id, enum err err
     }
 }
 
-/* -- Restarts and forwarded requests. */
+/* -- Restarts. */
 
 void coordinator_restart(struct coordinator *coordinator, struct request *request)
 {
@@ -269,9 +267,120 @@ void coordinator_read_again(struct coordinator *coordinator, struct request *req
     coordinator_restart(coordinator, request);
 }
 
+/* -- Forwarded operations. */
+
+static struct request *forwarded_request(struct forward *forward)
+{
+    return CONTAINER_OF(forward, struct request, forward);
+}
+
+static void send_forward(struct forward *forward, uint16_t member)
+{
+    struct coordinator *coordinator = forward->owner;
+    struct request *request = forwarded_request(forward);
+    struct env *env = coordinator->env;
+    uint64_t left_ns =
+        forward->pending.deadline_ns - MIN(env->now.ns, forward->pending.deadline_ns);
+    struct message message = {
+        .type = MESSAGE_FORWARD,
+        .partition = request->partition,
+        .request = forward->pending.id,
+        .key = request->op.key,
+        .forward.op = request->op,
+        .forward.sent_ms = env->now.ns / 1000000,
+    };
+
+    ASSERT(member != env->options.self);
+    if (request_fail_if_overdue(coordinator, request)) {
+        return;
+    }
+    message.forward.op.timeout_ms = (uint32_t)MAX(left_ns / 1000000, 1U);
+    env->stats.ops_forwarded++;
+    latency_sent(&env->members[member].latencies[LATENCY_RESULT], message.request, env->now.ns);
+    send_message(env, member, &message);
+}
+
+static void on_forward_result(struct forward *forward, uint16_t from, const struct message *message)
+{
+    struct coordinator *coordinator = forward->owner;
+    struct request *request = forwarded_request(forward);
+    enum outcome outcome = message->result.outcome;
+    /* Another replica may reach more members, or may have space for a read repair. */
+    bool is_refusal = outcome == OUTCOME_NO_QUORUM ||
+                      (outcome == OUTCOME_DISK_FULL && !op_is_write(request->op.kind));
+
+    if (forward_settle(forward, from,
+                       outcome == OUTCOME_DONE ? FORWARD_SERVED
+                       : is_refusal            ? FORWARD_REFUSED
+                                               : FORWARD_FAILED)) {
+        request->result = message->result;
+        stopwatch_charge_parts(&request->round.stopwatch, coordinator->env->now.ns,
+                               &message->result.waits, WAIT_REPLICA);
+        request_finish(coordinator, request, outcome);
+    }
+}
+
+static void on_forward_end(struct forward *forward, enum forward_end end)
+{
+    struct request *request = forwarded_request(forward);
+
+    round_return(&request->round, forward->pending.deadline_ns);
+    if (end == FORWARD_MOVED) {
+        coordinator_restart(forward->owner, request); /* This node may be a replica now. */
+    } else if (end == FORWARD_LOST && op_is_write(request->op.kind)) {
+        request_fail(forward->owner, request, OUTCOME_UNCERTAIN, request->round.w.needed[0], 0);
+    } else {
+        request_fail(forward->owner, request, OUTCOME_NO_QUORUM, request->round.r.needed[0], 0);
+    }
+}
+
+static const struct forward_kind OPERATION = {MESSAGE_RESULT, send_forward, on_forward_result,
+                                              on_forward_end};
+
+void coordinator_forward(struct coordinator *coordinator, struct request *request)
+{
+    const struct op *op = &request->op;
+
+    ASSERT(request->origin.member == QUORUM_MEMBER_NONE || MUTANT(forward_loop));
+    if (op->kind == OP_RESOLVE_ORPHANS || op->kind == OP_DELETE_EXPIRED) {
+        /* Every replica runs these itself, and retries later. */
+        request_fail(coordinator, request, OUTCOME_NO_QUORUM, request->round.r.needed[0], 0);
+        return;
+    }
+    request_move(coordinator, request, REQUEST_FORWARDED);
+    round_leave(&request->round); /* The forwarder has the deadline and the events from now on. */
+    request->forward = (struct forward){
+        .kind = &OPERATION,
+        .owner = coordinator,
+        .vnodes = coordinator->vnodes,
+        .plan = {.partition = request->partition,
+                 .order = FORWARD_SPREAD,
+                 .fullest = request_is_small(request) ? DISK_SPACE_LOW : DISK_SPACE_OK,
+                 /* Any other replica would have to fetch the large value first. */
+                 .preferred = blob_holders(coordinator->blobs, request->partition, op),
+                 .repeatable = !op_is_write(op->kind)},
+    };
+    forward_start(&request->forward, QUORUM_MEMBER_NONE, request->round.pending.deadline_ns);
+}
+
+void coordinator_forward_or_refuse(struct coordinator *coordinator, struct request *request,
+                                   enum refuse_reason reason)
+{
+    ASSERT(request->state != REQUEST_WRITING); /* The write would be applied twice. */
+    if (request->origin.member == QUORUM_MEMBER_NONE) {
+        coordinator_forward(coordinator, request);
+        return;
+    }
+    struct message refusal = {
+        .type = MESSAGE_REFUSE, .partition = request->partition, .refusal.reason = reason};
+    forward_reply(coordinator->env, request->origin, &refusal);
+    request_discard(coordinator, request);
+}
+
 void coordinator_on_forward(struct coordinator *coordinator, uint16_t from,
                             const struct message *message)
 {
+    struct forward_origin origin = {from, message->request};
     struct op op = message->forward.op;
 
     ASSERT(message->type == MESSAGE_FORWARD);
@@ -280,20 +389,39 @@ void coordinator_on_forward(struct coordinator *coordinator, uint16_t from,
         struct message busy = {
             .type = MESSAGE_RESULT,
             .partition = message->partition,
-            .request = message->request,
             .key = message->key,
             .result = {.outcome = OUTCOME_BUSY, .slot = key_slot(op.key)},
         };
-        send_message(coordinator->env, from, &busy);
+        forward_reply(coordinator->env, origin, &busy);
         return;
     }
     struct request *request = request_new(coordinator, &op);
-    request->origin = (struct request_origin){
-        .member = from,
-        .id = message->request,
-        .start_by_ns = forward_start_by_ns(coordinator, from, message),
-    };
+    request->origin = origin;
+    if (op_is_write(op.kind)) {
+        request->start_by_ns = forward_start_by_ns(coordinator->env, from, message,
+                                                   message->forward.sent_ms, op.timeout_ms);
+    }
     begin(coordinator, request);
+}
+
+void coordinator_on_result(struct coordinator *coordinator, uint16_t from,
+                           const struct message *message)
+{
+    member_on_response(coordinator->env, from, LATENCY_RESULT, message->request);
+    (void)pending_on_response(coordinator->env, from, message);
+}
+
+void coordinator_extend_deadline(void *context, uint64_t id, uint64_t until_ns)
+{
+    struct coordinator *coordinator = context;
+    struct forward *forward = forward_find(coordinator->env, &OPERATION, id);
+    struct request *request = request_find(coordinator, id);
+
+    if (forward != NULL) {
+        forward_extend(forward, until_ns);
+    } else if (request != NULL && request->round.pending.deadline_ns < until_ns) {
+        pending_set_deadline(coordinator->env, &request->round.pending, until_ns);
+    }
 }
 
 /* -- The events of a request's rounds. */
@@ -321,9 +449,7 @@ static void on_restart(struct round *round)
 {
     struct request *request = request_of(round);
 
-    if (request->state == REQUEST_FORWARDED) { /* Its coordinator restarts or refuses it. */
-        request->forward.failed = 0;
-    } else if (request->state == REQUEST_WRITING) { /* A replica has refused the read repair. */
+    if (request->state == REQUEST_WRITING) { /* A replica has refused the read repair. */
         coordinator_read_again(round->pending.context, request);
     } else {
         coordinator_restart(round->pending.context, request);
@@ -332,10 +458,7 @@ static void on_restart(struct round *round)
 
 static void on_discard(struct round *round)
 {
-    enum request_state state = request_of(round)->state;
-
-    if (state != REQUEST_FORWARDED && state != REQUEST_AWAITING_EPOCH &&
-        state != REQUEST_AWAITING_SUSPECTS) { /* These do not use the local copy. */
+    if (request_of(round)->state != REQUEST_AWAITING_SUSPECTS) { /* It uses no local copy. */
         on_failed(round, OUTCOME_NO_QUORUM);
     }
 }
@@ -346,43 +469,14 @@ static void on_wake(struct round *round)
 
     if (request->state == REQUEST_AWAITING_SUSPECTS) {
         request_check_suspect_wait(round->pending.context, request);
-    } else if (request->state == REQUEST_FORWARDED && !request->forward.hedged) {
-        forward_hedge(round->pending.context, request);
     }
 }
 
 static void on_member(struct round *round, struct member_change change)
 {
-    struct coordinator *coordinator = round->pending.context;
-    struct request *request = request_of(round);
-
-    if (request->state == REQUEST_AWAITING_SUSPECTS) {
-        coordinator_restart(coordinator, request);
-    } else if (request->state == REQUEST_FORWARDED && request->forward.to == change.member &&
-               change.was_live) {
-        forward_on_coordinator_lost(coordinator, request);
-    }
-}
-
-/* Handle the refusal of a forwarded request. A refusal with a number is for an earlier query. */
-static void on_response(struct round *round, uint16_t from, const struct message *message)
-{
-    struct coordinator *coordinator = round->pending.context;
-    struct request *request = request_of(round);
-    int replica = replica_index(coordinator->env, request->partition, from);
-
-    if (message->type != MESSAGE_REFUSE || request->state != REQUEST_FORWARDED ||
-        request->forward.to != from || message->question != 0 ||
-        message->refusal.reason == REFUSE_LATE) {
-        return;
-    }
-    if (message->refusal.reason != REFUSE_EPOCH) { /* The reason may be unknown to this version. */
-        request->forward.failed |= replica >= 0 ? 1U << replica : 0;
-        forward_request(coordinator, request); /* Nothing was applied. */
-    } else if (request->forward.epoch < round->epoch) {
-        coordinator_restart(coordinator, request); /* The new placement has arrived meanwhile. */
-    } else {
-        request_move(coordinator, request, REQUEST_AWAITING_EPOCH);
+    (void)change;
+    if (request_of(round)->state == REQUEST_AWAITING_SUSPECTS) {
+        coordinator_restart(round->pending.context, request_of(round));
     }
 }
 
@@ -393,7 +487,6 @@ static const struct round_owner OWNER = {
     .on_discard = on_discard,
     .on_wake = on_wake,
     .on_member = on_member,
-    .on_response = on_response,
 };
 
 /* -- Life cycle. */
@@ -417,11 +510,18 @@ void coordinator_init(struct coordinator *coordinator, struct rounds *rounds)
     };
     list_init(&coordinator->requests_free);
     blobs_set_delay_handler(coordinator->blobs,
-                            (struct blob_delay_handler){request_extend_deadline, coordinator});
+                            (struct blob_delay_handler){coordinator_extend_deadline, coordinator});
 }
 
 void coordinator_release(struct coordinator *coordinator)
 {
+    struct pending_iterator all = pending_iterate(coordinator->env, NULL);
+
+    for (struct forward *forward;
+         (forward = forward_next(coordinator->env, &OPERATION, &all)) != NULL;) {
+        forward_cancel(forward);
+        request_destroy(forwarded_request(forward));
+    }
     request_release_all(coordinator);
     counter_compact_release(coordinator);
 }

@@ -64,6 +64,19 @@ void coordinator_start(struct coordinator *coordinator, const struct op *op,
  * refusal. */
 void coordinator_on_forward(struct coordinator *coordinator, uint16_t from,
                             const struct message *message);
+/* Handle the result of an operation that this node has forwarded. A late one is ignored. */
+void coordinator_on_result(struct coordinator *coordinator, uint16_t from,
+                           const struct message *message);
+/* Forward a request that this node has not applied to a replica that has not failed it. If there is
+ * none, or the request is a background operation, it fails with OUTCOME_NO_QUORUM. */
+void coordinator_forward(struct coordinator *coordinator, struct request *request);
+/* Call coordinator_forward for a request that began here. A request travels only one hop, so any
+ * other is refused with `reason`, and its sender tries another replica. The request may end. */
+void coordinator_forward_or_refuse(struct coordinator *coordinator, struct request *request,
+                                   enum refuse_reason reason);
+/* Postpone the deadline of the request that has sent the message `id` to `until_ns`, while a
+ * response waits for a large value. `context` is the coordinator. An unknown id is ignored. */
+void coordinator_extend_deadline(void *context, uint64_t id, uint64_t until_ns);
 /* Load the local record, and continue with the query phase (`state` is REQUEST_LOADING) or with the
  * decision (REQUEST_DECIDING). The request may have ended on return. */
 void coordinator_load(struct coordinator *coordinator, struct request *request,

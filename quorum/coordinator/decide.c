@@ -5,7 +5,6 @@
 #include "base/mutant.h"
 #include "quorum/blob/blob.h"
 #include "quorum/coordinator/coordinator.h"
-#include "quorum/coordinator/forward.h"
 #include "quorum/coordinator/operation.h"
 #include "quorum/coordinator/query.h"
 #include "quorum/coordinator/quorum_database.h"
@@ -101,7 +100,7 @@ static bool intent_wait_suspends(struct coordinator *coordinator, struct request
         return true;
     }
     if (lacks_large_value(coordinator, found)) {
-        forward_or_refuse(coordinator, request, REFUSE_BUSY);
+        coordinator_forward_or_refuse(coordinator, request, REFUSE_BUSY);
         return true;
     }
     if (!round_repair_local(&request->round, found->local.object, merged, &object)) {
@@ -203,7 +202,7 @@ static bool may_decide(struct coordinator *coordinator, struct request *request,
     }
     /* The record may have been evicted during the query phase, and then not found on the disk. */
     if (merged->own_unverified || (request->had_value && local->versions_count == 0)) {
-        forward_or_refuse(coordinator, request, REFUSE_UNREADABLE);
+        coordinator_forward_or_refuse(coordinator, request, REFUSE_UNREADABLE);
         return false;
     }
     return !round_replace_untrusted(round, merged) && !round_ask_unreported(round, merged) &&
@@ -220,7 +219,7 @@ static void avoid_read_repair(struct coordinator *coordinator, struct request *r
     }
     uint32_t others = round_ready(&request->round) & ~round_self_bit(&request->round);
     if (request->origin.member == QUORUM_MEMBER_NONE && others != 0) {
-        forward_request(coordinator, request);
+        coordinator_forward(coordinator, request);
     } else {
         request_fail_quorum(coordinator, request, OUTCOME_DISK_FULL, request->round.w,
                             request_writable(request));

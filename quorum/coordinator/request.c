@@ -6,7 +6,6 @@
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
-#include "quorum/env/send.h"
 #include "quorum/record/blob_ref.h"
 #include "quorum/vnode/commit.h"
 #include "quorum/vnode/store.h"
@@ -25,7 +24,7 @@ enum { REQUEST_ARENA_SIZE = 1536, REQUESTS_FREE_MAX = 4096 };
  *                  +-------------+------------------+  |  +-------------------> REPAIRING
  *                  | this node cannot coordinate       |                            |
  *                  v                                   |        write               v
- *              FORWARDED ----> AWAITING_EPOCH          +----------------------> WRITING
+ *              FORWARDED                               +----------------------> WRITING
  *
  * A read that meets intents goes from DECIDING to AWAITING_INTENTS, and then to LOADING.
  * Every state can move to DONE. Every state but WRITING can also restart in LOADING, or wait in
@@ -48,8 +47,7 @@ static const unsigned TRANSITIONS[] = {
     [REQUEST_REPLYING] = RETRY | TO(DONE),
     [REQUEST_REPAIRING] = TO(WRITING) | RETRY | TO(DONE),
     [REQUEST_WRITING] = TO(LOADING) | TO(DONE),
-    [REQUEST_FORWARDED] = TO(FORWARDED) | TO(AWAITING_EPOCH) | RETRY | TO(DONE),
-    [REQUEST_AWAITING_EPOCH] = RETRY | TO(DONE),
+    [REQUEST_FORWARDED] = RETRY | TO(DONE),
     [REQUEST_AWAITING_SUSPECTS] = RETRY | TO(DONE),
     [REQUEST_AWAITING_INTENTS] = RETRY | TO(DONE),
     [REQUEST_DONE] = 0,
@@ -68,7 +66,6 @@ static enum wait_cause wait_cause_of(const struct coordinator *coordinator,
         return WAIT_DISK;
     case REQUEST_WRITING:
         return request->wait_sequence > coordinator->commit->durable ? WAIT_DISK : WAIT_REPLICA;
-    case REQUEST_AWAITING_EPOCH:
     case REQUEST_AWAITING_INTENTS:
         return WAIT_QUEUE;
     default:
@@ -90,6 +87,9 @@ void request_move(struct coordinator *coordinator, struct request *request,
         ASSERT(coordinator->suspect_waits_count > 0);
         coordinator->suspect_waits_count--;
     }
+    if (request->state == REQUEST_FORWARDED) {
+        forward_cancel(&request->forward);
+    }
     coordinator->suspect_waits_count += state == REQUEST_AWAITING_SUSPECTS;
     stopwatch_charge(&request->round.stopwatch, coordinator->env->now.ns,
                      wait_cause_of(coordinator, request));
@@ -101,7 +101,7 @@ void request_move(struct coordinator *coordinator, struct request *request,
 
 /* -- Creation. */
 
-/* Return a zeroed request, apart from its arena. */
+/* Return a zeroed request, apart from its arena and its `forward`. */
 static struct request *allocate(struct coordinator *coordinator)
 {
     if (list_empty(&coordinator->requests_free)) {
@@ -117,7 +117,7 @@ static struct request *allocate(struct coordinator *coordinator)
     ASSERT(request->state == REQUEST_DONE);
     list_remove(&request->free_link);
     coordinator->requests_free_count--;
-    memset(request, 0, sizeof(*request));
+    memset(request, 0, offsetof(struct request, forward));
     request->arena = arena;
     return request;
 }
@@ -140,7 +140,8 @@ struct request *request_new(struct coordinator *coordinator, const struct op *op
         arena_copy(&request->arena, op->context, op->context_count * sizeof(struct seen_dot));
     request->key_hash = cache_hash(&coordinator->store->cache, op->key);
     request->partition = partition_of_key(env, op->key);
-    request->origin.member = request->forward.to = request->forward.first = QUORUM_MEMBER_NONE;
+    request->origin.member = QUORUM_MEMBER_NONE;
+    request->start_by_ns = UINT64_MAX;
     const struct round_options options = {
         .owner = coordinator->owner,
         .context = coordinator,
@@ -163,8 +164,6 @@ void request_reset(struct coordinator *coordinator, struct request *request)
 {
     request_move(coordinator, request, REQUEST_LOADING);
     round_reset(&request->round);
-    request->forward =
-        (struct request_forward){.to = QUORUM_MEMBER_NONE, .first = QUORUM_MEMBER_NONE};
     request->read_only = false;
     request->outcome = OUTCOME_DONE;
     request->counter.counted = NULL;
@@ -182,7 +181,7 @@ static void unregister(struct coordinator *coordinator, struct request *request)
     ASSERT(coordinator->suspect_waits_count <= coordinator->env->requests_in_flight);
 }
 
-static void destroy(struct request *request)
+void request_destroy(struct request *request)
 {
     arena_release(&request->arena);
     mem_free(request);
@@ -193,7 +192,7 @@ static void recycle(struct coordinator *coordinator, struct request *request)
     ASSERT(request->state == REQUEST_DONE);
     round_release(&request->round);
     if (coordinator->requests_free_count >= REQUESTS_FREE_MAX) {
-        destroy(request);
+        request_destroy(request);
         return;
     }
     arena_reset(&request->arena);
@@ -210,11 +209,10 @@ static void deliver_result(struct env *env, const struct request *request)
         struct message message = {
             .type = MESSAGE_RESULT,
             .partition = request->partition,
-            .request = request->origin.id,
             .key = request->op.key,
             .result = *result,
         };
-        send_message(env, request->origin.member, &message);
+        forward_reply(env, request->origin, &message);
     } else if (request->op.kind != OP_DELETE_EXPIRED) {
         callback_run(&request->waiter, result);
     } else if (result->outcome == OUTCOME_DONE && result->dot.counter != 0 && !result->found) {
@@ -257,12 +255,12 @@ void request_release_all(struct coordinator *coordinator)
     for (struct round *round; (round = next) != NULL;) {
         next = rounds_next(coordinator->rounds, coordinator->owner, round);
         round_leave(round);
-        destroy(CONTAINER_OF(round, struct request, round));
+        request_destroy(CONTAINER_OF(round, struct request, round));
     }
     while (!list_empty(&coordinator->requests_free)) {
         struct list *link = coordinator->requests_free.next;
         list_remove(link);
-        destroy(CONTAINER_OF(link, struct request, free_link));
+        request_destroy(CONTAINER_OF(link, struct request, free_link));
         coordinator->requests_free_count--;
     }
     ASSERT(coordinator->requests_free_count == 0);
@@ -357,6 +355,7 @@ void request_give_up(struct coordinator *coordinator, struct request *request, e
     uint32_t reached = 0;
 
     ASSERT(request->state != REQUEST_DONE);
+    ASSERT(request->state != REQUEST_FORWARDED);
     switch (request->state) {
     case REQUEST_LOADING:
     case REQUEST_QUERYING:
@@ -374,14 +373,11 @@ void request_give_up(struct coordinator *coordinator, struct request *request, e
         need = round->w;
         reached = round->counted | round_hinted(round);
         break;
-    case REQUEST_FORWARDED:
-        uncertain = writes && !MUTANT(forward_lost_means_failed);
-        break;
     case REQUEST_AWAITING_SUSPECTS:
         need = tally_max(need, round->r);
         reached = round_ready(round);
         break;
-    case REQUEST_AWAITING_EPOCH:
+    case REQUEST_FORWARDED:
     case REQUEST_AWAITING_INTENTS:
     case REQUEST_DONE:
         break;
@@ -397,16 +393,6 @@ struct request *request_find(const struct coordinator *coordinator, uint64_t id)
     struct round *round = rounds_find(coordinator->rounds, coordinator->owner, id);
 
     return round != NULL ? CONTAINER_OF(round, struct request, round) : NULL;
-}
-
-void request_extend_deadline(void *context, uint64_t id, uint64_t until_ns)
-{
-    struct coordinator *coordinator = context;
-    struct request *request = request_find(coordinator, id);
-
-    if (request != NULL && request->round.pending.deadline_ns < until_ns) {
-        pending_set_deadline(coordinator->env, &request->round.pending, until_ns);
-    }
 }
 
 /* -- Properties of the operation. */

@@ -10,6 +10,7 @@
 #include "base/arena.h"
 #include "base/callback.h"
 #include "base/list.h"
+#include "quorum/forward/forward.h"
 #include "quorum/record/counter.h"
 #include "quorum/record/dotset.h"
 #include "quorum/record/object.h"
@@ -27,7 +28,6 @@ enum request_state {
     REQUEST_REPAIRING,         /* The local sync of a read repair, before it is sent. */
     REQUEST_WRITING,           /* W durable acknowledgements. */
     REQUEST_FORWARDED,         /* The result from the replica that coordinates. */
-    REQUEST_AWAITING_EPOCH,    /* A newer placement, which that replica already has. */
     REQUEST_AWAITING_SUSPECTS, /* A message from suspect replicas that the quorum needs. */
     REQUEST_AWAITING_INTENTS,  /* The resolution of the intents that the query has found. */
     REQUEST_DONE,              /* Nothing: the request is about to be freed. */
@@ -37,22 +37,6 @@ enum request_state {
 struct local_record {
     const struct object *object;
     uint64_t sequence; /* The batch that must be durable before the record may be shown. */
-};
-
-/* The member that forwarded the request to this node. */
-struct request_origin {
-    uint16_t member;      /* QUORUM_MEMBER_NONE: the request began on this node. */
-    uint64_t id;          /* The id of the request on that member. */
-    uint64_t start_by_ns; /* A forwarded write must be applied by then; 0: no limit. */
-};
-
-/* The members to which this node has forwarded the request. */
-struct request_forward {
-    uint16_t to;
-    uint16_t first;  /* The earlier target of a hedged read; else QUORUM_MEMBER_NONE. */
-    uint32_t failed; /* Replica mask: has refused the request, or had no quorum. */
-    uint64_t epoch;  /* The partition's epoch when the request was forwarded. */
-    bool hedged;
 };
 
 /* The replicated write or the read repair. */
@@ -92,11 +76,12 @@ struct request {
     enum outcome outcome; /* The outcome to report in state REQUEST_REPLYING. */
     struct op_result result;
 
-    struct request_origin origin;
-    struct request_forward forward;
+    struct forward_origin origin;
+    uint64_t start_by_ns; /* A write that a peer has forwarded must be applied by then. */
     struct request_counter counter;
     struct request_intents intents;
     struct request_write write;
+    struct forward forward; /* Valid in state REQUEST_FORWARDED. Last, because it is not cleared. */
 };
 
 /* -- Life cycle. */
@@ -127,14 +112,13 @@ void request_give_up(struct coordinator *coordinator, struct request *request,
 void request_check_suspect_wait(struct coordinator *coordinator, struct request *request);
 /* Free a forwarded request without a result. The caller has sent a refusal to its origin. */
 void request_discard(struct coordinator *coordinator, struct request *request);
-/* Free all requests, in flight or kept for reuse, without a callback. */
+/* Free a request that is in no table, without a callback, when the node ends. */
+void request_destroy(struct request *request);
+/* Free all requests that are not forwarded, also those kept for reuse, without a callback. */
 void request_release_all(struct coordinator *coordinator);
 
-/* Return the request with this id, or NULL if it has ended. */
+/* Return the request with this id, or NULL if it has ended or is forwarded. */
 struct request *request_find(const struct coordinator *coordinator, uint64_t id);
-/* Postpone the deadline of request `id` to `until_ns`, while a response waits for a large value.
- * `context` is the coordinator. An unknown id is ignored. */
-void request_extend_deadline(void *context, uint64_t id, uint64_t until_ns);
 
 /* -- Properties of the operation. */
 

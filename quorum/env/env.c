@@ -56,6 +56,7 @@ void env_init(struct env *env, const struct options *config, const struct quorum
         timers_join(env->timers, options->timers);
     }
     pending_init(env);
+    hedge_init(&env->hedges);
     range_scans_init(env);
 }
 

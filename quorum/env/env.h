@@ -62,8 +62,9 @@ struct env {
 
     /* Load, by which background work throttles itself: backpressure.h. */
     enum write_stall write_stall;
-    size_t requests_in_flight; /* The number that this node coordinates. */
-    uint64_t last_request_ns;  /* When a client or another coordinator last sent a request. */
+    size_t requests_in_flight;  /* The number that this node coordinates. */
+    uint64_t last_request_ns;   /* When a client or another coordinator last sent a request. */
+    struct hedge_budget hedges; /* snitch.h */
 
     uint64_t id_last; /* The request id that was issued last. */
     struct pending_table pending;

@@ -109,4 +109,5 @@ void member_reset_latencies(struct env *env, uint16_t member)
 {
     ASSERT(member < env->options.members_count);
     memset(env->members[member].latencies, 0, sizeof(env->members[member].latencies));
+    env->members[member].probes = (struct latency){0};
 }

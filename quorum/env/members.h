@@ -22,6 +22,7 @@ struct member {
     bool silent;            /* The member is suspect: connected, but not responding. */
     bool stops;             /* The member is shutting down and accepts no forwarded operations. */
     struct latency latencies[LATENCY_KINDS];
+    struct latency probes;    /* snitch.h */
     struct hedge_times times; /* Response times of read requests that were not hedged. */
     struct clock_offset lag;
     uint64_t ping_us; /* The round trip of the last heartbeat; 0: none yet. */

@@ -6,6 +6,9 @@
 #include "quorum/env/latency.h"
 #include "quorum/env/members.h"
 #include "quorum/env/placement.h"
+#include "quorum/env/send.h"
+
+static const uint64_t MS = 1000000;
 
 /* Return the replicas in `among` that are much slower than the best for this kind of request. */
 static uint32_t slow_at(const struct env *env, uint16_t partition, uint32_t among,
@@ -77,4 +80,103 @@ uint32_t snitch_slow_coordinators(const struct env *env, uint16_t partition, uin
         }
     }
     return slow | snitch_slow_replicas(env, partition, among);
+}
+
+/* -- Very slow members. */
+
+static bool is_recent(const struct latency *probes, uint64_t now_ns)
+{
+    uint64_t last_ns = MAX(probes->timed_ns, probes->received_ns);
+
+    return last_ns != 0 && now_ns - last_ns < 2 * LATENCY_GIVE_UP_MS * MS;
+}
+
+static void probe(struct env *env, uint16_t member)
+{
+    struct latency *probes = &env->members[member].probes;
+
+    if (member == env->options.self || !member_is_live(env, member) ||
+        !latency_probe_is_due(probes, env->now.ns)) {
+        return;
+    }
+    if (!is_recent(probes, env->now.ns)) {
+        *probes = (struct latency){0};
+    }
+    struct message message = {.type = MESSAGE_PROBE, .request = env_next_id(env)};
+    latency_sent(probes, message.request, env->now.ns);
+    send_message(env, member, &message);
+}
+
+void snitch_probe(struct env *env, uint16_t member, uint16_t partition)
+{
+    const struct replica_list *replicas = &env->replicas[partition];
+
+    probe(env, member);
+    for (unsigned i = 0; i < replicas->count; i++) {
+        probe(env, replicas->members[i]);
+    }
+}
+
+void snitch_on_probe(struct env *env, uint16_t from, const struct message *message)
+{
+    if (message->probe.is_response) {
+        latency_received(&env->members[from].probes, message->request, env->now.ns);
+    } else {
+        send_message(env, from,
+                     &(struct message){.type = MESSAGE_PROBE,
+                                       .request = message->request,
+                                       .probe.is_response = true});
+    }
+}
+
+bool snitch_avoids(struct env *env, uint16_t member, uint16_t partition)
+{
+    const struct replica_list *replicas = &env->replicas[partition];
+    uint64_t now_ns = env->now.ns;
+    uint64_t own_ns = latency_expected_ns(&env->members[member].probes, now_ns), best_ns = own_ns;
+
+    if (own_ns <= SNITCH_VERY_SLOW_MS * MS || !is_recent(&env->members[member].probes, now_ns) ||
+        MUTANT(slow_coordinator_selected)) {
+        return false;
+    }
+    for (unsigned i = 0; i < replicas->count; i++) {
+        const struct member *other = &env->members[replicas->members[i]];
+        if (other->live && other->probes.received_ns != 0 && is_recent(&other->probes, now_ns)) {
+            best_ns = MIN(best_ns, latency_expected_ns(&other->probes, now_ns));
+        }
+    }
+    snitch_probe(env, member, partition);
+    return own_ns > SNITCH_VERY_SLOW_TIMES * best_ns + SNITCH_VERY_SLOW_MS * MS;
+}
+
+/* -- Hedged requests. */
+
+uint64_t snitch_hedge_delay_ns(const struct env *env, uint16_t member)
+{
+    ASSERT(member != QUORUM_MEMBER_NONE);
+    uint64_t p95_ns = hedge_p95_ns(&env->members[member].times);
+    return MAX(p95_ns != 0 ? p95_ns : env->config->hedge_ms * MS, MS);
+}
+
+void snitch_on_hedgeable(struct env *env)
+{
+    env->stats.hedgeable_requests++;
+    hedge_earn(&env->hedges);
+}
+
+bool snitch_may_hedge(struct env *env, uint64_t half_ns, uint64_t *retry_ns)
+{
+    bool overload = env->requests_in_flight > env->config->requests_max / 2;
+    bool affordable = !overload && hedge_take(&env->hedges);
+    /* After half of its timeout a request is likely to fail, so it may exceed the budget. */
+    bool late = !overload && !affordable && env->now.ns >= half_ns;
+
+    if (!affordable && !late && !MUTANT(hedge_unbounded)) {
+        env->stats.hedges_denied++;
+        *retry_ns = overload ? UINT64_MAX : env->now.ns + MAX(env->config->hedge_ms * MS, MS);
+        return false;
+    }
+    env->stats.hedges_sent += !late;
+    env->stats.hedges_late += late;
+    return true;
 }

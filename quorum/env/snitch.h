@@ -7,6 +7,11 @@
 #include "base/base.h"
 
 struct env;
+struct message;
+
+/* A member is very slow if a probe takes this multiple of the best replica's time, plus this many
+ * ms. To move a contended key causes conflicts, so the margin is far above the usual noise. */
+enum { SNITCH_VERY_SLOW_TIMES = 4, SNITCH_VERY_SLOW_MS = 20 };
 
 /* Return the replicas in `among` whose reads or writes are much slower than those of the best one.
  * This node is never slow. */
@@ -18,3 +23,21 @@ uint32_t snitch_slow_coordinators(const struct env *env, uint16_t partition, uin
  * their number. */
 unsigned snitch_choose(const struct env *env, uint16_t partition, uint32_t able, unsigned wanted,
                        uint16_t *members);
+
+/* Send a probe to `member` and to the replicas of `partition`, except to those that have had one
+ * recently. Unlike that of a transaction, its time depends on no queue, program or disk. */
+void snitch_probe(struct env *env, uint16_t member, uint16_t partition);
+/* Answer a MESSAGE_PROBE, or record the time of its response. */
+void snitch_on_probe(struct env *env, uint16_t from, const struct message *message);
+/* Return true if `member` has recently been very slow, compared with the replicas of `partition`.
+ * It is then probed, which shows its recovery without risking a client's request. */
+bool snitch_avoids(struct env *env, uint16_t member, uint16_t partition);
+
+/* Return the time in ns after which the response of `member` to a read is overdue: its 95th
+ * percentile, or hedge-ms until that is known, and at least 1 ms. */
+uint64_t snitch_hedge_delay_ns(const struct env *env, uint16_t member);
+/* Credit the hedge budget (hedge.h) for a request that could be hedged. */
+void snitch_on_hedgeable(struct env *env);
+/* Charge the budget for a hedge of a request that has used half of its time at `half_ns`. If the
+ * result is false, `retry_ns` is when to ask again, or UINT64_MAX if this node is overloaded. */
+bool snitch_may_hedge(struct env *env, uint64_t half_ns, uint64_t *retry_ns);

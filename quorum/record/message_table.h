@@ -279,7 +279,7 @@ MESSAGE(25, FORWARD, forward, KEY, EPOCH_FENCED,
 
 /* The result of a forwarded operation. */
 MESSAGE_OF(26, RESULT, result, op_result, KEY, EPOCH_ANY,
-           forward_on_result, &quorum->coordinator)
+           coordinator_on_result, &quorum->coordinator)
 
 /* SCAN: asks for the keys in a range. A position is slot << 32 | hash. The header names the
  * partition in the range that has the newest epoch. */
@@ -408,7 +408,7 @@ MESSAGE(40, BLOB_OFFER_RESPONSE, blob_offer_response, NO_KEY, EPOCH_ANY,
 
 /* Asks a replica of the key to run one step of a transaction. */
 MESSAGE(41, TXN_CALL, txn_call, KEY, EPOCH_ANY,
-        txn_calls_on_message, &quorum->txn.calls, txn_call_has_arguments(it),
+        txn_calls_on_call, &quorum->txn.calls, txn_call_has_arguments(it),
     FIELD_NUMBER(1, enum txn_call_kind, kind, .max = TXN_CALL_KINDS - 1)
     FIELD_NUMBER(2, uint32_t, left_ms)       /* The time until the caller's deadline. */
     FIELD_NUMBER(3, uint64_t, wall_ms)       /* The sender's wall clock, in Unix ms. */
@@ -424,7 +424,7 @@ MESSAGE(41, TXN_CALL, txn_call, KEY, EPOCH_ANY,
 
 /* The result of that step. */
 MESSAGE_OF(42, TXN_REPLY, txn_reply, txn_reply, NO_KEY, EPOCH_ANY,
-           txn_calls_on_message, &quorum->txn.calls)
+           pending_on_response, &quorum->env)
 
 /* Asks a member to coordinate transactions, in order. */
 MESSAGE(43, TXN_FORWARD, txn_forward, NO_KEY, EPOCH_NONE,
@@ -437,11 +437,12 @@ MESSAGE(43, TXN_FORWARD, txn_forward, NO_KEY, EPOCH_NONE,
     FIELD_NUMBER(6, int64_t, started_ms)     /* Unix ms. */
     FIELD_NUMBER(7, bool, read_only)
     FIELD_NUMBER(8, bool, from_router)       /* The node of the client cannot commit. */
-    FIELD_NUMBER(9, bool, has_script))
+    FIELD_NUMBER(9, bool, has_script)
+    FIELD_NUMBER(10, uint64_t, sent_ms)      /* As in FORWARD. */)
 
 /* The results of forwarded transactions, or a refusal to run them. */
 MESSAGE(44, TXN_RESULT, txn_result, NO_KEY, EPOCH_NONE,
-        txn_scheduler_on_message, &quorum->scheduler, true,
+        pending_on_response, &quorum->env, true,
     /* One per transaction, unless they are declined. */
     FIELD_LIST(1, txn_result, results, .max = TXN_JOB_PROGRAMS_MAX)
     FIELD_NUMBER(2, bool, declined)  /* Nothing was applied, and the receiver should run them. */
@@ -472,6 +473,11 @@ MESSAGE(48, NOTIFY, notify, KEY, EPOCH_ANY,
         subscriber_on_message, &quorum->subscriber, true,
     FIELD_NUMBER(1, uint64_t, changes) /* The replica's count of changes. */
     FIELD_BYTES(2, rank)               /* The rank of the new value, if a transaction wrote it. */)
+
+/* Measures how long the receiver takes to respond. The response waits for no disk. */
+MESSAGE(49, PROBE, probe, NO_KEY, EPOCH_NONE,
+        snitch_on_probe, &quorum->env, true,
+    FIELD_NUMBER(1, bool, is_response))
 
 #undef MESSAGE
 #undef MESSAGE_OF

@@ -149,6 +149,14 @@ void round_leave(struct round *round)
     pending_remove(round->rounds->env, &round->pending);
 }
 
+void round_return(struct round *round, uint64_t deadline_ns)
+{
+    struct pending_request *pending = &round->pending;
+
+    pending_add(round->rounds->env, pending, pending->kind, pending->context, deadline_ns);
+    round_reset(round);
+}
+
 void round_release(struct round *round)
 {
     round_leave(round);
@@ -485,38 +493,10 @@ static void count(struct round *round, unsigned replica)
  * A query is hedged when a response takes longer than the replica's 95th percentile (Dean and
  * Barroso, "The Tail at Scale", CACM 2013). A budget limits the extra load (env/hedge.h). */
 
-/* The option hedge-ms applies until the member's 95th percentile is known. */
-uint64_t round_hedge_delay_ns(const struct round *round, uint16_t member)
-{
-    const struct env *env = round->rounds->env;
-
-    ASSERT(member != QUORUM_MEMBER_NONE);
-    uint64_t p95_ns = hedge_p95_ns(&env->members[member].times);
-    return MAX(p95_ns != 0 ? p95_ns : env->config->hedge_ms * MS, MS);
-}
-
 /* Return the midpoint between the owner's start and its deadline. */
 static uint64_t half_time_ns(const struct round *round)
 {
     return round->start_ns / 2 + round->pending.deadline_ns / 2;
-}
-
-bool round_take_hedge(struct round *round, uint64_t *retry_ns)
-{
-    struct env *env = round->rounds->env;
-    bool overload = env->requests_in_flight > env->config->requests_max / 2;
-    bool affordable = !overload && hedge_take(&round->rounds->hedges);
-    /* After half of its timeout a request is likely to fail, so it may exceed the budget. */
-    bool late = !overload && !affordable && env->now.ns >= half_time_ns(round);
-
-    if (!affordable && !late && !MUTANT(hedge_unbounded)) {
-        env->stats.hedges_denied++;
-        *retry_ns = overload ? UINT64_MAX : env->now.ns + MAX(env->config->hedge_ms * MS, MS);
-        return false;
-    }
-    env->stats.hedges_sent += !late;
-    env->stats.hedges_late += late;
-    return true;
 }
 
 /* If a replica is left to ask, hedge once the slowest of those that were asked is overdue. */
@@ -525,14 +505,13 @@ static void schedule_hedge(struct round *round)
     struct env *env = round->rounds->env;
     uint64_t half_ns = half_time_ns(round), at_ns = env->now.ns;
 
-    env->stats.hedgeable_requests++;
-    hedge_earn(&round->rounds->hedges);
+    snitch_on_hedgeable(env);
     if (replica_count(round->sent) + 1 >= round->replicas_count) {
         return;
     }
     for (unsigned i = 0; i < round->replicas_count; i++) {
         if ((round->sent >> i & 1) != 0) {
-            at_ns = MAX(at_ns, env->now.ns + round_hedge_delay_ns(round, round->replicas[i]));
+            at_ns = MAX(at_ns, env->now.ns + snitch_hedge_delay_ns(env, round->replicas[i]));
         }
     }
     round->hedge_ns = half_ns > env->now.ns ? MIN(at_ns, half_ns) : at_ns;
@@ -543,7 +522,7 @@ static void hedge(struct round *round)
 {
     bool late = round->rounds->env->now.ns >= half_time_ns(round);
 
-    if (round_take_hedge(round, &round->hedge_ns)) {
+    if (snitch_may_hedge(round->rounds->env, half_time_ns(round), &round->hedge_ns)) {
         round->timed_ns = 0;
         round->hedge_ns = late ? UINT64_MAX : half_time_ns(round);
         (void)ask_more(round, late ? QUORUM_REPLICAS_MAX : 1);
@@ -856,10 +835,6 @@ static void on_response(struct pending_request *pending, uint16_t from,
     int index = replica_index(round->rounds->env, round->options.partition, from);
     unsigned replica = (unsigned)index;
 
-    if (round->kind == ROUND_NONE && round->options.owner->on_response != NULL) {
-        round->options.owner->on_response(round, from, message);
-        return;
-    }
     if (round->kind == ROUND_NONE || index < 0 || replica == round->self ||
         (message->type != MESSAGE_ACKS && message->partition != round->options.partition)) {
         return;
@@ -1268,7 +1243,6 @@ void rounds_init(struct rounds *rounds, struct vnode_layer *layer, struct blobs 
                  struct fence *fence)
 {
     *rounds = (struct rounds){.env = layer->env, .layer = layer, .blobs = blobs, .fence = fence};
-    hedge_init(&rounds->hedges);
 }
 
 bool rounds_can_run(const struct rounds *rounds, uint16_t partition)

@@ -24,7 +24,6 @@
 #pragma once
 
 #include "base/stopwatch.h"
-#include "quorum/env/hedge.h"
 #include "quorum/env/pending.h"
 #include "quorum/record/merge.h"
 #include "quorum/round/tally.h"
@@ -49,7 +48,6 @@ struct rounds {
     struct vnode_layer *layer;
     struct blobs *blobs;
     struct fence *fence;
-    struct hedge_budget hedges;
 };
 
 /* The user of a round. Each callback may start another round, or release the struct. */
@@ -66,9 +64,8 @@ struct round_owner {
     void (*on_discard)(struct round *round);
     /* The time given to round_wake_at has come. */
     void (*on_wake)(struct round *round);
-    /* Optional: these events have occurred while no round was running. */
+    /* Optional: this event has occurred while no round was running. */
     void (*on_member)(struct round *round, struct member_change change);
-    void (*on_response)(struct round *round, uint16_t from, const struct message *message);
     /* A round waits for suspect replicas, and repeats requests that were refused or lost. This is
      * for owners whose failure is expensive, such as a transaction that has stored intents. */
     bool retries;
@@ -179,6 +176,8 @@ void round_init(struct round *round, struct rounds *rounds, const struct round_o
                 uint64_t deadline_ns);
 /* Remove the struct from the table, so that no callback follows. Its fields stay readable. */
 void round_leave(struct round *round);
+/* Undo round_leave, under a new id and with this deadline, and call round_reset. */
+void round_return(struct round *round, uint64_t deadline_ns);
 /* Call round_leave, and unpin the large values. The arena must still be valid. */
 void round_release(struct round *round);
 /* End the current round, if there is one, without a callback. Its responses stay valid. */
@@ -246,11 +245,6 @@ uint32_t round_hinted(const struct round *round);
 /* Return true if a version of `object` is so close to its expiry time that members may disagree
  * about it. A query must then reach a majority, which learns the time (model/expiry_model.py). */
 bool round_expires_soon(const struct round *round, const struct object *object);
-/* Return how long to wait for a response from `member` before hedging: at least 1 ms. */
-uint64_t round_hedge_delay_ns(const struct round *round, uint16_t member);
-/* Return true if the hedge budget allows an extra request now. Otherwise set `retry_ns` to the time
- * of the next attempt, which is UINT64_MAX on an overloaded node. */
-bool round_take_hedge(struct round *round, uint64_t *retry_ns);
 
 /* Return the mask that contains only this node. */
 static inline uint32_t round_self_bit(const struct round *round)

@@ -184,7 +184,8 @@ static bool may_use(void *context, struct txn_job *job, struct bytes key)
     struct txn_batch *batch = context;
     struct txn_batches *batches = batch->batches;
     uint64_t hash = hash_xxh3(key);
-    bool is_elsewhere = txn_routes_lookup(batches->routes, hash) != batches->env->options.self &&
+    bool is_elsewhere = txn_routes_lookup(batches->routes, &(struct txn_key){key, hash}) !=
+                            batches->env->options.self &&
                         txn_route_may_forward(batches->env, job);
 
     ASSERT(job->requeues <= REQUEUES_MAX);
@@ -285,7 +286,7 @@ static void extend_deadlines(struct txn_batch *batch, uint64_t lost_ns)
 {
     LIST_FOR (item, &batch->jobs) {
         struct txn_job *job = job_at(item);
-        job->deadline_ns = MIN(job->deadline_ns + lost_ns, batch->batches->env->drain_ns);
+        txn_job_set_deadline(job, batch->batches->env, job->pending.deadline_ns + lost_ns);
     }
 }
 
@@ -449,7 +450,7 @@ static bool begin_attempt(struct txn_batch *batch)
     txn_queue_close(&batch->entry);
     LIST_FOR_SAFE (item, after, &batch->jobs) {
         struct txn_job *job = job_at(item);
-        if (job->deadline_ns <= env->now.ns ||
+        if (job->pending.deadline_ns <= env->now.ns ||
             txn_routes_choose(batches->routes, job, true /* can_commit */) != env->options.self) {
             list_remove(item);
             batches->hooks.on_evict(batches->hooks.context, job);

@@ -304,7 +304,7 @@ static bool execute(struct txn_executor *executor)
 
     ASSERT(executor->program < job->programs_count);
     ASSERT(!is_loading(executor));
-    if (job->deadline_ns <= executor->env->now.ns ||
+    if (job->pending.deadline_ns <= executor->env->now.ns ||
         (is_new_job && executor->cursor != executor->jobs->next &&
          txn_view_size(executor->view) > VIEW_SIZE_MAX)) {
         evict_job(executor);

@@ -15,7 +15,7 @@ struct txn_job *txn_job_new(void)
     buf_init(&job->output, SIZE_MAX);
     list_init(&job->link);
     list_init(&job->all);
-    job->origin = QUORUM_MEMBER_NONE;
+    job->origin.member = QUORUM_MEMBER_NONE;
     return job;
 }
 
@@ -123,6 +123,22 @@ void txn_job_fail(struct txn_job *job, enum outcome outcome, uint16_t partition)
     for (uint32_t i = 0; i < job->programs_count; i++) {
         job->programs[i].outcome = outcome;
         job->programs[i].partition = partition;
+    }
+}
+
+bool txn_job_is_repeatable(const struct txn_job *job)
+{
+    return job->read_only && !job->has_script;
+}
+
+void txn_job_set_deadline(struct txn_job *job, struct env *env, uint64_t deadline_ns)
+{
+    struct pending_request *pending = &job->pending;
+
+    if (pending->id != 0) {
+        pending_set_deadline(env, pending, deadline_ns);
+    } else {
+        pending_add(env, pending, pending->kind, pending->context, deadline_ns);
     }
 }
 

@@ -9,8 +9,7 @@
 #include "base/budget.h"
 #include "base/callback.h"
 #include "base/list.h"
-#include "base/timers.h"
-#include "quorum/record/message.h"
+#include "quorum/forward/forward.h"
 
 struct txn_key {
     struct bytes key;
@@ -47,14 +46,13 @@ struct txn_job {
     struct budget_claim claim; /* The job, and what its execution holds. See txn_job_claim. */
     uint32_t timeout_ms;
     int64_t started_ms; /* Unix ms. The older job wins when reservations overlap. */
-    uint64_t deadline_ns;
+    /* A job leaves the table at its deadline. Whoever holds the job then ends it. */
+    struct pending_request pending;
     uint64_t suspects_until_ns; /* The job waits for suspect replicas until this time. */
     bool read_only, local, has_script;
     bool from_router; /* The node of the client cannot commit, so the job must be forwarded. */
 
-    /* The peer that forwarded the job, or QUORUM_MEMBER_NONE, and that peer's request id. */
-    uint16_t origin;
-    uint64_t origin_id;
+    struct forward_origin origin;
     uint8_t hops; /* How often the job has been forwarded. */
 
     /* The remaining fields belong to the scheduler. */
@@ -62,25 +60,30 @@ struct txn_job {
     struct stopwatch stopwatch; /* Since this node received the job. */
     struct list link;           /* In the list that corresponds to `state`. */
     struct list all;            /* In the list of all jobs. */
-    struct timer timer;         /* Set while the job is queued, forwarded or suspended. */
     uint64_t stream;            /* txn_request.stream. */
     struct txn_job *follower;   /* The next job of the stream. */
     bool sealed;                /* The job has run or was forwarded, and takes no more programs. */
-    bool runs_first;     /* The job reads stamps, so it must precede the writes of a batch. */
-    uint8_t requeues;    /* How often the job left a batch because of an undeclared key. */
-    uint16_t target;     /* FORWARDED: the peer. */
-    uint64_t forward_id; /* FORWARDED: the request id. */
+    bool runs_first;        /* The job reads stamps, so it must precede the writes of a batch. */
+    uint8_t requeues;       /* How often the job left a batch because of an undeclared key. */
+    bool was_forwarded;     /* This node has sent the job to a peer before. */
+    struct forward forward; /* Valid in state TXN_JOB_FORWARDED. */
 };
 
 /* Create a job without programs or keys. The caller frees it with txn_job_free. */
 struct txn_job *txn_job_new(void);
-/* Free a job that is in no list and whose timer is not set. */
+/* Free a job that is in no list and in no table. */
 void txn_job_free(struct txn_job *job);
 /* Append a copy of the request's program, of the keys that the job lacks, and of its token's key.
  */
 void txn_job_append(struct txn_job *job, const struct txn_request *request, struct callback waiter);
 /* Add a copy of `key` to the job's keys. */
 void txn_job_add_key(struct txn_job *job, struct bytes key);
+/* Return true if the job may run at a second node while the first one has it, or after that node
+ * has failed. A script may have caused the failure, and would then stop one node after the other.
+ */
+bool txn_job_is_repeatable(const struct txn_job *job);
+/* Move the deadline of a job that the scheduler has admitted, even if it has passed. */
+void txn_job_set_deadline(struct txn_job *job, struct env *env, uint64_t deadline_ns);
 /* Charge the time up to `now_ns` to what the job waits for in its current state. */
 void txn_job_charge(struct txn_job *job, uint64_t now_ns);
 /* Call txn_job_charge, and change the state. A job that leaves an attempt for another state has no

@@ -3,6 +3,8 @@
 
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
+#include "quorum/env/snitch.h"
+#include "quorum/vnode/vnodes.h"
 
 enum {
     MESSAGE_SIZE_MIN = 1024 * 1024, /* A message may be this large whatever max-value-bytes is. */
@@ -11,9 +13,9 @@ enum {
 
 static const uint64_t ROUTE_TTL_NS = 1000000000;
 
-void txn_routes_init(struct txn_routes *routes, struct env *env)
+void txn_routes_init(struct txn_routes *routes, struct vnodes *vnodes)
 {
-    *routes = (struct txn_routes){.env = env};
+    *routes = (struct txn_routes){.env = vnodes->env, .vnodes = vnodes};
 }
 
 void txn_routes_release(struct txn_routes *routes)
@@ -50,24 +52,18 @@ void txn_routes_forget(struct txn_routes *routes, uint16_t member)
     }
 }
 
-static bool accepts_jobs(const struct env *env, uint16_t member)
+uint16_t txn_routes_lookup(const struct txn_routes *routes, const struct txn_key *key)
 {
-    ASSERT(member < env->options.members_count);
-    return member != env->options.self && member_is_live(env, member) &&
-           !env->members[member].stops;
-}
-
-uint16_t txn_routes_lookup(const struct txn_routes *routes, uint64_t hash)
-{
-    const struct env *env = routes->env;
+    struct env *env = routes->env;
 
     if (routes->until_ns <= env->now.ns) {
         return env->options.self;
     }
-    const struct txn_route *route = &routes->slots[hash % TXN_ROUTE_SLOTS];
-    bool valid = route->hash == hash && route->until_ns > env->now.ns;
-    valid = valid && env->members[route->member].disk_space == DISK_SPACE_OK;
-    return valid && accepts_jobs(env, route->member) ? route->member : env->options.self;
+    const struct txn_route *route = &routes->slots[key->hash % TXN_ROUTE_SLOTS];
+    bool valid = route->hash == key->hash && route->until_ns > env->now.ns;
+    return valid && forward_is_suitable(env, route->member, partition_of_key(env, key->key))
+               ? route->member
+               : env->options.self;
 }
 
 size_t txn_route_size_max(const struct env *env, const struct txn_job *job)
@@ -85,21 +81,20 @@ bool txn_route_may_forward(const struct env *env, const struct txn_job *job)
            (job->keys_count <= TXN_ROUTE_KEYS_MAX || job->from_router);
 }
 
-/* Return the first other replica of a partition that accepts jobs and whose disk is at most as full
- * as `fullest`. Return this node if there is none. */
-static uint16_t first_replica(const struct env *env, uint16_t partition, enum disk_space fullest)
+struct forward_plan txn_route_plan(const struct env *env, const struct txn_job *job,
+                                   bool can_commit)
 {
-    unsigned count;
-    const uint16_t *members = replicas_of(env, partition, &count);
+    uint16_t partition = job->keys_count > 0 ? partition_of_key(env, job->keys[0].key) : 0;
+    int self = replica_index(env, partition, env->options.self);
 
-    ASSERT(count <= QUORUM_REPLICAS_MAX);
-    for (unsigned i = 0; i < count; i++) {
-        if (accepts_jobs(env, members[i]) && !replica_is_joining(env, partition, i) &&
-            env->members[members[i]].disk_space <= fullest) {
-            return members[i];
-        }
-    }
-    return env->options.self;
+    return (struct forward_plan){
+        .partition = partition,
+        .order = FORWARD_SELF_OR_FIRST,
+        .fullest = DISK_SPACE_OK, /* A coordinator stores the decision. */
+        .excluded = self >= 0 && !can_commit && !job->read_only ? 1U << self : 0,
+        .repeatable = txn_job_is_repeatable(job),
+        .grace_ns = job->timeout_ms * 1000000ULL,
+    };
 }
 
 uint16_t txn_routes_choose(const struct txn_routes *routes, const struct txn_job *job,
@@ -112,23 +107,21 @@ uint16_t txn_routes_choose(const struct txn_routes *routes, const struct txn_job
         return self;
     }
     for (uint32_t i = 0; i < job->keys_count; i++) {
-        uint16_t member = txn_routes_lookup(routes, job->keys[i].hash);
+        uint16_t member = txn_routes_lookup(routes, &job->keys[i]);
         target = MIN(target, member);
     }
     if (target != self || job->hops > 0) {
         return target;
     }
-    uint16_t partition = job->keys_count > 0 ? partition_of_key(env, job->keys[0].key) : 0;
-    bool is_replica = job->keys_count == 0 || replica_index(env, partition, self) >= 0;
+    const struct forward_plan plan = txn_route_plan(env, job, can_commit);
+    bool is_replica = job->keys_count == 0 || replica_index(env, plan.partition, self) >= 0;
     enum disk_space own = env->members[self].disk_space;
     bool is_suitable = is_replica && (can_commit || job->read_only);
     if (is_suitable && (job->read_only || own == DISK_SPACE_OK)) {
         return self;
     }
-    /* A coordinator stores the decision, so a replica with more free space is the better one. */
-    target = first_replica(env, partition, DISK_SPACE_OK);
-    if (target == self && (!is_suitable || own == DISK_SPACE_FULL)) {
-        target = first_replica(env, partition, DISK_SPACE_LOW);
-    }
-    return target == self && !is_suitable ? first_replica(env, partition, DISK_SPACE_FULL) : target;
+    target = forward_choose(routes->vnodes, &plan);
+    bool is_better =
+        target != QUORUM_MEMBER_NONE && (!is_suitable || env->members[target].disk_space < own);
+    return is_better ? target : self;
 }

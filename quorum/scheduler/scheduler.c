@@ -23,8 +23,6 @@ enum {
     STREAM_JOB_SIZE_MAX = 64 * 1024,
     STEPS_PER_TURN = 4096,
     YIELDS_PER_TURN = 4,
-    FORWARD_DELAY_MAX_MS = 2000, /* Added to the lower bound of the time at which a peer sent. */
-    RESUME_GUARD_MS = 200, /* For this long after a pause, a forwarded job may be an old one. */
 };
 
 static void wake(void *context)
@@ -42,7 +40,9 @@ static void submit(void *context, struct txn_job *job)
     struct txn_scheduler *scheduler = context;
 
     ASSERT(list_empty(&job->link));
-    timer_cancel(scheduler->env->timers, &job->timer);
+    if (job->pending.id != 0 && job->pending.wake_ns != UINT64_MAX) {
+        pending_wake_at(scheduler->env, &job->pending, UINT64_MAX);
+    }
     txn_job_move(job, TXN_JOB_INCOMING, scheduler->env->now.ns);
     list_push_back(&scheduler->incoming, &job->link);
     wake(scheduler);
@@ -50,19 +50,18 @@ static void submit(void *context, struct txn_job *job)
 
 /* -- Finishing. */
 
-static void send_reply(struct env *env, uint16_t to, uint64_t id, const struct txn_job *job,
+static void send_reply(struct env *env, struct forward_origin origin, const struct txn_job *job,
                        struct message_txn_result reply)
 {
-    struct message message = {.type = MESSAGE_TXN_RESULT, .request = id, .txn_result = reply};
+    struct message message = {.type = MESSAGE_TXN_RESULT, .txn_result = reply};
 
-    ASSERT(to != env->options.self);
     if (!reply.declined) {
         txn_job_put_results(job, &env->step, &message.txn_result);
         if (env->options.budget != NULL) {
             env->options.budget->sending += job->output.size;
         }
     }
-    send_message(env, to, &message);
+    forward_reply(env, origin, &message);
 }
 
 static void deliver(struct env *env, const struct callback *waiter, const struct txn_result *result)
@@ -96,7 +95,7 @@ static void unlink_job(struct txn_scheduler *scheduler, struct txn_job *job)
     ASSERT(scheduler->programs_count >= job->programs_count);
     scheduler->programs_count -= job->programs_count;
     budget_shrink(&job->claim, 0); /* The receiver of the output counts it from now on. */
-    timer_cancel(scheduler->env->timers, &job->timer);
+    pending_remove(scheduler->env, &job->pending);
     list_remove(&job->link);
     list_remove(&job->all);
     if (job->follower != NULL) {
@@ -109,14 +108,14 @@ static void unlink_job(struct txn_scheduler *scheduler, struct txn_job *job)
 static void finish(struct txn_scheduler *scheduler, struct txn_job *job,
                    struct message_txn_result reply)
 {
-    ASSERT(job->origin != QUORUM_MEMBER_NONE || !reply.declined);
+    ASSERT(job->origin.member != QUORUM_MEMBER_NONE || !reply.declined);
     txn_job_charge(job, scheduler->env->now.ns);
     reply.waits = job->stopwatch.waits;
     unlink_job(scheduler, job);
-    if (job->origin != QUORUM_MEMBER_NONE) {
-        send_reply(scheduler->env, job->origin, job->origin_id, job, reply);
+    if (job->origin.member != QUORUM_MEMBER_NONE) {
+        send_reply(scheduler->env, job->origin, job, reply);
     }
-    for (uint32_t i = 0; job->origin == QUORUM_MEMBER_NONE && i < job->programs_count; i++) {
+    for (uint32_t i = 0; job->origin.member == QUORUM_MEMBER_NONE && i < job->programs_count; i++) {
         struct txn_result result = txn_job_result(job, i);
         deliver(scheduler->env, &job->programs[i].waiter, &result);
     }
@@ -126,7 +125,8 @@ static void finish(struct txn_scheduler *scheduler, struct txn_job *job,
 /* Return true if no program found a quorum, and a replica that was missing may return soon. */
 static bool awaits_suspects(const struct env *env, const struct txn_job *job)
 {
-    if (env->now.ns >= job->suspects_until_ns || env->drain_ns != UINT64_MAX) {
+    if (env->now.ns >= MIN(job->suspects_until_ns, job->pending.deadline_ns) ||
+        env->drain_ns != UINT64_MAX) {
         return false;
     }
     for (uint32_t i = 0; i < job->programs_count; i++) {
@@ -157,18 +157,19 @@ static bool reroutes(struct txn_scheduler *scheduler, struct txn_job *job)
         }
     }
     /* A job that was taken back from a peer may be forwarded again. */
-    if (job->forward_id != 0 && job->origin == QUORUM_MEMBER_NONE &&
+    if (job->was_forwarded && job->origin.member == QUORUM_MEMBER_NONE &&
         env->now.ns < job->suspects_until_ns) {
         job->local = false;
     }
-    if (job->origin != QUORUM_MEMBER_NONE || job->read_only || !txn_route_may_forward(env, job) ||
-        at_ns >= MIN(job->deadline_ns, env->drain_ns) || txn_can_coordinate(scheduler->protocol) ||
+    if (job->origin.member != QUORUM_MEMBER_NONE || job->read_only ||
+        !txn_route_may_forward(env, job) || at_ns >= job->pending.deadline_ns ||
+        txn_can_coordinate(scheduler->protocol) ||
         job->programs[0].partition >= env->options.partitions_count ||
-        !vnode_has_quorum(scheduler->protocol->calls.vnodes, job->programs[0].partition)) {
+        !vnode_has_quorum(scheduler->routes.vnodes, job->programs[0].partition)) {
         return false;
     }
     txn_job_move(job, TXN_JOB_INCOMING, env->now.ns);
-    timer_set(env->timers, &job->timer, at_ns);
+    pending_wake_at(env, &job->pending, at_ns);
     return true;
 }
 
@@ -180,8 +181,7 @@ static void on_batch_finish(void *context, struct txn_job *job, bool contended)
     ASSERT(list_empty(&job->link));
     if (awaits_suspects(env, job)) {
         txn_job_move(job, TXN_JOB_SUSPENDED, env->now.ns);
-        list_push_back(&scheduler->suspended, &job->link);
-        timer_set(env->timers, &job->timer, job->suspects_until_ns);
+        pending_wake_at(env, &job->pending, job->suspects_until_ns);
         env->stats.suspect_replica_waits++;
     } else if (!reroutes(scheduler, job)) {
         finish(
@@ -204,14 +204,6 @@ static void fail(struct txn_scheduler *scheduler, struct txn_job *job, enum outc
     give_up(scheduler, job);
 }
 
-static void resubmit_suspended(struct txn_scheduler *scheduler)
-{
-    LIST_FOR_SAFE (item, after, &scheduler->suspended) {
-        list_remove(item);
-        submit(scheduler, CONTAINER_OF(item, struct txn_job, link));
-    }
-}
-
 /* Fail a job that has not been applied and whose deadline has passed. */
 static void expire(struct txn_scheduler *scheduler, struct txn_job *job)
 {
@@ -223,76 +215,58 @@ static void expire(struct txn_scheduler *scheduler, struct txn_job *job)
 
 /* -- Forwarding. */
 
-/* Set the timer of a queued or forwarded job. A peer may still be committing at the deadline. */
-static void arm(struct txn_scheduler *scheduler, struct txn_job *job)
+static struct txn_job *job_of(struct forward *forward)
 {
-    uint64_t at_ns = job->deadline_ns;
-
-    ASSERT(job->state == TXN_JOB_QUEUED || job->state == TXN_JOB_FORWARDED);
-    if (job->state == TXN_JOB_FORWARDED) {
-        at_ns += ((uint64_t)job->timeout_ms + TXN_DECIDE_OVERTIME_MS) * NS_PER_MS +
-                 txn_allowance_ns(job->keys_count);
-    }
-    timer_set(scheduler->env->timers, &job->timer, MIN(at_ns, scheduler->env->drain_ns));
+    return CONTAINER_OF(forward, struct txn_job, forward);
 }
 
-static void forward(struct txn_scheduler *scheduler, struct txn_job *job, uint16_t target)
+/* Return until when the answer to a job is awaited. A peer may still be committing at the job's
+ * deadline. */
+static uint64_t answer_deadline_ns(const struct txn_job *job)
 {
-    struct env *env = scheduler->env;
-    uint64_t left_ms = (job->deadline_ns - env->now.ns) / NS_PER_MS;
-
-    ASSERT(target != env->options.self);
-    ASSERT(job->hops < TXN_ROUTE_HOPS_MAX);
-    txn_job_move(job, TXN_JOB_FORWARDED, env->now.ns);
-    job->sealed = true;
-    job->target = target;
-    job->forward_id = env_next_id(env);
-    map_set(&scheduler->forwards, job->forward_id, job);
-    list_push_back(&scheduler->forwarded, &job->link);
-    arm(scheduler, job);
-    env->stats.txn_forwarded += job->programs_count;
-    struct message message = {
-        .type = MESSAGE_TXN_FORWARD,
-        .request = job->forward_id,
-        .txn_forward =
-            txn_job_to_message(job, (uint32_t)MIN(left_ms, (uint64_t)UINT32_MAX), &env->step),
-    };
-    send_message(env, target, &message);
+    return job->pending.deadline_ns + txn_allowance_ns(job->keys_count) +
+           ((uint64_t)job->timeout_ms + TXN_DECIDE_OVERTIME_MS) * NS_PER_MS;
 }
 
-static void end_forward(struct txn_scheduler *scheduler, struct txn_job *job)
-{
-    ASSERT(job->state == TXN_JOB_FORWARDED);
-    map_remove(&scheduler->forwards, job->forward_id);
-    list_remove(&job->link);
-}
-
-/* Run a job here that a peer has certainly not applied. */
+/* Run a job here that no peer has applied. */
 static void take_back(struct txn_scheduler *scheduler, struct txn_job *job)
 {
-    ASSERT(job->sealed);
-    end_forward(scheduler, job);
+    ASSERT(job->state == TXN_JOB_FORWARDED);
+    forward_cancel(&job->forward);
     job->local = true;
     submit(scheduler, job);
 }
 
-/* Return true if a job may run again after its peer has failed. A script may have caused that
- * failure, and would then stop one node after the other. */
-static bool fails_over(const struct txn_job *job)
+static void send_job(struct forward *forward, uint16_t member)
 {
-    return job->read_only && !job->has_script;
-}
+    struct txn_scheduler *scheduler = forward->owner;
+    struct txn_job *job = job_of(forward);
+    struct env *env = scheduler->env;
+    uint64_t left_ns = job->pending.deadline_ns - MIN(job->pending.deadline_ns, env->now.ns);
 
-/* No answer can be expected from the peer, which may have applied the job. */
-static void on_forward_lost(struct txn_scheduler *scheduler, struct txn_job *job)
-{
-    ASSERT(job->state == TXN_JOB_FORWARDED);
-    if (fails_over(job)) {
+    ASSERT(job->hops < TXN_ROUTE_HOPS_MAX);
+    if (member == env->options.self) {
         take_back(scheduler, job);
         return;
     }
-    end_forward(scheduler, job);
-    fail(scheduler, job, OUTCOME_UNCERTAIN);
+    env->stats.txn_forwarded += job->programs_count;
+    struct message message = {
+        .type = MESSAGE_TXN_FORWARD,
+        .request = forward->pending.id,
+        .txn_forward = txn_job_to_message(
+            job, (uint32_t)MIN(left_ns / NS_PER_MS, (uint64_t)UINT32_MAX), &env->step),
+    };
+    message.txn_forward.sent_ms = env->now.ns / NS_PER_MS;
+    send_message(env, member, &message);
+}
+
+static void on_forward_end(struct forward *forward, enum forward_end end)
+{
+    if (end == FORWARD_LOST && !forward->plan.repeatable) {
+        fail(forward->owner, job_of(forward), OUTCOME_UNCERTAIN);
+    } else {
+        take_back(forward->owner, job_of(forward));
+    }
 }
 
 /* Return true if the peer applied no program, for a reason that may not hold at this node. */
@@ -308,29 +282,29 @@ static bool peer_was_unable(const struct txn_job *job)
     return true;
 }
 
-static void on_result(struct txn_scheduler *scheduler, uint16_t from, const struct message *message)
+/* Any node can coordinate a job, so one that a peer could not run returns here. */
+static void on_result(struct forward *forward, uint16_t from, const struct message *message)
 {
-    struct txn_job *job = map_get(&scheduler->forwards, message->request);
+    struct txn_scheduler *scheduler = forward->owner;
+    struct txn_job *job = job_of(forward);
     struct message_txn_result reply = message->txn_result;
 
-    if (job == NULL || job->target != from) {
+    if (!txn_job_take_results(job, &reply)) {
+        forward_expire(forward);
         return;
     }
-    if (!txn_job_take_results(job, &reply)) {
-        on_forward_lost(scheduler, job);
+    bool was_unable = !reply.declined && peer_was_unable(job);
+    if (was_unable) {
+        txn_routes_forget(&scheduler->routes, from);
+    }
+    if (!forward_settle(forward, from,
+                        reply.declined || was_unable ? FORWARD_FAILED : FORWARD_SERVED)) {
         return;
     }
     stopwatch_charge_parts(&job->stopwatch, scheduler->env->now.ns, &reply.waits, WAIT_REPLICA);
-    if (reply.declined) {
-        take_back(scheduler, job);
-        return;
-    }
-    if (peer_was_unable(job)) {
-        txn_routes_forget(&scheduler->routes, from);
-        end_forward(scheduler, job);
-        if (!reroutes(scheduler, job)) {
-            job->local = true;
-            submit(scheduler, job);
+    if (reply.declined || was_unable) {
+        if (reply.declined || !reroutes(scheduler, job)) {
+            take_back(scheduler, job);
         }
         return;
     }
@@ -342,48 +316,22 @@ static void on_result(struct txn_scheduler *scheduler, uint16_t from, const stru
     if (reply.contended) {
         txn_routes_learn_job(&scheduler->routes, job, reply.coordinator);
     }
-    end_forward(scheduler, job);
     finish(scheduler, job, reply);
 }
 
-/* A member that has lost touch with this node soon reports its jobs as uncertain. They must not be
- * applied long after that, over the later writes of their clients. */
-static void hurry_jobs_of(struct txn_scheduler *scheduler, uint16_t member)
-{
-    LIST_FOR (item, &scheduler->jobs) {
-        struct txn_job *job = CONTAINER_OF(item, struct txn_job, all);
-        if (job->origin == member && !job->read_only) {
-            job->deadline_ns = MIN(job->deadline_ns,
-                                   scheduler->env->now.ns + (uint64_t)job->timeout_ms * NS_PER_MS);
-        }
-    }
-}
+static const struct forward_kind FORWARDED_JOB = {MESSAGE_TXN_RESULT, send_job, on_result,
+                                                  on_forward_end};
 
-void txn_scheduler_on_member(struct txn_scheduler *scheduler, uint16_t member, bool reconnected)
+static void forward_job(struct txn_scheduler *scheduler, struct txn_job *job, uint16_t target,
+                        bool can_commit)
 {
-    struct env *env = scheduler->env;
-    const struct member *peer = &env->members[member];
-
-    resubmit_suspended(scheduler);
-    if (!peer->live || reconnected) {
-        txn_reservations_on_lost(&scheduler->reservations, member);
-        hurry_jobs_of(scheduler, member);
-    }
-    /* The timers do the work, because a result may start other requests. */
-    LIST_FOR (item, &scheduler->forwarded) {
-        struct txn_job *job = CONTAINER_OF(item, struct txn_job, link);
-        if (job->target != member) {
-            continue;
-        }
-        if (peer->live && !reconnected) {
-            arm(scheduler, job); /* The peer was only slow. */
-            continue;
-        }
-        /* A suspect peer may still answer, and only its answer avoids UNCERTAIN. */
-        bool waits = peer->silent && !fails_over(job);
-        uint64_t at_ns = env->now.ns + (waits ? (uint64_t)job->timeout_ms * NS_PER_MS : 0);
-        timer_set(env->timers, &job->timer, MIN(at_ns, job->timer.item.key));
-    }
+    txn_job_move(job, TXN_JOB_FORWARDED, scheduler->env->now.ns);
+    job->sealed = job->was_forwarded = true;
+    job->forward = (struct forward){.kind = &FORWARDED_JOB,
+                                    .owner = scheduler,
+                                    .vnodes = scheduler->routes.vnodes,
+                                    .plan = txn_route_plan(scheduler->env, job, can_commit)};
+    forward_start(&job->forward, target, answer_deadline_ns(job));
 }
 
 /* -- Routing. */
@@ -405,27 +353,26 @@ static void route(struct txn_scheduler *scheduler, struct txn_job *job)
 
     ASSERT(job->state == TXN_JOB_INCOMING);
     list_remove(&job->link);
-    if (job->origin != QUORUM_MEMBER_NONE && job->local) {
+    if (job->origin.member != QUORUM_MEMBER_NONE && job->local) {
         finish(scheduler, job, (struct message_txn_result){.declined = true});
         return;
     }
-    if (job->deadline_ns <= env->now.ns) {
+    if (job->pending.deadline_ns <= env->now.ns) {
         expire(scheduler, job);
         return;
     }
     bool can_commit = txn_can_coordinate(scheduler->protocol);
-    if (!can_commit && !job->read_only && job->forward_id == 0 && job->hops == 0 &&
+    if (!can_commit && !job->read_only && !job->was_forwarded && job->hops == 0 &&
         stores_no_partition(env)) {
         job->from_router = true;
         job->local = false;
     }
     uint16_t target = txn_routes_choose(&scheduler->routes, job, can_commit);
     if (target != env->options.self) {
-        forward(scheduler, job, target);
-        return;
+        forward_job(scheduler, job, target, can_commit);
+    } else {
+        txn_batches_add(&scheduler->batches, job);
     }
-    txn_batches_add(&scheduler->batches, job);
-    arm(scheduler, job);
 }
 
 static void on_turn(void *context, struct timer *timer)
@@ -450,25 +397,78 @@ static void on_turn(void *context, struct timer *timer)
     }
 }
 
-static void on_job_timer(void *context, struct timer *timer)
-{
-    struct txn_scheduler *scheduler = context;
-    struct txn_job *job = CONTAINER_OF(timer, struct txn_job, timer);
+/* -- Events of a job. */
 
-    if (job->state == TXN_JOB_FORWARDED) {
-        on_forward_lost(context, job);
-    } else if (job->state == TXN_JOB_QUEUED && job->deadline_ns > scheduler->env->now.ns) {
-        arm(scheduler, job); /* The batch has extended the deadline. */
-    } else if (job->state == TXN_JOB_QUEUED) {
-        expire(context, job);
-    } else if (job->state == TXN_JOB_SUSPENDED) {
-        give_up(context, job);
-    } else if (job->state == TXN_JOB_INCOMING) {
-        submit(context, job);
-    } else {
-        ASSERT(job->state == TXN_JOB_RUNNING); /* The attempt watches the deadline. */
+/* End the pause of a job that waits for suspect replicas, or for its partition to move. */
+static void on_job_wake(struct pending_request *request)
+{
+    struct txn_job *job = CONTAINER_OF(request, struct txn_job, pending);
+
+    if (job->state == TXN_JOB_SUSPENDED) {
+        give_up(request->context, job);
+    } else if (job->state == TXN_JOB_INCOMING && list_empty(&job->link)) {
+        submit(request->context, job);
     }
 }
+
+/* In the other states, the attempt, the forwarder or the next routing ends the job. */
+static void on_job_timeout(struct pending_request *request)
+{
+    struct txn_scheduler *scheduler = request->context;
+    struct txn_job *job = CONTAINER_OF(request, struct txn_job, pending);
+
+    pending_remove(scheduler->env, request);
+    if (job->state == TXN_JOB_QUEUED) {
+        expire(scheduler, job);
+    } else {
+        on_job_wake(request);
+    }
+}
+
+static void on_job_member(struct pending_request *request, struct member_change change)
+{
+    struct txn_scheduler *scheduler = request->context;
+    struct txn_job *job = CONTAINER_OF(request, struct txn_job, pending);
+    struct env *env = scheduler->env;
+    uint64_t soon_ns = env->now.ns + (uint64_t)job->timeout_ms * NS_PER_MS;
+
+    /* A member that has lost touch with this node soon reports its jobs as uncertain. They must not
+     * be applied long after that, over the later writes of their clients. */
+    if (job->origin.member == change.member && !job->read_only &&
+        (!member_is_live(env, change.member) || change.reconnected)) {
+        pending_set_deadline(env, request, MIN(request->deadline_ns, soon_ns));
+    }
+    if (job->state == TXN_JOB_SUSPENDED) {
+        submit(scheduler, job);
+    }
+}
+
+static void on_job_resume(struct pending_request *request, uint64_t paused_ns)
+{
+    struct env *env = ((struct txn_scheduler *)request->context)->env;
+    struct txn_job *job = CONTAINER_OF(request, struct txn_job, pending);
+    uint64_t deadline_ns = request->deadline_ns;
+
+    if (job->origin.member != QUORUM_MEMBER_NONE) {
+        deadline_ns -= MIN(paused_ns, deadline_ns); /* The time of the sender has run on. */
+    } else {
+        job->suspects_until_ns += paused_ns;
+    }
+    if (job->state == TXN_JOB_SUSPENDED) {
+        pending_wake_at(env, request, job->suspects_until_ns);
+    }
+    if (!job->read_only && env_pause_is_long(paused_ns)) { /* No further attempt begins. */
+        deadline_ns = MIN(deadline_ns, env->now.ns);
+    }
+    pending_set_deadline(env, request, deadline_ns);
+}
+
+static const struct pending_kind JOB = {
+    .on_timeout = on_job_timeout,
+    .on_wake = on_job_wake,
+    .on_member = on_job_member,
+    .on_resume = on_job_resume,
+};
 
 /* -- Admission. */
 
@@ -488,9 +488,8 @@ static void adopt(struct txn_scheduler *scheduler, struct txn_job *job, uint64_t
 {
     ASSERT(job->programs_count > 0);
     ASSERT(list_empty(&job->all));
-    job->deadline_ns = MIN(deadline_ns, scheduler->env->drain_ns);
+    pending_add(scheduler->env, &job->pending, &JOB, scheduler, deadline_ns);
     job->stopwatch = stopwatch_start(scheduler->env->now.ns);
-    job->timer = (struct timer){.fire = on_job_timer, .context = scheduler};
     list_push_back(&scheduler->jobs, &job->all);
     scheduler->programs_count += job->programs_count;
 }
@@ -515,8 +514,10 @@ static bool can_append(const struct txn_job *job, const struct txn_request *requ
 {
     ASSERT(job->follower == NULL);
     return !job->sealed && (job->state == TXN_JOB_HELD || job->state == TXN_JOB_INCOMING) &&
-           (!job->read_only || job->has_script == request->has_script) && /* See fails_over. */
-           job->programs_count < TXN_JOB_PROGRAMS_MAX && request->token.size == 0 &&
+           (!job->read_only ||
+            job->has_script == request->has_script) && /* See txn_job_is_repeatable. */
+           job->programs_count < TXN_JOB_PROGRAMS_MAX &&
+           request->token.size == 0 &&
            job->size + txn_request_size(request) <= STREAM_JOB_SIZE_MAX &&
            job->keys_count + request->keys_count <= TXN_ROUTE_KEYS_MAX;
 }
@@ -566,41 +567,26 @@ void txn_scheduler_start(struct txn_scheduler *scheduler, const struct txn_reque
     }
 }
 
-/* Return the time at which a peer sent a job, at the latest. Return 0 if this process was paused
- * while the job may have been in flight, because the peer may have stopped waiting long ago. */
-static uint64_t sent_ns(const struct env *env, const struct message *message)
-{
-    if (message->sent_after_ns < env->woke_ns &&
-        env->now.ns < env->woke_ns + (uint64_t)RESUME_GUARD_MS * NS_PER_MS) {
-        return 0;
-    }
-    if (message->sent_after_ns == 0) {
-        return env->now.ns;
-    }
-    return MIN(env->now.ns, message->sent_after_ns + (uint64_t)FORWARD_DELAY_MAX_MS * NS_PER_MS);
-}
-
 static void on_forward(struct txn_scheduler *scheduler, uint16_t from,
                        const struct message *message)
 {
     struct env *env = scheduler->env;
-    uint64_t since_ns = sent_ns(env, message);
-    struct txn_job *job = txn_job_from_message(&message->txn_forward);
+    struct forward_origin origin = {from, message->request};
+    const struct message_txn_forward *body = &message->txn_forward;
+    struct txn_job *job = txn_job_from_message(body);
 
     env_note_request(env);
     /* The sender of an old job may have reported it as uncertain. Otherwise it takes it back. */
-    bool is_old = env->now.ns - since_ns > (uint64_t)job->timeout_ms * NS_PER_MS;
-    if (since_ns == 0 || is_old || env->drain_ns != UINT64_MAX ||
-        !has_capacity(scheduler, job->programs_count) || claim_memory(env, job) != OUTCOME_DONE) {
-        send_reply(env, from, message->request, NULL,
-                   (struct message_txn_result){.declined = true});
+    if (env->now.ns > forward_start_by_ns(env, from, message, body->sent_ms, body->timeout_ms) ||
+        env->drain_ns != UINT64_MAX || !has_capacity(scheduler, job->programs_count) ||
+        claim_memory(env, job) != OUTCOME_DONE) {
+        send_reply(env, origin, NULL, (struct message_txn_result){.declined = true});
         txn_job_free(job);
         return;
     }
-    job->origin = from;
-    job->origin_id = message->request;
+    job->origin = origin;
     job->sealed = true;
-    adopt(scheduler, job, since_ns + (uint64_t)message->txn_forward.left_ms * NS_PER_MS);
+    adopt(scheduler, job, forward_start_by_ns(env, from, message, body->sent_ms, body->left_ms));
     submit(scheduler, job);
 }
 
@@ -614,14 +600,20 @@ static void await_reservation(struct txn_scheduler *scheduler,
     struct env *env = scheduler->env;
     uint64_t until_ns = MIN(env->now.ns + txn_reservation_ns(env, reservation), env->drain_ns);
 
-    LIST_FOR (item, &scheduler->forwarded) {
-        struct txn_job *job = CONTAINER_OF(item, struct txn_job, link);
-        /* A timer that is due has found the connection broken. */
-        if (job->started_ms >= reservation->started_ms && job->deadline_ns < until_ns &&
-            member_is_live(env, job->target) && job->timer.item.key > env->now.ns) {
-            job->deadline_ns = until_ns;
-            arm(scheduler, job);
+    LIST_FOR (item, &scheduler->jobs) {
+        struct txn_job *job = CONTAINER_OF(item, struct txn_job, all);
+        if (job->state == TXN_JOB_FORWARDED && job->started_ms >= reservation->started_ms &&
+            job->pending.deadline_ns < until_ns) {
+            txn_job_set_deadline(job, env, until_ns);
+            forward_extend(&job->forward, answer_deadline_ns(job));
         }
+    }
+}
+
+void txn_scheduler_on_member(struct txn_scheduler *scheduler, uint16_t member, bool reconnected)
+{
+    if (!member_is_live(scheduler->env, member) || reconnected) {
+        txn_reservations_on_lost(&scheduler->reservations, member);
     }
 }
 
@@ -631,8 +623,6 @@ void txn_scheduler_on_message(struct txn_scheduler *scheduler, uint16_t from,
     ASSERT(from != scheduler->env->options.self);
     if (message->type == MESSAGE_TXN_FORWARD) {
         on_forward(scheduler, from, message);
-    } else if (message->type == MESSAGE_TXN_RESULT) {
-        on_result(scheduler, from, message);
     } else {
         struct txn_reservation reservation =
             txn_reservations_on_message(&scheduler->reservations, from, message);
@@ -669,40 +659,15 @@ static void on_reservation_end(void *context)
     txn_batches_unblock(&scheduler->batches);
 }
 
-void txn_scheduler_on_resume(struct txn_scheduler *scheduler, uint64_t paused_ns)
-{
-    struct env *env = scheduler->env;
-
-    LIST_FOR (item, &scheduler->jobs) {
-        struct txn_job *job = CONTAINER_OF(item, struct txn_job, all);
-        if (job->origin == QUORUM_MEMBER_NONE) {
-            job->suspects_until_ns += paused_ns;
-            job->deadline_ns = MIN(job->deadline_ns + paused_ns, env->drain_ns);
-        }
-        if (job->origin == QUORUM_MEMBER_NONE && job->timer.item.place != 0) {
-            timer_set(env->timers, &job->timer,
-                      MIN(job->timer.item.key + paused_ns, env->drain_ns));
-        }
-        if (!job->read_only && env_pause_is_long(paused_ns)) { /* No further attempt begins. */
-            job->deadline_ns = MIN(job->deadline_ns, env->now.ns);
-        }
-    }
-}
-
 void txn_scheduler_drain(struct txn_scheduler *scheduler)
 {
-    uint64_t drain_ns = scheduler->env->drain_ns;
-
-    ASSERT(drain_ns != UINT64_MAX);
-    resubmit_suspended(scheduler);
-    txn_reservations_drain(&scheduler->reservations);
     LIST_FOR (item, &scheduler->jobs) {
         struct txn_job *job = CONTAINER_OF(item, struct txn_job, all);
-        job->deadline_ns = MIN(job->deadline_ns, drain_ns);
-        if (job->timer.item.place != 0 && job->timer.item.key > drain_ns) {
-            timer_set(scheduler->env->timers, &job->timer, drain_ns);
+        if (job->state == TXN_JOB_SUSPENDED) {
+            submit(scheduler, job);
         }
     }
+    txn_reservations_drain(&scheduler->reservations);
 }
 
 bool txn_scheduler_is_idle(const struct txn_scheduler *scheduler)
@@ -710,9 +675,11 @@ bool txn_scheduler_is_idle(const struct txn_scheduler *scheduler)
     return list_empty(&scheduler->jobs) && scheduler->reservations.writes_count == 0;
 }
 
-void txn_scheduler_init(struct txn_scheduler *scheduler, struct env *env,
+void txn_scheduler_init(struct txn_scheduler *scheduler, struct vnodes *vnodes,
                         struct coordinator *coordinator, struct txn_protocol *protocol)
 {
+    struct env *env = vnodes->env;
+
     *scheduler = (struct txn_scheduler){
         .env = env,
         .coordinator = coordinator,
@@ -724,15 +691,12 @@ void txn_scheduler_init(struct txn_scheduler *scheduler, struct env *env,
                     .hooks = {on_batch_finish, submit, wake, scheduler}},
         .turn = {.fire = on_turn, .context = scheduler},
     };
-    txn_routes_init(&scheduler->routes, env);
+    txn_routes_init(&scheduler->routes, vnodes);
     txn_reservations_init(&scheduler->reservations, env,
                           (struct txn_reservation_hooks){start_op, on_reservation_end, scheduler});
     txn_batches_init(&scheduler->batches);
     list_init(&scheduler->jobs);
     list_init(&scheduler->incoming);
-    list_init(&scheduler->forwarded);
-    list_init(&scheduler->suspended);
-    map_init(&scheduler->forwards);
     map_init(&scheduler->streams);
 }
 
@@ -741,13 +705,13 @@ void txn_scheduler_release(struct txn_scheduler *scheduler)
     txn_batches_release(&scheduler->batches);
     LIST_FOR_SAFE (item, after, &scheduler->jobs) {
         struct txn_job *job = CONTAINER_OF(item, struct txn_job, all);
-        timer_cancel(scheduler->env->timers, &job->timer);
+        forward_cancel(&job->forward);
+        pending_remove(scheduler->env, &job->pending);
         list_remove(&job->link);
         list_remove(&job->all);
         txn_job_free(job);
     }
     timer_cancel(scheduler->env->timers, &scheduler->turn);
-    map_release(&scheduler->forwards);
     map_release(&scheduler->streams);
     txn_reservations_release(&scheduler->reservations);
     txn_routes_release(&scheduler->routes);

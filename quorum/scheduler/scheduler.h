@@ -27,9 +27,6 @@ struct txn_scheduler {
 
     struct list jobs;      /* All jobs, oldest first. */
     struct list incoming;  /* Jobs to be routed. */
-    struct list forwarded; /* Jobs that wait for a peer. */
-    struct list suspended; /* Jobs that wait for suspect replicas. */
-    struct map forwards;   /* The forwarded jobs, by request id. */
     struct map streams;    /* The last job of each stream and key. */
     size_t programs_count; /* Of all jobs. */
     struct timer turn;
@@ -37,7 +34,7 @@ struct txn_scheduler {
 };
 
 /* Initialize the scheduler, which must stay at its address. */
-void txn_scheduler_init(struct txn_scheduler *scheduler, struct env *env,
+void txn_scheduler_init(struct txn_scheduler *scheduler, struct vnodes *vnodes,
                         struct coordinator *coordinator, struct txn_protocol *protocol);
 /* Free all memory. Jobs are dropped without a callback, and the protocol must call no waiter
  * afterwards. */
@@ -49,14 +46,12 @@ void txn_scheduler_start(struct txn_scheduler *scheduler, const struct txn_reque
 /* Start an operation on one key. A write of a reserved key is delayed for a bounded time. */
 void txn_scheduler_start_op(struct txn_scheduler *scheduler, const struct op *op,
                             struct callback waiter);
-/* Handle MESSAGE_TXN_FORWARD, MESSAGE_TXN_RESULT or MESSAGE_TXN_RESERVE. */
+/* Handle MESSAGE_TXN_FORWARD or MESSAGE_TXN_RESERVE. */
 void txn_scheduler_on_message(struct txn_scheduler *scheduler, uint16_t from,
                               const struct message *message);
 /* React to a change in the reachability of a member. `reconnected` means a new connection. */
 void txn_scheduler_on_member(struct txn_scheduler *scheduler, uint16_t member, bool reconnected);
-/* Extend the deadlines of this node's own jobs by the length of a pause of the process. */
-void txn_scheduler_on_resume(struct txn_scheduler *scheduler, uint64_t paused_ns);
-/* Shorten all deadlines to that of the graceful shutdown, which env_drain has set. */
+/* End all waits for suspect replicas and for reservations, because a shutdown has begun. */
 void txn_scheduler_drain(struct txn_scheduler *scheduler);
 /* Return true if no job or delayed write is in flight. */
 bool txn_scheduler_is_idle(const struct txn_scheduler *scheduler);

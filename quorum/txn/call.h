@@ -1,16 +1,12 @@
 /* quorum/txn/call.h - runs one step of a transaction at a replica of a key, local or remote.
  *
- * A call goes to this node if it is a ready replica, and else to the first ready one. A call that
- * fails without an effect moves on to the next replica. */
+ * A call goes to this node if it is a ready replica, and is otherwise forwarded
+ * (forward/forward.h). */
 #pragma once
 
-#include "base/list.h"
-#include "base/map.h"
+#include "quorum/forward/forward.h"
 #include "quorum/record/intent.h"
 #include "quorum/txn/commit.h"
-
-struct message;
-struct vnodes;
 
 struct txn_call {
     enum txn_call_kind kind;
@@ -23,12 +19,6 @@ struct txn_call {
     int64_t wall_ms; /* Set by the receiver: the time of a remote caller, in Unix ms. */
 };
 
-/* The address of a reply. */
-struct txn_caller {
-    uint16_t member;
-    uint64_t id;
-};
-
 /* `on_reply` is called once, possibly before txn_call_start returns. The reply is borrowed. */
 struct txn_call_waiter {
     void (*on_reply)(void *context, uint64_t token, const struct txn_reply *reply);
@@ -38,7 +28,7 @@ struct txn_call_waiter {
 
 /* Handles the calls that reach this node. It must answer each with txn_call_reply. */
 struct txn_server {
-    void (*serve)(void *context, struct txn_caller caller, const struct txn_call *call);
+    void (*serve)(void *context, struct forward_origin caller, const struct txn_call *call);
     void *context;
 };
 
@@ -47,7 +37,6 @@ struct txn_calls {
     struct env *env;
     struct vnodes *vnodes;
     struct txn_server server;
-    struct map by_id;
 };
 
 /* Initialize an empty set of calls. */
@@ -63,13 +52,7 @@ void txn_call_start(struct txn_calls *calls, const struct txn_call *call, uint16
 /* Return a reply with `outcome` and no other content. */
 struct txn_reply txn_reply_of(enum outcome outcome);
 /* Answer a call. The reply is borrowed. */
-void txn_call_reply(struct txn_calls *calls, struct txn_caller caller,
+void txn_call_reply(struct txn_calls *calls, struct forward_origin caller,
                     const struct txn_reply *reply);
-/* Handle MESSAGE_TXN_CALL or MESSAGE_TXN_REPLY. A call about the wrong kind of key is dropped. */
-void txn_calls_on_message(struct txn_calls *calls, uint16_t from, const struct message *message);
-/* Handle the loss of the connection to `member`. */
-void txn_calls_on_lost(struct txn_calls *calls, uint16_t member);
-/* Extend all deadlines by the length of a pause of this process. */
-void txn_calls_on_resume(struct txn_calls *calls, uint64_t paused_ns);
-/* Make all calls end by the deadline of the graceful shutdown that has begun. */
-void txn_calls_drain(struct txn_calls *calls);
+/* Serve a MESSAGE_TXN_CALL. A call about the wrong kind of key is dropped. */
+void txn_calls_on_call(struct txn_calls *calls, uint16_t from, const struct message *message);

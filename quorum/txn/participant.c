@@ -25,7 +25,7 @@ enum { OPS_MIN = 4096 }; /* So many operations are admitted, however few request
 struct service {
     struct txn_op op;
     struct txn_participant *participant;
-    struct txn_caller caller;
+    struct forward_origin caller;
     struct txn_call call;
     struct txn_reply reply;
     struct rank rank;         /* Of the intent, or of the version that is written back. */
@@ -401,7 +401,7 @@ static void serve_abort(struct txn_op *op, const struct object *object)
 
 /* -- Decisions. */
 
-static void serve_inquire(struct txn_participant *participant, struct txn_caller caller,
+static void serve_inquire(struct txn_participant *participant, struct forward_origin caller,
                           const struct txn_call *call)
 {
     const struct txn_decision *ours = txn_decision_find(participant->decisions, &call->decision);
@@ -426,10 +426,10 @@ static void on_learned(void *context, uint16_t member, uint64_t id,
     ASSERT(result->outcome != OUTCOME_CONFLICT);
     reply.record.live = result->outcome == OUTCOME_DONE && !result->deleted;
     reply.record.value = result->value;
-    txn_call_reply(participant->calls, (struct txn_caller){member, id}, &reply);
+    txn_call_reply(participant->calls, (struct forward_origin){member, id}, &reply);
 }
 
-static void serve_decide(struct txn_participant *participant, struct txn_caller caller,
+static void serve_decide(struct txn_participant *participant, struct forward_origin caller,
                          const struct txn_call *call)
 {
     const struct txn_proposal proposal = {
@@ -450,7 +450,7 @@ static bool is_overloaded(const struct txn_participant *participant, enum txn_ca
            (participant->ops->count >= most || participant->watches->count >= TXN_WATCHES_MAX);
 }
 
-void txn_participant_serve(void *context, struct txn_caller caller, const struct txn_call *call)
+void txn_participant_serve(void *context, struct forward_origin caller, const struct txn_call *call)
 {
     struct txn_participant *participant = context;
 

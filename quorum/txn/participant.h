@@ -23,4 +23,5 @@ struct txn_participant {
 };
 
 /* Serve `call`, which is borrowed, and answer it. `context` is the participant. */
-void txn_participant_serve(void *context, struct txn_caller caller, const struct txn_call *call);
+void txn_participant_serve(void *context, struct forward_origin caller,
+                           const struct txn_call *call);

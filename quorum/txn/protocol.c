@@ -31,24 +31,16 @@ void txn_protocol_init(struct txn_protocol *protocol, struct rounds *rounds)
 
 void txn_protocol_release(struct txn_protocol *protocol)
 {
+    txn_calls_release(&protocol->calls);
     LIST_FOR_SAFE (link, after, &protocol->attempts) {
         struct arena arena = CONTAINER_OF(link, struct txn_attempt, link)->arena;
         arena_release(&arena);
     }
     txn_recovery_release(&protocol->recovery);
     txn_decisions_release(&protocol->decisions);
-    txn_calls_release(&protocol->calls);
     txn_ops_release(&protocol->ops);
     txn_absences_release(&protocol->absences);
     txn_watches_release(&protocol->watches);
-}
-
-void txn_protocol_on_member(struct txn_protocol *protocol, uint16_t member, bool live)
-{
-    ASSERT(member < protocol->env->options.members_count);
-    if (!live) {
-        txn_calls_on_lost(&protocol->calls, member);
-    }
 }
 
 void txn_protocol_on_resume(struct txn_protocol *protocol, uint64_t paused_ns)
@@ -60,7 +52,6 @@ void txn_protocol_on_resume(struct txn_protocol *protocol, uint64_t paused_ns)
         attempt->is_overdue |= env_pause_is_long(paused_ns);
     }
     txn_decisions_on_resume(&protocol->decisions, paused_ns);
-    txn_calls_on_resume(&protocol->calls, paused_ns);
 }
 
 bool txn_protocol_is_idle(const struct txn_protocol *protocol)

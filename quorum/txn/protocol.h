@@ -43,8 +43,6 @@ struct txn_attempt {
 void txn_protocol_init(struct txn_protocol *protocol, struct rounds *rounds);
 /* Free all memory. Transactions in flight are dropped without a callback. */
 void txn_protocol_release(struct txn_protocol *protocol);
-/* Handle a change in the reachability of `member`. */
-void txn_protocol_on_member(struct txn_protocol *protocol, uint16_t member, bool live);
 /* Extend all deadlines by the length of a pause of this process. */
 void txn_protocol_on_resume(struct txn_protocol *protocol, uint64_t paused_ns);
 /* Return true if no transaction and no step of one is in flight on this node. */

@@ -200,6 +200,7 @@ static const bool HAS_TRANSCRIPT[TABLE_SIZE] = {
     [MUTANT_rebuild_concurrent] = true,
     [MUTANT_transfer_trusts_disk] = true,
     [MUTANT_chunk_discarded_vector] = true,
+    [MUTANT_slow_coordinator_selected] = true,
     [MUTANT_slow_replica_selected] = true,
     [MUTANT_repair_drops_tombstone] = true,
     [MUTANT_read_repair_takes_orphans] = true,

@@ -415,6 +415,9 @@ static void format_message(struct world *world, struct buf *out, const struct me
     case MESSAGE_NOTIFY:
         format_txn(world, out, message);
         return;
+    case MESSAGE_PROBE:
+        buf_printf(out, "%s", message->probe.is_response ? "response to the probe" : "probe");
+        return;
     case MESSAGE_HINT:
         buf_printf(out, "keep for %s:", world->nodes[message->hint.target].name);
         format_versions(world, out, message->hint.versions, message->hint.versions_count);

@@ -65,10 +65,10 @@ static uint64_t conflicts_of(const struct world *world)
     struct quorum_stats stats;
     uint64_t sum = 0;
 
-    for (unsigned i = 0; i < world->nodes_count; i++) {
+    for (unsigned i = 0; i < world->cluster.hosts_count; i++) {
         if (world->cluster.hosts[i].core != NULL) {
             quorum_stats(world->cluster.hosts[i].core->env.quorum, &stats);
-            sum += stats.scheduler.retries;
+            sum += stats.txn_retries;
         }
     }
     return sum;

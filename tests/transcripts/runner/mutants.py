@@ -98,6 +98,7 @@ KILLED_BY = {
     "session_counts_unchecked": "a_session_reads_its_counts",
     "session_queries_all": "a_session_increments_after_a_read",
     "disk_space_not_rechecked": "a_disk_that_is_full_before_a_write_begins",
+    "slow_coordinator_selected": "a_slow_first_replica_does_not_slow_transactions",
     "slow_replica_selected": "a_slow_node_does_not_slow_the_others",
     "page_version_unchecked": "a_stale_page_is_read_again",
 }

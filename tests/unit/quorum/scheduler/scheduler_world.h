@@ -16,11 +16,13 @@
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
+#include "quorum/env/snitch.h"
 #include "quorum/record/key.h"
 #include "quorum/record/message.h"
 #include "quorum/scheduler/scheduler.h"
 #include "quorum/scheduler/view.h"
 #include "quorum/txn/commit.h"
+#include "quorum/vnode/vnodes.h"
 #include "ring/place.h"
 
 #include "tests/lib/unit.h"
@@ -66,6 +68,7 @@ struct outcome_of_request {
 struct test_node {
     struct options config;
     struct env env;
+    struct vnodes vnodes; /* All are ready. */
     struct txn_scheduler scheduler;
 };
 
@@ -335,7 +338,10 @@ static inline void world_init(uint8_t n)
             .io = {.context = node, .send = on_send, .txn_execute = execute},
         };
         env_init(&node->env, &node->config, &options, (struct dispatcher){0});
-        txn_scheduler_init(&node->scheduler, &node->env, NULL, (struct txn_protocol *)node);
+        node->vnodes = (struct vnodes){
+            .env = &node->env,
+            .partitions = arena_alloc_zero(&world.arena, 1024 * sizeof(struct vnode))};
+        txn_scheduler_init(&node->scheduler, &node->vnodes, NULL, (struct txn_protocol *)node);
         for (uint16_t peer = 0; peer < NODES; peer++) {
             member_set_reach(&node->env, peer, REACH_LIVE, true /* fresh */);
         }
@@ -363,7 +369,12 @@ static inline void tick(void)
             continue;
         }
         list_remove(item);
-        if (event->message != NULL) {
+        struct env *env = &world.nodes[event->to].env;
+        if (event->message != NULL && event->message->type == MESSAGE_PROBE) {
+            snitch_on_probe(env, event->from, event->message);
+        } else if (event->message != NULL && event->message->type == MESSAGE_TXN_RESULT) {
+            (void)pending_on_response(env, event->from, event->message);
+        } else if (event->message != NULL) {
             txn_scheduler_on_message(&world.nodes[event->to].scheduler, event->from,
                                      event->message);
         } else if (event->reader.on_read != NULL) {
@@ -376,6 +387,17 @@ static inline void tick(void)
         arena_reset(&world.nodes[i].env.step);
         timers_run(world.nodes[i].env.timers, world.nodes[i].env.now);
     }
+}
+
+/* Tell `node` that `member` has become live, suspect or down. */
+static inline void set_reach(unsigned node, uint16_t member, enum reach reach)
+{
+    struct env *env = &world.nodes[node].env;
+    struct member_change change = {.member = member, .was_live = env->members[member].live};
+
+    member_set_reach(env, member, reach, false /* fresh */);
+    pending_on_member(env, change);
+    txn_scheduler_on_member(&world.nodes[node].scheduler, member, false /* reconnected */);
 }
 
 static inline void run_ms(unsigned ms)

@@ -236,8 +236,7 @@ TEST(a_lost_forward_is_uncertain_only_if_it_may_write)
     world.loses_results = true;
     const struct outcome_of_request *write = start(1, "ix"), *read = start(1, "gx");
     run_ms(20);
-    member_set_reach(&world.nodes[1].env, 0, REACH_DOWN, false /* fresh */);
-    txn_scheduler_on_member(&world.nodes[1].scheduler, 0, false /* reconnected */);
+    set_reach(1, 0, REACH_DOWN);
     run_ms(10);
     ck_assert_int_eq(write->outcome, OUTCOME_UNCERTAIN);
     ck_assert_uint_eq(read->value, 3);
@@ -254,8 +253,7 @@ TEST(a_script_does_not_run_again_after_its_node_has_failed)
     request.has_script = true;
     const struct outcome_of_request *script = start_request(1, request);
     run_ms(20);
-    member_set_reach(&world.nodes[1].env, 0, REACH_DOWN, false /* fresh */);
-    txn_scheduler_on_member(&world.nodes[1].scheduler, 0, false /* reconnected */);
+    set_reach(1, 0, REACH_DOWN);
     run_ms(10);
     ck_assert_int_eq(script->outcome, OUTCOME_UNCERTAIN);
     world_release();
@@ -338,7 +336,7 @@ TEST(a_job_waits_for_a_suspect_replica_until_its_timeout)
     world_init(3);
     world.failing_key = 'x';
     world.failure = OUTCOME_NO_QUORUM;
-    member_set_reach(&world.nodes[0].env, 1, REACH_SUSPECT, false /* fresh */);
+    set_reach(0, 1, REACH_SUSPECT);
     const struct outcome_of_request *early = start(0, "ix");
     run_ms(TIMEOUT_MS / 2);
     ck_assert(!early->done);
@@ -346,8 +344,7 @@ TEST(a_job_waits_for_a_suspect_replica_until_its_timeout)
     run_ms(TIMEOUT_MS / 2 + 1);
     ck_assert_int_eq(early->outcome, OUTCOME_NO_QUORUM);
     world.failing_key = 0;
-    member_set_reach(&world.nodes[0].env, 1, REACH_LIVE, false /* fresh */);
-    txn_scheduler_on_member(&world.nodes[0].scheduler, 1, false /* reconnected */);
+    set_reach(0, 1, REACH_LIVE);
     run_ms(10);
     ck_assert_uint_eq(late->value, 1);
     world_release();

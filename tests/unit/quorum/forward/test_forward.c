@@ -1,8 +1,7 @@
-/* tests/unit/quorum/coordinator/test_forward.c - the deadline of a forwarded write, with clocks
+/* tests/unit/quorum/forward/test_forward.c - the deadline of a forwarded write, with clocks
  * that drift or are suspended. */
-#include "quorum/coordinator/forward.h"
+#include "quorum/forward/forward.h"
 
-#include "quorum/coordinator/coordinator.h"
 #include "quorum/env/env.h"
 #include "quorum/record/message.h"
 #include "tests/lib/unit.h"
@@ -15,7 +14,6 @@ enum { TIMEOUT_MS = 300, SENDER = 1 };
 
 static struct member members[2];
 static struct env env;
-static const struct coordinator coordinator = {.env = &env};
 
 static void reset(void)
 {
@@ -34,15 +32,10 @@ static void receive_pong(uint64_t now_ns, uint64_t clock_ns)
  * sender's clock, and after `after_ns` by the local one. */
 static bool may_start(uint64_t now_ns, uint64_t clock_ns, uint64_t after_ns)
 {
-    const struct message message = {
-        .type = MESSAGE_FORWARD,
-        .forward.op = {.kind = OP_SET, .timeout_ms = TIMEOUT_MS},
-        .forward.sent_ms = clock_ns / 1000000,
-        .sent_after_ns = after_ns,
-    };
+    const struct message message = {.sent_after_ns = after_ns};
 
     env.now.ns = now_ns;
-    return forward_start_by_ns(&coordinator, SENDER, &message) >= now_ns;
+    return forward_start_by_ns(&env, SENDER, &message, clock_ns / 1000000, TIMEOUT_MS) >= now_ns;
 }
 
 START_TEST(a_write_may_start_until_its_sender_times_out)

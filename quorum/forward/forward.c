@@ -1,0 +1,452 @@
+/* quorum/forward/forward.c - passes a request to the member that serves it, and awaits the answer.
+ */
+#include "quorum/forward/forward.h"
+
+#include "base/mutant.h"
+#include "quorum/env/env.h"
+#include "quorum/env/placement.h"
+#include "quorum/env/send.h"
+#include "quorum/env/snitch.h"
+#include "quorum/vnode/status.h"
+
+static const uint64_t MS = 1000000;
+
+enum {
+    TRANSIT_MAX_MS =
+        2000, /* A message is assumed to be no older while the sender's clock is unknown. */
+    RESUME_GRACE_MS =
+        200, /* For this long after a pause, a message may have been sent during it. */
+};
+
+/* -- The choice of a replica. */
+
+static uint32_t prefer(uint32_t among, uint32_t better)
+{
+    return (among & better) != 0 ? among & better : among;
+}
+
+static uint32_t bit_of(const struct env *env, uint16_t partition, uint16_t member)
+{
+    int replica = replica_index(env, partition, member);
+
+    return replica >= 0 ? 1U << replica : 0;
+}
+
+/* Return the replicas outside `excluded` that suit the plan best, whatever their latency. */
+static uint32_t candidates_of(const struct vnodes *vnodes, const struct forward_plan *plan,
+                              uint32_t excluded)
+{
+    const struct env *env = vnodes->env;
+    const struct replica_list *replicas = &env->replicas[plan->partition];
+    uint32_t ready = 0, staying = 0, roomy = 0, not_full = 0;
+    uint32_t complete = replicas->old != 0 ? replicas->old : UINT32_MAX;
+
+    for (unsigned i = 0; i < replicas->count; i++) {
+        const struct member *member = &env->members[replicas->members[i]];
+        bool stays = (int)i == replicas->self || !member->stops || MUTANT(forward_to_stopping);
+        ready |= (uint32_t)replica_is_ready(vnodes, plan->partition, i) << i;
+        staying |= (uint32_t)stays << i;
+        roomy |= (uint32_t)(member->disk_space <= plan->fullest) << i;
+        not_full |= (uint32_t)(member->disk_space <= MAX(plan->fullest, DISK_SPACE_LOW)) << i;
+    }
+    ready &= ~excluded;
+    ready = plan->takes_any ? prefer(prefer(ready, staying), complete) : ready & staying & complete;
+    return prefer(prefer(prefer(ready, roomy), not_full), plan->preferred);
+}
+
+static uint16_t choose(struct vnodes *vnodes, const struct forward_plan *plan, uint32_t excluded)
+{
+    struct env *env = vnodes->env;
+    const struct replica_list *replicas = &env->replicas[plan->partition];
+    uint32_t self = bit_of(env, plan->partition, env->options.self);
+    bool spreads = plan->order == FORWARD_SPREAD;
+    uint32_t among = candidates_of(vnodes, plan, excluded | plan->excluded | (spreads ? self : 0));
+    unsigned at = 0;
+
+    if (among == 0 || plan->pinned) {
+        return QUORUM_MEMBER_NONE;
+    }
+    if (plan->order == FORWARD_SELF_OR_FIRST && (among & self) != 0) {
+        return env->options.self;
+    }
+    if (spreads) {
+        among = prefer(among, ~snitch_slow_coordinators(env, plan->partition, among));
+        at = (unsigned)prng_below(&env->prng, replicas->count);
+    }
+    /* The last candidate is taken however slow it is. */
+    for (;; at = (at + 1) % replicas->count) {
+        if ((among >> at & 1) == 0) {
+            continue;
+        }
+        among &= ~(1U << at);
+        if (spreads || among == 0 || !snitch_avoids(env, replicas->members[at], plan->partition)) {
+            return replicas->members[at];
+        }
+    }
+}
+
+uint16_t forward_choose(struct vnodes *vnodes, const struct forward_plan *plan)
+{
+    return choose(vnodes, plan, 0);
+}
+
+bool forward_is_suitable(struct env *env, uint16_t member, uint16_t partition)
+{
+    const struct member *state = &env->members[member];
+
+    ASSERT(member != env->options.self);
+    return state->live && !state->stops && state->disk_space == DISK_SPACE_OK &&
+           !snitch_avoids(env, member, partition);
+}
+
+static uint16_t next_target(const struct forward *forward)
+{
+    return forward->targets_count < FORWARD_TARGETS_MAX
+               ? choose(forward->vnodes, &forward->plan, forward->tried)
+               : QUORUM_MEMBER_NONE;
+}
+
+/* -- Sending. */
+
+static struct forward *forward_of(struct pending_request *request)
+{
+    return CONTAINER_OF(request, struct forward, pending);
+}
+
+static bool is_repeatable(const struct forward *forward)
+{
+    return forward->plan.repeatable || MUTANT(double_coordination);
+}
+
+static void end(struct forward *forward, enum forward_end reason)
+{
+    forward_cancel(forward);
+    forward->kind->on_end(forward, reason);
+}
+
+/* Return when to look next whether `member`, the latest target, is slow. */
+static uint64_t next_check_ns(const struct forward *forward, uint16_t member)
+{
+    const struct env *env = forward->vnodes->env;
+    uint64_t waited_ns = env->now.ns - forward->sent_ns, at_ns = UINT64_MAX;
+
+    if (forward->plan.order == FORWARD_SPREAD) { /* The member needs a round trip too. */
+        return is_repeatable(forward) && !forward->hedged
+                   ? env->now.ns + 2 * snitch_hedge_delay_ns(env, member)
+                   : UINT64_MAX;
+    }
+    if (member != env->options.self) {
+        at_ns = env->now.ns + MAX(waited_ns, SNITCH_VERY_SLOW_MS * MS);
+    }
+    bool is_patient = is_repeatable(forward) && waited_ns < forward->plan.patience_ns;
+    return is_patient ? MIN(at_ns, forward->sent_ns + forward->plan.patience_ns) : at_ns;
+}
+
+static void send_to(struct forward *forward, uint16_t member)
+{
+    struct env *env = forward->vnodes->env;
+
+    ASSERT(member_is_live(env, member));
+    ASSERT(forward->targets_count == 0 || is_repeatable(forward));
+    forward->targets[forward->targets_count++] = member;
+    forward->tried |= bit_of(env, forward->plan.partition, member);
+    forward->epoch = env->replicas[forward->plan.partition].epoch;
+    forward->sent_ns = env->now.ns;
+    uint64_t check_ns = next_check_ns(forward, member);
+    if (check_ns != forward->pending.wake_ns) {
+        pending_wake_at(env, &forward->pending, check_ns);
+    }
+    if (forward->plan.order == FORWARD_SPREAD && check_ns != UINT64_MAX) {
+        snitch_on_hedgeable(env);
+    }
+    forward->kind->send(forward, member);
+}
+
+/* Send the request to the next replica. Return false if there is none. */
+static bool move_on(struct forward *forward)
+{
+    uint16_t member = next_target(forward);
+
+    if (member != QUORUM_MEMBER_NONE) {
+        send_to(forward, member);
+    }
+    return member != QUORUM_MEMBER_NONE;
+}
+
+static void move_on_or_end(struct forward *forward)
+{
+    if (!move_on(forward) && forward->targets_count == 0) {
+        end(forward, FORWARD_UNSERVED);
+    }
+}
+
+/* A request that is spread is hedged once, as soon as it takes longer than most. Any other request
+ * may be large or may wait in a queue, so its own duration only prompts a probe of the replicas. */
+static void on_wake(struct pending_request *request)
+{
+    struct forward *forward = forward_of(request);
+    const struct forward_plan *plan = &forward->plan;
+    struct env *env = forward->vnodes->env;
+
+    if (forward->targets_count == 0) {
+        move_on_or_end(forward); /* The request has been restarted. */
+        return;
+    }
+    uint16_t latest = forward->targets[forward->targets_count - 1];
+    uint16_t next = is_repeatable(forward) ? next_target(forward) : QUORUM_MEMBER_NONE;
+    uint64_t at_ns = UINT64_MAX;
+    bool hedges = next != QUORUM_MEMBER_NONE;
+
+    if (plan->order != FORWARD_SPREAD) {
+        bool is_late =
+            plan->patience_ns != 0 && env->now.ns - forward->sent_ns >= plan->patience_ns;
+        snitch_probe(env, latest, plan->partition);
+        hedges = hedges && (is_late || snitch_avoids(env, latest, plan->partition));
+        at_ns = next_check_ns(forward, latest);
+    } else if (hedges) {
+        uint64_t half_ns = forward->sent_ns + (request->deadline_ns - forward->sent_ns) / 2;
+        hedges = snitch_may_hedge(env, half_ns, &at_ns);
+    }
+    if (hedges) {
+        forward->hedged = true;
+        send_to(forward, next);
+    } else {
+        pending_wake_at(env, request, at_ns);
+    }
+}
+
+/* -- Answers and other events. */
+
+static int target_index(const struct forward *forward, uint16_t member)
+{
+    for (int i = 0; i < forward->targets_count; i++) {
+        if (forward->targets[i] == member) {
+            return i;
+        }
+    }
+    return -1;
+}
+
+static void end_suspicion(struct forward *forward)
+{
+    if (forward->is_suspect) {
+        forward->is_suspect = false;
+        forward_extend(forward, forward->pending.deadline_ns + forward->withheld_ns);
+    }
+}
+
+/* Stop waiting for a target. Return true if it was the latest one. */
+static bool drop_target(struct forward *forward, int index)
+{
+    ASSERT(index >= 0);
+    end_suspicion(forward);
+    forward->targets_count--;
+    for (int i = index; i < forward->targets_count; i++) {
+        forward->targets[i] = forward->targets[i + 1];
+    }
+    return index == forward->targets_count;
+}
+
+bool forward_settle(struct forward *forward, uint16_t from, enum forward_answer answer)
+{
+    int index = target_index(forward, from);
+
+    if (index < 0) {
+        return false;
+    }
+    if (answer != FORWARD_SERVED) {
+        bool moves_on = drop_target(forward, index) && answer == FORWARD_REFUSED;
+        if ((moves_on && move_on(forward)) || forward->targets_count > 0) {
+            return false;
+        }
+    }
+    forward_cancel(forward);
+    return true;
+}
+
+static void on_response(struct pending_request *request, uint16_t from,
+                        const struct message *message)
+{
+    struct forward *forward = forward_of(request);
+    struct env *env = forward->vnodes->env;
+
+    if (target_index(forward, from) < 0) {
+        return;
+    }
+    if (message->type == forward->kind->answer) {
+        forward->kind->on_answer(forward, from, message);
+    } else if (message->type != MESSAGE_REFUSE) {
+        return;
+    } else if (message->refusal.reason != REFUSE_EPOCH) { /* Even an unknown reason. */
+        if (forward_settle(forward, from, FORWARD_REFUSED)) {
+            forward->kind->on_end(forward, FORWARD_UNSERVED);
+        }
+    } else if (forward->epoch < env->replicas[forward->plan.partition].epoch) {
+        end(forward, FORWARD_MOVED);
+    } else {
+        end_suspicion(forward);
+        forward->targets_count = 0;
+        forward->awaits_epoch = true;
+        pending_wake_at(env, request, UINT64_MAX);
+    }
+}
+
+/* The members that have the request either serve it under the new epoch or refuse it. */
+static void on_epoch(struct pending_request *request, uint16_t partition,
+                     const struct replica_list *before)
+{
+    struct forward *forward = forward_of(request);
+
+    (void)before;
+    if (partition != forward->plan.partition) {
+        return;
+    }
+    forward->tried = forward->plan.preferred = forward->plan.excluded = 0;
+    for (unsigned i = 0; i < forward->targets_count; i++) {
+        forward->tried |= bit_of(forward->vnodes->env, partition, forward->targets[i]);
+    }
+    if (forward->awaits_epoch) {
+        end(forward, FORWARD_MOVED);
+    }
+}
+
+static void on_member(struct pending_request *request, struct member_change change)
+{
+    struct forward *forward = forward_of(request);
+    struct env *env = forward->vnodes->env;
+    const struct member *member = &env->members[change.member];
+    int index = target_index(forward, change.member);
+
+    if (index < 0) {
+        return;
+    }
+    if (member->live && !change.reconnected) {
+        end_suspicion(forward);
+    } else if (is_repeatable(forward)) {
+        if (drop_target(forward, index)) {
+            move_on_or_end(forward);
+        }
+    } else if (member->silent && forward->plan.grace_ns != 0) {
+        /* The connection is open, so the answer may still come. */
+        uint64_t until_ns = MIN(request->deadline_ns, env->now.ns + forward->plan.grace_ns);
+        forward->is_suspect = true;
+        forward->withheld_ns = request->deadline_ns - until_ns;
+        pending_set_deadline(env, request, until_ns);
+    } else {
+        forward_expire(forward);
+    }
+}
+
+static void on_timeout(struct pending_request *request)
+{
+    forward_expire(forward_of(request));
+}
+
+/* -- Life cycle. */
+
+static const struct pending_kind FORWARD = {
+    .responses = PENDING_RESPONSE(MESSAGE_RESULT) | PENDING_RESPONSE(MESSAGE_TXN_REPLY) |
+                 PENDING_RESPONSE(MESSAGE_TXN_RESULT) | PENDING_RESPONSE(MESSAGE_REFUSE),
+    .on_response = on_response,
+    .on_timeout = on_timeout,
+    .on_wake = on_wake,
+    .on_member = on_member,
+    .on_epoch = on_epoch,
+};
+
+static void add(struct forward *forward, uint64_t deadline_ns)
+{
+    forward->targets_count = 0;
+    forward->tried = 0;
+    forward->hedged = forward->awaits_epoch = forward->is_suspect = false;
+    pending_add(forward->vnodes->env, &forward->pending, &FORWARD, NULL, deadline_ns);
+}
+
+void forward_start(struct forward *forward, uint16_t member, uint64_t deadline_ns)
+{
+    const struct env *env = forward->vnodes->env;
+
+    add(forward, deadline_ns);
+    if (member < env->options.members_count && member_is_live(env, member)) {
+        send_to(forward, member);
+    } else {
+        move_on_or_end(forward);
+    }
+}
+
+void forward_restart(struct forward *forward, uint64_t at_ns)
+{
+    add(forward, forward->pending.deadline_ns);
+    pending_wake_at(forward->vnodes->env, &forward->pending, at_ns);
+}
+
+void forward_expire(struct forward *forward)
+{
+    bool is_lost = forward->targets_count > 0 && !MUTANT(forward_lost_means_failed);
+
+    end(forward, is_lost ? FORWARD_LOST : FORWARD_UNSERVED);
+}
+
+void forward_cancel(struct forward *forward)
+{
+    if (forward->pending.id != 0) {
+        pending_remove(forward->vnodes->env, &forward->pending);
+    }
+}
+
+void forward_extend(struct forward *forward, uint64_t deadline_ns)
+{
+    if (!forward->is_suspect && deadline_ns > forward->pending.deadline_ns) {
+        pending_set_deadline(forward->vnodes->env, &forward->pending, deadline_ns);
+    }
+}
+
+struct forward *forward_find(const struct env *env, const struct forward_kind *kind, uint64_t id)
+{
+    struct pending_request *request = pending_find(env, &FORWARD, id);
+
+    return request != NULL && forward_of(request)->kind == kind ? forward_of(request) : NULL;
+}
+
+struct forward *forward_next(const struct env *env, const struct forward_kind *kind,
+                             struct pending_iterator *iterator)
+{
+    for (struct pending_request *request; (request = pending_next(env, iterator)) != NULL;) {
+        if (request->kind == &FORWARD && forward_of(request)->kind == kind) {
+            return forward_of(request);
+        }
+    }
+    return NULL;
+}
+
+/* -- The receiver. */
+
+uint64_t forward_start_by_ns(const struct env *env, uint16_t from, const struct message *message,
+                             uint64_t sent_ms, uint32_t timeout_ms)
+{
+    const struct clock_offset *lag = &env->members[from].lag;
+    uint64_t now_ns = env->now.ns, grace_ns = RESUME_GRACE_MS * MS;
+    uint64_t after_ns = message->sent_after_ns != 0 ? message->sent_after_ns : now_ns;
+    int64_t sender_ns = (int64_t)(MIN(sent_ms, (uint64_t)INT64_MAX / (4 * MS)) * MS);
+    bool known = lag->known && sent_ms != 0 && !MUTANT(forward_lag_ignored);
+
+    if (MUTANT(forward_age_ignored)) {
+        return now_ns + UINT32_MAX * MS;
+    }
+    if (message->sent_after_ns < env->woke_ns && now_ns < env->woke_ns + grace_ns) {
+        return 0; /* The message may have waited for the whole pause of this process. */
+    }
+    if (known && sender_ns + lag->least_ns > (int64_t)(now_ns + grace_ns)) {
+        return 0; /* The send time is in the future, so this machine was suspended. */
+    }
+    uint64_t sent_ns = known ? MAX((uint64_t)MAX(sender_ns + lag->most_ns, 0), after_ns)
+                             : after_ns + TRANSIT_MAX_MS * MS;
+    return MIN(sent_ns, now_ns) + timeout_ms * MS;
+}
+
+void forward_reply(struct env *env, struct forward_origin origin, struct message *answer)
+{
+    ASSERT(origin.member != env->options.self);
+    answer->request = origin.id;
+    send_message(env, origin.member, answer);
+}
