@@ -57,7 +57,7 @@ TEST(the_references_are_generated_from_the_tables)
         "write)\n",
         "\n* `DEBUG SLEEP seconds`: ",
         "\n| `weight` | `1` | 0 to 1000 | no, needs a restart | ",
-        "\n| `max-value-bytes` | `64mb` | 1kb to 512mb | yes | ",
+        "\n| `max-value-bytes` | `64mb` | 1kb to 512mb | up to the value at startup | ",
         "\n| `replica-priority`, `slave-priority` | `100` |\n",
         "\n| `databases` | `16` |\n",
     };
