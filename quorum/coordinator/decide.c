@@ -228,10 +228,13 @@ static void avoid_read_repair(struct coordinator *coordinator, struct request *r
 
 /* Run before a read repair. Handles replicas that are unreachable or short of disk space. */
 static bool may_repair(struct coordinator *coordinator, struct request *request,
-                       const struct local_record *local)
+                       const struct query_result *found)
 {
+    const struct local_record *local = &found->local;
     uint32_t ready = round_ready(&request->round);
-    bool local_space = disk_space_here(coordinator->env, true);
+    /* The disk may have been full when a response arrived, and have space now. */
+    bool local_space =
+        disk_space_here(coordinator->env, true) && !lacks_large_value(coordinator, found);
 
     ASSERT(request->state == REQUEST_DECIDING);
     if (request->op.one_round) { /* The repair is optional, and anti-entropy can do it later. */
@@ -287,7 +290,7 @@ static void complete_read(struct coordinator *coordinator, struct request *reque
     }
     if (agreed || MUTANT(no_write_back)) {
         replicate_reply_when_durable(coordinator, request, found->local.sequence);
-    } else if (may_repair(coordinator, request, &found->local) &&
+    } else if (may_repair(coordinator, request, found) &&
                !read_repair_start(coordinator, request, found)) {
         coordinator_read_again(coordinator, request);
     }
