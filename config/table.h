@@ -10,8 +10,8 @@
  * The values are RANGE(kind, min, max), CHOICE(the names of an enum's values, in order) or
  * FORM(kind); options.c lists the kinds. The rows of a group form a nested struct, which a module
  * can take by itself. The code reads an option that can be set at run time at every use, and keeps
- * no copy. If it has computed a deadline from the option, it also handles
- * clients_io.options_changed. */
+ * no copy. Work that sleeps for a time that depends on the option is woken from apply_options in
+ * redis/command/admin/config.c. */
 /* clang-format off */
 OPTION("data-dir", char[OPTIONS_TEXT_MAX], data_dir, RANGE(TEXT, 1, OPTIONS_TEXT_MAX - 1),
     "./ringfort-data", SET_AT_RESTART,
@@ -155,7 +155,7 @@ OPTION("large-value-bytes", uint64_t, large_value_bytes, RANGE(SIZE, 4 * KB, 512
     SET_AT_RESTART,
     "Values of at least this size are stored and replicated in chunks.")
 OPTION("large-bytes-per-second", uint64_t, large_bytes_per_second, RANGE(SIZE, 64 * KB, 64 * GB),
-    "512mb", SET_AT_RESTART,
+    "512mb", SET_AT_RUN_TIME,
     "Maximum rate at which this node writes, reads and fetches large values.")
 OPTION("max-value-bytes", uint64_t, max_value_bytes, RANGE(SIZE, KB, 512 * MB), "64mb",
     SET_UP_TO_START,
@@ -237,25 +237,25 @@ OPTION("transfer-chunk-keys", uint32_t, transfer_chunk_keys, RANGE(NUMBER, 1, 10
     SET_AT_RUN_TIME,
     "Maximum number of keys in one message of a partition transfer.")
 OPTION("transfer-bytes-per-second", uint64_t, transfer_bytes_per_second,
-    RANGE(SIZE, 64 * KB, 64 * GB), "200mb", SET_AT_RESTART,
+    RANGE(SIZE, 64 * KB, 64 * GB), "200mb", SET_AT_RUN_TIME,
     "Maximum rate at which this node sends partition transfers.")
 OPTION("scrub-bytes-per-second", uint64_t, scrub_bytes_per_second, RANGE(SIZE, 4 * KB, 64 * GB),
-    "4mb", SET_AT_RESTART,
+    "4mb", SET_AT_RUN_TIME,
     "Maximum rate at which scrubbing reads stored data to detect corruption.")
 OPTION("scrub-period-s", uint32_t, scrub_period_s, RANGE(NUMBER, 1, 31536000), "86400",
-    SET_AT_RESTART,
+    SET_AT_RUN_TIME,
     "Time between the starts of two scrubs.")
 OPTION("backup-max-age-s", uint32_t, backup_max_age_s, RANGE(NUMBER, 0, 315360000), "172800",
     SET_AT_RUN_TIME,
     "A cluster whose latest backup is older than this has an alert. 0 disables the alert.")
 OPTION("page-gc-period-s", uint32_t, page_gc_period_s, RANGE(NUMBER, 1, 31536000), "600",
-    SET_AT_RESTART,
+    SET_AT_RUN_TIME,
     "Pause between two searches for the leftover pages of deleted collections.")
 OPTION("hint-bytes-max", uint64_t, hint_bytes_max, RANGE(SIZE, KB, 1024 * GB), "256mb",
     SET_AT_RUN_TIME,
     "Maximum size of the hints that this node stores for other nodes. Further hints are refused.")
 OPTION("hint-bytes-per-second", uint64_t, hint_bytes_per_second, RANGE(SIZE, 64 * KB, 16 * GB),
-    "10mb", SET_AT_RESTART,
+    "10mb", SET_AT_RUN_TIME,
     "Maximum rate at which hinted handoff delivers hints.")
 OPTION("siblings-max", uint32_t, siblings_max, RANGE(NUMBER, 1, 1024), "32", SET_UP_TO_START,
     "Maximum number of siblings that causal writes may create for one key.")
@@ -299,7 +299,7 @@ OPTION("gossip-push-pull-ms", uint32_t, gossip_push_pull_ms, RANGE(NUMBER, 1000,
     SET_AT_RUN_TIME,
     "Interval at which a node exchanges its full member list with one other member over TCP.")
 OPTION("anti-entropy-interval-ms", uint32_t, anti_entropy_interval_ms, RANGE(NUMBER, 10, 60000),
-    "1000", SET_AT_RESTART,
+    "1000", SET_AT_RUN_TIME,
     "Interval at which replicas exchange version vectors to find missed writes.")
 OPTION("actor-gc-threshold", uint32_t, actor_gc_threshold, RANGE(NUMBER, 0, 65536), "16",
     SET_AT_RUN_TIME,

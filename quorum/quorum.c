@@ -1,6 +1,7 @@
 /* quorum/quorum.c - creates and wires the modules, and passes the node's events to them. */
 #include "quorum/quorum.h"
 
+#include "quorum/blob/throttle.h"
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/coordinator/request.h"
 #include "quorum/dispatch.h"
@@ -250,6 +251,28 @@ void quorum_on_durable(struct quorum *quorum, struct now now, uint64_t sequence)
     env_enter(&quorum->env, now);
     commit_on_durable(&quorum->vnode.commit, sequence);
     transfers_on_durable(&quorum->transfers);
+    env_leave(&quorum->env);
+}
+
+void quorum_on_options_changed(struct quorum *quorum, struct now now, const struct options *old)
+{
+    const struct options *config = quorum->env.config;
+
+    if (!quorum->env.serving) {
+        return;
+    }
+    env_enter(&quorum->env, now);
+    if (config->large_bytes_per_second != old->large_bytes_per_second) {
+        blob_throttle_reset(&quorum->blobs);
+    }
+    if (config->scrub_bytes_per_second != old->scrub_bytes_per_second) {
+        disk_scan_wake(&quorum->disk_scan);
+    }
+    if (config->anti_entropy_interval_ms != old->anti_entropy_interval_ms) {
+        anti_entropy_run_now(&quorum->anti_entropy);
+    }
+    hint_on_options_changed(&quorum->hints);
+    page_gc_on_options_changed(&quorum->page_gc);
     env_leave(&quorum->env);
 }
 

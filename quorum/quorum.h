@@ -69,6 +69,8 @@ void quorum_on_resume(struct quorum *quorum, struct now now, uint64_t paused_ns)
 /* Return true if the process has been paused for long since the monotonic time `arrived_ns`. A
  * write that arrived then must not be started: its client may have given up and written again. */
 bool quorum_is_overdue(const struct quorum *quorum, uint64_t arrived_ns);
+/* Wake the work that sleeps according to the `old` options, which the node has just replaced. */
+void quorum_on_options_changed(struct quorum *quorum, struct now now, const struct options *old);
 /* Record whether the storage engine currently delays or stops writes. */
 void quorum_set_write_stall(struct quorum *quorum, enum write_stall write_stall);
 /* Set the size limit of the record cache, in bytes. A lower limit takes effect gradually. */

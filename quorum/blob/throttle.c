@@ -28,3 +28,15 @@ uint64_t blob_throttle(struct blobs *blobs, size_t size)
     blobs->disk_behind_until_ns = MAX(blobs->disk_behind_until_ns, env->now.ns) + DISK_BEHIND_NS;
     return MAX(blobs->throttled_until_ns, blobs->disk_behind_until_ns);
 }
+
+void blob_throttle_reset(struct blobs *blobs)
+{
+    uint64_t now_ns = blobs->env->now.ns;
+
+    blobs->throttled_until_ns = now_ns;
+    LIST_FOR (link, &blobs->busy) {
+        struct blob *blob = CONTAINER_OF(link, struct blob, busy_link);
+        blob->request_at_ns = MIN(blob->request_at_ns, now_ns);
+        blob_wake(blobs, blob, now_ns);
+    }
+}

@@ -394,6 +394,11 @@ void page_gc_on_member(struct page_gc *gc)
     plan_pass(gc, PASS_SOON_MS);
 }
 
+void page_gc_on_options_changed(struct page_gc *gc)
+{
+    plan_pass(gc, period_ms(gc));
+}
+
 void page_gc_on_disk_space(struct page_gc *gc)
 {
     for (uint32_t i = 0; i < gc->env->options.partitions_count; i++) {

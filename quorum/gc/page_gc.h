@@ -76,5 +76,7 @@ void page_gc_on_page_found(struct page_gc *gc, uint16_t slot);
 void page_gc_on_member(struct page_gc *gc);
 /* Handle a change in the free disk space of a member, which can make this node responsible. */
 void page_gc_on_disk_space(struct page_gc *gc);
+/* Make the next pass start within page-gc-period-s, which may have been lowered. */
+void page_gc_on_options_changed(struct page_gc *gc);
 /* Return the number of collections that are queued or are being reclaimed. */
 uint32_t page_gc_pending(const struct page_gc *gc);

@@ -88,8 +88,7 @@ static bool deliverable(const struct hints *hints, uint16_t index)
 static void schedule(struct hints *hints)
 {
     uint64_t at_ns = UINT64_MAX;
-    /* An operator may raise the rate meanwhile. */
-    uint64_t tokens_ns = MIN(tokens_at_ns(hints), hints->env->now.ns + RETRY_MS * MILLI);
+    uint64_t tokens_ns = tokens_at_ns(hints);
 
     for (uint16_t i = 0; i < hints->env->options.members_count; i++) {
         const struct hint_target *target = &hints->targets[i];
@@ -394,5 +393,10 @@ void hint_on_member(struct hints *hints, uint16_t member, bool live, bool fresh)
         window_abandon(target);
     }
     target->retry_at_ns = live ? 0 : target->retry_at_ns;
+    deliver(hints);
+}
+
+void hint_on_options_changed(struct hints *hints)
+{
     deliver(hints);
 }

@@ -16,3 +16,5 @@ void hint_replay_init(struct hints *hints);
 void hint_replay_release(struct hints *hints);
 /* Start or pause the delivery to `member`. `fresh` means that the connection is a new one. */
 void hint_on_member(struct hints *hints, uint16_t member, bool live, bool fresh);
+/* Plan the next delivery according to hint-bytes-per-second, which may have changed. */
+void hint_on_options_changed(struct hints *hints);

@@ -40,6 +40,13 @@ enum {
 
 static void on_timer(void *context, struct timer *timer);
 
+void disk_scan_wake(struct disk_scan *disk_scan)
+{
+    struct env *env = disk_scan->env;
+
+    timer_set_by(env->background, &disk_scan->timer, env->now.ns + (uint64_t)WRITTEN_MS * 1000000);
+}
+
 /* Schedule a partition ahead of the regular pass, after a read error or a rebuild. */
 static void disk_scan_request(void *context, uint16_t partition)
 {
@@ -47,8 +54,7 @@ static void disk_scan_request(void *context, uint16_t partition)
 
     disk_scan->due_count += !disk_scan->due[partition];
     disk_scan->due[partition] = true;
-    timer_set_by(disk_scan->env->background, &disk_scan->timer,
-                 disk_scan->env->now.ns + (uint64_t)WRITTEN_MS * 1000000);
+    disk_scan_wake(disk_scan);
     ASSERT(disk_scan->due_count <= disk_scan->env->options.partitions_count);
 }
 

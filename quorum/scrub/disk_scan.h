@@ -57,3 +57,5 @@ bool disk_scan_is_due(const struct disk_scan *disk_scan, uint16_t partition);
 /* Return the time since a partition was last read completely, or 0 during the sweep's first
  * pass. */
 uint64_t disk_scan_age_ms(const struct disk_scan *disk_scan, uint16_t partition);
+/* End the pause before the next scan. */
+void disk_scan_wake(struct disk_scan *disk_scan);

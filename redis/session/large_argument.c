@@ -190,6 +190,17 @@ bool large_argument_was_discarded(const struct session *session)
 
 /* ---- Throttling ---- */
 
+void large_argument_end_pauses(struct clients *clients)
+{
+    LIST_FOR (link, sessions_all(clients)) {
+        const struct session *session = CONTAINER_OF(link, struct session, link);
+        if (large_argument_is_throttled(session)) {
+            session->large_argument->next_chunk_ns = clients->now.ns;
+            timer_set(clients->timers, &session->large_argument->timer, clients->now.ns);
+        }
+    }
+}
+
 bool large_argument_is_throttled(const struct session *session)
 {
     const struct large_argument *argument = session->large_argument;

@@ -26,5 +26,7 @@ bool large_argument_was_discarded(const struct session *session);
 /* Return true if the socket must not be read until the store has caught up. */
 bool large_argument_is_throttled(const struct session *session);
 
+/* End the throttling of all sessions, because large-bytes-per-second has changed. */
+void large_argument_end_pauses(struct clients *clients);
 /* Return the chunk size in bytes for a value of `size` bytes. */
 uint32_t large_argument_chunk_size(const struct clients *clients, uint64_t size);

@@ -493,6 +493,17 @@ void large_value_wake(struct clients *clients)
     }
 }
 
+void large_value_end_pauses(struct clients *clients)
+{
+    LIST_FOR (link, &clients->large_values->list) {
+        struct large_value *value = CONTAINER_OF(link, struct large_value, link);
+        if (value->state != LARGE_REPLICATING) {
+            value->next_chunk_ns = clients->now.ns;
+        }
+    }
+    large_value_wake(clients);
+}
+
 void large_value_drain(struct clients *clients)
 {
     clients->large_values->drain_end_ns = clients->now.ns + DRAIN_NS;

@@ -29,6 +29,8 @@ void large_value_on_chunk(struct clients *clients, uint64_t token, enum err err,
 
 /* Make the timer due, because a value may be able to continue. */
 void large_value_wake(struct clients *clients);
+/* End the waits for the rate limit, because large-bytes-per-second has changed. */
+void large_value_end_pauses(struct clients *clients);
 /* Give the values in progress four more seconds, because the node is stopping. */
 void large_value_drain(struct clients *clients);
 

@@ -10,6 +10,8 @@
 #include "redis/resp/glob.h"
 #include "redis/session/admission.h"
 #include "redis/session/invocation.h"
+#include "redis/session/large_argument.h"
+#include "redis/session/large_value.h"
 #include "redis/session/limits.h"
 
 #include <string.h>
@@ -437,6 +439,26 @@ static bool apply_tls(struct invocation *in, const struct options_tls *tls, stru
     return true;
 }
 
+/* Replace the node's options, and wake the work that sleeps according to the old ones. */
+static void apply_options(struct clients *clients, const struct options *options)
+{
+    struct quorum *quorum = clients_quorum(clients);
+    struct options *old = mem_alloc(sizeof(*old));
+
+    *old = *clients->options;
+    *clients->options = *options;
+    limits_on_options_changed(clients);
+    admission_on_options_changed(clients);
+    if (options->large_bytes_per_second != old->large_bytes_per_second) {
+        large_value_end_pauses(clients);
+        large_argument_end_pauses(clients);
+    }
+    if (quorum != NULL) {
+        quorum_on_options_changed(quorum, clients->now, old);
+    }
+    mem_free(old);
+}
+
 /* Reply to a CONFIG SET that has been applied. Once ACL SETUSER has changed the user "default",
  * requirepass has no effect by itself, so the password is changed for the whole cluster. */
 static enum run finish_set(struct invocation *in, bool password_has_changed)
@@ -487,9 +509,7 @@ enum run run_config_set(struct invocation *in)
         if (has_changed) {
             acl_catalog_configure_password(in->clients->acl, password);
         }
-        *in->clients->options = changed->options;
-        limits_on_options_changed(in->clients); /* `timeout` may have been lowered. */
-        admission_on_options_changed(in->clients);
+        apply_options(in->clients, &changed->options);
         in->clients->config->redis_settings = changed->redis_settings;
     }
     buf_release(&error);

@@ -100,6 +100,19 @@ def a_range_read_loads_only_its_chunks(binary):
         check(took < len(parts) * size / speed / 2, f"the parts took {took:.1f} s")
 
 
+def config_set_raises_the_rate_of_an_upload_in_progress(binary):
+    value = value_of(MAX)  # The upload would take two minutes at the first rate.
+    with Cluster(binary, 1, {"large-bytes-per-second": "64kb"}) as cluster:
+        with cluster[0].connect(60) as client, cluster[0].connect(60) as admin:
+            sender = threading.Thread(target=client.send, args=(encode("SET", "k", value),))
+            sender.start()
+            wait_until(lambda: admin.info()["large_values"] != "0", "the upload has begun")
+            check_equal(admin.call("CONFIG", "SET", "large-bytes-per-second", "1gb"), "OK", "CONFIG SET")
+            check_equal(client.read(), "OK", "SET")
+            sender.join()
+            check(admin.call("GET", "k") == value, "GET")
+
+
 def one_value_is_read_repeatedly(binary):
     """Pipelined reads stay below client-output-max-bytes, even while their replies wait for a slow write."""
     # The node pauses well below the limit, so the test does not depend on how fast this client reads.
@@ -272,7 +285,8 @@ def body():
             a_value_that_has_lost_its_file_is_fetched_again,
         ], cluster)
         run_claims([a_deleted_value_leaves_no_chunk], cluster, given)
-    run_claims([a_range_read_loads_only_its_chunks, one_value_is_read_repeatedly], given.ringfort)
+    run_claims([a_range_read_loads_only_its_chunks, config_set_raises_the_rate_of_an_upload_in_progress,
+                one_value_is_read_repeatedly], given.ringfort)
 
 
 main(body)

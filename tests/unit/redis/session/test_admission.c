@@ -33,6 +33,24 @@ TEST(a_full_window_admits_sessions_round_robin)
 }
 END_TEST
 
+TEST(config_set_narrows_and_widens_the_window)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    fake->later = true;
+    fake_open(fake, 2, LISTENER_STANDALONE);
+    for (unsigned max = 2; max <= 3; max++) {
+        char command[64];
+        snprintf(command, sizeof(command), "CONFIG SET admitted-requests-max %u", max);
+        expect(fake, command, "+OK\r\n");
+        fake_send(fake, 2, "GET a\r\nGET b\r\nGET c\r\nGET d\r\n");
+        ck_assert_uint_eq(fake->pending_count, max);
+        fake_answer_all(fake);
+    }
+    fake_free(fake);
+}
+END_TEST
+
 TEST(large_requests_are_weighted_and_do_not_delay_small_ones)
 {
     static const char *const SETS[][2] = {
@@ -106,7 +124,7 @@ TEST(fast_results_widen_the_window_only_while_sessions_wait)
 }
 END_TEST
 
-UNIT_MAIN(a_full_window_admits_sessions_round_robin,
+UNIT_MAIN(a_full_window_admits_sessions_round_robin, config_set_narrows_and_widens_the_window,
           large_requests_are_weighted_and_do_not_delay_small_ones,
           timeouts_halve_the_window_once_per_round,
           fast_results_widen_the_window_only_while_sessions_wait)
