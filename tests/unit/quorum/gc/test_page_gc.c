@@ -294,9 +294,7 @@ static struct txn_cluster *cluster_without_periodic_pass(uint16_t count)
 {
     struct txn_cluster *cluster = cluster_of(count);
 
-    for (uint16_t i = 0; i < count; i++) {
-        cluster->nodes[i].quorum->env.options.page_gc_period_s = 86400;
-    }
+    cluster->config.page_gc_period_s = 86400;
     return cluster;
 }
 
