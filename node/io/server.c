@@ -522,10 +522,10 @@ static void server_finish(struct server *server)
     loop_release(&server->loop);
     client_set_release(&server->clients);
     peer_set_release(&server->peers);
-    server->log.options = server->options;
-    node_free(server->node);
     log_tick(&server->log, true /* all */);
     log_line(&server->log, LOG_INFO, "stopped");
+    server->log.options = server->options;
+    node_free(server->node);
 }
 
 /* --- Startup ---------------------------------------------------------------------------------- */
