@@ -61,7 +61,7 @@ void note_actor(struct world *world, const char *text)
 
 void print_line(struct world *world, const char *format, ...)
 {
-    char text[2048];
+    char text[8192];
     va_list arguments;
 
     if (world->quiet) {

@@ -85,8 +85,7 @@ TEST(a_shorter_period_applies_to_the_current_pause)
                                     "wait 1500\nn1 info ringfort", "page_gc_passes:1"});
     expect_faster((struct scenario){"nodes 2 n=2 r=1 w=2 anti-entropy-interval-ms=60000\n"
                                     "hide replication\nwait 5000\n"
-                                    "n1 set k "
-                                    "v\nwait 1000\nshow replication",
+                                    "n1 set k v\nwait 1000\nshow replication",
                                     "n1 config set anti-entropy-interval-ms 100",
                                     "show clocks\nwait 500", "n1 -> n2"});
 }
