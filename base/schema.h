@@ -54,9 +54,9 @@ struct schema {
 /* -- Declarations. Each field is FIELD_X(number, [type,] member[, limits]), for example
  * FIELD_NUMBER(5, uint8_t, r, .max = 7). A list `x` has its length in `uint32_t x_count`.
  *
- * A field expands to SCHEMA_FIELD(C declaration, table entry). A file that declares the struct
- * defines that macro as its first argument, and a file that uses SCHEMA_DEFINE as the others. The
- * compiler rejects a member of another type, and a number that is used twice. */
+ * A field expands to SCHEMA_FIELD(C declaration, table entry). The user defines that macro as its
+ * first argument for SCHEMA_DECLARE, and as its other arguments for SCHEMA_DEFINE. The compiler
+ * rejects a member of another type, and a number that is used twice. */
 
 /* An integer, a bool or an enum. */
 #define FIELD_NUMBER(number, type, ...)                                                            \
@@ -79,15 +79,20 @@ struct schema {
 #define FIELD_STRINGS(number, ...)                                                                 \
     SCHEMA_MANY(number, struct bytes, SCHEMA_IS_BYTES(), __VA_ARGS__, )
 
-/* Define `const struct schema *tag_schema(void)` for `struct tag`, with the fields that follow.
+/* Declare `struct tag` with the fields that follow. `__extension__` allows one without fields. */
+#define SCHEMA_DECLARE(tag, check, ...)                                                            \
+    __extension__ struct tag {                                                                     \
+        __VA_ARGS__                                                                                \
+    };
+/* Define the static function `tag_schema` for `struct tag`, with the fields that follow.
  * `check` is an expression that tells whether the decoded `struct tag *it` is acceptable. */
-#define SCHEMA_DEFINE(linkage, tag, check, ...)                                                    \
+#define SCHEMA_DEFINE(tag, check, ...)                                                             \
     static bool tag##_accept(void *value)                                                          \
     {                                                                                              \
         __attribute__((unused)) struct tag *it = value;                                            \
         return check;                                                                              \
     }                                                                                              \
-    linkage const struct schema *tag##_schema(void)                                                \
+    static const struct schema *tag##_schema(void)                                                 \
     {                                                                                              \
         __attribute__((unused)) typedef struct tag self;                                           \
         static const struct schema_field FIELDS[] = {{0}, __VA_ARGS__};                            \

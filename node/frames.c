@@ -52,7 +52,7 @@ static bool inbox_add(struct node *node, uint16_t member, const struct frame *fr
     return true;
 }
 
-/* -- Control frames. */
+/* -- Control messages. */
 
 /* React to the status in the flags of a PING or PONG. */
 static void on_status(struct node *node, uint16_t member, uint16_t flags)
@@ -83,24 +83,24 @@ static void on_status(struct node *node, uint16_t member, uint16_t flags)
     quorum_set_stopping(env->quorum, member, status.stopping);
 }
 
-static void on_ping(struct node *node, struct connection *connection, const struct frame *frame)
+static void on_ping(struct node *node, struct connection *connection, const struct control *control)
 {
     const uint32_t *events = &node->heartbeat.peers[connection->member].keyspace_events;
     uint32_t before = *events;
 
-    on_status(node, connection->member, frame->flags);
-    heartbeat_on_ping(&node->heartbeat, connection, frame);
+    on_status(node, connection->member, control->flags);
+    heartbeat_on_ping(&node->heartbeat, connection, control);
     if ((before | *events) != 0) {
         clients_set_peer_notify_events(node->clients, heartbeat_keyspace_events(&node->heartbeat));
     }
 }
 
-static void on_pong(struct node *node, struct connection *connection, const struct frame *frame)
+static void on_pong(struct node *node, struct connection *connection, const struct control *control)
 {
     bool is_first = node->links.peers[connection->member].acked_ns == 0;
 
-    on_status(node, connection->member, frame->flags);
-    heartbeat_on_pong(&node->heartbeat, connection, frame);
+    on_status(node, connection->member, control->flags);
+    heartbeat_on_pong(&node->heartbeat, connection, control);
     if (node->env.state == NODE_STOPPING) {
         link_tick_soon(&node->links); /* The shutdown may have waited only for this answer. */
     }
@@ -109,89 +109,65 @@ static void on_pong(struct node *node, struct connection *connection, const stru
     }
 }
 
-/* Return false if the frame is malformed. */
-static bool on_control_frame(struct node *node, struct connection *connection,
-                             const struct frame *frame)
+/* The frame is one of a newer version, or belongs to the handshake. */
+static void on_unsupported(struct node *node, struct connection *connection,
+                           const struct control *control)
 {
-    uint16_t member = connection->member;
-
-    switch (frame->type) {
-    case WIRE_PING:
-        on_ping(node, connection, frame);
-        return true;
-    case WIRE_PONG:
-        on_pong(node, connection, frame);
-        return true;
-    case WIRE_BOOTSTRAP:
-        bootstrap_on_frame(&node->bootstrap, connection, frame->body);
-        return true;
-    case WIRE_REMOVED: /* on_member_frame() handles a well-formed one. */
-        return false;
-    case WIRE_ROLLBACK:
-        peer_record_on_rollback(&node->records, member, frame->body);
-        return true;
-    case WIRE_DUPLICATE:
-        duplicate_on_notice(&node->duplicates, member, frame);
-        return true;
-    case WIRE_CONFIGURATION:
-        if (frame->body.size > 0) {
-            return topology_learn(&node->topology, frame->body);
-        }
-        topology_send(&node->topology, connection);
-        return true;
-    case WIRE_PAXOS:
-        return paxos_on_frame(&node->paxos, member, frame->body);
-    case WIRE_GOSSIP_STATE:
-        return liveness_on_state(&node->liveness, connection, frame);
-    case WIRE_PUBLISH:
-        return pubsub_bus_on_message(&node->bus, connection, frame);
-    case WIRE_PUBLISH_CHUNK:
-        return pubsub_bus_on_chunk(&node->bus, connection, frame);
-    case WIRE_PUBLISH_ACK:
-        pubsub_bus_on_ack(&node->bus, member, frame->request);
-        return true;
-    case WIRE_SUBSCRIBERS:
-        return subscriber_count_on_frame(&node->subscribers, connection, frame);
-    case WIRE_ACTIVITY:
-        return activity_query_on_frame(&node->activity, connection, frame);
-    case WIRE_USERS:
-        return user_sync_on_frame(&node->user_sync, connection, frame);
-    case WIRE_UNSUPPORTED:
-        peer_query_on_response(&node->queries, connection, frame->request, (struct bytes){NULL, 0});
-        return true;
-    default: /* A frame of a newer version. */
-        link_send_request(&node->links, connection, WIRE_UNSUPPORTED, frame->request,
-                          (struct bytes){NULL, 0});
-        return true;
-    }
+    link_send_control(&node->links, connection,
+                      (struct control){.type = WIRE_UNSUPPORTED, .request = control->request});
 }
 
-/* Handle a frame on an established connection. Return false if no more frames may be read. */
-static bool on_member_frame(struct node *node, struct connection *connection,
+static void dispatch(struct node *node, struct connection *connection,
+                     const struct control *control)
+{
+    switch (control->type) {
+#define CONTROL_OF(number, NAME, name, tag, handler, module)                                       \
+    case WIRE_##NAME:                                                                              \
+        handler(module, connection, control);                                                      \
+        return;
+#include "node/peer/control_table.h"
+    }
+    on_unsupported(node, connection, control);
+}
+
+static void on_member_frame(struct node *node, struct connection *connection,
                             const struct frame *frame)
 {
     bool is_message = message_row(frame->type) != NULL;
+    struct control control;
 
     ASSERT(connection->state == CONNECTION_ESTABLISHED);
     if (is_message && inbox_add(node, connection->member, frame)) {
-        return true;
+        return;
     }
     inbox_flush(node, connection->member);
     /* A timestamp far in the future is ignored here, so that PING and PONG still report clocks. */
     if (frame->hlc <= timestamp_limit(node->env.now.wall_ms)) {
         quorum_observe_hlc(node->env.quorum, frame->hlc);
     }
-    if (frame->type == WIRE_REMOVED && removed_on_notice(&node->removed, frame->body)) {
-        return false;
+    if (is_message || wire_get_control(frame, &node->env.step, &control) == ERR_MALFORMED) {
+        link_close_malformed(&node->links, connection, frame->type);
+    } else {
+        dispatch(node, connection, &control);
     }
-    if (is_message || !on_control_frame(node, connection, frame)) {
-        node_env_log(&node->env, LOG_WARNING,
-                     "closed the connection to %s: it sent a malformed message (type %u)",
-                     member_table_name(&node->members, connection->member), frame->type);
+}
+
+/* Handle a frame on a connection that is held, or is in its handshake. */
+static void on_other_frame(struct node *node, struct connection *connection,
+                           const struct frame *frame)
+{
+    struct control control;
+    bool is_valid = wire_get_control(frame, &node->env.step, &control) == OK;
+
+    if (is_valid && control.type == WIRE_REFUSED) {
+        handshake_on_refused(&node->handshake, connection, &control);
+    } else if (is_valid && connection->state == CONNECTION_HELD) {
+        duplicate_on_held_frame(&node->duplicates, connection, &control);
+    } else if (is_valid) {
+        handshake_on_frame(&node->handshake, connection, &control);
+    } else if (connection->state != CONNECTION_HELD) {
         link_close(&node->links, connection);
-        return false;
     }
-    return true;
 }
 
 /* Return false if no more frames may be read; the connection may then have been freed. */
@@ -199,21 +175,12 @@ static bool on_frame(struct node *node, struct connection *connection, const str
 {
     uint64_t id = connection->id;
 
-    if (frame->type == WIRE_REFUSED) {
-        if (connection->state == CONNECTION_ESTABLISHED) {
-            inbox_flush(node, connection->member);
-        }
-        handshake_on_refused(&node->handshake, connection, frame);
-        return false;
+    if (connection->state != CONNECTION_ESTABLISHED) {
+        on_other_frame(node, connection, frame);
+        return link_find(&node->links, id) != NULL;
     }
-    if (connection->state == CONNECTION_HELD) {
-        duplicate_on_held_frame(&node->duplicates, connection, frame);
-    } else if (connection->state != CONNECTION_ESTABLISHED) {
-        handshake_on_frame(&node->handshake, connection, frame);
-    } else if (!on_member_frame(node, connection, frame)) {
-        return false;
-    }
-    return link_find(&node->links, id) != NULL;
+    on_member_frame(node, connection, frame);
+    return frame->type != WIRE_REMOVED && link_find(&node->links, id) != NULL;
 }
 
 /* -- Framing. */

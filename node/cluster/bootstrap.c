@@ -1,7 +1,6 @@
 #include "node/cluster/bootstrap.h"
 
 #include "base/mutant.h"
-#include "base/pack.h"
 #include "quorum/membership.h"
 #include "ring/change.h"
 
@@ -9,15 +8,6 @@
 #include <string.h>
 
 enum { RESEND_MS = 500 }; /* The interval at which WIRE_BOOTSTRAP is repeated on a connection. */
-
-enum field { FIELD_CLUSTER_ID = 1, FIELD_BOOTSTRAP_HASH, FIELD_IDS, FIELD_EPOCHS, FIELD_KEY };
-
-/* The body of WIRE_BOOTSTRAP. The arrays have one entry per member. */
-struct cluster_info {
-    struct bytes cluster_id, bootstrap_hash, key, *ids;
-    uint64_t *store_epochs;
-    uint32_t ids_count;
-};
 
 static void store_phase(struct bootstrap *bootstrap, enum bootstrap_phase phase)
 {
@@ -32,86 +22,45 @@ static void send_cluster(struct bootstrap *bootstrap, struct connection *connect
 {
     const struct identity *identity = bootstrap->identity;
     const struct member_table *members = bootstrap->members;
-    struct buf body;
+    struct control_member *listed =
+        ARENA_ARRAY(&bootstrap->env->step, struct control_member, members->count);
+    const struct control_bootstrap info = {
+        .cluster_id = {identity->cluster_id, sizeof(identity->cluster_id)},
+        .bootstrap_hash = {identity->bootstrap_hash, sizeof(identity->bootstrap_hash)},
+        .members = listed,
+        .members_count = members->count,
+        .token_key = {identity->token_key, sizeof(identity->token_key)},
+    };
 
     ASSERT(identity->phase >= PHASE_STORED);
-    buf_init(&body, SIZE_MAX);
-    pack_map(&body, 5);
-    pack_u64(&body, FIELD_KEY);
-    pack_bin(&body, (struct bytes){identity->token_key, sizeof(identity->token_key)});
-    pack_u64(&body, FIELD_CLUSTER_ID);
-    pack_bin(&body, (struct bytes){identity->cluster_id, sizeof(identity->cluster_id)});
-    pack_u64(&body, FIELD_BOOTSTRAP_HASH);
-    pack_bin(&body, (struct bytes){identity->bootstrap_hash, sizeof(identity->bootstrap_hash)});
-    pack_u64(&body, FIELD_IDS);
-    pack_array(&body, members->count);
     for (uint16_t i = 0; i < members->count; i++) {
-        pack_bin(&body, (struct bytes){members->items[i].id, NODE_ID_SIZE});
+        listed[i].node_id = (struct bytes){members->items[i].id, NODE_ID_SIZE};
+        listed[i].store_epoch =
+            MAX(quorum_store_epoch(bootstrap->env->quorum, i), bootstrap->records->items[i].epoch);
     }
-    pack_u64(&body, FIELD_EPOCHS);
-    pack_array(&body, members->count);
-    for (uint16_t i = 0; i < members->count; i++) {
-        pack_u64(&body, MAX(quorum_store_epoch(bootstrap->env->quorum, i),
-                            bootstrap->records->items[i].epoch));
-    }
-    link_send_frame(bootstrap->links, connection, WIRE_BOOTSTRAP, buf_bytes(&body));
-    buf_release(&body);
+    link_send_control(bootstrap->links, connection,
+                      (struct control){.type = WIRE_BOOTSTRAP, .bootstrap = info});
 }
 
-/* Return false if the body is malformed or describes another cluster. */
-static bool decode_cluster(const struct bootstrap *bootstrap, struct bytes body,
-                           struct cluster_info *info)
+/* Return false if the frame describes another cluster, or cannot be stored. */
+static bool is_own_cluster(const struct bootstrap *bootstrap, const struct control_bootstrap *info)
 {
-    struct arena *arena = &bootstrap->env->step;
-    uint16_t members_count = bootstrap->members->count;
-    struct unpack in = unpack_of(body, arena);
-    uint32_t fields = unpack_map(&in);
-
-    *info = (struct cluster_info){
-        .ids = ARENA_ARRAY(arena, struct bytes, members_count),
-        .store_epochs = arena_alloc_zero(arena, members_count * sizeof(uint64_t)),
-    };
-    for (uint32_t i = 0; i < fields && !in.failed; i++) {
-        uint64_t field = unpack_u64(&in);
-        uint32_t count = 0;
-        if (field == FIELD_CLUSTER_ID) {
-            info->cluster_id = unpack_bin(&in);
-        } else if (field == FIELD_BOOTSTRAP_HASH) {
-            info->bootstrap_hash = unpack_bin(&in);
-        } else if (field == FIELD_KEY) {
-            info->key = unpack_bin(&in);
-        } else if (field == FIELD_IDS || field == FIELD_EPOCHS) {
-            count = unpack_array(&in);
-            in.failed = in.failed || count != members_count;
-        } else {
-            unpack_skip(&in);
-        }
-        for (uint32_t j = 0; j < count && !in.failed; j++) {
-            if (field == FIELD_IDS) {
-                info->ids[j] = unpack_bin(&in);
-                in.failed = in.failed || info->ids[j].size != NODE_ID_SIZE;
-                info->ids_count = j + 1;
-            } else {
-                info->store_epochs[j] = unpack_u64(&in);
-            }
-        }
-    }
-    return unpack_done(&in) && info->cluster_id.size == 16 &&
-           info->key.size == sizeof(bootstrap->identity->token_key) &&
-           info->ids_count == members_count &&
-           info->store_epochs[bootstrap->members->self] < UINT32_MAX &&
+    return info->token_key.size == sizeof(bootstrap->identity->token_key) &&
+           info->members_count == bootstrap->members->count &&
+           info->members[bootstrap->members->self].store_epoch < UINT32_MAX &&
            bytes_equal(info->bootstrap_hash,
                        (struct bytes){bootstrap->identity->bootstrap_hash, 16});
 }
 
 /* Return whether the frame agrees with the ids of the members that have stored the cluster. */
-static bool ids_agree(const struct bootstrap *bootstrap, const struct cluster_info *info,
+static bool ids_agree(const struct bootstrap *bootstrap, const struct control_bootstrap *info,
                       const char *from)
 {
-    ASSERT(info->ids_count == bootstrap->members->count);
+    ASSERT(info->members_count == bootstrap->members->count);
     for (uint16_t i = 0; i < bootstrap->members->count; i++) {
         const struct member_entry *member = &bootstrap->members->items[i];
-        bool differs = member->id_known && memcmp(member->id, info->ids[i].data, NODE_ID_SIZE) != 0;
+        bool differs = member->id_known &&
+                       memcmp(member->id, info->members[i].node_id.data, NODE_ID_SIZE) != 0;
         /* This node's own id may be a provisional one, which the frame corrects. */
         if (differs && member->id_final && i != bootstrap->members->self) {
             return false; /* The sender's configuration has another member with this index. */
@@ -128,16 +77,16 @@ static bool ids_agree(const struct bootstrap *bootstrap, const struct cluster_in
 
 /* The cluster existed before this node's empty data directory did. The node takes its recorded id,
  * and rebuilds unless it is only now joining, or was told to leave before it received any data. */
-static void restore_identity(struct bootstrap *bootstrap, const struct cluster_info *info,
+static void restore_identity(struct bootstrap *bootstrap, const struct control_bootstrap *info,
                              const char *from)
 {
     struct durability *durability = bootstrap->durability;
     uint16_t self = bootstrap->members->self;
-    uint64_t epoch = MAX(info->store_epochs[self], (uint64_t)durability->marker.epoch);
+    uint64_t epoch = MAX(info->members[self].store_epoch, (uint64_t)durability->marker.epoch);
     char reason[256];
 
     ASSERT(bootstrap->identity->phase == PHASE_EMPTY);
-    identity_set_node_id(bootstrap->identity, info->ids[self].data);
+    identity_set_node_id(bootstrap->identity, info->members[self].node_id.data);
     identity_store_node_id(bootstrap->identity);
     if (durability->rebuilding) {
         return; /* The commit marker has already revealed the loss. */
@@ -158,26 +107,26 @@ static void restore_identity(struct bootstrap *bootstrap, const struct cluster_i
 }
 
 void bootstrap_on_frame(struct bootstrap *bootstrap, struct connection *connection,
-                        struct bytes body)
+                        const struct control *control)
 {
     struct identity *identity = bootstrap->identity;
     const char *from = member_table_name(bootstrap->members, connection->member);
     uint16_t self = bootstrap->members->self;
-    struct cluster_info info;
+    const struct control_bootstrap info = control->bootstrap;
 
     ASSERT(connection->state == CONNECTION_ESTABLISHED);
     if (bootstrap->env->state != NODE_BOOTSTRAPPING || identity_has_cluster(identity) ||
-        !decode_cluster(bootstrap, body, &info) || !ids_agree(bootstrap, &info, from)) {
+        !is_own_cluster(bootstrap, &info) || !ids_agree(bootstrap, &info, from)) {
         return;
     }
-    bool id_changes = memcmp(identity->node_id, info.ids[self].data, NODE_ID_SIZE) != 0;
-    identity_adopt_cluster(identity, info.cluster_id.data, info.key.data);
+    bool id_changes = memcmp(identity->node_id, info.members[self].node_id.data, NODE_ID_SIZE) != 0;
+    identity_adopt_cluster(identity, info.cluster_id.data, info.token_key.data);
     for (uint16_t i = 0; i < bootstrap->members->count; i++) {
-        member_table_set_id(bootstrap->members, i, info.ids[i].data);
+        member_table_set_id(bootstrap->members, i, info.members[i].node_id.data);
     }
     /* No member serves before all have stored the cluster. If the sender serves, this node had
      * stored the cluster and has lost it. */
-    if (id_changes || info.store_epochs[self] > 0 ||
+    if (id_changes || info.members[self].store_epoch > 0 ||
         bootstrap->links->peers[connection->member].status.phase == PHASE_SERVING) {
         restore_identity(bootstrap, &info, from);
     }

@@ -36,9 +36,9 @@ struct bootstrap {
 /* Take the next step if its conditions are met. Call this function whenever a member's connection
  * or phase has changed, and on every tick. */
 void bootstrap_step(struct bootstrap *bootstrap);
-/* Handle WIRE_BOOTSTRAP. A malformed or unexpected frame is ignored. All connections are closed if
+/* Handle WIRE_BOOTSTRAP. An unexpected frame is ignored. All connections are closed if
  * the frame changes this node's id. */
 void bootstrap_on_frame(struct bootstrap *bootstrap, struct connection *connection,
-                        struct bytes body);
+                        const struct control *control);
 /* Handle EVENT_DURABLE: announce a phase that has become durable, and continue. */
 void bootstrap_on_durable(struct bootstrap *bootstrap, uint64_t sequence);

@@ -84,7 +84,7 @@ void disk_space_on_stats(struct disk_space_monitor *disk)
     quorum_set_disk_space(env->quorum, disk->members->self, level);
     for (size_t i = 0; i < links->connections_count; i++) {
         if (links->connections[i]->state >= CONNECTION_ESTABLISHED) {
-            link_send_frame(links, links->connections[i], WIRE_PING, (struct bytes){NULL, 0});
+            link_send_control(links, links->connections[i], (struct control){.type = WIRE_PING});
         }
     }
 }

@@ -2,7 +2,7 @@
 
 #include "base/mutant.h"
 #include "config/address.h"
-#include "node/peer/hello.h"
+#include "node/peer/control.h"
 #include "quorum/membership.h"
 
 #include <string.h>
@@ -64,18 +64,20 @@ static void send_hello(struct handshake *handshake, struct connection *connectio
     bool has_cluster = identity->phase >= PHASE_STORED && (connection->member != MEMBER_NONE ||
                                                            handshake->topology->latest.number > 1);
     char cluster_ip[48];
-    struct buf body;
+    struct bytes advertise[ADDRESSES_COUNT];
 
     ASSERT(connection->dialed || connection->state == CONNECTION_GREETED);
     node_env_random(env, connection->nonce, sizeof(connection->nonce));
     own_cluster_ip(handshake, connection->local_ip, cluster_ip);
-    struct hello hello = {
+    struct control_hello hello = {
         .cluster_name = bytes_of(env->options.cluster_name),
         .bootstrap_hash = {identity->bootstrap_hash, sizeof(identity->bootstrap_hash)},
         .cluster_id = {identity->cluster_id, has_cluster ? sizeof(identity->cluster_id) : 0},
         .node_name = bytes_of(env->options.node_name),
         .node_id = {identity->node_id, NODE_ID_SIZE},
         .nonce = {connection->nonce, sizeof(connection->nonce)},
+        .advertise = advertise,
+        .advertise_count = ADDRESSES_COUNT,
         .cluster_ip = bytes_of(cluster_ip),
         .boot = identity->boot,
         .actor = handshake->actor->id,
@@ -92,12 +94,10 @@ static void send_hello(struct handshake *handshake, struct connection *connectio
         .durable = durability_reported_commit(handshake->durability),
     };
     for (enum node_address i = 0; i < ADDRESSES_COUNT; i++) {
-        hello.advertise[i] = bytes_of(node_env_address(env, i));
+        advertise[i] = bytes_of(node_env_address(env, i));
     }
-    buf_init(&body, CONNECTION_HANDSHAKE_FRAME_MAX);
-    hello_encode(&hello, &body);
-    link_send_frame(handshake->links, connection, WIRE_HELLO, buf_bytes(&body));
-    buf_release(&body);
+    link_send_control(handshake->links, connection,
+                      (struct control){.type = WIRE_HELLO, .hello = hello});
 }
 
 void handshake_on_opened(struct handshake *handshake, struct connection *connection)
@@ -128,7 +128,8 @@ static void log_refusal(struct node_env *env, struct refusal_limit *limit, const
 static void refuse(struct handshake *handshake, struct connection *connection, const char *reason)
 {
     log_refusal(handshake->env, &handshake->refusals, connection->address, reason);
-    link_send_frame(handshake->links, connection, WIRE_REFUSED, bytes_of(reason));
+    link_send_control(handshake->links, connection,
+                      (struct control){.type = WIRE_REFUSED, .refused.reason = bytes_of(reason)});
     link_close(handshake->links, connection);
 }
 
@@ -143,17 +144,17 @@ void handshake_on_other_version(struct handshake *handshake, struct connection *
 }
 
 void handshake_on_refused(struct handshake *handshake, struct connection *connection,
-                          const struct frame *frame)
+                          const struct control *control)
 {
     char reason[sizeof(handshake->peers[0].refusal)];
 
-    ASSERT(frame->type == WIRE_REFUSED);
+    ASSERT(control->type == WIRE_REFUSED);
     if (connection->member == MEMBER_NONE) {
         link_close(handshake->links, connection);
         return;
     }
     struct handshake_peer *peer = &handshake->peers[connection->member];
-    copy_text(reason, sizeof(reason), frame->body);
+    copy_text(reason, sizeof(reason), control->refused.reason);
     if (strcmp(peer->refusal, reason) != 0) {
         memcpy(peer->refusal, reason, sizeof(reason));
         node_env_log(handshake->env, LOG_WARNING, "%s refused this node: %s",
@@ -171,7 +172,8 @@ static bool id_is_final(const struct handshake *handshake, uint16_t member)
 }
 
 /* Return why the sender cannot belong to this cluster, or NULL. */
-static const char *cluster_problem(const struct handshake *handshake, const struct hello *hello)
+static const char *cluster_problem(const struct handshake *handshake,
+                                   const struct control_hello *hello)
 {
     const struct identity *identity = handshake->identity;
 
@@ -190,8 +192,8 @@ static const char *cluster_problem(const struct handshake *handshake, const stru
 }
 
 /* Return why the sender cannot be the current member `member`, or NULL. */
-static const char *member_problem(const struct handshake *handshake, const struct hello *hello,
-                                  uint16_t member)
+static const char *member_problem(const struct handshake *handshake,
+                                  const struct control_hello *hello, uint16_t member)
 {
     /* An empty node may have any id, because bootstrap restores the recorded one. */
     bool is_empty = hello->phase == PHASE_EMPTY && hello->cluster_id.size == 0;
@@ -222,7 +224,7 @@ static const char *member_problem(const struct handshake *handshake, const struc
 
 /* Return the index of the current member that sent a HELLO, SENDER_FORMER, or SENDER_UNKNOWN. The
  * name does not suffice, because it may have passed to a new member. */
-static int find_sender(const struct handshake *handshake, const struct hello *hello)
+static int find_sender(const struct handshake *handshake, const struct control_hello *hello)
 {
     const struct member_table *members = handshake->members;
     uint64_t latest = handshake->topology->latest.number;
@@ -242,8 +244,8 @@ static int find_sender(const struct handshake *handshake, const struct hello *he
 
 /* Return why a HELLO is refused, or NULL. `member` is the result of find_sender. */
 static const char *hello_problem(const struct handshake *handshake,
-                                 const struct connection *connection, const struct hello *hello,
-                                 int member)
+                                 const struct connection *connection,
+                                 const struct control_hello *hello, int member)
 {
     const char *problem = cluster_problem(handshake, hello);
 
@@ -274,12 +276,11 @@ static bool is_reverse_dial(const struct handshake *handshake, const struct conn
 static void on_accepted(struct handshake *handshake, struct connection *connection);
 
 static void on_hello(struct handshake *handshake, struct connection *connection,
-                     const struct frame *frame)
+                     const struct control *control)
 {
-    struct hello hello;
+    const struct control_hello hello = control->hello;
 
-    if (connection->state != CONNECTION_OPENED ||
-        !hello_decode(frame->body, &handshake->env->step, &hello)) {
+    if (connection->state != CONNECTION_OPENED) {
         link_close(handshake->links, connection);
         return;
     }
@@ -297,9 +298,10 @@ static void on_hello(struct handshake *handshake, struct connection *connection,
         link_close(handshake->links, connection);
         return;
     }
-    connection_greet(connection, member, frame->body);
+    connection_greet(connection, member, control);
     if (connection->dialed) {
-        link_send_frame(handshake->links, connection, WIRE_ACCEPT, hello.nonce);
+        link_send_control(handshake->links, connection,
+                          (struct control){.type = WIRE_ACCEPT, .accept.nonce = hello.nonce});
         on_accepted(handshake, connection);
     } else {
         send_hello(handshake, connection);
@@ -309,7 +311,7 @@ static void on_hello(struct handshake *handshake, struct connection *connection,
 /* -- Admission. */
 
 static void record_hello(struct handshake *handshake, const struct connection *connection,
-                         const struct hello *hello)
+                         const struct control_hello *hello)
 {
     struct handshake_peer *peer = &handshake->peers[connection->member];
 
@@ -331,13 +333,13 @@ static void record_hello(struct handshake *handshake, const struct connection *c
 
 /* Check a unique, current member for a rollback, and establish its connection. */
 static void establish(struct handshake *handshake, struct connection *connection,
-                      const struct hello *hello)
+                      const struct control_hello *hello)
 {
     struct node_env *env = handshake->env;
     struct links *links = handshake->links;
     uint16_t member = connection->member;
     bool is_empty = hello->phase == PHASE_EMPTY;
-    const struct peer_record claimed = {.epoch = (uint32_t)hello->store_epoch,
+    const struct peer_record claimed = {.epoch = hello->store_epoch,
                                         .boot = hello->boot,
                                         .run_id = hello->run_id,
                                         .commit = hello->recovered};
@@ -358,7 +360,7 @@ static void establish(struct handshake *handshake, struct connection *connection
         quorum_on_store_epoch(env->quorum, env->now, member, claimed.epoch);
         node_env_mark(env, DIRTY_PROPOSAL); /* The configuration must record the store epoch. */
     }
-    link_establish(links, connection, (enum bootstrap_phase)hello->phase);
+    link_establish(links, connection, hello->phase);
     node_env_log(env, LOG_INFO, "connected with %s at %s",
                  member_table_name(handshake->members, member), connection->address);
     if (hello->configuration < handshake->topology->latest.number) {
@@ -376,10 +378,11 @@ static void on_accepted(struct handshake *handshake, struct connection *connecti
     struct arena *arena = &handshake->env->step;
     /* The connection's copy of the HELLO is freed before this function is done with the fields. */
     struct bytes body = arena_copy_bytes(arena, buf_bytes(&connection->hello));
-    struct hello hello;
+    struct control control = {.type = WIRE_HELLO};
 
-    bool is_valid = hello_decode(body, arena, &hello);
-    ASSERT(is_valid); /* on_hello has decoded the same bytes. */
+    bool is_valid = control_decode(body, arena, &control);
+    ASSERT(is_valid); /* The bytes encode a HELLO that was valid. */
+    const struct control_hello hello = control.hello;
     /* The configuration may have changed since then. */
     int index = find_sender(handshake, &hello);
     if (index == SENDER_FORMER && cluster_problem(handshake, &hello) == NULL) {
@@ -399,13 +402,14 @@ static void on_accepted(struct handshake *handshake, struct connection *connecti
 }
 
 void handshake_on_frame(struct handshake *handshake, struct connection *connection,
-                        const struct frame *frame)
+                        const struct control *control)
 {
     ASSERT(connection->state < CONNECTION_ESTABLISHED);
-    if (frame->type == WIRE_HELLO) {
-        on_hello(handshake, connection, frame);
-    } else if (frame->type == WIRE_ACCEPT && connection->state == CONNECTION_GREETED &&
-               bytes_equal(frame->body, (struct bytes){connection->nonce, HELLO_NONCE_SIZE})) {
+    if (control->type == WIRE_HELLO) {
+        on_hello(handshake, connection, control);
+    } else if (control->type == WIRE_ACCEPT && connection->state == CONNECTION_GREETED &&
+               bytes_equal(control->accept.nonce,
+                           (struct bytes){connection->nonce, HELLO_NONCE_SIZE})) {
         on_accepted(handshake, connection);
     } else {
         link_close(handshake->links, connection);

@@ -57,13 +57,13 @@ void handshake_on_opened(struct handshake *handshake, struct connection *connect
 /* Handle a frame on a connection that is not established yet. The connection is closed if the
  * frame is unexpected or the peer is refused. */
 void handshake_on_frame(struct handshake *handshake, struct connection *connection,
-                        const struct frame *frame);
+                        const struct control *control);
 /* Refuse and close a connection whose HELLO has another version of the protocol. */
 void handshake_on_other_version(struct handshake *handshake, struct connection *connection,
                                 unsigned version);
 /* Handle WIRE_REFUSED in any state: log the reason once, and close the connection. */
 void handshake_on_refused(struct handshake *handshake, struct connection *connection,
-                          const struct frame *frame);
+                          const struct control *control);
 /* Forget the last handshake of a member whose index passes to a new member. */
 void handshake_forget_member(struct handshake *handshake, uint16_t member);
 /* Write the IP address of a member's cluster-mode listener, or "" if it is unknown. The member may

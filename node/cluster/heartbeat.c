@@ -1,71 +1,42 @@
 #include "node/cluster/heartbeat.h"
 
-#include "base/pack.h"
 #include "quorum/membership.h"
 
 enum { PING_INTERVAL_MAX_MS = 1000 };
-
-enum ping_field {
-    PING_COMMIT = 1,
-    PING_STORED = 2,
-    PING_REPORTS = 3,
-    PING_EVENTS = 4,
-    PING_USED_MB = 5,
-    PING_AVAILABLE_MB = 6, /* Absent if the sender cannot know. */
-    PING_ACTOR_GC = 7,
-    PING_TRANSFER_ETA_S = 8,
-    PING_BACKUP_MS = 9,
-};
-
-enum pong_field {
-    PONG_ESTABLISHED_RUNS = 2,
-    PONG_WALL_MS = 3,
-    PONG_HELD_RUNS = 4,
-    PONG_MONOTONIC_NS = 5,
-};
-
-static void pack_field(struct buf *out, uint64_t key, uint64_t value)
-{
-    pack_u64(out, key);
-    pack_u64(out, value);
-}
 
 /* -- Sending. */
 
 void heartbeat_ping(struct heartbeat *heartbeat, struct connection *connection)
 {
-    uint32_t events = heartbeat->env->options.notify_events;
     uint64_t available = capacity_available_bytes(heartbeat->capacity, heartbeat->members->self);
-    uint64_t backup_ms = last_backup_wall_ms(heartbeat->last_backup);
-    bool has_capacity = available != UINT64_MAX;
-    bool has_progress = heartbeat->topology->latest.number > 1;
-    struct buf body;
+    struct control_capacity capacity;
+    struct control_progress progress;
+    struct control_ping ping = {
+        .has_report = true,
+        .commit = durability_reported_commit(heartbeat->durability),
+        .keyspace_events = heartbeat->env->options.notify_events,
+        .backup_ms = last_backup_wall_ms(heartbeat->last_backup),
+    };
 
     ASSERT(connection->state >= CONNECTION_ESTABLISHED);
-    buf_init(&body, SIZE_MAX);
-    pack_map(&body, 1U + (events != 0) + (backup_ms != 0) + (has_capacity ? 2U : 0U) +
-                        (has_progress ? 4U : 0U));
-    pack_field(&body, PING_COMMIT, durability_reported_commit(heartbeat->durability));
-    if (events != 0) {
-        pack_field(&body, PING_EVENTS, events);
+    if (available != UINT64_MAX) {
+        capacity =
+            (struct control_capacity){.used_mb = capacity_used_bytes(heartbeat->capacity) >> 20,
+                                      .available_mb = available >> 20};
+        ping.capacity = &capacity;
     }
-    if (backup_ms != 0) {
-        pack_field(&body, PING_BACKUP_MS, backup_ms);
+    if (heartbeat->topology->latest.number > 1) {
+        progress = (struct control_progress){
+            .stored = heartbeat->topology->stored,
+            .reports = buf_bytes(&heartbeat->progress->own_reports),
+            .actor_gc = actor_gc_state(heartbeat->actor_gc),
+            .transfer_eta_s = quorum_transfers_eta_s(heartbeat->env->quorum),
+        };
+        ping.progress = &progress;
     }
-    if (has_capacity) {
-        pack_field(&body, PING_USED_MB, capacity_used_bytes(heartbeat->capacity) >> 20);
-        pack_field(&body, PING_AVAILABLE_MB, available >> 20);
-    }
-    if (has_progress) {
-        pack_field(&body, PING_STORED, heartbeat->topology->stored);
-        pack_u64(&body, PING_REPORTS);
-        pack_bin(&body, buf_bytes(&heartbeat->progress->own_reports));
-        pack_field(&body, PING_ACTOR_GC, actor_gc_state(heartbeat->actor_gc));
-        pack_field(&body, PING_TRANSFER_ETA_S, quorum_transfers_eta_s(heartbeat->env->quorum));
-    }
-    link_send_request(heartbeat->links, connection, WIRE_PING, heartbeat->env->now.ns,
-                      buf_bytes(&body));
-    buf_release(&body);
+    link_send_control(
+        heartbeat->links, connection,
+        (struct control){.type = WIRE_PING, .request = heartbeat->env->now.ns, .ping = ping});
 }
 
 void heartbeat_ping_all(struct heartbeat *heartbeat)
@@ -106,99 +77,67 @@ void heartbeat_announce_changes(struct heartbeat *heartbeat)
 
 static void send_pong(struct heartbeat *heartbeat, struct connection *connection, uint64_t request)
 {
-    struct buf body;
+    struct control_pong pong = {.wall_ms = heartbeat->clock_skew->own_ms,
+                                .monotonic_ns = heartbeat->env->now.ns};
 
-    buf_init(&body, SIZE_MAX);
-    pack_map(&body, 4);
-    pack_field(&body, PONG_WALL_MS, (uint64_t)heartbeat->clock_skew->own_ms);
-    pack_field(&body, PONG_MONOTONIC_NS, heartbeat->env->now.ns);
-    pack_u64(&body, PONG_ESTABLISHED_RUNS);
-    duplicate_put_runs(heartbeat->duplicates, CONNECTION_ESTABLISHED, &body);
-    pack_u64(&body, PONG_HELD_RUNS);
-    duplicate_put_runs(heartbeat->duplicates, CONNECTION_HELD, &body);
-    link_send_request(heartbeat->links, connection, WIRE_PONG, request, buf_bytes(&body));
-    buf_release(&body);
+    pong.established =
+        duplicate_list_runs(heartbeat->duplicates, CONNECTION_ESTABLISHED, &pong.established_count);
+    pong.held = duplicate_list_runs(heartbeat->duplicates, CONNECTION_HELD, &pong.held_count);
+    link_send_control(heartbeat->links, connection,
+                      (struct control){.type = WIRE_PONG, .request = request, .pong = pong});
 }
 
 /* -- Receiving. */
 
-void heartbeat_on_ping(struct heartbeat *heartbeat, struct connection *connection,
-                       const struct frame *frame)
+static void on_report(struct heartbeat *heartbeat, uint16_t member, const struct control_ping *ping)
 {
-    struct unpack in = unpack_of(frame->body, &heartbeat->env->step);
-    uint32_t fields = frame->body.size > 0 ? unpack_map(&in) : 0;
-    uint64_t values[PING_BACKUP_MS + 1] = {[PING_AVAILABLE_MB] = UINT64_MAX >> 20};
-    uint16_t member = connection->member;
+    const struct control_capacity unknown = {.available_mb = UINT64_MAX};
+    const struct control_capacity *capacity = ping->capacity != NULL ? ping->capacity : &unknown;
 
-    ASSERT(frame->type == WIRE_PING);
+    peer_record_on_commit(heartbeat->records, member, ping->commit);
+    (void)last_backup_learn(heartbeat->last_backup, ping->backup_ms);
+    if (ping->progress != NULL) {
+        progress_on_stored(heartbeat->progress, member, ping->progress->stored);
+        progress_on_reports(heartbeat->progress, member, ping->progress->reports);
+        actor_gc_on_state(heartbeat->actor_gc, member, ping->progress->actor_gc);
+        progress_on_eta(heartbeat->progress, member, ping->progress->transfer_eta_s);
+    }
+    heartbeat->peers[member].keyspace_events = ping->keyspace_events;
+    capacity_on_report(heartbeat->capacity, member, capacity->used_mb, capacity->available_mb);
+}
+
+void heartbeat_on_ping(struct heartbeat *heartbeat, struct connection *connection,
+                       const struct control *control)
+{
+    ASSERT(control->type == WIRE_PING);
     ASSERT(connection->state == CONNECTION_ESTABLISHED);
-    for (uint32_t i = 0; i < fields && !in.failed; i++) {
-        uint64_t field = unpack_u64(&in);
-        struct bytes reports = {NULL, 0};
-        if (field == PING_REPORTS) {
-            reports = unpack_bin(&in);
-        } else if (field >= PING_COMMIT && field < ARRAY_COUNT(values)) {
-            values[field] = unpack_u64(&in);
-        } else {
-            unpack_skip(&in);
-        }
-        if (in.failed) {
-            break;
-        }
-        if (field == PING_COMMIT) {
-            peer_record_on_commit(heartbeat->records, member, values[field]);
-        } else if (field == PING_STORED) {
-            progress_on_stored(heartbeat->progress, member, values[field]);
-        } else if (field == PING_REPORTS) {
-            progress_on_reports(heartbeat->progress, member, reports);
-        } else if (field == PING_ACTOR_GC) {
-            actor_gc_on_state(heartbeat->actor_gc, member, values[field]);
-        } else if (field == PING_TRANSFER_ETA_S) {
-            progress_on_eta(heartbeat->progress, member, values[field]);
-        } else if (field == PING_BACKUP_MS) {
-            (void)last_backup_learn(heartbeat->last_backup, values[field]);
-        }
+    if (control->ping.has_report) {
+        on_report(heartbeat, connection->member, &control->ping);
     }
-    /* An empty PING only carries the flags. In any other, an absent field has its default value. */
-    if (fields > 0 && !in.failed) {
-        heartbeat->peers[member].keyspace_events = (uint32_t)values[PING_EVENTS];
-        capacity_on_report(heartbeat->capacity, member, values[PING_USED_MB],
-                           values[PING_AVAILABLE_MB]);
-    }
-    send_pong(heartbeat, connection, frame->request);
+    send_pong(heartbeat, connection, control->request);
 }
 
 void heartbeat_on_pong(struct heartbeat *heartbeat, struct connection *connection,
-                       const struct frame *frame)
+                       const struct control *control)
 {
+    const struct control_pong *pong = &control->pong;
     struct node_env *env = heartbeat->env;
-    struct unpack in = unpack_of(frame->body, &env->step);
-    uint32_t fields = frame->body.size > 0 ? unpack_map(&in) : 0;
-    uint64_t sent_ns = MIN(frame->request, env->now.ns);
+    uint64_t sent_ns = MIN(control->request, env->now.ns);
     uint16_t member = connection->member;
 
-    ASSERT(frame->type == WIRE_PONG);
+    ASSERT(control->type == WIRE_PONG);
     link_on_pong(heartbeat->links, member, sent_ns);
     duplicate_on_pong(heartbeat->duplicates, connection, sent_ns);
-    for (uint32_t i = 0; i < fields && !in.failed; i++) {
-        uint64_t field = unpack_u64(&in);
-        if (field == PONG_WALL_MS) {
-            uint64_t wall_ms = unpack_u64(&in);
-            if (!in.failed && wall_ms <= INT64_MAX / 4) {
-                clock_skew_on_pong(heartbeat->clock_skew, member, sent_ns, (int64_t)wall_ms);
-            }
-        } else if (field == PONG_MONOTONIC_NS) {
-            uint64_t clock_ns = unpack_u64(&in);
-            if (!in.failed) {
-                quorum_observe_member_clock(env->quorum, env->now, member, sent_ns, clock_ns);
-            }
-        } else if (field == PONG_ESTABLISHED_RUNS) {
-            duplicate_on_runs(heartbeat->duplicates, CONNECTION_ESTABLISHED, sent_ns, &in);
-        } else if (field == PONG_HELD_RUNS) {
-            duplicate_on_runs(heartbeat->duplicates, CONNECTION_HELD, sent_ns, &in);
-        } else {
-            unpack_skip(&in);
-        }
+    if (pong->wall_ms >= 0 && pong->wall_ms <= INT64_MAX / 4) {
+        clock_skew_on_pong(heartbeat->clock_skew, member, sent_ns, pong->wall_ms);
+    }
+    quorum_observe_member_clock(env->quorum, env->now, member, sent_ns, pong->monotonic_ns);
+    for (uint32_t i = 0; i < pong->established_count; i++) {
+        duplicate_on_run(heartbeat->duplicates, CONNECTION_ESTABLISHED, sent_ns,
+                         &pong->established[i]);
+    }
+    for (uint32_t i = 0; i < pong->held_count; i++) {
+        duplicate_on_run(heartbeat->duplicates, CONNECTION_HELD, sent_ns, &pong->held[i]);
     }
     duplicate_refuse_known(heartbeat->duplicates);
 }

@@ -46,12 +46,12 @@ void heartbeat_ping_all(struct heartbeat *heartbeat);
 void heartbeat_on_tick(struct heartbeat *heartbeat, struct connection *connection);
 /* Send a PING to every connected member if its content has changed. */
 void heartbeat_announce_changes(struct heartbeat *heartbeat);
-/* Pass the fields of a PING to their modules, and answer it. Malformed fields are ignored. */
+/* Pass the fields of a PING to their modules, and answer it. */
 void heartbeat_on_ping(struct heartbeat *heartbeat, struct connection *connection,
-                       const struct frame *frame);
+                       const struct control *control);
 /* Pass the fields of a PONG to their modules. The connection may be held afterward. */
 void heartbeat_on_pong(struct heartbeat *heartbeat, struct connection *connection,
-                       const struct frame *frame);
+                       const struct control *control);
 /* Discard what the PINGs of a member have reported, because its index passes to a new member. */
 void heartbeat_forget_member(struct heartbeat *heartbeat, uint16_t member);
 /* Return the union of the live peers' notify-keyspace-events, which this node must publish too. */

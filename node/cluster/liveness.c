@@ -5,7 +5,6 @@
 #include <string.h>
 
 enum {
-    WANTS_REPLY = 1, /* The request number of a WIRE_GOSSIP_STATE that asks for the peer's state. */
     SYNC_PEERS = 16, /* A starting node exchanges the full state with about this many members. */
 };
 
@@ -171,14 +170,16 @@ static void follow_members(struct liveness *liveness)
 
 /* -- Full state exchange over TCP. */
 
-static void send_state(struct liveness *liveness, struct connection *connection, uint64_t request)
+static void send_state(struct liveness *liveness, struct connection *connection, bool wants_reply)
 {
     struct buf body;
 
     ASSERT(connection->state == CONNECTION_ESTABLISHED);
     buf_init(&body, CONFIGURATION_MEMBERS_MAX * RUMOR_SIZE_MAX);
     gossip_put_state(liveness->gossip, &body);
-    link_send_request(liveness->links, connection, WIRE_GOSSIP_STATE, request, buf_bytes(&body));
+    link_send_control(liveness->links, connection,
+                      (struct control){.type = WIRE_GOSSIP_STATE,
+                                       .gossip_state = {buf_bytes(&body), wants_reply}});
     buf_release(&body);
 }
 
@@ -196,7 +197,7 @@ static void sync_with_random_member(struct liveness *liveness)
     }
     ASSERT((chosen != NULL) == (seen > 0));
     if (chosen != NULL) {
-        send_state(liveness, chosen, WANTS_REPLY);
+        send_state(liveness, chosen, true /* wants_reply */);
     }
     liveness->sync_at_ns = node_env_after_ns(env, env->options.gossip_push_pull_ms);
 }
@@ -230,24 +231,23 @@ void liveness_on_established(struct liveness *liveness, struct connection *conne
 
     if (liveness->gossip != NULL && connection->dialed &&
         ((unsigned)members->self + connection->member) % stride == 0) {
-        send_state(liveness, connection, WANTS_REPLY);
+        send_state(liveness, connection, true /* wants_reply */);
     }
 }
 
-bool liveness_on_state(struct liveness *liveness, struct connection *connection,
-                       const struct frame *frame)
+void liveness_on_state(struct liveness *liveness, struct connection *connection,
+                       const struct control *control)
 {
-    ASSERT(frame->type == WIRE_GOSSIP_STATE);
+    ASSERT(control->type == WIRE_GOSSIP_STATE);
     if (liveness->gossip == NULL) {
-        return true;
+        return;
     }
-    if (gossip_on_state(liveness->gossip, liveness->env->now.ns, frame->body) != OK) {
-        return false;
+    if (gossip_on_state(liveness->gossip, liveness->env->now.ns, control->gossip_state.rumors) !=
+        OK) {
+        link_close_malformed(liveness->links, connection, control->type);
+    } else if (control->gossip_state.wants_reply) {
+        send_state(liveness, connection, false /* wants_reply */);
     }
-    if (frame->request == WANTS_REPLY) {
-        send_state(liveness, connection, 0);
-    }
-    return true;
 }
 
 /* -- Datagrams and shutdown. */

@@ -34,9 +34,9 @@ void liveness_forget_member(struct liveness *liveness, uint16_t member);
 /* Exchange the full state on a new connection that this node has dialed. In a large cluster only
  * about 16 of a node's connections do so. */
 void liveness_on_established(struct liveness *liveness, struct connection *connection);
-/* Handle WIRE_GOSSIP_STATE. Return false if the frame is malformed. */
-MUST_CHECK bool liveness_on_state(struct liveness *liveness, struct connection *connection,
-                                  const struct frame *frame);
+/* Handle WIRE_GOSSIP_STATE. Malformed rumors close the connection. */
+void liveness_on_state(struct liveness *liveness, struct connection *connection,
+                       const struct control *control);
 /* Handle a UDP datagram from `address`. Return false if gossip has not started. */
 bool liveness_on_datagram(struct liveness *liveness, const char *address, struct bytes datagram);
 /* Announce a graceful shutdown. */

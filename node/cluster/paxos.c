@@ -1,6 +1,5 @@
 #include "node/cluster/paxos.h"
 
-#include "base/pack.h"
 #include "quorum/membership.h"
 
 #include <string.h>
@@ -8,16 +7,6 @@
 enum {
     BALLOT_TIMEOUT_MS = 1000,
     PREEMPTED_BACKOFF_MS = 300, /* The maximum of the random delay after a higher ballot. */
-};
-
-enum vote_field {
-    VOTE_KIND = 1,
-    VOTE_NUMBER,
-    VOTE_ROUND,
-    VOTE_RUN_ID,
-    VOTE_ACCEPTED_ROUND,
-    VOTE_ACCEPTED_RUN_ID,
-    VOTE_VALUE,
 };
 
 static void on_message(struct paxos *paxos, uint16_t from, const struct paxos_message *message);
@@ -38,7 +27,7 @@ void paxos_init(struct paxos *paxos)
 void paxos_release(struct paxos *paxos)
 {
     for (size_t i = 0; i < paxos->replies_count; i++) {
-        buf_release(&paxos->replies[i].body);
+        buf_release(&paxos->replies[i].value);
     }
     voter_release(&paxos->acceptor);
     proposal_release(&paxos->proposal);
@@ -67,63 +56,17 @@ void paxos_on_configuration(struct paxos *paxos)
 
 /* -- Messages. */
 
-static void encode(struct buf *body, const struct paxos_message *message)
-{
-    const uint64_t numbers[] = {(uint64_t)message->kind, message->number,
-                                message->ballot.round,   message->ballot.run_id,
-                                message->accepted.round, message->accepted.run_id};
-
-    ASSERT(message->kind < PAXOS_END);
-    pack_map(body, ARRAY_COUNT(numbers) + 1);
-    for (unsigned i = 0; i < ARRAY_COUNT(numbers); i++) {
-        pack_u64(body, VOTE_KIND + i);
-        pack_u64(body, numbers[i]);
-    }
-    pack_u64(body, VOTE_VALUE);
-    pack_bin(body, message->value);
-}
-
-static bool decode(struct paxos *paxos, struct bytes body, struct paxos_message *message)
-{
-    struct unpack in = unpack_of(body, &paxos->env->step);
-    uint32_t fields = unpack_map(&in);
-    uint64_t numbers[VOTE_VALUE] = {0};
-
-    *message = (struct paxos_message){0};
-    for (uint32_t i = 0; i < fields && !in.failed; i++) {
-        uint64_t field = unpack_u64(&in);
-        if (field >= VOTE_KIND && field < VOTE_VALUE) {
-            numbers[field] = unpack_u64(&in);
-        } else if (field == VOTE_VALUE) {
-            message->value = unpack_bin(&in);
-        } else {
-            unpack_skip(&in);
-        }
-    }
-    message->kind = (enum paxos_kind)numbers[VOTE_KIND];
-    message->number = numbers[VOTE_NUMBER];
-    message->ballot = (struct ballot){numbers[VOTE_ROUND], numbers[VOTE_RUN_ID]};
-    message->accepted =
-        (struct ballot){numbers[VOTE_ACCEPTED_ROUND], numbers[VOTE_ACCEPTED_RUN_ID]};
-    return unpack_done(&in) && numbers[VOTE_KIND] >= PAXOS_PREPARE &&
-           numbers[VOTE_KIND] < PAXOS_END && message->ballot.round > 0 &&
-           (message->kind != PAXOS_ACCEPT || message->value.size > 0);
-}
-
 /* A message to this node is handled at once. A message to a disconnected member is dropped. */
 static void send_to(struct paxos *paxos, uint16_t to, const struct paxos_message *message)
 {
     struct connection *connection = paxos->links->peers[to].connection;
-    struct buf body;
 
     ASSERT(to < paxos->members->count);
     if (to == paxos->members->self) {
         on_message(paxos, to, message);
     } else if (connection != NULL) {
-        buf_init(&body, SIZE_MAX);
-        encode(&body, message);
-        link_send_frame(paxos->links, connection, WIRE_PAXOS, buf_bytes(&body));
-        buf_release(&body);
+        link_send_control(paxos->links, connection,
+                          (struct control){.type = WIRE_PAXOS, .paxos = *message});
     }
 }
 
@@ -179,26 +122,24 @@ static void on_request(struct paxos *paxos, uint16_t from, const struct paxos_me
         struct paxos_reply *deferred = &paxos->replies[paxos->replies_count++];
         deferred->sequence = paxos->acceptor_sequence;
         deferred->to = from;
-        buf_init(&deferred->body, SIZE_MAX);
-        encode(&deferred->body, &reply);
+        deferred->message = reply;
+        buf_init(&deferred->value, SIZE_MAX);
+        buf_put_bytes(&deferred->value, reply.value);
     }
     paxos_on_durable(paxos, paxos->durability->durable);
 }
 
 void paxos_on_durable(struct paxos *paxos, uint64_t sequence)
 {
-    struct paxos_message reply;
-
     ASSERT(sequence <= paxos->durability->durable);
     while (paxos->replies_count > 0 && paxos->replies[0].sequence <= sequence) {
         struct paxos_reply first = paxos->replies[0];
         paxos->replies_count--;
         memmove(paxos->replies, paxos->replies + 1,
                 paxos->replies_count * sizeof(paxos->replies[0]));
-        if (decode(paxos, buf_bytes(&first.body), &reply)) {
-            send_to(paxos, first.to, &reply);
-        }
-        buf_release(&first.body);
+        first.message.value = buf_bytes(&first.value);
+        send_to(paxos, first.to, &first.message);
+        buf_release(&first.value);
     }
 }
 
@@ -283,14 +224,9 @@ static void on_message(struct paxos *paxos, uint16_t from, const struct paxos_me
     }
 }
 
-bool paxos_on_frame(struct paxos *paxos, uint16_t from, struct bytes body)
+void paxos_on_frame(struct paxos *paxos, struct connection *connection,
+                    const struct control *control)
 {
-    struct paxos_message message;
-
-    ASSERT(member_table_is_peer(paxos->members, from));
-    if (!decode(paxos, body, &message)) {
-        return false;
-    }
-    on_message(paxos, from, &message);
-    return true;
+    ASSERT(member_table_is_peer(paxos->members, connection->member));
+    on_message(paxos, connection->member, &control->paxos);
 }

@@ -19,7 +19,8 @@ enum { PAXOS_REPLIES_MAX = 64 }; /* Further replies are dropped, and their propo
 struct paxos_reply {
     uint64_t sequence;
     uint16_t to;
-    struct buf body;
+    struct paxos_message message;
+    struct buf value; /* A copy of the message's. */
 };
 
 struct paxos {
@@ -56,7 +57,8 @@ void paxos_propose(struct paxos *paxos, const struct configuration *next);
 void paxos_abandon(struct paxos *paxos);
 /* Return whether this node has a ballot that is neither decided nor abandoned. */
 bool paxos_is_proposing(const struct paxos *paxos);
-/* Handle the body of a WIRE_PAXOS from a member. Return false if it is malformed. */
-MUST_CHECK bool paxos_on_frame(struct paxos *paxos, uint16_t from, struct bytes body);
+/* Handle WIRE_PAXOS. */
+void paxos_on_frame(struct paxos *paxos, struct connection *connection,
+                    const struct control *control);
 /* Handle EVENT_DURABLE: send the replies that have waited for it. */
 void paxos_on_durable(struct paxos *paxos, uint64_t sequence);

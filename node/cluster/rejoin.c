@@ -79,7 +79,7 @@ static bool may_rejoin(const struct rejoin *rejoin)
     return rejoin->topology->latest.number == 1 && (is_empty(rejoin) || is_new);
 }
 
-bool rejoin_is_candidate(const struct rejoin *rejoin, const struct hello *hello)
+bool rejoin_is_candidate(const struct rejoin *rejoin, const struct control_hello *hello)
 {
     const struct options *options = &rejoin->env->options;
 
@@ -102,7 +102,7 @@ static bool is_reachable(const char *client_address, const char *remote_address)
            (!address_is_loopback(client_host) || address_is_loopback(remote_host));
 }
 
-void rejoin_on_authenticated(struct rejoin *rejoin, const struct hello *hello,
+void rejoin_on_authenticated(struct rejoin *rejoin, const struct control_hello *hello,
                              const char *remote_address)
 {
     struct bytes client = hello->advertise[ADDRESS_CLIENT];

@@ -17,7 +17,7 @@
 
 #include "node/cluster/topology.h"
 #include "node/identity/durability_check.h"
-#include "node/peer/hello.h"
+#include "node/peer/control.h"
 
 /* The caller sets the first six fields and zeroes the rest. */
 struct rejoin {
@@ -41,8 +41,8 @@ bool rejoin_is_listening(const struct rejoin *rejoin);
 /* Extend the wait, once, if a datagram is an authentic gossip message. */
 void rejoin_on_datagram(struct rejoin *rejoin, struct bytes datagram);
 /* Return whether a HELLO that would be refused may come from this node's former cluster. */
-bool rejoin_is_candidate(const struct rejoin *rejoin, const struct hello *hello);
+bool rejoin_is_candidate(const struct rejoin *rejoin, const struct control_hello *hello);
 /* The sender of such a HELLO has authenticated from `remote_address`. Emit EFFECT_REJOIN, or stop
  * with a fatal error if this node holds data or cannot reach the sender's client port. */
-void rejoin_on_authenticated(struct rejoin *rejoin, const struct hello *hello,
+void rejoin_on_authenticated(struct rejoin *rejoin, const struct control_hello *hello,
                              const char *remote_address);

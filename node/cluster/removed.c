@@ -11,9 +11,10 @@ void removed_notify(struct removed *removed, struct connection *connection, stru
     ASSERT(connection->state == CONNECTION_GREETED);
     node_env_log(removed->env, LOG_WARNING, "refused %.*s at %s: it has left the cluster",
                  (int)MIN(name.size, (size_t)63), name.data, connection->address);
-    const char *body = arena_printf(&removed->env->step, "%.*s %s", (int)MIN(name.size, (size_t)63),
-                                    name.data, node_env_address(removed->env, ADDRESS_CLIENT));
-    link_send_frame(removed->links, connection, WIRE_REMOVED, bytes_of(body));
+    link_send_control(removed->links, connection,
+                      (struct control){.type = WIRE_REMOVED,
+                                       .removed = {name, bytes_of(node_env_address(
+                                                             removed->env, ADDRESS_CLIENT))}});
     link_close(removed->links, connection);
 }
 
@@ -57,16 +58,14 @@ void removed_on_expelled(struct removed *removed, struct bytes client_address)
     }
 }
 
-bool removed_on_notice(struct removed *removed, struct bytes body)
+void removed_on_notice(struct removed *removed, struct connection *connection,
+                       const struct control *control)
 {
-    struct bytes name = bytes_of(removed->env->options.node_name);
-    struct reader in = reader_of(body);
-
-    if (!bytes_equal(reader_bytes(&in, name.size), name) || reader_u8(&in) != ' ') {
-        return false;
+    if (bytes_equal(control->removed.name, bytes_of(removed->env->options.node_name))) {
+        removed_on_expelled(removed, control->removed.client_address);
+    } else {
+        link_close_malformed(removed->links, connection, control->type);
     }
-    removed_on_expelled(removed, reader_bytes(&in, reader_left(&in)));
-    return true;
 }
 
 bool removed_should_stop(const struct removed *removed)

@@ -21,10 +21,10 @@ struct removed {
 
 /* Send WIRE_REMOVED to an authenticated former member, and close the connection. */
 void removed_notify(struct removed *removed, struct connection *connection, struct bytes name);
-/* Handle WIRE_REMOVED, whose body is this node's name, a space and the sender's client address. A
- * node that was leaving stops gracefully; for any other node the frame is a fatal error. Return
- * false, and do nothing, if the body is malformed. */
-MUST_CHECK bool removed_on_notice(struct removed *removed, struct bytes body);
+/* Handle WIRE_REMOVED. A node that was leaving stops gracefully; for any other node the frame is a
+ * fatal error. A frame that names another node only closes the connection. */
+void removed_on_notice(struct removed *removed, struct connection *connection,
+                       const struct control *control);
 /* React as removed_on_notice does to the news that this node is no longer a member. */
 void removed_on_expelled(struct removed *removed, struct bytes client_address);
 /* Stop with a fatal error that explains how to rejoin through `client_address`, which may be

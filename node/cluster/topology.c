@@ -309,7 +309,8 @@ void topology_request(struct topology *topology, uint16_t member)
     ASSERT(member < topology->members->count);
     if (connection != NULL && node_env_since_ms(env, topology->requested_ns) >= REQUEST_MS) {
         topology->requested_ns = env->now.ns;
-        link_send_frame(topology->links, connection, WIRE_CONFIGURATION, (struct bytes){NULL, 0});
+        link_send_control(topology->links, connection,
+                          (struct control){.type = WIRE_CONFIGURATION});
     }
 }
 
@@ -522,8 +523,19 @@ void topology_send(struct topology *topology, struct connection *connection)
     ASSERT(connection->state == CONNECTION_ESTABLISHED);
     if (topology->latest.number > 1) {
         ASSERT(topology->encoded.size > 0); /* An empty body would be a request. */
-        link_send_frame(topology->links, connection, WIRE_CONFIGURATION,
-                        buf_bytes(&topology->encoded));
+        link_send_control(topology->links, connection,
+                          (struct control){.type = WIRE_CONFIGURATION,
+                                           .configuration.encoded = buf_bytes(&topology->encoded)});
+    }
+}
+
+void topology_on_frame(struct topology *topology, struct connection *connection,
+                       const struct control *control)
+{
+    if (control->configuration.encoded.size == 0) {
+        topology_send(topology, connection);
+    } else if (!topology_learn(topology, control->configuration.encoded)) {
+        link_close_malformed(topology->links, connection, control->type);
     }
 }
 

@@ -80,6 +80,9 @@ void topology_store(struct topology *topology);
 void topology_on_durable(struct topology *topology, uint64_t sequence);
 /* Send `latest` to a peer, unless it is configuration 1. */
 void topology_send(struct topology *topology, struct connection *connection);
+/* Handle WIRE_CONFIGURATION. The connection is closed if topology_learn fails. */
+void topology_on_frame(struct topology *topology, struct connection *connection,
+                       const struct control *control);
 /* Pass the replica sets of `latest` to the quorum layer. */
 void topology_apply(struct topology *topology);
 /* Record that a majority of its voters has stored `latest`, and apply it if necessary. */

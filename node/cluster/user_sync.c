@@ -120,8 +120,10 @@ enum err user_sync_load(struct user_sync *sync, struct bytes record)
 
 static void send_version(struct user_sync *sync, struct connection *connection, bool with_catalog)
 {
-    link_send_request(sync->links, connection, WIRE_USERS, sync->stored,
-                      with_catalog ? buf_bytes(&sync->catalog) : (struct bytes){NULL, 0});
+    struct bytes catalog = with_catalog ? buf_bytes(&sync->catalog) : (struct bytes){NULL, 0};
+
+    link_send_control(sync->links, connection,
+                      (struct control){.type = WIRE_USERS, .users = {sync->stored, catalog}});
 }
 
 /* A member that is not live may have a full send queue, and gets the catalog when it recovers. */
@@ -216,16 +218,16 @@ void user_sync_on_established(struct user_sync *sync, struct connection *connect
     }
 }
 
-bool user_sync_on_frame(struct user_sync *sync, struct connection *connection,
-                        const struct frame *frame)
+void user_sync_on_frame(struct user_sync *sync, struct connection *connection,
+                        const struct control *control)
 {
-    ASSERT(frame->type == WIRE_USERS);
-    sync->peer_versions[connection->member] = frame->request;
-    if (!learn(sync, frame->body)) {
-        return false;
+    ASSERT(control->type == WIRE_USERS);
+    sync->peer_versions[connection->member] = control->users.stored;
+    if (learn(sync, control->users.catalog)) {
+        finish_shares(sync);
+    } else {
+        link_close_malformed(sync->links, connection, control->type);
     }
-    finish_shares(sync);
-    return true;
 }
 
 void user_sync_on_durable(struct user_sync *sync, uint64_t sequence)

@@ -60,9 +60,9 @@ enum users_state user_sync_state(struct user_sync *sync);
 /* Handle a new connection to a member whose HELLO has reported `version`. */
 void user_sync_on_established(struct user_sync *sync, struct connection *connection,
                               uint64_t version);
-/* Handle WIRE_USERS. Return false if it is malformed. */
-MUST_CHECK bool user_sync_on_frame(struct user_sync *sync, struct connection *connection,
-                                   const struct frame *frame);
+/* Handle WIRE_USERS. A malformed catalog closes the connection. */
+void user_sync_on_frame(struct user_sync *sync, struct connection *connection,
+                        const struct control *control);
 /* Handle EVENT_DURABLE. */
 void user_sync_on_durable(struct user_sync *sync, uint64_t sequence);
 /* Send the catalog to the peers that are behind, and time out pending changes. */

@@ -1,7 +1,6 @@
 #include "node/identity/duplicate.h"
 
 #include "base/mutant.h"
-#include "base/pack.h"
 #include "config/address.h"
 #include "quorum/membership.h"
 
@@ -14,7 +13,6 @@ enum {
     NOTICE_MS = 250,         /* The interval between notices to a held process. */
     NOTICE_VALID_MS = 1500,  /* A process serves nothing for this long after a notice. */
     REBUILD_AFTER_MS = 2000, /* Notices of missed writes for this long start a rebuild. */
-    NOTHING_MISSED = 1,      /* The request number of a notice that requires no rebuild. */
     REPORT_RUNS_MAX = 16,    /* The connections that one PONG covers. */
 };
 
@@ -210,8 +208,9 @@ static void send_notice(struct duplicates *duplicates, struct connection *connec
     bool missed = (recorded->known && recorded->run_id != connection->run_id) ||
                   other_was_admitted(duplicates, connection, SILENT_MS);
     duplicates->ping(duplicates->context, connection);
-    link_send_request(links, connection, WIRE_DUPLICATE, missed ? 0 : NOTHING_MISSED,
-                      bytes_of(address));
+    link_send_control(
+        links, connection,
+        (struct control){.type = WIRE_DUPLICATE, .duplicate = {bytes_of(address), missed}});
 }
 
 static void refuse(struct duplicates *duplicates, struct connection *connection)
@@ -292,13 +291,13 @@ bool duplicate_on_tick(struct duplicates *duplicates, struct connection *connect
 }
 
 void duplicate_on_held_frame(struct duplicates *duplicates, struct connection *connection,
-                             const struct frame *frame)
+                             const struct control *control)
 {
     ASSERT(connection->state == CONNECTION_HELD);
-    if (frame->type == WIRE_PONG) {
-        on_alive(duplicates, connection, MIN(frame->request, duplicates->env->now.ns));
-    } else if (frame->type == WIRE_DUPLICATE) {
-        duplicate_on_notice(duplicates, connection->member, frame);
+    if (control->type == WIRE_PONG) {
+        on_alive(duplicates, connection, MIN(control->request, duplicates->env->now.ns));
+    } else if (control->type == WIRE_DUPLICATE) {
+        duplicate_on_notice(duplicates, connection, control);
     }
 }
 
@@ -328,48 +327,43 @@ static bool is_reported(struct duplicates *duplicates, const struct connection *
     return it != NULL && was_alive_within(duplicates, it, REPORT_MS);
 }
 
-void duplicate_put_runs(struct duplicates *duplicates, enum connection_state state, struct buf *out)
+const struct control_run *duplicate_list_runs(struct duplicates *duplicates,
+                                              enum connection_state state, uint32_t *count)
 {
     const struct links *links = duplicates->links;
-    const struct connection *reported[REPORT_RUNS_MAX];
+    struct control_run *runs =
+        ARENA_ARRAY(&duplicates->env->step, struct control_run, REPORT_RUNS_MAX);
     size_t all = links->connections_count;
     /* A multiplicative hash of the time moves the window evenly over all connections. */
     size_t first = all > REPORT_RUNS_MAX ? (duplicates->env->now.ns * 2654435761U >> 16) % all : 0;
-    uint32_t count = 0;
 
     ASSERT(state >= CONNECTION_ESTABLISHED);
+    *count = 0;
     for (size_t i = 0; i < MIN(all, (size_t)REPORT_RUNS_MAX); i++) {
         const struct connection *connection = links->connections[(first + i) % all];
         if (is_reported(duplicates, connection, state)) {
-            reported[count++] = connection;
+            runs[(*count)++] = (struct control_run){
+                .member = connection->member,
+                .admitted = duplicates->members->items[connection->member].admitted,
+                .run_id = connection->run_id,
+            };
         }
     }
-    pack_array(out, 3 * count);
-    for (uint32_t i = 0; i < count; i++) {
-        pack_u64(out, reported[i]->member);
-        pack_u64(out, duplicates->members->items[reported[i]->member].admitted);
-        pack_u64(out, reported[i]->run_id);
-    }
+    return runs;
 }
 
-void duplicate_on_runs(struct duplicates *duplicates, enum connection_state state, uint64_t sent_ns,
-                       struct unpack *in)
+void duplicate_on_run(struct duplicates *duplicates, enum connection_state state, uint64_t sent_ns,
+                      const struct control_run *run)
 {
     uint64_t alive_ns = sent_ns - MIN(sent_ns, REPORT_MS * 1000000ULL);
-    uint32_t count = unpack_array(in);
 
     ASSERT(state >= CONNECTION_ESTABLISHED);
-    for (uint32_t i = 0; i + 3 <= count && !in->failed; i += 3) {
-        uint64_t member = unpack_u64(in);
-        uint64_t admitted = unpack_u64(in);
-        uint64_t run_id = unpack_u64(in);
-        if (!in->failed && member < duplicates->members->count &&
-            duplicates->members->items[member].admitted == admitted &&
-            member != duplicates->members->self && run_id != 0) {
-            struct sighting *it =
-                record(duplicates, (uint16_t)member, run_id, duplicates->env->now.ns, alive_ns);
-            it->admitted = it->admitted || state == CONNECTION_ESTABLISHED;
-        }
+    if (run->member < duplicates->members->count &&
+        duplicates->members->items[run->member].admitted == run->admitted &&
+        run->member != duplicates->members->self && run->run_id != 0) {
+        struct sighting *it =
+            record(duplicates, run->member, run->run_id, duplicates->env->now.ns, alive_ns);
+        it->admitted = it->admitted || state == CONNECTION_ESTABLISHED;
     }
 }
 
@@ -433,10 +427,13 @@ static void on_missed_writes(struct duplicates *duplicates)
     actor_replace(duplicates->actor);
 }
 
-void duplicate_on_notice(struct duplicates *duplicates, uint16_t member, const struct frame *frame)
+void duplicate_on_notice(struct duplicates *duplicates, struct connection *connection,
+                         const struct control *control)
 {
-    ASSERT(frame->type == WIRE_DUPLICATE);
-    set_other_address(duplicates, frame->body);
+    uint16_t member = connection->member;
+
+    ASSERT(control->type == WIRE_DUPLICATE);
+    set_other_address(duplicates, control->duplicate.address);
     node_env_log(duplicates->env, link_is_refused(duplicates->links) ? LOG_DEBUG : LOG_ERROR,
                  "%s reports that another process runs with this node's name and node id%s%s; "
                  "neither serves until one exits, so stop the copy",
@@ -444,7 +441,7 @@ void duplicate_on_notice(struct duplicates *duplicates, uint16_t member, const s
                  duplicates->other_address[0] != '\0' ? ", at " : "", duplicates->other_address);
     link_set_refused(duplicates->links, member,
                      node_env_after_ns(duplicates->env, NOTICE_VALID_MS));
-    if (frame->request != NOTHING_MISSED) {
+    if (control->duplicate.missed) {
         on_missed_writes(duplicates);
     }
 }

@@ -20,8 +20,6 @@
 
 #include "node/identity/peer_record.h"
 
-struct unpack;
-
 /* What is known about one run id of a member. */
 struct sighting {
     uint64_t run_id;   /* 0 for an unused entry. */
@@ -73,21 +71,22 @@ void duplicate_forget_member(struct duplicates *duplicates, uint16_t member);
 bool duplicate_on_tick(struct duplicates *duplicates, struct connection *connection);
 /* Handle a frame on a held connection. Only PONG and WIRE_DUPLICATE have an effect. */
 void duplicate_on_held_frame(struct duplicates *duplicates, struct connection *connection,
-                             const struct frame *frame);
+                             const struct control *control);
 /* Handle WIRE_DUPLICATE, with which a member refuses this node as a duplicate. */
-void duplicate_on_notice(struct duplicates *duplicates, uint16_t member, const struct frame *frame);
+void duplicate_on_notice(struct duplicates *duplicates, struct connection *connection,
+                         const struct control *control);
 
 /* Record the answer to a PING that was sent at `sent_ns`. The answer shows that the peer's process
  * was alive then, and that the peer does not refuse this node. */
 void duplicate_on_pong(struct duplicates *duplicates, const struct connection *connection,
                        uint64_t sent_ns);
-/* Append an array for a PONG: the member index, `admitted` and run id of each recently alive
- * connection in `state`, which is CONNECTION_ESTABLISHED or CONNECTION_HELD. A node with more than
- * 16 connections considers 16 of them, which vary from call to call. */
-void duplicate_put_runs(struct duplicates *duplicates, enum connection_state state,
-                        struct buf *out);
-/* Read such an array from the answer to a PING that was sent at `sent_ns`. */
-void duplicate_on_runs(struct duplicates *duplicates, enum connection_state state, uint64_t sent_ns,
-                       struct unpack *in);
+/* Return the runs for a PONG, in the step's arena, and set `count`: each recently alive connection
+ * in `state`, which is CONNECTION_ESTABLISHED or CONNECTION_HELD. A node with more than 16
+ * connections considers 16 of them, which vary from call to call. */
+const struct control_run *duplicate_list_runs(struct duplicates *duplicates,
+                                              enum connection_state state, uint32_t *count);
+/* Record such a run from the answer to a PING that was sent at `sent_ns`. */
+void duplicate_on_run(struct duplicates *duplicates, enum connection_state state, uint64_t sent_ns,
+                      const struct control_run *run);
 /* Hold the established connection of every member that is known to have a duplicate. */
 void duplicate_refuse_known(struct duplicates *duplicates);

@@ -2,15 +2,11 @@
 
 #include "base/coverage.h"
 #include "base/mutant.h"
-#include "base/pack.h"
 #include "quorum/membership.h"
 
 #include <stdio.h>
 
 enum { RECORD_FORMAT = 1, RECORD_SIZE = 37, RECORD_ADMITTED_AT = 29, STORE_MS = 2000 };
-
-/* The keys in the body of WIRE_ROLLBACK. */
-enum { ROLLBACK_EPOCH = 1, ROLLBACK_BOOT = 2, ROLLBACK_COMMIT = 3 };
 
 /* -- Storage: 'm' | member index -> format | epoch | boot | run id | commit | admitted. An older
  * version wrote no `admitted`. */
@@ -133,24 +129,17 @@ static void send_rollback(struct peer_records *records, struct connection *conne
                           uint32_t epoch)
 {
     const struct peer_record *record = &records->items[connection->member];
-    struct buf body;
+    const struct control_rollback rollback = {
+        .store_epoch = MAX(record->epoch, epoch), .boot = record->boot, .commit = record->commit};
 
     ASSERT(record->known);
-    buf_init(&body, 64);
-    pack_map(&body, 3);
-    pack_u64(&body, ROLLBACK_EPOCH);
-    pack_u64(&body, MAX(record->epoch, epoch));
-    pack_u64(&body, ROLLBACK_BOOT);
-    pack_u64(&body, record->boot);
-    pack_u64(&body, ROLLBACK_COMMIT);
-    pack_u64(&body, record->commit);
     node_env_log(records->env, LOG_WARNING,
                  "%s has started from an older copy of its data directory (it had reported boot "
                  "%llu, commit %llu) and must catch up from its peers",
                  member_table_name(records->members, connection->member),
                  (unsigned long long)record->boot, (unsigned long long)record->commit);
-    link_send_frame(records->links, connection, WIRE_ROLLBACK, buf_bytes(&body));
-    buf_release(&body);
+    link_send_control(records->links, connection,
+                      (struct control){.type = WIRE_ROLLBACK, .rollback = rollback});
 }
 
 bool peer_record_check(struct peer_records *records, struct connection *connection,
@@ -172,36 +161,28 @@ bool peer_record_check(struct peer_records *records, struct connection *connecti
     return true;
 }
 
-void peer_record_on_rollback(struct peer_records *records, uint16_t member, struct bytes body)
+void peer_record_on_rollback(struct peer_records *records, struct connection *connection,
+                             const struct control *control)
 {
+    const struct control_rollback *rollback = &control->rollback;
     struct durability *durability = records->durability;
-    struct unpack in = unpack_of(body, &records->env->step);
-    uint64_t values[ROLLBACK_COMMIT + 1] = {0};
-    uint32_t fields = unpack_map(&in);
+    uint16_t member = connection->member;
+    uint32_t epoch = rollback->store_epoch;
     char reason[256];
 
     ASSERT(member_table_is_peer(records->members, member));
-    for (uint32_t i = 0; i < fields && !in.failed; i++) {
-        uint64_t field = unpack_u64(&in);
-        if (field >= ROLLBACK_EPOCH && field <= ROLLBACK_COMMIT) {
-            values[field] = unpack_u64(&in);
-        } else {
-            unpack_skip(&in);
-        }
-    }
-    uint64_t epoch = values[ROLLBACK_EPOCH];
-    if (!unpack_done(&in) || epoch < durability->marker.epoch || epoch >= UINT32_MAX) {
+    if (epoch < durability->marker.epoch || epoch == UINT32_MAX) {
         return;
     }
-    (void)snprintf(
-        reason, sizeof(reason),
-        "the data directory is an older copy: it started at boot %llu and commit %llu, "
-        "but %s has recorded boot %llu and commit %llu",
-        (unsigned long long)records->identity->boot, (unsigned long long)durability->store.commit,
-        member_table_name(records->members, member), (unsigned long long)values[ROLLBACK_BOOT],
-        (unsigned long long)values[ROLLBACK_COMMIT]);
-    identity_raise_boot(records->identity, values[ROLLBACK_BOOT]);
-    durability_begin_rebuild(durability, (uint32_t)epoch + 1, reason);
+    (void)snprintf(reason, sizeof(reason),
+                   "the data directory is an older copy: it started at boot %llu and commit %llu, "
+                   "but %s has recorded boot %llu and commit %llu",
+                   (unsigned long long)records->identity->boot,
+                   (unsigned long long)durability->store.commit,
+                   member_table_name(records->members, member), (unsigned long long)rollback->boot,
+                   (unsigned long long)rollback->commit);
+    identity_raise_boot(records->identity, rollback->boot);
+    durability_begin_rebuild(durability, epoch + 1, reason);
     actor_replace(records->actor);
     link_close_all(records->links);
 }

@@ -48,9 +48,9 @@ void peer_record_on_hello(struct peer_records *records, uint16_t member,
                           const struct peer_record *claimed, uint64_t durable);
 /* Record the durable commit in a member's PING. */
 void peer_record_on_commit(struct peer_records *records, uint16_t member, uint64_t commit);
-/* Handle WIRE_ROLLBACK: begin a rebuild and close all connections. A malformed or outdated frame is
- * ignored. */
-void peer_record_on_rollback(struct peer_records *records, uint16_t member, struct bytes body);
+/* Handle WIRE_ROLLBACK: begin a rebuild and close all connections. An outdated frame is ignored. */
+void peer_record_on_rollback(struct peer_records *records, struct connection *connection,
+                             const struct control *control);
 /* Forget a member whose index passes to a new member. The stored record is ignored from now on. */
 void peer_record_forget_member(struct peer_records *records, uint16_t member);
 /* Store the dirty records if that is due. */

@@ -1,53 +1,48 @@
 #include "node/peer/activity_query.h"
 
-enum { KIND_REQUEST, KIND_RESPONSE };
-enum { TIMEOUT_MS = 750, RESPONSE_SIZE_MAX = 128 * 1024 };
+enum { TIMEOUT_MS = 750 };
 
-static void on_done(const struct peer_query_request *request, const struct bytes *responses,
-                    unsigned members_count)
+static void on_done(const struct peer_query_request *request,
+                    const struct control *const *responses, unsigned members_count)
 {
-    ASSERT(request->type == WIRE_ACTIVITY);
-    callback_run(&request->waiter, &(struct member_responses){responses, members_count});
+    struct bytes *reports = mem_alloc_zero(members_count, sizeof(reports[0]));
+
+    for (unsigned i = 0; i < members_count; i++) {
+        if (responses[i] != NULL) {
+            reports[i] = responses[i]->activity_response.report;
+        }
+    }
+    callback_run(&request->waiter, &(struct member_responses){reports, members_count});
+    mem_free(reports);
 }
 
 void activity_query_start(struct activity_query *activity, struct bytes request,
                           struct callback waiter)
 {
-    struct buf body;
+    const struct control control = {.type = WIRE_ACTIVITY, .activity.request = request};
 
-    buf_init(&body, SIZE_MAX);
-    buf_put_u8(&body, KIND_REQUEST);
-    buf_put_bytes(&body, request);
-    peer_query_start(activity->queries, &(struct peer_query_request){.type = WIRE_ACTIVITY,
-                                                                     .body = buf_bytes(&body),
-                                                                     .timeout_ms = TIMEOUT_MS,
-                                                                     .done = on_done,
-                                                                     .waiter = waiter});
-    buf_release(&body);
+    peer_query_start(activity->queries,
+                     &(struct peer_query_request){.control = &control,
+                                                  .response_type = WIRE_ACTIVITY_RESPONSE,
+                                                  .timeout_ms = TIMEOUT_MS,
+                                                  .done = on_done,
+                                                  .waiter = waiter});
 }
 
-bool activity_query_on_frame(struct activity_query *activity, struct connection *connection,
-                             const struct frame *frame)
+void activity_query_on_request(struct activity_query *activity, struct connection *connection,
+                               const struct control *control)
 {
-    struct buf body;
+    struct buf report;
 
     ASSERT(connection->state == CONNECTION_ESTABLISHED);
-    if (frame->body.size == 0 || frame->body.size > RESPONSE_SIZE_MAX ||
-        frame->body.data[0] > KIND_RESPONSE) {
-        return false;
+    buf_init(&report, SIZE_MAX);
+    if (activity->events.report(activity->events.context, control->activity.request, &report)) {
+        link_send_control(activity->links, connection,
+                          (struct control){.type = WIRE_ACTIVITY_RESPONSE,
+                                           .request = control->request,
+                                           .activity_response.report = buf_bytes(&report)});
+    } else {
+        link_close_malformed(activity->links, connection, control->type);
     }
-    struct bytes content = {frame->body.data + 1, frame->body.size - 1};
-    if (frame->body.data[0] == KIND_RESPONSE) {
-        peer_query_on_response(activity->queries, connection, frame->request, content);
-        return true;
-    }
-    buf_init(&body, SIZE_MAX);
-    buf_put_u8(&body, KIND_RESPONSE);
-    bool is_valid = activity->events.report(activity->events.context, content, &body);
-    if (is_valid) {
-        link_send_request(activity->links, connection, WIRE_ACTIVITY, frame->request,
-                          buf_bytes(&body));
-    }
-    buf_release(&body);
-    return is_valid;
+    buf_release(&report);
 }

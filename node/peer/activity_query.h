@@ -1,7 +1,7 @@
 /* node/peer/activity_query.h - fetches the activity reports of the other nodes, for RF.ACTIVITY.
  *
- * Reports travel only on request, so a cluster that nobody watches has no such traffic. A frame's
- * body is one byte (0 request, 1 response) and then bytes that redis/activity/report.h defines. */
+ * Reports travel only on request, so a cluster that nobody watches has no such traffic.
+ * redis/activity/report.h defines the requests and the reports. */
 #pragma once
 
 #include "node/peer/peer_query.h"
@@ -22,6 +22,6 @@ struct activity_query {
  * this call. */
 void activity_query_start(struct activity_query *activity, struct bytes request,
                           struct callback waiter);
-/* Handle WIRE_ACTIVITY, a request or a response. Return false if the frame is malformed. */
-MUST_CHECK bool activity_query_on_frame(struct activity_query *activity,
-                                        struct connection *connection, const struct frame *frame);
+/* Answer WIRE_ACTIVITY. A malformed request closes the connection. */
+void activity_query_on_request(struct activity_query *activity, struct connection *connection,
+                               const struct control *control);

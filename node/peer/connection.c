@@ -26,7 +26,7 @@ struct connection *connection_new(struct node_env *env, const struct event_peer_
     connection->dialed = event->member != MEMBER_NONE;
     connection->opened_ns = connection->received_ns = env->now.ns;
     set_local_ip(connection, event->local_address);
-    buf_init(&connection->hello, CONNECTION_HANDSHAKE_FRAME_MAX);
+    buf_init(&connection->hello, SIZE_MAX);
     buf_init(&connection->in, CONNECTION_HANDSHAKE_FRAME_MAX);
     buf_init(&connection->out, SIZE_MAX);
     (void)snprintf(connection->address, sizeof(connection->address), "%s",
@@ -42,13 +42,13 @@ void connection_free(struct connection *connection)
     mem_free(connection);
 }
 
-void connection_greet(struct connection *connection, uint16_t member, struct bytes hello)
+void connection_greet(struct connection *connection, uint16_t member, const struct control *hello)
 {
     ASSERT(connection->state == CONNECTION_OPENED);
     ASSERT(!connection->dialed || member == connection->member);
     connection->state = CONNECTION_GREETED;
     connection->member = member;
-    buf_put_bytes(&connection->hello, hello);
+    control_encode(hello, &connection->hello);
 }
 
 void connection_identify(struct connection *connection, uint64_t run_id, struct bytes peer_address)
@@ -73,14 +73,4 @@ void connection_move(struct connection *connection, enum connection_state state,
 void connection_set_blocked(struct connection *connection, bool blocked)
 {
     connection->blocked = blocked;
-}
-
-void connection_put_frame(struct connection *connection, const struct frame *header,
-                          struct bytes body)
-{
-    size_t start = wire_begin(&connection->out, header);
-
-    ASSERT(message_row(header->type) == NULL);
-    buf_put_bytes(&connection->out, body);
-    wire_end(&connection->out, start);
 }

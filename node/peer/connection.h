@@ -7,7 +7,6 @@
  * link.h owns the connections of a node. */
 #pragma once
 
-#include "node/peer/hello.h"
 #include "node/peer/wire.h"
 
 enum { CONNECTION_HANDSHAKE_FRAME_MAX = 2048 }; /* The largest frame of a handshake, in bytes. */
@@ -42,7 +41,7 @@ struct connection *connection_new(struct node_env *env, const struct event_peer_
 void connection_free(struct connection *connection);
 /* Store the body of a valid HELLO from `member`, which is MEMBER_NONE for a node of an unknown
  * cluster. */
-void connection_greet(struct connection *connection, uint16_t member, struct bytes hello);
+void connection_greet(struct connection *connection, uint16_t member, const struct control *hello);
 /* Record the run id and the advertised peer address of the peer's process. */
 void connection_identify(struct connection *connection, uint64_t run_id, struct bytes peer_address);
 /* Move a greeted connection to CONNECTION_ESTABLISHED or CONNECTION_HELD, after which it
@@ -51,6 +50,3 @@ void connection_move(struct connection *connection, enum connection_state state,
                      size_t frame_size_max);
 /* Record whether the shell's send queue is full. The caller then calls link_update. */
 void connection_set_blocked(struct connection *connection, bool blocked);
-/* Append a control frame with the given header to the output. */
-void connection_put_frame(struct connection *connection, const struct frame *header,
-                          struct bytes body);

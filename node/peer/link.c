@@ -103,29 +103,18 @@ void link_on_listening(struct links *links, enum err err)
 
 /* -- Sending. */
 
-void link_send_request(struct links *links, struct connection *connection, enum wire_type type,
-                       uint64_t request, struct bytes body)
+void link_send_control(struct links *links, struct connection *connection, struct control control)
 {
     struct peer_status own = links->events.status(links->events.context);
     unsigned flags = (unsigned)own.phase | (own.rebuilding ? FLAG_REBUILDING : 0U) |
                      (own.is_unsynced ? FLAG_UNSYNCED : 0U) | (own.stopping ? FLAG_STOPPING : 0U) |
                      (unsigned)own.disk << FLAGS_DISK_SHIFT;
-    const struct frame frame = {
-        .type = (uint8_t)type,
-        .request = request,
-        .flags = (uint16_t)flags,
-        .hlc = quorum_hlc(links->env->quorum),
-    };
 
-    ASSERT(connection->state >= CONNECTION_GREETED || type == WIRE_HELLO || type == WIRE_REFUSED);
-    connection_put_frame(connection, &frame, body);
+    ASSERT(connection->state >= CONNECTION_GREETED || control.type == WIRE_HELLO ||
+           control.type == WIRE_REFUSED);
+    control.flags = (uint16_t)flags;
+    wire_put_control(&connection->out, &control, quorum_hlc(links->env->quorum));
     connection->sent_ns = links->env->now.ns;
-}
-
-void link_send_frame(struct links *links, struct connection *connection, enum wire_type type,
-                     struct bytes body)
-{
-    link_send_request(links, connection, type, 0, body);
 }
 
 /* The replicas of a key receive the same write one after another, so the frame that was encoded for
@@ -367,6 +356,14 @@ void link_close(struct links *links, struct connection *connection)
     }
     emit_close(links, connection->id, false /* discard_unsent */);
     discard(links, connection);
+}
+
+void link_close_malformed(struct links *links, struct connection *connection, unsigned type)
+{
+    node_env_log(links->env, LOG_WARNING,
+                 "closed the connection to %s: it sent a malformed message (type %u)",
+                 member_table_name(links->members, connection->member), type);
+    link_close(links, connection);
 }
 
 void link_close_all(struct links *links)

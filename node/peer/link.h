@@ -128,6 +128,8 @@ void link_establish(struct links *links, struct connection *connection, enum boo
 void link_hold(struct links *links, struct connection *connection);
 /* Send the connection's pending output, close the connection, and free it. */
 void link_close(struct links *links, struct connection *connection);
+/* Log that a member has sent an invalid frame of `type`, and close its connection. */
+void link_close_malformed(struct links *links, struct connection *connection, unsigned type);
 /* Close all connections, so that every peer repeats the handshake. */
 void link_close_all(struct links *links);
 
@@ -136,12 +138,8 @@ void link_close_all(struct links *links);
 /* Send a message of the quorum layer. The message is dropped if the member is disconnected or
  * blocked, or if the message exceeds the frame size. */
 void link_send_message(struct links *links, uint16_t member, const struct message *message);
-/* Send a control frame whose request number is 0. */
-void link_send_frame(struct links *links, struct connection *connection, enum wire_type type,
-                     struct bytes body);
-/* Send a control frame with a request number. */
-void link_send_request(struct links *links, struct connection *connection, enum wire_type type,
-                       uint64_t request, struct bytes body);
+/* Send a control message, with this node's status in its flags. */
+void link_send_control(struct links *links, struct connection *connection, struct control control);
 /* Emit one send effect for each connection that has buffered output. */
 void link_flush(struct links *links);
 

@@ -5,12 +5,12 @@ static const uint64_t REQUEST_BIT = 1ULL << 63;
 
 struct query {
     struct list link;
-    struct peer_query_request request; /* Without its body. */
+    struct peer_query_request request; /* Without its message. */
     uint64_t number;
-    struct timer timer;      /* The timeout, or at once when the last connection has closed. */
-    struct arena arena;      /* Holds the two arrays and the responses. */
-    uint64_t *awaited;       /* By member: the id of the connection that owes a response, or 0. */
-    struct bytes *responses; /* By member. */
+    struct timer timer; /* The timeout, or at once when the last connection has closed. */
+    struct arena arena; /* Holds the two arrays and the responses. */
+    uint64_t *awaited;  /* By member: the id of the connection that owes a response, or 0. */
+    const struct control **responses; /* By member. */
     unsigned members_count, pending;
 };
 
@@ -63,10 +63,11 @@ void peer_query_start(struct peer_queries *queries, const struct peer_query_requ
 {
     struct query *query = mem_alloc_zero(1, sizeof(*query));
     unsigned count = queries->members->count;
+    struct control control = *request->control;
 
     query->request = *request;
-    query->request.body = (struct bytes){NULL, 0};
-    query->number = REQUEST_BIT | ++queries->serial;
+    query->request.control = NULL;
+    control.request = query->number = REQUEST_BIT | ++queries->serial;
     query->timer = (struct timer){.fire = finish, .context = queries};
     timer_set(queries->env->timers, &query->timer,
               node_env_after_ns(queries->env, request->timeout_ms));
@@ -80,8 +81,7 @@ void peer_query_start(struct peer_queries *queries, const struct peer_query_requ
         if (peer->connection != NULL && !peer->connection->blocked && peer->live) {
             query->awaited[i] = peer->connection->id;
             query->pending++;
-            link_send_request(queries->links, peer->connection, request->type, query->number,
-                              request->body);
+            link_send_control(queries->links, peer->connection, control);
         }
     }
     if (query->pending == 0) {
@@ -90,12 +90,14 @@ void peer_query_start(struct peer_queries *queries, const struct peer_query_requ
 }
 
 void peer_query_on_response(struct peer_queries *queries, const struct connection *connection,
-                            uint64_t number, struct bytes body)
+                            const struct control *control)
 {
     LIST_FOR (item, &queries->queries) {
         struct query *query = CONTAINER_OF(item, struct query, link);
-        if (query->number == number && stop_waiting(query, connection)) {
-            query->responses[connection->member] = arena_copy_bytes(&query->arena, body);
+        if (query->number == control->request && stop_waiting(query, connection)) {
+            if (control->type == query->request.response_type) {
+                query->responses[connection->member] = control_copy(control, &query->arena);
+            }
             if (query->pending == 0) {
                 finish(queries, &query->timer);
             }

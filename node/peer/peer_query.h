@@ -1,21 +1,20 @@
 /* node/peer/peer_query.h - sends one request to every live member and collects the responses.
  *
  * A query ends when every member has responded or disconnected, or at its timeout. Members that are
- * not live are not asked, so they delay nothing. The callers define the bodies of the frames. */
+ * not live are not asked, so they delay nothing. */
 #pragma once
 
 #include "base/callback.h"
 #include "node/peer/link.h"
 
 struct peer_query_request {
-    enum wire_type type;
-    struct bytes body;
+    const struct control *control;
+    enum wire_type response_type;
     uint32_t timeout_ms;
-    /* Called exactly once. `responses` has one body per member index, which is empty if the member
-     * has not responded. `request` and `responses` are borrowed for the call. */
-    void (*done)(const struct peer_query_request *request, const struct bytes *responses,
+    /* Called exactly once. `responses` has one message per member index, which is NULL if the
+     * member has not responded. `request` and `responses` are borrowed for the call. */
+    void (*done)(const struct peer_query_request *request, const struct control *const *responses,
                  unsigned members_count);
-    void *context;
     struct callback waiter; /* For `done`. */
     uint32_t items_count;   /* For `done`: how many items the request asks about. */
 };
@@ -35,9 +34,8 @@ void peer_query_init(struct peer_queries *queries);
 void peer_query_release(struct peer_queries *queries);
 /* Start a query. `request` is borrowed for this call, during which `done` may already be called. */
 void peer_query_start(struct peer_queries *queries, const struct peer_query_request *request);
-/* Record a copy of the response to request `number`. An empty `body` stands for WIRE_UNSUPPORTED.
- * A response that no query awaits is ignored. */
+/* Record a copy of a response, which may be WIRE_UNSUPPORTED. Ignore one that no query awaits. */
 void peer_query_on_response(struct peer_queries *queries, const struct connection *connection,
-                            uint64_t number, struct bytes body);
+                            const struct control *control);
 /* Stop waiting for responses on a connection. A timer finishes the affected queries. */
 void peer_query_on_closed(struct peer_queries *queries, const struct connection *connection);

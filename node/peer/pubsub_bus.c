@@ -1,6 +1,5 @@
 #include "node/peer/pubsub_bus.h"
 
-#include "base/pack.h"
 #include "base/refbuf.h"
 
 enum {
@@ -14,19 +13,19 @@ enum {
     STALL_FACTOR = 3, /* Times peer-alive-ms. */
 };
 
-/* The highest possible max-value-bytes, plus a channel name and the encoding. */
+/* The highest possible max-value-bytes, plus a channel name. */
 static const uint64_t LARGE_SIZE_MAX = (512ULL << 20) + KEY_USER_MAX + 1024;
 
-enum publish_field { PUBLISH_KIND, PUBLISH_CHANNEL, PUBLISH_MESSAGE, PUBLISH_FIELDS_COUNT };
-enum chunk_field { CHUNK_TOTAL, CHUNK_OFFSET, CHUNK_BYTES, CHUNK_FIELDS_COUNT };
-
-/* A chunk that is an empty map makes the receiver discard its incomplete large message. */
-#define CHUNK_ABORT "\x80"
+/* Return what a small message counts in a window: about the size of its body. */
+static uint64_t window_size_of(const struct control_publish *publish)
+{
+    return publish->channel.size + publish->message.size + 8;
+}
 
 static void release_large(struct pubsub_large *large)
 {
     large->size = 0;
-    buf_release(&large->head);
+    buf_release(&large->channel);
     refbuf_release(large->buffer);
     large->buffer = NULL;
 }
@@ -34,7 +33,7 @@ static void release_large(struct pubsub_large *large)
 void pubsub_bus_init(struct pubsub_bus *bus)
 {
     ASSERT(bus->large.number == 0);
-    buf_init(&bus->large.head, SIZE_MAX);
+    buf_init(&bus->large.channel, SIZE_MAX);
     for (size_t i = 0; i < ARRAY_COUNT(bus->streams); i++) {
         buf_init(&bus->streams[i].large_in, SIZE_MAX);
     }
@@ -104,10 +103,10 @@ bool pubsub_bus_may_publish(struct pubsub_bus *bus, size_t size, uint64_t last)
 static struct bytes chunk_at(const struct pubsub_large *large, size_t at)
 {
     ASSERT(at < large->size);
-    if (at < large->head.size) {
-        return (struct bytes){large->head.data + at, large->head.size - at};
+    if (at < large->channel.size) {
+        return (struct bytes){large->channel.data + at, large->channel.size - at};
     }
-    at -= large->head.size;
+    at -= large->channel.size;
     return (struct bytes){large->message.data + at,
                           MIN(large->message.size - at, (size_t)CHUNK_SIZE)};
 }
@@ -116,19 +115,15 @@ static void send_chunk(struct pubsub_bus *bus, struct connection *connection)
 {
     struct pubsub_stream *stream = &bus->streams[connection->member];
     struct bytes chunk = chunk_at(&bus->large, stream->large_sent);
-    struct buf body;
+    const struct control_publish_chunk body = {.kind = bus->large.kind,
+                                               .channel_size = bus->large.channel.size,
+                                               .total = bus->large.size,
+                                               .offset = stream->large_sent,
+                                               .data = chunk};
 
     ASSERT(stream->large_number == bus->large.number);
-    buf_init(&body, CHUNK_SIZE + BODY_OVERHEAD);
-    pack_map(&body, CHUNK_FIELDS_COUNT);
-    pack_u64(&body, CHUNK_TOTAL);
-    pack_u64(&body, bus->large.size);
-    pack_u64(&body, CHUNK_OFFSET);
-    pack_u64(&body, stream->large_sent);
-    pack_u64(&body, CHUNK_BYTES);
-    pack_bin(&body, chunk);
-    link_send_frame(bus->links, connection, WIRE_PUBLISH_CHUNK, buf_bytes(&body));
-    buf_release(&body);
+    link_send_control(bus->links, connection,
+                      (struct control){.type = WIRE_PUBLISH_CHUNK, .publish_chunk = body});
     stream->large_sent += chunk.size;
     stream->chunks_sent += chunk.size;
 }
@@ -163,18 +158,18 @@ static void send_chunks(struct pubsub_bus *bus)
     }
 }
 
-/* The bus takes ownership of `head`. */
-static uint64_t begin_large(struct pubsub_bus *bus, const struct buf *head,
-                            const struct publication *publication)
+static uint64_t begin_large(struct pubsub_bus *bus, const struct publication *publication)
 {
     ASSERT(bus->large.size == 0);
     bus->large = (struct pubsub_large){
         .number = bus->large.number + 1,
-        .size = head->size + publication->message.size,
-        .head = *head,
+        .kind = publication->kind,
+        .size = publication->channel.size + publication->message.size,
         .message = publication->message,
         .buffer = refbuf_retain(publication->share),
     };
+    buf_init(&bus->large.channel, SIZE_MAX);
+    buf_put_bytes(&bus->large.channel, publication->channel);
     for (uint16_t i = 0; i < bus->members->count; i++) {
         if (!is_recipient(bus, i)) {
             continue;
@@ -210,38 +205,31 @@ bool pubsub_bus_is_busy(const struct pubsub_bus *bus)
 
 uint64_t pubsub_bus_publish(struct pubsub_bus *bus, const struct publication *publication)
 {
-    struct buf body;
+    const struct control control = {
+        .type = WIRE_PUBLISH,
+        .publish = {publication->kind, publication->channel, publication->message}};
+    uint64_t size = window_size_of(&control.publish);
 
     ASSERT(publication->kind == CHANNEL_NAME || publication->kind == CHANNEL_SHARD);
     if (bus->members->count == 1) {
         return 0;
     }
-    buf_init(&body, SIZE_MAX);
-    pack_map(&body, PUBLISH_FIELDS_COUNT);
-    pack_u64(&body, PUBLISH_KIND);
-    pack_u64(&body, publication->kind);
-    pack_u64(&body, PUBLISH_CHANNEL);
-    pack_bin(&body, publication->channel);
-    pack_u64(&body, PUBLISH_MESSAGE);
     if (publication->share != NULL) {
-        pack_bin_head(&body, publication->message.size);
-        return begin_large(bus, &body, publication);
+        return begin_large(bus, publication);
     }
-    pack_bin(&body, publication->message);
     for (uint16_t i = 0; i < bus->members->count; i++) {
         struct connection *connection = connection_of(bus, i);
         if (!is_recipient(bus, i)) {
             continue;
         }
         if (connection == NULL ||
-            !fits_window(bus, i, body.size, bus->streams[i].stalled ? 0 : OVERDRAFT_SIZE)) {
+            !fits_window(bus, i, size, bus->streams[i].stalled ? 0 : OVERDRAFT_SIZE)) {
             bus->dropped++;
             continue;
         }
-        link_send_frame(bus->links, connection, WIRE_PUBLISH, buf_bytes(&body));
-        bus->streams[i].sent += body.size;
+        link_send_control(bus->links, connection, control);
+        bus->streams[i].sent += size;
     }
-    buf_release(&body);
     return 0;
 }
 
@@ -258,13 +246,28 @@ static void on_progress(struct pubsub_bus *bus, struct pubsub_stream *stream)
     resume(bus);
 }
 
-void pubsub_bus_on_ack(struct pubsub_bus *bus, uint16_t member, uint64_t total)
+void pubsub_bus_on_ack(struct pubsub_bus *bus, struct connection *connection,
+                       const struct control *control)
 {
-    struct pubsub_stream *stream = &bus->streams[member];
+    struct pubsub_stream *stream = &bus->streams[connection->member];
+    uint64_t total = control->publish_ack.received;
 
-    ASSERT(member_table_is_peer(bus->members, member));
+    ASSERT(connection == connection_of(bus, connection->member));
     if (total > stream->acked && total <= stream->sent) {
         stream->acked = total;
+        on_progress(bus, stream);
+    }
+}
+
+void pubsub_bus_on_chunk_ack(struct pubsub_bus *bus, struct connection *connection,
+                             const struct control *control)
+{
+    struct pubsub_stream *stream = &bus->streams[connection->member];
+    uint64_t total = control->publish_chunk_ack.received;
+
+    ASSERT(connection == connection_of(bus, connection->member));
+    if (total > stream->chunks_acked && total <= stream->chunks_sent) {
+        stream->chunks_acked = total;
         on_progress(bus, stream);
     }
 }
@@ -309,8 +312,8 @@ void pubsub_bus_on_tick(struct pubsub_bus *bus, uint64_t late_ns)
             stream->full_since_ns = 0;
             stream->stalled = any_stalled = true;
             if (abandon_large(bus, stream)) {
-                link_send_frame(bus->links, connection, WIRE_PUBLISH_CHUNK,
-                                BYTES_LITERAL(CHUNK_ABORT));
+                link_send_control(bus->links, connection,
+                                  (struct control){.type = WIRE_PUBLISH_CHUNK});
             }
         }
     }
@@ -321,114 +324,64 @@ void pubsub_bus_on_tick(struct pubsub_bus *bus, uint64_t late_ns)
 
 /* -- Receiving. */
 
-/* `buffer` holds the body of a large message and is NULL for a small one. */
-static bool deliver(struct pubsub_bus *bus, struct bytes body, struct refbuf *buffer)
+void pubsub_bus_on_message(struct pubsub_bus *bus, struct connection *connection,
+                           const struct control *control)
 {
-    struct unpack in = unpack_of(body, &bus->env->step);
-    uint32_t fields = unpack_map(&in);
-    uint64_t kind = CHANNEL_KINDS_COUNT;
-    struct publication publication = {.share = buffer};
-
-    for (uint32_t i = 0; i < fields && !in.failed; i++) {
-        switch (unpack_u64(&in)) {
-        case PUBLISH_KIND:
-            kind = unpack_u64(&in);
-            break;
-        case PUBLISH_CHANNEL:
-            publication.channel = unpack_bin(&in);
-            break;
-        case PUBLISH_MESSAGE:
-            publication.message = unpack_bin(&in);
-            break;
-        default:
-            unpack_skip(&in);
-        }
-    }
-    if (!unpack_done(&in) || (kind != CHANNEL_NAME && kind != CHANNEL_SHARD) ||
-        (buffer != NULL && !refbuf_contains(buffer, publication.message))) {
-        return false;
-    }
-    publication.kind = (enum channel_kind)kind;
-    bus->events.deliver(bus->events.context, &publication);
-    return true;
-}
-
-bool pubsub_bus_on_message(struct pubsub_bus *bus, struct connection *connection,
-                           const struct frame *frame)
-{
+    const struct control_publish *body = &control->publish;
     struct pubsub_stream *stream = &bus->streams[connection->member];
 
     ASSERT(connection == connection_of(bus, connection->member));
-    stream->received += frame->body.size;
+    stream->received += window_size_of(body);
     if (stream->received - stream->received_acked >= ACK_SIZE) {
         stream->received_acked = stream->received;
-        link_send_request(bus->links, connection, WIRE_PUBLISH_ACK, stream->received,
-                          (struct bytes){NULL, 0});
+        link_send_control(
+            bus->links, connection,
+            (struct control){.type = WIRE_PUBLISH_ACK, .publish_ack = {stream->received}});
     }
-    return deliver(bus, frame->body, NULL);
+    bus->events.deliver(bus->events.context, &(struct publication){.kind = body->kind,
+                                                                   .channel = body->channel,
+                                                                   .message = body->message});
 }
 
-static bool append_chunk(struct pubsub_bus *bus, struct connection *connection, uint64_t total,
-                         uint64_t offset, struct bytes chunk)
+/* `last` is the chunk that has completed `large`. */
+static void deliver_large(struct pubsub_bus *bus, struct buf *large,
+                          const struct control_publish_chunk *last)
 {
+    struct publication publication = {.kind = last->kind, .share = refbuf_from_buf(large)};
+    struct reader in = reader_of(buf_bytes(&publication.share->buf));
+
+    publication.channel = reader_bytes(&in, last->channel_size);
+    publication.message = reader_bytes(&in, reader_left(&in));
+    bus->events.deliver(bus->events.context, &publication);
+    refbuf_release(publication.share);
+}
+
+void pubsub_bus_on_chunk(struct pubsub_bus *bus, struct connection *connection,
+                         const struct control *control)
+{
+    const struct control_publish_chunk *chunk = &control->publish_chunk;
     struct pubsub_stream *stream = &bus->streams[connection->member];
     struct buf *large = &stream->large_in;
 
-    if (offset == 0) {
+    ASSERT(connection == connection_of(bus, connection->member));
+    if (chunk->offset == 0) {
         buf_release(large); /* The sender may have abandoned the previous message. */
     }
-    if (total == 0) {
-        return chunk.size == 0;
+    if (chunk->total == 0 && chunk->data.size == 0) {
+        return;
     }
-    if (total > LARGE_SIZE_MAX || offset != large->size || offset >= total || chunk.size == 0 ||
-        chunk.size > total - offset) {
-        return false;
+    if (chunk->total > LARGE_SIZE_MAX || chunk->channel_size > chunk->total ||
+        chunk->offset != large->size || chunk->offset >= chunk->total || chunk->data.size == 0 ||
+        chunk->data.size > chunk->total - chunk->offset) {
+        link_close_malformed(bus->links, connection, control->type);
+        return;
     }
-    buf_put_bytes(large, chunk);
-    ASSERT(large->size <= total);
-    stream->chunks_received += chunk.size;
-    link_send_request(bus->links, connection, WIRE_PUBLISH_CHUNK, stream->chunks_received,
-                      (struct bytes){NULL, 0});
-    if (large->size < total) {
-        return true;
+    buf_put_bytes(large, chunk->data);
+    stream->chunks_received += chunk->data.size;
+    link_send_control(bus->links, connection,
+                      (struct control){.type = WIRE_PUBLISH_CHUNK_ACK,
+                                       .publish_chunk_ack = {stream->chunks_received}});
+    if (large->size == chunk->total) {
+        deliver_large(bus, large, chunk);
     }
-    struct refbuf *buffer = refbuf_from_buf(large);
-    bool is_valid = deliver(bus, buf_bytes(&buffer->buf), buffer);
-    refbuf_release(buffer);
-    return is_valid;
-}
-
-bool pubsub_bus_on_chunk(struct pubsub_bus *bus, struct connection *connection,
-                         const struct frame *frame)
-{
-    struct pubsub_stream *stream = &bus->streams[connection->member];
-    struct unpack in = unpack_of(frame->body, &bus->env->step);
-    struct bytes chunk = {NULL, 0};
-    uint64_t total = 0, offset = 0;
-
-    ASSERT(connection == connection_of(bus, connection->member));
-    if (frame->body.size == 0) { /* An acknowledgment. */
-        if (frame->request > stream->chunks_acked && frame->request <= stream->chunks_sent) {
-            stream->chunks_acked = frame->request;
-            on_progress(bus, stream);
-        }
-        return true;
-    }
-    uint32_t fields = unpack_map(&in);
-    for (uint32_t i = 0; i < fields && !in.failed; i++) {
-        switch (unpack_u64(&in)) {
-        case CHUNK_TOTAL:
-            total = unpack_u64(&in);
-            break;
-        case CHUNK_OFFSET:
-            offset = unpack_u64(&in);
-            break;
-        case CHUNK_BYTES:
-            chunk = unpack_bin(&in);
-            break;
-        default:
-            unpack_skip(&in);
-        }
-    }
-    return unpack_done(&in) && append_chunk(bus, connection, total, offset, chunk);
 }

@@ -33,11 +33,12 @@ struct pubsub_stream {
     bool stalled;           /* The wait timed out, so publishers no longer wait for the member. */
 };
 
-/* The large message in flight. Its encoded body is `head` followed by `message`. */
+/* The large message in flight. Its chunks are `channel` followed by `message`. */
 struct pubsub_large {
     uint64_t number; /* A serial number, from 1. */
-    size_t size;     /* Of the encoded body; 0 if no message is in flight. */
-    struct buf head;
+    size_t size;     /* Of all chunks; 0 if no message is in flight. */
+    enum channel_kind kind;
+    struct buf channel;
     struct bytes message;
     struct refbuf *buffer; /* A reference to the memory of `message`. */
 };
@@ -67,14 +68,17 @@ uint64_t pubsub_bus_publish(struct pubsub_bus *bus, const struct publication *pu
 /* Return whether a large message is in flight. */
 bool pubsub_bus_is_busy(const struct pubsub_bus *bus);
 
-/* Handle WIRE_PUBLISH. Return false if the frame is malformed. */
-MUST_CHECK bool pubsub_bus_on_message(struct pubsub_bus *bus, struct connection *connection,
-                                      const struct frame *frame);
-/* Handle WIRE_PUBLISH_CHUNK: a chunk or its acknowledgment. Return false if it is malformed. */
-MUST_CHECK bool pubsub_bus_on_chunk(struct pubsub_bus *bus, struct connection *connection,
-                                    const struct frame *frame);
-/* Handle WIRE_PUBLISH_ACK, which acknowledges `total` bytes of small messages. */
-void pubsub_bus_on_ack(struct pubsub_bus *bus, uint16_t member, uint64_t total);
+/* Handle WIRE_PUBLISH. */
+void pubsub_bus_on_message(struct pubsub_bus *bus, struct connection *connection,
+                           const struct control *control);
+/* Handle WIRE_PUBLISH_CHUNK. A chunk that does not continue its message closes the connection. */
+void pubsub_bus_on_chunk(struct pubsub_bus *bus, struct connection *connection,
+                         const struct control *control);
+/* Handle WIRE_PUBLISH_ACK and WIRE_PUBLISH_CHUNK_ACK. */
+void pubsub_bus_on_ack(struct pubsub_bus *bus, struct connection *connection,
+                       const struct control *control);
+void pubsub_bus_on_chunk_ack(struct pubsub_bus *bus, struct connection *connection,
+                             const struct control *control);
 /* Resume sending after a connection's send queue has drained. */
 void pubsub_bus_on_unblocked(struct pubsub_bus *bus, const struct connection *connection);
 /* Discard the stream of a member that has lost its connection, and resume the publishers. */

@@ -24,6 +24,6 @@ struct subscriber_count {
 /* Start a query. `waiter` receives one uint64_t sum per channel, possibly during this call. */
 void subscriber_count_start(struct subscriber_count *counter, const struct subscribers_query *query,
                             struct callback waiter);
-/* Handle WIRE_SUBSCRIBERS, a request or a response. Return false if the frame is malformed. */
-MUST_CHECK bool subscriber_count_on_frame(struct subscriber_count *counter,
-                                          struct connection *connection, const struct frame *frame);
+/* Answer WIRE_SUBSCRIBERS. */
+void subscriber_count_on_request(struct subscriber_count *counter, struct connection *connection,
+                                 const struct control *control);

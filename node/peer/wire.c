@@ -101,3 +101,29 @@ enum err wire_get_message(const struct frame *frame, struct arena *arena, struct
     message->question = frame->flags;
     return message_decode(frame->body, arena, message) ? OK : ERR_MALFORMED;
 }
+
+void wire_put_control(struct buf *out, const struct control *control, uint64_t hlc)
+{
+    const struct frame frame = {
+        .type = (uint8_t)control->type,
+        .flags = control->flags,
+        .request = control->request,
+        .hlc = hlc,
+    };
+    size_t start = wire_begin(out, &frame);
+
+    control_encode(control, out);
+    wire_end(out, start);
+}
+
+enum err wire_get_control(const struct frame *frame, struct arena *arena, struct control *control)
+{
+    memset(control, 0, sizeof(*control));
+    control->type = (enum wire_type)frame->type;
+    control->flags = frame->flags;
+    control->request = frame->request;
+    if (control_schema(frame->type) == NULL) {
+        return ERR_UNSUPPORTED;
+    }
+    return control_decode(frame->body, arena, control) ? OK : ERR_MALFORMED;
+}

@@ -141,8 +141,8 @@ static const struct schema_custom dotset_custom = {encode_dotset, decode_dotset,
 /* -- The table. */
 
 #define SCHEMA_FIELD(member, ...) __VA_ARGS__
-#define STRUCT(...) SCHEMA_DEFINE(static, __VA_ARGS__)
-#define FIELDS_OF(...) SCHEMA_DEFINE(static, __VA_ARGS__)
+#define STRUCT SCHEMA_DEFINE
+#define FIELDS_OF SCHEMA_DEFINE
 #include "quorum/record/message_table.h"
 
 enum { NO_KEY, KEY };

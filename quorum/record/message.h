@@ -52,12 +52,8 @@ enum {
     TXN_RESERVE_KEYS_MAX = 65536, /* They fill about half of the smallest frame. */
 };
 
-/* The bodies. `__extension__` allows one without fields. */
 #define SCHEMA_FIELD(member, ...) member
-#define STRUCT(tag, check, ...)                                                                    \
-    __extension__ struct tag {                                                                     \
-        __VA_ARGS__                                                                                \
-    };
+#define STRUCT SCHEMA_DECLARE
 #include "quorum/record/message_table.h"
 
 /* Only the member of the union that belongs to `type` is valid. */

@@ -251,7 +251,9 @@ MESSAGE(21, REFUSE, refusal, NO_KEY, EPOCH_NOTED,
 MESSAGE(22, REPORT, report, NO_KEY, EPOCH_ANY,
         anti_entropy_on_report, &quorum->anti_entropy, true,
     FIELD_LIST(1, message_clock, clocks)
-    FIELD_BYTES(2, syncing) /* The partitions that the sender is catching up, be16 each. */
+    /* The partitions that the sender is catching up, be16 each, with 0x8000 set if their contents
+     * are untrusted, or 0x4000 if they are only behind and count toward quorums. */
+    FIELD_BYTES(2, syncing)
     FIELD_BYTES(3, digests) /* The receiver's last reports: partition be16, digest be64 each. */)
 
 /* Anti-entropy: asks for the writes that a dot set lacks. */

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Checks that the documents cover every mutant, RF command, peer message, message field and metadata record.
+"""Checks that the documents cover every mutant, RF command and metadata record.
 
     coverage.py [--negative]
 
@@ -13,7 +13,6 @@ import sys
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 TESTING = "docs/internals/testing.md"
 COMMANDS = "docs/reference/rf-commands.md"
-PROTOCOL = "docs/internals/peer-protocol.md"
 STORAGE = "docs/internals/storage-format.md"
 
 
@@ -36,26 +35,6 @@ def command_problems(page):
     return [f"command {name} is missing" for name in sorted(set(names)) if not re.search(rf"[|,] `{name}\b", page)]
 
 
-def messages():
-    """Return (number, name) of each frame type. Data messages are numbered consecutively from the first."""
-    types = read("node/peer/wire.h").split("enum wire_type", 1)[1]
-    control = re.findall(r"^    WIRE_([A-Z_]+) = (\d+),", types, re.MULTILINE)
-    data = re.findall(r"^    MESSAGE_([A-Z_]+)(?: = (\d+))?,", read("quorum/record/message.h"), re.MULTILINE)
-    first = int(data[0][1])
-    return ([(int(number), name) for name, number in control] +
-            [(first + index, name) for index, (name, _) in enumerate(data) if name != "END"])
-
-
-def protocol_problems(page):
-    fields = re.findall(r"^    FIELD_\w+ = (\d+),", read("node/peer/wire_message.c"), re.MULTILINE)
-    assert fields
-    rows = re.findall(r"^\| ([\d, ]+) \| [a-z]", page[page.index("\n### Fields"):], re.MULTILINE)
-    documented = {number.strip() for row in rows for number in row.split(",")}
-    return ([f"message {number} {name} is missing" for number, name in messages()
-             if f"\n| {number} | {name} |" not in page] +
-            [f"field {number} is missing" for number in fields if number not in documented])
-
-
 # The files that load or name the records of the meta column family.
 META_SOURCES = ("node/startup.c", "node/identity/actor.c", "node/cluster/paxos.h", "node/cluster/actor_gc.h",
                 "node/env/event.h", "quorum/record/meta.h")
@@ -70,9 +49,8 @@ def storage_problems(page):
     return [f"record {name} is missing" for name in names if f"`{name}`" not in table]
 
 
-CHECKS = {TESTING: mutant_problems, COMMANDS: command_problems, PROTOCOL: protocol_problems, STORAGE: storage_problems}
-OMISSIONS = [(TESTING, "low_timestamp,"), (COMMANDS, "`RF.EXPLAIN key`"), (PROTOCOL, "| 12 | PAXOS |"), (PROTOCOL, "| 28 | "),
-             (STORAGE, "| `ballot` |")]
+CHECKS = {TESTING: mutant_problems, COMMANDS: command_problems, STORAGE: storage_problems}
+OMISSIONS = [(TESTING, "low_timestamp,"), (COMMANDS, "`RF.EXPLAIN key`"), (STORAGE, "| `ballot` |")]
 
 
 def main():

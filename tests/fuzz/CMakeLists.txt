@@ -14,7 +14,8 @@ if(PYTHON3)
   add_custom_command(OUTPUT ${SEEDS}/stamp
     COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/corpus.py ${SEEDS}
     COMMAND ${CMAKE_COMMAND} -E touch ${SEEDS}/stamp
-    DEPENDS corpus.py ../compat/differential/rdb.py)
+    DEPENDS corpus.py ../compat/differential/rdb.py ../docs/peer_protocol.py
+            ${CMAKE_SOURCE_DIR}/quorum/record/message_table.h ${CMAKE_SOURCE_DIR}/node/peer/control_table.h)
   add_custom_target(fuzz_seeds ALL DEPENDS ${SEEDS}/stamp)
 endif()
 

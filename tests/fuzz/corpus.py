@@ -11,7 +11,9 @@ import sys
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "compat", "differential"))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "docs"))
 
+from peer_protocol import MESSAGES, STRUCTS  # pylint: disable=wrong-import-position
 import rdb  # pylint: disable=wrong-import-position
 
 SEEDS = {}
@@ -116,28 +118,15 @@ def seeds_resp():
 
 # ---- Peer messages ----
 
-def pack(value):
-    """msgpack, in the shortest forms, as msgpack-c writes it."""
-    if value is None:
-        return b"\xc0"
-    if isinstance(value, bool):
-        return b"\xc3" if value else b"\xc2"
+def pack(value, number=0):
+    """Return a tag and a value as base/schema.h encodes them. A dict maps field numbers to values."""
     if isinstance(value, int):
-        if 0 <= value < 128:
-            return bytes([value])
-        if value < 0:
-            return b"\xd3" + value.to_bytes(8, "big", signed=True)
-        for tag, width in ((0xcc, 1), (0xcd, 2), (0xce, 4), (0xcf, 8)):
-            if value < 1 << 8 * width:
-                return bytes([tag]) + value.to_bytes(width, "big")
+        return varint(number << 3 | 1) + varint(value) if value < 1 << 35 else varint(number << 3 | 2) + value.to_bytes(8, "big")
     if isinstance(value, bytes):
-        head = b"\xc4" + bytes([len(value)]) if len(value) < 256 else b"\xc5" + len(value).to_bytes(2, "big")
-        return head + value
+        return varint(number << 3 | 3) + varint(len(value)) + value
     if isinstance(value, list):
-        head = bytes([0x90 | len(value)]) if len(value) < 16 else b"\xdc" + len(value).to_bytes(2, "big")
-        return head + b"".join(map(pack, value))
-    head = bytes([0x80 | len(value)]) if len(value) < 16 else b"\xde" + len(value).to_bytes(2, "big")
-    return head + b"".join(pack(k) + pack(v) for k, v in value.items())
+        return varint(number << 3 | 5) + varint(len(value)) + b"".join(map(pack, value))
+    return varint(number << 3 | 4) + b"".join(pack(value[n], n) for n in sorted(value) if value[n] is not None) + b"\x00"
 
 
 def varint(value):
@@ -162,99 +151,106 @@ def clock(actors):
     return out
 
 
-def version(actor, counter, payload=b"value", kind=1, flags=0, absent=False, size=None, expiry=0):
-    size = len(payload) if size is None else size
-    return [actor, counter, 1 << 50, expiry, kind, flags, absent, size, payload]
+def struct(tag, **values):
+    """Return the struct with the named fields."""
+    numbers = {field.name: field.number for field in STRUCTS[tag].fields}
+    return {numbers[name]: value for name, value in values.items()}
+
+
+def dot(actor, counter):
+    return struct("dot", actor=actor, counter=counter)
+
+
+def version(actor, counter, payload=b"value", **others):
+    usual = {"timestamp": 1 << 50, "kind": 1, "payload_size": len(payload), "payload": payload}
+    return struct("version", dot=dot(actor, counter), **{**usual, **others})
 
 
 BIG = 2 ** 64 - 1
 KEY = stored_key(b"key")
 CLOCK = clock({7: [(0, 4), (3, 0)], 9: [(1, 1)]})
-OWNER = [2, True, True, False, [version(7, 1, b"", absent=True, size=5)]]
-OP = [1, False, True, False, 2, 2, 1000, 0, b"value", [7, 1, 1 << 50, 9, 3, 1 << 49], False, 0, False]
-RESULT = [0, True, 2, 1, 30, 0, 0, 1 << 50, 7, 3, b"value", [version(7, 3), version(9, 1, flags=1)],
-          [7, 3, 1 << 50], [OWNER], 0]
-FIELDS = {  # Field number -> a valid value, followed by invalid and borderline values.
-    1: [KEY, b"", KEY + b"x", KEY[:-1], b"\x00" * 8, stored_key(b""), stored_key(b"a" * 100), b"\x00\x00", 1],
-    2: [[7, 1, 9, 3], [], [7], [7, 0], [7, BIG], [7, 1, 7, 1], [9, 3, 7, 1], [b"", 1], {}],
-    3: [True, False, 1, None],
-    4: [b"\x00\x01\x02", b"", b"\x03", b"\xff" * 40, []],
-    5: [[version(7, 1)], [], [version(7, 1), version(9, 2, flags=1)], [version(7, 1, b"", kind=0)],
-        [version(7, 1, kind=2)], [version(7, 1, flags=2)], [version(7, 1, absent=True)],
-        [version(7, 1, b"", absent=True, size=BIG)], [version(7, 1, size=4)], [version(7, 1, expiry=-5)],
-        [version(7, 0)], [version(7, 1)[:8]], [version(7, 1) + [0]], [1], [[]], [version(7, 1, b"p", kind=0)],
-        [version(7, 1)[:2] + [BIG] + version(7, 1)[3:]], [version(7, BIG - 1)], [version(9, 1), version(7, 1), version(7, 1)], [None] * 200],
-    6: [b"\x00" * 8, b"\x00" * 16, b"\x00" * 7, b"", 0],
-    7: [1, 2, 3, 0, 4, 255, 256, BIG],
-    8: [[3, CLOCK], [], [3, b""], [3, clock({})], [65536, CLOCK], [3], [3, CLOCK + b"x"], [3, CLOCK[:-1]],
-        [3, clock({7: []})], [3, clock({7: [(0, 0), (0, 0)]})], [3, clock({7: [(BIG - 1, 0)]})],
-        [3, clock({7: [(0, BIG - 2)]})], [3, varint(BIG)], [3, CLOCK, 4, CLOCK], [3, b"\x01" + b"\x00" * 8 + varint(BIG)]],
-    9: [[7, 1, KEY], [], [7, 0, KEY], [7, 1, b""], [7, 1], [7, 1, KEY, 9, 3, stored_key(b"other")]],
-    10: [[KEY, [version(7, 1)], [9, 3]], [], [KEY, [], []], [b"", [], []], [KEY, [version(7, 1, absent=True)], []],
-         [KEY, [], [9]], [KEY, [version(7, 1)], [9, 3], stored_key(b"other"), [version(8, 2)], []]],
-    11: [True, 0], 12: [True, 0],
-    13: [OP, [], OP[:9], OP + [1], [7] + OP[1:], OP[:4] + [8, 2] + OP[6:], OP[:6] + [3600001] + OP[7:],
-         *[OP[:9] + [context] + OP[10:] for context in ([7, 1], [7, 1, 5] * 40, [7, 1, BIG])], OP[:7] + [-1, b"", []] + OP[10:]],
-    14: [RESULT, [], RESULT[:13], [6] + RESULT[1:], RESULT[:13] + [[[65536] + OWNER[1:]], 0], RESULT[:13] + [[[]], 0],
-         RESULT[:11] + [[], [], [], 0], RESULT[:12] + [[7, 3, 5] * 2, [], 0], [0, True, 256, 1] + RESULT[4:], [0, True, 2, 1, 1 << 40] + RESULT[5:]],
-    15: [1, 16384 << 32, BIG, -1], 16: [16384 << 32, BIG], 17: [100, 0, BIG, 1 << 24], 18: [1, 15, 16, BIG],
-    19: [[b"key", 5, True], [], [b"key", 5], [b"", 0, False], [1, 2, 3], [b"a" * 200, BIG, True] * 3],
-    20: [b"\x00\x03", b"\x00", b"", b"\xff\xff"], 21: [b"\x00" * 256, b"", b"\x00" * 255, b"\x00" * 257],
-    22: [b"\x00\x00\x00\x00\x00\x01", b"\x00\x01\x00\x00\x00\x05", b"\xff" * 6, b"\x00", {}], 23: [1, 0, BIG],
-    25: [1, 0, 65535], 26: [[7, 2], [7, 1, 7, 1]], 28: [b"piece", b""], 29: [[9, 1], [7, 1]], 30: [1 << 50, BIG],
-    27: [(300000).to_bytes(8, "big") + b"r" * 21, b"\x00" * 29, b"\xff" * 29, b"r"],
-    0: [1], 99: [[[[]]]], BIG: [None],
+KEY_SAMPLES = [KEY, b"", KEY + b"x", KEY[:-1], b"\x00" * 8, stored_key(b""), stored_key(b"a" * 100)]
+SAMPLES = {  # The name or type of a field -> a valid value, followed by invalid and borderline values.
+    "key": KEY_SAMPLES, "keys": KEY_SAMPLES, "after": KEY_SAMPLES, "last": KEY_SAMPLES,
+    "ref": [b"\x00" + (300000).to_bytes(8, "big") + (65536).to_bytes(4, "big") + b"r" * 16, b"\x00" * 29, b"\xff" * 29, b"r"],
+    "statuses": [b"\x00\x01\x02", b"\x03", b"\xff" * 40],
+    "entries": [bytes(5) + b"\x01" + bytes(8), b"\x00\x01\x00\x00\x00\x05" + bytes(8), b"\xff" * 14, b"\x00"],
+    "bytes": [b"sixteen.letters.", b"\x00" * 7, b"\x00" * 256, b"\xff" * 40],
+    "bool": [None, 1],
+    "dotset": [CLOCK, b"", clock({}), CLOCK + b"x", CLOCK[:-1], clock({7: []}), clock({7: [(0, 0), (0, 0)]}),
+               clock({7: [(BIG - 1, 0)]}), clock({7: [(0, BIG - 2)]}), varint(BIG), b"\x01" + bytes(8) + varint(BIG)],
+    "dot": [dot(7, 1), dot(7, 0), dot(7, BIG)],
+    "version": [version(7, 1), version(9, 2, flags=1), version(7, 1, b"", kind=0), version(7, 1, b"p", kind=0),
+                version(7, 1, kind=2), version(7, 1, flags=2), version(7, 1, flags=2, origin=dot(7, 1), touches=1),
+                version(7, 1, payload_absent=1), version(7, 1, b"", payload_absent=1, payload_size=BIG),
+                version(7, 1, payload_size=4), version(7, 1, expiry_ms=BIG - 4), version(7, 1, timestamp=BIG),
+                version(7, 0), version(7, BIG - 1)],
 }
-TYPES = {  # The fields of each message type, with the valid values from FIELDS.
-    16: [1, 2, 3], 17: [1, 4, 5], 18: [1, 2, 5], 19: [1, 2, 5], 20: [6], 21: [7], 22: [8], 23: [8],
-    24: [8, 9, 10, 11], 25: [1, 13], 26: [1, 14], 27: [15, 16, 17, 18], 28: [15, 19], 29: [20], 30: [21],
-    31: [22], 32: [1, 12, 23], 33: [1, 8, 10, 11], 34: [1, 2, 5, 25, 29], 35: [11, 12, 16], 36: [16, 21],
-    37: [15, 27], 38: [15, 27, 28], 39: [27], 40: [7, 27], 41: [1, 5, 28], 42: [28], 43: [28], 44: [28], 45: [28],
-    46: [1, 15], 47: [1], 48: [1, 15, 28],
-}
-BODIES = [b"", b"\x80", b"\x90", b"\xc0", b"\x81", b"\x81\x01", b"\xdf\xff\xff\xff\xff", b"\xdd\xff\xff\xff\xff",
-          b"\x81\x05\xdd\x7f\xff\xff\xff", b"\x81\x01\xc6\xff\xff\xff\xff", b"\x81\x01\xdb\x7f\xff\xff\xff",
-          b"\x81\x02\x82\x01", b"\x81\x63" + b"\x91" * 15 + b"\x90", b"\x81\x63" + b"\x91" * 16 + b"\x90",
-          b"\x81\x63" + b"\x91" * 600 + b"\x90", b"\x81\x63" + b"\x81\x01" * 15 + b"\x80", b"\xc1", b"\x81\xc1\x01",
-          b"\x80\x80", b"\x81\x01\xa3key", b"\x81\x63\xc7\x03\x01abc", b"\x81\x63\xd4\x01a", b"\x81\x63\xca\x00\x00\x00\x00",
-          b"\x81\x63\xcb\x00", b"\x81\x63\xc7\x00\x01", b"\x81\x63\xc9\xff\xff\xff\xff\x01", b"\x81\xd0\x05\x90",
-          b"\xde\x00\x00", b"\xdf\x00\x00\x00\x00", b"\xde\x00\x01\x63\x01", b"\xdc" + b"\x03\xe8" + b"\x00" * 1000,
-          b"\x81\x05\xdc" + b"\x03\xe8" + b"\x00" * 1000, b"\x81\x08\xdc" + b"\x03\xe8" + b"\x00" * 1000]
+TYPE_MAX = {"uint8_t": 255, "uint16_t": 65535, "uint32_t": 2 ** 32 - 1}
 
 
-def frame(kind, body, wire_version=1, length=None, checksum=b"\x00" * 8):
+def field_samples(field):
+    """Return a valid value of a field, followed by other values. None omits the field."""
+    if field.type in STRUCTS:
+        values = SAMPLES.get(field.type) or struct_samples(field.type)
+    elif field.type == "bytes":
+        values = SAMPLES.get(field.name, SAMPLES["bytes"])
+    elif field.type.startswith("enum"):
+        values = [1, *range(2, 10), 255]
+    else:
+        values = SAMPLES.get(field.type) or [1, TYPE_MAX.get(field.type, BIG)]
+    if field.shape in ("LIST", "NUMBERS", "STRINGS"):
+        usual = [values[0]] * (3 if field.name == "advertise" else 1)
+        values = [usual, [values[0]] * 4, *([value] for value in values[1:])]
+    return values + [None]
+
+
+def struct_samples(tag):
+    """Return a valid struct, followed by structs that differ from it in one field."""
+    samples = {field.number: field_samples(field) for field in STRUCTS[tag].fields}
+    right = {number: values[0] for number, values in samples.items()}
+    return [right] + [{**right, number: value} for number, values in samples.items() for value in values[1:]]
+
+
+def body_of(message, fields, key=KEY):
+    return (varint(len(key)) + key if message.has_key else b"") + pack(fields)[1:]
+
+
+def body_samples(message):
+    """Return a valid body of a message, followed by other bodies."""
+    structs = struct_samples(message.body)
+    return [body_of(message, fields) for fields in structs] + [body_of(message, structs[0], key) for key in KEY_SAMPLES[1:]]
+
+
+BODIES = [b"", b"\x00", b"\x00\x00", b"\x09", b"\x09\x01", b"\x0e\x00", b"\x0d\xff\xff\xff\xff\x0f", b"\x0d\x01\x01\x01\x00",
+          b"\x13\xff\xff\xff\xff\x7f", b"\x11\x01\x09\x01\x00", b"\x09\x80\x00\x00", b"\xff" * 11, b"\x0a\x00",
+          *(b"\x7c" * depth + b"\x00" * (depth + 1) for depth in (16, 17, 600)), b"\x7d" + b"\x01\x05" * 600,
+          b"\x0d\xe8\x07" + b"\x04\x00" * 1000 + b"\x00"]
+
+
+def frame(kind, body, wire_version=2, length=None, checksum=b"\x00" * 8):
     rest = bytes([kind, wire_version]) + b"\x00\x01" + b"\x00" * 7 + b"\x09" + b"\x00\x03" + b"\x00" * 8
     rest += (1 << 56).to_bytes(8, "big") + checksum + body
     return (len(rest) if length is None else length).to_bytes(4, "big") + rest
 
 
 def seeds_wire():
-    for kind, fields in TYPES.items():
-        right = {field: FIELDS[field][0] for field in fields}
-        seed("wire", 2, kind, pack(right))
-        seed("wire", 1, frame(kind, pack(right)), frame(kind, pack(right)))
-        for field in fields:
-            seed("wire", 2, kind, pack({f: v for f, v in right.items() if f != field}))
-            for value in FIELDS[field][1:]:
-                seed("wire", 2, kind, pack({**right, field: value}))
-        seed("wire", 2, kind, pack(right)[:-1])
-        seed("wire", 2, kind, pack({**right, 99: [[], {}, None, -1]}))
-    every = {field: values[0] for field, values in FIELDS.items()}
-    for kind in list(TYPES) + [0, 15, 31, 255]:
-        seed("wire", 2, kind, pack(every))
+    for message in MESSAGES.values():
+        right, *others = body_samples(message)
+        seed("wire", 1, frame(message.number, right), frame(message.number, right))
+        for body in [right, *others, right[:-1], right[:-1] + pack([[], {}, 1, b""], 99) + b"\x00"]:
+            seed("wire", 2, message.number, body)
     for body in BODIES:
-        seed("wire", 2, 18, body)
-        seed("wire", 1, frame(18, body))
+        seed("wire", 2, 17, body)
+        seed("wire", 1, frame(17, body))
     for length in [0, 1, 37, 38, 39, 40, 4051, 4052, 4092, 4093, 65535, 2 ** 31, 2 ** 32 - 1]:
         seed("wire", 1, frame(4, b"", length=length), frame(4, b""))
-    for wire_version in [0, 2, 255]:
+    for wire_version in [0, 1, 3, 255]:
         seed("wire", 1, frame(4, b""), frame(4, b"", wire_version), frame(4, b""))
     seed("wire", 1, frame(4, b"a" * 4050), frame(4, b"a" * 4051), frame(4, b"a" * 4052))
     seed("wire", 0, frame(4, b"", checksum=b"\x01" * 8))
     seed("wire", 0, HTTP)
     seed("wire", 0, request("PING"))
-    for kind in range(1, 9):
-        seed("wire", 1, frame(kind, b""), frame(kind, pack({1: b"x" * 16, 2: 5, 3: [b"y" * 16]})))
 
 
 # ---- Contexts ----
@@ -500,71 +496,69 @@ def seeds_signed():
 
 GET, SET, DEL, SET_OTHER, RF_GET, RF_SET, RF_DEL, EXPLAIN, SCAN, DBSIZE, KEYS_, MSET, MGET = range(0x20, 0x2d)
 PASS, GONE_AND_BACK = 0x40, 0x60
-PIECE = 128  # The frame type of a chunk of a published message.
 ANSWERS = 1
 
 
-def said(kind, fields, flags=0):
-    body = fields if isinstance(fields, bytes) else pack(fields)
-    return bytes([0x1f if kind == PIECE else kind if kind < 31 else 0x70 + kind - 31 if kind < 47 else 0xc0 + kind - 47,
-                  flags]) + len(body).to_bytes(2, "big") + body
+def said_body(kind, body, flags=0):
+    what = kind if kind < 31 else 0x70 + kind - 31 if kind < 47 else 0xc0 + kind - 47 if kind < 128 else 0xd0 + kind - 128
+    return bytes([what, flags]) + len(body).to_bytes(2, "big") + body
+
+
+def said(message_name, flags=0, key=KEY, **values):
+    message = MESSAGES[message_name]
+    return said_body(message.number, body_of(message, struct(message.body, **values), key), flags)
 
 
 def seeds_peer():
-    for field in range(1, 23):
-        for value in (b"\x00", b"\xcf" + b"\xff" * 8, b"\xc4\x03h:1", b"\xc4\x03\n\"\x1b"):
-            seed("peer", 2, bytes([1, field]), value)
-    seed("peer", 1, b"\x04\x0e\x00\x00", bytes([SET, PASS, GET]))  # A PING with the highest clock.
-    seed("peer", 1, b"\x07\x00\x00\x00", bytes([PASS, SET, PASS, GET]))  # A REMOVED frame that names nobody.
-    for kind, fields in TYPES.items():
-        right = {field: FIELDS[field][0] for field in fields}
-        for flags in [0, 1, 2]:
-            seed("peer", 1, SET, said(kind, right, flags), GET, PASS + 5)
-        seed("peer", 1, GET, said(kind, right, ANSWERS), said(kind, right, ANSWERS), PASS + 31)
-        for field in fields:
-            seed("peer", 1, RF_GET, said(kind, {f: v for f, v in right.items() if f != field}, ANSWERS), PASS)
-            for value in FIELDS[field][1:]:
-                seed("peer", 1, SET + kind % 8, said(kind, {**right, field: value}, ANSWERS), GET)
+    for field in STRUCTS["control_hello"].fields:
+        for value in (0, BIG, b"h:1", b"\n\"\x1b"):
+            seed("peer", 2, field.number, pack(value, field.number))
+    seed("peer", 1, said("PING", 0x0e), SET, PASS, GET)  # The highest clock.
+    seed("peer", 1, said("REMOVED"), PASS, SET, PASS, GET)  # It names nobody.
+    for message in MESSAGES.values():
+        kind, (right, *others) = message.number, body_samples(message)
+        for flags in [0, 1, 2, 0x10, 0x20]:
+            seed("peer", 1, SET, said_body(kind, right, flags), GET, PASS + 5)
+        seed("peer", 1, GET, said_body(kind, right, ANSWERS), said_body(kind, right, ANSWERS), PASS + 31)
+        for body in others:
+            seed("peer", 1, SET + kind % 8, said_body(kind, body, ANSWERS), GET)
+    same, acked = said("READ_RESPONSE", ANSWERS), said("ACKS", ids=b"\xdd" * 8)
     for operation in range(0x20, 0x36):
-        seed("peer", 1, operation, said(17, {}, ANSWERS), said(20, {6: b"\xdd" * 8}), PASS, operation, said(20, {6: b"\xdd" * 8}), said(17, {}, ANSWERS), said(28, {16: 16384 << 32}, ANSWERS), said(30, {21: b"\x00" * 256}, ANSWERS),
-             PASS)
-        seed("peer", 1, said(18, {1: KEY, 5: [version(7, 1)]}), operation, said(17, {1: KEY, 5: [version(7, 1)]}, ANSWERS), PASS + 31,
-             operation)
+        seed("peer", 1, operation, same, acked, PASS, operation, acked, same, said("SCAN_PAGE", ANSWERS, position_end=16384 << 32),
+             said("COUNT_RESPONSE", ANSWERS, counts=bytes(256)), PASS)
+        seed("peer", 1, said("WRITE", versions=[version(7, 1)]), operation, said("READ_RESPONSE", ANSWERS, versions=[version(7, 1)]),
+             PASS + 31, operation)
         seed("peer", 1, operation, GONE_AND_BACK, operation, PASS + 31, operation)
-        agreed = said(17, {}, ANSWERS), PASS, said(20, {6: b"\xdd" * 8}), PASS
+        agreed = same, PASS, acked, PASS
         seed("peer", 1, operation, *agreed, operation, *agreed)
         seed("peer", 1, RF_SET, *agreed, operation, *agreed, GET, *agreed)
     for reason in [1, 2, 3]:
-        seed("peer", 1, SET, said(21, {7: reason}, ANSWERS), PASS, GET)
-    for operation in range(7):
-        seed("peer", 1, said(25, {1: KEY, 13: [operation] + OP[1:]}, 9), said(17, {1: KEY}, ANSWERS), PASS + 31)
-    deltas = [said(18, {1: KEY, 5: [version(7, c, b"v%d" % c, flags=c % 2)], 2: [7, c - 1] if c > 1 else []}) for c in range(1, 12)]
-    seed("peer", 1, *deltas, GET, RF_GET, said(23, {8: [3, clock({})]}), said(22, {8: [3, CLOCK]}))
+        seed("peer", 1, SET, said("REFUSE", ANSWERS, reason=reason), PASS, GET)
+    for operation in range(10):
+        seed("peer", 1, said("FORWARD", 9, op=struct("op", kind=operation, timeout_ms=1000, value=b"1")), same, PASS + 31)
+    deltas = [said("WRITE", versions=[version(7, c, b"v%d" % c, flags=c % 2)], replaced=[dot(7, c - 1)] if c > 1 else [])
+              for c in range(1, 12)]
+    seed("peer", 1, *deltas, GET, RF_GET, said("PULL", clock=struct("message_clock", partition=3, clock=clock({}))),
+         said("REPORT", clocks=[struct("message_clock", partition=3, clock=CLOCK)]))
     seed("peer", 1, *reversed(deltas), RF_GET, EXPLAIN, PASS + 31, SCAN,
-         said(28, {15: 1, 19: [b"key", 5, True]}, ANSWERS))
-    for body in BODIES[:20]:
-        seed("peer", 1, said(18, body), GET)
-    for kind in [1, 2, 3, 4, 5, 6, 7, 8, 9, 15]:
-        seed("peer", 1, said(kind, b"", 0x20), said(kind, pack({1: b"x" * 16}), 0x10), GET)
-    for body in [{0: 0, 1: b"c", 2: b"m"}, {0: 0, 1: b"c"}, {0: 2, 1: b"c", 2: b""}, {0: 1, 1: b"c"}, {1: b"c"}, {0: 0, 1: 5}, {0: 0, 9: []}]:
-        seed("peer", 1, PASS + 9, said(14, body), said(14, body, ANSWERS), said(15, {}, ANSWERS), GET)
-        whole = pack(body)
-        for size, at, piece in [(len(whole), 0, whole), (len(whole) + 1, 0, whole), (len(whole), 1, whole), (BIG, 0, whole), (0, 0, b""), (1, 0, b"")]:
-            seed("peer", 1, PASS + 9, said(PIECE, {0: size, 1: at, 2: piece}), GET)
-        seed("peer", 1, PASS + 9, said(PIECE, {0: len(whole), 1: 0, 2: whole[:2]}), said(PIECE, {0: len(whole), 1: 2, 2: whole[2:]}), said(PIECE, {}),
-             GET)
-    many = b"".join(said(18, {1: stored_key(b"key%d" % c), 5: [version(7, c, b"v" * 300)]}) for c in range(1, 12))
+         said("SCAN_PAGE", ANSWERS, listed=[struct("message_listed", user=b"key", position=5, live=1)]))
+    for body in BODIES:
+        seed("peer", 1, said_body(17, body), GET)
+    seed("peer", 1, PASS + 9, said("PUBLISH", channel=b"c", message=b"m"), said("PUBLISH_ACK", received=1), GET)
+    for channel_size in (0, 1, 4, 5):
+        for total, offset, data in [(4, 0, b"cmmm"), (5, 0, b"cmmm"), (4, 1, b"cmmm"), (BIG, 0, b"c"), (0, 0, b""), (1, 0, b"")]:
+            seed("peer", 1, PASS + 9, said("PUBLISH_CHUNK", channel_size=channel_size, total=total, offset=offset, data=data), GET)
+        seed("peer", 1, PASS + 9, *(said("PUBLISH_CHUNK", channel_size=channel_size, total=4, offset=at, data=b"cm") for at in (0, 2)),
+             said("PUBLISH_CHUNK"), GET)
+    many = b"".join(said("WRITE", key=stored_key(b"key%d" % c), versions=[version(7, c, b"v" * 300)]) for c in range(1, 12))
     seed("peer", 1, many, PASS, GET, SCAN)
     seed("peer", 1, GET, many, PASS, GONE_AND_BACK, many, GET)
     seed("peer", 1, 0x80, len(HTTP).to_bytes(2, "big"), HTTP, GET)
     seed("peer", 1, GET, 0x80, b"\x00\x04", b"\xff\xff\xff\xff", GET)
-    hello = {1: b"ringfort", 2: b"g" * 16, 4: b"n1", 5: b"i" * 16, 6: 1, 7: 7, 8: 1, 9: 0, 10: 1, 11: b"n" * 16, 12: 0, 13: b"a:1", 14: b"", 15: b"a:2", 16: 65536}
-    for field in list(hello) + [0]:
-        seed("peer", 0, frame(1, pack({f: v for f, v in hello.items() if f != field})))
-    for field, value in [(1, b"other"), (2, b"g" * 15), (3, b"c" * 16), (3, b"c"), (4, b"n2"), (4, b"n3"), (5, b""), (9, 1), (10, 2), (11, b""), (12, 3), (13, b"x" * 200), (16, 1)]:
-        seed("peer", 0, frame(1, pack({**hello, field: value})), frame(2, b"n" * 16))
+    for body in body_samples(MESSAGES["HELLO"]):
+        seed("peer", 0, frame(1, body), frame(2, body_samples(MESSAGES["ACCEPT"])[0]))
     for stream in [b"", HTTP, request("PING"), frame(2, b"n" * 16), frame(4, b""), frame(18, b""), frame(3, b"words"), frame(1, b"a" * 2000), frame(1, b"a" * 3000), b"\xff" * 3000,
-                   b"\x00" * 3000, b"\x7f\xff\xff\xff" + b"\x01\x01" * 30, frame(1, b"", wire_version=2), b"\x00\x00\x07\xf0", frame(3, b"\x1b[31m\n" * 9)]:
+                   b"\x00" * 3000, b"\x7f\xff\xff\xff" + b"\x01\x01" * 30, frame(1, b"", wire_version=1), b"\x00\x00\x07\xf0", frame(3, b"\x1b[31m\n" * 9)]:
         seed("peer", 0, stream)
 
 

@@ -3,16 +3,16 @@
  * The node is n2 of two members, and the input plays n1. If the first byte is 0, the rest is the
  * stream of a process that is no member. If it is 1, n1 connects and then follows a script:
  *
- *     00..1f  a frame of this type: a flags byte, a two-byte size and the body;
- *             1f is a chunk of a published message
+ *     00..1f  a frame of this type: a flags byte, a two-byte size and the body
  *     20..3f  the node's client sends a command
  *     40..5f  time advances by 1 to 32 steps of 20 ms
  *     60..6f  the connection closes and n1 reconnects
  *     70..7f  a frame as above, of type 1f..2e
  *     c0..cf  a frame as above, of type 2f..3e
+ *     d0..df  a frame as above, of type 80..8f
  *     others  raw bytes, preceded by a two-byte size
  *
- * If the first byte is 2, n1 adds fields to its HELLO: a count, then the fields.
+ * If the first byte is 2, n1 replaces a field of its HELLO: the field's number, then any bytes.
  *
  * Properties:
  * - no message crashes the node, and every client command gets one well-formed reply;
@@ -21,7 +21,6 @@
  * memory;
  * - the result does not depend on how the stream is split. */
 #include "base/hash.h"
-#include "base/pack.h"
 #include "node/peer/wire.h"
 #include "quorum/record/timestamp.h"
 #include "ring/slot.h"
@@ -71,7 +70,7 @@ struct scene {
     struct buf heard;   /* Frames sent by the node. */
     struct buf pending; /* Bytes that n1 sends in its next write. */
     uint8_t bootstrap_hash[ID_SIZE], their_id[ID_SIZE], their_nonce[ID_SIZE];
-    struct bytes more_fields; /* Extra HELLO fields: a count, then the fields. */
+    struct bytes other_field; /* The number of a HELLO field, and what replaces it. */
     uint16_t question;        /* Identifies the node's last query. */
     uint64_t asked;           /* Id of the node's last request. */
     uint16_t asked_partition; /* Partition of that request's key. */
@@ -105,25 +104,14 @@ static const struct options *options_of(void)
 
 static void hear_hello(struct scene *scene, const struct frame *frame)
 {
+    struct control control;
     struct arena arena;
 
     arena_init(&arena, 1024);
-    struct unpack in = unpack_of(frame->body, &arena);
-    for (uint32_t left = unpack_map(&in); left > 0 && !in.failed; left--) {
-        uint64_t field = unpack_u64(&in);
-        uint8_t *to = field == 2    ? scene->bootstrap_hash
-                      : field == 5  ? scene->their_id
-                      : field == 11 ? scene->their_nonce
-                                    : NULL;
-        if (to != NULL) {
-            struct bytes value = unpack_bin(&in);
-            ASSERT(value.size == ID_SIZE);
-            memcpy(to, value.data, ID_SIZE);
-        } else {
-            unpack_skip(&in);
-        }
-    }
-    ASSERT(unpack_done(&in));
+    ASSERT(wire_get_control(frame, &arena, &control) == OK);
+    memcpy(scene->bootstrap_hash, control.hello.bootstrap_hash.data, ID_SIZE);
+    memcpy(scene->their_id, control.hello.node_id.data, ID_SIZE);
+    memcpy(scene->their_nonce, control.hello.nonce.data, ID_SIZE);
     scene->hello_heard = true;
     arena_release(&arena);
 }
@@ -152,6 +140,8 @@ static void hear(struct scene *scene)
                 scene->asked_partition = frame.partition;
             }
             fuzz_mark(MARK_ANSWER);
+        } else {
+            ASSERT(wire_get_control(&frame, &arena, &(struct control){0}) == OK);
         }
         buf_put(&scene->heard, out->data, used);
         buf_consume(out, used);
@@ -199,52 +189,60 @@ static void put_frame(struct buf *out, const struct frame *frame)
 
 static void put_ping(struct buf *out, uint16_t phase)
 {
-    put_frame(out, &(struct frame){.type = WIRE_PING, .flags = phase});
+    wire_put_control(out, &(struct control){.type = WIRE_PING, .flags = phase}, 0);
 }
 
-static void pack_text(struct buf *body, uint64_t field, const void *data, size_t size)
+/* Append the fields of `hello` whose numbers are from `first` to before `end`. */
+static void put_fields(struct buf *body, const struct control_hello *hello, uint32_t first,
+                       uint32_t end)
 {
-    pack_u64(body, field);
-    pack_bin(body, (struct bytes){data, size});
+    struct schema part = *control_schema(WIRE_HELLO);
+    struct schema_field fields[64] = {{0}};
+
+    ASSERT(part.fields_end <= ARRAY_COUNT(fields));
+    for (uint32_t i = first; i < MIN(end, part.fields_end); i++) {
+        fields[i] = part.fields[i];
+    }
+    part.fields = fields;
+    schema_write(&part, hello, body);
 }
 
 static void put_hello(struct buf *out, struct buf *body, const struct scene *scene)
 {
-    struct reader more = reader_of(scene->more_fields);
+    struct reader other = reader_of(scene->other_field);
+    uint8_t replaced = reader_u8(&other);
+    const struct control_hello hello = {
+        .cluster_name = BYTES_LITERAL("ringfort"),
+        .bootstrap_hash = {scene->bootstrap_hash, ID_SIZE},
+        .node_name = BYTES_LITERAL("n1"),
+        .node_id = {OWN_ID, ID_SIZE},
+        .nonce = {OWN_ID, ID_SIZE},
+        .advertise = (struct bytes[ADDRESSES_COUNT]){{0}},
+        .advertise_count = ADDRESSES_COUNT,
+        .shards = 1,
+        .phase = PHASE_STORED,
+        .value_max = options_of()->max_value_bytes,
+        .transactional = options_transactional_databases(options_of()),
+    };
 
-    pack_map(body, 9U + reader_u8(&more));
-    pack_text(body, 1, "ringfort", 8);
-    pack_text(body, 2, scene->bootstrap_hash, ID_SIZE);
-    pack_text(body, 4, "n1", 2);
-    pack_text(body, 5, OWN_ID, ID_SIZE);
-    pack_text(body, 11, OWN_ID, ID_SIZE);
-    pack_u64(body, 10);
-    pack_u64(body, 1);
-    pack_u64(body, 12);
-    pack_u64(body, 1);
-    pack_u64(body, 16);
-    pack_u64(body, options_of()->max_value_bytes);
-    pack_u64(body, 22);
-    pack_u64(body, options_transactional_databases(options_of()));
-    buf_put_bytes(body, reader_bytes(&more, reader_left(&more)));
+    put_fields(body, &hello, 0, replaced);
+    body->size--; /* The struct goes on. */
+    buf_put_bytes(body, reader_bytes(&other, reader_left(&other)));
+    put_fields(body, &hello, replaced + 1U, UINT32_MAX);
     put_frame(out, &(struct frame){.type = WIRE_HELLO, .body = buf_bytes(body)});
 }
 
 static void put_form(struct buf *out, const struct scene *scene)
 {
-    struct buf body;
+    const struct control_member members[] = {{.node_id = {OWN_ID, ID_SIZE}},
+                                             {.node_id = {scene->their_id, ID_SIZE}}};
+    const struct control_bootstrap cluster = {.cluster_id = {CLUSTER, ID_SIZE},
+                                              .bootstrap_hash = {scene->bootstrap_hash, ID_SIZE},
+                                              .members = members,
+                                              .members_count = ARRAY_COUNT(members),
+                                              .token_key = {TOKEN_KEY, ID_SIZE}};
 
-    buf_init(&body, SIZE_MAX);
-    pack_map(&body, 4);
-    pack_text(&body, 5, TOKEN_KEY, ID_SIZE);
-    pack_text(&body, 1, CLUSTER, ID_SIZE);
-    pack_text(&body, 2, scene->bootstrap_hash, ID_SIZE);
-    pack_u64(&body, 3);
-    pack_array(&body, 2);
-    pack_bin(&body, (struct bytes){OWN_ID, ID_SIZE});
-    pack_bin(&body, (struct bytes){scene->their_id, ID_SIZE});
-    put_frame(out, &(struct frame){.type = WIRE_BOOTSTRAP, .body = buf_bytes(&body)});
-    buf_release(&body);
+    wire_put_control(out, &(struct control){.type = WIRE_BOOTSTRAP, .bootstrap = cluster}, 0);
 }
 
 /* Take the bootstrap hash from another node's HELLO; n1 would compute it from its options. */
@@ -276,8 +274,10 @@ static void join(struct scene *scene)
     fuzz_peer_open(&scene->node, PEER);
     put_hello(out, &own_hello, scene);
     say_pending(scene);
-    ASSERT(scene->hello_heard || scene->more_fields.size > 0);
-    put_frame(out, &(struct frame){.type = WIRE_ACCEPT, .body = {scene->their_nonce, ID_SIZE}});
+    ASSERT(scene->hello_heard || scene->other_field.size > 0);
+    wire_put_control(
+        out, &(struct control){.type = WIRE_ACCEPT, .accept.nonce = {scene->their_nonce, ID_SIZE}},
+        0);
     put_ping(out, 1);
     put_form(out, scene);
     put_ping(out, 2);
@@ -297,16 +297,19 @@ static void put_asked(uint8_t *data, size_t size, uint64_t asked)
     }
 }
 
-/* Map a script byte to a frame type. Two values stand for types beyond the quorum range. */
+/* Map a script byte to a frame type. */
 static uint8_t type_of(uint8_t what)
 {
+    if (what >= 0xd0) {
+        return (uint8_t)(what - 0xd0 + 0x80);
+    }
     if (what >= 0xc0) {
         return (uint8_t)(what - 0xc0 + 0x2f);
     }
     if (what >= 0x70) {
         return (uint8_t)(what - 0x70 + 0x1f);
     }
-    return what == 0x1f ? WIRE_PUBLISH_CHUNK : what == 0 ? WIRE_SUBSCRIBERS : what;
+    return what;
 }
 
 static void say_frame(struct scene *scene, uint8_t type, struct reader *in)
@@ -331,7 +334,7 @@ static void say_frame(struct scene *scene, uint8_t type, struct reader *in)
         frame.hlc = UINT64_MAX - 1;
     }
     /* A node correctly exits after a well-formed notice that it was removed. */
-    if (type != WIRE_REMOVED || body.size < 3 || memcmp(exact, "n2 ", 3) != 0) {
+    if (type != WIRE_REMOVED || body.size == 0 || memmem(exact, body.size, "n2", 2) == NULL) {
         put_frame(&scene->pending, &frame);
         fuzz_mark(MARK_FRAME);
     }
@@ -383,7 +386,7 @@ static void play(struct scene *scene, struct bytes script)
 
     while (reader_left(&in) > 0 && !in.failed) {
         uint8_t what = reader_u8(&in);
-        bool is_frame = what < 0x20 || what >> 4 == 0x7 || what >> 4 == 0xc;
+        bool is_frame = what < 0x20 || what >> 4 == 0x7 || what >> 4 == 0xc || what >> 4 == 0xd;
         if (!is_frame) {
             say_pending(scene);
         }
@@ -454,7 +457,7 @@ static void play_member(struct scene *scene, struct bytes script,
     }
 }
 
-static void check_member(struct bytes script, struct bytes more_fields)
+static void check_member(struct bytes script, struct bytes other_field)
 {
     static struct scene bootstrap_hash;
     static bool learned;
@@ -466,9 +469,9 @@ static void check_member(struct bytes script, struct bytes more_fields)
         learned = true;
     }
     scene_init(&whole, false);
-    whole.more_fields = more_fields;
+    whole.other_field = other_field;
     play_member(&whole, script, &bootstrap_hash);
-    if (more_fields.size == 0 && hash_xxh3(script) % 4 == 0 && !whole.flushed) {
+    if (other_field.size == 0 && hash_xxh3(script) % 4 == 0 && !whole.flushed) {
         scene_init(&cut, true);
         play_member(&cut, script, &bootstrap_hash);
         ASSERT(bytes_equal(buf_bytes(&whole.heard), buf_bytes(&cut.heard)));

@@ -7,7 +7,6 @@
  * - a decoded message is unchanged by a round trip and by copying;
  * - fields of newer versions are ignored, and a truncated body is rejected;
  * - every accepted key carries its correct slot, and memory use is linear in the frame size. */
-#include "base/pack.h"
 #include "node/peer/wire.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/fuzz_object.h"
@@ -21,8 +20,7 @@ enum {
     MODES_COUNT,
     FRAME_SIZE_MAX = 4096,
     CHECKSUM_AT = 34,
-    TOKENS_FACTOR = 64,  /* As base/pack.h promises. */
-    MEMORY_FACTOR = 256, /* A one-byte item may decode to a struct version. */
+    MEMORY_FACTOR = 256, /* A two-byte item may decode to a struct version. */
     MEMORY_SLACK = 128 * 1024,
     FIELD_OF_TOMORROW = 100,
 };
@@ -225,20 +223,13 @@ static void check_newer(const struct frame *frame, const struct buf *written)
     struct arena arena;
     struct buf body, again;
 
-    if (newer.body.data[0] < 0x80 || newer.body.data[0] >= 0x8f) {
-        return; /* The map is too large for a fixmap header. */
-    }
     buf_init(&body, SIZE_MAX);
     buf_init(&again, SIZE_MAX);
     arena_init(&arena, 1024);
     buf_put_bytes(&body, newer.body);
-    body.data[0]++;
-    pack_u64(&body, FIELD_OF_TOMORROW);
-    pack_map(&body, 1);
-    pack_array(&body, 2);
-    pack_i64(&body, -1);
-    pack_bin(&body, BYTES_LITERAL("new"));
-    pack_bool(&body, true);
+    body.size--;
+    buf_put_varint(&body, FIELD_OF_TOMORROW << SCHEMA_FORM_BITS | FORM_LIST);
+    buf_put_bytes(&body, BYTES_LITERAL("\x01\x04\x09\x01\x13\x03new\x00\x00"));
     newer.body = buf_bytes(&body);
     fuzz_mark(MARK_NEWER);
     ASSERT(newer.type == frame->type);
@@ -291,15 +282,24 @@ static void check_rewritten(const struct frame *frame, const struct message *mes
     buf_release(&copied);
 }
 
-static void check_tokens(struct bytes body)
+/* Check that a control message is unchanged by a round trip and by copying. */
+static void check_control(const struct frame *frame, struct arena *arena)
 {
-    struct fuzz_memory memory = fuzz_memory_begin();
-    struct arena arena;
+    struct control control;
+    struct buf first, second;
 
-    arena_init(&arena, 64);
-    (void)unpack_of(body, &arena);
-    ASSERT(fuzz_memory_taken(&memory) <= TOKENS_FACTOR * body.size + MEMORY_SLACK);
-    arena_release(&arena);
+    if (wire_get_control(frame, arena, &control) != OK) {
+        return;
+    }
+    buf_init(&first, SIZE_MAX);
+    buf_init(&second, SIZE_MAX);
+    wire_put_control(&first, &control, 0);
+    struct frame written = frame_of(&first);
+    ASSERT(wire_get_control(&written, arena, &control) == OK);
+    wire_put_control(&second, control_copy(&control, arena), 0);
+    ASSERT(bytes_equal(buf_bytes(&first), buf_bytes(&second)));
+    buf_release(&first);
+    buf_release(&second);
 }
 
 static void check_message(const struct frame *frame)
@@ -308,7 +308,7 @@ static void check_message(const struct frame *frame)
     struct arena arena;
 
     arena_init(&arena, 1024);
-    check_tokens(frame->body);
+    check_control(frame, &arena);
     enum err err = read_message(frame, &arena, &message);
     ASSERT(err == OK || err == ERR_MALFORMED || err == ERR_UNSUPPORTED);
     bool known = frame->type >= MESSAGE_READ && frame->type < MESSAGE_END;

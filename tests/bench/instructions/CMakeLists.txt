@@ -19,7 +19,7 @@ set_source_files_properties(${cold} PROPERTIES COMPILE_OPTIONS -O0)
 add_library(unsanitized_core STATIC ${CORE_FILES})
 target_compile_options(unsanitized_core PUBLIC -O2 -g0 -fno-sanitize=all -w)
 target_link_options(unsanitized_core PUBLIC -fno-sanitize=all)
-target_link_libraries(unsanitized_core PUBLIC ${OUTSIDE_base} PkgConfig::LUA)
+target_link_libraries(unsanitized_core PUBLIC ${OUTSIDE_base} ${OUTSIDE_redis_script})
 target_link_libraries(instructions PRIVATE unsanitized_core)
 
 string(REGEX MATCH "^[0-9]+" compiler_major ${CMAKE_C_COMPILER_VERSION})

@@ -53,7 +53,7 @@ def client_hello():
     return outgoing.read()
 
 
-def frame(kind, body, version=1, size=None):
+def frame(kind, body, version=2, size=None):
     """A peer frame whose checksum is wrong."""
     rest = struct.pack(">BBHQHQQQ", kind, version, 0, 0, 0, 0, 0, 0x0123456789abcdef) + body
     return struct.pack(">I", len(rest) if size is None else size) + rest
@@ -69,7 +69,7 @@ def strange_words():
         client_hello(),
         encode("SET", "key:1", "changed") + encode("FLUSHALL") + encode("SHUTDOWN"),
         b"SET key:1 changed\r\nFLUSHALL\r\nSHUTDOWN\r\n",
-        frame(1, b"\x80"), frame(1, b"\x80", version=2), frame(16, b"\x80"), frame(255, b""),
+        frame(1, b"\x00"), frame(1, b"\x00", version=1), frame(16, b"\x00"), frame(255, b""),
         frame(1, b"", size=0), frame(1, b"", size=41), frame(1, b"", size=0xffffffff),
         frame(1, b"", size=60 << 20) + b"x" * 100000,
         frame(1, b"\xde\xff\xff" + b"\x81" * 3000),
@@ -97,6 +97,13 @@ def is_dropped(intruder):
     check(output is None or len(output) < 4096,
           f"an unauthenticated peer received too much data: {(output or b'')[:200]!r}")
     return output is not None
+
+
+def a_hello_of_another_protocol_version_is_refused_with_a_reason(cluster):
+    with socket.create_connection(("127.0.0.1", cluster[0].peer_port), ANSWER_S) as older:
+        older.sendall(frame(1, b"\x80", version=1))
+        check(b"version 1 of the peer protocol is not supported" in (read_until_closed(older) or b""),
+              "the refusal names the version")
 
 
 def nothing_sent_to_a_peer_port_changes_anything(cluster):
@@ -164,7 +171,7 @@ def a_connection_flood_uses_bounded_memory(cluster):
     """Before the handshake, the node must not buffer an incomplete frame that claims to be 60 MB
     long."""
     node = cluster[1]
-    for text in (frame(1, b"x" * CROWD_SENDS, size=60 << 20), b"", b"\0\0\0\x40\x01\x01"):
+    for text in (frame(1, b"x" * CROWD_SENDS, size=60 << 20), b"", b"\0\0\0\x40\x01\x02"):
         # A leak would recur in every round, unlike one-time growth.
         for _ in range(3):
             growth, left = flood_and_disconnect(node, text)
@@ -332,6 +339,7 @@ def body():
     given = arguments()
     with Cluster(given.ringfort) as cluster:
         run_claims([
+            a_hello_of_another_protocol_version_is_refused_with_a_reason,
             nothing_sent_to_a_peer_port_changes_anything,
             a_connection_flood_uses_bounded_memory,
             idle_connections_do_not_block_a_member,

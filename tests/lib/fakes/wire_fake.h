@@ -2,6 +2,7 @@
 #pragma once
 
 #include "base/prng.h"
+#include "node/peer/control.h"
 #include "quorum/record/blob_ref.h"
 #include "quorum/record/key.h"
 #include "quorum/record/message.h"
@@ -143,10 +144,11 @@ static inline uint64_t some_within(struct maker *maker, const struct schema_fiel
 static inline struct bytes some_string(struct maker *maker, const struct schema_field *field)
 {
     for (;;) {
-        uint32_t form = some(maker);
+        uint64_t form = prng_below(&maker->prng, 5);
         size_t size = field->shape == SCHEMA_LIST ? some(maker) : some_within(maker, field, 200);
         struct bytes bytes = form == 0   ? some_key(maker)
                              : form == 1 ? some_ref(maker)
+                             : form == 2 ? BYTES_LITERAL("sixteen.letters.")
                                          : some_bytes(maker, size);
         bool fits = field->shape == SCHEMA_LIST ||
                     (bytes.size >= field->min && (field->max == 0 || bytes.size <= field->max));
@@ -227,4 +229,16 @@ static inline struct message some_message(struct maker *maker, enum message_type
     }
     fill_struct(maker, row->schema(), (char *)&message + row->offset);
     return message;
+}
+
+static inline struct control some_control(struct maker *maker, enum wire_type type)
+{
+    struct control control;
+
+    memset(&control, 0, sizeof(control));
+    control.type = type;
+    control.flags = (uint16_t)number(maker);
+    control.request = number(maker);
+    fill_struct(maker, control_schema(type), (char *)&control + CONTROL_BODY_OFFSET);
+    return control;
 }

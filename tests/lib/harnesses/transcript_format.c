@@ -493,14 +493,19 @@ static void format_message(struct world *world, struct buf *out, const struct me
 static const char *format_frame(const struct world *world, const struct frame *frame,
                                 struct arena *arena)
 {
-    switch (frame->type) {
+    struct control control;
+
+    if (wire_get_control(frame, arena, &control) != OK) {
+        return NULL;
+    }
+    switch (control.type) {
     case WIRE_HELLO:
         return world->show_hello ? "hello" : NULL;
     case WIRE_ACCEPT:
         return world->show_hello ? "accept" : NULL;
     case WIRE_REFUSED:
-        return arena_printf(arena, "refused: %.*s", (int)frame->body.size,
-                            (const char *)frame->body.data);
+        return arena_printf(arena, "refused: %.*s", (int)control.refused.reason.size,
+                            (const char *)control.refused.reason.data);
     case WIRE_BOOTSTRAP:
         return world->show_hello ? "the cluster id and all node ids: store them" : NULL;
     case WIRE_UNSUPPORTED:

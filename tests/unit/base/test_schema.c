@@ -29,10 +29,10 @@ static bool is_word(struct bytes text)
 
 /* clang-format off */
 #define SCHEMA_FIELD(member, ...) __VA_ARGS__
-SCHEMA_DEFINE(static, part, it->id != 99,
+SCHEMA_DEFINE(part, it->id != 99,
     FIELD_NUMBER(1, uint16_t, id, .min = 1)
     FIELD_BYTES(2, text, .max = 3))
-SCHEMA_DEFINE(static, whole, true,
+SCHEMA_DEFINE(whole, true,
     FIELD_NUMBER(1, bool, flag)
     FIELD_NUMBER(2, uint8_t, small, .max = 200)
     FIELD_NUMBER(3, int64_t, wide, .is_timestamp = true)

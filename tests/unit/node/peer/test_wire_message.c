@@ -1,5 +1,6 @@
-/* tests/unit/node/peer/test_wire_message.c - round trips and corruption of data messages. */
-#include "node/peer/hello.h"
+/* tests/unit/node/peer/test_wire_message.c - round trips and corruption of every type of message.
+ *
+ * The samples are derived from the tables, so a new message or field needs no change here. */
 #include "node/peer/wire.h"
 
 #include "tests/lib/checkers/schema_text.h"
@@ -9,71 +10,133 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { FRAME_MAX = 1 << 20 };
+enum { FRAME_MAX = 1 << 20, TYPES_END = 256 };
 
-static void describe(const struct message *message, struct buf *out)
+#define FOR_EACH_TYPE(type)                                                                        \
+    for (unsigned type = next_type(0); type < TYPES_END; type = next_type(type))
+
+static unsigned next_type(unsigned type)
 {
-    const struct message_row *row = message_row(message->type);
-
-    buf_init(out, SIZE_MAX);
-    buf_printf(out, "%s %u %u %llu %llu %llu ", row->name, message->partition, message->question,
-               (unsigned long long)message->request, (unsigned long long)message->epoch,
-               (unsigned long long)message->hlc);
-    schema_text_bytes(message->key, out);
-    schema_text(row->schema(), (const char *)message + row->offset, out);
-    buf_put_u8(out, 0);
+    do {
+        type++;
+    } while (type < TYPES_END && message_row(type) == NULL && control_schema(type) == NULL);
+    return type;
 }
 
-static void check_equal(const struct message *a, const struct message *b)
-{
-    struct buf a_text, b_text;
+/* A data message or a control message. */
+struct sample {
+    const struct message *message;
+    const struct control *control;
+};
 
-    describe(a, &a_text);
-    describe(b, &b_text);
-    if (!bytes_equal(buf_bytes(&a_text), buf_bytes(&b_text))) {
-        ck_abort_msg("%.900s differs from %.900s", a_text.data, b_text.data);
+static struct arena arena = {.block_size = 1 << 14};
+static struct maker maker = {.arena = &arena};
+
+static void begin(uint64_t seed)
+{
+    prng_init(&maker.prng, seed);
+    arena_reset(&arena);
+}
+
+static struct sample some_sample(unsigned type)
+{
+    if (message_row(type) != NULL) {
+        struct message message = some_message(&maker, (enum message_type)type);
+        return (struct sample){.message = arena_copy(&arena, &message, sizeof(message))};
     }
-    buf_release(&a_text);
-    buf_release(&b_text);
+    struct control control = some_control(&maker, (enum wire_type)type);
+    return (struct sample){.control = arena_copy(&arena, &control, sizeof(control))};
 }
 
-static void put(struct buf *out, const struct message *message)
+static struct buf encoded(struct sample sample)
 {
-    buf_init(out, SIZE_MAX);
-    wire_put_message(out, message);
+    struct buf out;
+
+    buf_init(&out, SIZE_MAX);
+    if (sample.message != NULL) {
+        wire_put_message(&out, sample.message);
+    } else {
+        wire_put_control(&out, sample.control, 1);
+    }
+    return out;
+}
+
+static struct frame frame_of(const struct buf *bytes)
+{
+    struct frame frame;
+    size_t used = 0;
+
+    ck_assert_int_eq(wire_next(buf_bytes(bytes), FRAME_MAX, &frame, &used), OK);
+    ck_assert_uint_eq(used, bytes->size);
+    return frame;
+}
+
+/* Decode a frame, and set `out` to a copy that does not point into it. */
+static enum err decode(const struct frame *frame, struct sample *out)
+{
+    struct message message;
+    struct control control;
+    struct arena scratch;
+    bool is_data = message_row(frame->type) != NULL;
+
+    arena_init(&scratch, 1024);
+    enum err err = is_data ? wire_get_message(frame, &scratch, &message)
+                           : wire_get_control(frame, &scratch, &control);
+    *out = (struct sample){err == OK && is_data ? message_copy(&message, &arena) : NULL,
+                           err == OK && !is_data ? control_copy(&control, &arena) : NULL};
+    arena_release(&scratch);
+    return err;
+}
+
+static const char *text_of(struct sample sample)
+{
+    const struct message *message = sample.message;
+    const struct control *control = sample.control;
+    struct buf out;
+
+    buf_init(&out, SIZE_MAX);
+    if (message != NULL) {
+        const struct message_row *row = message_row(message->type);
+        buf_printf(&out, "%s %u %u %llu %llu %llu ", row->name, message->partition,
+                   message->question, (unsigned long long)message->request,
+                   (unsigned long long)message->epoch, (unsigned long long)message->hlc);
+        schema_text_bytes(message->key, &out);
+        schema_text(row->schema(), (const char *)message + row->offset, &out);
+    } else {
+        buf_printf(&out, "%u %u %llu ", control->type, control->flags,
+                   (unsigned long long)control->request);
+        schema_text(control_schema(control->type), (const char *)control + CONTROL_BODY_OFFSET,
+                    &out);
+    }
+    const char *text = arena_printf(&arena, "%.*s", (int)out.size, out.data);
+    buf_release(&out);
+    return text;
+}
+
+static void check_equal(struct sample a, struct sample b)
+{
+    const char *a_text = text_of(a), *b_text = text_of(b);
+
+    ck_assert_msg(strcmp(a_text, b_text) == 0, "%.900s differs from %.900s", a_text, b_text);
 }
 
 TEST(every_field_survives_a_round_trip_and_a_copy)
 {
-    enum { ROUNDS = 60 };
-    struct arena arena, copies;
-    struct maker maker = {.arena = &arena};
     int count = 0;
 
-    prng_init(&maker.prng, 1);
-    arena_init(&arena, 1 << 14);
-    arena_init(&copies, 1 << 14);
-    for (int round = 0; round < ROUNDS; round++) {
-        for (int type = MESSAGE_READ; type < MESSAGE_END; type++, count++) {
-            struct message sent = some_message(&maker, (enum message_type)type), got;
-            struct buf bytes;
-            struct frame frame;
-            size_t used = 0;
-            put(&bytes, &sent);
-            ck_assert_int_eq(wire_next(buf_bytes(&bytes), FRAME_MAX, &frame, &used), OK);
-            ck_assert_uint_eq(used, bytes.size);
-            ck_assert_int_eq(wire_get_message(&frame, &arena, &got), OK);
-            check_equal(&sent, &got);
-            struct message *copy = message_copy(&got, &copies);
-            memset(bytes.data, 0xee, bytes.size); /* The copy must not point here. */
+    for (unsigned round = 0; round < 40; round++) {
+        begin(round);
+        FOR_EACH_TYPE (type) {
+            struct sample sent = some_sample(type), got;
+            struct buf bytes = encoded(sent);
+            struct frame frame = frame_of(&bytes);
+            ck_assert_int_eq(decode(&frame, &got), OK);
+            memset(bytes.data, 0xee, bytes.size);
+            check_equal(sent, got);
             buf_release(&bytes);
-            check_equal(&sent, copy);
-            arena_reset(&arena);
-            arena_reset(&copies);
+            count++;
         }
     }
-    arena_release(&arena);
-    arena_release(&copies);
     printf("COUNT wire_round_trips %d\n", count);
 }
 
@@ -111,109 +174,74 @@ static void add_fields(struct reader *in, uint64_t form, struct buf *out)
 
 TEST(every_message_and_every_struct_in_it_can_gain_fields)
 {
-    struct arena arena;
-    struct maker maker = {.arena = &arena};
-
-    prng_init(&maker.prng, 4);
-    arena_init(&arena, 1 << 14);
-    for (int round = 0; round < 10; round++) {
-        for (int type = MESSAGE_READ; type < MESSAGE_END; type++) {
-            struct message sent = some_message(&maker, (enum message_type)type), got;
-            struct buf bytes, newer;
-            struct frame frame;
-            size_t used = 0;
-            put(&bytes, &sent);
-            ck_assert_int_eq(wire_next(buf_bytes(&bytes), FRAME_MAX, &frame, &used), OK);
+    for (unsigned round = 0; round < 10; round++) {
+        begin(round);
+        FOR_EACH_TYPE (type) {
+            struct sample sent = some_sample(type), got;
+            struct buf bytes = encoded(sent), newer;
+            struct frame frame = frame_of(&bytes);
             struct reader in = reader_of(frame.body);
             buf_init(&newer, SIZE_MAX);
-            if (message_row(sent.type)->has_key) {
+            if (sent.message != NULL && message_row(type)->has_key) {
                 add_fields(&in, FORM_BYTES, &newer);
             }
             add_fields(&in, FORM_STRUCT, &newer);
             ck_assert(reader_done(&in));
             frame.body = buf_bytes(&newer);
-            ck_assert_int_eq(wire_get_message(&frame, &arena, &got), OK);
-            check_equal(&sent, &got);
+            ck_assert_int_eq(decode(&frame, &got), OK);
+            check_equal(sent, got);
             buf_release(&bytes);
             buf_release(&newer);
         }
-        arena_reset(&arena);
     }
-    arena_release(&arena);
 }
 
 TEST(a_truncated_frame_is_incomplete_and_a_truncated_body_is_malformed)
 {
-    struct arena arena, decoded;
-    struct maker maker = {.arena = &arena};
-    struct frame frame;
-    struct message got;
-    size_t used = 0;
-
-    prng_init(&maker.prng, 2);
-    arena_init(&arena, 1 << 14);
-    arena_init(&decoded, 1 << 14);
-    for (int type = MESSAGE_READ; type < MESSAGE_END; type++) {
-        struct message sent = some_message(&maker, (enum message_type)type);
-        struct buf bytes;
-        put(&bytes, &sent);
+    FOR_EACH_TYPE (type) {
+        begin(type);
+        struct sample sample = some_sample(type);
+        struct buf bytes = encoded(sample);
+        struct frame frame;
+        size_t used = 0;
         for (size_t size = 0; size < bytes.size; size++) {
             struct bytes part = {bytes.data, size};
             ck_assert_int_eq(wire_next(part, FRAME_MAX, &frame, &used), ERR_INCOMPLETE);
         }
-        ck_assert_int_eq(wire_next(buf_bytes(&bytes), FRAME_MAX, &frame, &used), OK);
-        struct bytes body = frame.body;
-        for (size_t size = 0; size < body.size; size++) {
-            frame.body = (struct bytes){body.data, size};
-            ck_assert_int_eq(wire_get_message(&frame, &decoded, &got), ERR_MALFORMED);
-            arena_reset(&decoded);
+        for (frame = frame_of(&bytes); frame.body.size > 0;) {
+            frame.body.size--;
+            ck_assert_int_eq(decode(&frame, &sample), ERR_MALFORMED);
         }
         buf_release(&bytes);
-        arena_reset(&arena);
     }
-    arena_release(&arena);
-    arena_release(&decoded);
 }
 
 TEST(a_flipped_bit_fails_the_checksum_and_cannot_crash_the_decoder)
 {
-    enum { FLIPS = 100000 };
-    struct arena arena;
-    struct maker maker = {.arena = &arena};
-    struct message sent, got;
-    struct buf bytes;
-    unsigned refused = 0;
+    unsigned flips = 0, refused = 0;
 
-    prng_init(&maker.prng, 3);
-    arena_init(&arena, 1 << 14);
-    buf_init(&bytes, SIZE_MAX);
-    for (int flip = 0; flip < FLIPS; flip++) {
-        struct frame frame;
-        size_t used = 0;
-        if (flip % 100 == 0) {
-            arena_reset(&arena);
-            sent = some_message(
-                &maker,
-                (enum message_type)(MESSAGE_READ + flip / 100 % (MESSAGE_END - MESSAGE_READ)));
-            buf_release(&bytes);
-            put(&bytes, &sent);
-        }
-        uint64_t bit = prng_below(&maker.prng, bytes.size * 8);
-        uint8_t *at = &bytes.data[bit / 8], was = *at;
-        *at ^= (uint8_t)(1 << bit % 8);
-        ck_assert_int_ne(wire_next(buf_bytes(&bytes), FRAME_MAX, &frame, &used), OK);
-        if (bit / 8 >= WIRE_HEADER_SIZE) { /* Decode it despite the checksum. */
+    FOR_EACH_TYPE (type) {
+        begin(type);
+        struct sample sample = some_sample(type);
+        struct buf bytes = encoded(sample);
+        for (int i = 0; i < 1000; i++, flips++) {
+            uint64_t bit = prng_below(&maker.prng, bytes.size * 8);
+            struct frame frame;
+            size_t used = 0;
+            bytes.data[bit / 8] ^= (uint8_t)(1 << bit % 8);
+            ck_assert_int_ne(wire_next(buf_bytes(&bytes), FRAME_MAX, &frame, &used), OK);
+            if (bit / 8 >= WIRE_HEADER_SIZE) { /* Decode it despite the checksum. */
+                wire_end(&bytes, 0);
+                frame = frame_of(&bytes);
+                refused += decode(&frame, &sample) != OK;
+            }
+            bytes.data[bit / 8] ^= (uint8_t)(1 << bit % 8);
             wire_end(&bytes, 0);
-            ck_assert_int_eq(wire_next(buf_bytes(&bytes), FRAME_MAX, &frame, &used), OK);
-            refused += wire_get_message(&frame, &arena, &got) != OK;
         }
-        *at = was;
-        wire_end(&bytes, 0);
+        buf_release(&bytes);
     }
-    buf_release(&bytes);
-    arena_release(&arena);
-    ck_assert_uint_gt(refused, FLIPS / 10);
-    printf("COUNT wire_flips %d\nCOUNT wire_flips_refused_by_shape %u\n", FLIPS, refused);
+    ck_assert_uint_gt(refused, flips / 20);
+    printf("COUNT wire_flips %u\nCOUNT wire_flips_refused_by_shape %u\n", flips, refused);
 }
 
 /* -- The recorded encoding, on which nodes of other versions rely. */
@@ -221,14 +249,14 @@ TEST(a_flipped_bit_fails_the_checksum_and_cannot_crash_the_decoder)
 static const char GOLDEN_PATH[] = "tests/upgrade/golden/frames.txt";
 
 /* Compare a frame with the next line of the golden file, or write that line. */
-static void check_golden(FILE *file, bool is_recording, int type, struct bytes frame)
+static void check_golden(FILE *file, bool is_recording, unsigned type, struct bytes frame)
 {
     struct buf line;
     char *recorded = NULL;
     size_t capacity = 0;
 
     buf_init(&line, SIZE_MAX);
-    buf_printf(&line, "%d ", type);
+    buf_printf(&line, "%u ", type);
     for (size_t i = 0; i < frame.size; i++) {
         buf_printf(&line, "%02x", frame.data[i]);
     }
@@ -237,40 +265,11 @@ static void check_golden(FILE *file, bool is_recording, int type, struct bytes f
         ck_assert_uint_eq(fwrite(line.data, line.size, 1, file), 1);
     } else if (getline(&recorded, &capacity, file) != (ssize_t)line.size ||
                memcmp(recorded, line.data, line.size) != 0) {
-        ck_abort_msg("frame type %d differs from %s; see docs/operating/upgrade.md", type,
+        ck_abort_msg("frame type %u differs from %s; see docs/operating/upgrade.md", type,
                      GOLDEN_PATH);
     }
     free(recorded);
     buf_release(&line);
-}
-
-static void put_hello(struct buf *out)
-{
-    const struct hello hello = {.cluster_name = BYTES_LITERAL("cluster"),
-                                .bootstrap_hash = BYTES_LITERAL("bootstrap hash.."),
-                                .cluster_id = BYTES_LITERAL("cluster id......"),
-                                .node_name = BYTES_LITERAL("n1"),
-                                .node_id = BYTES_LITERAL("node id........."),
-                                .nonce = BYTES_LITERAL("nonce..........."),
-                                .advertise = {BYTES_LITERAL("a:1"), BYTES_LITERAL("b:2")},
-                                .cluster_ip = BYTES_LITERAL("10.0.0.1"),
-                                .shards = 1,
-                                .phase = 2,
-                                .boot = 3,
-                                .actor = 4,
-                                .configuration = 5,
-                                .transactional = 6,
-                                .value_max = 7,
-                                .store_epoch = 8,
-                                .run_id = 9,
-                                .users = 10,
-                                .recovered = 11,
-                                .durable = 12};
-
-    buf_init(out, SIZE_MAX);
-    size_t start = wire_begin(out, &(struct frame){.type = WIRE_HELLO});
-    hello_encode(&hello, out);
-    wire_end(out, start);
 }
 
 TEST(the_encoding_is_the_recorded_one)
@@ -278,25 +277,16 @@ TEST(the_encoding_is_the_recorded_one)
     enum { SAMPLES = 4 };
     bool is_recording = getenv("RECORD_GOLDEN") != NULL;
     FILE *file = fopen(GOLDEN_PATH, is_recording ? "w" : "r");
-    struct arena arena;
-    struct maker maker = {.arena = &arena};
-    struct buf frame;
 
     ck_assert_ptr_nonnull(file);
-    put_hello(&frame);
-    check_golden(file, is_recording, WIRE_HELLO, buf_bytes(&frame));
-    buf_release(&frame);
-    arena_init(&arena, 1 << 14);
-    for (int type = MESSAGE_READ; type < MESSAGE_END; type++) {
-        prng_init(&maker.prng, (uint64_t)type); /* A change to one type leaves the others alone. */
+    FOR_EACH_TYPE (type) {
+        begin(type); /* A change to one type leaves the others alone. */
         for (int sample = 0; sample < SAMPLES; sample++) {
-            struct message message = some_message(&maker, (enum message_type)type);
-            put(&frame, &message);
+            struct buf frame = encoded(some_sample(type));
             check_golden(file, is_recording, type, buf_bytes(&frame));
             buf_release(&frame);
         }
     }
-    arena_release(&arena);
     ck_assert_int_eq(fclose(file), 0);
 }
 

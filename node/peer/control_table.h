@@ -1,0 +1,214 @@
+/* node/peer/control_table.h - the declaration of every control message.
+ *
+ * This table works like quorum/record/message_table.h, which has the numbers from 16 to 127.
+ *
+ * CONTROL(number, NAME, name, handler, module, check, fields)
+ *     declares WIRE_NAME, and `struct control_name` as the member `name` of struct control. On an
+ *     established connection, frames.c calls handler(module, connection, control).
+ * CONTROL_OF(number, NAME, name, tag, handler, module) has `struct tag` as its body. */
+/* clang-format off */
+#ifndef CONTROL_OF
+#define CONTROL_OF(...)
+#endif
+#ifndef STRUCT
+#define STRUCT(...)
+#endif
+#ifndef FIELDS_OF
+#define FIELDS_OF(...)
+#endif
+#define CONTROL(number, NAME, name, handler, module, check, ...) \
+    STRUCT(control_##name, check, __VA_ARGS__) \
+    CONTROL_OF(number, NAME, name, control_##name, handler, module)
+
+/* -- The parts of messages. */
+
+/* The disk space of a member. */
+STRUCT(control_capacity, true,
+    FIELD_NUMBER(1, uint64_t, used_mb)
+    FIELD_NUMBER(2, uint64_t, available_mb) /* For partitions. */)
+
+/* The progress of a member in the current change of the configuration. */
+STRUCT(control_progress, true,
+    FIELD_NUMBER(1, uint64_t, stored) /* The number of its durable configuration. */
+    /* Per partition: number u16, epoch u64, and u8 1 (transferred) or 2 (handed off). */
+    FIELD_BYTES(2, reports)
+    /* The configuration for which actor GC is confirmed: 0 not yet, 1 ready, 2^64 - 1 abort. */
+    FIELD_NUMBER(3, uint64_t, actor_gc)
+    /* The estimated seconds until its incoming transfers end; 2^32 - 1: unknown. */
+    FIELD_NUMBER(4, uint64_t, transfer_eta_s))
+
+/* A process that was seen alive in the last 1.5 seconds. */
+STRUCT(control_run, true,
+    FIELD_NUMBER(1, uint16_t, member)
+    FIELD_NUMBER(2, uint64_t, admitted) /* As in HELLO. */
+    FIELD_NUMBER(3, uint64_t, run_id))
+
+/* One member of a new cluster. */
+STRUCT(control_member, true,
+    FIELD_BYTES(1, node_id, .min = NODE_ID_SIZE, .max = NODE_ID_SIZE)
+    FIELD_NUMBER(2, uint64_t, store_epoch))
+
+/* A Paxos ballot. */
+FIELDS_OF(ballot, true,
+    FIELD_NUMBER(1, uint64_t, round)
+    FIELD_NUMBER(2, uint64_t, run_id) /* Of the proposer. */)
+
+/* One step of Paxos. */
+FIELDS_OF(paxos_message, it->ballot.round > 0 && (it->kind != PAXOS_ACCEPT || it->value.size > 0),
+    FIELD_NUMBER(1, enum paxos_kind, kind, .min = PAXOS_PREPARE, .max = PAXOS_END - 1)
+    FIELD_NUMBER(2, uint64_t, number) /* Of the configuration that is being chosen. */
+    FIELD_STRUCT(3, ballot, ballot)
+    FIELD_STRUCT(4, ballot, accepted) /* The accepted ballot, or a higher promised one. */
+    FIELD_BYTES(5, value)             /* An encoded configuration. */)
+
+/* -- Messages. */
+
+/* The sender's identity; the first frame in each direction. */
+CONTROL(1, HELLO, hello, on_unsupported, node, it->cluster_id.size % 16 == 0,
+    FIELD_BYTES(1, cluster_name, .is_valid = is_name)
+    /* The hash of the initial cluster options. */
+    FIELD_BYTES(2, bootstrap_hash, .min = 16, .max = 16)
+    FIELD_BYTES(3, cluster_id, .max = 16) /* Empty before bootstrap. */
+    FIELD_BYTES(4, node_name, .is_valid = is_name)
+    FIELD_BYTES(5, node_id, .min = NODE_ID_SIZE, .max = NODE_ID_SIZE)
+    FIELD_BYTES(6, nonce, .min = HELLO_NONCE_SIZE, .max = HELLO_NONCE_SIZE) /* Random. */
+    /* The standalone-mode, cluster-mode and peer addresses. */
+    FIELD_STRINGS(7, advertise, .min = ADDRESSES_COUNT, .is_valid = is_address)
+    /* The IP address of the cluster-mode listener; empty if unknown. */
+    FIELD_BYTES(8, cluster_ip, .is_valid = is_address)
+    FIELD_NUMBER(9, uint64_t, boot)           /* The number of starts. */
+    FIELD_NUMBER(10, uint64_t, actor)
+    FIELD_NUMBER(11, uint64_t, configuration) /* The number of the sender's latest one. */
+    /* The configuration that added the sender; 0 for an initial member. */
+    FIELD_NUMBER(12, uint64_t, admitted)
+    FIELD_NUMBER(13, uint64_t, shard)         /* Always 0. */
+    FIELD_NUMBER(14, uint64_t, shards)        /* Always 1. */
+    FIELD_NUMBER(15, enum bootstrap_phase, phase, .max = PHASE_SERVING)
+    FIELD_NUMBER(16, uint64_t, transactional) /* A bit for each database with transactions. */
+    FIELD_NUMBER(17, uint64_t, value_max)     /* `max-value-bytes`. */
+    FIELD_NUMBER(18, uint32_t, store_epoch, .max = UINT32_MAX - 1)
+    FIELD_NUMBER(19, uint64_t, run_id)
+    FIELD_NUMBER(20, uint64_t, users)         /* The stored version of the catalog of users. */
+    FIELD_NUMBER(21, uint64_t, recovered)     /* The last commit that was found at startup. */
+    FIELD_NUMBER(22, uint64_t, durable)       /* As `commit` in PING. */)
+
+/* The dialer accepts the receiver's HELLO. */
+CONTROL(2, ACCEPT, accept, on_unsupported, node, true,
+    FIELD_BYTES(1, nonce) /* Of that HELLO. */)
+
+/* The sender closes the connection. */
+CONTROL(3, REFUSED, refused, handshake_on_refused, &node->handshake, true,
+    FIELD_BYTES(1, reason) /* As text. */)
+
+/* A heartbeat. `request` is the sender's monotonic clock, which PONG repeats. */
+CONTROL(4, PING, ping, on_ping, node, true,
+    FIELD_NUMBER(1, bool, has_report) /* If false, only the flags of the header count. */
+    /* The last durable commit, ignoring commits that only record the state of peers. */
+    FIELD_NUMBER(2, uint64_t, commit)
+    /* `notify-keyspace-events`, as bits in the order `g$lshzxetdnKEm`. */
+    FIELD_NUMBER(3, uint32_t, keyspace_events)
+    FIELD_NUMBER(4, uint64_t, backup_ms)         /* The time of the latest backup, in Unix ms. */
+    FIELD_POINTER(5, control_capacity, capacity) /* Absent if the sender cannot know. */
+    FIELD_POINTER(6, control_progress, progress) /* Absent in the first configuration. */)
+
+/* The answer to PING. It covers at most 16 of the sender's connections. */
+CONTROL(5, PONG, pong, on_pong, node, true,
+    FIELD_NUMBER(1, int64_t, wall_ms) /* Unix ms. */
+    FIELD_NUMBER(2, uint64_t, monotonic_ns)
+    FIELD_LIST(3, control_run, established)
+    FIELD_LIST(4, control_run, held)  /* The duplicates. */)
+
+/* The identity of a new cluster, which the receiver stores. */
+CONTROL(6, BOOTSTRAP, bootstrap, bootstrap_on_frame, &node->bootstrap, true,
+    FIELD_BYTES(1, cluster_id, .min = 16, .max = 16)
+    FIELD_BYTES(2, bootstrap_hash)
+    FIELD_LIST(3, control_member, members) /* In the order of their names. */
+    FIELD_BYTES(4, token_key)              /* Signs the context tokens. */)
+
+/* The receiver is no longer a member, and must exit. */
+CONTROL(7, REMOVED, removed, removed_on_notice, &node->removed, true,
+    FIELD_BYTES(1, name)           /* The receiver's. */
+    FIELD_BYTES(2, client_address) /* The sender's. */)
+
+/* The sender does not know the type of the frame whose `request` this one repeats. */
+CONTROL(8, UNSUPPORTED, unsupported, peer_query_on_response, &node->queries, true, )
+
+/* The receiver has started from an old copy of its data. The fields are what it reported earlier.
+ * The connection closes. */
+CONTROL(9, ROLLBACK, rollback, peer_record_on_rollback, &node->records, true,
+    FIELD_NUMBER(1, uint32_t, store_epoch)
+    FIELD_NUMBER(2, uint64_t, boot)
+    FIELD_NUMBER(3, uint64_t, commit))
+
+/* Another process uses the receiver's name and node id. The message repeats every 250 ms, and
+ * suspends the receiver for 1.5 seconds. */
+CONTROL(10, DUPLICATE, duplicate, duplicate_on_notice, &node->duplicates, true,
+    FIELD_BYTES(1, address)       /* The peer address of that process, if it is known. */
+    FIELD_NUMBER(2, bool, missed) /* A member admitted it, so the receiver may lack writes. */)
+
+/* A chosen configuration. */
+CONTROL(11, CONFIGURATION, configuration, topology_on_frame, &node->topology, true,
+    FIELD_BYTES(1, encoded) /* If empty, the sender asks for the receiver's. */)
+
+/* Paxos about the next configuration. */
+CONTROL_OF(12, PAXOS, paxos, paxos_message, paxos_on_frame, &node->paxos)
+
+/* The gossip state of all members. */
+CONTROL(13, GOSSIP_STATE, gossip_state, liveness_on_state, &node->liveness, true,
+    FIELD_BYTES(1, rumors)             /* As in a datagram. */
+    FIELD_NUMBER(2, bool, wants_reply) /* The sender asks for the receiver's state. */)
+
+/* A pub/sub message. Its origin sends it to every member. */
+CONTROL(14, PUBLISH, publish, pubsub_bus_on_message, &node->bus, it->kind != CHANNEL_PATTERN,
+    FIELD_NUMBER(1, enum channel_kind, kind, .max = CHANNEL_SHARD)
+    FIELD_BYTES(2, channel)
+    FIELD_BYTES(3, message))
+
+/* Flow control, sent every 256 KB. The window is 4 MB, plus 16 MB for keyspace notifications. */
+CONTROL(15, PUBLISH_ACK, publish_ack, pubsub_bus_on_ack, &node->bus, true,
+    /* The total of the channels and messages received, plus 8 bytes for each PUBLISH. */
+    FIELD_NUMBER(1, uint64_t, received))
+
+/* A part of a pub/sub message above 256 KB. The parts together are its channel and its message. */
+CONTROL(128, PUBLISH_CHUNK, publish_chunk, pubsub_bus_on_chunk, &node->bus,
+        it->kind != CHANNEL_PATTERN,
+    FIELD_NUMBER(1, enum channel_kind, kind, .max = CHANNEL_SHARD)
+    FIELD_NUMBER(2, uint64_t, channel_size)
+    FIELD_NUMBER(3, uint64_t, total) /* The size of all parts; 0 abandons the message. */
+    FIELD_NUMBER(4, uint64_t, offset)
+    FIELD_BYTES(5, data))
+
+/* Acknowledges a part. The window is 1 MB. */
+CONTROL(129, PUBLISH_CHUNK_ACK, publish_chunk_ack, pubsub_bus_on_chunk_ack, &node->bus, true,
+    FIELD_NUMBER(1, uint64_t, received) /* The total of the `data` received. */)
+
+/* Asks for the number of subscribers of some channels. */
+CONTROL(130, SUBSCRIBERS, subscribers, subscriber_count_on_request, &node->subscribers,
+        it->kind != CHANNEL_PATTERN,
+    FIELD_NUMBER(1, enum channel_kind, kind, .max = CHANNEL_SHARD)
+    FIELD_STRINGS(2, names))
+
+/* The numbers of subscribers. */
+CONTROL(131, SUBSCRIBERS_RESPONSE, subscribers_response, peer_query_on_response, &node->queries,
+        true,
+    FIELD_NUMBERS(1, uint32_t, counts) /* One for each name. */)
+
+/* The state of the catalog of users. */
+CONTROL(132, USERS, users, user_sync_on_frame, &node->user_sync, true,
+    FIELD_NUMBER(1, uint64_t, stored) /* The version that the sender has stored. */
+    FIELD_BYTES(2, catalog)           /* The sender's newest one, or empty. */)
+
+/* Asks for a report of recent activity, for RF.ACTIVITY. */
+CONTROL(133, ACTIVITY, activity, activity_query_on_request, &node->activity, true,
+    FIELD_BYTES(1, request) /* `redis/activity/report.h` has the format. */)
+
+/* The report. */
+CONTROL(134, ACTIVITY_RESPONSE, activity_response, peer_query_on_response, &node->queries, true,
+    FIELD_BYTES(1, report, .max = 128 * 1024))
+
+#undef CONTROL
+#undef CONTROL_OF
+#undef STRUCT
+#undef FIELDS_OF
+#undef SCHEMA_FIELD
+/* clang-format on */
