@@ -1,6 +1,4 @@
-/* base/hash.h - checksums and keyed hashes: XXH3, SipHash-2-4, SHA-1, SHA-256 and HMAC.
- *
- * hash.c is the only file that includes the xxHash and OpenSSL headers. */
+/* base/hash.h - checksums and keyed hashes: XXH3, SipHash-2-4, SHA-1, SHA-256 and HMAC. */
 #pragma once
 
 #include "base/bytes.h"
@@ -12,7 +10,8 @@ uint64_t hash_xxh3_2(struct bytes first, struct bytes second);
 /* Return XXH3-64 with a secret seed, for hash tables whose keys come from clients. */
 uint64_t hash_seeded(struct bytes bytes, uint64_t seed);
 /* Compute 128-bit SipHash-2-4 (Aumasson and Bernstein, 2012), which authenticates causal
- * contexts. */
+ * contexts. SCAN can call this for every key, and OpenSSL's SipHash takes ten times as many
+ * instructions unless it keeps a context between calls. A unit test compares the results. */
 void hash_siphash128(struct bytes bytes, const uint8_t key[16], uint8_t out[16]);
 /* Compute HMAC-SHA256 (RFC 2104), which authenticates peer handshakes and gossip. */
 void hash_hmac_sha256(struct bytes key, struct bytes message, uint8_t out[32]);

@@ -1,8 +1,8 @@
 #include "node/http/access.h"
 
+#include "base/base64.h"
 #include "config/address.h"
 
-#include <openssl/evp.h>
 #include <strings.h>
 
 /* Return true if a browser has sent the request for a page of another origin. */
@@ -57,19 +57,17 @@ static bool parse_basic(struct arena *arena, const char *header, struct bytes *u
         return false;
     }
     const char *encoded = header + strlen("Basic ");
-    size_t size = strlen(encoded);
-    uint8_t *decoded = arena_alloc(arena, size + 1);
-    int decoded_size = EVP_DecodeBlock(decoded, (const uint8_t *)encoded, (int)size);
+    struct bytes decoded;
 
-    for (; size > 0 && encoded[size - 1] == '='; size--) {
-        decoded_size--; /* OpenSSL counts the padding. */
+    if (!base64_get(bytes_of(encoded + strspn(encoded, " ")), BASE64_STANDARD, arena, &decoded)) {
+        return false;
     }
-    const uint8_t *colon = decoded_size > 0 ? memchr(decoded, ':', (size_t)decoded_size) : NULL;
+    const uint8_t *colon = memchr(decoded.data, ':', decoded.size);
     if (colon == NULL) {
         return false;
     }
-    *user = (struct bytes){decoded, (size_t)(colon - decoded)};
-    *password = (struct bytes){colon + 1, (size_t)decoded_size - user->size - 1};
+    *user = (struct bytes){decoded.data, (size_t)(colon - decoded.data)};
+    *password = (struct bytes){colon + 1, decoded.size - user->size - 1};
     return true;
 }
 

@@ -1,5 +1,6 @@
 #include "redis/resp/causal_token.h"
 
+#include "base/base64.h"
 #include "base/hash.h"
 #include "base/mutant.h"
 #include "quorum/record/timestamp.h"
@@ -17,59 +18,6 @@ enum {
     FUTURE_TOLERANCE_MS = 3600 * 1000,
     RAW_SIZE_MAX = CAUSAL_TOKEN_SIZE_MAX / 4 * 3,
 };
-
-/* ---- base64url (RFC 4648, section 5), without padding ---- */
-
-static const char DIGITS[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-
-static void put_base64(struct buf *out, struct bytes in)
-{
-    for (size_t at = 0; at < in.size; at += 3) {
-        size_t left = MIN(in.size - at, (size_t)3);
-        uint32_t bits = (uint32_t)in.data[at] << 16;
-        bits |= left > 1 ? (uint32_t)in.data[at + 1] << 8 : 0;
-        bits |= left > 2 ? in.data[at + 2] : 0;
-        for (size_t i = 0; i < left + 1; i++) {
-            buf_put_u8(out, (uint8_t)DIGITS[bits >> (18 - 6 * i) & 63]);
-        }
-    }
-}
-
-static int digit_of(uint8_t byte)
-{
-    const char *at = byte == '\0' ? NULL : strchr(DIGITS, byte);
-
-    return at == NULL ? -1 : (int)(at - DIGITS);
-}
-
-/* Accept only the canonical encoding, in which the unused trailing bits are 0. */
-static bool get_base64(struct bytes in, struct arena *arena, struct bytes *out)
-{
-    uint8_t *data = arena_alloc(arena, in.size + 1);
-    size_t size = 0;
-    uint32_t bits = 0;
-
-    if (in.size % 4 == 1) {
-        return false;
-    }
-    for (size_t i = 0; i < in.size; i++) {
-        int digit = digit_of(in.data[i]);
-        if (digit < 0) {
-            return false;
-        }
-        bits = bits << 6 | (uint32_t)digit;
-        if (i % 4 != 0) {
-            unsigned unused = 6 - 2 * (unsigned)(i % 4);
-            data[size++] = (uint8_t)(bits >> unused);
-            bits &= (1U << unused) - 1;
-        }
-    }
-    if (bits != 0) {
-        return false;
-    }
-    *out = (struct bytes){data, size};
-    return true;
-}
 
 /* ---- Writing ---- */
 
@@ -217,7 +165,7 @@ void causal_token_encode(const struct causal_token_binding *binding, const struc
     make_mac(binding, buf_bytes(&raw), arena, mac);
     buf_put(&raw, mac, sizeof(mac));
     buf_put_be32(&raw, (uint32_t)hash_xxh3(buf_bytes(&raw)));
-    put_base64(out, buf_bytes(&raw));
+    base64_put(out, buf_bytes(&raw), BASE64_URL);
     buf_release(&raw);
 }
 
@@ -290,7 +238,7 @@ enum causal_token_result causal_token_decode(const struct causal_token_binding *
     struct bytes raw;
     uint8_t mac[MAC_SIZE];
 
-    if (token.size > CAUSAL_TOKEN_SIZE_MAX || !get_base64(token, arena, &raw) ||
+    if (token.size > CAUSAL_TOKEN_SIZE_MAX || !base64_get(token, BASE64_URL, arena, &raw) ||
         raw.size < HEADER_SIZE + 1 + MAC_SIZE + CHECKSUM_SIZE) {
         return CAUSAL_TOKEN_MALFORMED;
     }

@@ -1,5 +1,6 @@
 #include "tests/fuzz/fuzz_object.h"
 
+#include "base/base64.h"
 #include "base/hash.h"
 #include "quorum/record/key.h"
 
@@ -67,23 +68,6 @@ uint16_t fuzz_put_keys(uint8_t *data, size_t size)
     return slot;
 }
 
-static void put_base64(struct buf *out, struct bytes in)
-{
-    static const char DIGITS[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-    uint32_t bits = 0;
-    unsigned held = 0;
-
-    for (size_t i = 0; i < in.size; i++) {
-        bits = bits << 8 | in.data[i];
-        for (held += 8; held >= 6; held -= 6) {
-            buf_put_u8(out, (uint8_t)DIGITS[bits >> (held - 6) & 63]);
-        }
-    }
-    if (held > 0) {
-        buf_put_u8(out, (uint8_t)DIGITS[bits << (6 - held) & 63]);
-    }
-}
-
 void fuzz_sign_token(const struct causal_token_binding *binding, struct bytes said, struct buf *out)
 {
     uint8_t mac[16];
@@ -101,6 +85,6 @@ void fuzz_sign_token(const struct causal_token_binding *binding, struct bytes sa
     raw.size = size;
     buf_put(&raw, mac, sizeof(mac));
     buf_put_be32(&raw, (uint32_t)hash_xxh3(buf_bytes(&raw)));
-    put_base64(out, buf_bytes(&raw));
+    base64_put(out, buf_bytes(&raw), BASE64_URL);
     buf_release(&raw);
 }
