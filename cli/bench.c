@@ -1,5 +1,6 @@
 #include "cli/bench.h"
 
+#include "base/json.h"
 #include "cli/bench/generator.h"
 #include "cli/bench/options.h"
 #include "cli/common/target.h"
@@ -153,16 +154,22 @@ static bool run_pass(struct bench *bench, enum workload_operation operation, uin
 static void print_json(const struct bench *bench)
 {
     const struct bench_options *options = &bench->options;
+    struct buf out;
 
-    printf("{\"nodes\": %u, \"connections\": %llu, \"pipeline\": %llu, \"rate\": %llu, "
-           "\"keys\": %llu, \"value_size\": %llu, \"read_percent\": %llu, \"zipf_exponent\": %g, ",
-           bench->targets_count, (unsigned long long)options->connections,
-           (unsigned long long)options->pipeline, (unsigned long long)options->rate,
-           (unsigned long long)options->workload.keys_count,
-           (unsigned long long)options->workload.value_size,
-           (unsigned long long)options->workload.read_percent, options->workload.zipf_exponent);
-    results_print_json(bench->results, options->command == NULL, stdout);
-    puts("}");
+    buf_init(&out, SIZE_MAX);
+    json_begin_object(&out, NULL);
+    json_put_u64(&out, "nodes", bench->targets_count);
+    json_put_u64(&out, "connections", options->connections);
+    json_put_u64(&out, "pipeline", options->pipeline);
+    json_put_u64(&out, "rate", options->rate);
+    json_put_u64(&out, "keys", options->workload.keys_count);
+    json_put_u64(&out, "value_size", options->workload.value_size);
+    json_put_u64(&out, "read_percent", options->workload.read_percent);
+    json_put_double(&out, "zipf_exponent", options->workload.zipf_exponent, 6);
+    results_put_json(bench->results, options->command == NULL, &out);
+    json_end_object(&out);
+    printf("%.*s\n", (int)out.size, (const char *)out.data);
+    buf_release(&out);
 }
 
 /* Run the workload and print the results. Return whether every request succeeded. */

@@ -1,5 +1,7 @@
 #include "cli/bench/results.h"
 
+#include "base/json.h"
+
 static const double PERCENTILES[] = {50, 90, 99, 99.9, 99.99};
 
 void results_add(struct results *results, enum workload_operation operation, uint64_t latency_ns)
@@ -8,14 +10,13 @@ void results_add(struct results *results, enum workload_operation operation, uin
     histogram_add(operation == WORKLOAD_READ ? &results->reads : &results->writes, latency_ns);
 }
 
-/* Copy a server's text so that it is safe on a terminal and in a JSON string. */
+/* Copy a server's text so that it is safe on a terminal. */
 static void copy_printable(char *to, size_t size, const char *from)
 {
     size_t i = 0;
 
     for (; i + 1 < size && from[i] != '\0'; i++) {
-        bool is_safe = from[i] >= ' ' && from[i] <= '~' && from[i] != '\\';
-        to[i] = from[i] == '"' ? '\'' : is_safe ? from[i] : '?';
+        to[i] = from[i] >= ' ' && from[i] <= '~' ? from[i] : '?';
     }
     to[i] = '\0';
 }
@@ -96,37 +97,40 @@ void results_print(const struct results *results, bool is_mix, FILE *out)
     }
 }
 
-static void print_json_latency(const char *name, const struct histogram *latency, FILE *out)
+static void put_json_latency(const char *name, const struct histogram *latency, struct buf *out)
 {
-    fprintf(out, "\"%s\": {\"requests\": %llu, \"mean\": %.4f", name,
-            (unsigned long long)latency->count, mean_ms(latency));
+    json_begin_object(out, name);
+    json_put_u64(out, "requests", latency->count);
+    json_put_double(out, "mean", mean_ms(latency), 4);
     for (size_t i = 0; i < ARRAY_COUNT(PERCENTILES); i++) {
-        fprintf(out, ", \"p%g\": %.4f", PERCENTILES[i],
-                (double)histogram_percentile(latency, PERCENTILES[i]) / 1e6);
+        char label[16];
+        snprintf(label, sizeof(label), "p%g", PERCENTILES[i]);
+        json_put_double(out, label, (double)histogram_percentile(latency, PERCENTILES[i]) / 1e6, 4);
     }
-    fprintf(out, ", \"max\": %.4f}", (double)latency->max / 1e6);
+    json_put_double(out, "max", (double)latency->max / 1e6, 4);
+    json_end_object(out);
 }
 
-void results_print_json(const struct results *results, bool is_mix, FILE *out)
+void results_put_json(const struct results *results, bool is_mix, struct buf *out)
 {
-    fprintf(out,
-            "\"seconds\": %.6f, \"requests\": %llu, \"failed\": %llu, \"misses\": %llu, "
-            "\"requests_per_second\": %.1f, \"latency_ms\": {",
-            seconds(results), (unsigned long long)results->all.count,
-            (unsigned long long)results->failed, (unsigned long long)results->misses,
-            (double)results->all.count / seconds(results));
-    print_json_latency("all", &results->all, out);
+    json_put_double(out, "seconds", seconds(results), 6);
+    json_put_u64(out, "requests", results->all.count);
+    json_put_u64(out, "failed", results->failed);
+    json_put_u64(out, "misses", results->misses);
+    json_put_double(out, "requests_per_second", (double)results->all.count / seconds(results), 1);
+    json_begin_object(out, "latency_ms");
+    put_json_latency("all", &results->all, out);
     if (is_mix) {
-        fputs(", ", out);
-        print_json_latency("get", &results->reads, out);
-        fputs(", ", out);
-        print_json_latency("set", &results->writes, out);
+        put_json_latency("get", &results->reads, out);
+        put_json_latency("set", &results->writes, out);
     }
-    fputs("}, \"errors\": {", out);
+    json_end_object(out);
+    json_begin_object(out, "errors");
     for (unsigned i = 0; i < results->errors_count; i++) {
-        const struct results_error *error = &results->errors[i];
-        fprintf(out, "%s\"%s\": {\"count\": %llu, \"example\": \"%s\"}", i == 0 ? "" : ", ",
-                error->kind, (unsigned long long)error->count, error->example);
+        json_begin_object(out, results->errors[i].kind);
+        json_put_u64(out, "count", results->errors[i].count);
+        json_put_text(out, "example", results->errors[i].example);
+        json_end_object(out);
     }
-    fputs("}", out);
+    json_end_object(out);
 }

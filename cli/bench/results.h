@@ -32,5 +32,5 @@ void results_add_errors(struct results *results, const char *message, uint64_t c
 /* Print the throughput, a table of percentiles and the errors. With `is_mix`, the table shows GET
  * and SET separately. */
 void results_print(const struct results *results, bool is_mix, FILE *out);
-/* Print the same figures as the members of a JSON object, without the enclosing braces. */
-void results_print_json(const struct results *results, bool is_mix, FILE *out);
+/* Append the same figures to the JSON object that is open in `out`. */
+void results_put_json(const struct results *results, bool is_mix, struct buf *out);

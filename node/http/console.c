@@ -1,8 +1,9 @@
 #include "node/http/console.h"
 
-#include "node/http/json.h"
+#include "base/json.h"
 
 #include <openssl/crypto.h>
+#include <stdio.h>
 
 enum {
     PREVIEW_SIZE = 1024,        /* Bytes of a value that the response contains. */
@@ -71,18 +72,19 @@ static void put_slow_request(struct buf *out, redisReply *const *fields)
 {
     enum { TIME = 1, DURATION, ARGUMENTS, CLIENT, DETAILS };
 
-    buf_printf(out, "{\"time_ms\":%lld,\"duration_us\":%lld,", fields[TIME]->integer * 1000,
-               fields[DURATION]->integer);
-    json_put_binary_member(out, "client", exchange_reply_bytes(fields[CLIENT]));
-    buf_put_u8(out, ',');
-    json_put_binary_member(out, "details", exchange_reply_bytes(fields[DETAILS]));
-    buf_printf(out, ",\"arguments\":[");
+    json_begin_object(out, NULL);
+    json_put_i64(out, "time_ms", fields[TIME]->integer * 1000);
+    json_put_i64(out, "duration_us", fields[DURATION]->integer);
+    json_put_binary(out, "client", exchange_reply_bytes(fields[CLIENT]));
+    json_put_binary(out, "details", exchange_reply_bytes(fields[DETAILS]));
+    json_begin_array(out, "arguments");
     for (size_t i = 0; i < fields[ARGUMENTS]->elements; i++) {
-        buf_put_bytes(out, bytes_of(i == 0 ? "{" : ",{"));
-        json_put_binary_member(out, "text", exchange_reply_bytes(fields[ARGUMENTS]->element[i]));
-        buf_put_u8(out, '}');
+        json_begin_object(out, NULL);
+        json_put_binary(out, "text", exchange_reply_bytes(fields[ARGUMENTS]->element[i]));
+        json_end_object(out);
     }
-    buf_printf(out, "]}");
+    json_end_array(out);
+    json_end_object(out);
 }
 
 static void on_slowlog(struct exchange *exchange, redisReply *const *replies)
@@ -91,12 +93,12 @@ static void on_slowlog(struct exchange *exchange, redisReply *const *replies)
         return;
     }
     struct buf *out = exchange_respond(exchange, 200, JSON_CONTENT_TYPE);
-    buf_put_u8(out, '[');
+    json_begin_array(out, NULL);
     for (size_t i = 0; i < replies[0]->elements; i++) {
-        buf_put_bytes(out, bytes_of(i == 0 ? "" : ","));
         put_slow_request(out, replies[0]->element[i]->element);
     }
-    buf_printf(out, "]\n");
+    json_end_array(out);
+    buf_put_u8(out, '\n');
 }
 
 void console_slowlog(struct exchange *exchange)
@@ -108,34 +110,34 @@ void console_slowlog(struct exchange *exchange)
 
 /* Append a map of RESP2 as a JSON object. Its values are integers, strings or arrays of such maps.
  * Return the largest value of any field named "bytes". */
-static long long put_map(struct buf *out, const redisReply *map)
+static long long put_map(struct buf *out, const char *map_name, const redisReply *map)
 {
     long long size_max = 0;
 
-    buf_put_u8(out, '{');
+    json_begin_object(out, map_name);
     for (size_t i = 0; i + 1 < map->elements; i += 2) {
         const char *name = map->element[i]->str;
         const redisReply *value = map->element[i + 1];
-        buf_put_bytes(out, bytes_of(i == 0 ? "" : ","));
         if (value->type == REDIS_REPLY_ARRAY) {
-            buf_printf(out, "\"%s\":[", name);
+            json_begin_array(out, name);
             for (size_t at = 0; at < value->elements; at++) {
-                buf_put_bytes(out, bytes_of(at == 0 ? "" : ","));
-                long long size = put_map(out, value->element[at]);
+                long long size = put_map(out, NULL, value->element[at]);
                 size_max = MAX(size_max, size);
             }
-            buf_put_u8(out, ']');
+            json_end_array(out);
         } else if (value->type == REDIS_REPLY_INTEGER) {
-            buf_printf(out, "\"%s\":%lld", name, value->integer);
+            json_put_i64(out, name, value->integer);
             size_max = strcmp(name, "bytes") == 0 ? value->integer : size_max;
         } else {
             struct bytes text = exchange_reply_bytes(value);
-            buf_printf(out, "\"%s_size\":%zu,", name, text.size);
+            char size_name[64];
+            snprintf(size_name, sizeof(size_name), "%s_size", name);
+            json_put_u64(out, size_name, text.size);
             text.size = MIN(text.size, (size_t)PREVIEW_SIZE);
-            json_put_binary_member(out, name, text);
+            json_put_binary(out, name, text);
         }
     }
-    buf_put_u8(out, '}');
+    json_end_object(out);
     return size_max;
 }
 
@@ -146,16 +148,15 @@ static void respond_key(struct exchange *exchange, const redisReply *values, str
     const struct inspection *inspection = exchange->state;
     struct buf *out = exchange_respond(exchange, 200, JSON_CONTENT_TYPE);
 
-    buf_printf(out, "{\"placement\":");
-    buf_put_bytes(out, inspection->placement);
+    json_begin_object(out, NULL);
+    json_put_raw(out, "placement", inspection->placement);
     if (values != NULL) {
-        buf_printf(out, ",\"values\":");
-        (void)put_map(out, values);
+        (void)put_map(out, "values", values);
     } else {
-        buf_printf(out, ",\"values_error\":");
-        json_put_string(out, problem);
+        json_put_bytes(out, "values_error", problem);
     }
-    buf_printf(out, "}\n");
+    json_end_object(out);
+    buf_put_u8(out, '\n');
 }
 
 static void on_values(struct exchange *exchange, redisReply *const *replies)
@@ -173,7 +174,7 @@ static void on_placement(struct exchange *exchange, redisReply *const *replies)
         return;
     }
     buf_init(&json, SIZE_MAX);
-    long long size_max = put_map(&json, replies[0]);
+    long long size_max = put_map(&json, NULL, replies[0]);
     inspection->placement = arena_copy_bytes(&exchange->arena, buf_bytes(&json));
     buf_release(&json);
     if (size_max > READ_SIZE_MAX) {

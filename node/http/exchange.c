@@ -1,6 +1,6 @@
 #include "node/http/exchange.h"
 
-#include "node/http/json.h"
+#include "base/json.h"
 #include "redis/session/login.h"
 
 #include <ctype.h>
@@ -151,11 +151,11 @@ void exchange_fail(struct exchange *exchange, unsigned status, const char *code,
 {
     struct buf *out = exchange_respond(exchange, status, JSON_CONTENT_TYPE);
 
-    buf_printf(out, "{\"error\":");
-    json_put_string(out, bytes_of(code));
-    buf_printf(out, ",\"message\":");
-    json_put_string(out, bytes_of(message));
-    buf_printf(out, "}\n");
+    json_begin_object(out, NULL);
+    json_put_text(out, "error", code);
+    json_put_text(out, "message", message);
+    json_end_object(out);
+    buf_put_u8(out, '\n');
     if (status == 401 && exchange_header(exchange, "X-Requested-With") != NULL) {
         /* The console has its own form, and "Basic" would make the browser open a dialog. */
         exchange_set_header(exchange, "WWW-Authenticate", "Form realm=\"Ringfort\"");

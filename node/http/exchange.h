@@ -16,6 +16,8 @@
 
 #include <hiredis/hiredis.h>
 
+#define JSON_CONTENT_TYPE "application/json"
+
 enum {
     EXCHANGE_FIELDS_MAX = 100,  /* Headers, or query parameters, of one request. */
     EXCHANGE_HEADERS_MAX = 8,   /* Headers that a handler may add to the response. */

@@ -1,7 +1,7 @@
 #include "node/http/keys.h"
 
+#include "base/json.h"
 #include "node/http/etag.h"
-#include "node/http/json.h"
 #include "redis/resp/spec.h"
 
 #define BINARY_CONTENT_TYPE "application/octet-stream"
@@ -115,11 +115,9 @@ static bool fails_if_none_match(const struct key_request *request, const char *e
 
 static void put_ttl(struct buf *out, long long ttl_ms)
 {
-    if (ttl_ms == -1) {
-        buf_printf(out, ",\"ttl_ms\":null");
-    } else { /* -2 means that the key has expired or was deleted after its value was read. */
-        buf_printf(out, ",\"ttl_ms\":%lld", MAX(ttl_ms, 0));
-    }
+    /* -2 means that the key has expired or was deleted after its value was read. */
+    json_put_optional(out, "ttl_ms", ttl_ms == -1 ? UINT64_MAX : (uint64_t)MAX(ttl_ms, 0),
+                      UINT64_MAX);
 }
 
 /* Begin a 200 response with a JSON object whose first member is the key. */
@@ -128,8 +126,8 @@ static struct buf *begin_object(struct exchange *exchange)
     const struct key_request *request = exchange->state;
     struct buf *out = exchange_respond(exchange, 200, JSON_CONTENT_TYPE);
 
-    buf_put_u8(out, '{');
-    json_put_binary_member(out, "key", request->key);
+    json_begin_object(out, NULL);
+    json_put_binary(out, "key", request->key);
     return out;
 }
 
@@ -167,12 +165,12 @@ static void on_value(struct exchange *exchange, redisReply *const *replies)
                       exchange_reply_bytes(replies[0]));
     } else {
         struct buf *out = begin_object(exchange);
-        buf_put_u8(out, ',');
-        json_put_binary_member(out, "value", exchange_reply_bytes(replies[0]));
+        json_put_binary(out, "value", exchange_reply_bytes(replies[0]));
         if (replies[1]->type == REDIS_REPLY_INTEGER) { /* The user may lack PTTL. */
             put_ttl(out, replies[1]->integer);
         }
-        buf_printf(out, "}\n");
+        json_end_object(out);
+        buf_put_u8(out, '\n');
     }
     exchange_set_header(exchange, "ETag", etag);
 }
@@ -191,16 +189,10 @@ static const redisReply *field(const redisReply *map, const char *name)
 
 static void put_time(struct buf *out, const redisReply *sibling)
 {
-    long long timestamp = field(sibling, "timestamp")->integer;
-
-    if (timestamp == 0) {
-        buf_printf(out, ",\"timestamp\":null");
-    } else {
-        buf_printf(out, ",\"timestamp\":%lld", timestamp);
-    }
+    json_put_optional(out, "timestamp", (uint64_t)field(sibling, "timestamp")->integer, 0);
     for (size_t i = 0; i < sibling->elements; i += 2) {
         if (strcmp(sibling->element[i]->str, "approximate") == 0) {
-            buf_printf(out, ",\"approximate\":true");
+            json_put_bool(out, "approximate", true);
         }
     }
 }
@@ -212,17 +204,20 @@ static void on_siblings(struct exchange *exchange, redisReply *const *replies)
     }
     const redisReply *siblings = field(replies[0], "siblings");
     struct buf *out = begin_object(exchange);
-    buf_printf(out, ",\"context\":\"%s\",\"siblings\":[", field(replies[0], "context")->str);
+    json_put_text(out, "context", field(replies[0], "context")->str);
+    json_begin_array(out, "siblings");
     for (size_t i = 0; i < siblings->elements; i++) {
         const redisReply *sibling = siblings->element[i];
-        buf_printf(out, i == 0 ? "{" : ",{");
-        json_put_binary_member(out, "value", exchange_reply_bytes(field(sibling, "value")));
+        json_begin_object(out, NULL);
+        json_put_binary(out, "value", exchange_reply_bytes(field(sibling, "value")));
         put_time(out, sibling);
-        buf_printf(out, ",\"dot\":\"%s\"", field(sibling, "dot")->str);
+        json_put_text(out, "dot", field(sibling, "dot")->str);
         put_ttl(out, field(sibling, "ttl_ms")->integer);
-        buf_put_u8(out, '}');
+        json_end_object(out);
     }
-    buf_printf(out, "]}\n");
+    json_end_array(out);
+    json_end_object(out);
+    buf_put_u8(out, '\n');
 }
 
 static void start_read(struct exchange *exchange)

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/hash.h"
+#include "base/json.h"
 
 _Static_assert((int)OPTION_LOG_DEBUG == (int)LOG_DEBUG, "the two enums of log levels must match");
 _Static_assert((int)OPTION_LOG_ERROR == (int)LOG_ERROR, "the two enums of log levels must match");
@@ -20,20 +21,6 @@ void log_init(struct log *log, const struct options *options)
     memset(log, 0, sizeof(*log));
     log->fd = STDERR_FILENO;
     log->options = options;
-}
-
-/* Append `text` as the inside of a JSON string. */
-static size_t put_json(char *out, size_t size, const char *text)
-{
-    size_t used = 0;
-    for (size_t i = 0; text[i] != '\0' && used + 3 < size; i++) {
-        if (text[i] == '"' || text[i] == '\\') {
-            out[used++] = '\\';
-        }
-        out[used++] = text[i];
-    }
-    out[used] = '\0';
-    return used;
 }
 
 /* Return whether the output is a pipe or terminal that is not being read. */
@@ -59,21 +46,23 @@ static bool write_line(const struct log *log, enum log_level level, const char *
     size_t when_size = strftime(when, sizeof(when), "%Y-%m-%dT%H:%M:%S", &parts);
     snprintf(when + when_size, sizeof(when) - when_size, ".%03dZ",
              (int)(now.tv_nsec / 1000000) % 1000);
-    char line[2 * LOG_LINE_MAX + 256];
-    int size;
+    struct buf line;
+    buf_init(&line, SIZE_MAX);
     if (log->options->log_format == LOG_FORMAT_JSON) {
-        char escaped[2 * LOG_LINE_MAX + 8];
-        put_json(escaped, sizeof(escaped), text);
-        size = snprintf(line, sizeof(line),
-                        "{\"time\":\"%s\",\"level\":\"%s\",\"node\":\"%s\",\"text\":\"%s\"}\n",
-                        when, LEVELS[level], log->options->node_name, escaped);
+        json_begin_object(&line, NULL);
+        json_put_text(&line, "time", when);
+        json_put_text(&line, "level", LEVELS[level]);
+        json_put_text(&line, "node", log->options->node_name);
+        json_put_text(&line, "text", text);
+        json_end_object(&line);
     } else {
-        size = snprintf(line, sizeof(line), "%s %s %s %s\n", when, LEVELS[level],
-                        log->options->node_name, text);
+        buf_printf(&line, "%s %s %s %s", when, LEVELS[level], log->options->node_name, text);
     }
+    buf_put_u8(&line, '\n');
     /* A write error cannot be reported anywhere. */
-    ssize_t written = write(log->fd, line, (size_t)size);
+    ssize_t written = write(log->fd, line.data, line.size);
     (void)written;
+    buf_release(&line);
     return true;
 }
 

@@ -1,12 +1,11 @@
 #include "redis/activity/summary.h"
 
+#include "base/json.h"
 #include "redis/acl/acl.h"
 #include "redis/info/figures.h"
-#include "redis/info/format.h"
 
+#include <stdio.h>
 #include <stdlib.h>
-
-typedef unsigned long long ull;
 
 enum {
     EVENTS_MAX = 50,
@@ -27,7 +26,7 @@ struct summary {
     struct timeline_counts *samples; /* The sum over all nodes, per interval. */
     struct hot_key *keys;            /* The hot keys of all nodes. */
     struct node_event *events;       /* The events of all nodes. */
-    unsigned nodes_count, keys_count, events_count;
+    unsigned keys_count, events_count;
 };
 
 /* ---- Nodes ---- */
@@ -52,27 +51,27 @@ static void put_node(const struct summary *summary, unsigned member, const struc
         [REPORT_MEMORY_BYTES] = "memory_bytes",
     };
     const struct timeline_counts *last = &report->samples[summary->request->intervals_count - 1];
-    const char *comma = "";
+    uint64_t requests =
+        last->of[TIMELINE_READS] + last->of[TIMELINE_WRITES] + last->of[TIMELINE_TRANSACTIONS];
 
-    buf_printf(out, summary->nodes_count == 0 ? "{" : ",{");
-    format_json_string(out, "name", summary->view->members[member].name);
-    buf_printf(out, ",\"ready\":%s", report->figures[REPORT_READY] != 0 ? "true" : "false");
+    json_begin_object(out, NULL);
+    json_put_text(out, "name", summary->view->members[member].name);
+    json_put_bool(out, "ready", report->figures[REPORT_READY] != 0);
     for (unsigned i = 0; i < REPORT_FIGURES; i++) {
         if (NAMES[i] != NULL && report->figures[i] != FIGURE_UNKNOWN) {
-            buf_printf(out, ",\"%s\":%llu", NAMES[i], (ull)report->figures[i]);
+            json_put_u64(out, NAMES[i], report->figures[i]);
         }
     }
-    buf_printf(out, ",\"requests\":%.1f,\"p99_us\":%llu,\"alerts\":[",
-               per_second(last->of[TIMELINE_READS] + last->of[TIMELINE_WRITES] +
-                          last->of[TIMELINE_TRANSACTIONS]),
-               (ull)timeline_percentile_us(last, 0.99));
+    json_put_double(out, "requests", per_second(requests), 1);
+    json_put_u64(out, "p99_us", timeline_percentile_us(last, 0.99));
+    json_begin_array(out, "alerts");
     for (enum alert_kind kind = 0; kind < ALERT_KINDS_COUNT; kind++) {
         if ((report->figures[REPORT_ALERTS] >> kind & 1) != 0) {
-            buf_printf(out, "%s\"%s\"", comma, alerts_kind_name(kind));
-            comma = ",";
+            json_put_text(out, NULL, alerts_kind_name(kind));
         }
     }
-    buf_printf(out, "]}");
+    json_end_array(out);
+    json_end_object(out);
 }
 
 /* Append a node's own figures to `out`, and add the rest of its report to the summary. */
@@ -80,7 +79,6 @@ static void add_report(struct summary *summary, unsigned member, const struct re
                        struct buf *out)
 {
     put_node(summary, member, report, out);
-    summary->nodes_count++;
     for (uint32_t at = 0; at < summary->request->intervals_count; at++) {
         for (unsigned i = 0; i < TIMELINE_COUNTERS; i++) {
             summary->samples[at].of[i] += report->samples[at].of[i];
@@ -108,19 +106,21 @@ static void put_history(const struct summary *summary, struct buf *out)
         [TIMELINE_CLIENT_ERRORS] = "client_errors",
     };
 
-    buf_printf(out, ",\"interval_ms\":%d,\"history\":[", TIMELINE_INTERVAL_MS);
+    json_put_u64(out, "interval_ms", TIMELINE_INTERVAL_MS);
+    json_begin_array(out, "history");
     for (uint32_t at = 0; at < summary->request->intervals_count; at++) {
         const struct timeline_counts *sample = &summary->samples[at];
         uint64_t end_ms = (summary->request->first_interval + at + 1) * TIMELINE_INTERVAL_MS;
-        buf_printf(out, "%s{\"time_ms\":%llu", at == 0 ? "" : ",", (ull)end_ms);
+        json_begin_object(out, NULL);
+        json_put_u64(out, "time_ms", end_ms);
         for (unsigned i = 0; i < TIMELINE_DURATIONS; i++) {
-            buf_printf(out, ",\"%s\":%.1f", NAMES[i], per_second(sample->of[i]));
+            json_put_double(out, NAMES[i], per_second(sample->of[i]), 1);
         }
-        buf_printf(out, ",\"p50_us\":%llu,\"p99_us\":%llu}",
-                   (ull)timeline_percentile_us(sample, 0.5),
-                   (ull)timeline_percentile_us(sample, 0.99));
+        json_put_u64(out, "p50_us", timeline_percentile_us(sample, 0.5));
+        json_put_u64(out, "p99_us", timeline_percentile_us(sample, 0.99));
+        json_end_object(out);
     }
-    buf_printf(out, "]");
+    json_end_array(out);
 }
 
 /* ---- Hot keys ---- */
@@ -164,21 +164,24 @@ static void put_hot_keys(struct summary *summary, const struct acl_user *user, s
             hot_keys_rank(&top, &keys[i]);
         }
     }
-    buf_printf(out, ",\"hot_keys\":[");
+    json_begin_array(out, "hot_keys");
     for (const struct hot_key *key = top.keys; key < top.keys + top.count; key++) {
-        buf_printf(out, "%s{\"requests\":%.1f", key == top.keys ? "" : ",",
-                   per_second(key->count * ACTIVITY_SAMPLE_EVERY) / ACTIVITY_WINDOW_INTERVALS);
+        json_begin_object(out, NULL);
+        json_put_double(out, "requests",
+                        per_second(key->count * ACTIVITY_SAMPLE_EVERY) / ACTIVITY_WINDOW_INTERVALS,
+                        1);
         if (may_inspect(summary->clients, user, key)) {
-            buf_printf(out, ",\"db\":%u,\"key_size\":%llu,\"key_hex\":\"", key->database,
-                       (ull)key->size);
+            char hex[2 * sizeof(key->name) + 1] = "";
             for (size_t i = 0; i < hot_keys_name(key).size; i++) {
-                buf_printf(out, "%02x", key->name[i]);
+                snprintf(hex + 2 * i, 3, "%02x", key->name[i]);
             }
-            buf_put_u8(out, '"');
+            json_put_u64(out, "db", key->database);
+            json_put_u64(out, "key_size", key->size);
+            json_put_text(out, "key_hex", hex);
         }
-        buf_put_u8(out, '}');
+        json_end_object(out);
     }
-    buf_printf(out, "]");
+    json_end_array(out);
 }
 
 /* ---- Events ---- */
@@ -220,25 +223,20 @@ static void put_events(struct summary *summary, struct buf *out)
 {
     unsigned count = merge_events(summary->events, summary->events_count);
 
-    buf_printf(out, ",\"events\":[");
+    json_begin_array(out, "events");
     for (const struct node_event *it = summary->events; it < summary->events + count; it++) {
-        char text[EVENT_LOG_TEXT_SIZE + 1] = "";
-        for (size_t i = 0; i < it->event.text.size; i++) {
-            uint8_t byte = it->event.text.data[i];
-            text[i] = byte < 0x80 ? (char)byte : '?'; /* JSON must be valid UTF-8. */
-        }
-        buf_printf(out, "%s{\"time_ms\":%llu,\"level\":\"%s\",\"nodes\":%u,",
-                   it == summary->events ? "" : ",", (ull)it->event.wall_ms,
-                   it->event.level == LOG_ERROR     ? "error"
-                   : it->event.level == LOG_WARNING ? "warning"
-                                                    : "info",
-                   it->nodes_count);
-        format_json_string(out, "node", summary->view->members[it->member].name);
-        buf_put_u8(out, ',');
-        format_json_string(out, "text", text);
-        buf_put_u8(out, '}');
+        json_begin_object(out, NULL);
+        json_put_i64(out, "time_ms", (int64_t)it->event.wall_ms);
+        json_put_text(out, "level",
+                      it->event.level == LOG_ERROR     ? "error"
+                      : it->event.level == LOG_WARNING ? "warning"
+                                                       : "info");
+        json_put_u64(out, "nodes", it->nodes_count);
+        json_put_text(out, "node", summary->view->members[it->member].name);
+        json_put_bytes(out, "text", it->event.text);
+        json_end_object(out);
     }
-    buf_printf(out, "]");
+    json_end_array(out);
 }
 
 void summary_put_json(struct clients *clients, const struct report_request *request,
@@ -264,7 +262,8 @@ void summary_put_json(struct clients *clients, const struct report_request *requ
         .events =
             ARENA_ARRAY(arena, struct node_event, count * request->events_max + EVENT_LOG_SIZE),
     };
-    buf_printf(out, "{\"nodes\":[");
+    json_begin_object(out, NULL);
+    json_begin_array(out, "nodes");
     for (unsigned i = 0; i < summary.view->members_count; i++) {
         if (i == summary.view->self
                 ? report_get(buf_bytes(&own), &own_request, &report)
@@ -272,10 +271,11 @@ void summary_put_json(struct clients *clients, const struct report_request *requ
             add_report(&summary, i, &report, out);
         }
     }
-    buf_printf(out, "]");
+    json_end_array(out);
     put_history(&summary, out);
     put_hot_keys(&summary, user, out);
     put_events(&summary, out);
-    buf_printf(out, "}\n");
+    json_end_object(out);
+    buf_put_u8(out, '\n');
     buf_release(&own);
 }

@@ -50,21 +50,6 @@ void format_duration(uint64_t ms, char text[FORMAT_DURATION_SIZE])
     }
 }
 
-void format_json_string(struct buf *out, const char *name, const char *text)
-{
-    buf_printf(out, "\"%s\":\"", name);
-    for (; *text != '\0'; text++) {
-        if (*text == '"' || *text == '\\') {
-            buf_printf(out, "\\%c", *text);
-        } else if ((unsigned char)*text < ' ') {
-            buf_printf(out, "\\u%04x", (unsigned)(unsigned char)*text);
-        } else {
-            buf_put_u8(out, (uint8_t)*text);
-        }
-    }
-    buf_printf(out, "\"");
-}
-
 const char *format_gossip_state(const struct verdict *verdict)
 {
     static const char *const NAMES[] = {

@@ -17,5 +17,3 @@ const char *format_gossip_state(const struct verdict *verdict);
 unsigned format_live_count(const struct view *view);
 /* Write a duration, rounded down to one unit: "12s", "5m", "3h" or "2d". */
 void format_duration(uint64_t ms, char text[FORMAT_DURATION_SIZE]);
-/* Append `"name":"text"`, with `text` escaped for JSON. */
-void format_json_string(struct buf *out, const char *name, const char *text);

@@ -1,5 +1,6 @@
 #include "redis/info/ring_view.h"
 
+#include "base/json.h"
 #include "redis/info/format.h"
 #include "ring/slot.h"
 
@@ -118,11 +119,11 @@ void ring_view_put_text(const struct view *view, struct buf *out)
 static void put_names(const struct view *view, const char *name, const uint16_t *members,
                       unsigned count, struct buf *out)
 {
-    buf_printf(out, ",\"%s\":[", name);
+    json_begin_array(out, name);
     for (unsigned i = 0; i < count; i++) {
-        buf_printf(out, "%s\"%s\"", i == 0 ? "" : ",", view->agreed->members[members[i]].ring.name);
+        json_put_text(out, NULL, view->agreed->members[members[i]].ring.name);
     }
-    buf_printf(out, "]");
+    json_end_array(out);
 }
 
 static void put_json_partition(const struct view *view, uint32_t p, struct buf *out)
@@ -131,8 +132,12 @@ static void put_json_partition(const struct view *view, uint32_t p, struct buf *
     const struct configured_set *replicas = ring_view_replicas(view, p);
     uint32_t count = view->agreed->partitions_count;
 
-    buf_printf(out, "%s\n{\"slots\":[%u,%u]", p == 0 ? "" : ",", slot_partition_first(p, count),
-               slot_partition_first(p + 1, count) - 1U);
+    json_break_line(out);
+    json_begin_object(out, NULL);
+    json_begin_array(out, "slots");
+    json_put_u64(out, NULL, slot_partition_first(p, count));
+    json_put_u64(out, NULL, slot_partition_first(p + 1, count) - 1U);
+    json_end_array(out);
     put_names(view, "replicas", replicas->members, replicas->count, out);
     if (partition->old.count > 0) {
         put_names(view, "new_replicas", partition->new.members, partition->new.count, out);
@@ -140,36 +145,40 @@ static void put_json_partition(const struct view *view, uint32_t p, struct buf *
     if (partition->leaving_count > 0) {
         put_names(view, "leaving", partition->leaving, partition->leaving_count, out);
     }
-    buf_printf(out, "}");
+    json_end_object(out);
 }
 
 void ring_view_put_json(const struct view *view, struct buf *out)
 {
     const struct configuration *agreed = view->agreed;
     struct ring_load loads[CONFIGURATION_MEMBERS_MAX];
-    const char *comma = "";
 
     ring_view_loads(view, loads);
-    buf_printf(out, "{");
-    format_json_string(out, "cluster", view->cluster_name);
-    buf_printf(out, ",\"configuration\":%llu,\"n\":%u,\"partitions_moving\":%u,\"members\":[",
-               (unsigned long long)agreed->number, agreed->n, change_moving(agreed));
+    json_begin_object(out, NULL);
+    json_put_text(out, "cluster", view->cluster_name);
+    json_put_u64(out, "configuration", agreed->number);
+    json_put_u64(out, "n", agreed->n);
+    json_put_u64(out, "partitions_moving", change_moving(agreed));
+    json_begin_array(out, "members");
     for (unsigned i = 0; i < agreed->members_count; i++) {
         if (ring_view_shows(view, i)) {
-            buf_printf(out, "%s\n{", comma);
-            format_json_string(out, "name", agreed->members[i].ring.name);
-            buf_printf(out, ",");
-            format_json_string(out, "rack", agreed->members[i].ring.rack);
-            buf_printf(out, ",");
-            format_json_string(out, "state", format_member_state(&view->members[i]));
-            buf_printf(out, ",\"weight\":%u,\"partitions\":%u,\"partitions_primary\":%u}",
-                       agreed->members[i].ring.weight, loads[i].partitions, loads[i].primaries);
-            comma = ",";
+            json_break_line(out);
+            json_begin_object(out, NULL);
+            json_put_text(out, "name", agreed->members[i].ring.name);
+            json_put_text(out, "rack", agreed->members[i].ring.rack);
+            json_put_text(out, "state", format_member_state(&view->members[i]));
+            json_put_u64(out, "weight", agreed->members[i].ring.weight);
+            json_put_u64(out, "partitions", loads[i].partitions);
+            json_put_u64(out, "partitions_primary", loads[i].primaries);
+            json_end_object(out);
         }
     }
-    buf_printf(out, "],\"partitions\":[");
+    json_end_array(out);
+    json_begin_array(out, "partitions");
     for (uint32_t p = 0; p < agreed->partitions_count; p++) {
         put_json_partition(view, p, out);
     }
-    buf_printf(out, "]}\n");
+    json_end_array(out);
+    json_end_object(out);
+    buf_put_u8(out, '\n');
 }

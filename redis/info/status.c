@@ -1,5 +1,6 @@
 #include "redis/info/status.h"
 
+#include "base/json.h"
 #include "redis/info/alerts.h"
 #include "redis/info/figures.h"
 #include "redis/info/format.h"
@@ -161,18 +162,6 @@ static void put_gossip(const struct verdict *verdict, struct buf *out)
     }
 }
 
-static void put_gossip_json(const struct verdict *verdict, struct buf *out)
-{
-    buf_printf(out, "\"gossip\":\"%s\",\"gossip_since_ms\":%llu,\"reported_by\":[",
-               format_gossip_state(verdict), (ull)verdict->since_ms);
-    for (const char *at = verdict->accusers; *at != '\0';) {
-        size_t size = strcspn(at, " ");
-        buf_printf(out, "%s\"%.*s\"", at == verdict->accusers ? "" : ",", (int)size, at);
-        at += size + (at[size] == ' ');
-    }
-    buf_printf(out, "]");
-}
-
 enum { COLUMNS_COUNT = 10, NUMERIC_COLUMNS_FIRST = 7 };
 
 /* One row of the member table, without the last column, whose width does not matter. */
@@ -261,9 +250,17 @@ void status_put_text(struct clients *clients, struct buf *out)
 
 /* ---- JSON ---- */
 
-static const char *json_bool(bool value)
+static void put_json_gossip(const struct verdict *verdict, struct buf *out)
 {
-    return value ? "true" : "false";
+    json_put_text(out, "gossip", format_gossip_state(verdict));
+    json_put_u64(out, "gossip_since_ms", verdict->since_ms);
+    json_begin_array(out, "reported_by");
+    for (const char *at = verdict->accusers; *at != '\0';) {
+        size_t size = strcspn(at, " ");
+        json_put_bytes(out, NULL, (struct bytes){(const uint8_t *)at, size});
+        at += size + (at[size] == ' ');
+    }
+    json_end_array(out);
 }
 
 static void put_json_member(struct clients *clients, struct buf *out,
@@ -271,65 +268,59 @@ static void put_json_member(struct clients *clients, struct buf *out,
                             uint32_t primaries)
 {
     struct arena *arena = &clients->arena;
-    const char *client = address_text(arena, member->client_host, member->client_port);
-    const char *cluster = address_text(arena, member->cluster_host, member->cluster_port);
-    const char *peer = address_text(arena, member->peer_host, member->peer_port);
 
-    buf_printf(out, "{");
-    format_json_string(out, "name", member->name);
-    buf_printf(out, ",");
-    format_json_string(out, "id", member->id);
-    buf_printf(out, ",");
-    format_json_string(out, "rack", member->rack);
-    buf_printf(out, ",\"weight\":%u,", member->weight);
-    format_json_string(out, "state", format_member_state(member));
-    buf_printf(out, ",\"self\":%s,\"live\":%s,\"connected\":%s,\"since_ms\":%llu,",
-               json_bool(member->self), json_bool(member->live), json_bool(member->connected),
-               (ull)since_ms(clients, member));
-    put_gossip_json(&member->verdict, out);
-    buf_printf(out, ",");
-    format_json_string(out, "client", client);
-    buf_printf(out, ",");
-    format_json_string(out, "cluster_client", cluster);
-    buf_printf(out, ",");
-    format_json_string(out, "peer", peer);
-    buf_printf(out,
-               ",\"clock_ahead_ms\":%lld,\"partitions\":%u,\"partitions_primary\":%u,"
-               "\"partitions_incoming\":%u,\"disk_shortfall_bytes\":%llu}",
-               (long long)member->wall_ahead_ms, partitions, primaries, member->incoming,
-               (ull)member->missing);
+    json_begin_object(out, NULL);
+    json_put_text(out, "name", member->name);
+    json_put_text(out, "id", member->id);
+    json_put_text(out, "rack", member->rack);
+    json_put_u64(out, "weight", member->weight);
+    json_put_text(out, "state", format_member_state(member));
+    json_put_bool(out, "self", member->self);
+    json_put_bool(out, "live", member->live);
+    json_put_bool(out, "connected", member->connected);
+    json_put_u64(out, "since_ms", since_ms(clients, member));
+    put_json_gossip(&member->verdict, out);
+    json_put_text(out, "client", address_text(arena, member->client_host, member->client_port));
+    json_put_text(out, "cluster_client",
+                  address_text(arena, member->cluster_host, member->cluster_port));
+    json_put_text(out, "peer", address_text(arena, member->peer_host, member->peer_port));
+    json_put_i64(out, "clock_ahead_ms", member->wall_ahead_ms);
+    json_put_u64(out, "partitions", partitions);
+    json_put_u64(out, "partitions_primary", primaries);
+    json_put_u64(out, "partitions_incoming", member->incoming);
+    json_put_u64(out, "disk_shortfall_bytes", member->missing);
+    json_end_object(out);
 }
 
 static void put_json_health(struct clients *clients, const struct view *view, struct buf *out)
 {
     const struct alert *alerts = alerts_list(clients);
     const char *not_ready = alerts_why_not_ready(clients);
-    uint32_t eta_s = copies_eta_s(view, alerts);
 
-    buf_printf(out, ",\"copies_eta_s\":%s,\"partitions_behind\":%u,\"ready\":%s,",
-               eta_s == ETA_UNKNOWN ? "null" : arena_printf(&clients->arena, "%u", eta_s),
-               view->partitions_behind, json_bool(not_ready == NULL));
-    format_json_string(out, "not_ready", not_ready == NULL ? "" : not_ready);
-    buf_printf(out, ",\"accepts_traffic\":%s,\"safe_to_restart\":%s",
-               json_bool(alerts_why_no_traffic(clients) == NULL),
-               json_bool(figures_why_no_restart(clients) == NULL));
-    buf_printf(out, ",\"last_backup_ms\":%s",
-               view->backup_ms == 0 ? "null"
-                                    : arena_printf(&clients->arena, "%llu", (ull)view->backup_ms));
-    buf_printf(out, ",\"needs_operator\":%s,\"alerts\":[", json_bool(alerts != NULL));
+    json_put_optional(out, "copies_eta_s", copies_eta_s(view, alerts), ETA_UNKNOWN);
+    json_put_u64(out, "partitions_behind", view->partitions_behind);
+    json_put_bool(out, "ready", not_ready == NULL);
+    json_put_text(out, "not_ready", not_ready == NULL ? "" : not_ready);
+    json_put_bool(out, "accepts_traffic", alerts_why_no_traffic(clients) == NULL);
+    json_put_bool(out, "safe_to_restart", figures_why_no_restart(clients) == NULL);
+    json_put_optional(out, "last_backup_ms", view->backup_ms, 0);
+    json_put_bool(out, "needs_operator", alerts != NULL);
+    json_begin_array(out, "alerts");
     for (const struct alert *alert = alerts; alert != NULL; alert = alert->next) {
-        buf_printf(out, "{\"kind\":\"%s\",", alerts_kind_name(alert->kind));
-        format_json_string(out, "text", alert->text);
-        buf_printf(out, alert->next != NULL ? "}," : "}");
+        json_begin_object(out, NULL);
+        json_put_text(out, "kind", alerts_kind_name(alert->kind));
+        json_put_text(out, "text", alert->text);
+        json_end_object(out);
     }
-    buf_printf(out, "]");
+    json_end_array(out);
 }
 
 /* Append the counts, and the map of the view with '-' for each under-replicated partition that
  * still has a quorum. */
-static void put_json_partitions(struct clients *clients, const struct view *view, struct buf *out)
+static void put_json_partitions(struct clients *clients, const struct figures *figures,
+                                struct buf *out)
 {
-    const struct figures *figures = figures_take(clients);
+    const struct view *view = figures->view;
     char *map = arena_printf(&clients->arena, "%s", view->map);
 
     for (size_t p = 0; p < figures->cluster_partitions; p++) {
@@ -338,54 +329,49 @@ static void put_json_partitions(struct clients *clients, const struct view *view
             map[p] = '-';
         }
     }
-    buf_printf(out,
-               ",\"partitions_under_replicated\":%llu,\"partitions_without_quorum\":%u,"
-               "\"map\":\"%s\"",
-               (ull)figures->partitions_under_replicated, view->lost, map);
+    json_put_u64(out, "partitions_under_replicated", figures->partitions_under_replicated);
+    json_put_u64(out, "partitions_without_quorum", view->lost);
+    json_put_text(out, "map", map);
 }
 
 void status_put_json(struct clients *clients, struct buf *out)
 {
-    const struct view *view = clients_view(clients);
-    const struct options *options = clients->options;
+    const struct figures *figures = figures_take(clients);
+    const struct view *view = figures->view;
     uint32_t *partitions;
     uint32_t *primaries;
 
-    buf_printf(out, "{");
-    format_json_string(out, "version", RINGFORT_VERSION);
-    buf_printf(out, ",");
-    format_json_string(out, "cluster", view->cluster_name);
-    buf_printf(out, ",");
-    format_json_string(out, "node", self_name(view));
-    buf_printf(out, ",\"uptime_ms\":%llu,\"serving\":%s,",
-               (ull)((clients->now.ns - clients->started_ns) / 1000000), json_bool(view->ready));
-    format_json_string(out, "waiting", view->ready || view->waiting == NULL ? "" : view->waiting);
-    buf_printf(out, ",\"rebuilding\":%s,\"store_epoch\":%u", json_bool(view->rebuilding),
-               view->identity.store_epoch);
-    buf_printf(out, ",\"configuration\":%llu,\"n\":%u,\"r\":%u,\"w\":%u,", (ull)view->configuration,
-               view->n, view->r, view->w);
-    buf_printf(out, "\"n_configured\":%u,", MAX((unsigned)view->agreed->n, view->n));
-    format_json_string(out, "consistency", mode_of(options));
-    struct quorum_stats s;
-    clients->io.quorum_stats(clients->io.context, &s);
-    buf_printf(out, ",\"partitions\":%u,\"partitions_reachable\":%u", view->partitions_count,
-               view->partitions_reachable);
-    buf_printf(out,
-               ",\"paused\":%s,\"copies_left\":%u,\"partitions_moving\":%u,"
-               "\"partitions_syncing\":%llu",
-               json_bool(view->agreed->paused), view->copies_left, view->moving,
-               (ull)catching_up_count(&s));
+    json_begin_object(out, NULL);
+    json_put_text(out, "version", RINGFORT_VERSION);
+    json_put_text(out, "cluster", view->cluster_name);
+    json_put_text(out, "node", self_name(view));
+    json_put_u64(out, "uptime_ms", figures->uptime_ms);
+    json_put_bool(out, "serving", view->ready);
+    json_put_text(out, "waiting", view->ready ? "" : figures->waiting);
+    json_put_bool(out, "rebuilding", view->rebuilding);
+    json_put_u64(out, "store_epoch", view->identity.store_epoch);
+    json_put_u64(out, "configuration", view->configuration);
+    json_put_u64(out, "n", view->n);
+    json_put_u64(out, "r", view->r);
+    json_put_u64(out, "w", view->w);
+    json_put_u64(out, "n_configured", MAX((unsigned)view->agreed->n, view->n));
+    json_put_text(out, "consistency", mode_of(clients->options));
+    json_put_u64(out, "partitions", view->partitions_count);
+    json_put_u64(out, "partitions_reachable", view->partitions_reachable);
+    json_put_bool(out, "paused", view->agreed->paused);
+    json_put_u64(out, "copies_left", view->copies_left);
+    json_put_u64(out, "partitions_moving", view->moving);
+    json_put_u64(out, "partitions_syncing", catching_up_count(&figures->quorum));
     put_json_health(clients, view, out);
-    put_json_partitions(clients, view, out);
-    buf_printf(out, ",\"members\":[");
+    put_json_partitions(clients, figures, out);
+    json_begin_array(out, "members");
     member_loads(clients, view, &partitions, &primaries);
-    const char *comma = "";
     for (unsigned i = 0; i < view->members_count; i++) {
         if (view->members[i].status != MEMBER_GONE) {
-            buf_printf(out, "%s", comma);
             put_json_member(clients, out, view->members + i, partitions[i], primaries[i]);
-            comma = ",";
         }
     }
-    buf_printf(out, "]}\n");
+    json_end_array(out);
+    json_end_object(out);
+    buf_put_u8(out, '\n');
 }

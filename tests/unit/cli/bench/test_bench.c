@@ -82,7 +82,7 @@ TEST(every_error_is_counted_although_the_kinds_are_limited)
         results_add_errors(results, message, 1);
     }
     ck_assert_uint_eq(results->failed, 40);
-    ck_assert_str_eq(results->errors[0].example, "E0 '??");
+    ck_assert_str_eq(results->errors[0].example, "E0 \"\\?");
     ck_assert_uint_eq(results->errors[0].count, 2);
     ck_assert_str_eq(results->errors[RESULTS_ERROR_KINDS_MAX - 1].kind, "other");
     ck_assert_uint_eq(results->errors[RESULTS_ERROR_KINDS_MAX - 1].count, 10);

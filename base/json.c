@@ -1,0 +1,162 @@
+#include "base/json.h"
+
+#include "base/base64.h"
+
+/* Return the size of the UTF-8 sequence at text[at], or 0 if it is invalid (RFC 3629, section 4).
+ */
+static size_t sequence_size(struct bytes text, size_t at)
+{
+    uint8_t first = text.data[at];
+    size_t size = first < 0x80 ? 1 : first < 0xc2 ? 0 : first < 0xe0 ? 2 : first < 0xf0 ? 3 : 4;
+    /* The range of the second byte excludes overlong forms, surrogates and values that are too
+     * high. */
+    uint8_t low = first == 0xe0 ? 0xa0 : first == 0xf0 ? 0x90 : 0x80;
+    uint8_t high = first == 0xed ? 0x9f : first == 0xf4 ? 0x8f : 0xbf;
+
+    if (first > 0xf4 || size > text.size - at) {
+        return 0;
+    }
+    for (size_t i = 1; i < size; i++, low = 0x80, high = 0xbf) {
+        if (text.data[at + i] < low || text.data[at + i] > high) {
+            return 0;
+        }
+    }
+    return size;
+}
+
+static bool is_utf8(struct bytes text)
+{
+    size_t size = 1;
+
+    for (size_t at = 0; at < text.size && size > 0; at += size) {
+        size = sequence_size(text, at);
+    }
+    return size > 0;
+}
+
+static void put_escaped(struct buf *out, struct bytes text)
+{
+    static const char HEX[] = "0123456789abcdef";
+
+    for (size_t at = 0; at < text.size;) {
+        size_t size = sequence_size(text, at);
+        char byte = (char)text.data[at];
+        if (size == 0) {
+            buf_put_bytes(out, BYTES_LITERAL("\\ufffd"));
+        } else if (byte == '"' || byte == '\\' || byte == '\n') {
+            buf_put(out, (char[]){'\\', byte == '\n' ? 'n' : byte}, 2);
+        } else if (text.data[at] < ' ') {
+            buf_put(out, (char[]){'\\', 'u', '0', '0', HEX[byte >> 4], HEX[byte & 15]}, 6);
+        } else {
+            buf_put(out, text.data + at, size);
+        }
+        at += MAX(size, (size_t)1);
+    }
+}
+
+static void put_comma(struct buf *out)
+{
+    uint8_t last = out->size == 0 ? '\n' : out->data[out->size - 1];
+
+    if (last != '{' && last != '[' && last != '\n') {
+        buf_put_u8(out, ',');
+    }
+}
+
+/* Append everything that precedes a value. The name is followed by `suffix`. */
+static void put_name(struct buf *out, const char *name, const char *suffix)
+{
+    put_comma(out);
+    if (name != NULL) {
+        buf_put_u8(out, '"');
+        put_escaped(out, bytes_of(name));
+        buf_printf(out, "%s\":", suffix);
+    }
+}
+
+void json_put_raw(struct buf *out, const char *name, struct bytes json)
+{
+    put_name(out, name, "");
+    buf_put_bytes(out, json);
+}
+
+void json_begin_object(struct buf *out, const char *name)
+{
+    json_put_raw(out, name, BYTES_LITERAL("{"));
+}
+
+void json_end_object(struct buf *out)
+{
+    buf_put_u8(out, '}');
+}
+
+void json_begin_array(struct buf *out, const char *name)
+{
+    json_put_raw(out, name, BYTES_LITERAL("["));
+}
+
+void json_end_array(struct buf *out)
+{
+    buf_put_u8(out, ']');
+}
+
+void json_break_line(struct buf *out)
+{
+    json_put_raw(out, NULL, BYTES_LITERAL("\n"));
+}
+
+void json_put_bytes(struct buf *out, const char *name, struct bytes text)
+{
+    json_put_raw(out, name, BYTES_LITERAL("\""));
+    put_escaped(out, text);
+    buf_put_u8(out, '"');
+}
+
+void json_put_text(struct buf *out, const char *name, const char *text)
+{
+    json_put_bytes(out, name, bytes_of(text));
+}
+
+void json_put_binary(struct buf *out, const char *name, struct bytes value)
+{
+    if (is_utf8(value)) {
+        json_put_bytes(out, name, value);
+        return;
+    }
+    put_name(out, name, "_base64");
+    buf_put_u8(out, '"');
+    base64_put(out, value, BASE64_STANDARD);
+    buf_put_u8(out, '"');
+}
+
+void json_put_u64(struct buf *out, const char *name, uint64_t value)
+{
+    put_name(out, name, "");
+    buf_printf(out, "%llu", (unsigned long long)value);
+}
+
+void json_put_i64(struct buf *out, const char *name, int64_t value)
+{
+    put_name(out, name, "");
+    buf_printf(out, "%lld", (long long)value);
+}
+
+void json_put_optional(struct buf *out, const char *name, uint64_t value, uint64_t none)
+{
+    if (value == none) {
+        json_put_raw(out, name, BYTES_LITERAL("null"));
+    } else {
+        json_put_u64(out, name, value);
+    }
+}
+
+void json_put_double(struct buf *out, const char *name, double value, int decimals)
+{
+    put_name(out, name, "");
+    buf_printf(out, "%.*f", decimals, value);
+}
+
+void json_put_bool(struct buf *out, const char *name, bool value)
+{
+    json_put_raw(out, name, bytes_of(value ? "true" : "false"));
+}
