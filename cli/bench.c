@@ -117,7 +117,8 @@ static void run_plan(struct bench *bench, struct generator_plan plan)
     plan.timeout_ns = (uint64_t)(bench->options.timeout_s * 1e9);
     plan.interrupted = &interrupted;
     plan.report = bench->options.quiet ? NULL : print_progress;
-    memset(bench->results, 0, sizeof(*bench->results));
+    results_release(bench->results);
+    results_init(bench->results);
     generator_run(bench->connections, (unsigned)bench->options.connections, &bench->workload, &plan,
                   bench->results);
     if (!bench->options.quiet && isatty(STDERR_FILENO)) {
@@ -227,7 +228,7 @@ int bench_main(int count, char **arguments)
         list_targets(&bench, &target, &arena)) {
         bench.connections =
             arena_alloc_zero(&arena, bench.options.connections * sizeof(*bench.connections));
-        bench.results = arena_alloc(&arena, sizeof(*bench.results));
+        bench.results = arena_alloc_zero(&arena, sizeof(*bench.results));
         workload_init(&bench.workload, &bench.options.workload,
                       process_now_ms() << 22 | (uint64_t)getpid());
         status = run(&bench) ? 0 : 1;
@@ -235,6 +236,7 @@ int bench_main(int count, char **arguments)
             redis_client_free(bench.connections[i]);
         }
         workload_release(&bench.workload);
+        results_release(bench.results);
     }
     arena_release(&arena);
     return status;

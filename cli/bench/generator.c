@@ -36,8 +36,8 @@ struct generator {
     int epoll, timer;
     uint64_t start_ns, now_ns, timer_ns, check_ns, report_ns, success_ns;
     uint64_t requests_max, issued, in_flight;
-    struct buf encoded;      /* The request that is being queued. */
-    struct histogram recent; /* The latencies since the last progress report. */
+    struct buf encoded;       /* The request that is being queued. */
+    struct histogram *recent; /* The latencies since the last progress report. */
 };
 
 static uint64_t clock_ns(void)
@@ -222,7 +222,7 @@ static void on_reply(struct generator *generator, struct connection *connection,
         generator->results->misses +=
             request->operation == WORKLOAD_READ && reply->type == REDIS_REPLY_NIL;
         results_add(generator->results, request->operation, generator->now_ns - request->due_ns);
-        histogram_add(&generator->recent, generator->now_ns - request->due_ns);
+        histogram_add(generator->recent, generator->now_ns - request->due_ns);
     }
 }
 
@@ -265,13 +265,13 @@ static void report(struct generator *generator)
     plan->report(&(struct generator_progress){
         .succeeded = results->all.count,
         .failed = results->failed,
-        .requests_per_second = (double)generator->recent.count * SECOND_NS /
-                               (double)(generator->now_ns - generator->report_ns),
-        .p99_ms = (double)histogram_percentile(&generator->recent, 99) / 1e6,
+        .requests_per_second = (double)histogram_count_up_to(generator->recent, UINT64_MAX) *
+                               SECOND_NS / (double)(generator->now_ns - generator->report_ns),
+        .p99_ms = (double)histogram_percentile(generator->recent, 99) / 1e6,
         .fraction = fraction,
         .seconds_left = fraction > 0 ? elapsed_ns / SECOND_NS * (1 - fraction) / fraction : -1,
     });
-    memset(&generator->recent, 0, sizeof(generator->recent));
+    histogram_clear(generator->recent);
     generator->report_ns = generator->now_ns;
 }
 
@@ -400,6 +400,7 @@ void generator_run(struct redis_client **connections, unsigned count, struct wor
     generator->plan = plan;
     generator->workload = workload;
     generator->results = results;
+    generator->recent = histogram_new(RESULTS_STEPS);
     generator->count = count;
     generator->requests_max = plan->requests_max;
     if (plan->rate > 0 && plan->duration_ns > 0) {
@@ -427,5 +428,6 @@ void generator_run(struct redis_client **connections, unsigned count, struct wor
     }
     buf_release(&generator->encoded);
     mem_free(generator->connections);
+    mem_free(generator->recent);
     mem_free(generator);
 }

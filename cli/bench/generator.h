@@ -37,7 +37,7 @@ struct generator_plan {
     void (*report)(const struct generator_progress *progress); /* Called every second, or NULL. */
 };
 
-/* Run `plan` on `count` connections and add the outcome to the zeroed `results`. A connection
+/* Run `plan` on `count` connections and add the outcome to the empty `results`. A connection
  * that fails is freed and set to NULL, and NULL entries are skipped.
  * Every failure, including that of a system call, is recorded in `results`. */
 void generator_run(struct redis_client **connections, unsigned count, struct workload *workload,

@@ -4,10 +4,32 @@
 
 static const double PERCENTILES[] = {50, 90, 99, 99.9, 99.99};
 
+void results_init(struct results *results)
+{
+    *results = (struct results){.all.histogram = histogram_new(RESULTS_STEPS),
+                                .reads.histogram = histogram_new(RESULTS_STEPS),
+                                .writes.histogram = histogram_new(RESULTS_STEPS)};
+}
+
+void results_release(struct results *results)
+{
+    mem_free(results->all.histogram);
+    mem_free(results->reads.histogram);
+    mem_free(results->writes.histogram);
+}
+
+static void add_latency(struct latencies *latency, uint64_t ns)
+{
+    histogram_add(latency->histogram, ns);
+    latency->count++;
+    latency->sum += ns;
+    latency->max = MAX(latency->max, ns);
+}
+
 void results_add(struct results *results, enum workload_operation operation, uint64_t latency_ns)
 {
-    histogram_add(&results->all, latency_ns);
-    histogram_add(operation == WORKLOAD_READ ? &results->reads : &results->writes, latency_ns);
+    add_latency(&results->all, latency_ns);
+    add_latency(operation == WORKLOAD_READ ? &results->reads : &results->writes, latency_ns);
 }
 
 /* Copy a server's text so that it is safe on a terminal. */
@@ -51,19 +73,26 @@ static double seconds(const struct results *results)
     return (double)MAX(results->elapsed_ns, 1) / 1e9;
 }
 
-static double mean_ms(const struct histogram *latency)
+static double mean_ms(const struct latencies *latency)
 {
     return (double)latency->sum / (double)MAX(latency->count, 1) / 1e6;
 }
 
-static void print_row(const char *name, const struct histogram *latency, FILE *out)
+static double percentile_ms(const struct latencies *latency, double percent)
+{
+    uint64_t ns = histogram_percentile(latency->histogram, percent);
+
+    return (double)MIN(ns, latency->max) / 1e6;
+}
+
+static void print_row(const char *name, const struct latencies *latency, FILE *out)
 {
     if (latency->count == 0) {
         return;
     }
     fprintf(out, "%-4s %10llu %8.3f", name, (unsigned long long)latency->count, mean_ms(latency));
     for (size_t i = 0; i < ARRAY_COUNT(PERCENTILES); i++) {
-        fprintf(out, " %8.3f", (double)histogram_percentile(latency, PERCENTILES[i]) / 1e6);
+        fprintf(out, " %8.3f", percentile_ms(latency, PERCENTILES[i]));
     }
     fprintf(out, " %8.3f\n", (double)latency->max / 1e6);
 }
@@ -97,7 +126,7 @@ void results_print(const struct results *results, bool is_mix, FILE *out)
     }
 }
 
-static void put_json_latency(const char *name, const struct histogram *latency, struct buf *out)
+static void put_json_latency(const char *name, const struct latencies *latency, struct buf *out)
 {
     json_begin_object(out, name);
     json_put_u64(out, "requests", latency->count);
@@ -105,7 +134,7 @@ static void put_json_latency(const char *name, const struct histogram *latency, 
     for (size_t i = 0; i < ARRAY_COUNT(PERCENTILES); i++) {
         char label[16];
         snprintf(label, sizeof(label), "p%g", PERCENTILES[i]);
-        json_put_double(out, label, (double)histogram_percentile(latency, PERCENTILES[i]) / 1e6, 4);
+        json_put_double(out, label, percentile_ms(latency, PERCENTILES[i]), 4);
     }
     json_put_double(out, "max", (double)latency->max / 1e6, 4);
     json_end_object(out);

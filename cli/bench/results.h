@@ -1,12 +1,15 @@
 /* cli/bench/results.h - the counts, latencies and errors of one run, and their reports. */
 #pragma once
 
-#include "cli/bench/histogram.h"
+#include "base/histogram.h"
 #include "cli/bench/workload.h"
 
 #include <stdio.h>
 
-enum { RESULTS_ERROR_KINDS_MAX = 16 };
+enum {
+    RESULTS_ERROR_KINDS_MAX = 16,
+    RESULTS_STEPS = 128, /* Percentiles are accurate to 1 %. */
+};
 
 struct results_error {
     char kind[24];     /* The error's prefix, such as TRYAGAIN, or a failure such as "timeout". */
@@ -14,9 +17,14 @@ struct results_error {
     uint64_t count;
 };
 
-/* All zero: no request has ended. Latencies are in nanoseconds and cover successful requests. */
+/* The latencies of successful requests, in nanoseconds. */
+struct latencies {
+    struct histogram *histogram;
+    uint64_t count, sum, max;
+};
+
 struct results {
-    struct histogram all, reads, writes;
+    struct latencies all, reads, writes;
     uint64_t misses; /* Reads of keys that do not exist. */
     uint64_t failed;
     uint64_t elapsed_ns;
@@ -25,6 +33,10 @@ struct results {
     unsigned errors_count;
 };
 
+/* Initialize results in which no request has ended. */
+void results_init(struct results *results);
+/* Free the histograms. The results may also be all zero. */
+void results_release(struct results *results);
 /* Record a successful request. */
 void results_add(struct results *results, enum workload_operation operation, uint64_t latency_ns);
 /* Record `count` failed requests. The first word of `message` is the kind of error. */

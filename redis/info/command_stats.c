@@ -1,5 +1,7 @@
 #include "redis/info/command_stats.h"
 
+enum { LATENCY_STEPS = 16 }; /* Percentiles are accurate to 1/16. */
+
 void command_stats_init(struct clients *clients)
 {
     clients->command_stats = mem_alloc_zero(clients->commands->count, sizeof(struct command_stats));
@@ -19,32 +21,6 @@ void command_stats_reset(struct clients *clients)
     }
 }
 
-static unsigned bucket_of(uint64_t us)
-{
-    unsigned octave = 0;
-
-    if (us < LATENCY_STEPS) {
-        return (unsigned)us;
-    }
-    while (us >> octave >= 2 * LATENCY_STEPS && octave < LATENCY_OCTAVES - 1) {
-        octave++;
-    }
-    uint64_t step = MIN(us >> octave, (uint64_t)2 * LATENCY_STEPS - 1) - LATENCY_STEPS;
-    unsigned bucket = LATENCY_STEPS + octave * LATENCY_STEPS + (unsigned)step;
-    ASSERT(bucket < LATENCY_BUCKETS);
-    return bucket;
-}
-
-uint64_t command_stats_bucket_us(unsigned bucket)
-{
-    if (bucket < LATENCY_STEPS) {
-        return bucket;
-    }
-    unsigned octave = (bucket - LATENCY_STEPS) / LATENCY_STEPS;
-    uint64_t step = (bucket - LATENCY_STEPS) % LATENCY_STEPS;
-    return ((LATENCY_STEPS + step + 1) << octave) - 1;
-}
-
 void command_stats_add(struct clients *clients, const struct command *command, uint64_t us,
                        bool failed)
 {
@@ -58,10 +34,9 @@ void command_stats_add(struct clients *clients, const struct command *command, u
         return;
     }
     if (stats->latency == NULL) {
-        stats->latency = mem_alloc_zero(1, sizeof(*stats->latency));
+        stats->latency = histogram_new(LATENCY_STEPS);
     }
-    stats->latency->calls++;
-    stats->latency->counts[bucket_of(us)]++;
+    histogram_add(stats->latency, us);
 }
 
 static enum request_class class_of(const struct command *command)
@@ -87,17 +62,4 @@ void command_stats_add_request(struct clients *clients, const struct command *co
 void command_stats_add_rejected(struct clients *clients, const struct command *command)
 {
     clients->command_stats[command_number(clients->commands, command)].rejected++;
-}
-
-double command_stats_percentile_us(const struct command_latency *latency, double fraction)
-{
-    uint64_t calls = 0;
-
-    for (unsigned i = 0; i < LATENCY_BUCKETS; i++) {
-        calls += latency->counts[i];
-        if ((double)calls >= fraction * (double)latency->calls) {
-            return (double)command_stats_bucket_us(i);
-        }
-    }
-    return (double)command_stats_bucket_us(LATENCY_BUCKETS - 1);
 }

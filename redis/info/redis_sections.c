@@ -191,9 +191,9 @@ void redis_sections_put_latencystats(struct clients *clients, struct buf *out)
         buf_printf(out, "latency_percentiles_usec_%s:", clients->commands->rows[i].name);
         while (*percentile != '\0') {
             int size = (int)strcspn(percentile, " ");
-            double part = strtod(percentile, NULL) / 100;
-            buf_printf(out, "p%.*s=%.3f", size, percentile,
-                       command_stats_percentile_us(clients->command_stats[i].latency, part));
+            uint64_t us =
+                histogram_percentile(clients->command_stats[i].latency, strtod(percentile, NULL));
+            buf_printf(out, "p%.*s=%.3f", size, percentile, (double)us);
             percentile += size;
             if (*percentile == ' ') {
                 buf_put_u8(out, ',');

@@ -15,19 +15,15 @@ static uint64_t bound_us(unsigned power)
 }
 
 static void reply_latency(struct reply *reply, const struct command *command,
-                          const struct command_latency *latency)
+                          const struct histogram *latency)
 {
     uint64_t bounds[64];
     uint64_t counts[64];
     unsigned count = 0;
-    uint64_t before = 0;
-    uint64_t seen = 0;
-    unsigned bucket = 0;
+    uint64_t before = 0, calls = histogram_count_up_to(latency, UINT64_MAX);
 
-    for (unsigned power = 0; power < 40 && before < latency->calls; power++) {
-        while (bucket < LATENCY_BUCKETS && command_stats_bucket_us(bucket) <= bound_us(power)) {
-            seen += latency->counts[bucket++];
-        }
+    for (unsigned power = 0; power < 40 && before < calls; power++) {
+        uint64_t seen = histogram_count_up_to(latency, bound_us(power));
         if (seen > before) {
             bounds[count] = bound_us(power);
             counts[count++] = before = seen;
@@ -36,7 +32,7 @@ static void reply_latency(struct reply *reply, const struct command *command,
     reply_bulk_text(reply, command->name);
     reply_map(reply, 2);
     reply_bulk_text(reply, "calls");
-    reply_integer(reply, (int64_t)latency->calls);
+    reply_integer(reply, (int64_t)calls);
     reply_bulk_text(reply, "histogram_usec");
     reply_map(reply, count);
     for (unsigned i = 0; i < count; i++) {

@@ -4,26 +4,6 @@
 
 #include <math.h>
 
-TEST(a_percentile_is_less_than_one_percent_above_the_exact_one)
-{
-    struct histogram *histogram = mem_alloc_zero(1, sizeof(*histogram));
-
-    ck_assert_uint_eq(histogram_percentile(histogram, 50), 0);
-    for (uint64_t i = 1; i <= 1000; i++) {
-        histogram_add(histogram, i * i * i);
-    }
-    for (uint64_t i = 10; i <= 1000; i += 10) {
-        uint64_t got = histogram_percentile(histogram, (double)i / 10), exact = i * i * i;
-        ck_assert_uint_ge(got, exact);
-        ck_assert_uint_le(got, exact + exact / 128);
-    }
-    ck_assert_uint_eq(histogram_percentile(histogram, 0), 1);
-    histogram_add(histogram, UINT64_MAX);
-    ck_assert_uint_eq(histogram_percentile(histogram, 100), UINT64_MAX);
-    mem_free(histogram);
-}
-END_TEST
-
 TEST(zipf_ranks_have_the_frequencies_of_the_formula)
 {
     enum { RANKS = 10, DRAWS = 100000 };
@@ -90,7 +70,6 @@ TEST(every_error_is_counted_although_the_kinds_are_limited)
 }
 END_TEST
 
-UNIT_MAIN(a_percentile_is_less_than_one_percent_above_the_exact_one,
-          zipf_ranks_have_the_frequencies_of_the_formula,
+UNIT_MAIN(zipf_ranks_have_the_frequencies_of_the_formula,
           a_template_becomes_commands_with_prefixed_keys,
           every_error_is_counted_although_the_kinds_are_limited)

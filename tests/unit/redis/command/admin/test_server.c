@@ -286,8 +286,8 @@ TEST(percentiles_are_accurate_to_a_sixteenth)
     for (uint64_t us = 1; us < (uint64_t)1 << 45; us = us * 9 / 8 + 1) {
         command_stats_reset(fake->clients);
         command_stats_add(fake->clients, get, us, false);
-        double reported = command_stats_percentile_us(
-            fake->clients->command_stats[command_number(&COMMAND_TABLE, get)].latency, 0.5);
+        double reported = (double)histogram_percentile(
+            fake->clients->command_stats[command_number(&COMMAND_TABLE, get)].latency, 50);
         if (us < (uint64_t)1 << 39) {
             ck_assert_msg(reported >= (double)us && reported <= (double)us * 17 / 16, "%f %f",
                           reported, (double)us);
@@ -297,8 +297,8 @@ TEST(percentiles_are_accurate_to_a_sixteenth)
     for (uint64_t us = 1; us <= 1000; us++) {
         command_stats_add(fake->clients, get, us, false);
     }
-    double p99 = command_stats_percentile_us(
-        fake->clients->command_stats[command_number(&COMMAND_TABLE, get)].latency, 0.99);
+    double p99 = (double)histogram_percentile(
+        fake->clients->command_stats[command_number(&COMMAND_TABLE, get)].latency, 99);
     ck_assert(p99 >= 990 && p99 <= 1052);
     expect_of(
         fake, 1, "LATENCY HISTOGRAM get",
