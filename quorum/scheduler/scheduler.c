@@ -23,6 +23,8 @@ enum {
     STREAM_JOB_SIZE_MAX = 64 * 1024,
     STEPS_PER_TURN = 4096,
     YIELDS_PER_TURN = 4,
+    TRANSFER_BYTES_PER_MS = 10000, /* A large job may take so much longer to arrive, */
+    TRANSFER_MAX_MS = 2000,        /* up to this time. */
 };
 
 static void wake(void *context)
@@ -574,10 +576,13 @@ static void on_forward(struct txn_scheduler *scheduler, uint16_t from,
     struct forward_origin origin = {from, message->request};
     const struct message_txn_forward *body = &message->txn_forward;
     struct txn_job *job = txn_job_from_message(body);
+    uint64_t transfer_ns =
+        MIN(job->size / TRANSFER_BYTES_PER_MS, (size_t)TRANSFER_MAX_MS) * NS_PER_MS;
 
     env_note_request(env);
     /* The sender of an old job may have reported it as uncertain. Otherwise it takes it back. */
-    if (env->now.ns > forward_start_by_ns(env, from, message, body->sent_ms, body->timeout_ms) ||
+    if (env->now.ns > forward_start_by_ns(env, from, message, body->sent_ms, body->timeout_ms) +
+                          transfer_ns ||
         env->drain_ns != UINT64_MAX || !has_capacity(scheduler, job->programs_count) ||
         claim_memory(env, job) != OUTCOME_DONE) {
         send_reply(env, origin, NULL, (struct message_txn_result){.declined = true});
