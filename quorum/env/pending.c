@@ -111,7 +111,7 @@ bool pending_is_background(const struct env *env, uint64_t id)
 {
     const struct pending_request *request = map_get(&env->pending.by_id, id);
 
-    return request != NULL && request->kind->on_timeout == NULL;
+    return request != NULL && request->kind->is_background;
 }
 
 struct pending_iterator pending_iterate(struct env *env, const struct pending_kind *kind)

@@ -30,12 +30,13 @@ struct member_change {
 /* What one kind of request does at each event. A callback is NULL if its event is of no concern. */
 struct pending_kind {
     uint64_t responses; /* The types of message that on_response accepts. No other reaches it. */
+    bool is_background; /* A refusal says nothing about how the member serves clients. */
     /* Any member may send any id, so the callback must check `from`. Each id of a MESSAGE_ACKS
      * arrives separately, in `message->request`. */
     void (*on_response)(struct pending_request *request, uint16_t from,
                         const struct message *message);
     /* The deadline has passed. The callback must remove the request or set a later deadline. A kind
-     * without this callback is background work that has no deadline, not even at a shutdown. */
+     * without this callback has no deadline, not even at a shutdown. */
     void (*on_timeout)(struct pending_request *request);
     /* The time given to pending_wake_at has come, and the deadline has not. */
     void (*on_wake)(struct pending_request *request);
@@ -92,7 +93,7 @@ void pending_wake_at(struct env *env, struct pending_request *request, uint64_t 
 /* Return the request with this id, or NULL if there is none or it is of another kind. */
 struct pending_request *pending_find(const struct env *env, const struct pending_kind *kind,
                                      uint64_t id);
-/* Return true if the request with this id is background work, which has no deadline. */
+/* Return true if the request with this id is of a kind with `is_background`. */
 bool pending_is_background(const struct env *env, uint64_t id);
 /* Begin an iteration over the requests of `kind`, or over all if it is NULL. The iterator is valid
  * until the step ends, and omits the requests that are added or renumbered meanwhile. */

@@ -145,6 +145,7 @@ static void on_response(struct pending_request *request, uint16_t from,
 
 static const struct pending_kind DELIVERY = {
     .responses = PENDING_RESPONSE(MESSAGE_ACKS) | PENDING_RESPONSE(MESSAGE_REFUSE),
+    .is_background = true,
     .on_response = on_response,
 };
 

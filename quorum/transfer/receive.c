@@ -1486,6 +1486,7 @@ static void on_response(struct pending_request *pending, uint16_t from,
 
 static const struct pending_kind CHUNK_REQUEST = {
     .responses = PENDING_RESPONSE(MESSAGE_CHUNK) | PENDING_RESPONSE(MESSAGE_REFUSE),
+    .is_background = true,
     .on_response = on_response,
 };
 
