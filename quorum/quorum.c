@@ -12,6 +12,7 @@
 #include "quorum/modules.h"
 #include "quorum/transfer/receive.h"
 #include "quorum/transfer/transfer.h"
+#include "quorum/txn/commit.h"
 #include "quorum/vnode/commit.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/readiness.h"
@@ -67,6 +68,7 @@ void quorum_free(struct quorum *quorum)
     dbsize_release(&quorum->dbsize);
     key_scans_release(&quorum->key_scans);
     txn_scheduler_release(&quorum->scheduler);
+    txn_commit_release(&quorum->txn);
     txn_protocol_release(&quorum->txn);
     coordinator_release(&quorum->coordinator);
     hint_replay_release(&quorum->hints);
@@ -90,7 +92,6 @@ void quorum_on_resume(struct quorum *quorum, struct now now, uint64_t paused_ns)
     ASSERT(quorum->env.depth == 0);
     env_enter(&quorum->env, now);
     env_on_resume(&quorum->env, paused_ns);
-    txn_protocol_on_resume(&quorum->txn, paused_ns);
     blobs_on_resume(&quorum->blobs, paused_ns);
     readiness_on_sleep(&quorum->vnode.readiness, paused_ns);
     env_leave(&quorum->env);
@@ -147,7 +148,7 @@ void quorum_drain(struct quorum *quorum, struct now now, uint64_t until_ns)
 {
     env_enter(&quorum->env, now);
     env_drain(&quorum->env, until_ns);
-    txn_scheduler_drain(&quorum->scheduler);
+    txn_reservations_drain(&quorum->scheduler.reservations);
     env_leave(&quorum->env);
 }
 

@@ -17,7 +17,7 @@ static uint64_t first_request_id(uint64_t seed)
     struct prng prng;
 
     prng_init(&prng, seed ^ 0x6e756d6265727321U);
-    return prng_next(&prng) >> 3; /* The top three bits mark the kind of request. */
+    return prng_next(&prng) >> 3; /* The ids never wrap around. */
 }
 
 static void enter(void *context, struct now now)
@@ -147,6 +147,6 @@ void env_set_actor(struct env *env, uint64_t actor)
 
 uint64_t env_next_id(struct env *env)
 {
-    ASSERT(env->id_last < UINT64_MAX >> 2); /* The top bits mark hints and transfers. */
+    ASSERT(env->id_last < UINT64_MAX >> 2);
     return ++env->id_last;
 }

@@ -88,9 +88,7 @@ static void free_write(struct txn_reservations *reservations, struct delayed_wri
 static void wake_at(struct txn_reservations *reservations, uint64_t at_ns)
 {
     ASSERT(at_ns >= reservations->env->now.ns);
-    if (reservations->timer.item.place == 0 || at_ns < reservations->timer.item.key) {
-        timer_set(reservations->env->timers, &reservations->timer, at_ns);
-    }
+    timer_set_by(reservations->env->timers, &reservations->timer, at_ns);
 }
 
 /* Start a write that has waited, or fail it if it has met a long pause. */

@@ -31,7 +31,7 @@ static void wake(void *context)
 {
     struct txn_scheduler *scheduler = context;
 
-    if (!scheduler->in_turn && scheduler->turn.item.place == 0) {
+    if (!scheduler->in_turn && timer_at_ns(&scheduler->turn) == UINT64_MAX) {
         timer_set(scheduler->env->timers, &scheduler->turn, scheduler->env->now.ns);
     }
 }
@@ -465,11 +465,22 @@ static void on_job_resume(struct pending_request *request, uint64_t paused_ns)
     pending_set_deadline(env, request, deadline_ns);
 }
 
+/* A stopping node does not wait for suspect replicas. */
+static void on_job_drain(struct pending_request *pending)
+{
+    struct txn_job *job = CONTAINER_OF(pending, struct txn_job, pending);
+
+    if (job->state == TXN_JOB_SUSPENDED) {
+        submit(pending->context, job);
+    }
+}
+
 static const struct pending_kind JOB = {
     .on_timeout = on_job_timeout,
     .on_wake = on_job_wake,
     .on_member = on_job_member,
     .on_resume = on_job_resume,
+    .on_drain = on_job_drain,
 };
 
 /* -- Admission. */
@@ -662,17 +673,6 @@ static void on_reservation_end(void *context)
     struct txn_scheduler *scheduler = context;
 
     txn_batches_unblock(&scheduler->batches);
-}
-
-void txn_scheduler_drain(struct txn_scheduler *scheduler)
-{
-    LIST_FOR (item, &scheduler->jobs) {
-        struct txn_job *job = CONTAINER_OF(item, struct txn_job, all);
-        if (job->state == TXN_JOB_SUSPENDED) {
-            submit(scheduler, job);
-        }
-    }
-    txn_reservations_drain(&scheduler->reservations);
 }
 
 bool txn_scheduler_is_idle(const struct txn_scheduler *scheduler)

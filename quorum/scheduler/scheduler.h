@@ -51,7 +51,5 @@ void txn_scheduler_on_message(struct txn_scheduler *scheduler, uint16_t from,
                               const struct message *message);
 /* React to a change in the reachability of a member. `reconnected` means a new connection. */
 void txn_scheduler_on_member(struct txn_scheduler *scheduler, uint16_t member, bool reconnected);
-/* End all waits for suspect replicas and for reservations, because a shutdown has begun. */
-void txn_scheduler_drain(struct txn_scheduler *scheduler);
 /* Return true if no job or delayed write is in flight. */
 bool txn_scheduler_is_idle(const struct txn_scheduler *scheduler);

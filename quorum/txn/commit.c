@@ -38,6 +38,14 @@ struct item {
     bool called; /* A call was made for the key. */
 };
 
+/* The head of a read or a commit in flight. Its arena holds the struct itself. */
+struct txn_attempt {
+    struct pending_request pending;
+    struct arena arena;
+    uint64_t deadline_ns; /* Of a commit: the end of the preparation. */
+    bool is_overdue;      /* The attempt has met a long pause, and must not propose. */
+};
+
 struct transaction {
     struct txn_attempt attempt;
     struct txn_protocol *protocol;
@@ -61,6 +69,22 @@ struct transaction {
 
 static void advance(struct transaction *txn);
 
+static void on_wake(struct pending_request *pending)
+{
+    advance(CONTAINER_OF(pending, struct transaction, attempt.pending));
+}
+
+static void on_resume(struct pending_request *pending, uint64_t paused_ns)
+{
+    struct txn_attempt *attempt = CONTAINER_OF(pending, struct txn_attempt, pending);
+
+    attempt->deadline_ns += paused_ns;
+    attempt->is_overdue |= env_pause_is_long(paused_ns);
+}
+
+/* The calls of an attempt time out, and the attempt then ends. */
+static const struct pending_kind ATTEMPT = {.on_wake = on_wake, .on_resume = on_resume};
+
 /* Return a zeroed struct of `size` bytes that begins with a struct txn_attempt. */
 static void *attempt_new(struct txn_protocol *protocol, size_t size)
 {
@@ -70,16 +94,27 @@ static void *attempt_new(struct txn_protocol *protocol, size_t size)
     arena_init(&arena, 960);
     struct txn_attempt *attempt = arena_alloc_zero(&arena, size);
     attempt->arena = arena;
-    list_push_back(&protocol->attempts, &attempt->link);
+    pending_add(protocol->env, &attempt->pending, &ATTEMPT, protocol, UINT64_MAX);
+    protocol->attempts_count++;
     return attempt;
 }
 
 static void attempt_free(struct txn_attempt *attempt)
 {
     struct arena arena = attempt->arena;
+    struct txn_protocol *protocol = attempt->pending.context;
 
-    list_remove(&attempt->link);
+    protocol->attempts_count--;
+    pending_remove(protocol->env, &attempt->pending);
     arena_release(&arena);
+}
+
+void txn_commit_release(struct txn_protocol *protocol)
+{
+    while (protocol->attempts_count > 0) {
+        attempt_free(
+            CONTAINER_OF(pending_first(protocol->env, &ATTEMPT), struct txn_attempt, pending));
+    }
 }
 
 /* -- Reads. */
@@ -299,11 +334,11 @@ static bool run_phase(struct transaction *txn)
     if (txn->count > CALLS_MAX) {
         calls_max = MIN(calls_max, 1 + LARGE_CALLS_MAX / txn->protocol->large_count);
     }
-    timer_cancel(env->timers, &txn->attempt.timer);
+    pending_wake_at(env, &txn->attempt.pending, UINT64_MAX);
     for (unsigned left = ITEMS_PER_RUN; txn->next < txn->count && txn->in_flight < calls_max;
          left--) {
         if (left == 0) {
-            timer_set(env->timers, &txn->attempt.timer, env->now.ns + 1);
+            pending_wake_at(env, &txn->attempt.pending, env->now.ns + 1);
             break;
         }
         failed = txn->phase != RESOLVING && txn->result.outcome != OUTCOME_DONE;
@@ -355,14 +390,6 @@ static void advance(struct transaction *txn)
         }
     }
     txn->advancing = false;
-}
-
-static void on_timer(void *context, struct timer *timer)
-{
-    struct transaction *txn = context;
-
-    ASSERT(timer == &txn->attempt.timer);
-    advance(txn);
 }
 
 static struct item item_of(const struct txn_access *access, struct arena *arena)
@@ -427,7 +454,6 @@ void txn_commit(struct txn_protocol *protocol, const struct txn_access *accesses
     struct arena *arena = &txn->attempt.arena;
 
     ASSERT(waiter.on_done != NULL);
-    txn->attempt.timer = (struct timer){.fire = on_timer, .context = txn};
     txn->protocol = protocol;
     txn->waiter = waiter;
     txn->attempt.deadline_ns = deadline_ns;

@@ -85,3 +85,5 @@ void txn_commit(struct txn_protocol *protocol, const struct txn_access *accesses
 /* Return true if this node can commit writes, which requires it to be a ready replica of some
  * partition that has a quorum. Otherwise txn_commit answers writes with OUTCOME_NO_QUORUM. */
 bool txn_can_coordinate(const struct txn_protocol *protocol);
+/* Free the reads and commits in flight, without a callback. */
+void txn_commit_release(struct txn_protocol *protocol);

@@ -22,7 +22,12 @@ enum {
     VALUE_KEEP_SIZE = 1024,
 };
 
-static void on_timer(void *context, struct timer *timer);
+static const struct pending_kind DECISION;
+
+static struct txn_decision *decision_of(struct pending_request *pending)
+{
+    return pending != NULL ? CONTAINER_OF(pending, struct txn_decision, pending) : NULL;
+}
 
 void txn_decisions_init(struct txn_decisions *decisions, struct txn_ops *ops,
                         struct txn_watches *watches, struct txn_calls *calls)
@@ -31,7 +36,6 @@ void txn_decisions_init(struct txn_decisions *decisions, struct txn_ops *ops,
 
     *decisions =
         (struct txn_decisions){.env = ops->env, .ops = ops, .watches = watches, .calls = calls};
-    map_init(&decisions->by_id);
     decisions->pools = mem_alloc_zero(partitions, sizeof(decisions->pools[0]));
     for (uint32_t i = 0; i < partitions; i++) {
         list_init(&decisions->pools[i].idle);
@@ -41,24 +45,14 @@ void txn_decisions_init(struct txn_decisions *decisions, struct txn_ops *ops,
 
 void txn_decisions_release(struct txn_decisions *decisions)
 {
-    MAP_FOR (i, &decisions->by_id) {
-        struct txn_decision *decision = decisions->by_id.slots[i].value;
+    struct txn_decision *decision;
+
+    while ((decision = decision_of(pending_first(decisions->env, &DECISION))) != NULL) {
+        pending_remove(decisions->env, &decision->pending);
         buf_release(&decision->value);
         mem_free(decision);
     }
-    map_release(&decisions->by_id);
     mem_free(decisions->pools);
-}
-
-void txn_decisions_on_resume(struct txn_decisions *decisions, uint64_t paused_ns)
-{
-    ASSERT(paused_ns > 0);
-    MAP_FOR (i, &decisions->by_id) {
-        struct txn_decision *decision = decisions->by_id.slots[i].value;
-        decision->began_ns = MIN(decision->began_ns + paused_ns, decisions->env->now.ns);
-        decision->deadline_ns += paused_ns;
-        decision->give_up_ns += paused_ns;
-    }
 }
 
 /* -- The choice of a partition. */
@@ -126,17 +120,16 @@ static struct txn_decision *decision_new(struct txn_decisions *decisions, uint16
     struct txn_decision *decision = mem_alloc_zero(1, sizeof(*decision));
 
     decision->decisions = decisions;
-    decision->timer = (struct timer){.fire = on_timer, .context = decision};
+    pending_add(env, &decision->pending, &DECISION, decisions, UINT64_MAX);
     decision->partition = partition;
     decision->name = (struct decision_name){
         .slot = (uint16_t)slot_partition_first(partition, env->options.partitions_count),
         .member = env->options.self,
-        .id = env_next_id(env),
+        .id = decision->pending.id,
     };
     list_init(&decision->link);
     list_init(&decision->waiters);
     buf_init(&decision->value, SIZE_MAX);
-    (void)map_set(&decisions->by_id, decision->name.id, decision);
     return decision;
 }
 
@@ -144,7 +137,7 @@ static void decision_free(struct txn_decision *decision)
 {
     ASSERT(decision->users == 0);
     list_remove(&decision->link);
-    (void)map_remove(&decision->decisions->by_id, decision->name.id);
+    pending_remove(decision->decisions->env, &decision->pending);
     buf_release(&decision->value);
     mem_free(decision);
 }
@@ -171,7 +164,7 @@ static struct txn_decision *begin(struct txn_decisions *decisions, uint16_t part
     ASSERT(decision->state == TXN_DECISION_IDLE);
     ASSERT(decision->name.sequence < DECISION_SEQUENCE_MAX);
     list_remove(&decision->link);
-    timer_cancel(env->timers, &decision->timer);
+    pending_wake_at(env, &decision->pending, UINT64_MAX);
     decision->name.sequence++;
     decision->state = TXN_DECISION_PREPARING;
     decision->began_ns = env->now.ns;
@@ -221,7 +214,8 @@ struct txn_decision *txn_decision_join(struct txn_decisions *decisions, uint16_t
 const struct txn_decision *txn_decision_find(const struct txn_decisions *decisions,
                                              const struct decision_name *name)
 {
-    const struct txn_decision *decision = map_get(&decisions->by_id, name->id);
+    const struct txn_decision *decision =
+        decision_of(pending_find(decisions->env, &DECISION, name->id));
 
     if (decision == NULL || decision->users == 0 || !decision_name_equal(&decision->name, name)) {
         return NULL;
@@ -254,7 +248,7 @@ void txn_decision_leave(struct txn_decision *decision, bool resolved)
         retire(decision);
     } else {
         list_push_front(&decisions->pools[decision->partition].idle, &decision->link);
-        timer_set(env->timers, &decision->timer, env->now.ns + IDLE_NS);
+        pending_wake_at(env, &decision->pending, env->now.ns + IDLE_NS);
     }
 }
 
@@ -264,7 +258,7 @@ static void decided(struct txn_decision *decision, enum outcome outcome)
 {
     ASSERT(decision->state == TXN_DECISION_PROPOSED);
     ASSERT(!decision->agreeing);
-    timer_cancel(decision->decisions->env->timers, &decision->timer);
+    pending_wake_at(decision->decisions->env, &decision->pending, UINT64_MAX);
     decision->abandoned |= outcome == OUTCOME_UNCERTAIN;
     decision->state = outcome == OUTCOME_UNCERTAIN ? TXN_DECISION_UNKNOWN : TXN_DECISION_KNOWN;
     if (outcome != OUTCOME_DONE) {
@@ -354,8 +348,8 @@ static void on_tick(struct txn_decision *decision)
         decided(decision, OUTCOME_UNCERTAIN);
         return;
     }
-    timer_set(env->timers, &decision->timer,
-              MIN(env->now.ns + TICK_NS, gives_up ? UINT64_MAX : env->drain_ns));
+    pending_wake_at(env, &decision->pending,
+                    MIN(env->now.ns + TICK_NS, gives_up ? UINT64_MAX : env->drain_ns));
     if (gives_up && !decision->abandoned) {
         decision->abandoned = true;
         LIST_FOR (link, &decision->waiters) {
@@ -380,7 +374,7 @@ static void on_proposed(void *context, uint16_t member, uint64_t token,
     decision->agreeing = false;
     decision->disk_us = result->disk_us;
     if (outcome == OUTCOME_UNCERTAIN) {
-        timer_set(env->timers, &decision->timer, env->now.ns);
+        pending_wake_at(env, &decision->pending, env->now.ns);
     } else {
         /* The next attempt may find a better partition for its decision. */
         decided(decision, outcome == OUTCOME_NO_QUORUM || outcome == OUTCOME_UNREADABLE
@@ -410,7 +404,7 @@ static void propose(struct txn_decision *decision)
 
     ASSERT(decision->state == TXN_DECISION_PREPARING);
     close_to_newcomers(decision);
-    timer_set(decisions->env->timers, &decision->timer, decisions->env->now.ns + TICK_NS);
+    pending_wake_at(decisions->env, &decision->pending, decisions->env->now.ns + TICK_NS);
     decision->state = TXN_DECISION_PROPOSED;
     if (list_empty(&decision->waiters)) {
         decided(decision, OUTCOME_CONFLICT);
@@ -420,11 +414,10 @@ static void propose(struct txn_decision *decision)
     }
 }
 
-static void on_timer(void *context, struct timer *timer)
+static void on_wake(struct pending_request *pending)
 {
-    struct txn_decision *decision = context;
+    struct txn_decision *decision = decision_of(pending);
 
-    ASSERT(timer == &decision->timer);
     if (decision->state == TXN_DECISION_IDLE) {
         retire(decision);
     } else if (decision->state == TXN_DECISION_PREPARING) {
@@ -434,6 +427,18 @@ static void on_timer(void *context, struct timer *timer)
         on_tick(decision);
     }
 }
+
+static void on_resume(struct pending_request *pending, uint64_t paused_ns)
+{
+    struct txn_decision *decision = decision_of(pending);
+
+    decision->began_ns = MIN(decision->began_ns + paused_ns, decision->decisions->env->now.ns);
+    decision->deadline_ns += paused_ns;
+    decision->give_up_ns += paused_ns;
+}
+
+/* A decision outlives its deadline, because a proposal must be seen through. */
+static const struct pending_kind DECISION = {.on_wake = on_wake, .on_resume = on_resume};
 
 void txn_decision_add(struct txn_decision *decision, struct bytes key, struct dot dot)
 {
@@ -468,7 +473,7 @@ void txn_decision_wait(struct txn_decision *decision, struct txn_decision_waiter
     if (list_empty(&decision->waiters) && decision->preparing > 1) {
         uint64_t wait_ns = SLOW_MIN_NS + SLOW_TIMES * (env->now.ns - decision->began_ns);
         close_to_newcomers(decision);
-        timer_set(env->timers, &decision->timer, MIN(env->now.ns + wait_ns, decision->deadline_ns));
+        pending_wake_at(env, &decision->pending, MIN(env->now.ns + wait_ns, decision->deadline_ns));
     }
     list_push_back(&decision->waiters, &waiter->link);
     if (--decision->preparing == 0) {

@@ -12,8 +12,7 @@
 #pragma once
 
 #include "base/list.h"
-#include "base/map.h"
-#include "base/timers.h"
+#include "quorum/env/pending.h"
 #include "quorum/record/intent.h"
 #include "quorum/txn/commit.h"
 
@@ -35,8 +34,8 @@ struct txn_decision {
     struct txn_decisions *decisions;
     /* IDLE: deletes the record. PREPARING: ends the wait for slow transactions. PROPOSED: looks
      * at the progress of the agreement. */
-    struct timer timer;
-    struct list link; /* In the idle list of its partition. */
+    struct pending_request pending; /* Its id is that of `name`. */
+    struct list link;               /* In the idle list of its partition. */
     struct decision_name name;
     uint16_t partition;
     enum txn_decision_state state;
@@ -76,7 +75,6 @@ struct txn_decisions {
     struct txn_ops *ops;
     struct txn_watches *watches;
     struct txn_calls *calls;
-    struct map by_id;
     struct txn_decision_pool *pools; /* By partition. */
     /* By a hash of a replica set: the partition with the decisions of all partitions of that set.
      */
@@ -89,8 +87,6 @@ void txn_decisions_init(struct txn_decisions *decisions, struct txn_ops *ops,
                         struct txn_watches *watches, struct txn_calls *calls);
 /* Free all memory, without a callback. Recovery deletes the records later. */
 void txn_decisions_release(struct txn_decisions *decisions);
-/* Extend all deadlines by the length of a pause of this process. */
-void txn_decisions_on_resume(struct txn_decisions *decisions, uint64_t paused_ns);
 /* Return a partition that can hold a decision of this node, `preferred` if possible, or -1. */
 int txn_decisions_partition(const struct txn_decisions *decisions, uint16_t preferred);
 /* Return the decision `name` if this node is working on it or knows its outcome, else NULL. */

@@ -10,7 +10,6 @@ void txn_protocol_init(struct txn_protocol *protocol, struct rounds *rounds)
     struct vnode_layer *layer = rounds->layer;
 
     protocol->env = layer->env;
-    list_init(&protocol->attempts);
     txn_watches_init(&protocol->watches, &layer->vnodes);
     txn_absences_init(&protocol->absences, &layer->vnodes);
     txn_ops_init(&protocol->ops, rounds);
@@ -32,10 +31,6 @@ void txn_protocol_init(struct txn_protocol *protocol, struct rounds *rounds)
 void txn_protocol_release(struct txn_protocol *protocol)
 {
     txn_calls_release(&protocol->calls);
-    LIST_FOR_SAFE (link, after, &protocol->attempts) {
-        struct arena arena = CONTAINER_OF(link, struct txn_attempt, link)->arena;
-        arena_release(&arena);
-    }
     txn_recovery_release(&protocol->recovery);
     txn_decisions_release(&protocol->decisions);
     txn_ops_release(&protocol->ops);
@@ -43,18 +38,7 @@ void txn_protocol_release(struct txn_protocol *protocol)
     txn_watches_release(&protocol->watches);
 }
 
-void txn_protocol_on_resume(struct txn_protocol *protocol, uint64_t paused_ns)
-{
-    ASSERT(paused_ns > 0);
-    LIST_FOR (link, &protocol->attempts) {
-        struct txn_attempt *attempt = CONTAINER_OF(link, struct txn_attempt, link);
-        attempt->deadline_ns += paused_ns;
-        attempt->is_overdue |= env_pause_is_long(paused_ns);
-    }
-    txn_decisions_on_resume(&protocol->decisions, paused_ns);
-}
-
 bool txn_protocol_is_idle(const struct txn_protocol *protocol)
 {
-    return list_empty(&protocol->attempts) && protocol->ops.count == 0;
+    return protocol->attempts_count == 0 && protocol->ops.count == 0;
 }

@@ -26,24 +26,13 @@ struct txn_protocol {
     struct txn_decisions decisions;
     struct txn_participant participant;
     struct txn_recovery recovery;
-    struct list attempts; /* The calls of txn_commit and txn_read that have not ended. */
-    uint32_t large_count; /* The commits that share a limit on their calls. */
-};
-
-/* The head of an entry of `attempts`. Its arena holds the entry itself. */
-struct txn_attempt {
-    struct list link;
-    struct timer timer;
-    struct arena arena;
-    uint64_t deadline_ns; /* txn_commit: the end of the preparation. */
-    bool is_overdue;      /* The attempt has met a long pause, and must not propose. */
+    size_t attempts_count; /* The calls of txn_commit and txn_read that have not ended. */
+    uint32_t large_count;  /* The commits that share a limit on their calls. */
 };
 
 /* Initialize all modules. The arguments must outlive the protocol. */
 void txn_protocol_init(struct txn_protocol *protocol, struct rounds *rounds);
-/* Free all memory. Transactions in flight are dropped without a callback. */
+/* Free all memory, after txn_commit_release. Steps in flight are dropped without a callback. */
 void txn_protocol_release(struct txn_protocol *protocol);
-/* Extend all deadlines by the length of a pause of this process. */
-void txn_protocol_on_resume(struct txn_protocol *protocol, uint64_t paused_ns);
 /* Return true if no transaction and no step of one is in flight on this node. */
 bool txn_protocol_is_idle(const struct txn_protocol *protocol);

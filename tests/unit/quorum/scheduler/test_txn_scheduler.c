@@ -387,7 +387,6 @@ TEST(a_full_queue_and_a_shutdown_answer_busy)
     start(0, "ix");
     ck_assert_int_eq(start(0, "iy")->outcome, OUTCOME_BUSY);
     env_drain(&world.nodes[0].env, world.now_ns + 10ULL * MS);
-    txn_scheduler_drain(&world.nodes[0].scheduler);
     run_ms(11);
     ck_assert_int_eq(world.results[0].outcome, OUTCOME_BUSY);
     ck_assert_int_eq(world.results[1].outcome, OUTCOME_BUSY);

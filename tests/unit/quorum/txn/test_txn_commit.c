@@ -174,7 +174,13 @@ static void begin_three(struct txn_cluster *cluster, const struct txn_access acc
         outcomes[i] = txn_cluster_begin_commit(cluster, A, &accesses[i], 1);
     }
     txn_cluster_run(cluster, 0);
-    ck_assert_uint_eq(cluster->nodes[A].quorum->txn.decisions.by_id.count, 1);
+    const struct quorum *quorum = cluster->nodes[A].quorum;
+    unsigned decisions = 0;
+    LIST_FOR (link, &quorum->env.pending.all) {
+        decisions +=
+            CONTAINER_OF(link, struct pending_request, link)->context == &quorum->txn.decisions;
+    }
+    ck_assert_uint_eq(decisions, 1);
 }
 
 TEST(transactions_that_share_a_decision_fail_separately)
