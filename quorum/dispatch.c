@@ -21,11 +21,10 @@ static void on_response(struct quorum *quorum, uint16_t from, const struct messa
 
 static void on_acks(struct quorum *quorum, uint16_t from, const struct message *message)
 {
-    struct bytes ids = message->acks.ids;
     struct message ack = {.type = MESSAGE_ACKS};
 
-    for (size_t i = 0; i + 8 <= ids.size; i += 8) {
-        ack.request = be64_at(ids.data + i);
+    for (uint32_t i = 0; i < message->acks.ids_count; i++) {
+        ack.request = message->acks.ids[i];
         on_response(quorum, from, &ack);
     }
 }

@@ -36,16 +36,15 @@ static const struct vnode *partition_at(const struct quorum *quorum, uint16_t pa
 }
 
 /* Prefetch the requests that one message acknowledges: first the map slots, then the requests. */
-static void prefetch_acks(const struct quorum *quorum, struct bytes acks)
+static void prefetch_acks(const struct quorum *quorum, const struct message_acks *acks)
 {
-    size_t size = MIN(acks.size, (size_t)ACKS_PREFETCH_MAX * 8);
+    uint32_t count = MIN(acks->ids_count, (uint32_t)ACKS_PREFETCH_MAX);
 
-    for (size_t i = 0; i + 8 <= size; i += 8) {
-        map_prefetch(&quorum->env.pending.by_id, be64_at(acks.data + i));
+    for (uint32_t i = 0; i < count; i++) {
+        map_prefetch(&quorum->env.pending.by_id, acks->ids[i]);
     }
-    for (size_t i = 0; i + 8 <= size; i += 8) {
-        mem_prefetch(map_get(&quorum->env.pending.by_id, be64_at(acks.data + i)),
-                     sizeof(struct request));
+    for (uint32_t i = 0; i < count; i++) {
+        mem_prefetch(map_get(&quorum->env.pending.by_id, acks->ids[i]), sizeof(struct request));
     }
 }
 
@@ -126,7 +125,7 @@ void quorum_prefetch(const struct quorum *quorum, const struct message *messages
     for (size_t i = 0; i < count; i++) {
         pass_request_entries(quorum, &prefetch[i]);
         if (messages[i].type == MESSAGE_ACKS) {
-            prefetch_acks(quorum, messages[i].acks.ids);
+            prefetch_acks(quorum, &messages[i].acks);
         }
     }
 }

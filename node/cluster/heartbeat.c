@@ -28,10 +28,10 @@ void heartbeat_ping(struct heartbeat *heartbeat, struct connection *connection)
     if (heartbeat->topology->latest.number > 1) {
         progress = (struct control_progress){
             .stored = heartbeat->topology->stored,
-            .reports = buf_bytes(&heartbeat->progress->own_reports),
             .actor_gc = actor_gc_state(heartbeat->actor_gc),
             .transfer_eta_s = quorum_transfers_eta_s(heartbeat->env->quorum),
         };
+        progress.reports = progress_own_reports(heartbeat->progress, &progress.reports_count);
         ping.progress = &progress;
     }
     link_send_control(
@@ -98,7 +98,8 @@ static void on_report(struct heartbeat *heartbeat, uint16_t member, const struct
     (void)last_backup_learn(heartbeat->last_backup, ping->backup_ms);
     if (ping->progress != NULL) {
         progress_on_stored(heartbeat->progress, member, ping->progress->stored);
-        progress_on_reports(heartbeat->progress, member, ping->progress->reports);
+        progress_on_reports(heartbeat->progress, member, ping->progress->reports,
+                            ping->progress->reports_count);
         actor_gc_on_state(heartbeat->actor_gc, member, ping->progress->actor_gc);
         progress_on_eta(heartbeat->progress, member, ping->progress->transfer_eta_s);
     }

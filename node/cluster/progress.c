@@ -5,13 +5,10 @@
 #include <string.h>
 
 enum {
-    REPORT_SIZE = 11,
     RECHECK_MS = 500, /* The interval at which moves that wait for disk space are considered. */
 };
 
 static const uint64_t SECOND_NS = 1000000000;
-
-enum report { REPORT_CAUGHT_UP = 1, REPORT_HANDED_OFF = 2 };
 
 void progress_init(struct progress_tracker *progress)
 {
@@ -84,13 +81,16 @@ void progress_on_stored(struct progress_tracker *progress, uint16_t member, uint
 
 /* -- Handoff reports. */
 
-static void put_report(struct buf *out, uint32_t p, uint64_t epoch, enum report report)
+static void put_report(struct buf *out, uint32_t p, uint64_t epoch, bool caught_up)
 {
+    struct control_report *report = (void *)buf_reserve(out, sizeof(*report));
+
     ASSERT(p <= UINT16_MAX);
-    buf_put_be16(out, (uint16_t)p);
-    buf_put_be64(out, epoch);
-    buf_put_u8(out, (uint8_t)report);
-    ASSERT(out->size % REPORT_SIZE == 0);
+    memset(report, 0, sizeof(*report)); /* Reports are compared with their padding. */
+    report->partition = (uint16_t)p;
+    report->epoch = epoch;
+    report->caught_up = caught_up;
+    report->handed_off = !caught_up;
 }
 
 static void put_own_reports(const struct progress_tracker *progress, struct buf *out)
@@ -106,33 +106,33 @@ static void put_own_reports(const struct progress_tracker *progress, struct buf 
         }
         if (partition->old.count > 0 && configured_set_has(&partition->new, self) &&
             quorum_joined(quorum, (uint16_t)p)) {
-            put_report(out, p, partition->epoch, REPORT_CAUGHT_UP);
+            put_report(out, p, partition->epoch, true /* caught_up */);
         } else if (partition->old.count == 0 && partition->leaving_count > 0 &&
                    configured_partition_has(partition, self) &&
                    !configured_set_has(&partition->new, self) &&
                    quorum_drained(quorum, (uint16_t)p)) {
-            put_report(out, p, partition->epoch, REPORT_HANDED_OFF);
+            put_report(out, p, partition->epoch, false /* caught_up */);
         }
     }
 }
 
 static void on_report(struct progress_tracker *progress, uint16_t member,
-                      const uint8_t encoded[REPORT_SIZE])
+                      const struct control_report *reported)
 {
     const struct configuration *latest = &progress->topology->latest;
-    uint16_t p = be16_at(encoded);
+    uint16_t p = reported->partition;
 
-    if (p >= latest->partitions_count || latest->partitions[p].epoch != be64_at(encoded + 2)) {
+    if (p >= latest->partitions_count || latest->partitions[p].epoch != reported->epoch) {
         return; /* The member repeats its reports in every PING. */
     }
     const struct configured_partition *partition = &latest->partitions[p];
     struct change_report *report = &progress->reports[p];
     struct change_report before = *report;
-    if (encoded[10] == REPORT_CAUGHT_UP) {
+    if (reported->caught_up) {
         for (unsigned i = 0; i < partition->new.count; i++) {
             report->joined |= (uint8_t)((partition->new.members[i] == member) << i);
         }
-    } else if (encoded[10] == REPORT_HANDED_OFF) {
+    } else if (reported->handed_off) {
         for (unsigned i = 0; i < partition->leaving_count; i++) {
             report->drained |= (uint16_t)((partition->leaving[i] == member) << i);
         }
@@ -142,12 +142,20 @@ static void on_report(struct progress_tracker *progress, uint16_t member,
     }
 }
 
-void progress_on_reports(struct progress_tracker *progress, uint16_t member, struct bytes reports)
+void progress_on_reports(struct progress_tracker *progress, uint16_t member,
+                         const struct control_report *reports, uint32_t count)
 {
     ASSERT(member < progress->members->count);
-    for (size_t at = 0; at + REPORT_SIZE <= reports.size; at += REPORT_SIZE) {
-        on_report(progress, member, reports.data + at);
+    for (uint32_t i = 0; i < count; i++) {
+        on_report(progress, member, &reports[i]);
     }
+}
+
+const struct control_report *progress_own_reports(const struct progress_tracker *progress,
+                                                  uint32_t *count)
+{
+    *count = (uint32_t)(progress->own_reports.size / sizeof(struct control_report));
+    return (const void *)progress->own_reports.data;
 }
 
 void progress_on_tick(struct progress_tracker *progress)
@@ -162,10 +170,12 @@ void progress_on_tick(struct progress_tracker *progress)
     if (!bytes_equal(buf_bytes(&reports), buf_bytes(&progress->own_reports))) {
         node_env_mark(env, DIRTY_HEARTBEAT);
     }
-    /* Unchanged reports are recorded again, because a new configuration may have cleared them. */
-    progress_on_reports(progress, progress->members->self, buf_bytes(&reports));
     buf_release(&progress->own_reports);
     progress->own_reports = reports;
+    /* Unchanged reports are recorded again, because a new configuration may have cleared them. */
+    uint32_t count;
+    const struct control_report *own = progress_own_reports(progress, &count);
+    progress_on_reports(progress, progress->members->self, own, count);
     progress_on_eta(progress, progress->members->self, quorum_transfers_eta_s(env->quorum));
     if (progress->topology->latest.copies > 0 &&
         node_env_since_ms(env, progress->rechecked_ns) >= RECHECK_MS) {

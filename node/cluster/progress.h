@@ -20,7 +20,7 @@ struct progress_tracker {
 
     uint64_t stored[CONFIGURATION_MEMBERS_MAX]; /* Each peer's stored configuration number. */
     struct change_report *reports;              /* The members' reports, per partition. */
-    struct buf own_reports;                     /* This node's reports, encoded for PING. */
+    struct buf own_reports;                     /* An array of struct control_report. */
     struct eta eta;
     uint16_t slowest;        /* The member whose incoming transfers are expected to end last. */
     uint64_t slowest_end_ns; /* The time of that end. */
@@ -37,8 +37,12 @@ void progress_on_configuration(struct progress_tracker *progress,
                                const struct configuration *previous);
 /* Record a member's stored configuration number, which may make the latest one effective. */
 void progress_on_stored(struct progress_tracker *progress, uint16_t member, uint64_t number);
-/* Record a member's encoded reports. Reports about other partition epochs are ignored. */
-void progress_on_reports(struct progress_tracker *progress, uint16_t member, struct bytes reports);
+/* Record a member's reports. Reports about other partition epochs are ignored. */
+void progress_on_reports(struct progress_tracker *progress, uint16_t member,
+                         const struct control_report *reports, uint32_t count);
+/* Return this node's reports, which are valid until the next tick, and set `count`. */
+const struct control_report *progress_own_reports(const struct progress_tracker *progress,
+                                                  uint32_t *count);
 /* Refresh this node's own reports, and set the dirty flags for any progress. */
 void progress_on_tick(struct progress_tracker *progress);
 

@@ -27,11 +27,17 @@ STRUCT(control_capacity, true,
     FIELD_NUMBER(1, uint64_t, used_mb)
     FIELD_NUMBER(2, uint64_t, available_mb) /* For partitions. */)
 
+/* A member has done its part in the move of one partition. */
+STRUCT(control_report, true,
+    FIELD_NUMBER(1, uint16_t, partition)
+    FIELD_NUMBER(2, uint64_t, epoch)
+    FIELD_NUMBER(3, bool, caught_up)  /* As a new replica. */
+    FIELD_NUMBER(4, bool, handed_off) /* As a former replica. */)
+
 /* The progress of a member in the current change of the configuration. */
 STRUCT(control_progress, true,
     FIELD_NUMBER(1, uint64_t, stored) /* The number of its durable configuration. */
-    /* Per partition: number u16, epoch u64, and u8 1 (transferred) or 2 (handed off). */
-    FIELD_BYTES(2, reports)
+    FIELD_LIST(2, control_report, reports)
     /* The configuration for which actor GC is confirmed: 0 not yet, 1 ready, 2^64 - 1 abort. */
     FIELD_NUMBER(3, uint64_t, actor_gc)
     /* The estimated seconds until its incoming transfers end; 2^32 - 1: unknown. */

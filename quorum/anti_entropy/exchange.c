@@ -34,9 +34,7 @@ enum {
     CLOCKS_PER_MESSAGE = 256,
     /* At up to 30 bytes each, these fill half of the smallest frame. */
     CLOCK_ENTRIES_PER_MESSAGE = 16384,
-    DIGEST_ROUNDS = 16,      /* Each member is sent the digests once in this many rounds. */
-    REBUILDING_BIT = 0x8000, /* Set in a syncing partition's number: the vnode is being rebuilt. */
-    BEHIND_BIT = 0x4000, /* Set there instead: the vnode is in SYNC_TRUNCATED, and still counts. */
+    DIGEST_ROUNDS = 16, /* Each member is sent the digests once in this many rounds. */
     /* After a change of replicas, this many rounds send digests to all members. */
     DIGEST_EAGER_ROUNDS = 4,
     SPLIT_PARTITIONS_MIN = 16, /* A round over fewer partitions is never split. */
@@ -135,8 +133,9 @@ static void send_digests(struct anti_entropy *anti_entropy, uint16_t member)
     if (!soon && (anti_entropy->vnodes->round + member) % DIGEST_ROUNDS != 0) {
         return;
     }
-    uint8_t *bytes = arena_alloc(&env->step, 10 * (size_t)partitions);
-    struct message message = {.type = MESSAGE_REPORT, .report.digests = {bytes, 0}};
+    struct message_report_digest *digests =
+        ARENA_ARRAY(&env->step, struct message_report_digest, partitions);
+    struct message message = {.type = MESSAGE_REPORT, .report.digests = digests};
 
     for (uint32_t p = 0; p < partitions; p++) {
         int theirs = replica_index(env, (uint16_t)p, member);
@@ -151,12 +150,11 @@ static void send_digests(struct anti_entropy *anti_entropy, uint16_t member)
             partition->report_valid[theirs]
                 ? digest_of(&partition->reports[theirs], env->replicas[p].epoch, syncing, behind)
                 : 0;
-        be16_set(bytes + message.report.digests.size, (uint16_t)p);
-        be64_set(bytes + message.report.digests.size + 2, digest);
-        message.report.digests.size += 10;
+        digests[message.report.digests_count++] =
+            (struct message_report_digest){(uint16_t)p, digest};
         env->stats.anti_entropy_digests_sent++;
     }
-    if (message.report.digests.size > 0) {
+    if (message.report.digests_count > 0) {
         send_message(env, member, &message);
     }
 }
@@ -168,14 +166,14 @@ static void compare_digests(struct anti_entropy *anti_entropy, uint16_t from,
 {
     struct env *env = anti_entropy->env;
 
-    for (size_t i = 0; i + 10 <= message->report.digests.size; i += 10) {
-        uint16_t p = be16_at(message->report.digests.data + i);
+    for (uint32_t i = 0; i < message->report.digests_count; i++) {
+        uint16_t p = message->report.digests[i].partition;
         int theirs = p < env->options.partitions_count ? replica_index(env, p, from) : -1;
         if (theirs < 0 || replica_index(env, p, env->options.self) < 0) {
             continue;
         }
         struct vnode *partition = &anti_entropy->vnodes->partitions[p];
-        uint64_t believed = be64_at(message->report.digests.data + i + 2);
+        uint64_t believed = message->report.digests[i].digest;
         bool delivered = anti_entropy->vnodes->round - partition->sent_round[theirs] > 1;
         if (delivered && partition->sent_version[theirs] == partition->clock_version &&
             digest_of(&partition->clock, env->replicas[p].epoch,
@@ -224,26 +222,26 @@ static void flush_report(struct anti_entropy *anti_entropy, uint16_t member,
 
     ASSERT(message->report.clocks_count > 0);
     ASSERT(message->report.clocks_count <= CLOCKS_PER_MESSAGE);
-    ASSERT(message->report.syncing.size <= 2 * (size_t)message->report.clocks_count);
+    ASSERT(message->report.syncing_count <= message->report.clocks_count);
     if (commit_may_reveal(anti_entropy->commit, sequence)) {
         send_message(anti_entropy->env, member, message);
     } else {
         commit_wait_with_message(anti_entropy->commit, sequence, waiter, message);
     }
     message->report.clocks_count = 0;
-    message->report.syncing.size = 0;
+    message->report.syncing_count = 0;
 }
 
-/* Return the flags with which a report lists a vnode that is catching up. */
-static uint32_t status_bits(const struct vnodes *vnodes, uint16_t partition)
+/* Return the entry with which a report lists a vnode that is catching up. */
+static struct message_syncing syncing_of(const struct vnodes *vnodes, uint16_t partition)
 {
     enum sync_reason reason = vnode_sync_reason(vnodes, partition);
-
     /* The push phase counts too: no other replica may start a rebuild during it. */
-    if (reason == SYNC_CORRUPT || vnode_is_untrusted(vnodes, partition)) {
-        return REBUILDING_BIT;
-    }
-    return reason == SYNC_TRUNCATED ? BEHIND_BIT : 0;
+    bool rebuilding = reason == SYNC_CORRUPT || vnode_is_untrusted(vnodes, partition);
+
+    return (struct message_syncing){.partition = partition,
+                                    .rebuilding = rebuilding,
+                                    .behind = !rebuilding && reason == SYNC_TRUNCATED};
 }
 
 /* Send a member the dot sets that have changed since its last report. */
@@ -254,10 +252,11 @@ static void send_reports(struct anti_entropy *anti_entropy, uint16_t member)
         ARENA_ARRAY(&env->step, struct message_clock, CLOCKS_PER_MESSAGE);
     struct message message = {.type = MESSAGE_REPORT, .report.clocks = clocks};
     uint32_t entries = 0;
-    uint8_t *flagged = arena_alloc(&env->step, 2 * (size_t)CLOCKS_PER_MESSAGE);
+    struct message_syncing *syncing =
+        ARENA_ARRAY(&env->step, struct message_syncing, CLOCKS_PER_MESSAGE);
 
     ASSERT(member != env->options.self);
-    message.report.syncing.data = flagged;
+    message.report.syncing = syncing;
 
     for (uint32_t p = 0; p < env->options.partitions_count; p++) {
         struct vnode *partition = &anti_entropy->vnodes->partitions[p];
@@ -279,9 +278,7 @@ static void send_reports(struct anti_entropy *anti_entropy, uint16_t member)
         clocks[message.report.clocks_count++] =
             (struct message_clock){(uint16_t)p, partition->clock};
         if (vnode_is_catching_up(anti_entropy->vnodes, (uint16_t)p)) {
-            be16_set(flagged + message.report.syncing.size,
-                     (uint16_t)(p | status_bits(anti_entropy->vnodes, (uint16_t)p)));
-            message.report.syncing.size += 2;
+            syncing[message.report.syncing_count++] = syncing_of(anti_entropy->vnodes, (uint16_t)p);
         }
         env->stats.anti_entropy_vectors_sent++;
     }
@@ -293,17 +290,17 @@ static void send_reports(struct anti_entropy *anti_entropy, uint16_t member)
 static void apply_syncing_flags(struct anti_entropy *anti_entropy, uint16_t from,
                                 const struct message *message)
 {
-    for (size_t i = 0; i + 2 <= message->report.syncing.size; i += 2) {
-        uint16_t reported = be16_at(message->report.syncing.data + i);
-        uint16_t partition = reported & (uint16_t) ~(REBUILDING_BIT | BEHIND_BIT);
+    for (uint32_t i = 0; i < message->report.syncing_count; i++) {
+        const struct message_syncing *reported = &message->report.syncing[i];
+        uint16_t partition = reported->partition;
         if (partition >= anti_entropy->env->options.partitions_count) {
             continue;
         }
-        if ((reported & BEHIND_BIT) != 0) {
+        if (reported->behind) {
             health_note_peer_behind(anti_entropy->health, partition, from, true);
         } else {
             health_note_peer_syncing(anti_entropy->health, partition, from, true);
-            if ((reported & REBUILDING_BIT) != 0) {
+            if (reported->rebuilding) {
                 health_note_peer_rebuilding(anti_entropy->health, partition, from);
             }
         }

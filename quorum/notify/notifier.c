@@ -22,8 +22,7 @@ struct entry {
     uint64_t sent; /* The value of `changes` in the last NOTIFY. */
     uint16_t member;
     bool is_acknowledged;
-    bool has_rank; /* The last change was a transaction's write, with the rank `rank`. */
-    uint8_t rank[RANK_SIZE];
+    struct rank rank; /* Of the last change if it was a transaction's write; otherwise zero. */
 };
 
 void notifier_send(struct env *env, uint16_t member, struct message *message)
@@ -42,7 +41,6 @@ static void on_timer(void *context, struct timer *timer)
 {
     struct env *env = ((struct notifier *)context)->env;
     struct entry *entry = CONTAINER_OF(timer, struct entry, timer);
-    struct bytes rank = {entry->rank, entry->has_rank ? RANK_SIZE : 0};
 
     ASSERT(!entry->is_acknowledged);
     if (!member_is_live(env, entry->member)) {
@@ -57,7 +55,7 @@ static void on_timer(void *context, struct timer *timer)
                       .type = MESSAGE_NOTIFY,
                       .key = entry->key,
                       .request = entry->id,
-                      .notify = {entry->changes, arena_copy_bytes(&env->step, rank)},
+                      .notify = {entry->changes, entry->rank},
                   });
 }
 
@@ -73,10 +71,7 @@ static void count_change(struct notifier *notifier, struct entry *entry,
                          const struct version *committed)
 {
     entry->changes++;
-    entry->has_rank = committed != NULL;
-    if (committed != NULL) {
-        rank_encode(rank_of(committed), entry->rank);
-    }
+    entry->rank = committed != NULL ? rank_of(committed) : (struct rank){0};
     if (entry->is_acknowledged) {
         notify_soon(notifier, entry);
     }

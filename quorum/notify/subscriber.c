@@ -26,7 +26,7 @@ struct subscription {
     uint16_t partition;
     unsigned targets_count;
     struct target targets[QUORUM_REPLICAS_MAX];
-    uint8_t reported_rank[RANK_SIZE]; /* Of the last committed version that was reported. */
+    struct rank reported_rank; /* Of the last committed version that was reported. */
 };
 
 static uint64_t hash_of(const struct subscriber *subscriber, struct bytes key)
@@ -167,13 +167,13 @@ void subscriber_remove(struct subscriber *subscriber, struct bytes key)
 
 /* Return true if another replica has reported this rank. A transaction's version exists only after
  * its commit, so one report is enough. A plain write may need further replicas to take effect. */
-static bool is_reported(struct subscription *subscription, struct bytes rank)
+static bool is_reported(struct subscription *subscription, struct rank rank)
 {
-    if (rank.size != RANK_SIZE) {
+    if (rank.origin.counter == 0) {
         return false;
     }
-    bool is_same = memcmp(subscription->reported_rank, rank.data, RANK_SIZE) == 0;
-    memcpy(subscription->reported_rank, rank.data, RANK_SIZE);
+    bool is_same = rank_compare(subscription->reported_rank, rank) == 0;
+    subscription->reported_rank = rank;
     return is_same;
 }
 

@@ -183,9 +183,6 @@ bool message_decode(struct bytes encoded, struct arena *arena, struct message *m
         }
     }
     schema_read(row->schema(), &reader, (char *)message + row->offset);
-    if (message->type == MESSAGE_CHUNK && message->chunk.watermark.size >= sizeof(uint64_t)) {
-        reader.timestamp_max = MAX(reader.timestamp_max, be64_at(message->chunk.watermark.data));
-    }
     message->timestamp_max = reader.timestamp_max;
     return reader_done(&reader.in);
 }
@@ -258,12 +255,26 @@ struct bytes message_blob_ref(const struct message *message)
     }
 }
 
+static uint64_t digests_bytes(const struct message_digests *digests)
+{
+    struct buf dots;
+
+    buf_init(&dots, SIZE_MAX);
+    dotset_encode(&digests->dots, &dots);
+    uint64_t bytes = 1 + dots.size + 18 * (uint64_t)digests->slots_count;
+    buf_release(&dots);
+    return bytes;
+}
+
 uint64_t message_keys_bytes(const struct message *message)
 {
     uint32_t count;
     const struct message_key *keys = message_keys(message, &count);
     uint64_t bytes = 0;
 
+    if (message->type == MESSAGE_CHUNK && message->chunk.digests != NULL) {
+        bytes = digests_bytes(message->chunk.digests);
+    }
     for (uint32_t i = 0; i < count; i++) {
         bytes += keys[i].key.size;
         for (uint32_t j = 0; j < keys[i].versions_count; j++) {

@@ -8,6 +8,7 @@
 #include "base/schema.h"
 #include "quorum/record/intent.h"
 #include "quorum/record/op.h"
+#include "quorum/record/rank.h"
 #include "quorum/record/txn_request.h"
 #include "quorum/record/txn_step.h"
 
@@ -47,10 +48,10 @@ enum refuse_reason {
     REFUSE_LATE,
 };
 
-enum {
-    STORE_EPOCH_ENTRY_SIZE = 14,
-    TXN_RESERVE_KEYS_MAX = 65536, /* They fill about half of the smallest frame. */
-};
+/* The values of a slot that replicas can compare now. PERSISTENT: those without a TTL. */
+enum comparable { COMPARABLE_ALL, COMPARABLE_PERSISTENT, COMPARABLE_NONE };
+
+enum { TXN_RESERVE_KEYS_MAX = 65536 }; /* They fill about half of the smallest frame. */
 
 #define SCHEMA_FIELD(member, ...) member
 #define STRUCT SCHEMA_DECLARE
@@ -99,5 +100,5 @@ const struct version *message_versions(const struct message *message, uint32_t *
 const struct message_key *message_keys(const struct message *message, uint32_t *count);
 /* Return the encoded reference in a message about a large value; empty for other types. */
 struct bytes message_blob_ref(const struct message *message);
-/* Estimate the size in bytes of the keys and versions that message_keys returns, for statistics. */
+/* Estimate the size in bytes of what message_keys returns, or of a chunk's digests. */
 uint64_t message_keys_bytes(const struct message *message);

@@ -80,6 +80,58 @@ STRUCT(message_listed, true,
     FIELD_NUMBER(3, bool, live)               /* False if the replica has no live value. */
     FIELD_NUMBER(4, uint8_t, type, .max = VALUE_TYPES_COUNT - 1) /* An enum value_type. */)
 
+/* A partition that a member is catching up. */
+STRUCT(message_syncing, true,
+    FIELD_NUMBER(1, uint16_t, partition)
+    FIELD_NUMBER(2, bool, rebuilding) /* Its contents are not trusted. */
+    FIELD_NUMBER(3, bool, behind)     /* It is only behind, and still counts toward quorums. */)
+
+/* What a member remembers of another member's last report about a partition. */
+STRUCT(message_report_digest, true,
+    FIELD_NUMBER(1, uint16_t, partition)
+    /* A hash of the dot set, the epoch and the state of the vnode; 0 if there is no report. */
+    FIELD_NUMBER(2, uint64_t, digest))
+
+/* The number of keys in one database. */
+STRUCT(message_key_count, true,
+    FIELD_NUMBER(1, uint64_t, keys)
+    FIELD_NUMBER(2, uint64_t, expires) /* Those with a TTL. */)
+
+/* The store epoch of one member. */
+STRUCT(message_store_epoch, true,
+    FIELD_NUMBER(1, uint16_t, member)
+    FIELD_NUMBER(2, uint32_t, epoch)
+    FIELD_NUMBER(3, uint64_t, admitted) /* The configuration that added the member. */)
+
+/* The position of a version in the order of its key. */
+FIELDS_OF(rank, true,
+    FIELD_NUMBER(1, uint64_t, timestamp, .is_timestamp = true)
+    FIELD_STRUCT(2, dot, origin)
+    FIELD_NUMBER(3, uint64_t, touches))
+
+/* The contents of one slot, for a transfer. */
+STRUCT(message_slot_digest, true,
+    FIELD_NUMBER(1, uint16_t, slot)
+    FIELD_NUMBER(2, uint64_t, digest) /* 0: unknown. */
+    FIELD_NUMBER(3, uint64_t, cost)   /* About the bytes to copy. */)
+
+/* The contents of the slots that a transfer has not yet passed. */
+STRUCT(message_digests, true,
+    FIELD_NUMBER(1, bool, usable)              /* If false, no slot counts as equal. */
+    FIELD_CUSTOM(2, dotset, dots, .min = 1)    /* All that the sender has applied or stores. */
+    FIELD_LIST(3, message_slot_digest, slots)  /* In ascending order, without the empty ones. */)
+
+/* The contents of one slot, for scrubbing. */
+STRUCT(message_slot_checksum, true,
+    FIELD_NUMBER(1, enum comparable, comparable, .max = COMPARABLE_NONE)
+    FIELD_NUMBER(2, uint64_t, all)     /* The checksum of all values. */
+    FIELD_NUMBER(3, uint64_t, lasting) /* That of the values without a TTL. */)
+
+/* The contents of one replica of a partition, for scrubbing. */
+STRUCT(message_checksums, true,
+    FIELD_NUMBER(1, uint64_t, keys) /* Their number. */
+    FIELD_LIST(2, message_slot_checksum, slots))
+
 /* An operation on one key. */
 FIELDS_OF(op, accept_op(it),
     FIELD_NUMBER(1, enum op_kind, kind, .max = OP_EXPLAIN)
@@ -239,7 +291,7 @@ MESSAGE(19, REPAIR, repair, KEY, EPOCH_FENCED,
 /* These writes, read repairs and hints are durable at the sender. */
 MESSAGE(20, ACKS, acks, NO_KEY, EPOCH_ANY,
         on_acks, quorum, true,
-    FIELD_BYTES(1, ids) /* Request ids, be64 each. */)
+    FIELD_NUMBERS(1, uint64_t, ids) /* Of the requests. */)
 
 /* The sender cannot serve the request. A refused FORWARD was never applied, even if the reason is
  * unknown. */
@@ -251,10 +303,8 @@ MESSAGE(21, REFUSE, refusal, NO_KEY, EPOCH_NOTED,
 MESSAGE(22, REPORT, report, NO_KEY, EPOCH_ANY,
         anti_entropy_on_report, &quorum->anti_entropy, true,
     FIELD_LIST(1, message_clock, clocks)
-    /* The partitions that the sender is catching up, be16 each, with 0x8000 set if their contents
-     * are untrusted, or 0x4000 if they are only behind and count toward quorums. */
-    FIELD_BYTES(2, syncing)
-    FIELD_BYTES(3, digests) /* The receiver's last reports: partition be16, digest be64 each. */)
+    FIELD_LIST(2, message_syncing, syncing) /* Those of them that the sender is catching up. */
+    FIELD_LIST(3, message_report_digest, digests) /* Of the receiver's last reports. */)
 
 /* Anti-entropy: asks for the writes that a dot set lacks. */
 MESSAGE(23, PULL, pull, NO_KEY, EPOCH_SAME,
@@ -306,20 +356,19 @@ MESSAGE(28, SCAN_PAGE, scan_page, NO_KEY, EPOCH_ANY,
 /* DBSIZE: asks for the key counts of some partitions. */
 MESSAGE(29, COUNT, count, NO_KEY, EPOCH_ANY,
         dbsize_on_request, &quorum->dbsize, true,
-    FIELD_BYTES(1, partitions) /* be16 each. */)
+    FIELD_NUMBERS(1, uint16_t, partitions))
 
 /* DBSIZE: the sum of the requested counts. */
 MESSAGE(30, COUNT_RESPONSE, count_response, NO_KEY, EPOCH_ANY,
         pending_on_response, &quorum->env, true,
     FIELD_NUMBER(1, enum refuse_reason, reason, .max = 255) /* Not 0: the request is refused. */
-    FIELD_BYTES(2, counts) /* Per database: all keys be64, keys with a TTL be64. */)
+    FIELD_LIST(2, message_key_count, counts)                /* By database. */)
 
 /* The store epochs that the sender knows. This is the first data message of a connection, and is
  * sent again after each change. */
 MESSAGE(31, STORE_EPOCHS, store_epochs, NO_KEY, EPOCH_NONE,
-        store_epochs_on_message, &quorum->store_epochs,
-        it->entries.size % STORE_EPOCH_ENTRY_SIZE == 0,
-    FIELD_BYTES(1, entries) /* Each is member u16, store epoch u32, admitted u64. */)
+        store_epochs_on_message, &quorum->store_epochs, true,
+    FIELD_LIST(1, message_store_epoch, entries))
 
 /* Partition transfer: asks for the next chunk, or for the digests of the remaining slots. */
 MESSAGE(32, CHUNK_REQUEST, chunk_request, NO_KEY, EPOCH_FENCED,
@@ -340,14 +389,12 @@ MESSAGE(32, CHUNK_REQUEST, chunk_request, NO_KEY, EPOCH_FENCED,
 /* Partition transfer: all keys of a range, in order, or the digests of the remaining slots. */
 MESSAGE(33, CHUNK, chunk, NO_KEY, EPOCH_ANY,
         pending_on_response, &quorum->env, true,
-    FIELD_BYTES(1, watermark) /* The sender's GC watermark, as stored; empty if it has none. */
-    FIELD_BYTES(2, last)      /* The end of the range, as a cursor, unless `complete`. */
-    /* All that the sender holds. Each is actor u64, counter u64, timestamp u64, database u8 and the
-     * deleted dots. */
+    FIELD_STRUCT(1, rank, watermark) /* The sender's GC watermark. */
+    FIELD_BYTES(2, last)             /* The end of the range, as a cursor, unless `complete`. */
+    /* All that the sender holds, encoded as in a snapshot. Each is actor u64, counter u64,
+     * timestamp u64, database u8 and the set of deleted dots. */
     FIELD_BYTES(3, range_tombstones)
-    /* In place of keys: u8 1 if the digests are usable, the dots that the sender has applied or
-     * stores, and per non-empty slot its number u16, digest u64 and size u64. */
-    FIELD_BYTES(4, digests)
+    FIELD_POINTER(4, message_digests, digests) /* In place of keys. */
     /* A dot in this set that no key holds was replaced. */
     FIELD_POINTER(5, message_clock, clock, .min = 1)
     FIELD_LIST(6, message_key, keys) /* A value is absent if the request covered its dot. */
@@ -376,9 +423,7 @@ MESSAGE(36, SCRUB_RESPONSE, scrub_response, NO_KEY, EPOCH_SAME,
     FIELD_POINTER(2, message_clock, clock) /* The sender's dot set, only with a permission. */
     FIELD_NUMBER(3, uint64_t, digest)      /* Of the sender's dot set. */
     FIELD_NUMBER(4, uint64_t, wall_ms)     /* As in SCRUB. */
-    /* The key count u64, then per slot a byte (comparable now: 0 all keys, 1 keys without a TTL,
-     * 2 none) and two u64 hash sums (all keys, keys without a TTL). */
-    FIELD_BYTES(5, checksums))
+    FIELD_STRUCT(5, message_checksums, checksums))
 
 /* Asks for one chunk of a large value. */
 MESSAGE(37, BLOB_REQUEST, blob_request, NO_KEY, EPOCH_ANY,
@@ -474,7 +519,7 @@ MESSAGE(47, UNSUBSCRIBE, unsubscribe, KEY, EPOCH_ANY,
 MESSAGE(48, NOTIFY, notify, KEY, EPOCH_ANY,
         subscriber_on_message, &quorum->subscriber, true,
     FIELD_NUMBER(1, uint64_t, changes) /* The replica's count of changes. */
-    FIELD_BYTES(2, rank)               /* The rank of the new value, if a transaction wrote it. */)
+    FIELD_STRUCT(2, rank, rank)        /* The rank of the new value, if a transaction wrote it. */)
 
 /* Measures how long the receiver takes to respond. The response waits for no disk. */
 MESSAGE(49, PROBE, probe, NO_KEY, EPOCH_NONE,

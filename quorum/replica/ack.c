@@ -48,9 +48,7 @@ void replica_ack(struct vnodes *vnodes, uint16_t to, const struct message *acked
         return;
     }
     if (sequence <= vnodes->commit->durable || MUTANT(ack_unsynced)) {
-        uint8_t id[8];
-        be64_set(id, request);
-        struct message message = {.type = MESSAGE_ACKS, .acks.ids = {id, sizeof(id)}};
+        struct message message = {.type = MESSAGE_ACKS, .acks = {&request, 1}};
         send_message(env, to, &message);
         return;
     }

@@ -156,7 +156,7 @@ static void start_attempt(struct dbsize *dbsize, struct count_request *request)
             subtotal_add(dbsize, &local, (uint16_t)p);
         } else {
             assigned[target].size_max = SIZE_MAX;
-            buf_put_be16(&assigned[target], (uint16_t)p);
+            buf_put(&assigned[target], &(uint16_t){(uint16_t)p}, sizeof(uint16_t));
         }
     }
     /* A transaction that has already replied may not have resolved its intents here yet. */
@@ -173,7 +173,8 @@ static void start_attempt(struct dbsize *dbsize, struct count_request *request)
         if (!waits) {
             struct message message = {.type = MESSAGE_COUNT,
                                       .request = request->pending.id,
-                                      .count.partitions = buf_bytes(&assigned[m])};
+                                      .count = {(const void *)assigned[m].data,
+                                                (uint32_t)(assigned[m].size / sizeof(uint16_t))}};
             request->awaited[m] = true;
             request->awaited_count++;
             send_message(env, m, &message);
@@ -199,13 +200,13 @@ void dbsize_on_request(struct dbsize *dbsize, uint16_t from, const struct messag
 {
     struct env *env = dbsize->env;
     struct subtotal subtotal = {0};
-    uint8_t *bytes = arena_alloc(&env->step, QUORUM_DATABASES * 16);
+    struct message_key_count counts[QUORUM_DATABASES];
     struct message response = {
         .type = MESSAGE_COUNT_RESPONSE, .request = message->request, .count_response = {0}};
 
     ASSERT(message->type == MESSAGE_COUNT);
-    for (size_t i = 0; i + 2 <= message->count.partitions.size; i += 2) {
-        uint16_t partition = be16_at(message->count.partitions.data + i);
+    for (uint32_t i = 0; i < message->count.partitions_count; i++) {
+        uint16_t partition = message->count.partitions[i];
         if (partition >= env->options.partitions_count || !can_count(dbsize, partition)) {
             response.count_response.reason = REFUSE_NOT_REPLICA;
             send_message(env, from, &response);
@@ -220,20 +221,20 @@ void dbsize_on_request(struct dbsize *dbsize, uint16_t from, const struct messag
     }
     subtotal_extrapolate(&subtotal);
     for (unsigned d = 0; d < QUORUM_DATABASES; d++) {
-        be64_set(bytes + d * 16, subtotal.counts.keys[d]);
-        be64_set(bytes + d * 16 + 8, subtotal.counts.expires[d]);
+        counts[d] = (struct message_key_count){subtotal.counts.keys[d], subtotal.counts.expires[d]};
     }
-    response.count_response.counts = (struct bytes){bytes, QUORUM_DATABASES * 16};
+    response.count_response.counts = counts;
+    response.count_response.counts_count = QUORUM_DATABASES;
     send_message(env, from, &response);
 }
 
 /* -- The events of a request. */
 
-static void counts_add(struct count_result *counts, struct bytes bytes)
+static void counts_add(struct count_result *counts, const struct message_count_response *response)
 {
-    for (unsigned d = 0; d < QUORUM_DATABASES && bytes.size >= (d + 1) * 16U; d++) {
-        counts->keys[d] += be64_at(bytes.data + d * 16);
-        counts->expires[d] += be64_at(bytes.data + d * 16 + 8);
+    for (unsigned d = 0; d < QUORUM_DATABASES && d < response->counts_count; d++) {
+        counts->keys[d] += response->counts[d].keys;
+        counts->expires[d] += response->counts[d].expires;
     }
 }
 
@@ -257,7 +258,7 @@ static void on_response(struct pending_request *pending, uint16_t from,
         pending_wake_at(dbsize->env, pending, dbsize->env->now.ns + RETRY_DELAY_NS);
         return;
     }
-    counts_add(&request->result, message->count_response.counts);
+    counts_add(&request->result, &message->count_response);
     if (--request->awaited_count == 0) {
         finish(dbsize, request, OUTCOME_DONE);
     }

@@ -108,17 +108,10 @@ void scrub_init(struct scrub *scrub, struct vnode_layer *layer, struct anti_entr
 void scrub_release(struct scrub *scrub)
 {
     for (unsigned i = 0; i < QUORUM_REPLICAS_MAX; i++) {
-        mem_free(scrub->checksums[i]);
+        mem_free((void *)scrub->checksums[i].slots);
     }
     mem_free(scrub->comparisons);
     mem_free(scrub->verdicts);
-}
-
-/* Return the size of the result of encode_checksums. */
-static size_t checksums_size(const struct scrub *scrub)
-{
-    return SLOTS_COUNT / scrub->env->options.partitions_count * CHECKSUMS_SLOT_SIZE +
-           CHECKSUMS_HEADER_SIZE;
 }
 
 /* Return the margin around an expiry within which replicas may disagree. */
@@ -148,32 +141,33 @@ static void comparable_slots(const struct scrub *scrub, uint32_t first, uint32_t
     }
 }
 
-/* Encode a partition's checksums in the format of verdict.h, in the step arena. `latest_ms` is the
+/* Return a partition's checksums, in the step arena. `latest_ms` is the
  * latest wall clock of the participants. */
-static struct bytes encode_checksums(struct scrub *scrub, uint16_t partition, int64_t latest_ms)
+static struct message_checksums checksums_of(struct scrub *scrub, uint16_t partition,
+                                             int64_t latest_ms)
 {
     struct env *env = scrub->env;
     uint32_t slots = SLOTS_COUNT / env->options.partitions_count;
     uint32_t first = slot_partition_first(partition, env->options.partitions_count);
     struct key_counts counts;
     uint64_t all = 0;
-    uint8_t *bytes = arena_alloc(&env->step, checksums_size(scrub));
+    struct message_slot_checksum *sums =
+        ARENA_ARRAY(&env->step, struct message_slot_checksum, slots);
     uint8_t *comparable = arena_alloc(&env->step, slots);
 
     summary_counts(scrub->summary, partition, &counts);
     for (unsigned d = 0; d < QUORUM_DATABASES; d++) {
         all += counts.keys[d];
     }
-    be64_set(bytes, all);
-
     comparable_slots(scrub, first, first + slots, latest_ms, comparable);
     for (uint32_t i = 0; i < slots; i++) {
-        uint8_t *at = bytes + CHECKSUMS_HEADER_SIZE + i * CHECKSUMS_SLOT_SIZE;
-        at[0] = scrub->summary->unreliable[first + i] ? COMPARABLE_NONE : comparable[i];
-        be64_set(at + 1, scrub->summary->sums[first + i].all);
-        be64_set(at + 9, scrub->summary->sums[first + i].lasting);
+        sums[i] = (struct message_slot_checksum){
+            .comparable = scrub->summary->unreliable[first + i] ? COMPARABLE_NONE : comparable[i],
+            .all = scrub->summary->sums[first + i].all,
+            .lasting = scrub->summary->sums[first + i].lasting,
+        };
     }
-    return (struct bytes){bytes, checksums_size(scrub)};
+    return (struct message_checksums){.keys = all, .slots = sums, .slots_count = slots};
 }
 
 void scrub_on_member_live(struct scrub *scrub, uint16_t member, bool fresh)
@@ -287,8 +281,8 @@ void scrub_on_request(struct scrub *scrub, uint16_t from, const struct message *
         response.scrub_response.digest =
             dotset_digest(&scrub->vnodes->partitions[request->partition].clock);
         response.scrub_response.wall_ms = local_wall_ms(scrub);
-        response.scrub_response.checksums = encode_checksums(
-            scrub, request->partition, latest_wall_ms(scrub, request->scrub.wall_ms));
+        response.scrub_response.checksums =
+            checksums_of(scrub, request->partition, latest_wall_ms(scrub, request->scrub.wall_ms));
     }
     send_message(env, from, &response);
 }
@@ -315,12 +309,15 @@ static bool compare_slots(struct scrub *scrub, unsigned count, struct verdicts *
     return differs;
 }
 
-static void store_checksums(struct scrub *scrub, unsigned replica, struct bytes sums)
+static void store_checksums(struct scrub *scrub, unsigned replica, struct message_checksums sums)
 {
+    size_t size = sums.slots_count * sizeof(sums.slots[0]);
+
     ASSERT(replica < QUORUM_REPLICAS_MAX);
-    ASSERT(sums.size == checksums_size(scrub));
-    scrub->checksums[replica] = mem_resize(scrub->checksums[replica], sums.size);
-    memcpy(scrub->checksums[replica], sums.data, sums.size);
+    ASSERT(sums.slots_count == SLOTS_COUNT / scrub->env->options.partitions_count);
+    sums.slots =
+        memcpy(mem_resize((void *)scrub->checksums[replica].slots, size), sums.slots, size);
+    scrub->checksums[replica] = sums;
     scrub->responded_mask |= 1U << replica;
 }
 
@@ -329,7 +326,7 @@ static void store_checksums(struct scrub *scrub, unsigned replica, struct bytes 
 static void compare_partial(struct scrub *scrub, unsigned count, unsigned self)
 {
     uint32_t slots = SLOTS_COUNT / scrub->env->options.partitions_count;
-    uint8_t *checksums[QUORUM_REPLICAS_MAX];
+    struct message_checksums checksums[QUORUM_REPLICAS_MAX];
     unsigned present = 0, own = 0;
     bool identical = true, differs = false;
     struct verdicts verdicts;
@@ -364,7 +361,7 @@ static void compare_end(struct scrub *scrub, unsigned count, unsigned self)
 
     ASSERT(self < count);
     ASSERT(scrub->responded_mask == scrub->requested_mask);
-    store_checksums(scrub, self, encode_checksums(scrub, scrub->partition, scrub->latest_ms));
+    store_checksums(scrub, self, checksums_of(scrub, scrub->partition, scrub->latest_ms));
     if ((unsigned)__builtin_popcount(scrub->requested_mask) < count ||
         env->replicas[scrub->partition].old != 0) {
         compare_partial(scrub, count, self);
@@ -423,7 +420,8 @@ static void on_response(struct pending_request *request, uint16_t from,
     int self = replica_index(env, response->partition, env->options.self);
     if (replica < 0 || replica == self || self < 0 || response->scrub_response.reason != 0 ||
         response->scrub_response.digest != scrub->digest ||
-        response->scrub_response.checksums.size != checksums_size(scrub) ||
+        response->scrub_response.checksums.slots_count !=
+            SLOTS_COUNT / env->options.partitions_count ||
         scrub->vnodes->partitions[response->partition].sync != NULL) {
         pending_remove(scrub->env, &scrub->request); /* The replicas cannot be compared now. */
         return;

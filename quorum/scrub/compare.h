@@ -3,6 +3,7 @@
 #pragma once
 
 #include "quorum/env/pending.h"
+#include "quorum/record/message.h"
 #include "quorum/record/replicas.h"
 
 struct anti_entropy;
@@ -68,7 +69,7 @@ struct scrub {
     uint64_t digest;   /* Of our dot set when it began. */
     int64_t latest_ms; /* The latest wall clock of the replicas. */
     uint32_t requested_mask, responded_mask;
-    uint8_t *checksums[QUORUM_REPLICAS_MAX]; /* The checksums of each replica. */
+    struct message_checksums checksums[QUORUM_REPLICAS_MAX]; /* By replica. The slots are owned. */
 
     struct rebuild_turn turn; /* rebuild_turn.h */
 

@@ -1,13 +1,14 @@
 /* quorum/scrub/verdict.c - decides which replicas are corrupt, by majority or by key count. */
 #include "quorum/scrub/verdict.h"
 
-#include <string.h>
-
-static const uint8_t *slot_entry(const struct verdicts *verdicts, unsigned replica, uint32_t slot)
+static uint64_t sum_of(const struct verdicts *verdicts, unsigned replica, uint32_t slot,
+                       bool persistent_only)
 {
+    const struct message_checksums *checksums = &verdicts->checksums[replica];
+
     ASSERT(replica < verdicts->count);
-    return verdicts->checksums[replica] + CHECKSUMS_HEADER_SIZE +
-           (size_t)slot * CHECKSUMS_SLOT_SIZE;
+    ASSERT(slot < checksums->slots_count);
+    return persistent_only ? checksums->slots[slot].lasting : checksums->slots[slot].all;
 }
 
 /* Return a mask of the replicas whose checksum of a slot differs from that of `replica`. If
@@ -15,36 +16,23 @@ static const uint8_t *slot_entry(const struct verdicts *verdicts, unsigned repli
 static uint32_t differing_from(const struct verdicts *verdicts, unsigned replica, uint32_t slot,
                                bool persistent_only)
 {
-    size_t at = persistent_only ? 9 : 1;
-    uint64_t sum = be64_at(slot_entry(verdicts, replica, slot) + at);
+    uint64_t sum = sum_of(verdicts, replica, slot, persistent_only);
     uint32_t others = 0;
 
     for (unsigned i = 0; i < verdicts->count; i++) {
-        others |= (uint32_t)(be64_at(slot_entry(verdicts, i, slot) + at) != sum) << i;
+        others |= (uint32_t)(sum_of(verdicts, i, slot, persistent_only) != sum) << i;
     }
     return others;
 }
 
-/* Return true if all replicas sent the same entry for a slot, which is the common case. */
-static bool is_identical(const struct verdicts *verdicts, uint32_t slot)
-{
-    const uint8_t *first = slot_entry(verdicts, 0, slot);
-
-    for (unsigned i = 1; i < verdicts->count; i++) {
-        if (memcmp(first, slot_entry(verdicts, i, slot), CHECKSUMS_SLOT_SIZE) != 0) {
-            return false;
-        }
-    }
-    return true;
-}
-
-void verdicts_init(struct verdicts *verdicts, uint8_t *const *checksums, unsigned count)
+void verdicts_init(struct verdicts *verdicts, const struct message_checksums *checksums,
+                   unsigned count)
 {
     ASSERT(count > 0);
     ASSERT(count <= 32);
     *verdicts = (struct verdicts){.checksums = checksums, .count = count};
     for (unsigned i = 1; i < count; i++) {
-        if (be64_at(checksums[i]) > be64_at(checksums[verdicts->largest])) {
+        if (checksums[i].keys > checksums[verdicts->largest].keys) {
             verdicts->largest = i;
         }
     }
@@ -52,23 +40,17 @@ void verdicts_init(struct verdicts *verdicts, uint8_t *const *checksums, unsigne
 
 enum verdict verdicts_judge_slot(struct verdicts *verdicts, uint32_t slot)
 {
-    uint8_t least = COMPARABLE_ALL;
+    enum comparable least = COMPARABLE_ALL;
 
-    if (is_identical(verdicts, slot)) {
-        uint8_t what = slot_entry(verdicts, 0, slot)[0];
-        return what == COMPARABLE_ALL          ? VERDICT_SAME
-               : what == COMPARABLE_PERSISTENT ? VERDICT_PERSISTENT_SAME
-                                               : VERDICT_UNKNOWN;
-    }
     for (unsigned i = 0; i < verdicts->count; i++) {
-        least = MAX(least, slot_entry(verdicts, i, slot)[0]);
+        least = MAX(least, verdicts->checksums[i].slots[slot].comparable);
     }
     if (least >= COMPARABLE_NONE) {
         return VERDICT_UNKNOWN;
     }
     bool persistent_only = least == COMPARABLE_PERSISTENT;
     uint32_t differing_mask = differing_from(verdicts, verdicts->largest, slot, persistent_only);
-    for (unsigned i = 0; i < verdicts->count; i++) {
+    for (unsigned i = 0; differing_mask != 0 && i < verdicts->count; i++) {
         uint32_t others = differing_from(verdicts, i, slot, persistent_only);
         if ((unsigned)__builtin_popcount(others) * 2 < verdicts->count) {
             verdicts->outvoted |= others;
@@ -102,7 +84,7 @@ unsigned verdicts_first_to_rebuild(const struct verdicts *verdicts)
     ASSERT(verdicts_has_no_majority(verdicts));
     for (unsigned i = 0; i < verdicts->count; i++) {
         if ((verdicts->differing_mask >> i & 1) != 0 &&
-            be64_at(verdicts->checksums[i]) <= be64_at(verdicts->checksums[first])) {
+            verdicts->checksums[i].keys <= verdicts->checksums[first].keys) {
             first = i;
         }
     }

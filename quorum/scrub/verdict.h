@@ -9,16 +9,7 @@
  * only two replicas exist, neither is trusted, and an operator must decide. */
 #pragma once
 
-#include "base/bytes.h"
-
-#include <stdbool.h>
-#include <stdint.h>
-
-/* The checksums of one replica: its number of keys in the partition (be64), then for each slot a
- * COMPARABLE_* byte, the checksum of all values (be64), and that of the values without a TTL
- * (be64). */
-enum { CHECKSUMS_HEADER_SIZE = 8, CHECKSUMS_SLOT_SIZE = 17 };
-enum { COMPARABLE_ALL, COMPARABLE_PERSISTENT, COMPARABLE_NONE };
+#include "quorum/record/message.h"
 
 /* The result for one slot. PERSISTENT_SAME: the values without a TTL match, and the others were not
  * compared. */
@@ -26,7 +17,7 @@ enum verdict { VERDICT_UNKNOWN, VERDICT_SAME, VERDICT_PERSISTENT_SAME, VERDICT_D
 
 /* The evaluation of one partition's checksums. */
 struct verdicts {
-    uint8_t *const *checksums; /* By replica; borrowed. */
+    const struct message_checksums *checksums; /* By replica; borrowed. */
     unsigned count;
     unsigned largest;        /* The first replica with the most keys. */
     uint32_t outvoted;       /* Bit i: a majority disagrees with replica i on some slot. */
@@ -34,7 +25,8 @@ struct verdicts {
 };
 
 /* Begin to evaluate the checksums of `count` replicas, which must outlive `verdicts`. */
-void verdicts_init(struct verdicts *verdicts, uint8_t *const *checksums, unsigned count);
+void verdicts_init(struct verdicts *verdicts, const struct message_checksums *checksums,
+                   unsigned count);
 /* Judge one slot, counted from the partition's first. Call this for every slot before the functions
  * below. */
 enum verdict verdicts_judge_slot(struct verdicts *verdicts, uint32_t slot);

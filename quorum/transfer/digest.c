@@ -14,8 +14,6 @@
 #include "quorum/vnode/vnodes.h"
 
 enum {
-    INTERVALS_MAX = 65536,
-    ENTRY_SIZE = 18,
     /* Equal slots next to a differing one are copied too if they hold less than this fraction of a
      * chunk, because skipping them would cost more. */
     GAP_DIVISOR = 16,
@@ -30,32 +28,38 @@ static bool digests_are_usable(const struct transfers *transfers, uint16_t parti
            transfers->vnodes->partitions[partition].range_tombstones_held == 0;
 }
 
-static void put_dots(const struct vnode *vnode, struct buf *list)
+/* Return the dots that a vnode has applied or stores, in `arena`. */
+static struct dotset known_dots(const struct vnode *vnode, struct arena *arena)
 {
     struct dotset dots = {0};
 
     dotset_copy(&dots, &vnode->clock);
     dotset_join(&dots, &vnode->stored);
-    dotset_encode(&dots, list);
+    struct dotset copy = dots;
+    copy.intervals = arena_copy(arena, dots.intervals, dots.count * sizeof(dots.intervals[0]));
+    copy.capacity = copy.count;
     dotset_release(&dots);
+    return copy;
 }
 
-struct bytes digest_list(struct transfers *transfers, uint16_t partition, uint32_t first)
+const struct message_digests *digest_list(struct transfers *transfers, uint16_t partition,
+                                          uint32_t first)
 {
     struct env *env = transfers->env;
+    struct message_digests *list = arena_alloc_zero(&env->step, sizeof(*list));
     uint32_t begin, end;
-    struct buf list;
 
     partition_slots(env, partition, &begin, &end);
     ASSERT(first >= begin);
     ASSERT(first <= end);
-    bool known =
+    list->usable =
         digests_are_usable(transfers, partition) && transfer_copy_is_intact(transfers, partition);
     /* A receiver learns of an orphan only when it merges the key. */
     const bool *has_orphan = orphan_set_slots(transfers->orphans, partition);
-    buf_init(&list, SIZE_MAX);
-    buf_put_u8(&list, known);
-    put_dots(&transfers->vnodes->partitions[partition], &list);
+    struct message_slot_digest *slots =
+        ARENA_ARRAY(&env->step, struct message_slot_digest, end - first);
+    list->slots = slots;
+    list->dots = known_dots(&transfers->vnodes->partitions[partition], &env->step);
     for (uint32_t slot = first; slot < end; slot++) {
         uint64_t digest = summary_slot_digest(transfers->summary, slot);
         /* The digest omits residual dots, which the receiver may lack. */
@@ -63,14 +67,11 @@ struct bytes digest_list(struct transfers *transfers, uint16_t partition, uint32
             digest = DIGEST_UNKNOWN;
         }
         if (digest != DIGEST_EMPTY) {
-            buf_put_be16(&list, (uint16_t)slot);
-            buf_put_be64(&list, digest);
-            buf_put_be64(&list, summary_slot_cost(transfers->summary, slot));
+            slots[list->slots_count++] = (struct message_slot_digest){
+                (uint16_t)slot, digest, summary_slot_cost(transfers->summary, slot)};
         }
     }
-    struct bytes copy = arena_copy_bytes(&env->step, buf_bytes(&list));
-    buf_release(&list);
-    return copy;
+    return list;
 }
 
 /* Return false if every local record must be read. A corrupt vnode rewrites them all. The only
@@ -84,21 +85,20 @@ static bool may_skip(const struct transfers *transfers, const struct transfer *t
 
 /* Compare the entries of a list with the local slots of `all`. Without `usable`, all differ. */
 static struct slot_difference compare_slots(const struct transfers *transfers,
-                                            struct slot_difference all, struct bytes entries,
-                                            bool usable)
+                                            struct slot_difference all,
+                                            const struct message_digests *list, bool usable)
 {
     uint64_t gap_max = transfers->env->config->transfer_chunk_keys * VERSION_COST / GAP_DIVISOR;
     struct slot_difference difference = {all.end, all.end, 0};
     uint64_t gap = 0; /* The cost of the equal slots since the last differing one. */
     uint32_t gap_begin = all.end;
-    size_t at = 0;
+    uint32_t at = 0;
 
-    ASSERT(entries.size % ENTRY_SIZE == 0);
     for (uint32_t slot = all.first; slot < all.end; slot++) {
-        bool listed = at < entries.size && be16_at(entries.data + at) == slot;
-        uint64_t digest = listed ? be64_at(entries.data + at + 2) : DIGEST_EMPTY;
-        uint64_t cost = listed ? be64_at(entries.data + at + 10) : 0;
-        at += listed ? ENTRY_SIZE : 0;
+        bool listed = at < list->slots_count && list->slots[at].slot == slot;
+        uint64_t digest = listed ? list->slots[at].digest : DIGEST_EMPTY;
+        uint64_t cost = listed ? list->slots[at].cost : 0;
+        at += listed;
         if (usable && digest != DIGEST_UNKNOWN &&
             (digest == summary_slot_digest(transfers->summary, slot) ||
              (listed && MUTANT(transfer_skips_differing_slot)))) {
@@ -114,31 +114,28 @@ static struct slot_difference compare_slots(const struct transfers *transfers,
         gap_begin = slot + 1;
     }
     ASSERT(difference.first < difference.end || difference.first == all.end);
-    return at == entries.size ? difference : all;
+    return at == list->slots_count ? difference : all;
 }
 
 struct slot_difference digest_compare(const struct transfers *transfers,
-                                      const struct transfer *transfer, struct bytes list)
+                                      const struct transfer *transfer,
+                                      const struct message_digests *list)
 {
     const struct vnode *vnode = &transfers->vnodes->partitions[transfer->partition];
     struct slot_difference all = {0};
-    struct reader in = reader_of(list);
-    struct dotset dots = {0};
 
     partition_slots(transfers->env, transfer->partition, &all.first, &all.end);
     all.first =
         transfer_next_slot(transfers, transfer->partition, buf_bytes(&transfer->progress.cursor));
     ASSERT(all.first <= all.end);
-    bool usable = reader_u8(&in) == 1 && may_skip(transfers, transfer);
-    bool valid =
-        dotset_decode(&dots, &in, INTERVALS_MAX) == OK && reader_left(&in) % ENTRY_SIZE == 0;
+    if (list == NULL) {
+        return all;
+    }
+    bool usable = list->usable && may_skip(transfers, transfer);
     /* A new vnode must also get the tombstones that it covers (restore_tombstones in receive.c). */
-    bool covered = valid && usable && transfer->progress.reason == SYNC_DRAINING &&
-                   dotset_covers(&vnode->clock, &dots);
-    dotset_release(&dots);
-    if (covered) {
+    if (usable && transfer->progress.reason == SYNC_DRAINING &&
+        dotset_covers(&vnode->clock, &list->dots)) {
         return (struct slot_difference){all.end, all.end, 0};
     }
-    return valid ? compare_slots(transfers, all, (struct bytes){in.at, reader_left(&in)}, usable)
-                 : all;
+    return compare_slots(transfers, all, list, usable);
 }

@@ -9,14 +9,11 @@
  * replica therefore also passes over all of them if it has applied every dot that the member has
  * applied or stores.
  *
- *     list   usable u8 | those dots (record/dotset.h) | entries, in ascending order
- *     entry  slot u16 | digest u64 | cost u64
- *
- * The list omits empty slots. No slot counts as equal if `usable` is 0, and neither does one with
- * DIGEST_UNKNOWN. vnode/summary.h defines digest and cost. */
+ * The list omits empty slots. No slot counts as equal if `usable` is false, and neither does one
+ * with DIGEST_UNKNOWN. vnode/summary.h defines digest and cost. */
 #pragma once
 
-#include "base/bytes.h"
+#include "quorum/record/message.h"
 
 struct transfer;
 struct transfers;
@@ -29,8 +26,10 @@ struct slot_difference {
 
 /* Return the list for this node's copy of a partition, from slot `first` on, in the step's
  * arena. */
-struct bytes digest_list(struct transfers *transfers, uint16_t partition, uint32_t first);
-/* Compare another replica's list with the local slots after the transfer's cursor. A malformed list
- * makes all slots differ. */
+const struct message_digests *digest_list(struct transfers *transfers, uint16_t partition,
+                                          uint32_t first);
+/* Compare another replica's list with the local slots after the transfer's cursor. A list that is
+ * NULL or out of order makes all slots differ. */
 struct slot_difference digest_compare(const struct transfers *transfers,
-                                      const struct transfer *transfer, struct bytes list);
+                                      const struct transfer *transfer,
+                                      const struct message_digests *list);

@@ -676,14 +676,13 @@ static void advance(struct transfers *transfers, struct transfer *transfer,
                     const struct message_chunk *chunk, struct bytes until)
 {
     const struct dotset *clock = &chunk->clock->clock;
-    struct rank watermark;
 
     ASSERT(!transfer_has_unsynced_keys(transfers, transfer));
     /* Rule 3 of model/txn_model.py. The vnode issues no intent before it has the sender's dot set
      * too. */
     if (takes_watermark(transfer) && !MUTANT(txn_watermark_not_sent) &&
-        rank_decode(chunk->watermark, &watermark)) {
-        gc_watermark_raise(transfers->vnodes, transfer->partition, watermark);
+        chunk->watermark.origin.counter != 0) {
+        gc_watermark_raise(transfers->vnodes, transfer->partition, chunk->watermark);
     }
     if (transfer->progress.cursor.size == 0) {
         dotset_copy(&transfer->progress.clock, clock);
@@ -1458,7 +1457,7 @@ static void on_chunk(struct transfers *transfers, struct transfer *transfer,
         return;
     }
     struct chunk_request *request = &transfer->request;
-    uint64_t bytes = message_keys_bytes(chunk) + chunk->chunk.digests.size;
+    uint64_t bytes = message_keys_bytes(chunk);
     request->awaited = false;
     arena_init(&request->arena, 16 * 1024);
     request->response = &message_copy(chunk, &request->arena)->chunk;

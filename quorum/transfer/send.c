@@ -498,9 +498,6 @@ static struct bytes list_range_tombstones(const struct vnode *vnode, struct aren
 static struct message job_response(struct transfers *transfers, const struct send_job *job,
                                    const struct message_clock *clock)
 {
-    uint8_t *watermark = arena_alloc(&transfers->env->step, RANK_SIZE);
-
-    rank_encode(gc_watermark_of(transfers->vnodes, job->partition), watermark);
     return (struct message){
         .type = MESSAGE_CHUNK,
         .partition = job->partition,
@@ -508,7 +505,7 @@ static struct message job_response(struct transfers *transfers, const struct sen
         .chunk.clock = clock,
         .chunk.range_tombstones = list_range_tombstones(
             &transfers->vnodes->partitions[job->partition], &transfers->env->step),
-        .chunk.watermark = {watermark, RANK_SIZE}};
+        .chunk.watermark = gc_watermark_of(transfers->vnodes, job->partition)};
 }
 
 /* Send the digests and the dot set, which are both in memory and so describe the same state. */
@@ -526,7 +523,7 @@ static void job_send_digests(struct transfers *transfers, struct send_job *job)
     job->scan_id = env_next_id(transfers->env);
     response.chunk.digests = digest_list(
         transfers, partition, transfer_next_slot(transfers, partition, buf_bytes(&job->from)));
-    transfers->env->stats.transfer_bytes_sent += response.chunk.digests.size;
+    transfers->env->stats.transfer_bytes_sent += message_keys_bytes(&response);
     job_send_when_durable(transfers, job, &response);
 }
 

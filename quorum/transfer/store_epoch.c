@@ -47,21 +47,18 @@ enum err store_epoch_recover(struct store_epochs *epochs, uint16_t member, struc
 void store_epochs_send(struct store_epochs *epochs, uint16_t member)
 {
     struct env *env = epochs->env;
-    uint8_t *bytes =
-        arena_alloc(&env->step, STORE_EPOCH_ENTRY_SIZE * (size_t)env->options.members_count);
-    size_t size = 0;
+    struct message_store_epoch *entries =
+        ARENA_ARRAY(&env->step, struct message_store_epoch, env->options.members_count);
+    uint32_t count = 0;
 
     for (uint16_t m = 0; m < env->options.members_count; m++) {
         if (epochs->noted[m] > 0) {
-            be16_set(bytes + size, m);
-            be32_set(bytes + size + 2, epochs->noted[m]);
-            be64_set(bytes + size + 6, env->members[m].admitted);
-            size += STORE_EPOCH_ENTRY_SIZE;
+            entries[count++] =
+                (struct message_store_epoch){m, epochs->noted[m], env->members[m].admitted};
         }
     }
-    if (size > 0) {
-        struct message message = {.type = MESSAGE_STORE_EPOCHS,
-                                  .store_epochs.entries = {bytes, size}};
+    if (count > 0) {
+        struct message message = {.type = MESSAGE_STORE_EPOCHS, .store_epochs = {entries, count}};
         send_message(env, member, &message);
     }
 }
@@ -130,21 +127,19 @@ void store_epoch_raise(struct store_epochs *epochs, uint16_t member, uint32_t ep
 void store_epochs_on_message(struct store_epochs *epochs, uint16_t from,
                              const struct message *message)
 {
-    struct bytes entries = message->store_epochs.entries;
-
-    for (size_t i = 0; i + STORE_EPOCH_ENTRY_SIZE <= entries.size; i += STORE_EPOCH_ENTRY_SIZE) {
-        uint16_t member = be16_at(entries.data + i);
-        uint32_t epoch = be32_at(entries.data + i + 2);
+    for (uint32_t i = 0; i < message->store_epochs.entries_count; i++) {
+        const struct message_store_epoch *entry = &message->store_epochs.entries[i];
+        uint16_t member = entry->member;
         if (member >= epochs->env->options.members_count || member == epochs->env->options.self) {
             continue; /* Only this node raises its own epoch. */
         }
-        if (be64_at(entries.data + i + 6) != epochs->env->members[member].admitted) {
+        if (entry->admitted != epochs->env->members[member].admitted) {
             continue; /* The sender means an earlier or a later member with this index. */
         }
         if (member == from) {
-            epochs->announced[from] = MAX(epochs->announced[from], epoch);
+            epochs->announced[from] = MAX(epochs->announced[from], entry->epoch);
         }
-        store_epoch_raise(epochs, member, epoch);
+        store_epoch_raise(epochs, member, entry->epoch);
     }
 }
 

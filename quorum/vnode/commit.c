@@ -8,7 +8,7 @@
 
 /* The acknowledgements that one sync releases for one member. */
 struct ack_list {
-    struct buf ids;
+    struct buf ids; /* An array of uint64_t. */
 };
 
 void commit_init(struct commit *commit, struct env *env)
@@ -103,7 +103,9 @@ static void acks_flush(struct commit *commit, struct ack_list *acks)
 {
     for (uint16_t i = 0; i < commit->env->options.members_count; i++) {
         if (acks[i].ids.size > 0) {
-            struct message message = {.type = MESSAGE_ACKS, .acks.ids = buf_bytes(&acks[i].ids)};
+            struct message message = {.type = MESSAGE_ACKS,
+                                      .acks = {(const void *)acks[i].ids.data,
+                                               (uint32_t)(acks[i].ids.size / sizeof(uint64_t))}};
             send_message(commit->env, i, &message);
         }
         buf_release(&acks[i].ids);
@@ -117,7 +119,7 @@ static void batch_fire(struct commit *commit, struct durable_batch *batch, struc
         ASSERT(commit->waiters_count > 0);
         commit->waiters_count--;
         if (waiter->on_durable == NULL) {
-            buf_put_be64(&acks[waiter->member].ids, waiter->id);
+            buf_put(&acks[waiter->member].ids, &waiter->id, sizeof(waiter->id));
         } else {
             waiter->on_durable(waiter->context, waiter);
             durable_waiter_release(waiter);

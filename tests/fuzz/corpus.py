@@ -174,7 +174,6 @@ SAMPLES = {  # The name or type of a field -> a valid value, followed by invalid
     "key": KEY_SAMPLES, "keys": KEY_SAMPLES, "after": KEY_SAMPLES, "last": KEY_SAMPLES,
     "ref": [b"\x00" + (300000).to_bytes(8, "big") + (65536).to_bytes(4, "big") + b"r" * 16, b"\x00" * 29, b"\xff" * 29, b"r"],
     "statuses": [b"\x00\x01\x02", b"\x03", b"\xff" * 40],
-    "entries": [bytes(5) + b"\x01" + bytes(8), b"\x00\x01\x00\x00\x00\x05" + bytes(8), b"\xff" * 14, b"\x00"],
     "bytes": [b"sixteen.letters.", b"\x00" * 7, b"\x00" * 256, b"\xff" * 40],
     "bool": [None, 1],
     "dotset": [CLOCK, b"", clock({}), CLOCK + b"x", CLOCK[:-1], clock({7: []}), clock({7: [(0, 0), (0, 0)]}),
@@ -522,10 +521,10 @@ def seeds_peer():
         seed("peer", 1, GET, said_body(kind, right, ANSWERS), said_body(kind, right, ANSWERS), PASS + 31)
         for body in others:
             seed("peer", 1, SET + kind % 8, said_body(kind, body, ANSWERS), GET)
-    same, acked = said("READ_RESPONSE", ANSWERS), said("ACKS", ids=b"\xdd" * 8)
+    same, acked = said("READ_RESPONSE", ANSWERS), said("ACKS", ids=[0xdddddddddddddddd])
     for operation in range(0x20, 0x36):
         seed("peer", 1, operation, same, acked, PASS, operation, acked, same, said("SCAN_PAGE", ANSWERS, position_end=16384 << 32),
-             said("COUNT_RESPONSE", ANSWERS, counts=bytes(256)), PASS)
+             said("COUNT_RESPONSE", ANSWERS, counts=[{}] * 16), PASS)
         seed("peer", 1, said("WRITE", versions=[version(7, 1)]), operation, said("READ_RESPONSE", ANSWERS, versions=[version(7, 1)]),
              PASS + 31, operation)
         seed("peer", 1, operation, GONE_AND_BACK, operation, PASS + 31, operation)

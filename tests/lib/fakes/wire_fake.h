@@ -162,7 +162,7 @@ static inline void fill_value(struct maker *maker, const struct schema_field *fi
 {
     if (field->kind == SCHEMA_NUMBER) {
         schema_set_number(field, item,
-                          field->shape == SCHEMA_LIST ? number(maker)
+                          field->shape == SCHEMA_LIST ? number(maker) & field->type_max
                                                       : some_within(maker, field, field->type_max));
     } else if (field->kind == SCHEMA_BYTES) {
         *(struct bytes *)item = some_string(maker, field);

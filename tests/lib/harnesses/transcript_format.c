@@ -256,7 +256,7 @@ static void format_scan(struct world *world, struct buf *out, const struct messa
         }
         return;
     case MESSAGE_COUNT:
-        buf_printf(out, "how many keys are in %zu partitions?", message->count.partitions.size / 2);
+        buf_printf(out, "how many keys are in %u partitions?", message->count.partitions_count);
         return;
     case MESSAGE_SCRUB:
         buf_printf(out,
@@ -272,8 +272,8 @@ static void format_scan(struct world *world, struct buf *out, const struct messa
     default:
         MAYBE(world != NULL);
         buf_printf(out, "so many: %llu",
-                   (unsigned long long)(message->count_response.counts.size >= 8
-                                            ? be64_at(message->count_response.counts.data)
+                   (unsigned long long)(message->count_response.counts_count > 0
+                                            ? message->count_response.counts[0].keys
                                             : 0));
     }
 }
@@ -303,10 +303,9 @@ static void format_transfer(struct world *world, struct buf *out, const struct m
 {
     if (message->type == MESSAGE_STORE_EPOCHS) {
         buf_printf(out, "store epochs:");
-        for (size_t i = 0; i + STORE_EPOCH_ENTRY_SIZE <= message->store_epochs.entries.size;
-             i += STORE_EPOCH_ENTRY_SIZE) {
-            buf_printf(out, " n%u=%u", be16_at(message->store_epochs.entries.data + i) + 1U,
-                       be32_at(message->store_epochs.entries.data + i + 2));
+        for (uint32_t i = 0; i < message->store_epochs.entries_count; i++) {
+            const struct message_store_epoch *entry = &message->store_epochs.entries[i];
+            buf_printf(out, " n%u=%u", entry->member + 1U, entry->epoch);
         }
     } else if (message->type == MESSAGE_CHUNK_REQUEST && message->chunk_request.drained) {
         buf_printf(out, "all that you had is durable here");
@@ -320,7 +319,7 @@ static void format_transfer(struct world *world, struct buf *out, const struct m
         } else if (after.size > 0) {
             buf_printf(out, " after slot %u", key_slot(after));
         }
-    } else if (message->chunk.digests.size > 0) {
+    } else if (message->chunk.digests != NULL) {
         buf_printf(out, "digests, as of");
         format_clock(world, out, &message->chunk.clock->clock);
     } else {
@@ -434,8 +433,8 @@ static void format_message(struct world *world, struct buf *out, const struct me
         format_repair(world, out, message);
         return;
     case MESSAGE_ACKS:
-        buf_printf(out, message->acks.ids.size > 8 ? "%zu are durable here" : "it is durable here",
-                   message->acks.ids.size / 8);
+        buf_printf(out, message->acks.ids_count > 1 ? "%u are durable here" : "it is durable here",
+                   message->acks.ids_count);
         return;
     case MESSAGE_REFUSE:
         buf_printf(out, "%s", format_refusal(message->refusal.reason));

@@ -85,8 +85,8 @@ static void check_acks(struct sim *sim, unsigned node, unsigned coordinator,
     if (wire_get_message(frame, &sim->invariants.scratch, &message) != OK) {
         return;
     }
-    for (size_t i = 0; i + 8 <= message.acks.ids.size; i += 8) {
-        check(sim, node, coordinator, be64_at(message.acks.ids.data + i), 0);
+    for (uint32_t i = 0; i < message.acks.ids_count; i++) {
+        check(sim, node, coordinator, message.acks.ids[i], 0);
     }
 }
 

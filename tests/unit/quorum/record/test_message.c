@@ -219,6 +219,8 @@ TEST(the_decoder_finds_the_highest_timestamp)
     ck_assert_uint_eq(timestamp_max, 8);
     ck_assert(ACCEPTS(RESULT, .result.timestamp = 9));
     ck_assert_uint_eq(timestamp_max, 9);
+    ck_assert(ACCEPTS(CHUNK, .chunk = {.watermark.timestamp = 10, .clock = CLOCK}));
+    ck_assert_uint_eq(timestamp_max, 10);
 }
 
 UNIT_MAIN(a_key_must_match_its_slot_and_hash, the_counter_of_a_dot_is_in_range,

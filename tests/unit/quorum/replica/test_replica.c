@@ -92,7 +92,7 @@ TEST(a_write_waits_for_its_record_and_is_acknowledged_after_the_sync)
     ck_assert_uint_eq(fixture.sent_count, 0);
     fixture_sync(&fixture);
     ck_assert_int_eq(fixture.sent->type, MESSAGE_ACKS);
-    ck_assert_uint_eq(be64_at(fixture.sent->acks.ids.data), REQUEST);
+    ck_assert_uint_eq(fixture.sent->acks.ids[0], REQUEST);
     fixture_release(&fixture);
 }
 
@@ -105,7 +105,7 @@ TEST(a_duplicate_is_not_saved_again_and_also_waits_for_the_sync)
     ck_assert_uint_eq(fixture.sent_count, 0);
     fixture_sync(&fixture);
     ck_assert_uint_eq(fixture.sent_count, 1);
-    ck_assert_uint_eq(fixture.sent->acks.ids.size, 2 * sizeof(uint64_t));
+    ck_assert_uint_eq(fixture.sent->acks.ids_count, 2);
     fixture_release(&fixture);
 }
 

@@ -27,7 +27,7 @@ static void on_send(void *context, uint16_t member, const struct message *messag
     struct fixture *f = context;
 
     ck_assert_uint_eq(member, PEER);
-    ck_assert_uint_eq(message->count.partitions.size, PARTITIONS * sizeof(uint16_t));
+    ck_assert_uint_eq(message->count.partitions_count, PARTITIONS);
     f->request = message->request;
 }
 
@@ -81,14 +81,13 @@ static void fixture_release(struct fixture *f)
 /* Respond with `keys` keys in database 0, or refuse if `reason` is not 0. */
 static void respond(struct fixture *f, uint64_t request, enum refuse_reason reason, uint64_t keys)
 {
-    uint8_t counts[16] = {0};
+    const struct message_key_count count = {.keys = keys};
     const struct message response = {
         .type = MESSAGE_COUNT_RESPONSE,
         .request = request,
-        .count_response = {.reason = reason, .counts = {counts, sizeof(counts)}},
+        .count_response = {.reason = reason, .counts = &count, .counts_count = 1},
     };
 
-    be64_set(counts, keys);
     (void)pending_on_response(&f->env, PEER, &response);
 }
 

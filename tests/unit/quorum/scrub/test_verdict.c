@@ -16,24 +16,22 @@ struct copy {
 
 static struct verdicts judge(const struct copy *copies, unsigned count, enum verdict *slots)
 {
-    static uint8_t checksums[REPLICAS][CHECKSUMS_HEADER_SIZE + SLOTS * CHECKSUMS_SLOT_SIZE];
-    static uint8_t *places[REPLICAS];
+    static struct message_slot_checksum sums[REPLICAS][SLOTS];
+    static struct message_checksums checksums[REPLICAS];
     struct verdicts verdicts;
 
     for (unsigned i = 0; i < count; i++) {
-        places[i] = checksums[i];
-        be64_set(checksums[i], copies[i].keys);
+        checksums[i] = (struct message_checksums){copies[i].keys, sums[i], SLOTS};
         for (unsigned s = 0; s < SLOTS; s++) {
-            uint8_t *at = checksums[i] + CHECKSUMS_HEADER_SIZE + s * CHECKSUMS_SLOT_SIZE;
             char sum = copies[i].text[s];
-            at[0] = sum == '?'  ? COMPARABLE_NONE
-                    : sum < 'a' ? COMPARABLE_PERSISTENT
-                                : COMPARABLE_ALL;
-            be64_set(at + 1, (uint8_t)sum);
-            be64_set(at + 9, (uint8_t)sum | 0x20);
+            sums[i][s].comparable = sum == '?'  ? COMPARABLE_NONE
+                                    : sum < 'a' ? COMPARABLE_PERSISTENT
+                                                : COMPARABLE_ALL;
+            sums[i][s].all = (uint8_t)sum;
+            sums[i][s].lasting = (uint8_t)sum | 0x20;
         }
     }
-    verdicts_init(&verdicts, places, count);
+    verdicts_init(&verdicts, checksums, count);
     for (unsigned s = 0; s < SLOTS; s++) {
         slots[s] = verdicts_judge_slot(&verdicts, s);
     }
