@@ -123,10 +123,40 @@ function(files_with pattern out)
 endfunction()
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/base/mutant.h)
 
+# Set `out` to a copy of the production file `path` with the patches of tests/mutants/ that name it, and
+# add the rule that writes the copy. If the file is gone, the rule fails and names the patches.
+function(patched_copy path out)
+  set(copy ${CMAKE_CURRENT_BINARY_DIR}/mutants/${path})
+  set(apply ${CMAKE_SOURCE_DIR}/tests/mutants/apply.py)
+  file(GLOB source ${CMAKE_SOURCE_DIR}/${path})
+  add_custom_command(OUTPUT ${copy} COMMAND ${MODEL_PYTHON} -B ${apply} ${path} ${copy} ${PATCHES_${path}}
+    DEPENDS ${apply} ${source} ${PATCHES_${path}} WORKING_DIRECTORY ${CMAKE_SOURCE_DIR}
+    COMMENT "Adding mutants to a copy of ${path}" VERBATIM)
+  set(${out} ${copy} PARENT_SCOPE)
+endfunction()
+file(GLOB PATCHES CONFIGURE_DEPENDS tests/mutants/*.patch)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${PATCHES})
+foreach(patch ${PATCHES})
+  file(STRINGS ${patch} paths REGEX "^[+][+][+] b/")
+  list(TRANSFORM paths REPLACE "^[+]+ b/" "")
+  foreach(path ${paths})
+    list(APPEND PATCHED_PATHS ${path})
+    list(APPEND PATCHES_${path} ${patch})
+  endforeach()
+endforeach()
+list(REMOVE_DUPLICATES PATCHED_PATHS)
+list(REMOVE_ITEM PATCHED_PATHS storage/rocks.c) # Only tests/crash links RocksDB with mutants.
+add_test(NAME mutant_patches COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/tests/mutants/apply_test.py)
+
 # Production code with the mutants of base/mutant.h compiled in. Only files that contain a mutant are
 # compiled again. They form an object library, so the linker takes them before the ordinary libraries,
 # which define the same functions.
 files_with("MUTANT[(]|COVERAGE_MARK[(]" MUTANT_FILES ${CORE_FILES})
+foreach(path ${PATCHED_PATHS})
+  patched_copy(${path} copy)
+  list(REMOVE_ITEM MUTANT_FILES ${CMAKE_SOURCE_DIR}/${path})
+  list(APPEND MUTANT_FILES ${copy})
+endforeach()
 add_library(rf_mutant_files OBJECT ${MUTANT_FILES})
 target_compile_definitions(rf_mutant_files PRIVATE RINGFORT_MUTANTS)
 add_library(rf_mutants INTERFACE)

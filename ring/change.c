@@ -125,7 +125,7 @@ static bool has_caught_up(const struct configured_partition *partition,
 {
     for (unsigned i = 0; i < partition->new.count; i++) {
         if (must_catch_up(partition, partition->new.members[i]) && (report->joined >> i & 1) == 0) {
-            return MUTANT(cut_over_early) && report->joined != 0;
+            return false;
         }
     }
     return true;

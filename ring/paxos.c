@@ -71,10 +71,9 @@ void voter_encode(const struct voter *voter, struct buf *out)
     buf_put_be64(out, voter->number);
     buf_put_be64(out, voter->promised.round);
     buf_put_be64(out, voter->promised.run_id);
-    bool forgets = MUTANT(accepted_not_persisted);
-    buf_put_be64(out, forgets ? 0 : voter->accepted.round);
+    buf_put_be64(out, voter->accepted.round);
     buf_put_be64(out, voter->accepted.run_id);
-    buf_put_bytes(out, forgets ? (struct bytes){NULL, 0} : buf_bytes(&voter->value));
+    buf_put_bytes(out, buf_bytes(&voter->value));
 }
 
 enum err voter_decode(struct voter *voter, struct bytes bytes)
@@ -135,8 +134,7 @@ static bool is_majority(const struct proposal *proposal, uint32_t mask)
 {
     unsigned votes = (unsigned)__builtin_popcount(mask);
 
-    return 2 * votes > proposal->voters_count ||
-           (MUTANT(vote_half) && 2 * votes == proposal->voters_count);
+    return 2 * votes > proposal->voters_count;
 }
 
 enum proposal_step proposal_on_answer(struct proposal *proposal, unsigned voter,

@@ -188,10 +188,6 @@ static enum err check_background(struct rocks *rocks)
     if (status != NULL) {
         return rocks_failure_on_write(&rocks->failures, "flush or compaction", status);
     }
-    if (MUTANT(disk_full_compaction_fatal)) {
-        rocks_failure_set_fatal(&rocks->failures, "compaction", "No space left on device");
-        return ERR_IO;
-    }
     atomic_store(&rocks->compactions_failed, errors);
     return OK;
 }

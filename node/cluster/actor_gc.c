@@ -105,7 +105,7 @@ void actor_gc_facts(const struct actor_gc *gc, struct generation_facts *out)
         .long_vectors = options->actor_gc_threshold > 0 &&
                         quorum_actors_max(gc->env->quorum) > active + options->actor_gc_threshold,
         .promised = promised + conflicts > 0,
-        .all_promised = promised + MUTANT(actor_gc_missing_replica) >= active,
+        .all_promised = promised >= active,
         .promises_stuck = conflicts > 0 || timed_out,
     };
 }
@@ -117,7 +117,7 @@ bool actor_gc_wants_proposal(const struct actor_gc *gc)
 
 static bool peers_are_ready(const struct actor_gc *gc)
 {
-    unsigned peers = 0, ready = MUTANT(actor_gc_missing_replica);
+    unsigned peers = 0, ready = 0;
 
     for (uint16_t i = 0; i < gc->members->count; i++) {
         if (i != gc->members->self && configured_member_stores(&gc->topology->latest.members[i])) {

@@ -75,7 +75,7 @@ void actor_choose(struct actor *actor)
 void actor_activate(struct actor *actor)
 {
     ASSERT(actor->env->state == NODE_IDENTIFYING);
-    if (actor->is_reused || (MUTANT(reuse_actor) && actor->id != 0)) {
+    if (actor->is_reused) {
         quorum_set_identity(actor->env->quorum, actor->id,
                             MUTANT(hlc_reset_on_restart) ? 0 : actor->hlc_bound);
     } else {

@@ -120,8 +120,7 @@ static int64_t median_offset_ms(const struct clock_skew *skew, int64_t *low_ms)
     int64_t low = offsets[(count - 1) / 2];
     int64_t high = offsets[count / 2];
     *low_ms = low;
-    return MUTANT(skew_from_own_clock) ? skew->clocks[skew->members->self].offset_ms
-                                       : low + (high - low) / 2;
+    return low + (high - low) / 2;
 }
 
 /* Return whether a majority of the known clocks, and at least two, are close to the median. */

@@ -118,7 +118,7 @@ static uint64_t digest_of(const struct dotset *clock, uint64_t epoch, bool synci
     digest ^= behind ? 0x626568696e642121U : 0;
     digest ^= (epoch - 1) * 0x9e3779b97f4a7c15U;
 
-    return MUTANT(digest_incomplete) ? digest & 1 : digest;
+    return digest;
 }
 
 /* Send a member the digests of its last reports, if its turn has come. */

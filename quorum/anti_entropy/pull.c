@@ -441,9 +441,6 @@ void pull_on_response(struct anti_entropy *anti_entropy, uint16_t from,
         rest.pull_response.keys_count = 1;
         env->stats.anti_entropy_bytes_received += message_keys_bytes(&rest);
     }
-    if (MUTANT(partial_state_adds_dots)) {
-        vnode_join_clock(partition, &response->pull_response.clock->clock);
-    }
     env->stats.anti_entropy_responses_applied++;
     if (response->pull_response.log_truncated && response->pull_response.complete &&
         has_new_dots(partition, response)) {

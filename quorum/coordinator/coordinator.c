@@ -25,10 +25,6 @@
 /* Only a replica that is up to date coordinates. */
 static bool check_local_replica(struct coordinator *coordinator, struct request *request)
 {
-    if (MUTANT(forward_loop) && request->origin.member != QUORUM_MEMBER_NONE) {
-        coordinator_forward(coordinator, request);
-        return false;
-    }
     if (!rounds_can_run(coordinator->rounds, request->partition)) {
         bool is_replica = request->round.self != ROUND_NOT_REPLICA;
         coordinator_forward_or_refuse(coordinator, request,
@@ -341,7 +337,7 @@ void coordinator_forward(struct coordinator *coordinator, struct request *reques
 {
     const struct op *op = &request->op;
 
-    ASSERT(request->origin.member == QUORUM_MEMBER_NONE || MUTANT(forward_loop));
+    ASSERT(request->origin.member == QUORUM_MEMBER_NONE);
     if (op->kind == OP_RESOLVE_ORPHANS || op->kind == OP_DELETE_EXPIRED) {
         /* Every replica runs these itself, and retries later. */
         request_fail(coordinator, request, OUTCOME_NO_QUORUM, request->round.r.needed[0], 0);

@@ -131,7 +131,6 @@ static struct message *repair_message(struct request *request, const struct merg
 
     for (uint32_t i = 0; i < count; i++) {
         versions[i].payload = arena_copy_bytes(&request->arena, versions[i].payload);
-        versions[i].expiry_ms = MUTANT(expiry_lost) ? 0 : versions[i].expiry_ms;
     }
     *message = (struct message){
         .type = MESSAGE_REPAIR,

@@ -438,11 +438,7 @@ static struct new_version causal_build(struct coordinator *coordinator, struct r
         }
         newest = MAX(newest, op->context[i].timestamp);
     }
-    if (op->context_count > 0 || !MUTANT(no_context_replaces_all)) {
-        write.version = put_new_version(coordinator, request, newest);
-    } else {
-        write = put_build(coordinator, request, found);
-    }
+    write.version = put_new_version(coordinator, request, newest);
     write.version.flags |= VERSION_CAUSAL;
     return write;
 }

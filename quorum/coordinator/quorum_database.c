@@ -515,9 +515,7 @@ static struct new_version ttl_update_build(struct coordinator *coordinator, stru
     struct version *version = &write.version;
     version->dot = vnode_next_dot(&coordinator->vnodes->partitions[request->partition],
                                   coordinator->env->options.actor);
-    version->timestamp = MUTANT(ttl_update_new_timestamp)
-                             ? hlc_next(coordinator->env, value->timestamp)
-                             : value->timestamp;
+    version->timestamp = value->timestamp;
     if (value != &created) {
         version->flags |= VERSION_TTL_UPDATE;
         version->origin = version_origin(value);

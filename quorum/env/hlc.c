@@ -37,9 +37,6 @@ uint64_t hlc_next(struct env *env, uint64_t seen)
     int64_t paced_ms = MUTANT(hlc_stands_still) ? 0 : env->hlc_lead_ms + slowed_ms(env);
     uint64_t wall = (uint64_t)MAX(MAX(env->now.wall_ms, paced_ms), (int64_t)0) << 16;
 
-    if (MUTANT(low_timestamp)) {
-        return MAX((uint64_t)MAX(env->now.wall_ms, (int64_t)0) << 16, 1U);
-    }
     env->hlc = MAX(MAX(env->hlc + 1, wall), seen + 1);
     ASSERT(env->hlc >= wall);
     return env->hlc;

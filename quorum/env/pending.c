@@ -1,7 +1,6 @@
 /* quorum/env/pending.c - the table of this node's requests in flight. */
 #include "quorum/env/pending.h"
 
-#include "base/mutant.h"
 #include "quorum/env/env.h"
 #include "quorum/record/message.h"
 
@@ -155,9 +154,6 @@ bool pending_on_response(struct env *env, uint16_t from, const struct message *m
 {
     struct pending_request *request = map_get(&env->pending.by_id, message->request);
 
-    if (MUTANT(stale_response_accepted) && request == NULL) {
-        request = map_get(&env->pending.by_id, env->id_last);
-    }
     if (request == NULL || (request->kind->responses & PENDING_RESPONSE(message->type)) == 0) {
         return false;
     }

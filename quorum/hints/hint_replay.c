@@ -224,9 +224,6 @@ static bool hint_send(struct hints *hints, const struct hint *hint, uint64_t siz
     sent->size = size;
     write.request = sent->request.id;
     send_message(env, to, &write);
-    if (MUTANT(hint_dropped_before_ack)) {
-        on_response(&sent->request, to, &(struct message){.type = MESSAGE_ACKS});
-    }
     return true;
 }
 

@@ -217,9 +217,7 @@ enum number_error object_increment(const struct object *object, const struct inc
     }
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
-        bool mine =
-            version->dot.actor == increment->actor ||
-            (MUTANT(counter_reuses_old_sum) && version->dot.actor >> 44 == increment->actor >> 44);
+        bool mine = version->dot.actor == increment->actor;
         if (is_visible_counter(object, version, increment->wall_ms) &&
             (mine || MUTANT(counter_absorbs_others))) {
             own[update.own_count++] = version->dot;
@@ -235,9 +233,6 @@ enum number_error object_increment(const struct object *object, const struct inc
     update.expiry_ms = shown.expiry_ms;
     if (update.timestamp == 0) {
         update.timestamp = counter_timestamp(object, increment->wall_ms);
-    }
-    if (MUTANT(counter_new_timestamp)) {
-        update.timestamp = 0;
     }
     ASSERT(update.own_count <= object->versions_count);
     ASSERT(update.sum.size > 0);

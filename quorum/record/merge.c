@@ -249,9 +249,6 @@ static bool is_obsolete(const struct merge_own *own, const struct response *resp
         bool reported = false;
         enum dot_status status =
             response->answered ? response_status(response, dot, &reported) : DOT_HELD;
-        if (MUTANT(notfound_wins) && status == DOT_UNKNOWN) {
-            return true;
-        }
         if (status != DOT_OBSOLETE) {
             continue;
         }

@@ -21,9 +21,6 @@ int version_compare_rank(const struct version *a, const struct version *b)
     if (a->timestamp != b->timestamp) {
         return a->timestamp < b->timestamp ? -1 : 1;
     }
-    if (MUTANT(ties_by_arrival)) {
-        return a > b ? -1 : a < b;
-    }
     if (!dot_equal(a_origin, b_origin) && !MUTANT(ttl_update_own_dot)) {
         return dot_compare(a_origin, b_origin);
     }

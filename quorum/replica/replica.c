@@ -174,9 +174,6 @@ static bool apply_write(struct replica *replica, const struct message *write,
     struct vnode *partition = &replica->vnodes->partitions[write->partition];
 
     ASSERT(!version->payload_absent);
-    if (MUTANT(hint_overwrites) && write->request >> 63 != 0) {
-        object->versions_count = 0;
-    }
     if (write->write.joined_count > 0) {
         return apply_joined(replica, write, version, object);
     }
@@ -229,9 +226,6 @@ static void on_write(struct replica *replica, uint16_t from, const struct messag
         send_refusal(env, from, write, REFUSE_VALUE);
         return;
     }
-    if (MUTANT(expiry_local) && local.expiry_ms != 0) {
-        local.expiry_ms += env->now.wall_ms - (int64_t)(local.timestamp >> 16);
-    }
     hlc_observe(env, version->timestamp);
     lost_record_on_write(replica->health, from, write, before);
     if (vnode_transfer_covers(replica->vnodes, write->partition, write->key, version->dot) ||
@@ -258,29 +252,15 @@ static void on_write(struct replica *replica, uint16_t from, const struct messag
 static void on_repair(struct replica *replica, uint16_t from, const struct message *repair,
                       const struct object *before, uint64_t sequence)
 {
-    struct vnode *partition = &replica->vnodes->partitions[repair->partition];
     struct object object = object_clone(before, &replica->env->step);
-    bool changed = false;
 
     lost_record_on_repair(replica->health, repair, before);
     lost_record_on_versions(replica->health, repair->partition, before, repair->repair.versions,
                             repair->repair.versions_count);
-    if (apply_repair(replica, repair, &repair->repair, &object)) {
-        if (MUTANT(read_repair_adds_dots)) {
-            for (uint32_t i = 0; i < repair->repair.versions_count; i++) {
-                (void)dotset_add(&partition->clock, repair->repair.versions[i].dot);
-            }
-        }
-        replica->env->stats.read_repair_applied++;
-        changed = true;
-    }
     /* A repair must not claim orphans: the dot may yet arrive by anti-entropy, together with the
      * dots that it replaced. */
-    changed =
-        (MUTANT(read_repair_takes_orphans) &&
-         !vnode_is_syncing(replica->vnodes, repair->partition) &&
-         vnode_resolve_orphans(replica->vnodes, repair->partition, NULL, repair->key, &object)) ||
-        changed;
+    bool changed = apply_repair(replica, repair, &repair->repair, &object);
+    replica->env->stats.read_repair_applied += changed;
     if (changed) {
         store_save(replica->store, repair->key, &object, before);
         sequence = replica->commit->sequence;

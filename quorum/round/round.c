@@ -403,8 +403,7 @@ static bool has_quorum(const struct round *round)
     if (round->kind == ROUND_QUERY && round->query.all) {
         return (round->sent & ~round->counted & round_ready(round)) == 0;
     }
-    return tally_is_met(round->need, round->counted | round_hinted(round)) ||
-           (MUTANT(w_ignored) && round->kind == ROUND_WRITE && round->counted != 0);
+    return tally_is_met(round->need, round->counted | round_hinted(round));
 }
 
 /* Return true if the replicas that have responded or still can would form `need`. */
@@ -481,9 +480,6 @@ static void exclude(struct round *round, uint32_t mask)
 static void count(struct round *round, unsigned replica)
 {
     ASSERT(replica < round->replicas_count || replica == ROUND_NOT_REPLICA);
-    if (MUTANT(ack_twice) && round->kind == ROUND_WRITE && (round->counted >> replica & 1) != 0) {
-        round->counted |= 1U << ((replica + 1) % round->replicas_count);
-    }
     round->counted |= 1U << replica;
     (void)complete_if_met(round);
 }
@@ -653,8 +649,6 @@ static void start_write(struct round *round, const struct round_write *write)
     send_write(round);
     if (write->sequence <= commit->durable) {
         count_own_write(round);
-    } else if (MUTANT(ack_unsynced)) {
-        count(round, round->self);
     }
 }
 

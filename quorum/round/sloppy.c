@@ -71,10 +71,6 @@ static void send_hint(struct sloppy *sloppy, unsigned replica)
     };
 
     ASSERT(hint.request != 0);
-    if (MUTANT(delete_leaves_no_hint) && hint.hint.versions[0].kind == VERSION_TOMBSTONE) {
-        sloppy->hinted |= 1U << replica;
-        return;
-    }
     send_when_durable(sloppy->commit, sloppy->fallbacks[replica], &hint,
                       MUTANT(hint_before_durable) ? 0 : sloppy->sequence);
 }

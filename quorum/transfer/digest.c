@@ -2,7 +2,6 @@
  */
 #include "quorum/transfer/digest.h"
 
-#include "base/mutant.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/transfer/send.h"
@@ -100,8 +99,7 @@ static struct slot_difference compare_slots(const struct transfers *transfers,
         uint64_t cost = listed ? list->slots[at].cost : 0;
         at += listed;
         if (usable && digest != DIGEST_UNKNOWN &&
-            (digest == summary_slot_digest(transfers->summary, slot) ||
-             (listed && MUTANT(transfer_skips_differing_slot)))) {
+            digest == summary_slot_digest(transfers->summary, slot)) {
             gap += cost;
             difference.end = gap > gap_max ? MIN(difference.end, gap_begin) : difference.end;
             continue;

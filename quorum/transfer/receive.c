@@ -351,24 +351,6 @@ static struct message_key find_in_chunk(const struct message_chunk *chunk, struc
     return (struct message_key){.key = key};
 }
 
-/* For a mutant: remove the versions that are not in the sender's dot set. */
-static struct message_key covered_only(struct transfers *transfers,
-                                       const struct message_chunk *chunk, struct message_key key)
-{
-    struct version *versions =
-        ARENA_ARRAY(&transfers->env->step, struct version, key.versions_count);
-    uint32_t count = 0;
-
-    for (uint32_t i = 0; i < key.versions_count; i++) {
-        if (dotset_has(&chunk->clock->clock, key.versions[i].dot)) {
-            versions[count++] = key.versions[i];
-        }
-    }
-    key.versions = versions;
-    key.versions_count = count;
-    return key;
-}
-
 /* Record that the open batch holds a merged key or a cursor. */
 static void record_save(const struct transfers *transfers, struct transfer *transfer)
 {
@@ -566,16 +548,7 @@ static void merge_key(struct transfers *transfers, struct transfer *transfer,
     for (uint32_t i = 0; i < theirs.versions_count; i++) {
         hlc_observe(env, theirs.versions[i].timestamp);
     }
-    if (MUTANT(handoff_skips_orphans) &&
-        (transfer->progress.reason == SYNC_JOINING || transfer->progress.reason == SYNC_DRAINING)) {
-        theirs = covered_only(transfers, transfer->merge.chunk, theirs);
-    }
     keep_own_versions(transfers, transfer, &theirs, before);
-    if (theirs.versions_count == 0 && theirs.residual_count == 0 &&
-        MUTANT(transfer_skips_local_keys)) {
-        transfer->merge.at++;
-        return;
-    }
     lost_record_on_versions(transfers->health, transfer->partition, before, theirs.versions,
                             theirs.versions_count);
     vnode_join_key(&transfers->vnodes->partitions[transfer->partition], &object,
@@ -689,9 +662,6 @@ static void advance(struct transfers *transfers, struct transfer *transfer,
     } else {
         dotset_intersect(&transfer->progress.clock, clock);
     }
-    if (MUTANT(chunk_early_vector)) {
-        vnode_join_clock(&transfers->vnodes->partitions[transfer->partition], clock);
-    }
     buf_clear(&transfer->progress.cursor);
     buf_put_bytes(&transfer->progress.cursor, until);
     transfer_chunk_release(transfer);
@@ -767,10 +737,8 @@ static void transfer_on_loaded(void *context, const struct load_waiter *waiter, 
     }
     const struct message_key theirs = find_in_chunk(transfer->merge.chunk, key);
     ASSERT(bytes_equal(current_key(&transfer->merge), key));
-    if (err != OK && MUTANT(transfer_skips_unreadable)) {
-        transfer->merge.at++;
-    } else if (err != OK && quarantine_has(transfers->quarantine, key) &&
-               placement_has_other_copy(transfers->env, transfer->partition)) {
+    if (err != OK && quarantine_has(transfers->quarantine, key) &&
+        placement_has_other_copy(transfers->env, transfer->partition)) {
         if (vnode_is_untrusted(transfers->vnodes, transfer->partition)) {
             rebuild_restart(transfers, transfer->partition);
         } else {
@@ -1151,14 +1119,6 @@ static void begin_merge(struct transfers *transfers, struct transfer *transfer)
     if (!holds_omitted_values(&transfers->vnodes->partitions[transfer->partition], chunk)) {
         transfer_retry_later(transfers, transfer);
         return;
-    }
-    if (MUTANT(transfer_cursor_early)) {
-        struct buf real = transfer->progress.cursor;
-        buf_init(&transfer->progress.cursor, SIZE_MAX);
-        buf_put_bytes(&transfer->progress.cursor, transfer->merge.until);
-        transfer_save(transfers, transfer);
-        buf_release(&transfer->progress.cursor);
-        transfer->progress.cursor = real;
     }
     prefetch(transfers, transfer);
     schedule_scan(transfers, transfer);

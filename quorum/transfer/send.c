@@ -558,9 +558,6 @@ static void job_send(struct transfers *transfers, struct send_job *job,
         refuse(transfers, job->member, job->partition, job->request, REFUSE_UNREADABLE);
         return;
     }
-    if (MUTANT(chunk_live_vector)) {
-        clock.clock = transfers->vnodes->partitions[job->partition].clock;
-    }
     set_chunk_end(transfers, job, !more && end == count, &chunk.chunk);
     transfers->sender.tokens -= (int64_t)bytes;
     transfers->sends.work = chunk.chunk.keys_count + bytes / 1024;

@@ -825,11 +825,9 @@ static void common_dots(const struct transfers *transfers, uint16_t index, struc
 static void rebuild_discard(struct transfers *transfers, uint16_t partition)
 {
     const struct transfer *transfer = transfers->by_partition[partition];
-    struct dotset before, common;
+    struct dotset common;
 
-    dotset_init(&before);
     dotset_init(&common);
-    dotset_copy(&before, &transfers->vnodes->partitions[partition].clock);
     if (vnode_is_untrusted(transfers->vnodes, partition)) {
         dotset_copy(&common, &transfer->goal); /* This is a restart. */
     } else if (!MUTANT(rebuild_drops_vector)) {
@@ -839,10 +837,8 @@ static void rebuild_discard(struct transfers *transfers, uint16_t partition)
     /* One batch holds all of this, so no crash leaves a dot set without its records. */
     transfer_discard_vnode(transfers, partition);
     transfer_begin(transfers, partition, SYNC_CORRUPT);
-    dotset_join(&transfers->by_partition[partition]->goal,
-                MUTANT(rebuild_claims_lost_dots) ? &before : &common);
+    dotset_join(&transfers->by_partition[partition]->goal, &common);
     transfer_save(transfers, transfers->by_partition[partition]);
-    dotset_release(&before);
     dotset_release(&common);
     vnodes_notify_rebuild(transfers->vnodes);
     /* This comes last: a completed request starts the next one, which must see the transfer. */

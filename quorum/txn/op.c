@@ -1,7 +1,6 @@
 /* quorum/txn/op.c - an operation of a replica on one key: one step of a transaction. */
 #include "quorum/txn/op.h"
 
-#include "base/mutant.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
 #include "quorum/env/hlc.h"
@@ -199,9 +198,6 @@ static struct tally quorum_of(const struct txn_op *op, const struct object *obje
     if (op->kind == TXN_ROUND_READ) {
         return round_expires_soon(round, object) ? tally_max(round->r, tally_of_majority(round->r))
                                                  : round->r;
-    }
-    if (op->kind == TXN_ROUND_INTENT && MUTANT(txn_intent_min_quorum)) {
-        return tally_of_count(round->w, 1);
     }
     return op->kind == TXN_ROUND_WRITE_BACK ? round->w : tally_max(round->r, round->w);
 }

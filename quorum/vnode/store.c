@@ -106,10 +106,6 @@ static void load_add_waiter(struct load *load, const struct load_waiter *templat
         arena_init(&waiter->arena, 1024);
         waiter->message = message_copy(waiter->message, &waiter->arena);
     }
-    if (MUTANT(lost_load_waiter) && load->first != NULL) {
-        mem_free(waiter);
-        return;
-    }
     ASSERT(*load->last == NULL);
     *load->last = waiter;
     load->last = &waiter->next;

@@ -56,9 +56,6 @@ bool vnode_apply(struct vnode *vnode, struct object *object, const struct versio
     }
     for (uint32_t i = 0; i < replaced_count; i++) {
         object_drop(object, replaced[i], arena);
-        if (MUTANT(replaced_dots_added)) {
-            (void)dotset_add(&vnode->clock, replaced[i]);
-        }
     }
     ASSERT(object->versions_count <= object->versions_capacity);
     (void)dotset_add(&vnode->clock, version->dot);
@@ -92,9 +89,6 @@ bool vnode_repair(const struct vnode *vnode, struct object *object, const struct
 {
     bool changed = false;
 
-    if (MUTANT(read_repair_overwrites)) {
-        object->versions_count = 0;
-    }
     for (uint32_t i = 0; i < obsolete_count; i++) {
         const struct version *held = object_find(object, obsolete[i]);
         /* A replica that reports a tombstone as obsolete has collected it, based on its own dot
@@ -278,8 +272,6 @@ uint32_t vnode_collect_log(struct vnode *vnode, struct segments *segments, unsig
     if (other_reports(vnode, replicas_count, self, reports, &count)) {
         uint32_t changed = take_changed_reports(vnode, replicas_count, self);
         dropped = dotlog_collect(&vnode->log, segments, reports, count, bytes_max, changed);
-    } else if (MUTANT(log_delete_early)) {
-        dropped = dotlog_collect(&vnode->log, segments, NULL, 0, bytes_max, 0);
     } else {
         dropped = dotlog_truncate(&vnode->log, segments, bytes_max);
     }

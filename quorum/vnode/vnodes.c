@@ -43,9 +43,6 @@ enum err vnode_recover_checkpoint(struct vnodes *vnodes, uint16_t partition, str
     }
     struct dotset *clock = &vnodes->partitions[partition].clock;
     enum err err = dotset_decode(clock, &in, CLOCK_INTERVALS_MAX);
-    if (MUTANT(recovered_vector_too_high) && err == OK && clock->count > 0) {
-        clock->intervals[clock->count - 1].last += 2;
-    }
     return err == OK && !reader_done(&in) ? ERR_MALFORMED : err;
 }
 
@@ -90,16 +87,6 @@ void vnodes_set_identity(struct vnodes *vnodes, uint64_t actor, uint64_t hlc)
 
     env_set_actor(env, actor);
     hlc_observe(env, hlc);
-    for (uint32_t i = 0; i < env->options.partitions_count && MUTANT(dot_counter_restarts); i++) {
-        struct dotset *clock = &vnodes->partitions[i].clock;
-        uint32_t kept = 0;
-        for (uint32_t j = 0; j < clock->count; j++) {
-            if (clock->intervals[j].actor != actor) {
-                clock->intervals[kept++] = clock->intervals[j];
-            }
-        }
-        clock->count = kept;
-    }
 }
 
 void vnode_log(struct vnodes *vnodes, uint16_t partition, struct dot dot, struct bytes key)

@@ -120,10 +120,7 @@ enum read_action guarantees_check_read(const struct guarantees *guarantees,
     if (MUTANT(session_guarantee_off) || (!weak && !was_weak)) {
         return READ_ACCEPT;
     }
-    enum read_action action =
-        key != NULL ? check_listed(key, observation) : check_unlisted(guarantees, observation);
-    return action >= READ_HALF_AND_REPAIR && MUTANT(session_counts_unchecked) ? READ_ACCEPT
-                                                                              : action;
+    return key != NULL ? check_listed(key, observation) : check_unlisted(guarantees, observation);
 }
 
 static void remove_at(struct guarantees *guarantees, uint32_t at)

@@ -11,9 +11,9 @@ if(TARGET ringfort)
   target_link_libraries(crash_shim PRIVATE Threads::Threads ${CMAKE_DL_LIBS})
 
   # The production program with the disk-related mutants compiled in (base/mutant.h).
+  patched_copy(storage/rocks.c rocks)
   set(MUTANT_FILES ${CMAKE_SOURCE_DIR}/cli/main.c ${CMAKE_SOURCE_DIR}/node/io/disk.c ${CMAKE_SOURCE_DIR}/node/io/blob_files.c
-                   ${CMAKE_SOURCE_DIR}/storage/rocks.c
-                   ${CMAKE_SOURCE_DIR}/storage/rocks_failure.c ${CMAKE_SOURCE_DIR}/storage/directory.c)
+                   ${rocks} ${CMAKE_SOURCE_DIR}/storage/rocks_failure.c ${CMAKE_SOURCE_DIR}/storage/directory.c)
   add_executable(ringfort-crash-mutants ${MUTANT_FILES} ../transcripts/runner/mutants.c)
   target_compile_definitions(ringfort-crash-mutants PRIVATE RINGFORT_MUTANTS)
   target_link_libraries(ringfort-crash-mutants PRIVATE rf_cli)
