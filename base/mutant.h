@@ -1,4 +1,4 @@
-/* base/mutant.h - switches that disable one guard each, for mutation testing.
+/* base/mutant.h - the known bugs that test programs can switch on.
  *
  * A mutant reintroduces a known bug, to prove that the tests detect it. Test programs built with
  * -DRINGFORT_MUTANTS enable one mutant at a time. Without that definition MUTANT() is the constant
@@ -8,322 +8,331 @@
  *         timestamp = MAX(timestamp, seen);
  *     }
  *
- * Each entry gives the name of a mutant and the guard that the mutant disables. */
+ * In production code, MUTANT() only switches off a guard. A mutant that needs wrong code of its own
+ * is a patch in tests/mutants/, which the build applies to a copy of the file.
+ *
+ * Each entry gives the name of a mutant, the number of the guarantee that it breaks
+ * (docs/concepts/guarantees.md; 0: a property without a number), and the guard that it disables. */
 #pragma once
 
 /* Mutants that the simulator or a transcript must kill (tests/sim/mutants.c). */
 #define MUTANT_LIST(X)                                                                             \
     /* Reads and writes at the coordinator. */                                                     \
-    X(no_write_back, "a read waits until W replicas hold the value that it returns")               \
-    X(write_back_needs_only_r, "a read needs W agreeing replicas, not R, to skip the write-back")  \
-    X(pairwise, "a read queries a dot again if some replica did not report on it")                 \
-    X(ack_twice, "a repeated acknowledgement from one replica counts once")                        \
-    X(stale_response_accepted, "a response to a finished request is dropped")                      \
-    X(request_ids_restart, "request ids start at a random value after a restart")                  \
-    X(notfound_wins, "a replica that never saw a write does not cancel it")                        \
-    X(forward_lost_means_failed, "a forwarded write without a result returns -UNCERTAIN")          \
-    X(timeout_means_failed, "a write that times out returns -UNCERTAIN")                           \
-    X(w_ignored, "a write waits for W acknowledgements")                                           \
-    X(blind_set, "SET runs the query phase before it writes")                                      \
-    X(blind_del, "DEL runs the query phase before it writes")                                      \
-    X(low_timestamp, "a write gets a timestamp above the versions that it replaces")               \
-    X(ties_by_arrival, "the dot breaks a tie between equal timestamps")                            \
-    X(no_gap, "a transaction outranks the plain writes that are seconds older")                    \
-    X(absent_delete_leaves_nothing, "a delete of nothing leaves a tombstone if a replica is away") \
-    X(paused_write_applied, "a write is not applied after a long pause")                           \
-    X(hlc_stands_still, "a hybrid clock that is ahead of the wall clock keeps advancing")          \
-    X(hlc_not_advanced, "the HLC advances past every timestamp that is applied")                   \
-    X(hlc_reset_on_restart, "a restart restores the HLC")                                          \
-    X(unsynced_reads, "a read response waits until the data in it is durable")                     \
-    X(ack_unsynced, "a replica acknowledges a write only after the sync")                          \
-    X(disk_space_not_rechecked, "free disk space is checked again after the query phase")          \
-    X(not_found_on_error, "a disk read error is not treated as a missing key")                     \
-    X(lost_load_waiter, "every operation that waits for a disk read is resumed")                   \
-    X(hedge_unbounded, "hedged requests are limited by a budget")                                  \
-    X(slow_replica_selected, "replica selection avoids slow and unresponsive replicas")            \
+    X(no_write_back, 2, "a read waits until W replicas hold the value that it returns")            \
+    X(write_back_needs_only_r, 2,                                                                  \
+      "a read needs W agreeing replicas, not R, to skip the write-back")                           \
+    X(pairwise, 2, "a read queries a dot again if some replica did not report on it")              \
+    X(ack_twice, 1, "a repeated acknowledgement from one replica counts once")                     \
+    X(stale_response_accepted, 2, "a response to a finished request is dropped")                   \
+    X(request_ids_restart, 2, "request ids start at a random value after a restart")               \
+    X(notfound_wins, 2, "a replica that never saw a write does not cancel it")                     \
+    X(forward_lost_means_failed, 3, "a forwarded write without a result returns -UNCERTAIN")       \
+    X(timeout_means_failed, 3, "a write that times out returns -UNCERTAIN")                        \
+    X(w_ignored, 1, "a write waits for W acknowledgements")                                        \
+    X(blind_set, 2, "SET runs the query phase before it writes")                                   \
+    X(blind_del, 2, "DEL runs the query phase before it writes")                                   \
+    X(low_timestamp, 2, "a write gets a timestamp above the versions that it replaces")            \
+    X(ties_by_arrival, 2, "the dot breaks a tie between equal timestamps")                         \
+    X(no_gap, 16, "a transaction outranks the plain writes that are seconds older")                \
+    X(absent_delete_leaves_nothing, 16,                                                            \
+      "a delete of nothing leaves a tombstone if a replica is away")                               \
+    X(paused_write_applied, 16, "a write is not applied after a long pause")                       \
+    X(hlc_stands_still, 16, "a hybrid clock that is ahead of the wall clock keeps advancing")      \
+    X(hlc_not_advanced, 2, "the HLC advances past every timestamp that is applied")                \
+    X(hlc_reset_on_restart, 2, "a restart restores the HLC")                                       \
+    X(unsynced_reads, 1, "a read response waits until the data in it is durable")                  \
+    X(ack_unsynced, 1, "a replica acknowledges a write only after the sync")                       \
+    X(disk_space_not_rechecked, 3, "free disk space is checked again after the query phase")       \
+    X(not_found_on_error, 1, "a disk read error is not treated as a missing key")                  \
+    X(lost_load_waiter, 1, "every operation that waits for a disk read is resumed")                \
+    X(hedge_unbounded, 1, "hedged requests are limited by a budget")                               \
+    X(slow_replica_selected, 15, "replica selection avoids slow and unresponsive replicas")        \
     /* Forwarding. */                                                                              \
-    X(double_coordination, "a node that forwards a write does not also coordinate it")             \
-    X(slow_coordinator_selected, "transactions are not forwarded to a very slow replica")          \
-    X(forward_loop, "a replica coordinates a forwarded request itself")                            \
-    X(forward_age_ignored, "a forwarded write is dropped after its timeout")                       \
-    X(forward_lag_ignored, "the age of a forwarded write uses the measured link delay")            \
-    X(forward_to_stopping, "requests are not forwarded to a node that is shutting down")           \
+    X(double_coordination, 3, "a node that forwards a write does not also coordinate it")          \
+    X(slow_coordinator_selected, 15, "transactions are not forwarded to a very slow replica")      \
+    X(forward_loop, 3, "a replica coordinates a forwarded request itself")                         \
+    X(forward_age_ignored, 3, "a forwarded write is dropped after its timeout")                    \
+    X(forward_lag_ignored, 3, "the age of a forwarded write uses the measured link delay")         \
+    X(forward_to_stopping, 3, "requests are not forwarded to a node that is shutting down")        \
     /* Client connections and session guarantees. */                                               \
-    X(reply_out_of_order, "replies are sent in the order of the commands")                         \
-    X(coalesce_first_only, "every coalesced command contributes to the write")                     \
-    X(session_guarantee_off, "a read returns nothing older than its session has seen")             \
-    X(session_counts_unchecked, "a read includes the increments its session saw")                  \
-    X(session_queries_all, "a session queries only as many replicas as it needs")                  \
-    X(stop_spins, "no timer is due while the clean-shutdown record is being synced")               \
+    X(reply_out_of_order, 3, "replies are sent in the order of the commands")                      \
+    X(coalesce_first_only, 2, "every coalesced command contributes to the write")                  \
+    X(session_guarantee_off, 12, "a read returns nothing older than its session has seen")         \
+    X(session_counts_unchecked, 12, "a read includes the increments its session saw")              \
+    X(session_queries_all, 12, "a session queries only as many replicas as it needs")              \
+    X(stop_spins, 1, "no timer is due while the clean-shutdown record is being synced")            \
     /* Collections. */                                                                             \
-    X(page_version_unchecked, "a page must have the version that its parent names")                \
-    X(page_mismatch_trusted, "a page is validated before it is reported as corrupt")               \
-    X(page_not_removed, "a page that leaves its tree is deleted")                                  \
-    X(page_descriptor_kept, "RENAME rewrites the descriptor")                                      \
-    X(page_copy_shared, "COPY gives the new key its own pages")                                    \
-    X(page_gc_no_pass, "a pass finds the pages that no event has led to")                          \
-    X(page_gc_no_queue, "a head that is dropped leads to its pages within seconds")                \
+    X(page_version_unchecked, 0, "a page must have the version that its parent names")             \
+    X(page_mismatch_trusted, 0, "a page is validated before it is reported as corrupt")            \
+    X(page_not_removed, 0, "a page that leaves its tree is deleted")                               \
+    X(page_descriptor_kept, 0, "RENAME rewrites the descriptor")                                   \
+    X(page_copy_shared, 0, "COPY gives the new key its own pages")                                 \
+    X(page_gc_no_pass, 0, "a pass finds the pages that no event has led to")                       \
+    X(page_gc_no_queue, 0, "a head that is dropped leads to its pages within seconds")             \
     /* MSET. */                                                                                    \
-    X(mset_partial_ok, "MSET returns OK only if every key was written")                            \
+    X(mset_partial_ok, 3, "MSET returns OK only if every key was written")                         \
     /* Causal writes and siblings. */                                                              \
-    X(sibling_merge, "causal siblings are kept whatever their timestamps")                         \
-    X(context_not_bound, "a context is valid only for the key that it was read from")              \
-    X(context_unchecked, "a context must have a valid MAC")                                        \
-    X(no_context_replaces_all, "RF.SET without a context replaces nothing")                        \
-    X(context_ignored, "RF.SET replaces the versions that its context names")                      \
+    X(sibling_merge, 4, "causal siblings are kept whatever their timestamps")                      \
+    X(context_not_bound, 4, "a context is valid only for the key that it was read from")           \
+    X(context_unchecked, 4, "a context must have a valid MAC")                                     \
+    X(no_context_replaces_all, 4, "RF.SET without a context replaces nothing")                     \
+    X(context_ignored, 4, "RF.SET replaces the versions that its context names")                   \
     /* Counters. */                                                                                \
-    X(counter_outlives_delete, "a delete ends all older increments, seen or not")                  \
-    X(counter_new_timestamp, "an increment keeps the timestamp of the counter")                    \
-    X(counter_absorbs_others, "an increment extends only its own actor's sum")                     \
-    X(counter_reuses_old_sum, "a new actor does not extend its node's earlier sum")                \
-    X(counter_adds_old_sums, "only the newest sum of each actor counts")                           \
-    X(compacted_dots_dropped, "a write replaces the dots that counter compaction merged")          \
-    X(counter_compacted_early, "counter compaction waits until all replicas hold the sums")        \
+    X(counter_outlives_delete, 11, "a delete ends all older increments, seen or not")              \
+    X(counter_new_timestamp, 11, "an increment keeps the timestamp of the counter")                \
+    X(counter_absorbs_others, 11, "an increment extends only its own actor's sum")                 \
+    X(counter_reuses_old_sum, 11, "a new actor does not extend its node's earlier sum")            \
+    X(counter_adds_old_sums, 11, "only the newest sum of each actor counts")                       \
+    X(compacted_dots_dropped, 11, "a write replaces the dots that counter compaction merged")      \
+    X(counter_compacted_early, 11, "counter compaction waits until all replicas hold the sums")    \
     /* TTLs and wall clocks. */                                                                    \
-    X(ttl_update_own_dot, "a TTL update is ordered by the dot of the original write")              \
-    X(ttl_update_new_timestamp, "a TTL update keeps the timestamp of the value")                   \
-    X(ttl_update_without_value, "a TTL update applies only where the value is known")              \
-    X(ttl_update_omits_counts, "a TTL update replicates the counter sums that it has read")        \
-    X(expiry_local, "every replica stores the same absolute expiry time")                          \
-    X(expiry_lost, "read repair copies the expiry time of a version")                              \
-    X(counter_ttl_below_hlc, "a counter's TTL ends it even if the HLC is past the expiry")         \
-    X(skew_from_own_clock, "clock skew is measured against the cluster median")                    \
-    X(expiry_by_own_clock, "a node whose clock is ahead does not expire keys early")               \
-    X(skewed_clock_used, "a node with a skewed clock uses the cluster time")                       \
-    X(clock_jump_trusted, "a forward jump of the cluster time is adopted after a delay")           \
-    X(expiry_time_not_sent, "read requests and responses carry the sender's time")                 \
-    X(expiry_time_ignored, "a later time reported by a peer applies to expiry")                    \
-    X(expiry_not_rechecked, "a read restarts if the value expired during the query")               \
-    X(expiry_small_quorum, "a read of a value about to expire queries more replicas")              \
-    X(startup_uses_own_clock, "a starting node waits for the cluster time to expire keys")         \
+    X(ttl_update_own_dot, 2, "a TTL update is ordered by the dot of the original write")           \
+    X(ttl_update_new_timestamp, 2, "a TTL update keeps the timestamp of the value")                \
+    X(ttl_update_without_value, 2, "a TTL update applies only where the value is known")           \
+    X(ttl_update_omits_counts, 2, "a TTL update replicates the counter sums that it has read")     \
+    X(expiry_local, 1, "every replica stores the same absolute expiry time")                       \
+    X(expiry_lost, 1, "read repair copies the expiry time of a version")                           \
+    X(counter_ttl_below_hlc, 13, "a counter's TTL ends it even if the HLC is past the expiry")     \
+    X(skew_from_own_clock, 13, "clock skew is measured against the cluster median")                \
+    X(expiry_by_own_clock, 13, "a node whose clock is ahead does not expire keys early")           \
+    X(skewed_clock_used, 13, "a node with a skewed clock uses the cluster time")                   \
+    X(clock_jump_trusted, 13, "a forward jump of the cluster time is adopted after a delay")       \
+    X(expiry_time_not_sent, 5, "read requests and responses carry the sender's time")              \
+    X(expiry_time_ignored, 5, "a later time reported by a peer applies to expiry")                 \
+    X(expiry_not_rechecked, 5, "a read restarts if the value expired during the query")            \
+    X(expiry_small_quorum, 5, "a read of a value about to expire queries more replicas")           \
+    X(startup_uses_own_clock, 13, "a starting node waits for the cluster time to expire keys")     \
     /* Version vectors, read repair and anti-entropy. */                                           \
-    X(replaced_dots_added, "replaced dots stay out of the version vector")                         \
-    X(residual_lost, "a replaced dot is remembered until its write arrives")                       \
-    X(read_repair_adds_dots, "read repair does not add dots to the version vector")                \
-    X(repair_drops_tombstone, "read repair keeps a tombstone that other replicas collected")       \
-    X(read_repair_takes_orphans, "read repair does not resolve orphaned writes")                   \
-    X(read_repair_overwrites, "read repair merges with the stored versions")                       \
-    X(lost_exchange_not_retried, "lost anti-entropy requests free their slots")                    \
-    X(partial_state_adds_dots, "only a complete response merges the version vector")               \
-    X(merge_keeps_obsolete, "anti-entropy drops versions that the sender replaced")                \
-    X(range_tombstone_dropped, "anti-entropy keeps range tombstones the sender lacks")             \
-    X(digest_incomplete, "digests are 64 bits wide and are resent after a reconnect")              \
-    X(orphans_unresolved, "the writes of a failed coordinator reach all replicas")                 \
-    X(orphans_not_recorded, "a version outside all version vectors is added to one")               \
+    X(replaced_dots_added, 1, "replaced dots stay out of the version vector")                      \
+    X(residual_lost, 1, "a replaced dot is remembered until its write arrives")                    \
+    X(read_repair_adds_dots, 1, "read repair does not add dots to the version vector")             \
+    X(repair_drops_tombstone, 5, "read repair keeps a tombstone that other replicas collected")    \
+    X(read_repair_takes_orphans, 5, "read repair does not resolve orphaned writes")                \
+    X(read_repair_overwrites, 1, "read repair merges with the stored versions")                    \
+    X(lost_exchange_not_retried, 6, "lost anti-entropy requests free their slots")                 \
+    X(partial_state_adds_dots, 1, "only a complete response merges the version vector")            \
+    X(merge_keeps_obsolete, 5, "anti-entropy drops versions that the sender replaced")             \
+    X(range_tombstone_dropped, 5, "anti-entropy keeps range tombstones the sender lacks")          \
+    X(digest_incomplete, 6, "digests are 64 bits wide and are resent after a reconnect")           \
+    X(orphans_unresolved, 6, "the writes of a failed coordinator reach all replicas")              \
+    X(orphans_not_recorded, 7, "a version outside all version vectors is added to one")            \
     /* Tombstone GC, log truncation and startup. */                                                \
-    X(no_tombstone, "DEL stores a tombstone")                                                      \
-    X(gc_without_all_reports, "tombstone GC needs a report from every replica")                    \
-    X(gc_before_covered, "tombstone GC waits until the local vector covers all reports")           \
-    X(gc_unsynced_report, "a replica reports only durable version vectors")                        \
-    X(log_delete_early, "log truncation waits until every replica has the entries")                \
-    X(reports_ignored, "a new report from a replica triggers log truncation")                      \
-    X(checkpoint_missing, "log truncation first checkpoints the version vector")                   \
-    X(checkpoint_unsynced, "a checkpoint contains only durable dots")                              \
-    X(recovered_vector_too_high, "a recovered version vector has only stored dots")                \
-    X(no_log_after_restart, "a restart reloads the dot log")                                       \
-    X(count_open_batch, "the first key count waits until the open batch is committed")             \
+    X(no_tombstone, 5, "DEL stores a tombstone")                                                   \
+    X(gc_without_all_reports, 5, "tombstone GC needs a report from every replica")                 \
+    X(gc_before_covered, 5, "tombstone GC waits until the local vector covers all reports")        \
+    X(gc_unsynced_report, 1, "a replica reports only durable version vectors")                     \
+    X(log_delete_early, 1, "log truncation waits until every replica has the entries")             \
+    X(reports_ignored, 1, "a new report from a replica triggers log truncation")                   \
+    X(checkpoint_missing, 1, "log truncation first checkpoints the version vector")                \
+    X(checkpoint_unsynced, 1, "a checkpoint contains only durable dots")                           \
+    X(recovered_vector_too_high, 1, "a recovered version vector has only stored dots")             \
+    X(no_log_after_restart, 1, "a restart reloads the dot log")                                    \
+    X(count_open_batch, 1, "the first key count waits until the open batch is committed")          \
     /* Actors and actor GC. */                                                                     \
-    X(reuse_actor, "a node takes a new actor after an unclean shutdown")                           \
-    X(dot_counter_restarts, "a clean restart continues the actor's dot counters")                  \
-    X(shared_marker_ignored, "a killed node keeps its actor only if no commit was lost")           \
-    X(actor_kept_without_peers, "a node keeps its actor only if all peers responded")              \
-    X(actor_kept_before_check, "a node keeps its actor only after peers accept its hello")         \
-    X(actor_gc_missing_replica, "actor GC needs the agreement of every member")                    \
-    X(actor_gc_with_orphans, "actor GC waits until orphaned writes are resolved")                  \
-    X(actor_gc_with_hints, "actor GC waits until all hints are delivered")                         \
-    X(actor_gc_keeps_writing, "a node takes a new actor when actor GC begins")                     \
-    X(actor_gc_during_transfer, "a replica defers actor GC during a partition transfer")           \
+    X(reuse_actor, 1, "a node takes a new actor after an unclean shutdown")                        \
+    X(dot_counter_restarts, 1, "a clean restart continues the actor's dot counters")               \
+    X(shared_marker_ignored, 1, "a killed node keeps its actor only if no commit was lost")        \
+    X(actor_kept_without_peers, 7, "a node keeps its actor only if all peers responded")           \
+    X(actor_kept_before_check, 7, "a node keeps its actor only after peers accept its hello")      \
+    X(actor_gc_missing_replica, 7, "actor GC needs the agreement of every member")                 \
+    X(actor_gc_with_orphans, 7, "actor GC waits until orphaned writes are resolved")               \
+    X(actor_gc_with_hints, 7, "actor GC waits until all hints are delivered")                      \
+    X(actor_gc_keeps_writing, 7, "a node takes a new actor when actor GC begins")                  \
+    X(actor_gc_during_transfer, 7, "a replica defers actor GC during a partition transfer")        \
     /* Hinted handoff. */                                                                          \
-    X(hint_acked_unsynced, "a fallback acknowledges a hint only after the sync")                   \
-    X(hint_dropped_before_ack, "a hint is kept until its target acknowledges it")                  \
-    X(hint_lost_on_restart, "a restart reloads the stored hints")                                  \
-    X(hint_never_delivered, "hints are delivered when their target is reachable")                  \
-    X(hint_for_removed_node, "a hint for a former replica goes to a current one")                  \
-    X(hint_overwrites, "a delivered hint merges with the stored versions")                         \
-    X(hint_before_durable, "a hint is sent only after the coordinator's own sync")                 \
-    X(hint_merge_loses_dot, "a hint merged into a later one keeps its dot")                        \
-    X(hint_counts_in_strict, "fallbacks count only in a sloppy quorum")                            \
-    X(delete_leaves_no_hint, "a delete counts a fallback only if it stores a hint there")          \
+    X(hint_acked_unsynced, 9, "a fallback acknowledges a hint only after the sync")                \
+    X(hint_dropped_before_ack, 9, "a hint is kept until its target acknowledges it")               \
+    X(hint_lost_on_restart, 9, "a restart reloads the stored hints")                               \
+    X(hint_never_delivered, 9, "hints are delivered when their target is reachable")               \
+    X(hint_for_removed_node, 9, "a hint for a former replica goes to a current one")               \
+    X(hint_overwrites, 9, "a delivered hint merges with the stored versions")                      \
+    X(hint_before_durable, 9, "a hint is sent only after the coordinator's own sync")              \
+    X(hint_merge_loses_dot, 9, "a hint merged into a later one keeps its dot")                     \
+    X(hint_counts_in_strict, 9, "fallbacks count only in a sloppy quorum")                         \
+    X(delete_leaves_no_hint, 9, "a delete counts a fallback only if it stores a hint there")       \
     /* Partition transfer. */                                                                      \
-    X(catch_up_acks_writes, "a vnode that may have lost data acknowledges no write")               \
-    X(catch_up_serves_reads, "a vnode that may have lost data serves no request")                  \
-    X(chunk_omits_range_tombstones, "the sender's range tombstones are stored before its keys")    \
-    X(repair_ignores_cursor, "a read restores no version that the transfer found replaced")        \
-    X(chunk_live_vector, "a chunk carries the version vector from before its scan")                \
-    X(chunk_early_vector, "the version vector is merged only after the last chunk")                \
-    X(chunk_discarded_vector, "a chunk is void if a rebuild began during its scan")                \
-    X(transfer_skips_differing_slot, "a transfer skips only slots whose digests are equal")        \
-    X(drain_ignores_orphans, "a leaving member reports the dots that it only stores")              \
-    X(digest_omits_tombstones, "the digest of a slot includes its tombstones")                     \
-    X(transfer_overwrites_live_write, "a transfer reads a key again that a client has written")    \
-    X(read_overtakes_transfer, "a disk read waits for a transfer's write of the key")              \
-    X(transfer_skips_local_keys, "a transfer also merges keys that the sender lacks")              \
-    X(transfer_applies_late_write, "a late write that the transfer covered is dropped")            \
-    X(transfer_cursor_early, "the transfer cursor is stored only after its keys")                  \
-    X(transfer_overtakes_read, "a transfer waits for a disk read of the same key")                 \
-    X(transfer_skips_unreadable, "a transfer does not skip an unreadable record")                  \
-    X(transfer_trusts_disk, "the sender of a transfer checks for silently lost records")           \
-    X(transfer_waits_for_lost, "a transfer does not wait for dots that are lost")                  \
+    X(catch_up_acks_writes, 6, "a vnode that may have lost data acknowledges no write")            \
+    X(catch_up_serves_reads, 6, "a vnode that may have lost data serves no request")               \
+    X(chunk_omits_range_tombstones, 6, "the sender's range tombstones are stored before its keys") \
+    X(repair_ignores_cursor, 6, "a read restores no version that the transfer found replaced")     \
+    X(chunk_live_vector, 6, "a chunk carries the version vector from before its scan")             \
+    X(chunk_early_vector, 6, "the version vector is merged only after the last chunk")             \
+    X(chunk_discarded_vector, 6, "a chunk is void if a rebuild began during its scan")             \
+    X(transfer_skips_differing_slot, 6, "a transfer skips only slots whose digests are equal")     \
+    X(drain_ignores_orphans, 6, "a leaving member reports the dots that it only stores")           \
+    X(digest_omits_tombstones, 6, "the digest of a slot includes its tombstones")                  \
+    X(transfer_overwrites_live_write, 6, "a transfer reads a key again that a client has written") \
+    X(read_overtakes_transfer, 6, "a disk read waits for a transfer's write of the key")           \
+    X(transfer_skips_local_keys, 5, "a transfer also merges keys that the sender lacks")           \
+    X(transfer_applies_late_write, 5, "a late write that the transfer covered is dropped")         \
+    X(transfer_cursor_early, 6, "the transfer cursor is stored only after its keys")               \
+    X(transfer_overtakes_read, 6, "a transfer waits for a disk read of the same key")              \
+    X(transfer_skips_unreadable, 6, "a transfer does not skip an unreadable record")               \
+    X(transfer_trusts_disk, 6, "the sender of a transfer checks for silently lost records")        \
+    X(transfer_waits_for_lost, 6, "a transfer does not wait for dots that are lost")               \
     /* Changes of the replica set. */                                                              \
-    X(handoff_from_one_replica, "a new replica copies from enough old replicas")                   \
-    X(handoff_unfenced, "a transfer source must know the joint epoch")                             \
-    X(handoff_skips_orphans, "a new replica also copies versions outside the vector")              \
-    X(no_joint, "requests during a handoff need quorums of the old and the new replicas")          \
-    X(joint_reads_old, "reads during a handoff need R of the new replicas too")                    \
-    X(joint_writes_old, "writes during a handoff need W of the new replicas too")                  \
-    X(no_fence, "requests from an older epoch are rejected")                                       \
-    X(no_drain, "a leaving replica keeps its data until the new replicas have copied it")          \
-    X(gc_during_handoff, "tombstone GC pauses while a replica is leaving")                         \
-    X(return_reuses_dots, "a returning replica continues after the last dot that it issued")       \
-    X(dropped_log_returns, "a restart skips the log entries of a dropped partition")               \
-    X(restored_replica_skips_transfer, "a restored node copies partitions new to it")              \
-    X(handoff_drops_abandoned, "a new replica keeps records its only source has lost")             \
+    X(handoff_from_one_replica, 2, "a new replica copies from enough old replicas")                \
+    X(handoff_unfenced, 2, "a transfer source must know the joint epoch")                          \
+    X(handoff_skips_orphans, 2, "a new replica also copies versions outside the vector")           \
+    X(no_joint, 2, "requests during a handoff need quorums of the old and the new replicas")       \
+    X(joint_reads_old, 2, "reads during a handoff need R of the new replicas too")                 \
+    X(joint_writes_old, 2, "writes during a handoff need W of the new replicas too")               \
+    X(no_fence, 2, "requests from an older epoch are rejected")                                    \
+    X(no_drain, 2, "a leaving replica keeps its data until the new replicas have copied it")       \
+    X(gc_during_handoff, 2, "tombstone GC pauses while a replica is leaving")                      \
+    X(return_reuses_dots, 2, "a returning replica continues after the last dot that it issued")    \
+    X(dropped_log_returns, 2, "a restart skips the log entries of a dropped partition")            \
+    X(restored_replica_skips_transfer, 14, "a restored node copies partitions new to it")          \
+    X(handoff_drops_abandoned, 6, "a new replica keeps records its only source has lost")          \
     /* Membership. */                                                                              \
-    X(vote_any_ballot, "a Paxos acceptor rejects ballots below its promise")                       \
-    X(vote_half, "a Paxos majority is more than half of the acceptors")                            \
-    X(proposal_own_value, "a Paxos proposer adopts the highest accepted value")                    \
-    X(proposal_ballot_reused, "Paxos ballots of different processes are distinct")                 \
-    X(accepted_not_persisted, "a Paxos acceptor persists the ballot that it accepted")             \
-    X(configuration_not_persisted, "a node persists its newest configuration")                     \
-    X(removed_with_data, "a member is removed only when it holds no partition")                    \
-    X(cut_over_early, "a handoff ends only when all new replicas have caught up")                  \
-    X(full_disk_assigned, "a partition is assigned only to nodes with free disk space")            \
-    X(cancel_not_reverted, "a cancelled handoff restores the old replicas")                        \
-    X(moves_overlap, "a partition has at most one handoff at a time")                              \
-    X(leaver_dropped, "a leaving replica is released only after its data is copied")               \
-    X(recover_ignores_survivors, "forced reconfiguration keeps the surviving replicas")            \
+    X(vote_any_ballot, 14, "a Paxos acceptor rejects ballots below its promise")                   \
+    X(vote_half, 14, "a Paxos majority is more than half of the acceptors")                        \
+    X(proposal_own_value, 14, "a Paxos proposer adopts the highest accepted value")                \
+    X(proposal_ballot_reused, 14, "Paxos ballots of different processes are distinct")             \
+    X(accepted_not_persisted, 14, "a Paxos acceptor persists the ballot that it accepted")         \
+    X(configuration_not_persisted, 14, "a node persists its newest configuration")                 \
+    X(removed_with_data, 14, "a member is removed only when it holds no partition")                \
+    X(cut_over_early, 14, "a handoff ends only when all new replicas have caught up")              \
+    X(full_disk_assigned, 14, "a partition is assigned only to nodes with free disk space")        \
+    X(cancel_not_reverted, 14, "a cancelled handoff restores the old replicas")                    \
+    X(moves_overlap, 14, "a partition has at most one handoff at a time")                          \
+    X(leaver_dropped, 14, "a leaving replica is released only after its data is copied")           \
+    X(recover_ignores_survivors, 14, "forced reconfiguration keeps the surviving replicas")        \
     /* Nodes that lost data, and duplicate node ids. */                                            \
-    X(commit_marker_ignored, "startup compares the store with the commit marker")                  \
-    X(commit_marker_before_sync, "the commit marker is written only after the sync")               \
-    X(rollback_undetected, "peers detect a node that restarts from an older copy")                 \
-    X(data_loss_keeps_actor, "a node that lost data takes a new actor")                            \
-    X(data_loss_serves, "a node that lost data joins no quorum until it is rebuilt")               \
-    X(rebuild_from_one_replica, "a node that lost data copies from enough replicas")               \
-    X(store_epoch_not_persisted, "the store epochs of members are persisted")                      \
-    X(stale_epoch_ack, "acknowledgements from an older store epoch do not count")                  \
-    X(clone_accepted, "two processes with the same node id are detected")                          \
-    X(duplicate_one_rejected, "both processes with a duplicate node id are rejected")              \
-    X(original_displaced, "a clone cannot replace an original that was recently alive")            \
-    X(duplicate_not_rebuilt, "a node that was rejected as a duplicate is rebuilt")                 \
+    X(commit_marker_ignored, 7, "startup compares the store with the commit marker")               \
+    X(commit_marker_before_sync, 7, "the commit marker is written only after the sync")            \
+    X(rollback_undetected, 7, "peers detect a node that restarts from an older copy")              \
+    X(data_loss_keeps_actor, 7, "a node that lost data takes a new actor")                         \
+    X(data_loss_serves, 7, "a node that lost data joins no quorum until it is rebuilt")            \
+    X(rebuild_from_one_replica, 7, "a node that lost data copies from enough replicas")            \
+    X(store_epoch_not_persisted, 7, "the store epochs of members are persisted")                   \
+    X(stale_epoch_ack, 7, "acknowledgements from an older store epoch do not count")               \
+    X(clone_accepted, 7, "two processes with the same node id are detected")                       \
+    X(duplicate_one_rejected, 7, "both processes with a duplicate node id are rejected")           \
+    X(original_displaced, 7, "a clone cannot replace an original that was recently alive")         \
+    X(duplicate_not_rebuilt, 7, "a node that was rejected as a duplicate is rebuilt")              \
     /* Corruption and silent loss. */                                                              \
-    X(checksum_ignored, "every record's checksum is verified when the record is read")             \
-    X(scrub_checks_nothing, "the scrub reports corrupt records and checksum mismatches")           \
-    X(comparison_ignored, "a replica that differs from the majority is rebuilt")                   \
-    X(startup_checksum_ignored, "startup compares the records with the stored checksum")           \
-    X(power_loss_as_corruption, "unsynced commits lost in a power failure are no corruption")      \
-    X(flush_skips_corrupt, "a range tombstone also applies to a corrupt record")                   \
-    X(silent_loss_as_delete, "a missing version needs a replacement to count as deleted")          \
-    X(silent_loss_not_repaired, "a silent loss that a read detects starts a comparison")           \
-    X(not_found_unconfirmed, "with R = 1, a second replica confirms that a key is missing")        \
-    X(siblings_not_listed, "a causal write lists the siblings that it leaves in place")            \
-    X(siblings_not_queried, "a causal write on an empty key checks for lost siblings")             \
-    X(empty_record_drops_siblings, "a sender's empty record removes no siblings")                  \
-    X(suspect_replica_trusted, "a replica that may have lost records cannot drop siblings")        \
-    X(ttl_hides_lost_counter, "a TTL explains only the missing counters that it has ended")        \
-    X(new_actor_hides_lost_counter, "only a compacted sum replaces an earlier actor's")            \
-    X(rebuild_concurrent, "the replicas of a partition are rebuilt one at a time")                 \
-    X(rebuild_without_flush, "a corrupt replica sends its unique writes before the rebuild")       \
-    X(rebuild_claims_lost_dots, "a rebuild aims only for the dots that all replicas have")         \
-    X(rebuild_drops_vector, "a rebuild keeps the dots that all replicas have")                     \
-    X(rebuild_deadlock, "a corrupt replica can be the source of another one's rebuild")            \
-    X(rebuild_waits_for_removed, "a rebuild does not wait for a removed replica")                  \
-    X(repair_from_first_leaver, "a quarantined key waits for all leaving replicas")                \
+    X(checksum_ignored, 6, "every record's checksum is verified when the record is read")          \
+    X(scrub_checks_nothing, 6, "the scrub reports corrupt records and checksum mismatches")        \
+    X(comparison_ignored, 6, "a replica that differs from the majority is rebuilt")                \
+    X(startup_checksum_ignored, 6, "startup compares the records with the stored checksum")        \
+    X(power_loss_as_corruption, 1, "unsynced commits lost in a power failure are no corruption")   \
+    X(flush_skips_corrupt, 6, "a range tombstone also applies to a corrupt record")                \
+    X(silent_loss_as_delete, 6, "a missing version needs a replacement to count as deleted")       \
+    X(silent_loss_not_repaired, 6, "a silent loss that a read detects starts a comparison")        \
+    X(not_found_unconfirmed, 6, "with R = 1, a second replica confirms that a key is missing")     \
+    X(siblings_not_listed, 6, "a causal write lists the siblings that it leaves in place")         \
+    X(siblings_not_queried, 6, "a causal write on an empty key checks for lost siblings")          \
+    X(empty_record_drops_siblings, 6, "a sender's empty record removes no siblings")               \
+    X(suspect_replica_trusted, 6, "a replica that may have lost records cannot drop siblings")     \
+    X(ttl_hides_lost_counter, 6, "a TTL explains only the missing counters that it has ended")     \
+    X(new_actor_hides_lost_counter, 6, "only a compacted sum replaces an earlier actor's")         \
+    X(rebuild_concurrent, 6, "the replicas of a partition are rebuilt one at a time")              \
+    X(rebuild_without_flush, 6, "a corrupt replica sends its unique writes before the rebuild")    \
+    X(rebuild_claims_lost_dots, 6, "a rebuild aims only for the dots that all replicas have")      \
+    X(rebuild_drops_vector, 6, "a rebuild keeps the dots that all replicas have")                  \
+    X(rebuild_deadlock, 6, "a corrupt replica can be the source of another one's rebuild")         \
+    X(rebuild_waits_for_removed, 6, "a rebuild does not wait for a removed replica")               \
+    X(repair_from_first_leaver, 6, "a quarantined key waits for all leaving replicas")             \
     /* Large values. */                                                                            \
-    X(blob_not_waited_for, "a version is applied only when all chunks of its value are stored")    \
-    X(blob_collected_in_flight, "chunks are kept while their write is in flight")                  \
-    X(blob_kept_in_use, "chunks are deleted when no version refers to them")                       \
-    X(chunk_repair_loops, "a request to repair a chunk triggers no repair in return")              \
+    X(blob_not_waited_for, 1, "a version is applied only when all chunks of its value are stored") \
+    X(blob_collected_in_flight, 1, "chunks are kept while their write is in flight")               \
+    X(blob_kept_in_use, 5, "chunks are deleted when no version refers to them")                    \
+    X(chunk_repair_loops, 6, "a request to repair a chunk triggers no repair in return")           \
     /* The simulator itself. */                                                                    \
-    X(seed_ignored, "a node's random numbers depend only on the seed of the run")
+    X(seed_ignored, 0, "a node's random numbers depend only on the seed of the run")
 
 /* Mutants of the storage and I/O layers, which the crash tests must kill (tests/crash). */
 #define MUTANT_DISK_LIST(X)                                                                        \
-    X(disk_ack_unsynced, "a commit is reported as durable only after its sync")                    \
-    X(disk_sync_error_ignored, "a failed sync stops the node")                                     \
-    X(disk_write_error_ignored, "a failed write stops the node")                                   \
-    X(disk_full_compaction_fatal, "the node survives a compaction that runs out of space")         \
-    X(disk_directory_unsynced, "the parent of a new directory is synced")
+    X(disk_ack_unsynced, 1, "a commit is reported as durable only after its sync")                 \
+    X(disk_sync_error_ignored, 8, "a failed sync stops the node")                                  \
+    X(disk_write_error_ignored, 8, "a failed write stops the node")                                \
+    X(disk_full_compaction_fatal, 8, "the node survives a compaction that runs out of space")      \
+    X(disk_directory_unsynced, 1, "the parent of a new directory is synced")
 
 /* Mutants of the failure detector, which its unit tests must kill (tests/sim/gossip/mutants.c). */
 #define MUTANT_GOSSIP_LIST(X)                                                                      \
-    X(gossip_single_report, "two members must report a failure before a node is dead")             \
-    X(gossip_no_indirect, "a failed probe is retried through other members")                       \
-    X(gossip_no_refutation, "a suspected member refutes the suspicion")                            \
-    X(gossip_no_buddy, "a message to a suspected member carries the suspicion")                    \
-    X(gossip_old_incarnation, "a rumor with an older incarnation is ignored")                      \
-    X(gossip_no_retransmit, "a rumor is retransmitted several times")                              \
-    X(gossip_dead_not_probed, "dead members are still pinged")                                     \
-    X(gossip_pause_ignored, "a process that was paused discards its stale probe")                  \
-    X(gossip_health_ignored, "a slow node lengthens its timeouts (Lifeguard)")                     \
-    X(gossip_any_cluster, "datagrams of other clusters are dropped")                               \
-    X(gossip_replay, "replayed datagrams are dropped")                                             \
-    X(gossip_address_not_relayed, "a member's new address is learned from others")
+    X(gossip_single_report, 10, "two members must report a failure before a node is dead")         \
+    X(gossip_no_indirect, 10, "a failed probe is retried through other members")                   \
+    X(gossip_no_refutation, 10, "a suspected member refutes the suspicion")                        \
+    X(gossip_no_buddy, 10, "a message to a suspected member carries the suspicion")                \
+    X(gossip_old_incarnation, 10, "a rumor with an older incarnation is ignored")                  \
+    X(gossip_no_retransmit, 10, "a rumor is retransmitted several times")                          \
+    X(gossip_dead_not_probed, 10, "dead members are still pinged")                                 \
+    X(gossip_pause_ignored, 10, "a process that was paused discards its stale probe")              \
+    X(gossip_health_ignored, 10, "a slow node lengthens its timeouts (Lifeguard)")                 \
+    X(gossip_any_cluster, 10, "datagrams of other clusters are dropped")                           \
+    X(gossip_replay, 10, "replayed datagrams are dropped")                                         \
+    X(gossip_address_not_relayed, 10, "a member's new address is learned from others")
 
 /* Mutants of the commit protocol, after those of model/txn_model.py (tests/unit/quorum/txn). */
 #define MUTANT_TXN_LIST(X)                                                                         \
-    X(txn_set_replaces_intent, "a plain write replaces no intent")                                 \
-    X(txn_no_pin, "a tombstone stays while its record has an intent")                              \
-    X(txn_join_drops_tombstone, "anti-entropy drops no tombstone")                                 \
-    X(txn_no_watermark, "tombstone GC raises the GC watermark")                                    \
-    X(txn_watermark_not_sent, "a partition transfer brings the GC watermark")                      \
-    X(txn_write_no_wait, "a write waits for the intents below it")                                 \
-    X(txn_read_no_wait, "a read waits for the intents that it finds")                              \
-    X(txn_no_write_back, "a transaction writes back what it has only read")                        \
-    X(txn_versions_ignored, "an intent fails if a replica has a newer version")                    \
-    X(txn_rivals_ignored, "an intent fails if a replica has another intent")                       \
-    X(txn_value_below_watermark, "a value below the GC watermark fails an intent")                 \
-    X(txn_intent_min_quorum, "an intent needs max(R, W) replicas")                                 \
-    X(txn_no_validation, "keys that were only read are validated")                                 \
-    X(txn_watch_ignored, "validation sees a key that was written and collected")                   \
-    X(txn_promise_ignored, "a replica with a higher ballot does not vote")                         \
-    X(txn_accepted_ignored, "recovery adopts the accepted proposal")                               \
-    X(txn_late_commit, "a coordinator does not propose after a recovery")                          \
-    X(txn_abort_trusted, "the empty set after a proposal means -UNCERTAIN")                        \
-    X(txn_resolve_dominated, "a resolution carries the highest version")                           \
-    X(txn_no_reread, "recovery reads a quorum before it aborts an intent")                         \
-    X(txn_set_in_gap, "a replica does not acknowledge a SET that a transaction has skipped")       \
-    X(txn_flush_in_gap, "a replica acknowledges no flush below its horizon")                       \
-    X(txn_repair_in_gap, "a read does not return a value that a transaction has skipped")          \
-    X(txn_write_back_in_gap, "a transaction does not read a value that another has skipped")       \
-    X(txn_gap_ignores_intent, "an intent above a late write makes the replica refuse it")          \
-    X(txn_gap_ignores_gc, "a replica refuses a late value that it does not hold")                  \
-    X(txn_holder_has_intent, "a record with an intent does not count as holding a plain write")    \
-    X(txn_delete_early, "a decision stays until its intents are resolved")
+    X(txn_set_replaces_intent, 2, "a plain write replaces no intent")                              \
+    X(txn_no_pin, 2, "a tombstone stays while its record has an intent")                           \
+    X(txn_join_drops_tombstone, 2, "anti-entropy drops no tombstone")                              \
+    X(txn_no_watermark, 2, "tombstone GC raises the GC watermark")                                 \
+    X(txn_watermark_not_sent, 2, "a partition transfer brings the GC watermark")                   \
+    X(txn_write_no_wait, 2, "a write waits for the intents below it")                              \
+    X(txn_read_no_wait, 2, "a read waits for the intents that it finds")                           \
+    X(txn_no_write_back, 2, "a transaction writes back what it has only read")                     \
+    X(txn_versions_ignored, 2, "an intent fails if a replica has a newer version")                 \
+    X(txn_rivals_ignored, 2, "an intent fails if a replica has another intent")                    \
+    X(txn_value_below_watermark, 2, "a value below the GC watermark fails an intent")              \
+    X(txn_intent_min_quorum, 2, "an intent needs max(R, W) replicas")                              \
+    X(txn_no_validation, 2, "keys that were only read are validated")                              \
+    X(txn_watch_ignored, 2, "validation sees a key that was written and collected")                \
+    X(txn_promise_ignored, 2, "a replica with a higher ballot does not vote")                      \
+    X(txn_accepted_ignored, 2, "recovery adopts the accepted proposal")                            \
+    X(txn_late_commit, 2, "a coordinator does not propose after a recovery")                       \
+    X(txn_abort_trusted, 2, "the empty set after a proposal means -UNCERTAIN")                     \
+    X(txn_resolve_dominated, 2, "a resolution carries the highest version")                        \
+    X(txn_no_reread, 2, "recovery reads a quorum before it aborts an intent")                      \
+    X(txn_set_in_gap, 2, "a replica does not acknowledge a SET that a transaction has skipped")    \
+    X(txn_flush_in_gap, 2, "a replica acknowledges no flush below its horizon")                    \
+    X(txn_repair_in_gap, 2, "a read does not return a value that a transaction has skipped")       \
+    X(txn_write_back_in_gap, 2, "a transaction does not read a value that another has skipped")    \
+    X(txn_gap_ignores_intent, 2, "an intent above a late write makes the replica refuse it")       \
+    X(txn_gap_ignores_gc, 2, "a replica refuses a late value that it does not hold")               \
+    X(txn_holder_has_intent, 2, "a record with an intent does not count as holding a plain write") \
+    X(txn_delete_early, 2, "a decision stays until its intents are resolved")
 
 /* Mutants of the page collector, after those of model/collection_model.py
  * (tests/unit/quorum/gc/test_page_gc.c). */
 #define MUTANT_PAGE_GC_LIST(X)                                                                     \
-    X(page_gc_descriptor_unvalidated, "a descriptor is deleted only if it is unchanged")           \
-    X(page_gc_head_unvalidated, "the absence of a head is validated")                              \
-    X(page_gc_head_not_confirmed, "a linearizable read confirms the value that replaced a head")   \
-    X(page_gc_expired_head_kept, "an expired head is deleted with its descriptor")                 \
-    X(page_gc_jump_ignored, "a head that a clock jump hides keeps its pages")                      \
-    X(page_gc_absence_unvalidated, "pages are deleted only if their descriptor is absent")
+    X(page_gc_descriptor_unvalidated, 0, "a descriptor is deleted only if it is unchanged")        \
+    X(page_gc_head_unvalidated, 0, "the absence of a head is validated")                           \
+    X(page_gc_head_not_confirmed, 0,                                                               \
+      "a linearizable read confirms the value that replaced a head")                               \
+    X(page_gc_expired_head_kept, 0, "an expired head is deleted with its descriptor")              \
+    X(page_gc_jump_ignored, 0, "a head that a clock jump hides keeps its pages")                   \
+    X(page_gc_absence_unvalidated, 0, "pages are deleted only if their descriptor is absent")
 
 /* The guards of key notifications. tests/unit/quorum/notify/test_notify.c kills these mutants. */
 #define MUTANT_NOTIFY_LIST(X)                                                                      \
-    X(notify_subscribe_once, "SUBSCRIBE is repeated until the replica responds")                   \
-    X(notify_once, "NOTIFY is repeated until it is acknowledged")                                  \
-    X(notify_any_ack_counts, "only the current count of changes acknowledges a NOTIFY")            \
-    X(notify_old_id_counts, "a NOTIFY of an earlier subscription is ignored")                      \
-    X(notify_no_resubscribe, "a node subscribes again at a replica that becomes live")             \
-    X(notify_replicas_ignored, "a node subscribes at the new replicas of a partition")
+    X(notify_subscribe_once, 0, "SUBSCRIBE is repeated until the replica responds")                \
+    X(notify_once, 0, "NOTIFY is repeated until it is acknowledged")                               \
+    X(notify_any_ack_counts, 0, "only the current count of changes acknowledges a NOTIFY")         \
+    X(notify_old_id_counts, 0, "a NOTIFY of an earlier subscription is ignored")                   \
+    X(notify_no_resubscribe, 0, "a node subscribes again at a replica that becomes live")          \
+    X(notify_replicas_ignored, 0, "a node subscribes at the new replicas of a partition")
 
 /* Mutants of the reuse of member names and indexes, which tests/sim/scale must kill. */
 #define MUTANT_REUSE_LIST(X)                                                                       \
-    X(member_known_by_name, "a handshake tells a former member from a new one of the same name")   \
-    X(newer_member_told_removed, "a node with an old configuration does not expel a new member")   \
-    X(former_record_inherited, "a new member does not inherit the boot count of its index")        \
-    X(former_epoch_inherited, "a new member does not inherit the store epoch of its index")        \
-    X(former_records_loaded, "a restart ignores the stored records of former members")
+    X(member_known_by_name, 14,                                                                    \
+      "a handshake tells a former member from a new one of the same name")                         \
+    X(newer_member_told_removed, 14,                                                               \
+      "a node with an old configuration does not expel a new member")                              \
+    X(former_record_inherited, 14, "a new member does not inherit the boot count of its index")    \
+    X(former_epoch_inherited, 14, "a new member does not inherit the store epoch of its index")    \
+    X(former_records_loaded, 14, "a restart ignores the stored records of former members")
 
 enum mutant {
     MUTANT_none,
-#define X(name, guard) MUTANT_##name,
+#define X(name, guarantee, guard) MUTANT_##name,
     MUTANT_LIST(X)
 #undef X
         MUTANTS_END, /* The end of MUTANT_LIST. */
-#define X(name, guard) MUTANT_##name,
+#define X(name, guarantee, guard) MUTANT_##name,
     MUTANT_DISK_LIST(X) MUTANT_GOSSIP_LIST(X) MUTANT_TXN_LIST(X) MUTANT_NOTIFY_LIST(X)
         MUTANT_PAGE_GC_LIST(X) MUTANT_REUSE_LIST(X)
 #undef X

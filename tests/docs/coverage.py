@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Checks that the documents cover every mutant, RF command and metadata record.
+"""Checks that every guarantee has a mutant, and that the documents cover every RF command and metadata record.
 
     coverage.py [--negative]
 
@@ -11,7 +11,7 @@ import re
 import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-TESTING = "docs/internals/testing.md"
+MUTANTS = "base/mutant.h"
 COMMANDS = "docs/reference/rf-commands.md"
 STORAGE = "docs/internals/storage-format.md"
 
@@ -20,12 +20,13 @@ def read(path):
     return (ROOT / path).read_text()
 
 
-def mutant_problems(page):
-    known = set(re.findall(r"^    X[(](\w+), ", read("base/mutant.h"), re.MULTILINE))
-    lists = re.findall(r"^\*Mutants:\*(.*?)(?:\n\n|\Z)", page, re.MULTILINE | re.DOTALL)
-    named = set(re.findall(r"\w+", " ".join(lists)))
-    return ([f"mutant {name} is missing" for name in sorted(known - named)] +
-            [f"mutant {name} does not exist" for name in sorted(named - known)])
+def mutant_problems(header):
+    broken = dict(re.findall(r"^    X[(](\w+), (\d+),", header, re.MULTILINE))
+    guarantees = set(re.findall(r"^## (\d+)\. ", read("docs/concepts/guarantees.md"), re.MULTILINE))
+    assert guarantees
+    return ([f"guarantee {number} has no mutant" for number in sorted(guarantees - set(broken.values()))] +
+            [f"mutant {name}: there is no guarantee {number}" for name, number in broken.items()
+             if number != "0" and number not in guarantees])
 
 
 def command_problems(page):
@@ -49,8 +50,8 @@ def storage_problems(page):
     return [f"record {name} is missing" for name in names if f"`{name}`" not in table]
 
 
-CHECKS = {TESTING: mutant_problems, COMMANDS: command_problems, STORAGE: storage_problems}
-OMISSIONS = [(TESTING, "low_timestamp,"), (COMMANDS, "`RF.EXPLAIN key`"), (STORAGE, "| `ballot` |")]
+CHECKS = {MUTANTS: mutant_problems, COMMANDS: command_problems, STORAGE: storage_problems}
+OMISSIONS = [(MUTANTS, " 12,"), (COMMANDS, "`RF.EXPLAIN key`"), (STORAGE, "| `ballot` |")]
 
 
 def main():

@@ -37,7 +37,7 @@ enum mutant mutant_on = MUTANT_none;
 enum { BASELINE_RUNS = 20, MINUTES_DEFAULT = 20, FIRST_PERCENT = 40, PROGRESS_S = 10 };
 
 /* The tables end with the last mutant of the commit protocol. Rows of other lists have no name. */
-#define X(mutant, guard) [MUTANT_##mutant] = 1,
+#define X(mutant, guarantee, guard) [MUTANT_##mutant] = 1,
 enum { TABLE_ROWS = sizeof((char[]){MUTANT_TXN_LIST(X)}) };
 #undef X
 #define TABLE_SIZE (TABLE_ROWS + 0U)
@@ -45,7 +45,7 @@ enum { TABLE_ROWS = sizeof((char[]){MUTANT_TXN_LIST(X)}) };
 static const struct {
     const char *name, *guard;
 } MUTANTS[TABLE_SIZE] = {[MUTANT_none] = {"none", "no mutant"},
-#define X(mutant, guard) [MUTANT_##mutant] = {#mutant, guard},
+#define X(mutant, guarantee, guard) [MUTANT_##mutant] = {#mutant, guard},
                          MUTANT_LIST(X) MUTANT_TXN_LIST(X)
 #undef X
 };

@@ -60,7 +60,7 @@ static const struct {
     MUTANT_AGAINST(gossip_address_not_relayed, an_indirect_probe_reports_a_members_new_address),
 };
 
-#define X(name, guard) +1
+#define X(name, guarantee, guard) +1
 _Static_assert(ARRAY_COUNT(MUTANTS) == 0 MUTANT_GOSSIP_LIST(X), "every gossip mutant needs a test");
 #undef X
 

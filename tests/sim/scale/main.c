@@ -58,7 +58,7 @@ static bool kill_mutants(const struct churn_options *options)
         enum mutant mutant;
         const char *name;
     } MUTANTS[] = {
-#define X(name, guard) {MUTANT_##name, #name},
+#define X(name, guarantee, guard) {MUTANT_##name, #name},
         MUTANT_REUSE_LIST(X)
 #undef X
     };

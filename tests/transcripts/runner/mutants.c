@@ -12,7 +12,7 @@ enum mutant mutant_on = MUTANT_none;
 __attribute__((constructor)) static void mutant_choose(void)
 {
     static const char *const NAMES[] = {
-#define X(name, guard) [MUTANT_##name] = #name,
+#define X(name, guarantee, guard) [MUTANT_##name] = #name,
         MUTANT_LIST(X) MUTANT_DISK_LIST(X)
 #undef X
     };

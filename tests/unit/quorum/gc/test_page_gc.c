@@ -660,7 +660,7 @@ static const struct {
     {the_clocks_jump_and_are_corrected, MUTANT_page_gc_jump_ignored},
 };
 
-#define X(name, guard) +1
+#define X(name, guarantee, guard) +1
 _Static_assert(ARRAY_COUNT(SCENARIOS) == 0 MUTANT_PAGE_GC_LIST(X), "every mutant needs a scenario");
 #undef X
 

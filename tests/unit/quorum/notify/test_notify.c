@@ -184,7 +184,7 @@ static const struct {
     {a_subscription_follows_its_partition, MUTANT_notify_replicas_ignored},
 };
 
-#define X(name, guard) +1
+#define X(name, guarantee, guard) +1
 _Static_assert(ARRAY_COUNT(SCENARIOS) == 0 MUTANT_NOTIFY_LIST(X), "every mutant needs a scenario");
 #undef X
 

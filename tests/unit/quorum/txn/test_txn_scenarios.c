@@ -461,7 +461,7 @@ static const struct {
 #undef ROW
 };
 
-#define X(name, guard) +1
+#define X(name, guarantee, guard) +1
 _Static_assert(ARRAY_COUNT(SCENARIOS) == 0 MUTANT_TXN_LIST(X), "every mutant needs a scenario");
 #undef X
 
