@@ -10,8 +10,8 @@
 
 enum { FRAME_MAX = 256 << 20 };
 
-/* A request sent to a vnode that was catching up. With `ready`, a write sent before the catch-up
- * began, which the vnode may acknowledge later. */
+/* A request sent to a vnode that was catching up. With `ready`, a request that was first sent
+ * before the catch-up began, which the vnode may answer later. */
 struct asked {
     bool ready;
     uint16_t partition;
@@ -41,8 +41,8 @@ static uint64_t transfers_started(const struct sim *sim, unsigned node)
 }
 
 /* Return the map key of a request. `query` distinguishes repeated queries of one request, whose
- * responses can overlap, and is 0 for a write. */
-static uint64_t request_key(unsigned coordinator, unsigned node, uint64_t request, uint16_t query)
+ * responses can overlap. It is the number of a read request plus 1, and 0 for a write. */
+static uint64_t request_key(unsigned coordinator, unsigned node, uint64_t request, uint32_t query)
 {
     const uint64_t parts[4] = {coordinator, node, request, query};
     return hash_xxh3((struct bytes){(const uint8_t *)parts, sizeof(parts)});
@@ -51,12 +51,11 @@ static uint64_t request_key(unsigned coordinator, unsigned node, uint64_t reques
 static void note(struct sim *sim, unsigned coordinator, unsigned node, const struct frame *frame)
 {
     struct asked asked = {.partition = frame->partition, .boots = sim->nodes[node].boots};
-    uint16_t query = frame->type == MESSAGE_READ ? frame->flags : 0;
+    uint32_t query = frame->type == MESSAGE_READ ? frame->flags + 1U : 0;
     uint64_t id = request_key(coordinator, node, frame->request, query);
     const struct asked *before = map_get(&sim->invariants.asked, id);
     asked.ready = !is_syncing(sim, node, frame->partition);
-    if (asked.ready ? frame->type == MESSAGE_READ
-                    : before != NULL && before->ready && before->boots == asked.boots) {
+    if (!asked.ready && before != NULL && before->ready && before->boots == asked.boots) {
         return;
     }
     asked.begun = asked.ready ? 0 : transfers_started(sim, node);
@@ -65,7 +64,7 @@ static void note(struct sim *sim, unsigned coordinator, unsigned node, const str
 }
 
 static void check(struct sim *sim, unsigned node, unsigned coordinator, uint64_t request,
-                  uint16_t query)
+                  uint32_t query)
 {
     const struct asked *asked =
         map_get(&sim->invariants.asked, request_key(coordinator, node, request, query));
@@ -106,7 +105,7 @@ void catch_up_on_send(struct sim *sim, unsigned from, uint64_t id, struct bytes 
             note(sim, from, to, &frame);
             break;
         case MESSAGE_READ_RESPONSE:
-            check(sim, from, to, frame.request, frame.flags);
+            check(sim, from, to, frame.request, frame.flags + 1U);
             break;
         case MESSAGE_ACKS:
             check_acks(sim, from, to, &frame);
