@@ -271,7 +271,7 @@ def a_store_of_another_format_is_left_alone(cluster, given):
     check_equal(corrupt(given, node, "own", "format"), 1, "records that are spoilt")
     status, text = exit_of(node.start_command() or node.command)
     check_equal(status, 1, "exit status")
-    check("has a format that this version (format 2) cannot read: use the version that wrote it" in text, text)
+    check("has a format that this version (format 3) cannot read: use the version that wrote it" in text, text)
     check_equal(os.listdir(os.path.join(node.directory, "store", "blobs")), blobs, "files of large values")
 
 
