@@ -2,9 +2,12 @@
 """Checks that the transcripts kill mutants (base/mutant.h).
 
     mutants.py TRANSCRIPTS-MUTANTS DIRECTORY [NAME ...]
+    mutants.py --differs TRANSCRIPTS-MUTANTS DIRECTORY NAME
 
 Without names, each mutant in KILLED_BY must fail its own transcript. Each named mutant must fail any
 transcript. The transcripts must pass without a mutant. The exit status is 0 if all mutants were killed.
+
+--differs is for the simulator. The exit status is 3 if any transcript fails with the mutant; "" enables none.
 """
 
 import glob
@@ -101,6 +104,19 @@ KILLED_BY = {
     "slow_coordinator_selected": "a_slow_first_replica_does_not_slow_transactions",
     "slow_replica_selected": "a_slow_node_does_not_slow_the_others",
     "page_version_unchecked": "a_stale_page_is_read_again",
+    "forward_age_ignored": "a_late_forward_is_declined",
+    "gc_during_handoff": "a_lost_flush_ends_with_its_partition",
+    "handoff_from_one_replica": "a_read_waits_for_a_copied_key_to_be_durable",
+    "handoff_skips_orphans": "a_leaving_replica_hands_over_a_repaired_value",
+    "handoff_unfenced": "a_scan_while_partitions_move",
+    "joint_reads_old": "a_read_waits_for_a_copied_key_to_be_durable",
+    "joint_writes_old": "a_write_while_a_partition_moves",
+    "no_drain": "a_fallback_becomes_a_replica",
+    "no_fence": "a_scan_while_partitions_move",
+    "read_repair_adds_dots": "a_lost_write_comes_back_by_read_repair",
+    "rebuild_concurrent": "two_corrupt_replicas_rebuild_each_other",
+    "return_reuses_dots": "a_former_replica_returns",
+    "transfer_trusts_disk": "a_suspect_replica_during_a_handoff",
 }
 
 
@@ -120,9 +136,12 @@ def differing(program, files, mutant):
 
 
 def main():
-    program, directory, *names = sys.argv[1:]
+    program, directory, *names = [word for word in sys.argv[1:] if word != "--differs"]
     every = sorted(glob.glob(os.path.join(directory, "*", "*.txt")))
     paths = {os.path.basename(file)[:-4]: file for file in every}
+    if "--differs" in sys.argv:
+        own = [paths[KILLED_BY[names[0]]]] if names[0] in KILLED_BY else []
+        return 3 if differing(program, own + every, names[0]) else 0
     transcripts = {name: every for name in names} or {
         name: [paths[transcript]] for name, transcript in KILLED_BY.items()}
     found = differing(program, sorted({file for files in transcripts.values() for file in files}), None)
