@@ -1,13 +1,6 @@
 #include "base/schema.h"
 
-enum {
-    FORM_MASK = (1 << SCHEMA_FORM_BITS) - 1,
-    HEAD_SIZE_MAX = 20, /* A tag and a number. */
-    ITEM_SIZE_MIN = 2,  /* A tag and one more byte. */
-};
-
-/* A larger number is faster to write and read as be64, and at most two bytes longer. */
-static const uint64_t VARINT_MAX = (1ULL << 35) - 1;
+#include <msgpack.h>
 
 /* What an empty list or byte string points to, so that it can be passed to memcpy. */
 static const max_align_t EMPTY;
@@ -66,244 +59,306 @@ inline void schema_set_number(const struct schema_field *field, void *item, uint
 
 /* -- Writing. */
 
-static inline uint8_t *set_varint(uint8_t *at, uint64_t number)
+static int append(void *out, const char *bytes, size_t size)
 {
-    for (; number >= 0x80; number >>= 7) {
-        *at++ = (uint8_t)(number | 0x80);
-    }
-    *at = (uint8_t)number;
-    return at + 1;
+    buf_put(out, bytes, size);
+    return 0;
 }
 
-/* Append a tag, and the number, size or count that its form has. */
-static void put_head(struct buf *out, uint32_t field_number, enum schema_form form, uint64_t number)
-{
-    if (out->capacity - out->size < HEAD_SIZE_MAX) {
-        (void)buf_reserve(out, HEAD_SIZE_MAX);
-        out->size -= HEAD_SIZE_MAX;
-    }
-    uint8_t *at = set_varint(out->data + out->size, field_number << SCHEMA_FORM_BITS | form);
-    if (form == FORM_FIXED) {
-        be64_set(at, number);
-        at += 8;
-    } else if (form != FORM_STRUCT) {
-        at = set_varint(at, number);
-    }
-    out->size = (size_t)(at - out->data);
-}
+#define PACK(type, out, value) (void)msgpack_pack_##type(&(msgpack_packer){out, append}, value)
 
-static void put_bytes(struct buf *out, uint32_t number, struct bytes bytes)
+static void put_bytes(struct buf *out, struct bytes bytes)
 {
-    put_head(out, number, FORM_BYTES, bytes.size);
+    PACK(bin, out, bytes.size);
     buf_put_bytes(out, bytes);
 }
 
-static void put_value(struct buf *out, uint32_t number, const struct schema_field *field,
-                      const void *item)
+static uint32_t put_struct(const struct schema *schema, const char *value, struct buf *out);
+
+/* Append one value. Return false if it is a struct without fields. */
+static inline bool put_value(struct buf *out, const struct schema_field *field, const void *item)
 {
     if (field->kind == SCHEMA_NUMBER) {
-        uint64_t value = schema_number(field, item);
-        put_head(out, number, value > VARINT_MAX ? FORM_FIXED : FORM_VARINT, value);
+        PACK(uint64, out, schema_number(field, item));
     } else if (field->kind == SCHEMA_BYTES) {
-        put_bytes(out, number, *(const struct bytes *)item);
+        put_bytes(out, *(const struct bytes *)item);
     } else if (field->kind == SCHEMA_STRUCT) {
-        put_head(out, number, FORM_STRUCT, 0);
-        schema_write(field->schema(), item, out);
+        return put_struct(field->schema(), item, out) > 0;
     } else {
         struct buf encoded;
         buf_init(&encoded, SIZE_MAX);
         field->custom->encode(item, &encoded);
-        put_bytes(out, number, buf_bytes(&encoded));
+        put_bytes(out, buf_bytes(&encoded));
         buf_release(&encoded);
     }
+    return true;
 }
 
-/* Append a field of the shape SCHEMA_VALUE, unless it is zero or empty. */
-static inline void put_member(struct buf *out, uint32_t number, const struct schema_field *field,
-                              const void *member)
+/* Append the number and the value of a field. Return false if it is omitted. */
+static inline bool put_field(struct buf *out, uint32_t number, const struct schema_field *field,
+                             const char *value)
 {
-    if (field->kind == SCHEMA_NUMBER  ? schema_number(field, member) != 0
-        : field->kind == SCHEMA_BYTES ? ((const struct bytes *)member)->size > 0
-                                      : field->kind == SCHEMA_CUSTOM) {
-        put_value(out, number, field, member);
-    } else if (field->kind == SCHEMA_STRUCT) {
-        size_t start = out->size;
-        put_head(out, number, FORM_STRUCT, 0);
-        size_t fields_start = out->size;
-        schema_write(field->schema(), member, out);
-        if (out->size == fields_start + 1 && field->min == 0) {
-            out->size = start;
-        }
+    uint32_t count;
+    const char *items = schema_items(field, value, &count);
+    size_t start = out->size;
+
+    if (field->shape != SCHEMA_VALUE   ? count == 0
+        : field->kind == SCHEMA_NUMBER ? schema_number(field, items) == 0
+        : field->kind == SCHEMA_BYTES  ? ((const struct bytes *)(const void *)items)->size == 0
+                                       : field->kind == SCHEMA_UNUSED) {
+        return false;
     }
+    PACK(uint32, out, number);
+    if (field->shape == SCHEMA_LIST) {
+        PACK(array, out, count);
+    }
+    bool has_content = field->shape != SCHEMA_VALUE || field->min > 0;
+    for (size_t i = 0; i < count; i++) {
+        has_content = put_value(out, field, items + i * field->size) || has_content;
+    }
+    out->size = has_content ? out->size : start;
+    return has_content;
+}
+
+/* Append a map, and return the number of its fields. The header is written again at the end, when
+ * that number is known. */
+static uint32_t put_struct(const struct schema *schema, const char *value, struct buf *out)
+{
+    uint32_t count = 0;
+    size_t start = out->size;
+
+    PACK(map, out, 0);
+    size_t fields_start = out->size;
+    for (uint32_t number = 1; number < schema->fields_end; number++) {
+        count += put_field(out, number, &schema->fields[number], value);
+    }
+    size_t end = out->size;
+    uint8_t header[5];
+    PACK(map, out, count);
+    size_t header_size = out->size - end;
+    memcpy(header, out->data + end, header_size);
+    if (start + header_size != fields_start) {
+        memmove(out->data + start + header_size, out->data + fields_start, end - fields_start);
+    }
+    memcpy(out->data + start, header, header_size);
+    out->size = start + header_size + (end - fields_start);
+    return count;
 }
 
 void schema_write(const struct schema *schema, const void *value, struct buf *out)
 {
-    const struct schema_field *field = schema->fields + 1;
+    (void)put_struct(schema, value, out);
+}
 
-    for (uint32_t number = 1, end = schema->fields_end; number < end; number++, field++) {
-        if (field->shape == SCHEMA_VALUE) {
-            put_member(out, number, field, (const char *)value + field->offset);
-            continue;
+/* -- Reading. msgpack-c's parser reports each value, a container before its items, and the value is
+ * stored in its member at once. No tree is built, and no length in the input is trusted. */
+
+enum token { TOKEN_OTHER, TOKEN_NUMBER, TOKEN_BYTES, TOKEN_ARRAY, TOKEN_MAP };
+
+/* An open map or array. It is skipped if it has neither a schema nor a field. */
+struct level {
+    const struct schema *schema;      /* Of a struct. */
+    const struct schema_field *field; /* Of the next value; NULL if that is skipped. */
+    char *value;                      /* The struct, or the next item of a list. */
+    uint64_t left;                    /* The keys and values that are still to come. */
+    uint64_t next_number;             /* The lowest field number that may follow. */
+};
+
+struct decoder {
+    struct schema_reader *reader;
+    size_t items_left; /* Each item of a list takes a byte of the input or more. */
+    struct level *top;
+    struct level levels[SCHEMA_DEPTH_MAX + 1]; /* The first only names the outermost struct. */
+};
+
+static inline bool within_limits(const struct schema_field *field, uint64_t number)
+{
+    return number >= field->min && (field->max == 0 || number <= field->max);
+}
+
+/* Pass over the absent fields below `number`. Return false if one of them is required. */
+static inline bool pass_fields(struct level *level, uint64_t number)
+{
+    const struct schema_field *fields = level->schema->fields;
+
+    for (uint64_t i = level->next_number; i < MIN(number, level->schema->fields_end); i++) {
+        if (fields[i].min > 0) {
+            return false;
         }
-        uint32_t count;
-        const char *items = schema_items(field, value, &count);
-        if (field->shape == SCHEMA_LIST && count > 0) {
-            put_head(out, number, FORM_LIST, count);
-        }
-        for (size_t i = 0; i < count; i++) {
-            put_value(out, field->shape == SCHEMA_LIST ? 0 : number, field,
-                      items + i * field->size);
+        if (fields[i].kind == SCHEMA_BYTES || fields[i].shape == SCHEMA_LIST) {
+            set_pointer(level->value + fields[i].offset, &EMPTY);
         }
     }
-    buf_put_u8(out, 0);
+    return true;
 }
 
-/* -- Reading. */
-
-/* Fail unless `condition` holds. All further reads then return 0, which ends every struct. */
-static inline void require(struct reader *in, bool condition)
+static inline bool take_key(struct level *level, uint64_t number)
 {
-    if (!condition) {
-        in->failed = true;
-        in->at = in->end;
+    const struct schema *schema = level->schema;
+
+    if (number < level->next_number || number > UINT32_MAX || !pass_fields(level, number)) {
+        return false;
     }
+    bool is_known = number < schema->fields_end && schema->fields[number].kind != SCHEMA_UNUSED;
+    level->field = is_known ? &schema->fields[number] : NULL;
+    level->next_number = number + 1;
+    return true;
 }
 
-static inline uint64_t get_varint(struct reader *in)
+static inline bool open_level(struct decoder *decoder, struct level level)
 {
-    if (in->at != in->end && *in->at < 0x80) {
-        return *in->at++;
+    if (decoder->top == &decoder->levels[SCHEMA_DEPTH_MAX]) {
+        return false;
     }
-    uint64_t number = reader_varint(in);
-    require(in, !in->failed);
-    return number;
+    *++decoder->top = level;
+    return true;
 }
 
-static inline struct bytes get_bytes(struct reader *in, uint64_t size)
+/* Allocate the items of a list or the struct behind a pointer. Return NULL beyond a limit. */
+static char *allocate(struct decoder *decoder, const struct schema_field *field, char *value,
+                      uint32_t count)
 {
-    require(in, size <= (uint64_t)(in->end - in->at));
-    struct bytes bytes = {in->at, in->failed ? 0 : size};
-    in->at += bytes.size;
-    return bytes;
-}
-
-static inline uint64_t get_number(struct reader *in, uint64_t form)
-{
-    if (form == FORM_FIXED) {
-        struct bytes bytes = get_bytes(in, 8);
-        return in->failed ? 0 : be64_at(bytes.data);
+    if (count > decoder->items_left || !within_limits(field, count)) {
+        return NULL;
     }
-    require(in, form == FORM_VARINT);
-    return get_varint(in);
-}
-
-static inline void require_limits(struct reader *in, const struct schema_field *field,
-                                  uint64_t number)
-{
-    require(in, number >= field->min && (field->max == 0 || number <= field->max));
-}
-
-static void skip_value(struct reader *in, uint64_t form, unsigned depth)
-{
-    require(in, depth <= SCHEMA_DEPTH_MAX);
-    if (form == FORM_BYTES) {
-        (void)get_bytes(in, get_varint(in));
-    } else if (form == FORM_STRUCT) {
-        for (uint64_t tag = get_varint(in); tag != 0; tag = get_varint(in)) {
-            skip_value(in, tag & FORM_MASK, depth + 1);
-        }
-    } else if (form == FORM_LIST) {
-        for (uint64_t left = get_varint(in); left > 0 && !in->failed; left--) {
-            skip_value(in, get_varint(in), depth + 1);
-        }
-    } else {
-        (void)get_number(in, form);
+    decoder->items_left -= count;
+    char *items = arena_alloc_zero(decoder->reader->arena, (size_t)count * field->size);
+    set_pointer(value + field->offset, items);
+    if (field->shape == SCHEMA_LIST) {
+        memcpy(value + field->count_offset, &count, sizeof(count));
     }
+    return items;
 }
 
-/* Read one value. Return what the limits of a field apply to: a number or a size. */
-static uint64_t get_value(struct schema_reader *reader, const struct schema_field *field,
-                          uint64_t form, void *item)
+/* Store one value in `item`. `number` is a number, the size of `data`, or a count of items. */
+static inline bool store(struct decoder *decoder, const struct schema_field *field, void *item,
+                         enum token token, uint64_t number, const uint8_t *data)
 {
-    struct reader *in = &reader->in;
+    struct schema_reader *reader = decoder->reader;
 
     if (field->kind == SCHEMA_NUMBER) {
-        uint64_t number = get_number(in, form);
-        require(in, number <= field->type_max);
         schema_set_number(field, item, number);
         if (field->is_timestamp) {
             reader->timestamp_max = MAX(reader->timestamp_max, number);
         }
-        return number;
+        return token == TOKEN_NUMBER && number <= field->type_max;
     }
     if (field->kind == SCHEMA_STRUCT) {
-        require(in, form == FORM_STRUCT);
-        schema_read(field->schema(), reader, item);
-        return 1;
+        return token == TOKEN_MAP &&
+               open_level(decoder, (struct level){field->schema(), NULL, item, 2 * number, 1});
     }
-    require(in, form == FORM_BYTES);
-    struct bytes bytes = get_bytes(in, get_varint(in));
+    if (token != TOKEN_BYTES) {
+        return false;
+    }
+    const struct bytes bytes = {data, number};
     if (field->kind == SCHEMA_CUSTOM) {
-        require(in, field->custom->decode(bytes, reader->arena, item));
+        return field->custom->decode(bytes, reader->arena, item);
+    }
+    *(struct bytes *)item = bytes;
+    return field->is_valid == NULL || field->is_valid(bytes);
+}
+
+static inline bool take_value(struct decoder *decoder, struct level *level, enum token token,
+                              uint64_t number, const uint8_t *data)
+{
+    const struct schema_field *field = level->field;
+    char *item = level->value;
+
+    if (field == NULL) {
+        return token < TOKEN_ARRAY ||
+               open_level(decoder,
+                          (struct level){.left = token == TOKEN_MAP ? 2 * number : number});
+    }
+    if (level->schema == NULL) {
+        level->value += field->size;
+    } else if (field->shape == SCHEMA_VALUE) {
+        bool fits = field->kind == SCHEMA_STRUCT || within_limits(field, number);
+        item = fits ? item + field->offset : NULL;
+    } else if (field->shape == SCHEMA_POINTER) {
+        item = allocate(decoder, field, item, 1);
     } else {
-        require(in, field->is_valid == NULL || field->is_valid(bytes));
-        *(struct bytes *)item = bytes;
+        item = token == TOKEN_ARRAY ? allocate(decoder, field, item, (uint32_t)number) : NULL;
+        return item != NULL && open_level(decoder, (struct level){NULL, field, item, number, 0});
     }
-    return bytes.size;
+    return item != NULL && store(decoder, field, item, token, number, data);
 }
 
-/* Read a list, or the struct behind a pointer. */
-static void get_items(struct schema_reader *reader, const struct schema_field *field, uint64_t form,
-                      char *value)
+/* Take the next key or value, and close the containers that it ends. Return -1 to stop the parser.
+ */
+static int on_token(struct decoder *decoder, enum token token, uint64_t number, const uint8_t *data)
 {
-    struct reader *in = &reader->in;
-    bool is_list = field->shape == SCHEMA_LIST;
-    uint64_t claimed = is_list ? get_varint(in) : 1;
+    struct level *level = decoder->top;
 
-    require(in, !is_list || (form == FORM_LIST && claimed <= UINT32_MAX &&
-                             claimed <= (uint64_t)(in->end - in->at) / ITEM_SIZE_MIN));
-    require_limits(in, field, claimed);
-    uint32_t count = in->failed ? 0 : (uint32_t)claimed;
-    char *items = arena_alloc_zero(reader->arena, (size_t)count * field->size);
-    set_pointer(value + field->offset, items);
-    if (is_list) {
-        memcpy(value + field->count_offset, &count, sizeof(count));
+    if (level == decoder->levels) {
+        if (token != TOKEN_MAP) {
+            return -1;
+        }
+        *++decoder->top = (struct level){level->schema, NULL, level->value, 2 * number, 1};
+    } else if (--level->left % 2 == 1 && level->schema != NULL) {
+        return token == TOKEN_NUMBER && take_key(level, number) ? 0 : -1;
+    } else if (!take_value(decoder, level, token, number, data)) {
+        return -1;
     }
-    for (size_t i = 0; i < count && !in->failed; i++) {
-        (void)get_value(reader, field, is_list ? get_varint(in) : form, items + i * field->size);
+    for (level = decoder->top; level->left == 0 && level > decoder->levels;
+         level = --decoder->top) {
+        if (level->schema != NULL &&
+            !(pass_fields(level, UINT64_MAX) && level->schema->accept(level->value))) {
+            return -1;
+        }
     }
+    return 0;
 }
 
-void schema_read(const struct schema *schema, struct schema_reader *reader, void *value)
-{
-    const struct schema_field *field = schema->fields + 1;
-    struct reader *in = &reader->in;
-    uint64_t tag = get_varint(in), number = 1;
+/* The hooks of msgpack-c's parser. It builds no objects, so their type is int. */
+#define msgpack_unpack_struct(name) struct parser##name
+#define msgpack_unpack_func(result, name) static __attribute__((unused)) result parser##name
+#define msgpack_unpack_callback(name) on##name
+#define msgpack_unpack_object int
+#define msgpack_unpack_user struct decoder
+/* clang-format off */
+#define TAKE(decoder, object, ...) (*(object) = 0, on_token(decoder, __VA_ARGS__))
+#define on_uint8(decoder, value, object) \
+    TAKE(decoder, object, TOKEN_NUMBER, (uint64_t)(value), NULL)
+#define on_nil(decoder, object) TAKE(decoder, object, TOKEN_OTHER, 0, NULL)
+#define on_float(decoder, value, object) ((void)(value), on_nil(decoder, object))
+#define on_bin(decoder, base, at, size, object) \
+    TAKE(decoder, object, TOKEN_BYTES, size, (const uint8_t *)(at))
+#define on_ext(decoder, base, at, size, object) on_nil(decoder, object)
+#define on_array(decoder, count, object) TAKE(decoder, object, TOKEN_ARRAY, count, NULL)
+#define on_map(decoder, count, object) TAKE(decoder, object, TOKEN_MAP, count, NULL)
+#define on_root(decoder) 0
+#define on_array_item(decoder, array, item) 0
+#define on_map_item(decoder, map, key, value) 0
+#define on_uint16 on_uint8
+#define on_uint32 on_uint8
+#define on_uint64 on_uint8
+#define on_int8 on_uint8
+#define on_int16 on_uint8
+#define on_int32 on_uint8
+#define on_int64 on_uint8
+#define on_true on_nil
+#define on_false on_nil
+#define on_double on_float
+#define on_str on_bin
+/* clang-format on */
+#undef MSGPACK_EMBED_STACK_SIZE
+#define MSGPACK_EMBED_STACK_SIZE SCHEMA_DEPTH_MAX
+#include <msgpack/unpack_define.h>
+#include <msgpack/unpack_template.h>
 
-    for (uint32_t end = schema->fields_end; number < end; number++, field++) {
-        if (tag >> SCHEMA_FORM_BITS != number) {
-            require(in, field->min == 0);
-            if (field->kind == SCHEMA_BYTES || field->shape == SCHEMA_LIST) {
-                set_pointer((char *)value + field->offset, &EMPTY);
-            }
-            continue;
-        }
-        if (field->shape != SCHEMA_VALUE) {
-            get_items(reader, field, tag & FORM_MASK, value);
-        } else if (field->kind != SCHEMA_UNUSED) {
-            void *member = (char *)value + field->offset;
-            require_limits(in, field, get_value(reader, field, tag & FORM_MASK, member));
-        } else {
-            skip_value(in, tag & FORM_MASK, 1); /* An older version had the field. */
-        }
-        tag = get_varint(in);
-    }
-    for (; tag != 0; tag = get_varint(in)) { /* The fields of a newer version. */
-        require(in, tag >> SCHEMA_FORM_BITS >= number);
-        skip_value(in, tag & FORM_MASK, 1);
-    }
-    require(in, !in->failed && schema->accept(value));
+bool schema_read(const struct schema *schema, struct schema_reader *reader, void *value)
+{
+    size_t size = reader->input.size, used = 0;
+    struct parser_context parser;
+
+    parser.user.reader = reader;
+    parser.user.items_left = size;
+    parser.user.top = parser.user.levels;
+    parser.user.levels[0] = (struct level){schema, .value = value};
+    parser_init(&parser);
+    return size > 0 &&
+           parser_execute(&parser, (const char *)reader->input.data, size, &used) == 1 &&
+           used == size;
 }
 
 /* -- Copying. */

@@ -1,20 +1,14 @@
 /* base/schema.h - describes a struct as numbered fields, and encodes, decodes and copies it.
  *
- *     struct   tag, value, ... 0      in ascending order of the field numbers
- *     tag      varint: field number << 3 | form
- *     value    form 1: varint;  2: be64;  3: size varint, bytes;  4: a struct;
- *              5: a list: count varint, then a tag with the number 0 and a value for each item
- *
- * A field that is zero, false or empty is omitted. The form tells a reader how to skip a field that
- * it does not know, so a struct at any depth can gain fields. The idea is that of Thrift (Slee,
- * Agarwal and Kwiatkowski, 2007) and of Protocol Buffers. Pure. */
+ * The encoding is MessagePack, written and parsed by msgpack-c. A struct is a map from field
+ * numbers, in ascending order, to values. A number is an unsigned integer, a byte string is a bin,
+ * and a list is an array. A field that is zero, false or empty is omitted, and a reader skips the
+ * fields that it does not know, so a struct at any depth can gain fields. Pure. */
 #pragma once
 
 #include "base/arena.h"
 
-enum schema_form { FORM_VARINT = 1, FORM_FIXED, FORM_BYTES, FORM_STRUCT, FORM_LIST };
-enum { SCHEMA_FORM_BITS = 3 };
-enum { SCHEMA_DEPTH_MAX = 16 }; /* Of the structs and lists in an unknown field. */
+enum { SCHEMA_DEPTH_MAX = 16 }; /* Of the maps and arrays in an encoding. */
 
 enum schema_kind { SCHEMA_UNUSED, SCHEMA_NUMBER, SCHEMA_BYTES, SCHEMA_STRUCT, SCHEMA_CUSTOM };
 enum schema_shape { SCHEMA_VALUE, SCHEMA_POINTER, SCHEMA_LIST };
@@ -125,17 +119,18 @@ struct schema {
 /* -- Operations. `value` points to the struct that `schema` describes. */
 
 struct schema_reader {
-    struct reader in;
+    struct bytes input;
     struct arena *arena;
     uint64_t timestamp_max; /* The highest number read from a field with `is_timestamp`. */
 };
 
 /* Append the encoding of `value`. The size of `out` must not be limited. */
 void schema_write(const struct schema *schema, const void *value, struct buf *out);
-/* Read one struct into a zeroed `value`. Lists are allocated from the arena, in proportion to the
- * size of the input, and byte strings point into the input. An empty one is not NULL. Set
- * `reader->in.failed` if the input is malformed or breaks a limit; `value` is then unspecified. */
-void schema_read(const struct schema *schema, struct schema_reader *reader, void *value);
+/* Read the input, which must be exactly one struct, into a zeroed `value`. Lists are allocated from
+ * the arena, in proportion to the size of the input, and byte strings point into the input. An
+ * empty one is not NULL. Return false if the input is malformed or breaks a limit; `value` is then
+ * unspecified. */
+MUST_CHECK bool schema_read(const struct schema *schema, struct schema_reader *reader, void *value);
 /* Replace all that the fields of `value` borrow by copies in `arena`. */
 void schema_copy(const struct schema *schema, void *value, struct arena *arena);
 

@@ -7,8 +7,8 @@ if(NOT CMAKE_C_FLAGS MATCHES "-fsanitize" AND (CMAKE_C_FLAGS MATCHES "-O[23s]" O
 endif()
 
 # The libraries from outside that a folder adds to those of the folders below it.
-set(OUTSIDE_base PkgConfig::XXHASH OpenSSL::Crypto m)
-set(OUTSIDE_redis_script PkgConfig::LUA ${MSGPACK_LIBRARY})
+set(OUTSIDE_base PkgConfig::XXHASH OpenSSL::Crypto ${MSGPACK_LIBRARY} m)
+set(OUTSIDE_redis_script PkgConfig::LUA)
 set(OUTSIDE_node_tls OpenSSL::SSL)
 set(OUTSIDE_node_http PkgConfig::MICROHTTPD)
 set(OUTSIDE_node_io rf_storage_rocks PkgConfig::UV PkgConfig::INIH PkgConfig::HIREDIS)

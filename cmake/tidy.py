@@ -28,7 +28,7 @@ CYCLE_FILES_MAX = 6
 
 # Libraries, and the only files that may include them.
 LIBRARIES = (
-    (r"msgpack(\.h|/)", ("redis/script/lib_msgpack.c",)),
+    (r"msgpack(\.h|/)", ("base/schema.c", "redis/script/lib_msgpack.c")),
     (r"lua[a-z-]*\.h|lauxlib\.h", ("redis/script/",)),
     (r"rocksdb/", ("storage/rocks.c", "storage/rocks_")),
     (r"xxhash\.h|openssl/", ("base/base64.c", "base/hash.c", "cli/backup/manifest.c", "node/http/", "node/tls/")),

@@ -44,7 +44,7 @@ CASES = [
     ({"node/new/a.h": "\n"}, "node/new/a.h:1: the folder is not listed"),
     (calls("quorum/vnode/upward", "request"), "quorum/vnode/upward.c:1: quorum/vnode/ must not call quorum/coord"),
     (calls("node/cluster/across", "session"), "node/cluster/across.c:1: node/cluster/ must not call redis/session"),
-    ({"ring/b.h": "#include <msgpack.h>"}, "ring/b.h:1: <msgpack.h> is allowed only in redis/script/lib_msgpack.c"),
+    ({"ring/b.h": "#include <msgpack.h>"}, "ring/b.h:1: <msgpack.h> is allowed only in base/schema.c"),
     ({"node/io/b.h": "#include <rocksdb/c.h>"}, "node/io/b.h:1: <rocksdb/c.h> is allowed only"),
     ({"node/b.h": "#include <uv.h>"}, "node/b.h:1: <uv.h> is allowed only"),
     ({"ring/c.h": "#include <xxhash.h>"}, "ring/c.h:1: <xxhash.h> is allowed only"),

@@ -36,10 +36,10 @@ void control_encode(const struct control *control, struct buf *out)
 
 bool control_decode(struct bytes encoded, struct arena *arena, struct control *control)
 {
-    struct schema_reader reader = {.in = reader_of(encoded), .arena = arena};
+    struct schema_reader reader = {.input = encoded, .arena = arena};
 
-    schema_read(control_schema(control->type), &reader, (char *)control + CONTROL_BODY_OFFSET);
-    return reader_done(&reader.in);
+    return schema_read(control_schema(control->type), &reader,
+                       (char *)control + CONTROL_BODY_OFFSET);
 }
 
 struct control *control_copy(const struct control *control, struct arena *arena)

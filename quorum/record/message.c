@@ -173,18 +173,19 @@ void message_encode(const struct message *message, struct buf *out)
 bool message_decode(struct bytes encoded, struct arena *arena, struct message *message)
 {
     const struct message_row *row = message_row(message->type);
-    struct schema_reader reader = {reader_of(encoded), arena, message->hlc};
+    struct reader in = reader_of(encoded);
 
     ASSERT(row != NULL);
     if (row->has_key) {
-        message->key = reader_bytes(&reader.in, reader_varint(&reader.in));
+        message->key = reader_bytes(&in, reader_varint(&in));
         if (!is_key(message->key)) {
             return false;
         }
     }
-    schema_read(row->schema(), &reader, (char *)message + row->offset);
+    struct schema_reader reader = {{in.at, (size_t)(in.end - in.at)}, arena, message->hlc};
+    bool is_valid = schema_read(row->schema(), &reader, (char *)message + row->offset);
     message->timestamp_max = reader.timestamp_max;
-    return reader_done(&reader.in);
+    return is_valid;
 }
 
 struct message *message_copy(const struct message *message, struct arena *arena)

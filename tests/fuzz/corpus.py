@@ -118,15 +118,16 @@ def seeds_resp():
 
 # ---- Peer messages ----
 
-def pack(value, number=0):
-    """Return a tag and a value as base/schema.h encodes them. A dict maps field numbers to values."""
+def pack(value):
+    """Return MessagePack as base/schema.h writes it. A dict maps field numbers to values."""
     if isinstance(value, int):
-        return varint(number << 3 | 1) + varint(value) if value < 1 << 35 else varint(number << 3 | 2) + value.to_bytes(8, "big")
+        return bytes([value]) if value < 128 else b"\xcf" + value.to_bytes(8, "big")
     if isinstance(value, bytes):
-        return varint(number << 3 | 3) + varint(len(value)) + value
+        return b"\xc6" + len(value).to_bytes(4, "big") + value
     if isinstance(value, list):
-        return varint(number << 3 | 5) + varint(len(value)) + b"".join(map(pack, value))
-    return varint(number << 3 | 4) + b"".join(pack(value[n], n) for n in sorted(value) if value[n] is not None) + b"\x00"
+        return b"\xdd" + len(value).to_bytes(4, "big") + b"".join(map(pack, value))
+    numbers = sorted(number for number in value if value[number] is not None)
+    return b"\xde" + len(numbers).to_bytes(2, "big") + b"".join(pack(number) + pack(value[number]) for number in numbers)
 
 
 def varint(value):
@@ -212,7 +213,7 @@ def struct_samples(tag):
 
 
 def body_of(message, fields, key=KEY):
-    return (varint(len(key)) + key if message.has_key else b"") + pack(fields)[1:]
+    return (varint(len(key)) + key if message.has_key else b"") + pack(fields)
 
 
 def body_samples(message):
@@ -221,10 +222,9 @@ def body_samples(message):
     return [body_of(message, fields) for fields in structs] + [body_of(message, structs[0], key) for key in KEY_SAMPLES[1:]]
 
 
-BODIES = [b"", b"\x00", b"\x00\x00", b"\x09", b"\x09\x01", b"\x0e\x00", b"\x0d\xff\xff\xff\xff\x0f", b"\x0d\x01\x01\x01\x00",
-          b"\x13\xff\xff\xff\xff\x7f", b"\x11\x01\x09\x01\x00", b"\x09\x80\x00\x00", b"\xff" * 11, b"\x0a\x00",
-          *(b"\x7c" * depth + b"\x00" * (depth + 1) for depth in (16, 17, 600)), b"\x7d" + b"\x01\x05" * 600,
-          b"\x0d\xe8\x07" + b"\x04\x00" * 1000 + b"\x00"]
+BODIES = [b"", b"\x80", b"\x80\x00", b"\x81", b"\x81\x01", b"\x81\x01\xc1", b"\x81\x01\xdd\xff\xff\xff\xff", b"\x81\x01\x91\x01",
+          b"\x81\x02\xc6\xff\xff\xff\xff", b"\x82\x02\x01\x01\x01", b"\x81\xa1x\x01", b"\xff" * 11, b"\x90", b"\xdf\xff\xff\xff\xff",
+          *(b"\x81\x7c" * depth + b"\x00" for depth in (16, 17, 600)), b"\x81\x7d" + b"\x91" * 600, pack({1: [{}] * 1000})]
 
 
 def frame(kind, body, wire_version=2, length=None, checksum=b"\x00" * 8):
@@ -237,7 +237,8 @@ def seeds_wire():
     for message in MESSAGES.values():
         right, *others = body_samples(message)
         seed("wire", 1, frame(message.number, right), frame(message.number, right))
-        for body in [right, *others, right[:-1], right[:-1] + pack([[], {}, 1, b""], 99) + b"\x00"]:
+        newer = body_of(message, {**struct_samples(message.body)[0], 99: [[], {}, 1, b""]})
+        for body in [right, *others, right[:-1], newer]:
             seed("wire", 2, message.number, body)
     for body in BODIES:
         seed("wire", 2, 17, body)
@@ -511,7 +512,7 @@ def said(message_name, flags=0, key=KEY, **values):
 def seeds_peer():
     for field in STRUCTS["control_hello"].fields:
         for value in (0, BIG, b"h:1", b"\n\"\x1b"):
-            seed("peer", 2, field.number, pack(value, field.number))
+            seed("peer", 2, field.number, pack(field.number), pack(value))
     seed("peer", 1, said("PING", 0x0e), SET, PASS, GET)  # The highest clock.
     seed("peer", 1, said("REMOVED"), PASS, SET, PASS, GET)  # It names nobody.
     for message in MESSAGES.values():

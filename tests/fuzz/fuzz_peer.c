@@ -192,7 +192,7 @@ static void put_ping(struct buf *out, uint16_t phase)
     wire_put_control(out, &(struct control){.type = WIRE_PING, .flags = phase}, 0);
 }
 
-/* Append the fields of `hello` whose numbers are from `first` to before `end`. */
+/* Add the fields of `hello` whose numbers are from `first` to before `end` to the map in `body`. */
 static void put_fields(struct buf *body, const struct control_hello *hello, uint32_t first,
                        uint32_t end)
 {
@@ -204,7 +204,10 @@ static void put_fields(struct buf *body, const struct control_hello *hello, uint
         fields[i] = part.fields[i];
     }
     part.fields = fields;
+    size_t start = body->size;
     schema_write(&part, hello, body);
+    body->data[0] = (uint8_t)(body->data[0] + (body->data[start] & 0x0f));
+    memmove(body->data + start, body->data + start + 1, --body->size - start);
 }
 
 static void put_hello(struct buf *out, struct buf *body, const struct scene *scene)
@@ -225,8 +228,8 @@ static void put_hello(struct buf *out, struct buf *body, const struct scene *sce
         .transactional = options_transactional_databases(options_of()),
     };
 
+    buf_put_u8(body, reader_left(&other) > 0 ? 0x81 : 0x80); /* A map of fewer than 16 fields. */
     put_fields(body, &hello, 0, replaced);
-    body->size--; /* The struct goes on. */
     buf_put_bytes(body, reader_bytes(&other, reader_left(&other)));
     put_fields(body, &hello, replaced + 1U, UINT32_MAX);
     put_frame(out, &(struct frame){.type = WIRE_HELLO, .body = buf_bytes(body)});

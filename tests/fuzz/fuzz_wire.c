@@ -23,6 +23,7 @@ enum {
     MEMORY_FACTOR = 256, /* A two-byte item may decode to a struct version. */
     MEMORY_SLACK = 128 * 1024,
     FIELD_OF_TOMORROW = 100,
+    MAP_16 = 0xde, /* The header of a MessagePack map with a 16-bit count. */
 };
 
 enum mark { MARK_FRAME, MARK_CORRUPT, MARK_MESSAGE, MARK_MALFORMED, MARK_NEWER };
@@ -226,10 +227,17 @@ static void check_newer(const struct frame *frame, const struct buf *written)
     buf_init(&body, SIZE_MAX);
     buf_init(&again, SIZE_MAX);
     arena_init(&arena, 1024);
-    buf_put_bytes(&body, newer.body);
-    body.size--;
-    buf_put_varint(&body, FIELD_OF_TOMORROW << SCHEMA_FORM_BITS | FORM_LIST);
-    buf_put_bytes(&body, BYTES_LITERAL("\x01\x04\x09\x01\x13\x03new\x00\x00"));
+    struct reader in = reader_of(newer.body);
+    if (message_row(frame->type)->has_key) {
+        (void)reader_bytes(&in, reader_varint(&in));
+    }
+    buf_put(&body, newer.body.data, newer.body.size - reader_left(&in));
+    uint8_t header = reader_u8(&in);
+    buf_put_u8(&body, MAP_16);
+    buf_put_be16(&body, (uint16_t)(1 + (header == MAP_16 ? reader_be16(&in) : header & 0x0f)));
+    buf_put_bytes(&body, reader_bytes(&in, reader_left(&in)));
+    buf_put_u8(&body, FIELD_OF_TOMORROW);
+    buf_put_bytes(&body, BYTES_LITERAL("\x91\x82\x01\x01\x02\xa3new"));
     newer.body = buf_bytes(&body);
     fuzz_mark(MARK_NEWER);
     ASSERT(newer.type == frame->type);

@@ -69,7 +69,7 @@ def strange_words():
         client_hello(),
         encode("SET", "key:1", "changed") + encode("FLUSHALL") + encode("SHUTDOWN"),
         b"SET key:1 changed\r\nFLUSHALL\r\nSHUTDOWN\r\n",
-        frame(1, b"\x00"), frame(1, b"\x00", version=1), frame(16, b"\x00"), frame(255, b""),
+        frame(1, b"\x80"), frame(1, b"\x80", version=1), frame(16, b"\x80"), frame(255, b""),
         frame(1, b"", size=0), frame(1, b"", size=41), frame(1, b"", size=0xffffffff),
         frame(1, b"", size=60 << 20) + b"x" * 100000,
         frame(1, b"\xde\xff\xff" + b"\x81" * 3000),

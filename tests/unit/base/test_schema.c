@@ -39,8 +39,8 @@ SCHEMA_DEFINE(whole, true,
     FIELD_STRUCT(5, part, embedded) /* The number 4 is no longer used. */
     FIELD_POINTER(6, part, pointer)
     FIELD_LIST(7, part, parts)
-    FIELD_NUMBERS(8, uint32_t, numbers, .max = 2)
-    FIELD_STRINGS(16, names, .is_valid = is_word))
+    FIELD_STRINGS(16, names, .is_valid = is_word)
+    FIELD_NUMBERS(17, uint32_t, numbers, .max = 2))
 /* clang-format on */
 
 static struct arena arena;
@@ -50,11 +50,10 @@ static bool decode(struct bytes bytes, struct whole *whole)
     if (arena.block_size == 0) {
         arena_init(&arena, 256);
     }
-    struct schema_reader reader = {.in = reader_of(bytes), .arena = &arena};
+    struct schema_reader reader = {.input = bytes, .arena = &arena};
 
     *whole = (struct whole){0};
-    schema_read(whole_schema(), &reader, whole);
-    return reader_done(&reader.in);
+    return schema_read(whole_schema(), &reader, whole);
 }
 
 static void check_encoding(const struct whole *whole, struct bytes expected)
@@ -67,14 +66,14 @@ static void check_encoding(const struct whole *whole, struct bytes expected)
     buf_release(&out);
 }
 
-static const char SAMPLE[] = "\x09\x01"
-                             "\x11\xc8\x01"
-                             "\x1a\xff\xff\xff\xff\xff\xff\xff\xfe"
-                             "\x2c\x09\x01\x13\x01x\x00"
-                             "\x34\x09\x02\x00"
-                             "\x3d\x01\x04\x09\x03\x13\x01y\x00"
-                             "\x45\x02\x01\x00\x01\x05"
-                             "\x85\x01\x02\x03\x00\x03\x01z"; /* The NUL ends the struct. */
+static const char SAMPLE[] = "\x88\x01\x01"
+                             "\x02\xcc\xc8"
+                             "\x03\xcf\xff\xff\xff\xff\xff\xff\xff\xfe"
+                             "\x05\x82\x01\x01\x02\xc4\x01x"
+                             "\x06\x81\x01\x02"
+                             "\x07\x91\x82\x01\x03\x02\xc4\x01y"
+                             "\x10\x92\xc4\x00\xc4\x01z"
+                             "\x11\x92\x05"; /* The NUL is the last number. */
 
 TEST(every_kind_of_field_has_its_documented_encoding_and_is_copied)
 {
@@ -86,7 +85,7 @@ TEST(every_kind_of_field_has_its_documented_encoding_and_is_copied)
                           &(struct part){.id = 2},
                           &(struct part){3, BYTES_LITERAL("y")},
                           1,
-                          (uint32_t[]){0, 5},
+                          (uint32_t[]){5, 0},
                           2,
                           (struct bytes[]){{NULL, 0}, BYTES_LITERAL("z")},
                           2};
@@ -111,8 +110,8 @@ TEST(zero_fields_are_omitted_and_empty_ones_are_not_null)
 {
     struct whole whole = {0};
 
-    check_encoding(&whole, BYTES_LITERAL("\x00"));
-    ck_assert(decode(BYTES_LITERAL("\x34\x09\x02\x00\x00"), &whole));
+    check_encoding(&whole, BYTES_LITERAL("\x80"));
+    ck_assert(decode(BYTES_LITERAL("\x81\x06\x81\x01\x02"), &whole));
     ck_assert_ptr_nonnull(whole.parts);
     ck_assert_ptr_nonnull(whole.pointer->text.data);
 }
@@ -136,35 +135,37 @@ TEST(integers_of_all_sizes_survive_a_round_trip)
 
 TEST(malformed_input_and_broken_limits_are_rejected)
 {
-#define CASE(is_valid, text)                                                                       \
-    {                                                                                              \
-        is_valid, text, sizeof(text)                                                               \
-    } /* With the NUL. */
+#define CASE(is_valid, text) is_valid, text, sizeof(text) - 1
     static const struct {
         bool is_valid;
         const char *text;
         size_t size;
     } CASES[] = {
-        CASE(false, "\x09\x02"),                         /* Not a bool. */
-        CASE(false, "\x11\xc9\x01"),                     /* Above the maximum. */
-        CASE(false, "\x2c\x09\x80\x80\x04\x00"),         /* Too large for its type. */
-        CASE(false, "\x0b\x01x"),                        /* Bytes for a number. */
-        CASE(false, "\x29\x00"),                         /* A number for a struct. */
-        CASE(false, "\x3c\x00"),                         /* A struct for a list. */
-        CASE(false, "\x2c\x00"),                         /* A required field is absent. */
-        CASE(false, "\x2c\x09\x00\x00"),                 /* Below the minimum. */
-        CASE(false, "\x2c\x09\x63\x00"),                 /* The check fails. */
-        CASE(false, "\x2c\x09\x01\x13\x04long\x00"),     /* Too long. */
-        CASE(false, "\x45\x03\x01\x01\x01\x01\x01\x01"), /* Too many. */
-        CASE(false, "\x85\x01\x01\x03\x01?"),            /* An invalid string. */
-        CASE(false, "\x11\x01\x09\x01"),                 /* Out of order. */
-        CASE(false, "\x09\x01\x09\x01"),                 /* Repeated. */
-        CASE(false, "\x3d\xff\xff\xff\xff\x0f"),         /* More items than bytes. */
-        CASE(false, "\x00"),                             /* Input after the end. */
-        CASE(true, "\x23\x03old"),                       /* A field of an older version. */
-        CASE(true, "\xa4\x06\x0d\x01\x01\x07\x00"),      /* A field of a newer version. */
-        CASE(false, "\xa6\x06\x01"),                     /* An unknown form. */
-        CASE(false, "\xa5\x06\xff\xff\xff\xff\xff\x01"), /* An unknown list without its items. */
+        {CASE(false, "\x81\x01\x02")},                         /* Not a bool. */
+        {CASE(false, "\x81\x02\xcc\xc9")},                     /* Above the maximum. */
+        {CASE(false, "\x81\x02\xff")},                         /* Negative. */
+        {CASE(false, "\x81\x05\x81\x01\xce\x00\x01\x00\x00")}, /* Too large for its type. */
+        {CASE(false, "\x81\x01\xc4\x01x")},                    /* Bytes for a number. */
+        {CASE(false, "\x81\x01\xc0")},                         /* Nil for a number. */
+        {CASE(false, "\x81\x05\x00")},                         /* A number for a struct. */
+        {CASE(false, "\x81\x07\x80")},                         /* A struct for a list. */
+        {CASE(false, "\x90")},                                 /* A list for the whole. */
+        {CASE(false, "\x81\xa1x\x01")},                        /* A name for a field number. */
+        {CASE(false, "\x81\x05\x80")},                         /* A required field is absent. */
+        {CASE(false, "\x81\x05\x81\x01\x00")},                 /* Below the minimum. */
+        {CASE(false, "\x81\x05\x81\x01\x63")},                 /* The check fails. */
+        {CASE(false, "\x81\x05\x82\x01\x01\x02\xc4\x04long")}, /* Too long. */
+        {CASE(false, "\x81\x11\x93\x01\x01\x01")},             /* Too many. */
+        {CASE(false, "\x81\x10\x91\xc4\x01?")},                /* An invalid string. */
+        {CASE(false, "\x82\x02\x01\x01\x01")},                 /* Out of order. */
+        {CASE(false, "\x82\x01\x01\x01\x01")},                 /* Repeated. */
+        {CASE(false, "\x81\x07\xdd\xff\xff\xff\xff")},         /* More items than bytes. */
+        {CASE(false, "\x80\x00")},                             /* Input after the end. */
+        {CASE(true, "\x81\x07\x90")},                          /* An empty list. */
+        {CASE(true, "\x82\x04\xa3old\x06\x81\x01\x01")},       /* A field of an older version. */
+        {CASE(true, "\x81\x64\x81\xc3\x92\xca\x00\x00\x00\x00\x80")}, /* One of a newer version. */
+        {CASE(false, "\x81\x64\xc1")},                                /* An unknown type. */
+        {CASE(false, "\x81\x64\xdf\xff\xff\xff\xff")}, /* An unknown map without its items. */
     };
     struct whole whole;
 
@@ -177,14 +178,12 @@ TEST(malformed_input_and_broken_limits_are_rejected)
 
 TEST(the_nesting_of_unknown_fields_is_bounded)
 {
-    uint8_t input[2 * SCHEMA_DEPTH_MAX + 3];
+    uint8_t input[SCHEMA_DEPTH_MAX + 3] = {0x81, 0x04};
     struct whole whole;
 
     for (size_t depth = SCHEMA_DEPTH_MAX; depth <= SCHEMA_DEPTH_MAX + 1; depth++) {
-        memset(input, 0, sizeof(input));
-        memset(input, 4 << SCHEMA_FORM_BITS | FORM_STRUCT, depth);
-        ck_assert(decode((struct bytes){input, 2 * depth + 1}, &whole) ==
-                  (depth == SCHEMA_DEPTH_MAX));
+        memset(input + 2, 0x91, depth - 1);
+        ck_assert(decode((struct bytes){input, depth + 2}, &whole) == (depth == SCHEMA_DEPTH_MAX));
     }
 }
 

@@ -99,7 +99,7 @@ TEST(a_type_that_is_not_a_message_is_unsupported)
 
     arena_init(&arena, 4096);
     for (unsigned type = 0; type < 256; type++) {
-        struct frame frame = {.type = (uint8_t)type, .body = BYTES_LITERAL("\x00")};
+        struct frame frame = {.type = (uint8_t)type, .body = BYTES_LITERAL("\x80")};
         enum err err = wire_get_message(&frame, &arena, &message);
         bool known = type >= MESSAGE_READ && type < MESSAGE_END;
         ck_assert((err == ERR_UNSUPPORTED) == !known);

@@ -7,6 +7,7 @@
 #include "tests/lib/fakes/wire_fake.h"
 #include "tests/lib/unit.h"
 
+#include <msgpack.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -140,35 +141,36 @@ TEST(every_field_survives_a_round_trip_and_a_copy)
     printf("COUNT wire_round_trips %d\n", count);
 }
 
-/* Fields of every form, with numbers that no struct uses. The last is a list of structs. */
-static const char NEWER_FIELDS[] = "\xa1\x06\x07"
-                                   "\xaa\x06numbered"
-                                   "\xb3\x06\x03new"
-                                   "\xbc\x06\x09\x01\x00"
-                                   "\xc5\x06\x02\x04\x0b\x01x\x00\x04\x00";
+/* Three fields with numbers that no struct uses. The last is a list of structs. */
+static const char NEWER_FIELDS[] = "\x64\x07"
+                                   "\x65\xc4\x03new"
+                                   "\x66\x92\x81\x01\xa1x\x80";
 
-/* Copy one encoded value, and add NEWER_FIELDS to each struct in it. */
-static void add_fields(struct reader *in, uint64_t form, struct buf *out)
+static int append(void *out, const char *bytes, size_t size)
 {
-    if (form == FORM_STRUCT) {
-        for (uint64_t tag = reader_varint(in); tag != 0; tag = reader_varint(in)) {
-            buf_put_varint(out, tag);
-            add_fields(in, tag % (1 << SCHEMA_FORM_BITS), out);
+    buf_put(out, bytes, size);
+    return 0;
+}
+
+/* Encode `value` again, with NEWER_FIELDS added to each map in it. */
+static void add_fields(msgpack_object value, struct buf *out)
+{
+    msgpack_packer packer = {out, append};
+
+    if (value.type == MSGPACK_OBJECT_MAP) {
+        msgpack_pack_map(&packer, value.via.map.size + 3);
+        for (uint32_t i = 0; i < value.via.map.size; i++) {
+            add_fields(value.via.map.ptr[i].key, out);
+            add_fields(value.via.map.ptr[i].val, out);
         }
-        buf_put(out, NEWER_FIELDS, sizeof(NEWER_FIELDS)); /* Its NUL ends the struct. */
-        return;
-    }
-    if (form == FORM_FIXED) {
-        buf_put_be64(out, reader_be64(in));
-        return;
-    }
-    uint64_t count = reader_varint(in);
-    buf_put_varint(out, count);
-    buf_put_bytes(out, reader_bytes(in, form == FORM_BYTES ? count : 0));
-    for (uint64_t i = 0; form == FORM_LIST && i < count; i++) {
-        uint64_t tag = reader_varint(in);
-        buf_put_varint(out, tag);
-        add_fields(in, tag, out);
+        buf_put(out, NEWER_FIELDS, sizeof(NEWER_FIELDS) - 1);
+    } else if (value.type == MSGPACK_OBJECT_ARRAY) {
+        msgpack_pack_array(&packer, value.via.array.size);
+        for (uint32_t i = 0; i < value.via.array.size; i++) {
+            add_fields(value.via.array.ptr[i], out);
+        }
+    } else {
+        msgpack_pack_object(&packer, value);
     }
 }
 
@@ -183,10 +185,17 @@ TEST(every_message_and_every_struct_in_it_can_gain_fields)
             struct reader in = reader_of(frame.body);
             buf_init(&newer, SIZE_MAX);
             if (sent.message != NULL && message_row(type)->has_key) {
-                add_fields(&in, FORM_BYTES, &newer);
+                (void)reader_bytes(&in, reader_varint(&in));
             }
-            add_fields(&in, FORM_STRUCT, &newer);
-            ck_assert(reader_done(&in));
+            size_t used = (size_t)(in.at - frame.body.data);
+            buf_put(&newer, frame.body.data, used);
+            msgpack_unpacked body = {0};
+            ck_assert_int_eq(
+                msgpack_unpack_next(&body, (const char *)frame.body.data, frame.body.size, &used),
+                MSGPACK_UNPACK_SUCCESS);
+            ck_assert_uint_eq(used, frame.body.size);
+            add_fields(body.data, &newer);
+            msgpack_unpacked_destroy(&body);
             frame.body = buf_bytes(&newer);
             ck_assert_int_eq(decode(&frame, &got), OK);
             check_equal(sent, got);
