@@ -2,6 +2,8 @@
 
 #include <msgpack.h>
 
+enum { FIXMAP_MAX = 15 }; /* The most fields of a map whose header is one byte. */
+
 /* What an empty list or byte string points to, so that it can be passed to memcpy. */
 static const max_align_t EMPTY;
 
@@ -59,9 +61,18 @@ inline void schema_set_number(const struct schema_field *field, void *item, uint
 
 /* -- Writing. */
 
-static int append(void *out, const char *bytes, size_t size)
+/* Inlined, because the packer passes a constant size of a few bytes. */
+static inline __attribute__((always_inline)) int append(void *context, const char *bytes,
+                                                        size_t size)
 {
-    buf_put(out, bytes, size);
+    struct buf *out = context;
+
+    if (out->capacity - out->size < size) {
+        buf_put(out, bytes, size);
+    } else {
+        memcpy(out->data + out->size, bytes, size);
+        out->size += size;
+    }
     return 0;
 }
 
@@ -73,7 +84,8 @@ static void put_bytes(struct buf *out, struct bytes bytes)
     buf_put_bytes(out, bytes);
 }
 
-static uint32_t put_struct(const struct schema *schema, const char *value, struct buf *out);
+__attribute__((noinline)) static uint32_t put_struct(const struct schema *schema, const char *value,
+                                                     struct buf *out);
 
 /* Append one value. Return false if it is a struct without fields. */
 static inline bool put_value(struct buf *out, const struct schema_field *field, const void *item)
@@ -122,7 +134,8 @@ static inline bool put_field(struct buf *out, uint32_t number, const struct sche
 
 /* Append a map, and return the number of its fields. The header is written again at the end, when
  * that number is known. */
-static uint32_t put_struct(const struct schema *schema, const char *value, struct buf *out)
+__attribute__((flatten)) static uint32_t put_struct(const struct schema *schema, const char *value,
+                                                    struct buf *out)
 {
     uint32_t count = 0;
     size_t start = out->size;
@@ -132,16 +145,14 @@ static uint32_t put_struct(const struct schema *schema, const char *value, struc
     for (uint32_t number = 1; number < schema->fields_end; number++) {
         count += put_field(out, number, &schema->fields[number], value);
     }
-    size_t end = out->size;
-    uint8_t header[5];
-    PACK(map, out, count);
-    size_t header_size = out->size - end;
-    memcpy(header, out->data + end, header_size);
-    if (start + header_size != fields_start) {
-        memmove(out->data + start + header_size, out->data + fields_start, end - fields_start);
+    size_t fields_size = out->size - fields_start;
+    if (count > FIXMAP_MAX) { /* The header grows to that of a map 16. */
+        (void)buf_reserve(out, 2);
+        memmove(out->data + fields_start + 2, out->data + fields_start, fields_size);
     }
-    memcpy(out->data + start, header, header_size);
-    out->size = start + header_size + (end - fields_start);
+    out->size = start;
+    PACK(map, out, (uint16_t)count);
+    out->size += fields_size;
     return count;
 }
 
@@ -164,11 +175,15 @@ struct level {
     uint64_t next_number;             /* The lowest field number that may follow. */
 };
 
+/* The first level is a list that holds the outermost struct. */
+static const struct schema_field OUTERMOST = {.kind = SCHEMA_STRUCT};
+
 struct decoder {
+    const struct schema *schema;
     struct schema_reader *reader;
     size_t items_left; /* Each item of a list takes a byte of the input or more. */
     struct level *top;
-    struct level levels[SCHEMA_DEPTH_MAX + 1]; /* The first only names the outermost struct. */
+    struct level levels[SCHEMA_DEPTH_MAX + 1];
 };
 
 static inline bool within_limits(const struct schema_field *field, uint64_t number)
@@ -244,8 +259,9 @@ static inline bool store(struct decoder *decoder, const struct schema_field *fie
         return token == TOKEN_NUMBER && number <= field->type_max;
     }
     if (field->kind == SCHEMA_STRUCT) {
+        const struct schema *schema = field == &OUTERMOST ? decoder->schema : field->schema();
         return token == TOKEN_MAP &&
-               open_level(decoder, (struct level){field->schema(), NULL, item, 2 * number, 1});
+               open_level(decoder, (struct level){schema, NULL, item, 2 * number, 1});
     }
     if (token != TOKEN_BYTES) {
         return false;
@@ -283,30 +299,32 @@ static inline bool take_value(struct decoder *decoder, struct level *level, enum
     return item != NULL && store(decoder, field, item, token, number, data);
 }
 
-/* Take the next key or value, and close the containers that it ends. Return -1 to stop the parser.
- */
-static int on_token(struct decoder *decoder, enum token token, uint64_t number, const uint8_t *data)
+/* Close the containers that have ended. Return false if a struct is not acceptable. */
+__attribute__((noinline)) static bool close_levels(struct decoder *decoder)
 {
-    struct level *level = decoder->top;
-
-    if (level == decoder->levels) {
-        if (token != TOKEN_MAP) {
-            return -1;
-        }
-        *++decoder->top = (struct level){level->schema, NULL, level->value, 2 * number, 1};
-    } else if (--level->left % 2 == 1 && level->schema != NULL) {
-        return token == TOKEN_NUMBER && take_key(level, number) ? 0 : -1;
-    } else if (!take_value(decoder, level, token, number, data)) {
-        return -1;
-    }
-    for (level = decoder->top; level->left == 0 && level > decoder->levels;
+    for (struct level *level = decoder->top; level->left == 0 && level > decoder->levels;
          level = --decoder->top) {
         if (level->schema != NULL &&
             !(pass_fields(level, UINT64_MAX) && level->schema->accept(level->value))) {
-            return -1;
+            return false;
         }
     }
-    return 0;
+    return true;
+}
+
+/* Take the next key or value. Return -1 to stop the parser. */
+static inline int on_token(struct decoder *decoder, enum token token, uint64_t number,
+                           const uint8_t *data)
+{
+    struct level *level = decoder->top;
+
+    if (--level->left % 2 == 1 && level->schema != NULL) {
+        return token == TOKEN_NUMBER && take_key(level, number) ? 0 : -1;
+    }
+    return take_value(decoder, level, token, number, data) &&
+                   (decoder->top->left > 0 || close_levels(decoder))
+               ? 0
+               : -1;
 }
 
 /* The hooks of msgpack-c's parser. It builds no objects, so their type is int. */
@@ -346,15 +364,17 @@ static int on_token(struct decoder *decoder, enum token token, uint64_t number, 
 #include <msgpack/unpack_define.h>
 #include <msgpack/unpack_template.h>
 
-bool schema_read(const struct schema *schema, struct schema_reader *reader, void *value)
+__attribute__((flatten)) bool schema_read(const struct schema *schema, struct schema_reader *reader,
+                                          void *value)
 {
     size_t size = reader->input.size, used = 0;
     struct parser_context parser;
 
+    parser.user.schema = schema;
     parser.user.reader = reader;
     parser.user.items_left = size;
     parser.user.top = parser.user.levels;
-    parser.user.levels[0] = (struct level){schema, .value = value};
+    parser.user.levels[0] = (struct level){.field = &OUTERMOST, .value = value, .left = 1};
     parser_init(&parser);
     return size > 0 &&
            parser_execute(&parser, (const char *)reader->input.data, size, &used) == 1 &&
