@@ -270,18 +270,17 @@ uint64_t reader_be64(struct reader *reader)
 
 uint64_t reader_varint(struct reader *reader)
 {
+    const uint8_t *at = reader->at, *end = reader->failed ? at : reader->end;
     uint64_t value = 0;
 
-    for (unsigned shift = 0; shift < 64; shift += 7) {
-        uint8_t byte = reader_u8(reader);
-        bool too_large = shift == 63 && byte > 1;
-        bool not_minimal = byte == 0 && shift > 0;
-        if (reader->failed || too_large || not_minimal) {
-            break;
-        }
+    for (unsigned shift = 0; shift < 64 && at != end; shift += 7) {
+        uint8_t byte = *at++;
         value |= (uint64_t)(byte & 0x7f) << shift;
         if (byte < 0x80) {
-            return value;
+            bool too_large = shift == 63 && byte > 1, not_minimal = byte == 0 && shift > 0;
+            reader->at = at;
+            reader->failed = too_large || not_minimal;
+            return reader->failed ? 0 : value;
         }
     }
     reader->failed = true;

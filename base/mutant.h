@@ -26,8 +26,8 @@
     X(stale_response_accepted, 2, "a response to a finished request is dropped")                   \
     X(request_ids_restart, 2, "request ids start at a random value after a restart")               \
     X(notfound_wins, 2, "a replica that never saw a write does not cancel it")                     \
-    X(forward_lost_means_failed, 3, "a forwarded write without a result returns -UNCERTAIN")       \
-    X(timeout_means_failed, 3, "a write that times out returns -UNCERTAIN")                        \
+    X(forward_lost_means_failed, 17, "a forwarded write without a result returns -UNCERTAIN")      \
+    X(timeout_means_failed, 17, "a write that times out returns -UNCERTAIN")                       \
     X(w_ignored, 1, "a write waits for W acknowledgements")                                        \
     X(blind_set, 2, "SET runs the query phase before it writes")                                   \
     X(blind_del, 2, "DEL runs the query phase before it writes")                                   \
@@ -42,20 +42,20 @@
     X(hlc_reset_on_restart, 2, "a restart restores the HLC")                                       \
     X(unsynced_reads, 1, "a read response waits until the data in it is durable")                  \
     X(ack_unsynced, 1, "a replica acknowledges a write only after the sync")                       \
-    X(disk_space_not_rechecked, 3, "free disk space is checked again after the query phase")       \
+    X(disk_space_not_rechecked, 17, "free disk space is checked again after the query phase")      \
     X(not_found_on_error, 1, "a disk read error is not treated as a missing key")                  \
     X(lost_load_waiter, 1, "every operation that waits for a disk read is resumed")                \
     X(hedge_unbounded, 1, "hedged requests are limited by a budget")                               \
     X(slow_replica_selected, 15, "replica selection avoids slow and unresponsive replicas")        \
     /* Forwarding. */                                                                              \
-    X(double_coordination, 3, "a node that forwards a write does not also coordinate it")          \
+    X(double_coordination, 17, "a node that forwards a write does not also coordinate it")         \
     X(slow_coordinator_selected, 15, "transactions are not forwarded to a very slow replica")      \
-    X(forward_loop, 3, "a replica coordinates a forwarded request itself")                         \
-    X(forward_age_ignored, 3, "a forwarded write is dropped after its timeout")                    \
-    X(forward_lag_ignored, 3, "the age of a forwarded write uses the measured link delay")         \
-    X(forward_to_stopping, 3, "requests are not forwarded to a node that is shutting down")        \
+    X(forward_loop, 17, "a replica coordinates a forwarded request itself")                        \
+    X(forward_age_ignored, 17, "a forwarded write is dropped after its timeout")                   \
+    X(forward_lag_ignored, 17, "the age of a forwarded write uses the measured link delay")        \
+    X(forward_to_stopping, 17, "requests are not forwarded to a node that is shutting down")       \
     /* Client connections and session guarantees. */                                               \
-    X(reply_out_of_order, 3, "replies are sent in the order of the commands")                      \
+    X(reply_out_of_order, 17, "replies are sent in the order of the commands")                     \
     X(coalesce_first_only, 2, "every coalesced command contributes to the write")                  \
     X(session_guarantee_off, 12, "a read returns nothing older than its session has seen")         \
     X(session_counts_unchecked, 12, "a read includes the increments its session saw")              \
@@ -70,7 +70,7 @@
     X(page_gc_no_pass, 0, "a pass finds the pages that no event has led to")                       \
     X(page_gc_no_queue, 0, "a head that is dropped leads to its pages within seconds")             \
     /* MSET. */                                                                                    \
-    X(mset_partial_ok, 3, "MSET returns OK only if every key was written")                         \
+    X(mset_partial_ok, 17, "MSET returns OK only if every key was written")                        \
     /* Causal writes and siblings. */                                                              \
     X(sibling_merge, 4, "causal siblings are kept whatever their timestamps")                      \
     X(context_not_bound, 4, "a context is valid only for the key that it was read from")           \
@@ -267,34 +267,34 @@
 
 /* Mutants of the commit protocol, after those of model/txn_model.py (tests/unit/quorum/txn). */
 #define MUTANT_TXN_LIST(X)                                                                         \
-    X(txn_set_replaces_intent, 2, "a plain write replaces no intent")                              \
-    X(txn_no_pin, 2, "a tombstone stays while its record has an intent")                           \
-    X(txn_join_drops_tombstone, 2, "anti-entropy drops no tombstone")                              \
-    X(txn_no_watermark, 2, "tombstone GC raises the GC watermark")                                 \
-    X(txn_watermark_not_sent, 2, "a partition transfer brings the GC watermark")                   \
-    X(txn_write_no_wait, 2, "a write waits for the intents below it")                              \
-    X(txn_read_no_wait, 2, "a read waits for the intents that it finds")                           \
-    X(txn_no_write_back, 2, "a transaction writes back what it has only read")                     \
-    X(txn_versions_ignored, 2, "an intent fails if a replica has a newer version")                 \
-    X(txn_rivals_ignored, 2, "an intent fails if a replica has another intent")                    \
-    X(txn_value_below_watermark, 2, "a value below the GC watermark fails an intent")              \
-    X(txn_intent_min_quorum, 2, "an intent needs max(R, W) replicas")                              \
-    X(txn_no_validation, 2, "keys that were only read are validated")                              \
-    X(txn_watch_ignored, 2, "validation sees a key that was written and collected")                \
-    X(txn_promise_ignored, 2, "a replica with a higher ballot does not vote")                      \
-    X(txn_accepted_ignored, 2, "recovery adopts the accepted proposal")                            \
-    X(txn_late_commit, 2, "a coordinator does not propose after a recovery")                       \
-    X(txn_abort_trusted, 2, "the empty set after a proposal means -UNCERTAIN")                     \
-    X(txn_resolve_dominated, 2, "a resolution carries the highest version")                        \
-    X(txn_no_reread, 2, "recovery reads a quorum before it aborts an intent")                      \
-    X(txn_set_in_gap, 2, "a replica does not acknowledge a SET that a transaction has skipped")    \
-    X(txn_flush_in_gap, 2, "a replica acknowledges no flush below its horizon")                    \
-    X(txn_repair_in_gap, 2, "a read does not return a value that a transaction has skipped")       \
-    X(txn_write_back_in_gap, 2, "a transaction does not read a value that another has skipped")    \
-    X(txn_gap_ignores_intent, 2, "an intent above a late write makes the replica refuse it")       \
-    X(txn_gap_ignores_gc, 2, "a replica refuses a late value that it does not hold")               \
-    X(txn_holder_has_intent, 2, "a record with an intent does not count as holding a plain write") \
-    X(txn_delete_early, 2, "a decision stays until its intents are resolved")
+    X(txn_set_replaces_intent, 3, "a plain write replaces no intent")                              \
+    X(txn_no_pin, 3, "a tombstone stays while its record has an intent")                           \
+    X(txn_join_drops_tombstone, 3, "anti-entropy drops no tombstone")                              \
+    X(txn_no_watermark, 3, "tombstone GC raises the GC watermark")                                 \
+    X(txn_watermark_not_sent, 3, "a partition transfer brings the GC watermark")                   \
+    X(txn_write_no_wait, 3, "a write waits for the intents below it")                              \
+    X(txn_read_no_wait, 3, "a read waits for the intents that it finds")                           \
+    X(txn_no_write_back, 3, "a transaction writes back what it has only read")                     \
+    X(txn_versions_ignored, 3, "an intent fails if a replica has a newer version")                 \
+    X(txn_rivals_ignored, 3, "an intent fails if a replica has another intent")                    \
+    X(txn_value_below_watermark, 3, "a value below the GC watermark fails an intent")              \
+    X(txn_intent_min_quorum, 3, "an intent needs max(R, W) replicas")                              \
+    X(txn_no_validation, 3, "keys that were only read are validated")                              \
+    X(txn_watch_ignored, 3, "validation sees a key that was written and collected")                \
+    X(txn_promise_ignored, 3, "a replica with a higher ballot does not vote")                      \
+    X(txn_accepted_ignored, 3, "recovery adopts the accepted proposal")                            \
+    X(txn_late_commit, 3, "a coordinator does not propose after a recovery")                       \
+    X(txn_abort_trusted, 3, "the empty set after a proposal means -UNCERTAIN")                     \
+    X(txn_resolve_dominated, 3, "a resolution carries the highest version")                        \
+    X(txn_no_reread, 3, "recovery reads a quorum before it aborts an intent")                      \
+    X(txn_set_in_gap, 3, "a replica does not acknowledge a SET that a transaction has skipped")    \
+    X(txn_flush_in_gap, 3, "a replica acknowledges no flush below its horizon")                    \
+    X(txn_repair_in_gap, 3, "a read does not return a value that a transaction has skipped")       \
+    X(txn_write_back_in_gap, 3, "a transaction does not read a value that another has skipped")    \
+    X(txn_gap_ignores_intent, 3, "an intent above a late write makes the replica refuse it")       \
+    X(txn_gap_ignores_gc, 3, "a replica refuses a late value that it does not hold")               \
+    X(txn_holder_has_intent, 3, "a record with an intent does not count as holding a plain write") \
+    X(txn_delete_early, 3, "a decision stays until its intents are resolved")
 
 /* Mutants of the page collector, after those of model/collection_model.py
  * (tests/unit/quorum/gc/test_page_gc.c). */

@@ -76,7 +76,7 @@ static void tick(void *context, struct timer *timer)
     clock_skew_on_tick(&node->clock_skew);
     peer_record_on_tick(&node->records);
     durability_on_tick(&node->durability);
-    user_sync_on_tick(&node->user_sync);
+    user_replication_on_tick(&node->user_replication);
     clients_set_peer_notify_events(node->clients, heartbeat_keyspace_events(&node->heartbeat));
     if (node->env.state == NODE_BOOTSTRAPPING || node->env.state == NODE_SERVING) {
         tick_configuration(node);
@@ -115,7 +115,7 @@ static void on_durable(struct node *node, uint64_t sequence)
     topology_on_durable(&node->topology, sequence);
     actor_gc_on_durable(&node->actor_gc, sequence);
     paxos_on_durable(&node->paxos, sequence);
-    user_sync_on_durable(&node->user_sync, sequence);
+    user_replication_on_durable(&node->user_replication, sequence);
     startup_on_durable(node, sequence);
     bootstrap_on_durable(&node->bootstrap, sequence);
     shutdown_on_durable(node, sequence);

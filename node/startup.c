@@ -211,8 +211,8 @@ static void load_meta(struct node *node, struct bytes name, struct bytes value)
         actor_gc_load(&node->actor_gc, value);
     } else if (is_named(name, LAST_BACKUP_RECORD)) {
         last_backup_load(&node->last_backup, value);
-    } else if (is_named(name, USER_SYNC_RECORD)) {
-        suspect_corruption(node, user_sync_load(&node->user_sync, value),
+    } else if (is_named(name, USER_REPLICATION_RECORD)) {
+        suspect_corruption(node, user_replication_load(&node->user_replication, value),
                            "the record of the users");
     } else if (is_named(name, "commit")) {
         suspect_corruption(node, durability_load(&node->durability, value),

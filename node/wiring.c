@@ -205,7 +205,7 @@ static void wire_configuration_modules(struct node *node)
 /* The modules that connect and monitor the members. */
 static void wire_member_modules(struct node *node)
 {
-    node->user_sync = (struct user_sync){
+    node->user_replication = (struct user_replication){
         USES_PEERS(node),
         USES(node, durability),
         .events = {.context = node, .install = on_users},
@@ -227,11 +227,19 @@ static void wire_member_modules(struct node *node)
         USES(node, records), USES(node, topology), USES(node, rejoin),     USES(node, heartbeat),
     };
     node->handshake = (struct handshake){
-        USES_PEERS(node),      USES(node, identity),  USES(node, durability),
-        USES(node, actor),     USES(node, records),   USES(node, duplicates),
-        USES(node, topology),  USES(node, removed),   USES(node, rejoin),
-        USES(node, liveness),  USES(node, heartbeat), USES(node, bootstrap),
-        USES(node, user_sync),
+        USES_PEERS(node),
+        USES(node, identity),
+        USES(node, durability),
+        USES(node, actor),
+        USES(node, records),
+        USES(node, duplicates),
+        USES(node, topology),
+        USES(node, removed),
+        USES(node, rejoin),
+        USES(node, liveness),
+        USES(node, heartbeat),
+        USES(node, bootstrap),
+        USES(node, user_replication),
     };
     node->view = (struct view_cache){
         USES_PEERS(node),        USES(node, clock_skew),    USES(node, bus),
@@ -239,7 +247,7 @@ static void wire_member_modules(struct node *node)
         USES(node, records),     USES(node, duplicates),    USES(node, topology),
         USES(node, progress),    USES(node, capacity),      USES(node, disk_space),
         USES(node, liveness),    USES(node, heartbeat),     USES(node, handshake),
-        USES(node, rejoin),      USES(node, force_recover), USES(node, user_sync),
+        USES(node, rejoin),      USES(node, force_recover), USES(node, user_replication),
         USES(node, last_backup),
     };
 }
@@ -258,7 +266,7 @@ void wiring_init(struct node *node, const struct options *options)
     topology_init(&node->topology);
     progress_init(&node->progress);
     paxos_init(&node->paxos);
-    user_sync_init(&node->user_sync);
+    user_replication_init(&node->user_replication);
 }
 
 void wiring_release(struct node *node)
@@ -271,7 +279,7 @@ void wiring_release(struct node *node)
         quorum_free(node->env.quorum);
     }
     view_cache_release(&node->view);
-    user_sync_release(&node->user_sync);
+    user_replication_release(&node->user_replication);
     paxos_release(&node->paxos);
     liveness_release(&node->liveness);
     progress_release(&node->progress);
@@ -477,7 +485,7 @@ static void client_query(void *context, const struct cluster_query *query)
         snapshots_on_request(node, query->snapshot.client, query->snapshot.request, query->waiter);
         break;
     case CLUSTER_QUERY_SHARE_USERS:
-        user_sync_share(&node->user_sync, query->catalog, query->waiter);
+        user_replication_share(&node->user_replication, query->catalog, query->waiter);
         break;
     case CLUSTER_QUERY_SUBSCRIBERS:
         subscriber_count_start(&node->subscribers, query->subscribers, query->waiter);
@@ -541,7 +549,7 @@ static const char *client_recover(void *context, bool accept, struct buf *out)
     return force_recover_run(&node_of(context)->force_recover, accept, out);
 }
 
-static const struct view *client_view(void *context)
+static const struct cluster_view *client_view(void *context)
 {
     return view_cache_get(&node_of(context)->view);
 }

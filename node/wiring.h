@@ -43,7 +43,7 @@ struct node {
 
     /* node/cluster */
     struct topology topology;
-    struct user_sync user_sync;
+    struct user_replication user_replication;
     struct last_backup last_backup;
     struct removed removed;
     struct rejoin rejoin;

@@ -117,10 +117,10 @@ uint32_t quorum_store_epoch(const struct quorum *quorum, uint16_t member)
     return store_epoch_of(&quorum->store_epochs, member);
 }
 
-enum sync_reason quorum_sync_reason(const struct quorum *quorum, uint16_t partition)
+enum transfer_reason quorum_transfer_reason(const struct quorum *quorum, uint16_t partition)
 {
     ASSERT(partition < quorum->env.options.partitions_count);
-    return vnode_sync_reason(&quorum->vnode.vnodes, partition);
+    return vnode_transfer_reason(&quorum->vnode.vnodes, partition);
 }
 
 void quorum_set_initial_replicas(struct quorum *quorum, uint16_t partition,

@@ -11,7 +11,7 @@
 
 #include "quorum/env/conditions.h"
 #include "quorum/env/io.h"
-#include "quorum/record/sync_reason.h"
+#include "quorum/record/transfer_reason.h"
 
 struct replica_sets;
 struct quorum;
@@ -21,8 +21,8 @@ struct quorum;
 void quorum_on_store_epoch(struct quorum *quorum, struct now now, uint16_t member, uint32_t epoch);
 /* Return the highest store epoch recorded for a member, initially 0. */
 uint32_t quorum_store_epoch(const struct quorum *quorum, uint16_t member);
-/* Return why the vnode of a partition has a transfer in progress, or SYNC_NONE. */
-enum sync_reason quorum_sync_reason(const struct quorum *quorum, uint16_t partition);
+/* Return why the vnode of a partition has a transfer in progress, or TRANSFER_NONE. */
+enum transfer_reason quorum_transfer_reason(const struct quorum *quorum, uint16_t partition);
 /* Before recovery, set the replicas of a partition that has not moved since bootstrap. Once other
  * partitions have moved, options.place cannot supply them. */
 void quorum_set_initial_replicas(struct quorum *quorum, uint16_t partition,

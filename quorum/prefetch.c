@@ -68,7 +68,7 @@ static void pass_entries(const struct quorum *quorum, const struct message *mess
 {
     if (is_keyed(message)) {
         cache_prefetch_entry(&quorum->vnode.store.cache, prefetch->hash);
-        mem_prefetch(prefetch->partition->clock.intervals, 64);
+        mem_prefetch(prefetch->partition->vector.intervals, 64);
         if (message->type == MESSAGE_WRITE) {
             buf_prefetch(&prefetch->partition->log.entries);
             summary_prefetch(&quorum->vnode.summary, message->key);
@@ -98,7 +98,7 @@ static void pass_request_entries(const struct quorum *quorum, const struct prefe
 {
     if (prefetch->request != NULL) {
         cache_prefetch_entry(&quorum->vnode.store.cache, prefetch->request->key_hash);
-        mem_prefetch(prefetch->partition->clock.intervals, 64);
+        mem_prefetch(prefetch->partition->vector.intervals, 64);
         if (op_is_write(prefetch->request->op.kind)) {
             buf_prefetch(&prefetch->partition->log.entries);
             summary_prefetch(&quorum->vnode.summary, prefetch->request->op.key);

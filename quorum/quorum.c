@@ -13,7 +13,7 @@
 #include "quorum/transfer/receive.h"
 #include "quorum/transfer/transfer.h"
 #include "quorum/txn/commit.h"
-#include "quorum/vnode/commit.h"
+#include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/readiness.h"
 #include "quorum/vnode/store.h"
@@ -123,7 +123,7 @@ bool quorum_idle(const struct quorum *quorum)
 const struct dotset *quorum_dotset(const struct quorum *quorum, uint16_t partition)
 {
     ASSERT(partition < quorum->env.options.partitions_count);
-    return &quorum->vnode.vnodes.partitions[partition].clock;
+    return &quorum->vnode.vnodes.partitions[partition].vector;
 }
 
 void quorum_serve(struct quorum *quorum, struct now now)
@@ -176,7 +176,7 @@ void quorum_on_scan(struct quorum *quorum, struct now now, uint64_t id, enum err
 void quorum_put_meta(struct quorum *quorum, struct bytes name, const struct bytes *value)
 {
     ASSERT(name.size > 0);
-    commit_put_meta(&quorum->vnode.commit, name, value);
+    group_commit_put_meta(&quorum->vnode.commit, name, value);
 }
 
 void quorum_query(struct quorum *quorum, struct now now, const struct cluster_query *query)
@@ -217,12 +217,12 @@ void quorum_unsubscribe(struct quorum *quorum, struct now now, struct bytes key)
 
 bool quorum_batch_is_open(const struct quorum *quorum)
 {
-    return commit_is_open(&quorum->vnode.commit);
+    return group_commit_is_open(&quorum->vnode.commit);
 }
 
 void quorum_require_sync(struct quorum *quorum)
 {
-    commit_require_sync(&quorum->vnode.commit);
+    group_commit_require_sync(&quorum->vnode.commit);
 }
 
 bool quorum_must_sync(const struct quorum *quorum, uint64_t sequence)
@@ -233,11 +233,11 @@ bool quorum_must_sync(const struct quorum *quorum, uint64_t sequence)
 uint64_t quorum_close_batch(struct quorum *quorum, struct now now)
 {
     env_set_now(&quorum->env, now);
-    uint64_t sequence = commit_close(&quorum->vnode.commit);
+    uint64_t sequence = group_commit_close(&quorum->vnode.commit);
     if (sequence != 0) {
         transfer_on_batch_closed(&quorum->transfers);
     }
-    ASSERT(!commit_is_open(&quorum->vnode.commit));
+    ASSERT(!group_commit_is_open(&quorum->vnode.commit));
     ASSERT(sequence < quorum->vnode.commit.sequence);
     return sequence;
 }
@@ -250,7 +250,7 @@ void quorum_on_durable(struct quorum *quorum, struct now now, uint64_t sequence)
         return;
     }
     env_enter(&quorum->env, now);
-    commit_on_durable(&quorum->vnode.commit, sequence);
+    group_commit_on_durable(&quorum->vnode.commit, sequence);
     transfers_on_durable(&quorum->transfers);
     env_leave(&quorum->env);
 }

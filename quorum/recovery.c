@@ -5,8 +5,8 @@
 #include "quorum/modules.h"
 #include "quorum/scrub/startup_check.h"
 #include "quorum/transfer/transfer.h"
-#include "quorum/vnode/commit.h"
 #include "quorum/vnode/gc_watermark.h"
+#include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/handoff_state.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/status.h"
@@ -73,7 +73,7 @@ enum err quorum_recover_blob(struct quorum *quorum, struct bytes name, struct by
 void quorum_recover_sequence(struct quorum *quorum, uint64_t last)
 {
     ASSERT(!quorum->vnode.commit.batch_open);
-    commit_recover_sequence(&quorum->vnode.commit, last);
+    group_commit_recover_sequence(&quorum->vnode.commit, last);
 }
 
 void quorum_recover_checksum(struct quorum *quorum, uint64_t checksum)

@@ -4,7 +4,7 @@
 #include "quorum/env/placement.h"
 #include "quorum/modules.h"
 #include "quorum/transfer/estimate.h"
-#include "quorum/vnode/commit.h"
+#include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/quarantine.h"
 #include "quorum/vnode/readiness.h"
@@ -39,9 +39,9 @@ static void add_partitions(const struct quorum *quorum, struct quorum_stats *sta
         uint16_t partition = (uint16_t)i;
         const struct vnode *vnode = &quorum->vnode.vnodes.partitions[partition];
         bool is_replica = replica_index(&quorum->env, partition, quorum->env.options.self) >= 0;
-        stats->version_vector_entries += vnode->clock.count;
+        stats->version_vector_entries += vnode->vector.count;
         stats->version_vector_entries_max =
-            MAX(stats->version_vector_entries_max, (uint64_t)vnode->clock.count);
+            MAX(stats->version_vector_entries_max, (uint64_t)vnode->vector.count);
         stats->log_entries += vnode->log.count;
         stats->log_bytes += vnode->log.entries.size;
         stats->log_truncated += vnode->log.truncated;
@@ -51,8 +51,8 @@ static void add_partitions(const struct quorum *quorum, struct quorum_stats *sta
             stats->scrub_undecided += quorum->scrub.comparisons[partition].undecided;
             stats->scrub_scans_pending += disk_scan_is_due(&quorum->disk_scan, partition);
         }
-        if (is_replica || vnode->sync != NULL) {
-            stats->syncing[vnode_sync_reason(&quorum->vnode.vnodes, partition)]++;
+        if (is_replica || vnode->transfer != NULL) {
+            stats->by_reason[vnode_transfer_reason(&quorum->vnode.vnodes, partition)]++;
         }
     }
 }
@@ -61,7 +61,7 @@ void quorum_stats(const struct quorum *quorum, struct quorum_stats *stats)
 {
     *stats = quorum->env.stats;
     stats->sync_eta_s =
-        quorum->transfers.syncing_count > 0 ? estimate_seconds(&quorum->transfers) : 0;
+        quorum->transfers.catching_up_count > 0 ? estimate_seconds(&quorum->transfers) : 0;
     average_ttl(quorum, stats->ttl_ms);
     add_partitions(quorum, stats);
 #define SAMPLE(name, value, ...) stats->name = (value);
@@ -76,7 +76,7 @@ static uint64_t writes_missing(const struct vnode *vnode, const struct replica_l
     ASSERT(replicas->self >= 0);
     for (unsigned i = 0; i < replicas->count; i++) {
         uint64_t count = vnode->report_valid[i] && (int)i != replicas->self
-                             ? dotset_missing_count(&vnode->reports[i], &vnode->clock)
+                             ? dotset_missing_count(&vnode->reports[i], &vnode->vector)
                              : 0;
         missing = MAX(missing, count);
     }
@@ -102,7 +102,7 @@ void quorum_replica_stats(struct quorum *quorum, struct replica_stats *out)
         for (unsigned i = 0; i < replicas->count; i++) {
             if (vnode->report_valid[i] && (int)i != replicas->self) {
                 out->writes_missing_at_peers +=
-                    dotset_missing_count(&vnode->clock, &vnode->reports[i]);
+                    dotset_missing_count(&vnode->vector, &vnode->reports[i]);
             }
         }
     }

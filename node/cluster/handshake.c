@@ -89,7 +89,7 @@ static void send_hello(struct handshake *handshake, struct connection *connectio
         .transactional = options_transactional_databases(&env->options),
         .store_epoch = handshake->durability->marker.epoch,
         .run_id = identity->run_id,
-        .users = handshake->user_sync->stored,
+        .users = handshake->user_replication->stored,
         .recovered = handshake->durability->store.commit,
         .durable = durability_reported_commit(handshake->durability),
     };
@@ -366,7 +366,7 @@ static void establish(struct handshake *handshake, struct connection *connection
     if (hello->configuration < handshake->topology->latest.number) {
         topology_send(handshake->topology, connection); /* WIRE_BOOTSTRAP refers to its members. */
     }
-    user_sync_on_established(handshake->user_sync, connection, hello->users);
+    user_replication_on_established(handshake->user_replication, connection, hello->users);
     heartbeat_ping(handshake->heartbeat, connection);
     link_update(links, member);
     liveness_on_established(handshake->liveness, connection);

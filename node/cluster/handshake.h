@@ -13,7 +13,7 @@
 
 #include "node/cluster/bootstrap.h"
 #include "node/cluster/liveness.h"
-#include "node/cluster/user_sync.h"
+#include "node/cluster/user_replication.h"
 
 /* What a member's last handshake revealed. */
 struct handshake_peer {
@@ -45,7 +45,7 @@ struct handshake {
     struct liveness *liveness;
     struct heartbeat *heartbeat;
     struct bootstrap *bootstrap;
-    struct user_sync *user_sync;
+    struct user_replication *user_replication;
 
     char local_ip[48]; /* The local end of the latest connection to a member; "" if unknown. */
     struct refusal_limit refusals;

@@ -183,7 +183,7 @@ static void send_state(struct liveness *liveness, struct connection *connection,
     buf_release(&body);
 }
 
-static void sync_with_random_member(struct liveness *liveness)
+static void exchange_with_random_member(struct liveness *liveness)
 {
     struct node_env *env = liveness->env;
     struct connection *chosen = NULL;
@@ -220,7 +220,7 @@ void liveness_on_tick(struct liveness *liveness)
                   NODE_ID_SIZE) == 0);
     follow_members(liveness);
     if (liveness->sync_at_ns <= env->now.ns) {
-        sync_with_random_member(liveness);
+        exchange_with_random_member(liveness);
     }
 }
 

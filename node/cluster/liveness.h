@@ -8,7 +8,7 @@
 
 #include "gossip/gossip.h"
 #include "node/identity/durability_check.h"
-#include "redis/host/view.h"
+#include "redis/host/cluster_view.h"
 
 /* The caller sets the first five fields and zeroes the rest. */
 struct liveness {

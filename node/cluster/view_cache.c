@@ -147,11 +147,11 @@ static const char *rebuilding_reason(const struct view_cache *cache)
                             durability->reason);
     }
     quorum_stats(cache->env->quorum, &stats);
-    uint64_t done =
-        stats.syncing[SYNC_TRUNCATED] + stats.syncing[SYNC_SUSPECT] + stats.syncing[SYNC_NONE];
+    uint64_t done = stats.by_reason[TRANSFER_TRUNCATED] + stats.by_reason[TRANSFER_SUSPECT] +
+                    stats.by_reason[TRANSFER_NONE];
     return arena_printf(
         arena, "rebuilding after data loss: %llu of %llu partitions caught up%s",
-        (unsigned long long)done, (unsigned long long)(done + stats.syncing[SYNC_DATA_LOSS]),
+        (unsigned long long)done, (unsigned long long)(done + stats.by_reason[TRANSFER_DATA_LOSS]),
         durability->deadlocked ? ", but too many nodes have lost data: see `ringfort help recover`"
         : durability->is_unsynced
             ? "; if several nodes have lost power, all members must be started"
@@ -228,7 +228,7 @@ static void fill_partitions(struct view_cache *cache)
 {
     struct quorum *quorum = cache->env->quorum;
     uint32_t count = cache->env->options.partitions;
-    struct view *view = &cache->view;
+    struct cluster_view *view = &cache->view;
 
     view->partitions_count = view->partitions_reachable = view->partitions_behind = view->lost = 0;
     cache->catching_up = 0;
@@ -269,7 +269,7 @@ static void rebuild(struct view_cache *cache)
 {
     const struct configuration *latest = &cache->topology->latest;
     struct node_env *env = cache->env;
-    struct view *view = &cache->view;
+    struct cluster_view *view = &cache->view;
     uint64_t partition_bytes = MAX(capacity_partition_bytes(cache->capacity), (uint64_t)1);
 
     ASSERT(latest->partitions_count == env->options.partitions);
@@ -310,7 +310,7 @@ static void rebuild(struct view_cache *cache)
  * time to connect, so that a restart in a healthy cluster waits for all partitions. */
 static bool is_caught_up(const struct view_cache *cache)
 {
-    const struct view *view = &cache->view;
+    const struct cluster_view *view = &cache->view;
     bool has_quorums = view->partitions_count == 0
                            ? view->lost == 0
                            : view->partitions_reachable == view->partitions_count;
@@ -322,7 +322,7 @@ static bool is_caught_up(const struct view_cache *cache)
 static void fill_statistics(struct view_cache *cache)
 {
     const struct link_stats *stats = &cache->links->stats;
-    struct view *view = &cache->view;
+    struct cluster_view *view = &cache->view;
 
     view->peer_messages_sent = stats->messages_sent;
     view->peer_messages_received = stats->messages_received;
@@ -335,11 +335,11 @@ static void fill_statistics(struct view_cache *cache)
     }
 }
 
-const struct view *view_cache_get(struct view_cache *cache)
+const struct cluster_view *view_cache_get(struct view_cache *cache)
 {
     const struct durability *durability = cache->durability;
     struct node_env *env = cache->env;
-    struct view *view = &cache->view;
+    struct cluster_view *view = &cache->view;
     uint8_t n, r, w;
 
     if (node_env_take(env, DIRTY_VIEW) || view->members == NULL ||
@@ -350,7 +350,7 @@ const struct view *view_cache_get(struct view_cache *cache)
     view->rebuilding = durability->rebuilding;
     view->needs_recovery =
         durability->rebuilding && (durability->no_replicas || durability->deadlocked);
-    view->users = user_sync_state(cache->user_sync);
+    view->users = user_replication_state(cache->user_replication);
     view->serving = env->state == NODE_SERVING && !view->rebuilding && !view->has_duplicate &&
                     view->users == USERS_CURRENT;
     view->ready = view->serving && cache->had_quorum;

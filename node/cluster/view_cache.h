@@ -8,7 +8,7 @@
 #include "node/cluster/force_recover.h"
 #include "node/cluster/handshake.h"
 #include "node/peer/pubsub_bus.h"
-#include "redis/host/view.h"
+#include "redis/host/cluster_view.h"
 
 /* The caller sets the pointers to modules and zeroes the rest. */
 struct view_cache {
@@ -30,11 +30,11 @@ struct view_cache {
     const struct heartbeat *heartbeat;
     const struct handshake *handshake;
     const struct rejoin *rejoin;
-    struct user_sync *user_sync;
+    struct user_replication *user_replication;
     const struct last_backup *last_backup;
     const struct force_recover *force_recover;
 
-    struct view view;
+    struct cluster_view view;
     uint64_t built_ns;
     bool had_quorum;             /* Some partition has had a live quorum since the start. */
     uint64_t had_quorum_ns;      /* When had_quorum was set. */
@@ -46,4 +46,4 @@ struct view_cache {
 /* Free the snapshot. */
 void view_cache_release(struct view_cache *cache);
 /* Return the current snapshot. The next call may overwrite it. */
-const struct view *view_cache_get(struct view_cache *cache);
+const struct cluster_view *view_cache_get(struct view_cache *cache);

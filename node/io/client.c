@@ -19,7 +19,7 @@ enum {
 };
 
 struct client {
-    struct stream stream;
+    struct tcp_stream stream;
     struct client_set *set;
     uint64_t id;
     enum listener_mode listener_mode;
@@ -41,7 +41,7 @@ struct client {
     bool has_eof;             /* EOF follows the backlog. */
 };
 
-static struct client *client_of(struct stream *stream)
+static struct client *client_of(struct tcp_stream *stream)
 {
     return CONTAINER_OF(stream, struct client, stream);
 }
@@ -66,7 +66,7 @@ static void client_abort(struct client *client, const char *why)
     log_line(set->log, LOG_WARNING, "client %s closed: %s", client->address, why);
     (void)map_remove(&set->clients, id);
     backlog_unwatch(client);
-    stream_close(&client->stream);
+    tcp_stream_close(&client->stream);
     loop_defer_event(set->loop, EVENT_CLIENT_CLOSED, 1)->event.client_closed.id = id;
 }
 
@@ -92,7 +92,7 @@ static void update_reading(struct client *client)
         uv_timer_start(&client->set->backlog_timer, backlog_on_timer, 0, 0);
         accepts = false;
     }
-    stream_read(&client->stream, accepts || (client->is_stuck && backlog_has_space(client)));
+    tcp_stream_read(&client->stream, accepts || (client->is_stuck && backlog_has_space(client)));
 }
 
 static void backlog_free(struct client *client)
@@ -148,7 +148,7 @@ static bool backlog_timed_out(struct client *client, size_t pending)
 
 static void backlog_check(struct client *client)
 {
-    size_t pending = stream_pending(&client->stream);
+    size_t pending = tcp_stream_pending(&client->stream);
 
     if (!client->is_overflowing) {
         if (client->backlog.size == 0 && !client->has_eof) {
@@ -176,10 +176,11 @@ static void backlog_check(struct client *client)
     client->last_backlog = client->backlog.size;
     update_reading(client);
     if (has_changed && pending > 0) {
-        struct event event = {.type = EVENT_CLIENT_BLOCKED,
-                              .client_blocked = {.id = client->id,
-                                                 .unsent_bytes = stream_memory(&client->stream) +
-                                                                 client->backlog.size}};
+        struct event event = {
+            .type = EVENT_CLIENT_BLOCKED,
+            .client_blocked = {.id = client->id,
+                               .unsent_bytes =
+                                   tcp_stream_memory(&client->stream) + client->backlog.size}};
         loop_event(client->set->loop, &event);
     }
 }
@@ -262,7 +263,7 @@ static bool backlog_append_eof(struct client *client)
  * first part is acknowledged (Nagle's algorithm), and Linux delays that ACK by 40 ms. To save
  * system calls, skip reads that end in a newline, as complete requests do, and reads that fill the
  * buffer, where more data is already waiting. */
-static void ack_partial_request(const struct stream *stream, struct bytes bytes)
+static void ack_partial_request(const struct tcp_stream *stream, struct bytes bytes)
 {
     uv_os_fd_t fd;
     const int on = 1;
@@ -274,7 +275,7 @@ static void ack_partial_request(const struct stream *stream, struct bytes bytes)
     }
 }
 
-static void on_broken(struct stream *stream, const char *reason)
+static void on_broken(struct tcp_stream *stream, const char *reason)
 {
     struct client *client = client_of(stream);
     log_line(client->set->log, LOG_DEBUG, "client %s: %s", client->address, reason);
@@ -282,19 +283,19 @@ static void on_broken(struct stream *stream, const char *reason)
     backlog_unwatch(client);
     struct event event = {.type = EVENT_CLIENT_CLOSED, .client_closed = {.id = client->id}};
     loop_event(stream->loop, &event);
-    stream_close(stream);
+    tcp_stream_close(stream);
 }
 
 /* Return whether the client has closed its side. If it did so while this process was paused, it may
  * have retried on another node, and its old requests could overwrite newer writes. */
-static bool has_hung_up(const struct stream *stream)
+static bool has_hung_up(const struct tcp_stream *stream)
 {
     struct pollfd it = {.events = POLLRDHUP};
 
     return uv_fileno((const uv_handle_t *)&stream->tcp, &it.fd) == 0 && poll(&it, 1, 0) > 0;
 }
 
-static void on_bytes(struct stream *stream, struct bytes bytes)
+static void on_bytes(struct tcp_stream *stream, struct bytes bytes)
 {
     struct client *client = client_of(stream);
     if (loop_was_paused(stream->loop) && has_hung_up(stream)) {
@@ -310,7 +311,7 @@ static void on_bytes(struct stream *stream, struct bytes bytes)
     loop_event(stream->loop, &event);
 }
 
-static void on_eof(struct stream *stream)
+static void on_eof(struct tcp_stream *stream)
 {
     struct client *client = client_of(stream);
     if (backlog_append_eof(client)) {
@@ -320,10 +321,10 @@ static void on_eof(struct stream *stream)
     loop_event(stream->loop, &event);
 }
 
-static void on_drained(struct stream *stream)
+static void on_drained(struct tcp_stream *stream)
 {
     struct client *client = client_of(stream);
-    if (client->is_overflowing && stream_pending(stream) < pause_bytes(client->set) / 2) {
+    if (client->is_overflowing && tcp_stream_pending(stream) < pause_bytes(client->set) / 2) {
         client->is_overflowing = client->is_stuck = false;
         update_reading(client);
         struct event event = {.type = EVENT_CLIENT_BLOCKED, .client_blocked = {.id = client->id}};
@@ -353,15 +354,15 @@ static void close_lingering(struct client_set *set)
     for (int pass = 0; pass < 2 && files_used(set) >= set->open_max; pass++) {
         LIST_FOR_SAFE (item, after, &set->closing) {
             struct client *client = CONTAINER_OF(item, struct client, closing_link);
-            if (pass == 1 || stream_pending(&client->stream) == 0) {
+            if (pass == 1 || tcp_stream_pending(&client->stream) == 0) {
                 closing_remove(client);
-                stream_close(&client->stream);
+                tcp_stream_close(&client->stream);
             }
         }
     }
 }
 
-static void on_released(struct stream *stream)
+static void on_released(struct tcp_stream *stream)
 {
     struct client *client = client_of(stream);
     ASSERT(client->set->open_count > 0);
@@ -371,11 +372,11 @@ static void on_released(struct stream *stream)
     mem_free(client);
 }
 
-static const struct stream_callbacks STREAM_CALLBACKS = {on_bytes, on_broken, on_eof, on_drained,
-                                                         on_released};
+static const struct tcp_stream_callbacks STREAM_CALLBACKS = {on_bytes, on_broken, on_eof,
+                                                             on_drained, on_released};
 
 /* Pass a connection to the core. */
-static void client_open(struct stream *stream)
+static void client_open(struct tcp_stream *stream)
 {
     struct client *client = client_of(stream);
     struct client_set *set = client->set;
@@ -404,13 +405,13 @@ static void on_accept(uv_stream_t *handle, int status)
     client->listener_mode = listener_mode;
     backlog_init(client);
     list_init(&client->closing_link);
-    stream_init(&client->stream, set->loop, &STREAM_CALLBACKS,
-                set->options->client_output_max_bytes);
+    tcp_stream_init(&client->stream, set->loop, &STREAM_CALLBACKS,
+                    set->options->client_output_max_bytes);
     set->open_count++;
     int result = uv_accept(handle, (uv_stream_t *)&client->stream.tcp);
     if (result != 0) {
         log_line(set->log, LOG_ERROR, "a client could not be accepted: %s", uv_strerror(result));
-        stream_close(&client->stream);
+        tcp_stream_close(&client->stream);
         return;
     }
     socket_remote_address(&client->stream, client->address);
@@ -420,7 +421,7 @@ static void on_accept(uv_stream_t *handle, int status)
         tls_queue_add(&set->handshakes, &client->stream, set->certificate->context,
                       (unsigned)MIN(HANDSHAKES_MIN + spare, (size_t)HANDSHAKES_MAX));
     } else {
-        stream_start(&client->stream);
+        tcp_stream_start(&client->stream);
         client_open(&client->stream);
     }
     close_lingering(set);
@@ -474,7 +475,7 @@ enum err client_set_listen(struct client_set *set, const struct certificate *cer
 static bool subscriber_is_slow(struct client *client, size_t size)
 {
     const struct options *options = client->set->options;
-    size_t pending = stream_pending(&client->stream);
+    size_t pending = tcp_stream_pending(&client->stream);
     uint64_t now_ns = client->set->loop->now_ns;
 
     if (pending <= options->pubsub_output_soft_bytes) {
@@ -490,9 +491,9 @@ static bool subscriber_is_slow(struct client *client, size_t size)
 static void client_send(struct client *client, const struct effect_client_send *effect)
 {
     struct client_set *set = client->set;
-    struct stream *stream = &client->stream;
+    struct tcp_stream *stream = &client->stream;
 
-    size_t pending = stream_pending(stream);
+    size_t pending = tcp_stream_pending(stream);
     uint64_t message_bytes = effect->message_size;
     if (message_bytes > 0 && subscriber_is_slow(client, message_bytes)) {
         client_abort(client, "the subscriber reads its messages too slowly "
@@ -503,14 +504,15 @@ static void client_send(struct client *client, const struct effect_client_send *
     if (message_bytes > 0) { /* Messages do not count against client-output-max-bytes. */
         client->message_bytes = MAX(client->message_bytes, pending + message_bytes);
     }
-    stream_limit(stream, set->options->client_output_max_bytes + client->message_bytes);
-    enum err err = effect->share != NULL ? stream_send_shared(stream, effect->share, effect->bytes)
-                                         : stream_send(stream, effect->bytes);
+    tcp_stream_limit(stream, set->options->client_output_max_bytes + client->message_bytes);
+    enum err err = effect->share != NULL
+                       ? tcp_stream_send_shared(stream, effect->share, effect->bytes)
+                       : tcp_stream_send(stream, effect->bytes);
     if (err != OK) {
         client_abort(client, "more than client-output-max-bytes of unread replies");
         return;
     }
-    bool overflows = !client->is_overflowing && stream_pending(stream) > pause_bytes(set);
+    bool overflows = !client->is_overflowing && tcp_stream_pending(stream) > pause_bytes(set);
     if (overflows) {
         client->is_overflowing = true;
         backlog_watch(client);
@@ -520,7 +522,7 @@ static void client_send(struct client *client, const struct effect_client_send *
     if (overflows || (client->is_overflowing && effect->bytes.size > pause_bytes(set))) {
         struct deferred_event *later = loop_defer_event(set->loop, EVENT_CLIENT_BLOCKED, 1);
         later->event.client_blocked.id = client->id;
-        later->event.client_blocked.unsent_bytes = stream_memory(stream);
+        later->event.client_blocked.unsent_bytes = tcp_stream_memory(stream);
     }
 }
 
@@ -543,7 +545,7 @@ void client_set_execute(struct client_set *set, const struct effect *effect)
         ASSERT(effect->type == EFFECT_CLIENT_CLOSE);
         (void)map_remove(&set->clients, id);
         backlog_unwatch(client);
-        stream_end(&client->stream);
+        tcp_stream_end(&client->stream);
         list_push_back(&set->closing, &client->closing_link);
         set->closing_count++;
     }
@@ -567,7 +569,7 @@ void client_set_close(struct client_set *set)
     uv_close((uv_handle_t *)&set->backlog_timer, NULL);
     MAP_FOR (i, &set->clients) {
         struct client *client = set->clients.slots[i].value;
-        stream_close(&client->stream);
+        tcp_stream_close(&client->stream);
     }
 }
 

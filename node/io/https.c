@@ -10,7 +10,7 @@ enum { HANDSHAKE_TIMEOUT_MS = 10000 };
 struct tunnel;
 
 struct side {
-    struct stream stream;
+    struct tcp_stream stream;
     struct tunnel *tunnel;
     struct side *other;
 };
@@ -22,7 +22,7 @@ struct tunnel {
     unsigned open_sides;
 };
 
-static struct side *side_of(struct stream *stream)
+static struct side *side_of(struct tcp_stream *stream)
 {
     return CONTAINER_OF(stream, struct side, stream);
 }
@@ -36,17 +36,17 @@ static void tunnel_unlink(struct tunnel *tunnel)
 static void tunnel_close(struct tunnel *tunnel)
 {
     tunnel_unlink(tunnel);
-    stream_close(&tunnel->client.stream);
-    stream_close(&tunnel->server.stream);
+    tcp_stream_close(&tunnel->client.stream);
+    tcp_stream_close(&tunnel->server.stream);
 }
 
-static void on_bytes(struct stream *stream, struct bytes bytes)
+static void on_bytes(struct tcp_stream *stream, struct bytes bytes)
 {
     struct side *side = side_of(stream);
     struct tunnel *tunnel = side->tunnel;
 
-    stream_read(stream, false); /* Until the other side has written these bytes. */
-    if (stream_send(&side->other->stream, bytes) != OK) {
+    tcp_stream_read(stream, false); /* Until the other side has written these bytes. */
+    if (tcp_stream_send(&side->other->stream, bytes) != OK) {
         tunnel_close(tunnel);
         return;
     }
@@ -54,33 +54,33 @@ static void on_bytes(struct stream *stream, struct bytes bytes)
     list_push_back(&tunnel->https->tunnels, &tunnel->link);
 }
 
-static void on_drained(struct stream *stream)
+static void on_drained(struct tcp_stream *stream)
 {
-    if (stream_pending(stream) == 0) {
-        stream_read(&side_of(stream)->other->stream, true);
+    if (tcp_stream_pending(stream) == 0) {
+        tcp_stream_read(&side_of(stream)->other->stream, true);
     }
 }
 
-static void on_eof(struct stream *stream)
+static void on_eof(struct tcp_stream *stream)
 {
     struct tunnel *tunnel = side_of(stream)->tunnel;
     uv_os_fd_t fd;
 
     if (stream == &tunnel->server.stream) {
-        stream_close(stream);
-        stream_end(&tunnel->client.stream);
+        tcp_stream_close(stream);
+        tcp_stream_end(&tunnel->client.stream);
     } else if (uv_fileno((const uv_handle_t *)&tunnel->server.stream.tcp, &fd) == 0) {
         (void)shutdown(fd, SHUT_WR); /* The response to the last request may still follow. */
     }
 }
 
-static void on_broken(struct stream *stream, const char *reason)
+static void on_broken(struct tcp_stream *stream, const char *reason)
 {
     MAYBE(reason != NULL);
     tunnel_close(side_of(stream)->tunnel);
 }
 
-static void on_released(struct stream *stream)
+static void on_released(struct tcp_stream *stream)
 {
     struct tunnel *tunnel = side_of(stream)->tunnel;
 
@@ -92,16 +92,16 @@ static void on_released(struct stream *stream)
 
 static void side_init(struct side *side, struct tunnel *tunnel, struct side *other)
 {
-    static const struct stream_callbacks CALLBACKS = {on_bytes, on_broken, on_eof, on_drained,
-                                                      on_released};
+    static const struct tcp_stream_callbacks CALLBACKS = {on_bytes, on_broken, on_eof, on_drained,
+                                                          on_released};
 
-    stream_init(&side->stream, tunnel->https->loop, &CALLBACKS, 2 * LOOP_READ_SIZE);
+    tcp_stream_init(&side->stream, tunnel->https->loop, &CALLBACKS, 2 * LOOP_READ_SIZE);
     side->tunnel = tunnel;
     side->other = other;
     tunnel->open_sides++;
 }
 
-static void on_established(struct stream *stream)
+static void on_established(struct tcp_stream *stream)
 {
     struct tunnel *tunnel = side_of(stream)->tunnel;
     struct https *https = tunnel->https;
@@ -113,13 +113,13 @@ static void on_established(struct stream *stream)
     }
     if (uv_tcp_getpeername(&stream->tcp, (struct sockaddr *)&address, &size) != 0 ||
         socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0, pair) != 0) {
-        stream_close(stream);
+        tcp_stream_close(stream);
         return;
     }
     side_init(&tunnel->server, tunnel, &tunnel->client);
     int result = uv_tcp_open(&tunnel->server.stream.tcp, pair[0]);
     ASSERT(result == 0);
-    stream_read(&tunnel->server.stream, true);
+    tcp_stream_read(&tunnel->server.stream, true);
     list_push_back(&https->tunnels, &tunnel->link);
     https->tunnels_count++;
     https->options.serve(https->options.context, pair[1], &address);
@@ -133,12 +133,12 @@ static void on_accept(uv_stream_t *listener, int status)
         return; /* The client retries. */
     }
     struct tunnel *tunnel = mem_alloc_zero(1, sizeof(*tunnel));
-    struct stream *stream = &tunnel->client.stream;
+    struct tcp_stream *stream = &tunnel->client.stream;
     tunnel->https = https;
     list_init(&tunnel->link);
     side_init(&tunnel->client, tunnel, &tunnel->server);
     if (uv_accept(listener, (uv_stream_t *)&stream->tcp) != 0) {
-        stream_close(stream);
+        tcp_stream_close(stream);
         return;
     }
     tls_queue_add(&https->handshakes, stream, https->options.certificate->context,

@@ -1,6 +1,6 @@
 #include "node/io/loop.h"
 
-#include "node/io/stream.h"
+#include "node/io/tcp_stream.h"
 
 #include <string.h>
 #include <time.h>
@@ -82,7 +82,7 @@ void loop_init(struct loop *loop, struct loop_callbacks callbacks)
 void loop_release(struct loop *loop)
 {
     while (!list_empty(&loop->closing)) {
-        stream_close(CONTAINER_OF(loop->closing.next, struct stream, closing_link));
+        tcp_stream_close(CONTAINER_OF(loop->closing.next, struct tcp_stream, closing_link));
     }
     uv_close((uv_handle_t *)&loop->prepare, NULL);
     uv_close((uv_handle_t *)&loop->again, NULL);
@@ -221,16 +221,16 @@ void loop_flush(struct loop *loop)
     /* Flush small outputs first. A large write takes as long as several small ones, and its
      * receiver may preempt this process. */
     LIST_FOR_SAFE (link, after, &loop->unflushed) {
-        struct stream *stream = CONTAINER_OF(link, struct stream, flush_link);
+        struct tcp_stream *stream = CONTAINER_OF(link, struct tcp_stream, flush_link);
         if (stream->out.size + stream->parts_size <= LOOP_SMALL_WRITE) {
             list_remove(link);
-            stream_flush(stream);
+            tcp_stream_flush(stream);
         }
     }
     while (!list_empty(&loop->unflushed)) {
         struct list *first = loop->unflushed.next;
         list_remove(first);
-        stream_flush(CONTAINER_OF(first, struct stream, flush_link));
+        tcp_stream_flush(CONTAINER_OF(first, struct tcp_stream, flush_link));
     }
     loop->is_flushing = false;
 }

@@ -42,7 +42,7 @@ struct loop {
     uint64_t deadline_ms; /* Expiry of `deadline` in uv_now() time, or UINT64_MAX. */
     uint64_t resumed_ms;  /* End of the last pause of this process, or 0. */
     uv_timer_t closing_timer;
-    struct list closing;   /* Streams after stream_end(), earliest deadline first. */
+    struct list closing;   /* Streams after tcp_stream_end(), earliest deadline first. */
     struct list unflushed; /* Streams with output since the last flush. */
     struct deferred_event *deferred;
     size_t deferred_count, deferred_capacity, deferred_next;

@@ -19,7 +19,7 @@ enum { CLOSING_MAX = 16 };
 enum { HANDSHAKE_TIMEOUT_MS = 2000 };
 
 struct peer {
-    struct stream stream;
+    struct tcp_stream stream;
     struct peer_set *set;
     uint64_t id;
     bool is_blocked, is_closing, has_input;
@@ -46,12 +46,12 @@ struct dial {
     bool is_done;
 };
 
-static struct peer *peer_of(struct stream *stream)
+static struct peer *peer_of(struct tcp_stream *stream)
 {
     return CONTAINER_OF(stream, struct peer, stream);
 }
 
-static void on_bytes(struct stream *stream, struct bytes bytes)
+static void on_bytes(struct tcp_stream *stream, struct bytes bytes)
 {
     struct peer *peer = peer_of(stream);
     struct event event = {.type = EVENT_PEER_BYTES, .peer_bytes = {.id = peer->id, .bytes = bytes}};
@@ -65,7 +65,7 @@ static void on_bytes(struct stream *stream, struct bytes bytes)
     loop_event(stream->loop, &event);
 }
 
-static void on_broken(struct stream *stream, const char *reason)
+static void on_broken(struct tcp_stream *stream, const char *reason)
 {
     struct peer *peer = peer_of(stream);
     struct peer_set *set = peer->set;
@@ -83,13 +83,14 @@ static void on_broken(struct stream *stream, const char *reason)
     (void)map_remove(&peer->set->peers, peer->id);
     struct event event = {.type = EVENT_PEER_CLOSED, .peer_closed = {.id = peer->id}};
     loop_event(stream->loop, &event);
-    stream_close(stream);
+    tcp_stream_close(stream);
 }
 
-static void on_drained(struct stream *stream)
+static void on_drained(struct tcp_stream *stream)
 {
     struct peer *peer = peer_of(stream);
-    if (peer->is_blocked && stream_pending(stream) < peer->set->options->peer_queue_max_bytes / 2) {
+    if (peer->is_blocked &&
+        tcp_stream_pending(stream) < peer->set->options->peer_queue_max_bytes / 2) {
         peer->is_blocked = false;
         struct event event = {.type = EVENT_PEER_BLOCKED,
                               .peer_blocked = {.id = peer->id, .blocked = false}};
@@ -106,7 +107,7 @@ static void closing_remove(struct peer *peer)
     }
 }
 
-static void on_released(struct stream *stream)
+static void on_released(struct tcp_stream *stream)
 {
     struct peer *peer = peer_of(stream);
     closing_remove(peer);
@@ -115,16 +116,16 @@ static void on_released(struct stream *stream)
     mem_free(peer);
 }
 
-static const struct stream_callbacks STREAM_CALLBACKS = {on_bytes, on_broken, NULL, on_drained,
-                                                         on_released};
+static const struct tcp_stream_callbacks STREAM_CALLBACKS = {on_bytes, on_broken, NULL, on_drained,
+                                                             on_released};
 
 static struct peer *peer_new(struct peer_set *set)
 {
     struct peer *peer = mem_alloc_zero(1, sizeof(*peer));
     peer->set = set;
     peer->id = set->id_next++;
-    stream_init(&peer->stream, set->loop, &STREAM_CALLBACKS,
-                2 * set->options->peer_queue_max_bytes);
+    tcp_stream_init(&peer->stream, set->loop, &STREAM_CALLBACKS,
+                    2 * set->options->peer_queue_max_bytes);
     set->open_count++;
     return peer;
 }
@@ -155,7 +156,7 @@ static void peer_opened(struct peer *peer, uint16_t member)
     loop_event(peer->set->loop, &event);
 }
 
-static void on_handshake_done(struct stream *stream)
+static void on_handshake_done(struct tcp_stream *stream)
 {
     peer_opened(peer_of(stream), MEMBER_NONE);
 }
@@ -170,14 +171,14 @@ static void on_accept(uv_stream_t *handle, int status)
     while (set->closing_count > CLOSING_MAX) { /* A refused peer need not close its side. */
         struct peer *oldest = CONTAINER_OF(set->closing.next, struct peer, closing_link);
         closing_remove(oldest);
-        stream_close(&oldest->stream);
+        tcp_stream_close(&oldest->stream);
     }
     struct peer *peer = peer_new(set);
     int result = uv_accept(handle, (uv_stream_t *)&peer->stream.tcp);
     if (result != 0 || set->peers.count + set->closing_count >= set->open_max) {
         log_line(set->log, LOG_ERROR, "a peer connection was rejected: %s",
                  result != 0 ? uv_strerror(result) : "too many peer connections");
-        stream_close(&peer->stream);
+        tcp_stream_close(&peer->stream);
         return;
     }
     char address[64];
@@ -186,11 +187,11 @@ static void on_accept(uv_stream_t *handle, int status)
     if (set->tls != NULL) {
         tls_queue_add(&set->handshakes, &peer->stream, set->tls, PEER_UNAUTHENTICATED_MAX);
     } else {
-        stream_start(&peer->stream);
+        tcp_stream_start(&peer->stream);
         peer_opened(peer, MEMBER_NONE);
     }
     /* libuv accepts the whole backlog before it reads: a member must not wait for that. */
-    stream_read_now(&peer->stream);
+    tcp_stream_read_now(&peer->stream);
 }
 
 /* --- Dialing ---------------------------------------------------------------------------------- */
@@ -211,7 +212,7 @@ static void on_deadline_closed(uv_handle_t *handle)
 static void dial_drop_stream(struct dial *dial)
 {
     if (dial->peer != NULL) {
-        stream_close(&dial->peer->stream);
+        tcp_stream_close(&dial->peer->stream);
         dial->peer = NULL;
     }
 }
@@ -226,9 +227,9 @@ static void dial_end(struct dial *dial, const char *failure)
     if (failure == NULL) {
         struct ssl_ctx_st *tls = dial->set->tls;
         if (tls != NULL) { /* The core's handshake timeout also covers the TLS handshake. */
-            stream_start_tls(&dial->peer->stream, tls_session_connect(tls, NULL), NULL);
+            tcp_stream_start_tls(&dial->peer->stream, tls_session_connect(tls, NULL), NULL);
         } else {
-            stream_start(&dial->peer->stream);
+            tcp_stream_start(&dial->peer->stream);
         }
         peer_opened(dial->peer, dial->member);
         return;
@@ -369,16 +370,17 @@ void peer_set_send(struct peer_set *set, uint64_t id, struct bytes bytes)
     if (peer == NULL) {
         return;
     }
-    if (stream_send(&peer->stream, bytes) != OK) {
+    if (tcp_stream_send(&peer->stream, bytes) != OK) {
         log_line(set->log, LOG_WARNING,
                  "peer connection %s closed: more than twice peer-queue-max-bytes unsent",
                  peer->address);
         (void)map_remove(&set->peers, id);
-        stream_close(&peer->stream);
+        tcp_stream_close(&peer->stream);
         loop_defer_event(set->loop, EVENT_PEER_CLOSED, 1)->event.peer_closed.id = id;
         return;
     }
-    if (!peer->is_blocked && stream_pending(&peer->stream) > set->options->peer_queue_max_bytes) {
+    if (!peer->is_blocked &&
+        tcp_stream_pending(&peer->stream) > set->options->peer_queue_max_bytes) {
         peer->is_blocked = true;
         struct deferred_event *deferred = loop_defer_event(set->loop, EVENT_PEER_BLOCKED, 1);
         deferred->event.peer_blocked.id = id;
@@ -397,7 +399,7 @@ void peer_set_read_now(struct peer_set *set)
     for (size_t i = 0; i < count; i++) { /* The input of one peer may close another. */
         struct peer *peer = map_get(&set->peers, ids[i]);
         if (peer != NULL) {
-            stream_read_now(&peer->stream);
+            tcp_stream_read_now(&peer->stream);
         }
     }
     mem_free(ids);
@@ -410,7 +412,7 @@ void peer_set_end(struct peer_set *set, uint64_t id)
         peer->is_closing = true;
         list_push_back(&set->closing, &peer->closing_link);
         set->closing_count++;
-        stream_end(&peer->stream);
+        tcp_stream_end(&peer->stream);
     }
 }
 
@@ -418,7 +420,7 @@ void peer_set_drop(struct peer_set *set, uint64_t id)
 {
     struct peer *peer = map_remove(&set->peers, id);
     if (peer != NULL) {
-        stream_close(&peer->stream);
+        tcp_stream_close(&peer->stream);
     }
 }
 
@@ -437,7 +439,7 @@ void peer_set_close(struct peer_set *set)
     set->tls = NULL;
     MAP_FOR (i, &set->peers) {
         struct peer *peer = set->peers.slots[i].value;
-        stream_close(&peer->stream);
+        tcp_stream_close(&peer->stream);
     }
 }
 

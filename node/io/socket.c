@@ -100,7 +100,7 @@ void socket_address_text(const struct sockaddr *address, char text[64])
              ntohs(v6->sin6_port));
 }
 
-void socket_remote_address(const struct stream *stream, char text[64])
+void socket_remote_address(const struct tcp_stream *stream, char text[64])
 {
     struct sockaddr_storage address;
     int size = sizeof(address);
@@ -111,7 +111,7 @@ void socket_remote_address(const struct stream *stream, char text[64])
     }
 }
 
-void socket_local_address(const struct stream *stream, char text[64])
+void socket_local_address(const struct tcp_stream *stream, char text[64])
 {
     struct sockaddr_storage address;
     int size = sizeof(address);

@@ -4,7 +4,7 @@
  * startup. */
 #pragma once
 
-#include "node/io/stream.h"
+#include "node/io/tcp_stream.h"
 
 /* Resolve `address` to the first result that belongs to this host. Return 0 or a libuv error. */
 int socket_resolve_local(struct loop *loop, const char *address, struct sockaddr_storage *out);
@@ -16,6 +16,6 @@ int socket_listen(struct loop *loop, uv_tcp_t *listener, const char *address,
 /* Write an IP address and its port. An IPv4-mapped address is shown as IPv4. */
 void socket_address_text(const struct sockaddr *address, char text[64]);
 /* Write the remote address, such as "127.0.0.1:51234" or "[::1]:51234", or "unknown". */
-void socket_remote_address(const struct stream *stream, char text[64]);
+void socket_remote_address(const struct tcp_stream *stream, char text[64]);
 /* Write the local address in the format of socket_remote_address(). */
-void socket_local_address(const struct stream *stream, char text[64]);
+void socket_local_address(const struct tcp_stream *stream, char text[64]);

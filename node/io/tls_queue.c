@@ -6,9 +6,9 @@
 #include <string.h>
 
 struct entry {
-    struct stream_handshake handshake;
+    struct tcp_stream_handshake handshake;
     struct tls_queue *queue;
-    struct stream *stream;
+    struct tcp_stream *stream;
     struct list link;
     uint64_t deadline_ms; /* In uv_now() time. */
     unsigned host_bucket;
@@ -32,15 +32,15 @@ static void entry_fail(struct entry *entry, const char *reason)
         log_limited(queue->log, &queue->failures, "refused %s %s in the TLS handshake: %s",
                     queue->options.kind, entry->address, reason);
     }
-    stream_close(entry->stream);
+    tcp_stream_close(entry->stream);
     entry_free(entry);
 }
 
-static void on_done(struct stream_handshake *handshake, const char *failure)
+static void on_done(struct tcp_stream_handshake *handshake, const char *failure)
 {
     struct entry *entry = CONTAINER_OF(handshake, struct entry, handshake);
     struct tls_queue *queue = entry->queue;
-    struct stream *stream = entry->stream;
+    struct tcp_stream *stream = entry->stream;
 
     if (failure != NULL) {
         entry_fail(entry, failure);
@@ -85,14 +85,14 @@ static struct entry *choose_victim(const struct tls_queue *queue)
     return victim;
 }
 
-void tls_queue_add(struct tls_queue *queue, struct stream *stream, struct ssl_ctx_st *context,
+void tls_queue_add(struct tls_queue *queue, struct tcp_stream *stream, struct ssl_ctx_st *context,
                    unsigned count_max)
 {
     while (queue->count >= count_max) {
         entry_fail(choose_victim(queue), "too many handshakes are in progress");
     }
     struct entry *entry = mem_alloc_zero(1, sizeof(*entry));
-    entry->handshake = (struct stream_handshake){on_done, queue->options.is_urgent};
+    entry->handshake = (struct tcp_stream_handshake){on_done, queue->options.is_urgent};
     entry->queue = queue;
     entry->stream = stream;
     entry->deadline_ms = uv_now(queue->timer.loop) + queue->options.timeout_ms;
@@ -106,7 +106,7 @@ void tls_queue_add(struct tls_queue *queue, struct stream *stream, struct ssl_ct
     if (queue->count++ == 0) {
         uv_timer_start(&queue->timer, on_timer, queue->options.timeout_ms, 0);
     }
-    stream_start_tls(stream, tls_session_accept(context), &entry->handshake);
+    tcp_stream_start_tls(stream, tls_session_accept(context), &entry->handshake);
 }
 
 void tls_queue_init(struct tls_queue *queue, struct loop *loop, struct log *log,
@@ -122,7 +122,7 @@ void tls_queue_clear(struct tls_queue *queue)
 {
     LIST_FOR_SAFE (item, after, &queue->handshakes) {
         struct entry *entry = CONTAINER_OF(item, struct entry, link);
-        stream_close(entry->stream);
+        tcp_stream_close(entry->stream);
         entry_free(entry);
     }
 }

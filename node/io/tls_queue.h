@@ -7,16 +7,16 @@
 #pragma once
 
 #include "node/io/log.h"
-#include "node/io/stream.h"
+#include "node/io/tcp_stream.h"
 
 enum { TLS_QUEUE_HOST_BUCKETS = 256 };
 
 struct tls_queue_options {
     const char *kind; /* What connects, for the log: "client" or "peer". */
     uint64_t timeout_ms;
-    bool is_urgent; /* See struct stream_handshake. */
+    bool is_urgent; /* See struct tcp_stream_handshake. */
     /* A handshake has succeeded. The stream is reading, and its first input follows. */
-    void (*on_established)(struct stream *stream);
+    void (*on_established)(struct tcp_stream *stream);
 };
 
 struct tls_queue {
@@ -32,9 +32,9 @@ struct tls_queue {
 /* Initialise an empty queue. `loop` and `log` are borrowed. */
 void tls_queue_init(struct tls_queue *queue, struct loop *loop, struct log *log,
                     struct tls_queue_options options);
-/* Start the server side of a handshake on an accepted stream, in place of stream_start(). Other
+/* Start the server side of a handshake on an accepted stream, in place of tcp_stream_start(). Other
  * handshakes are ended so that at most `count_max` (> 0) remain. */
-void tls_queue_add(struct tls_queue *queue, struct stream *stream, struct ssl_ctx_st *context,
+void tls_queue_add(struct tls_queue *queue, struct tcp_stream *stream, struct ssl_ctx_st *context,
                    unsigned count_max);
 /* Close all streams that are in the queue. */
 void tls_queue_clear(struct tls_queue *queue);

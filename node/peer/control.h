@@ -7,7 +7,7 @@
 #include "base/schema.h"
 #include "node/env/env.h"
 #include "node/env/member_table.h"
-#include "redis/host/view.h"
+#include "redis/host/cluster_view.h"
 #include "ring/paxos.h"
 
 enum { HELLO_NONCE_SIZE = 16 };

@@ -200,7 +200,7 @@ CONTROL(131, SUBSCRIBERS_RESPONSE, subscribers_response, peer_query_on_response,
     FIELD_NUMBERS(1, uint32_t, counts) /* One for each name. */)
 
 /* The state of the catalog of users. */
-CONTROL(132, USERS, users, user_sync_on_frame, &node->user_sync, true,
+CONTROL(132, USERS, users, user_replication_on_frame, &node->user_replication, true,
     FIELD_NUMBER(1, uint64_t, stored) /* The version that the sender has stored. */
     FIELD_BYTES(2, catalog)           /* The sender's newest one, or empty. */)
 

@@ -10,7 +10,7 @@
 #pragma once
 
 #include "node/peer/link.h"
-#include "redis/host/view.h"
+#include "redis/host/cluster_view.h"
 
 struct pubsub_bus_events {
     void *context;

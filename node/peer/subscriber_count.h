@@ -6,7 +6,7 @@
 #pragma once
 
 #include "node/peer/peer_query.h"
-#include "redis/host/view.h"
+#include "redis/host/cluster_view.h"
 
 struct subscriber_count_events {
     void *context;

@@ -75,7 +75,7 @@ void wire_put_message(struct buf *out, const struct message *message)
 {
     const struct frame frame = {
         .type = (uint8_t)message->type,
-        .flags = message->question,
+        .flags = message->read_number,
         .request = message->request,
         .partition = message->partition,
         .epoch = message->epoch,
@@ -98,7 +98,7 @@ enum err wire_get_message(const struct frame *frame, struct arena *arena, struct
     message->request = frame->request;
     message->epoch = frame->epoch;
     message->hlc = frame->hlc;
-    message->question = frame->flags;
+    message->read_number = frame->flags;
     return message_decode(frame->body, arena, message) ? OK : ERR_MALFORMED;
 }
 

@@ -18,7 +18,7 @@
 #include "quorum/gc/sweep.h"
 #include "quorum/gc/tombstone_gc.h"
 #include "quorum/transfer/transfer.h"
-#include "quorum/vnode/commit.h"
+#include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/handoff_state.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/layer.h"
@@ -31,7 +31,7 @@
 #include <string.h>
 
 enum {
-    CLOCKS_PER_MESSAGE = 256,
+    VECTORS_PER_MESSAGE = 256,
     /* At up to 30 bytes each, these fill half of the smallest frame. */
     CLOCK_ENTRIES_PER_MESSAGE = 16384,
     DIGEST_ROUNDS = 16, /* Each member is sent the digests once in this many rounds. */
@@ -111,9 +111,9 @@ void anti_entropy_release(struct anti_entropy *anti_entropy)
 }
 
 /* Return the digest of a report: the dot set, the epoch, and whether the vnode is catching up. */
-static uint64_t digest_of(const struct dotset *clock, uint64_t epoch, bool syncing, bool behind)
+static uint64_t digest_of(const struct dotset *vector, uint64_t epoch, bool excluded, bool behind)
 {
-    uint64_t digest = dotset_digest(clock) ^ (syncing ? 0x73796e63696e6721U : 0);
+    uint64_t digest = dotset_digest(vector) ^ (excluded ? 0x73796e63696e6721U : 0);
 
     digest ^= behind ? 0x626568696e642121U : 0;
     digest ^= (epoch - 1) * 0x9e3779b97f4a7c15U;
@@ -143,12 +143,12 @@ static void send_digests(struct anti_entropy *anti_entropy, uint16_t member)
             continue;
         }
         const struct vnode *partition = &anti_entropy->vnodes->partitions[p];
-        bool syncing = (partition->peers_syncing >> theirs & 1) != 0;
+        bool excluded = (partition->peers_excluded >> theirs & 1) != 0;
         bool behind = (partition->peers_behind >> theirs & 1) != 0;
         /* There is no valid report. */
         uint64_t digest =
             partition->report_valid[theirs]
-                ? digest_of(&partition->reports[theirs], env->replicas[p].epoch, syncing, behind)
+                ? digest_of(&partition->reports[theirs], env->replicas[p].epoch, excluded, behind)
                 : 0;
         digests[message.report.digests_count++] =
             (struct message_report_digest){(uint16_t)p, digest};
@@ -175,10 +175,11 @@ static void compare_digests(struct anti_entropy *anti_entropy, uint16_t from,
         struct vnode *partition = &anti_entropy->vnodes->partitions[p];
         uint64_t believed = message->report.digests[i].digest;
         bool delivered = anti_entropy->vnodes->round - partition->sent_round[theirs] > 1;
-        if (delivered && partition->sent_version[theirs] == partition->clock_version &&
-            digest_of(&partition->clock, env->replicas[p].epoch,
-                      vnode_is_syncing(anti_entropy->vnodes, p),
-                      vnode_sync_reason(anti_entropy->vnodes, p) == SYNC_TRUNCATED) != believed) {
+        if (delivered && partition->sent_version[theirs] == partition->vector_version &&
+            digest_of(&partition->vector, env->replicas[p].epoch,
+                      vnode_is_excluded(anti_entropy->vnodes, p),
+                      vnode_transfer_reason(anti_entropy->vnodes, p) == TRANSFER_TRUNCATED) !=
+                believed) {
             env->stats.anti_entropy_digest_mismatches++;
             vnode_report_again(partition, (unsigned)theirs);
         }
@@ -206,8 +207,8 @@ static void on_report_durable(void *context, const struct durable_waiter *waiter
         send_message(anti_entropy->env, waiter->member, waiter->message);
         return;
     }
-    for (uint32_t i = 0; i < message->report.clocks_count; i++) {
-        report_again(anti_entropy, message->report.clocks[i].partition, waiter->member);
+    for (uint32_t i = 0; i < message->report.vectors_count; i++) {
+        report_again(anti_entropy, message->report.vectors[i].partition, waiter->member);
     }
 }
 
@@ -216,82 +217,84 @@ static void on_report_durable(void *context, const struct durable_waiter *waiter
 static void flush_report(struct anti_entropy *anti_entropy, uint16_t member,
                          struct message *message)
 {
-    uint64_t sequence = MUTANT(gc_unsynced_report) ? 0 : commit_newest(anti_entropy->commit);
+    uint64_t sequence = MUTANT(gc_unsynced_report) ? 0 : group_commit_newest(anti_entropy->commit);
     const struct durable_waiter waiter = {
         .on_durable = on_report_durable, .context = anti_entropy, .member = member};
 
-    ASSERT(message->report.clocks_count > 0);
-    ASSERT(message->report.clocks_count <= CLOCKS_PER_MESSAGE);
-    ASSERT(message->report.syncing_count <= message->report.clocks_count);
-    if (commit_may_reveal(anti_entropy->commit, sequence)) {
+    ASSERT(message->report.vectors_count > 0);
+    ASSERT(message->report.vectors_count <= VECTORS_PER_MESSAGE);
+    ASSERT(message->report.catching_up_count <= message->report.vectors_count);
+    if (group_commit_may_reveal(anti_entropy->commit, sequence)) {
         send_message(anti_entropy->env, member, message);
     } else {
-        commit_wait_with_message(anti_entropy->commit, sequence, waiter, message);
+        group_commit_wait_with_message(anti_entropy->commit, sequence, waiter, message);
     }
-    message->report.clocks_count = 0;
-    message->report.syncing_count = 0;
+    message->report.vectors_count = 0;
+    message->report.catching_up_count = 0;
 }
 
 /* Return the entry with which a report lists a vnode that is catching up. */
-static struct message_syncing syncing_of(const struct vnodes *vnodes, uint16_t partition)
+static struct message_catching_up catching_up_of(const struct vnodes *vnodes, uint16_t partition)
 {
-    enum sync_reason reason = vnode_sync_reason(vnodes, partition);
+    enum transfer_reason reason = vnode_transfer_reason(vnodes, partition);
     /* The push phase counts too: no other replica may start a rebuild during it. */
-    bool rebuilding = reason == SYNC_CORRUPT || vnode_is_untrusted(vnodes, partition);
+    bool rebuilding = reason == TRANSFER_CORRUPT || vnode_is_untrusted(vnodes, partition);
 
-    return (struct message_syncing){.partition = partition,
-                                    .rebuilding = rebuilding,
-                                    .behind = !rebuilding && reason == SYNC_TRUNCATED};
+    return (struct message_catching_up){.partition = partition,
+                                        .rebuilding = rebuilding,
+                                        .behind = !rebuilding && reason == TRANSFER_TRUNCATED};
 }
 
 /* Send a member the dot sets that have changed since its last report. */
 static void send_reports(struct anti_entropy *anti_entropy, uint16_t member)
 {
     struct env *env = anti_entropy->env;
-    struct message_clock *clocks =
-        ARENA_ARRAY(&env->step, struct message_clock, CLOCKS_PER_MESSAGE);
-    struct message message = {.type = MESSAGE_REPORT, .report.clocks = clocks};
+    struct message_vector *vectors =
+        ARENA_ARRAY(&env->step, struct message_vector, VECTORS_PER_MESSAGE);
+    struct message message = {.type = MESSAGE_REPORT, .report.vectors = vectors};
     uint32_t entries = 0;
-    struct message_syncing *syncing =
-        ARENA_ARRAY(&env->step, struct message_syncing, CLOCKS_PER_MESSAGE);
+    struct message_catching_up *catching_up =
+        ARENA_ARRAY(&env->step, struct message_catching_up, VECTORS_PER_MESSAGE);
 
     ASSERT(member != env->options.self);
-    message.report.syncing = syncing;
+    message.report.catching_up = catching_up;
 
     for (uint32_t p = 0; p < env->options.partitions_count; p++) {
         struct vnode *partition = &anti_entropy->vnodes->partitions[p];
         int theirs = replica_index(env, (uint16_t)p, member);
         int ours = replica_index(env, (uint16_t)p, env->options.self);
-        if (theirs < 0 || ours < 0 || partition->sent_version[theirs] == partition->clock_version) {
+        if (theirs < 0 || ours < 0 ||
+            partition->sent_version[theirs] == partition->vector_version) {
             continue;
         }
-        bool full = message.report.clocks_count == CLOCKS_PER_MESSAGE ||
-                    entries + partition->clock.count > CLOCK_ENTRIES_PER_MESSAGE;
-        if (message.report.clocks_count > 0 &&
+        bool full = message.report.vectors_count == VECTORS_PER_MESSAGE ||
+                    entries + partition->vector.count > CLOCK_ENTRIES_PER_MESSAGE;
+        if (message.report.vectors_count > 0 &&
             (full || env->replicas[message.partition].epoch != env->replicas[p].epoch)) {
             flush_report(anti_entropy, member, &message);
             entries = 0;
         }
-        entries += partition->clock.count;
-        message.partition = message.report.clocks_count == 0 ? (uint16_t)p : message.partition;
+        entries += partition->vector.count;
+        message.partition = message.report.vectors_count == 0 ? (uint16_t)p : message.partition;
         vnode_note_reported(partition, (unsigned)theirs, anti_entropy->vnodes->round);
-        clocks[message.report.clocks_count++] =
-            (struct message_clock){(uint16_t)p, partition->clock};
+        vectors[message.report.vectors_count++] =
+            (struct message_vector){(uint16_t)p, partition->vector};
         if (vnode_is_catching_up(anti_entropy->vnodes, (uint16_t)p)) {
-            syncing[message.report.syncing_count++] = syncing_of(anti_entropy->vnodes, (uint16_t)p);
+            catching_up[message.report.catching_up_count++] =
+                catching_up_of(anti_entropy->vnodes, (uint16_t)p);
         }
         env->stats.anti_entropy_vectors_sent++;
     }
-    if (message.report.clocks_count > 0) {
+    if (message.report.vectors_count > 0) {
         flush_report(anti_entropy, member, &message);
     }
 }
 
-static void apply_syncing_flags(struct anti_entropy *anti_entropy, uint16_t from,
-                                const struct message *message)
+static void apply_catching_up(struct anti_entropy *anti_entropy, uint16_t from,
+                              const struct message *message)
 {
-    for (uint32_t i = 0; i < message->report.syncing_count; i++) {
-        const struct message_syncing *reported = &message->report.syncing[i];
+    for (uint32_t i = 0; i < message->report.catching_up_count; i++) {
+        const struct message_catching_up *reported = &message->report.catching_up[i];
         uint16_t partition = reported->partition;
         if (partition >= anti_entropy->env->options.partitions_count) {
             continue;
@@ -299,7 +302,7 @@ static void apply_syncing_flags(struct anti_entropy *anti_entropy, uint16_t from
         if (reported->behind) {
             health_note_peer_behind(anti_entropy->health, partition, from, true);
         } else {
-            health_note_peer_syncing(anti_entropy->health, partition, from, true);
+            health_note_peer_excluded(anti_entropy->health, partition, from, true);
             if (reported->rebuilding) {
                 health_note_peer_rebuilding(anti_entropy->health, partition, from);
             }
@@ -312,8 +315,8 @@ void anti_entropy_on_report(struct anti_entropy *anti_entropy, uint16_t from,
 {
     struct env *env = anti_entropy->env;
 
-    for (uint32_t i = 0; i < message->report.clocks_count; i++) {
-        const struct message_clock *reported = &message->report.clocks[i];
+    for (uint32_t i = 0; i < message->report.vectors_count; i++) {
+        const struct message_vector *reported = &message->report.vectors[i];
         if (reported->partition >= env->options.partitions_count) {
             continue;
         }
@@ -326,12 +329,12 @@ void anti_entropy_on_report(struct anti_entropy *anti_entropy, uint16_t from,
             /* Check against the previous report first: under load, the new one is always ahead. */
             readiness_update(anti_entropy->readiness, reported->partition);
             vnode_set_report(&anti_entropy->vnodes->partitions[reported->partition],
-                             (unsigned)replica, &reported->clock, env->now.ns);
-            health_note_peer_syncing(anti_entropy->health, reported->partition, from, false);
+                             (unsigned)replica, &reported->vector, env->now.ns);
+            health_note_peer_excluded(anti_entropy->health, reported->partition, from, false);
             health_note_peer_behind(anti_entropy->health, reported->partition, from, false);
         }
     }
-    apply_syncing_flags(anti_entropy, from, message);
+    apply_catching_up(anti_entropy, from, message);
     compare_digests(anti_entropy, from, message);
 }
 

@@ -19,7 +19,7 @@
 #include "base/timers.h"
 #include "quorum/vnode/vnode.h"
 
-struct commit;
+struct group_commit;
 struct coordinator;
 struct env;
 struct health;
@@ -63,7 +63,7 @@ struct pull_state {
 /* The anti-entropy rounds of this node. */
 struct anti_entropy {
     struct env *env;
-    struct commit *commit;
+    struct group_commit *commit;
     struct vnodes *vnodes;
     struct orphan_set *orphans;
     struct health *health;

@@ -50,16 +50,16 @@ static void begin_transfer_if_needed(struct anti_entropy *anti_entropy, uint16_t
 
     ASSERT(env->replicas[index].self >= 0);
     uint32_t unable = pull->truncated_by | pull->unverified;
-    enum sync_reason reason = pull->unverified != 0 ? SYNC_SUSPECT : SYNC_TRUNCATED;
+    enum transfer_reason reason = pull->unverified != 0 ? TRANSFER_SUSPECT : TRANSFER_TRUNCATED;
 
-    if (vnode_is_syncing(anti_entropy->vnodes, index) ||
-        vnode_sync_reason(anti_entropy->vnodes, index) == reason) {
+    if (vnode_is_excluded(anti_entropy->vnodes, index) ||
+        vnode_transfer_reason(anti_entropy->vnodes, index) == reason) {
         return;
     }
     for (unsigned i = 0; i < count; i++) {
         bool has_missing = replicas[i] != env->options.self && partition->report_valid[i] &&
                            member_is_live(env, replicas[i]) &&
-                           !dotset_covers(&partition->clock, &partition->reports[i]);
+                           !dotset_covers(&partition->vector, &partition->reports[i]);
         if (has_missing && (unable >> i & 1) == 0) {
             return;
         }
@@ -82,7 +82,7 @@ void pull_update_lag(struct anti_entropy *anti_entropy, uint16_t index)
         if (replicas[i] == env->options.self || !partition->report_valid[i]) {
             continue;
         }
-        if (dotset_covers(&partition->clock, &partition->reports[i])) {
+        if (dotset_covers(&partition->vector, &partition->reports[i])) {
             pull->missing_since_ns[i] = 0;
             pull->truncated_by &= ~(1U << i);
             continue;
@@ -98,9 +98,9 @@ void pull_update_lag(struct anti_entropy *anti_entropy, uint16_t index)
 
 static void send_pull(struct anti_entropy *anti_entropy, uint16_t index, uint16_t replica)
 {
-    struct message_clock clock = {.partition = index,
-                                  .clock = anti_entropy->vnodes->partitions[index].clock};
-    struct message message = {.type = MESSAGE_PULL, .partition = index, .pull.clock = &clock};
+    struct message_vector vector = {.partition = index,
+                                    .vector = anti_entropy->vnodes->partitions[index].vector};
+    struct message message = {.type = MESSAGE_PULL, .partition = index, .pull.vector = &vector};
 
     ASSERT(!vnode_is_untrusted(anti_entropy->vnodes, index));
     /* A continuation may be requested after its pull has timed out. */
@@ -131,7 +131,7 @@ static void pull_partition(struct anti_entropy *anti_entropy, uint16_t index)
         uint64_t since_ns = pull->missing_since_ns[i];
         if (since_ns == 0 || env->now.ns - since_ns < (uint64_t)PULL_GRACE_MS * 1000000 ||
             !member_is_live(env, replicas[i]) ||
-            dotset_covers(&partition->clock, &partition->reports[i])) {
+            dotset_covers(&partition->vector, &partition->reports[i])) {
             continue;
         }
         if ((pull->truncated_by >> i & 1) != 0) {
@@ -248,7 +248,7 @@ static struct object effective_versions(struct anti_entropy *anti_entropy,
 
     for (uint32_t i = 0; i < key->versions_count; i++) {
         struct dot dot = key->versions[i].dot;
-        /* Rule 4 of model/catch_up_model.py. */
+        /* A dot that a chunk has already merged counts as applied (model/catch_up_model.py). */
         if (object_find(own, dot) != NULL ||
             !vnode_transfer_covers(anti_entropy->vnodes, response->partition, key->key, dot)) {
             held.versions[held.versions_count++] = key->versions[i];
@@ -256,12 +256,12 @@ static struct object effective_versions(struct anti_entropy *anti_entropy,
     }
     const struct message_key listed = {key->key, held.versions, held.versions_count, key->residual,
                                        key->residual_count};
-    bool syncing = vnode_is_syncing(anti_entropy->vnodes, response->partition);
+    bool excluded = vnode_is_excluded(anti_entropy->vnodes, response->partition);
     for (uint32_t i = 0; i < own->versions_count; i++) {
         const struct version *version = &own->versions[i];
         bool plain = ((version->flags & VERSION_CAUSAL) == 0 || lacks) &&
                      (version->flags & VERSION_IMPLIED) == 0 && version->kind != VERSION_TOMBSTONE;
-        if (plain && !syncing && version_may_be_lost(version, &listed, lacks)) {
+        if (plain && !excluded && version_may_be_lost(version, &listed, lacks)) {
             held.versions[held.versions_count++] = *version;
         }
     }
@@ -307,13 +307,13 @@ static bool merge_key(struct anti_entropy *anti_entropy, const struct message *r
                             key->versions_count);
     const struct object held =
         effective_versions(anti_entropy, response, key, before, omitted || may_lack(response, key));
-    vnode_join_key(partition, &object, &response->pull_response.clock->clock, held.versions,
+    vnode_join_key(partition, &object, &response->pull_response.vector->vector, held.versions,
                    held.versions_count, key->residual, key->residual_count, &env->step);
     for (uint32_t i = 0; i < key->versions_count; i++) {
         /* A version whose write the sender has not applied is of unknown ancestry. */
         bool implied = (key->versions[i].flags & VERSION_IMPLIED) != 0;
         if (!lacks && !implied &&
-            dotset_has(&response->pull_response.clock->clock, key->versions[i].dot)) {
+            dotset_has(&response->pull_response.vector->vector, key->versions[i].dot)) {
             add_dot(anti_entropy, response->partition, key->versions[i].dot, key->key);
         }
     }
@@ -328,7 +328,7 @@ static bool merge_key(struct anti_entropy *anti_entropy, const struct message *r
             add_dot(anti_entropy, response->partition, logged->dot, key->key);
         }
     }
-    object_prune_residual(&object, &partition->clock);
+    object_prune_residual(&object, &partition->vector);
     store_save(anti_entropy->store, key->key, &object, before);
     return merged_all;
 }
@@ -369,7 +369,7 @@ static bool all_have_reported(const struct anti_entropy *anti_entropy, uint16_t 
  * example after waiting for a large value. */
 static bool has_new_dots(const struct vnode *partition, const struct message *response)
 {
-    return !dotset_covers(&partition->clock, &response->pull_response.clock->clock);
+    return !dotset_covers(&partition->vector, &response->pull_response.vector->vector);
 }
 
 /* Continue with the rest of a response whose first key cannot be read locally. */
@@ -407,7 +407,7 @@ void pull_on_response(struct anti_entropy *anti_entropy, uint16_t from,
     struct pull_state *pull = &anti_entropy->pulls[response->partition];
 
     int replica = replica_index(env, response->partition, from);
-    if (response->pull_response.clock == NULL || replica < 0 ||
+    if (response->pull_response.vector == NULL || replica < 0 ||
         vnode_is_untrusted(anti_entropy->vnodes, response->partition) ||
         replica_index(env, response->partition, env->options.self) < 0) {
         return;
@@ -417,7 +417,7 @@ void pull_on_response(struct anti_entropy *anti_entropy, uint16_t from,
         hashes[i] = hash_xxh3(response->pull_response.logged[i].key);
     }
     bool last_source = is_last_source(anti_entropy, response->partition, replica);
-    uint64_t version = partition->clock_version;
+    uint64_t version = partition->vector_version;
     for (uint32_t i = 0; i < response->pull_response.keys_count; i++) {
         /* The remainder, in case this key must be read from the disk. */
         struct message rest = *response;
@@ -448,7 +448,7 @@ void pull_on_response(struct anti_entropy *anti_entropy, uint16_t from,
         begin_transfer_if_needed(anti_entropy, response->partition);
     }
     /* Without progress, a continuation would return the same keys. */
-    bool progressed = partition->clock_version != version;
+    bool progressed = partition->vector_version != version;
     if (!progressed && (pull->unverified >> replica & 1) != 0 &&
         has_new_dots(partition, response) && all_have_reported(anti_entropy, response->partition)) {
         /* The other replicas lack the dots, or their logs do. */

@@ -12,7 +12,7 @@
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
-#include "quorum/vnode/commit.h"
+#include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/layer.h"
 
 #include <string.h>
@@ -60,8 +60,8 @@ void blob_save_metadata(struct blobs *blobs, struct blob *blob)
     /* Unless the value is complete and stored, the next start fetches or deletes it. */
     blob_head_encode(&blob->ref, blob->partition, blob->stored && blob->complete, blob->key, name,
                      head);
-    commit_set_meta(blobs->commit, (struct bytes){name, sizeof(name)},
-                    (struct bytes){head, sizeof(head)});
+    group_commit_set_meta(blobs->commit, (struct bytes){name, sizeof(name)},
+                          (struct bytes){head, sizeof(head)});
     blob->saved_sequence = blobs->commit->sequence;
 }
 
@@ -144,7 +144,7 @@ void blob_rewrite_chunk(struct blobs *blobs, const struct blob *blob, uint32_t i
 {
     ASSERT(blob->complete);
     put_stored(blobs, blob, index, stored);
-    commit_open(blobs->commit);
+    group_commit_open(blobs->commit);
 }
 
 /* Request a sync of all chunks written so far, by reading the bare id. Return the id of that
@@ -201,11 +201,11 @@ static void on_chunk_written(struct blobs *blobs, struct blob *blob, uint32_t in
     }
     ASSERT(blob->have_count <= blob->written_end);
     if (blob->have_count == blob->chunks_count) {
-        commit_open(blobs->commit);
-        commit_wait(blobs->commit, blobs->commit->sequence,
-                    (struct durable_waiter){.on_durable = blob_on_durable,
-                                            .context = blobs,
-                                            .id = map_key(&blob->ref)});
+        group_commit_open(blobs->commit);
+        group_commit_wait(blobs->commit, blobs->commit->sequence,
+                          (struct durable_waiter){.on_durable = blob_on_durable,
+                                                  .context = blobs,
+                                                  .id = map_key(&blob->ref)});
     }
 }
 
@@ -246,8 +246,8 @@ static bool blob_delete_some(struct blobs *blobs, struct blob *blob)
     blob->complete = false;
     for (unsigned i = 0; i < DELETE_CHUNKS_MAX && blob->written_end > 0; i++) {
         blob->written_end--;
-        commit_put(blobs->commit, QUORUM_FAMILY_BLOB, chunk_key(&blob->ref, blob->written_end, key),
-                   NULL);
+        group_commit_put(blobs->commit, QUORUM_FAMILY_BLOB,
+                         chunk_key(&blob->ref, blob->written_end, key), NULL);
     }
     blob->have_count = MIN(blob->have_count, blob->written_end);
     blob->received_mask = 0;
@@ -255,7 +255,7 @@ static bool blob_delete_some(struct blobs *blobs, struct blob *blob)
         return false;
     }
     memcpy(name + 1, blob->ref.id, BLOB_ID_SIZE);
-    commit_put_meta(blobs->commit, (struct bytes){name, sizeof(name)}, NULL);
+    group_commit_put_meta(blobs->commit, (struct bytes){name, sizeof(name)}, NULL);
     list_remove(&blob->busy_link);
     (void)map_remove(&blobs->all, map_key(&blob->ref));
     ASSERT(blob->open == 0);

@@ -33,7 +33,7 @@
 #include "quorum/record/replicas.h"
 #include "ring/configuration.h"
 
-struct commit;
+struct group_commit;
 struct env;
 struct store;
 struct vnode_layer;
@@ -120,7 +120,7 @@ struct blob_delay_handler {
 /* All large values on this node. */
 struct blobs {
     struct env *env;
-    struct commit *commit;
+    struct group_commit *commit;
     struct vnodes *vnodes;
     struct store *store;
 

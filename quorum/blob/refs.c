@@ -11,7 +11,7 @@
 #include "quorum/blob/fetch.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
-#include "quorum/vnode/commit.h"
+#include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/observer.h"
 #include "quorum/vnode/store.h"
 

@@ -28,7 +28,7 @@ static bool check_local_replica(struct coordinator *coordinator, struct request 
     if (!rounds_can_run(coordinator->rounds, request->partition)) {
         bool is_replica = request->round.self != ROUND_NOT_REPLICA;
         coordinator_forward_or_refuse(coordinator, request,
-                                      is_replica ? REFUSE_SYNCING : REFUSE_EPOCH);
+                                      is_replica ? REFUSE_CATCHING_UP : REFUSE_EPOCH);
         return false;
     }
     return true;

@@ -20,7 +20,7 @@
 #include "quorum/coordinator/request.h"
 
 struct blobs;
-struct commit;
+struct group_commit;
 struct counter_compaction;
 struct env;
 struct health;
@@ -33,7 +33,7 @@ struct vnodes;
 /* The requests that this node coordinates or has forwarded. */
 struct coordinator {
     struct env *env;
-    struct commit *commit;
+    struct group_commit *commit;
     struct vnodes *vnodes;
     struct summary *summary;
     struct orphan_set *orphans;

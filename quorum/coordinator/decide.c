@@ -11,7 +11,7 @@
 #include "quorum/coordinator/replicate.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
-#include "quorum/vnode/commit.h"
+#include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/intent_index.h"
 #include "quorum/vnode/settling.h"
 #include "quorum/vnode/status.h"
@@ -31,7 +31,7 @@ static void on_resolved(void *context, const struct intent_waiter *waiter)
         request->intents.waits != waiter->token) {
         return; /* The request has ended or restarted. */
     }
-    if (vnode_is_syncing(coordinator->vnodes, request->partition)) {
+    if (vnode_is_excluded(coordinator->vnodes, request->partition)) {
         coordinator_restart(coordinator, request); /* The intents may have been lost. */
         return;
     }
@@ -366,9 +366,9 @@ void decide_single_phase(struct coordinator *coordinator, struct request *reques
         return;
     }
     if (!request_is_causal(request)) { /* A causal write names the versions that it replaces. */
-        const struct dotset *dots = &coordinator->vnodes->partitions[request->partition].clock;
+        const struct dotset *dots = &coordinator->vnodes->partitions[request->partition].vector;
         const struct merge_own own = {
-            .object = local->object, .clock = dots, .applied = dots, .wall_ms = request->wall_ms};
+            .object = local->object, .vector = dots, .applied = dots, .wall_ms = request->wall_ms};
         merge_read_responses(&own, NULL, 0, &coordinator->env->step, &found.merged);
         get_fill_result(coordinator, request, &found.merged);
     }

@@ -8,7 +8,7 @@
 #include "quorum/env/env.h"
 #include "quorum/env/hlc.h"
 #include "quorum/env/members.h"
-#include "quorum/vnode/commit.h"
+#include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/intent_index.h"
 #include "quorum/vnode/orphan_set.h"
 #include "quorum/vnode/range_tombstone.h"
@@ -181,7 +181,8 @@ static bool put_may_replace(const struct request *request, const struct object *
 {
     const struct version *version = round_find_version(&request->round, local, dot);
 
-    if (version != NULL && version->kind == VERSION_INTENT) { /* Rule 4 of model/txn_model.py. */
+    if (version != NULL &&
+        version->kind == VERSION_INTENT) { /* Only its resolution removes an intent. */
         return MUTANT(txn_set_replaces_intent);
     }
     return version == NULL || (version->flags & VERSION_IMPLIED) == 0;
@@ -264,7 +265,7 @@ void put_apply(struct coordinator *coordinator, struct request *request,
 static bool is_empty_everywhere(const struct coordinator *coordinator,
                                 const struct request *request)
 {
-    const struct dotset *applied = &coordinator->vnodes->partitions[request->partition].clock;
+    const struct dotset *applied = &coordinator->vnodes->partitions[request->partition].vector;
     bool empty =
         !intent_index_pins(coordinator->intents, request->op.key, RANK_TOP) &&
         summary_is_empty(coordinator->summary, request->partition, key_database(request->op.key)) &&
@@ -272,8 +273,8 @@ static bool is_empty_everywhere(const struct coordinator *coordinator,
 
     for (unsigned i = 0; i < request->round.replicas_count && empty; i++) {
         const struct response *response = &request->round.responses[i];
-        empty = !response->answered || (response->empty && response->clock != NULL &&
-                                        dotset_equal(response->clock, applied));
+        empty = !response->answered || (response->empty && response->vector != NULL &&
+                                        dotset_equal(response->vector, applied));
     }
     return empty;
 }
@@ -289,7 +290,7 @@ static enum decision flush_decide(struct coordinator *coordinator, struct reques
         return DECISION_WRITE;
     }
     /* The deletes that emptied the partition must be durable before the reply. */
-    replicate_reply_when_durable(coordinator, request, commit_newest(coordinator->commit));
+    replicate_reply_when_durable(coordinator, request, group_commit_newest(coordinator->commit));
     return DECISION_HANDLED;
 }
 
@@ -301,11 +302,11 @@ static struct bytes deleted_dots(struct coordinator *coordinator, struct request
     struct range_tombstone earlier;
 
     dotset_init(&deleted);
-    dotset_copy(&deleted, &coordinator->vnodes->partitions[request->partition].clock);
+    dotset_copy(&deleted, &coordinator->vnodes->partitions[request->partition].vector);
     for (unsigned i = 0; i < request->round.replicas_count; i++) {
         const struct response *response = &request->round.responses[i];
-        if (response->answered && response->clock != NULL) {
-            dotset_join(&deleted, response->clock);
+        if (response->answered && response->vector != NULL) {
+            dotset_join(&deleted, response->vector);
         }
     }
     for (uint32_t i = 0; i < merged->versions_count; i++) {
@@ -515,8 +516,8 @@ static enum decision explain_decide(struct coordinator *coordinator, struct requ
     for (unsigned i = 0; i < request->round.replicas_count; i++) {
         views[i] = describe_replica(coordinator, request, found->local.object, i);
     }
-    request->result.owners = views;
-    request->result.owners_count = request->round.replicas_count;
+    request->result.replicas = views;
+    request->result.replicas_count = request->round.replicas_count;
     return DECISION_REPLY;
 }
 
@@ -529,10 +530,10 @@ static enum decision explain_decide(struct coordinator *coordinator, struct requ
 static bool is_orphan(const struct coordinator *coordinator, const struct request *request,
                       struct dot dot)
 {
-    bool known = dotset_has(&coordinator->vnodes->partitions[request->partition].clock, dot);
+    bool known = dotset_has(&coordinator->vnodes->partitions[request->partition].vector, dot);
 
     for (unsigned i = 0; i < request->round.replicas_count; i++) {
-        const struct dotset *dots = request->round.responses[i].clock;
+        const struct dotset *dots = request->round.responses[i].vector;
         known = known || (i != request->round.self && (dots == NULL || dotset_has(dots, dot)));
     }
     return !known;
@@ -575,7 +576,7 @@ static void resolve_record(struct coordinator *coordinator, struct request *requ
     }
     if (changed) {
         vnode_recheck_tombstones(partition);
-        object_prune_residual(&updated, &partition->clock);
+        object_prune_residual(&updated, &partition->vector);
         store_save(coordinator->store, request->op.key, &updated, local);
     }
 }

@@ -106,9 +106,9 @@ void notfound_on_responses(struct coordinator *coordinator, const struct request
         const struct response *response = &request->round.responses[i];
         confirmed = confirmed || (response->answered && !response->may_lack);
         /* A replica that has applied all local writes cannot hold a version that they replaced. */
-        bool certain = response->clock != NULL &&
-                       dotset_covers(response->clock,
-                                     &coordinator->vnodes->partitions[request->partition].clock);
+        bool certain = response->vector != NULL &&
+                       dotset_covers(response->vector,
+                                     &coordinator->vnodes->partitions[request->partition].vector);
         lost_record_check(coordinator->health, request->partition, object, response->versions,
                           response->versions_count, certain);
     }
@@ -128,7 +128,7 @@ void query_start(struct coordinator *coordinator, struct request *request,
         .need = request_is_causal(request) ? tally_of_count(round->r, 1) : round->r,
         .all = request_queries_all(request),
         .want_payloads = request_wants_payloads(request),
-        .want_clock = request->op.kind == OP_RESOLVE_ORPHANS,
+        .want_vector = request->op.kind == OP_RESOLVE_ORPHANS,
     };
 
     ASSERT(request->state == REQUEST_LOADING);

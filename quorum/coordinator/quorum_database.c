@@ -11,7 +11,7 @@
 #include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
 #include "quorum/record/meta.h"
-#include "quorum/vnode/commit.h"
+#include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/orphan_set.h"
 #include "quorum/vnode/vnodes.h"
 
@@ -96,7 +96,7 @@ void counter_compact_prune(struct coordinator *coordinator)
     }
     if (coordinator->compactions == NULL) {
         ASSERT(coordinator->compactions_count == 0);
-        commit_put_meta(coordinator->commit, BYTES_LITERAL(QUORUM_COMPACTION_RECORD), NULL);
+        group_commit_put_meta(coordinator->commit, BYTES_LITERAL(QUORUM_COMPACTION_RECORD), NULL);
     }
 }
 
@@ -112,7 +112,8 @@ static void counter_compact_record(struct coordinator *coordinator, const struct
     ASSERT(counted->own_count > 0);
     if (coordinator->compactions == NULL) {
         const struct bytes present = BYTES_LITERAL("1");
-        commit_put_meta(coordinator->commit, BYTES_LITERAL(QUORUM_COMPACTION_RECORD), &present);
+        group_commit_put_meta(coordinator->commit, BYTES_LITERAL(QUORUM_COMPACTION_RECORD),
+                              &present);
     }
     compaction->next = coordinator->compactions;
     compaction->partition = request->partition;
@@ -396,7 +397,7 @@ static struct new_version increment_build_expiry(struct coordinator *coordinator
         .flags = VERSION_TTL_UPDATE,
         .timestamp = newest->timestamp,
         .origin = version_origin(newest),
-        .touches = newest->touches + 1,
+        .revision = newest->revision + 1,
     };
     return write;
 }
@@ -410,7 +411,7 @@ static struct new_version increment_build_expiry(struct coordinator *coordinator
 static bool deletes_key(const struct request *request)
 {
     ASSERT(request->op.kind == OP_EXPIRE);
-    return (request->op.touch & TOUCH_ENDS) != 0;
+    return (request->op.ttl_flags & TTL_ENDS) != 0;
 }
 
 /* The conditions behave as in Redis 7.0, where no TTL counts as an infinite one. */
@@ -420,12 +421,12 @@ static bool conditions_hold(const struct op *op, const struct merged *merged, in
     int64_t expiry_ms = winner != NULL ? object_expiry(&merged->object, winner) : 0;
     bool expires = expiry_ms != 0;
 
-    if (winner == NULL || ((op->touch & TOUCH_NX) != 0 && expires) ||
-        ((op->touch & (TOUCH_XX | TOUCH_GT | TOUCH_PERSIST)) != 0 && !expires)) {
+    if (winner == NULL || ((op->ttl_flags & TTL_NX) != 0 && expires) ||
+        ((op->ttl_flags & (TTL_XX | TTL_GT | TTL_PERSIST)) != 0 && !expires)) {
         return false;
     }
-    bool later = !(op->touch & TOUCH_GT) || op->expiry_ms > expiry_ms;
-    bool earlier = !(op->touch & TOUCH_LT) || !expires || op->expiry_ms < expiry_ms;
+    bool later = !(op->ttl_flags & TTL_GT) || op->expiry_ms > expiry_ms;
+    bool earlier = !(op->ttl_flags & TTL_LT) || !expires || op->expiry_ms < expiry_ms;
     return later && earlier;
 }
 
@@ -519,9 +520,9 @@ static struct new_version ttl_update_build(struct coordinator *coordinator, stru
     if (value != &created) {
         version->flags |= VERSION_TTL_UPDATE;
         version->origin = version_origin(value);
-        version->touches = value->touches + 1;
+        version->revision = value->revision + 1;
     }
-    version->expiry_ms = (request->op.touch & TOUCH_PERSIST) != 0 ? 0 : request->op.expiry_ms;
+    version->expiry_ms = (request->op.ttl_flags & TTL_PERSIST) != 0 ? 0 : request->op.expiry_ms;
     version->payload = arena_copy_bytes(&request->arena, version->payload);
     return write;
 }

@@ -6,7 +6,7 @@
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/coordinator/request.h"
 #include "quorum/env/env.h"
-#include "quorum/vnode/commit.h"
+#include "quorum/vnode/group_commit.h"
 
 void replicate_start(struct coordinator *coordinator, struct request *request, uint64_t sequence)
 {
@@ -76,7 +76,7 @@ static void wait_until_durable(struct coordinator *coordinator, struct request *
 
     ASSERT(sequence > coordinator->commit->durable);
     request->wait_sequence = sequence;
-    commit_wait(coordinator->commit, sequence, waiter);
+    group_commit_wait(coordinator->commit, sequence, waiter);
 }
 
 void replicate_reply_when_durable(struct coordinator *coordinator, struct request *request,

@@ -24,7 +24,7 @@
 #include "quorum/env/latency.h"
 #include "quorum/record/key.h"
 #include "quorum/record/op.h"
-#include "quorum/record/sync_reason.h"
+#include "quorum/record/transfer_reason.h"
 
 /* clang-format off */
 #define QUORUM_METRICS(STORED, SAMPLED, MEMBER, FAMILY, TITLE) \
@@ -210,21 +210,23 @@
     FAMILY(GAUGE, "ringfort_vnodes", \
         "Local vnodes that are ready, are catching up after log truncation, suspected or " \
         "certain data loss or corruption, or take part in a handoff.") \
-    MEMBER(vnodes_ready, syncing[SYNC_NONE], GAUGE, REPAIR, "state=ready", \
+    MEMBER(vnodes_ready, by_reason[TRANSFER_NONE], GAUGE, REPAIR, "state=ready", \
         "Vnodes that are up to date and count toward quorums.") \
-    MEMBER(vnodes_syncing_truncated, syncing[SYNC_TRUNCATED], GAUGE, REPAIR, "state=truncated", \
+    MEMBER(vnodes_syncing_truncated, by_reason[TRANSFER_TRUNCATED], GAUGE, REPAIR, \
+        "state=truncated", \
         "Vnodes catching up after log truncation. They count toward quorums.") \
-    MEMBER(vnodes_syncing_suspect, syncing[SYNC_SUSPECT], GAUGE, REPAIR, "state=suspect", \
+    MEMBER(vnodes_syncing_suspect, by_reason[TRANSFER_SUSPECT], GAUGE, REPAIR, "state=suspect", \
         "Vnodes catching up after a suspected silent loss. They do not count toward quorums.") \
-    MEMBER(vnodes_syncing_data_loss, syncing[SYNC_DATA_LOSS], GAUGE, REPAIR, "state=data_loss", \
+    MEMBER(vnodes_syncing_data_loss, by_reason[TRANSFER_DATA_LOSS], GAUGE, REPAIR, \
+        "state=data_loss", \
         "Vnodes catching up after data loss. They do not count toward quorums.") \
-    MEMBER(vnodes_syncing_corrupt, syncing[SYNC_CORRUPT], GAUGE, REPAIR, "state=corrupt", \
+    MEMBER(vnodes_syncing_corrupt, by_reason[TRANSFER_CORRUPT], GAUGE, REPAIR, "state=corrupt", \
         "Vnodes catching up after corruption. They do not count toward quorums.") \
-    MEMBER(vnodes_joining, syncing[SYNC_JOINING], GAUGE, REPAIR, "state=joining", \
+    MEMBER(vnodes_joining, by_reason[TRANSFER_JOINING], GAUGE, REPAIR, "state=joining", \
         "Vnodes merging the state of old replicas during a handoff.") \
-    MEMBER(vnodes_draining, syncing[SYNC_DRAINING], GAUGE, REPAIR, "state=draining", \
+    MEMBER(vnodes_draining, by_reason[TRANSFER_DRAINING], GAUGE, REPAIR, "state=draining", \
         "Vnodes merging the state of leaving replicas during a handoff.") \
-    MEMBER(vnodes_in_cleanup, syncing[SYNC_DROPPING], GAUGE, REPAIR, "state=cleanup", \
+    MEMBER(vnodes_in_cleanup, by_reason[TRANSFER_DROPPING], GAUGE, REPAIR, "state=cleanup", \
         "Vnodes being deleted after a handoff.") \
     STORED(replica_rejected_syncing, COUNTER, REPAIR, NULL, \
         "Requests that did not count toward a quorum because the vnode was catching up.") \
@@ -274,13 +276,17 @@
         "Data of incoming partition transfers.") \
     STORED(transfer_bytes_sent, COUNTER, REPAIR, "direction=sent", \
         "Data of outgoing partition transfers.") \
-    MEMBER(transfer_bytes_truncated, transfer_bytes_by_reason[SYNC_TRUNCATED], COUNTER, REPAIR, \
+    MEMBER(transfer_bytes_truncated, transfer_bytes_by_reason[TRANSFER_TRUNCATED], COUNTER, \
+        REPAIR, \
         NULL, "Data received after log truncation.") \
-    MEMBER(transfer_bytes_suspect, transfer_bytes_by_reason[SYNC_SUSPECT], COUNTER, REPAIR, NULL, \
+    MEMBER(transfer_bytes_suspect, transfer_bytes_by_reason[TRANSFER_SUSPECT], COUNTER, REPAIR, \
+        NULL, \
         "Data received after a suspected silent loss.") \
-    MEMBER(transfer_bytes_data_loss, transfer_bytes_by_reason[SYNC_DATA_LOSS], COUNTER, REPAIR, \
+    MEMBER(transfer_bytes_data_loss, transfer_bytes_by_reason[TRANSFER_DATA_LOSS], COUNTER, \
+        REPAIR, \
         NULL, "Data received after data loss.") \
-    MEMBER(transfer_bytes_corrupt, transfer_bytes_by_reason[SYNC_CORRUPT], COUNTER, REPAIR, NULL, \
+    MEMBER(transfer_bytes_corrupt, transfer_bytes_by_reason[TRANSFER_CORRUPT], COUNTER, REPAIR, \
+        NULL, \
         "Data received after corruption.") \
     STORED(transfer_batches_received, COUNTER, REPAIR, NULL, \
         "Batches of incoming partition transfers.") \
@@ -329,8 +335,9 @@
 struct quorum_stats {
     QUORUM_METRICS(METRIC_FIELD, METRIC_FIELD, METRIC_SKIP, METRIC_SKIP, METRIC_SKIP)
     uint64_t ops[OP_RESOLVE_ORPHANS + 1];
-    uint64_t syncing[SYNC_REASONS]; /* Local vnodes by reason; SYNC_NONE counts the ready ones. */
-    uint64_t transfer_bytes_by_reason[SYNC_REASONS];
+    uint64_t by_reason[TRANSFER_REASONS]; /* Local vnodes by reason; TRANSFER_NONE counts the ready
+                                             ones. */
+    uint64_t transfer_bytes_by_reason[TRANSFER_REASONS];
     /* One request of each kind per member is timed at a time: see latency.h. */
     struct duration_histogram round_trips[LATENCY_KINDS], ping_round_trips;
     uint64_t ttl_ms[QUORUM_DATABASES]; /* The mean TTL of the local keys that have one. */

@@ -29,8 +29,9 @@ void member_observe_clock(struct env *env, uint16_t member, uint64_t asked_ns, u
     ASSERT(member < env->options.members_count);
     ASSERT(asked_ns <= env->now.ns);
     struct clock_offset *lag = &env->members[member].lag;
-    int64_t clock = (int64_t)MIN(clock_ns, (uint64_t)INT64_MAX / 4);
-    struct clock_offset observed = {true, (int64_t)asked_ns - clock, (int64_t)env->now.ns - clock};
+    int64_t vector = (int64_t)MIN(clock_ns, (uint64_t)INT64_MAX / 4);
+    struct clock_offset observed = {true, (int64_t)asked_ns - vector,
+                                    (int64_t)env->now.ns - vector};
     struct clock_offset both = {true, MAX(lag->least_ns, observed.least_ns),
                                 MIN(lag->most_ns, observed.most_ns)};
 

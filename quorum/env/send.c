@@ -22,7 +22,7 @@ void send_refusal(struct env *env, uint16_t to, const struct message *message,
         .type = MESSAGE_REFUSE,
         .partition = message->partition,
         .request = message->request,
-        .question = message->question,
+        .read_number = message->read_number,
         .refusal.reason = reason,
     };
     send_message(env, to, &refusal);

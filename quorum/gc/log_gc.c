@@ -16,10 +16,10 @@ enum {
 static bool is_worth_truncating(const struct vnodes *vnodes, const struct vnode *partition)
 {
     size_t log_bytes_max = (size_t)vnodes->env->config->log_partition_max_bytes;
-    size_t clock_bytes = (size_t)partition->clock.count * CLOCK_ENTRY_BYTES;
+    size_t vector_bytes = (size_t)partition->vector.count * CLOCK_ENTRY_BYTES;
 
-    return partition->clock.count <= CLOCK_SMALL ||
-           partition->log.entries.size >= MIN(clock_bytes, log_bytes_max) ||
+    return partition->vector.count <= CLOCK_SMALL ||
+           partition->log.entries.size >= MIN(vector_bytes, log_bytes_max) ||
            vnodes->round - partition->checkpoint_round >= DELAY_ROUNDS_MAX;
 }
 

@@ -23,8 +23,8 @@ struct vnode_layer;
 
 /* Why a collection is queued. */
 enum page_gc_reason {
-    PAGE_GC_CHANGED,  /* Rules 1 and 2. */
-    PAGE_GC_NEW_PAGE, /* Rule 3. */
+    PAGE_GC_CHANGED,  /* Its head or its descriptor has changed. */
+    PAGE_GC_NEW_PAGE, /* A page has arrived without a descriptor. */
     PAGE_GC_FAILED,   /* Its reclaim has failed. */
 };
 

@@ -14,8 +14,8 @@
 #include "quorum/env/placement.h"
 #include "quorum/env/range_scan.h"
 #include "quorum/gc/page_gc.h"
-#include "quorum/vnode/commit.h"
 #include "quorum/vnode/gc_watermark.h"
+#include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/handoff_state.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/layer.h"
@@ -175,7 +175,7 @@ static void clean_key(struct sweep *sweep, struct bytes key, struct object *befo
         /* An orphan would keep a tombstone here forever. */
         orphan_set_note(sweep->orphans, key, &object, NULL);
     }
-    object_prune_residual(&object, &partition->clock);
+    object_prune_residual(&object, &partition->vector);
     env->stats.versions_expired += expired;
     env->stats.tombstones_collected += collected;
     if (expired > 0 || collected || object.residual_count != residual ||

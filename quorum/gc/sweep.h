@@ -11,7 +11,7 @@
 #include "base/timers.h"
 
 struct blobs;
-struct commit;
+struct group_commit;
 struct coordinator;
 struct env;
 struct health;
@@ -27,7 +27,7 @@ struct vnodes;
 /* The progress of the sweep. vnode/sweep_schedule.h says which slots are due. */
 struct sweep {
     struct env *env;
-    struct commit *commit;
+    struct group_commit *commit;
     struct vnodes *vnodes;
     struct sweep_schedule *schedule;
     struct summary *summary;

@@ -9,7 +9,7 @@
 #include "quorum/env/range_scan.h"
 #include "quorum/env/send.h"
 #include "quorum/hints/hint_store.h"
-#include "quorum/vnode/commit.h"
+#include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/observer.h"
 
 #include <string.h>

@@ -8,7 +8,7 @@
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
 #include "quorum/replica/ack.h"
-#include "quorum/vnode/commit.h"
+#include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/layer.h"
 
 enum { HINT_FORMAT = 1 };
@@ -269,7 +269,7 @@ void hint_drop(struct hints *hints, uint16_t index, uint64_t sequence, uint64_t 
     env->stats.hints_merged += end == HINT_JOINED;
     env->stats.hints_corrupt += end == HINT_CORRUPT;
     hint_key(index, sequence, key);
-    commit_put(hints->commit, QUORUM_FAMILY_HINT, (struct bytes){key, sizeof(key)}, NULL);
+    group_commit_put(hints->commit, QUORUM_FAMILY_HINT, (struct bytes){key, sizeof(key)}, NULL);
 }
 
 void hint_recover(struct hints *hints, struct bytes key, struct bytes value)
@@ -302,7 +302,7 @@ void hints_drop_corrupt(struct hints *hints)
 
     for (size_t at = 0; at < corrupt->size;) {
         struct bytes key = {corrupt->data + at + 4, be32_at(corrupt->data + at)};
-        commit_put(hints->commit, QUORUM_FAMILY_HINT, key, NULL);
+        group_commit_put(hints->commit, QUORUM_FAMILY_HINT, key, NULL);
         at += 4 + key.size;
     }
     buf_release(corrupt);
@@ -406,7 +406,8 @@ static bool hint_store(struct hints *hints, struct hint *hint)
     if (fits) {
         struct bytes record = buf_bytes(&value);
         hint_key(hint->target, hint->sequence, key);
-        commit_put(hints->commit, QUORUM_FAMILY_HINT, (struct bytes){key, sizeof(key)}, &record);
+        group_commit_put(hints->commit, QUORUM_FAMILY_HINT, (struct bytes){key, sizeof(key)},
+                         &record);
         if (note != NULL) {
             hint_drop(hints, note->target, note->sequence, note->size, HINT_JOINED);
             note_remove(hints, note);
@@ -456,6 +457,6 @@ void hint_on_message(struct hints *hints, uint16_t from, const struct message *m
         send_refusal(env, from, message, REFUSE_BUSY);
         return;
     }
-    uint64_t sequence = commit_newest(hints->commit);
+    uint64_t sequence = group_commit_newest(hints->commit);
     replica_ack(hints->vnodes, from, message, MUTANT(hint_acked_unsynced) ? 0 : sequence);
 }

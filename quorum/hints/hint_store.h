@@ -26,7 +26,7 @@
 #include "quorum/record/dotset.h"
 #include "quorum/record/object.h"
 
-struct commit;
+struct group_commit;
 struct env;
 struct message;
 struct vnode_layer;
@@ -73,7 +73,7 @@ struct hint_target {
 /* The hints that this node stores for other members. */
 struct hints {
     struct env *env;
-    struct commit *commit;
+    struct group_commit *commit;
     struct vnodes *vnodes;
 
     uint64_t next; /* The sequence of the next hint. */

@@ -46,7 +46,7 @@ static void on_timer(void *context, struct timer *timer)
     if (!member_is_live(env, entry->member)) {
         return; /* notifier_on_member_live continues. */
     }
-    if (!MUTANT(notify_once)) { /* Rule 3. */
+    if (!MUTANT(notify_once)) { /* Repeat until it is acknowledged. */
         timer_set(env->timers, timer, env->now.ns + NOTIFY_RETRY_NS);
     }
     entry->sent = entry->changes;
@@ -105,7 +105,7 @@ static void add(struct notifier *notifier, uint16_t member, struct bytes key, ui
         .key = {memcpy(entry + 1, key.data, key.size), key.size},
         .hash = hash_of(notifier, key),
         .id = id,
-        .changes = 1, /* Rule 2. */
+        .changes = 1, /* This covers the writes before the subscription. */
         .member = member,
     };
     entry->next = map_set(&notifier->by_key, entry->hash, entry);
@@ -148,7 +148,8 @@ void notifier_on_message(struct notifier *notifier, uint16_t from, const struct 
     uint64_t seen = message->subscribe.changes;
     if (entry == NULL) {
         add(notifier, from, message->key, message->request);
-    } else if (seen == entry->changes || MUTANT(notify_any_ack_counts)) { /* Rule 3. */
+    } else if (seen == entry->changes ||
+               MUTANT(notify_any_ack_counts)) { /* No change since then. */
         entry->is_acknowledged = true;
         timer_cancel(notifier->env->timers, &entry->timer);
     } else if (seen == entry->sent) { /* The key has changed since the last NOTIFY. */

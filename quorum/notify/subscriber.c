@@ -104,7 +104,7 @@ static void on_timer(void *context, struct timer *timer)
             continue;
         }
         send_subscribe(env, subscription->key, target);
-        if (!MUTANT(notify_subscribe_once)) { /* Rule 1. */
+        if (!MUTANT(notify_subscribe_once)) { /* Repeat until the replica answers. */
             timer_set(env->timers, timer, env->now.ns + NOTIFY_RETRY_NS);
         }
     }
@@ -189,7 +189,7 @@ void subscriber_on_message(struct subscriber *subscriber, uint16_t from,
         send_unsubscribe(env, message->key, from);
         return;
     }
-    if (target->id != message->request && !MUTANT(notify_old_id_counts)) { /* Rule 4. */
+    if (target->id != message->request && !MUTANT(notify_old_id_counts)) { /* An earlier id. */
         return;
     }
     bool is_new = target->seen != message->notify.changes;
@@ -206,7 +206,8 @@ void subscriber_on_member_live(struct subscriber *subscriber, uint16_t member, b
     LIST_FOR (item, &subscriber->all) {
         struct subscription *subscription = CONTAINER_OF(item, struct subscription, link);
         struct target *target = target_of(subscription, member);
-        if (target != NULL && reconnected && !MUTANT(notify_no_resubscribe)) { /* Rule 5. */
+        if (target != NULL && reconnected &&
+            !MUTANT(notify_no_resubscribe)) { /* The replica may have forgotten it. */
             *target = (struct target){.member = member, .id = env_next_id(subscriber->env)};
         }
         if (target != NULL && target->seen == 0) {
@@ -222,7 +223,7 @@ static void on_replicas(void *context, uint16_t partition)
     LIST_FOR (item, &subscriber->all) {
         struct subscription *subscription = CONTAINER_OF(item, struct subscription, link);
         if (subscription->partition == partition && !MUTANT(notify_replicas_ignored)) {
-            subscribe_soon(subscriber, subscription); /* Rule 5. */
+            subscribe_soon(subscriber, subscription); /* The replicas have changed. */
         }
     }
 }

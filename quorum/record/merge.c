@@ -104,9 +104,9 @@ static bool is_covered(const struct merge_own *own, const struct response *respo
     for (unsigned i = 0; i < count && !covered; i++) {
         const struct response *response = &responses[i];
         bool reported = false;
-        covered = response->answered && response->clock != NULL &&
+        covered = response->answered && response->vector != NULL &&
                   response_status(response, dot, &reported) == DOT_HELD &&
-                  dotset_covers(response->clock, denier);
+                  dotset_covers(response->vector, denier);
     }
     return covered;
 }
@@ -161,7 +161,7 @@ bool version_may_be_lost(const struct version *version, const struct message_key
 
 /* A replica that covers a version's dot and does not hold the version. */
 struct denier {
-    const struct dotset *clock;
+    const struct dotset *vector;
     const struct object *held;
     bool may_lack; /* The replica may have silently lost versions. */
 };
@@ -187,18 +187,18 @@ static enum denial weigh_denial(const struct merge_own *own, const struct respon
 
     /* A range tombstone covers the dots that its quorum knew, but it resolves no intent. */
     if (top != NULL && (top->flags & VERSION_IMPLIED) != 0 &&
-        version_compare_rank(top, version) > 0 && denier->clock != NULL &&
-        !dotset_has(denier->clock, version->dot)) {
+        version_compare_rank(top, version) > 0 && denier->vector != NULL &&
+        !dotset_has(denier->vector, version->dot)) {
         return DENIAL_FALSE;
     }
 
     ASSERT(object_find(denier->held, version->dot) == NULL);
-    if (denier->clock == NULL || !dotset_has(denier->clock, version->dot) ||
+    if (denier->vector == NULL || !dotset_has(denier->vector, version->dot) ||
         !version_may_be_lost(version, &copy, denier->may_lack)) {
         return DENIAL_TRUSTED;
     }
-    return is_covered(own, responses, count, denier->clock, version->dot) ? DENIAL_FALSE
-                                                                          : DENIAL_UNCONFIRMED;
+    return is_covered(own, responses, count, denier->vector, version->dot) ? DENIAL_FALSE
+                                                                           : DENIAL_UNCONFIRMED;
 }
 
 /* Return the versions of `all` that `response` holds. */
@@ -232,7 +232,7 @@ static bool is_obsolete(const struct merge_own *own, const struct response *resp
     uint32_t unverified = 0;
     bool own_unverified = false;
 
-    if (object_find(own->object, dot) == NULL && object_covers(own->object, own->clock, dot)) {
+    if (object_find(own->object, dot) == NULL && object_covers(own->object, own->vector, dot)) {
         const struct denier self = {own->applied, own->object, own->may_lack};
         enum denial denial = weigh_denial(own, responses, count, &self, version);
         if (denial == DENIAL_TRUSTED) {
@@ -253,7 +253,7 @@ static bool is_obsolete(const struct merge_own *own, const struct response *resp
             continue;
         }
         const struct object held = held_of(all, response, arena);
-        const struct denier denier = {response->clock, &held, response->may_lack};
+        const struct denier denier = {response->vector, &held, response->may_lack};
         enum denial denial = weigh_denial(own, responses, count, &denier, version);
         if (denial == DENIAL_TRUSTED) {
             return true;
@@ -311,16 +311,16 @@ bool response_is_same(const struct object *own, const struct response *response)
     return true;
 }
 
-/* Return true if a replica without suspected losses has applied every write in `clock`. */
+/* Return true if a replica without suspected losses has applied every write in `vector`. */
 static bool is_vouched_for(const struct merge_own *own, const struct response *responses,
-                           unsigned count, const struct dotset *clock)
+                           unsigned count, const struct dotset *vector)
 {
-    bool vouched = !own->may_lack && dotset_covers(own->applied, clock);
+    bool vouched = !own->may_lack && dotset_covers(own->applied, vector);
 
     for (unsigned i = 0; i < count && !vouched; i++) {
         const struct response *response = &responses[i];
-        vouched = response->answered && !response->may_lack && response->clock != NULL &&
-                  dotset_covers(response->clock, clock);
+        vouched = response->answered && !response->may_lack && response->vector != NULL &&
+                  dotset_covers(response->vector, vector);
     }
     return vouched;
 }
@@ -335,7 +335,7 @@ static void mark_unverified(const struct merge_own *own, const struct response *
         const struct response *response = &responses[i];
         if (response->answered && response->may_lack && !response->left_out) {
             bool vouched =
-                response->clock != NULL && is_vouched_for(own, responses, count, response->clock);
+                response->vector != NULL && is_vouched_for(own, responses, count, response->vector);
             out->vouched |= (uint32_t)vouched << i;
             out->unverified |= (uint32_t)!vouched << i;
         }

@@ -15,7 +15,7 @@
 /* One replica's read response, with the request that it belongs to. */
 struct response {
     bool answered;
-    uint16_t question; /* The number of the latest read request; older responses are ignored. */
+    uint16_t read_number; /* The number of the latest read request; older responses are ignored. */
     const struct dot *asked; /* The dots in the request, sorted. */
     uint32_t asked_count;
     struct bytes statuses;          /* One enum dot_status per requested dot; empty: all held. */
@@ -23,10 +23,10 @@ struct response {
     uint32_t versions_count;
     const struct version *earlier; /* The versions from all earlier responses. */
     uint32_t earlier_count;
-    const struct dotset *clock; /* The replica's dot set; NULL if it was not sent. */
-    bool empty;                 /* The replica has no key that the range tombstone would delete. */
-    bool left_out;              /* Not counted toward R, but its denial can confirm another one. */
-    bool may_lack;              /* The replica may have silently lost versions. */
+    const struct dotset *vector; /* The replica's dot set; NULL if it was not sent. */
+    bool empty;                  /* The replica has no key that the range tombstone would delete. */
+    bool left_out;               /* Not counted toward R, but its denial can confirm another one. */
+    bool may_lack;               /* The replica may have silently lost versions. */
 };
 
 /* The result of a merge. In the bit masks, bit i stands for response i. */
@@ -53,7 +53,7 @@ struct merged {
 /* The coordinator's own copy. */
 struct merge_own {
     const struct object *object;
-    const struct dotset *clock;   /* `applied`, plus the dots that range tombstones delete. */
+    const struct dotset *vector;  /* `applied`, plus the dots that range tombstones delete. */
     const struct dotset *applied; /* The vnode's dot set. */
     int64_t wall_ms;
     bool may_lack; /* The coordinator may have silently lost versions. */

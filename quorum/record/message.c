@@ -44,9 +44,9 @@ static bool accept_version(struct version *version)
 {
     if ((version->flags & VERSION_TTL_UPDATE) == 0) {
         version->origin = (struct dot){0};
-        version->touches = 0;
+        version->revision = 0;
     } else if (version->origin.counter == 0 ||
-               (version->touches == 0 && (version->flags & VERSION_TRANSACTIONAL) == 0)) {
+               (version->revision == 0 && (version->flags & VERSION_TRANSACTIONAL) == 0)) {
         return false;
     }
     return (version->kind <= VERSION_PROMISE || version->kind == VERSION_RANGE_TOMBSTONE) &&

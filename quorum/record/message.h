@@ -39,10 +39,10 @@ enum refuse_reason {
     REFUSE_NOT_REPLICA = 1,
     REFUSE_UNREADABLE, /* The record is corrupt or the read failed; never "not found". */
     REFUSE_BUSY,
-    REFUSE_SYNCING,   /* The vnode is catching up: transfer/transfer.c. */
-    REFUSE_DISK_FULL, /* The disk is too full for a write, repair or hint. */
-    REFUSE_VALUE,     /* The replica lacks the value that a TTL update refers to. */
-    REFUSE_EPOCH,     /* The sender's epoch is stale: replica/epoch_fence.c. */
+    REFUSE_CATCHING_UP, /* The vnode is catching up: transfer/transfer.c. */
+    REFUSE_DISK_FULL,   /* The disk is too full for a write, repair or hint. */
+    REFUSE_VALUE,       /* The replica lacks the value that a TTL update refers to. */
+    REFUSE_EPOCH,       /* The sender's epoch is stale: replica/epoch_fence.c. */
     /* The write or repair is durable, but a transaction may have skipped it: vnode/settling.h. Only
      * a linearizable operation does not count this as an acknowledgement. */
     REFUSE_LATE,
@@ -61,7 +61,7 @@ enum { TXN_RESERVE_KEYS_MAX = 65536 }; /* They fill about half of the smallest f
 struct message {
     enum message_type type;
     uint16_t partition;
-    uint16_t question;      /* Numbers the read requests of one request. A response repeats it. */
+    uint16_t read_number;   /* Numbers the read requests of one request. A response repeats it. */
     uint64_t request;       /* The id of the request. A response repeats it. */
     uint64_t epoch;         /* The sender's epoch of the partition. */
     uint64_t hlc;           /* The sender's hybrid clock. */

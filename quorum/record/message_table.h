@@ -50,7 +50,7 @@ FIELDS_OF(version, accept_version(it),
     FIELD_NUMBER(8, uint64_t, payload_size)                       /* Even if it is absent. */
     FIELD_BYTES(9, payload)
     FIELD_STRUCT(10, dot, origin)       /* A TTL update: the write that set the value. */
-    FIELD_NUMBER(11, uint64_t, touches) /* A TTL update: the number of updates since then. */)
+    FIELD_NUMBER(11, uint64_t, revision) /* A TTL update: the number of updates since then. */)
 
 /* One entry of a causal context. */
 FIELDS_OF(seen_dot, true,
@@ -58,9 +58,9 @@ FIELDS_OF(seen_dot, true,
     FIELD_NUMBER(2, uint64_t, timestamp, .is_timestamp = true))
 
 /* The dot set of one vnode. */
-STRUCT(message_clock, true,
+STRUCT(message_vector, true,
     FIELD_NUMBER(1, uint16_t, partition)
-    FIELD_CUSTOM(2, dotset, clock, .min = 1) /* Borrowed: never released or grown. */)
+    FIELD_CUSTOM(2, dotset, vector, .min = 1) /* Borrowed: never released or grown. */)
 
 /* One dot log entry. */
 STRUCT(message_logged, true,
@@ -81,7 +81,7 @@ STRUCT(message_listed, true,
     FIELD_NUMBER(4, uint8_t, type, .max = VALUE_TYPES_COUNT - 1) /* An enum value_type. */)
 
 /* A partition that a member is catching up. */
-STRUCT(message_syncing, true,
+STRUCT(message_catching_up, true,
     FIELD_NUMBER(1, uint16_t, partition)
     FIELD_NUMBER(2, bool, rebuilding) /* Its contents are not trusted. */
     FIELD_NUMBER(3, bool, behind)     /* It is only behind, and still counts toward quorums. */)
@@ -107,7 +107,7 @@ STRUCT(message_store_epoch, true,
 FIELDS_OF(rank, true,
     FIELD_NUMBER(1, uint64_t, timestamp, .is_timestamp = true)
     FIELD_STRUCT(2, dot, origin)
-    FIELD_NUMBER(3, uint64_t, touches))
+    FIELD_NUMBER(3, uint64_t, revision))
 
 /* The contents of one slot, for a transfer. */
 STRUCT(message_slot_digest, true,
@@ -147,7 +147,7 @@ FIELDS_OF(op, accept_op(it),
     FIELD_NUMBER(11, bool, want_old)
     FIELD_NUMBER(12, bool, string_only)
     /* 1 NX, 2 XX, 4 GT, 8 LT, 16 persist, 32 the time has passed. */
-    FIELD_NUMBER(13, uint8_t, touch, .max = 63)
+    FIELD_NUMBER(13, uint8_t, ttl_flags, .max = 63)
     FIELD_NUMBER(14, bool, is_float)
     FIELD_NUMBER(15, bool, large)
     FIELD_NUMBER(16, bool, restores)
@@ -192,14 +192,14 @@ FIELDS_OF(op_result, blob_value_is_valid(it->type, it->large, it->value),
     FIELD_NUMBER(20, uint16_t, blocking_partition)
     FIELD_LIST(21, version, siblings)
     FIELD_LIST(22, seen_dot, context)
-    FIELD_LIST(23, replica_view, owners))
+    FIELD_LIST(23, replica_view, replicas))
 
 /* The identity of the value that a transaction has read. */
 FIELDS_OF(txn_stamp, true,
     FIELD_NUMBER(1, uint64_t, timestamp)
     FIELD_NUMBER(2, uint64_t, origin.actor)
     FIELD_NUMBER(3, uint64_t, origin.counter)
-    FIELD_NUMBER(4, uint64_t, touches)
+    FIELD_NUMBER(4, uint64_t, revision)
     FIELD_NUMBER(5, uint64_t, others))
 
 /* One use of a transaction's decision record. */
@@ -253,14 +253,14 @@ MESSAGE(16, READ, read, KEY, EPOCH_FENCED,
     FIELD_LIST(1, dot, dots)             /* The versions that the coordinator holds. */
     FIELD_NUMBER(2, uint64_t, wall_ms)   /* The sender's wall clock, in Unix ms. */
     FIELD_NUMBER(3, bool, want_payloads) /* Include the values of the other versions. */
-    FIELD_NUMBER(4, bool, want_clock)    /* Include the dot set even if nothing differs. */)
+    FIELD_NUMBER(4, bool, want_vector)    /* Include the dot set even if nothing differs. */)
 
 /* The difference between the replica's record and the coordinator's. */
 MESSAGE(17, READ_RESPONSE, read_response, NO_KEY, EPOCH_ANY,
         on_response, quorum, true,
     FIELD_LIST(1, version, versions)       /* The versions that the coordinator did not list. */
     FIELD_BYTES(2, statuses) /* One enum dot_status per requested dot; empty if all are held. */
-    FIELD_POINTER(3, message_clock, clock) /* The replica's dot set. */
+    FIELD_POINTER(3, message_vector, vector) /* The replica's dot set. */
     FIELD_NUMBER(4, uint64_t, wall_ms)     /* The sender's wall clock, in Unix ms. */
     /* The replica has no key that the range tombstone would delete. */
     FIELD_NUMBER(5, bool, nothing_to_flush)
@@ -302,20 +302,20 @@ MESSAGE(21, REFUSE, refusal, NO_KEY, EPOCH_NOTED,
 /* Anti-entropy: the durable dot sets of partitions that both members replicate. */
 MESSAGE(22, REPORT, report, NO_KEY, EPOCH_ANY,
         anti_entropy_on_report, &quorum->anti_entropy, true,
-    FIELD_LIST(1, message_clock, clocks)
-    FIELD_LIST(2, message_syncing, syncing) /* Those of them that the sender is catching up. */
+    FIELD_LIST(1, message_vector, vectors)
+    FIELD_LIST(2, message_catching_up, catching_up) /* Those of them that are catching up. */
     FIELD_LIST(3, message_report_digest, digests) /* Of the receiver's last reports. */)
 
 /* Anti-entropy: asks for the writes that a dot set lacks. */
 MESSAGE(23, PULL, pull, NO_KEY, EPOCH_SAME,
         missed_writes_on_request, &quorum->vnode.store, true,
-    FIELD_POINTER(1, message_clock, clock, .min = 1))
+    FIELD_POINTER(1, message_vector, vector, .min = 1))
 
 /* Anti-entropy: the current state of the keys whose writes the receiver lacks. The response has at
  * most 512 keys or 256 KB, but at least one key. */
 MESSAGE(24, PULL_RESPONSE, pull_response, NO_KEY, EPOCH_SAME,
         pull_on_response, &quorum->anti_entropy, keys_have_payloads(it->keys, it->keys_count),
-    FIELD_POINTER(1, message_clock, clock, .min = 1)
+    FIELD_POINTER(1, message_vector, vector, .min = 1)
     FIELD_LIST(2, message_logged, logged) /* Further dots of these keys, from the log. */
     FIELD_LIST(3, message_key, keys)
     FIELD_NUMBER(4, bool, may_lack)       /* The sender may have silently lost siblings. */
@@ -376,7 +376,7 @@ MESSAGE(32, CHUNK_REQUEST, chunk_request, NO_KEY, EPOCH_FENCED,
     /* The sender's cursor: a key, or a slot u16 and six bytes 0xff for the end of that slot. It is
      * empty at the beginning. */
     FIELD_BYTES(1, after)
-    FIELD_POINTER(2, message_clock, clock) /* The sender needs no values of these dots. */
+    FIELD_POINTER(2, message_vector, vector) /* The sender needs no values of these dots. */
     /* The chunk ends before this slot. 0: the request is for digests. */
     FIELD_NUMBER(3, uint32_t, slot_end, .max = (1 << 24) - 1)
     FIELD_NUMBER(4, uint32_t, store_epoch) /* The sender's. */
@@ -396,7 +396,7 @@ MESSAGE(33, CHUNK, chunk, NO_KEY, EPOCH_ANY,
     FIELD_BYTES(3, range_tombstones)
     FIELD_POINTER(4, message_digests, digests) /* In place of keys. */
     /* A dot in this set that no key holds was replaced. */
-    FIELD_POINTER(5, message_clock, clock, .min = 1)
+    FIELD_POINTER(5, message_vector, vector, .min = 1)
     FIELD_LIST(6, message_key, keys) /* A value is absent if the request covered its dot. */
     FIELD_NUMBER(7, bool, complete)  /* The range reaches the end of the partition. */)
 
@@ -420,7 +420,7 @@ MESSAGE(35, SCRUB, scrub, NO_KEY, EPOCH_SAME,
 MESSAGE(36, SCRUB_RESPONSE, scrub_response, NO_KEY, EPOCH_SAME,
         pending_on_response, &quorum->env, true,
     FIELD_NUMBER(1, enum refuse_reason, reason, .max = 255) /* Not 0: the request is refused. */
-    FIELD_POINTER(2, message_clock, clock) /* The sender's dot set, only with a permission. */
+    FIELD_POINTER(2, message_vector, vector) /* The sender's dot set, only with a permission. */
     FIELD_NUMBER(3, uint64_t, digest)      /* Of the sender's dot set. */
     FIELD_NUMBER(4, uint64_t, wall_ms)     /* As in SCRUB. */
     FIELD_STRUCT(5, message_checksums, checksums))

@@ -24,8 +24,8 @@ int version_compare_rank(const struct version *a, const struct version *b)
     if (!dot_equal(a_origin, b_origin) && !MUTANT(ttl_update_own_dot)) {
         return dot_compare(a_origin, b_origin);
     }
-    if (a->touches != b->touches && !MUTANT(ttl_update_own_dot)) {
-        return a->touches < b->touches ? -1 : 1;
+    if (a->revision != b->revision && !MUTANT(ttl_update_own_dot)) {
+        return a->revision < b->revision ? -1 : 1;
     }
     return dot_compare(a->dot, b->dot);
 }
@@ -132,9 +132,9 @@ bool object_residual_has(const struct object *object, struct dot dot)
     return false;
 }
 
-bool object_covers(const struct object *object, const struct dotset *clock, struct dot dot)
+bool object_covers(const struct object *object, const struct dotset *vector, struct dot dot)
 {
-    return dotset_has(clock, dot) || object_residual_has(object, dot);
+    return dotset_has(vector, dot) || object_residual_has(object, dot);
 }
 
 bool object_same(const struct object *a, const struct object *b)
@@ -312,13 +312,13 @@ void object_rank(struct object *object, struct arena *arena)
     object->versions_count = kept;
 }
 
-bool object_fill_payload(const struct object *object, const struct dotset *clock,
+bool object_fill_payload(const struct object *object, const struct dotset *vector,
                          struct version *version)
 {
     struct dot origin = version_origin(version);
     const struct version *top = object_top(object);
     const struct version lowest = {.timestamp = 0};
-    bool droppable = object_covers(object, clock, version->dot) ||
+    bool droppable = object_covers(object, vector, version->dot) ||
                      MUTANT(ttl_update_without_value) ||
                      version_is_superseded(object, version, top != NULL ? top : &lowest);
 
@@ -340,12 +340,12 @@ bool object_fill_payload(const struct object *object, const struct dotset *clock
     return droppable;
 }
 
-bool object_insert(struct object *object, const struct dotset *clock, const struct version *version,
-                   struct arena *arena)
+bool object_insert(struct object *object, const struct dotset *vector,
+                   const struct version *version, struct arena *arena)
 {
     uint32_t at = 0;
 
-    if (object_covers(object, clock, version->dot)) {
+    if (object_covers(object, vector, version->dot)) {
         return object_find(object, version->dot) != NULL;
     }
     while (at < object->versions_count && dot_compare(object->versions[at].dot, version->dot) < 0) {
@@ -366,12 +366,12 @@ bool object_insert(struct object *object, const struct dotset *clock, const stru
     return object_find(object, version->dot) != NULL;
 }
 
-void object_prune_residual(struct object *object, const struct dotset *clock)
+void object_prune_residual(struct object *object, const struct dotset *vector)
 {
     uint32_t kept = 0;
 
     for (uint32_t i = 0; i < object->residual_count; i++) {
-        if (!dotset_has(clock, object->residual[i])) {
+        if (!dotset_has(vector, object->residual[i])) {
             object->residual[kept++] = object->residual[i];
         }
     }
@@ -408,10 +408,10 @@ void version_encode(const struct version *version, struct buf *out)
     buf_put_u8(out, version_kind_byte(version));
     buf_put_u8(out, version->flags);
     if (version->flags & VERSION_TTL_UPDATE) {
-        ASSERT(version->touches > 0 || (version->flags & VERSION_TRANSACTIONAL) != 0);
+        ASSERT(version->revision > 0 || (version->flags & VERSION_TRANSACTIONAL) != 0);
         buf_put_be64(out, version->origin.actor);
         buf_put_varint(out, version->origin.counter);
-        buf_put_varint(out, version->touches);
+        buf_put_varint(out, version->revision);
     }
     buf_put_varint(out, version->payload.size);
     buf_put_bytes(out, version->payload);
@@ -460,9 +460,9 @@ void version_decode(struct reader *in, struct version *version)
     in->failed = in->failed || !version_has_valid_type(version);
     if (version->flags & VERSION_TTL_UPDATE) {
         version->origin = dot_decode(in);
-        version->touches = reader_varint(in);
+        version->revision = reader_varint(in);
         in->failed =
-            in->failed || (version->touches == 0 && !(version->flags & VERSION_TRANSACTIONAL));
+            in->failed || (version->revision == 0 && !(version->flags & VERSION_TRANSACTIONAL));
     }
     version->payload_size = reader_varint(in);
     version->payload = reader_bytes(in, (size_t)version->payload_size);

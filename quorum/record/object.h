@@ -12,7 +12,7 @@
  *
  *     record   format u8 = 1 | checksum u64 | count varint | versions | count varint | dots
  *     version  dot | timestamp u64 | expiry i64 | type and kind u8 | flags u8
- *              | for a TTL update: origin dot, touches varint | payload length varint | payload
+ *              | for a TTL update: origin dot, revision varint | payload length varint | payload
  *     dot      actor u64 | counter varint
  *
  * The checksum is XXH3-64 over the encoded key and the rest of the record.
@@ -38,7 +38,7 @@ enum version_kind {
 /* The flags of a version. */
 enum {
     VERSION_CAUSAL = 1,           /* Written with a context. */
-    VERSION_TTL_UPDATE = 2,       /* `origin` and `touches` are valid. */
+    VERSION_TTL_UPDATE = 2,       /* `origin` and `revision` are valid. */
     VERSION_LARGE = 4,            /* The payload is a struct blob_ref. */
     VERSION_COMPACTED = 8,        /* The sum includes those of the node's earlier actors. */
     VERSION_TRANSACTIONAL = 0x10, /* A transaction set the rank, so the origin has another value. */
@@ -55,7 +55,7 @@ struct version {
     uint8_t type; /* enum value_type. Only a VERSION_VALUE has another than VALUE_STRING. */
     /* The payload was omitted, in a read response or in a replicated TTL update. */
     bool payload_absent;
-    uint64_t touches;      /* The number of TTL updates since the origin. */
+    uint64_t revision;     /* The number of TTL updates since the origin. */
     struct dot origin;     /* The write that set the value. */
     uint64_t payload_size; /* Valid even if the payload is absent. */
     struct bytes payload;
@@ -68,7 +68,7 @@ struct object {
     uint32_t residual_count, residual_capacity;
 };
 
-/* Compare two versions by (timestamp, origin, touches, dot). Return <0, 0 or >0. */
+/* Compare two versions by (timestamp, origin, revision, dot). Return <0, 0 or >0. */
 int version_compare_rank(const struct version *a, const struct version *b);
 /* Return the dot of the write that set the value: the version's own, unless it is a TTL update. */
 struct dot version_origin(const struct version *version);
@@ -101,8 +101,8 @@ const struct version *object_find(const struct object *object, struct dot dot);
 const struct version *object_top(const struct object *object);
 /* Return true if `dot` is a residual dot of the object. */
 bool object_residual_has(const struct object *object, struct dot dot);
-/* Return true if `dot` is in `clock`, the vnode's dot set, or is a residual dot. */
-bool object_covers(const struct object *object, const struct dotset *clock, struct dot dot);
+/* Return true if `dot` is in `vector`, the vnode's dot set, or is a residual dot. */
+bool object_covers(const struct object *object, const struct dotset *vector, struct dot dot);
 /* Return true if both objects have the same version dots and residual dots. */
 bool object_same(const struct object *a, const struct object *b);
 /* Return true if the object has no versions and no residual dots, and so needs no record. */
@@ -111,12 +111,12 @@ bool object_is_empty(const struct object *object);
 /* Give a TTL update without payload the payload of a held version with the same origin. An update
  * that the object would drop at once gets an empty payload. Return false if the value is needed and
  * is not here. */
-MUST_CHECK bool object_fill_payload(const struct object *object, const struct dotset *clock,
+MUST_CHECK bool object_fill_payload(const struct object *object, const struct dotset *vector,
                                     struct version *version);
 /* Insert a version unless its dot is covered or held, then apply object_rank. Return true if the
  * object holds the version afterwards. */
-bool object_insert(struct object *object, const struct dotset *clock, const struct version *version,
-                   struct arena *arena);
+bool object_insert(struct object *object, const struct dotset *vector,
+                   const struct version *version, struct arena *arena);
 /* Remove the version with this dot, if any, and record the dot as residual. The dot of an implied
  * tombstone is not recorded. */
 void object_drop(struct object *object, struct dot dot, struct arena *arena);
@@ -124,8 +124,8 @@ void object_drop(struct object *object, struct dot dot, struct arena *arena);
 void object_rank(struct object *object, struct arena *arena);
 /* Remove the version with this dot, if any, without recording a residual dot. */
 void object_remove(struct object *object, struct dot dot);
-/* Remove the residual dots that `clock` contains. */
-void object_prune_residual(struct object *object, const struct dotset *clock);
+/* Remove the residual dots that `vector` contains. */
+void object_prune_residual(struct object *object, const struct dotset *vector);
 /* Turn values that expired at or before `before_ms` (Unix ms) into tombstones of the same rank.
  * Return their number. Counters are not affected. */
 unsigned object_expire(struct object *object, int64_t before_ms, struct arena *arena);

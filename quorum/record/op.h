@@ -14,7 +14,7 @@ enum op_kind {
     OP_CAUSAL_GET, /* Returns all siblings and the context. */
     OP_CAUSAL_SET, /* Replaces exactly the versions in the context. */
     OP_CAUSAL_DEL,
-    OP_EXPIRE,          /* Updates the TTL: see enum touch. */
+    OP_EXPIRE,          /* Updates the TTL: see enum ttl_flag. */
     OP_INCREMENT,       /* The INCR family; `value` is the amount. */
     OP_DELETE_EXPIRED,  /* Deletes the counters of an expired value. */
     OP_EXPLAIN,         /* Returns each replica's versions, for diagnosis. */
@@ -23,13 +23,13 @@ enum op_kind {
 
 /* The flags of OP_EXPIRE. Conditions are evaluated on the result of the query phase, so two
  * concurrent updates may both succeed; the higher rank then wins. */
-enum touch {
-    TOUCH_NX = 1,       /* Only if the key has no TTL. */
-    TOUCH_XX = 2,       /* Only if the key has a TTL. */
-    TOUCH_GT = 4,       /* Only to a later time; no TTL counts as infinite. */
-    TOUCH_LT = 8,       /* Only to an earlier time. */
-    TOUCH_PERSIST = 16, /* Remove the TTL. */
-    TOUCH_ENDS = 32,    /* The time had passed on the client's node: delete the key. */
+enum ttl_flag {
+    TTL_NX = 1,       /* Only if the key has no TTL. */
+    TTL_XX = 2,       /* Only if the key has a TTL. */
+    TTL_GT = 4,       /* Only to a later time; no TTL counts as infinite. */
+    TTL_LT = 8,       /* Only to an earlier time. */
+    TTL_PERSIST = 16, /* Remove the TTL. */
+    TTL_ENDS = 32,    /* The time had passed on the client's node: delete the key. */
 };
 
 /* One entry of a causal context: a version that the client has seen. */
@@ -41,19 +41,19 @@ struct seen_dot {
 /* One operation on one key. Borrowed during coordinator_start, which copies what it needs. */
 struct op {
     enum op_kind kind;
-    bool one_round;   /* consistency=quorum: writes do not query, reads do not wait for repair. */
-    bool sloppy;      /* A one-round write may count hints on fallbacks toward W. */
-    bool keep_expiry; /* SET ... KEEPTTL: keep the expiry time of the replaced version. */
-    bool want_old;    /* SET ... GET, GETEX: the result carries the old value. */
-    bool string_only; /* A write that fails with OUTCOME_WRONG_TYPE if it finds a collection. */
-    uint8_t touch;    /* OP_EXPIRE: flags of enum touch. */
-    bool is_float;    /* OP_INCREMENT: the command is INCRBYFLOAT. */
-    bool large;       /* `value` is an encoded struct blob_ref. */
-    bool restores;    /* OP_CAUSAL_SET: allow as many siblings as concurrent writes can leave. */
-    uint8_t r, w;     /* 0: the default. Reduced if there are fewer replicas. */
+    bool one_round;    /* consistency=quorum: writes do not query, reads do not wait for repair. */
+    bool sloppy;       /* A one-round write may count hints on fallbacks toward W. */
+    bool keep_expiry;  /* SET ... KEEPTTL: keep the expiry time of the replaced version. */
+    bool want_old;     /* SET ... GET, GETEX: the result carries the old value. */
+    bool string_only;  /* A write that fails with OUTCOME_WRONG_TYPE if it finds a collection. */
+    uint8_t ttl_flags; /* OP_EXPIRE: flags of enum ttl_flag. */
+    bool is_float;     /* OP_INCREMENT: the command is INCRBYFLOAT. */
+    bool large;        /* `value` is an encoded struct blob_ref. */
+    bool restores;     /* OP_CAUSAL_SET: allow as many siblings as concurrent writes can leave. */
+    uint8_t r, w;      /* 0: the default. Reduced if there are fewer replicas. */
     uint32_t timeout_ms;
     uint32_t waited_ms; /* Time already spent; shortens the wait for suspect replicas. */
-    int64_t expiry_ms;  /* Unix ms; 0: never. In the past with TOUCH_ENDS. */
+    int64_t expiry_ms;  /* Unix ms; 0: never. In the past with TTL_ENDS. */
     struct bytes key;   /* Encoded by key_encode. */
     struct bytes value;
     const struct seen_dot *context;
@@ -95,8 +95,8 @@ struct op_result {
     uint32_t siblings_count;
     const struct seen_dot *context; /* CAUSAL_GET: every version held, tombstones included. */
     uint32_t context_count;
-    const struct replica_view *owners; /* EXPLAIN: one entry per replica. */
-    uint32_t owners_count;
+    const struct replica_view *replicas; /* EXPLAIN: one entry per replica. */
+    uint32_t replicas_count;
 };
 
 /* Return true if an operation of this kind may change the key. */

@@ -3,7 +3,7 @@
 
 struct rank rank_of(const struct version *version)
 {
-    return (struct rank){version->timestamp, version_origin(version), version->touches};
+    return (struct rank){version->timestamp, version_origin(version), version->revision};
 }
 
 int rank_compare(struct rank a, struct rank b)
@@ -14,7 +14,7 @@ int rank_compare(struct rank a, struct rank b)
     if (!dot_equal(a.origin, b.origin)) {
         return dot_compare(a.origin, b.origin);
     }
-    return a.touches < b.touches ? -1 : a.touches > b.touches;
+    return a.revision < b.revision ? -1 : a.revision > b.revision;
 }
 
 struct rank rank_max(struct rank a, struct rank b)
@@ -36,7 +36,7 @@ struct rank rank_highest(const struct version *versions, uint32_t count)
 
 int64_t rank_written_ms(struct rank rank)
 {
-    bool ends_gap = rank.touches > 0 && dot_equal(rank.origin, RANK_BOTTOM.origin);
+    bool ends_gap = rank.revision > 0 && dot_equal(rank.origin, RANK_BOTTOM.origin);
     int64_t timestamp_ms = (int64_t)(rank.timestamp >> 16);
 
     return timestamp_ms + (ends_gap && timestamp_ms > 0 ? RANK_GAP_MS : 0);
@@ -47,7 +47,7 @@ void rank_assign(struct version *version, struct rank rank)
     ASSERT(rank.origin.counter != 0);
     version->timestamp = rank.timestamp;
     version->origin = rank.origin;
-    version->touches = rank.touches;
+    version->revision = rank.revision;
     version->flags |= VERSION_TTL_UPDATE | VERSION_TRANSACTIONAL;
 }
 
@@ -56,7 +56,7 @@ void rank_encode(struct rank rank, uint8_t out[RANK_SIZE])
     be64_set(out, rank.timestamp);
     be64_set(out + 8, rank.origin.actor);
     be64_set(out + 16, rank.origin.counter);
-    be64_set(out + 24, rank.touches);
+    be64_set(out + 24, rank.revision);
 }
 
 bool rank_decode(struct bytes bytes, struct rank *out)

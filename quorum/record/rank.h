@@ -1,6 +1,6 @@
 /* quorum/record/rank.h - the position of a version in the order of its key, without its dot.
  *
- * A transaction writes directly above a recent version that it read, by raising `touches` (Burke,
+ * A transaction writes directly above a recent version that it read, by raising `revision` (Burke,
  * Cheng and Lloyd, Gryff, NSDI 2020). Above an older version it leaves a gap (vnode/settling.h).
  * Several versions can have one rank: they are copies of one write.
  */
@@ -17,7 +17,7 @@ enum { RANK_GAP_MS = 2000 };
 struct rank {
     uint64_t timestamp;
     struct dot origin;
-    uint64_t touches;
+    uint64_t revision;
 };
 
 /* The rank below that of every write. */
@@ -27,7 +27,7 @@ struct rank {
 
 /* Return the rank of a version. */
 struct rank rank_of(const struct version *version);
-/* Compare by timestamp, origin and touches. Return <0, 0 or >0. */
+/* Compare by timestamp, origin and revision. Return <0, 0 or >0. */
 int rank_compare(struct rank a, struct rank b);
 /* Return the higher of two ranks. */
 struct rank rank_max(struct rank a, struct rank b);

@@ -11,9 +11,9 @@
 /* The identity of a key's value. Every committed write changes it. The stamp of an absent key
  * holds the rank of its last delete, or zero if that is unknown, and the time of the read. */
 struct txn_stamp {
-    uint64_t timestamp; /* The rank of the value: timestamp, origin and touches. */
+    uint64_t timestamp; /* The rank of the value: timestamp, origin and revision. */
     struct dot origin;
-    uint64_t touches;
+    uint64_t revision;
     /* A hash of the dots of counters and siblings, or 0 if there are none. For an absent key: the
      * top bit, and the time in Unix ms. */
     uint64_t others;

@@ -4,7 +4,7 @@
 #include "base/mutant.h"
 #include "quorum/env/env.h"
 #include "quorum/env/send.h"
-#include "quorum/vnode/commit.h"
+#include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/status.h"
 #include "quorum/vnode/vnodes.h"
 
@@ -17,9 +17,9 @@ static bool may_confirm(struct vnodes *vnodes, uint16_t to, const struct message
     if (write->request == 0) {
         return false;
     }
-    if (vnode_is_syncing(vnodes, write->partition) && !MUTANT(catch_up_acks_writes)) {
+    if (vnode_is_excluded(vnodes, write->partition) && !MUTANT(catch_up_acks_writes)) {
         env->stats.replica_rejected_syncing++;
-        send_refusal(env, to, write, REFUSE_SYNCING);
+        send_refusal(env, to, write, REFUSE_CATCHING_UP);
         return false;
     }
     return true;
@@ -52,5 +52,5 @@ void replica_ack(struct vnodes *vnodes, uint16_t to, const struct message *acked
         send_message(env, to, &message);
         return;
     }
-    commit_ack_when_durable(vnodes->commit, sequence, to, request);
+    group_commit_ack_when_durable(vnodes->commit, sequence, to, request);
 }

@@ -7,7 +7,7 @@ struct message;
 struct vnodes;
 
 /* Acknowledge the request of `acked` to member `to` once batch `sequence` is durable. A vnode that
- * is catching up sends REFUSE_SYNCING instead. Request id 0 gets no reply. */
+ * is catching up sends REFUSE_CATCHING_UP instead. Request id 0 gets no reply. */
 void replica_ack(struct vnodes *vnodes, uint16_t to, const struct message *acked,
                  uint64_t sequence);
 /* Like replica_ack, but send REFUSE_LATE in place of the acknowledgement. */

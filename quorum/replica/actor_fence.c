@@ -18,21 +18,21 @@ bool actor_fence_was_hit(const struct fence *fence)
     return fence->hit;
 }
 
-static bool is_unknown(const struct fence *fence, const struct dotset *clock, struct dot dot)
+static bool is_unknown(const struct fence *fence, const struct dotset *vector, struct dot dot)
 {
-    return actor_generation(dot.actor) < fence->promised && !dotset_has(clock, dot);
+    return actor_generation(dot.actor) < fence->promised && !dotset_has(vector, dot);
 }
 
 static bool brings_unknown(const struct fence *fence, const struct message *message)
 {
     const struct vnode *partition = &fence->vnodes->partitions[message->partition];
-    const struct dotset *clock = &partition->clock;
+    const struct dotset *vector = &partition->vector;
     bool brings = message->type == MESSAGE_WRITE || message->type == MESSAGE_REPAIR ||
                   message->type == MESSAGE_HINT || message->type == MESSAGE_PULL_RESPONSE;
     bool unknown = false;
 
     ASSERT(fence->promised > 0);
-    if (!brings || partition->sync != NULL) {
+    if (!brings || partition->transfer != NULL) {
         return false;
     }
     uint32_t versions_count, keys_count;
@@ -40,18 +40,18 @@ static bool brings_unknown(const struct fence *fence, const struct message *mess
     const struct message_key *keys = message_keys(message, &keys_count);
 
     for (uint32_t i = 0; i < versions_count; i++) {
-        unknown = unknown || is_unknown(fence, clock, versions[i].dot);
+        unknown = unknown || is_unknown(fence, vector, versions[i].dot);
     }
     for (uint32_t i = 0; message->type == MESSAGE_WRITE && i < message->write.joined_count; i++) {
-        unknown = unknown || is_unknown(fence, clock, message->write.joined[i]);
+        unknown = unknown || is_unknown(fence, vector, message->write.joined[i]);
     }
     for (uint32_t i = 0;
          message->type == MESSAGE_PULL_RESPONSE && i < message->pull_response.logged_count; i++) {
-        unknown = unknown || is_unknown(fence, clock, message->pull_response.logged[i].dot);
+        unknown = unknown || is_unknown(fence, vector, message->pull_response.logged[i].dot);
     }
     for (uint32_t i = 0; i < keys_count; i++) {
         for (uint32_t j = 0; j < keys[i].versions_count; j++) {
-            unknown = unknown || is_unknown(fence, clock, keys[i].versions[j].dot);
+            unknown = unknown || is_unknown(fence, vector, keys[i].versions[j].dot);
         }
     }
     return unknown;
@@ -63,7 +63,7 @@ bool actor_fence_admits(struct fence *fence, uint16_t index, const struct object
 
     ASSERT(index < fence->env->options.partitions_count);
     for (uint32_t i = 0; i < object->versions_count; i++) {
-        unknown = unknown || is_unknown(fence, &fence->vnodes->partitions[index].clock,
+        unknown = unknown || is_unknown(fence, &fence->vnodes->partitions[index].vector,
                                         object->versions[i].dot);
     }
     fence->hit = fence->hit || unknown;

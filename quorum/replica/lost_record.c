@@ -28,7 +28,7 @@ static bool was_here(const struct health *health, uint16_t partition, const stru
                      struct dot dot)
 {
     return object->versions_count == 0 && !object_residual_has(object, dot) &&
-           dotset_has(&health->vnodes->partitions[partition].clock, dot);
+           dotset_has(&health->vnodes->partitions[partition].vector, dot);
 }
 
 /* Return true if the report of `member` covers the local dot set. */
@@ -38,7 +38,7 @@ static bool has_all_of_ours(const struct health *health, uint16_t index, uint16_
     int replica = replica_index(health->env, index, member);
 
     return replica >= 0 && partition->report_valid[replica] &&
-           dotset_covers(&partition->reports[replica], &partition->clock);
+           dotset_covers(&partition->reports[replica], &partition->vector);
 }
 
 void lost_record_on_write(struct health *health, uint16_t from, const struct message *write,
@@ -47,7 +47,7 @@ void lost_record_on_write(struct health *health, uint16_t from, const struct mes
     const struct vnode *partition = &health->vnodes->partitions[write->partition];
     /* A coordinator that lacks a write may still hold the sibling that the write replaced. The
      * scrub can tell the cases apart, unless the record was lost before this process read it. */
-    bool sure = !dotset_has(&partition->clock, write->write.versions[0].dot) &&
+    bool sure = !dotset_has(&partition->vector, write->write.versions[0].dot) &&
                 partition->range_tombstones_held == 0 &&
                 (write->write.beside_lasting || !checksums_can_confirm(health, write->partition)) &&
                 (health_is_unverified(health, write->partition) ||
@@ -89,14 +89,14 @@ void lost_record_confirm(struct health *health, uint16_t partition)
 void lost_record_on_repair(struct health *health, const struct message *repair,
                            const struct object *object)
 {
-    const struct dotset *clock = &health->vnodes->partitions[repair->partition].clock;
+    const struct dotset *vector = &health->vnodes->partitions[repair->partition].vector;
     const struct message_key copy = {.versions = object->versions,
                                      .versions_count = object->versions_count};
 
     ASSERT(repair->type == MESSAGE_REPAIR);
     for (uint32_t i = 0; i < repair->repair.versions_count && repair->repair.loss_detected; i++) {
         const struct version *version = &repair->repair.versions[i];
-        if (version_is_persistent(version) && object_covers(object, clock, version->dot) &&
+        if (version_is_persistent(version) && object_covers(object, vector, version->dot) &&
             version_may_be_lost(version, &copy, false /* may_lack */)) {
             lost_record_confirm(health, repair->partition);
         }

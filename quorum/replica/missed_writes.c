@@ -7,7 +7,7 @@
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/record/message.h"
-#include "quorum/vnode/commit.h"
+#include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/status.h"
 #include "quorum/vnode/store.h"
@@ -139,21 +139,21 @@ void missed_writes_on_request(struct store *store, uint16_t from, const struct m
     struct env *env = store->env;
     struct vnode *partition = &store->vnodes->partitions[pull->partition];
     struct key_set *set = arena_alloc_zero(&env->step, sizeof(*set));
-    struct message_clock clock = {.partition = pull->partition, .clock = partition->clock};
+    struct message_vector vector = {.partition = pull->partition, .vector = partition->vector};
     struct message response = {
         .type = MESSAGE_PULL_RESPONSE,
         .partition = pull->partition,
-        .pull_response.clock = &clock,
+        .pull_response.vector = &vector,
         .pull_response.may_lack = health_may_lack_siblings(store->health, pull->partition),
     };
 
     ASSERT(pull->type == MESSAGE_PULL);
-    if (pull->pull.clock == NULL || vnode_is_untrusted(store->vnodes, pull->partition) ||
+    if (pull->pull.vector == NULL || vnode_is_untrusted(store->vnodes, pull->partition) ||
         replica_index(env, pull->partition, env->options.self) < 0 ||
         replica_index(env, pull->partition, from) < 0) {
         return;
     }
-    const struct dotset *theirs = &pull->pull.clock->clock;
+    const struct dotset *theirs = &pull->pull.vector->vector;
     set->keys = ARENA_ARRAY(&env->step, struct message_key, RESPONSE_KEYS_MAX);
     uint64_t lacking = choose_keys(store, partition, theirs, set, &response.pull_response.complete);
     if (lacking > 0 && set->count == 0) {
@@ -162,7 +162,7 @@ void missed_writes_on_request(struct store *store, uint16_t from, const struct m
     response.pull_response.keys = set->keys;
     response.pull_response.keys_count = set->count;
     response.pull_response.log_truncated =
-        lacking < dotset_missing_count(&partition->clock, theirs);
+        lacking < dotset_missing_count(&partition->vector, theirs);
     /* A truncated log is still useful: the receiver adds only the listed dots. */
     if (!fill_keys(store, from, pull, set->keys, &response.pull_response.keys_count,
                    &response.pull_response.complete)) {
@@ -185,5 +185,5 @@ void missed_writes_on_request(struct store *store, uint16_t from, const struct m
     env->stats.anti_entropy_responses_sent++;
     env->stats.anti_entropy_keys_sent += response.pull_response.keys_count;
     env->stats.anti_entropy_bytes_sent += message_keys_bytes(&response);
-    send_when_durable(store->commit, from, &response, commit_newest(store->commit));
+    send_when_durable(store->commit, from, &response, group_commit_newest(store->commit));
 }

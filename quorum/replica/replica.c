@@ -12,7 +12,7 @@
 #include "quorum/env/send.h"
 #include "quorum/replica/ack.h"
 #include "quorum/replica/lost_record.h"
-#include "quorum/vnode/commit.h"
+#include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/layer.h"
 #include "quorum/vnode/settling.h"
@@ -39,7 +39,7 @@ static void on_intents_resolved(void *context, const struct intent_waiter *waite
     struct replica *replica = context;
     const struct message write = {.partition = waiter->partition, .request = waiter->id};
 
-    replica_ack(replica->vnodes, waiter->member, &write, commit_newest(replica->commit));
+    replica_ack(replica->vnodes, waiter->member, &write, group_commit_newest(replica->commit));
 }
 
 /* Rule 5 of model/txn_model.py: a write is ordered after the transactions whose intents rank below
@@ -65,7 +65,7 @@ static void acknowledge(struct replica *replica, uint16_t to, const struct messa
 
 /* Return one enum dot_status per requested dot, or no bytes if all are held. */
 static struct bytes statuses_of(struct replica *replica, const struct message *read,
-                                const struct object *object, const struct dotset *clock)
+                                const struct object *object, const struct dotset *vector)
 {
     uint8_t *statuses = arena_alloc(&replica->env->step, read->read.dots_count);
     bool all_held = true;
@@ -74,7 +74,7 @@ static struct bytes statuses_of(struct replica *replica, const struct message *r
         enum dot_status status = DOT_UNKNOWN;
         if (object_find(object, read->read.dots[i]) != NULL) {
             status = DOT_HELD;
-        } else if (object_covers(object, clock, read->read.dots[i])) {
+        } else if (object_covers(object, vector, read->read.dots[i])) {
             status = DOT_OBSOLETE;
         }
         statuses[i] = (uint8_t)status;
@@ -88,19 +88,19 @@ static void on_read(struct replica *replica, uint16_t from, const struct message
 {
     struct env *env = replica->env;
     struct dotset scratch;
-    const struct dotset *clock = vnode_covered_dots(replica->vnodes, read->key, &scratch);
+    const struct dotset *vector = vnode_covered_dots(replica->vnodes, read->key, &scratch);
     struct message response = {
         .type = MESSAGE_READ_RESPONSE,
         .partition = read->partition,
         .request = read->request,
-        .question = read->question,
+        .read_number = read->read_number,
         .read_response.wall_ms = wall_clock_reported_ms(env),
-        .read_response.statuses = statuses_of(replica, read, object, clock),
+        .read_response.statuses = statuses_of(replica, read, object, vector),
         .read_response.may_lack = health_may_lack(replica->health, read->partition, object),
     };
     struct version *versions = ARENA_ARRAY(&env->step, struct version, object->versions_count);
-    struct message_clock known = {.partition = read->partition,
-                                  .clock = replica->vnodes->partitions[read->partition].clock};
+    struct message_vector known = {.partition = read->partition,
+                                   .vector = replica->vnodes->partitions[read->partition].vector};
 
     ASSERT(read->type == MESSAGE_READ);
     ASSERT(sequence <= replica->commit->sequence);
@@ -123,17 +123,17 @@ static void on_read(struct replica *replica, uint16_t from, const struct message
     response.read_response.versions = versions;
     /* The coordinator needs the dots that the range tombstone will delete. */
     if (key_is_range_tombstone(read->key)) {
-        response.read_response.clock = &known;
+        response.read_response.vector = &known;
         response.read_response.nothing_to_flush =
             summary_is_empty(replica->summary, read->partition, key_database(read->key)) &&
             !intent_index_pins(replica->intents, read->key, RANK_TOP);
-        sequence = commit_newest(replica->commit);
-    } else if (read->read.want_clock || response.read_response.may_lack ||
+        sequence = group_commit_newest(replica->commit);
+    } else if (read->read.want_vector || response.read_response.may_lack ||
                response.read_response.versions_count > 0 ||
                response.read_response.statuses.size > 0) {
         /* The coordinator needs the dot set to resolve orphans or to detect a lost record
          * (record/merge.c). */
-        response.read_response.clock = &known;
+        response.read_response.vector = &known;
     }
     env->stats.replica_reads++;
     env->stats.replica_reads_matching +=
@@ -163,7 +163,7 @@ static bool apply_joined(struct replica *replica, const struct message *write,
         struct dot dot = i < write->write.joined_count ? write->write.joined[i] : version->dot;
         fresh = vnode_add_dot(replica->vnodes, write->partition, dot, write->key) || fresh;
     }
-    object_prune_residual(object, &partition->clock);
+    object_prune_residual(object, &partition->vector);
     return fresh;
 }
 
@@ -221,7 +221,7 @@ static void on_write(struct replica *replica, uint16_t from, const struct messag
 
     ASSERT(write->write.versions_count > 0);
     if (local.payload_absent &&
-        !object_fill_payload(before, &replica->vnodes->partitions[write->partition].clock,
+        !object_fill_payload(before, &replica->vnodes->partitions[write->partition].vector,
                              &local)) {
         send_refusal(env, from, write, REFUSE_VALUE);
         return;
@@ -237,7 +237,7 @@ static void on_write(struct replica *replica, uint16_t from, const struct messag
             store_save(replica->store, write->key, &object, before);
         }
         /* The first copy may be in a batch that is not durable yet. */
-        acknowledge(replica, from, write, &object, commit_newest(replica->commit));
+        acknowledge(replica, from, write, &object, group_commit_newest(replica->commit));
         return;
     }
     env->stats.replica_writes_applied++;
@@ -245,7 +245,7 @@ static void on_write(struct replica *replica, uint16_t from, const struct messag
         (void)apply_repair(replica, write, &seen, &object);
     }
     store_save(replica->store, write->key, &object, before);
-    ASSERT(commit_is_open(replica->commit));
+    ASSERT(group_commit_is_open(replica->commit));
     acknowledge(replica, from, write, &object, replica->commit->sequence);
 }
 
@@ -318,14 +318,14 @@ void replica_on_message(struct replica *replica, uint16_t from, const struct mes
         send_refusal(env, from, message, REFUSE_NOT_REPLICA);
         return;
     }
-    if (vnode_sync_reason(replica->vnodes, message->partition) == SYNC_DROPPING) {
-        send_refusal(env, from, message, REFUSE_SYNCING); /* Cleanup would delete a write. */
+    if (vnode_transfer_reason(replica->vnodes, message->partition) == TRANSFER_DROPPING) {
+        send_refusal(env, from, message, REFUSE_CATCHING_UP); /* Cleanup would delete a write. */
         return;
     }
-    if (message->type == MESSAGE_READ && vnode_is_syncing(replica->vnodes, message->partition) &&
+    if (message->type == MESSAGE_READ && vnode_is_excluded(replica->vnodes, message->partition) &&
         !MUTANT(catch_up_serves_reads)) {
         env->stats.replica_rejected_syncing++;
-        send_refusal(env, from, message, REFUSE_SYNCING);
+        send_refusal(env, from, message, REFUSE_CATCHING_UP);
         return;
     }
     enum load_result result = store_load(replica->store, message->key, waiter, &object, &sequence);

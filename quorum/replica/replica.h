@@ -8,7 +8,7 @@
 
 #include "base/base.h"
 
-struct commit;
+struct group_commit;
 struct env;
 struct health;
 struct message;
@@ -21,7 +21,7 @@ struct vnodes;
 /* The replica keeps no state between messages: it only needs the modules below it. */
 struct replica {
     struct env *env;
-    struct commit *commit;
+    struct group_commit *commit;
     struct vnodes *vnodes;
     struct summary *summary;
     struct health *health;
@@ -33,6 +33,6 @@ struct replica {
 void replica_init(struct replica *replica, struct vnode_layer *layer);
 /* Handle a read request, a replicated write or a read repair from coordinator `from`. The message
  * is borrowed. The reply is sent now or in a later step, and may be a refusal: REFUSE_BUSY,
- * REFUSE_DISK_FULL, REFUSE_LATE, REFUSE_NOT_REPLICA, REFUSE_SYNCING, REFUSE_UNREADABLE or
+ * REFUSE_DISK_FULL, REFUSE_LATE, REFUSE_NOT_REPLICA, REFUSE_CATCHING_UP, REFUSE_UNREADABLE or
  * REFUSE_VALUE. */
 void replica_on_message(struct replica *replica, uint16_t from, const struct message *message);

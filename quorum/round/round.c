@@ -227,9 +227,9 @@ void round_pin(struct round *round, const struct blob_ref *ref)
 /* The response to a read request that follows a write waits for the replica's disk, so it is timed
  * like an acknowledgement. Such a request has the number 0, by which its response is recognized
  * even after the round has ended. */
-static enum latency_kind latency_kind_of(uint16_t question)
+static enum latency_kind latency_kind_of(uint16_t read_number)
 {
-    return question == 0 ? LATENCY_ACK : LATENCY_READ;
+    return read_number == 0 ? LATENCY_ACK : LATENCY_READ;
 }
 
 static void send_read(struct round *round, unsigned replica)
@@ -240,8 +240,10 @@ static void send_read(struct round *round, unsigned replica)
 
     ASSERT(replica < round->responses_count);
     ASSERT(replica != round->self);
-    if (response->question == 0 && round->kind == ROUND_QUERY) { /* A repetition keeps its own. */
-        response->question = round->question = (uint16_t)(round->question % UINT16_MAX + 1);
+    if (response->read_number == 0 &&
+        round->kind == ROUND_QUERY) { /* A repetition keeps its own. */
+        response->read_number = round->read_number =
+            (uint16_t)(round->read_number % UINT16_MAX + 1);
     }
     response->asked = round->dots;
     response->asked_count = round->dots_count;
@@ -251,14 +253,14 @@ static void send_read(struct round *round, unsigned replica)
         .partition = round->options.partition,
         .request = round->pending.id,
         .key = round->options.key,
-        .question = response->question,
+        .read_number = response->read_number,
         .read.dots = round->dots,
         .read.dots_count = round->dots_count,
         .read.want_payloads = round->query.want_payloads,
         .read.wall_ms = wall_clock_reported_ms(env),
-        .read.want_clock = round->query.want_clock,
+        .read.want_vector = round->query.want_vector,
     };
-    latency_sent(&env->members[member].latencies[latency_kind_of(message.question)],
+    latency_sent(&env->members[member].latencies[latency_kind_of(message.read_number)],
                  message.request, env->now.ns);
     send_message(env, member, &message);
 }
@@ -633,7 +635,7 @@ static void on_durable(void *context, const struct durable_waiter *waiter)
 /* The write is sent in parallel with the local sync. */
 static void start_write(struct round *round, const struct round_write *write)
 {
-    struct commit *commit = &round->rounds->layer->commit;
+    struct group_commit *commit = &round->rounds->layer->commit;
     const struct durable_waiter waiter = {
         .on_durable = on_durable, .context = round->rounds->env, .id = round->pending.id};
 
@@ -643,7 +645,7 @@ static void start_write(struct round *round, const struct round_write *write)
         write->short_form->request = write->message->request;
     }
     if (write->sequence > commit->durable) {
-        commit_wait(commit, write->sequence, waiter);
+        group_commit_wait(commit, write->sequence, waiter);
     }
     arm(round);
     send_write(round);
@@ -700,7 +702,7 @@ static bool is_expected(const struct round *round, unsigned replica, const struc
             return false;
         }
     }
-    return slot->asked != NULL && message->question == slot->question &&
+    return slot->asked != NULL && message->read_number == slot->read_number &&
            (body->statuses.size == 0 || body->statuses.size == slot->asked_count);
 }
 
@@ -770,12 +772,12 @@ static void on_read_response(struct round *round, unsigned replica,
     if (body->versions_count > 0) {
         slot->versions = keep_versions(round, body->versions, body->versions_count);
     }
-    if (body->clock != NULL) {
-        const struct dotset *dots = &body->clock->clock;
+    if (body->vector != NULL) {
+        const struct dotset *dots = &body->vector->vector;
         struct dotset *copy = arena_copy(arena, dots, sizeof(*dots));
         copy->intervals =
             arena_copy(arena, dots->intervals, dots->count * sizeof(dots->intervals[0]));
-        slot->clock = copy;
+        slot->vector = copy;
         slot->empty = body->nothing_to_flush;
     }
     if (round->timed_ns != 0) {
@@ -836,7 +838,7 @@ static void on_response(struct pending_request *pending, uint16_t from,
     if (round->kind == ROUND_WRITE) {
         if (message->type == MESSAGE_ACKS) {
             count(round, replica);
-        } else if (is_refusal(message) && message->question == 0 && !round->complete) {
+        } else if (is_refusal(message) && message->read_number == 0 && !round->complete) {
             on_write_refused(round, replica, message->refusal.reason);
         }
     } else if (((round->counted | round->excluded) >> replica & 1) != 0) {
@@ -844,8 +846,8 @@ static void on_response(struct pending_request *pending, uint16_t from,
     } else if (message->type == MESSAGE_READ_RESPONSE && is_expected(round, replica, message)) {
         on_read_response(round, replica, &message->read_response);
     } else if (is_refusal(message) && (round->sent >> replica & 1) != 0 &&
-               (message->question == 0 ||
-                message->question == round->responses[replica].question)) {
+               (message->read_number == 0 ||
+                message->read_number == round->responses[replica].read_number)) {
         on_query_refused(round, replica, message->refusal.reason);
     }
 }
@@ -877,8 +879,8 @@ static void observe_refusal(struct rounds *rounds, uint16_t from, const struct m
     }
     if (reason == REFUSE_BUSY) {
         latency_busy(&member->latencies[LATENCY_READ], env->now.ns);
-    } else if (reason == REFUSE_SYNCING) {
-        health_note_peer_syncing(&rounds->layer->health, message->partition, from, true);
+    } else if (reason == REFUSE_CATCHING_UP) {
+        health_note_peer_excluded(&rounds->layer->health, message->partition, from, true);
     } else if (reason == REFUSE_DISK_FULL && member->disk_space == DISK_SPACE_OK) {
         member_set_disk_space(env, from, DISK_SPACE_LOW); /* Until its next ping. */
     }
@@ -887,7 +889,8 @@ static void observe_refusal(struct rounds *rounds, uint16_t from, const struct m
 void rounds_observe(struct rounds *rounds, uint16_t from, const struct message *message)
 {
     if (message->type == MESSAGE_READ_RESPONSE) {
-        member_on_response(rounds->env, from, latency_kind_of(message->question), message->request);
+        member_on_response(rounds->env, from, latency_kind_of(message->read_number),
+                           message->request);
     } else if (message->type == MESSAGE_ACKS || message->refusal.reason == REFUSE_LATE) {
         member_on_response(rounds->env, from, LATENCY_ACK, message->request);
     } else {
@@ -907,8 +910,8 @@ bool round_merge(struct round *round, const struct object *local, int64_t wall_m
     struct dotset scratch;
     const struct merge_own own = {
         .object = local,
-        .clock = vnode_covered_dots(&layer->vnodes, round->options.key, &scratch),
-        .applied = &layer->vnodes.partitions[partition].clock,
+        .vector = vnode_covered_dots(&layer->vnodes, round->options.key, &scratch),
+        .applied = &layer->vnodes.partitions[partition].vector,
         .wall_ms = wall_ms,
         .may_lack = health_may_lack(&layer->health, partition, local),
     };
@@ -1193,7 +1196,7 @@ void rounds_on_rebuild(struct rounds *rounds, uint16_t partition)
 {
     struct pending_iterator all = pending_iterate(rounds->env, &ROUND);
 
-    ASSERT(vnode_is_syncing(&rounds->layer->vnodes, partition));
+    ASSERT(vnode_is_excluded(&rounds->layer->vnodes, partition));
     for (struct pending_request *pending; (pending = pending_next(rounds->env, &all)) != NULL;) {
         struct round *round = round_of(pending);
         if (round->options.partition == partition && round->kind != ROUND_WRITE) {
@@ -1244,7 +1247,7 @@ bool rounds_can_run(const struct rounds *rounds, uint16_t partition)
     const struct vnodes *vnodes = &rounds->layer->vnodes;
 
     return rounds->env->replicas[partition].self >= 0 &&
-           (!vnode_is_syncing(vnodes, partition) || MUTANT(catch_up_serves_reads)) &&
+           (!vnode_is_excluded(vnodes, partition) || MUTANT(catch_up_serves_reads)) &&
            !handoff_is_joining(vnodes, partition);
 }
 

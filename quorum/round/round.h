@@ -88,7 +88,7 @@ struct round_query {
     struct tally preferred; /* A larger quorum, which is awaited for a short time; may be zero. */
     bool all;               /* All ready replicas are asked and awaited, however few they are. */
     bool want_payloads;     /* Responses carry values, and not only dots and timestamps. */
-    bool want_clock;        /* Responses carry the replica's dot set. */
+    bool want_vector;       /* Responses carry the replica's dot set. */
 };
 
 struct round_write {
@@ -133,7 +133,7 @@ struct round {
 
     struct round_query query;
     uint64_t timed_ns;      /* When the first read requests were sent; 0 once others followed. */
-    uint16_t question;      /* The number of the last read request. */
+    uint16_t read_number;   /* The number of the last read request. */
     const struct dot *dots; /* The dots that read requests carry. */
     uint32_t dots_count;
     struct response *responses;  /* By replica. They stay valid until the next query. */

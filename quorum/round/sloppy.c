@@ -7,7 +7,7 @@
 #include "quorum/env/placement.h"
 #include "quorum/record/message.h"
 #include "quorum/round/tally.h"
-#include "quorum/vnode/commit.h"
+#include "quorum/vnode/group_commit.h"
 
 #include <string.h>
 
@@ -29,7 +29,7 @@ unsigned sloppy_usable_fallbacks(const struct env *env, uint16_t partition, bool
     return count;
 }
 
-void sloppy_init(struct sloppy *sloppy, struct commit *commit, const struct message *write,
+void sloppy_init(struct sloppy *sloppy, struct group_commit *commit, const struct message *write,
                  uint64_t sequence)
 {
     ASSERT(write->type == MESSAGE_WRITE);

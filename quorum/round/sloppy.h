@@ -13,14 +13,14 @@
 #include "quorum/env/pending.h"
 #include "quorum/record/replicas.h"
 
-struct commit;
+struct group_commit;
 
 /* The hints of one write. */
 struct sloppy {
     /* The hints have an id of their own, which the owner adds to the table. After a change of the
      * placement, one member may acknowledge both a hint and the write. */
     struct pending_request pending;
-    struct commit *commit;
+    struct group_commit *commit;
     const struct message *write;
     uint64_t sequence;                       /* The batch that holds the write. */
     uint32_t hinted;                         /* Replica mask: a hint for the replica is durable. */
@@ -31,7 +31,7 @@ struct sloppy {
 /* Return the number of live fallbacks with disk space for a write, which may be `small`. */
 unsigned sloppy_usable_fallbacks(const struct env *env, uint16_t partition, bool small);
 /* Initialize without hints. `write` is a replicated write in batch `sequence`, and is borrowed. */
-void sloppy_init(struct sloppy *sloppy, struct commit *commit, const struct message *write,
+void sloppy_init(struct sloppy *sloppy, struct group_commit *commit, const struct message *write,
                  uint64_t sequence);
 /* Send a hint for each replica in the mask `missing` that has no live fallback yet. */
 void sloppy_send(struct sloppy *sloppy, uint32_t missing);

@@ -17,7 +17,7 @@
 #include "base/callback.h"
 #include "base/map.h"
 
-struct commit;
+struct group_commit;
 struct coordinator;
 struct env;
 struct intent_index;
@@ -30,7 +30,7 @@ struct vnodes;
 /* The SCAN requests of this node, and the local scans that it runs for any node's SCAN. */
 struct key_scans {
     struct env *env;
-    struct commit *commit;
+    struct group_commit *commit;
     struct vnodes *vnodes;
     struct summary *summary;
     struct intent_index *intents;

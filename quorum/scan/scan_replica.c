@@ -10,7 +10,7 @@
 #include "quorum/env/send.h"
 #include "quorum/record/counter.h"
 #include "quorum/scan/scan.h"
-#include "quorum/vnode/commit.h"
+#include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/intent_index.h"
 #include "quorum/vnode/range_tombstone.h"
 #include "quorum/vnode/status.h"
@@ -239,14 +239,14 @@ static void on_scanned(void *context, uint64_t id, enum err err,
     }
     response.scan_page.listed = items;
     /* What the scan saw may not be durable yet. */
-    uint64_t sequence = commit_newest(scans->commit);
+    uint64_t sequence = group_commit_newest(scans->commit);
     if (scan->from != QUORUM_MEMBER_NONE) {
         send_when_durable(scans->commit, scan->from, &response, sequence);
     } else if (sequence <= scans->commit->durable) {
         (void)pending_on_response(env, env->options.self, &response);
     } else {
         struct durable_waiter waiter = {.on_durable = on_own_page_durable, .context = scans};
-        commit_wait_with_message(scans->commit, sequence, waiter, &response);
+        group_commit_wait_with_message(scans->commit, sequence, waiter, &response);
     }
     mem_free(scan);
 }
@@ -321,8 +321,8 @@ static enum refuse_reason check_range(struct key_scans *scans, uint16_t from,
         if (env->replicas[p].self < 0) {
             return REFUSE_NOT_REPLICA;
         }
-        if (vnode_is_syncing(scans->vnodes, (uint16_t)p) && !MUTANT(catch_up_serves_reads)) {
-            return REFUSE_SYNCING;
+        if (vnode_is_excluded(scans->vnodes, (uint16_t)p) && !MUTANT(catch_up_serves_reads)) {
+            return REFUSE_CATCHING_UP;
         }
     }
     return 0;

@@ -435,7 +435,7 @@ int64_t txn_view_written_ms(struct txn_view *view, struct bytes key)
     const struct txn_stamp *stamp = &entry->base.stamp;
     return entry->written
                ? view->options.now_ms
-               : rank_written_ms((struct rank){stamp->timestamp, stamp->origin, stamp->touches});
+               : rank_written_ms((struct rank){stamp->timestamp, stamp->origin, stamp->revision});
 }
 
 struct bytes txn_view_key(struct txn_view *view, uint8_t database, struct bytes user)

@@ -34,14 +34,14 @@ static bool replicas_agree(const struct actor_gc *actor_gc, uint16_t index, unsi
     const struct replica_list *replicas = &actor_gc->env->replicas[index];
 
     ASSERT(replicas->self >= 0);
-    if (partition->sync != NULL || (partition->peers_syncing | partition->peers_behind) != 0 ||
+    if (partition->transfer != NULL || (partition->peers_excluded | partition->peers_behind) != 0 ||
         replicas->old != 0 || actor_gc->env->replica_sets[index].leaving_count > 0) {
         return false;
     }
     for (int i = 0; i < replicas->count; i++) {
         if (i != replicas->self &&
             (!partition->report_valid[i] ||
-             !dotset_equal_before(&partition->clock, &partition->reports[i], generation))) {
+             !dotset_equal_before(&partition->vector, &partition->reports[i], generation))) {
             return false;
         }
     }
@@ -65,7 +65,7 @@ bool actor_gc_is_ready(struct actor_gc *actor_gc, unsigned generation)
         bool replica = env->replicas[p].self >= 0;
         if (replica ? !replicas_agree(actor_gc, (uint16_t)p, generation)
                     : actor_gc->vnodes->handoffs[p].keeps ||
-                          actor_gc->vnodes->partitions[p].sync != NULL) {
+                          actor_gc->vnodes->partitions[p].transfer != NULL) {
             return false;
         }
         bool identical = !health->corrupt && !health->unverified &&

@@ -209,7 +209,7 @@ static void compare_begin(struct scrub *scrub, uint16_t partition)
     scrub->responded_mask = 0;
     scrub->requested_ns = env->now.ns;
     scrub->latest_ms = latest_wall_ms(scrub, 0);
-    scrub->digest = dotset_digest(&scrub->vnodes->partitions[partition].clock);
+    scrub->digest = dotset_digest(&scrub->vnodes->partitions[partition].vector);
     scrub->requested_mask = startup_check_comparable_replicas(scrub, partition);
     int self = env->replicas[partition].self;
     unsigned present = (unsigned)__builtin_popcount(scrub->requested_mask);
@@ -271,15 +271,15 @@ void scrub_on_request(struct scrub *scrub, uint16_t from, const struct message *
     }
     if (replica_index(env, request->partition, env->options.self) < 0) {
         response.scrub_response.reason = REFUSE_NOT_REPLICA;
-    } else if (scrub->vnodes->partitions[request->partition].sync != NULL) {
-        response.scrub_response.reason = REFUSE_SYNCING;
+    } else if (scrub->vnodes->partitions[request->partition].transfer != NULL) {
+        response.scrub_response.reason = REFUSE_CATCHING_UP;
     } else {
         if (request->scrub.no_majority && !scrub->comparisons[request->partition].no_majority) {
             /* Every corrupt replica must find out before one of them is rebuilt. */
             expedite(scrub, request->partition, 1);
         }
         response.scrub_response.digest =
-            dotset_digest(&scrub->vnodes->partitions[request->partition].clock);
+            dotset_digest(&scrub->vnodes->partitions[request->partition].vector);
         response.scrub_response.wall_ms = local_wall_ms(scrub);
         response.scrub_response.checksums =
             checksums_of(scrub, request->partition, latest_wall_ms(scrub, request->scrub.wall_ms));
@@ -422,7 +422,7 @@ static void on_response(struct pending_request *request, uint16_t from,
         response->scrub_response.digest != scrub->digest ||
         response->scrub_response.checksums.slots_count !=
             SLOTS_COUNT / env->options.partitions_count ||
-        scrub->vnodes->partitions[response->partition].sync != NULL) {
+        scrub->vnodes->partitions[response->partition].transfer != NULL) {
         pending_remove(scrub->env, &scrub->request); /* The replicas cannot be compared now. */
         return;
     }
@@ -433,7 +433,8 @@ static void on_response(struct pending_request *request, uint16_t from,
     if (scrub->responded_mask == scrub->requested_mask) {
         pending_remove(scrub->env, &scrub->request);
         /* A write during the comparison invalidates it. */
-        if (dotset_digest(&scrub->vnodes->partitions[response->partition].clock) == scrub->digest) {
+        if (dotset_digest(&scrub->vnodes->partitions[response->partition].vector) ==
+            scrub->digest) {
             compare_end(scrub, count, (unsigned)self);
         }
     }

@@ -7,7 +7,7 @@
 #include "quorum/record/replicas.h"
 
 struct anti_entropy;
-struct commit;
+struct group_commit;
 struct disk_scan;
 struct env;
 struct health;
@@ -44,7 +44,7 @@ struct comparison {
 /* The comparison of replicas, and the decision to rebuild one. */
 struct scrub {
     struct env *env;
-    struct commit *commit;
+    struct group_commit *commit;
     struct vnodes *vnodes;
     struct sweep_schedule *schedule;
     struct summary *summary;
@@ -94,5 +94,5 @@ void scrub_expedite(struct scrub *scrub, uint32_t partition, uint32_t count);
  * a member whose queue was merely full becomes live many times a second. */
 void scrub_on_member_live(struct scrub *scrub, uint16_t member, bool fresh);
 /* Handle a MESSAGE_SCRUB: respond with the partition's checksums, or with REFUSE_NOT_REPLICA or
- * REFUSE_SYNCING. A request for permission to rebuild goes to rebuild_turn.h. */
+ * REFUSE_CATCHING_UP. A request for permission to rebuild goes to rebuild_turn.h. */
 void scrub_on_request(struct scrub *scrub, uint16_t from, const struct message *request);

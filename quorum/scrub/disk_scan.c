@@ -14,7 +14,7 @@
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/range_scan.h"
-#include "quorum/vnode/commit.h"
+#include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/layer.h"
 #include "quorum/vnode/observer.h"

@@ -6,7 +6,7 @@
 #include "base/timers.h"
 #include "quorum/vnode/summary.h"
 
-struct commit;
+struct group_commit;
 struct env;
 struct health;
 struct store;
@@ -16,7 +16,7 @@ struct vnodes;
 /* The scrub's pass over the disk. */
 struct disk_scan {
     struct env *env;
-    struct commit *commit;
+    struct group_commit *commit;
     struct vnodes *vnodes;
     struct summary *summary;
     struct health *health;

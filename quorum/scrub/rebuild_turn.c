@@ -14,7 +14,7 @@
 #include "quorum/env/send.h"
 #include "quorum/scrub/compare.h"
 #include "quorum/transfer/transfer.h"
-#include "quorum/vnode/commit.h"
+#include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/status.h"
 #include "quorum/vnode/store.h"
@@ -27,9 +27,9 @@ enum {
 /* Return true if a vnode has discarded its dot set, or is about to. */
 static bool is_rebuilding(const struct scrub *scrub, uint16_t partition)
 {
-    enum sync_reason reason = vnode_sync_reason(scrub->vnodes, partition);
+    enum transfer_reason reason = vnode_transfer_reason(scrub->vnodes, partition);
 
-    return reason == SYNC_DATA_LOSS || reason == SYNC_CORRUPT;
+    return reason == TRANSFER_DATA_LOSS || reason == TRANSFER_CORRUPT;
 }
 
 /* Return true if a corrupt vnode may be rebuilt now: all other replicas are live, and none is
@@ -49,7 +49,7 @@ static bool may_rebuild(const struct scrub *scrub, uint16_t partition)
         }
     }
     return health->corrupt && !is_rebuilding(scrub, partition) &&
-           vnode_sync_reason(scrub->vnodes, partition) != SYNC_DROPPING &&
+           vnode_transfer_reason(scrub->vnodes, partition) != TRANSFER_DROPPING &&
            placement_has_other_copy(env, partition) && health->not_before_ns <= env->now.ns &&
            scrub->vnodes->partitions[partition].peers_rebuilding == 0;
 }
@@ -69,9 +69,9 @@ static void on_response(struct pending_request *request, uint16_t from,
         return;
     }
     /* If the replica lacks nothing, the push phase can end immediately. */
-    if (response->scrub_response.clock != NULL) {
+    if (response->scrub_response.vector != NULL) {
         vnode_set_report(&scrub->vnodes->partitions[turn->partition], (unsigned)replica,
-                         &response->scrub_response.clock->clock, scrub->env->now.ns);
+                         &response->scrub_response.vector->vector, scrub->env->now.ns);
     }
     turn->granted_mask |= 1U << replica;
     (void)replicas_of(env, turn->partition, &count);
@@ -142,17 +142,17 @@ void rebuild_turn_on_request(struct scrub *scrub, uint16_t from, const struct me
                                .partition = request->partition,
                                .request = request->request,
                                .scrub_response = {0}};
-    struct message_clock clock = {.partition = request->partition,
-                                  .clock = scrub->vnodes->partitions[request->partition].clock};
+    struct message_vector vector = {.partition = request->partition,
+                                    .vector = scrub->vnodes->partitions[request->partition].vector};
 
     if ((is_rebuilding(scrub, request->partition) || (asking && scrub->env->options.self < from)) &&
         !MUTANT(rebuild_concurrent)) {
-        response.scrub_response.reason = REFUSE_SYNCING;
+        response.scrub_response.reason = REFUSE_CATCHING_UP;
     } else if (asking) {
         pending_remove(scrub->env, &turn->request);
     }
-    response.scrub_response.clock = response.scrub_response.reason == 0 ? &clock : NULL;
-    send_when_durable(scrub->commit, from, &response, commit_newest(scrub->commit));
+    response.scrub_response.vector = response.scrub_response.reason == 0 ? &vector : NULL;
+    send_when_durable(scrub->commit, from, &response, group_commit_newest(scrub->commit));
 }
 
 bool rebuild_request(struct scrub *scrub, uint16_t partition)

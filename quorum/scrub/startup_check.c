@@ -127,7 +127,7 @@ static bool has_equal_replicas(const struct scrub *scrub, uint16_t index)
     uint32_t others = startup_check_comparable_replicas(scrub, index) & ~(1U << replicas->self);
     for (unsigned i = 0; i < replicas->count; i++) {
         if ((others >> i & 1) != 0 && (!partition->report_valid[i] ||
-                                       !dotset_equal(&partition->reports[i], &partition->clock))) {
+                                       !dotset_equal(&partition->reports[i], &partition->vector))) {
             return false;
         }
     }
@@ -150,12 +150,12 @@ uint32_t startup_check_next(const struct scrub *scrub)
 }
 
 /* Return true if all other replicas are live and waiting for a transfer. An unverified vnode does
- * not send, and syncing replicas cannot be compared, so neither side would make progress. */
-static bool others_are_syncing(const struct scrub *scrub, uint16_t index)
+ * not send, and excluded replicas cannot be compared, so neither side would make progress. */
+static bool others_are_excluded(const struct scrub *scrub, uint16_t index)
 {
     const struct env *env = scrub->env;
     const struct vnode *partition = &scrub->vnodes->partitions[index];
-    uint32_t waiting = partition->peers_syncing | partition->peers_behind;
+    uint32_t waiting = partition->peers_excluded | partition->peers_behind;
     unsigned count;
     const uint16_t *replicas = replicas_of(env, index, &count);
 
@@ -176,7 +176,7 @@ void startup_check_on_timer(struct scrub *scrub)
     for (uint32_t p = 0; p < env->options.partitions_count && scrub->health->unverified_count > 0;
          p++) {
         if (health_is_unverified(scrub->health, (uint16_t)p) &&
-            others_are_syncing(scrub, (uint16_t)p) &&
+            others_are_excluded(scrub, (uint16_t)p) &&
             env->now.ns - began_ns > (uint64_t)WAIT_MS * 1000000) {
             health_mark_corrupt(
                 scrub->health, (uint16_t)p,

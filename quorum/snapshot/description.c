@@ -13,7 +13,7 @@ static enum snapshot_trust trust_of(const struct vnode_layer *layer, uint16_t pa
 {
     const struct replica_list *list = &layer->env->replicas[partition];
 
-    if (list->self < 0 || vnode_is_syncing(&layer->vnodes, partition)) {
+    if (list->self < 0 || vnode_is_excluded(&layer->vnodes, partition)) {
         return SNAPSHOT_UNUSABLE;
     }
     if (health_is_unverified(&layer->health, partition) && list->count > 1) {
@@ -47,7 +47,7 @@ static void encode_partition(const struct vnode_layer *layer, uint16_t partition
     if (trust == SNAPSHOT_UNUSABLE) {
         return;
     }
-    dotset_encode(&vnode->clock, out);
+    dotset_encode(&vnode->vector, out);
     buf_put_varint(out, vnode->range_tombstones_held);
     for (uint32_t i = 0; i < vnode->range_tombstones_held; i++) {
         range_tombstone_put(&vnode->range_tombstones[i], out);
@@ -60,7 +60,7 @@ void snapshot_description_encode(const struct vnode_layer *layer,
 {
     const struct env *env = layer->env;
 
-    ASSERT(!commit_is_open(&layer->commit));
+    ASSERT(!group_commit_is_open(&layer->commit));
     buf_put_u8(out, FORMAT);
     buf_put(out, cluster_id, SNAPSHOT_CLUSTER_ID_SIZE);
     buf_put_be16(out, env->options.self);
@@ -98,7 +98,7 @@ static void decode_partition(struct reader *in, struct snapshot_partition *out)
     if (in->failed || out->trust == SNAPSHOT_UNUSABLE) {
         return;
     }
-    require(in, dotset_decode(&out->clock, in, UINT32_MAX) == OK);
+    require(in, dotset_decode(&out->vector, in, UINT32_MAX) == OK);
     uint64_t count = reader_varint(in);
     require(in, count <= reader_left(in) / RANGE_TOMBSTONE_SIZE_MIN);
     if (in->failed || count == 0) {
@@ -146,7 +146,7 @@ void snapshot_description_release(struct snapshot_description *description)
             dotset_release(&partition->range_tombstones[i].gone);
         }
         mem_free(partition->range_tombstones);
-        dotset_release(&partition->clock);
+        dotset_release(&partition->vector);
     }
     mem_free(description->partitions);
     *description = (struct snapshot_description){0};

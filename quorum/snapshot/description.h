@@ -30,7 +30,7 @@ struct snapshot_partition {
     uint64_t epoch;
     struct replica_set old, new; /* As in struct replica_sets. */
     enum snapshot_trust trust;
-    struct dotset clock;
+    struct dotset vector;
     struct range_tombstone *range_tombstones;
     uint32_t range_tombstones_count;
 };

@@ -127,9 +127,9 @@ static struct response response_of(const struct decoded *copy, const struct dot 
     uint8_t *statuses = arena_alloc(arena, asked_count);
 
     for (uint32_t i = 0; i < asked_count; i++) {
-        statuses[i] = object_find(&copy->object, asked[i]) != NULL                  ? DOT_HELD
-                      : object_covers(&copy->object, &copy->state->clock, asked[i]) ? DOT_OBSOLETE
-                                                                                    : DOT_UNKNOWN;
+        statuses[i] = object_find(&copy->object, asked[i]) != NULL                   ? DOT_HELD
+                      : object_covers(&copy->object, &copy->state->vector, asked[i]) ? DOT_OBSOLETE
+                                                                                     : DOT_UNKNOWN;
     }
     return (struct response){.answered = true,
                              .asked = asked,
@@ -137,7 +137,7 @@ static struct response response_of(const struct decoded *copy, const struct dot 
                              .statuses = {statuses, asked_count},
                              .versions = copy->object.versions,
                              .versions_count = copy->object.versions_count,
-                             .clock = &copy->state->clock,
+                             .vector = &copy->state->vector,
                              .may_lack = copy->state->trust != SNAPSHOT_INTACT};
 }
 
@@ -146,8 +146,8 @@ static struct response response_of(const struct decoded *copy, const struct dot 
 static struct object merge_copies(const struct decoded *copies, unsigned count, int64_t wall_ms,
                                   struct arena *arena)
 {
-    const struct dotset *clock = &copies[0].state->clock;
-    const struct merge_own own = {&copies[0].object, clock, clock, wall_ms,
+    const struct dotset *vector = &copies[0].state->vector;
+    const struct merge_own own = {&copies[0].object, vector, vector, wall_ms,
                                   copies[0].state->trust != SNAPSHOT_INTACT};
     struct response responses[QUORUM_REPLICAS_MAX];
     struct merged merged;
@@ -209,7 +209,7 @@ void snapshot_sources_apply_range_tombstones(const struct snapshot_sources *sour
     for (unsigned i = 0; i < copies->count; i++) {
         const struct snapshot_partition *state = state_of(sources, copies, i);
         for (uint32_t j = 0; j < state->range_tombstones_count; j++) {
-            range_tombstone_apply_one(&state->range_tombstones[j], &state->clock, key, object,
+            range_tombstone_apply_one(&state->range_tombstones[j], &state->vector, key, object,
                                       arena);
         }
     }

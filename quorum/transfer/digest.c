@@ -32,7 +32,7 @@ static struct dotset known_dots(const struct vnode *vnode, struct arena *arena)
 {
     struct dotset dots = {0};
 
-    dotset_copy(&dots, &vnode->clock);
+    dotset_copy(&dots, &vnode->vector);
     dotset_join(&dots, &vnode->stored);
     struct dotset copy = dots;
     copy.intervals = arena_copy(arena, dots.intervals, dots.count * sizeof(dots.intervals[0]));
@@ -77,7 +77,7 @@ const struct message_digests *digest_list(struct transfers *transfers, uint16_t 
  * replica looks for unreadable ones, of which a leaving member may hold the last intact copy. */
 static bool may_skip(const struct transfers *transfers, const struct transfer *transfer)
 {
-    return transfer->progress.reason != SYNC_CORRUPT &&
+    return transfer->progress.reason != TRANSFER_CORRUPT &&
            placement_has_other_copy(transfers->env, transfer->partition) &&
            digests_are_usable(transfers, transfer->partition);
 }
@@ -131,8 +131,8 @@ struct slot_difference digest_compare(const struct transfers *transfers,
     }
     bool usable = list->usable && may_skip(transfers, transfer);
     /* A new vnode must also get the tombstones that it covers (restore_tombstones in receive.c). */
-    if (usable && transfer->progress.reason == SYNC_DRAINING &&
-        dotset_covers(&vnode->clock, &list->dots)) {
+    if (usable && transfer->progress.reason == TRANSFER_DRAINING &&
+        dotset_covers(&vnode->vector, &list->dots)) {
         return (struct slot_difference){all.end, all.end, 0};
     }
     return compare_slots(transfers, all, list, usable);

@@ -45,7 +45,7 @@ static double cost_left(const struct transfers *transfers, uint32_t *count)
     *count = 0;
     for (uint32_t p = 0; p < transfers->env->options.partitions_count; p++) {
         const struct transfer *transfer = transfers->by_partition[p];
-        if (transfer != NULL && transfer->progress.reason != SYNC_DROPPING) {
+        if (transfer != NULL && transfer->progress.reason != TRANSFER_DROPPING) {
             (*count)++;
             /* Later sources mostly hold what the first one has sent. */
             compared += transfer->slot_end != 0 || transfer->merged_count > 0;
@@ -76,12 +76,13 @@ static uint32_t seconds_left(const struct transfers *transfers)
 
 uint32_t estimate_seconds(const struct transfers *transfers)
 {
-    if (transfers->syncing_count + transfers->moving_count == 0) {
+    if (transfers->catching_up_count + transfers->moving_count == 0) {
         return 0;
     }
     /* A catch-up may have begun since the last update. */
-    return transfers->report.eta_s == 0 && transfers->syncing_count > 0 ? ETA_UNKNOWN
-                                                                        : transfers->report.eta_s;
+    return transfers->report.eta_s == 0 && transfers->catching_up_count > 0
+               ? ETA_UNKNOWN
+               : transfers->report.eta_s;
 }
 
 static void log_start(struct transfers *transfers)
@@ -90,16 +91,16 @@ static void log_start(struct transfers *transfers)
 
     for (uint32_t p = 0; p < transfers->env->options.partitions_count; p++) {
         const struct transfer *transfer = transfers->by_partition[p];
-        behind += transfer != NULL && transfer->progress.reason == SYNC_TRUNCATED;
+        behind += transfer != NULL && transfer->progress.reason == TRANSFER_TRUNCATED;
     }
     if (behind > 0) {
         env_log(transfers->env, 1,
                 "partition transfer started: %u partitions are behind, and keep serving", behind);
     }
-    if (transfers->syncing_count > behind) {
+    if (transfers->catching_up_count > behind) {
         env_log(transfers->env, 1,
                 "partition transfer started: %u partitions count toward no quorum until it ends",
-                transfers->syncing_count - behind);
+                transfers->catching_up_count - behind);
     }
 }
 
@@ -108,7 +109,7 @@ static void log_progress(struct transfers *transfers)
     struct env *env = transfers->env;
     struct transfer_report *report = &transfers->report;
     uint64_t now_ns = env->now.ns;
-    uint32_t left = transfers->syncing_count;
+    uint32_t left = transfers->catching_up_count;
 
     if (left > 0 && report->began_ns == 0) {
         report->began_ns = report->logged_ns = now_ns;

@@ -32,8 +32,8 @@
 #include "quorum/transfer/send.h"
 #include "quorum/transfer/store_epoch.h"
 #include "quorum/transfer/transfer.h"
-#include "quorum/vnode/commit.h"
 #include "quorum/vnode/gc_watermark.h"
+#include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/handoff_state.h"
 #include "quorum/vnode/layer.h"
 #include "quorum/vnode/observer.h"
@@ -76,18 +76,18 @@ static unsigned transfer_sources_needed(const struct transfers *transfers,
     unsigned self = replica_set_index(set, env->options.self) >= 0, others = set->count - self;
     unsigned intersecting = MAX(set->count - set->w, set->count - set->r) + 1U;
 
-    ASSERT(transfer->progress.reason != SYNC_DROPPING);
-    if (transfer->progress.reason == SYNC_JOINING) {
+    ASSERT(transfer->progress.reason != TRANSFER_DROPPING);
+    if (transfer->progress.reason == TRANSFER_JOINING) {
         return handoff_joins_needed(transfers->vnodes, transfer->partition);
     }
-    if (transfer->progress.reason == SYNC_DRAINING) {
+    if (transfer->progress.reason == TRANSFER_DRAINING) {
         return 1;
     }
     if (transfer->merges_all) {
         return placement_other_copies(env, transfer->partition);
     }
     /* The push phase has sent the others every readable write. */
-    if (transfer->progress.reason == SYNC_CORRUPT) {
+    if (transfer->progress.reason == TRANSFER_CORRUPT) {
         others = placement_other_copies(env, transfer->partition);
     }
     return MUTANT(rebuild_from_one_replica) ? 1 : MIN(others, intersecting);
@@ -182,7 +182,7 @@ static bool transfer_is_caught_up(const struct transfers *transfers, uint16_t in
     for (unsigned i = 0; i < count; i++) {
         if (replicas[i] != env->options.self && !replica_is_lost(env, index, i) &&
             (!member_is_live(env, replicas[i]) || !partition->report_valid[i] ||
-             !dotset_covers(&partition->clock, &partition->reports[i]))) {
+             !dotset_covers(&partition->vector, &partition->reports[i]))) {
             return false;
         }
     }
@@ -200,14 +200,14 @@ static uint64_t source_score(const struct transfers *transfers, const struct tra
         (transfer->refused >> replica & 1) != 0) {
         return 0;
     }
-    if (transfer->progress.reason == SYNC_DRAINING) {
+    if (transfer->progress.reason == TRANSFER_DRAINING) {
         return handoff_has_drained(transfers->vnodes, transfer->partition, member) ? 0 : 1;
     }
-    if (!sync_fetches_missed_writes(transfer->progress.reason)) {
+    if (!transfer_fetches_missed_writes(transfer->progress.reason)) {
         return transfer_has_merged(transfer, member) ? 0 : 1;
     }
     return partition->report_valid[replica]
-               ? dotset_missing_count(&partition->reports[replica], &partition->clock)
+               ? dotset_missing_count(&partition->reports[replica], &partition->vector)
                : 0;
 }
 
@@ -221,9 +221,9 @@ static void transfer_drop_sender(struct transfer *transfer)
     transfer->sender_down_ns = 0;
     transfer->slot_end = 0;
     transfer->needs_other_source = false;
-    if (!sync_fetches_missed_writes(transfer->progress.reason)) {
+    if (!transfer_fetches_missed_writes(transfer->progress.reason)) {
         buf_clear(&transfer->progress.cursor);
-        transfer->progress.clock.count = 0;
+        transfer->progress.vector.count = 0;
     }
 }
 
@@ -358,7 +358,7 @@ static void record_save(const struct transfers *transfers, struct transfer *tran
     if (transfer->saved != transfers->commit->sequence) {
         transfer->saved_before = transfer->saved;
         transfer->saved = transfers->commit->sequence;
-        commit_require_sync(transfers->commit); /* A later cursor vouches for this batch. */
+        group_commit_require_sync(transfers->commit); /* A later cursor vouches for this batch. */
     }
 }
 
@@ -380,7 +380,7 @@ static void log_if_lost(struct transfers *transfers, const struct transfer *tran
 {
     const struct message_chunk *chunk = transfer->merge.chunk;
 
-    if (!object_is_empty(object) || chunk->clock->clock.count > 0 ||
+    if (!object_is_empty(object) || chunk->vector->vector.count > 0 ||
         find_in_chunk(chunk, key).versions_count > 0) {
         return;
     }
@@ -400,10 +400,10 @@ static void log_if_lost(struct transfers *transfers, const struct transfer *tran
 static void keep_own_versions(struct transfers *transfers, const struct transfer *transfer,
                               struct message_key *theirs, const struct object *own)
 {
-    const struct dotset *clock = &transfers->vnodes->partitions[transfer->partition].clock;
+    const struct dotset *vector = &transfers->vnodes->partitions[transfer->partition].vector;
     uint32_t count = theirs->versions_count;
 
-    if (transfer->progress.reason != SYNC_JOINING ||
+    if (transfer->progress.reason != TRANSFER_JOINING ||
         transfers->env->replica_sets[transfer->partition].old.count != 1 ||
         MUTANT(handoff_drops_abandoned)) {
         return;
@@ -416,7 +416,7 @@ static void keep_own_versions(struct transfers *transfers, const struct transfer
     for (uint32_t i = 0; i < own->versions_count; i++) {
         const struct version *version = &own->versions[i];
         if (version->kind != VERSION_TOMBSTONE && version->kind != VERSION_RANGE_TOMBSTONE &&
-            dotset_has(clock, version->dot) &&
+            dotset_has(vector, version->dot) &&
             version_may_be_lost(version, theirs, false /* may_lack */)) {
             held[count++] = *version;
         }
@@ -452,7 +452,7 @@ static bool store_range_tombstone(struct transfers *transfers, uint16_t partitio
         return held->sequence <= transfers->commit->durable;
     }
     /* The merge deals with an unreadable record. */
-    if (dotset_has(&vnode->clock, range->dot) || quarantine_has(transfers->quarantine, key)) {
+    if (dotset_has(&vnode->vector, range->dot) || quarantine_has(transfers->quarantine, key)) {
         return true;
     }
     if (store_is_loading(transfers->store, key) ||
@@ -499,8 +499,8 @@ static bool transfer_store_range_tombstones(struct transfers *transfers,
 /* Return false if the vnode has kept its data, and so needs no other GC watermark. */
 static bool takes_watermark(const struct transfer *transfer)
 {
-    return !sync_fetches_missed_writes(transfer->progress.reason) &&
-           transfer->progress.reason != SYNC_DRAINING;
+    return !transfer_fetches_missed_writes(transfer->progress.reason) &&
+           transfer->progress.reason != TRANSFER_DRAINING;
 }
 
 /* Rule 3 of model/txn_model.py: a vnode holds every tombstone that it covers, or a higher version,
@@ -552,23 +552,24 @@ static void merge_key(struct transfers *transfers, struct transfer *transfer,
     lost_record_on_versions(transfers->health, transfer->partition, before, theirs.versions,
                             theirs.versions_count);
     vnode_join_key(&transfers->vnodes->partitions[transfer->partition], &object,
-                   &transfer->merge.chunk->clock->clock, theirs.versions, theirs.versions_count,
+                   &transfer->merge.chunk->vector->vector, theirs.versions, theirs.versions_count,
                    theirs.residual, theirs.residual_count, &env->step);
     if (takes_watermark(transfer) && !key_is_decision(key)) {
         restore_tombstones(transfers, transfer, &theirs, &object);
     }
     env->stats.sync_keys++;
     bool last = transfer->merged_count + 1U >= transfer_sources_needed(transfers, transfer);
-    bool resolved = (transfer->progress.reason == SYNC_DATA_LOSS ||
-                     transfer->progress.reason == SYNC_CORRUPT) &&
+    bool resolved = (transfer->progress.reason == TRANSFER_DATA_LOSS ||
+                     transfer->progress.reason == TRANSFER_CORRUPT) &&
                     last && !transfer_restores_dots(transfer) &&
                     vnode_resolve_orphans(transfers->vnodes, transfer->partition,
-                                          &transfer->merge.chunk->clock->clock, key, &object);
-    orphan_set_note(transfers->orphans, key, &object, &transfer->merge.chunk->clock->clock);
+                                          &transfer->merge.chunk->vector->vector, key, &object);
+    orphan_set_note(transfers->orphans, key, &object, &transfer->merge.chunk->vector->vector);
     if (last) {
         log_if_lost(transfers, transfer, key, &object);
     }
-    if (resolved || !object_same(&object, before) || transfer->progress.reason == SYNC_CORRUPT) {
+    if (resolved || !object_same(&object, before) ||
+        transfer->progress.reason == TRANSFER_CORRUPT) {
         transfer->merge.applying = true; /* This write must not queue the key again. */
         (cached ? store_save : store_save_uncached)(transfers->store, key, &object, before);
         transfer->merge.applying = false;
@@ -586,10 +587,10 @@ static bool restore_quarantined(struct transfers *transfers, struct transfer *tr
     const struct message_key theirs = find_in_chunk(transfer->merge.chunk, key);
     struct object none, object;
 
-    ASSERT(transfer->progress.reason == SYNC_DRAINING);
+    ASSERT(transfer->progress.reason == TRANSFER_DRAINING);
     ASSERT(!transfer->merge.applying);
     if (!quarantine_gather(transfers->quarantine, transfer->sender, &theirs,
-                           &transfer->merge.chunk->clock->clock, &object)) {
+                           &transfer->merge.chunk->vector->vector, &object)) {
         return false;
     }
     if (object_is_empty(&object)) {
@@ -600,7 +601,7 @@ static bool restore_quarantined(struct transfers *transfers, struct transfer *tr
     }
     store_discard(transfers->store, key);
     object_init(&none);
-    object_prune_residual(&object, &transfers->vnodes->partitions[transfer->partition].clock);
+    object_prune_residual(&object, &transfers->vnodes->partitions[transfer->partition].vector);
     transfer->merge.applying = true;
     store_save(transfers->store, key, &object, &none);
     transfer->merge.applying = false;
@@ -628,10 +629,10 @@ static void sender_done(struct transfers *transfers, struct transfer *transfer)
     struct vnode *partition = &transfers->vnodes->partitions[transfer->partition];
 
     ASSERT(transfer->merge.chunk == NULL);
-    vnode_join_clock(partition, &transfer->progress.clock);
+    vnode_join_vector(partition, &transfer->progress.vector);
     vnode_checkpoint(transfers->vnodes, transfer->partition);
     transfer_add_merged(transfer, transfer->sender);
-    if (transfer->progress.reason == SYNC_DRAINING) {
+    if (transfer->progress.reason == TRANSFER_DRAINING) {
         handoff_on_drained(transfers, transfer->partition, transfer->sender);
     }
     transfer->sender = QUORUM_MEMBER_NONE;
@@ -639,7 +640,7 @@ static void sender_done(struct transfers *transfers, struct transfer *transfer)
     transfer->slot_end = 0;
     transfer->cost_left = 0;
     buf_clear(&transfer->progress.cursor);
-    transfer->progress.clock.count = 0;
+    transfer->progress.vector.count = 0;
     transfer_save(transfers, transfer);
 }
 
@@ -648,7 +649,7 @@ static void sender_done(struct transfers *transfers, struct transfer *transfer)
 static void advance(struct transfers *transfers, struct transfer *transfer,
                     const struct message_chunk *chunk, struct bytes until)
 {
-    const struct dotset *clock = &chunk->clock->clock;
+    const struct dotset *vector = &chunk->vector->vector;
 
     ASSERT(!transfer_has_unsynced_keys(transfers, transfer));
     /* Rule 3 of model/txn_model.py. The vnode issues no intent before it has the sender's dot set
@@ -658,9 +659,9 @@ static void advance(struct transfers *transfers, struct transfer *transfer,
         gc_watermark_raise(transfers->vnodes, transfer->partition, chunk->watermark);
     }
     if (transfer->progress.cursor.size == 0) {
-        dotset_copy(&transfer->progress.clock, clock);
+        dotset_copy(&transfer->progress.vector, vector);
     } else {
-        dotset_intersect(&transfer->progress.clock, clock);
+        dotset_intersect(&transfer->progress.vector, vector);
     }
     buf_clear(&transfer->progress.cursor);
     buf_put_bytes(&transfer->progress.cursor, until);
@@ -746,7 +747,7 @@ static void transfer_on_loaded(void *context, const struct load_waiter *waiter, 
         }
         return;
     } else if (err != OK && quarantine_has(transfers->quarantine, key) &&
-               transfer->progress.reason == SYNC_DRAINING && !omits_values(&theirs)) {
+               transfer->progress.reason == TRANSFER_DRAINING && !omits_values(&theirs)) {
         transfer->needs_other_source =
             !restore_quarantined(transfers, transfer, key) || transfer->needs_other_source;
         transfer->merge.at++;
@@ -931,7 +932,7 @@ void transfers_release(struct transfers *transfers)
             transfer_free(transfers, transfers->by_partition[i]);
         }
     }
-    ASSERT(transfers->syncing_count + transfers->moving_count == 0);
+    ASSERT(transfers->catching_up_count + transfers->moving_count == 0);
     transfer_send_release(transfers);
     mem_free(transfers->by_partition);
 }
@@ -951,7 +952,8 @@ static void send_request(struct transfers *transfers, struct transfer *transfer,
     struct env *env = transfers->env;
     uint16_t partition = transfer->partition;
     struct chunk_request *request = &transfer->request;
-    const struct message_clock clock = {partition, transfers->vnodes->partitions[partition].clock};
+    const struct message_vector vector = {partition,
+                                          transfers->vnodes->partitions[partition].vector};
 
     ASSERT(transfer->sender != QUORUM_MEMBER_NONE);
     ASSERT(!request->awaited);
@@ -978,7 +980,7 @@ static void send_request(struct transfers *transfers, struct transfer *transfer,
         transfer->retry = true;
         message.chunk_request.slot_end = transfer->slot_end;
         /* The only replica wants all values, in case it cannot read its own. */
-        message.chunk_request.clock = placement_has_other_copy(env, partition) ? &clock : NULL;
+        message.chunk_request.vector = placement_has_other_copy(env, partition) ? &vector : NULL;
     }
     send_message(env, transfer->sender, &message);
 }
@@ -996,11 +998,12 @@ static bool throttle_permits(struct transfers *transfers)
 /* Return false while the transfer is paused or the disk is too full for it. */
 static bool may_request(const struct transfers *transfers, const struct transfer *transfer)
 {
-    enum sync_reason reason = transfer->progress.reason;
-    bool moves = reason == SYNC_JOINING || reason == SYNC_DRAINING;
+    enum transfer_reason reason = transfer->progress.reason;
+    bool moves = reason == TRANSFER_JOINING || reason == TRANSFER_DRAINING;
 
     /* A join may not use the disk reserve, because the old replicas still hold the data. */
-    return !(moves && transfers->paused) && disk_space_here(transfers->env, reason != SYNC_JOINING);
+    return !(moves && transfers->paused) &&
+           disk_space_here(transfers->env, reason != TRANSFER_JOINING);
 }
 
 /* Request the following chunk, so that the sender reads it while this one is merged. */
@@ -1071,7 +1074,7 @@ static void start_scan(struct transfers *transfers, struct transfer *transfer)
         return;
     }
     transfer->scan_deferred = false;
-    if (transfer->progress.reason == SYNC_DROPPING) {
+    if (transfer->progress.reason == TRANSFER_DROPPING) {
         cleanup_scan(transfers, transfer);
     } else {
         scan_own(transfers, transfer);
@@ -1094,7 +1097,7 @@ static bool holds_omitted_values(const struct vnode *vnode, const struct message
     for (uint32_t i = 0; i < chunk->keys_count; i++) {
         for (uint32_t j = 0; j < chunk->keys[i].versions_count; j++) {
             const struct version *version = &chunk->keys[i].versions[j];
-            if (version->payload_absent && !dotset_has(&vnode->clock, version->dot)) {
+            if (version->payload_absent && !dotset_has(&vnode->vector, version->dot)) {
                 return false;
             }
         }
@@ -1151,8 +1154,8 @@ static bool has_enough(const struct transfers *transfers, struct transfer *trans
 {
     const struct vnode *vnode = &transfers->vnodes->partitions[transfer->partition];
 
-    if (sync_fetches_missed_writes(transfer->progress.reason)) {
-        return dotset_covers(&vnode->clock, &transfer->goal) ||
+    if (transfer_fetches_missed_writes(transfer->progress.reason)) {
+        return dotset_covers(&vnode->vector, &transfer->goal) ||
                (transfer_is_caught_up(transfers, transfer->partition) &&
                 !MUTANT(transfer_waits_for_lost));
     }
@@ -1228,7 +1231,7 @@ static void transfer_step(struct transfers *transfers, struct transfer *transfer
         !MUTANT(checkpoint_unsynced)) {
         /* A power failure could still restore the discarded dot set. */
         transfers->waits_for_sync = true;
-    } else if (transfer->progress.reason == SYNC_DROPPING) {
+    } else if (transfer->progress.reason == TRANSFER_DROPPING) {
         if (in_flight->copies < COPIES_MAX && cleanup_is_due(transfers, transfer) &&
             throttle_permits(transfers)) {
             throttle_begin(&transfers->throttle, &transfers->receives, transfers->env->now.ns);
@@ -1280,14 +1283,16 @@ static void step_all(struct transfers *transfers)
 /* Return true if this node is sending or receiving any partition. */
 static bool transfers_are_active(const struct transfers *transfers)
 {
-    return transfers->sender.jobs_count + transfers->syncing_count + transfers->moving_count > 0;
+    return transfers->sender.jobs_count + transfers->catching_up_count + transfers->moving_count >
+           0;
 }
 
 static uint64_t work_at_ns(const struct transfers *transfers)
 {
     uint64_t at_ns = transfer_send_at_ns(transfers);
 
-    if (transfers->syncing_count + transfers->moving_count > 0 || transfers->report.began_ns != 0) {
+    if (transfers->catching_up_count + transfers->moving_count > 0 ||
+        transfers->report.began_ns != 0) {
         at_ns = MIN(at_ns, transfers->at_ns);
     }
     return at_ns;
@@ -1323,7 +1328,7 @@ static void run_due(struct transfers *transfers)
         return;
     }
     transfers->at_ns = env->now.ns + (uint64_t)STEP_MS * 1000000;
-    if (transfers->syncing_count + transfers->moving_count > 0) {
+    if (transfers->catching_up_count + transfers->moving_count > 0) {
         step_all(transfers);
     }
     estimate_update(transfers);
@@ -1377,7 +1382,7 @@ static void on_refuse(struct transfers *transfers, struct transfer *transfer,
             transfer_add_merged(transfer, from);
         }
     }
-    if (refuse->refusal.reason == REFUSE_SYNCING && transfer->is_unsynced &&
+    if (refuse->refusal.reason == REFUSE_CATCHING_UP && transfer->is_unsynced &&
         !transfer->merges_all && transfer_sources_are_live(transfers, transfer)) {
         transfer->merges_all = true; /* The source has lost data too: see data_loss_begin. */
         transfer->refused = 0;
@@ -1453,7 +1458,7 @@ void transfer_on_batch_closed(struct transfers *transfers)
 {
     ASSERT(!transfers->commit->batch_open);
     transfer_send_on_batch_closed(transfers);
-    if (transfers->syncing_count + transfers->moving_count == 0) {
+    if (transfers->catching_up_count + transfers->moving_count == 0) {
         return;
     }
     for (uint32_t p = 0; p < transfers->env->options.partitions_count; p++) {

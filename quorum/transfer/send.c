@@ -21,8 +21,8 @@
 #include "quorum/transfer/digest.h"
 #include "quorum/transfer/store_epoch.h"
 #include "quorum/transfer/transfer.h"
-#include "quorum/vnode/commit.h"
 #include "quorum/vnode/gc_watermark.h"
+#include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/observer.h"
 #include "quorum/vnode/quarantine.h"
@@ -163,7 +163,7 @@ enum {
 static void job_release(struct send_job *job)
 {
     buf_release(&job->from);
-    dotset_release(&job->clock);
+    dotset_release(&job->vector);
     dotset_release(&job->held);
 }
 
@@ -254,9 +254,9 @@ void transfer_send_on_request(struct transfers *transfers, uint16_t from,
     /* After a data loss the dot set starts empty, so the chunks declare no version replaced that
      * was only lost. */
     bool sends_remains = request->chunk_request.recovering &&
-                         vnode_sync_reason(transfers->vnodes, partition) == SYNC_DATA_LOSS;
+                         vnode_transfer_reason(transfers->vnodes, partition) == TRANSFER_DATA_LOSS;
     if (vnode_is_untrusted(transfers->vnodes, partition) && !sends_remains) {
-        refuse(transfers, from, partition, request->request, REFUSE_SYNCING);
+        refuse(transfers, from, partition, request->request, REFUSE_CATCHING_UP);
         return;
     }
     remove_jobs(transfers, from, partition);
@@ -283,8 +283,8 @@ void transfer_send_on_request(struct transfers *transfers, uint16_t from,
                              .rebuilding = request->chunk_request.rebuilding,
                              .suspended = env->members[from].silent};
     buf_init(&job->from, SIZE_MAX);
-    if (request->chunk_request.clock != NULL) {
-        dotset_copy(&job->held, &request->chunk_request.clock->clock);
+    if (request->chunk_request.vector != NULL) {
+        dotset_copy(&job->held, &request->chunk_request.vector->vector);
     }
     buf_put_bytes(&job->from, request->chunk_request.after);
     transfer_send_step(transfers);
@@ -296,7 +296,7 @@ void transfer_send_on_batch_closed(struct transfers *transfers)
     for (size_t i = 0; i < transfers->sender.jobs_count; i++) {
         struct send_job *job = &transfers->sender.jobs[i];
         if (job->scan_id == 0) {
-            dotset_copy(&job->clock, &transfers->vnodes->partitions[job->partition].clock);
+            dotset_copy(&job->vector, &transfers->vnodes->partitions[job->partition].vector);
             job->clock_ready = true;
         }
     }
@@ -383,7 +383,7 @@ static size_t chunk_keys(struct transfers *transfers, const struct send_job *job
         if (object_decode(entries[i].value, entries[i].key, &env->step, &object) != OK &&
             !store_peek(transfers->store, entries[i].key, &object, &(uint64_t){0})) {
             env->stats.corrupt_records++;
-            if (chunk->chunk.clock->clock.count == 0) {
+            if (chunk->chunk.vector->vector.count == 0) {
                 keys[chunk->chunk.keys_count++] = (struct message_key){.key = entries[i].key};
                 continue;
             }
@@ -453,12 +453,12 @@ static void job_send_when_durable(struct transfers *transfers, struct send_job *
 {
     struct durable_waiter waiter = {
         .on_durable = transfer_send_on_durable, .context = transfers, .member = job->member};
-    uint64_t sequence = commit_newest(transfers->commit);
+    uint64_t sequence = group_commit_newest(transfers->commit);
 
     ASSERT(!job->awaits_durable);
-    job->awaits_durable = !commit_may_reveal(transfers->commit, sequence);
+    job->awaits_durable = !group_commit_may_reveal(transfers->commit, sequence);
     if (job->awaits_durable) {
-        commit_wait_with_message(transfers->commit, sequence, waiter, chunk);
+        group_commit_wait_with_message(transfers->commit, sequence, waiter, chunk);
     } else {
         send_message(transfers->env, job->member, chunk);
     }
@@ -494,15 +494,15 @@ static struct bytes list_range_tombstones(const struct vnode *vnode, struct aren
     return copy;
 }
 
-/* Return an empty response to a job, with the dot set `clock`, in the step's arena. */
+/* Return an empty response to a job, with the dot set `vector`, in the step's arena. */
 static struct message job_response(struct transfers *transfers, const struct send_job *job,
-                                   const struct message_clock *clock)
+                                   const struct message_vector *vector)
 {
     return (struct message){
         .type = MESSAGE_CHUNK,
         .partition = job->partition,
         .request = job->request,
-        .chunk.clock = clock,
+        .chunk.vector = vector,
         .chunk.range_tombstones = list_range_tombstones(
             &transfers->vnodes->partitions[job->partition], &transfers->env->step),
         .chunk.watermark = gc_watermark_of(transfers->vnodes, job->partition)};
@@ -512,12 +512,12 @@ static struct message job_response(struct transfers *transfers, const struct sen
 static void job_send_digests(struct transfers *transfers, struct send_job *job)
 {
     uint16_t partition = job->partition;
-    struct message_clock clock = {partition, transfers->vnodes->partitions[partition].clock};
-    struct message response = job_response(transfers, job, &clock);
+    struct message_vector vector = {partition, transfers->vnodes->partitions[partition].vector};
+    struct message response = job_response(transfers, job, &vector);
 
     ASSERT(job->slot_end == 0);
     if (job->vnode_was_reset) {
-        refuse(transfers, job->member, partition, job->request, REFUSE_SYNCING);
+        refuse(transfers, job->member, partition, job->request, REFUSE_CATCHING_UP);
         return;
     }
     job->scan_id = env_next_id(transfers->env);
@@ -531,21 +531,21 @@ static void job_send_digests(struct transfers *transfers, struct send_job *job)
 static void job_send(struct transfers *transfers, struct send_job *job,
                      const struct quorum_scanned *entries, size_t count, bool more)
 {
-    struct message_clock clock = {.partition = job->partition, .clock = job->clock};
-    struct message chunk = job_response(transfers, job, &clock);
+    struct message_vector vector = {.partition = job->partition, .vector = job->vector};
+    struct message chunk = job_response(transfers, job, &vector);
 
     ASSERT(job->clock_ready);
     ASSERT(!job->vnode_was_reset);
     ASSERT(!job->suspended);
     size_t end = transfer_chunk_end(transfers, entries, count, more), bytes = 0;
-    if (clock.clock.count == 0 ||
+    if (vector.vector.count == 0 ||
         transfer_chunk_is_intact(transfers, job, entries, end, count, more)) {
         bytes = chunk_keys(transfers, job, entries, end, &chunk);
     } else {
         vnodes_notify_suspect(transfers->vnodes, job->partition);
     }
     if (bytes == 0 && may_send_without_dots(transfers, job, entries, end)) {
-        clock.clock.count = 0;
+        vector.vector.count = 0;
         chunk.chunk.keys_count = 0;
         bytes = chunk_keys(transfers, job, entries, end, &chunk);
     }
@@ -590,7 +590,7 @@ static void transfer_send_on_scan(void *context, uint64_t id, enum err err,
             job_restart(transfers, job);
             return;
         } else if (job->vnode_was_reset) {
-            refuse(transfers, job->member, job->partition, job->request, REFUSE_SYNCING);
+            refuse(transfers, job->member, job->partition, job->request, REFUSE_CATCHING_UP);
         } else {
             job_send(transfers, job, entries, count, more);
         }
@@ -652,7 +652,7 @@ static void start_scans(struct transfers *transfers)
             continue;
         }
         if (!transfers->commit->batch_open) {
-            dotset_copy(&job->clock, &transfers->vnodes->partitions[job->partition].clock);
+            dotset_copy(&job->vector, &transfers->vnodes->partitions[job->partition].vector);
             job->clock_ready = true;
         }
         if (job->clock_ready) {

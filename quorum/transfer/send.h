@@ -6,8 +6,9 @@
 struct message;
 struct transfers;
 
-/* Handle a MESSAGE_CHUNK_REQUEST: queue it, or refuse it with REFUSE_NOT_REPLICA, REFUSE_SYNCING or
- * REFUSE_BUSY. The message may instead confirm a drain (handoff_on_confirmation). */
+/* Handle a MESSAGE_CHUNK_REQUEST: queue it, or refuse it with REFUSE_NOT_REPLICA,
+ * REFUSE_CATCHING_UP or REFUSE_BUSY. The message may instead confirm a drain
+ * (handoff_on_confirmation). */
 void transfer_send_on_request(struct transfers *transfers, uint16_t from,
                               const struct message *request_id);
 /* Snapshot the dot set for each queued request, now that no batch is open. */

@@ -7,7 +7,7 @@
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
 #include "quorum/round/round.h"
-#include "quorum/vnode/commit.h"
+#include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/layer.h"
 #include "quorum/vnode/observer.h"
 #include "quorum/vnode/vnodes.h"
@@ -108,8 +108,8 @@ void store_epoch_raise(struct store_epochs *epochs, uint16_t member, uint32_t ep
     be32_set(value, epoch);
     be64_set(value + 4, env->members[member].admitted);
     if (!MUTANT(store_epoch_not_persisted)) {
-        commit_set_meta(epochs->commit, (struct bytes){name, sizeof(name)},
-                        (struct bytes){value, sizeof(value)});
+        group_commit_set_meta(epochs->commit, (struct bytes){name, sizeof(name)},
+                              (struct bytes){value, sizeof(value)});
     }
     if (member != self) {
         discard_reports(epochs, member);

@@ -18,7 +18,7 @@
 #include "base/err.h"
 #include "ring/configuration.h"
 
-struct commit;
+struct group_commit;
 struct rounds;
 struct env;
 struct message;
@@ -28,7 +28,7 @@ struct vnodes;
 /* The store epoch of each member, this node included. */
 struct store_epochs {
     struct env *env;
-    struct commit *commit;
+    struct group_commit *commit;
     struct vnodes *vnodes;
     struct rounds *rounds;
 

@@ -14,7 +14,7 @@
 #include "quorum/round/round.h"
 #include "quorum/transfer/receive.h"
 #include "quorum/transfer/store_epoch.h"
-#include "quorum/vnode/commit.h"
+#include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/handoff_state.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/observer.h"
@@ -49,31 +49,32 @@ static struct bytes record_name(struct arena *arena, uint16_t partition)
 }
 
 /* Return the counter that includes the transfers with this reason. */
-static uint32_t *count_of(struct transfers *transfers, enum sync_reason reason)
+static uint32_t *count_of(struct transfers *transfers, enum transfer_reason reason)
 {
-    return reason < SYNC_DROPPING || reason == SYNC_TRUNCATED ? &transfers->syncing_count
-                                                              : &transfers->moving_count;
+    return reason < TRANSFER_DROPPING || reason == TRANSFER_TRUNCATED
+               ? &transfers->catching_up_count
+               : &transfers->moving_count;
 }
 
 /* Create the transfer of a vnode that has none. Nothing is written to the disk. */
 static struct transfer *transfer_new(struct transfers *transfers, uint16_t partition,
-                                     enum sync_reason reason)
+                                     enum transfer_reason reason)
 {
     struct transfer *transfer = mem_alloc_zero(1, sizeof(*transfer));
 
-    ASSERT(reason != SYNC_NONE);
+    ASSERT(reason != TRANSFER_NONE);
     ASSERT(transfers->by_partition[partition] == NULL);
     transfer->partition = partition;
     transfer->progress.reason = reason;
     transfer->sender = QUORUM_MEMBER_NONE;
     buf_init(&transfer->progress.cursor, SIZE_MAX);
     buf_init(&transfer->request.after, SIZE_MAX);
-    dotset_init(&transfer->progress.clock);
+    dotset_init(&transfer->progress.vector);
     dotset_init(&transfer->goal);
     (*count_of(transfers, reason))++;
     transfers_step_by(transfers, 0);
     transfers->by_partition[partition] = transfer;
-    vnode_set_sync(transfers->vnodes, partition, &transfer->progress);
+    vnode_set_transfer(transfers->vnodes, partition, &transfer->progress);
     return transfer;
 }
 
@@ -82,9 +83,9 @@ void transfer_free(struct transfers *transfers, struct transfer *transfer)
     ASSERT(transfers->by_partition[transfer->partition] == transfer);
     ASSERT(*count_of(transfers, transfer->progress.reason) > 0);
     transfers->by_partition[transfer->partition] = NULL;
-    vnode_set_sync(transfers->vnodes, transfer->partition, NULL);
+    vnode_set_transfer(transfers->vnodes, transfer->partition, NULL);
     buf_release(&transfer->progress.cursor);
-    dotset_release(&transfer->progress.clock);
+    dotset_release(&transfer->progress.vector);
     dotset_release(&transfer->goal);
     transfer_chunk_release(transfer);
     transfer_request_release(transfer);
@@ -209,11 +210,12 @@ void transfer_save(struct transfers *transfers, const struct transfer *transfer)
     }
     buf_put_varint(&value, transfer->progress.cursor.size);
     buf_put_bytes(&value, buf_bytes(&transfer->progress.cursor));
-    dotset_encode(&transfer->progress.clock, &value);
+    dotset_encode(&transfer->progress.vector, &value);
     dotset_encode(&transfer->goal, &value);
-    commit_set_meta(transfers->commit, record_name(&transfers->env->step, transfer->partition),
-                    arena_copy_bytes(&transfers->env->step, buf_bytes(&value)));
-    commit_require_sync(transfers->commit); /* The sender may delete its copy afterwards. */
+    group_commit_set_meta(transfers->commit,
+                          record_name(&transfers->env->step, transfer->partition),
+                          arena_copy_bytes(&transfers->env->step, buf_bytes(&value)));
+    group_commit_require_sync(transfers->commit); /* The sender may delete its copy afterwards. */
     buf_release(&value);
 }
 
@@ -231,11 +233,11 @@ enum err transfer_recover(struct transfers *transfers, uint16_t partition, struc
     uint8_t flagged = reader_u8(&in), reason = flagged & (RECORD_MERGES_ALL - 1);
     uint16_t sender = reader_be16(&in);
     uint8_t merged = reader_u8(&in);
-    if (reason == SYNC_NONE || reason >= SYNC_REASONS || merged > QUORUM_REPLICAS_MAX) {
+    if (reason == TRANSFER_NONE || reason >= TRANSFER_REASONS || merged > QUORUM_REPLICAS_MAX) {
         return ERR_MALFORMED;
     }
-    struct transfer *transfer = transfer_new(transfers, partition, (enum sync_reason)reason);
-    uint8_t flags = reason == SYNC_DATA_LOSS ? flagged : 0;
+    struct transfer *transfer = transfer_new(transfers, partition, (enum transfer_reason)reason);
+    uint8_t flags = reason == TRANSFER_DATA_LOSS ? flagged : 0;
     transfer->is_accepted = (flags & RECORD_ACCEPTED) != 0;
     transfer->is_unsynced = (flags & RECORD_UNSYNCED) != 0;
     transfer->merges_all = (flags & (RECORD_MERGES_ALL | RECORD_ACCEPTED)) != 0;
@@ -251,7 +253,7 @@ enum err transfer_recover(struct transfers *transfers, uint16_t partition, struc
     transfer->retry = size > 0; /* The next chunk may have been requested before the restart. */
     enum err err = in.failed ? ERR_MALFORMED : OK;
     if (err == OK) {
-        err = dotset_decode(&transfer->progress.clock, &in, RECORD_INTERVALS_MAX);
+        err = dotset_decode(&transfer->progress.vector, &in, RECORD_INTERVALS_MAX);
     }
     if (err == OK) {
         err = dotset_decode(&transfer->goal, &in, RECORD_INTERVALS_MAX);
@@ -264,17 +266,18 @@ enum err transfer_recover(struct transfers *transfers, uint16_t partition, struc
 }
 
 /* Begin a transfer into a vnode, in place of any other, and record it in the open batch. */
-static void transfer_begin(struct transfers *transfers, uint16_t partition, enum sync_reason reason)
+static void transfer_begin(struct transfers *transfers, uint16_t partition,
+                           enum transfer_reason reason)
 {
     struct vnode *p = &transfers->vnodes->partitions[partition];
 
-    ASSERT(reason != SYNC_NONE);
+    ASSERT(reason != TRANSFER_NONE);
     if (transfers->by_partition[partition] != NULL) {
         transfer_free(transfers, transfers->by_partition[partition]);
     }
     struct transfer *transfer = transfer_new(transfers, partition, reason);
     transfers->env->stats.transfers_started +=
-        sync_fetches_missed_writes(reason) || reason == SYNC_DATA_LOSS;
+        transfer_fetches_missed_writes(reason) || reason == TRANSFER_DATA_LOSS;
     vnode_mark_changed(p); /* The next report announces the transfer. */
     transfer_save(transfers, transfer);
 }
@@ -309,8 +312,8 @@ void transfer_discard_vnode(struct transfers *transfers, uint16_t index)
 static void transfer_delete_record(struct transfers *transfers, uint16_t partition)
 {
     ASSERT(transfers->by_partition[partition] == NULL);
-    commit_put_meta(transfers->commit, record_name(&transfers->env->step, partition), NULL);
-    commit_require_sync(transfers->commit);
+    group_commit_put_meta(transfers->commit, record_name(&transfers->env->step, partition), NULL);
+    group_commit_require_sync(transfers->commit);
 }
 
 const uint16_t *transfer_sources(const struct transfers *transfers, const struct transfer *transfer,
@@ -319,10 +322,10 @@ const uint16_t *transfer_sources(const struct transfers *transfers, const struct
     const struct env *env = transfers->env;
     const struct replica_sets *replicas = &env->replica_sets[transfer->partition];
 
-    if (sync_fetches_missed_writes(transfer->progress.reason)) {
+    if (transfer_fetches_missed_writes(transfer->progress.reason)) {
         return replicas_of(env, transfer->partition, count);
     }
-    if (transfer->progress.reason == SYNC_DRAINING) {
+    if (transfer->progress.reason == TRANSFER_DRAINING) {
         *count = replicas->leaving_count;
         return replicas->leaving;
     }
@@ -339,22 +342,22 @@ bool transfer_copy_is_intact(const struct transfers *transfers, uint16_t partiti
            health->since_ns == 0 && transfers->health->mismatch != partition;
 }
 
-/* The catch-up of a vnode. In SYNC_TRUNCATED the
+/* The catch-up of a vnode. In TRANSFER_TRUNCATED the
  * vnode has lost nothing that it acknowledged, and keeps counting toward quorums
  * (model/catch_up_model.py). In the other states it counts toward none.
  *
  *   state           entered when                              ends when
- *   SYNC_TRUNCATED  no live replica's log has a missed write  the missing dots have arrived
- *   SYNC_SUSPECT    a replica shows no trace of such a write  the missing dots have arrived
- *   SYNC_DATA_LOSS  the node may have lost data               enough replicas are merged
- *   SYNC_CORRUPT    a record is corrupt or missing            enough replicas are merged */
+ *   TRANSFER_TRUNCATED  no live replica's log has a missed write  the missing dots have arrived
+ *   TRANSFER_SUSPECT    a replica shows no trace of such a write  the missing dots have arrived
+ *   TRANSFER_DATA_LOSS  the node may have lost data               enough replicas are merged
+ *   TRANSFER_CORRUPT    a record is corrupt or missing            enough replicas are merged */
 
 /* Begin the push phase of a rebuild. The phase is not durable: a restart returns the
  * vnode to its previous state. */
 static void catchup_begin_push(struct transfers *transfers, uint16_t partition)
 {
     struct vnode *p = &transfers->vnodes->partitions[partition];
-    enum sync_reason interrupted = vnode_sync_reason(transfers->vnodes, partition);
+    enum transfer_reason interrupted = vnode_transfer_reason(transfers->vnodes, partition);
     struct dotset missing;
 
     dotset_init(&missing);
@@ -363,12 +366,12 @@ static void catchup_begin_push(struct transfers *transfers, uint16_t partition)
         dotset_copy(&missing, &transfers->by_partition[partition]->goal);
         transfer_free(transfers, transfers->by_partition[partition]);
     }
-    struct transfer *transfer = transfer_new(transfers, partition, SYNC_CORRUPT);
+    struct transfer *transfer = transfer_new(transfers, partition, TRANSFER_CORRUPT);
     transfer->progress.sending_writes = true;
-    transfer->was_suspect = interrupted == SYNC_SUSPECT;
+    transfer->was_suspect = interrupted == TRANSFER_SUSPECT;
     transfer->requested_ns = transfers->env->now.ns;
-    dotset_copy(&transfer->goal, &p->clock);
-    dotset_copy(&transfer->progress.clock, &missing);
+    dotset_copy(&transfer->goal, &p->vector);
+    dotset_copy(&transfer->progress.vector, &missing);
     dotset_release(&missing);
     vnode_mark_changed(p);
     transfers_step_by(transfers, 0);
@@ -381,14 +384,14 @@ static void stop_push(struct transfers *transfers, uint16_t partition)
     bool was_suspect = transfers->by_partition[partition]->was_suspect;
     struct dotset missing;
 
-    ASSERT(transfers->by_partition[partition]->progress.reason == SYNC_CORRUPT);
+    ASSERT(transfers->by_partition[partition]->progress.reason == TRANSFER_CORRUPT);
     dotset_init(&missing);
-    dotset_copy(&missing, &transfers->by_partition[partition]->progress.clock);
+    dotset_copy(&missing, &transfers->by_partition[partition]->progress.vector);
     transfer_free(transfers, transfers->by_partition[partition]);
     vnode_mark_changed(p);
     transfers->env->stats.scrub_rebuilds_cancelled++;
     if (missing.count > 0) {
-        transfer_begin(transfers, partition, was_suspect ? SYNC_SUSPECT : SYNC_TRUNCATED);
+        transfer_begin(transfers, partition, was_suspect ? TRANSFER_SUSPECT : TRANSFER_TRUNCATED);
         dotset_join(&transfers->by_partition[partition]->goal, &missing);
         transfer_save(transfers, transfers->by_partition[partition]);
     }
@@ -409,9 +412,9 @@ void catchup_end(struct transfers *transfers, uint16_t partition)
     struct vnode *p = &transfers->vnodes->partitions[partition];
 
     ASSERT(transfers->by_partition[partition] != NULL);
-    enum sync_reason reason = transfers->by_partition[partition]->progress.reason;
+    enum transfer_reason reason = transfers->by_partition[partition]->progress.reason;
     ASSERT(!transfers->by_partition[partition]->progress.sending_writes);
-    if (reason == SYNC_CORRUPT) {
+    if (reason == TRANSFER_CORRUPT) {
         /* Restore the dots that all replicas had. */
         vnode_claim(p, &transfers->by_partition[partition]->goal);
         transfers->env->stats.scrub_rebuilds_completed++;
@@ -422,15 +425,15 @@ void catchup_end(struct transfers *transfers, uint16_t partition)
     transfer_free(transfers, transfers->by_partition[partition]);
     vnode_mark_changed(p);
     vnodes_notify_caught_up(transfers->vnodes, partition);
-    if (reason != SYNC_TRUNCATED) {
+    if (reason != TRANSFER_TRUNCATED) {
         vnodes_notify_rebuilt(transfers->vnodes, partition);
     }
-    if (sync_excludes_from_quorum(reason) && reason != SYNC_DROPPING) {
+    if (transfer_excludes_from_quorum(reason) && reason != TRANSFER_DROPPING) {
         /* The other replicas have yet to learn that this vnode counts again. */
         readiness_reset(transfers->readiness, partition, true /* wait */);
     }
     transfers->env->stats.transfers_completed +=
-        sync_fetches_missed_writes(reason) || reason == SYNC_DATA_LOSS;
+        transfer_fetches_missed_writes(reason) || reason == TRANSFER_DATA_LOSS;
     transfer_delete_record(transfers, partition);
     orphan_set_retry(transfers->orphans);
     handoff_next(transfers, partition);
@@ -447,7 +450,7 @@ static void catchup_on_replicas(struct transfers *transfers, uint16_t index)
         stop_push(transfers, index);
     }
     struct transfer *transfer = transfers->by_partition[index];
-    if (transfer == NULL || transfer->progress.reason == SYNC_DROPPING) {
+    if (transfer == NULL || transfer->progress.reason == TRANSFER_DROPPING) {
         return;
     }
     if (vnode_is_catching_up(transfers->vnodes, index) &&
@@ -459,7 +462,7 @@ static void catchup_on_replicas(struct transfers *transfers, uint16_t index)
         transfer->merged_count = 0;
         transfer->sender = QUORUM_MEMBER_NONE;
         transfer->refused = 0;
-        transfer->progress.clock.count = 0;
+        transfer->progress.vector.count = 0;
         buf_clear(&transfer->progress.cursor);
         transfer_save(transfers, transfer);
         return;
@@ -469,13 +472,13 @@ static void catchup_on_replicas(struct transfers *transfers, uint16_t index)
     transfer_delete_record(transfers, index);
 }
 
-void catchup_begin(struct transfers *transfers, uint16_t index, enum sync_reason reason,
+void catchup_begin(struct transfers *transfers, uint16_t index, enum transfer_reason reason,
                    uint32_t replicas)
 {
     const struct vnode *partition = &transfers->vnodes->partitions[index];
 
     ASSERT(transfers->env->replicas[index].self >= 0);
-    ASSERT(sync_fetches_missed_writes(reason));
+    ASSERT(transfer_fetches_missed_writes(reason));
     transfer_begin(transfers, index, reason);
     for (unsigned i = 0; i < transfers->env->replicas[index].count; i++) {
         if ((replicas >> i & 1) != 0 && partition->report_valid[i]) {
@@ -505,7 +508,7 @@ static void cleanup_begin(struct transfers *transfers, uint16_t index)
     vnode_clear_tombstones(&transfers->vnodes->partitions[index], SIZE_MAX);
     handoff_state_set_dropped(transfers->vnodes, index);
     transfer_discard_vnode(transfers, index);
-    transfer_begin(transfers, index, SYNC_DROPPING);
+    transfer_begin(transfers, index, TRANSFER_DROPPING);
 }
 
 /* Delete one key. Return false if a read of the key is in flight, which would put it back into the
@@ -540,7 +543,7 @@ static bool drop_key(struct transfers *transfers, const struct quorum_scanned *e
     blob_on_lost(transfers->blobs, entry->key);
     summary_on_lost(transfers->summary, entry->key);
     quarantine_on_saved(transfers->quarantine, entry->key);
-    commit_put(transfers->commit, QUORUM_FAMILY_DATA, entry->key, NULL);
+    group_commit_put(transfers->commit, QUORUM_FAMILY_DATA, entry->key, NULL);
     return true;
 }
 
@@ -582,7 +585,7 @@ bool cleanup_is_due(const struct transfers *transfers, const struct transfer *tr
 {
     uint64_t waited_ns = transfers->env->now.ns - transfer->requested_ns;
 
-    ASSERT(transfer->progress.reason == SYNC_DROPPING);
+    ASSERT(transfer->progress.reason == TRANSFER_DROPPING);
     return !transfer->scanning &&
            (transfer->requested_ns == 0 || waited_ns >= (uint64_t)FAILED_MS * 1000000);
 }
@@ -605,10 +608,10 @@ void cleanup_scan(struct transfers *transfers, struct transfer *transfer)
 /* Handoff: moving a partition to its new replicas while it serves requests
  * (model/move_model.py).
  *
- *   joint epoch  a new replica     SYNC_JOINING: merges the copies of enough old replicas
- *   next epoch   every replica     SYNC_DRAINING: merges the copy of each leaving member
+ *   joint epoch  a new replica     TRANSFER_JOINING: merges the copies of enough old replicas
+ *   next epoch   every replica     TRANSFER_DRAINING: merges the copy of each leaving member
  *                a leaving member  keeps its copy until all replicas confirm, then
- *                                  SYNC_DROPPING: the cleanup
+ *                                  TRANSFER_DROPPING: the cleanup
  *
  * Joining and draining vnodes answer reads and acknowledge writes. That is safe because the old
  * replicas still form quorums in a joint epoch, and because merging is idempotent. An epoch is
@@ -617,10 +620,10 @@ void cleanup_scan(struct transfers *transfers, struct transfer *transfer)
 
 void handoff_on_transfer_done(struct transfers *transfers, const struct transfer *transfer)
 {
-    ASSERT(transfer->progress.reason != SYNC_DROPPING);
+    ASSERT(transfer->progress.reason != TRANSFER_DROPPING);
     if (transfers->env->replica_sets[transfer->partition].old.count > 0 && !transfer->merges_all &&
-        !sync_fetches_missed_writes(transfer->progress.reason) &&
-        transfer->progress.reason != SYNC_DRAINING) {
+        !transfer_fetches_missed_writes(transfer->progress.reason) &&
+        transfer->progress.reason != TRANSFER_DRAINING) {
         handoff_state_set_joined(transfers->vnodes, transfer->partition);
     }
 }
@@ -632,7 +635,7 @@ static void send_drained(struct transfers *transfers, uint16_t partition, uint16
 
     ASSERT(handoff_has_drained(transfers->vnodes, partition, leaving_member));
     send_when_durable(transfers->commit, leaving_member, &message,
-                      commit_newest(transfers->commit));
+                      group_commit_newest(transfers->commit));
 }
 
 void handoff_on_drained(struct transfers *transfers, uint16_t partition, uint16_t leaving_member)
@@ -678,9 +681,9 @@ void handoff_next(struct transfers *transfers, uint16_t partition)
             cleanup_begin(transfers, partition); /* No replica will request this copy any more. */
         }
     } else if (handoff_must_join(transfers->vnodes, partition)) {
-        transfer_begin(transfers, partition, SYNC_JOINING);
+        transfer_begin(transfers, partition, TRANSFER_JOINING);
     } else if (handoff_must_drain(transfers->vnodes, partition)) {
-        transfer_begin(transfers, partition, SYNC_DRAINING);
+        transfer_begin(transfers, partition, TRANSFER_DRAINING);
     }
 }
 
@@ -695,7 +698,7 @@ static void leaving_shrink(struct transfers *transfers, uint16_t partition,
     vnode_recheck_tombstones(&transfers->vnodes->partitions[partition]);
     handoff_state_save(transfers->vnodes, partition);
     struct transfer *transfer = transfers->by_partition[partition];
-    if (transfer != NULL && transfer->progress.reason == SYNC_DRAINING) {
+    if (transfer != NULL && transfer->progress.reason == TRANSFER_DRAINING) {
         catchup_on_replicas(transfers, partition);
     }
     handoff_next(transfers, partition);
@@ -724,12 +727,12 @@ static void change_replicas(struct transfers *transfers, uint16_t index,
     vnode_on_replicas(&transfers->vnodes->partitions[index]);
     handoff_state_reset(transfers->vnodes, index,
                         before.self >= 0 &&
-                            vnode_sync_reason(transfers->vnodes, index) != SYNC_DROPPING);
+                            vnode_transfer_reason(transfers->vnodes, index) != TRANSFER_DROPPING);
     catchup_on_replicas(transfers, index);
     quarantine_on_replicas(transfers->quarantine, index);
     if (lost_handoff_state(transfers, index, &before)) {
         transfer_reset_vnode(transfers, index);
-        transfer_begin(transfers, index, SYNC_DATA_LOSS);
+        transfer_begin(transfers, index, TRANSFER_DATA_LOSS);
     }
     vnodes_notify_replicas(transfers->vnodes, index);
     health_on_replicas(transfers->health, index);
@@ -763,7 +766,7 @@ void handoff_set_replicas(struct transfers *transfers, uint16_t partition,
 /* Rebuilding a corrupt vnode from the other replicas
  * (model/partition_model.py).
  *
- *   ready ---> push phase ---> transfer (SYNC_CORRUPT) ---> ready
+ *   ready ---> push phase ---> transfer (TRANSFER_CORRUPT) ---> ready
  *     ^            |
  *     +------------+ another replica is down or rebuilding
  *
@@ -807,7 +810,7 @@ static void common_dots(const struct transfers *transfers, uint16_t index, struc
 
     ASSERT(common->count == 0);
     if (count > 1) {
-        dotset_copy(common, &partition->clock);
+        dotset_copy(common, &partition->vector);
     }
     for (unsigned i = 0; i < count; i++) {
         if (replicas[i] == env->options.self || replica_is_lost(env, index, i)) {
@@ -836,7 +839,7 @@ static void rebuild_discard(struct transfers *transfers, uint16_t partition)
     health_on_rebuild(transfers->health, partition);
     /* One batch holds all of this, so no crash leaves a dot set without its records. */
     transfer_discard_vnode(transfers, partition);
-    transfer_begin(transfers, partition, SYNC_CORRUPT);
+    transfer_begin(transfers, partition, TRANSFER_CORRUPT);
     dotset_join(&transfers->by_partition[partition]->goal, &common);
     transfer_save(transfers, transfers->by_partition[partition]);
     dotset_release(&common);
@@ -848,10 +851,10 @@ static void rebuild_discard(struct transfers *transfers, uint16_t partition)
 void rebuild_restart(struct transfers *transfers, uint16_t partition)
 {
     ASSERT(vnode_is_untrusted(transfers->vnodes, partition));
-    if (vnode_sync_reason(transfers->vnodes, partition) == SYNC_DATA_LOSS) {
+    if (vnode_transfer_reason(transfers->vnodes, partition) == TRANSFER_DATA_LOSS) {
         bool is_accepted = transfers->by_partition[partition]->is_accepted;
         transfer_reset_vnode(transfers, partition);
-        transfer_begin(transfers, partition, SYNC_DATA_LOSS);
+        transfer_begin(transfers, partition, TRANSFER_DATA_LOSS);
         transfers->by_partition[partition]->is_accepted = is_accepted;
         transfers->by_partition[partition]->merges_all = is_accepted;
         transfer_save(transfers, transfers->by_partition[partition]);
@@ -868,13 +871,13 @@ static bool push_to_replica(struct transfers *transfers, struct transfer *transf
                             uint16_t member)
 {
     const struct vnode *partition = &transfers->vnodes->partitions[transfer->partition];
-    struct message_clock clock = {.partition = transfer->partition,
-                                  .clock = partition->reports[replica]};
+    struct message_vector vector = {.partition = transfer->partition,
+                                    .vector = partition->reports[replica]};
     struct message pull = {.type = MESSAGE_PULL,
                            .partition = transfer->partition,
                            .epoch = transfers->env->replicas[transfer->partition].epoch,
-                           .pull.clock = &clock};
-    uint64_t digest = dotset_digest(&clock.clock) | 1; /* 0 means that nothing was pushed. */
+                           .pull.vector = &vector};
+    uint64_t digest = dotset_digest(&vector.vector) | 1; /* 0 means that nothing was pushed. */
 
     ASSERT(replica >= 0);
     ASSERT(member != transfers->env->options.self);
@@ -896,7 +899,7 @@ static bool push_to_replicas(struct transfers *transfers, struct transfer *trans
     unsigned count;
     const uint16_t *sources = transfer_sources(transfers, transfer, &count);
 
-    ASSERT(transfer->progress.reason == SYNC_CORRUPT);
+    ASSERT(transfer->progress.reason == TRANSFER_CORRUPT);
     *done = true;
     for (unsigned i = 0; i < count; i++) {
         int replica = replica_index(env, transfer->partition, sources[i]);
@@ -947,21 +950,21 @@ static bool was_complete(const struct transfers *transfers, uint16_t partition)
 
     return replica_set_index(placement_authoritative_set(env, partition), env->options.self) >= 0 &&
            (transfer == NULL || transfer->is_unsynced || transfer->is_accepted ||
-            !sync_excludes_from_quorum(transfer->progress.reason));
+            !transfer_excludes_from_quorum(transfer->progress.reason));
 }
 
-/* Replace the partition's transfer with one for SYNC_DATA_LOSS, which inherits the dots to restore.
- * The caller completes and saves the new transfer. */
+/* Replace the partition's transfer with one for TRANSFER_DATA_LOSS, which inherits the dots to
+ * restore. The caller completes and saves the new transfer. */
 static struct transfer *begin_again(struct transfers *transfers, uint16_t partition)
 {
     const struct transfer *before = transfers->by_partition[partition];
     struct dotset goal;
 
     dotset_init(&goal);
-    if (before != NULL && before->progress.reason == SYNC_DATA_LOSS) {
+    if (before != NULL && before->progress.reason == TRANSFER_DATA_LOSS) {
         dotset_copy(&goal, &before->goal);
     }
-    transfer_begin(transfers, partition, SYNC_DATA_LOSS);
+    transfer_begin(transfers, partition, TRANSFER_DATA_LOSS);
     dotset_copy(&transfers->by_partition[partition]->goal, &goal);
     dotset_release(&goal);
     return transfers->by_partition[partition];
@@ -972,7 +975,7 @@ static void begin_unsynced(struct transfers *transfers, uint16_t partition)
     struct transfer *transfer = begin_again(transfers, partition);
 
     /* The dot set is set aside, because a checkpoint can survive the records that it covers. */
-    dotset_join(&transfer->goal, &transfers->vnodes->partitions[partition].clock);
+    dotset_join(&transfer->goal, &transfers->vnodes->partitions[partition].vector);
     transfer_reset_vnode(transfers, partition);
     transfer->is_unsynced = true;
     transfer->merges_all = !placement_has_other_copy(transfers->env, partition);
@@ -989,11 +992,12 @@ void data_loss_begin(struct transfers *transfers, uint32_t epoch, bool is_unsync
     for (uint32_t p = 0; p < env->options.partitions_count; p++) {
         vnode_reset_peer_status(&transfers->vnodes->partitions[p]);
     }
-    commit_discard_log(transfers->commit); /* The open batch's log entries go with the dot sets. */
+    group_commit_discard_log(
+        transfers->commit); /* The open batch's log entries go with the dot sets. */
     for (uint32_t p = 0; p < env->options.partitions_count; p++) {
         bool replica = replica_index(env, (uint16_t)p, self) >= 0;
         handoff_state_clear_joined(transfers->vnodes, (uint16_t)p);
-        if (vnode_sync_reason(transfers->vnodes, (uint16_t)p) == SYNC_DROPPING) {
+        if (vnode_transfer_reason(transfers->vnodes, (uint16_t)p) == TRANSFER_DROPPING) {
             continue;
         }
         if (replica && is_unsynced && was_complete(transfers, (uint16_t)p)) {
@@ -1004,7 +1008,7 @@ void data_loss_begin(struct transfers *transfers, uint32_t epoch, bool is_unsync
             transfer_reset_vnode(transfers, (uint16_t)p);
         }
         if (replica) {
-            transfer_begin(transfers, (uint16_t)p, SYNC_DATA_LOSS);
+            transfer_begin(transfers, (uint16_t)p, TRANSFER_DATA_LOSS);
         }
     }
     /* No old log entry may return to a dot set at the next start. */
@@ -1021,7 +1025,7 @@ bool data_loss_is_unsynced(const struct transfers *transfers)
 
     for (uint32_t p = 0; p < transfers->env->options.partitions_count; p++) {
         const struct transfer *transfer = transfers->by_partition[p];
-        if (transfer != NULL && transfer->progress.reason == SYNC_DATA_LOSS) {
+        if (transfer != NULL && transfer->progress.reason == TRANSFER_DATA_LOSS) {
             if (!transfer->is_unsynced) {
                 return false;
             }
@@ -1035,16 +1039,16 @@ void data_loss_accept(struct transfers *transfers)
 {
     for (uint32_t p = 0; p < transfers->env->options.partitions_count; p++) {
         uint16_t partition = (uint16_t)p;
-        enum sync_reason reason = vnode_sync_reason(transfers->vnodes, partition);
-        if (transfers->env->replicas[p].self < 0 || reason == SYNC_DROPPING ||
-            reason == SYNC_CORRUPT) {
+        enum transfer_reason reason = vnode_transfer_reason(transfers->vnodes, partition);
+        if (transfers->env->replicas[p].self < 0 || reason == TRANSFER_DROPPING ||
+            reason == TRANSFER_CORRUPT) {
             continue;
         }
         if (placement_has_other_copy(transfers->env, partition)) {
             struct transfer *transfer = begin_again(transfers, partition);
             transfer->is_accepted = transfer->merges_all = true;
             transfer_save(transfers, transfer);
-        } else if (reason == SYNC_DATA_LOSS) {
+        } else if (reason == TRANSFER_DATA_LOSS) {
             catchup_end(transfers, partition);
         }
     }

@@ -19,11 +19,11 @@
 #include "quorum/env/throttle.h"
 #include "quorum/record/dotset.h"
 #include "quorum/record/replicas.h"
-#include "quorum/record/sync_reason.h"
+#include "quorum/record/transfer_reason.h"
 #include "quorum/vnode/vnode.h"
 
 struct blobs;
-struct commit;
+struct group_commit;
 struct rounds;
 struct env;
 struct fence;
@@ -84,7 +84,7 @@ struct chunk_request {
 /* The transfer into one vnode. transfer_save writes the durable fields. */
 struct transfer {
     uint16_t partition;
-    struct sync_progress progress;        /* Published to the vnode. */
+    struct transfer_progress progress;    /* Published to the vnode. */
     uint16_t merged[QUORUM_REPLICAS_MAX]; /* The members whose whole copy has been merged. */
     uint8_t merged_count;
     uint16_t sender; /* The current source, or QUORUM_MEMBER_NONE. */
@@ -92,14 +92,14 @@ struct transfer {
      * other replicas must obtain. After that phase: the dots to restore when the rebuild ends.
      * After a loss of unsynced commits: the earlier dot set, which `merges_all` restores. */
     struct dotset goal;
-    bool is_accepted; /* SYNC_DATA_LOSS: an operator has accepted the loss. */
-    bool is_unsynced; /* SYNC_DATA_LOSS: only unsynced commits can be missing. */
+    bool is_accepted; /* TRANSFER_DATA_LOSS: an operator has accepted the loss. */
+    bool is_unsynced; /* TRANSFER_DATA_LOSS: only unsynced commits can be missing. */
     bool merges_all;  /* Every other replica is a source, even one that has lost data. */
 
     /* The remaining fields are not durable. These three serve the push phase of a rebuild. */
     uint64_t pushed_digests[QUORUM_REPLICAS_MAX]; /* Each replica's dot set at the last push. */
     uint64_t push_at_ns;                          /* When the next push is due. */
-    bool was_suspect;                             /* The phase has interrupted SYNC_SUSPECT. */
+    bool was_suspect;                             /* The phase has interrupted TRANSFER_SUSPECT. */
 
     struct chunk_request request;
     bool retry; /* The next request repeats an earlier one. For a cleanup: another pass is due. */
@@ -113,10 +113,10 @@ struct transfer {
     uint64_t cost_left; /* Of the differing slots. */
 
     struct chunk_merge merge;
-    struct pending_request scan;  /* The latest local scan, and the loads that follow it. */
-    bool scanning;                /* The local keys have not been read yet. */
-    bool scan_deferred;           /* That scan starts when the open batch closes. */
-    bool needs_other_source;      /* SYNC_DRAINING: another leaving member must be read first. */
+    struct pending_request scan; /* The latest local scan, and the loads that follow it. */
+    bool scanning;               /* The local keys have not been read yet. */
+    bool scan_deferred;          /* That scan starts when the open batch closes. */
+    bool needs_other_source;     /* TRANSFER_DRAINING: another leaving member must be read first. */
     uint64_t saved, saved_before; /* The last two batches that hold merged keys or a cursor. */
 };
 
@@ -124,10 +124,10 @@ struct transfer {
 struct send_job {
     uint16_t member, partition;
     uint64_t request;
-    struct buf from;     /* The chunk begins after this key; empty: at the first key. */
-    uint32_t slot_end;   /* The chunk ends before this slot. 0: the request is for digests. */
-    struct dotset held;  /* The requester needs no values of these dots. */
-    struct dotset clock; /* The chunk's dot set. It is never newer than what the scan sees. */
+    struct buf from;      /* The chunk begins after this key; empty: at the first key. */
+    uint32_t slot_end;    /* The chunk ends before this slot. 0: the request is for digests. */
+    struct dotset held;   /* The requester needs no values of these dots. */
+    struct dotset vector; /* The chunk's dot set. It is never newer than what the scan sees. */
     bool clock_ready;
     bool rebuilding;      /* The requester has discarded its own dot set. */
     bool vnode_was_reset; /* The local dot set was discarded after the request arrived. */
@@ -167,7 +167,7 @@ struct transfer_report {
 /* All partition transfers of this node, in both directions. */
 struct transfers {
     struct env *env;
-    struct commit *commit;
+    struct group_commit *commit;
     struct vnodes *vnodes;
     struct sweep_schedule *schedule;
     struct summary *summary;
@@ -183,7 +183,7 @@ struct transfers {
 
     /* Receiving. */
     struct transfer **by_partition; /* Owned; NULL: the vnode has no transfer. */
-    uint32_t syncing_count;         /* The vnodes that catch up or are rebuilt. */
+    uint32_t catching_up_count;     /* The vnodes that catch up or are rebuilt. */
     uint32_t moving_count;          /* The vnodes that join, drain or are deleted. */
     uint64_t at_ns;                 /* When the transfers take their next step. */
     bool waits_for_sync;            /* They also take it as soon as another batch is durable. */
@@ -247,9 +247,9 @@ bool transfer_copy_is_intact(const struct transfers *transfers, uint16_t partiti
  * any. */
 void catchup_end(struct transfers *transfers, uint16_t partition);
 /* Begin to catch up by partition transfer, because anti-entropy cannot supply the missed writes.
- * `reason` is SYNC_TRUNCATED or SYNC_SUSPECT. The transfer ends once the vnode has all dots that
- * the replicas in the bit mask `replicas` reported. */
-void catchup_begin(struct transfers *transfers, uint16_t index, enum sync_reason reason,
+ * `reason` is TRANSFER_TRUNCATED or TRANSFER_SUSPECT. The transfer ends once the vnode has all dots
+ * that the replicas in the bit mask `replicas` reported. */
+void catchup_begin(struct transfers *transfers, uint16_t index, enum transfer_reason reason,
                    uint32_t replicas);
 
 /* Cleanup: deleting a partition of which this node is no longer a replica. */
@@ -290,8 +290,8 @@ void rebuild_push_step(struct transfers *transfers, struct transfer *transfer);
 
 /* Rebuilding all vnodes of a node that may have lost acknowledged writes. */
 
-/* Put all vnodes into SYNC_DATA_LOSS until each has merged the copies of enough other replicas. The
- * records stay, the dot sets start empty, and requests in flight end. `epoch` must exceed every
+/* Put all vnodes into TRANSFER_DATA_LOSS until each has merged the copies of enough other replicas.
+ * The records stay, the dot sets start empty, and requests in flight end. `epoch` must exceed every
  * earlier store epoch of this node; each source records it before it sends a chunk. The caller must
  * set a new actor (vnodes_set_identity) before the next operation.
  *

@@ -96,7 +96,7 @@ void txn_absences_describe(const struct txn_absences *absences, const struct obj
             latest_wall_ms(env, known ? slot.collected_ns : MAX(slot.evicted_ns, since_ns));
     }
     record->stamp = txn_stamp_absent(
-        &(struct txn_stamp){rank.timestamp, rank.origin, rank.touches, 0}, env->now.wall_ms);
+        &(struct txn_stamp){rank.timestamp, rank.origin, rank.revision, 0}, env->now.wall_ms);
 }
 
 void txn_absences_init(struct txn_absences *absences, struct vnodes *vnodes)

@@ -49,10 +49,10 @@ void txn_op_free(struct txn_op *op)
 uint32_t txn_op_charge_wait(struct txn_op *op)
 {
     struct round *round = &op->round;
-    bool syncing = round->kind != ROUND_NONE && (round_self_bit(round) & ~round->counted) != 0;
+    bool excluded = round->kind != ROUND_NONE && (round_self_bit(round) & ~round->counted) != 0;
 
     stopwatch_charge(&round->stopwatch, op->ops->env->now.ns,
-                     op->loading || syncing ? WAIT_DISK : WAIT_REPLICA);
+                     op->loading || excluded ? WAIT_DISK : WAIT_REPLICA);
     return round->stopwatch.waits.us[WAIT_DISK];
 }
 

@@ -162,7 +162,8 @@ static struct rank highest_seen(const struct txn_op *op, const struct object *ob
     return highest;
 }
 
-/* Rule 8. */
+/* Rule 8: the key is prepared if the record, with the acknowledgements of a quorum merged, shows no
+ * other intent, the value that was read, and no rank above the intent. */
 static void on_intent_acked(struct txn_op *op, const struct object *object)
 {
     struct service *service = service_of(op);
@@ -200,7 +201,7 @@ static struct rank intent_rank(const struct txn_op *op, const struct object *obj
         }
     }
     rank = rank_max(rank, settling_gap_end(op->ops->env));
-    rank.touches++;
+    rank.revision++;
     ASSERT(rank_compare(rank, RANK_BOTTOM) > 0);
     return rank;
 }
@@ -240,7 +241,8 @@ static bool has_large_value(const struct service *service)
     return blob != NULL && blob->complete;
 }
 
-/* Rule 7. */
+/* Rule 7: issue an intent if this replica holds exactly what the transaction read, and no intent.
+ */
 static void serve_intend(struct txn_op *op, const struct object *object)
 {
     struct service *service = service_of(op);
@@ -295,7 +297,7 @@ static void on_written_back(struct txn_op *op, const struct object *object)
     }
 }
 
-/* Rules 6 and 9. */
+/* Rules 6 and 9: confirm a key that is only read, like a GET. The key is watched from then on. */
 static void on_confirm_read(struct txn_op *op, const struct object *object)
 {
     struct service *service = service_of(op);
@@ -317,7 +319,8 @@ static void on_confirm_read(struct txn_op *op, const struct object *object)
     }
 }
 
-/* Rule 10. */
+/* Rule 10: a read is valid if a second quorum shows no intent and the watch saw no newer version.
+ */
 static void on_validate_read(struct txn_op *op, const struct object *object)
 {
     struct service *service = service_of(op);
@@ -347,7 +350,7 @@ static bool commit_intent(struct txn_op *op, const struct object *object)
     struct service *service = service_of(op);
     const struct vnode_layer *layer = op->ops->layer;
     struct dot dot = service->call.dot;
-    bool known = object_covers(object, &layer->vnodes.partitions[op->partition].clock, dot) &&
+    bool known = object_covers(object, &layer->vnodes.partitions[op->partition].vector, dot) &&
                  object_find(object, dot) == NULL &&
                  !health_may_lack(&layer->health, op->partition, object);
     struct message *write = txn_resolve(op, object, dot, true);
@@ -380,7 +383,8 @@ static void on_commit_read(struct txn_op *op, const struct object *object)
     }
 }
 
-/* Rules 14 and 16. */
+/* Rules 14 and 16: replace the intent by its value. The decision may be deleted only once W
+ * replicas know that the intent is gone. */
 static void serve_commit(struct txn_op *op, const struct object *object)
 {
     ASSERT(service_of(op)->call.dot.counter != 0);

@@ -125,7 +125,7 @@ static void fail(struct txn_op *op, enum outcome outcome)
 /* A proposal ranks directly above the promise of its ballot. */
 static bool exceeds_ballot(const struct proposer *proposer, struct rank rank)
 {
-    rank.touches = proposer->ballot.touches;
+    rank.revision = proposer->ballot.revision;
     return rank_compare(rank, proposer->ballot) > 0;
 }
 
@@ -209,8 +209,8 @@ static void send_proposal(struct proposer *proposer, const struct object *object
     struct version version = {.kind = VERSION_VALUE, .payload = proposer->proposal.value};
     struct rank rank = proposer->ballot;
 
-    ASSERT(rank.touches == 0);
-    rank.touches = 1;
+    ASSERT(rank.revision == 0);
+    rank.revision = 1;
     rank_assign(&version, rank);
     proposer->proposed = true;
     proposer->round_began_ns = proposer->op.ops->env->now.ns;

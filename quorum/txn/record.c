@@ -38,7 +38,7 @@ struct txn_record txn_record_of(struct bytes key, const struct object *object, i
     record.large = shown.kind == VERSION_VALUE && (shown.flags & VERSION_LARGE) != 0;
     record.value = shown.payload;
     record.expiry_ms = shown.expiry_ms;
-    record.stamp = (struct txn_stamp){shown.timestamp, version_origin(&shown), shown.touches, 0};
+    record.stamp = (struct txn_stamp){shown.timestamp, version_origin(&shown), shown.revision, 0};
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
         if (contributes(object, version, &shown, wall_ms)) {
@@ -67,7 +67,7 @@ static bool is_collected_since(const struct txn_record *record, const struct txn
 
 static struct rank rank_in(const struct txn_stamp *stamp)
 {
-    return (struct rank){stamp->timestamp, stamp->origin, stamp->touches};
+    return (struct rank){stamp->timestamp, stamp->origin, stamp->revision};
 }
 
 bool txn_record_has_later_delete(const struct txn_record *record, const struct txn_stamp *stamp)
@@ -92,14 +92,14 @@ bool txn_record_is_unchanged(const struct txn_record *record, const struct txn_s
 
 struct txn_stamp txn_stamp_absent(const struct txn_stamp *stamp, int64_t wall_ms)
 {
-    return (struct txn_stamp){stamp->timestamp, stamp->origin, stamp->touches,
+    return (struct txn_stamp){stamp->timestamp, stamp->origin, stamp->revision,
                               ABSENT | (uint64_t)MAX(wall_ms, 0)};
 }
 
 bool txn_stamp_equal(const struct txn_stamp *a, const struct txn_stamp *b)
 {
     return a->timestamp == b->timestamp && dot_equal(a->origin, b->origin) &&
-           a->touches == b->touches && a->others == b->others;
+           a->revision == b->revision && a->others == b->others;
 }
 
 void txn_stamp_encode(const struct txn_stamp *stamp, struct buf *out)
@@ -107,7 +107,7 @@ void txn_stamp_encode(const struct txn_stamp *stamp, struct buf *out)
     buf_put_be64(out, stamp->timestamp);
     buf_put_be64(out, stamp->origin.actor);
     buf_put_be64(out, stamp->origin.counter);
-    buf_put_be64(out, stamp->touches);
+    buf_put_be64(out, stamp->revision);
     buf_put_be64(out, stamp->others);
 }
 
@@ -118,7 +118,7 @@ struct txn_stamp txn_stamp_decode(struct reader *in)
     stamp.timestamp = reader_be64(in);
     stamp.origin.actor = reader_be64(in);
     stamp.origin.counter = reader_be64(in);
-    stamp.touches = reader_be64(in);
+    stamp.revision = reader_be64(in);
     stamp.others = reader_be64(in);
     return stamp;
 }

@@ -195,7 +195,7 @@ static void on_committed(void *context, uint64_t token, const struct txn_reply *
     }
 }
 
-/* Rule 16. */
+/* Rule 16: commit each intent that a decision names, and then delete the decision. */
 static void finish_decision(struct inquiry *inquiry)
 {
     struct txn_recovery *recovery = inquiry->recovery;

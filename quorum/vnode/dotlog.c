@@ -137,14 +137,14 @@ bool dotlog_next(const struct dotlog *log, size_t *at, struct dotlog_entry *entr
     return true;
 }
 
-/* Return true if all `clocks` contain `dot`; otherwise record one that does not. The search starts
+/* Return true if all `vectors` contain `dot`; otherwise record one that does not. The search starts
  * with the dot set that lacked the previous entry, which usually belongs to an absent replica. */
-static bool dotlog_covered(struct dotlog *log, const struct dotset *const *clocks,
-                           unsigned clocks_count, struct dot dot)
+static bool dotlog_covered(struct dotlog *log, const struct dotset *const *vectors,
+                           unsigned vectors_count, struct dot dot)
 {
-    for (unsigned i = 0; i < clocks_count; i++) {
-        unsigned at = (log->keeper + i) % clocks_count;
-        if (!dotset_has(clocks[at], dot)) {
+    for (unsigned i = 0; i < vectors_count; i++) {
+        unsigned at = (log->keeper + i) % vectors_count;
+        if (!dotset_has(vectors[at], dot)) {
             log->keeper = at;
             log->keepers |= 1U << at;
             return false;
@@ -153,9 +153,9 @@ static bool dotlog_covered(struct dotlog *log, const struct dotset *const *clock
     return true;
 }
 
-/* Drop the synced entries from offset `from` on that all `clocks` contain. */
+/* Drop the synced entries from offset `from` on that all `vectors` contain. */
 static uint32_t dotlog_drop_covered(struct dotlog *log, struct segments *segments,
-                                    const struct dotset *const *clocks, unsigned clocks_count,
+                                    const struct dotset *const *vectors, unsigned vectors_count,
                                     size_t from)
 {
     size_t at = from, kept = from, size = log->entries.size;
@@ -169,7 +169,7 @@ static uint32_t dotlog_drop_covered(struct dotlog *log, struct segments *segment
             at = start;
             break;
         }
-        if (dotlog_covered(log, clocks, clocks_count, entry.dot)) {
+        if (dotlog_covered(log, vectors, vectors_count, entry.dot)) {
             segments_drop(segments, entry.segment);
             dropped++;
             continue;
@@ -251,12 +251,12 @@ size_t dotlog_unsynced(struct dotlog *log, uint64_t unsynced)
 }
 
 uint32_t dotlog_collect(struct dotlog *log, struct segments *segments,
-                        const struct dotset *const *clocks, unsigned clocks_count, size_t bytes_max,
-                        uint32_t changed)
+                        const struct dotset *const *vectors, unsigned vectors_count,
+                        size_t bytes_max, uint32_t changed)
 {
-    bool again = (log->keepers & changed) != 0 || clocks_count == 0;
+    bool again = (log->keepers & changed) != 0 || vectors_count == 0;
 
-    ASSERT(clocks_count <= 32);
+    ASSERT(vectors_count <= 32);
     ASSERT(log->scanned <= log->entries.size);
     if (again) {
         dotlog_rescan(log);
@@ -264,7 +264,7 @@ uint32_t dotlog_collect(struct dotlog *log, struct segments *segments,
     /* Covered entries go first, so that they do not push out entries that a replica needs. */
     uint32_t dropped = 0;
     if (log->scanned < log->entries.size) {
-        dropped = dotlog_drop_covered(log, segments, clocks, clocks_count, log->scanned);
+        dropped = dotlog_drop_covered(log, segments, vectors, vectors_count, log->scanned);
     }
     dropped += dotlog_truncate(log, segments, bytes_max);
     if (log->entries.size == 0) {

@@ -59,13 +59,13 @@ void dotlog_append(struct dotlog *log, struct segments *segments, struct dot dot
                    struct bytes key);
 /* Read the entry at offset `*at`, which starts at 0, and advance. Return false at the end. */
 bool dotlog_next(const struct dotlog *log, size_t *at, struct dotlog_entry *entry);
-/* Drop the synced entries that all `clocks` contain, then truncate the log to `bytes_max`. Bit i of
- * `changed` means that clocks[i] may have grown since the last call. Entries are scanned again only
- * if a dot set that lacked them has changed, so the long log of an absent replica costs nothing.
- * Return the number of dropped entries. */
+/* Drop the synced entries that all `vectors` contain, then truncate the log to `bytes_max`. Bit i
+ * of `changed` means that clocks[i] may have grown since the last call. Entries are scanned again
+ * only if a dot set that lacked them has changed, so the long log of an absent replica costs
+ * nothing. Return the number of dropped entries. */
 uint32_t dotlog_collect(struct dotlog *log, struct segments *segments,
-                        const struct dotset *const *clocks, unsigned clocks_count, size_t bytes_max,
-                        uint32_t changed);
+                        const struct dotset *const *vectors, unsigned vectors_count,
+                        size_t bytes_max, uint32_t changed);
 /* Drop all entries. */
 void dotlog_clear(struct dotlog *log, struct segments *segments);
 /* Return the offset of the first entry whose segment is `unsynced` or later. */

@@ -5,7 +5,7 @@
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/record/key.h"
-#include "quorum/vnode/commit.h"
+#include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/observer.h"
 #include "quorum/vnode/vnodes.h"
 
@@ -23,8 +23,8 @@ static void write_watermark(struct vnodes *vnodes, uint16_t index)
     partition->gc_watermark_written = vnodes->commit->sequence;
     be16_set(name + 1, index);
     rank_encode(partition->gc_watermark, value);
-    commit_set_meta(vnodes->commit, (struct bytes){name, sizeof(name)},
-                    (struct bytes){value, sizeof(value)});
+    group_commit_set_meta(vnodes->commit, (struct bytes){name, sizeof(name)},
+                          (struct bytes){value, sizeof(value)});
 }
 
 void gc_watermark_repeat(struct vnodes *vnodes, uint16_t index)

@@ -5,7 +5,7 @@
 #include "base/mutant.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
-#include "quorum/vnode/commit.h"
+#include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/status.h"
 #include "quorum/vnode/vnodes.h"
 
@@ -55,7 +55,7 @@ void handoff_state_save(struct vnodes *vnodes, uint16_t partition)
     buf_put_be64(&value, state->log_floor);
     buf_put_be64(&value, vnodes->partitions[partition].issued.actor);
     buf_put_be64(&value, vnodes->partitions[partition].issued.counter);
-    commit_set_meta(vnodes->commit, (struct bytes){name, sizeof(name)}, buf_bytes(&value));
+    group_commit_set_meta(vnodes->commit, (struct bytes){name, sizeof(name)}, buf_bytes(&value));
     buf_release(&value);
 }
 
@@ -146,7 +146,7 @@ bool handoff_is_joining(const struct vnodes *vnodes, uint16_t partition)
 bool handoff_is_joined(const struct vnodes *vnodes, uint16_t partition)
 {
     return placement_is_new_replica(vnodes->env, partition) &&
-           !vnode_is_syncing(vnodes, partition) && !handoff_must_join(vnodes, partition) &&
+           !vnode_is_excluded(vnodes, partition) && !handoff_must_join(vnodes, partition) &&
            vnodes->handoffs[partition].joined_sequence <= vnodes->commit->durable;
 }
 
@@ -244,7 +244,7 @@ void handoff_state_keep_last_dot(struct vnodes *vnodes, uint16_t index)
     uint64_t actor = vnodes->env->options.actor;
 
     partition->issued = (struct dot){actor, vnode_next_dot(partition, actor).counter - 1};
-    ASSERT(partition->issued.counter >= dotset_last(&partition->clock, actor));
+    ASSERT(partition->issued.counter >= dotset_last(&partition->vector, actor));
 }
 
 void handoff_state_void_log(struct vnodes *vnodes, uint16_t partition)

@@ -3,7 +3,7 @@
 
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
-#include "quorum/vnode/commit.h"
+#include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/observer.h"
 #include "quorum/vnode/orphan_set.h"
 #include "quorum/vnode/quarantine.h"
@@ -46,7 +46,7 @@ void health_mark_corrupt(struct health *health, uint16_t partition, const char *
 
     ASSERT(partition < env->options.partitions_count);
     if (state->corrupt || !placement_has_other_copy(env, partition) ||
-        vnode_sync_reason(health->vnodes, partition) == SYNC_CORRUPT ||
+        vnode_transfer_reason(health->vnodes, partition) == TRANSFER_CORRUPT ||
         replica_index(env, partition, env->options.self) < 0) {
         return;
     }
@@ -65,7 +65,7 @@ void health_on_unreadable(struct health *health, struct bytes key)
         return;
     }
     uint16_t partition = partition_of_key(health->env, key);
-    if (vnode_sync_reason(health->vnodes, partition) == SYNC_DROPPING ||
+    if (vnode_transfer_reason(health->vnodes, partition) == TRANSFER_DROPPING ||
         (health->env->replicas[partition].self < 0 && !health->vnodes->handoffs[partition].keeps)) {
         /* The partition is being deleted, so nothing would ever release the key from quarantine.
          * The first pass cannot count the record. */
@@ -101,7 +101,7 @@ static void health_clear_loss(struct health *health, uint16_t partition)
 
     if (state->loss != LOSS_NONE) {
         state->loss = LOSS_NONE;
-        commit_put_meta(health->commit, record_name(health, partition), NULL);
+        group_commit_put_meta(health->commit, record_name(health, partition), NULL);
     }
 }
 
@@ -179,8 +179,8 @@ void health_suspect_loss(struct health *health, uint16_t partition, bool sure)
     }
     if (loss > state->loss) {
         state->loss = loss;
-        commit_set_meta(health->commit, record_name(health, partition),
-                        sure ? BYTES_LITERAL("2") : BYTES_LITERAL("1"));
+        group_commit_set_meta(health->commit, record_name(health, partition),
+                              sure ? BYTES_LITERAL("2") : BYTES_LITERAL("1"));
         vnodes_notify_suspect(health->vnodes, partition);
     }
     if (sure) {
@@ -276,13 +276,13 @@ static int peer_replica_index(const struct health *health, uint16_t partition, u
                : -1;
 }
 
-void health_note_peer_syncing(struct health *health, uint16_t partition, uint16_t member, bool on)
+void health_note_peer_excluded(struct health *health, uint16_t partition, uint16_t member, bool on)
 {
     int replica = peer_replica_index(health, partition, member);
 
     ASSERT(member < health->env->options.members_count);
     if (replica >= 0 &&
-        vnode_set_peer_syncing(&health->vnodes->partitions[partition], (unsigned)replica, on)) {
+        vnode_set_peer_excluded(&health->vnodes->partitions[partition], (unsigned)replica, on)) {
         orphan_set_retry(health->orphans);
         health_recheck(health);
     }

@@ -7,7 +7,7 @@
 #include "base/bytes.h"
 #include "base/err.h"
 
-struct commit;
+struct group_commit;
 struct env;
 struct object;
 struct orphan_set;
@@ -32,7 +32,7 @@ struct partition_health {
 /* What is known or suspected about the integrity of each local partition. */
 struct health {
     struct env *env;
-    struct commit *commit;
+    struct group_commit *commit;
     struct vnodes *vnodes;
     struct summary *summary;
     struct quarantine *quarantine;
@@ -58,7 +58,7 @@ bool health_checksums_reliable(const struct health *health);
 MUST_CHECK enum err health_recover(struct health *health, uint16_t partition, struct bytes value);
 /* Record whether `member` counts toward no quorum. The call has no effect unless both `member` and
  * this node are replicas of the partition. */
-void health_note_peer_syncing(struct health *health, uint16_t partition, uint16_t member, bool on);
+void health_note_peer_excluded(struct health *health, uint16_t partition, uint16_t member, bool on);
 /* Record whether `member` is catching up after log truncation, under the same condition. */
 void health_note_peer_behind(struct health *health, uint16_t partition, uint16_t member, bool on);
 /* Record that `member` is rebuilding the partition, or is about to. The call has no effect unless

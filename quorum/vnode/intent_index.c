@@ -7,7 +7,7 @@
 #include "quorum/env/placement.h"
 #include "quorum/record/key.h"
 #include "quorum/record/message.h"
-#include "quorum/vnode/commit.h"
+#include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/observer.h"
 #include "quorum/vnode/status.h"
 #include "quorum/vnode/vnodes.h"
@@ -413,7 +413,7 @@ static void on_change(void *context, struct bytes key, const struct object *befo
      * write that has ended a collection, because the pages are collected on that evidence. */
     if (key_is_decision(key) || key_is_range_tombstone(key) ||
         has_more_of_a_transaction(after, before) || has_more_of_a_transaction(before, after)) {
-        commit_require_sync(index->vnodes->commit);
+        group_commit_require_sync(index->vnodes->commit);
     }
     intent_index_note(index, key, after);
 }

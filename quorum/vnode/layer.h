@@ -4,7 +4,7 @@
  * modules that they use. */
 #pragma once
 
-#include "quorum/vnode/commit.h"
+#include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/intent_index.h"
 #include "quorum/vnode/orphan_set.h"
@@ -20,7 +20,7 @@ struct env;
 /* The modules point to each other, so the struct must not move after vnode_layer_init. */
 struct vnode_layer {
     struct env *env;
-    struct commit commit;
+    struct group_commit commit;
     struct vnodes vnodes;
     struct readiness readiness;
     struct sweep_schedule schedule;

@@ -131,12 +131,12 @@ static void note_if_unknown(struct orphan_set *orphans, uint16_t index, struct b
 {
     struct vnode *vnode = &orphans->vnodes->partitions[index];
 
-    if (dotset_has(&vnode->clock, dot)) {
+    if (dotset_has(&vnode->vector, dot)) {
         return;
     }
     vnode_note_stored(vnode, dot);
     /* During a transfer the dot set is incomplete. The transfer records orphans itself. */
-    if (theirs != NULL ? !dotset_has(theirs, dot) : vnode->sync == NULL) {
+    if (theirs != NULL ? !dotset_has(theirs, dot) : vnode->transfer == NULL) {
         note_dot(orphans, index, key, dot, false);
     }
 }
@@ -158,7 +158,8 @@ void orphan_set_note(struct orphan_set *orphans, struct bytes key, const struct 
     for (uint32_t i = 0; i < object->residual_count; i++) {
         note_if_unknown(orphans, index, key, object->residual[i], theirs);
     }
-    if ((theirs != NULL || vnode->sync == NULL) && needs_compaction(orphans, object, &earlier)) {
+    if ((theirs != NULL || vnode->transfer == NULL) &&
+        needs_compaction(orphans, object, &earlier)) {
         note_dot(orphans, index, key, earlier, true);
     }
 }
@@ -168,7 +169,7 @@ bool orphan_set_has_any(const struct orphan_set *orphans)
     LIST_FOR (link, &orphans->notes) {
         const struct note *note = CONTAINER_OF(link, struct note, link);
         if (!note->compacts &&
-            !dotset_has(&orphans->vnodes->partitions[note->partition].clock, note->dot)) {
+            !dotset_has(&orphans->vnodes->partitions[note->partition].vector, note->dot)) {
             return true;
         }
     }
@@ -177,14 +178,14 @@ bool orphan_set_has_any(const struct orphan_set *orphans)
 
 const bool *orphan_set_slots(const struct orphan_set *orphans, uint16_t partition)
 {
-    const struct dotset *clock = &orphans->vnodes->partitions[partition].clock;
+    const struct dotset *vector = &orphans->vnodes->partitions[partition].vector;
     uint32_t first, end;
 
     partition_slots(orphans->env, partition, &first, &end);
     bool *slots = arena_alloc_zero(&orphans->env->step, (end - first) * sizeof(*slots));
     LIST_FOR (link, &orphans->notes) {
         const struct note *note = CONTAINER_OF(link, struct note, link);
-        if (note->partition == partition && !note->compacts && !dotset_has(clock, note->dot)) {
+        if (note->partition == partition && !note->compacts && !dotset_has(vector, note->dot)) {
             uint16_t slot = key_slot((struct bytes){note->key, note->key_size});
             ASSERT(slot - first < end - first);
             slots[slot - first] = true;
@@ -241,7 +242,7 @@ void orphan_set_resolve_due(struct orphan_set *orphans, struct orphan_resolver r
     LIST_FOR_SAFE (link, after, &orphans->notes) {
         struct note *note = CONTAINER_OF(link, struct note, link);
         bool is_replica = replica_index(env, note->partition, env->options.self) >= 0;
-        bool known = dotset_has(&orphans->vnodes->partitions[note->partition].clock, note->dot);
+        bool known = dotset_has(&orphans->vnodes->partitions[note->partition].vector, note->dot);
         if (!is_replica || (known && !note->compacts)) {
             note_free(orphans, note);
         } else if (note->due_ns <= env->now.ns && begun < OPEN_MAX &&

@@ -19,7 +19,7 @@ enum { UNREADABLE_MAX = 65536 };
  * set, which still covers the lost versions. */
 struct gathered {
     struct buf record;
-    struct dotset clock;
+    struct dotset vector;
     uint16_t senders[REPLICAS_LEAVING_MAX];
     uint8_t senders_count;
 };
@@ -49,7 +49,7 @@ static void gathered_free(struct unreadable *entry)
 {
     if (entry->gathered != NULL) {
         buf_release(&entry->gathered->record);
-        dotset_release(&entry->gathered->clock);
+        dotset_release(&entry->gathered->vector);
         mem_free(entry->gathered);
         entry->gathered = NULL;
     }
@@ -144,7 +144,7 @@ static bool has_all_senders(const struct quarantine *quarantine, uint16_t partit
 }
 
 bool quarantine_gather(struct quarantine *quarantine, uint16_t leaver,
-                       const struct message_key *theirs, const struct dotset *clock,
+                       const struct message_key *theirs, const struct dotset *vector,
                        struct object *together)
 {
     struct env *env = quarantine->env;
@@ -158,7 +158,7 @@ bool quarantine_gather(struct quarantine *quarantine, uint16_t leaver,
     if (entry->gathered == NULL) {
         entry->gathered = mem_alloc_zero(1, sizeof(*entry->gathered));
         buf_init(&entry->gathered->record, SIZE_MAX);
-        dotset_init(&entry->gathered->clock);
+        dotset_init(&entry->gathered->vector);
     }
     struct gathered *gathered = entry->gathered;
     struct bytes record = arena_copy_bytes(&env->step, buf_bytes(&gathered->record));
@@ -169,12 +169,12 @@ bool quarantine_gather(struct quarantine *quarantine, uint16_t leaver,
     }
     *together = object_clone(&before, &env->step);
     vnode_init(&blank);
-    dotset_copy(&blank.clock, &gathered->clock);
-    vnode_join_key(&blank, together, clock, theirs->versions, theirs->versions_count,
+    dotset_copy(&blank.vector, &gathered->vector);
+    vnode_join_key(&blank, together, vector, theirs->versions, theirs->versions_count,
                    theirs->residual, theirs->residual_count, &env->step);
     vnode_release(&blank);
-    dotset_join(&gathered->clock, clock);
-    object_prune_residual(together, &gathered->clock);
+    dotset_join(&gathered->vector, vector);
+    object_prune_residual(together, &gathered->vector);
     buf_clear(&gathered->record);
     if (!object_is_empty(together)) {
         object_encode(together, theirs->key, &gathered->record);

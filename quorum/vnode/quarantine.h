@@ -36,10 +36,10 @@ bool quarantine_has(const struct quarantine *quarantine, struct bytes key);
 /* Release `key` from the set, if it is there, because its record has been rewritten. */
 void quarantine_on_saved(struct quarantine *quarantine, struct bytes key);
 /* At the only replica of a quarantined key, merge the copy of the leaving member `leaver`
- * (`theirs`, with dot set `clock`) with the copies received so far. `together` gets the result, in
+ * (`theirs`, with dot set `vector`) with the copies received so far. `together` gets the result, in
  * the step's arena. Return true once all leaving members have contributed. */
 bool quarantine_gather(struct quarantine *quarantine, uint16_t leaver,
-                       const struct message_key *theirs, const struct dotset *clock,
+                       const struct message_key *theirs, const struct dotset *vector,
                        struct object *together);
 /* Discard the copies gathered for a partition, because its replicas have changed. */
 void quarantine_on_replicas(struct quarantine *quarantine, uint16_t partition);

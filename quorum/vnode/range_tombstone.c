@@ -4,7 +4,7 @@
 
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
-#include "quorum/vnode/commit.h"
+#include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/vnodes.h"
 
 /* -- Applying range tombstones. */
@@ -22,7 +22,7 @@ static bool may_apply(const struct vnodes *vnodes, struct bytes key)
            vnodes->partitions[partition_of_key(vnodes->env, key)].range_tombstones_held > 0;
 }
 
-void range_tombstone_apply_one(const struct range_tombstone *range, const struct dotset *clock,
+void range_tombstone_apply_one(const struct range_tombstone *range, const struct dotset *vector,
                                struct bytes key, struct object *object, struct arena *arena)
 {
     const struct dotset none = {0};
@@ -43,7 +43,7 @@ void range_tombstone_apply_one(const struct range_tombstone *range, const struct
             object_drop(object, dot, arena);
         }
     }
-    object_prune_residual(object, clock);
+    object_prune_residual(object, vector);
     (void)object_insert(object, &none, &tombstone, arena);
 }
 
@@ -56,7 +56,7 @@ void range_tombstone_apply(struct vnodes *vnodes, struct bytes key, struct objec
     const struct vnode *vnode = &vnodes->partitions[partition_of_key(vnodes->env, key)];
     ASSERT(vnode->range_tombstones_held <= vnodes->range_tombstones_count);
     for (uint32_t i = 0; i < vnode->range_tombstones_held; i++) {
-        range_tombstone_apply_one(&vnode->range_tombstones[i], &vnode->clock, key, object,
+        range_tombstone_apply_one(&vnode->range_tombstones[i], &vnode->vector, key, object,
                                   &vnodes->env->step);
     }
     for (uint32_t i = 0; i < vnode->range_tombstones_held && !implied; i++) {
@@ -64,7 +64,7 @@ void range_tombstone_apply(struct vnodes *vnodes, struct bytes key, struct objec
             object_remove(object, vnode->range_tombstones[i].dot);
         }
     }
-    object_prune_residual(object, &vnode->clock);
+    object_prune_residual(object, &vnode->vector);
 }
 
 const struct dotset *range_tombstone_dots(const struct vnodes *vnodes, struct bytes key,
@@ -74,9 +74,9 @@ const struct dotset *range_tombstone_dots(const struct vnodes *vnodes, struct by
 
     dotset_init(scratch);
     if (!may_apply(vnodes, key)) {
-        return &vnode->clock;
+        return &vnode->vector;
     }
-    dotset_copy(scratch, &vnode->clock);
+    dotset_copy(scratch, &vnode->vector);
     for (uint32_t i = 0; i < vnode->range_tombstones_held; i++) {
         if (applies(&vnode->range_tombstones[i], key)) {
             dotset_join(scratch, &vnode->range_tombstones[i].gone);

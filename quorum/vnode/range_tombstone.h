@@ -49,8 +49,8 @@ const struct range_tombstone *range_tombstone_find(const struct vnode *vnode, st
 bool range_tombstones_replace(struct vnodes *vnodes, struct bytes key, const struct object *object,
                               uint64_t sequence);
 /* If `range` covers `key`, remove the versions that it deletes from `object` and add its implied
- * tombstone. `clock` is the dot set of the vnode that holds `range`. */
-void range_tombstone_apply_one(const struct range_tombstone *range, const struct dotset *clock,
+ * tombstone. `vector` is the dot set of the vnode that holds `range`. */
+void range_tombstone_apply_one(const struct range_tombstone *range, const struct dotset *vector,
                                struct bytes key, struct object *object, struct arena *arena);
 /* Apply the vnode's range tombstones to `object`. With `implied`, add their implied tombstones;
  * without, produce the form that is stored. */

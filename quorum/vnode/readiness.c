@@ -69,7 +69,7 @@ void readiness_update(struct readiness *readiness, uint16_t index)
             continue;
         }
         if (partition->report_valid[i] &&
-            dotset_covers(&partition->clock, &partition->reports[i])) {
+            dotset_covers(&partition->vector, &partition->reports[i])) {
             state->covered |= 1U << i;
         }
         covers_all = covers_all && (state->covered >> i & 1) != 0;
@@ -110,7 +110,7 @@ void readiness_on_sleep(struct readiness *readiness, uint64_t slept_ns)
 bool readiness_is_behind(struct readiness *readiness, uint16_t partition)
 {
     /* Cleanup after a handoff is not catching up, even if the partition is already coming back. */
-    bool cleans_up = vnode_sync_reason(readiness->vnodes, partition) == SYNC_DROPPING;
+    bool cleans_up = vnode_transfer_reason(readiness->vnodes, partition) == TRANSFER_DROPPING;
 
     readiness_update(readiness, partition);
     return readiness->env->replicas[partition].self >= 0 && !cleans_up &&

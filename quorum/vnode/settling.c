@@ -31,7 +31,7 @@ struct rank settling_gap_end(struct env *env)
 /* The tombstone that aborts an intent has the lowest rank, and stands for no write. */
 static bool is_plain(struct rank rank)
 {
-    return rank.touches == 0 && rank_compare(rank, RANK_BOTTOM) > 0;
+    return rank.revision == 0 && rank_compare(rank, RANK_BOTTOM) > 0;
 }
 
 bool settling_is_late(const struct env *env, struct rank rank)
@@ -88,7 +88,7 @@ static bool has_writes_of(const struct vnodes *vnodes, uint16_t partition, unsig
     if (!replica_is_ready(vnodes, partition, replica) || !vnode->report_valid[replica]) {
         return false;
     }
-    bool covers = dotset_covers(&vnode->clock, &vnode->reports[replica]);
+    bool covers = dotset_covers(&vnode->vector, &vnode->reports[replica]);
     if (env->now.ns - member->live_since_ns >= steady_ns) {
         return covers || !vnode->lags; /* Writes that are merely in flight do not count. */
     }

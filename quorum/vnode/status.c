@@ -7,11 +7,11 @@
 #include "quorum/env/placement.h"
 #include "quorum/vnode/range_tombstone.h"
 
-enum sync_reason vnode_sync_reason(const struct vnodes *vnodes, uint16_t partition)
+enum transfer_reason vnode_transfer_reason(const struct vnodes *vnodes, uint16_t partition)
 {
-    const struct sync_progress *sync = vnodes->partitions[partition].sync;
+    const struct transfer_progress *transfer = vnodes->partitions[partition].transfer;
 
-    return sync != NULL ? sync->reason : SYNC_NONE;
+    return transfer != NULL ? transfer->reason : TRANSFER_NONE;
 }
 
 bool replica_is_ready(const struct vnodes *vnodes, uint16_t partition, unsigned replica)
@@ -22,10 +22,10 @@ bool replica_is_ready(const struct vnodes *vnodes, uint16_t partition, unsigned 
 
     ASSERT(replica < count);
     if (member == env->options.self) {
-        return !vnode_is_syncing(vnodes, partition);
+        return !vnode_is_excluded(vnodes, partition);
     }
     return member_is_live(env, member) &&
-           (vnodes->partitions[partition].peers_syncing >> replica & 1) == 0;
+           (vnodes->partitions[partition].peers_excluded >> replica & 1) == 0;
 }
 
 bool replica_is_current(const struct vnodes *vnodes, uint16_t partition, unsigned replica)
@@ -39,41 +39,42 @@ bool replica_is_current(const struct vnodes *vnodes, uint16_t partition, unsigne
 
 bool vnode_is_untrusted(const struct vnodes *vnodes, uint16_t partition)
 {
-    enum sync_reason reason = vnode_sync_reason(vnodes, partition);
+    enum transfer_reason reason = vnode_transfer_reason(vnodes, partition);
 
-    return reason == SYNC_DATA_LOSS || reason == SYNC_DROPPING ||
-           (reason == SYNC_CORRUPT && !vnodes->partitions[partition].sync->sending_writes);
+    return reason == TRANSFER_DATA_LOSS || reason == TRANSFER_DROPPING ||
+           (reason == TRANSFER_CORRUPT && !vnodes->partitions[partition].transfer->sending_writes);
 }
 
-static bool has_merged(const struct sync_progress *sync, struct bytes key)
+static bool has_merged(const struct transfer_progress *transfer, struct bytes key)
 {
-    return sync != NULL && sync->cursor.size > 0 &&
-           bytes_compare(key, buf_bytes(&sync->cursor)) <= 0;
+    return transfer != NULL && transfer->cursor.size > 0 &&
+           bytes_compare(key, buf_bytes(&transfer->cursor)) <= 0;
 }
 
 bool vnode_transfer_covers(const struct vnodes *vnodes, uint16_t partition, struct bytes key,
                            struct dot dot)
 {
-    const struct sync_progress *sync = vnodes->partitions[partition].sync;
+    const struct transfer_progress *transfer = vnodes->partitions[partition].transfer;
 
-    return has_merged(sync, key) && dotset_has(&sync->clock, dot) &&
+    return has_merged(transfer, key) && dotset_has(&transfer->vector, dot) &&
            !MUTANT(transfer_applies_late_write);
 }
 
-/* Rule 4 of model/catch_up_model.py. */
+/* For the keys that a transfer has merged, its dots count as applied (model/catch_up_model.py). */
 const struct dotset *vnode_covered_dots(const struct vnodes *vnodes, struct bytes key,
                                         struct dotset *scratch)
 {
     const struct dotset *dots = range_tombstone_dots(vnodes, key, scratch);
-    const struct sync_progress *sync = vnodes->partitions[partition_of_key(vnodes->env, key)].sync;
+    const struct transfer_progress *transfer =
+        vnodes->partitions[partition_of_key(vnodes->env, key)].transfer;
 
-    if (!has_merged(sync, key) || MUTANT(repair_ignores_cursor)) {
+    if (!has_merged(transfer, key) || MUTANT(repair_ignores_cursor)) {
         return dots;
     }
     if (dots != scratch) {
         dotset_copy(scratch, dots);
     }
-    dotset_join(scratch, &sync->clock);
+    dotset_join(scratch, &transfer->vector);
     return scratch;
 }
 
@@ -97,12 +98,14 @@ bool vnode_has_quorum(const struct vnodes *vnodes, uint16_t partition)
     return live >= MAX(sets->new.r, sets->new.w) && live_old >= MAX(sets->old.r, sets->old.w);
 }
 
-void vnode_set_sync(struct vnodes *vnodes, uint16_t partition, const struct sync_progress *sync)
+void vnode_set_transfer(struct vnodes *vnodes, uint16_t partition,
+                        const struct transfer_progress *transfer)
 {
-    ASSERT(sync == NULL || sync->reason != SYNC_NONE);
-    ASSERT(vnodes->lost_data_count > 0 || vnode_sync_reason(vnodes, partition) != SYNC_DATA_LOSS);
-    vnodes->lost_data_count -= vnode_sync_reason(vnodes, partition) == SYNC_DATA_LOSS;
-    vnodes->partitions[partition].sync = sync;
-    vnodes->lost_data_count += vnode_sync_reason(vnodes, partition) == SYNC_DATA_LOSS;
+    ASSERT(transfer == NULL || transfer->reason != TRANSFER_NONE);
+    ASSERT(vnodes->lost_data_count > 0 ||
+           vnode_transfer_reason(vnodes, partition) != TRANSFER_DATA_LOSS);
+    vnodes->lost_data_count -= vnode_transfer_reason(vnodes, partition) == TRANSFER_DATA_LOSS;
+    vnodes->partitions[partition].transfer = transfer;
+    vnodes->lost_data_count += vnode_transfer_reason(vnodes, partition) == TRANSFER_DATA_LOSS;
     ASSERT(vnodes->lost_data_count <= vnodes->env->options.partitions_count);
 }

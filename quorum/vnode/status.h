@@ -3,14 +3,14 @@
 
 #include "base/bytes.h"
 #include "quorum/record/dotset.h"
-#include "quorum/record/sync_reason.h"
+#include "quorum/record/transfer_reason.h"
 #include "quorum/vnode/vnode.h"
 #include "quorum/vnode/vnodes.h"
 
 /* Return true while some vnode is being rebuilt because this node lost data. */
 bool vnodes_lost_data(const struct vnodes *vnodes);
-/* Return why the vnode is catching up, or SYNC_NONE. */
-enum sync_reason vnode_sync_reason(const struct vnodes *vnodes, uint16_t partition);
+/* Return why the vnode is catching up, or TRANSFER_NONE. */
+enum transfer_reason vnode_transfer_reason(const struct vnodes *vnodes, uint16_t partition);
 /* Return true if enough replicas are ready for reads and writes with the default R and W. */
 bool vnode_has_quorum(const struct vnodes *vnodes, uint16_t partition);
 /* Return true if the replica with this index is live and, as far as known, counts toward quorums.
@@ -32,19 +32,20 @@ const struct dotset *vnode_covered_dots(const struct vnodes *vnodes, struct byte
                                         struct dotset *scratch);
 /* Publish the progress of the transfer into a vnode; NULL means that it has ended. `sync` must stay
  * valid, with the same reason, until it is replaced. */
-void vnode_set_sync(struct vnodes *vnodes, uint16_t partition, const struct sync_progress *sync);
+void vnode_set_transfer(struct vnodes *vnodes, uint16_t partition,
+                        const struct transfer_progress *transfer);
 
 /* Return true if the vnode may have lost data or is being deleted, and counts toward no quorum. */
-static inline bool vnode_is_syncing(const struct vnodes *vnodes, uint16_t partition)
+static inline bool vnode_is_excluded(const struct vnodes *vnodes, uint16_t partition)
 {
-    const struct sync_progress *sync = vnodes->partitions[partition].sync;
+    const struct transfer_progress *transfer = vnodes->partitions[partition].transfer;
 
-    return sync != NULL && sync_excludes_from_quorum(sync->reason);
+    return transfer != NULL && transfer_excludes_from_quorum(transfer->reason);
 }
 
 /* Return true if the vnode counts toward no quorum, or is catching up after log truncation. */
 static inline bool vnode_is_catching_up(const struct vnodes *vnodes, uint16_t partition)
 {
-    return vnode_is_syncing(vnodes, partition) ||
-           vnode_sync_reason(vnodes, partition) == SYNC_TRUNCATED;
+    return vnode_is_excluded(vnodes, partition) ||
+           vnode_transfer_reason(vnodes, partition) == TRANSFER_TRUNCATED;
 }

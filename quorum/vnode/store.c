@@ -7,8 +7,8 @@
 #include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
 #include "quorum/record/message.h"
-#include "quorum/vnode/commit.h"
 #include "quorum/vnode/gc_watermark.h"
+#include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/observer.h"
 #include "quorum/vnode/orphan_set.h"
@@ -164,7 +164,7 @@ static void load_start(struct store *store, struct bytes key, const struct load_
         return;
     }
     /* A read now could miss the write, or reveal it before it is durable. */
-    commit_wait(
+    group_commit_wait(
         store->commit, sequence,
         (struct durable_waiter){.on_durable = load_on_durable, .context = store, .id = load->id});
 }
@@ -288,8 +288,8 @@ static void save_range_tombstone(struct store *store, struct bytes key, const st
     ASSERT(key_is_range_tombstone(key));
     ASSERT(object_is_empty(object) == (record.size == 0));
     be16_set(name + 1, index);
-    commit_put(store->commit, QUORUM_FAMILY_META, (struct bytes){name, sizeof(name)},
-               record.size > 0 ? &record : NULL);
+    group_commit_put(store->commit, QUORUM_FAMILY_META, (struct bytes){name, sizeof(name)},
+                     record.size > 0 ? &record : NULL);
     if (range_tombstones_replace(store->vnodes, key, object, store->commit->sequence)) {
         summary_on_range_tombstone(store->summary, index, key_database(key));
     }
@@ -322,7 +322,7 @@ static struct bytes write_record(struct store *store, struct bytes key, struct o
         save_range_tombstone(store, key, object, record);
     }
     gc_watermark_repeat(store->vnodes, partition_of_key(store->env, key));
-    commit_put(store->commit, QUORUM_FAMILY_DATA, key, record.size > 0 ? &record : NULL);
+    group_commit_put(store->commit, QUORUM_FAMILY_DATA, key, record.size > 0 ? &record : NULL);
     return record;
 }
 
@@ -467,7 +467,7 @@ static void rewrite_or_delete(struct store *store, struct bytes key)
         vnodes_notify_suspect(store->vnodes, partition_of_key(env, key));
     }
     (void)cache_put(&store->cache, key, record, store->commit->sequence, store->commit->durable);
-    commit_put(store->commit, QUORUM_FAMILY_DATA, key, record.size > 0 ? &record : NULL);
+    group_commit_put(store->commit, QUORUM_FAMILY_DATA, key, record.size > 0 ? &record : NULL);
     summary_note_written(store->summary, key);
 }
 

@@ -16,7 +16,7 @@
 #include "quorum/record/object.h"
 #include "quorum/vnode/cache.h"
 
-struct commit;
+struct group_commit;
 struct env;
 struct health;
 struct message;
@@ -50,7 +50,7 @@ struct load_waiter {
 /* The record cache and the disk reads in flight. */
 struct store {
     struct env *env;
-    struct commit *commit;
+    struct group_commit *commit;
     struct vnodes *vnodes;
     struct summary *summary;
     struct quarantine *quarantine;

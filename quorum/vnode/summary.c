@@ -7,7 +7,7 @@
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/record/blob_ref.h"
-#include "quorum/vnode/commit.h"
+#include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/sweep_schedule.h"
 #include "quorum/vnode/vnodes.h"
 #include "ring/slot.h"

@@ -10,7 +10,7 @@
 #include "base/map.h"
 #include "quorum/record/key.h"
 
-struct commit;
+struct group_commit;
 struct env;
 struct object;
 struct sweep_schedule;
@@ -42,7 +42,7 @@ struct key_counts {
 /* Checksums and key counts of the stored records. */
 struct summary {
     struct env *env;
-    struct commit *commit;
+    struct group_commit *commit;
     struct vnodes *vnodes;
     struct sweep_schedule *schedule;
 

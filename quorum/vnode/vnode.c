@@ -10,15 +10,15 @@
 void vnode_init(struct vnode *vnode)
 {
     *vnode = (struct vnode){0};
-    dotset_init(&vnode->clock);
+    dotset_init(&vnode->vector);
     dotlog_init(&vnode->log);
     buf_init(&vnode->tombstones, SIZE_MAX);
-    vnode->clock_version = 1;
+    vnode->vector_version = 1;
 }
 
 void vnode_release(struct vnode *vnode)
 {
-    dotset_release(&vnode->clock);
+    dotset_release(&vnode->vector);
     dotset_release(&vnode->stored);
     dotlog_release(&vnode->log);
     for (unsigned i = 0; i < VNODE_REPLICAS_MAX; i++) {
@@ -33,7 +33,7 @@ void vnode_release(struct vnode *vnode)
 
 struct dot vnode_next_dot(const struct vnode *vnode, uint64_t actor)
 {
-    uint64_t last = dotset_last(&vnode->clock, actor);
+    uint64_t last = dotset_last(&vnode->vector, actor);
 
     if (vnode->issued.actor == actor && !MUTANT(return_reuses_dots)) {
         last = MAX(last, vnode->issued.counter);
@@ -44,7 +44,7 @@ struct dot vnode_next_dot(const struct vnode *vnode, uint64_t actor)
 bool vnode_apply(struct vnode *vnode, struct object *object, const struct version *version,
                  const struct dot *replaced, uint32_t replaced_count, struct arena *arena)
 {
-    bool known = dotset_has(&vnode->clock, version->dot);
+    bool known = dotset_has(&vnode->vector, version->dot);
     bool tombstone = version->kind == VERSION_TOMBSTONE;
 
     /* A duplicate changes nothing: the dots that it replaced are covered or residual already. */
@@ -52,16 +52,16 @@ bool vnode_apply(struct vnode *vnode, struct object *object, const struct versio
         return false;
     }
     if (!(tombstone && MUTANT(no_tombstone))) {
-        (void)object_insert(object, &vnode->clock, version, arena);
+        (void)object_insert(object, &vnode->vector, version, arena);
     }
     for (uint32_t i = 0; i < replaced_count; i++) {
         object_drop(object, replaced[i], arena);
     }
     ASSERT(object->versions_count <= object->versions_capacity);
-    (void)dotset_add(&vnode->clock, version->dot);
-    vnode->clock_version++;
+    (void)dotset_add(&vnode->vector, version->dot);
+    vnode->vector_version++;
     vnode->tombstones_due = true; /* The dot set may cover the reports now. */
-    object_prune_residual(object, &vnode->clock);
+    object_prune_residual(object, &vnode->vector);
 
     return true;
 }
@@ -97,20 +97,20 @@ bool vnode_repair(const struct vnode *vnode, struct object *object, const struct
         if (held != NULL && version_deletes(held) && !MUTANT(repair_drops_tombstone)) {
             continue;
         }
-        if (held != NULL || !object_covers(object, &vnode->clock, obsolete[i])) {
+        if (held != NULL || !object_covers(object, &vnode->vector, obsolete[i])) {
             drop_obsolete(object, obsolete[i], arena);
             changed = true;
         }
     }
     for (uint32_t i = 0; i < versions_count; i++) {
         if (object_find(object, versions[i].dot) == NULL &&
-            !object_covers(object, &vnode->clock, versions[i].dot)) {
-            (void)object_insert(object, &vnode->clock, &versions[i], arena);
+            !object_covers(object, &vnode->vector, versions[i].dot)) {
+            (void)object_insert(object, &vnode->vector, &versions[i], arena);
             changed = true;
         }
     }
     if (changed) {
-        object_prune_residual(object, &vnode->clock);
+        object_prune_residual(object, &vnode->vector);
     }
     return changed;
 }
@@ -128,11 +128,11 @@ uint32_t vnode_claim_orphans(struct vnode *vnode, const struct object *object, u
         bool past = dot.actor != actor ||
                     (vnode->issued.actor == actor && dot.counter <= vnode->issued.counter);
         if (dot_issuer(dot) == issuer && past && !implied &&
-            (theirs == NULL || !dotset_has(theirs, dot)) && dotset_add(&vnode->clock, dot)) {
+            (theirs == NULL || !dotset_has(theirs, dot)) && dotset_add(&vnode->vector, dot)) {
             claimed[count++] = i;
         }
     }
-    vnode->clock_version += count > 0;
+    vnode->vector_version += count > 0;
     vnode->tombstones_due = vnode->tombstones_due || count > 0;
     ASSERT(count <= object->versions_count);
     return count;
@@ -177,21 +177,21 @@ void vnode_join_key(const struct vnode *vnode, struct object *object, const stru
         }
     }
     for (uint32_t i = 0; i < versions_count; i++) {
-        (void)object_insert(object, &vnode->clock, &versions[i], arena);
+        (void)object_insert(object, &vnode->vector, &versions[i], arena);
     }
     for (uint32_t i = 0; i < residual_count; i++) {
-        if (!dotset_has(&vnode->clock, residual[i])) {
+        if (!dotset_has(&vnode->vector, residual[i])) {
             drop_obsolete(object, residual[i], arena);
         }
     }
-    object_prune_residual(object, &vnode->clock);
+    object_prune_residual(object, &vnode->vector);
 }
 
-void vnode_join_clock(struct vnode *vnode, const struct dotset *theirs)
+void vnode_join_vector(struct vnode *vnode, const struct dotset *theirs)
 {
-    ASSERT(theirs != &vnode->clock);
-    dotset_join(&vnode->clock, theirs);
-    vnode->clock_version++;
+    ASSERT(theirs != &vnode->vector);
+    dotset_join(&vnode->vector, theirs);
+    vnode->vector_version++;
     vnode->checkpoint_due = true;
     vnode->tombstones_due = true;
 }
@@ -201,15 +201,15 @@ void vnode_set_lags(struct vnode *vnode, bool lags)
     vnode->lags = lags;
 }
 
-void vnode_set_report(struct vnode *vnode, unsigned replica, const struct dotset *clock,
+void vnode_set_report(struct vnode *vnode, unsigned replica, const struct dotset *vector,
                       uint64_t now_ns)
 {
     ASSERT(replica < VNODE_REPLICAS_MAX);
     vnode->report_ns[replica] = now_ns;
-    if (vnode->report_valid[replica] && dotset_equal(&vnode->reports[replica], clock)) {
+    if (vnode->report_valid[replica] && dotset_equal(&vnode->reports[replica], vector)) {
         return; /* Reports are repeated after a reconnect. */
     }
-    dotset_copy(&vnode->reports[replica], clock);
+    dotset_copy(&vnode->reports[replica], vector);
     vnode->report_valid[replica] = true;
     vnode->reports_changed |= 1U << replica;
     vnode->tombstones_due = true;
@@ -289,7 +289,7 @@ bool vnode_is_replicated(const struct vnode *vnode, struct dot dot, unsigned rep
             return false;
         }
     }
-    return dotset_has(&vnode->clock, dot);
+    return dotset_has(&vnode->vector, dot);
 }
 
 bool vnode_may_collect_tombstones(const struct vnode *vnode, unsigned replicas_count, unsigned self)
@@ -301,7 +301,7 @@ bool vnode_may_collect_tombstones(const struct vnode *vnode, unsigned replicas_c
         return false;
     }
     for (unsigned i = 0; i < count; i++) {
-        if (!dotset_covers(&vnode->clock, reports[i]) && !MUTANT(gc_before_covered)) {
+        if (!dotset_covers(&vnode->vector, reports[i]) && !MUTANT(gc_before_covered)) {
             return false;
         }
     }
@@ -335,7 +335,7 @@ bool vnode_collect_tombstones(const struct vnode *vnode, struct object *object,
         bool deletes = version_deletes(version);
         bool pinned = intent_is_present(object) && !MUTANT(txn_no_pin);
         bool covered = deletes && !hides_counters(object, version) && !pinned &&
-                       dotset_has(&vnode->clock, version->dot);
+                       dotset_has(&vnode->vector, version->dot);
         for (unsigned j = 0; j < count && covered; j++) {
             covered = dotset_has(reports[j], version->dot);
         }
@@ -366,20 +366,20 @@ void vnode_note_stored(struct vnode *vnode, struct dot dot)
 
 void vnode_mark_changed(struct vnode *vnode)
 {
-    vnode->clock_version++;
+    vnode->vector_version++;
 }
 
 void vnode_claim(struct vnode *vnode, const struct dotset *dots)
 {
-    ASSERT(dots != &vnode->clock);
-    dotset_join(&vnode->clock, dots);
+    ASSERT(dots != &vnode->vector);
+    dotset_join(&vnode->vector, dots);
 }
 
 void vnode_note_reported(struct vnode *vnode, unsigned replica, uint32_t round)
 {
     ASSERT(replica < VNODE_REPLICAS_MAX);
-    ASSERT(vnode->sent_version[replica] <= vnode->clock_version);
-    vnode->sent_version[replica] = vnode->clock_version;
+    ASSERT(vnode->sent_version[replica] <= vnode->vector_version);
+    vnode->sent_version[replica] = vnode->vector_version;
     vnode->sent_round[replica] = round;
 }
 
@@ -398,14 +398,14 @@ bool vnode_set_peer_behind(struct vnode *vnode, unsigned replica, bool behind)
     return !behind && (before & bit) != 0;
 }
 
-bool vnode_set_peer_syncing(struct vnode *vnode, unsigned replica, bool syncing)
+bool vnode_set_peer_excluded(struct vnode *vnode, unsigned replica, bool excluded)
 {
-    uint32_t bit = 1U << replica, before = vnode->peers_syncing;
+    uint32_t bit = 1U << replica, before = vnode->peers_excluded;
 
     ASSERT(replica < VNODE_REPLICAS_MAX);
-    vnode->peers_syncing = syncing ? before | bit : before & ~bit;
-    vnode->peers_rebuilding &= vnode->peers_syncing;
-    return !syncing && (before & bit) != 0;
+    vnode->peers_excluded = excluded ? before | bit : before & ~bit;
+    vnode->peers_rebuilding &= vnode->peers_excluded;
+    return !excluded && (before & bit) != 0;
 }
 
 void vnode_set_peers_rebuilding(struct vnode *vnode, uint32_t replicas, bool rebuilding)
@@ -418,7 +418,7 @@ void vnode_set_peers_rebuilding(struct vnode *vnode, uint32_t replicas, bool reb
 
 void vnode_reset_peer_status(struct vnode *vnode)
 {
-    vnode->peers_syncing = vnode->peers_behind = vnode->peers_rebuilding = 0;
+    vnode->peers_excluded = vnode->peers_behind = vnode->peers_rebuilding = 0;
 }
 
 void vnode_on_replicas(struct vnode *vnode)

@@ -9,19 +9,19 @@
 #include "quorum/record/dotset.h"
 #include "quorum/record/object.h"
 #include "quorum/record/rank.h"
-#include "quorum/record/sync_reason.h"
+#include "quorum/record/transfer_reason.h"
 #include "quorum/vnode/dotlog.h"
 
 enum { VNODE_REPLICAS_MAX = 14 }; /* The old and the new replicas of a joint epoch. */
 
 /* The part of a partition transfer that reads and writes must take into account. */
-struct sync_progress {
-    enum sync_reason reason;
+struct transfer_progress {
+    enum transfer_reason reason;
     bool sending_writes; /* A rebuild is still sending our writes to the other replicas. */
     struct buf cursor;   /* Keys up to this one are merged; empty: none yet. */
     /* The intersection of the dot sets of all chunks so far. While `sending_writes` is set: the
      * dots that a catch-up before the rebuild still lacked. */
-    struct dotset clock;
+    struct dotset vector;
 };
 
 /* A decoded range tombstone: range_tombstone.h. */
@@ -35,29 +35,30 @@ struct range_tombstone {
 
 /* This node's state of one partition. */
 struct vnode {
-    struct dotset clock; /* The version vector: all writes applied here. */
-    struct dot issued;   /* Our last dot before `clock` was reset. */
-    /* With `clock`, a superset of the dots that stored records name. It is complete once the first
+    struct dotset vector; /* The version vector: all writes applied here. */
+    struct dot issued;    /* Our last dot before `vector` was reset. */
+    /* With `vector`, a superset of the dots that stored records name. It is complete once the first
      * pass after the start has ended. */
     struct dotset stored;
     struct dotlog log;
     struct dotset reports[VNODE_REPLICAS_MAX]; /* By replica index. */
     bool report_valid[VNODE_REPLICAS_MAX];
-    bool lags; /* At the last anti-entropy round, `clock` lacked dots of some report. */
+    bool lags; /* At the last anti-entropy round, `vector` lacked dots of some report. */
     uint64_t report_ns[VNODE_REPLICAS_MAX];    /* When each report last arrived. */
-    uint64_t clock_version;                    /* Increases with every change of `clock`. */
-    uint64_t sent_version[VNODE_REPLICAS_MAX]; /* The clock_version last sent to each replica. */
+    uint64_t vector_version;                   /* Increases with every change of `vector`. */
+    uint64_t sent_version[VNODE_REPLICAS_MAX]; /* The vector_version last sent to each replica. */
     uint32_t sent_round[VNODE_REPLICAS_MAX];   /* The anti-entropy round in which it was sent. */
     struct buf tombstones; /* The queue of tombstone GC: length u32 and key each. */
     uint32_t tombstones_count;
-    bool tombstones_due;              /* Tombstone GC may be able to make progress. */
-    uint32_t reports_changed;         /* Bit i: report i changed since the last log collection. */
-    const struct sync_progress *sync; /* Borrowed from the transfer in progress; NULL: none. */
-    uint32_t peers_syncing;           /* Bit i: replica i counts toward no quorum. */
-    uint32_t peers_behind;            /* Bit i: replica i is in SYNC_TRUNCATED. */
-    uint32_t peers_rebuilding;        /* Bit i: replica i is rebuilding; its data is untrusted. */
-    bool checkpoint_due;              /* `clock` has dots that neither checkpoint nor log has. */
-    uint32_t checkpoint_round;        /* The anti-entropy round of the last checkpoint. */
+    bool tombstones_due;      /* Tombstone GC may be able to make progress. */
+    uint32_t reports_changed; /* Bit i: report i changed since the last log collection. */
+    const struct transfer_progress
+        *transfer;             /* Borrowed from the transfer in progress; NULL: none. */
+    uint32_t peers_excluded;   /* Bit i: replica i counts toward no quorum. */
+    uint32_t peers_behind;     /* Bit i: replica i is in TRANSFER_TRUNCATED. */
+    uint32_t peers_rebuilding; /* Bit i: replica i is rebuilding; its data is untrusted. */
+    bool checkpoint_due;       /* `vector` has dots that neither checkpoint nor log has. */
+    uint32_t checkpoint_round; /* The anti-entropy round of the last checkpoint. */
     struct range_tombstone *range_tombstones; /* Owned by the vnode. */
     uint32_t range_tombstones_held;
     uint64_t range_tombstones_sequence; /* The batch that last changed them. */
@@ -91,15 +92,15 @@ bool vnode_repair(const struct vnode *vnode, struct object *object, const struct
 uint32_t vnode_claim_orphans(struct vnode *vnode, const struct object *object, uint64_t actor,
                              const struct dotset *theirs, uint32_t *claimed);
 /* Merge another replica's state of one key into `object`; `theirs` is that replica's dot set. The
- * local dot set does not change: the caller uses vnode_join_clock after the last key. */
+ * local dot set does not change: the caller uses vnode_join_vector after the last key. */
 void vnode_join_key(const struct vnode *vnode, struct object *object, const struct dotset *theirs,
                     const struct version *versions, uint32_t versions_count,
                     const struct dot *residual, uint32_t residual_count, struct arena *arena);
 /* Add all dots of `theirs` to the dot set, and schedule a checkpoint and tombstone GC. */
-void vnode_join_clock(struct vnode *vnode, const struct dotset *theirs);
+void vnode_join_vector(struct vnode *vnode, const struct dotset *theirs);
 
 /* Store a copy of a replica's report, which has arrived at `now_ns`. */
-void vnode_set_report(struct vnode *vnode, unsigned replica, const struct dotset *clock,
+void vnode_set_report(struct vnode *vnode, unsigned replica, const struct dotset *vector,
                       uint64_t now_ns);
 /* Record whether this anti-entropy round has found dots in a report that the dot set lacks. */
 void vnode_set_lags(struct vnode *vnode, bool lags);
@@ -133,10 +134,10 @@ void vnode_claim(struct vnode *vnode, const struct dotset *dots);
 void vnode_note_reported(struct vnode *vnode, unsigned replica, uint32_t round);
 /* Make the next anti-entropy round send the dot set to `replica` again. */
 void vnode_report_again(struct vnode *vnode, unsigned replica);
-/* Record whether another replica is in SYNC_TRUNCATED. Return true if it has just finished. */
+/* Record whether another replica is in TRANSFER_TRUNCATED. Return true if it has just finished. */
 bool vnode_set_peer_behind(struct vnode *vnode, unsigned replica, bool behind);
 /* Record whether another replica counts toward no quorum. Return true if it has just finished. */
-bool vnode_set_peer_syncing(struct vnode *vnode, unsigned replica, bool syncing);
+bool vnode_set_peer_excluded(struct vnode *vnode, unsigned replica, bool excluded);
 /* Record whether the replicas in the bit mask `replicas` are being rebuilt. */
 void vnode_set_peers_rebuilding(struct vnode *vnode, uint32_t replicas, bool rebuilding);
 /* Forget which other replicas are catching up or being rebuilt. */

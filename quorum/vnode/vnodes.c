@@ -4,13 +4,13 @@
 #include "base/mutant.h"
 #include "quorum/env/env.h"
 #include "quorum/env/hlc.h"
-#include "quorum/vnode/commit.h"
+#include "quorum/vnode/group_commit.h"
 
 enum {
     CLOCK_INTERVALS_MAX = 65536,
 };
 
-void vnodes_init(struct vnodes *vnodes, struct commit *commit)
+void vnodes_init(struct vnodes *vnodes, struct group_commit *commit)
 {
     uint32_t count = commit->env->options.partitions_count;
 
@@ -41,8 +41,8 @@ enum err vnode_recover_checkpoint(struct vnodes *vnodes, uint16_t partition, str
     if (partition >= vnodes->env->options.partitions_count) {
         return ERR_MALFORMED;
     }
-    struct dotset *clock = &vnodes->partitions[partition].clock;
-    enum err err = dotset_decode(clock, &in, CLOCK_INTERVALS_MAX);
+    struct dotset *vector = &vnodes->partitions[partition].vector;
+    enum err err = dotset_decode(vector, &in, CLOCK_INTERVALS_MAX);
     return err == OK && !reader_done(&in) ? ERR_MALFORMED : err;
 }
 
@@ -67,7 +67,7 @@ enum err vnodes_recover_segment(struct vnodes *vnodes, struct bytes key, struct 
         if (segment <= vnodes->handoffs[partition].log_floor && !MUTANT(dropped_log_returns)) {
             continue; /* The vnode was reset after this segment. */
         }
-        (void)dotset_add(&vnodes->partitions[partition].clock, dot);
+        (void)dotset_add(&vnodes->partitions[partition].vector, dot);
         if (!MUTANT(no_log_after_restart)) {
             dotlog_append(&vnodes->partitions[partition].log, &vnodes->segments, dot, segment,
                           name);
@@ -77,7 +77,7 @@ enum err vnodes_recover_segment(struct vnodes *vnodes, struct bytes key, struct 
         return ERR_MALFORMED;
     }
     /* Sequences continue across restarts, so that a new segment never overwrites an old one. */
-    commit_recover_sequence(vnodes->commit, segment);
+    group_commit_recover_sequence(vnodes->commit, segment);
     return OK;
 }
 
@@ -92,21 +92,21 @@ void vnodes_set_identity(struct vnodes *vnodes, uint64_t actor, uint64_t hlc)
 void vnode_log(struct vnodes *vnodes, uint16_t partition, struct dot dot, struct bytes key)
 {
     ASSERT(partition < vnodes->env->options.partitions_count);
-    commit_log(vnodes->commit, partition, dot, key);
+    group_commit_log(vnodes->commit, partition, dot, key);
     dotlog_append(&vnodes->partitions[partition].log, &vnodes->segments, dot,
                   vnodes->commit->sequence, key);
 }
 
 /* Initialize `synced` as the dot set without the dots of unsynced segments. Return true if there
  * are no such dots. */
-static bool synced_clock(struct vnodes *vnodes, struct vnode *partition, struct dotset *synced)
+static bool synced_vector(struct vnodes *vnodes, struct vnode *partition, struct dotset *synced)
 {
     size_t at = dotlog_unsynced(&partition->log, vnodes->commit->durable + 1);
     struct dotlog_entry entry;
     bool all = at == partition->log.entries.size || MUTANT(checkpoint_unsynced);
 
     dotset_init(synced);
-    dotset_copy(synced, &partition->clock);
+    dotset_copy(synced, &partition->vector);
     while (!all && dotlog_next(&partition->log, &at, &entry)) {
         dotset_remove(synced, entry.dot);
     }
@@ -124,14 +124,14 @@ void vnode_checkpoint(struct vnodes *vnodes, uint16_t index)
     ASSERT(vnodes->checkpointed <= vnodes->commit->sequence);
     struct arena *arena = &vnodes->env->step;
     buf_init(&value, SIZE_MAX);
-    bool all = synced_clock(vnodes, partition, &synced);
+    bool all = synced_vector(vnodes, partition, &synced);
     dotset_encode(&synced, &value);
     dotset_release(&synced);
     struct bytes copy = arena_copy_bytes(arena, buf_bytes(&value));
     buf_release(&value);
     name[0] = 'c'; /* The key is "c" and the partition (be16). */
     be16_set((uint8_t *)name + 1, index);
-    commit_set_meta(vnodes->commit, (struct bytes){(const uint8_t *)name, 3}, copy);
+    group_commit_set_meta(vnodes->commit, (struct bytes){(const uint8_t *)name, 3}, copy);
     partition->checkpoint_due = !all;
     partition->checkpoint_round = vnodes->round;
     vnodes->checkpointed = vnodes->commit->sequence;
@@ -145,7 +145,7 @@ void vnodes_delete_segments(struct vnodes *vnodes, size_t steps)
         uint8_t key[8];
         ASSERT(segment < vnodes->commit->sequence);
         be64_set(key, segment);
-        commit_put(vnodes->commit, QUORUM_FAMILY_LOG, (struct bytes){key, sizeof(key)}, NULL);
+        group_commit_put(vnodes->commit, QUORUM_FAMILY_LOG, (struct bytes){key, sizeof(key)}, NULL);
     }
 }
 
@@ -159,7 +159,7 @@ bool vnode_resolve_orphans(struct vnodes *vnodes, uint16_t index, const struct d
 
     for (uint32_t i = 0; i < count; i++) {
         const struct version *version = &object->versions[places[i]];
-        ASSERT(dotset_has(&partition->clock, version->dot));
+        ASSERT(dotset_has(&partition->vector, version->dot));
         hlc_observe(env, version->timestamp);
         vnode_log(vnodes, index, version->dot, key);
         if (version->kind == VERSION_TOMBSTONE) {
@@ -168,7 +168,7 @@ bool vnode_resolve_orphans(struct vnodes *vnodes, uint16_t index, const struct d
         env->stats.orphan_writes_resolved++;
     }
     if (count > 0) {
-        object_prune_residual(object, &partition->clock);
+        object_prune_residual(object, &partition->vector);
     }
     return count > 0;
 }
@@ -179,12 +179,12 @@ void vnode_close_generation(struct vnodes *vnodes, uint16_t index, unsigned gene
 
     ASSERT(index < vnodes->env->options.partitions_count);
     if (vnodes->env->replicas[index].self < 0 ||
-        (partition->sync != NULL && !MUTANT(actor_gc_during_transfer)) ||
-        generation <= dotset_closed(&partition->clock)) {
+        (partition->transfer != NULL && !MUTANT(actor_gc_during_transfer)) ||
+        generation <= dotset_closed(&partition->vector)) {
         return; /* A transfer brings the closed generation with the sender's dot set. */
     }
-    dotset_close(&partition->clock, generation);
-    partition->clock_version++;
+    dotset_close(&partition->vector, generation);
+    partition->vector_version++;
     partition->tombstones_due = true;
     vnode_checkpoint(vnodes, index); /* In the same batch as the partition's new epoch. */
     vnodes->env->stats.actors_closed++;
@@ -195,11 +195,11 @@ unsigned vnodes_actors_max(const struct vnodes *vnodes)
     unsigned most = 0;
 
     for (uint32_t p = 0; p < vnodes->env->options.partitions_count; p++) {
-        const struct dotset *clock = &vnodes->partitions[p].clock;
+        const struct dotset *vector = &vnodes->partitions[p].vector;
         unsigned actors = 0;
-        for (uint32_t i = 0; i < clock->count && clock->count > most; i++) {
-            uint64_t actor = clock->intervals[i].actor;
-            actors += actor != 0 && (i == 0 || actor != clock->intervals[i - 1].actor);
+        for (uint32_t i = 0; i < vector->count && vector->count > most; i++) {
+            uint64_t actor = vector->intervals[i].actor;
+            actors += actor != 0 && (i == 0 || actor != vector->intervals[i - 1].actor);
         }
         most = MAX(most, actors);
     }
@@ -211,7 +211,7 @@ unsigned vnodes_closed_generation(const struct vnodes *vnodes)
     unsigned closed = 0;
 
     for (uint32_t p = 0; p < vnodes->env->options.partitions_count; p++) {
-        closed = MAX(closed, dotset_closed(&vnodes->partitions[p].clock));
+        closed = MAX(closed, dotset_closed(&vnodes->partitions[p].vector));
     }
     return closed;
 }
@@ -221,7 +221,7 @@ bool vnode_add_dot(struct vnodes *vnodes, uint16_t index, struct dot dot, struct
     struct vnode *partition = &vnodes->partitions[index];
 
     ASSERT(index < vnodes->env->options.partitions_count);
-    if (!dotset_add(&partition->clock, dot)) {
+    if (!dotset_add(&partition->vector, dot)) {
         return false;
     }
     vnode_mark_changed(partition);
@@ -233,8 +233,8 @@ void vnode_reset(struct vnodes *vnodes, uint16_t index)
 {
     struct vnode *partition = &vnodes->partitions[index];
 
-    dotset_join(&partition->stored, &partition->clock); /* The records stay. */
-    dotset_release(&partition->clock);
+    dotset_join(&partition->stored, &partition->vector); /* The records stay. */
+    dotset_release(&partition->vector);
     dotlog_clear(&partition->log, &vnodes->segments);
     ASSERT(partition->log.count == 0);
     for (unsigned i = 0; i < VNODE_REPLICAS_MAX; i++) {

@@ -9,13 +9,13 @@
 #include "quorum/vnode/observer.h"
 #include "quorum/vnode/vnode.h"
 
-struct commit;
+struct group_commit;
 struct env;
 
 /* The vnodes of all partitions, including those of which this node is not a replica. */
 struct vnodes {
     struct env *env;
-    struct commit *commit;
+    struct group_commit *commit;
 
     struct vnode *partitions;        /* By partition. */
     struct handoff_state *handoffs;  /* By partition: handoff_state.h. */
@@ -23,13 +23,13 @@ struct vnodes {
     uint64_t checkpointed;           /* The sequence of the last checkpoint. */
     uint32_t round;                  /* The number of anti-entropy rounds since the start. */
     uint32_t range_tombstones_count; /* In all partitions. */
-    uint32_t lost_data_count;        /* The vnodes whose sync reason is SYNC_DATA_LOSS. */
+    uint32_t lost_data_count;        /* The vnodes whose sync reason is TRANSFER_DATA_LOSS. */
     struct vnode_observer observers[VNODE_OBSERVERS_MAX];
     unsigned observers_count;
 };
 
 /* Initialize an empty vnode for every partition. */
-void vnodes_init(struct vnodes *vnodes, struct commit *commit);
+void vnodes_init(struct vnodes *vnodes, struct group_commit *commit);
 /* Free all vnodes. */
 void vnodes_release(struct vnodes *vnodes);
 /* Restore a dot set from its checkpoint, before any log segment. Return ERR_MALFORMED for an

@@ -21,7 +21,7 @@ struct node_event {
 /* The arrays are in the arena of `clients`. */
 struct summary {
     struct clients *clients;
-    const struct view *view;
+    const struct cluster_view *view;
     const struct report_request *request;
     struct timeline_counts *samples; /* The sum over all nodes, per interval. */
     struct hot_key *keys;            /* The hot keys of all nodes. */

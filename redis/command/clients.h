@@ -23,7 +23,7 @@
  * flight, are ignored. */
 #pragma once
 
-#include "redis/host/view.h"
+#include "redis/host/cluster_view.h"
 
 struct clients;
 

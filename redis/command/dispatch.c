@@ -164,7 +164,7 @@ static bool has_space(enum disk_space space, bool is_delete)
 
 /* Return true if another member could coordinate the write. The coordinator checks for each key
  * whether enough replicas have space. */
-static bool peer_has_space(const struct view *view, bool is_delete)
+static bool peer_has_space(const struct cluster_view *view, bool is_delete)
 {
     for (unsigned i = 0; i < view->members_count; i++) {
         const struct view_member *member = &view->members[i];
@@ -175,7 +175,7 @@ static bool peer_has_space(const struct view *view, bool is_delete)
     return false;
 }
 
-static bool check_disk_space(struct invocation *in, const struct view *view)
+static bool check_disk_space(struct invocation *in, const struct cluster_view *view)
 {
     const struct shell_stats *shell = in->clients->io.shell_stats(in->clients->io.context);
     const struct options *options = in->clients->options;
@@ -203,7 +203,7 @@ static bool check_disk_space(struct invocation *in, const struct view *view)
 
 /* A starting node holds every command until it knows the users. After that, a node with unconfirmed
  * users runs only the commands that concern itself, so that an operator can examine it. */
-static bool check_node_without_data(struct invocation *in, const struct view *view)
+static bool check_node_without_data(struct invocation *in, const struct cluster_view *view)
 {
     bool has_users = view->users == USERS_CURRENT;
     bool needs_peers = has_trait(in, COMMAND_NEEDS_PEERS | COMMAND_PASSWORD) ||
@@ -221,7 +221,7 @@ static bool check_node_without_data(struct invocation *in, const struct view *vi
 /* Check that the node can run the command, or set in->must_hold if it soon may. */
 static bool check_node(struct invocation *in)
 {
-    const struct view *view = clients_view(in->clients);
+    const struct cluster_view *view = clients_view(in->clients);
     bool draining = hold_is_draining(in->clients);
 
     if (!command_accesses_data(in->command)) {

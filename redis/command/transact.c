@@ -310,7 +310,7 @@ static void repair_next_key(struct transact *transact)
 
     while (guarantees != NULL && transact->checked_count < keys_count(transact)) {
         struct bytes key = keys_of(transact)[transact->checked_count++];
-        const struct view *view = clients_view(call->clients);
+        const struct cluster_view *view = clients_view(call->clients);
         if (guarantees_query_scope(guarantees, guarantees_key_hash(key), false,
                                    view->newest_epoch) != QUERY_DEFAULT) {
             call->value_use = VALUE_UNUSED;

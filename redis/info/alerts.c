@@ -32,7 +32,7 @@ static const struct {
 /* The list of alerts under construction. */
 struct collector {
     struct clients *clients;
-    const struct view *view;
+    const struct cluster_view *view;
     struct arena *arena;
     struct alert **tail;
 };
@@ -49,7 +49,7 @@ static void add(struct collector *to, enum alert_kind kind, const char *text)
 static void check_quorum(struct collector *to)
 {
     enum { NAMED_MAX = 8 };
-    const struct view *view = to->view;
+    const struct cluster_view *view = to->view;
     unsigned named = 0, all = (unsigned)strlen(view->map);
     const char *numbers = "";
 
@@ -69,7 +69,7 @@ static void check_quorum(struct collector *to)
 
 static void check_membership(struct collector *to)
 {
-    const struct view *view = to->view;
+    const struct cluster_view *view = to->view;
     const struct configuration *agreed = view->agreed;
 
     if (view->ready && !view->can_agree) {
@@ -111,7 +111,7 @@ static void check_membership(struct collector *to)
 
 static void check_local_data(struct collector *to)
 {
-    const struct view *view = to->view;
+    const struct cluster_view *view = to->view;
     struct quorum_stats stats;
 
     if (view->has_duplicate || view->needs_recovery) {
@@ -259,7 +259,7 @@ static void check_space(struct collector *to, const struct view_member *member, 
 
 static void check_member(struct collector *to, uint16_t index)
 {
-    const struct view *view = to->view;
+    const struct cluster_view *view = to->view;
     const struct view_member *member = &view->members[index];
     bool awaited = (!member->live || member->disk_space != DISK_SPACE_OK) &&
                    index < view->agreed->members_count && change_awaits(view->agreed, index);
@@ -323,7 +323,7 @@ const char *alerts_kind_label(enum alert_kind kind)
 
 const char *alerts_why_not_ready(struct clients *clients)
 {
-    const struct view *view = clients_view(clients);
+    const struct cluster_view *view = clients_view(clients);
 
     if (!view->ready) {
         return view->waiting != NULL ? view->waiting : "starting";
@@ -345,7 +345,7 @@ const char *alerts_why_not_ready(struct clients *clients)
 
 const char *alerts_why_no_traffic(struct clients *clients)
 {
-    const struct view *view = clients_view(clients);
+    const struct cluster_view *view = clients_view(clients);
 
     if (!view->ready || !view->has_caught_up) {
         return alerts_why_not_ready(clients);

@@ -31,10 +31,10 @@ static const char *actor_text(struct clients *clients)
     return arena_printf(&clients->arena, "%016llx", actor);
 }
 
-static const char *sync_eta_text(struct clients *clients, const struct quorum_stats *stats)
+static const char *catch_up_eta_text(struct clients *clients, const struct quorum_stats *stats)
 {
-    const struct view *view = clients_view(clients);
-    bool is_joining = stats->syncing[SYNC_JOINING] > 0; /* More partitions may follow. */
+    const struct cluster_view *view = clients_view(clients);
+    bool is_joining = stats->by_reason[TRANSFER_JOINING] > 0; /* More partitions may follow. */
     uint32_t eta_s = is_joining ? MAX(stats->sync_eta_s, view->copies_eta_s) : stats->sync_eta_s;
 
     /* Anti-entropy has no estimate, but its remaining time is not 0. */
@@ -51,7 +51,7 @@ static uint64_t eta_ms(uint32_t eta_s)
 
 static void take_partitions(struct clients *clients, struct figures *figures)
 {
-    const struct view *view = figures->view;
+    const struct cluster_view *view = figures->view;
     struct quorum *quorum = clients_quorum(clients);
     size_t count = quorum != NULL ? strlen(view->map) : 0;
     struct partition_state *partitions =
@@ -77,7 +77,7 @@ static void take_partitions(struct clients *clients, struct figures *figures)
 static void take_samples(struct clients *clients, struct figures *figures)
 {
     static const struct view_member NO_MEMBER = {.name = ""};
-    const struct view *view = figures->view;
+    const struct cluster_view *view = figures->view;
     const struct view_member *self =
         view->members_count > 0 ? &view->members[view->self] : &NO_MEMBER;
     const struct shell_stats *shell = &figures->shell;

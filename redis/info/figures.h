@@ -239,7 +239,7 @@
         "ringfort_catch_up_remaining_seconds", \
         "Estimated time until no local vnode is in a transfer after log truncation, data loss " \
         "or corruption. Absent without an estimate.") \
-    SAMPLED(sync_eta_s, sync_eta_text(clients, &figures->quorum), TEXT, REPAIR, NULL, \
+    SAMPLED(sync_eta_s, catch_up_eta_text(clients, &figures->quorum), TEXT, REPAIR, NULL, \
         "Estimated seconds until all vnodes have caught up or joined, or unknown.") \
     FAMILY(GAUGE, "ringfort_repair_backlog_writes", \
         "Writes that this node lacks (local), and writes that other replicas lacked in their " \
@@ -326,7 +326,7 @@
 
 struct figures {
     NODE_METRICS(FIGURE_FIELD, METRIC_SKIP, METRIC_SKIP, METRIC_SKIP, METRIC_SKIP, METRIC_SKIP)
-    const struct view *view;
+    const struct cluster_view *view;
     const struct alert *alert_list;
     const struct partition_state *partition_states; /* cluster_partitions entries. */
     uint64_t cluster_partitions, partitions_under_replicated, partitions_unavailable;

@@ -25,7 +25,7 @@ const char *format_member_state(const struct view_member *member)
                                                                  : "down";
 }
 
-unsigned format_live_count(const struct view *view)
+unsigned format_live_count(const struct cluster_view *view)
 {
     unsigned live = 0;
 

@@ -4,7 +4,7 @@
  * docs/operating/monitor.md lists the member states. Pure and stateless. */
 #pragma once
 
-#include "redis/host/view.h"
+#include "redis/host/cluster_view.h"
 
 enum { FORMAT_DURATION_SIZE = 24 };
 
@@ -14,6 +14,6 @@ const char *format_member_state(const struct view_member *member);
 const char *format_gossip_state(const struct verdict *verdict);
 /* Return the number of live members to display. A node that has left is not counted, even if it
  * still responds. */
-unsigned format_live_count(const struct view *view);
+unsigned format_live_count(const struct cluster_view *view);
 /* Write a duration, rounded down to one unit: "12s", "5m", "3h" or "2d". */
 void format_duration(uint64_t ms, char text[FORMAT_DURATION_SIZE]);

@@ -70,7 +70,8 @@ static void put_member_gossip(const struct verdict *verdict, struct buf *out)
     }
 }
 
-static void put_members(const struct metric *metric, const struct view *view, struct buf *out)
+static void put_members(const struct metric *metric, const struct cluster_view *view,
+                        struct buf *out)
 {
     for (unsigned i = 0; i < view->members_count; i++) {
         const struct view_member *member = &view->members[i];

@@ -213,7 +213,7 @@ static void put_member(const struct writer *writer, uint16_t index)
 /* Members that have left are omitted, so that they trigger no alerting rule. */
 static void put_members(const struct writer *writer)
 {
-    const struct view *view = writer->figures->view;
+    const struct cluster_view *view = writer->figures->view;
 
     for (uint16_t i = 0; i < view->members_count; i++) {
         if (view->members[i].status != MEMBER_GONE) {

@@ -87,7 +87,7 @@ static double ratio(uint64_t a, uint64_t b)
 void redis_sections_put_server(struct clients *clients, enum listener_mode listener_mode,
                                struct buf *out)
 {
-    const struct view *view = clients_view(clients);
+    const struct cluster_view *view = clients_view(clients);
     const struct view_member *self = view->members_count > 0 ? view->members + view->self : NULL;
     const struct shell_stats *shell = clients->io.shell_stats(clients->io.context);
     uint64_t up_s = (clients->now.ns - clients->started_ns) / ONE_S_NS;
@@ -138,7 +138,7 @@ void redis_sections_put_clients(struct clients *clients, struct buf *out)
 
 void redis_sections_put_replication(struct clients *clients, struct buf *out)
 {
-    const struct view *view = clients_view(clients);
+    const struct cluster_view *view = clients_view(clients);
     const struct view_member *self = view->members_count > 0 ? view->members + view->self : NULL;
 
     buf_printf(out, "role:master\r\nconnected_slaves:0\r\nmaster_failover_state:no-failover\r\n");
@@ -269,7 +269,7 @@ void redis_sections_put_memory(struct clients *clients, struct buf *out)
 
 void redis_sections_put_persistence(struct clients *clients, struct buf *out)
 {
-    const struct view *view = clients_view(clients);
+    const struct cluster_view *view = clients_view(clients);
 
     /* ioredis sends nothing for a second after it reads loading:1. */
     bool loading = !view->ready && !hold_is_starting(clients, view);
@@ -320,7 +320,8 @@ struct slot_share {
     unsigned first, end;
 };
 
-static struct slot_share slot_share_of(const struct view *view, enum listener_mode listener_mode)
+static struct slot_share slot_share_of(const struct cluster_view *view,
+                                       enum listener_mode listener_mode)
 {
     struct slot_share share = {0, 0};
 

@@ -30,7 +30,8 @@ static void put_color(unsigned member, struct buf *out)
 
 /* Append the arc from partition `from` to `to`. An arc longer than half the ring is split in
  * two. */
-static void put_arc(const struct view *view, double radius, double from, double to, struct buf *out)
+static void put_arc(const struct cluster_view *view, double radius, double from, double to,
+                    struct buf *out)
 {
     const double step = 2 * acos(-1) / view->agreed->partitions_count;
     const double middle = SIZE / 2.0;
@@ -46,7 +47,7 @@ static void put_arc(const struct view *view, double radius, double from, double 
 
 /* Append the arcs of the partitions where the member is at position `rank` of the preference
  * list. Adjacent partitions share one arc. */
-static void put_arcs(const struct view *view, uint16_t member, unsigned rank, double radius,
+static void put_arcs(const struct cluster_view *view, uint16_t member, unsigned rank, double radius,
                      struct buf *out)
 {
     uint32_t count = view->agreed->partitions_count;
@@ -66,7 +67,7 @@ static void put_arcs(const struct view *view, uint16_t member, unsigned rank, do
     }
 }
 
-static void put_moving(const struct view *view, struct buf *out)
+static void put_moving(const struct cluster_view *view, struct buf *out)
 {
     buf_printf(out, "<path stroke=\"#222\" stroke-width=\"6\" d=\"");
     for (uint32_t p = 0; p < view->agreed->partitions_count; p++) {
@@ -78,7 +79,7 @@ static void put_moving(const struct view *view, struct buf *out)
     buf_printf(out, "\"/>\n");
 }
 
-static void put_ring(const struct view *view, struct buf *out)
+static void put_ring(const struct cluster_view *view, struct buf *out)
 {
     const struct configuration *agreed = view->agreed;
     const double width = 180.0 / MAX(agreed->n, (uint8_t)3);
@@ -101,8 +102,8 @@ static void put_ring(const struct view *view, struct buf *out)
     buf_printf(out, "</g>\n");
 }
 
-static void put_member(const struct view *view, unsigned member, const struct ring_load *load,
-                       uint32_t load_max, unsigned y, struct buf *out)
+static void put_member(const struct cluster_view *view, unsigned member,
+                       const struct ring_load *load, uint32_t load_max, unsigned y, struct buf *out)
 {
     const unsigned bar_x = SIZE + 200;
     unsigned width = (unsigned)((uint64_t)load->partitions * BAR / load_max);
@@ -116,7 +117,7 @@ static void put_member(const struct view *view, unsigned member, const struct ri
                load->partitions, format_member_state(&view->members[member]));
 }
 
-void ring_svg_put(const struct view *view, struct buf *out)
+void ring_svg_put(const struct cluster_view *view, struct buf *out)
 {
     const struct configuration *agreed = view->agreed;
     struct ring_load loads[CONFIGURATION_MEMBERS_MAX];

@@ -14,14 +14,14 @@ enum {
 
 static const char LETTERS[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789";
 
-const struct configured_set *ring_view_replicas(const struct view *view, uint32_t partition)
+const struct configured_set *ring_view_replicas(const struct cluster_view *view, uint32_t partition)
 {
     const struct configured_partition *of = &view->agreed->partitions[partition];
 
     return of->old.count > 0 ? &of->old : &of->new;
 }
 
-void ring_view_loads(const struct view *view, struct ring_load *loads)
+void ring_view_loads(const struct cluster_view *view, struct ring_load *loads)
 {
     memset(loads, 0, view->agreed->members_count * sizeof(loads[0]));
     for (uint32_t p = 0; p < view->agreed->partitions_count; p++) {
@@ -33,7 +33,7 @@ void ring_view_loads(const struct view *view, struct ring_load *loads)
     }
 }
 
-bool ring_view_shows(const struct view *view, unsigned member)
+bool ring_view_shows(const struct cluster_view *view, unsigned member)
 {
     return member < view->members_count && view->agreed->members[member].status != MEMBER_GONE;
 }
@@ -41,7 +41,7 @@ bool ring_view_shows(const struct view *view, unsigned member)
 /* ---- Text ---- */
 
 /* Return a member's letter. Members beyond the alphabet share the last letter. */
-static char letter_of(const struct view *view, unsigned member)
+static char letter_of(const struct cluster_view *view, unsigned member)
 {
     unsigned before = 0;
 
@@ -52,7 +52,7 @@ static char letter_of(const struct view *view, unsigned member)
 }
 
 /* Return the character at an offset from the center. Slots run clockwise from the top. */
-static char cell_of(const struct view *view, int right, int down)
+static char cell_of(const struct cluster_view *view, int right, int down)
 {
     const double turn = 2 * acos(-1);
     int depth = RADIUS - (int)lround(hypot(right, down));
@@ -67,7 +67,7 @@ static char cell_of(const struct view *view, int right, int down)
     return depth < replicas->count ? letter_of(view, replicas->members[depth]) : ' ';
 }
 
-static void put_circle(const struct view *view, struct buf *out)
+static void put_circle(const struct cluster_view *view, struct buf *out)
 {
     for (int down = -RADIUS; down <= RADIUS; down++) {
         char line[4 * RADIUS + 2];
@@ -83,7 +83,7 @@ static void put_circle(const struct view *view, struct buf *out)
     }
 }
 
-void ring_view_put_text(const struct view *view, struct buf *out)
+void ring_view_put_text(const struct cluster_view *view, struct buf *out)
 {
     const struct configuration *agreed = view->agreed;
     struct ring_load loads[CONFIGURATION_MEMBERS_MAX];
@@ -116,7 +116,7 @@ void ring_view_put_text(const struct view *view, struct buf *out)
 
 /* ---- JSON ---- */
 
-static void put_names(const struct view *view, const char *name, const uint16_t *members,
+static void put_names(const struct cluster_view *view, const char *name, const uint16_t *members,
                       unsigned count, struct buf *out)
 {
     json_begin_array(out, name);
@@ -126,7 +126,7 @@ static void put_names(const struct view *view, const char *name, const uint16_t 
     json_end_array(out);
 }
 
-static void put_json_partition(const struct view *view, uint32_t p, struct buf *out)
+static void put_json_partition(const struct cluster_view *view, uint32_t p, struct buf *out)
 {
     const struct configured_partition *partition = &view->agreed->partitions[p];
     const struct configured_set *replicas = ring_view_replicas(view, p);
@@ -148,7 +148,7 @@ static void put_json_partition(const struct view *view, uint32_t p, struct buf *
     json_end_object(out);
 }
 
-void ring_view_put_json(const struct view *view, struct buf *out)
+void ring_view_put_json(const struct cluster_view *view, struct buf *out)
 {
     const struct configuration *agreed = view->agreed;
     struct ring_load loads[CONFIGURATION_MEMBERS_MAX];

@@ -9,7 +9,7 @@
 
 typedef unsigned long long ull;
 
-static const char *self_name(const struct view *view)
+static const char *self_name(const struct cluster_view *view)
 {
     return view->members_count > 0 ? view->members[view->self].name : "";
 }
@@ -45,8 +45,8 @@ static uint64_t since_ms(const struct clients *clients, const struct view_member
 }
 
 /* Count each member's partitions and primary partitions. All counts are 0 before bootstrap. */
-static void member_loads(struct clients *clients, const struct view *view, uint32_t **partitions,
-                         uint32_t **primaries)
+static void member_loads(struct clients *clients, const struct cluster_view *view,
+                         uint32_t **partitions, uint32_t **primaries)
 {
     size_t size = sizeof(uint32_t) * (view->members_count + 1);
 
@@ -59,7 +59,7 @@ static void member_loads(struct clients *clients, const struct view *view, uint3
 }
 
 /* A blocked handoff has no estimate. */
-static uint32_t copies_eta_s(const struct view *view, const struct alert *alerts)
+static uint32_t copies_eta_s(const struct cluster_view *view, const struct alert *alerts)
 {
     unsigned blocked =
         alerts_count(alerts, ALERT_HANDOFF_BLOCKED) + alerts_count(alerts, ALERT_HANDOFF_STUCK);
@@ -78,24 +78,24 @@ static void put_eta(uint32_t eta_s, struct buf *out)
 
 static uint64_t catching_up_count(const struct quorum_stats *stats)
 {
-    return stats->syncing[SYNC_TRUNCATED] + stats->syncing[SYNC_SUSPECT] +
-           stats->syncing[SYNC_DATA_LOSS] + stats->syncing[SYNC_CORRUPT];
+    return stats->by_reason[TRANSFER_TRUNCATED] + stats->by_reason[TRANSFER_SUSPECT] +
+           stats->by_reason[TRANSFER_DATA_LOSS] + stats->by_reason[TRANSFER_CORRUPT];
 }
 
 /* Append a line if any local vnodes are catching up. */
-static void put_syncing(struct clients *clients, struct buf *out)
+static void put_catching_up(struct clients *clients, struct buf *out)
 {
     struct quorum_stats s;
 
     clients->io.quorum_stats(clients->io.context, &s);
-    uint64_t syncing = catching_up_count(&s);
-    if (syncing > 0) {
+    uint64_t count = catching_up_count(&s);
+    if (count > 0) {
         buf_printf(
             out,
             "syncing:%llu partitions on this node are catching up (%llu after data loss), of which "
             "%llu do not count toward quorums; %llu keys received",
-            (ull)syncing, (ull)s.syncing[SYNC_DATA_LOSS],
-            (ull)(syncing - s.syncing[SYNC_TRUNCATED]), (ull)s.sync_keys);
+            (ull)count, (ull)s.by_reason[TRANSFER_DATA_LOSS],
+            (ull)(count - s.by_reason[TRANSFER_TRUNCATED]), (ull)s.sync_keys);
         put_eta(s.sync_eta_s, out);
     }
 }
@@ -119,7 +119,7 @@ static void put_blocked(struct clients *clients, struct buf *out)
 }
 
 /* Append the readiness, one line per alert, and the work in progress. */
-static void put_health(struct clients *clients, const struct view *view, struct buf *out)
+static void put_health(struct clients *clients, const struct cluster_view *view, struct buf *out)
 {
     const struct alert *alerts = alerts_list(clients);
     const struct figures *figures = figures_take(clients);
@@ -145,7 +145,7 @@ static void put_health(struct clients *clients, const struct view *view, struct 
                    view->moving, view->copies_left);
         put_eta(copies_eta_s(view, alerts), out);
     }
-    put_syncing(clients, out);
+    put_catching_up(clients, out);
 }
 
 static void put_gossip(const struct verdict *verdict, struct buf *out)
@@ -188,7 +188,8 @@ static struct row member_row(struct clients *clients, const struct view_member *
 }
 
 /* Append one row per member. Each column is as wide as its widest cell. */
-static void put_member_table(struct clients *clients, const struct view *view, struct buf *out)
+static void put_member_table(struct clients *clients, const struct cluster_view *view,
+                             struct buf *out)
 {
     struct row *rows = arena_alloc(&clients->arena, sizeof(*rows) * (view->members_count + 1));
     unsigned count = 0;
@@ -226,7 +227,7 @@ static void put_member_table(struct clients *clients, const struct view *view, s
 
 void status_put_text(struct clients *clients, struct buf *out)
 {
-    const struct view *view = clients_view(clients);
+    const struct cluster_view *view = clients_view(clients);
     const struct options *options = clients->options;
     char age[FORMAT_DURATION_SIZE];
 
@@ -292,7 +293,8 @@ static void put_json_member(struct clients *clients, struct buf *out,
     json_end_object(out);
 }
 
-static void put_json_health(struct clients *clients, const struct view *view, struct buf *out)
+static void put_json_health(struct clients *clients, const struct cluster_view *view,
+                            struct buf *out)
 {
     const struct alert *alerts = alerts_list(clients);
     const char *not_ready = alerts_why_not_ready(clients);
@@ -320,7 +322,7 @@ static void put_json_health(struct clients *clients, const struct view *view, st
 static void put_json_partitions(struct clients *clients, const struct figures *figures,
                                 struct buf *out)
 {
-    const struct view *view = figures->view;
+    const struct cluster_view *view = figures->view;
     char *map = arena_printf(&clients->arena, "%s", view->map);
 
     for (size_t p = 0; p < figures->cluster_partitions; p++) {
@@ -337,7 +339,7 @@ static void put_json_partitions(struct clients *clients, const struct figures *f
 void status_put_json(struct clients *clients, struct buf *out)
 {
     const struct figures *figures = figures_take(clients);
-    const struct view *view = figures->view;
+    const struct cluster_view *view = figures->view;
     uint32_t *partitions;
     uint32_t *primaries;
 

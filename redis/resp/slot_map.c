@@ -12,7 +12,7 @@ static const uint16_t *replicas_of(const struct place *place, unsigned slot)
     return place_replicas(place, slot_partition((uint16_t)slot, place->partitions_count));
 }
 
-unsigned slot_map_primary(const struct view *view, unsigned slot)
+unsigned slot_map_primary(const struct cluster_view *view, unsigned slot)
 {
     const struct place *place = view->place;
 
@@ -41,7 +41,7 @@ unsigned slot_map_primary(const struct view *view, unsigned slot)
     return replicas[0];
 }
 
-int slot_map_unreachable_primary(const struct view *view, unsigned slot)
+int slot_map_unreachable_primary(const struct cluster_view *view, unsigned slot)
 {
     const struct place *place = view->place;
     unsigned count = 0;
@@ -64,14 +64,14 @@ int slot_map_unreachable_primary(const struct view *view, unsigned slot)
     return count >= MAX(view->r, view->w) ? first : -1;
 }
 
-unsigned slot_map_advertised(const struct view *view, unsigned slot)
+unsigned slot_map_advertised(const struct cluster_view *view, unsigned slot)
 {
     int unreachable = slot_map_unreachable_primary(view, slot);
 
     return unreachable >= 0 ? (unsigned)unreachable : slot_map_primary(view, slot);
 }
 
-int slot_map_successor(const struct view *view, unsigned slot)
+int slot_map_successor(const struct cluster_view *view, unsigned slot)
 {
     const uint16_t *replicas = replicas_of(view->place, slot);
     unsigned replicas_count = place_replicas_count(view->place);
@@ -86,14 +86,14 @@ int slot_map_successor(const struct view *view, unsigned slot)
     return -1;
 }
 
-bool slot_map_is_local(const struct view *view, uint32_t partition)
+bool slot_map_is_local(const struct cluster_view *view, uint32_t partition)
 {
     unsigned slot = slot_partition_first(partition, view->place->partitions_count);
 
     return slot_map_primary(view, slot) == view->self;
 }
 
-bool slot_map_reply_if_down(struct reply *reply, const struct view *view)
+bool slot_map_reply_if_down(struct reply *reply, const struct cluster_view *view)
 {
     bool is_down = view->place != NULL && view->lost == view->place->partitions_count;
 

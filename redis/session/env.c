@@ -1,6 +1,6 @@
 #include "redis/session/env.h"
 
-const struct view *clients_view(const struct clients *clients)
+const struct cluster_view *clients_view(const struct clients *clients)
 {
     return clients->io.view(clients->io.context);
 }
@@ -23,7 +23,7 @@ void clients_log(const struct clients *clients, enum log_level level, const char
 
 struct causal_token_binding clients_token_binding(const struct clients *clients, struct bytes key)
 {
-    const struct view *view = clients_view(clients);
+    const struct cluster_view *view = clients_view(clients);
     struct quorum *quorum = clients_quorum(clients);
     uint64_t hlc = quorum != NULL ? quorum_hlc(quorum) : 0;
 

@@ -9,7 +9,7 @@
 #include "base/budget.h"
 #include "base/duration_histogram.h"
 #include "base/stopwatch.h"
-#include "redis/host/view.h"
+#include "redis/host/cluster_view.h"
 #include "redis/resp/causal_token.h"
 #include "redis/resp/parser.h"
 #include "redis/resp/reply.h"
@@ -113,7 +113,7 @@ struct clients {
 };
 
 /* Return this node's view of the cluster. The view is borrowed until the current event ends. */
-const struct view *clients_view(const struct clients *clients);
+const struct cluster_view *clients_view(const struct clients *clients);
 /* Return the replication layer, or NULL in a test that runs without one. */
 struct quorum *clients_quorum(const struct clients *clients);
 /* Return the monotonic time in ns and store it in clients->clock_ns. Unlike clients->now, this

@@ -91,7 +91,7 @@ bool hold_is_paused(const struct clients *clients, const struct command *command
 
 /* ---- Startup and shutdown ---- */
 
-bool hold_is_starting(const struct clients *clients, const struct view *view)
+bool hold_is_starting(const struct clients *clients, const struct cluster_view *view)
 {
     return !clients->hold->draining && (!view->rebuilding || view->users != USERS_CURRENT) &&
            !view->has_duplicate && clients->now.ns < clients->started_ns + STARTUP_NS;
@@ -125,7 +125,7 @@ static bool arrived_before_drain(const struct session *session, const struct cal
 }
 
 bool hold_may_serve(const struct session *session, const struct call *deferred,
-                    const struct view *view)
+                    const struct cluster_view *view)
 {
     const struct clients *clients = session->clients;
 
@@ -137,7 +137,7 @@ bool hold_may_serve(const struct session *session, const struct call *deferred,
 }
 
 bool hold_should_wait(const struct session *session, const struct call *deferred,
-                      const struct view *view)
+                      const struct cluster_view *view)
 {
     const struct clients *clients = session->clients;
 

@@ -24,7 +24,7 @@ bool hold_is_paused(const struct clients *clients, const struct command *command
 /* Return true during the startup period in which a node that is not serving holds commands. A node
  * that has lost data or has a duplicate id will not serve soon, and has no such period, except that
  * the former waits for the users. */
-bool hold_is_starting(const struct clients *clients, const struct view *view);
+bool hold_is_starting(const struct clients *clients, const struct cluster_view *view);
 /* Begin the shutdown. If `finish` is set and no pause is in effect, the requests that have already
  * arrived may still run. */
 void hold_drain(struct clients *clients, bool finish);
@@ -34,10 +34,10 @@ bool hold_is_draining(const struct clients *clients);
 /* Return true if a request may access data now. `deferred` is the request's call if it has waited
  * for its key, and NULL for the session's current request. */
 bool hold_may_serve(const struct session *session, const struct call *deferred,
-                    const struct view *view);
+                    const struct cluster_view *view);
 /* Return true if a request that cannot be served should wait instead of failing. A call that has
  * already been `deferred` never waits again. */
 bool hold_should_wait(const struct session *session, const struct call *deferred,
-                      const struct view *view);
+                      const struct cluster_view *view);
 /* Schedule a retry of the sessions with BLOCK_START. A stopping node never retries them. */
 void hold_schedule_retry(struct clients *clients);

@@ -11,7 +11,7 @@ struct keyspace_event {
     enum op_kind kind;
     bool expires, one_round, is_float;
     bool returns_old; /* SET with the GET option. */
-    uint8_t touch;
+    uint8_t ttl_flags;
     uint8_t database;
     size_t size;
     uint8_t key[];
@@ -84,7 +84,7 @@ static struct keyspace_event *event_new(const struct call *call, const struct op
     event->one_round = op->one_round;
     event->is_float = op->is_float;
     event->returns_old = op->kind == OP_SET && op->want_old;
-    event->touch = op->touch;
+    event->ttl_flags = op->ttl_flags;
     event->database = parts.database;
     event->size = parts.user.size;
     if (parts.user.size > 0) {
@@ -153,9 +153,9 @@ static void publish_result(struct call *call, const struct keyspace_event *event
     case OP_EXPIRE:
         if (result->removed > 0) {
             publish(clients, NOTIFY_GENERIC,
-                    (event->touch & TOUCH_ENDS) != 0      ? "del"
-                    : (event->touch & TOUCH_PERSIST) != 0 ? "persist"
-                                                          : "expire",
+                    (event->ttl_flags & TTL_ENDS) != 0      ? "del"
+                    : (event->ttl_flags & TTL_PERSIST) != 0 ? "persist"
+                                                            : "expire",
                     database, key);
         }
         return;
@@ -193,7 +193,7 @@ void keyspace_events_on_expired(struct clients *clients, struct bytes key)
     if ((enabled_classes(clients) & NOTIFY_EXPIRED) == 0 || key_decode(key, &parts) != OK) {
         return;
     }
-    const struct view *view = clients_view(clients);
+    const struct cluster_view *view = clients_view(clients);
     if (view->place != NULL && slot_map_primary(view, parts.slot) == view->self) {
         publish(clients, NOTIFY_EXPIRED, "expired", parts.database, parts.user);
     }

@@ -413,8 +413,8 @@ bool large_value_takes_result(struct call *call, uint32_t part, const struct op_
     value->result.value = arena_copy_bytes(&value->arena, result->value);
     value->result.context =
         arena_copy(&value->arena, result->context, result->context_count * sizeof(struct seen_dot));
-    value->result.owners = NULL;
-    value->result.owners_count = 0;
+    value->result.replicas = NULL;
+    value->result.replicas_count = 0;
     value->siblings = arena_copy(&value->arena, result->siblings,
                                  result->siblings_count * sizeof(struct version));
     for (uint32_t i = 0; i < result->siblings_count; i++) {

@@ -50,7 +50,7 @@ static unsigned half_of(unsigned n)
 /* Return how many replicas a read-modify-write must query, or 0 if any number will do. */
 static unsigned replicas_to_query(const struct call *call, const struct op *op)
 {
-    const struct view *view = clients_view(call->clients);
+    const struct cluster_view *view = clients_view(call->clients);
     unsigned n = view->n;
 
     if (MUTANT(session_queries_all)) {
@@ -74,7 +74,7 @@ static struct observation observation_of(const struct call *call, const struct g
                                          const struct op_result *result)
 {
     const struct op *op = &guarded->op;
-    const struct view *view = clients_view(call->clients);
+    const struct cluster_view *view = clients_view(call->clients);
     bool reads = op->kind == OP_GET || op->kind == OP_CAUSAL_GET;
     bool only_reads = reads || (op->kind == OP_EXPIRE && result->removed == 0);
     bool absent = only_reads ? !result->found : op->kind == OP_DEL || op->kind == OP_CAUSAL_DEL;

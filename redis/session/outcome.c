@@ -153,7 +153,7 @@ static void reply_failure(struct reply *reply, const struct failure *failure)
 
 struct bytes outcome_blocked_error(struct clients *clients, uint16_t partition)
 {
-    const struct view *view = clients_view(clients);
+    const struct cluster_view *view = clients_view(clients);
     const struct place *place = view->place;
     const char *names = "";
 
@@ -215,7 +215,7 @@ void outcome_record_write(struct call *call, const struct op_result *result)
     if (session == NULL) {
         return;
     }
-    const struct view *view = clients_view(call->clients);
+    const struct cluster_view *view = clients_view(call->clients);
     /* A cluster with fewer members than N uses its own W, whatever is requested. */
     bool is_small = view->n < call->clients->options->n;
     unsigned acks = is_small || call->consistency.w == 0

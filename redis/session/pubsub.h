@@ -9,7 +9,7 @@
 #include "base/bytes.h"
 #include "base/list.h"
 #include "base/map.h"
-#include "redis/host/view.h"
+#include "redis/host/cluster_view.h"
 
 struct clients;
 struct session;

@@ -75,27 +75,28 @@ void routing_set_pushes(struct session *session, bool on)
 
 /* ---- Detecting changes ---- */
 
-static uint16_t advertised_primary(const struct view *view, uint32_t partition)
+static uint16_t advertised_primary(const struct cluster_view *view, uint32_t partition)
 {
     unsigned slot = slot_partition_first(partition, view->place->partitions_count);
 
     return (uint16_t)slot_map_advertised(view, slot);
 }
 
-static bool is_up(const struct view *view, unsigned member)
+static bool is_up(const struct cluster_view *view, unsigned member)
 {
     return member < view->members_count && view->members[member].live &&
            !view->members[member].stopping;
 }
 
-static bool went_down(const struct routing *routing, const struct view *view, unsigned member)
+static bool went_down(const struct routing *routing, const struct cluster_view *view,
+                      unsigned member)
 {
     return routing->was_up[member] && !is_up(view, member);
 }
 
 /* Return true if a client may take `member` for the primary of a partition. A client may have
  * fetched its map at another time or from another node, so any replica that went down qualifies. */
-static bool may_be_primary(const struct routing *routing, const struct view *view,
+static bool may_be_primary(const struct routing *routing, const struct cluster_view *view,
                            uint32_t partition, unsigned member)
 {
     if (routing->primaries[partition] == member) {
@@ -112,7 +113,7 @@ static bool may_be_primary(const struct routing *routing, const struct view *vie
 /* Return the primary to announce for a partition. node-redis 6.3.1 waits forever for a connection
  * to an announced node. A member that is down is therefore never announced, and a member that has
  * just returned is announced only once it is stable. */
-static uint16_t next_primary(const struct routing *routing, const struct view *view,
+static uint16_t next_primary(const struct routing *routing, const struct cluster_view *view,
                              uint32_t partition)
 {
     uint16_t previous = routing->primaries[partition];
@@ -128,14 +129,15 @@ static uint16_t next_primary(const struct routing *routing, const struct view *v
     return is_stable || !is_up(view, previous) ? current : previous;
 }
 
-static void record_members(struct routing *routing, const struct view *view)
+static void record_members(struct routing *routing, const struct cluster_view *view)
 {
     for (unsigned i = 0; i < view->members_count; i++) {
         routing->was_up[i] = is_up(view, i);
     }
 }
 
-static void record_primaries(struct routing *routing, const struct view *view, uint64_t now_ns)
+static void record_primaries(struct routing *routing, const struct cluster_view *view,
+                             uint64_t now_ns)
 {
     uint32_t count = view->place->partitions_count;
     bool is_first = routing->partitions_count != count;
@@ -155,7 +157,7 @@ static void record_primaries(struct routing *routing, const struct view *view, u
     }
 }
 
-static bool has_changed(const struct routing *routing, const struct view *view)
+static bool has_changed(const struct routing *routing, const struct cluster_view *view)
 {
     for (unsigned i = 0; i < view->members_count; i++) {
         if (went_down(routing, view, i)) {
@@ -170,7 +172,7 @@ static bool has_changed(const struct routing *routing, const struct view *view)
     return false;
 }
 
-static bool has_member_died(const struct routing *routing, const struct view *view)
+static bool has_member_died(const struct routing *routing, const struct cluster_view *view)
 {
     for (unsigned i = 0; i < view->members_count; i++) {
         if (routing->was_up[i] && !view->members[i].live) {
@@ -203,7 +205,7 @@ struct slot_moves {
 
 /* Write the slots that moved between two members, as in "0-511,600". */
 static void put_slot_ranges(struct buf *text, const struct routing *routing,
-                            const struct view *view, unsigned from, unsigned to)
+                            const struct cluster_view *view, unsigned from, unsigned to)
 {
     uint32_t count = routing->partitions_count;
 
@@ -231,7 +233,7 @@ static void reply_address(struct reply *reply, const struct view_member *member)
 }
 
 static void collect_moves(struct slot_moves *moves, const struct routing *routing,
-                          const struct view *view)
+                          const struct cluster_view *view)
 {
     struct reply reply = {.buf = &moves->encoded, .resp = 3};
     struct buf slots;
@@ -263,7 +265,7 @@ static void collect_moves(struct slot_moves *moves, const struct routing *routin
  * minute. */
 static int64_t sequence_of(const struct clients *clients, const struct slot_moves *moves)
 {
-    const struct view *view = clients_view(clients);
+    const struct cluster_view *view = clients_view(clients);
     struct buf input;
 
     buf_init(&input, moves->encoded.size + 8 * (size_t)view->members_count + 24);
@@ -321,7 +323,7 @@ static void on_timer(void *context, struct timer *timer)
 {
     struct clients *clients = context;
     struct routing *routing = clients->routing;
-    const struct view *view = clients_view(clients);
+    const struct cluster_view *view = clients_view(clients);
 
     timer_set(clients->timers, timer, clients->now.ns + (uint64_t)CHECK_MS * 1000000);
     if (view->place == NULL) {
@@ -366,7 +368,7 @@ static bool is_refresh_due(const struct invocation *in)
 
 /* Some clients update only the slot that MOVED names. A refresh therefore prefers a slot that
  * really belongs to another node; a client with a stale map soon sends one. */
-static bool waits_for_foreign_slot(const struct session *session, const struct view *view,
+static bool waits_for_foreign_slot(const struct session *session, const struct cluster_view *view,
                                    unsigned slot)
 {
     return !session->routing.is_urgent && slot_map_primary(view, slot) == view->self &&
@@ -375,7 +377,7 @@ static bool waits_for_foreign_slot(const struct session *session, const struct v
 
 /* Return the member to try across a network partition, or -1. A client that has just come back from
  * there gets -1, so that the no-quorum error makes it back off. */
-static int cross_partition(struct invocation *in, const struct view *view, unsigned slot)
+static int cross_partition(struct invocation *in, const struct cluster_view *view, unsigned slot)
 {
     struct session_routing *state = &in->session->routing;
     uint64_t now_ns = in->clients->now.ns;
@@ -399,7 +401,7 @@ bool routing_redirect(struct invocation *in)
         transaction_is_running(session->transaction)) {
         return false;
     }
-    const struct view *view = clients_view(in->clients);
+    const struct cluster_view *view = clients_view(in->clients);
     bool is_leaving = hold_is_draining(in->clients) ||
                       (view->members_count > 0 && view->members[view->self].status == MEMBER_GONE);
     bool hands_over = is_leaving || is_refresh_due(in);

@@ -1,6 +1,6 @@
 #include "redis/types/connection.h"
 
-#include "redis/host/view.h"
+#include "redis/host/cluster_view.h"
 #include "redis/types/effects.h"
 
 bool connection_parse_database(struct reply *reply, struct bytes text, bool cluster_mode,

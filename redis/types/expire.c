@@ -53,44 +53,45 @@ bool expiry_parse(struct reply *reply, const struct command *command, enum expir
     return false;
 }
 
-static bool parse_conditions(const struct data_call *call, uint8_t *touch)
+static bool parse_conditions(const struct data_call *call, uint8_t *ttl_flags)
 {
     static const struct {
         const char *word;
-        uint8_t touch;
-    } CONDITIONS[] = {{"NX", TOUCH_NX}, {"XX", TOUCH_XX}, {"GT", TOUCH_GT}, {"LT", TOUCH_LT}};
+        uint8_t ttl_flags;
+    } CONDITIONS[] = {{"NX", TTL_NX}, {"XX", TTL_XX}, {"GT", TTL_GT}, {"LT", TTL_LT}};
 
-    *touch = 0;
+    *ttl_flags = 0;
     for (uint32_t i = 3; i < call->argc; i++) {
         uint8_t found = 0;
         for (size_t j = 0; j < ARRAY_COUNT(CONDITIONS); j++) {
             if (bytes_match_option(call->argv[i], CONDITIONS[j].word)) {
-                found = CONDITIONS[j].touch;
+                found = CONDITIONS[j].ttl_flags;
             }
         }
         if (found == 0) {
             reply_error_with_argument(call->reply, "ERR Unsupported option ", call->argv[i], "");
             return false;
         }
-        *touch |= found;
+        *ttl_flags |= found;
     }
-    if ((*touch & TOUCH_NX) != 0 && *touch != TOUCH_NX) {
+    if ((*ttl_flags & TTL_NX) != 0 && *ttl_flags != TTL_NX) {
         reply_error(call->reply,
                     "ERR NX and XX, GT or LT options at the same time are not compatible");
         return false;
     }
-    if ((*touch & TOUCH_GT) != 0 && (*touch & TOUCH_LT) != 0) {
+    if ((*ttl_flags & TTL_GT) != 0 && (*ttl_flags & TTL_LT) != 0) {
         reply_error(call->reply, "ERR GT and LT options at the same time are not compatible");
         return false;
     }
     return true;
 }
 
-bool expire_parse(const struct data_call *call, int64_t now_ms, uint8_t *touch, int64_t *expiry_ms)
+bool expire_parse(const struct data_call *call, int64_t now_ms, uint8_t *ttl_flags,
+                  int64_t *expiry_ms)
 {
     int64_t time;
 
-    if (!parse_conditions(call, touch) || !data_parse_i64(call->reply, call->argv[2], &time)) {
+    if (!parse_conditions(call, ttl_flags) || !data_parse_i64(call->reply, call->argv[2], &time)) {
         return false;
     }
     if (!to_unix_ms(time, call->command->variant, now_ms, expiry_ms)) {
@@ -146,26 +147,26 @@ static bool remove_expiry(struct data_call *call, struct data_key *key)
 }
 
 /* No TTL, which is 0, counts as later than any time. */
-static bool conditions_hold(uint8_t touch, int64_t old_ms, int64_t new_ms)
+static bool conditions_hold(uint8_t ttl_flags, int64_t old_ms, int64_t new_ms)
 {
     if (old_ms == 0) {
-        return (touch & (TOUCH_XX | TOUCH_GT)) == 0;
+        return (ttl_flags & (TTL_XX | TTL_GT)) == 0;
     }
-    return (touch & TOUCH_NX) == 0 && ((touch & TOUCH_GT) == 0 || new_ms > old_ms) &&
-           ((touch & TOUCH_LT) == 0 || new_ms < old_ms);
+    return (ttl_flags & TTL_NX) == 0 && ((ttl_flags & TTL_GT) == 0 || new_ms > old_ms) &&
+           ((ttl_flags & TTL_LT) == 0 || new_ms < old_ms);
 }
 
 void apply_expire(struct data_call *call)
 {
     struct data_key key;
     int64_t expiry_ms;
-    uint8_t touch;
+    uint8_t ttl_flags;
 
-    if (!expire_parse(call, call->context->now_ms, &touch, &expiry_ms)) {
+    if (!expire_parse(call, call->context->now_ms, &ttl_flags, &expiry_ms)) {
         return;
     }
     key = data_get(call, call->argv[1], 0);
-    bool changes = key.found && conditions_hold(touch, key.value.expiry_ms, expiry_ms);
+    bool changes = key.found && conditions_hold(ttl_flags, key.value.expiry_ms, expiry_ms);
     if (changes) {
         set_expiry(call, &key, expiry_ms);
     }

@@ -24,10 +24,11 @@ enum expiry_unit expiry_unit_of(struct bytes word);
  * NULL. */
 bool expiry_parse(struct reply *reply, const struct command *command, enum expiry_unit unit,
                   struct bytes number, int64_t now_ms, int64_t *out);
-/* Parse the request of EXPIRE or its kin into bits of enum touch and a time in Unix ms, which may
- * be negative. Only the command, arguments and reply of `call` are used. Return false after
+/* Parse the request of EXPIRE or its kin into bits of enum ttl_flag and a time in Unix ms, which
+ * may be negative. Only the command, arguments and reply of `call` are used. Return false after
  * replying with an error. */
-bool expire_parse(const struct data_call *call, int64_t now_ms, uint8_t *touch, int64_t *expiry_ms);
+bool expire_parse(const struct data_call *call, int64_t now_ms, uint8_t *ttl_flags,
+                  int64_t *expiry_ms);
 /* Parse the options of GETEX, of which the last counts. Return false for a syntax error. */
 bool expire_parse_getex(const struct bytes *argv, uint32_t argc, struct getex_request *request);
 

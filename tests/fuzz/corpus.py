@@ -143,7 +143,7 @@ def stored_key(user):
     return b"\xee\xee\x00\xee\xee\xee\xee" + varint(len(user)) + user + b"\x00"
 
 
-def clock(actors):
+def vector(actors):
     """{actor: [(gap, length - 1), ...]}"""
     out = varint(len(actors))
     for actor, intervals in sorted(actors.items()):
@@ -169,7 +169,7 @@ def version(actor, counter, payload=b"value", **others):
 
 BIG = 2 ** 64 - 1
 KEY = stored_key(b"key")
-CLOCK = clock({7: [(0, 4), (3, 0)], 9: [(1, 1)]})
+VECTOR = vector({7: [(0, 4), (3, 0)], 9: [(1, 1)]})
 KEY_SAMPLES = [KEY, b"", KEY + b"x", KEY[:-1], b"\x00" * 8, stored_key(b""), stored_key(b"a" * 100)]
 SAMPLES = {  # The name or type of a field -> a valid value, followed by invalid and borderline values.
     "key": KEY_SAMPLES, "keys": KEY_SAMPLES, "after": KEY_SAMPLES, "last": KEY_SAMPLES,
@@ -177,11 +177,11 @@ SAMPLES = {  # The name or type of a field -> a valid value, followed by invalid
     "statuses": [b"\x00\x01\x02", b"\x03", b"\xff" * 40],
     "bytes": [b"sixteen.letters.", b"\x00" * 7, b"\x00" * 256, b"\xff" * 40],
     "bool": [None, 1],
-    "dotset": [CLOCK, b"", clock({}), CLOCK + b"x", CLOCK[:-1], clock({7: []}), clock({7: [(0, 0), (0, 0)]}),
-               clock({7: [(BIG - 1, 0)]}), clock({7: [(0, BIG - 2)]}), varint(BIG), b"\x01" + bytes(8) + varint(BIG)],
+    "dotset": [VECTOR, b"", vector({}), VECTOR + b"x", VECTOR[:-1], vector({7: []}), vector({7: [(0, 0), (0, 0)]}),
+               vector({7: [(BIG - 1, 0)]}), vector({7: [(0, BIG - 2)]}), varint(BIG), b"\x01" + bytes(8) + varint(BIG)],
     "dot": [dot(7, 1), dot(7, 0), dot(7, BIG)],
     "version": [version(7, 1), version(9, 2, flags=1), version(7, 1, b"", kind=0), version(7, 1, b"p", kind=0),
-                version(7, 1, kind=2), version(7, 1, flags=2), version(7, 1, flags=2, origin=dot(7, 1), touches=1),
+                version(7, 1, kind=2), version(7, 1, flags=2), version(7, 1, flags=2, origin=dot(7, 1), revision=1),
                 version(7, 1, payload_absent=1), version(7, 1, b"", payload_absent=1, payload_size=BIG),
                 version(7, 1, payload_size=4), version(7, 1, expiry_ms=BIG - 4), version(7, 1, timestamp=BIG),
                 version(7, 0), version(7, BIG - 1)],
@@ -358,10 +358,10 @@ RECORDS = [
     stored([(a, 1, a, 0, 1, 1, b"s%d" % a) for a in range(1, 41)]), stored([(7, 1, 5, 0, 1, 0, b"a" * 500)]),
     stored([(7, 1, 5, 0, 1, 0, b"a")]).replace(b"\x01a", b"\xff\xff\xff\xff\x0fa"),
     stored([(7, 1, 5, 0, 1, 0, b"a")]).replace(b"\x01a", b"\x81\x00a")]
-CLOCKS = [clock({}), CLOCK, clock({7: [(0, 0)]}), clock({7: []}), clock({7: [(0, 0), (0, 0)]}), clock({7: [(BIG - 2, 0)]}),
-          clock({7: [(BIG - 1, 0)]}), clock({7: [(BIG, 0)]}), clock({7: [(0, BIG - 2)]}), clock({7: [(0, BIG - 1)]}), clock({0: [(0, 0)], BIG: [(5, 5)]}),
-          b"", b"\x00", b"\x80", b"\x81\x00", b"\x02" + b"\x00" * 7 + b"\x07\x01\x00\x00" * 2, CLOCK[:-1], CLOCK + b"\x00", varint(BIG) + CLOCK[1:],
-          clock({a: [(1, 1)] for a in range(64)}), clock({a: [(1, 1)] for a in range(65)}), clock({7: [(1, 1)] * 65}), clock({7: [(i + 1, i) for i in range(30)]})]
+CLOCKS = [vector({}), VECTOR, vector({7: [(0, 0)]}), vector({7: []}), vector({7: [(0, 0), (0, 0)]}), vector({7: [(BIG - 2, 0)]}),
+          vector({7: [(BIG - 1, 0)]}), vector({7: [(BIG, 0)]}), vector({7: [(0, BIG - 2)]}), vector({7: [(0, BIG - 1)]}), vector({0: [(0, 0)], BIG: [(5, 5)]}),
+          b"", b"\x00", b"\x80", b"\x81\x00", b"\x02" + b"\x00" * 7 + b"\x07\x01\x00\x00" * 2, VECTOR[:-1], VECTOR + b"\x00", varint(BIG) + VECTOR[1:],
+          vector({a: [(1, 1)] for a in range(64)}), vector({a: [(1, 1)] for a in range(65)}), vector({7: [(1, 1)] * 65}), vector({7: [(i + 1, i) for i in range(30)]})]
 
 
 def entry(family, key, value, flags=0, database=0):
@@ -538,8 +538,8 @@ def seeds_peer():
         seed("peer", 1, said("FORWARD", 9, op=struct("op", kind=operation, timeout_ms=1000, value=b"1")), same, PASS + 31)
     deltas = [said("WRITE", versions=[version(7, c, b"v%d" % c, flags=c % 2)], replaced=[dot(7, c - 1)] if c > 1 else [])
               for c in range(1, 12)]
-    seed("peer", 1, *deltas, GET, RF_GET, said("PULL", clock=struct("message_clock", partition=3, clock=clock({}))),
-         said("REPORT", clocks=[struct("message_clock", partition=3, clock=CLOCK)]))
+    seed("peer", 1, *deltas, GET, RF_GET, said("PULL", vector=struct("message_vector", partition=3, vector=vector({}))),
+         said("REPORT", vectors=[struct("message_vector", partition=3, vector=VECTOR)]))
     seed("peer", 1, *reversed(deltas), RF_GET, EXPLAIN, PASS + 31, SCAN,
          said("SCAN_PAGE", ANSWERS, listed=[struct("message_listed", user=b"key", position=5, live=1)]))
     for body in BODIES:

@@ -71,7 +71,7 @@ struct scene {
     struct buf pending; /* Bytes that n1 sends in its next write. */
     uint8_t bootstrap_hash[ID_SIZE], their_id[ID_SIZE], their_nonce[ID_SIZE];
     struct bytes other_field; /* The number of a HELLO field, and what replaces it. */
-    uint16_t question;        /* Identifies the node's last query. */
+    uint16_t read_number;     /* Identifies the node's last query. */
     uint64_t asked;           /* Id of the node's last request. */
     uint16_t asked_partition; /* Partition of that request's key. */
     uint32_t commands;
@@ -136,7 +136,7 @@ static void hear(struct scene *scene)
             ASSERT(wire_get_message(&frame, &arena, &message) == OK);
             if (frame.request != 0) {
                 scene->asked = frame.request;
-                scene->question = frame.flags;
+                scene->read_number = frame.flags;
                 scene->asked_partition = frame.partition;
             }
             fuzz_mark(MARK_ANSWER);
@@ -325,7 +325,7 @@ static void say_frame(struct scene *scene, uint8_t type, struct reader *in)
     uint64_t now = (1750000000000ULL + scene->node.cluster.now_ns / 1000000) << 16;
     struct frame frame = {
         .type = type,
-        .flags = (flags & FLAG_ANSWERS) != 0 ? scene->question : flags >> 4,
+        .flags = (flags & FLAG_ANSWERS) != 0 ? scene->read_number : flags >> 4,
         .request = (flags & FLAG_ANSWERS) != 0 ? scene->asked : flags,
         .partition =
             (flags & FLAG_ANSWERS) != 0 ? scene->asked_partition : slot_partition(slot, PARTITIONS),

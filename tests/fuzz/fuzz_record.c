@@ -61,9 +61,9 @@ static void check_object_again(const struct object *object, struct arena *arena)
 static void check_operations(const struct object *object, struct arena *arena)
 {
     struct object copy = object_clone(object, arena);
-    struct dotset clock;
+    struct dotset vector;
 
-    dotset_init(&clock);
+    dotset_init(&vector);
     (void)object_top(object);
     for (uint32_t i = 0; i < object->versions_count; i++) {
         ASSERT(object_find(object, object->versions[i].dot) == &object->versions[i]);
@@ -76,12 +76,12 @@ static void check_operations(const struct object *object, struct arena *arena)
     for (uint32_t i = 0; i < object->versions_count; i += 2) {
         object_drop(&copy, object->versions[i].dot, arena);
         ASSERT(object_find(&copy, object->versions[i].dot) == NULL);
-        (void)dotset_add(&clock, object->versions[i].dot);
+        (void)dotset_add(&vector, object->versions[i].dot);
     }
     check_object_again(&copy, arena);
-    object_prune_residual(&copy, &clock);
+    object_prune_residual(&copy, &vector);
     check_object_again(&copy, arena);
-    dotset_release(&clock);
+    dotset_release(&vector);
 }
 
 static void check_damaged(struct bytes record, struct arena *arena)
@@ -171,41 +171,41 @@ static void check_any_key(uint8_t *data, size_t size)
     arena_release(&arena);
 }
 
-static void check_clock(struct bytes bytes)
+static void check_vector(struct bytes bytes)
 {
     struct reader in = reader_of(bytes);
-    struct dotset clock, joined;
+    struct dotset vector, joined;
     struct buf again;
 
-    dotset_init(&clock);
+    dotset_init(&vector);
     dotset_init(&joined);
     buf_init(&again, SIZE_MAX);
     struct fuzz_memory memory = fuzz_memory_begin();
-    enum err err = dotset_decode(&clock, &in, INTERVALS_MAX);
+    enum err err = dotset_decode(&vector, &in, INTERVALS_MAX);
     ASSERT(fuzz_memory_taken(&memory) <= MEMORY_FACTOR * bytes.size + MEMORY_SLACK);
     fuzz_mark(err == OK ? MARK_CLOCK : MARK_CLOCK_REFUSED);
-    ASSERT(err == OK || clock.count == 0);
+    ASSERT(err == OK || vector.count == 0);
     if (err == OK) {
-        ASSERT(clock.count <= INTERVALS_MAX);
-        dotset_encode(&clock, &again);
+        ASSERT(vector.count <= INTERVALS_MAX);
+        dotset_encode(&vector, &again);
         ASSERT(bytes_equal(buf_bytes(&again),
                            (struct bytes){bytes.data, bytes.size - reader_left(&in)}));
         /* Reverse order makes every insertion shift the entries. */
-        for (uint32_t i = clock.count; i > 0; i--) {
-            const struct dotset_interval *interval = &clock.intervals[i - 1];
+        for (uint32_t i = vector.count; i > 0; i--) {
+            const struct dotset_interval *interval = &vector.intervals[i - 1];
             dotset_add_interval(&joined, *interval);
-            ASSERT(dotset_has(&clock, (struct dot){interval->actor, interval->first}));
-            ASSERT(dotset_has(&clock, (struct dot){interval->actor, interval->last}));
-            ASSERT(dotset_last(&clock, interval->actor) >= interval->last);
+            ASSERT(dotset_has(&vector, (struct dot){interval->actor, interval->first}));
+            ASSERT(dotset_has(&vector, (struct dot){interval->actor, interval->last}));
+            ASSERT(dotset_last(&vector, interval->actor) >= interval->last);
         }
-        ASSERT(dotset_equal(&clock, &joined));
-        ASSERT(dotset_digest(&clock) == dotset_digest(&joined));
-        dotset_join(&joined, &clock);
-        ASSERT(dotset_equal(&clock, &joined));
-        ASSERT(dotset_covers(&clock, &joined));
-        ASSERT(dotset_missing_count(&clock, &joined) == 0);
+        ASSERT(dotset_equal(&vector, &joined));
+        ASSERT(dotset_digest(&vector) == dotset_digest(&joined));
+        dotset_join(&joined, &vector);
+        ASSERT(dotset_equal(&vector, &joined));
+        ASSERT(dotset_covers(&vector, &joined));
+        ASSERT(dotset_missing_count(&vector, &joined) == 0);
     }
-    dotset_release(&clock);
+    dotset_release(&vector);
     dotset_release(&joined);
     buf_release(&again);
 }
@@ -225,7 +225,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         check_any_key(bytes, input.size);
         break;
     case MODE_CLOCK:
-        check_clock((struct bytes){bytes, input.size});
+        check_vector((struct bytes){bytes, input.size});
         break;
     default:
         check_record((struct bytes){bytes, input.size});

@@ -122,7 +122,7 @@ static bool are_in_step(const struct sim *sim, struct bytes stored)
     for (unsigned i = 0; i < sim->swarm.shape.nodes && same; i++) {
         const struct quorum *quorum = node_is_up(sim, i) ? node_quorum(sim->nodes[i].core) : NULL;
         uint16_t partition = (uint16_t)invariants_partition(sim, stored);
-        bool whole = quorum != NULL && quorum_sync_reason(quorum, partition) == SYNC_NONE;
+        bool whole = quorum != NULL && quorum_transfer_reason(quorum, partition) == TRANSFER_NONE;
         const struct dotset *clock = whole ? quorum_dotset(quorum, partition) : NULL;
         first = first == NULL ? clock : first;
         same = clock != NULL && dotset_equal(clock, first);

@@ -124,7 +124,7 @@ enum run run_client_flag(struct invocation *in)
 /* Write the advertised host:port of the session's listener to `out`, truncated to `size` bytes. */
 static void client_local(const struct session *session, char *out, size_t size)
 {
-    const struct view *view = clients_view(session->clients);
+    const struct cluster_view *view = clients_view(session->clients);
     const struct view_member *self = view->members_count > 0 ? view->members + view->self : NULL;
     bool cluster = session->listener_mode == LISTENER_CLUSTER;
     const char *host = self == NULL ? "" : cluster ? self->cluster_ip : self->client_host;

@@ -10,7 +10,7 @@
 #include <string.h>
 
 /* Return the last slot of the range that starts at `first` and is advertised at one node. */
-static unsigned range_end(const struct view *view, unsigned first)
+static unsigned range_end(const struct cluster_view *view, unsigned first)
 {
     uint32_t partitions_count = view->place->partitions_count;
     uint32_t partition = slot_partition((uint16_t)first, partitions_count) + 1U;
@@ -69,7 +69,7 @@ enum run run_cluster_connection_mode(struct invocation *in)
     return RUN_REPLIED;
 }
 
-static const char *self_id(const struct view *view)
+static const char *self_id(const struct cluster_view *view)
 {
     return view->members_count > 0 ? view->members[view->self].id
                                    : "0000000000000000000000000000000000000000";
@@ -93,7 +93,7 @@ enum run run_cluster_keyslot(struct invocation *in)
 
 enum run run_cluster_info(struct invocation *in)
 {
-    const struct view *view = clients_view(in->clients);
+    const struct cluster_view *view = clients_view(in->clients);
     unsigned size = format_live_count(view);
     struct buf text;
 
@@ -124,7 +124,7 @@ enum run run_cluster_info(struct invocation *in)
 
 enum run run_cluster_slots(struct invocation *in)
 {
-    const struct view *view = clients_view(in->clients);
+    const struct cluster_view *view = clients_view(in->clients);
     size_t count = 0;
 
     if (!invocation_require_cluster_mode(in) || slot_map_reply_if_down(&in->reply, view)) {
@@ -158,7 +158,8 @@ enum run run_cluster_slots(struct invocation *in)
 
 /* Append the first and last slot of each range advertised at `member`, unless `reply` is NULL.
  * Return the number of ranges. */
-static size_t reply_member_ranges(const struct view *view, unsigned member, struct reply *reply)
+static size_t reply_member_ranges(const struct cluster_view *view, unsigned member,
+                                  struct reply *reply)
 {
     size_t count = 0;
     unsigned slots = view->place == NULL ? 0 : SLOTS_COUNT;
@@ -179,7 +180,7 @@ static size_t reply_member_ranges(const struct view *view, unsigned member, stru
 
 enum run run_cluster_shards(struct invocation *in)
 {
-    const struct view *view = clients_view(in->clients);
+    const struct cluster_view *view = clients_view(in->clients);
     struct reply *reply = &in->reply;
 
     if (!invocation_require_cluster_mode(in) || slot_map_reply_if_down(&in->reply, view)) {
@@ -225,8 +226,8 @@ enum run run_cluster_shards(struct invocation *in)
 /* Append one line of CLUSTER NODES. The ping time is 0 unless a ping is outstanding.
  *
  *     <id> <ip>:<port>@<cport>[,<name>] <flags> - <ping> <pong> <epoch> <link> <slots...> */
-static void put_node(struct buf *text, const struct clients *clients, const struct view *view,
-                     unsigned index)
+static void put_node(struct buf *text, const struct clients *clients,
+                     const struct cluster_view *view, unsigned index)
 {
     const struct view_member *member = view->members + index;
     int64_t wall_ms = clients->now.wall_ms;
@@ -255,7 +256,7 @@ static void put_node(struct buf *text, const struct clients *clients, const stru
 
 enum run run_cluster_nodes(struct invocation *in)
 {
-    const struct view *view = clients_view(in->clients);
+    const struct cluster_view *view = clients_view(in->clients);
     struct buf text;
 
     if (!invocation_require_cluster_mode(in)) {
@@ -274,7 +275,7 @@ enum run run_cluster_nodes(struct invocation *in)
 
 /* ---- Subcommands for monitoring tools ---- */
 
-static bool is_member(const struct view *view, struct bytes id)
+static bool is_member(const struct cluster_view *view, struct bytes id)
 {
     for (unsigned i = 0; i < view->members_count; i++) {
         if (view->members[i].status != MEMBER_GONE &&
@@ -315,7 +316,7 @@ enum run run_cluster_replicas(struct invocation *in)
 
 enum run run_cluster_links(struct invocation *in)
 {
-    const struct view *view = clients_view(in->clients);
+    const struct cluster_view *view = clients_view(in->clients);
     struct reply *reply = &in->reply;
     size_t count = 0;
 

@@ -118,7 +118,7 @@ static void compute(struct invocation *in, struct pair out[COMPUTED_COUNT])
     bool cluster = in->session->listener_mode == LISTENER_CLUSTER;
     const char *listen = cluster ? options->cluster_listen : options->client_listen;
     const char *colon = strrchr(listen, ':');
-    const struct view *view = clients_view(in->clients);
+    const struct cluster_view *view = clients_view(in->clients);
     const char *host = view->members_count > 0 ? view->members[view->self].cluster_host : "";
     bool named = address_is_hostname(host);
     const struct pair computed[COMPUTED_COUNT] = {

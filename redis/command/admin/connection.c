@@ -205,7 +205,7 @@ enum run run_wait(struct invocation *in)
         !invocation_parse_timeout(in, in->argv[2], &timeout_ms)) {
         return RUN_REPLIED;
     }
-    const struct view *view = clients_view(in->clients);
+    const struct cluster_view *view = clients_view(in->clients);
     unsigned others = view->w > 0 ? view->w - 1 : 0;
     reply_integer(&in->reply,
                   in->session->last_write.exists ? in->session->last_write.other_replicas : others);
@@ -233,7 +233,7 @@ enum run run_waitaof(struct invocation *in)
     if (!invocation_parse_timeout(in, in->argv[3], &timeout_ms)) {
         return RUN_REPLIED;
     }
-    const struct view *view = clients_view(in->clients);
+    const struct cluster_view *view = clients_view(in->clients);
     const struct session *session = in->session;
     unsigned acked = session->last_write.exists ? session->last_write.other_replicas
                      : view->w > 0              ? view->w - 1

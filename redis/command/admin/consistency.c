@@ -6,7 +6,7 @@
 
 enum run run_rf_consistency_get(struct invocation *in)
 {
-    const struct view *view = clients_view(in->clients);
+    const struct cluster_view *view = clients_view(in->clients);
     struct consistency_options options;
 
     if (!consistency_resolve(in->session, &(struct consistency_request){0}, &options, &in->reply)) {

@@ -52,7 +52,7 @@ static bool change(struct invocation *in, struct change_request *request, unsign
         (void)invocation_syntax_error(in);
         return false;
     }
-    const struct view *view = clients_view(in->clients);
+    const struct cluster_view *view = clients_view(in->clients);
     if (!view->serving && (view->users != USERS_UNCONFIRMED || view->rebuilding)) {
         reply_error(&in->reply, "LOADING this node is not serving requests yet");
         return false;
@@ -87,7 +87,7 @@ static bool is_hex_of(const uint8_t *text, const uint8_t id[16])
 
 /* Return why a node may not join with its data directory, or NULL. `ids` is the cluster id and the
  * node id in that directory, in hexadecimal. */
-static const char *directory_problem(const struct view *view, struct bytes ids)
+static const char *directory_problem(const struct cluster_view *view, struct bytes ids)
 {
     const struct configuration *agreed = view->agreed;
 

@@ -8,7 +8,7 @@
 
 enum run run_rf_snapshot_members(struct invocation *in)
 {
-    const struct view *view = clients_view(in->clients);
+    const struct cluster_view *view = clients_view(in->clients);
     size_t start = in->reply.buf->size, count = 0;
 
     for (unsigned i = 0; i < view->members_count; i++) {

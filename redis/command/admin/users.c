@@ -211,7 +211,7 @@ static void on_committed(struct call *call, const void *answer)
 /* Return true if the change can start. Otherwise reply with an error. */
 static bool check_cluster(struct invocation *in)
 {
-    const struct view *view = clients_view(in->clients);
+    const struct cluster_view *view = clients_view(in->clients);
     unsigned members_count = 0, live_count = 0;
 
     if (!view->serving) {

@@ -7,7 +7,7 @@
  * The catalog (redis/acl/catalog.h) is a record of an internal database, as the libraries of
  * functions are, and a transaction on that record orders concurrent changes. Passwords are
  * hashed before the transaction starts. Authentication cannot wait for a
- * quorum, so each node also keeps a copy of the catalog (node/cluster/user_sync.h). Pure. */
+ * quorum, so each node also keeps a copy of the catalog (node/cluster/user_replication.h). Pure. */
 #pragma once
 
 #include "redis/session/env.h"

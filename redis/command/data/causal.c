@@ -202,7 +202,7 @@ static void reply_version(struct reply *reply, const struct version *version, in
     reply_if_approximate(reply, version);
 }
 
-static void reply_replica(struct reply *reply, const struct view *view,
+static void reply_replica(struct reply *reply, const struct cluster_view *view,
                           const struct replica_view *replica, int64_t wall_ms)
 {
     bool known = replica->member < view->members_count;
@@ -229,7 +229,7 @@ static void on_rf_explain(struct call *call, uint32_t part, const struct op_resu
 
     ASSERT(part == 0);
     if (outcome_check(&reply, result, false)) {
-        const struct view *view = clients_view(call->clients);
+        const struct cluster_view *view = clients_view(call->clients);
         reply_map(&reply, 8);
         reply_bulk_text(&reply, "slot");
         reply_integer(&reply, result->slot);
@@ -246,9 +246,9 @@ static void on_rf_explain(struct call *call, uint32_t part, const struct op_resu
         reply_bulk_text(&reply, "consistency");
         reply_bulk_text(&reply, call->consistency.one_round ? "quorum" : "linearizable");
         reply_bulk_text(&reply, "replicas");
-        reply_array(&reply, result->owners_count);
-        for (uint32_t i = 0; i < result->owners_count; i++) {
-            reply_replica(&reply, view, result->owners + i, call->clients->now.wall_ms);
+        reply_array(&reply, result->replicas_count);
+        for (uint32_t i = 0; i < result->replicas_count; i++) {
+            reply_replica(&reply, view, result->replicas + i, call->clients->now.wall_ms);
         }
     }
     call_finish(call);

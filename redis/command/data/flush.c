@@ -38,7 +38,7 @@ static void on_end_flush(struct call *call)
 
 enum run run_flush(struct invocation *in)
 {
-    const struct view *view = clients_view(in->clients);
+    const struct cluster_view *view = clients_view(in->clients);
     bool known = in->argc == 1 || bytes_match_option(in->argv[1], "ASYNC") ||
                  bytes_match_option(in->argv[1], "SYNC");
     uint8_t database = in->command->variant == 1 ? KEY_DATABASE_ALL : in->session->database;

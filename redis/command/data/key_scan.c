@@ -46,7 +46,7 @@ static bool covers_partition(const struct call *call, uint32_t partition)
 /* Set `position` and `end` to the next range to read. Return false if none is left. */
 static bool next_range(struct call *call, struct key_scan *scan)
 {
-    const struct view *view = clients_view(call->clients);
+    const struct cluster_view *view = clients_view(call->clients);
     bool whole = call->session->listener_mode == LISTENER_STANDALONE;
 
     if (scan->position >= scan->limit || (!whole && view->place == NULL)) {

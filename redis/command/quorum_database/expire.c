@@ -10,10 +10,10 @@ enum run run_expire(struct invocation *in)
     struct op op = operation_for_request(in, OP_EXPIRE);
     const struct data_call data = invocation_as_data_call(in);
 
-    if (!expire_parse(&data, in->clients->now.wall_ms, &op.touch, &op.expiry_ms)) {
+    if (!expire_parse(&data, in->clients->now.wall_ms, &op.ttl_flags, &op.expiry_ms)) {
         return RUN_REPLIED;
     }
-    op.touch |= op.expiry_ms <= in->clients->now.wall_ms ? TOUCH_ENDS : 0;
+    op.ttl_flags |= op.expiry_ms <= in->clients->now.wall_ms ? TTL_ENDS : 0;
     in->call->on_op = outcome_on_removed;
     operation_start(in->call, 0, &op);
     return RUN_STARTED;
@@ -23,7 +23,7 @@ enum run run_persist(struct invocation *in)
 {
     struct op op = operation_for_request(in, OP_EXPIRE);
 
-    op.touch = TOUCH_PERSIST;
+    op.ttl_flags = TTL_PERSIST;
     in->call->on_op = outcome_on_removed;
     operation_start(in->call, 0, &op);
     return RUN_STARTED;
@@ -66,9 +66,9 @@ enum run run_getex(struct invocation *in)
                      ? "ERR invalid expire time in 'getex' command"
                      : ERROR_NOT_INTEGER;
     }
-    op.touch = request.persist                                         ? TOUCH_PERSIST
-               : request.unit != EXPIRY_NONE && op.expiry_ms <= now_ms ? TOUCH_ENDS
-                                                                       : 0;
+    op.ttl_flags = request.persist                                         ? TTL_PERSIST
+                   : request.unit != EXPIRY_NONE && op.expiry_ms <= now_ms ? TTL_ENDS
+                                                                           : 0;
     op.want_old = true;
     op.string_only = op.kind == OP_EXPIRE;
     in->call->on_op = on_getex;

@@ -72,27 +72,27 @@ static enum err age_clock(struct storage *storage, uint16_t partition, unsigned 
 {
     uint8_t name[3] = {'c'};
     struct bytes key = {name, sizeof(name)};
-    struct dotset clock;
+    struct dotset vector;
     struct buf value;
 
     be16_set(name + 1, partition);
     buf_init(&value, BYTES_MAX);
-    dotset_init(&clock);
+    dotset_init(&vector);
     enum err err = storage_get(storage, STORAGE_META, key, STORAGE_TIER_ALL, &value);
     if (err == OK) {
         struct reader in = reader_of(buf_bytes(&value));
-        err = dotset_decode(&clock, &in, INTERVALS_MAX);
+        err = dotset_decode(&vector, &in, INTERVALS_MAX);
     }
     for (uint64_t i = 0; i < actors; i++) {
         uint64_t drawn = (i + 1) * 0x9e3779b97f4a7c15U >> 32; /* Generation 0. */
-        (void)dotset_add_interval(&clock, (struct dotset_interval){(GONE_FIRST + i) << 44 | drawn,
-                                                                   1, 1 + drawn % 100000});
+        (void)dotset_add_interval(&vector, (struct dotset_interval){(GONE_FIRST + i) << 44 | drawn,
+                                                                    1, 1 + drawn % 100000});
     }
     buf_clear(&value);
-    dotset_encode(&clock, &value);
+    dotset_encode(&vector, &value);
     storage_put(storage, STORAGE_META, key, buf_bytes(&value));
     buf_release(&value);
-    dotset_release(&clock);
+    dotset_release(&vector);
     return err == ERR_NOT_FOUND ? OK : err;
 }
 

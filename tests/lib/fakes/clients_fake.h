@@ -60,7 +60,7 @@ struct fake {
     struct clients *clients;
     struct options options;
     struct budget budget;
-    struct view view;
+    struct cluster_view view;
     struct view_member members[FAKE_MEMBERS];
     struct place place;
     struct configuration agreed;
@@ -486,7 +486,7 @@ static inline void fake_io_unsubscribe(void *context, struct bytes key)
 
 static const struct event_log FAKE_EVENTS;
 
-static inline const struct view *fake_io_view(void *context)
+static inline const struct cluster_view *fake_io_view(void *context)
 {
     return &((struct fake *)context)->view;
 }
@@ -668,11 +668,12 @@ static inline void fake_members(struct fake *fake)
         fake->agreed.members[i].status = MEMBER_ACTIVE;
     }
     for (uint32_t p = 0; p < 64; p++) {
-        struct configured_set *owners = &fake->agreed.partitions[p].new;
-        owners->count = 3;
-        memcpy(owners->members, place_replicas(&fake->place, p), 3 * sizeof(owners->members[0]));
+        struct configured_set *replicas = &fake->agreed.partitions[p].new;
+        replicas->count = 3;
+        memcpy(replicas->members, place_replicas(&fake->place, p),
+               3 * sizeof(replicas->members[0]));
     }
-    fake->view = (struct view){
+    fake->view = (struct cluster_view){
         .agreed = &fake->agreed,
         .members = fake->members,
         .members_count = FAKE_MEMBERS,

@@ -105,26 +105,26 @@ static inline struct version *some_versions(struct maker *maker, uint32_t count,
         }
         if (versions[i].flags & VERSION_TTL_UPDATE) {
             versions[i].origin = some_dot(maker);
-            versions[i].touches = prng_next(&maker->prng) | 1;
+            versions[i].revision = prng_next(&maker->prng) | 1;
         }
     }
     return versions;
 }
 
-static inline struct dotset some_clock(struct maker *maker)
+static inline struct dotset some_vector(struct maker *maker)
 {
-    struct dotset clock, copy;
+    struct dotset vector, copy;
 
-    dotset_init(&clock);
+    dotset_init(&vector);
     for (uint32_t i = some(maker) * 5; i > 0; i--) {
         uint64_t first = 1 + prng_below(&maker->prng, 100);
-        dotset_add_interval(&clock, (struct dotset_interval){1 + some(maker), first,
-                                                             first + prng_below(&maker->prng, 9)});
+        dotset_add_interval(&vector, (struct dotset_interval){1 + some(maker), first,
+                                                              first + prng_below(&maker->prng, 9)});
     }
-    copy = clock;
+    copy = vector;
     copy.intervals =
-        arena_copy(maker->arena, clock.intervals, clock.count * sizeof(clock.intervals[0]));
-    dotset_release(&clock);
+        arena_copy(maker->arena, vector.intervals, vector.count * sizeof(vector.intervals[0]));
+    dotset_release(&vector);
     return copy;
 }
 
@@ -169,7 +169,7 @@ static inline void fill_value(struct maker *maker, const struct schema_field *fi
     } else if (field->kind == SCHEMA_STRUCT) {
         fill_struct(maker, field->schema(), item);
     } else {
-        *(struct dotset *)item = some_clock(maker); /* The only custom type. */
+        *(struct dotset *)item = some_vector(maker); /* The only custom type. */
     }
 }
 
@@ -222,7 +222,7 @@ static inline struct message some_message(struct maker *maker, enum message_type
     message.partition = (uint16_t)number(maker);
     message.request = number(maker);
     message.epoch = number(maker);
-    message.question = (uint16_t)prng_below(&maker->prng, 65536);
+    message.read_number = (uint16_t)prng_below(&maker->prng, 65536);
     message.hlc = number(maker);
     if (row->has_key) {
         message.key = some_key(maker);

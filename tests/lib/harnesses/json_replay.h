@@ -15,7 +15,7 @@
 
 /* The state that survives a crash. */
 struct durable {
-    struct dotset clock;
+    struct dotset vector;
     struct dotlog log;
     struct bytes records[KEYS];
 };
@@ -92,7 +92,7 @@ static inline void replica_init(struct replica *replica)
     *replica = (struct replica){.used = true};
     vnode_init(&replica->partition);
     segments_init(&replica->segments);
-    dotset_init(&replica->durable.clock);
+    dotset_init(&replica->durable.vector);
     dotlog_init(&replica->durable.log);
 }
 
@@ -101,7 +101,7 @@ static inline void replica_release(struct replica *replica)
     if (replica->used) {
         vnode_release(&replica->partition);
         segments_release(&replica->segments);
-        dotset_release(&replica->durable.clock);
+        dotset_release(&replica->durable.vector);
         dotlog_release(&replica->durable.log);
         for (unsigned i = 0; i < NODES; i++) {
             dotset_release(&replica->reported[i]);
@@ -114,7 +114,7 @@ static inline void replica_sync(struct replica *replica)
 {
     struct durable *durable = &replica->durable;
 
-    dotset_copy(&durable->clock, &replica->partition.clock);
+    dotset_copy(&durable->vector, &replica->partition.vector);
     memcpy(durable->records, replica->records, sizeof(durable->records));
     buf_clear(&durable->log.entries);
     buf_put_bytes(&durable->log.entries, buf_bytes(&replica->partition.log.entries));
@@ -129,7 +129,7 @@ static inline void replica_crash(struct replay *replay, struct replica *replica)
     segments_release(&replica->segments);
     vnode_init(&replica->partition);
     segments_init(&replica->segments);
-    dotset_copy(&replica->partition.clock, &replica->durable.clock);
+    dotset_copy(&replica->partition.vector, &replica->durable.vector);
     memcpy(replica->records, replica->durable.records, sizeof(replica->records));
     for (size_t at = 0; dotlog_next(&replica->durable.log, &at, &entry);) {
         log_dot(replay, replica, entry.dot, entry.key);
@@ -148,7 +148,7 @@ static inline void follow_expiry(struct replay *replay, const struct replica *re
         for (uint32_t j = 0; j < object->versions_count; j++) {
             struct version *held = &object->versions[j];
             if (dot_equal(held->dot, versions[i].dot) && held->kind != versions[i].kind &&
-                !dotset_has(&replica->partition.clock, held->dot)) {
+                !dotset_has(&replica->partition.vector, held->dot)) {
                 *held = versions[i];
             }
         }
@@ -168,7 +168,7 @@ static inline void apply(struct replay *replay, struct replica *replica, const j
 
     version_set_origin(&version, json_object_get(line, "origin"));
     if (version.payload_absent &&
-        !object_fill_payload(&object, &replica->partition.clock, &version)) {
+        !object_fill_payload(&object, &replica->partition.vector, &version)) {
         return;
     }
     follow_expiry(replay, replica, &object, &version, 1);
@@ -237,7 +237,7 @@ static inline void act_repair(struct replay *replay, struct replica *replica, co
     follow_expiry(replay, replica, &object, versions, count);
     (void)vnode_repair(&replica->partition, &object, versions, count, obsolete.dots, obsolete.count,
                        &replay->arena);
-    object_prune_residual(&object, &replica->partition.clock);
+    object_prune_residual(&object, &replica->partition.vector);
     save(replay, replica, key, &object);
 }
 
@@ -264,7 +264,7 @@ static inline void act_join(struct replay *replay, struct replica *replica, cons
     bool listed[KEYS] = {false};
     struct dotset theirs;
 
-    clock_of(member(answer, "clock"), &theirs);
+    vector_of(member(answer, "clock"), &theirs);
     for (size_t i = 0; i < json_array_size(keys); i++) {
         const json_t *item = json_array_get(keys, i);
         unsigned key = key_of(json_array_get(item, 0));
@@ -280,10 +280,10 @@ static inline void act_join(struct replay *replay, struct replica *replica, cons
     for (size_t i = 0; i < json_array_size(log); i++) {
         const json_t *item = json_array_get(log, i);
         struct dot dot = dot_of(json_array_get(item, 0));
-        (void)dotset_add(&replica->partition.clock, dot);
+        (void)dotset_add(&replica->partition.vector, dot);
         log_dot(replay, replica, dot, key_name(key_of(json_array_get(item, 1))));
     }
-    vnode_join_clock(&replica->partition, &theirs);
+    vnode_join_vector(&replica->partition, &theirs);
     dotset_release(&theirs);
 }
 
@@ -331,7 +331,7 @@ static inline void act_seen(struct replica *replica, const json_t *line)
     unsigned of = node_of(member(line, "of"));
 
     dotset_release(&replica->reported[of]);
-    clock_of(member(line, "told"), &replica->reported[of]);
+    vector_of(member(line, "told"), &replica->reported[of]);
     replica->reported_valid[of] = true;
 }
 

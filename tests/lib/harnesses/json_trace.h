@@ -71,11 +71,11 @@ static inline void dots_of(const json_t *list, struct dots *out)
     }
 }
 
-static inline void clock_of(const json_t *list, struct dotset *clock)
+static inline void vector_of(const json_t *list, struct dotset *vector)
 {
-    dotset_init(clock);
+    dotset_init(vector);
     for (size_t i = 0; i < json_array_size(list); i++) {
-        (void)dotset_add(clock, dot_of(json_array_get(list, i)));
+        (void)dotset_add(vector, dot_of(json_array_get(list, i)));
     }
 }
 
@@ -100,14 +100,14 @@ static inline struct version version_of(struct dot dot, const json_t *value, con
     return version;
 }
 
-/* Apply the origin [dot, touches] of a TTL update, if present. The value "&" stands for the
+/* Apply the origin [dot, revision] of a TTL update, if present. The value "&" stands for the
  * origin's value. */
 static inline void version_set_origin(struct version *version, const json_t *origin)
 {
     if (json_is_array(origin)) {
         version->flags |= VERSION_TTL_UPDATE;
         version->origin = dot_of(json_array_get(origin, 0));
-        version->touches = (uint64_t)json_integer_value(json_array_get(origin, 1));
+        version->revision = (uint64_t)json_integer_value(json_array_get(origin, 1));
     }
     if (bytes_equal(version->payload, bytes_of("&"))) {
         version->payload = (struct bytes){NULL, 0};

@@ -89,10 +89,10 @@ static void format_versions(struct world *world, struct buf *out, const struct v
     }
 }
 
-void format_clock(struct world *world, struct buf *out, const struct dotset *clock)
+void format_vector(struct world *world, struct buf *out, const struct dotset *vector)
 {
-    for (uint32_t i = 0; i < clock->count; i++) {
-        const struct dotset_interval *interval = &clock->intervals[i];
+    for (uint32_t i = 0; i < vector->count; i++) {
+        const struct dotset_interval *interval = &vector->intervals[i];
         if (interval->actor == 0) {
             buf_printf(out, " all before generation %llu", (unsigned long long)interval->last);
             continue;
@@ -103,7 +103,7 @@ void format_clock(struct world *world, struct buf *out, const struct dotset *clo
             buf_printf(out, "-%llu", (unsigned long long)interval->last);
         }
     }
-    if (clock->count == 0) {
+    if (vector->count == 0) {
         buf_printf(out, " nothing");
     }
 }
@@ -221,7 +221,7 @@ static const char *format_refusal(enum refuse_reason reason)
         return "my disk is nearly full";
     case REFUSE_BUSY:
         return "I am busy";
-    case REFUSE_SYNCING:
+    case REFUSE_CATCHING_UP:
         return "I count in no quorum yet";
     case REFUSE_VALUE:
         return "I do not have its value";
@@ -265,9 +265,9 @@ static void format_scan(struct world *world, struct buf *out, const struct messa
                    message->partition);
         return;
     case MESSAGE_SCRUB_RESPONSE:
-        buf_printf(out, message->scrub_response.reason != 0     ? "not now"
-                        : message->scrub_response.clock != NULL ? "yes, no other replica does"
-                                                                : "hashes of my contents");
+        buf_printf(out, message->scrub_response.reason != 0      ? "not now"
+                        : message->scrub_response.vector != NULL ? "yes, no other replica does"
+                                                                 : "hashes of my contents");
         return;
     default:
         MAYBE(world != NULL);
@@ -321,7 +321,7 @@ static void format_transfer(struct world *world, struct buf *out, const struct m
         }
     } else if (message->chunk.digests != NULL) {
         buf_printf(out, "digests, as of");
-        format_clock(world, out, &message->chunk.clock->clock);
+        format_vector(world, out, &message->chunk.vector->vector);
     } else {
         uint32_t omitted = 0;
         for (uint32_t i = 0; i < message->chunk.keys_count; i++) {
@@ -334,7 +334,7 @@ static void format_transfer(struct world *world, struct buf *out, const struct m
             buf_printf(out, " (%u values omitted)", omitted);
         }
         buf_printf(out, "%s, as of", message->chunk.complete ? ", the last" : "");
-        format_clock(world, out, &message->chunk.clock->clock);
+        format_vector(world, out, &message->chunk.vector->vector);
     }
 }
 
@@ -441,13 +441,13 @@ static void format_message(struct world *world, struct buf *out, const struct me
         return;
     case MESSAGE_REPORT:
         buf_printf(out, "durable here:");
-        for (uint32_t i = 0; i < message->report.clocks_count; i++) {
-            format_clock(world, out, &message->report.clocks[i].clock);
+        for (uint32_t i = 0; i < message->report.vectors_count; i++) {
+            format_vector(world, out, &message->report.vectors[i].vector);
         }
         return;
     case MESSAGE_PULL:
         buf_printf(out, "what do I lack? I have");
-        format_clock(world, out, &message->pull.clock->clock);
+        format_vector(world, out, &message->pull.vector->vector);
         return;
     case MESSAGE_PULL_RESPONSE:
         format_state(world, out, message);
@@ -530,7 +530,7 @@ void print_frames(struct world *world, unsigned from, unsigned to, struct bytes 
         } else if (wire_get_message(&frame, &world->step, &message) == OK &&
                    (!world->hide_replication || message.type >= MESSAGE_TXN_FORWARD) &&
                    (message.type != MESSAGE_REPORT ||
-                    (world->show_clocks && message.report.clocks_count > 0))) {
+                    (world->show_clocks && message.report.vectors_count > 0))) {
             format_message(world, &text, &message);
         }
         if (text.size > 0) {

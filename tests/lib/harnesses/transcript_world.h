@@ -102,7 +102,7 @@ void format_dots(struct world *world, struct buf *out, const struct dot *dots, u
 void format_version(struct world *world, struct buf *out, const struct version *version);
 
 /* Append a version vector, as in " n1:1-3 n2:1". */
-void format_clock(struct world *world, struct buf *out, const struct dotset *clock);
+void format_vector(struct world *world, struct buf *out, const struct dotset *clock);
 
 /* -- transcript_print.c */
 /* Print one timestamped line unless world->quiet is set. Printing resets world->step. */

@@ -28,7 +28,7 @@ static bool is_syncing(const struct sim *sim, unsigned node, uint16_t partition)
 {
     const struct quorum *quorum = quorum_at(sim, node);
     return quorum != NULL && partition < sim->swarm.partitions &&
-           sync_excludes_from_quorum(quorum_sync_reason(quorum, partition));
+           transfer_excludes_from_quorum(quorum_transfer_reason(quorum, partition));
 }
 
 /* Return a counter that rises whenever a vnode of `node` begins or ends a catch-up. */

@@ -138,13 +138,13 @@ void hints_on_delete(struct sim *sim, unsigned node, const struct effect_disk_de
     const struct sim_node *target = &sim->nodes[hint->target];
     const struct quorum *quorum = target->core == NULL ? NULL : node_quorum(target->core);
     if (quorum == NULL || target->durable == 0 ||
-        quorum_sync_reason(quorum, (uint16_t)hint->partition) == SYNC_CORRUPT ||
-        quorum_sync_reason(quorum, (uint16_t)hint->partition) == SYNC_DATA_LOSS) {
+        quorum_transfer_reason(quorum, (uint16_t)hint->partition) == TRANSFER_CORRUPT ||
+        quorum_transfer_reason(quorum, (uint16_t)hint->partition) == TRANSFER_DATA_LOSS) {
         return; /* The target has exited or discarded its version vector since it acknowledged. */
     }
-    const struct dotset *clock = quorum_dotset(quorum, (uint16_t)hint->partition);
+    const struct dotset *vector = quorum_dotset(quorum, (uint16_t)hint->partition);
     for (uint32_t i = 0; i < hint->dots_count; i++) {
-        bool has = dotset_has(clock, hint->dots[i]) ||
+        bool has = dotset_has(vector, hint->dots[i]) ||
                    vnode_transfer_covers(&quorum->vnode.vnodes, (uint16_t)hint->partition,
                                          hint->key, hint->dots[i]);
         if (!has && !is_carried(sim, hint, hint->dots[i])) {

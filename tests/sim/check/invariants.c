@@ -128,10 +128,11 @@ static void note_issued(struct sim *sim, unsigned partition, struct dot dot)
     *last = MAX(*last, dot.counter);
 }
 
-bool invariants_clock_is_true(const struct sim *sim, unsigned partition, const struct dotset *clock)
+bool invariants_vector_is_true(const struct sim *sim, unsigned partition,
+                               const struct dotset *vector)
 {
-    for (uint32_t i = 0; i < clock->count; i++) {
-        const struct dotset_interval *interval = &clock->intervals[i];
+    for (uint32_t i = 0; i < vector->count; i++) {
+        const struct dotset_interval *interval = &vector->intervals[i];
         if (interval->actor == 0) {
             continue; /* This interval stands for all collected actors. */
         }
@@ -232,7 +233,7 @@ static void trace_record(struct sim *sim, unsigned node, struct bytes key,
                    "n%u record %.*s/%04x:   dot %" PRIx64 ".%" PRIu64 " rank %" PRIx64 "+%" PRIu64
                    " kind %u flags %x value %" PRIu64 " size %zu",
                    node + 1, (int)name.size, (const char *)name.data, hash, version->dot.actor,
-                   version->dot.counter, version->timestamp, version->touches, version->kind,
+                   version->dot.counter, version->timestamp, version->revision, version->kind,
                    version->flags, workload_value_id(sim, version->payload), version->payload.size);
     }
 }
@@ -408,30 +409,30 @@ static bool clocks_agree(struct sim *sim, unsigned partition, unsigned *replicas
             (void)snprintf(detail, size, "n%u is not serving", i + 1);
             return false;
         }
-        if (quorum_sync_reason(quorum, (uint16_t)partition) != SYNC_NONE) {
+        if (quorum_transfer_reason(quorum, (uint16_t)partition) != TRANSFER_NONE) {
             (void)snprintf(detail, size, "partition %u is still catching up on n%u", partition,
                            i + 1);
             return false;
         }
-        const struct dotset *clock = quorum_dotset(quorum, (uint16_t)partition);
+        const struct dotset *vector = quorum_dotset(quorum, (uint16_t)partition);
         const struct replica_sets *now = quorum_replica_sets(quorum, (uint16_t)partition);
-        if (clock == NULL || clock->count == 0 || replica_set_index(&now->new, (uint16_t)i) < 0) {
+        if (vector == NULL || vector->count == 0 || replica_set_index(&now->new, (uint16_t)i) < 0) {
             continue; /* A former replica may keep its version vector. */
         }
         *replicas |= 1U << i;
         /* The checker learns of some dots only from the log segment, at the end of the batch. */
         bool has_open_batch = sim->nodes[i].turn_open && sim->nodes[i].turn_writes;
-        if (!has_open_batch && !invariants_clock_is_true(sim, partition, clock)) {
+        if (!has_open_batch && !invariants_vector_is_true(sim, partition, vector)) {
             sim_fail(sim, CHECK_UNISSUED_DOT,
                      "the version vector of partition %u on n%u has unissued dots", partition,
                      i + 1);
         }
-        if (first != NULL && !dotset_equal(first, clock)) {
+        if (first != NULL && !dotset_equal(first, vector)) {
             (void)snprintf(detail, size, "version vectors of partition %u differ on n%u and n%u",
                            partition, first_node + 1, i + 1);
             return false;
         }
-        first = clock;
+        first = vector;
         first_node = i;
     }
     unsigned wanted = MIN(sim->swarm.shape.n, sim->swarm.shape.nodes - sim->swarm.leavers +
@@ -494,10 +495,10 @@ static bool contents_of(struct sim *sim, unsigned node, struct contents *out, ch
             (void)snprintf(detail, size, "n%u holds a corrupt record", node + 1);
             return false;
         }
-        const struct dotset *clock =
+        const struct dotset *vector =
             quorum_dotset(node_quorum(sim->nodes[node].core), (uint16_t)partition);
         for (uint32_t j = 0; j < object.residual_count; j++) {
-            if (!dotset_has(clock, object.residual[j])) {
+            if (!dotset_has(vector, object.residual[j])) {
                 (void)snprintf(detail, size, "n%u has a residual dot of %.*s that never arrived",
                                node + 1, (int)MIN(key.size, (size_t)40),
                                (const char *)key.data + 8);
@@ -506,9 +507,9 @@ static bool contents_of(struct sim *sim, unsigned node, struct contents *out, ch
         }
         for (uint32_t j = 0; j < object.versions_count; j++) {
             uint8_t kind = object.versions[j].kind;
-            if (!dotset_has(clock, object.versions[j].dot)) {
+            if (!dotset_has(vector, object.versions[j].dot)) {
                 (void)snprintf(detail, size, "n%u has an orphaned write of %.*s", node + 1,
-                               (int)MIN(key.size, (size_t)40), (const char *)key.data + 8);
+                               (int)MIN(key.size - 8, (size_t)40), (const char *)key.data + 8);
                 return false;
             }
             if (kind == VERSION_INTENT || key_is_decision(key)) {
@@ -518,7 +519,7 @@ static bool contents_of(struct sim *sim, unsigned node, struct contents *out, ch
             }
             if (kind == VERSION_TOMBSTONE || kind == VERSION_RANGE_TOMBSTONE) {
                 (void)snprintf(detail, size, "n%u still holds a tombstone of %.*s", node + 1,
-                               (int)MIN(key.size, (size_t)40), (const char *)key.data + 8);
+                               (int)MIN(key.size - 8, (size_t)40), (const char *)key.data + 8);
                 return false;
             }
             if (object.versions[j].expiry_ms == 0 || clocks_are_close(sim)) {

@@ -58,9 +58,9 @@ void invariants_on_delete(struct sim *sim, unsigned node, const struct effect_di
 /* Return the first stored form of `dot`, or NULL if it was never stored. The checker owns the
  * result. */
 const struct sim_dot *invariants_dot(const struct sim *sim, unsigned partition, struct dot dot);
-/* Return whether every dot in `clock` has been issued. */
-bool invariants_clock_is_true(const struct sim *sim, unsigned partition,
-                              const struct dotset *clock);
+/* Return whether every dot in `vector` has been issued. */
+bool invariants_vector_is_true(const struct sim *sim, unsigned partition,
+                               const struct dotset *vector);
 
 /* Return the partition of a storage key. */
 unsigned invariants_partition(const struct sim *sim, struct bytes key);

@@ -56,13 +56,13 @@ static bool is_below(struct rank rank, struct rank than)
 }
 
 /* Return the version vector of a running, recovered node, or NULL. */
-static const struct dotset *clock_of(const struct sim *sim, unsigned node, unsigned partition)
+static const struct dotset *vector_of(const struct sim *sim, unsigned node, unsigned partition)
 {
     const struct sim_node *at = &sim->nodes[node];
     const struct quorum *quorum = at->core == NULL ? NULL : node_quorum(at->core);
     /* A node that lost data or is being rebuilt answers no request until it has caught up. */
     bool counts = quorum != NULL && at->durable > 0 && !at->damaged &&
-                  quorum_sync_reason(quorum, (uint16_t)partition) != SYNC_CORRUPT;
+                  quorum_transfer_reason(quorum, (uint16_t)partition) != TRANSFER_CORRUPT;
     return counts ? quorum_dotset(quorum, (uint16_t)partition) : NULL;
 }
 
@@ -76,9 +76,9 @@ static bool is_held_by_one_clone(const struct sim *sim, unsigned partition,
         return false;
     }
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
-        const struct dotset *clock =
-            clone_is_duplicated(sim, i) ? NULL : clock_of(sim, i, partition);
-        if (clock != NULL && (dot->known >> i & 1) != 0 && dotset_has(clock, dot->dot)) {
+        const struct dotset *vector =
+            clone_is_duplicated(sim, i) ? NULL : vector_of(sim, i, partition);
+        if (vector != NULL && (dot->known >> i & 1) != 0 && dotset_has(vector, dot->dot)) {
             return false;
         }
     }
@@ -91,7 +91,7 @@ static bool is_held_by_one_clone(const struct sim *sim, unsigned partition,
 static void note_known(struct sim *sim, unsigned node, unsigned partition, uint64_t key_hash,
                        const struct key_state *before, const struct version *tombstone)
 {
-    const struct dotset *own = clock_of(sim, node, partition);
+    const struct dotset *own = vector_of(sim, node, partition);
     for (struct sim_dot *dot = map_get(&sim->invariants.keys, key_hash);
          dot != NULL && sim->swarm.faults[FAULT_CLONE]; dot = dot->next_of_key) {
         if (is_below(dot->rank, rank_of(tombstone)) && !is_below(dot->rank, before->rank)) {
@@ -111,19 +111,19 @@ static void check_collection(struct sim *sim, unsigned node, unsigned partition,
             replica_set_index(&replicas->old, i) >= 0 || replica_set_index(&replicas->new, i) >= 0;
         /* The report may have come from the other process. */
         is_replica = is_replica && !clone_is_duplicated(sim, i);
-        const struct dotset *clock = is_replica ? clock_of(sim, i, partition) : NULL;
-        if (clock != NULL && !dotset_has(clock, state->dot) &&
+        const struct dotset *vector = is_replica ? vector_of(sim, i, partition) : NULL;
+        if (vector != NULL && !dotset_has(vector, state->dot) &&
             quorum_replica_sets(node_quorum(sim->nodes[i].core), (uint16_t)partition)->epoch ==
                 replicas->epoch) {
             sim_fail(sim, CHECK_TOMBSTONE, "n%u collects a tombstone that n%u does not cover",
                      node + 1, i + 1U);
         }
     }
-    const struct dotset *own = clock_of(sim, node, partition);
+    const struct dotset *own = vector_of(sim, node, partition);
     for (const struct sim_dot *dot = map_get(&sim->invariants.keys, key_hash);
          own != NULL && dot != NULL; dot = dot->next_of_key) {
         bool same_boot = sim->nodes[dot->node].boots == dot->boots;
-        const struct dotset *issuer = clock_of(sim, dot->node, partition);
+        const struct dotset *issuer = vector_of(sim, dot->node, partition);
         if ((dot->flags & VERSION_CAUSAL) == 0 && !dot->may_be_late && same_boot &&
             issuer != NULL && !is_held_by_one_clone(sim, partition, dot) &&
             is_below(dot->rank, state->rank) && dotset_has(issuer, dot->dot) &&
@@ -167,10 +167,10 @@ static void check_kept(struct sim *sim, unsigned node, uint64_t key_hash, struct
     }
 }
 
-/* Return a delete of the key `deleted` that `clock` covers and that ranks above `floor`, or NULL.
+/* Return a delete of the key `deleted` that `vector` covers and that ranks above `floor`, or NULL.
  */
 static const struct sim_dot *delete_above(const struct sim *sim, struct bytes deleted,
-                                          const struct dotset *clock, struct rank floor)
+                                          const struct dotset *vector, struct rank floor)
 {
     const struct sim_dot *dot = map_get(&sim->invariants.keys, hash_xxh3(deleted));
 
@@ -178,8 +178,8 @@ static const struct sim_dot *delete_above(const struct sim *sim, struct bytes de
         bool deletes = key_is_range_tombstone(deleted) ||
                        (dot->is_tombstone && (dot->flags & VERSION_CAUSAL) == 0);
         /* The dots of a retired actor are all covered, also those that a crash has lost. */
-        bool applied =
-            actor_generation(dot->dot.actor) >= dotset_closed(clock) && dotset_has(clock, dot->dot);
+        bool applied = actor_generation(dot->dot.actor) >= dotset_closed(vector) &&
+                       dotset_has(vector, dot->dot);
         if (deletes && applied && is_below(floor, dot->rank)) {
             break;
         }
@@ -192,7 +192,7 @@ static const struct sim_dot *delete_above(const struct sim *sim, struct bytes de
 static void check_watermark(struct sim *sim, unsigned node, uint16_t partition, struct bytes key)
 {
     const bool *faults = sim->swarm.faults;
-    const struct dotset *own = clock_of(sim, node, partition);
+    const struct dotset *own = vector_of(sim, node, partition);
     struct rank floor;
     struct arena arena;
 
@@ -262,16 +262,16 @@ void tombstones_on_change(struct sim *sim, unsigned node, struct bytes key,
     uint16_t partition = (uint16_t)invariants_partition(sim, key);
     uint64_t epoch = quorum_replica_sets(quorum, partition)->epoch;
     state->committed = sim->nodes[node].committed;
-    if (quorum_sync_reason(quorum, partition) == SYNC_DROPPING ||
+    if (quorum_transfer_reason(quorum, partition) == TRANSFER_DROPPING ||
         workload_is_silently_lost(sim, key)) {
         state->held = state->collected = state->shows =
             false; /* The node dropped or lost the key. */
         return;
     }
     /* A rebuild discards the version vector, so late writes are stored until the rebuild ends. */
-    enum sync_reason reason = quorum_sync_reason(quorum, partition);
+    enum transfer_reason reason = quorum_transfer_reason(quorum, partition);
     bool keeps_store = sim->swarm.faults[FAULT_CORRUPTION] || clone_is_duplicated(sim, node);
-    bool rebuilds = reason == SYNC_CORRUPT || (reason == SYNC_DATA_LOSS && keeps_store);
+    bool rebuilds = reason == TRANSFER_CORRUPT || (reason == TRANSFER_DATA_LOSS && keeps_store);
     if (rebuilds || sim->swarm.flush_percent + sim->collections.flushes_count >
                         0) { /* FLUSHDB deletes keys without a dot per key. */
         state->shows = false;

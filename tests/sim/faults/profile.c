@@ -72,7 +72,7 @@ static void profile_resend(struct swarm *swarm, struct prng *prng, bool any_shap
     swarm->outage_ns = 100 * MS;
     swarm->net = (struct delay){50 * US, 500 * US, 1, 0};
     swarm->disk_sync = (struct delay){20 * MS, 150 * MS, 1, 0};
-    swarm->clock_exchange_ms = 1000;
+    swarm->anti_entropy_interval_ms = 1000;
 }
 
 /* With R = 3 and broken links, one replica has a write, another has the version that it replaced,
@@ -145,7 +145,7 @@ static void profile_logs(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->cache_bytes = 0;
     swarm->disk_miss_percent = 100;
     swarm->slow_reads = true;
-    swarm->clock_exchange_ms = 50;
+    swarm->anti_entropy_interval_ms = 50;
 }
 
 /* Connections break constantly while the version vectors of many partitions are in flight. */
@@ -164,7 +164,7 @@ static void profile_version_vectors(struct swarm *swarm, struct prng *prng, bool
     swarm->faults_gap_ns = (5 + prng_below(prng, 30)) * MS;
     swarm->outage_ns = 50 * MS;
     swarm->net = (struct delay){MS, 40 * MS, 1, 0};
-    swarm->clock_exchange_ms = 50;
+    swarm->anti_entropy_interval_ms = 50;
 }
 
 static void profile_crash(struct swarm *swarm, struct prng *prng, bool any_shape)
@@ -178,7 +178,7 @@ static void profile_crash(struct swarm *swarm, struct prng *prng, bool any_shape
     swarm->faults_gap_ns = (50 + prng_below(prng, 200)) * MS;
     swarm->outage_ns = 50 * MS;
     swarm->disk_sync = (struct delay){MS, 30 * MS, 1, 0};
-    swarm->clock_exchange_ms = 50;
+    swarm->anti_entropy_interval_ms = 50;
 }
 
 /* All nodes repeatedly lose power at once, while syncs are slow and most commands are reads. */
@@ -198,7 +198,7 @@ static void profile_blackout(struct swarm *swarm, struct prng *prng, bool any_sh
     swarm->outage_ns = 5 * MS;
     swarm->net = (struct delay){50 * US, 500 * US, 1, 0};
     swarm->disk_sync = (struct delay){2 * MS, 40 * MS, 1, 0};
-    swarm->clock_exchange_ms = 50;
+    swarm->anti_entropy_interval_ms = 50;
 }
 
 /* Processes die and restart before the replicas have synced their earlier requests. */
@@ -294,7 +294,7 @@ static void profile_sloppy(struct swarm *swarm, struct prng *prng, bool any_shap
     swarm->outage_ns = 500 * MS;
     swarm->wall_spread_ms = 5;
     swarm->disk_sync = (struct delay){MS, 30 * MS, 1, 0};
-    swarm->clock_exchange_ms = 50;
+    swarm->anti_entropy_interval_ms = 50;
 }
 
 /* Replica sets change faster than the nodes learn of the changes. */
@@ -318,7 +318,7 @@ static void profile_handoff(struct swarm *swarm, struct prng *prng, bool any_sha
     swarm->outage_ns = 100 * MS;
     swarm->net = (struct delay){200 * US, 5 * MS, 10, 20};
     swarm->disk_sync = (struct delay){50 * US, MS, 1, 0};
-    swarm->clock_exchange_ms = 50;
+    swarm->anti_entropy_interval_ms = 50;
     swarm->moves_gap_ns = (5 + prng_below(prng, 20)) * MS;
 }
 
@@ -371,7 +371,7 @@ static void profile_stale_disk(struct swarm *swarm, struct prng *prng, bool any_
     swarm->down_max = 1;
     swarm->faults_gap_ns = (300 + prng_below(prng, 400)) * MS;
     swarm->outage_ns = 20 * MS;
-    swarm->clock_exchange_ms = 20;
+    swarm->anti_entropy_interval_ms = 20;
 }
 
 /* Disks lose synced data, one at a time, during a write-heavy workload. */
@@ -391,7 +391,7 @@ static void profile_data_loss(struct swarm *swarm, struct prng *prng, bool any_s
     swarm->down_max = 1;
     swarm->faults_gap_ns = (100 + prng_below(prng, 400)) * MS;
     swarm->outage_ns = 50 * MS;
-    swarm->clock_exchange_ms = 50;
+    swarm->anti_entropy_interval_ms = 50;
 }
 
 /* Disk reads fail during partition transfers, and the cache is disabled. */
@@ -488,7 +488,7 @@ static void profile_corruption(struct swarm *swarm, struct prng *prng, bool any_
     swarm->outage_ns = (50 + prng_below(prng, 300)) * MS;
     swarm->net = (struct delay){200 * US, 5 * MS, 10, 20};
     swarm->cache_bytes = prng_chance(prng, 2) ? 0 : swarm->cache_bytes;
-    swarm->clock_exchange_ms = 50;
+    swarm->anti_entropy_interval_ms = 50;
     swarm->moves_gap_ns = prng_chance(prng, 2) ? (100 + prng_below(prng, 1000)) * MS : 0;
 }
 
@@ -506,7 +506,7 @@ static void profile_silent_loss(struct swarm *swarm, struct prng *prng, bool any
     swarm->down_max = 1;
     swarm->faults_gap_ns = (100 + prng_below(prng, 400)) * MS;
     swarm->outage_ns = 50 * MS;
-    swarm->clock_exchange_ms = 200;
+    swarm->anti_entropy_interval_ms = 200;
 }
 
 /* Restarts and partitions let the original and the clone reach different nodes. */
@@ -593,7 +593,7 @@ static void profile_actor_gc(struct swarm *swarm, struct prng *prng, bool any_sh
     swarm->down_max = 1;
     swarm->faults_gap_ns = (300 + prng_below(prng, 2000)) * MS;
     swarm->outage_ns = (20 + prng_below(prng, 200)) * MS;
-    swarm->clock_exchange_ms = 50;
+    swarm->anti_entropy_interval_ms = 50;
 }
 
 static void profile_msets(struct swarm *swarm, struct prng *prng, bool any_shape)
@@ -617,7 +617,7 @@ static void profile_msets(struct swarm *swarm, struct prng *prng, bool any_shape
     swarm->down_max = 1;
     swarm->faults_gap_ns = (20 + prng_below(prng, 200)) * MS;
     swarm->outage_ns = (50 + prng_below(prng, 1000)) * MS;
-    swarm->clock_exchange_ms = 50;
+    swarm->anti_entropy_interval_ms = 50;
     swarm->moves_gap_ns = prng_chance(prng, 3) ? (20 + prng_below(prng, 100)) * MS : 0;
 }
 
@@ -662,7 +662,7 @@ static void profile_recovery(struct swarm *swarm, struct prng *prng, bool any_sh
     swarm->faults_gap_ns = (30 + prng_below(prng, 200)) * MS;
     swarm->outage_ns = (100 + prng_below(prng, 500)) * MS;
     swarm->net = (struct delay){200 * US, 5 * MS, 20, 20};
-    swarm->clock_exchange_ms = 50;
+    swarm->anti_entropy_interval_ms = 50;
 }
 
 /* Run transactions on lists, or on keys that are often deleted, in `load_ms` with `faults`. */
@@ -683,7 +683,7 @@ static void busy_transactions(struct swarm *swarm, struct prng *prng, bool any_s
     swarm->cluster_mode_percent = swarm->raised_percent = 0;
     swarm->delete_percent = 50;
     swarm->down_max = 1;
-    swarm->clock_exchange_ms = 20;
+    swarm->anti_entropy_interval_ms = 20;
 }
 
 static void profile_isolation(struct swarm *swarm, struct prng *prng, bool any_shape)
@@ -714,7 +714,7 @@ static void profile_outages(struct swarm *swarm, struct prng *prng, bool any_sha
     swarm->outage_ns = 5000 * MS;
     swarm->net = (struct delay){MS, 10 * MS, 1, 0};
     swarm->disk_sync = (struct delay){5 * MS, 40 * MS, 1, 0};
-    swarm->clock_exchange_ms = 200;
+    swarm->anti_entropy_interval_ms = 200;
 }
 
 /* A node is cut off just as it stores a plain write, until the faults end. Few of the later writes
@@ -754,7 +754,7 @@ static void profile_overload(struct swarm *swarm, struct prng *prng, bool any_sh
     swarm->peer_alive_ms = 1000;
     swarm->net = (struct delay){100 * US, 5 * MS, 20, 50};
     swarm->disk_sync = (struct delay){5 * MS, 60 * MS, 15, 10};
-    swarm->clock_exchange_ms = 200;
+    swarm->anti_entropy_interval_ms = 200;
 }
 
 static const struct {

@@ -179,7 +179,8 @@ static bool still_drops(const struct sim *sim, unsigned partition, const struct 
         if (replica_sets_is_leaving(newest(sim, partition), set->members[i])) {
             return true; /* The cleanup may begin before the node learns of the new set. */
         }
-        if (quorum != NULL && quorum_sync_reason(quorum, (uint16_t)partition) == SYNC_DROPPING) {
+        if (quorum != NULL &&
+            quorum_transfer_reason(quorum, (uint16_t)partition) == TRANSFER_DROPPING) {
             return true;
         }
     }

@@ -137,7 +137,7 @@ static void draw_delays(struct swarm *swarm, struct prng *prng)
 static void draw_limits(struct swarm *swarm, struct prng *prng)
 {
     swarm->request_timeout_ms = (uint32_t)PICK(prng, 100, 500, 1000, 1000);
-    swarm->clock_exchange_ms = (uint32_t)PICK(prng, 50, 200, 1000);
+    swarm->anti_entropy_interval_ms = (uint32_t)PICK(prng, 50, 200, 1000);
     swarm->hedge_ms = (uint32_t)PICK(prng, 1, 20, 100);
     swarm->peer_alive_ms = (uint32_t)PICK(prng, 600, 1000, 1000);
     swarm->requests_max = (uint32_t)PICK(prng, 4, 1000, 1000, 1000);
@@ -365,7 +365,7 @@ static void draw_length(struct swarm *swarm)
     swarm->faults_gap_ns *= times;
     swarm->outage_ns *= PICK(&prng, 1, times / 4, times);
     swarm->moves_gap_ns = MIN(swarm->moves_gap_ns * times, 5 * SECOND);
-    swarm->clock_exchange_ms = 1000;
+    swarm->anti_entropy_interval_ms = 1000;
 }
 
 static struct shape draw_shape(struct prng *prng, uint64_t seed, enum profile profile)

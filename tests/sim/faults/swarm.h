@@ -119,7 +119,7 @@ struct swarm {
     bool slow_reads;
     uint64_t sync_delay_ns;
     /* Node options. */
-    uint32_t request_timeout_ms, clock_exchange_ms, hedge_ms, peer_alive_ms;
+    uint32_t request_timeout_ms, anti_entropy_interval_ms, hedge_ms, peer_alive_ms;
     uint32_t requests_max, siblings_max, client_pipeline_max;
     uint64_t peer_queue_max_bytes, log_partition_max_bytes, cache_bytes, hint_bytes_max;
     uint64_t large_value_bytes; /* Values of at least this size are stored in chunks. */

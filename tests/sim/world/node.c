@@ -97,7 +97,7 @@ static void options_of(const struct sim *sim, const struct sim_node *node, struc
     options->databases[swarm->quorum_database].consistency_set = true;
     options->databases[swarm->quorum_database].consistency = CONSISTENCY_QUORUM;
     options->request_timeout_ms = swarm->request_timeout_ms;
-    options->anti_entropy_interval_ms = swarm->clock_exchange_ms;
+    options->anti_entropy_interval_ms = swarm->anti_entropy_interval_ms;
     options->hedge_ms = swarm->hedge_ms;
     options->actor_gc_threshold = swarm->actor_gc_threshold;
     options->peer_alive_ms = swarm->peer_alive_ms;

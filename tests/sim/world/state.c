@@ -20,10 +20,11 @@ static void print_members(FILE *out, const char *word, const uint16_t *members, 
 
 static void print_transfer(FILE *out, const struct transfer *transfer)
 {
-    static const char *const NAMES[SYNC_REASONS] = {
-        [SYNC_TRUNCATED] = "TRUNCATED", [SYNC_DATA_LOSS] = "AMNESIAC", [SYNC_CORRUPT] = "DAMAGED",
-        [SYNC_DROPPING] = "DROPPING",   [SYNC_JOINING] = "JOINING",    [SYNC_DRAINING] = "DRAINING",
-        [SYNC_SUSPECT] = "SUSPECT",
+    static const char *const NAMES[TRANSFER_REASONS] = {
+        [TRANSFER_TRUNCATED] = "TRUNCATED", [TRANSFER_DATA_LOSS] = "AMNESIAC",
+        [TRANSFER_CORRUPT] = "DAMAGED",     [TRANSFER_DROPPING] = "DROPPING",
+        [TRANSFER_JOINING] = "JOINING",     [TRANSFER_DRAINING] = "DRAINING",
+        [TRANSFER_SUSPECT] = "SUSPECT",
     };
 
     (void)fprintf(out, "; %s%s", NAMES[transfer->progress.reason],
@@ -54,10 +55,11 @@ static void print_partition(const struct quorum *quorum, unsigned node, uint16_t
     if (quorum->transfers.by_partition[index] != NULL) {
         print_transfer(out, quorum->transfers.by_partition[index]);
     }
-    (void)fprintf(
-        out, "%s%s%s; others catching up %x, of which empty %x\n",
-        suspect->corrupt ? "; corrupt" : "", suspect->unverified ? "; may lack records" : "",
-        move->keeps ? "; retains data" : "", partition->peers_syncing, partition->peers_rebuilding);
+    (void)fprintf(out, "%s%s%s; others catching up %x, of which empty %x\n",
+                  suspect->corrupt ? "; corrupt" : "",
+                  suspect->unverified ? "; may lack records" : "",
+                  move->keeps ? "; retains data" : "", partition->peers_excluded,
+                  partition->peers_rebuilding);
 }
 
 bool state_knows(const struct sim *sim, unsigned i, uint16_t partition, bool *damaged)
@@ -68,9 +70,9 @@ bool state_knows(const struct sim *sim, unsigned i, uint16_t partition, bool *da
     if (quorum == NULL || partition >= quorum->env.options.partitions_count) {
         return false;
     }
-    enum sync_reason reason = quorum_sync_reason(quorum, partition);
-    *damaged = quorum->vnode.health.partitions[partition].corrupt || reason == SYNC_CORRUPT ||
-               reason == SYNC_DATA_LOSS;
+    enum transfer_reason reason = quorum_transfer_reason(quorum, partition);
+    *damaged = quorum->vnode.health.partitions[partition].corrupt || reason == TRANSFER_CORRUPT ||
+               reason == TRANSFER_DATA_LOSS;
     return true;
 }
 
@@ -83,7 +85,7 @@ bool state_rank_floor(struct sim *sim, unsigned i, struct bytes key, struct rank
     struct object object;
     uint64_t sequence;
 
-    if (quorum->env.replicas[partition].self < 0 || vnode_is_syncing(vnodes, partition) ||
+    if (quorum->env.replicas[partition].self < 0 || vnode_is_excluded(vnodes, partition) ||
         handoff_is_joining(vnodes, partition) ||
         !store_peek(&quorum->vnode.store, key, &object, &sequence)) {
         return false;

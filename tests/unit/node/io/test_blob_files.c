@@ -20,7 +20,7 @@ enum { CHUNK = 1000, BLOBS = BLOB_FILES_OPEN_MAX + 4, DONE = 77 };
 static const char ANEW[] = "BLOB_FILES_BEGAN_ANEW";
 
 static struct options options;
-static struct log log_out;
+static struct log log_out = {.options = &options};
 static struct storage *storage;
 static uv_loop_t loop;
 static struct wake wake;
@@ -66,7 +66,7 @@ static void begin(void)
 
 static void setup(void)
 {
-    (void)snprintf(options.data_dir, sizeof(options.data_dir), "/tmp/piece-files-%d", getpid());
+    (void)snprintf(options.data_dir, sizeof(options.data_dir), "/tmp/blob-files-%d", getpid());
     ck_assert_int_eq(mkdir(options.data_dir, 0700), 0);
     storage = memory_new();
     ck_assert_int_eq(uv_loop_init(&loop), 0);

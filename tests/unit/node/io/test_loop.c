@@ -1,6 +1,6 @@
 /* tests/unit/node/io/test_loop.c - streams over a socket pair: batched writes, bounded queues and
  * graceful closing. */
-#include "node/io/stream.h"
+#include "node/io/tcp_stream.h"
 
 #include <string.h>
 #include <sys/socket.h>
@@ -11,17 +11,17 @@
 enum { OUT_MAX = 8 * 1024 * 1024 };
 
 static struct loop loop;
-static struct stream stream;
+static struct tcp_stream stream;
 static int other; /* The other end. */
 static struct buf received;
 static unsigned iterations, broken, drained, released, stop_after_turns, stepped, sliced;
-static const struct stream *drained_first;
+static const struct tcp_stream *drained_first;
 static bool steps_when_drained, steps_are_slow;
 static uint64_t stamped_ns; /* The time of the last event. */
 static uint64_t flushed;    /* Writes up to the end of the last loop_flush. */
 static void (*at_iteration)(unsigned iteration);
 
-static void on_bytes(struct stream *from, struct bytes bytes)
+static void on_bytes(struct tcp_stream *from, struct bytes bytes)
 {
     struct event event = {.type = EVENT_PEER_BYTES};
     (void)from;
@@ -31,14 +31,14 @@ static void on_bytes(struct stream *from, struct bytes bytes)
     }
 }
 
-static void on_broken(struct stream *from, const char *reason)
+static void on_broken(struct tcp_stream *from, const char *reason)
 {
     ck_assert_str_eq(reason, "closed");
     broken++;
-    stream_close(from);
+    tcp_stream_close(from);
 }
 
-static void on_drained(struct stream *from)
+static void on_drained(struct tcp_stream *from)
 {
     struct event event = {.type = EVENT_PEER_BLOCKED, .peer_blocked = {.id = 7}};
     drained_first = drained == 0 ? from : drained_first;
@@ -48,15 +48,16 @@ static void on_drained(struct stream *from)
     }
 }
 
-static void on_released(struct stream *from)
+static void on_released(struct tcp_stream *from)
 {
     (void)from;
     released++;
     loop_stop(&loop);
 }
 
-static const struct stream_callbacks OWNER = {on_bytes, on_broken, NULL, on_drained, on_released};
-static const struct stream_callbacks *its_callbacks = &OWNER;
+static const struct tcp_stream_callbacks OWNER = {on_bytes, on_broken, NULL, on_drained,
+                                                  on_released};
+static const struct tcp_stream_callbacks *its_callbacks = &OWNER;
 
 static void on_event(void *context, struct event *event)
 {
@@ -78,7 +79,7 @@ static void on_slice(void *context)
     ck_assert_uint_eq(iterations, 1);
     ck_assert_uint_eq(received.size, 1);
     ck_assert_int_eq(send(other, "2", 1, 0), 1);
-    stream_read_now(&stream);
+    tcp_stream_read_now(&stream);
     sliced++;
 }
 
@@ -106,13 +107,13 @@ static void run(void (*iteration)(unsigned iteration), unsigned turns_max)
     flushed = 0;
     buf_init(&received, OUT_MAX);
     loop_init(&loop, (struct loop_callbacks){NULL, on_event, on_iteration_end, on_slice});
-    stream_init(&stream, &loop, its_callbacks, OUT_MAX);
+    tcp_stream_init(&stream, &loop, its_callbacks, OUT_MAX);
     ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM, 0, ends), 0);
     ck_assert_int_eq(uv_tcp_open(&stream.tcp, ends[0]), 0);
     other = ends[1];
-    stream_start(&stream);
+    tcp_stream_start(&stream);
     loop_run(&loop);
-    stream_close(&stream);
+    tcp_stream_close(&stream);
     loop_release(&loop);
     ck_assert_uint_eq(released, 1);
     buf_release(&received);
@@ -129,9 +130,9 @@ static void send_many(unsigned iteration)
 {
     if (iteration == 1) {
         for (int i = 0; i < 1000; i++) {
-            ck_assert_int_eq(stream_send(&stream, BYTES_LITERAL("0123456789")), OK);
+            ck_assert_int_eq(tcp_stream_send(&stream, BYTES_LITERAL("0123456789")), OK);
         }
-        ck_assert_uint_eq(stream_pending(&stream), 10000);
+        ck_assert_uint_eq(tcp_stream_pending(&stream), 10000);
         loop_again(&loop);
     } else {
         char bytes[20000];
@@ -150,7 +151,7 @@ TEST(the_output_of_one_iteration_leaves_in_one_write)
 static void drained_in_a_flush(unsigned iteration)
 {
     if (iteration == 1) {
-        ck_assert_int_eq(stream_send(&stream, BYTES_LITERAL("1")), OK);
+        ck_assert_int_eq(tcp_stream_send(&stream, BYTES_LITERAL("1")), OK);
         loop_again(&loop);
     } else {
         const struct event *event = loop_next_deferred(&loop);
@@ -195,10 +196,11 @@ static void overflow(unsigned iteration)
     static char block[OUT_MAX / 4];
     (void)iteration;
     for (int i = 0; i < 4; i++) {
-        ck_assert_int_eq(stream_send(&stream, (struct bytes){(uint8_t *)block, sizeof(block)}), OK);
+        ck_assert_int_eq(tcp_stream_send(&stream, (struct bytes){(uint8_t *)block, sizeof(block)}),
+                         OK);
     }
-    ck_assert_int_eq(stream_send(&stream, BYTES_LITERAL("x")), ERR_TOO_LARGE);
-    ck_assert_uint_eq(stream_pending(&stream), OUT_MAX);
+    ck_assert_int_eq(tcp_stream_send(&stream, BYTES_LITERAL("x")), ERR_TOO_LARGE);
+    ck_assert_uint_eq(tcp_stream_pending(&stream), OUT_MAX);
 }
 
 TEST(output_above_the_limit_is_refused)
@@ -216,13 +218,14 @@ static void send_large_then_read(unsigned iteration)
         for (size_t i = 0; i < sizeof(block); i++) {
             block[i] = (char)(i % 251);
         }
-        ck_assert_int_eq(stream_send(&stream, (struct bytes){(uint8_t *)block, sizeof(block)}), OK);
+        ck_assert_int_eq(tcp_stream_send(&stream, (struct bytes){(uint8_t *)block, sizeof(block)}),
+                         OK);
         loop_again(&loop);
         return;
     }
     if (iteration == 2) {
-        ck_assert_uint_gt(stream_pending(&stream), 0);
-        ck_assert_int_eq(stream_send(&stream, BYTES_LITERAL("end")), OK);
+        ck_assert_uint_gt(tcp_stream_pending(&stream), 0);
+        ck_assert_int_eq(tcp_stream_send(&stream, BYTES_LITERAL("end")), OK);
     }
     static char bytes[64 * 1024];
     ssize_t size;
@@ -232,7 +235,7 @@ static void send_large_then_read(unsigned iteration)
         taken += (size_t)size;
     }
     if (taken == sizeof(block) + 3) {
-        ck_assert_uint_eq(stream_pending(&stream), 0);
+        ck_assert_uint_eq(tcp_stream_pending(&stream), 0);
         loop_stop(&loop);
     }
     loop_again(&loop);
@@ -253,14 +256,14 @@ static void send_shared(void)
 {
     struct bytes all = buf_bytes(&shared->buf);
 
-    ck_assert_int_eq(stream_send(&stream, BYTES_LITERAL("a")), OK);
-    ck_assert_int_eq(stream_send_shared(&stream, shared, all), OK);
-    ck_assert_int_eq(stream_send(&stream, BYTES_LITERAL("b")), OK);
-    ck_assert_int_eq(stream_send_shared(&stream, shared, all), OK);
-    ck_assert_int_eq(stream_send(&stream, BYTES_LITERAL("c")), OK);
-    ck_assert_uint_eq(stream_pending(&stream), 2 * all.size + 3);
-    ck_assert_uint_eq(stream_memory(&stream), 2 * (all.size / shared->references) + 3);
-    ck_assert_int_eq(stream_send_shared(&stream, shared, all), ERR_TOO_LARGE);
+    ck_assert_int_eq(tcp_stream_send(&stream, BYTES_LITERAL("a")), OK);
+    ck_assert_int_eq(tcp_stream_send_shared(&stream, shared, all), OK);
+    ck_assert_int_eq(tcp_stream_send(&stream, BYTES_LITERAL("b")), OK);
+    ck_assert_int_eq(tcp_stream_send_shared(&stream, shared, all), OK);
+    ck_assert_int_eq(tcp_stream_send(&stream, BYTES_LITERAL("c")), OK);
+    ck_assert_uint_eq(tcp_stream_pending(&stream), 2 * all.size + 3);
+    ck_assert_uint_eq(tcp_stream_memory(&stream), 2 * (all.size / shared->references) + 3);
+    ck_assert_int_eq(tcp_stream_send_shared(&stream, shared, all), ERR_TOO_LARGE);
 }
 
 static void share_then_read(unsigned iteration)
@@ -275,7 +278,7 @@ static void share_then_read(unsigned iteration)
         buf_put(&received, bytes, (size_t)size);
     }
     if (received.size == 2 * shared->buf.size + 3) {
-        ck_assert_uint_eq(stream_pending(&stream), 0);
+        ck_assert_uint_eq(tcp_stream_pending(&stream), 0);
         const uint8_t *at = received.data;
         ck_assert_int_eq(*at, 'a');
         ck_assert_mem_eq(at + 1, shared->buf.data, shared->buf.size);
@@ -317,9 +320,9 @@ static void end_with_a_reply(unsigned iteration)
     char bytes[16];
     if (iteration == 1) {
         ck_assert_int_eq(send(other, "unread input", 12, 0), 12);
-        ck_assert_int_eq(stream_send(&stream, BYTES_LITERAL("bye")), OK);
-        stream_end(&stream);
-        ck_assert_int_eq(stream_send(&stream, BYTES_LITERAL("too late")), OK);
+        ck_assert_int_eq(tcp_stream_send(&stream, BYTES_LITERAL("bye")), OK);
+        tcp_stream_end(&stream);
+        ck_assert_int_eq(tcp_stream_send(&stream, BYTES_LITERAL("too late")), OK);
     } else if (iteration == 2) {
         ck_assert_int_eq(take(bytes, sizeof(bytes)), 3);
         ck_assert_mem_eq(bytes, "bye", 3);
@@ -339,7 +342,7 @@ TEST(a_closing_stream_sends_its_output_and_waits_for_the_other_side)
 static void end_in_silence(unsigned iteration)
 {
     if (iteration == 1) {
-        stream_end(&stream);
+        tcp_stream_end(&stream);
     }
 }
 
@@ -358,7 +361,7 @@ static void other_closes(unsigned iteration)
         ck_assert_int_eq(shutdown(other, SHUT_WR), 0);
     } else if (broken == 1) {
         ck_assert_mem_eq(received.data, "last words", 10);
-        ck_assert_int_eq(stream_send(&stream, BYTES_LITERAL("into the void")), OK);
+        ck_assert_int_eq(tcp_stream_send(&stream, BYTES_LITERAL("into the void")), OK);
     }
 }
 
@@ -370,13 +373,13 @@ TEST(a_broken_stream_is_reported_once_after_its_last_bytes)
 
 static unsigned ended;
 
-static void on_eof(struct stream *from)
+static void on_eof(struct tcp_stream *from)
 {
     (void)from;
     ended++;
 }
 
-static void on_answered(struct stream *from)
+static void on_answered(struct tcp_stream *from)
 {
     char bytes[16];
     ck_assert_int_eq(take(bytes, sizeof(bytes)), 9);
@@ -390,17 +393,17 @@ static void answer_after_the_end(unsigned iteration)
         ck_assert_int_eq(shutdown(other, SHUT_WR), 0);
     } else if (ended == 1) {
         ck_assert_mem_eq(received.data, "last words", 10);
-        stream_read(&stream, true); /* Reading again must not report EOF a second time. */
-        ck_assert_int_eq(stream_send(&stream, BYTES_LITERAL("an answer")), OK);
-        stream_end(&stream);
+        tcp_stream_read(&stream, true); /* Reading again must not report EOF a second time. */
+        ck_assert_int_eq(tcp_stream_send(&stream, BYTES_LITERAL("an answer")), OK);
+        tcp_stream_end(&stream);
         ended++;
     }
 }
 
 TEST(a_half_closed_stream_can_still_send)
 {
-    static const struct stream_callbacks answering = {on_bytes, on_broken, on_eof, on_drained,
-                                                      on_answered};
+    static const struct tcp_stream_callbacks answering = {on_bytes, on_broken, on_eof, on_drained,
+                                                          on_answered};
     its_callbacks = &answering;
     run(answer_after_the_end, 1000);
     its_callbacks = &OWNER;
@@ -413,14 +416,14 @@ TEST(a_half_closed_stream_can_still_send)
 static void pause_and_go_on(unsigned iteration)
 {
     if (iteration == 1) {
-        stream_read(&stream, false);
+        tcp_stream_read(&stream, false);
         ck_assert_int_eq(send(other, "a", 1, 0), 1);
         loop_again(&loop);
     } else if (iteration == 2) {
         loop_again(&loop);
     } else if (iteration == 3) {
         ck_assert_uint_eq(received.size, 0);
-        stream_read(&stream, true);
+        tcp_stream_read(&stream, true);
     } else {
         ck_assert_uint_eq(received.size, 1);
         loop_stop(&loop);
@@ -448,29 +451,30 @@ TEST(a_fast_sender_is_read_once_per_iteration)
     run(send_three_reads, 4);
 }
 
-static void on_second_released(struct stream *from)
+static void on_second_released(struct tcp_stream *from)
 {
     (void)from;
 }
 
 static void send_large_and_small(unsigned iteration)
 {
-    static const struct stream_callbacks callbacks = {on_bytes, on_broken, NULL, on_drained,
-                                                      on_second_released};
+    static const struct tcp_stream_callbacks callbacks = {on_bytes, on_broken, NULL, on_drained,
+                                                          on_second_released};
     static char block[2 * LOOP_SMALL_WRITE];
-    static struct stream second;
+    static struct tcp_stream second;
     static int ends[2];
     if (iteration == 1) {
-        stream_init(&second, &loop, &callbacks, OUT_MAX);
+        tcp_stream_init(&second, &loop, &callbacks, OUT_MAX);
         ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM, 0, ends), 0);
         ck_assert_int_eq(uv_tcp_open(&second.tcp, ends[0]), 0);
-        ck_assert_int_eq(stream_send(&stream, (struct bytes){(uint8_t *)block, sizeof(block)}), OK);
-        ck_assert_int_eq(stream_send(&second, BYTES_LITERAL("small")), OK);
+        ck_assert_int_eq(tcp_stream_send(&stream, (struct bytes){(uint8_t *)block, sizeof(block)}),
+                         OK);
+        ck_assert_int_eq(tcp_stream_send(&second, BYTES_LITERAL("small")), OK);
         loop_again(&loop);
     } else {
         ck_assert_uint_eq(drained, 2);
         ck_assert_ptr_eq(drained_first, &second);
-        stream_close(&second);
+        tcp_stream_close(&second);
         (void)close(ends[1]);
     }
 }
@@ -482,7 +486,7 @@ TEST(small_outputs_are_flushed_first)
 
 static uint64_t stood_ns; /* The time at which the process resumed. */
 
-static void step_and_stand_still(struct stream *from, struct bytes bytes)
+static void step_and_stand_still(struct tcp_stream *from, struct bytes bytes)
 {
     struct event event = {.type = EVENT_PEER_BYTES};
     (void)from;
@@ -495,20 +499,20 @@ static void step_and_stand_still(struct stream *from, struct bytes bytes)
 
 static void send_to_two(unsigned iteration)
 {
-    static const struct stream_callbacks callbacks = {step_and_stand_still, on_broken, NULL,
-                                                      on_drained, on_second_released};
-    static struct stream two[2];
+    static const struct tcp_stream_callbacks callbacks = {step_and_stand_still, on_broken, NULL,
+                                                          on_drained, on_second_released};
+    static struct tcp_stream two[2];
     static int ends[2][2];
     for (unsigned i = 0; i < 2 && iteration == 1; i++) {
-        stream_init(&two[i], &loop, &callbacks, OUT_MAX);
+        tcp_stream_init(&two[i], &loop, &callbacks, OUT_MAX);
         ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM, 0, ends[i]), 0);
         ck_assert_int_eq(uv_tcp_open(&two[i].tcp, ends[i][0]), 0);
-        stream_start(&two[i]);
+        tcp_stream_start(&two[i]);
         ck_assert_int_eq(send(ends[i][1], "x", 1, 0), 1);
     }
     for (unsigned i = 0; i < 2 && iteration == 2; i++) {
         ck_assert_uint_eq(stepped, 2);
-        stream_close(&two[i]);
+        tcp_stream_close(&two[i]);
         (void)close(ends[i][1]);
     }
 }

@@ -99,7 +99,7 @@ static const char *text_of(struct sample sample)
     if (message != NULL) {
         const struct message_row *row = message_row(message->type);
         buf_printf(&out, "%s %u %u %llu %llu %llu ", row->name, message->partition,
-                   message->question, (unsigned long long)message->request,
+                   message->read_number, (unsigned long long)message->request,
                    (unsigned long long)message->epoch, (unsigned long long)message->hlc);
         schema_text_bytes(message->key, &out);
         schema_text(row->schema(), (const char *)message + row->offset, &out);

@@ -32,9 +32,9 @@ static void on_send(void *context, uint16_t member, const struct message *messag
     wire_put_message(&body, message);
     largest = MAX(largest, body.size);
     buf_release(&body);
-    for (uint32_t i = 0; i < message->report.clocks_count; i++) {
-        ck_assert_uint_eq(message->report.clocks[i].clock.count, ENTRIES);
-        reported[message->report.clocks[i].partition] = true;
+    for (uint32_t i = 0; i < message->report.vectors_count; i++) {
+        ck_assert_uint_eq(message->report.vectors[i].vector.count, ENTRIES);
+        reported[message->report.vectors[i].partition] = true;
     }
 }
 
@@ -80,15 +80,15 @@ TEST(dot_sets_of_any_size_fit_into_frames)
                                                   {.name = "n2", .weight = 1}};
     struct now now = {1000000000, 1750000000000};
     struct place place;
-    struct dotset clock;
+    struct dotset vector;
     struct buf value;
 
-    dotset_init(&clock);
+    dotset_init(&vector);
     for (uint64_t i = 1; i <= ENTRIES; i++) {
-        (void)dotset_add(&clock, (struct dot){(1ULL << 44) + i * 977, 1});
+        (void)dotset_add(&vector, (struct dot){(1ULL << 44) + i * 977, 1});
     }
     buf_init(&value, SIZE_MAX);
-    dotset_encode(&clock, &value);
+    dotset_encode(&vector, &value);
     place_init(&place, members, 2, PARTITIONS, 2, NULL);
     struct quorum *quorum = start(&place);
     for (uint16_t i = 0; i < PARTITIONS; i++) {
@@ -109,7 +109,7 @@ TEST(dot_sets_of_any_size_fit_into_frames)
     timers_free(timers);
     place_release(&place);
     buf_release(&value);
-    dotset_release(&clock);
+    dotset_release(&vector);
 }
 
 UNIT_MAIN(dot_sets_of_any_size_fit_into_frames)

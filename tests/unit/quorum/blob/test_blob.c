@@ -52,7 +52,7 @@ static void begin(void)
 
 static void sync_batch(void)
 {
-    commit_on_durable(&layer.commit, commit_close(&layer.commit));
+    group_commit_on_durable(&layer.commit, group_commit_close(&layer.commit));
 }
 
 /* Handle chunks for one second, as fast as the rate limit allows. Return the megabytes. */

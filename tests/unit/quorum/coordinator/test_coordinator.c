@@ -149,7 +149,7 @@ static void respond(struct fixture *f, uint16_t member, struct message_read_resp
         .type = MESSAGE_READ_RESPONSE,
         .partition = request->partition,
         .request = request->request,
-        .question = request->question,
+        .read_number = request->read_number,
         .read_response = body,
     };
     (void)pending_on_response(&f->env, member, &response);
@@ -185,7 +185,7 @@ static void acknowledge(struct fixture *f, uint16_t member)
 
 static void sync_disk(struct fixture *f)
 {
-    commit_on_durable(&f->layer.commit, commit_close(&f->layer.commit));
+    group_commit_on_durable(&f->layer.commit, group_commit_close(&f->layer.commit));
 }
 
 static void advance_ms(struct fixture *f, uint64_t ms)
@@ -235,7 +235,7 @@ TEST(a_set_queries_r_replicas_and_writes_to_all)
     start(&f, OP_SET, "value");
     ck_assert_ptr_null(f.sent[other_peer(f.queried)]);
     ck_assert(!f.sent[f.queried]->read.want_payloads);
-    ck_assert(!commit_is_open(&f.layer.commit));
+    ck_assert(!group_commit_is_open(&f.layer.commit));
     respond_same(&f);
     for (uint16_t member = 1; member < MEMBERS; member++) {
         ck_assert_int_eq(f.sent[member]->type, MESSAGE_WRITE);
@@ -282,14 +282,14 @@ TEST(a_del_of_a_missing_key_writes_nothing)
     for (unsigned p = 0; p < f.env.options.partitions_count; p++) {
         struct vnode *vnode = &f.layer.vnodes.partitions[p];
         for (unsigned replica = 0; replica < MEMBERS; replica++) {
-            vnode_set_report(vnode, replica, &vnode->clock, f.env.now.ns);
+            vnode_set_report(vnode, replica, &vnode->vector, f.env.now.ns);
         }
     }
     start(&f, OP_DEL, "");
     respond_same(&f);
     assert_outcome(&f, OUTCOME_DONE);
     ck_assert(!f.result.found);
-    ck_assert(!commit_is_open(&f.layer.commit));
+    ck_assert(!group_commit_is_open(&f.layer.commit));
     fixture_release(&f);
 }
 
@@ -363,7 +363,7 @@ TEST(a_set_without_a_quorum_fails_at_once_and_writes_nothing)
     assert_outcome(&f, OUTCOME_NO_QUORUM);
     ck_assert_uint_eq(f.result.needed, 2);
     ck_assert_uint_eq(f.result.got, 1);
-    ck_assert(!commit_is_open(&f.layer.commit));
+    ck_assert(!group_commit_is_open(&f.layer.commit));
     fixture_release(&f);
 }
 
@@ -424,7 +424,7 @@ TEST(a_timeout_in_the_query_phase_has_written_nothing)
     ck_assert_uint_eq(f.results_count, 0);
     advance_ms(&f, 1);
     assert_outcome(&f, OUTCOME_NO_QUORUM);
-    ck_assert(!commit_is_open(&f.layer.commit));
+    ck_assert(!group_commit_is_open(&f.layer.commit));
     fixture_release(&f);
 }
 

@@ -460,7 +460,7 @@ TEST(a_failed_reclaim_is_repeated_by_a_node_that_stores_only_the_head)
 
 TEST(a_replica_that_becomes_responsible_collects_what_it_had_left_to_another)
 {
-    enum { FULL, SYNCING, BEHIND, WAYS };
+    enum { FULL, EXCLUDED, BEHIND, WAYS };
 
     for (unsigned way = 0; way < WAYS; way++) {
         struct txn_cluster *cluster = cluster_without_periodic_pass(3);
@@ -475,7 +475,7 @@ TEST(a_replica_that_becomes_responsible_collects_what_it_had_left_to_another)
         if (way == FULL) {
             quorum_set_disk_space(quorum, first, DISK_SPACE_FULL);
         } else {
-            (way == SYNCING ? health_note_peer_syncing : health_note_peer_behind)(
+            (way == EXCLUDED ? health_note_peer_excluded : health_note_peer_behind)(
                 &quorum->vnode.health, partition, first, true);
         }
         txn_cluster_run(cluster, LATE_MS);

@@ -64,7 +64,7 @@ TEST(a_hint_survives_encoding)
         ck_assert_uint_eq(read.version.kind, kept.version.kind);
         ck_assert_uint_eq(read.version.flags, kept.version.flags);
         ck_assert(dot_equal(read.version.origin, kept.version.origin));
-        ck_assert_uint_eq(read.version.touches, kept.version.touches);
+        ck_assert_uint_eq(read.version.revision, kept.version.revision);
         ck_assert(bytes_equal(read.version.payload, kept.version.payload));
         ck_assert(
             dots_same(read.replaced, read.replaced_count, kept.replaced, kept.replaced_count));

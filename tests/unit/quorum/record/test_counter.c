@@ -27,13 +27,13 @@ static struct version version_at(uint64_t actor, uint64_t counter, uint8_t kind,
 static const char *shown(const struct version *versions, uint32_t count, struct arena *arena)
 {
     struct object object;
-    struct dotset clock;
+    struct dotset vector;
     struct version out;
 
     object_init(&object);
-    dotset_init(&clock);
+    dotset_init(&vector);
     for (uint32_t i = 0; i < count; i++) {
-        (void)object_insert(&object, &clock, &versions[i], arena);
+        (void)object_insert(&object, &vector, &versions[i], arena);
     }
     if (!object_visible_value(&object, NOW_MS, arena, &out)) {
         return NULL;

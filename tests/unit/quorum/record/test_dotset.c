@@ -30,37 +30,37 @@ static struct dot dot_of(struct world world, unsigned bit)
 
 static struct dotset dotset_of(struct world world, uint64_t bits)
 {
-    struct dotset clock;
+    struct dotset vector;
 
-    dotset_init(&clock);
+    dotset_init(&vector);
     for (unsigned bit = 0; bit < bits_count(world); bit++) {
         if (bits >> bit & 1) {
-            (void)dotset_add(&clock, dot_of(world, bit));
+            (void)dotset_add(&vector, dot_of(world, bit));
         }
     }
-    return clock;
+    return vector;
 }
 
-static uint64_t bits_of(struct world world, const struct dotset *clock)
+static uint64_t bits_of(struct world world, const struct dotset *vector)
 {
     uint64_t bits = 0;
 
     for (unsigned bit = 0; bit < bits_count(world); bit++) {
-        bits |= (uint64_t)dotset_has(clock, dot_of(world, bit)) << bit;
+        bits |= (uint64_t)dotset_has(vector, dot_of(world, bit)) << bit;
     }
     return bits;
 }
 
 /* Return true if the intervals are sorted, disjoint and not adjacent. */
-static bool is_canonical(const struct dotset *clock)
+static bool is_canonical(const struct dotset *vector)
 {
     bool good = true;
 
-    for (uint32_t i = 0; i < clock->count; i++) {
-        struct dotset_interval interval = clock->intervals[i];
+    for (uint32_t i = 0; i < vector->count; i++) {
+        struct dotset_interval interval = vector->intervals[i];
         good = good && interval.first >= 1 && interval.first <= interval.last;
         if (i > 0) {
-            struct dotset_interval before = clock->intervals[i - 1];
+            struct dotset_interval before = vector->intervals[i - 1];
             good = good && (before.actor < interval.actor ||
                             (before.actor == interval.actor && before.last + 1 < interval.first));
         }
@@ -69,18 +69,19 @@ static bool is_canonical(const struct dotset *clock)
 }
 
 /* Compare all queries with the bitmap, in one ck_assert for speed. */
-static void must_be(struct world world, const struct dotset *clock, uint64_t bits)
+static void must_be(struct world world, const struct dotset *vector, uint64_t bits)
 {
     struct dotset same = dotset_of(world, bits);
-    bool good = is_canonical(clock) && bits_of(world, clock) == bits && dotset_equal(clock, &same);
+    bool good =
+        is_canonical(vector) && bits_of(world, vector) == bits && dotset_equal(vector, &same);
 
     for (unsigned actor = 0; actor < world.actors; actor++) {
         uint64_t last = 0;
         for (unsigned counter = 1; counter <= world.counters; counter++) {
             last = bits >> (actor * world.counters + counter - 1) & 1 ? counter : last;
         }
-        good = good && dotset_last(clock, 10 * (actor + 1)) == last;
-        good = good && dotset_last(clock, 10 * (actor + 1) - 5) == 0;
+        good = good && dotset_last(vector, 10 * (actor + 1)) == last;
+        good = good && dotset_last(vector, 10 * (actor + 1) - 5) == 0;
     }
     dotset_release(&same);
     if (!good) {
@@ -95,30 +96,30 @@ TEST(adding_dots_agrees_with_a_bitmap_whatever_the_order)
     /* Every set, and every dot added to it. */
     for (uint64_t bits = 0; bits < sets_count(middle); bits++) {
         for (unsigned bit = 0; bit < bits_count(middle); bit++) {
-            struct dotset clock = dotset_of(middle, bits);
-            bool fresh = dotset_add(&clock, dot_of(middle, bit));
+            struct dotset vector = dotset_of(middle, bits);
+            bool fresh = dotset_add(&vector, dot_of(middle, bit));
             if (fresh == (bits >> bit & 1)) {
                 ck_abort_msg("bit %u of %llx", bit, (unsigned long long)bits);
             }
-            must_be(middle, &clock, bits | (uint64_t)1 << bit);
-            dotset_release(&clock);
+            must_be(middle, &vector, bits | (uint64_t)1 << bit);
+            dotset_release(&vector);
         }
     }
     /* Enumerate the permutations of six dots in the factorial number system. */
     for (unsigned order = 0; order < 720; order++) {
         unsigned left[6] = {0, 1, 2, 3, 4, 5}, digits = order;
         uint64_t bits = 0;
-        struct dotset clock;
-        dotset_init(&clock);
+        struct dotset vector;
+        dotset_init(&vector);
         for (unsigned base = 6; base > 0; base--) {
             unsigned at = digits % base;
             digits /= base;
-            (void)dotset_add(&clock, dot_of(small, left[at]));
+            (void)dotset_add(&vector, dot_of(small, left[at]));
             bits |= (uint64_t)1 << left[at];
             memmove(&left[at], &left[at + 1], (5 - at) * sizeof(left[0]));
-            must_be(small, &clock, bits);
+            must_be(small, &vector, bits);
         }
-        dotset_release(&clock);
+        dotset_release(&vector);
         orders++;
     }
     printf("COUNT clock_orders %d\n", orders);
@@ -129,11 +130,11 @@ TEST(adding_an_interval_adds_each_of_its_dots)
     for (uint64_t bits = 0; bits < sets_count(one); bits++) {
         for (unsigned first = 1; first <= one.counters; first++) {
             for (unsigned last = first; last <= one.counters; last++) {
-                struct dotset clock = dotset_of(one, bits);
+                struct dotset vector = dotset_of(one, bits);
                 uint64_t added = (((uint64_t)1 << last) - 1) & ~(((uint64_t)1 << (first - 1)) - 1);
-                dotset_add_interval(&clock, (struct dotset_interval){10, first, last});
-                must_be(one, &clock, bits | added);
-                dotset_release(&clock);
+                dotset_add_interval(&vector, (struct dotset_interval){10, first, last});
+                must_be(one, &vector, bits | added);
+                dotset_release(&vector);
             }
         }
     }
@@ -143,10 +144,10 @@ TEST(removing_a_dot_keeps_all_others)
 {
     for (uint64_t bits = 0; bits < sets_count(middle); bits++) {
         for (unsigned bit = 0; bit < bits_count(middle); bit++) {
-            struct dotset clock = dotset_of(middle, bits);
-            dotset_remove(&clock, dot_of(middle, bit));
-            must_be(middle, &clock, bits & ~((uint64_t)1 << bit));
-            dotset_release(&clock);
+            struct dotset vector = dotset_of(middle, bits);
+            dotset_remove(&vector, dot_of(middle, bit));
+            must_be(middle, &vector, bits & ~((uint64_t)1 << bit));
+            dotset_release(&vector);
         }
     }
 }
@@ -154,24 +155,24 @@ TEST(removing_a_dot_keeps_all_others)
 TEST(join_covers_and_missing_are_those_of_sets)
 {
     for (uint64_t a = 0; a < sets_count(middle); a += 3) {
-        struct dotset clock_a = dotset_of(middle, a);
+        struct dotset vector_a = dotset_of(middle, a);
         for (uint64_t b = 0; b < sets_count(middle); b += 5) {
-            struct dotset clock_b = dotset_of(middle, b), joined;
+            struct dotset vector_b = dotset_of(middle, b), joined;
             dotset_init(&joined);
-            dotset_copy(&joined, &clock_a);
-            dotset_join(&joined, &clock_b);
+            dotset_copy(&joined, &vector_a);
+            dotset_join(&joined, &vector_b);
             must_be(middle, &joined, a | b);
-            bool good =
-                dotset_covers(&clock_a, &clock_b) == ((b & ~a) == 0) &&
-                dotset_equal(&clock_a, &clock_b) == (a == b) &&
-                dotset_missing_count(&clock_a, &clock_b) == (uint64_t)__builtin_popcountll(a & ~b);
+            bool good = dotset_covers(&vector_a, &vector_b) == ((b & ~a) == 0) &&
+                        dotset_equal(&vector_a, &vector_b) == (a == b) &&
+                        dotset_missing_count(&vector_a, &vector_b) ==
+                            (uint64_t)__builtin_popcountll(a & ~b);
             if (!good) {
                 ck_abort_msg("%llx and %llx", (unsigned long long)a, (unsigned long long)b);
             }
             dotset_release(&joined);
-            dotset_release(&clock_b);
+            dotset_release(&vector_b);
         }
-        dotset_release(&clock_a);
+        dotset_release(&vector_a);
     }
 }
 
@@ -226,38 +227,38 @@ TEST(random_histories_agree_with_a_bitmap)
 
     prng_init(&prng, 7);
     for (int history = 0; history < HISTORIES; history++) {
-        struct dotset clock = dotset_of(large, 0);
+        struct dotset vector = dotset_of(large, 0);
         uint64_t bits = 0;
         for (int step = 0; step < STEPS; step++) {
             unsigned bit = (unsigned)prng_below(&prng, bits_count(large));
             if (prng_chance(&prng, 8)) {
                 uint64_t more = prng_next(&prng) & prng_next(&prng) & (sets_count(large) - 1);
                 struct dotset other = dotset_of(large, more);
-                dotset_join(&clock, &other);
+                dotset_join(&vector, &other);
                 dotset_release(&other);
                 bits |= more;
             } else {
-                (void)dotset_add(&clock, dot_of(large, bit));
+                (void)dotset_add(&vector, dot_of(large, bit));
                 bits |= (uint64_t)1 << bit;
             }
-            must_be(large, &clock, bits);
+            must_be(large, &vector, bits);
             if (prng_chance(&prng, 20)) {
                 bits &= prng_next(&prng);
-                dotset_release(&clock);
-                clock = dotset_of(large, bits);
+                dotset_release(&vector);
+                vector = dotset_of(large, bits);
             }
         }
-        dotset_release(&clock);
+        dotset_release(&vector);
     }
     printf("COUNT clock_histories %d\n", HISTORIES);
 }
 
-static struct buf encoded(const struct dotset *clock)
+static struct buf encoded(const struct dotset *vector)
 {
     struct buf buf;
 
     buf_init(&buf, SIZE_MAX);
-    dotset_encode(clock, &buf);
+    dotset_encode(vector, &buf);
     return buf;
 }
 
@@ -267,12 +268,12 @@ TEST(equal_sets_and_only_those_have_equal_encodings_and_digests)
     uint64_t *digests = mem_alloc(count * sizeof(digests[0]));
 
     for (uint64_t bits = 0; bits < count; bits++) {
-        struct dotset clock = dotset_of(middle, bits), back;
-        struct buf buf = encoded(&clock);
+        struct dotset vector = dotset_of(middle, bits), back;
+        struct buf buf = encoded(&vector);
         struct reader in = reader_of(buf_bytes(&buf));
         dotset_init(&back);
         enum err err = dotset_decode(&back, &in, 100);
-        if (err != OK || !reader_done(&in) || !dotset_equal(&clock, &back)) {
+        if (err != OK || !reader_done(&in) || !dotset_equal(&vector, &back)) {
             ck_abort_msg("%llx does not come back", (unsigned long long)bits);
         }
         digests[bits] = dotset_digest(&back);
@@ -282,7 +283,7 @@ TEST(equal_sets_and_only_those_have_equal_encodings_and_digests)
             }
         }
         dotset_release(&back);
-        dotset_release(&clock);
+        dotset_release(&vector);
         buf_release(&buf);
     }
     mem_free(digests);
@@ -291,8 +292,8 @@ TEST(equal_sets_and_only_those_have_equal_encodings_and_digests)
 TEST(every_truncation_of_an_encoding_is_refused)
 {
     for (uint64_t bits = 0; bits < sets_count(middle); bits++) {
-        struct dotset clock = dotset_of(middle, bits), back = dotset_of(middle, 5);
-        struct buf buf = encoded(&clock);
+        struct dotset vector = dotset_of(middle, bits), back = dotset_of(middle, 5);
+        struct buf buf = encoded(&vector);
         for (size_t size = 0; size < buf.size; size++) {
             struct reader in = reader_of((struct bytes){buf.data, size});
             if (dotset_decode(&back, &in, 100) != ERR_MALFORMED || back.count != 0) {
@@ -300,7 +301,7 @@ TEST(every_truncation_of_an_encoding_is_refused)
             }
         }
         dotset_release(&back);
-        dotset_release(&clock);
+        dotset_release(&vector);
         buf_release(&buf);
     }
 }
@@ -309,19 +310,19 @@ TEST(every_truncation_of_an_encoding_is_refused)
 static bool decodes_to_itself(struct bytes bytes)
 {
     struct reader in = reader_of(bytes);
-    struct dotset clock;
+    struct dotset vector;
     bool good = true;
 
-    dotset_init(&clock);
-    if (dotset_decode(&clock, &in, 1000) == OK) {
-        struct buf again = encoded(&clock);
+    dotset_init(&vector);
+    if (dotset_decode(&vector, &in, 1000) == OK) {
+        struct buf again = encoded(&vector);
         struct bytes read = {bytes.data, (size_t)(in.at - bytes.data)};
-        good = is_canonical(&clock) && bytes_equal(buf_bytes(&again), read);
+        good = is_canonical(&vector) && bytes_equal(buf_bytes(&again), read);
         buf_release(&again);
     } else {
-        good = clock.count == 0;
+        good = vector.count == 0;
     }
-    dotset_release(&clock);
+    dotset_release(&vector);
     return good;
 }
 
@@ -330,8 +331,8 @@ TEST(every_changed_byte_is_refused_or_gives_another_set)
     int changes = 0;
 
     for (uint64_t bits = 0; bits < sets_count(middle); bits += 7) {
-        struct dotset clock = dotset_of(middle, bits);
-        struct buf buf = encoded(&clock);
+        struct dotset vector = dotset_of(middle, bits);
+        struct buf buf = encoded(&vector);
         for (size_t at = 0; at < buf.size; at++) {
             uint8_t was = buf.data[at];
             for (unsigned value = 0; value < 256; value++, changes++) {
@@ -342,7 +343,7 @@ TEST(every_changed_byte_is_refused_or_gives_another_set)
             }
             buf.data[at] = was;
         }
-        dotset_release(&clock);
+        dotset_release(&vector);
         buf_release(&buf);
     }
     printf("COUNT clock_changes %d\n", changes);
@@ -370,8 +371,8 @@ TEST(random_bytes_are_refused_or_canonical)
 
 TEST(no_more_intervals_than_the_limit_are_decoded)
 {
-    struct dotset clock = dotset_of(one, 0x55), back; /* Four intervals. */
-    struct buf buf = encoded(&clock);
+    struct dotset vector = dotset_of(one, 0x55), back; /* Four intervals. */
+    struct buf buf = encoded(&vector);
 
     dotset_init(&back);
     for (uint32_t limit = 0; limit < 6; limit++) {
@@ -380,12 +381,12 @@ TEST(no_more_intervals_than_the_limit_are_decoded)
         ck_assert_uint_eq(back.count, limit < 4 ? 0 : 4);
     }
     dotset_release(&back);
-    dotset_release(&clock);
+    dotset_release(&vector);
     buf_release(&buf);
 }
 
 /* Decode a hand-written encoding of one actor with one interval. */
-static enum err decode_one(struct dotset *clock, uint64_t first, uint64_t length)
+static enum err decode_one(struct dotset *vector, uint64_t first, uint64_t length)
 {
     struct buf buf;
 
@@ -396,33 +397,33 @@ static enum err decode_one(struct dotset *clock, uint64_t first, uint64_t length
     buf_put_varint(&buf, first - 1);
     buf_put_varint(&buf, length - 1);
     struct reader in = reader_of(buf_bytes(&buf));
-    enum err err = dotset_decode(clock, &in, 10);
+    enum err err = dotset_decode(vector, &in, 10);
     buf_release(&buf);
     return err;
 }
 
 TEST(an_interval_beyond_the_maximum_counter_is_refused)
 {
-    struct dotset clock, other;
+    struct dotset vector, other;
 
-    dotset_init(&clock);
+    dotset_init(&vector);
     dotset_init(&other);
     (void)dotset_add(&other, (struct dot){7, DOT_COUNTER_MAX - 1});
     for (uint64_t first = 1; first < 5; first++) {
         uint64_t length = DOT_COUNTER_MAX - first + 1;
-        ck_assert_int_eq(decode_one(&clock, first, length + 1), ERR_MALFORMED);
-        ck_assert_uint_eq(clock.count, 0);
-        ck_assert_int_eq(decode_one(&clock, first, length), OK);
-        ck_assert_uint_eq(dotset_last(&clock, 7), DOT_COUNTER_MAX);
-        ck_assert_uint_eq(dotset_missing_count(&clock, &clock), 0);
-        ck_assert_uint_eq(dotset_missing_count(&clock, &other), length - 1);
-        ck_assert_uint_eq(dotset_missing_count(&other, &clock), 0);
-        ck_assert(dotset_has(&clock, (struct dot){7, DOT_COUNTER_MAX}));
+        ck_assert_int_eq(decode_one(&vector, first, length + 1), ERR_MALFORMED);
+        ck_assert_uint_eq(vector.count, 0);
+        ck_assert_int_eq(decode_one(&vector, first, length), OK);
+        ck_assert_uint_eq(dotset_last(&vector, 7), DOT_COUNTER_MAX);
+        ck_assert_uint_eq(dotset_missing_count(&vector, &vector), 0);
+        ck_assert_uint_eq(dotset_missing_count(&vector, &other), length - 1);
+        ck_assert_uint_eq(dotset_missing_count(&other, &vector), 0);
+        ck_assert(dotset_has(&vector, (struct dot){7, DOT_COUNTER_MAX}));
     }
-    ck_assert_int_eq(decode_one(&clock, DOT_COUNTER_MAX, 1), OK);
-    ck_assert_int_eq(decode_one(&clock, DOT_COUNTER_MAX, 2), ERR_MALFORMED);
-    ck_assert_int_eq(decode_one(&clock, UINT64_MAX, 1), ERR_MALFORMED);
-    dotset_release(&clock);
+    ck_assert_int_eq(decode_one(&vector, DOT_COUNTER_MAX, 1), OK);
+    ck_assert_int_eq(decode_one(&vector, DOT_COUNTER_MAX, 2), ERR_MALFORMED);
+    ck_assert_int_eq(decode_one(&vector, UINT64_MAX, 1), ERR_MALFORMED);
+    dotset_release(&vector);
     dotset_release(&other);
 }
 
@@ -439,26 +440,26 @@ static struct dot closed_dot(unsigned bit)
                         number < 2 ? number + 1 : 1000000};
 }
 
-static struct dotset closed_clock(unsigned set)
+static struct dotset closed_vector(unsigned set)
 {
-    struct dotset clock;
+    struct dotset vector;
 
-    dotset_init(&clock);
+    dotset_init(&vector);
     for (unsigned i = 0; i < 2 * GENERATIONS; i++) {
         if ((set >> 2 >> i & 1) != 0) {
-            (void)dotset_add(&clock, closed_dot(i / 2 * 3 + i % 2));
+            (void)dotset_add(&vector, closed_dot(i / 2 * 3 + i % 2));
         }
     }
-    dotset_close(&clock, set & 3);
-    return clock;
+    dotset_close(&vector, set & 3);
+    return vector;
 }
 
-static unsigned closed_bits(const struct dotset *clock)
+static unsigned closed_bits(const struct dotset *vector)
 {
-    unsigned bits = dotset_closed(clock) << CLOSED_DOTS;
+    unsigned bits = dotset_closed(vector) << CLOSED_DOTS;
 
     for (unsigned bit = 0; bit < CLOSED_DOTS; bit++) {
-        bits |= (unsigned)dotset_has(clock, closed_dot(bit)) << bit;
+        bits |= (unsigned)dotset_has(vector, closed_dot(bit)) << bit;
     }
     return bits;
 }
@@ -468,7 +469,7 @@ TEST(a_closed_set_obeys_the_set_operations)
     const unsigned dots = (1U << CLOSED_DOTS) - 1;
 
     for (unsigned i = 0; i < CLOSED_SETS * CLOSED_SETS; i++) {
-        struct dotset a = closed_clock(i / CLOSED_SETS), b = closed_clock(i % CLOSED_SETS);
+        struct dotset a = closed_vector(i / CLOSED_SETS), b = closed_vector(i % CLOSED_SETS);
         unsigned in_a = closed_bits(&a), in_b = closed_bits(&b);
         struct dotset both;
         dotset_init(&both);
@@ -496,19 +497,19 @@ TEST(a_closed_set_obeys_the_set_operations)
 TEST(a_closed_set_survives_encoding)
 {
     for (unsigned set = 0; set < CLOSED_SETS; set++) {
-        struct dotset clock = closed_clock(set), read;
+        struct dotset vector = closed_vector(set), read;
         struct buf buf;
         buf_init(&buf, SIZE_MAX);
         dotset_init(&read);
-        dotset_encode(&clock, &buf);
+        dotset_encode(&vector, &buf);
         struct reader in = reader_of(buf_bytes(&buf));
         ck_assert_int_eq(dotset_decode(&read, &in, 100), OK);
-        ck_assert(reader_done(&in) && dotset_equal(&clock, &read));
+        ck_assert(reader_done(&in) && dotset_equal(&vector, &read));
         for (unsigned bit = 0; bit < CLOSED_DOTS; bit++) {
             bool had = dotset_has(&read, closed_dot(bit));
             ck_assert(dotset_add(&read, closed_dot(bit)) == !had);
         }
-        dotset_release(&clock);
+        dotset_release(&vector);
         dotset_release(&read);
         buf_release(&buf);
     }

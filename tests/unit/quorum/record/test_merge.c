@@ -144,13 +144,13 @@ static void ask_again(const struct config *config, unsigned replica, struct resp
 
 /* Build the coordinator's object. Covered dots alternate between the dot set and the residual
  * dots. */
-static void own_of(const struct config *config, struct object *own, struct dotset *clock,
+static void own_of(const struct config *config, struct object *own, struct dotset *vector,
                    struct arena *arena)
 {
     static const struct dotset nothing;
 
     object_init(own);
-    dotset_init(clock);
+    dotset_init(vector);
     own->versions = ARENA_ARRAY(arena, struct version, DOTS);
     own->versions_capacity = DOTS;
     for (unsigned dot = 0; dot < config->dots; dot++) {
@@ -158,7 +158,7 @@ static void own_of(const struct config *config, struct object *own, struct dotse
         if (config->known[0][dot] == HELD) {
             own->versions[own->versions_count++] = *version; /* The object may not be ranked. */
         } else if (config->known[0][dot] == GONE && dot % 2 == 0) {
-            (void)dotset_add(clock, version->dot);
+            (void)dotset_add(vector, version->dot);
         } else if (config->known[0][dot] == GONE) {
             object_drop(own, version->dot, arena);
         }
@@ -167,7 +167,7 @@ static void own_of(const struct config *config, struct object *own, struct dotse
 }
 
 /* Query and merge, repeating the query once if necessary. Return the number of rounds. */
-static int merge(const struct config *config, const struct object *own, const struct dotset *clock,
+static int merge(const struct config *config, const struct object *own, const struct dotset *vector,
                  struct arena *arena, struct merged *merged)
 {
     /* An empty dot set makes every denial trusted; lost records have their own test. */
@@ -185,7 +185,7 @@ static int merge(const struct config *config, const struct object *own, const st
         }
     }
     for (;; rounds++) {
-        const struct merge_own side = {.object = own, .clock = clock, .applied = &nothing};
+        const struct merge_own side = {.object = own, .vector = vector, .applied = &nothing};
         merge_read_responses(&side, responses, config->replicas, arena, merged);
         if (merged->requery == 0 || rounds == 2) {
             return rounds;
@@ -241,11 +241,11 @@ static bool agrees(const struct config *config, const struct merged *merged)
 static void must_agree(const struct config *config, struct arena *arena, int *again)
 {
     struct object own;
-    struct dotset clock;
+    struct dotset vector;
     struct merged merged;
 
-    own_of(config, &own, &clock, arena);
-    *again += merge(config, &own, &clock, arena, &merged) > 1;
+    own_of(config, &own, &vector, arena);
+    *again += merge(config, &own, &vector, arena, &merged) > 1;
     if (!agrees(config, &merged)) {
         struct buf text;
         buf_init(&text, 1000);
@@ -260,7 +260,7 @@ static void must_agree(const struct config *config, struct arena *arena, int *ag
         }
         ck_abort_msg("another decision, held/covered:%.*s", (int)text.size, (char *)text.data);
     }
-    dotset_release(&clock);
+    dotset_release(&vector);
     arena_reset(arena);
 }
 
@@ -392,11 +392,11 @@ static void must_judge(const struct denial_case *it, struct arena *arena)
             .statuses = {&gone, 1},
             .versions = &it->beside,
             .versions_count = it->beside.timestamp != 0,
-            .clock = &theirs,
+            .vector = &theirs,
             .left_out = it->left_out,
         };
     }
-    const struct merge_own side = {.object = &own, .clock = &ours, .applied = &ours};
+    const struct merge_own side = {.object = &own, .vector = &ours, .applied = &ours};
     merge_read_responses(&side, responses, it->deniers, arena, &merged);
     ck_assert_int_eq(object_find(&merged.object, held.dot) == NULL, it->gone);
     ck_assert_uint_eq(merged.unverified, it->unverified);

@@ -13,7 +13,7 @@
 #define VERSION(...) (&(struct version){.dot = {5, 1}, __VA_ARGS__})
 #define VALUE VERSION(.kind = VERSION_VALUE)
 #define NO_PAYLOAD VERSION(.kind = VERSION_VALUE, .payload_absent = true, .payload_size = 3)
-#define CLOCK (&(struct message_clock){0})
+#define CLOCK (&(struct message_vector){0})
 
 static struct arena arena;
 static uint64_t timestamp_max;
@@ -55,7 +55,7 @@ static bool accepts_keys(struct bytes key, const struct version *version)
     const struct message_key state = {.key = key, .versions = version, .versions_count = 1};
 
     return ACCEPTS(PULL_RESPONSE,
-                   .pull_response = {.clock = CLOCK, .keys = &state, .keys_count = 1});
+                   .pull_response = {.vector = CLOCK, .keys = &state, .keys_count = 1});
 }
 
 TEST(a_key_must_match_its_slot_and_hash)
@@ -99,9 +99,9 @@ TEST(a_version_is_consistent)
     ck_assert(!accepts_version(VERSION(.kind = VERSION_VALUE, .type = VALUE_TYPES_COUNT)));
     ck_assert(!accepts_version(VERSION(.kind = VERSION_TOMBSTONE, .type = VALUE_HASH)));
     ck_assert(
-        accepts_version(VERSION(.flags = VERSION_TTL_UPDATE, .origin = {5, 1}, .touches = 1)));
+        accepts_version(VERSION(.flags = VERSION_TTL_UPDATE, .origin = {5, 1}, .revision = 1)));
     ck_assert(!accepts_version(VERSION(.flags = VERSION_TTL_UPDATE, .origin = {5, 1})));
-    ck_assert(!accepts_version(VERSION(.flags = VERSION_TTL_UPDATE, .touches = 1)));
+    ck_assert(!accepts_version(VERSION(.flags = VERSION_TTL_UPDATE, .revision = 1)));
 }
 
 TEST(a_version_that_is_stored_has_its_payload)
@@ -121,7 +121,7 @@ TEST(a_version_that_is_stored_has_its_payload)
 TEST(only_the_first_version_of_a_ttl_update_may_omit_its_payload)
 {
     const struct version update =
-        *VERSION(.flags = VERSION_TTL_UPDATE, .origin = {5, 1}, .touches = 1);
+        *VERSION(.flags = VERSION_TTL_UPDATE, .origin = {5, 1}, .revision = 1);
     struct version versions[2] = {update, update};
 
     versions[0].payload_absent = true;
@@ -219,7 +219,7 @@ TEST(the_decoder_finds_the_highest_timestamp)
     ck_assert_uint_eq(timestamp_max, 8);
     ck_assert(ACCEPTS(RESULT, .result.timestamp = 9));
     ck_assert_uint_eq(timestamp_max, 9);
-    ck_assert(ACCEPTS(CHUNK, .chunk = {.watermark.timestamp = 10, .clock = CLOCK}));
+    ck_assert(ACCEPTS(CHUNK, .chunk = {.watermark.timestamp = 10, .vector = CLOCK}));
     ck_assert_uint_eq(timestamp_max, 10);
 }
 

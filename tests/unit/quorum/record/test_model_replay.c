@@ -53,10 +53,10 @@ static bool residual_is(const struct replica *replica, struct object *object, co
     uint32_t count = 0;
     bool same = true;
 
-    object_prune_residual(object, &replica->partition.clock);
+    object_prune_residual(object, &replica->partition.vector);
     dots_of(list, &wanted);
     for (uint32_t i = 0; i < wanted.count; i++) {
-        if (!dotset_has(&replica->partition.clock, wanted.dots[i])) {
+        if (!dotset_has(&replica->partition.vector, wanted.dots[i])) {
             same = same && object_residual_has(object, wanted.dots[i]);
             count++;
         }
@@ -67,12 +67,12 @@ static bool residual_is(const struct replica *replica, struct object *object, co
 /* Return a description of the first difference, or NULL. */
 static const char *differs(struct replay *replay, const struct replica *replica, const json_t *line)
 {
-    struct dotset clock;
+    struct dotset vector;
 
-    clock_of(member(line, "clock"), &clock);
-    bool same_clock = dotset_equal(&replica->partition.clock, &clock);
-    dotset_release(&clock);
-    if (!same_clock) {
+    vector_of(member(line, "clock"), &vector);
+    bool same_vector = dotset_equal(&replica->partition.vector, &vector);
+    dotset_release(&vector);
+    if (!same_vector) {
         return "the clock";
     }
     for (unsigned key = 0; key < KEYS; key++) {

@@ -46,7 +46,7 @@ static bool version_equal(const struct version *a, const struct version *b)
 {
     return dot_equal(a->dot, b->dot) && a->timestamp == b->timestamp &&
            a->expiry_ms == b->expiry_ms && a->kind == b->kind && a->flags == b->flags &&
-           a->touches == b->touches && dot_equal(a->origin, b->origin) &&
+           a->revision == b->revision && dot_equal(a->origin, b->origin) &&
            a->payload_absent == b->payload_absent && a->payload_size == b->payload_size &&
            bytes_equal(a->payload, b->payload);
 }
@@ -104,11 +104,11 @@ static void order_of(unsigned number, unsigned count, unsigned order[])
 TEST(the_order_of_inserts_and_replacements_does_not_matter)
 {
     const struct version writes = version_of(CAUSAL, 3, 1, 9);
-    struct dotset clock;
+    struct dotset vector;
     struct arena arena;
     int orders = 0;
 
-    dotset_init(&clock);
+    dotset_init(&vector);
     arena_init(&arena, 4096);
     for (unsigned world = 0; world < WORLD_KINDS * WORLD_TIMES; world += 7) {
         struct version versions[WORLD];
@@ -121,9 +121,9 @@ TEST(the_order_of_inserts_and_replacements_does_not_matter)
             order_of(number, WORLD + 1, order);
             for (unsigned i = 0; i < WORLD + 1; i++) {
                 if (order[i] < WORLD) {
-                    (void)object_insert(&object, &clock, &versions[order[i]], &arena);
+                    (void)object_insert(&object, &vector, &versions[order[i]], &arena);
                 } else {
-                    (void)object_insert(&object, &clock, &writes, &arena);
+                    (void)object_insert(&object, &vector, &writes, &arena);
                     object_drop(&object, versions[WORLD - 1].dot, &arena);
                 }
             }
@@ -146,10 +146,10 @@ TEST(the_order_of_inserts_and_replacements_does_not_matter)
 
 TEST(only_causal_values_and_the_highest_rank_stay)
 {
-    struct dotset clock;
+    struct dotset vector;
     struct arena arena;
 
-    dotset_init(&clock);
+    dotset_init(&vector);
     arena_init(&arena, 4096);
     for (unsigned world = 0; world < WORLD_KINDS * WORLD_TIMES; world++) {
         struct version versions[WORLD];
@@ -157,7 +157,7 @@ TEST(only_causal_values_and_the_highest_rank_stay)
         object_init(&object);
         world_of(world % WORLD_KINDS, world / WORLD_KINDS, versions);
         for (unsigned i = 0; i < WORLD; i++) {
-            bool held = object_insert(&object, &clock, &versions[i], &arena);
+            bool held = object_insert(&object, &vector, &versions[i], &arena);
             if (held != (object_find(&object, versions[i].dot) != NULL)) {
                 ck_abort_msg("world %u", world);
             }
@@ -181,16 +181,16 @@ TEST(only_causal_values_and_the_highest_rank_stay)
 TEST(a_version_that_is_known_is_not_inserted_again)
 {
     struct version version = version_of(PLAIN, 1, 1, 5);
-    struct dotset clock, empty;
+    struct dotset vector, empty;
     struct arena arena;
     struct object object;
 
-    dotset_init(&clock);
+    dotset_init(&vector);
     dotset_init(&empty);
     arena_init(&arena, 4096);
     object_init(&object);
-    (void)dotset_add(&clock, version.dot);
-    ck_assert(!object_insert(&object, &clock, &version, &arena));
+    (void)dotset_add(&vector, version.dot);
+    ck_assert(!object_insert(&object, &vector, &version, &arena));
     ck_assert(object_is_empty(&object));
     ck_assert(object_insert(&object, &empty, &version, &arena));
     ck_assert(object_insert(&object, &empty, &version, &arena)); /* Held already. */
@@ -201,26 +201,26 @@ TEST(a_version_that_is_known_is_not_inserted_again)
     ck_assert(!object_insert(&object, &empty, &version, &arena));
     ck_assert_ptr_null(object_top(&object));
     ck_assert(object_covers(&object, &empty, version.dot));
-    object_prune_residual(&object, &clock);
+    object_prune_residual(&object, &vector);
     ck_assert(object_is_empty(&object));
     ck_assert(!object_covers(&object, &empty, version.dot));
-    dotset_release(&clock);
+    dotset_release(&vector);
     arena_release(&arena);
 }
 
 TEST(removal_leaves_no_residual_and_pruning_keeps_uncovered_dots)
 {
-    struct dotset clock;
+    struct dotset vector;
     struct arena arena;
     struct object object;
 
-    dotset_init(&clock);
+    dotset_init(&vector);
     arena_init(&arena, 4096);
     for (uint64_t covered = 0; covered < 64; covered++) {
         object_init(&object);
         for (uint64_t i = 0; i < 6; i++) {
             struct version version = version_of(CAUSAL, 1 + i, 1, 9);
-            (void)object_insert(&object, &clock, &version, &arena);
+            (void)object_insert(&object, &vector, &version, &arena);
         }
         object_remove(&object, (struct dot){7, 1}); /* Not held: nothing happens. */
         object_remove(&object, (struct dot){3, 1});
@@ -229,16 +229,16 @@ TEST(removal_leaves_no_residual_and_pruning_keeps_uncovered_dots)
         for (uint64_t i = 0; i < 6; i++) {
             object_drop(&object, (struct dot){6 - i, 1}, &arena);
             if (covered >> i & 1) {
-                (void)dotset_add(&clock, (struct dot){1 + i, 1});
+                (void)dotset_add(&vector, (struct dot){1 + i, 1});
             }
         }
         ck_assert_uint_eq(object.versions_count, 0);
-        object_prune_residual(&object, &clock);
+        object_prune_residual(&object, &vector);
         for (uint64_t i = 0; i < 6; i++) {
             bool has = object_residual_has(&object, (struct dot){1 + i, 1});
             ck_assert(has == !(covered >> i & 1));
         }
-        dotset_release(&clock);
+        dotset_release(&vector);
         arena_reset(&arena);
     }
     arena_release(&arena);
@@ -273,18 +273,18 @@ TEST(an_implied_tombstone_leaves_no_residual)
 TEST(an_expired_version_is_a_tombstone_with_the_same_rank)
 {
     struct version version = version_of(CAUSAL, 1, 1, 5), other = version_of(CAUSAL, 2, 1, 6);
-    struct dotset clock;
+    struct dotset vector;
     struct arena arena;
     struct object object;
 
-    dotset_init(&clock);
+    dotset_init(&vector);
     arena_init(&arena, 4096);
     object_init(&object);
     version.expiry_ms = 1000;
     ck_assert(!version_is_gone(&version, 999));
     ck_assert(version_is_gone(&version, 1000));
     ck_assert(!version_is_gone(&other, INT64_MAX)); /* An expiry time of 0 means no TTL. */
-    ck_assert(object_insert(&object, &clock, &version, &arena));
+    ck_assert(object_insert(&object, &vector, &version, &arena));
     ck_assert_uint_eq(object_expire(&object, 999, &arena), 0);
     struct object alone = object_clone(&object, &arena);
     ck_assert_uint_eq(object_expire(&alone, 1000, &arena), 1);
@@ -293,7 +293,7 @@ TEST(an_expired_version_is_a_tombstone_with_the_same_rank)
     struct version tombstone = version_of(CAUSAL | DELETED, 1, 1, 5);
     ck_assert(version_equal(&alone.versions[0], &tombstone));
     /* A sibling of higher rank supersedes the tombstone. */
-    ck_assert(object_insert(&object, &clock, &other, &arena));
+    ck_assert(object_insert(&object, &vector, &other, &arena));
     ck_assert_uint_eq(object.versions_count, 2);
     ck_assert_uint_eq(object_expire(&object, 1000, &arena), 1);
     ck_assert_uint_eq(object.versions_count, 1);
@@ -308,7 +308,7 @@ static struct version ttl_update_of(const struct version *version, struct dot do
 
     update.dot = dot;
     update.origin = version_origin(version);
-    update.touches++;
+    update.revision++;
     update.flags |= VERSION_TTL_UPDATE;
     update.payload = (struct bytes){NULL, 0};
     update.payload_absent = true;
@@ -337,16 +337,16 @@ TEST(a_ttl_update_without_payload_needs_its_value_unless_it_is_superseded)
     struct version write = version_of(PLAIN, 5, 9, 7), later = version_of(PLAIN, 1, 1, 8);
     const struct version update = ttl_update_of(&write, (struct dot){9, 1});
     struct version recalled = update;
-    struct dotset clock;
+    struct dotset vector;
     struct arena arena;
     struct object object;
 
-    dotset_init(&clock);
+    dotset_init(&vector);
     arena_init(&arena, 4096);
     object_init(&object);
-    ck_assert(!object_fill_payload(&object, &clock, &recalled));
-    ck_assert(object_insert(&object, &clock, &write, &arena));
-    ck_assert(object_fill_payload(&object, &clock, &recalled));
+    ck_assert(!object_fill_payload(&object, &vector, &recalled));
+    ck_assert(object_insert(&object, &vector, &write, &arena));
+    ck_assert(object_fill_payload(&object, &vector, &recalled));
     ck_assert(bytes_equal(recalled.payload, write.payload));
     ck_assert(!recalled.payload_absent);
     /* The original write has expired here, so its value is gone. */
@@ -354,12 +354,12 @@ TEST(a_ttl_update_without_payload_needs_its_value_unless_it_is_superseded)
     expired.versions[0].expiry_ms = 1;
     ck_assert_uint_eq(object_expire(&expired, 1, &arena), 1);
     recalled = update;
-    ck_assert(!object_fill_payload(&expired, &clock, &recalled));
+    ck_assert(!object_fill_payload(&expired, &vector, &recalled));
     ck_assert(recalled.payload_absent);
     /* A later write supersedes the update, so no payload is needed. */
-    ck_assert(object_insert(&expired, &clock, &later, &arena));
-    ck_assert(object_fill_payload(&expired, &clock, &recalled));
-    ck_assert(!object_insert(&expired, &clock, &recalled, &arena));
+    ck_assert(object_insert(&expired, &vector, &later, &arena));
+    ck_assert(object_fill_payload(&expired, &vector, &recalled));
+    ck_assert(!object_insert(&expired, &vector, &recalled, &arena));
     arena_release(&arena);
 }
 
@@ -367,21 +367,21 @@ TEST(an_updated_counter_ttl_above_a_tombstone_needs_its_payload)
 {
     struct version ttl = version_of(PLAIN, 3, 1, 7), end = version_of(DELETED, 2, 1, 7);
     struct version later = version_of(DELETED, 2, 2, 8);
-    struct dotset clock;
+    struct dotset vector;
     struct arena arena;
     struct object object;
 
-    dotset_init(&clock);
+    dotset_init(&vector);
     arena_init(&arena, 4096);
     object_init(&object);
     ttl.kind = VERSION_COUNTER_TTL;
     struct version update = ttl_update_of(&ttl, (struct dot){3, 2});
-    ck_assert(object_insert(&object, &clock, &end, &arena));
+    ck_assert(object_insert(&object, &vector, &end, &arena));
     /* The update would survive, so it needs the floor in its payload. */
-    ck_assert(!object_fill_payload(&object, &clock, &update));
-    ck_assert(object_insert(&object, &clock, &later, &arena));
-    ck_assert(object_fill_payload(&object, &clock, &update));
-    ck_assert(!object_insert(&object, &clock, &update, &arena));
+    ck_assert(!object_fill_payload(&object, &vector, &update));
+    ck_assert(object_insert(&object, &vector, &later, &arena));
+    ck_assert(object_fill_payload(&object, &vector, &update));
+    ck_assert(!object_insert(&object, &vector, &update, &arena));
     arena_release(&arena);
 }
 
@@ -390,10 +390,10 @@ TEST(an_updated_counter_ttl_above_a_tombstone_needs_its_payload)
 TEST(the_lower_counter_ttl_ends_with_the_higher_in_any_order)
 {
     struct version lower = version_of(PLAIN, 1, 1, 7), higher = version_of(PLAIN, 2, 1, 7);
-    struct dotset clock;
+    struct dotset vector;
     struct arena arena;
 
-    dotset_init(&clock);
+    dotset_init(&vector);
     arena_init(&arena, 4096);
     lower.kind = higher.kind = VERSION_COUNTER_TTL;
     struct version end = ttl_update_of(&higher, (struct dot){1, 2});
@@ -407,7 +407,7 @@ TEST(the_lower_counter_ttl_ends_with_the_higher_in_any_order)
         object_init(&object);
         order_of(number, 3, order);
         for (unsigned i = 0; i < 3; i++) {
-            (void)object_insert(&object, &clock, versions[order[i]], &arena);
+            (void)object_insert(&object, &vector, versions[order[i]], &arena);
             if (order[i] == 2) {
                 object_drop(&object, higher.dot, &arena);
             }
@@ -423,10 +423,10 @@ static struct object some_object(struct prng *prng, unsigned versions, unsigned 
                                  struct arena *arena)
 {
     struct object object;
-    struct dotset clock;
+    struct dotset vector;
 
     object_init(&object);
-    dotset_init(&clock);
+    dotset_init(&vector);
     for (unsigned i = 0; i < versions; i++) {
         struct version version =
             version_of(CAUSAL, prng_next(prng), prng_next(prng) >> prng_below(prng, 64) | 1, i);
@@ -434,12 +434,12 @@ static struct object some_object(struct prng *prng, unsigned versions, unsigned 
         version.timestamp = prng_next(prng) & TIMESTAMP_MAX;
         if (prng_chance(prng, 3)) {
             version.flags |= VERSION_TTL_UPDATE;
-            version.touches = prng_next(prng) | 1;
+            version.revision = prng_next(prng) | 1;
             version.origin = (struct dot){prng_next(prng), prng_next(prng) >> 20 | 1};
         }
         version.payload.size = version.payload_size = prng_below(prng, 300);
         version.payload.data = arena_alloc_zero(arena, version.payload.size);
-        (void)object_insert(&object, &clock, &version, arena);
+        (void)object_insert(&object, &vector, &version, arena);
     }
     for (unsigned i = 0; i < residual; i++) {
         object_drop(&object, (struct dot){prng_next(prng), prng_next(prng) | 1}, arena);

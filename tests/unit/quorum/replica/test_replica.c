@@ -58,7 +58,7 @@ static void receive_read(const struct dot *dots, uint32_t count, bool want_paylo
 
 static bool has_applied(uint64_t counter)
 {
-    return dotset_has(&replica.vnodes->partitions[fixture.partition].clock,
+    return dotset_has(&replica.vnodes->partitions[fixture.partition].vector,
                       (struct dot){PEER_ACTOR, counter});
 }
 
@@ -135,14 +135,14 @@ TEST(a_read_returns_the_difference_once_it_is_durable)
     ck_assert_int_eq(fixture.sent->type, MESSAGE_READ_RESPONSE);
     response = &fixture.sent->read_response;
     ck_assert(response->statuses.size == 0 && response->versions_count == 0);
-    ck_assert_ptr_null(response->clock);
+    ck_assert_ptr_null(response->vector);
 
     receive_write(peer_write(2, "two"), dots);
-    uint64_t sequence = commit_close(replica.commit);
+    uint64_t sequence = group_commit_close(replica.commit);
     unsigned sent_count = fixture.sent_count;
     receive_read(dots, 2, false /* want_payloads */);
     ck_assert_uint_eq(fixture.sent_count, sent_count);
-    commit_on_durable(replica.commit, sequence);
+    group_commit_on_durable(replica.commit, sequence);
     ck_assert_uint_eq(fixture.sent_count, sent_count + 2); /* The response and the ack. */
 
     receive_read(dots, 2, false /* want_payloads */);
@@ -151,7 +151,7 @@ TEST(a_read_returns_the_difference_once_it_is_durable)
     ck_assert_uint_eq(response->statuses.data[1], DOT_UNKNOWN);
     ck_assert_uint_eq(response->versions_count, 1);
     ck_assert(response->versions->payload_absent && response->versions->payload_size == 3);
-    ck_assert_ptr_nonnull(response->clock);
+    ck_assert_ptr_nonnull(response->vector);
     fixture_release(&fixture);
 }
 
@@ -178,7 +178,7 @@ TEST(a_ttl_update_without_payload_needs_the_value)
                                    .kind = VERSION_VALUE,
                                    .flags = VERSION_TTL_UPDATE,
                                    .payload_absent = true,
-                                   .touches = 1,
+                                   .revision = 1,
                                    .origin = {PEER_ACTOR, 1}};
 
     begin();
@@ -203,14 +203,14 @@ TEST(an_unreadable_record_is_refused_and_not_reported_as_absent)
 
 TEST(a_vnode_that_is_catching_up_applies_writes_and_counts_toward_no_quorum)
 {
-    const struct sync_progress progress = {.reason = SYNC_SUSPECT};
+    const struct transfer_progress progress = {.reason = TRANSFER_SUSPECT};
 
     begin();
-    vnode_set_sync(replica.vnodes, fixture.partition, &progress);
+    vnode_set_transfer(replica.vnodes, fixture.partition, &progress);
     receive_read(NULL, 0, true /* want_payloads */);
-    must_have_refused(REFUSE_SYNCING);
+    must_have_refused(REFUSE_CATCHING_UP);
     receive_write(peer_write(1, "one"), NULL);
-    must_have_refused(REFUSE_SYNCING);
+    must_have_refused(REFUSE_CATCHING_UP);
     must_hold_only("one");
     fixture_release(&fixture);
 }

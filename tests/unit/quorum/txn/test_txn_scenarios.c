@@ -92,7 +92,7 @@ static bool a_join_keeps_a_tombstone(struct txn_cluster *cluster)
     struct object object = {0};
 
     (void)vnode_apply(vnode, &object, &tombstone, NULL, 0, &cluster->arena);
-    vnode_join_key(vnode, &object, &vnode->clock, NULL, 0, NULL, 0, &cluster->arena);
+    vnode_join_key(vnode, &object, &vnode->vector, NULL, 0, NULL, 0, &cluster->arena);
     return object.versions_count == 1;
 }
 
@@ -506,7 +506,7 @@ TEST(a_key_is_created_above_the_watermark_while_a_flush_is_held)
                        (struct rank){first.timestamp, first.origin, 7});
 
     ck_assert(update(cluster, A, "{x}y", "2")->ok);
-    ck_assert_uint_eq(peek(cluster, A, "{x}y")->record.stamp.touches, 8);
+    ck_assert_uint_eq(peek(cluster, A, "{x}y")->record.stamp.revision, 8);
     txn_cluster_free(cluster);
 }
 
@@ -521,7 +521,7 @@ TEST(a_transfer_stores_a_tombstone_that_is_already_covered)
     quorum_on_data_loss(c, txn_cluster_now(cluster), 1);
     /* C learns of the tombstone from a replica that has collected it. */
     vnode_claim(&c->vnode.vnodes.partitions[partition],
-                &a->vnode.vnodes.partitions[partition].clock);
+                &a->vnode.vnodes.partitions[partition].vector);
     txn_cluster_run(cluster, 5000);
 
     ck_assert(!quorum_has_lost_data(c));
@@ -547,7 +547,7 @@ TEST(a_transfer_stores_a_range_tombstone_that_is_already_covered)
     quorum_on_data_loss(c, txn_cluster_now(cluster), 1);
     /* C learns of the range tombstone from a replica that has collected it. */
     vnode_claim(&c->vnode.vnodes.partitions[partition],
-                &a->vnode.vnodes.partitions[partition].clock);
+                &a->vnode.vnodes.partitions[partition].vector);
     txn_cluster_run(cluster, 5000);
 
     ck_assert(!quorum_has_lost_data(c));

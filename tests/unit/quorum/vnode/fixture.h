@@ -121,7 +121,7 @@ static inline void fixture_fail_read(struct fixture *fixture, enum err err)
 /* Commit the open batch and report it as durable. */
 static inline void fixture_sync(struct fixture *fixture)
 {
-    commit_on_durable(&fixture->layer.commit, commit_close(&fixture->layer.commit));
+    group_commit_on_durable(&fixture->layer.commit, group_commit_close(&fixture->layer.commit));
 }
 
 /* Return the peer's write number `counter`. Later writes have higher timestamps. */

@@ -94,25 +94,25 @@ TEST(an_entry_is_dropped_once_every_replica_has_its_dot)
 {
     struct dotlog log;
     struct segments segments;
-    struct dotset clocks[2];
+    struct dotset vectors[2];
 
     segments_init(&segments);
     /* Bit i of `a` and `b`: the first and the second replica have dot i. */
     for (unsigned a = 0; a < 64; a++) {
         for (unsigned b = 0; b < 64; b++) {
-            const struct dotset *reports[2] = {&clocks[0], &clocks[1]};
+            const struct dotset *reports[2] = {&vectors[0], &vectors[1]};
             struct plain_log plain = {.count = 0};
             dotlog_init(&log);
-            dotset_init(&clocks[0]);
-            dotset_init(&clocks[1]);
+            dotset_init(&vectors[0]);
+            dotset_init(&vectors[1]);
             for (uint64_t i = 0; i < 6; i++) {
                 struct entry entry = {{i % 2 + 1, i + 1}, 1, i};
                 append(&log, &plain, &segments, entry);
                 if (a >> i & 1) {
-                    (void)dotset_add(&clocks[0], entry.dot);
+                    (void)dotset_add(&vectors[0], entry.dot);
                 }
                 if (b >> i & 1) {
-                    (void)dotset_add(&clocks[1], entry.dot);
+                    (void)dotset_add(&vectors[1], entry.dot);
                 }
             }
             for (uint32_t i = 6; i > 0; i--) {
@@ -127,8 +127,8 @@ TEST(an_entry_is_dropped_once_every_replica_has_its_dot)
             /* There is no other replica. */
             (void)dotlog_collect(&log, &segments, reports, 0, SIZE_MAX, 0);
             ck_assert_uint_eq(log.count, 0);
-            dotset_release(&clocks[0]);
-            dotset_release(&clocks[1]);
+            dotset_release(&vectors[0]);
+            dotset_release(&vectors[1]);
             dotlog_release(&log);
         }
     }
@@ -207,16 +207,16 @@ TEST(covered_entries_are_dropped_before_truncation)
         for (size_t limit = 0; limit <= 6 * 32; limit++) {
             struct dotlog log;
             struct segments segments;
-            struct dotset clock;
-            const struct dotset *reports[1] = {&clock};
+            struct dotset vector;
+            const struct dotset *reports[1] = {&vector};
             struct plain_log plain = {.count = 0};
             dotlog_init(&log);
             segments_init(&segments);
-            dotset_init(&clock);
+            dotset_init(&vector);
             for (uint64_t i = 0; i < 6; i++) {
                 append(&log, &plain, &segments, (struct entry){{1, 2 * i + 1}, 1, 4});
                 if (covered >> i & 1) {
-                    (void)dotset_add(&clock, (struct dot){1, 2 * i + 1});
+                    (void)dotset_add(&vector, (struct dot){1, 2 * i + 1});
                 }
             }
             for (uint32_t i = 6; i > 0; i--) {
@@ -232,7 +232,7 @@ TEST(covered_entries_are_dropped_before_truncation)
                               truncated + (unsigned)__builtin_popcount(covered));
             ck_assert_uint_eq(log.truncated, truncated);
             ck_assert(log_is(&log, &plain));
-            dotset_release(&clock);
+            dotset_release(&vector);
             dotlog_release(&log);
             segments_release(&segments);
         }
@@ -243,15 +243,15 @@ TEST(only_entries_that_may_have_become_droppable_are_scanned)
 {
     struct dotlog log;
     struct segments segments;
-    struct dotset clocks[2];
-    const struct dotset *reports[2] = {&clocks[0], &clocks[1]};
+    struct dotset vectors[2];
+    const struct dotset *reports[2] = {&vectors[0], &vectors[1]};
     struct plain_log plain = {.count = 0};
     const size_t size = 32;
 
     dotlog_init(&log);
     segments_init(&segments);
-    dotset_init(&clocks[0]);
-    dotset_init(&clocks[1]);
+    dotset_init(&vectors[0]);
+    dotset_init(&vectors[1]);
     /* Replica 1 is down. Replica 0 reports the previous round's write in each round. */
     for (uint64_t i = 1; i <= 100; i++) {
         append(&log, &plain, &segments, (struct entry){{1, i}, i, 4});
@@ -259,7 +259,7 @@ TEST(only_entries_that_may_have_become_droppable_are_scanned)
         ck_assert_uint_eq(dotlog_collect(&log, &segments, reports, 2, SIZE_MAX, 1), 0);
         /* Entries that are kept for replica 1 are not scanned again. */
         ck_assert_uint_le(log.walked - before, 2 * size);
-        (void)dotset_add(&clocks[0], (struct dot){1, i});
+        (void)dotset_add(&vectors[0], (struct dot){1, i});
     }
     uint64_t walked = log.walked;
     ck_assert_uint_eq(dotlog_collect(&log, &segments, reports, 2, SIZE_MAX, 0), 0);
@@ -270,14 +270,14 @@ TEST(only_entries_that_may_have_become_droppable_are_scanned)
     ck_assert_uint_eq(log.walked, walked + 10 * size);
     /* Replica 1 returns with every second dot. */
     for (uint64_t i = 2; i <= 100; i += 2) {
-        (void)dotset_add(&clocks[1], (struct dot){1, i});
+        (void)dotset_add(&vectors[1], (struct dot){1, i});
     }
     ck_assert_uint_eq(dotlog_collect(&log, &segments, reports, 2, SIZE_MAX, 2), 45);
     ck_assert_uint_eq(log.walked, walked + 100 * size);
     ck_assert_uint_eq(log.count, 45);
     ck_assert_uint_eq(segments.dead, 55);
-    dotset_release(&clocks[0]);
-    dotset_release(&clocks[1]);
+    dotset_release(&vectors[0]);
+    dotset_release(&vectors[1]);
     dotlog_release(&log);
     segments_release(&segments);
 }
@@ -287,20 +287,20 @@ TEST(dead_segments_behind_many_live_ones_are_found_without_walking_those_each_ti
     enum { LIVE = 10000 };
     struct segments segments;
     struct dotlog log, other;
-    struct dotset clock;
-    const struct dotset *reports[1] = {&clock};
+    struct dotset vector;
+    const struct dotset *reports[1] = {&vector};
     size_t steps = 0;
 
     segments_init(&segments);
     dotlog_init(&log);
     dotlog_init(&other);
-    dotset_init(&clock);
+    dotset_init(&vector);
     for (uint64_t i = 1; i <= LIVE; i++) {
         dotlog_append(&log, &segments, (struct dot){1, i}, i, (struct bytes){letters, 3});
     }
     for (uint64_t i = LIVE + 1; i <= 2 * LIVE; i++) {
         dotlog_append(&other, &segments, (struct dot){2, i}, i, (struct bytes){letters, 3});
-        (void)dotset_add(&clock, (struct dot){2, i});
+        (void)dotset_add(&vector, (struct dot){2, i});
         ck_assert_uint_eq(dotlog_collect(&other, &segments, reports, 1, SIZE_MAX, 1), 1);
         size_t left = 1000;
         for (uint64_t dead = segments_take_dead(&segments, i + 1, &left); dead != 0;) {
@@ -311,7 +311,7 @@ TEST(dead_segments_behind_many_live_ones_are_found_without_walking_those_each_ti
     }
     ck_assert_uint_le(segments.dead, 20);
     ck_assert_uint_lt(steps, 20 * LIVE * 10);
-    dotset_release(&clock);
+    dotset_release(&vector);
     dotlog_release(&log);
     dotlog_release(&other);
     segments_release(&segments);
@@ -356,19 +356,19 @@ static void world_collect(struct world *world, struct prng *prng)
     unsigned l = (unsigned)prng_below(prng, LOGS);
     uint64_t one_in = 1 + prng_below(prng, 4);
     struct plain_log *plain = &world->plain[l];
-    struct dotset clock;
-    const struct dotset *reports[1] = {&clock};
+    struct dotset vector;
+    const struct dotset *reports[1] = {&vector};
 
-    dotset_init(&clock);
+    dotset_init(&vector);
     for (uint32_t i = plain->count; i > 0; i--) {
         if (prng_below(prng, one_in) == 0) {
-            (void)dotset_add(&clock, plain->entries[i - 1].dot);
+            (void)dotset_add(&vector, plain->entries[i - 1].dot);
             drop(plain, i - 1);
         }
     }
     (void)dotlog_collect(&world->logs[l], &world->segments, reports, 1, SIZE_MAX, 1);
     ck_assert(log_is(&world->logs[l], plain));
-    dotset_release(&clock);
+    dotset_release(&vector);
 }
 
 /* A pass may start in the middle and run out of steps. Twice the necessary calls must return

@@ -146,9 +146,9 @@ TEST(a_saved_object_may_be_revealed_only_after_the_sync)
     save(fixture.key, peer_write(1, "value"));
     ck_assert(bytes_equal(fixture.record, record_of(peer_write(1, "value"))));
     ck_assert_uint_eq(cached(fixture.key, &sequence).versions_count, 1);
-    ck_assert(!commit_may_reveal(store->commit, sequence));
+    ck_assert(!group_commit_may_reveal(store->commit, sequence));
     fixture_sync(&fixture);
-    ck_assert(commit_may_reveal(store->commit, sequence));
+    ck_assert(group_commit_may_reveal(store->commit, sequence));
     fixture_release(&fixture);
 }
 
@@ -179,14 +179,14 @@ TEST(a_save_repeats_a_gc_watermark_until_it_is_durable)
 
     begin();
     gc_watermark_raise(store->vnodes, fixture.partition, rank_of(&collected));
-    uint64_t raised = commit_close(store->commit);
+    uint64_t raised = group_commit_close(store->commit);
 
     fixture.meta_puts_count = 0;
     save(fixture.key, peer_write(3, "a"));
     save(fixture.key, peer_write(4, "b"));
     ck_assert_uint_eq(fixture.meta_puts_count, 1);
-    (void)commit_close(store->commit);
-    commit_on_durable(store->commit, raised);
+    (void)group_commit_close(store->commit);
+    group_commit_on_durable(store->commit, raised);
 
     fixture.meta_puts_count = 0;
     save(fixture.key, peer_write(5, "c"));
@@ -218,7 +218,7 @@ TEST(a_range_tombstone_hides_the_keys_of_its_database_only)
     struct object hidden = cached(fixture.key, &sequence);
     ck_assert_uint_eq(hidden.versions_count, 1);
     ck_assert_uint_eq(hidden.versions->flags, VERSION_IMPLIED);
-    ck_assert(!commit_may_reveal(store->commit, sequence));
+    ck_assert(!group_commit_may_reveal(store->commit, sequence));
     ck_assert(store_is_stale(store, fixture.key));
     ck_assert_uint_eq(cached(other, &sequence).versions->kind, VERSION_VALUE);
     ck_assert(!store_is_stale(store, other));

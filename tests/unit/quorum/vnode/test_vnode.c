@@ -96,10 +96,10 @@ static void join(struct replica *to, const struct replica *from, struct arena *a
     struct object theirs = object_clone(&from->object, arena);
 
     to->hlc = MAX(to->hlc, from->hlc);
-    vnode_join_key(&to->partition, &to->object, &from->partition.clock, theirs.versions,
+    vnode_join_key(&to->partition, &to->object, &from->partition.vector, theirs.versions,
                    theirs.versions_count, theirs.residual, theirs.residual_count, arena);
-    vnode_join_clock(&to->partition, &from->partition.clock);
-    object_prune_residual(&to->object, &to->partition.clock);
+    vnode_join_vector(&to->partition, &from->partition.vector);
+    object_prune_residual(&to->object, &to->partition.vector);
 }
 
 static void repair(struct schedule *schedule)
@@ -114,7 +114,7 @@ static void repair(struct schedule *schedule)
         for (uint32_t i = 0; i < own->object.versions_count; i++) {
             const struct version *version = &own->object.versions[i];
             if (object_find(&other->object, version->dot) == NULL &&
-                object_covers(&other->object, &other->partition.clock, version->dot)) {
+                object_covers(&other->object, &other->partition.vector, version->dot)) {
                 gone[gone_count++] = version->dot;
             } else {
                 merged[merged_count++] = *version;
@@ -134,7 +134,7 @@ static void collect(struct schedule *schedule)
     for (unsigned self = 0; self < 2; self++) {
         struct replica *replica = &schedule->replicas[self];
         vnode_set_report(&replica->partition, 1 - self,
-                         &schedule->replicas[1 - self].partition.clock, 0);
+                         &schedule->replicas[1 - self].partition.vector, 0);
     }
     for (unsigned self = 0; self < 2; self++) {
         struct replica *replica = &schedule->replicas[self];
@@ -188,7 +188,7 @@ static bool must_live(const struct schedule *schedule, int index)
 static bool ends_alike(struct schedule *schedule)
 {
     struct replica *a = &schedule->replicas[0], *b = &schedule->replicas[1];
-    bool good = dotset_equal(&a->partition.clock, &b->partition.clock);
+    bool good = dotset_equal(&a->partition.vector, &b->partition.vector);
     uint32_t live = 0;
 
     for (int i = 0; i < WRITES; i++) { /* Delivering everything again must change nothing. */
@@ -280,8 +280,8 @@ TEST(counters_of_an_actor_have_no_gaps)
         struct dot dot = vnode_next_dot(&partition, 7);
         ck_assert_uint_eq(dot.actor, 7);
         ck_assert_uint_eq(dot.counter, counter);
-        (void)dotset_add(&partition.clock, dot);
-        (void)dotset_add(&partition.clock, (struct dot){6 + counter % 2 * 2, counter * 3});
+        (void)dotset_add(&partition.vector, dot);
+        (void)dotset_add(&partition.vector, (struct dot){6 + counter % 2 * 2, counter * 3});
     }
     vnode_release(&partition);
 }
@@ -304,8 +304,8 @@ TEST(read_repair_keeps_the_dot_set_and_reports_changes)
     ck_assert(!vnode_repair(&partition, &object, both, 2, &gone, 1, &arena));
     ck_assert_uint_eq(object.versions_count, 2);
     ck_assert(object_residual_has(&object, gone));
-    ck_assert_uint_eq(partition.clock.count, 1);
-    ck_assert(!dotset_has(&partition.clock, two.dot));
+    ck_assert_uint_eq(partition.vector.count, 1);
+    ck_assert(!dotset_has(&partition.vector, two.dot));
     ck_assert(vnode_repair(&partition, &object, NULL, 0, &one.dot, 1, &arena));
     ck_assert_ptr_null(object_find(&object, one.dot));
     ck_assert(!object_residual_has(&object, one.dot)); /* The dot set contains the dot. */
@@ -353,20 +353,20 @@ static void check_tombstone_gc(unsigned reported, unsigned has, unsigned more)
     ck_assert(vnode_apply(&partition, &object, &gone, NULL, 0, &arena));
     ck_assert(vnode_apply(&partition, &object, &kept, NULL, 0, &arena));
     for (unsigned peer = 0; peer < 3; peer += 2) {
-        struct dotset clock;
-        dotset_init(&clock);
-        (void)dotset_add(&clock, kept.dot);
+        struct dotset vector;
+        dotset_init(&vector);
+        (void)dotset_add(&vector, kept.dot);
         if (has >> peer & 1) {
-            (void)dotset_add(&clock, gone.dot);
+            (void)dotset_add(&vector, gone.dot);
         }
         if (more >> peer & 1) {
-            (void)dotset_add(&clock, (struct dot){9, 1});
+            (void)dotset_add(&vector, (struct dot){9, 1});
         }
-        vnode_set_report(&partition, peer, &clock, 0);
+        vnode_set_report(&partition, peer, &vector, 0);
         if (!(reported >> peer & 1)) {
             vnode_discard_report(&partition, peer);
         }
-        dotset_release(&clock);
+        dotset_release(&vector);
     }
     bool may = vnode_may_collect_tombstones(&partition, 3, 1), all = (reported & 5) == 5;
     ck_assert(may == (all && (more & 5) == 0));
@@ -397,11 +397,11 @@ TEST(a_missing_report_keeps_log_entries_up_to_the_size_limit)
     vnode_init(&partition);
     segments_init(&segments);
     for (uint64_t i = 1; i <= 10; i++) {
-        (void)dotset_add(&partition.clock, (struct dot){1, i});
+        (void)dotset_add(&partition.vector, (struct dot){1, i});
         dotlog_append(&partition.log, &segments, (struct dot){1, i}, i, key);
     }
     size_t size = partition.log.entries.size;
-    vnode_set_report(&partition, 0, &partition.clock, 0);
+    vnode_set_report(&partition, 0, &partition.vector, 0);
     ck_assert_uint_eq(vnode_collect_log(&partition, &segments, 3, 1, SIZE_MAX), 0);
     ck_assert_uint_eq(vnode_collect_log(&partition, &segments, 3, 1, size), 0);
     ck_assert(!partition.checkpoint_due);
@@ -409,7 +409,7 @@ TEST(a_missing_report_keeps_log_entries_up_to_the_size_limit)
     ck_assert_uint_eq(partition.log.truncated, 1);
     /* A checkpoint must precede the deletion of the segment. */
     ck_assert(partition.checkpoint_due);
-    vnode_set_report(&partition, 2, &partition.clock, 0);
+    vnode_set_report(&partition, 2, &partition.vector, 0);
     ck_assert_uint_eq(vnode_collect_log(&partition, &segments, 3, 1, SIZE_MAX), 9);
     ck_assert_uint_eq(partition.log.truncated, 1);
     ck_assert_uint_eq(vnode_collect_log(&partition, &segments, 3, 1, 0), 0);

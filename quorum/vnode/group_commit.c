@@ -1,6 +1,6 @@
-/* quorum/vnode/commit.c - group commit: all writes of one event loop iteration share one batch and
- * one sync. */
-#include "quorum/vnode/commit.h"
+/* quorum/vnode/group_commit.c - group commit: all writes of one event loop iteration share one
+ * batch and one sync. */
+#include "quorum/vnode/group_commit.h"
 
 #include "base/mutant.h"
 #include "quorum/env/env.h"
@@ -11,9 +11,9 @@ struct ack_list {
     struct buf ids; /* An array of uint64_t. */
 };
 
-void commit_init(struct commit *commit, struct env *env)
+void group_commit_init(struct group_commit *commit, struct env *env)
 {
-    *commit = (struct commit){.env = env};
+    *commit = (struct group_commit){.env = env};
     commit->sequence = 1;
     buf_init(&commit->segment, SIZE_MAX);
 }
@@ -25,7 +25,7 @@ static void durable_waiter_release(struct durable_waiter *waiter)
     }
 }
 
-void commit_release(struct commit *commit)
+void group_commit_release(struct group_commit *commit)
 {
     for (size_t i = 0; i < commit->batches_capacity; i++) {
         for (size_t j = 0; j < commit->batches[i].count; j++) {
@@ -38,7 +38,7 @@ void commit_release(struct commit *commit)
 }
 
 /* Return the waiters of a batch that is not durable yet, after growing the ring if necessary. */
-static struct durable_batch *batch_of(struct commit *commit, uint64_t sequence)
+static struct durable_batch *batch_of(struct group_commit *commit, uint64_t sequence)
 {
     ASSERT(sequence > commit->durable);
     ASSERT(sequence <= commit->sequence);
@@ -65,7 +65,7 @@ static struct durable_batch *batch_of(struct commit *commit, uint64_t sequence)
     return &commit->batches[sequence % commit->batches_capacity];
 }
 
-void commit_wait(struct commit *commit, uint64_t sequence, struct durable_waiter waiter)
+void group_commit_wait(struct group_commit *commit, uint64_t sequence, struct durable_waiter waiter)
 {
     struct durable_batch *batch = batch_of(commit, sequence);
 
@@ -80,26 +80,26 @@ void commit_wait(struct commit *commit, uint64_t sequence, struct durable_waiter
 
 static void send_waiting_message(void *context, const struct durable_waiter *waiter)
 {
-    struct commit *commit = context;
+    struct group_commit *commit = context;
 
     send_message(commit->env, waiter->member, waiter->message);
 }
 
-void send_when_durable(struct commit *commit, uint16_t member, const struct message *message,
+void send_when_durable(struct group_commit *commit, uint16_t member, const struct message *message,
                        uint64_t sequence)
 {
     struct durable_waiter waiter = {
         .on_durable = send_waiting_message, .context = commit, .member = member};
 
-    if (commit_may_reveal(commit, sequence)) {
+    if (group_commit_may_reveal(commit, sequence)) {
         struct message copy = *message;
         send_message(commit->env, member, &copy);
         return;
     }
-    commit_wait_with_message(commit, sequence, waiter, message);
+    group_commit_wait_with_message(commit, sequence, waiter, message);
 }
 
-static void acks_flush(struct commit *commit, struct ack_list *acks)
+static void acks_flush(struct group_commit *commit, struct ack_list *acks)
 {
     for (uint16_t i = 0; i < commit->env->options.members_count; i++) {
         if (acks[i].ids.size > 0) {
@@ -112,7 +112,8 @@ static void acks_flush(struct commit *commit, struct ack_list *acks)
     }
 }
 
-static void batch_fire(struct commit *commit, struct durable_batch *batch, struct ack_list *acks)
+static void batch_fire(struct group_commit *commit, struct durable_batch *batch,
+                       struct ack_list *acks)
 {
     for (size_t i = 0; i < batch->count; i++) {
         struct durable_waiter *waiter = &batch->waiters[i];
@@ -127,7 +128,7 @@ static void batch_fire(struct commit *commit, struct durable_batch *batch, struc
     }
 }
 
-void commit_on_durable(struct commit *commit, uint64_t sequence)
+void group_commit_on_durable(struct group_commit *commit, uint64_t sequence)
 {
     if (sequence <= commit->durable) {
         return;
@@ -154,12 +155,12 @@ void commit_on_durable(struct commit *commit, uint64_t sequence)
     mem_free(acks);
 }
 
-bool commit_is_open(const struct commit *commit)
+bool group_commit_is_open(const struct group_commit *commit)
 {
     return commit->batch_open;
 }
 
-uint64_t commit_close(struct commit *commit)
+uint64_t group_commit_close(struct group_commit *commit)
 {
     uint8_t key[8];
 
@@ -171,46 +172,48 @@ uint64_t commit_close(struct commit *commit)
     if (commit->segment.size > 0) {
         struct bytes value = buf_bytes(&commit->segment);
         be64_set(key, commit->sequence);
-        commit_put(commit, QUORUM_FAMILY_LOG, (struct bytes){key, sizeof(key)}, &value);
+        group_commit_put(commit, QUORUM_FAMILY_LOG, (struct bytes){key, sizeof(key)}, &value);
         buf_clear_shrink(&commit->segment, 1024 * 1024);
     }
     commit->batch_open = false;
     return commit->sequence++;
 }
 
-void commit_put_meta(struct commit *commit, struct bytes name, const struct bytes *value)
+void group_commit_put_meta(struct group_commit *commit, struct bytes name,
+                           const struct bytes *value)
 {
-    commit_put(commit, QUORUM_FAMILY_META, name, value);
+    group_commit_put(commit, QUORUM_FAMILY_META, name, value);
 }
 
-void commit_set_meta(struct commit *commit, struct bytes key, struct bytes value)
+void group_commit_set_meta(struct group_commit *commit, struct bytes key, struct bytes value)
 {
-    commit_put(commit, QUORUM_FAMILY_META, key, &value);
+    group_commit_put(commit, QUORUM_FAMILY_META, key, &value);
 }
 
-uint64_t commit_newest(const struct commit *commit)
+uint64_t group_commit_newest(const struct group_commit *commit)
 {
     return commit->sequence - (commit->batch_open ? 0 : 1);
 }
 
-void commit_recover_sequence(struct commit *commit, uint64_t last)
+void group_commit_recover_sequence(struct group_commit *commit, uint64_t last)
 {
     ASSERT(commit->waiters_count == 0);
     commit->sequence = MAX(commit->sequence, last + 1);
     commit->durable = commit->sequence - 1;
 }
 
-void commit_open(struct commit *commit)
+void group_commit_open(struct group_commit *commit)
 {
     commit->batch_open = true;
 }
 
-void commit_require_sync(struct commit *commit)
+void group_commit_require_sync(struct group_commit *commit)
 {
     commit->must_sync = commit->sequence;
 }
 
-void commit_put(struct commit *commit, int family, struct bytes key, const struct bytes *value)
+void group_commit_put(struct group_commit *commit, int family, struct bytes key,
+                      const struct bytes *value)
 {
     const struct quorum_io *io = &commit->env->options.io;
 
@@ -220,7 +223,8 @@ void commit_put(struct commit *commit, int family, struct bytes key, const struc
     io->put(io->context, family, key, value);
 }
 
-void commit_log(struct commit *commit, uint16_t partition, struct dot dot, struct bytes key)
+void group_commit_log(struct group_commit *commit, uint16_t partition, struct dot dot,
+                      struct bytes key)
 {
     struct buf *segment = &commit->segment;
 
@@ -234,29 +238,30 @@ void commit_log(struct commit *commit, uint16_t partition, struct dot dot, struc
     commit->batch_open = true;
 }
 
-void commit_discard_log(struct commit *commit)
+void group_commit_discard_log(struct group_commit *commit)
 {
     buf_clear(&commit->segment);
 }
 
-void commit_wait_with_message(struct commit *commit, uint64_t sequence,
-                              struct durable_waiter waiter, const struct message *message)
+void group_commit_wait_with_message(struct group_commit *commit, uint64_t sequence,
+                                    struct durable_waiter waiter, const struct message *message)
 {
     ASSERT(waiter.message == NULL);
     arena_init(&waiter.arena, 512);
     waiter.message = message_copy(message, &waiter.arena);
-    commit_wait(commit, sequence, waiter);
+    group_commit_wait(commit, sequence, waiter);
 }
 
-void commit_ack_when_durable(struct commit *commit, uint64_t sequence, uint16_t member, uint64_t id)
+void group_commit_ack_when_durable(struct group_commit *commit, uint64_t sequence, uint16_t member,
+                                   uint64_t id)
 {
     ASSERT(member < commit->env->options.members_count);
     ASSERT(id != 0);
     /* A waiter without a callback is an acknowledgement: see batch_fire. */
-    commit_wait(commit, sequence, (struct durable_waiter){.member = member, .id = id});
+    group_commit_wait(commit, sequence, (struct durable_waiter){.member = member, .id = id});
 }
 
-bool commit_may_reveal(const struct commit *commit, uint64_t sequence)
+bool group_commit_may_reveal(const struct group_commit *commit, uint64_t sequence)
 {
     ASSERT(sequence <= commit->sequence);
     return sequence <= commit->durable || MUTANT(unsynced_reads);

@@ -1,6 +1,6 @@
-/* redis/host/view.h - the interface between the client side and the cluster side of a node.
+/* redis/host/cluster_view.h - the interface between the client side and the cluster side of a node.
  *
- * The client side reads a snapshot of the cluster (struct view) and makes requests through
+ * The client side reads a snapshot of the cluster (struct cluster_view) and makes requests through
  * struct clients_io. node/wiring.c implements both, so neither side includes the other. */
 #pragma once
 
@@ -77,7 +77,7 @@ static inline bool member_confirms_users(enum member_status status, unsigned wei
 
 /* A snapshot of the cluster as one node sees it. The node owns the snapshot and everything that it
  * points to; a caller must not keep it beyond the current step. */
-struct view {
+struct cluster_view {
     const struct view_member *members;
     unsigned members_count, self;
     unsigned present_count;    /* Members that have not left. */
@@ -211,7 +211,7 @@ struct clients_io {
     /* Describe the data loss of a forced reconfiguration, and carry it out if `accept` is set.
      * Return why it is refused, or NULL. */
     const char *(*recover)(void *context, bool accept, struct buf *out);
-    const struct view *(*view)(void *context);
+    const struct cluster_view *(*view)(void *context);
     void (*quorum_stats)(void *context, struct quorum_stats *out);
     const struct shell_stats *(*shell_stats)(void *context);
     /* Write cryptographically secure random bytes. */

@@ -1,4 +1,4 @@
-#include "node/io/stream.h"
+#include "node/io/tcp_stream.h"
 
 #include <string.h>
 #include <unistd.h>
@@ -11,7 +11,7 @@ enum {
     ENCRYPT_WRITES_MAX = 64,           /* Per stream and flush. */
 };
 
-static void part_free(struct stream_part *part)
+static void part_free(struct tcp_stream_part *part)
 {
     if (part != NULL) {
         list_remove(&part->link);
@@ -20,9 +20,9 @@ static void part_free(struct stream_part *part)
     }
 }
 
-static void put_part(struct stream *stream, struct refbuf *share, struct bytes bytes)
+static void put_part(struct tcp_stream *stream, struct refbuf *share, struct bytes bytes)
 {
-    struct stream_part *part = mem_alloc_zero(1, sizeof(*part));
+    struct tcp_stream_part *part = mem_alloc_zero(1, sizeof(*part));
 
     part->share = share;
     part->bytes = bytes;
@@ -30,7 +30,7 @@ static void put_part(struct stream *stream, struct refbuf *share, struct bytes b
     stream->parts_size += bytes.size;
 }
 
-static void move_out_to_part(struct stream *stream)
+static void move_out_to_part(struct tcp_stream *stream)
 {
     if (stream->out.size > 0) {
         struct refbuf *share = refbuf_from_buf(&stream->out);
@@ -40,32 +40,32 @@ static void move_out_to_part(struct stream *stream)
 
 static void on_stream_closed(uv_handle_t *handle)
 {
-    struct stream *stream = handle->data;
+    struct tcp_stream *stream = handle->data;
     buf_release(&stream->out);
     buf_release(&stream->writing);
     buf_release(&stream->ciphertext);
     tls_session_free(stream->tls);
     part_free(stream->writing_part);
     LIST_FOR_SAFE (link, after, &stream->parts) {
-        part_free(CONTAINER_OF(link, struct stream_part, link));
+        part_free(CONTAINER_OF(link, struct tcp_stream_part, link));
     }
     stream->callbacks->on_released(stream);
 }
 
-static void flush_later(struct stream *stream)
+static void flush_later(struct tcp_stream *stream)
 {
     if (!stream->is_closed && list_empty(&stream->flush_link)) {
         list_push_back(&stream->loop->unflushed, &stream->flush_link);
     }
 }
 
-static void stream_fail(struct stream *stream, const char *reason)
+static void stream_fail(struct tcp_stream *stream, const char *reason)
 {
     if (stream->is_closing) {
-        stream_close(stream);
+        tcp_stream_close(stream);
     } else if (!stream->is_broken && !stream->is_closed) {
         stream->is_broken = true;
-        stream_read(stream, false);
+        tcp_stream_read(stream, false);
         if (stream->handshake != NULL) {
             stream->handshake->on_done(stream->handshake, reason);
         } else {
@@ -74,13 +74,13 @@ static void stream_fail(struct stream *stream, const char *reason)
     }
 }
 
-static void stream_break(struct stream *stream, int error)
+static void stream_break(struct tcp_stream *stream, int error)
 {
     stream_fail(stream, error == UV_EOF ? "closed" : uv_strerror(error));
 }
 
 /* Write the last alert of a TLS session, if the kernel accepts it at once. */
-static void write_alert(struct stream *stream)
+static void write_alert(struct tcp_stream *stream)
 {
     uv_buf_t buffer =
         uv_buf_init((char *)stream->ciphertext.data, (unsigned)stream->ciphertext.size);
@@ -91,9 +91,9 @@ static void write_alert(struct stream *stream)
     }
 }
 
-static void decrypt(struct stream *stream, struct bytes input, struct buf *plaintext)
+static void decrypt(struct tcp_stream *stream, struct bytes input, struct buf *plaintext)
 {
-    struct stream_handshake *handshake = stream->handshake;
+    struct tcp_stream_handshake *handshake = stream->handshake;
     bool was_established = tls_session_is_established(stream->tls);
     uint64_t began_ns = handshake != NULL ? uv_hrtime() : 0;
     enum tls_status status =
@@ -127,7 +127,7 @@ static void decrypt(struct stream *stream, struct bytes input, struct buf *plain
     }
 }
 
-static void stream_input(struct stream *stream, struct bytes input)
+static void stream_input(struct tcp_stream *stream, struct bytes input)
 {
     struct buf first;
 
@@ -148,7 +148,7 @@ static void stream_input(struct stream *stream, struct bytes input)
 static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *out)
 {
     (void)suggested;
-    struct stream *stream = handle->data;
+    struct tcp_stream *stream = handle->data;
     struct loop *loop = stream->loop;
     bool was_read = stream->read_iteration == loop->iterations;
     bool must_wait = stream->handshake != NULL && !stream->handshake->is_urgent &&
@@ -159,7 +159,7 @@ static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *out)
 
 static void on_read(uv_stream_t *handle, ssize_t size, const uv_buf_t *buffer)
 {
-    struct stream *stream = handle->data;
+    struct tcp_stream *stream = handle->data;
     if (size == UV_ENOBUFS) {
         return; /* on_alloc() refused the read. */
     }
@@ -168,7 +168,7 @@ static void on_read(uv_stream_t *handle, ssize_t size, const uv_buf_t *buffer)
     if (size == UV_EOF && stream->callbacks->on_eof != NULL && !stream->is_closing &&
         stream->handshake == NULL) {
         stream->has_eof = true;
-        stream_read(stream, false);
+        tcp_stream_read(stream, false);
         stream->callbacks->on_eof(stream);
     } else if (size < 0) {
         stream_break(stream, (int)size);
@@ -177,9 +177,9 @@ static void on_read(uv_stream_t *handle, ssize_t size, const uv_buf_t *buffer)
     }
 }
 
-static void stream_shut_if_done(struct stream *stream)
+static void stream_shut_if_done(struct tcp_stream *stream)
 {
-    if (stream->is_closing && !stream->is_shut && stream_pending(stream) == 0) {
+    if (stream->is_closing && !stream->is_shut && tcp_stream_pending(stream) == 0) {
         stream->is_shut = true;
         if (stream->tls != NULL) {
             tls_session_end(stream->tls, &stream->ciphertext);
@@ -187,12 +187,12 @@ static void stream_shut_if_done(struct stream *stream)
         }
         if (stream->has_eof ||
             uv_shutdown(&stream->shutdown, (uv_stream_t *)&stream->tcp, NULL) != 0) {
-            stream_close(stream);
+            tcp_stream_close(stream);
         }
     }
 }
 
-static void stream_drained(struct stream *stream)
+static void stream_drained(struct tcp_stream *stream)
 {
     if (stream->is_closing) {
         stream_shut_if_done(stream);
@@ -203,7 +203,7 @@ static void stream_drained(struct stream *stream)
 
 static void on_write(uv_write_t *write, int status)
 {
-    struct stream *stream = write->data;
+    struct tcp_stream *stream = write->data;
     stream->is_writing = false;
     buf_clear_shrink(&stream->writing, OUT_KEEP_SIZE);
     part_free(stream->writing_part);
@@ -217,7 +217,7 @@ static void on_write(uv_write_t *write, int status)
 }
 
 /* Write without blocking. Return the bytes written, or SIZE_MAX if the stream broke. */
-static size_t write_now(struct stream *stream, struct bytes bytes)
+static size_t write_now(struct tcp_stream *stream, struct bytes bytes)
 {
     uv_buf_t buffer = uv_buf_init((char *)bytes.data, (unsigned)bytes.size);
     int written = uv_try_write((uv_stream_t *)&stream->tcp, &buffer, 1);
@@ -231,7 +231,7 @@ static size_t write_now(struct stream *stream, struct bytes bytes)
 }
 
 /* Let libuv write `bytes`, which must stay valid until on_write(). */
-static void write_later(struct stream *stream, struct bytes bytes)
+static void write_later(struct tcp_stream *stream, struct bytes bytes)
 {
     uv_buf_t buffer = uv_buf_init((char *)bytes.data, (unsigned)bytes.size);
 
@@ -245,10 +245,11 @@ static void write_later(struct stream *stream, struct bytes bytes)
 }
 
 /* Write the parts, and return whether the kernel accepted all of them. */
-static bool write_parts(struct stream *stream)
+static bool write_parts(struct tcp_stream *stream)
 {
     while (!list_empty(&stream->parts)) {
-        struct stream_part *part = CONTAINER_OF(stream->parts.next, struct stream_part, link);
+        struct tcp_stream_part *part =
+            CONTAINER_OF(stream->parts.next, struct tcp_stream_part, link);
         struct bytes bytes = part->bytes;
         size_t done = write_now(stream, bytes);
         if (done == SIZE_MAX) {
@@ -267,7 +268,7 @@ static bool write_parts(struct stream *stream)
 }
 
 /* Encrypt about ENCRYPT_SIZE bytes of the output. Return false if the session has failed. */
-static bool encrypt_some(struct stream *stream)
+static bool encrypt_some(struct tcp_stream *stream)
 {
     bool is_ok = true;
 
@@ -275,7 +276,8 @@ static bool encrypt_some(struct stream *stream)
         move_out_to_part(stream); /* A part is consumed without moving its rest. */
     }
     while (is_ok && !list_empty(&stream->parts) && stream->ciphertext.size < ENCRYPT_SIZE) {
-        struct stream_part *part = CONTAINER_OF(stream->parts.next, struct stream_part, link);
+        struct tcp_stream_part *part =
+            CONTAINER_OF(stream->parts.next, struct tcp_stream_part, link);
         struct bytes piece = {part->bytes.data, MIN(part->bytes.size, (size_t)ENCRYPT_SIZE)};
         is_ok = tls_session_send(stream->tls, piece, &stream->ciphertext);
         part->bytes = (struct bytes){piece.data + piece.size, part->bytes.size - piece.size};
@@ -289,7 +291,7 @@ static bool encrypt_some(struct stream *stream)
     return is_ok;
 }
 
-static void flush_encrypted(struct stream *stream)
+static void flush_encrypted(struct tcp_stream *stream)
 {
     for (unsigned writes = 0;; writes++) {
         if (tls_session_is_established(stream->tls) && !encrypt_some(stream)) {
@@ -317,7 +319,7 @@ static void flush_encrypted(struct stream *stream)
     }
 }
 
-void stream_flush(struct stream *stream)
+void tcp_stream_flush(struct tcp_stream *stream)
 {
     bool has_parts = !list_empty(&stream->parts);
 
@@ -350,8 +352,8 @@ void stream_flush(struct stream *stream)
     write_later(stream, (struct bytes){stream->writing.data + done, stream->writing.size - done});
 }
 
-void stream_init(struct stream *stream, struct loop *loop, const struct stream_callbacks *callbacks,
-                 size_t out_max)
+void tcp_stream_init(struct tcp_stream *stream, struct loop *loop,
+                     const struct tcp_stream_callbacks *callbacks, size_t out_max)
 {
     memset(stream, 0, sizeof(*stream));
     stream->loop = loop;
@@ -367,29 +369,29 @@ void stream_init(struct stream *stream, struct loop *loop, const struct stream_c
     stream->tcp.data = stream;
 }
 
-void stream_start(struct stream *stream)
+void tcp_stream_start(struct tcp_stream *stream)
 {
     /* Errors are ignored: a broken connection shows in the next read. */
     uv_tcp_nodelay(&stream->tcp, 1);
     uv_tcp_keepalive(&stream->tcp, 1, KEEPALIVE_S);
-    stream_read(stream, true);
+    tcp_stream_read(stream, true);
 }
 
-void stream_start_tls(struct stream *stream, struct tls_session *session,
-                      struct stream_handshake *handshake)
+void tcp_stream_start_tls(struct tcp_stream *stream, struct tls_session *session,
+                          struct tcp_stream_handshake *handshake)
 {
     stream->tls = session;
     stream->handshake = handshake;
-    stream_start(stream);
+    tcp_stream_start(stream);
     stream_input(stream, (struct bytes){0}); /* The dialer speaks first. */
 }
 
-enum err stream_send(struct stream *stream, struct bytes bytes)
+enum err tcp_stream_send(struct tcp_stream *stream, struct bytes bytes)
 {
     if (stream->is_broken || stream->is_closed || stream->is_closing) {
         return OK;
     }
-    if (stream_pending(stream) + bytes.size > stream->out.size_max ||
+    if (tcp_stream_pending(stream) + bytes.size > stream->out.size_max ||
         buf_append(&stream->out, bytes.data, bytes.size) != OK) {
         return ERR_TOO_LARGE;
     }
@@ -397,18 +399,18 @@ enum err stream_send(struct stream *stream, struct bytes bytes)
     return OK;
 }
 
-void stream_limit(struct stream *stream, size_t out_max)
+void tcp_stream_limit(struct tcp_stream *stream, size_t out_max)
 {
     stream->out.size_max = MIN(out_max, UINT32_MAX);
 }
 
-enum err stream_send_shared(struct stream *stream, struct refbuf *share, struct bytes bytes)
+enum err tcp_stream_send_shared(struct tcp_stream *stream, struct refbuf *share, struct bytes bytes)
 {
     ASSERT(refbuf_contains(share, bytes));
     if (stream->is_broken || stream->is_closed || stream->is_closing) {
         return OK;
     }
-    if (stream_pending(stream) + bytes.size > stream->out.size_max) {
+    if (tcp_stream_pending(stream) + bytes.size > stream->out.size_max) {
         return ERR_TOO_LARGE;
     }
     move_out_to_part(stream);
@@ -417,14 +419,14 @@ enum err stream_send_shared(struct stream *stream, struct refbuf *share, struct 
     return OK;
 }
 
-size_t stream_pending(const struct stream *stream)
+size_t tcp_stream_pending(const struct tcp_stream *stream)
 {
     return stream->ciphertext.size + stream->out.size + stream->parts_size +
            uv_stream_get_write_queue_size((const uv_stream_t *)&stream->tcp);
 }
 
 /* A buffer stays in memory until its last byte is sent. */
-static size_t part_memory(const struct stream_part *part)
+static size_t part_memory(const struct tcp_stream_part *part)
 {
     /* The core's reference ends with the step whose effects are being executed. */
     uint32_t users = part->share->references - !list_empty(&part->share->link);
@@ -432,17 +434,17 @@ static size_t part_memory(const struct stream_part *part)
     return part->share->buf.size / MAX(users, 1U);
 }
 
-size_t stream_memory(const struct stream *stream)
+size_t tcp_stream_memory(const struct tcp_stream *stream)
 {
     size_t size = stream->ciphertext.size + stream->out.size + stream->writing.size;
 
     LIST_FOR (link, &stream->parts) {
-        size += part_memory(CONTAINER_OF(link, struct stream_part, link));
+        size += part_memory(CONTAINER_OF(link, struct tcp_stream_part, link));
     }
     return size + (stream->writing_part != NULL ? part_memory(stream->writing_part) : 0);
 }
 
-void stream_read(struct stream *stream, bool on)
+void tcp_stream_read(struct tcp_stream *stream, bool on)
 {
     if (on == stream->is_reading || stream->is_closed ||
         (on && (stream->is_broken || stream->has_eof))) {
@@ -456,7 +458,7 @@ void stream_read(struct stream *stream, bool on)
     }
 }
 
-void stream_read_now(struct stream *stream)
+void tcp_stream_read_now(struct tcp_stream *stream)
 {
     uv_os_fd_t fd;
     if (!stream->is_reading || stream->holds_input || stream->is_closed ||
@@ -475,19 +477,20 @@ static void on_closing_timer(uv_timer_t *handle)
     struct loop *loop = handle->data;
     uint64_t now_ms = uv_now(&loop->uv);
     while (!list_empty(&loop->closing)) {
-        struct stream *first = CONTAINER_OF(loop->closing.next, struct stream, closing_link);
+        struct tcp_stream *first =
+            CONTAINER_OF(loop->closing.next, struct tcp_stream, closing_link);
         if (first->closing_ms > now_ms) {
             uv_timer_start(&loop->closing_timer, on_closing_timer, first->closing_ms - now_ms, 0);
             return;
         }
-        stream_close(first);
+        tcp_stream_close(first);
     }
 }
 
-void stream_end(struct stream *stream)
+void tcp_stream_end(struct tcp_stream *stream)
 {
     if (stream->is_broken || (stream->tls != NULL && !tls_session_is_established(stream->tls))) {
-        stream_close(stream);
+        tcp_stream_close(stream);
     }
     if (stream->is_closing || stream->is_closed) {
         return;
@@ -499,11 +502,11 @@ void stream_end(struct stream *stream)
         uv_timer_start(&loop->closing_timer, on_closing_timer, STREAM_END_MS, 0);
     }
     list_push_back(&loop->closing, &stream->closing_link);
-    stream_read(stream, true);
+    tcp_stream_read(stream, true);
     flush_later(stream); /* The flush also shuts down an empty stream. */
 }
 
-void stream_close(struct stream *stream)
+void tcp_stream_close(struct tcp_stream *stream)
 {
     if (stream->is_closed) {
         return;

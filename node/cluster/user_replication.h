@@ -1,4 +1,4 @@
-/* node/cluster/user_sync.h - keeps a durable copy of the catalog of users on every node.
+/* node/cluster/user_replication.h - keeps a durable copy of the catalog of users on every node.
  *
  * To this module, a catalog (redis/acl/catalog.h) is a byte string that starts with its version,
  * and the highest version wins. Each node reports its stored version in HELLO and after each
@@ -9,28 +9,28 @@
  * serves only when it has connected to at least half of the members, and none of them is ahead. The
  * two sets intersect, so the node knows every acknowledged change. A member that is rebuilding may
  * have forgotten a change, and does not count. A node that has neither a password nor any user does
- * not need that many members. model/user_sync_model.py is the specification. */
+ * not need that many members. model/user_replication_model.py is the specification. */
 #pragma once
 
 #include "node/identity/durability_check.h"
 #include "node/peer/link.h"
-#include "redis/host/view.h"
+#include "redis/host/cluster_view.h"
 
 /* The name of the meta record that holds the catalog. */
-#define USER_SYNC_RECORD "users"
+#define USER_REPLICATION_RECORD "users"
 
-struct user_sync_events {
+struct user_replication_events {
     void *context;
     /* Apply a newer catalog. Return false if it is malformed. */
     bool (*install)(void *context, struct bytes catalog);
 };
 
-struct user_sync {
+struct user_replication {
     struct node_env *env;
     const struct member_table *members;
     struct links *links;
     const struct durability *durability;
-    struct user_sync_events events;
+    struct user_replication_events events;
 
     struct buf catalog;
     uint64_t version, stored;  /* Of `catalog`, and of the catalog that is durable. */
@@ -44,26 +44,27 @@ struct user_sync {
 };
 
 /* Initialize the module. The caller has set the first five fields and zeroed the rest. */
-void user_sync_init(struct user_sync *sync);
+void user_replication_init(struct user_replication *sync);
 /* Free the module's memory, without reporting the pending changes. */
-void user_sync_release(struct user_sync *sync);
+void user_replication_release(struct user_replication *sync);
 /* Install the catalog from its meta record. Return ERR_MALFORMED if the record is damaged. */
-MUST_CHECK enum err user_sync_load(struct user_sync *sync, struct bytes record);
+MUST_CHECK enum err user_replication_load(struct user_replication *sync, struct bytes record);
 
 /* Install, store and send a valid catalog, unless this node has a newer one. `waiter` receives a
  * bool: whether a majority has stored it. That happens when all live members have, or after
  * request-timeout-ms, and possibly before this function returns. */
-void user_sync_share(struct user_sync *sync, struct bytes catalog, struct callback waiter);
+void user_replication_share(struct user_replication *sync, struct bytes catalog,
+                            struct callback waiter);
 /* Return whether this node may rely on its users. */
-enum users_state user_sync_state(struct user_sync *sync);
+enum users_state user_replication_state(struct user_replication *sync);
 
 /* Handle a new connection to a member whose HELLO has reported `version`. */
-void user_sync_on_established(struct user_sync *sync, struct connection *connection,
-                              uint64_t version);
+void user_replication_on_established(struct user_replication *sync, struct connection *connection,
+                                     uint64_t version);
 /* Handle WIRE_USERS. A malformed catalog closes the connection. */
-void user_sync_on_frame(struct user_sync *sync, struct connection *connection,
-                        const struct control *control);
+void user_replication_on_frame(struct user_replication *sync, struct connection *connection,
+                               const struct control *control);
 /* Handle EVENT_DURABLE. */
-void user_sync_on_durable(struct user_sync *sync, uint64_t sequence);
+void user_replication_on_durable(struct user_replication *sync, uint64_t sequence);
 /* Send the catalog to the peers that are behind, and time out pending changes. */
-void user_sync_on_tick(struct user_sync *sync);
+void user_replication_on_tick(struct user_replication *sync);

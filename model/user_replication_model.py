@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Exhaustive model of the replication of users (node/cluster/user_sync.h, redis/command/admin/users.c).
+"""Exhaustive model of the replication of users (node/cluster/user_replication.h, redis/command/admin/users.c).
 
 A catalog is the sequence of changes that it contains. Clients send two changes through any members, and repeat them.
 Members restart at any time, and one member at a time can lose its disk. Any member may be unreachable for any time.
@@ -18,7 +18,7 @@ The rules, with the mutant that removes each:
 
 Checked: a member that may begin to serve has every change that got a definite reply.
 
-Usage: user_sync_model.py [MUTANT], or --mutants to check that every mutant is caught.
+Usage: user_replication_model.py [MUTANT], or --mutants to check that every mutant is caught.
 """
 import collections
 import sys

@@ -1,4 +1,4 @@
-#include "node/cluster/user_sync.h"
+#include "node/cluster/user_replication.h"
 
 #include "base/list.h"
 
@@ -20,13 +20,13 @@ struct census {
     bool has_connected_ahead; /* Some connected member has a newer version. */
 };
 
-void user_sync_init(struct user_sync *sync)
+void user_replication_init(struct user_replication *sync)
 {
     buf_init(&sync->catalog, SIZE_MAX);
     list_init(&sync->shares);
 }
 
-void user_sync_release(struct user_sync *sync)
+void user_replication_release(struct user_replication *sync)
 {
     LIST_FOR_SAFE (item, after, &sync->shares) {
         mem_free(CONTAINER_OF(item, struct share, link));
@@ -41,7 +41,7 @@ static uint64_t version_of(struct bytes catalog)
 
 /* Return true if a member is known to have everything that it has stored. A peer's status is that
  * of its previous connection until it has answered a PING. */
-static bool is_intact(const struct user_sync *sync, uint16_t member)
+static bool is_intact(const struct user_replication *sync, uint16_t member)
 {
     const struct link_peer *peer = &sync->links->peers[member];
 
@@ -51,7 +51,7 @@ static bool is_intact(const struct user_sync *sync, uint16_t member)
     return peer->acked_ns != 0 && !peer->status.rebuilding;
 }
 
-static struct census take_census(const struct user_sync *sync, uint64_t version)
+static struct census take_census(const struct user_replication *sync, uint64_t version)
 {
     struct census census = {.members_count = 0};
 
@@ -74,18 +74,18 @@ static struct census take_census(const struct user_sync *sync, uint64_t version)
 
 /* -- Storing and sending. */
 
-static void store(struct user_sync *sync)
+static void store(struct user_replication *sync)
 {
     ASSERT(sync->stored < sync->version);
     ASSERT(sync->storing_sequence == 0);
-    node_env_put_meta(sync->env, BYTES_LITERAL(USER_SYNC_RECORD), sync->catalog.data,
+    node_env_put_meta(sync->env, BYTES_LITERAL(USER_REPLICATION_RECORD), sync->catalog.data,
                       sync->catalog.size);
     sync->storing = sync->version;
     sync->storing_sequence = quorum_sequence(sync->env->quorum);
 }
 
 /* Make `catalog` this node's catalog if it is newer. Return false if it is malformed. */
-static bool adopt(struct user_sync *sync, struct bytes catalog)
+static bool adopt(struct user_replication *sync, struct bytes catalog)
 {
     if (version_of(catalog) <= sync->version) {
         return true;
@@ -100,7 +100,7 @@ static bool adopt(struct user_sync *sync, struct bytes catalog)
     return true;
 }
 
-static bool learn(struct user_sync *sync, struct bytes catalog)
+static bool learn(struct user_replication *sync, struct bytes catalog)
 {
     bool is_valid = adopt(sync, catalog);
 
@@ -110,7 +110,7 @@ static bool learn(struct user_sync *sync, struct bytes catalog)
     return is_valid;
 }
 
-enum err user_sync_load(struct user_sync *sync, struct bytes record)
+enum err user_replication_load(struct user_replication *sync, struct bytes record)
 {
     ASSERT(sync->version == 0);
     bool is_valid = adopt(sync, record) && sync->version > 0;
@@ -118,7 +118,8 @@ enum err user_sync_load(struct user_sync *sync, struct bytes record)
     return is_valid ? OK : ERR_MALFORMED;
 }
 
-static void send_version(struct user_sync *sync, struct connection *connection, bool with_catalog)
+static void send_version(struct user_replication *sync, struct connection *connection,
+                         bool with_catalog)
 {
     struct bytes catalog = with_catalog ? buf_bytes(&sync->catalog) : (struct bytes){NULL, 0};
 
@@ -127,7 +128,7 @@ static void send_version(struct user_sync *sync, struct connection *connection, 
 }
 
 /* A member that is not live may have a full send queue, and gets the catalog when it recovers. */
-static void send_to_those_behind(struct user_sync *sync)
+static void send_to_those_behind(struct user_replication *sync)
 {
     for (uint16_t i = 0; i < sync->members->count; i++) {
         const struct link_peer *peer = &sync->links->peers[i];
@@ -141,7 +142,7 @@ static void send_to_those_behind(struct user_sync *sync)
 /* -- Changes that wait for a majority. */
 
 /* A callback may start another change, so the list is searched again after each one. */
-static void finish_shares(struct user_sync *sync)
+static void finish_shares(struct user_replication *sync)
 {
     while (!list_empty(&sync->shares)) {
         struct share *first = CONTAINER_OF(sync->shares.next, struct share, link);
@@ -157,7 +158,8 @@ static void finish_shares(struct user_sync *sync)
     }
 }
 
-void user_sync_share(struct user_sync *sync, struct bytes catalog, struct callback waiter)
+void user_replication_share(struct user_replication *sync, struct bytes catalog,
+                            struct callback waiter)
 {
     struct share *share = mem_alloc(sizeof(*share));
     bool is_valid = learn(sync, catalog);
@@ -174,14 +176,14 @@ void user_sync_share(struct user_sync *sync, struct bytes catalog, struct callba
 
 /* -- Whether the users are current. */
 
-static bool has_users(const struct user_sync *sync)
+static bool has_users(const struct user_replication *sync)
 {
     const struct options *options = &sync->env->options;
 
     return sync->version > 0 || options_has_password(options) || options->users[0] != '\0';
 }
 
-enum users_state user_sync_state(struct user_sync *sync)
+enum users_state user_replication_state(struct user_replication *sync)
 {
     const struct node_env *env = sync->env;
     uint32_t stale_max_ms = env->options.users_max_stale_ms;
@@ -208,8 +210,8 @@ enum users_state user_sync_state(struct user_sync *sync)
 
 /* -- Events. */
 
-void user_sync_on_established(struct user_sync *sync, struct connection *connection,
-                              uint64_t version)
+void user_replication_on_established(struct user_replication *sync, struct connection *connection,
+                                     uint64_t version)
 {
     ASSERT(member_table_is_peer(sync->members, connection->member));
     sync->peer_versions[connection->member] = version;
@@ -218,8 +220,8 @@ void user_sync_on_established(struct user_sync *sync, struct connection *connect
     }
 }
 
-void user_sync_on_frame(struct user_sync *sync, struct connection *connection,
-                        const struct control *control)
+void user_replication_on_frame(struct user_replication *sync, struct connection *connection,
+                               const struct control *control)
 {
     ASSERT(control->type == WIRE_USERS);
     sync->peer_versions[connection->member] = control->users.stored;
@@ -230,7 +232,7 @@ void user_sync_on_frame(struct user_sync *sync, struct connection *connection,
     }
 }
 
-void user_sync_on_durable(struct user_sync *sync, uint64_t sequence)
+void user_replication_on_durable(struct user_replication *sync, uint64_t sequence)
 {
     if (sync->storing_sequence == 0 || sequence < sync->storing_sequence) {
         return;
@@ -249,13 +251,13 @@ void user_sync_on_durable(struct user_sync *sync, uint64_t sequence)
     finish_shares(sync);
 }
 
-void user_sync_on_tick(struct user_sync *sync)
+void user_replication_on_tick(struct user_replication *sync)
 {
     if (sync->version > 0 && sync->env->now.ns >= sync->resend_ns) {
         send_to_those_behind(sync);
     }
     finish_shares(sync);
-    if (user_sync_state(sync) == USERS_CURRENT && sync->is_confirmed) {
+    if (user_replication_state(sync) == USERS_CURRENT && sync->is_confirmed) {
         struct census census = take_census(sync, sync->version);
         if (2 * census.intact_count >= census.members_count) {
             sync->confirmed_ns = sync->env->now.ns;
