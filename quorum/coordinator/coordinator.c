@@ -436,6 +436,11 @@ static void on_complete(struct round *round)
     }
 }
 
+static void on_reopen(struct round *round)
+{
+    request_move(round->pending.context, request_of(round), REQUEST_QUERYING);
+}
+
 static void on_failed(struct round *round, enum outcome outcome)
 {
     request_give_up(round->pending.context, request_of(round), outcome);
@@ -478,6 +483,7 @@ static void on_member(struct round *round, struct member_change change)
 
 static const struct round_owner OWNER = {
     .on_complete = on_complete,
+    .on_reopen = on_reopen,
     .on_failed = on_failed,
     .on_restart = on_restart,
     .on_discard = on_discard,

@@ -147,7 +147,12 @@ void query_start(struct coordinator *coordinator, struct request *request,
         query.preferred = tally_max(round->r, tally_of_count(round->r, 2));
     }
     request_move(coordinator, request, REQUEST_QUERYING);
-    if (round_query(round, object, &query)) {
+    if (!round_query(round, object, &query)) {
+        return;
+    }
+    if (request_is_single_phase(request)) {
+        coordinator_load(coordinator, request, REQUEST_DECIDING);
+    } else {
         decide_request(coordinator, request, local);
     }
 }

@@ -240,8 +240,9 @@ static void send_read(struct round *round, unsigned replica)
 
     ASSERT(replica < round->responses_count);
     ASSERT(replica != round->self);
-    if (response->read_number == 0 &&
-        round->kind == ROUND_QUERY) { /* A repetition keeps its own. */
+    /* A repetition keeps its number, so that either response counts. A response refers to the dots
+     * by their position, so a request with other dots is no repetition. */
+    if (round->kind == ROUND_QUERY && response->asked != round->dots) {
         response->read_number = round->read_number =
             (uint16_t)(round->read_number % UINT16_MAX + 1);
     }
@@ -958,6 +959,9 @@ static void reopen(struct round *round)
     round->complete = false;
     round->timed_ns = 0;
     arm(round);
+    if (round->options.owner->on_reopen != NULL) {
+        round->options.owner->on_reopen(round);
+    }
 }
 
 /* Return true if the ready replicas that have not failed and are not in `mask` form `need`. */

@@ -62,6 +62,8 @@ struct round_owner {
     /* The local copy of the partition is being discarded. The owner must send no write again,
      * because that could restore a version that has been replaced since. */
     void (*on_discard)(struct round *round);
+    /* Optional: a complete query goes on. This callback must leave the round alone. */
+    void (*on_reopen)(struct round *round);
     /* The time given to round_wake_at has come. */
     void (*on_wake)(struct round *round);
     /* Optional: this event has occurred while no round was running. */

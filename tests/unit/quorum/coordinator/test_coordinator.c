@@ -4,6 +4,7 @@
 
 #include "quorum/blob/blob.h"
 #include "quorum/env/env.h"
+#include "quorum/env/placement.h"
 #include "quorum/record/key.h"
 #include "quorum/record/message.h"
 #include "quorum/replica/epoch_fence.h"
@@ -16,8 +17,9 @@ enum { MEMBERS = 3, TIMEOUT_MS = 100, REQUESTS_MAX = 4 };
 
 static const int64_t WALL_MS = 1750000000000;
 
-/* Member 0 is the coordinator. N = 3 and R = W = 2. */
+/* Member 0 is the coordinator. N = 3. */
 struct fixture {
+    struct options config;
     struct place place;
     struct arena arena;
     struct env env;
@@ -68,7 +70,7 @@ static void on_done(void *context, uint64_t token, const void *answer)
     f->result.value = arena_copy_bytes(&f->arena, result->value);
 }
 
-static void fixture_init(struct fixture *f)
+static void fixture_init_with(struct fixture *f, uint8_t r, uint8_t w)
 {
     static const struct ring_member members[MEMBERS] = {
         {.name = "n1", .weight = 1}, {.name = "n2", .weight = 1}, {.name = "n3", .weight = 1}};
@@ -76,10 +78,10 @@ static void fixture_init(struct fixture *f)
     *f = (struct fixture){0};
     arena_init(&f->arena, 4096);
     place_init(&f->place, members, MEMBERS, 16, 3, NULL);
-    static const struct options config = {
+    f->config = (struct options){
         .n = 3,
-        .r = 2,
-        .w = 2,
+        .r = r,
+        .w = w,
         .cache_bytes = 2 * 1024 * 1024,
         .requests_max = REQUESTS_MAX,
         .hedge_ms = 10,
@@ -91,7 +93,7 @@ static void fixture_init(struct fixture *f)
         .place = &f->place,
         .io = {.context = f, .send = on_send, .read = on_read, .put = on_put},
     };
-    env_init(&f->env, &config, &options, (struct dispatcher){0});
+    env_init(&f->env, &f->config, &options, (struct dispatcher){0});
     vnode_layer_init(&f->layer, &f->env);
     blobs_init(&f->blobs, &f->layer);
     fence_init(&f->fence, &f->layer);
@@ -101,6 +103,11 @@ static void fixture_init(struct fixture *f)
         member_set_reach(&f->env, member, REACH_LIVE, true /* new connection */);
     }
     env_set_now(&f->env, (struct now){1000000000, WALL_MS});
+}
+
+static void fixture_init(struct fixture *f)
+{
+    fixture_init_with(f, 2, 2);
 }
 
 static void fixture_release(struct fixture *f)
@@ -123,8 +130,8 @@ static void complete_disk_read(struct fixture *f)
     }
 }
 
-/* Start an operation on the only key, and let it load the local record. */
-static void start(struct fixture *f, enum op_kind kind, const char *value)
+/* Start an operation on the only key. */
+static void submit(struct fixture *f, enum op_kind kind, const char *value)
 {
     const struct op op = {
         .kind = kind,
@@ -136,14 +143,19 @@ static void start(struct fixture *f, enum op_kind kind, const char *value)
     f->sent[1] = f->sent[2] = NULL;
     f->results_count = 0;
     coordinator_start(&f->coordinator, &op, (struct callback){on_done, f, 1});
+}
+
+/* Start an operation, and let it load the local record. */
+static void start(struct fixture *f, enum op_kind kind, const char *value)
+{
+    submit(f, kind, value);
     complete_disk_read(f);
 }
 
-/* Respond to the last read request to `member`. An empty body means that the records are equal. */
-static void respond(struct fixture *f, uint16_t member, struct message_read_response body)
+/* Respond to a read request to `member`. An empty body means that the records are equal. */
+static void respond_to(struct fixture *f, uint16_t member, const struct message *request,
+                       struct message_read_response body)
 {
-    const struct message *request = f->sent[member];
-
     ck_assert_int_eq(request->type, MESSAGE_READ);
     const struct message response = {
         .type = MESSAGE_READ_RESPONSE,
@@ -153,6 +165,11 @@ static void respond(struct fixture *f, uint16_t member, struct message_read_resp
         .read_response = body,
     };
     (void)pending_on_response(&f->env, member, &response);
+}
+
+static void respond(struct fixture *f, uint16_t member, struct message_read_response body)
+{
+    respond_to(f, member, f->sent[member], body);
 }
 
 static void respond_same(struct fixture *f)
@@ -350,6 +367,101 @@ TEST(a_get_repairs_w_replicas_before_it_returns_a_value_that_differs)
     fixture_release(&f);
 }
 
+/* Let a SET, which no other replica acknowledges, overtake the read request `get` to `member`. The
+ * response does not report on the new version, so the GET asks the member again. */
+static void overtake_read(struct fixture *f, uint16_t member, const struct message *get)
+{
+    start(f, OP_SET, "value");
+    respond_same(f);
+    sync_disk(f);
+    respond_to(f, member, get, (struct message_read_response){0});
+    ck_assert_int_eq(f->sent[member]->type, MESSAGE_READ);
+    ck_assert_uint_eq(f->sent[member]->read.dots_count, 1);
+}
+
+TEST(a_late_response_says_nothing_about_the_dots_of_a_later_request)
+{
+    struct fixture f;
+
+    fixture_init(&f);
+    start(&f, OP_GET, "");
+    uint16_t slow = f.queried, other = other_peer(slow);
+    const struct message *first = f.sent[slow];
+    set_reach(&f, slow, REACH_SUSPECT);
+    overtake_read(&f, other, f.sent[other]);
+    set_reach(&f, slow, REACH_LIVE);
+    set_reach(&f, other, REACH_DOWN);
+    ck_assert_uint_eq(f.sent[slow]->read.dots_count, 1);
+    respond_to(&f, slow, first, (struct message_read_response){0});
+    ck_assert_uint_eq(f.results_count, 0); /* Only this node is known to hold the value. */
+    respond_same(&f);
+    assert_outcome(&f, OUTCOME_DONE);
+    fixture_release(&f);
+}
+
+TEST(a_repeated_query_waits_for_a_replica_and_not_for_the_disk)
+{
+    struct fixture f;
+
+    fixture_init(&f);
+    start(&f, OP_GET, "");
+    overtake_read(&f, f.queried, f.sent[f.queried]);
+    advance_ms(&f, 5);
+    respond_same(&f);
+    assert_outcome(&f, OUTCOME_DONE);
+    ck_assert_uint_eq(f.result.waits.us[WAIT_DISK], 0);
+    ck_assert_uint_eq(f.result.waits.us[WAIT_REPLICA], 5000);
+    fixture_release(&f);
+}
+
+/* The restart makes the GET wait twice for one disk read. With R = 1, it has decided to query the
+ * other replicas by the time that its second wait ends. */
+TEST(a_get_that_restarts_during_its_disk_read_decides_once)
+{
+    struct fixture f;
+    struct bytes key;
+    struct buf record;
+    struct version version = {.dot = {2ULL << 44, 1}, .timestamp = 1, .kind = VERSION_VALUE};
+
+    fixture_init_with(&f, 1, 3);
+    key = key_encode(&f.arena, 0, bytes_of("key"));
+    uint16_t partition = partition_of_key(&f.env, key);
+    const struct replica_list before = f.env.replicas[partition];
+    struct replica_sets sets = f.env.replica_sets[partition];
+    member_set_disk_space(&f.env, 2, DISK_SPACE_FULL);
+    submit(&f, OP_GET, "");
+    sets.epoch++;
+    placement_set(&f.env, partition, &sets);
+    pending_on_epoch(&f.env, partition, &before);
+
+    buf_init(&record, SIZE_MAX);
+    object_encode(&(struct object){.versions = &version, .versions_count = 1}, key, &record);
+    store_on_read(&f.layer.store, f.read_id, OK, buf_bytes(&record));
+    respond(&f, 1, (struct message_read_response){0});
+    respond(&f, 2, (struct message_read_response){0});
+    assert_outcome(&f, OUTCOME_DONE);
+    ck_assert(f.result.found);
+    buf_release(&record);
+    fixture_release(&f);
+}
+
+/* -- Causal writes. */
+
+TEST(a_causal_write_that_cannot_confirm_an_absence_suspects_a_lost_record)
+{
+    struct fixture f;
+
+    fixture_init_with(&f, 3, 1);
+    uint16_t partition = partition_of_key(&f.env, key_encode(&f.arena, 0, bytes_of("key")));
+    f.config.siblings_max = 8;
+    set_reach(&f, 2, REACH_DOWN);
+    ck_assert(!health_may_lack_siblings(&f.layer.health, partition));
+    start(&f, OP_CAUSAL_SET, "value");
+    ck_assert_int_eq(f.sent[1]->type, MESSAGE_WRITE);
+    ck_assert(health_may_lack_siblings(&f.layer.health, partition));
+    fixture_release(&f);
+}
+
 /* -- Failures. */
 
 TEST(a_set_without_a_quorum_fails_at_once_and_writes_nothing)
@@ -475,6 +587,10 @@ UNIT_MAIN(a_set_queries_r_replicas_and_writes_to_all,
           a_del_of_a_missing_key_leaves_a_tombstone_until_all_replicas_have_reported,
           a_get_returns_an_agreed_value_once_it_is_durable,
           a_get_repairs_w_replicas_before_it_returns_a_value_that_differs,
+          a_late_response_says_nothing_about_the_dots_of_a_later_request,
+          a_repeated_query_waits_for_a_replica_and_not_for_the_disk,
+          a_get_that_restarts_during_its_disk_read_decides_once,
+          a_causal_write_that_cannot_confirm_an_absence_suspects_a_lost_record,
           a_set_without_a_quorum_fails_at_once_and_writes_nothing,
           another_replica_is_queried_when_the_first_one_fails, a_slow_replica_is_hedged,
           a_request_waits_for_a_suspect_replica_that_would_complete_the_quorum,
