@@ -3,7 +3,6 @@
 #include "quorum/coordinator/decide.h"
 
 #include "base/mutant.h"
-#include "quorum/blob/blob.h"
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/coordinator/operation.h"
 #include "quorum/coordinator/query.h"
@@ -51,20 +50,15 @@ static bool has_newly_expired(const struct request *request, const struct object
     return false;
 }
 
-/* With little disk space, a response arrives without a fetch of its large values. */
-static bool lacks_large_value(const struct coordinator *coordinator,
-                              const struct query_result *found)
+/* Return true if this node cannot store the merged responses, because it lacks a large value. */
+static bool lacks_large_value(const struct request *request, const struct query_result *found)
 {
     const struct object *merged = &found->merged.object;
-    struct blob_ref ref;
 
     for (uint32_t i = 0; i < merged->versions_count; i++) {
-        const struct version *version = &merged->versions[i];
-        if (version_blob(version, &ref) && object_find(found->local.object, version->dot) == NULL) {
-            const struct blob *blob = blob_find(coordinator->blobs, &ref);
-            if (blob == NULL || !blob->complete) {
-                return true;
-            }
+        if (round_lacks_large_value(&request->round, &merged->versions[i]) &&
+            object_find(found->local.object, merged->versions[i].dot) == NULL) {
+            return true;
         }
     }
     return false;
@@ -99,7 +93,7 @@ static bool intent_wait_suspends(struct coordinator *coordinator, struct request
     if (intent_wait_refuses(coordinator, request, found, false /* is_write */)) {
         return true;
     }
-    if (lacks_large_value(coordinator, found)) {
+    if (lacks_large_value(request, found)) {
         coordinator_forward_or_refuse(coordinator, request, REFUSE_BUSY);
         return true;
     }
@@ -124,26 +118,15 @@ static bool intent_wait_suspends(struct coordinator *coordinator, struct request
 
 static struct message *repair_message(struct request *request, const struct merged *merged)
 {
-    struct message *message = ARENA_ARRAY(&request->arena, struct message, 1);
-    uint32_t count = merged->object.versions_count;
-    struct version *versions =
-        arena_copy(&request->arena, merged->object.versions, count * sizeof(*versions));
+    struct message *message =
+        round_repair_message(&request->round, &merged->object, true /* with_intents */);
+    struct message_repair *repair = &message->repair;
 
-    for (uint32_t i = 0; i < count; i++) {
-        versions[i].payload = arena_copy_bytes(&request->arena, versions[i].payload);
-    }
-    *message = (struct message){
-        .type = MESSAGE_REPAIR,
-        .partition = request->partition,
-        .key = request->op.key,
-        .repair.versions = versions,
-        .repair.versions_count = count,
-        .repair.obsolete =
-            arena_copy(&request->arena, merged->lost, merged->lost_count * sizeof(struct dot)),
-        .repair.obsolete_count = merged->lost_count,
-        .repair.loss_detected = merged->loss_detected,
-        .repair.may_be_absent = merged->falsely_denied || !request->result.found,
-    };
+    repair->obsolete =
+        arena_copy(&request->arena, merged->lost, merged->lost_count * sizeof(struct dot));
+    repair->obsolete_count = merged->lost_count;
+    repair->loss_detected = merged->loss_detected;
+    repair->may_be_absent = merged->falsely_denied || !request->result.found;
     return message;
 }
 
@@ -233,7 +216,7 @@ static bool may_repair(struct coordinator *coordinator, struct request *request,
     uint32_t ready = round_ready(&request->round);
     /* The disk may have been full when a response arrived, and have space now. */
     bool local_space =
-        disk_space_here(coordinator->env, true) && !lacks_large_value(coordinator, found);
+        disk_space_here(coordinator->env, true) && !lacks_large_value(request, found);
 
     ASSERT(request->state == REQUEST_DECIDING);
     if (request->op.one_round) { /* The repair is optional, and anti-entropy can do it later. */

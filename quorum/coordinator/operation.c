@@ -211,44 +211,21 @@ static struct version put_new_version(struct coordinator *coordinator,
     return version;
 }
 
-static struct message *write_message(struct request *request, const struct new_version *write)
-{
-    struct message *message = ARENA_ARRAY(&request->arena, struct message, 1);
-
-    *message = (struct message){
-        .type = MESSAGE_WRITE,
-        .partition = request->partition,
-        .key = request->op.key,
-        .write.versions = arena_copy(&request->arena, &write->version, sizeof(write->version)),
-        .write.versions_count = 1,
-        .write.replaced = write->replaced,
-        .write.replaced_count = write->replaced_count,
-    };
-    return message;
-}
-
 void put_apply(struct coordinator *coordinator, struct request *request,
                const struct operation *operation, const struct query_result *found)
 {
-    struct arena *step = &coordinator->env->step;
-    struct vnode *partition = &coordinator->vnodes->partitions[request->partition];
-    struct object updated = object_clone(found->local.object, step);
+    struct object updated = object_clone(found->local.object, &coordinator->env->step);
 
     ASSERT(request->state == REQUEST_DECIDING);
-    ASSERT(request->round.self != ROUND_NOT_REPLICA); /* Only a replica issues dots. */
     ASSERT(request_writes(request));
     if (store_is_unreadable(coordinator->store, request->op.key)) {
         store_discard(coordinator->store, request->op.key);
     }
     struct new_version write = operation->build(coordinator, request, found);
-    ASSERT(write.version.dot.actor == coordinator->env->options.actor);
-    bool is_new = vnode_apply(partition, &updated, &write.version, write.replaced,
-                              write.replaced_count, step);
-    ASSERT(is_new);
-
     request->result.dot = write.version.dot;
     request->result.timestamp = write.version.timestamp;
-    request->write.message = write_message(request, &write);
+    request->write.message = round_issue(&request->round, &updated, &write.version, write.replaced,
+                                         write.replaced_count);
     if (operation->amend != NULL) {
         operation->amend(coordinator, request, found, &updated);
     }

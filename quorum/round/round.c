@@ -222,6 +222,56 @@ void round_pin(struct round *round, const struct blob_ref *ref)
     round->pinned = pinned;
 }
 
+/* -- What a round sends. */
+
+struct message *round_issue(const struct round *round, struct object *object,
+                            const struct version *version, const struct dot *replaced,
+                            uint32_t count)
+{
+    struct env *env = round->rounds->env;
+    struct vnode *vnode = &round->rounds->layer->vnodes.partitions[round->options.partition];
+    struct message *message = ARENA_ARRAY(round->options.arena, struct message, 1);
+
+    ASSERT(round->self != ROUND_NOT_REPLICA); /* Only a replica issues dots. */
+    ASSERT(version->dot.actor == env->options.actor);
+    bool is_new = vnode_apply(vnode, object, version, replaced, count, &env->step);
+    ASSERT(is_new);
+    *message = (struct message){
+        .type = MESSAGE_WRITE,
+        .partition = round->options.partition,
+        .key = round->options.key,
+        .write.versions = arena_copy(round->options.arena, version, sizeof(*version)),
+        .write.versions_count = 1,
+        .write.replaced = replaced,
+        .write.replaced_count = count,
+    };
+    return message;
+}
+
+struct message *round_repair_message(const struct round *round, const struct object *object,
+                                     bool with_intents)
+{
+    struct arena *arena = round->options.arena;
+    struct message *message = ARENA_ARRAY(arena, struct message, 1);
+    struct version *versions = ARENA_ARRAY(arena, struct version, object->versions_count);
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        if (with_intents || object->versions[i].kind != VERSION_INTENT) {
+            versions[count] = object->versions[i];
+            versions[count].payload = arena_copy_bytes(arena, versions[count].payload);
+            count++;
+        }
+    }
+    *message = (struct message){
+        .type = MESSAGE_REPAIR,
+        .partition = round->options.partition,
+        .key = round->options.key,
+        .repair = {.versions = versions, .versions_count = count},
+    };
+    return message;
+}
+
 /* -- Sending. */
 
 /* The response to a read request that follows a write waits for the replica's disk, so it is timed
@@ -676,8 +726,7 @@ void round_write_and_query(struct round *round, const struct round_write *write,
 
 /* -- Responses. */
 
-/* With little disk space, a response arrives without a fetch of its large values. */
-static bool lacks_large_value(const struct round *round, const struct version *version)
+bool round_lacks_large_value(const struct round *round, const struct version *version)
 {
     struct blob_ref ref;
 
@@ -699,7 +748,7 @@ static bool is_expected(const struct round *round, unsigned replica, const struc
     for (uint32_t i = 0; i < body->versions_count; i++) {
         const struct version *version = &body->versions[i];
         if ((round->query.want_payloads && version->payload_absent) ||
-            (round->options.owner->stores_responses && lacks_large_value(round, version))) {
+            (round->options.owner->stores_responses && round_lacks_large_value(round, version))) {
             return false;
         }
     }

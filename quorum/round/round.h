@@ -195,6 +195,17 @@ void round_wake_at(struct round *round, uint64_t at_ns);
 /* Keep the chunks of a large value until round_release, because the owner may write it. */
 void round_pin(struct round *round, const struct blob_ref *ref);
 
+/* -- What a round sends. Each message is in the round's arena. */
+
+/* Apply `version`, which has a new dot of this node, to `object` in place of `count` dots. Return
+ * the replicated write, which borrows the payload and the dots. The caller stores and logs it. */
+struct message *round_issue(const struct round *round, struct object *object,
+                            const struct version *version, const struct dot *replaced,
+                            uint32_t count);
+/* Return a read repair with copies of the versions of `object`, with or without its intents. */
+struct message *round_repair_message(const struct round *round, const struct object *object,
+                                     bool with_intents);
+
 /* -- Running a round. */
 
 /* Ask what the replicas hold beyond `local`, this node's record. Return true, without a callback,
@@ -230,6 +241,9 @@ bool round_ask_unreported(struct round *round, const struct merged *merged);
 /* Continue the round without the replicas in `mask`, until the others form `need`. May call back.
  * Return false, and change nothing, if the others are too few. */
 bool round_continue_without(struct round *round, uint32_t mask, struct tally need);
+/* Return true if this node lacks the large value of `version`. With little disk space, a response
+ * arrives without a fetch of its large values. */
+bool round_lacks_large_value(const struct round *round, const struct version *version);
 /* Return the version with this dot from `local` or from a response, or NULL. */
 const struct version *round_find_version(const struct round *round, const struct object *local,
                                          struct dot dot);

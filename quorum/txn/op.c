@@ -149,44 +149,14 @@ struct message *txn_op_issue(struct txn_op *op, const struct object *before, str
     struct vnode_layer *layer = op->ops->layer;
     struct vnode *partition = &layer->vnodes.partitions[op->partition];
     struct object object = object_clone(before, &env->step);
-    struct message *write = arena_alloc_zero(&op->arena, sizeof(*write));
 
     version.dot = vnode_next_dot(partition, env->options.actor);
     version.payload_size = version.payload.size;
     hlc_observe(env, version.timestamp);
-    bool fresh = vnode_apply(partition, &object, &version, replaced, count, &env->step);
-    ASSERT(fresh);
+    struct message *write = round_issue(&op->round, &object, &version, replaced, count);
     store_save(&layer->store, op->key, &object, before);
     vnode_log(&layer->vnodes, op->partition, version.dot, op->key);
-    write->type = MESSAGE_WRITE;
-    write->partition = op->partition;
-    write->key = op->key;
-    write->write.versions = arena_copy(&op->arena, &version, sizeof(version));
-    write->write.versions_count = 1;
-    write->write.replaced = replaced;
-    write->write.replaced_count = count;
     return write;
-}
-
-struct message *txn_op_repair(struct txn_op *op, const struct object *object)
-{
-    struct version *versions = ARENA_ARRAY(&op->arena, struct version, object->versions_count);
-    struct message *repair = arena_alloc_zero(&op->arena, sizeof(*repair));
-    uint32_t count = 0;
-
-    for (uint32_t i = 0; i < object->versions_count; i++) {
-        if (object->versions[i].kind != VERSION_INTENT) {
-            versions[count] = object->versions[i];
-            versions[count].payload = arena_copy_bytes(&op->arena, versions[count].payload);
-            count++;
-        }
-    }
-    repair->type = MESSAGE_REPAIR;
-    repair->partition = op->partition;
-    repair->key = op->key;
-    repair->repair.versions = versions;
-    repair->repair.versions_count = count;
-    return repair;
 }
 
 /* -- Rounds. */

@@ -76,8 +76,6 @@ enum outcome txn_op_admit(const struct txn_op *op, bool small);
  * the replicated write. The payload and the dots must live in the operation's arena. */
 struct message *txn_op_issue(struct txn_op *op, const struct object *object, struct version version,
                              const struct dot *replaced, uint32_t count);
-/* Return a read repair that carries the versions of `object` other than intents. */
-struct message *txn_op_repair(struct txn_op *op, const struct object *object);
 /* Run a round with `write`, which may be NULL, and call `next` or `fail`, possibly before this
  * returns. */
 void txn_op_round(struct txn_op *op, enum txn_round round, struct message *write, txn_step *next);

@@ -315,7 +315,9 @@ static void on_confirm_read(struct txn_op *op, const struct object *object)
     if (txn_op_is_stable(op, object) || MUTANT(txn_no_write_back)) {
         finish(op, OUTCOME_DONE);
     } else {
-        txn_op_round(op, TXN_ROUND_WRITE_BACK, txn_op_repair(op, object), on_written_back);
+        txn_op_round(op, TXN_ROUND_WRITE_BACK,
+                     round_repair_message(&op->round, object, false /* with_intents */),
+                     on_written_back);
     }
 }
 
@@ -359,7 +361,7 @@ static bool commit_intent(struct txn_op *op, const struct object *object)
         return false;
     }
     if (write == NULL) { /* The intent is resolved here; the others may not know that yet. */
-        write = txn_op_repair(op, object);
+        write = round_repair_message(&op->round, object, false /* with_intents */);
         write->repair.obsolete = &service->call.dot;
         write->repair.obsolete_count = 1;
     }
@@ -375,7 +377,7 @@ static void on_commit_read(struct txn_op *op, const struct object *object)
     if (commit_intent(op, object)) {
         return;
     }
-    struct message *repair = txn_op_repair(op, object);
+    struct message *repair = round_repair_message(&op->round, object, false /* with_intents */);
     if (repair->repair.versions_count == 0) {
         finish(op, OUTCOME_DONE);
     } else {
