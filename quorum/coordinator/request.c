@@ -250,10 +250,10 @@ void request_discard(struct coordinator *coordinator, struct request *request)
 
 void request_release_all(struct coordinator *coordinator)
 {
-    struct round *next = rounds_next(coordinator->rounds, coordinator->owner, NULL);
+    struct pending_iterator all = pending_iterate(coordinator->env, NULL);
 
-    for (struct round *round; (round = next) != NULL;) {
-        next = rounds_next(coordinator->rounds, coordinator->owner, round);
+    for (struct round *round;
+         (round = rounds_next(coordinator->rounds, coordinator->owner, &all)) != NULL;) {
         round_leave(round);
         request_destroy(CONTAINER_OF(round, struct request, round));
     }

@@ -371,8 +371,9 @@ void hint_replay_init(struct hints *hints)
 
 void hint_replay_release(struct hints *hints)
 {
-    for (struct pending_request *request;
-         (request = pending_first(hints->env, &DELIVERY)) != NULL;) {
+    struct pending_iterator all = pending_iterate(hints->env, &DELIVERY);
+
+    for (struct pending_request *request; (request = pending_next(hints->env, &all)) != NULL;) {
         sent_free(hints, CONTAINER_OF(request, struct hint_sent, request));
     }
 }

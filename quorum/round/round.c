@@ -1312,13 +1312,10 @@ struct round *rounds_find(const struct rounds *rounds, const struct round_owner 
 }
 
 struct round *rounds_next(const struct rounds *rounds, const struct round_owner *owner,
-                          const struct round *after)
+                          struct pending_iterator *iterator)
 {
-    const struct list *all = &rounds->env->pending.all;
-
-    for (struct list *link = after != NULL ? after->pending.link.next : all->next; link != all;
-         link = link->next) {
-        struct pending_request *pending = CONTAINER_OF(link, struct pending_request, link);
+    for (struct pending_request *pending;
+         (pending = pending_next(rounds->env, iterator)) != NULL;) {
         if (pending->kind == &ROUND && round_of(pending)->options.owner == owner) {
             return round_of(pending);
         }

@@ -157,10 +157,9 @@ bool rounds_can_run(const struct rounds *rounds, uint16_t partition);
 /* Return the struct of `owner` that has this id, or NULL. */
 struct round *rounds_find(const struct rounds *rounds, const struct round_owner *owner,
                           uint64_t id);
-/* Return the struct of `owner` that follows `after`, or the first if `after` is NULL. Return NULL
- * at the end. A whole iteration visits all requests in flight. */
+/* Return the next struct of `owner` in an iteration over the table of requests, or NULL. */
 struct round *rounds_next(const struct rounds *rounds, const struct round_owner *owner,
-                          const struct round *after);
+                          struct pending_iterator *iterator);
 /* Learn the latency and the condition of member `from` from a read response, an acknowledgement or
  * a refusal, whose round may have ended. The caller then passes it to pending_on_response. */
 void rounds_observe(struct rounds *rounds, uint16_t from, const struct message *message);

@@ -311,7 +311,9 @@ bool dbsize_is_idle(const struct dbsize *dbsize)
 
 void dbsize_release(struct dbsize *dbsize)
 {
-    for (struct pending_request *pending; (pending = pending_first(dbsize->env, &COUNT)) != NULL;) {
+    struct pending_iterator all = pending_iterate(dbsize->env, &COUNT);
+
+    for (struct pending_request *pending; (pending = pending_next(dbsize->env, &all)) != NULL;) {
         pending_remove(dbsize->env, pending);
         mem_free(request_of(pending));
     }

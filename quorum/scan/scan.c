@@ -202,7 +202,9 @@ static void scan_request_free(struct key_scans *scans, struct scan_request *requ
 
 void key_scans_release(struct key_scans *scans)
 {
-    for (struct pending_request *pending; (pending = pending_first(scans->env, &SCAN)) != NULL;) {
+    struct pending_iterator all = pending_iterate(scans->env, &SCAN);
+
+    for (struct pending_request *pending; (pending = pending_next(scans->env, &all)) != NULL;) {
         scan_request_free(scans, request_of(pending));
     }
     MAP_FOR (i, &scans->local_scans) {

@@ -111,9 +111,10 @@ static void attempt_free(struct txn_attempt *attempt)
 
 void txn_commit_release(struct txn_protocol *protocol)
 {
-    while (protocol->attempts_count > 0) {
-        attempt_free(
-            CONTAINER_OF(pending_first(protocol->env, &ATTEMPT), struct txn_attempt, pending));
+    struct pending_iterator all = pending_iterate(protocol->env, &ATTEMPT);
+
+    for (struct pending_request *pending; (pending = pending_next(protocol->env, &all)) != NULL;) {
+        attempt_free(CONTAINER_OF(pending, struct txn_attempt, pending));
     }
 }
 

@@ -45,9 +45,10 @@ void txn_decisions_init(struct txn_decisions *decisions, struct txn_ops *ops,
 
 void txn_decisions_release(struct txn_decisions *decisions)
 {
+    struct pending_iterator all = pending_iterate(decisions->env, &DECISION);
     struct txn_decision *decision;
 
-    while ((decision = decision_of(pending_first(decisions->env, &DECISION))) != NULL) {
+    while ((decision = decision_of(pending_next(decisions->env, &all))) != NULL) {
         pending_remove(decisions->env, &decision->pending);
         buf_release(&decision->value);
         mem_free(decision);

@@ -312,18 +312,16 @@ static const struct round_owner OWNER = {
 void txn_ops_init(struct txn_ops *ops, struct rounds *rounds)
 {
     *ops = (struct txn_ops){.env = rounds->env, .layer = rounds->layer, .rounds = rounds};
-}
-
-struct txn_op *txn_ops_next(const struct txn_ops *ops, const struct txn_op *after)
-{
-    return op_of(rounds_next(ops->rounds, &OWNER, after != NULL ? &after->round : NULL));
+    map_init(&ops->learners);
 }
 
 void txn_ops_release(struct txn_ops *ops)
 {
-    for (struct txn_op *op, *next = txn_ops_next(ops, NULL); (op = next) != NULL;) {
-        next = txn_ops_next(ops, op);
-        txn_op_free(op);
+    struct pending_iterator all = pending_iterate(ops->env, NULL);
+
+    for (struct round *round; (round = rounds_next(ops->rounds, &OWNER, &all)) != NULL;) {
+        txn_op_free(op_of(round));
     }
+    map_release(&ops->learners);
     ASSERT(ops->count == 0);
 }

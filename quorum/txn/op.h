@@ -27,6 +27,8 @@ struct txn_ops {
     struct vnode_layer *layer;
     struct rounds *rounds;
     size_t count;
+    struct map
+        learners; /* The operations of txn_paxos_learn, by the hash of the decision's name. */
 };
 
 /* The first member of the struct of each kind of operation. */
@@ -54,8 +56,6 @@ struct txn_op {
 void txn_ops_init(struct txn_ops *ops, struct rounds *rounds);
 /* Free all operations without a callback. */
 void txn_ops_release(struct txn_ops *ops);
-/* Return the operation that follows `after`, or the first if `after` is NULL; NULL at the end. */
-struct txn_op *txn_ops_next(const struct txn_ops *ops, const struct txn_op *after);
 
 /* Return a zeroed struct of `size` bytes that begins with an operation on a copy of `key`. */
 void *txn_op_new(struct txn_ops *ops, size_t size, struct bytes key, uint64_t deadline_ns,

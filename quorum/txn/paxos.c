@@ -27,7 +27,7 @@ struct proposer {
     struct txn_watches *watches;
     struct txn_proposal proposal;
     bool is_coordinator; /* The ballot is 0, and the watch belongs to the caller. */
-    bool proposed, finished;
+    bool proposed;
     struct follower *followers;
     unsigned attempts;
     uint64_t round_began_ns;
@@ -100,11 +100,14 @@ static void finish(struct proposer *proposer, struct txn_paxos_result result)
 {
     const struct follower first = {proposer->followers, proposer->proposal.waiter};
 
-    ASSERT(!proposer->finished);
     ASSERT(!result.deleted || result.value.size == 0);
-    proposer->finished = true;
     result.disk_us = txn_op_charge_wait(&proposer->op);
     if (!proposer->is_coordinator) {
+        struct map *learners = &proposer->op.ops->learners;
+        uint64_t hash = decision_name_hash(&proposer->proposal.name);
+        if (map_get(learners, hash) == proposer) {
+            (void)map_remove(learners, hash);
+        }
         txn_watch_end(proposer->watches, proposer->proposal.watch);
     }
     for (const struct follower *at = &first; at != NULL; at = at->next) {
@@ -321,27 +324,17 @@ void txn_paxos_propose(struct txn_ops *ops, struct txn_watches *watches,
     txn_op_load(&proposer->op, propose_first);
 }
 
-/* Return the operation that is learning the decision `name` on this node, or NULL. */
-static struct proposer *find_learner(struct txn_ops *ops, const struct decision_name *name)
-{
-    for (struct txn_op *op = txn_ops_next(ops, NULL); op != NULL; op = txn_ops_next(ops, op)) {
-        struct proposer *proposer = op->fail == fail ? CONTAINER_OF(op, struct proposer, op) : NULL;
-        if (proposer != NULL && !proposer->is_coordinator && !proposer->finished &&
-            decision_name_equal(&proposer->proposal.name, name)) {
-            return proposer;
-        }
-    }
-    return NULL;
-}
-
 void txn_paxos_learn(struct txn_ops *ops, struct txn_watches *watches,
                      const struct txn_proposal *proposal)
 {
-    struct proposer *learner = find_learner(ops, &proposal->name);
+    uint64_t hash = decision_name_hash(&proposal->name);
+    struct proposer *learner = map_get(&ops->learners, hash);
 
     ASSERT(proposal->watch == 0);
-    if (learner == NULL) {
-        txn_op_load(&proposer_new(ops, watches, proposal)->op, attempt);
+    if (learner == NULL || !decision_name_equal(&learner->proposal.name, &proposal->name)) {
+        learner = proposer_new(ops, watches, proposal);
+        (void)map_set(&ops->learners, hash, learner); /* A collision only costs a second learner. */
+        txn_op_load(&learner->op, attempt);
         return;
     }
     const struct follower follower = {learner->followers, proposal->waiter};

@@ -148,8 +148,9 @@ void txn_watches_init(struct txn_watches *watches, struct vnodes *vnodes)
 
 void txn_watches_release(struct txn_watches *watches)
 {
-    for (struct pending_request *pending;
-         (pending = pending_first(watches->env, &WATCH)) != NULL;) {
+    struct pending_iterator all = pending_iterate(watches->env, &WATCH);
+
+    for (struct pending_request *pending; (pending = pending_next(watches->env, &all)) != NULL;) {
         txn_watch_end(watches, pending->id);
     }
     map_release(&watches->by_key);
