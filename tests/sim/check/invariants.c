@@ -469,6 +469,30 @@ static bool clocks_are_close(const struct sim *sim)
     return sim->wall_high_ms - sim->wall_low_ms < CLOSE_MS;
 }
 
+/* Return whether some replica holds a version of `key` that may have expired only on the others.
+ * They then differ until it expires there too, and a residual orphan is not resolved before. */
+static bool expiry_is_disputed(struct sim *sim, struct bytes key)
+{
+    bool expires = false;
+    struct buf record;
+    struct object object;
+
+    buf_init(&record, SIZE_MAX);
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        buf_clear(&record);
+        bool holds =
+            node_is_up(sim, i) &&
+            storage_get(sim->nodes[i].storage, STORAGE_DATA, key, STORAGE_TIER_ALL, &record) ==
+                OK &&
+            object_decode(buf_bytes(&record), key, &sim->invariants.scratch, &object) == OK;
+        for (uint32_t j = 0; holds && j < object.versions_count; j++) {
+            expires = expires || object.versions[j].expiry_ms != 0;
+        }
+    }
+    buf_release(&record);
+    return expires && !clocks_are_close(sim);
+}
+
 /* Hash the records of `node`. Return false, with a message in `detail`, if the node stores
  * something that should be gone. */
 static bool contents_of(struct sim *sim, unsigned node, struct contents *out, char *detail,
@@ -498,7 +522,7 @@ static bool contents_of(struct sim *sim, unsigned node, struct contents *out, ch
         const struct dotset *vector =
             quorum_dotset(node_quorum(sim->nodes[node].core), (uint16_t)partition);
         for (uint32_t j = 0; j < object.residual_count; j++) {
-            if (!dotset_has(vector, object.residual[j])) {
+            if (!dotset_has(vector, object.residual[j]) && !expiry_is_disputed(sim, key)) {
                 (void)snprintf(detail, size, "n%u has a residual dot of %.*s that never arrived",
                                node + 1, (int)MIN(key.size, (size_t)40),
                                (const char *)key.data + 8);
