@@ -2,7 +2,7 @@
 #include "quorum/dispatch.h"
 
 #include "quorum/anti_entropy/pull.h"
-#include "quorum/blob/fetch.h"
+#include "quorum/blob/blob.h"
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"

@@ -1,7 +1,7 @@
 /* quorum/large_value.c - passes the node's calls for large values to blob/. */
 #include "quorum/large_value.h"
 
-#include "quorum/blob/fetch.h"
+#include "quorum/blob/blob.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/modules.h"
 #include "ring/slot.h"

@@ -3,7 +3,7 @@
 
 #include "quorum/modules.h"
 #include "quorum/replica/actor_fence.h"
-#include "quorum/scrub/rebuild_turn.h"
+#include "quorum/scrub/compare.h"
 #include "quorum/snapshot/description.h"
 #include "quorum/vnode/vnodes.h"
 

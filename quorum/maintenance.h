@@ -30,7 +30,7 @@ void quorum_verify(struct quorum *quorum, struct now now, uint32_t first, uint32
  * node replicates. */
 uint32_t quorum_scrub(struct quorum *quorum, struct now now, uint16_t first, uint16_t last);
 /* Mark this node's copy of a partition for rebuild, even if it looks intact. See rebuild_request in
- * scrub/rebuild_turn.h for the result. */
+ * scrub/compare.h for the result. */
 bool quorum_rebuild(struct quorum *quorum, struct now now, uint16_t partition);
 /* Append the description of a snapshot of the store (snapshot/description.h). The open batch must
  * be empty. */

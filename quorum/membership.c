@@ -2,7 +2,7 @@
  * them. */
 #include "quorum/membership.h"
 
-#include "quorum/blob/fetch.h"
+#include "quorum/blob/blob.h"
 #include "quorum/env/members.h"
 #include "quorum/env/placement.h"
 #include "quorum/hints/hint_replay.h"
@@ -13,7 +13,7 @@
 #include "quorum/transfer/transfer.h"
 #include "quorum/vnode/handoff_state.h"
 #include "quorum/vnode/readiness.h"
-#include "quorum/vnode/status.h"
+#include "quorum/vnode/vnodes.h"
 
 /* Notify the modules that a member has become live, or is no longer live. */
 static void member_changed(struct quorum *quorum, uint16_t member, bool live, bool fresh)

@@ -1,7 +1,7 @@
 /* quorum/quorum.c - creates and wires the modules, and passes the node's events to them. */
 #include "quorum/quorum.h"
 
-#include "quorum/blob/throttle.h"
+#include "quorum/blob/blob.h"
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/coordinator/request.h"
 #include "quorum/dispatch.h"

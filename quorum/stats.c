@@ -8,7 +8,6 @@
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/quarantine.h"
 #include "quorum/vnode/readiness.h"
-#include "quorum/vnode/status.h"
 #include "quorum/vnode/store.h"
 #include "quorum/vnode/summary.h"
 #include "quorum/vnode/vnodes.h"

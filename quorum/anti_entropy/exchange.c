@@ -22,10 +22,8 @@
 #include "quorum/vnode/handoff_state.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/layer.h"
-#include "quorum/vnode/observer.h"
 #include "quorum/vnode/orphan_set.h"
 #include "quorum/vnode/readiness.h"
-#include "quorum/vnode/status.h"
 #include "quorum/vnode/vnodes.h"
 
 #include <string.h>

@@ -8,8 +8,8 @@
 #include "quorum/env/range_scan.h"
 #include "quorum/vnode/layer.h"
 #include "quorum/vnode/orphan_set.h"
-#include "quorum/vnode/status.h"
 #include "quorum/vnode/store.h"
+#include "quorum/vnode/vnodes.h"
 #include "ring/slot.h"
 
 #include <string.h>

@@ -22,7 +22,6 @@
 #include "quorum/transfer/transfer.h"
 #include "quorum/vnode/handoff_state.h"
 #include "quorum/vnode/range_tombstone.h"
-#include "quorum/vnode/status.h"
 #include "quorum/vnode/store.h"
 #include "quorum/vnode/vnodes.h"
 

@@ -23,6 +23,7 @@
  *                XXH3-64 of the key of the referring record u64 */
 #pragma once
 
+#include "base/base.h"
 #include "base/bytes.h"
 #include "base/err.h"
 #include "base/list.h"
@@ -33,8 +34,12 @@
 #include "quorum/record/replicas.h"
 #include "ring/configuration.h"
 
-struct group_commit;
+struct blob_ref;
 struct env;
+struct group_commit;
+struct message;
+struct object;
+struct op;
 struct store;
 struct vnode_layer;
 struct vnodes;
@@ -148,23 +153,10 @@ struct blob *blob_find(const struct blobs *blobs, const struct blob_ref *ref);
 /* Return the value with this reference, adding it if necessary, and keep it for BLOB_KEEP_S. Return
  * NULL if the first 8 bytes of its id collide with another value's. */
 struct blob *blob_find_or_add(struct blobs *blobs, const struct blob_ref *ref, uint16_t partition);
-/* Write the metadata that recovery needs to the open batch. */
-void blob_save_metadata(struct blobs *blobs, struct blob *blob);
-/* Write a missing chunk, given in its stored form. `index` must be less than 64 past
- * `have_count`. */
-void blob_put_chunk(struct blobs *blobs, struct blob *blob, uint32_t index, struct bytes stored);
-/* Overwrite an unreadable chunk of a complete value. `stored` is in the stored form. */
-void blob_rewrite_chunk(struct blobs *blobs, const struct blob *blob, uint32_t index,
-                        struct bytes stored);
-/* Put a value on the busy list, so that the timer visits it by `at_ns`. */
-void blob_wake(struct blobs *blobs, struct blob *blob, uint64_t at_ns);
 /* Return true if `stored` has the size and checksum of chunk `index`. `chunk` then points to the
  * data inside `stored`. */
 bool blob_chunk_verify(const struct blob_ref *ref, uint32_t index, struct bytes stored,
                        struct bytes *chunk);
-/* Start to read chunk `index` from the disk for `reader`, which is copied. */
-void blob_read(struct blobs *blobs, const struct blob *blob, uint32_t index,
-               const struct blob_reader *reader);
 /* Handle the result of a disk read or sync. If a chunk is unreadable, its reader gets an error and
  * may retry; meanwhile the chunk is fetched from another replica. */
 void blob_on_read(struct blobs *blobs, uint64_t id, enum err err, struct bytes stored);
@@ -193,3 +185,51 @@ uint64_t blob_read_for_client(struct blobs *blobs, const struct blob_ref *ref, u
                               uint64_t token);
 /* Set the handler for delayed responses. Without one, no deadline is extended. */
 void blobs_set_delay_handler(struct blobs *blobs, struct blob_delay_handler handler);
+
+/* -- The rate limit. */
+
+/* Charge `size` bytes to the rate limit for large values. Return the earliest time, in ns, at which
+ * the next chunk may be handled. */
+uint64_t blob_throttle(struct blobs *blobs, size_t size);
+/* End the waits that the rate limit has imposed on fetches so far, and start it afresh. */
+void blob_throttle_reset(struct blobs *blobs);
+
+/* -- Fetching chunks, and the messages that wait for them. */
+
+/* Start to fetch a value, unless a fetch is in progress. `sender` is tried first, unless it is
+ * QUORUM_MEMBER_NONE; then the replicas are tried in order. */
+void blob_fetch(struct blobs *blobs, struct blob *blob, uint16_t sender);
+/* Handle a MESSAGE_BLOB_* message, which is borrowed. A malformed reference is ignored. */
+void blob_on_message(struct blobs *blobs, uint16_t from, const struct message *message);
+/* Repeat the offers to a member that is live again. If the connection is `fresh`, also repeat the
+ * chunk requests. */
+void blobs_on_member(struct blobs *blobs, uint16_t member, bool fresh);
+/* Return a mask with bit i set if replica i has confirmed the large value that `op` writes. */
+uint32_t blob_holders(const struct blobs *blobs, uint16_t partition, const struct op *op);
+/* Return true if a message can be handled now, normally because all large values that it refers to
+ * are here. Otherwise the message is copied and deferred, or dropped. */
+bool blob_message_is_ready(struct blobs *blobs, uint16_t from, const struct message *message);
+/* After the last chunk, have `w` replicas fetch the value (0: the default W). The call ends in
+ * io.chunk with OK and `token` (not 0), possibly before it returns, even if too few replicas
+ * respond: the write that follows reports that. */
+void blob_replicate(struct blobs *blobs, const struct blob_ref *ref, unsigned w, uint64_t token);
+
+/* -- References from records and requests. */
+
+/* Update the references of a record that changes from `before`, as it is stored, to `after`. */
+void blob_on_change(struct blobs *blobs, struct bytes key, const struct object *before,
+                    const struct object *after);
+/* Drop the references of an unreadable record that is being discarded. */
+void blob_on_lost(struct blobs *blobs, struct bytes key);
+/* Record that the first pass of the sweep has read a record. `object` is NULL if it is corrupt. */
+void blob_on_found(struct blobs *blobs, struct bytes key, const struct object *object);
+/* After the first pass, release the values whose records the disk has silently lost. */
+void blob_on_all_found(struct blobs *blobs);
+/* Check the references of a record that predates the start. If the metadata of a value was lost,
+ * the value is fetched again. */
+void blob_on_referenced(struct blobs *blobs, struct bytes key, const struct object *object);
+/* Keep the chunks of a value until blob_unpin. Return false if the value is not on this node. */
+bool blob_pin(struct blobs *blobs, const struct blob_ref *ref);
+/* Undo blob_pin. The chunks stay for BLOB_KEEP_S, for readers that have just received the
+ * reference. */
+void blob_unpin(struct blobs *blobs, const struct blob_ref *ref);

@@ -3,7 +3,6 @@
 
 #include "base/mutant.h"
 #include "quorum/blob/blob.h"
-#include "quorum/blob/fetch.h"
 #include "quorum/coordinator/decide.h"
 #include "quorum/coordinator/query.h"
 #include "quorum/coordinator/quorum_database.h"

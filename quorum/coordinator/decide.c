@@ -13,7 +13,6 @@
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/intent_index.h"
 #include "quorum/vnode/settling.h"
-#include "quorum/vnode/status.h"
 #include "quorum/vnode/vnodes.h"
 
 /* -- Waiting for the intents of transactions.

@@ -7,7 +7,7 @@
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
 #include "quorum/env/snitch.h"
-#include "quorum/vnode/status.h"
+#include "quorum/vnode/vnodes.h"
 
 static const uint64_t MS = 1000000;
 

@@ -8,7 +8,7 @@
 #include "quorum/env/range_scan.h"
 #include "quorum/record/key.h"
 #include "quorum/vnode/layer.h"
-#include "quorum/vnode/observer.h"
+#include "quorum/vnode/vnodes.h"
 #include "ring/slot.h"
 
 static const uint64_t MS = 1000000;

@@ -25,7 +25,7 @@
 #include "quorum/env/placement.h"
 #include "quorum/env/range_scan.h"
 #include "quorum/txn/commit.h"
-#include "quorum/vnode/status.h"
+#include "quorum/vnode/vnodes.h"
 #include "ring/slot.h"
 
 static const uint64_t MS = 1000000;

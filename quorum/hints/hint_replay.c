@@ -10,7 +10,7 @@
 #include "quorum/env/send.h"
 #include "quorum/hints/hint_store.h"
 #include "quorum/vnode/group_commit.h"
-#include "quorum/vnode/observer.h"
+#include "quorum/vnode/vnodes.h"
 
 #include <string.h>
 

@@ -8,7 +8,6 @@
 #include "quorum/env/send.h"
 #include "quorum/record/key.h"
 #include "quorum/record/rank.h"
-#include "quorum/vnode/observer.h"
 #include "quorum/vnode/vnodes.h"
 
 /* One member's subscription to one key. */

@@ -7,7 +7,6 @@
 #include "quorum/env/placement.h"
 #include "quorum/notify/notifier.h"
 #include "quorum/record/rank.h"
-#include "quorum/vnode/observer.h"
 #include "quorum/vnode/vnodes.h"
 
 /* The subscription at one replica. */

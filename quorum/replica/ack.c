@@ -5,7 +5,6 @@
 #include "quorum/env/env.h"
 #include "quorum/env/send.h"
 #include "quorum/vnode/group_commit.h"
-#include "quorum/vnode/status.h"
 #include "quorum/vnode/vnodes.h"
 
 /* Return true if the sender waits for a reply and may count this vnode. */

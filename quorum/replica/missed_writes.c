@@ -9,7 +9,6 @@
 #include "quorum/record/message.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/health.h"
-#include "quorum/vnode/status.h"
 #include "quorum/vnode/store.h"
 #include "quorum/vnode/vnodes.h"
 

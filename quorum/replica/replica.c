@@ -16,7 +16,6 @@
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/layer.h"
 #include "quorum/vnode/settling.h"
-#include "quorum/vnode/status.h"
 #include "quorum/vnode/store.h"
 #include "quorum/vnode/summary.h"
 #include "quorum/vnode/vnodes.h"

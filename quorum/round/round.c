@@ -4,7 +4,6 @@
 
 #include "base/mutant.h"
 #include "quorum/blob/blob.h"
-#include "quorum/blob/refs.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
@@ -15,7 +14,7 @@
 #include "quorum/replica/lost_record.h"
 #include "quorum/round/sloppy.h"
 #include "quorum/vnode/layer.h"
-#include "quorum/vnode/status.h"
+#include "quorum/vnode/vnodes.h"
 
 static const uint64_t MS = 1000000;
 

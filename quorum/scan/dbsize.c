@@ -7,8 +7,8 @@
 #include "quorum/env/snitch.h"
 #include "quorum/record/multikey_op.h"
 #include "quorum/vnode/layer.h"
-#include "quorum/vnode/status.h"
 #include "quorum/vnode/summary.h"
+#include "quorum/vnode/vnodes.h"
 #include "ring/configuration.h"
 #include "ring/slot.h"
 

@@ -14,7 +14,7 @@
 #include "quorum/record/replicas.h"
 #include "quorum/scan/scan_replica.h"
 #include "quorum/vnode/layer.h"
-#include "quorum/vnode/status.h"
+#include "quorum/vnode/vnodes.h"
 #include "ring/slot.h"
 
 #include <stdlib.h>

@@ -13,8 +13,8 @@
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/intent_index.h"
 #include "quorum/vnode/range_tombstone.h"
-#include "quorum/vnode/status.h"
 #include "quorum/vnode/summary.h"
+#include "quorum/vnode/vnodes.h"
 #include "ring/slot.h"
 
 #include <string.h>

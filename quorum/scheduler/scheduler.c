@@ -15,7 +15,7 @@
 #include "quorum/env/send.h"
 #include "quorum/scheduler/executor.h"
 #include "quorum/txn/protocol.h"
-#include "quorum/vnode/status.h"
+#include "quorum/vnode/vnodes.h"
 
 enum {
     REROUTE_MS = 20,

@@ -1,5 +1,4 @@
-/* quorum/scrub/compare.c - compares the slot checksums of replicas, to find the one that is
- * corrupt.
+/* quorum/scrub/compare.c - compares the slot checksums of replicas, and rebuilds a corrupt one.
  *
  * A slot's checksum is the sum of a hash of each live version: key, dot, timestamp, expiry, kind
  * and value. Tombstones and residual dots are excluded, because replicas collect them at different
@@ -19,21 +18,20 @@
 #include "quorum/anti_entropy/orphan.h"
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/env/env.h"
+#include "quorum/env/members.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
 #include "quorum/gc/sweep.h"
 #include "quorum/scrub/disk_scan.h"
-#include "quorum/scrub/rebuild_turn.h"
 #include "quorum/scrub/report.h"
-#include "quorum/scrub/startup_check.h"
 #include "quorum/scrub/verdict.h"
 #include "quorum/transfer/transfer.h"
+#include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/intent_index.h"
 #include "quorum/vnode/layer.h"
-#include "quorum/vnode/observer.h"
 #include "quorum/vnode/quarantine.h"
-#include "quorum/vnode/status.h"
+#include "quorum/vnode/store.h"
 #include "quorum/vnode/summary.h"
 #include "quorum/vnode/sweep_schedule.h"
 #include "quorum/vnode/vnodes.h"
@@ -52,67 +50,6 @@ enum {
 };
 
 static const struct pending_kind COMPARISON;
-
-static void on_timer(void *context, struct timer *timer);
-
-static void on_replicas(void *context, uint16_t partition)
-{
-    struct scrub *scrub = context;
-    struct comparison *comparison = &scrub->comparisons[partition];
-
-    *comparison = (struct comparison){.confirmed_ns = comparison->confirmed_ns};
-    if (scrub->partition == partition) {
-        pending_remove(scrub->env,
-                       &scrub->request); /* The responses would come from the previous replicas. */
-    }
-    if (scrub->turn.partition == partition) {
-        pending_remove(scrub->env, &scrub->turn.request);
-    }
-}
-
-static void on_recheck(void *context)
-{
-    struct scrub *scrub = context;
-
-    timer_set(scrub->env->background, &scrub->timer, MAX(scrub->env->now.ns, (uint64_t)1));
-}
-
-void scrub_init(struct scrub *scrub, struct vnode_layer *layer, struct anti_entropy *anti_entropy,
-                struct disk_scan *disk_scan)
-{
-    *scrub = (struct scrub){
-        .env = layer->env,
-        .commit = &layer->commit,
-        .vnodes = &layer->vnodes,
-        .schedule = &layer->schedule,
-        .summary = &layer->summary,
-        .quarantine = &layer->quarantine,
-        .health = &layer->health,
-        .store = &layer->store,
-        .transfers = anti_entropy->transfers,
-        .sweep = anti_entropy->sweep,
-        .orphan_scan = anti_entropy->orphan_scan,
-        .disk_scan = disk_scan,
-        .timer = {.fire = on_timer, .context = scrub, .rank = TIMER_RANK_SCRUB},
-    };
-    timer_set(scrub->env->background, &scrub->timer, 0);
-    scrub->comparisons =
-        mem_alloc_zero(scrub->env->options.partitions_count, sizeof(struct comparison));
-    scrub->verdicts = mem_alloc_zero(SLOTS_COUNT, sizeof(scrub->verdicts[0]));
-    vnodes_observe(scrub->vnodes, (struct vnode_observer){.context = scrub,
-                                                          .on_replicas = on_replicas,
-                                                          .on_recheck = on_recheck,
-                                                          .on_counted = startup_check_run});
-}
-
-void scrub_release(struct scrub *scrub)
-{
-    for (unsigned i = 0; i < QUORUM_REPLICAS_MAX; i++) {
-        mem_free((void *)scrub->checksums[i].slots);
-    }
-    mem_free(scrub->comparisons);
-    mem_free(scrub->verdicts);
-}
 
 /* Return the margin around an expiry within which replicas may disagree. */
 static int64_t expiry_margin_ms(const struct scrub *scrub)
@@ -170,17 +107,374 @@ static struct message_checksums checksums_of(struct scrub *scrub, uint16_t parti
     return (struct message_checksums){.keys = all, .slots = sums, .slots_count = slots};
 }
 
-void scrub_on_member_live(struct scrub *scrub, uint16_t member, bool fresh)
+/* -- Rebuilding one replica of a partition at a time.
+ *
+ * Two replicas that rebuild concurrently would wait for each other, and lose the writes that only
+ * they had. So a corrupt replica first asks all others for permission
+ * (model/rebuild_lock_model.py). A replica refuses if it is rebuilding, or if it is asking too and
+ * has the lower member index. Otherwise it agrees, and withdraws its own request. A grant needs no
+ * record: any later request must also go to the replica that received the grant. */
+
+enum {
+    TURN_MS = 1000, /* An unanswered request is repeated after this long. */
+};
+
+/* Return true if a vnode has discarded its dot set, or is about to. */
+static bool is_rebuilding(const struct scrub *scrub, uint16_t partition)
 {
-    for (uint32_t p = 0; p < scrub->env->options.partitions_count; p++) {
-        if (replica_index(scrub->env, (uint16_t)p, member) >= 0) {
-            health_allow_rebuild(scrub->health, (uint16_t)p);
+    enum transfer_reason reason = vnode_transfer_reason(scrub->vnodes, partition);
+
+    return reason == TRANSFER_DATA_LOSS || reason == TRANSFER_CORRUPT;
+}
+
+/* Return true if a corrupt vnode may be rebuilt now: all other replicas are live, and none is
+ * rebuilding. A replica that is only behind is no obstacle, because it may be waiting for this
+ * one's writes. A node that has become a replica again first finishes deleting its old data. */
+static bool may_rebuild(const struct scrub *scrub, uint16_t partition)
+{
+    const struct env *env = scrub->env;
+    const struct partition_health *health = &scrub->health->partitions[partition];
+    unsigned count;
+    const uint16_t *replicas = replicas_of(env, partition, &count);
+
+    for (unsigned i = 0; i < count; i++) {
+        if (replicas[i] != env->options.self && !replica_is_lost(env, partition, i) &&
+            !member_is_live(env, replicas[i])) {
+            return false;
         }
     }
-    if (fresh) {
-        startup_check_on_member(scrub);
+    return health->corrupt && !is_rebuilding(scrub, partition) &&
+           vnode_transfer_reason(scrub->vnodes, partition) != TRANSFER_DROPPING &&
+           placement_has_other_copy(env, partition) && health->not_before_ns <= env->now.ns &&
+           scrub->vnodes->partitions[partition].peers_rebuilding == 0;
+}
+
+/* The last grant starts the rebuild. */
+static void on_turn_response(struct pending_request *request, uint16_t from,
+                             const struct message *response)
+{
+    struct scrub *scrub = request->context;
+    struct env *env = scrub->env;
+    struct rebuild_turn *turn = &scrub->turn;
+    int replica = replica_index(env, turn->partition, from);
+    unsigned count;
+
+    if (replica < 0 || response->scrub_response.reason != 0) {
+        pending_remove(env, request);
+        return;
     }
-    health_recheck(scrub->health);
+    /* If the replica lacks nothing, the push phase can end immediately. */
+    if (response->scrub_response.vector != NULL) {
+        vnode_set_report(&scrub->vnodes->partitions[turn->partition], (unsigned)replica,
+                         &response->scrub_response.vector->vector, scrub->env->now.ns);
+    }
+    turn->granted_mask |= 1U << replica;
+    (void)replicas_of(env, turn->partition, &count);
+    uint32_t granted = turn->granted_mask | env->replicas[turn->partition].lost;
+    if ((unsigned)__builtin_popcount(granted) + 1 == count) {
+        pending_remove(env, request);
+        if (may_rebuild(scrub, turn->partition)) {
+            rebuild_begin(scrub->transfers, turn->partition);
+        }
+    }
+}
+
+static const struct pending_kind TURN = {
+    .responses = PENDING_RESPONSE(MESSAGE_SCRUB_RESPONSE),
+    .on_response = on_turn_response,
+};
+
+static void request_turn(struct scrub *scrub, uint16_t partition)
+{
+    struct env *env = scrub->env;
+    struct message request = {
+        .type = MESSAGE_SCRUB, .partition = partition, .scrub.wants_rebuild = true};
+    unsigned count;
+    const uint16_t *replicas = replicas_of(env, partition, &count);
+
+    ASSERT(scrub->health->partitions[partition].corrupt);
+    ASSERT(!is_rebuilding(scrub, partition));
+    pending_remove(env, &scrub->turn.request);
+    scrub->turn = (struct rebuild_turn){.requested_ns = env->now.ns, .partition = partition};
+    pending_add(env, &scrub->turn.request, &TURN, scrub, UINT64_MAX);
+    request.request = scrub->turn.request.id;
+    for (unsigned i = 0; i < count; i++) {
+        if (replicas[i] != env->options.self && !replica_is_lost(env, partition, i)) {
+            send_message(env, replicas[i], &request);
+        }
+    }
+}
+
+/* Ask the other replicas of one corrupt partition for permission to rebuild it, unless this node is
+ * already rebuilding one. */
+static void rebuild_turn_next(struct scrub *scrub)
+{
+    const struct rebuild_turn *turn = &scrub->turn;
+    uint32_t partitions = scrub->env->options.partitions_count;
+
+    if (scrub->health->corrupt_count == 0 ||
+        (turn->request.id != 0 &&
+         scrub->env->now.ns - turn->requested_ns < (uint64_t)TURN_MS * 1000000)) {
+        return;
+    }
+    for (uint32_t p = 0; p < partitions; p++) {
+        if (is_rebuilding(scrub, (uint16_t)p)) {
+            return; /* A node rebuilds one partition at a time. */
+        }
+    }
+    for (uint32_t i = 1; i <= partitions; i++) {
+        uint16_t p = (uint16_t)((turn->partition + i) % partitions);
+        if (scrub->health->partitions[p].corrupt && may_rebuild(scrub, p)) {
+            request_turn(scrub, p);
+            return;
+        }
+    }
+}
+
+/* Grant or refuse another replica's request to rebuild. A grant carries this vnode's dot set. */
+static void rebuild_turn_on_request(struct scrub *scrub, uint16_t from,
+                                    const struct message *request)
+{
+    struct rebuild_turn *turn = &scrub->turn;
+    bool asking = turn->request.id != 0 && turn->partition == request->partition;
+    struct message response = {.type = MESSAGE_SCRUB_RESPONSE,
+                               .partition = request->partition,
+                               .request = request->request,
+                               .scrub_response = {0}};
+    struct message_vector vector = {.partition = request->partition,
+                                    .vector = scrub->vnodes->partitions[request->partition].vector};
+
+    if ((is_rebuilding(scrub, request->partition) || (asking && scrub->env->options.self < from)) &&
+        !MUTANT(rebuild_concurrent)) {
+        response.scrub_response.reason = REFUSE_CATCHING_UP;
+    } else if (asking) {
+        pending_remove(scrub->env, &turn->request);
+    }
+    response.scrub_response.vector = response.scrub_response.reason == 0 ? &vector : NULL;
+    send_when_durable(scrub->commit, from, &response, group_commit_newest(scrub->commit));
+}
+
+bool rebuild_request(struct scrub *scrub, uint16_t partition)
+{
+    struct env *env = scrub->env;
+
+    if (replica_index(env, partition, env->options.self) < 0) {
+        return false;
+    }
+    if (!placement_has_other_copy(env, partition)) {
+        if (env->replica_sets[partition].leaving_count > 0) {
+            return false; /* A leaving member may still have the unreadable records. */
+        }
+        size_t discarded = store_discard_partition(scrub->store, partition);
+        if (discarded > 0 && env->replicas[partition].old != 0) {
+            health_note_discarded(scrub->health, partition);
+        }
+        return discarded > 0;
+    }
+    health_allow_rebuild(scrub->health, partition);
+    health_mark_corrupt(scrub->health, partition, "an operator requested the rebuild");
+    return true;
+}
+
+/* -- The startup check for records that were lost while the node was down.
+ *
+ * A silently lost record looks like a deleted one, because its dots remain in the dot set. A
+ * running node detects the loss with its slot checksums, but a starting node computes those from
+ * what it finds. So each commit stores the sum of all slot checksums. If the first pass computes a
+ * different sum, every partition is unverified until it has been compared with another replica. A
+ * partition that differs is rebuilt.
+ *
+ * An unverified vnode serves the values that it has, but is not trusted when it lacks a key: a read
+ * asks one more replica (record/merge.c), and a transfer uses another source. If no replica is
+ * available, the vnode is trusted again after UNVERIFIED_MS, so that one lost record does not block
+ * the others forever. If all other replicas are waiting to copy from this vnode, it is rebuilt,
+ * which pushes its writes to them.
+ *
+ * After a power failure the sum proves nothing, because RocksDB replays a log even if the unsynced
+ * end of the previous one is lost. Those writes were not acknowledged and are in no dot set
+ * (vnode/dotlog.h), so anti-entropy restores them. Many nodes may lose power together, and some may
+ * not return. So nothing is marked unverified then, but all partitions are compared immediately. */
+
+enum {
+    UNVERIFIED_MS = 600000,
+    WAIT_MS = 10000, /* How long the other replicas wait before an unverified vnode is rebuilt. */
+};
+
+void startup_check_on_power_failure(struct scrub *scrub)
+{
+    ASSERT(!scrub->env->serving);
+    scrub->unsynced = true;
+    if (!MUTANT(power_loss_as_corruption)) {
+        summary_forget_total(scrub->summary);
+    }
+}
+
+static void compare_all(struct scrub *scrub)
+{
+    timer_set(scrub->env->background, &scrub->timer, MAX(scrub->env->now.ns, (uint64_t)1));
+    scrub->expedited_count = scrub->env->options.partitions_count;
+}
+
+/* Return true if each partition has been compared with all its other replicas since the start. */
+static bool all_are_compared(const struct scrub *scrub)
+{
+    const struct env *env = scrub->env;
+
+    for (uint32_t p = 0; p < env->options.partitions_count; p++) {
+        if (scrub->comparisons[p].compared_ns == 0 && env->replicas[p].self >= 0 &&
+            placement_has_other_copy(env, (uint16_t)p)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* After a power failure, compare all partitions again now that a member has reconnected. */
+static void startup_check_on_member(struct scrub *scrub)
+{
+    if (!scrub->unsynced || !summary_is_complete(scrub->summary)) {
+        return;
+    }
+    if (all_are_compared(scrub)) {
+        scrub->unsynced = false;
+        return;
+    }
+    compare_all(scrub);
+}
+
+/* After the sweep's first pass, compare the checksum of all records with the stored one. On a
+ * mismatch, mark all replicated partitions unverified. `context` is the struct scrub. */
+static void startup_check_run(void *context)
+{
+    struct scrub *scrub = context;
+    struct env *env = scrub->env;
+    bool same = summary_verify_total(scrub->summary, scrub->unsynced);
+
+    if (!same || scrub->unsynced) {
+        compare_all(scrub);
+    }
+    if (same || !health_checksums_reliable(scrub->health) || MUTANT(startup_checksum_ignored)) {
+        health_update_total(scrub->health);
+        return;
+    }
+    for (uint32_t p = 0; p < env->options.partitions_count; p++) {
+        bool replica = replica_index(env, (uint16_t)p, env->options.self) >= 0;
+        if (replica && placement_has_other_copy(env, (uint16_t)p)) {
+            health_set_unverified(scrub->health, (uint16_t)p);
+        }
+    }
+    env->stats.startup_check_failures++;
+    env_log(env, 3, "startup checksum mismatch: records are missing; %s",
+            scrub->health->unverified_count > 0 ? "comparing all partitions with the other replicas"
+                                                : "there is no other copy");
+    scrub->unverified_until_ns = env->now.ns + (uint64_t)UNVERIFIED_MS * 1000000;
+    health_update_total(scrub->health);
+}
+
+/* Return a mask with bit i set if replica i, which may be this node, is ready for a comparison.
+ * During a handoff only the old replicas qualify. */
+static uint32_t startup_check_comparable_replicas(const struct scrub *scrub, uint16_t partition)
+{
+    const struct replica_list *replicas = &scrub->env->replicas[partition];
+    uint32_t present = 0;
+
+    for (unsigned i = 0; i < replicas->count; i++) {
+        present |= (uint32_t)replica_is_current(scrub->vnodes, partition, i) << i;
+    }
+    return replicas->old != 0 ? present & replicas->old : present;
+}
+
+/* Return true if other replicas are available, and all of them last reported this vnode's dot
+ * set. */
+static bool has_equal_replicas(const struct scrub *scrub, uint16_t index)
+{
+    const struct vnode *partition = &scrub->vnodes->partitions[index];
+    const struct replica_list *replicas = &scrub->env->replicas[index];
+
+    ASSERT(health_is_unverified(scrub->health, index));
+    if (replicas->self < 0) {
+        return false; /* This node is no longer a replica. */
+    }
+    uint32_t others = startup_check_comparable_replicas(scrub, index) & ~(1U << replicas->self);
+    for (unsigned i = 0; i < replicas->count; i++) {
+        if ((others >> i & 1) != 0 && (!partition->report_valid[i] ||
+                                       !dotset_equal(&partition->reports[i], &partition->vector))) {
+            return false;
+        }
+    }
+    return others != 0;
+}
+
+/* Return the first unverified partition from scrub->next on that can be compared now, or
+ * UINT32_MAX. */
+static uint32_t startup_check_next(const struct scrub *scrub)
+{
+    uint32_t partitions = scrub->env->options.partitions_count;
+
+    ASSERT(scrub->health->unverified_count > 0);
+    for (uint32_t i = 0; i < partitions; i++) {
+        uint32_t p = (scrub->next + i) % partitions;
+        if (health_is_unverified(scrub->health, (uint16_t)p) &&
+            !scrub->health->partitions[p].corrupt && has_equal_replicas(scrub, (uint16_t)p)) {
+            return p;
+        }
+    }
+    return UINT32_MAX;
+}
+
+/* Return true if all other replicas are live and waiting for a transfer. An unverified vnode does
+ * not send, and excluded replicas cannot be compared, so neither side would make progress. */
+static bool others_are_excluded(const struct scrub *scrub, uint16_t index)
+{
+    const struct env *env = scrub->env;
+    const struct vnode *partition = &scrub->vnodes->partitions[index];
+    uint32_t waiting = partition->peers_excluded | partition->peers_behind;
+    unsigned count;
+    const uint16_t *replicas = replicas_of(env, index, &count);
+
+    for (unsigned i = 0; i < count; i++) {
+        if (replicas[i] != env->options.self &&
+            (!member_is_live(env, replicas[i]) || (waiting >> i & 1) == 0)) {
+            return false;
+        }
+    }
+    return count > 1 && partition->peers_rebuilding == 0;
+}
+
+/* Resolve the unverified partitions that cannot be compared: rebuild those that other replicas are
+ * waiting for, and trust the rest after ten minutes. */
+static void startup_check_on_timer(struct scrub *scrub)
+{
+    struct env *env = scrub->env;
+    uint64_t began_ns = scrub->unverified_until_ns - (uint64_t)UNVERIFIED_MS * 1000000;
+
+    for (uint32_t p = 0; p < env->options.partitions_count && scrub->health->unverified_count > 0;
+         p++) {
+        if (health_is_unverified(scrub->health, (uint16_t)p) &&
+            others_are_excluded(scrub, (uint16_t)p) &&
+            env->now.ns - began_ns > (uint64_t)WAIT_MS * 1000000) {
+            health_mark_corrupt(
+                scrub->health, (uint16_t)p,
+                "records may be missing, and the other replicas are waiting to copy it");
+        }
+    }
+    if (scrub->health->unverified_count == 0 || env->now.ns < scrub->unverified_until_ns) {
+        return;
+    }
+    uint32_t before = scrub->health->unverified_count;
+    for (uint32_t p = 0; p < env->options.partitions_count; p++) {
+        /* A corrupt vnode stays unverified until it is rebuilt. */
+        if (!scrub->health->partitions[p].corrupt) {
+            health_set_verified(scrub->health, (uint16_t)p);
+        }
+    }
+    scrub->unverified_until_ns = UINT64_MAX;
+    if (scrub->health->unverified_count < before) {
+        env_log(env, 2,
+                "%u partitions could not be compared with another replica, and are trusted again "
+                "without verification",
+                before - scrub->health->unverified_count);
+    }
 }
 
 /* -- Comparing. */
@@ -564,4 +858,78 @@ void scrub_verify(struct scrub *scrub, uint32_t first, uint32_t last, struct ver
     }
     uint32_t next = slot_partition((uint16_t)first, partitions);
     expedite(scrub, next, slot_partition((uint16_t)last, partitions) - next + 1U);
+}
+
+/* -- Life cycle and events. */
+
+static void on_replicas(void *context, uint16_t partition)
+{
+    struct scrub *scrub = context;
+    struct comparison *comparison = &scrub->comparisons[partition];
+
+    *comparison = (struct comparison){.confirmed_ns = comparison->confirmed_ns};
+    if (scrub->partition == partition) {
+        pending_remove(scrub->env,
+                       &scrub->request); /* The responses would come from the previous replicas. */
+    }
+    if (scrub->turn.partition == partition) {
+        pending_remove(scrub->env, &scrub->turn.request);
+    }
+}
+
+static void on_recheck(void *context)
+{
+    struct scrub *scrub = context;
+
+    timer_set(scrub->env->background, &scrub->timer, MAX(scrub->env->now.ns, (uint64_t)1));
+}
+
+void scrub_init(struct scrub *scrub, struct vnode_layer *layer, struct anti_entropy *anti_entropy,
+                struct disk_scan *disk_scan)
+{
+    *scrub = (struct scrub){
+        .env = layer->env,
+        .commit = &layer->commit,
+        .vnodes = &layer->vnodes,
+        .schedule = &layer->schedule,
+        .summary = &layer->summary,
+        .quarantine = &layer->quarantine,
+        .health = &layer->health,
+        .store = &layer->store,
+        .transfers = anti_entropy->transfers,
+        .sweep = anti_entropy->sweep,
+        .orphan_scan = anti_entropy->orphan_scan,
+        .disk_scan = disk_scan,
+        .timer = {.fire = on_timer, .context = scrub, .rank = TIMER_RANK_SCRUB},
+    };
+    timer_set(scrub->env->background, &scrub->timer, 0);
+    scrub->comparisons =
+        mem_alloc_zero(scrub->env->options.partitions_count, sizeof(struct comparison));
+    scrub->verdicts = mem_alloc_zero(SLOTS_COUNT, sizeof(scrub->verdicts[0]));
+    vnodes_observe(scrub->vnodes, (struct vnode_observer){.context = scrub,
+                                                          .on_replicas = on_replicas,
+                                                          .on_recheck = on_recheck,
+                                                          .on_counted = startup_check_run});
+}
+
+void scrub_release(struct scrub *scrub)
+{
+    for (unsigned i = 0; i < QUORUM_REPLICAS_MAX; i++) {
+        mem_free((void *)scrub->checksums[i].slots);
+    }
+    mem_free(scrub->comparisons);
+    mem_free(scrub->verdicts);
+}
+
+void scrub_on_member_live(struct scrub *scrub, uint16_t member, bool fresh)
+{
+    for (uint32_t p = 0; p < scrub->env->options.partitions_count; p++) {
+        if (replica_index(scrub->env, (uint16_t)p, member) >= 0) {
+            health_allow_rebuild(scrub->health, (uint16_t)p);
+        }
+    }
+    if (fresh) {
+        startup_check_on_member(scrub);
+    }
+    health_recheck(scrub->health);
 }

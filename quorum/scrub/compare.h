@@ -1,15 +1,15 @@
-/* quorum/scrub/compare.h - compares the slot checksums of replicas, to find the one that is
- * corrupt. */
+/* quorum/scrub/compare.h - compares the slot checksums of replicas, and rebuilds a corrupt one. */
 #pragma once
 
+#include "base/base.h"
 #include "quorum/env/pending.h"
 #include "quorum/record/message.h"
 #include "quorum/record/replicas.h"
 
 struct anti_entropy;
-struct group_commit;
 struct disk_scan;
 struct env;
+struct group_commit;
 struct health;
 struct message;
 struct orphan_scan;
@@ -23,7 +23,7 @@ struct verify_result;
 struct vnode_layer;
 struct vnodes;
 
-/* This node's request for permission to rebuild a partition (rebuild_turn.h). */
+/* This node's request for permission to rebuild a partition. */
 struct rebuild_turn {
     struct pending_request request;
     uint64_t requested_ns;
@@ -71,12 +71,11 @@ struct scrub {
     uint32_t requested_mask, responded_mask;
     struct message_checksums checksums[QUORUM_REPLICAS_MAX]; /* By replica. The slots are owned. */
 
-    struct rebuild_turn turn; /* rebuild_turn.h */
+    struct rebuild_turn turn;
 
-    /* startup_check.h */
-    bool unsynced; /* A power failure may have dropped the last commits. */
-    uint64_t
-        unverified_until_ns; /* When partitions that could not be compared are trusted again. */
+    /* The startup check. */
+    bool unsynced;                /* A power failure may have dropped the last commits. */
+    uint64_t unverified_until_ns; /* When partitions without a comparison are trusted again. */
 };
 
 /* Initialize the module. All arguments must outlive it. */
@@ -94,5 +93,12 @@ void scrub_expedite(struct scrub *scrub, uint32_t partition, uint32_t count);
  * a member whose queue was merely full becomes live many times a second. */
 void scrub_on_member_live(struct scrub *scrub, uint16_t member, bool fresh);
 /* Handle a MESSAGE_SCRUB: respond with the partition's checksums, or with REFUSE_NOT_REPLICA or
- * REFUSE_CATCHING_UP. A request for permission to rebuild goes to rebuild_turn.h. */
+ * REFUSE_CATCHING_UP. Grant or refuse a request for permission to rebuild. */
 void scrub_on_request(struct scrub *scrub, uint16_t from, const struct message *request);
+/* Mark a vnode for rebuild on an operator's order, and return true. Return false if this node is
+ * not a replica. On the only replica, discard the unreadable records instead, unless a leaving
+ * member may still have them, and return whether any were discarded. */
+bool rebuild_request(struct scrub *scrub, uint16_t partition);
+/* Record that the machine may have failed before the last commits were synced. The stored checksum
+ * then proves nothing, and all partitions are compared instead. */
+void startup_check_on_power_failure(struct scrub *scrub);

@@ -17,9 +17,8 @@
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/layer.h"
-#include "quorum/vnode/observer.h"
-#include "quorum/vnode/status.h"
 #include "quorum/vnode/store.h"
+#include "quorum/vnode/vnodes.h"
 #include "ring/slot.h"
 
 #include <string.h>

@@ -4,7 +4,7 @@
 #include "quorum/env/placement.h"
 #include "quorum/vnode/layer.h"
 #include "quorum/vnode/range_tombstone.h"
-#include "quorum/vnode/status.h"
+#include "quorum/vnode/vnodes.h"
 #include "ring/slot.h"
 
 enum { FORMAT = 1, RANGE_TOMBSTONE_SIZE_MIN = 26 };

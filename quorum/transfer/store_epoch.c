@@ -9,7 +9,6 @@
 #include "quorum/round/round.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/layer.h"
-#include "quorum/vnode/observer.h"
 #include "quorum/vnode/vnodes.h"
 
 void store_epochs_init(struct store_epochs *epochs, struct vnode_layer *layer,

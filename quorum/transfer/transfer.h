@@ -281,7 +281,7 @@ void handoff_on_confirmation(struct transfers *transfers, uint16_t from, uint16_
 /* Rebuilding a corrupt vnode from the other replicas. */
 
 /* Begin to rebuild a vnode. The other replicas must have agreed not to rebuild theirs meanwhile
- * (scrub/rebuild_turn.h). */
+ * (scrub/compare.h). */
 void rebuild_begin(struct transfers *transfers, uint16_t partition);
 /* Discard the unreadable records of a vnode that is being rebuilt, and restart its transfer. */
 void rebuild_restart(struct transfers *transfers, uint16_t partition);

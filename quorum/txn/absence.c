@@ -6,7 +6,6 @@
 #include "quorum/env/placement.h"
 #include "quorum/record/key.h"
 #include "quorum/vnode/gc_watermark.h"
-#include "quorum/vnode/observer.h"
 #include "quorum/vnode/vnodes.h"
 
 enum { SLOTS = 32768 };

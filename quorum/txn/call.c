@@ -6,7 +6,6 @@
 #include "quorum/record/message.h"
 #include "quorum/round/tally.h"
 #include "quorum/txn/call_codec.h"
-#include "quorum/vnode/status.h"
 #include "quorum/vnode/vnodes.h"
 
 enum {

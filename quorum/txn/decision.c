@@ -9,7 +9,7 @@
 #include "quorum/txn/paxos.h"
 #include "quorum/txn/watch.h"
 #include "quorum/vnode/layer.h"
-#include "quorum/vnode/status.h"
+#include "quorum/vnode/vnodes.h"
 #include "ring/slot.h"
 
 enum {

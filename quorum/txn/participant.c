@@ -3,7 +3,6 @@
 
 #include "base/mutant.h"
 #include "quorum/blob/blob.h"
-#include "quorum/blob/fetch.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
 #include "quorum/env/hlc.h"

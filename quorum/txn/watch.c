@@ -5,7 +5,6 @@
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/record/key.h"
-#include "quorum/vnode/observer.h"
 #include "quorum/vnode/vnodes.h"
 
 struct watch {

@@ -6,7 +6,6 @@
 #include "quorum/env/placement.h"
 #include "quorum/record/key.h"
 #include "quorum/vnode/group_commit.h"
-#include "quorum/vnode/observer.h"
 #include "quorum/vnode/vnodes.h"
 
 struct rank gc_watermark_of(const struct vnodes *vnodes, uint16_t partition)

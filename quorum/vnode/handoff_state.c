@@ -6,7 +6,6 @@
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/vnode/group_commit.h"
-#include "quorum/vnode/status.h"
 #include "quorum/vnode/vnodes.h"
 
 enum {

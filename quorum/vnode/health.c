@@ -4,10 +4,8 @@
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/vnode/group_commit.h"
-#include "quorum/vnode/observer.h"
 #include "quorum/vnode/orphan_set.h"
 #include "quorum/vnode/quarantine.h"
-#include "quorum/vnode/status.h"
 #include "quorum/vnode/summary.h"
 #include "quorum/vnode/vnodes.h"
 #include "ring/slot.h"
@@ -203,7 +201,7 @@ void health_on_start(struct health *health, uint16_t partition)
 
     if (loss == LOSS_CERTAIN) {
         health_suspect_loss(health, partition, true);
-    } else if (loss == LOSS_SUSPECTED) { /* The startup check decides: scrub/startup_check.c. */
+    } else if (loss == LOSS_SUSPECTED) { /* The startup check decides: scrub/compare.c. */
         vnodes_notify_suspect(health->vnodes, partition);
     }
 }

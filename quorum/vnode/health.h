@@ -24,7 +24,7 @@ struct partition_health {
     uint64_t not_before_ns; /* No further rebuild starts before this time. */
     uint8_t tries;          /* The exponent of the rebuild backoff. */
     bool corrupt;           /* Marked for rebuild, which starts once all replicas permit it. */
-    bool unverified;        /* The startup check failed: scrub/startup_check.c. */
+    bool unverified;        /* The startup check failed: scrub/compare.c. */
     bool discarded;         /* New replicas may have records that were discarded here. */
     enum loss loss;         /* Stored durably: coordinator/query.c explains why. */
 };

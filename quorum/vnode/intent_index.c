@@ -8,8 +8,6 @@
 #include "quorum/record/key.h"
 #include "quorum/record/message.h"
 #include "quorum/vnode/group_commit.h"
-#include "quorum/vnode/observer.h"
-#include "quorum/vnode/status.h"
 #include "quorum/vnode/vnodes.h"
 #include "ring/slot.h"
 

@@ -5,7 +5,6 @@
 #include "base/mutant.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
-#include "quorum/vnode/status.h"
 #include "quorum/vnode/vnodes.h"
 
 #include <string.h>

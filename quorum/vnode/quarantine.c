@@ -7,9 +7,9 @@
 #include "quorum/env/placement.h"
 #include "quorum/record/message.h"
 #include "quorum/vnode/handoff_state.h"
-#include "quorum/vnode/observer.h"
 #include "quorum/vnode/summary.h"
 #include "quorum/vnode/vnode.h"
+#include "quorum/vnode/vnodes.h"
 
 #include <string.h>
 

@@ -4,8 +4,6 @@
 #include "quorum/env/env.h"
 #include "quorum/env/members.h"
 #include "quorum/env/placement.h"
-#include "quorum/vnode/observer.h"
-#include "quorum/vnode/status.h"
 #include "quorum/vnode/vnodes.h"
 
 enum {

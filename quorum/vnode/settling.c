@@ -8,7 +8,7 @@
 #include "quorum/record/key.h"
 #include "quorum/record/message.h"
 #include "quorum/vnode/handoff_state.h"
-#include "quorum/vnode/status.h"
+#include "quorum/vnode/vnodes.h"
 
 /* A member that has been reachable for this many anti-entropy rounds has reported every change of
  * its dot sets, and a round here has compared them with ours. */

@@ -10,7 +10,6 @@
 #include "quorum/vnode/gc_watermark.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/health.h"
-#include "quorum/vnode/observer.h"
 #include "quorum/vnode/orphan_set.h"
 #include "quorum/vnode/quarantine.h"
 #include "quorum/vnode/range_tombstone.h"

@@ -4,13 +4,80 @@
 #include "base/bytes.h"
 #include "base/err.h"
 #include "quorum/record/dotset.h"
+#include "quorum/record/transfer_reason.h"
 #include "quorum/vnode/dotlog.h"
 #include "quorum/vnode/handoff_state.h"
-#include "quorum/vnode/observer.h"
 #include "quorum/vnode/vnode.h"
 
-struct group_commit;
 struct env;
+struct group_commit;
+struct object;
+struct version;
+struct vnodes;
+
+/* -- Events for the layers above.
+ *
+ * Observers are called synchronously, in the order in which they were added. */
+
+enum { VNODE_OBSERVERS_MAX = 16 };
+
+/* Any callback may be NULL. All arguments are borrowed. */
+struct vnode_observer {
+    void *context;
+    /* A record is about to be saved. The cache still holds its previous value. */
+    void (*on_change)(void *context, struct bytes key, const struct object *before,
+                      const struct object *after);
+    /* A record was read from the disk into the cache. */
+    void (*on_load)(void *context, struct bytes key, const struct object *object);
+    /* A quarantined record is rewritten from the cache, or deleted if `cached` is NULL. */
+    void (*on_discard)(void *context, struct bytes key, const struct object *cached);
+    /* Tombstone GC has removed `version` from a record. */
+    void (*on_collected)(void *context, struct bytes key, const struct version *version);
+    /* The partition has a new epoch, with new replicas. */
+    void (*on_replicas)(void *context, uint16_t partition);
+    /* The replica with this index has lost data: its earlier reports are void. */
+    void (*on_replica_reset)(void *context, uint16_t partition, unsigned replica);
+    /* A partition transfer into this vnode has ended. */
+    void (*on_caught_up)(void *context, uint16_t partition);
+    /* Another replica is catching up, or this vnode has cancelled its rebuild. The event may
+     * repeat. */
+    void (*on_status)(void *context, uint16_t partition);
+    /* A transfer that did more than supply missed writes has ended. */
+    void (*on_rebuilt)(void *context, uint16_t partition);
+    /* The rebuild of a vnode has begun, advanced or ended. Other replicas should learn it soon. */
+    void (*on_rebuild)(void *context);
+    /* The stored records of the partition may be corrupt and should be read again. */
+    void (*on_suspect)(void *context, uint16_t partition);
+    /* A range of records could not be read. */
+    void (*on_scan_failed)(void *context, enum err err);
+    /* A partition that waits for a comparison or a rebuild may be able to proceed. */
+    void (*on_recheck)(void *context);
+    /* The first pass after the start has read all records. */
+    void (*on_counted)(void *context);
+};
+
+/* Add an observer, for as long as `vnodes` exists. */
+void vnodes_observe(struct vnodes *vnodes, struct vnode_observer observer);
+/* Each of these calls the callback of the same name in every observer that has one. */
+void vnodes_notify_change(const struct vnodes *vnodes, struct bytes key,
+                          const struct object *before, const struct object *after);
+void vnodes_notify_load(const struct vnodes *vnodes, struct bytes key, const struct object *object);
+void vnodes_notify_discard(const struct vnodes *vnodes, struct bytes key,
+                           const struct object *cached);
+void vnodes_notify_collected(const struct vnodes *vnodes, struct bytes key,
+                             const struct version *version);
+void vnodes_notify_replicas(const struct vnodes *vnodes, uint16_t partition);
+void vnodes_notify_replica_reset(const struct vnodes *vnodes, uint16_t partition, unsigned replica);
+void vnodes_notify_caught_up(const struct vnodes *vnodes, uint16_t partition);
+void vnodes_notify_status(const struct vnodes *vnodes, uint16_t partition);
+void vnodes_notify_rebuilt(const struct vnodes *vnodes, uint16_t partition);
+void vnodes_notify_rebuild(const struct vnodes *vnodes);
+void vnodes_notify_suspect(const struct vnodes *vnodes, uint16_t partition);
+void vnodes_notify_scan_failed(const struct vnodes *vnodes, enum err err);
+void vnodes_notify_recheck(const struct vnodes *vnodes);
+void vnodes_notify_counted(const struct vnodes *vnodes);
+
+/* -- The vnodes. */
 
 /* The vnodes of all partitions, including those of which this node is not a replica. */
 struct vnodes {
@@ -68,3 +135,48 @@ bool vnode_add_dot(struct vnodes *vnodes, uint16_t index, struct dot dot, struct
 void vnode_reset(struct vnodes *vnodes, uint16_t index);
 /* Begin an anti-entropy round. Log entries that are not durable yet survive its log truncation. */
 void vnodes_begin_round(struct vnodes *vnodes);
+
+/* -- Whether a vnode, here or on another replica, counts toward a quorum. */
+
+/* Return true while some vnode is being rebuilt because this node lost data. */
+bool vnodes_lost_data(const struct vnodes *vnodes);
+/* Return why the vnode is catching up, or TRANSFER_NONE. */
+enum transfer_reason vnode_transfer_reason(const struct vnodes *vnodes, uint16_t partition);
+/* Return true if enough replicas are ready for reads and writes with the default R and W. */
+bool vnode_has_quorum(const struct vnodes *vnodes, uint16_t partition);
+/* Return true if the replica with this index is live and, as far as known, counts toward quorums.
+ */
+bool replica_is_ready(const struct vnodes *vnodes, uint16_t partition, unsigned replica);
+/* Return true if the replica is ready, and not known to be catching up after log truncation. */
+bool replica_is_current(const struct vnodes *vnodes, uint16_t partition, unsigned replica);
+/* Return true if the vnode is being rebuilt or deleted, so that its data must not be sent to
+ * others. */
+bool vnode_is_untrusted(const struct vnodes *vnodes, uint16_t partition);
+/* Return true if the running partition transfer has already merged `key` from replicas that had
+ * applied `dot`. A late write or repair with that dot must be ignored. */
+bool vnode_transfer_covers(const struct vnodes *vnodes, uint16_t partition, struct bytes key,
+                           struct dot dot);
+/* Return the dots that count as applied for `key`: the vnode's dot set, the dots that its range
+ * tombstones delete, and those that vnode_transfer_covers. The result may point to `scratch`, which
+ * is always initialized and which the caller releases. */
+const struct dotset *vnode_covered_dots(const struct vnodes *vnodes, struct bytes key,
+                                        struct dotset *scratch);
+/* Publish the progress of the transfer into a vnode; NULL means that it has ended. `sync` must stay
+ * valid, with the same reason, until it is replaced. */
+void vnode_set_transfer(struct vnodes *vnodes, uint16_t partition,
+                        const struct transfer_progress *transfer);
+
+/* Return true if the vnode may have lost data or is being deleted, and counts toward no quorum. */
+static inline bool vnode_is_excluded(const struct vnodes *vnodes, uint16_t partition)
+{
+    const struct transfer_progress *transfer = vnodes->partitions[partition].transfer;
+
+    return transfer != NULL && transfer_excludes_from_quorum(transfer->reason);
+}
+
+/* Return true if the vnode counts toward no quorum, or is catching up after log truncation. */
+static inline bool vnode_is_catching_up(const struct vnodes *vnodes, uint16_t partition)
+{
+    return vnode_is_excluded(vnodes, partition) ||
+           vnode_transfer_reason(vnodes, partition) == TRANSFER_TRUNCATED;
+}

@@ -5,7 +5,7 @@
 #include "quorum/modules.h"
 #include "quorum/vnode/gc_watermark.h"
 #include "quorum/vnode/handoff_state.h"
-#include "quorum/vnode/status.h"
+#include "quorum/vnode/vnodes.h"
 #include "tests/sim/sim.h"
 
 static void print_members(FILE *out, const char *word, const uint16_t *members, unsigned count)

@@ -3,9 +3,6 @@
 #include "quorum/blob/blob.h"
 
 #include "base/hash.h"
-#include "quorum/blob/fetch.h"
-#include "quorum/blob/refs.h"
-#include "quorum/blob/throttle.h"
 #include "quorum/env/env.h"
 #include "quorum/record/message.h"
 #include "quorum/vnode/layer.h"

@@ -3,7 +3,7 @@
 #include "quorum/replica/replica.h"
 
 #include "quorum/env/backpressure.h"
-#include "quorum/vnode/status.h"
+#include "quorum/vnode/vnodes.h"
 
 #include "tests/unit/quorum/vnode/fixture.h"
 
